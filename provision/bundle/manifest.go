@@ -59,7 +59,8 @@ const (
 
 // PurposeProbe marks the image that the final check of the data path runs: it serves
 // its host name on port 8080, and understands "get URL...", which asks each until it
-// answers and fails with a line for each that does not, and "lookup NAME".
+// answers and fails with a line for each that does not, and "lookup NAME". It may
+// also resolve $LOOKUP all the time, and return the counts at POST /lookups.
 const PurposeProbe = "probe"
 
 // Item is one entry of the archive.

@@ -24,7 +24,7 @@ var bareHost = []string{"apt", "systemd", "systemd-sysv", "dbus", "openssh-serve
 var (
 	nodePackages     = []string{"runc", "conntrack", "iptables", "ethtool", "socat", "mount", "kmod", "procps"}
 	balancerPackages = []string{"haproxy", "keepalived", "procps"}
-	imagePackages    = []string{"iptables", "nftables"} // in the root below kube-proxy and flannel
+	imagePackages    = []string{"iptables", "nftables", "ipset"} // in the root below kube-proxy, flannel and kube-router
 )
 
 // deb is a package of the distribution.
@@ -224,7 +224,7 @@ func (a *apt) download(ctx context.Context, debs []deb) error {
 	return nil
 }
 
-// iptablesRoot returns the tar of a root with iptables and nft and nothing else:
+// iptablesRoot returns the tar of a root with iptables, nft and ipset and nothing else:
 // the files of the packages without documentation, and the names that Debian's
 // alternatives would make.
 func (w *workshop) iptablesRoot(ctx context.Context, a *apt) (string, error) {

@@ -16,7 +16,7 @@ var (
 
 // parts are the components of one release, built.
 type parts struct {
-	kubernetes, etcd, coredns, containerd, cni, cniFlannel, flannel, pause, echo built
+	kubernetes, etcd, coredns, containerd, cni, cniFlannel, flannel, kubeRouter, pause, echo built
 }
 
 // step is a component and where it goes when it is built.
@@ -34,12 +34,13 @@ func (p *parts) steps(r release) []step {
 		{&p.cni, cniComponent()},
 		{&p.cniFlannel, cniFlannelComponent()},
 		{&p.flannel, flannelComponent()},
+		{&p.kubeRouter, kubeRouterComponent()},
 		{&p.pause, pauseComponent(r.pauseTag)},
 		{&p.echo, echoComponent()},
 	}
 }
 
-// images lists what kubeadm asks for, the pod network and the probe.
+// images lists what kubeadm asks for, the pod network, its firewall and the probe.
 func images(r release, p parts) []image {
 	var list []image
 	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
@@ -68,6 +69,9 @@ func images(r release, p parts) []image {
 				"/opt/bin/flanneld":     p.flannel.file("flanneld"),
 				"/opt/bin/install-conf": p.flannel.file("install-conf"),
 			}},
+		image{ref: "ha-install.test/kube-router:v" + kubeRouterVersion, version: "v" + kubeRouterVersion, roles: nodes,
+			iptables: true, from: []built{p.kubeRouter}, entrypoint: []string{"/usr/local/bin/kube-router"},
+			files: map[string]string{"/usr/local/bin/kube-router": p.kubeRouter.file("kube-router")}},
 		image{ref: "ha-install.test/echo:" + echoTag, version: echoTag, roles: nodes,
 			purpose: bundle.PurposeProbe, from: []built{p.echo}, entrypoint: []string{"/echo"}, user: "65532:65532",
 			files: map[string]string{"/echo": p.echo.file("echo")}},

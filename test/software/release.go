@@ -35,6 +35,7 @@ const (
 	cniVersion        = "1.9.1"
 	cniFlannelVersion = "0.9.1" // the last release of the plugins that had it
 	flannelVersion    = "0.28.10"
+	kubeRouterVersion = "2.1.0"
 	echoTag           = "2"
 )
 
@@ -137,6 +138,11 @@ func flannelComponent() component {
 		rename:   map[string]string{"flannel": "flanneld", "install_conf": "install-conf"},
 		vars:     []string{module + "/pkg/version.Version=v" + flannelVersion},
 		without:  module + "/pkg/backend/udp"} // for debugging, and the only one with C in it
+}
+
+func kubeRouterComponent() component {
+	return component{dir: "kube-router", version: "v" + kubeRouterVersion, nested: true,
+		packages: []string{"github.com/ha-install/ha-install/test/software/kube-router"}}
 }
 
 func pauseComponent(tag string) component {

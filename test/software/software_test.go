@@ -114,8 +114,8 @@ func TestWhatTwoReleasesShareIsBuiltOnce(t *testing.T) {
 			places[w.builtIn(s.what, key)] = true
 		}
 	}
-	// containerd, two sets of CNI plugins, flannel and the probe
-	const shared = 5
+	// containerd, two sets of CNI plugins, flannel, kube-router and the probe
+	const shared = 6
 	each := len(new(parts).steps(releases[0])) - shared // of every release its own
 	if want := shared + len(releases)*each; len(places) != want {
 		t.Errorf("%d releases are built from %d components, want %d: %v", len(releases), len(places), want, sortedKeys(places))

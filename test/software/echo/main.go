@@ -1,7 +1,9 @@
 // Command echo is the workload of the data path check. Without arguments it
 // serves its host name on port 8080; "get URL..." asks all URLs until each has
-// answered, and prints what they said; "lookup NAME" prints a name's addresses, one a
-// line.
+// answered, and prints what they said; "once URL" does not try again; "lookup
+// NAME" prints a name's addresses, one a line.
+//
+// A server with $LOOKUP set looks that name up all the time; see tally.
 package main
 
 import (
@@ -45,10 +47,16 @@ func run(ctx context.Context, out io.Writer, args []string) error {
 		ctx, cancel := context.WithTimeout(ctx, enough)
 		defer cancel()
 		return getAll(ctx, out, args[1:])
+	case len(args) == 2 && args[0] == "once":
+		answer, err := get(ctx, args[1])
+		if err == nil {
+			_, err = out.Write(answer)
+		}
+		return err
 	case len(args) == 2 && args[0] == "lookup":
 		return lookup(ctx, out, args[1])
 	}
-	return fmt.Errorf("usage: echo [get URL... | lookup NAME]")
+	return fmt.Errorf("usage: echo [get URL... | once URL | lookup NAME]")
 }
 
 func serve(ctx context.Context) error {
@@ -56,7 +64,14 @@ func serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	server := &http.Server{Addr: address, ReadHeaderTimeout: patience, Handler: handler(name)}
+	routes := http.NewServeMux()
+	routes.Handle("/", handler(name))
+	if wanted := os.Getenv("LOOKUP"); wanted != "" {
+		var t tally
+		go t.run(ctx, func(ctx context.Context) error { return lookup(ctx, io.Discard, wanted) })
+		routes.Handle("POST /lookups", &t)
+	}
+	server := &http.Server{Addr: address, ReadHeaderTimeout: patience, Handler: routes}
 	go func() {
 		<-ctx.Done()
 		server.Close()
