@@ -158,13 +158,14 @@ func (i *Injector) removeChain(ctx context.Context, host string) error {
 }
 
 // iptables runs the machine's iptables in the host's network namespace: bare
-// hosts have none, and a frozen host could not run its own.
+// hosts have none, and a frozen host could not run its own. It avoids the filter
+// table, which kube-router overwrites.
 func (i *Injector) iptables(ctx context.Context, host string, args ...string) error {
 	pid, err := i.lab.PID(ctx, host)
 	if err != nil {
 		return err
 	}
-	argv := append([]string{"nsenter", "--target", pid, "--net", "iptables", "--wait"}, args...)
+	argv := append([]string{"nsenter", "--target", pid, "--net", "iptables", "--wait", "--table", "mangle"}, args...)
 	if _, err := lab.Run(ctx, argv...); err != nil {
 		return fmt.Errorf("%s: %w", host, err)
 	}

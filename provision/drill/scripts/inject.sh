@@ -6,17 +6,18 @@ kind=$1
 shift
 
 # cut drops what this host and others send each other: $1 the port of sshd,
-# which stays open, then the others' addresses.
+# which stays open, then the others' addresses. Not in the filter table:
+# kube-router saves and restores all of it, which could bring a repaired cut back.
 cut() {
 	ssh=$1
 	shift
-	iptables -w 5 -N $chain
-	for side in --dport --sport; do iptables -w 5 -A $chain -p tcp $side "$ssh" -j RETURN; done
+	iptables -w 5 -t mangle -N $chain
+	for side in --dport --sport; do iptables -w 5 -t mangle -A $chain -p tcp $side "$ssh" -j RETURN; done
 	for other; do
-		iptables -w 5 -A $chain -s "$other" -j DROP
-		iptables -w 5 -A $chain -d "$other" -j DROP
+		iptables -w 5 -t mangle -A $chain -s "$other" -j DROP
+		iptables -w 5 -t mangle -A $chain -d "$other" -j DROP
 	done
-	for hook in INPUT OUTPUT FORWARD; do iptables -w 5 -I $hook 1 -j $chain; done
+	for hook in INPUT OUTPUT FORWARD; do iptables -w 5 -t mangle -I $hook 1 -j $chain; done
 }
 
 # freeze keeps the kubelet from starting again what is killed.

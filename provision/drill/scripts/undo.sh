@@ -3,9 +3,9 @@ dir=/run/ha-install-drill
 chain=HA-INSTALL-DRILL
 if command -v iptables >/dev/null; then
 	for hook in INPUT OUTPUT FORWARD; do
-		while iptables -w 5 -D $hook -j $chain 2>/dev/null; do :; done
+		while iptables -w 5 -t mangle -D $hook -j $chain 2>/dev/null; do :; done
 	done
-	iptables -w 5 -F $chain 2>/dev/null && iptables -w 5 -X $chain
+	iptables -w 5 -t mangle -F $chain 2>/dev/null && iptables -w 5 -t mangle -X $chain
 fi
 systemctl kill --signal=CONT kubelet.service 2>/dev/null
 # Not waited for: a host that shuts down starts nothing any more.
