@@ -38,6 +38,8 @@ const (
 	CheckForeignFiles     = "ForeignFiles"
 	CheckContainerRuntime = "ContainerRuntime"
 	CheckFirewall         = "Firewall"
+	CheckNameServers      = "NameServers"
+	CheckNetworkPolicy    = "NetworkPolicy"
 	CheckSELinux          = "SELinux"
 	CheckTime             = "Time"
 	CheckEndpointName     = "EndpointName"
@@ -76,7 +78,7 @@ var order = []string{
 	CheckIPForward, CheckConntrack, CheckCgroups, CheckInternalAddress, CheckVIPSubnet, CheckVirtualRouterID, CheckPorts,
 	CheckForeignFiles, CheckClusterCA, CheckContainerRuntime, CheckFirewall, CheckSELinux, CheckTime,
 	CheckClock, CheckHostname, CheckMachineID, CheckProductUUID, CheckMACAddress, CheckTunnels,
-	CheckReachability, CheckPodNetwork, CheckEndpointName, CheckEndpoint,
+	CheckReachability, CheckPodNetwork, CheckNameServers, CheckNetworkPolicy, CheckEndpointName, CheckEndpoint,
 }
 
 // verdict is a finding before it has a host and a name.
@@ -125,6 +127,8 @@ var hostChecks = []hostCheck{
 	{CheckForeignFiles, nil, decideForeignFiles},
 	{CheckContainerRuntime, nodes, decideRuntime},
 	{CheckFirewall, nil, decideFirewall},
+	{CheckNameServers, nodes, decideNameServers},
+	{CheckNetworkPolicy, nodes, decideNetworkPolicy},
 	{CheckSELinux, nil, decideSELinux},
 	{CheckTime, nil, decideTime},
 	{CheckHostname, nil, decideHostname},

@@ -29,11 +29,14 @@ type Facts struct {
 	Addresses                 []Address
 	MACs                      map[string]string // by interface
 	Listeners                 []Listener
-	Files                     []string // traces of a cluster
-	CA                        string   // Fingerprint of /etc/kubernetes/pki/ca.crt
-	Journal                   string   // cluster that our journal on the host names
-	Runtimes                  []string // sockets of container runtimes
-	Firewalls                 []string // active ones
+	Files                     []string     // traces of a cluster
+	CA                        string       // Fingerprint of /etc/kubernetes/pki/ca.crt
+	Journal                   string       // cluster that our journal on the host names
+	Runtimes                  []string     // sockets of container runtimes
+	Firewalls                 []string     // active ones
+	CNIConfigs                []string     // paths
+	ResolvConf                string       // the file that the kubelet gives to CoreDNS
+	NameServers               []netip.Addr // in that file
 	Resolved                  []netip.Addr
 	ResolvedAsked             bool
 	Nameless                  bool          // the host cannot resolve its own name

@@ -1,6 +1,7 @@
 # Facts of one host, as key=value lines; a repeated key is a list. Reads only.
 # Asks nothing beyond a POSIX sh and coreutils; what else is there is used.
-# $1 etcd's data directory, $2 a DNS name to resolve ("" for none), $3... TCP ports.
+# $1 etcd's data directory, $2 a DNS name to resolve ("" for none),
+# $3 the kubelet's resolvConf ("" for kubeadm's choice), $4... TCP ports.
 LC_ALL=C
 export LC_ALL
 emit() { printf '%s=%s\n' "$1" "$2"; }
@@ -18,8 +19,8 @@ nearest() {
 
 # The second stamp is the last line: the two bracket what the host took itself.
 emit clock_begin "$(date +%s.%N)"
-etcd=$1 name=$2
-shift 2
+etcd=$1 name=$2 resolv=$3
+shift 3
 
 emit kernel "$(uname -s)"
 emit machine "$(uname -m)"
@@ -59,7 +60,7 @@ done
 # A module is there when loaded, built in, or when modprobe would find it.
 release=$(uname -r)
 [ -r "/lib/modules/$release/modules.dep" ] && emit modules_known 1
-for module in overlay br_netfilter vxlan; do
+for module in overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport; do
 	if [ -d "/sys/module/$module" ]; then
 		emit module "$module"
 	elif have modprobe && modprobe -n -q "$module" 2>/dev/null; then
@@ -148,6 +149,17 @@ if [ -d /run/systemd/system ] && have systemctl; then
 	done
 fi
 [ -r /etc/ufw/ufw.conf ] && lines ufw </etc/ufw/ufw.conf
+
+# What pods depend on: the name servers that CoreDNS forwards to, and pod networks.
+if [ -z "$resolv" ]; then
+	resolv=/etc/resolv.conf
+	[ "$(systemctl is-active systemd-resolved.service 2>/dev/null)" = active ] && resolv=/run/systemd/resolve/resolv.conf
+fi
+emit resolv_conf "$resolv"
+[ -r "$resolv" ] && lines resolv <"$resolv"
+for path in /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json; do
+	[ -f "$path" ] && emit cni "$path"
+done
 
 # sudo resolves the host's own name on every command.
 if have getent; then

@@ -88,6 +88,8 @@ func (p *parser) line(key, value string) (err error) {
 		f.Systemd = true
 	case "nameless":
 		f.Nameless = true
+	case "resolv_conf":
+		f.ResolvConf = value
 	case "container":
 		f.Container = value
 	case "boot_id":
@@ -164,6 +166,14 @@ func (p *parser) listLine(key, value string) {
 		p.firewalls[value] = true
 	case "ufw":
 		p.ufwEnabled = p.ufwEnabled || strings.EqualFold(strings.ReplaceAll(value, " ", ""), "ENABLED=yes")
+	case "cni":
+		f.CNIConfigs = append(f.CNIConfigs, value)
+	case "resolv":
+		if fields := strings.Fields(value); len(fields) > 1 && fields[0] == "nameserver" {
+			if a, err := netip.ParseAddr(fields[1]); err == nil {
+				f.NameServers = append(f.NameServers, a)
+			}
+		}
 	case "resolved":
 		if fields := strings.Fields(value); len(fields) > 0 {
 			if a, err := netip.ParseAddr(fields[0]); err == nil && !contains(f.Resolved, a) {

@@ -40,6 +40,8 @@ type Options struct {
 	// ListenAlways listens for the VRRP of others also on balancers that have the
 	// inventory's router ID in use already, which takes its time.
 	ListenAlways bool
+	// NetworkPolicy says that the nodes are to enforce NetworkPolicies.
+	NetworkPolicy bool
 	// Parallel bounds the hosts asked at a time; default 32.
 	Parallel int
 }
@@ -132,7 +134,7 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 func ask(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) (Facts, error) {
 	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
 	defer cancel()
-	argv := []string{"sh", "-c", factsScript, "ha-install-facts", etcdDir(c), endpointName(c)}
+	argv := []string{"sh", "-c", factsScript, "ha-install-facts", etcdDir(c), endpointName(c), resolvConf(c)}
 	for _, p := range portsOf(c, h) {
 		argv = append(argv, strconv.Itoa(p))
 	}

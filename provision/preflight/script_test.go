@@ -74,7 +74,7 @@ func TestScriptRunsHereAndParses(t *testing.T) {
 				path = "/bin/sh"
 			}
 			sent := time.Now()
-			out, err := local{t: t}.Query(t.Context(), path, "-c", factsScript, "facts", defaultEtcdDir, "localhost", fmt.Sprint(port))
+			out, err := local{t: t}.Query(t.Context(), path, "-c", factsScript, "facts", defaultEtcdDir, "localhost", "", fmt.Sprint(port))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -133,7 +133,7 @@ func TestScriptNeedsOnlyCoreutils(t *testing.T) {
 	defer listener.Close()
 	port := fmt.Sprint(listener.Addr().(*net.TCPAddr).Port)
 	ask := func(path string) Facts {
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", factsScript, "facts", defaultEtcdDir, "", port)
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", factsScript, "facts", defaultEtcdDir, "", "", port)
 		cmd.Env = []string{"PATH=" + path}
 		sent := time.Now()
 		out, err := cmd.Output()

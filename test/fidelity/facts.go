@@ -28,7 +28,7 @@ func (r *recorder) Query(ctx context.Context, argv ...string) ([]byte, error) {
 // tells more; what a container cannot tell (its firmware's UUID, the modules and
 // the controllers of its kernel) is not among them.
 var facts = strings.Fields(`addr boot_id cgroup_fs clock_begin clock_end cores disk hostname kernel mac machine
-	machine_id memory_kb os sysctl_net/ipv4/ip_forward systemd tool`)
+	machine_id memory_kb os resolv resolv_conf sysctl_net/ipv4/ip_forward systemd tool`)
 
 // Facts are claims about what preflight reads of a bare host.
 func Facts() []Claim {

@@ -88,7 +88,10 @@ func (h *Host) facts(args []string) []byte {
 	for _, key := range []string{"net/ipv4/ip_forward", "net/netfilter/nf_conntrack_max"} {
 		say("sysctl_%s=262144\nsysctl_writable=%s", key, key)
 	}
-	say("modules_known=1\nmodule=overlay\nmodule=br_netfilter\nmodule=vxlan")
+	say("modules_known=1\nresolv_conf=/etc/resolv.conf\nresolv=nameserver 192.0.2.53")
+	for module := range strings.FieldsSeq("overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport") {
+		say("module=%s", module)
+	}
 	for _, p := range []string{"/", etcd, "/var/lib/containerd", "/var/lib/kubelet", "/etc/kubernetes"} {
 		say("disk=%s 40000000 30000000 1000000 900000 /", p)
 	}

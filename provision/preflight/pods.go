@@ -1,0 +1,91 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// resolvConf is the file that the inventory gives to kubelets; "" leaves it to kubeadm.
+func resolvConf(c *inventory.Cluster) string {
+	file, _ := c.Spec.Kubeadm.KubeletConfiguration["resolvConf"].(string)
+	return file
+}
+
+// decideNameServers checks what the node's CoreDNS pod will forward to.
+func decideNameServers(s subject) []verdict {
+	const wanted = "name servers that a pod can reach"
+	const fix = "list the upstream servers in a file on every node, and name it in spec.kubeadm.kubeletConfiguration.resolvConf"
+	report := fail
+	if s.ours() { // a running cluster may have its own Corefile, and must stay repairable
+		report = warn
+	}
+	file, servers := s.facts.ResolvConf, s.facts.NameServers
+	own := slices.IndexFunc(servers, func(a netip.Addr) bool { return a.IsLoopback() || a.IsUnspecified() })
+	switch {
+	case file == "":
+		return nil
+	case len(servers) == 0:
+		return report(file+" lists no name server: CoreDNS does not start", wanted, "add one (it need not answer), or "+fix)
+	case own >= 0:
+		return report(fmt.Sprintf("%s lists %s: in a pod that is CoreDNS itself, which loops", file, servers[own]), wanted, fix)
+	}
+	return ok("%s in %s", servers[0], file)
+}
+
+// policyModules are what kube-router's rules need beyond those of kube-proxy.
+var policyModules = []string{"ip_set", "ip_set_hash_ip", "ip_set_hash_net", "xt_set", "xt_physdev", "xt_NFLOG", "xt_limit", "xt_multiport"}
+
+func decideNetworkPolicy(s subject) []verdict {
+	// A container does not see its kernel's lists.
+	if !s.opt.NetworkPolicy || !s.facts.ModulesKnown {
+		return nil
+	}
+	missing := slices.DeleteFunc(slices.Clone(policyModules), func(m string) bool { return s.facts.Modules[m] })
+	if len(missing) == 0 {
+		return ok("the kernel has ipset and the iptables matches")
+	}
+	return fail("the kernel lacks "+strings.Join(missing, ", "), "the modules that enforce NetworkPolicies",
+		"install the kernel's full module package, or set spec.network.cni.networkPolicy: ignore")
+}
+
+// PodObstacles lists what on a node is known to break pods, each with its
+// remedy. It is empty when the host does not answer.
+func PodObstacles(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) []string {
+	facts, err := ask(ctx, c, h, reader)
+	if err != nil {
+		return nil
+	}
+	return podObstacles(subject{cluster: c, opt: &Options{}, host: h, facts: facts})
+}
+
+func podObstacles(s subject) []string {
+	var found []string
+	add := func(format string, args ...any) { found = append(found, s.host.Name+": "+fmt.Sprintf(format, args...)) }
+	network := s.cluster.Spec.Network
+	for _, firewall := range s.facts.Firewalls {
+		add("%s is active; let it forward %s and %s, and open %s", firewall, network.PodCIDR, network.ServiceCIDR, openPortsOf(s.cluster, s.host))
+	}
+	// containerd takes the first file by name.
+	for _, file := range s.facts.CNIConfigs {
+		if flannel(s.cluster) && file < templates.FlannelConflistPath {
+			add("%s comes before flannel's file; move it out of %s", file, path.Dir(file))
+		}
+	}
+	if s.facts.Sysctls["net/ipv4/ip_forward"] == "0" {
+		add("the host forwards no packets; run there: sysctl -w net.ipv4.ip_forward=1")
+	}
+	for _, v := range decideNameServers(s) {
+		if v.Severity != OK {
+			add("%s; %s", v.Seen, v.Fix)
+		}
+	}
+	return found
+}

@@ -1,0 +1,68 @@
+package preflight
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/test/clusters"
+)
+
+// workerSaying is a worker whose script printed these lines.
+func workerSaying(t *testing.T, lines ...string) subject {
+	t.Helper()
+	facts, err := parseFacts([]byte("clock_begin=1\nclock_end=1\n"+strings.Join(lines, "\n")), time.Now(), time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := clusters.Prod()
+	return subject{cluster: c, opt: &Options{NetworkPolicy: true}, host: hostNamed(c, "w-1"), facts: facts}
+}
+
+func TestNameServers(t *testing.T) {
+	for content, want := range map[string]Severity{
+		"nameserver 192.0.2.1":                             OK,
+		"#nameserver 127.0.0.1\nnameserver\t192.0.2.1 # a": OK,
+		"nameserver 127.0.0.1\r":                           Error,
+		"nameserver 192.0.2.1\nnameserver 127.0.1.1":       Error,
+		"nameserver ::1":                                   Error,
+		"nameserver 0.0.0.0":                               Error,
+		"search example.com":                               Error,
+	} {
+		s := workerSaying(t, "resolv_conf=/etc/resolv.conf", "resolv="+strings.ReplaceAll(content, "\n", "\nresolv="))
+		if v := decideNameServers(s)[0]; v.Severity != want || want != OK && !strings.Contains(v.Fix, "resolvConf") {
+			t.Errorf("%q: %+v", content, v)
+		}
+		s.facts.Journal = s.cluster.Metadata.Name
+		if v := decideNameServers(s)[0]; v.Severity == Error {
+			t.Errorf("%q blocks a running cluster", content)
+		}
+	}
+}
+
+func TestModulesOfNetworkPolicies(t *testing.T) {
+	if !strings.Contains(factsScript, strings.Join(policyModules, " ")) {
+		t.Error("the script does not look for all of them")
+	}
+	s := workerSaying(t, "modules_known=1", "module="+strings.Join(policyModules[1:], "\nmodule="))
+	if v := decideNetworkPolicy(s)[0]; v.Severity != Error || v.Seen != "the kernel lacks ip_set" {
+		t.Errorf("%+v", v)
+	}
+	if s.opt.NetworkPolicy = false; decideNetworkPolicy(s) != nil {
+		t.Error("they are wanted although policies are ignored")
+	}
+}
+
+func TestPodObstacles(t *testing.T) {
+	for fact, want := range map[string]string{
+		"firewall=firewalld":                     "w-1: firewalld is active",
+		"cni=/etc/cni/net.d/05-cilium.conflist":  "w-1: /etc/cni/net.d/05-cilium.conflist comes before flannel's file",
+		"sysctl_net/ipv4/ip_forward=0":           "w-1: the host forwards no packets",
+		"cni=/etc/cni/net.d/10-flannel.conflist": "",
+		"cni=/etc/cni/net.d/87-podman.conflist":  "",
+	} {
+		if got, _, _ := strings.Cut(strings.Join(podObstacles(workerSaying(t, fact)), "\n"), ";"); got != want {
+			t.Errorf("%s: %q, want %q", fact, got, want)
+		}
+	}
+}
