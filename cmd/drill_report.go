@@ -21,7 +21,7 @@ var drillTemplate = template.Must(template.New("drill").Funcs(template.FuncMap{
 	"date":     func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 	"takeover": takeover,
 	"class":    func(v drill.Verdict) string { return strings.ReplaceAll(strings.ToLower(string(v)), " ", "-") },
-	"cells":    drillRow, "pods": drillPods,
+	"cells":    drillRow, "pods": drillPods, "notes": drillNotes,
 }).Parse(drillHTML))
 
 // drillPage writes a drill as one page that needs nothing else.

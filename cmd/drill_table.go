@@ -12,7 +12,7 @@ import (
 )
 
 // drillHead names what drillRow says.
-var drillHead = []string{"scenario", "host", "failed writes", "failed reads", "write gap", "moved", "taken over", "new pod", "pod replaced", "workload", "whole again", "lost", "verdict"}
+var drillHead = []string{"scenario", "host", "failed writes", "failed reads", "write gap", "moved", "taken over", "new pod", "pod replaced", "workload", "failed lookups", "whole again", "lost", "verdict"}
 
 // renderDrill shows what a drill has shown: a row for each scenario, then what
 // mitigated it, then the verdict.
@@ -30,6 +30,7 @@ func renderDrill(out io.Writer, r drill.Report) error {
 (failures and gaps: of the client with new connections / of the long-lived one;
  moved: when the last request failed before the repair; taken over: etcd, leases;
  workload: failed requests to a running pod on another host;
+ failed lookups: of a cluster name, on all other nodes; over 1 s is failed;
  whole again: counted from the repair; lost: acknowledged writes)`)
 	for _, s := range r.Scenarios {
 		fmt.Fprintf(out, "\n%s: %s", s.Scenario, s.Fails)
@@ -39,6 +40,9 @@ func renderDrill(out io.Writer, r drill.Report) error {
 		fmt.Fprintf(out, "\n  mitigated by: %s\n", s.Mitigates)
 		for _, t := range s.Takeovers {
 			fmt.Fprintf(out, "  %s\n", takeover(t))
+		}
+		for _, line := range drillNotes(s) {
+			fmt.Fprintf(out, "  %s\n", line)
 		}
 		for _, reason := range s.Reasons {
 			fmt.Fprintf(out, "  %s: %s\n", strings.ToLower(string(s.Verdict)), reason)
@@ -72,7 +76,7 @@ func drillRow(s drill.Result) []string {
 	}
 	return []string{s.Scenario, s.Host, strings.Join(writes, " / "), strings.Join(reads, " / "), strings.Join(gaps, " / "),
 		moved, taken, podTime(s.Workload, func(w *drill.Workload) *units.Seconds { return w.Scheduled }),
-		podTime(s.Workload, func(w *drill.Workload) *units.Seconds { return w.Replaced }), workloadCell(s.Workload),
+		podTime(s.Workload, func(w *drill.Workload) *units.Seconds { return w.Replaced }), workloadCell(s.Workload), lookupsCell(s.Lookups),
 		drillTime(s.Recovered), fmt.Sprint(s.Lost()), string(s.Verdict)}
 }
 
@@ -96,6 +100,29 @@ func workloadCell(w *drill.Workload) string {
 		return "none"
 	}
 	return fmt.Sprintf("%d of %d", w.Failed, w.Requests)
+}
+
+func lookupsCell(nodes []drill.Lookups) string {
+	if len(nodes) == 0 {
+		return "-"
+	}
+	failed, total := 0, 0
+	for _, l := range nodes {
+		failed, total = failed+l.Failed, total+l.Total
+	}
+	return fmt.Sprintf("%d of %d", failed, total)
+}
+
+// drillNotes are sentences about each node's lookups, and about late answers.
+func drillNotes(s drill.Result) []string {
+	var lines []string
+	for _, l := range s.Lookups {
+		lines = append(lines, fmt.Sprintf("DNS on %s (%s): %d of %d lookups failed, the slowest took %s", l.Node, l.From, l.Failed, l.Total, drillTime(l.Slowest)))
+	}
+	if w := s.Workload; w != nil && w.Late > 0 {
+		lines = append(lines, fmt.Sprintf("%d requests to a running pod took up to %s; each connected in time, which points to a busy host, not the pod network", w.Late, drillTime(w.Slowest)))
+	}
+	return lines
 }
 
 // drillPods are sentences about pods; none where none was watched.

@@ -49,7 +49,8 @@ func drilled() drill.Report {
 	}}
 	pod, replaced := seconds(1.6), seconds(17.1)
 	r.Scenarios[0].Workload = &drill.Workload{Requests: 412, Scheduled: &pod, Replaced: &replaced}
-	r.Scenarios[1].Workload = &drill.Workload{Requests: 702, Failed: 2, Replaced: &replaced}
+	r.Scenarios[1].Workload = &drill.Workload{Requests: 702, Failed: 2, Late: 1, Slowest: replaced, Replaced: &replaced}
+	r.Scenarios[1].Lookups = []drill.Lookups{{Node: "cp-3", From: drill.FromPod, Total: 400}, {Node: "w-1", From: drill.FromHost, Total: 90, Failed: 31, Slowest: pod}}
 	r.Conclude()
 	return r
 }

@@ -83,6 +83,8 @@ and their names end in "Seconds".
   endpoint     which masters answer there, from every master and from here
   hosts        SSH, components, boot, clock, disks, certificates; "ok" is good;
                of a balancer its backend: each API server's state and since when
+  dns          for each node: its DNS pod, the time of a lookup, and the other
+               nodes whose pods it reached
   scheduledBackups  how often, which masters have the timer, the newest and its age
   problems     what is wrong, a sentence each; warnings: what wants attention
   thresholds   those that were crossed, with value and limits
@@ -115,6 +117,9 @@ func renderStatus(out io.Writer, st provision.Status) error {
 	}
 	fmt.Fprintln(out)
 	if err := renderHosts(out, st); err != nil {
+		return err
+	}
+	if err := renderDNS(out, st.DNS); err != nil {
 		return err
 	}
 	if err := renderBalancers(out, st); err != nil {

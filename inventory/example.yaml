@@ -83,6 +83,7 @@ spec:
     cni:
       plugin: flannel # manifests: your own, applied in order; none: you add one later
       # backend: vxlan   # flannel's; host-gw: plain routes, hosts on one layer 2 network
+      # networkPolicy: enforce # or ignore; new clusters enforce, running ones stay as they are
       # manifests: [cni/operator.yaml, cni/network.yaml]
 
   # Binaries and images: one file, pushed over SSH (path relative to this file),

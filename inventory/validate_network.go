@@ -271,6 +271,12 @@ func (v *validator) cni(path string, cni CNI) {
 	case v.given(path + ".backend"):
 		v.err(path+".backend", "a backend is flannel's, and plugin is "+string(cni.Plugin), "set plugin: flannel, or remove it")
 	}
+	if cni.NetworkPolicy != "" {
+		oneOf(v, path+".networkPolicy", cni.NetworkPolicy, NetworkPolicyEnforce, NetworkPolicyIgnore)
+	}
+	if cni.NetworkPolicy == NetworkPolicyEnforce && cni.Plugin != CNIFlannel {
+		v.err(path+".networkPolicy", "ha-install enforces policies only beside flannel, and plugin is "+string(cni.Plugin), "remove it, and let your pod network enforce them")
+	}
 	v.filled(path+".manifests", cni.Manifests)
 	if cni.Plugin == CNIManifests && len(cni.Manifests) == 0 {
 		v.err(path+".manifests", "missing, and plugin is manifests", "list the files to apply, in order")

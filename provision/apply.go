@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -87,6 +88,7 @@ func (a *apply) stages() []phase.Stage {
 	c := a.Cluster
 	all, masters, workers := c.Spec.Hosts, c.ControlPlanes(), c.Workers()
 	running, bare := a.divide(c.Nodes())
+	isNew := !a.established && a.onto == nil
 	stages := []phase.Stage{phase.One(a.preflight())}
 	if a.established {
 		stages = append(stages, phase.One(a.agree()))
@@ -107,8 +109,11 @@ func (a *apply) stages() []phase.Stage {
 	if !a.established {
 		stages = append(stages, a.onto.seeded()...)
 		stages = append(stages,
-			phase.Together(phase.One(a.onto.initialise(a.initialise())), phase.AtOnce(a.joiners(), a.prepare)),
-			phase.One(a.establish(a.first)))
+			phase.Together(phase.One(a.onto.initialise(a.initialise())), phase.AtOnce(a.joiners(), a.prepare)))
+		if isNew {
+			stages = append(stages, phase.One(a.networkPolicy(isNew)))
+		}
+		stages = append(stages, phase.One(a.establish(a.first)))
 		if a.external() {
 			stages = append(stages, phase.One(a.checkBalancer()))
 		}
@@ -131,9 +136,14 @@ func (a *apply) stages() []phase.Stage {
 		phase.AtOnce(c.Nodes(), a.labels),
 		phase.One(a.sweepTokens()),
 		phase.One(a.verifyWhole()),
-		phase.One(a.dataPath()),
+		phase.One(a.dns()), // after verify: every node has its pod network
 	)
-	return slices.Concat(stages, a.scheduling(), a.onto.ended())
+	if !isNew {
+		stages = append(stages, phase.One(a.networkPolicy(isNew)))
+	}
+	stages = append(stages, phase.One(a.dataPath()))
+	// Broken pods fail the run, but do not keep backups from being scheduled.
+	return slices.Concat(stages, a.scheduling(), []phase.Stage{phase.One(a.verifyPods())}, a.onto.ended())
 }
 
 func notNodes(hosts []inventory.Host) []inventory.Host {
@@ -191,6 +201,10 @@ func OpenBundle(s *Site) (*bundle.Bundle, error) {
 	if v := b.Manifest().KubernetesVersion; v != spec.Kubernetes.Version {
 		b.Close()
 		return nil, fmt.Errorf("the bundle %s holds Kubernetes %s, the inventory wants %s", spec.Software.Bundle, v, spec.Kubernetes.Version)
+	}
+	if cni := spec.Network.CNI; cni.NetworkPolicy == inventory.NetworkPolicyEnforce && netpolicy.Image(cni, b) == "" {
+		b.Close()
+		return nil, inventory.Join(s.Cluster.Issue("spec.network.cni.networkPolicy", "the bundle has no kube-router image to enforce policies", "build the bundle again: make bundle"))
 	}
 	return b, nil
 }

@@ -55,6 +55,12 @@ func (d *drilling) play(ctx context.Context, sc drill.Scenario) error {
 		return err
 	}
 	phase.Say(ctx, fmt.Sprintf("%s: %s; %s; clients reach the endpoint from %s", victim.Name, sc.Fails, target.Why, via))
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	names, err := d.startLookups(ctx, victim)
+	if err != nil {
+		return fmt.Errorf("before anything was done: %w", err)
+	}
 	load, err := d.startWorkload(ctx, victim)
 	if err != nil {
 		return fmt.Errorf("before anything was done: %w", err)
@@ -67,7 +73,7 @@ func (d *drilling) play(ctx context.Context, sc drill.Scenario) error {
 	if err := c.await(ctx); err != nil {
 		return fmt.Errorf("before anything was done: %w", err)
 	}
-	return d.measure(ctx, strike{sc, victim, target, c, load}, r)
+	return d.measure(ctx, strike{sc, victim, target, c, load, names}, r)
 }
 
 // strike is one failure, and who watches it.
@@ -77,6 +83,7 @@ type strike struct {
 	target   drill.Target
 	clients  clients
 	load     *workload // nil when no pods are watched
+	lookups  lookups
 }
 
 // measure is play from the failure on.
@@ -104,8 +111,10 @@ func (d *drilling) measure(ctx context.Context, s strike, r drill.Result) error 
 		r.Clients = append(r.Clients, seenBy(report, failed))
 	}
 	r.Moved = moved(reports, failed, repaired)
+	var ending error
+	r.Lookups, ending = s.lookups.end(context.WithoutCancel(ctx))
+	reading = errors.Join(reading, ending)
 	if s.load != nil {
-		var ending error
 		r.Workload, ending = s.load.end(ctx)
 		reading = errors.Join(reading, ending)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -25,10 +26,11 @@ const (
 )
 
 const (
-	podBudget  = 2 * time.Minute
-	askEvery   = 100 * time.Millisecond
-	askTimeout = time.Second
-	podPoll    = 250 * time.Millisecond
+	podBudget   = 2 * time.Minute
+	askEvery    = 100 * time.Millisecond
+	askTimeout  = time.Second     // for a connection, or a lookup
+	askPatience = 5 * time.Second // for the answer of a pod that was reached
+	podPoll     = 250 * time.Millisecond
 )
 
 // workload is what pods go through in one scenario.
@@ -105,7 +107,18 @@ func (d *drilling) asker(victim inventory.Host, pod kube.ReadyPod) (kube.Dialer,
 
 // ask sends one request after the other, each with a new connection.
 func (w *workload) ask(ctx context.Context, from kube.Dialer, url string) {
-	transport := &http.Transport{DialContext: from.DialContext, DisableKeepAlives: true}
+	// The kernel accepts a connection without the pod's process. So its time is
+	// the pod network's, and what follows is the pod's wait for a processor.
+	connect := func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeoutCause(ctx, askTimeout, fmt.Errorf("no connection within %s", askTimeout))
+		defer cancel()
+		conn, err := from.DialContext(ctx, network, address)
+		if err != nil {
+			return nil, cmp.Or(context.Cause(ctx), err)
+		}
+		return conn, nil
+	}
+	transport := &http.Transport{DialContext: connect, DisableKeepAlives: true}
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()
 	for {
@@ -114,19 +127,23 @@ func (w *workload) ask(ctx context.Context, from kube.Dialer, url string) {
 			return
 		case <-tick.C:
 		}
+		began := time.Now()
 		err := askOnce(context.WithoutCancel(ctx), transport, url)
 		w.mu.Lock()
 		w.seen.Requests++
 		if err != nil {
 			w.seen.Failed++
 			w.seen.LastFailure = err.Error()
+		} else if took := time.Since(began); took > askTimeout {
+			w.seen.Late++
+			w.seen.Slowest = max(w.seen.Slowest, units.Seconds(took))
 		}
 		w.mu.Unlock()
 	}
 }
 
 func askOnce(ctx context.Context, transport http.RoundTripper, url string) (err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, askTimeout, fmt.Errorf("no answer within %s", askTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, askPatience, fmt.Errorf("no answer within %s", askPatience))
 	defer cancel()
 	defer func() {
 		if err != nil {
@@ -221,7 +238,7 @@ func (w *workload) end(ctx context.Context) (*drill.Workload, error) {
 	defer cancel()
 	client, err := w.d.anyAPI(ctx)
 	if err == nil {
-		err = client.Withdraw(ctx, w.d.namespace, servesPod, replacedPod, newPod)
+		err = client.Withdraw(ctx, w.d.namespace, servesPod, replacedPod)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

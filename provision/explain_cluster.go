@@ -211,15 +211,6 @@ func (a *apply) foreseeHarden(ih inventory.Host) (phase.State, []phase.Change, e
 	return phase.ToChange, a.hardenChange(ih, v, phase.Change{Kind: changeFile, Name: etcdManifest, Text: stateFlag + stateExists}), nil
 }
 
-func (a *apply) explainNetwork(ctx context.Context) ([]phase.Change, error) {
-	client, objects, err := a.networkObjects(ctx)
-	if err != nil {
-		return nil, err
-	}
-	differ, err := client.Differing(ctx, objects)
-	return explainObjects(differ), err
-}
-
 func (a *apply) foreseeNetwork() (phase.State, []phase.Change, error) {
 	objects, err := a.networkManifests()
 	if err != nil || len(objects) == 0 {

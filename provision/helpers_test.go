@@ -57,7 +57,7 @@ func writeBundleFor(t testing.TB, file, version string, distributions map[string
 	for _, name := range []string{"kubeadm", "kubelet", "containerd"} {
 		add(bundle.Item{Path: "binary/" + name, Kind: bundle.KindBinary, Roles: nodeRoles, Mode: 0o755, Dest: "/usr/local/bin/" + name}, "the program "+name+" "+version)
 	}
-	for i, name := range []string{"pause", "echo"} {
+	for i, name := range []string{"pause", "echo", "kube-router"} {
 		ref, digest := "registry.k8s.io/"+name+":1", fmt.Sprintf("sha256:%064d", i+1)
 		item := bundle.Item{Path: "images/" + name + ".tar", Kind: bundle.KindImage, Roles: nodeRoles, Mode: 0o644, Images: []string{ref}, Digests: map[string]string{ref: digest}}
 		if name == "echo" {

@@ -18,10 +18,26 @@ import (
 
 // network applies the pod network: the embedded flannel, or the user's manifests.
 func (a *apply) network() phase.Phase {
+	p := a.applying("network", func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error) { return a.networkManifests() })
+	p.After = []string{"init"}
+	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) { return a.foreseeNetwork() }
+	return p
+}
+
+// applying is a phase that applies objects, server-side, unless they are there already.
+func (s *Site) applying(name string, wanted func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error)) phase.Phase {
+	read := func(ctx context.Context) (*kube.Client, []*unstructured.Unstructured, error) {
+		client, err := s.anyAPI(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		objects, err := wanted(ctx, client)
+		return client, objects, err
+	}
 	return phase.Phase{
-		Name: "network",
+		Name: name,
 		Done: func(ctx context.Context) (bool, error) {
-			client, objects, err := a.networkObjects(ctx)
+			client, objects, err := read(ctx)
 			if err != nil {
 				return false, err
 			}
@@ -29,26 +45,22 @@ func (a *apply) network() phase.Phase {
 			return !differ, err
 		},
 		Do: func(ctx context.Context) error {
-			client, objects, err := a.networkObjects(ctx)
+			client, objects, err := read(ctx)
 			if err != nil {
 				return err
 			}
 			_, err = client.Apply(ctx, objects)
 			return err
 		},
-		After:   []string{"init"},
-		Explain: a.explainNetwork,
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) { return a.foreseeNetwork() },
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			client, objects, err := read(ctx)
+			if err != nil {
+				return nil, err
+			}
+			differing, err := client.Differing(ctx, objects)
+			return explainObjects(differing), err
+		},
 	}
-}
-
-func (a *apply) networkObjects(ctx context.Context) (*kube.Client, []*unstructured.Unstructured, error) {
-	client, err := a.anyAPI(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	objects, err := a.networkManifests()
-	return client, objects, err
 }
 
 // networkManifests are the objects to be applied, made once in a run.

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/preflight"
@@ -47,6 +48,8 @@ func (s *Site) preflight(ctx context.Context, software *bundle.Bundle, probeDisk
 	if s.Cluster.Spec.Software.Source == inventory.SourceInstalled {
 		options.Software = s.installedSoftware
 	}
+	cni := s.Cluster.Spec.Network.CNI
+	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{New: options.CAFingerprint == "", Image: netpolicy.Image(cni, software)}) == netpolicy.Install
 	if probeDisks {
 		options.DiskProbe = func(ctx context.Context, name string, cmd host.Command) ([]byte, error) {
 			h, err := s.host(name)

@@ -46,6 +46,9 @@ func (st *Status) Conclude() {
 	}
 	c.clocks()
 	c.endpoint(masters)
+	if st.DNS != nil {
+		c.problems, c.warnings = append(c.problems, st.DNS.Problems()...), append(c.warnings, st.DNS.Warnings()...)
+	}
 	c.backups()
 	c.restore()
 	if st.LeaderErr != "" {
@@ -91,7 +94,7 @@ func (c *conclusion) host(h HostStatus) {
 	}
 	for _, part := range []struct{ name, state, good string }{
 		{"apiserver", h.APIServer, ok}, {"controller-manager", h.ControllerManager, ok}, {"scheduler", h.Scheduler, ok},
-		{"kubelet", h.Kubelet, ok}, {"node", h.Node, "Ready"},
+		{"kubelet", h.Kubelet, ok}, {"node", h.Node, "Ready"}, {"network policy pod", h.NetworkPolicy, ok},
 	} {
 		if part.state != "" && part.state != part.good {
 			c.problem("%s: %s: %s", h.Name, part.name, part.state)

@@ -235,10 +235,12 @@ func (r *restore) stages() []phase.Stage {
 		phase.One(onceServed(r.readmitAll())),
 		phase.One(onceServed(r.rememberExisting())),
 		phase.One(onceServed(r.sweepTokens())),
+		phase.One(onceServed(r.dns())), // the backup may be older than the DaemonSet
 		phase.One(r.tryControllers()),
 		phase.One(r.verifyHere()),
 		phase.AtOnce(masters, r.finish),
 		phase.One(r.report()),
+		phase.One(r.verifyPods()), // last: broken pods must not leave the restore unfinished
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
@@ -21,7 +22,7 @@ import (
 // that their silence is a part of the answer.
 const (
 	StatusBudget   = 4500 * time.Millisecond
-	lookBudget     = 4200 * time.Millisecond // etcd's members
+	lookBudget     = 4200 * time.Millisecond // etcd's members, and lookups
 	questionBudget = 3500 * time.Millisecond
 )
 
@@ -40,6 +41,8 @@ type Status struct {
 	Operations []etcd.Decision `json:"operations"` // what would become of each operation on members now
 	Endpoint   Endpoint        `json:"endpoint"`
 	Hosts      []HostStatus    `json:"hosts"`
+	// DNS is nil when no API server answered, or the cluster has no Service kube-dns.
+	DNS *clusterdns.Report `json:"dns,omitempty"`
 	// Running are the operations that hold hosts now; more than one only while
 	// they contend.
 	Running   []Running    `json:"running,omitempty"`
@@ -103,9 +106,10 @@ type HostStatus struct {
 	ControllerManager string            `json:"controllerManager,omitempty"`
 	Scheduler         string            `json:"scheduler,omitempty"`
 	Kubelet           string            `json:"kubelet,omitempty"`
-	Node              string            `json:"node,omitempty"`    // "Ready", or why not
-	Version           string            `json:"version,omitempty"` // of the kubelet
-	Pods              map[string]string `json:"pods,omitempty"`    // static pods by component
+	Node              string            `json:"node,omitempty"`          // "Ready", or why not
+	Version           string            `json:"version,omitempty"`       // of the kubelet
+	Pods              map[string]string `json:"pods,omitempty"`          // static pods by component
+	NetworkPolicy     string            `json:"networkPolicy,omitempty"` // the pod that enforces policies
 	EtcdDataGone      bool              `json:"etcdDataGone,omitempty"`
 	Units             map[string]string `json:"units,omitempty"` // haproxy, keepalived
 	HoldsVIP          bool              `json:"holdsVIP,omitempty"`
@@ -164,7 +168,10 @@ func TakeStatus(ctx context.Context, s *Site) Status {
 		close(ready)
 	})
 	var known apiAnswer
-	wg.Go(func() { known = askAPI(asked, ready) })
+	wg.Go(func() {
+		known = askAPI(asked, ready)
+		st.DNS = s.dnsStatus(looking, known)
+	})
 	wg.Go(func() { st.Endpoint = s.askEndpoint(asked, glances) })
 	wg.Wait()
 	for i, l := range known.leaders {

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -16,7 +17,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/netpolicy"
 )
 
 // apiAnswer is what the API knows of the cluster.
@@ -25,6 +28,9 @@ type apiAnswer struct {
 	pods      map[string]map[string]string
 	leaders   []kube.Leader
 	leaderErr error
+	firewalls map[string]*corev1.Pod // by node
+	dns       *clusterdns.Servers
+	dnsErr    error
 }
 
 // askAPI asks the first ready API server, and the next one when that fails.
@@ -42,9 +48,11 @@ func askAPI(ctx context.Context, ready <-chan *kube.Client) apiAnswer {
 
 func askOne(ctx context.Context, client *kube.Client) (apiAnswer, error) {
 	var a apiAnswer
-	var nodesErr, podsErr error
+	var nodesErr, podsErr, firewallsErr error
 	var wg sync.WaitGroup
 	wg.Go(func() { a.leaders, a.leaderErr = client.Leaders(ctx) })
+	wg.Go(func() { a.dns, a.dnsErr = clusterdns.Find(ctx, client) })
+	wg.Go(func() { a.firewalls, firewallsErr = client.PodsByNode(ctx, netpolicy.Labels()) })
 	wg.Go(func() { a.pods, podsErr = client.StaticPods(ctx) })
 	wg.Go(func() {
 		var list *corev1.NodeList
@@ -53,7 +61,18 @@ func askOne(ctx context.Context, client *kube.Client) (apiAnswer, error) {
 		}
 	})
 	wg.Wait()
-	return a, errors.Join(nodesErr, podsErr)
+	return a, errors.Join(nodesErr, podsErr, firewallsErr)
+}
+
+// dnsStatus surveys the DNS servers that the API has named.
+func (s *Site) dnsStatus(ctx context.Context, a apiAnswer) *clusterdns.Report {
+	switch {
+	case a.dnsErr != nil:
+		return &clusterdns.Report{Err: verdictOf(a.dnsErr)}
+	case a.dns == nil:
+		return nil
+	}
+	return s.surveyDNS(ctx, a.dns)
 }
 
 func (a apiAnswer) fill(st *Status, plugin inventory.CNIPlugin) {
@@ -73,6 +92,13 @@ func (a apiAnswer) fill(st *Status, plugin inventory.CNIPlugin) {
 				}
 				h.Pods = maps.Clone(a.pods[n.Name])
 			}
+		}
+		if h.SSH != ok || h.Node != "Ready" { // that is its problem; its pods only follow
+			if st.DNS != nil {
+				st.DNS.Omit(h.Name)
+			}
+		} else if p := a.firewalls[h.Name]; p != nil {
+			h.NetworkPolicy = cmp.Or(kube.PodTrouble(p), ok)
 		}
 	}
 }

@@ -132,7 +132,8 @@ func (u *upgrade) stages() []phase.Stage {
 	for _, ih := range u.order {
 		stages = append(stages, u.masterInTurn(ih))
 	}
-	stages = append(stages, phase.One(u.addon(kube.CoreDNS)), phase.One(u.addon(kube.KubeProxy)), phase.One(u.config()), phase.One(u.sweepTokens()), phase.One(u.network()))
+	stages = append(stages, phase.One(u.addon(kube.CoreDNS)), phase.One(u.dns()), phase.One(u.addon(kube.KubeProxy)), phase.One(u.config()),
+		phase.One(u.sweepTokens()), phase.One(u.network()), phase.One(u.networkPolicy(false)))
 	stages = append(stages, phase.InTurn(u.balancers, u.packages))
 	for batch := range slices.Chunk(c.Workers(), u.WorkersAtOnce) {
 		stages = append(stages, u.eachAnnounced("before-host", u.Before, batch), phase.AtOnce(batch, u.drain), phase.AtOnce(batch, u.packages), phase.AtOnce(batch, u.worker),
@@ -140,7 +141,7 @@ func (u *upgrade) stages() []phase.Stage {
 	}
 	// To remove much is work for a disk, too.
 	stages = append(stages, phase.InTurn(c.ControlPlanes(), u.tidy), phase.AtOnce(c.Workers(), u.tidy))
-	return append(stages, phase.One(u.verify()), phase.One(u.dataPath()))
+	return append(stages, phase.One(u.verify()), phase.One(u.dataPath()), phase.One(u.verifyPods()))
 }
 
 // masterInTurn is all that happens to one master, before the next one is touched.

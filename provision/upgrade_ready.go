@@ -22,7 +22,7 @@ import (
 // upgraded: whole, or with no other master out than one that an earlier run of
 // the upgrade has begun to exchange.
 func (u *upgrade) ready() phase.Phase {
-	gate := []phase.Check{u.fixedSettings(), u.configAgrees(), u.componentsAgree(), u.nothingRemoved(), u.nobodyLost(), u.budgetsAllow()}
+	gate := []phase.Check{u.fixedSettings(), u.configAgrees(), u.componentsAgree(), u.dnsUpgradable(), u.nothingRemoved(), u.nobodyLost(), u.budgetsAllow()}
 	if u.nodes[u.order[0].Name].changed(u.Cluster.Spec.Kubernetes.Version) {
 		gate = append(gate, u.othersCarry(u.order[0]))
 	} else {

@@ -170,7 +170,8 @@ func (a *apply) dataPath() phase.Phase {
 			if err != nil {
 				return err
 			}
-			if err := client.ProbeDataPath(ctx, a.probeImage(), a.Cluster.Spec.Network.DNSDomain, sayIn(ctx), tellIn(ctx)); err != nil {
+			probe := kube.DataPath{Image: a.probeImage(), Domain: a.Cluster.Spec.Network.DNSDomain, Wait: a.awaitPods, Tell: tellIn(ctx)}
+			if err := client.ProbeDataPath(ctx, probe); err != nil {
 				return err
 			}
 			return client.Note(ctx, kube.NoteDataPath, now.String())

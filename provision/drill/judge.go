@@ -51,6 +51,14 @@ func (t Thresholds) Judge(r Result) Result {
 	if w := r.Workload; w != nil {
 		t.workload(*w, bad)
 	}
+	for _, l := range r.Lookups {
+		switch {
+		case l.Total == 0:
+			bad("no lookup was counted on %s", l.Node)
+		case l.Failed > 0:
+			bad("%d of %d lookups on %s failed; the last one: %s", l.Failed, l.Total, l.Node, l.LastFailure)
+		}
+	}
 	r.Verdict = Pass
 	if len(r.Reasons) > 0 {
 		r.Verdict = Fail

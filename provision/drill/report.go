@@ -55,6 +55,7 @@ type Result struct {
 	Takeovers []Takeover    `json:"takeovers,omitempty"`
 	Clients   []Client      `json:"clients,omitempty"`
 	Workload  *Workload     `json:"workload,omitempty"`
+	Lookups   []Lookups     `json:"lookups,omitempty"` // on each node but the failed one
 }
 
 // Takeover is what somebody else leads since the failure.
@@ -109,11 +110,31 @@ type Workload struct {
 	Failed   int `json:"failed"`
 	// LastFailure says what became of the last request that failed.
 	LastFailure string `json:"lastFailure,omitempty"`
+	// Late counts requests that connected within a second and were answered later,
+	// Slowest is the longest of them. They did not fail: the pod network carried them.
+	Late    int           `json:"late,omitempty"`
+	Slowest units.Seconds `json:"slowestSeconds,omitempty"`
 	// Scheduled is until a new pod ran that was made right after the failure,
 	// Replaced until one ran in the place of a deleted pod of a Deployment. nil:
 	// not before the cluster was whole again.
 	Scheduled *units.Seconds `json:"scheduledSeconds,omitempty"`
 	Replaced  *units.Seconds `json:"replacedSeconds,omitempty"`
+}
+
+// Where a node's lookups come from.
+const (
+	FromPod  = "pod"
+	FromHost = "host" // without a probe image that looks names up
+)
+
+// Lookups counts one node's lookups of a cluster name. One that takes more than a second has failed.
+type Lookups struct {
+	Node        string        `json:"node"`
+	From        string        `json:"from"`
+	Total       int           `json:"total"`
+	Failed      int           `json:"failed"`
+	Slowest     units.Seconds `json:"slowestSeconds"`
+	LastFailure string        `json:"lastFailure,omitempty"`
 }
 
 // WriteGap is the longest of any client.

@@ -14,11 +14,13 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/discovery/cached/memory"
+	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/restmapper"
 )
 
@@ -46,6 +48,19 @@ func Decode(stream []byte) ([]*unstructured.Unstructured, error) {
 		}
 		objects = append(objects, object)
 	}
+}
+
+// ForApply converts typed objects to the form that Apply takes.
+func ForApply(typed ...runtime.Object) ([]*unstructured.Unstructured, error) {
+	objects := make([]*unstructured.Unstructured, len(typed))
+	for i, o := range typed {
+		objects[i] = &unstructured.Unstructured{}
+		if err := scheme.Scheme.Convert(o, objects[i], nil); err != nil {
+			return nil, err
+		}
+		delete(objects[i].Object, "status")
+	}
+	return objects, nil
 }
 
 // Apply applies the objects in order, server-side, and returns how many of
@@ -118,7 +133,7 @@ func (c *Client) patch(ctx context.Context, objects []*unstructured.Unstructured
 		if err != nil {
 			return changed, fmt.Errorf("applying %s %s: %w", gvk.Kind, o.GetName(), err)
 		}
-		if before == nil || after.GetResourceVersion() != before.GetResourceVersion() || !sameContent(before, after) {
+		if before == nil || !sameContent(before, after) {
 			changed++
 		}
 	}
@@ -140,12 +155,14 @@ func awaitMapping(ctx context.Context, mapper *restmapper.DeferredDiscoveryRESTM
 }
 
 // sameContent compares two states of an object without the bookkeeping that a
-// dry run changes as well.
+// dry run changes as well, and without the status, which a controller may write meanwhile.
 func sameContent(a, b *unstructured.Unstructured) bool {
 	a, b = a.DeepCopy(), b.DeepCopy()
 	for _, o := range []*unstructured.Unstructured{a, b} {
 		o.SetManagedFields(nil)
 		o.SetGeneration(0)
+		o.SetResourceVersion("")
+		delete(o.Object, "status")
 	}
 	return equality.Semantic.DeepEqual(a.Object, b.Object)
 }

@@ -136,7 +136,7 @@ func TestAProbeEndsBeforeItsNamespace(t *testing.T) {
 	endless(api, probeNamespace)
 	for range 2 {
 		told := ""
-		if err := client.ProbeDataPath(within(t, 20*time.Second), "example.org/probe:1", "cluster.local", func(string) {}, func(text string) { told += text }); err != nil {
+		if err := client.ProbeDataPath(within(t, 20*time.Second), dataPath(func(text string) { told += text })); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(told, "is going away") {

@@ -2,9 +2,10 @@ package kube
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
-	"sort"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
-	"k8s.io/apimachinery/pkg/util/wait"
 )
 
 const (
@@ -23,40 +23,51 @@ const (
 	probePoll      = 500 * time.Millisecond
 )
 
+// DataPath is how ProbeDataPath runs.
+type DataPath struct {
+	Image  string // the bundle's (bundle.PurposeProbe)
+	Domain string // of the cluster's names
+	// Wait repeats check until it passes or ctx ends, and shows what it says meanwhile.
+	Wait func(ctx context.Context, what string, check func(context.Context) error) error
+	Tell func(string)
+}
+
 // ProbeDataPath starts a pod on every node and, from each, asks every other by
-// pod IP, the Service by its cluster IP and by its DNS name. The image is the bundle's
-// (bundle.PurposeProbe). Everything is deleted afterwards, and what is
-// not gone at once is told.
-func (c *Client) ProbeDataPath(ctx context.Context, image, domain string, say, tell func(string)) (err error) {
+// pod IP, the Service by its cluster IP and by its DNS name. Everything is
+// deleted afterwards, and what is not gone at once is told.
+func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeBudget)
 	defer cancel()
 	namespace, err := c.PassingNamespace(ctx, probeNamespace)
 	defer func() {
-		if left := c.LeaveNamespace(ctx, namespace, 0, tell); err == nil {
+		if left := c.LeaveNamespace(ctx, namespace, 0, d.Tell); err == nil {
 			err = left
 		}
 	}()
 	if err != nil {
 		return err
 	}
-	service, err := c.startProbe(ctx, namespace, image)
+	service, err := c.startProbe(ctx, namespace, d.Image)
 	if err != nil {
 		return err
 	}
-	say("waiting for a pod on every node")
-	pods, err := c.probePods(ctx, namespace)
+	var pods []corev1.Pod
+	err = d.Wait(ctx, "a pod on every node", func(ctx context.Context) (err error) {
+		pods, err = c.probePods(ctx, namespace)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	name := fmt.Sprintf("%s.%s.svc.%s", probeName, namespace, domain)
-	common := []string{"http://" + service, "http://" + name}
-	say(fmt.Sprintf("asking from %d pods: pod IPs, Service %s, %s", len(pods), service, name))
+	name := fmt.Sprintf("%s.%s.svc.%s", probeName, namespace, d.Domain)
 	for _, p := range pods {
-		if err := c.startAsker(ctx, namespace, image, p, pods, common); err != nil {
+		if err := c.startAsker(ctx, namespace, d.Image, p, pods, []string{"http://" + service, "http://" + name}); err != nil {
 			return err
 		}
 	}
-	return c.awaitAskers(ctx, namespace, len(pods))
+	return d.Wait(ctx, "pods to reach each other by address and by name", func(ctx context.Context) error {
+		return c.askersSucceeded(ctx, namespace, name, pods)
+	})
 }
 
 // startProbe makes the Service and the serving DaemonSet, and returns the Service's
@@ -116,35 +127,29 @@ func probePodSpec(image string, urls []string) corev1.PodSpec {
 	return spec
 }
 
-// probePods waits until the DaemonSet is ready on every node.
+// probePods returns the DaemonSet's pods once each node has a ready one.
 func (c *Client) probePods(ctx context.Context, namespace string) ([]corev1.Pod, error) {
-	seen, then := "no pod yet", "" // a question that time cut short tells nothing new
-	var pods []corev1.Pod
-	err := wait.PollUntilContextCancel(ctx, probePoll, true, func(ctx context.Context) (bool, error) {
-		nodes, err := c.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-		if err != nil {
-			then = "; then: " + err.Error()
-			return false, nil
-		}
-		list, err := c.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=" + probeName})
-		if err != nil {
-			then = "; then: " + err.Error()
-			return false, nil
-		}
-		pods = list.Items
-		var waiting []string
-		for _, p := range pods {
-			if s := podState(&p); s != "ready" {
-				waiting = append(waiting, p.Spec.NodeName+" ("+s+")")
-			}
-		}
-		seen, then = fmt.Sprintf("%d pods on %d nodes; not ready: %s", len(pods), len(nodes.Items), strings.Join(waiting, ", ")), ""
-		return len(pods) == len(nodes.Items) && len(waiting) == 0, nil
-	})
+	nodes, err := c.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, fmt.Errorf("waiting for a pod on every node: %w; last seen: %s%s", err, seen, then)
+		return nil, err
 	}
-	return pods, nil
+	list, err := c.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=" + probeName})
+	if err != nil {
+		return nil, err
+	}
+	var unready []*corev1.Pod
+	for _, p := range list.Items {
+		if podState(&p) != podReady {
+			unready = append(unready, &p)
+		}
+	}
+	if len(unready) > 0 {
+		return nil, errors.New("not ready: " + strings.Join(c.troubles(ctx, unready), ", "))
+	}
+	if len(list.Items) != len(nodes.Items) {
+		return nil, fmt.Errorf("%d pods on %d nodes", len(list.Items), len(nodes.Items))
+	}
+	return list.Items, nil
 }
 
 func (c *Client) startAsker(ctx context.Context, namespace, image string, from corev1.Pod, all []corev1.Pod, common []string) error {
@@ -163,46 +168,45 @@ func (c *Client) startAsker(ctx context.Context, namespace, image string, from c
 	return err
 }
 
-// awaitAskers waits until every asking pod has succeeded; the error has what each
-// of the others said last.
-func (c *Client) awaitAskers(ctx context.Context, namespace string, want int) error {
-	var bad []string
-	err := wait.PollUntilContextCancel(ctx, probePoll, true, func(ctx context.Context) (bool, error) {
-		list, err := c.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=ask"})
-		if err != nil {
-			return false, nil
-		}
-		bad = nil
-		succeeded := 0
-		for _, p := range list.Items {
-			if p.Status.Phase == corev1.PodSucceeded {
-				succeeded++
-				continue
-			}
-			bad = append(bad, unanswered(&p)...)
-		}
-		return succeeded == want, nil
-	})
+// askersSucceeded checks that every asking pod has reached all servers and the name.
+func (c *Client) askersSucceeded(ctx context.Context, namespace, name string, servers []corev1.Pod) error {
+	list, err := c.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=ask"})
 	if err != nil {
-		sort.Strings(bad)
-		return fmt.Errorf("pods do not reach each other: %w\n  %s", err, strings.Join(bad, "\n  "))
+		return err
 	}
-	return nil
+	var lines []string
+	var starting []*corev1.Pod
+	succeeded := 0
+	for _, p := range list.Items {
+		switch out := lastOutput(&p); {
+		case p.Status.Phase == corev1.PodSucceeded:
+			succeeded++
+		case out != "":
+			lines = append(lines, unanswered(p.Spec.NodeName, out, name, servers)...)
+		case podState(&p) != podReady:
+			starting = append(starting, &p)
+		}
+	}
+	if succeeded == len(servers) {
+		return nil
+	}
+	head := append([]string{fmt.Sprintf("%d of %d nodes passed", succeeded, len(servers))}, c.troubles(ctx, starting)...)
+	return errors.New(strings.Join(append([]string{strings.Join(head, ", ")}, lines...), "\n  "))
 }
 
-// unanswered are the lines that an asking pod ended with the last time.
-func unanswered(p *corev1.Pod) []string {
-	said := "has not ended yet: " + podState(p)
-	for _, s := range p.Status.ContainerStatuses {
-		for _, t := range []*corev1.ContainerStateTerminated{s.LastTerminationState.Terminated, s.State.Terminated} {
-			if t != nil && strings.TrimSpace(t.Message) != "" {
-				said = strings.TrimSpace(t.Message)
-			}
+// unanswered explains the output of an asking pod, which has a line for each URL that failed.
+func unanswered(node, out, name string, servers []corev1.Pod) []string {
+	var lines []string
+	verdict := "addresses work, but names do not resolve"
+	for line := range strings.Lines(out) {
+		line = strings.TrimPrefix(strings.TrimSpace(line), "echo: ")
+		if !strings.Contains(line, name) {
+			verdict = "pods are not reached by their addresses"
 		}
+		if i := slices.IndexFunc(servers, func(p corev1.Pod) bool { return strings.Contains(line, "//"+p.Status.PodIP+":") }); i >= 0 {
+			line += " (the pod on " + servers[i].Spec.NodeName + ")"
+		}
+		lines = append(lines, node+": "+line)
 	}
-	var bad []string
-	for line := range strings.Lines(said) {
-		bad = append(bad, p.Spec.NodeName+": "+strings.TrimPrefix(strings.TrimSpace(line), "echo: "))
-	}
-	return bad
+	return append([]string{node + ": " + verdict}, lines...)
 }

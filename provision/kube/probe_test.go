@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -64,6 +65,32 @@ func finish(api *kubeapi.Server, namespace, prefix, unreached string) {
 	}
 }
 
+// dataPath checks once: the controllers here act at once.
+func dataPath(tell func(string)) DataPath {
+	once := func(ctx context.Context, _ string, check func(context.Context) error) error { return check(ctx) }
+	return DataPath{Image: "example.org/probe:1", Domain: "cluster.local", Wait: once, Tell: tell}
+}
+
+func TestProbeQuotesTheLastEventOfAPodThatDoesNotStart(t *testing.T) {
+	api, client := newAPI(t)
+	setNode(api, "w-1", "", nil)
+	api.React = func(_, resource, namespace, _ string) {
+		if resource != "daemonsets" {
+			return
+		}
+		pod := corev1.Pod{Spec: corev1.PodSpec{NodeName: "w-1"}}
+		pod.Labels = map[string]string{"app": probeName}
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}}}}
+		api.Set("pods", namespace, "p", pod)
+		for age, message := range []string{`failed to find plugin "cilium-cni"`, "an older one"} {
+			e := corev1.Event{Type: corev1.EventTypeWarning, Message: message, InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "p"}}
+			e.LastTimestamp.Time = time.Unix(int64(100-age), 0)
+			api.Set("events", namespace, fmt.Sprint("p.", age), e)
+		}
+	}
+	wantError(t, client.ProbeDataPath(t.Context(), dataPath(toldNothing(t))), `w-1 (ContainerCreating; last event: failed to find plugin "cilium-cni")`)
+}
+
 func TestProbeAsksEveryWayAndCleansUp(t *testing.T) {
 	api, client := newAPI(t)
 	nodes := []string{"cp-1", "cp-2", "w-1"}
@@ -83,8 +110,7 @@ func TestProbeAsksEveryWayAndCleansUp(t *testing.T) {
 		}
 	}
 	api.Set("namespaces", "", probeNamespace, kubeapi.Object{}) // of a run that was killed
-	var said []string
-	if err := client.ProbeDataPath(within(t, 20*time.Second), "example.org/probe:1", "cluster.local", func(s string) { said = append(said, s) }, toldNothing(t)); err != nil {
+	if err := client.ProbeDataPath(within(t, 20*time.Second), dataPath(toldNothing(t))); err != nil {
 		t.Fatal(err)
 	}
 	for i, node := range nodes {
@@ -101,9 +127,6 @@ func TestProbeAsksEveryWayAndCleansUp(t *testing.T) {
 	if left := strings.Join(append(api.Names("namespaces"), api.Names("pods")...), " "); strings.Contains(left, probeNamespace) {
 		t.Errorf("left behind: %s", left)
 	}
-	if len(said) != 2 {
-		t.Errorf("said %q", said)
-	}
 }
 
 func TestProbeNamesTheWayThatIsCut(t *testing.T) {
@@ -112,16 +135,18 @@ func TestProbeNamesTheWayThatIsCut(t *testing.T) {
 		setNode(api, n, "", nil)
 	}
 	controllers(api, []string{"cp-1", "w-1"}, "local") // the Service's name
-	err := client.ProbeDataPath(within(t, 2*time.Second), "example.org/probe:1", "cluster.local", func(string) {}, toldNothing(t))
+	err := client.ProbeDataPath(within(t, 2*time.Second), dataPath(toldNothing(t)))
 	for _, node := range []string{"cp-1", "w-1"} {
+		wantError(t, err, node+": addresses work, but names do not resolve")
 		wantError(t, err, node+": get http://probe.ha-install-verify-")
 	}
 	if strings.Contains(fmt.Sprint(err), "get http://10.") {
 		t.Errorf("it blames a pod's address too: %v", err)
 	}
 	controllers(api, []string{"cp-1", "w-1"}, "10.244.1.2")
-	err = client.ProbeDataPath(within(t, 2*time.Second), "example.org/probe:1", "cluster.local", func(string) {}, toldNothing(t))
-	wantError(t, err, "cp-1: get http://10.244.1.2:8080: i/o timeout")
+	err = client.ProbeDataPath(within(t, 2*time.Second), dataPath(toldNothing(t)))
+	wantError(t, err, "cp-1: get http://10.244.1.2:8080: i/o timeout (the pod on w-1)")
+	wantError(t, err, "cp-1: pods are not reached by their addresses")
 	if strings.Contains(fmt.Sprint(err), "w-1: get") {
 		t.Errorf("it blames w-1 too: %v", err)
 	}
@@ -136,7 +161,7 @@ func TestProbeSaysWhichNodeHasNoPod(t *testing.T) {
 		setNode(api, n, "", nil)
 	}
 	controllers(api, []string{"cp-1"}, "")
-	err := client.ProbeDataPath(within(t, 2*time.Second), "example.org/probe:1", "cluster.local", func(string) {}, toldNothing(t))
+	err := client.ProbeDataPath(within(t, 2*time.Second), dataPath(toldNothing(t)))
 	wantError(t, err, "1 pods on 2 nodes")
 }
 

@@ -9,6 +9,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 )
@@ -19,6 +20,7 @@ type Workload struct {
 	Namespace, Name, Image string
 	Not                    string   // the node that no pod of it runs on
 	On                     []string // the nodes that its pods may run on; none: any other
+	Lookup                 string   // a name that its pods look up all the time; "" for none
 }
 
 func (w Workload) labels() map[string]string { return map[string]string{"app": w.Name} }
@@ -26,6 +28,11 @@ func (w Workload) labels() map[string]string { return map[string]string{"app": w
 // podSpec is that of the data path's pods, kept off one node, or on some.
 func (w Workload) podSpec() corev1.PodSpec {
 	spec := probePodSpec(w.Image, nil)
+	// Without a request a pod gets the processor last, and a busy node would look like a broken network.
+	spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("50m")}
+	if w.Lookup != "" {
+		spec.Containers[0].Env = []corev1.EnvVar{{Name: "LOOKUP", Value: w.Lookup}}
+	}
 	where := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpNotIn, Values: []string{w.Not}}
 	if len(w.On) > 0 {
 		where.Operator, where.Values = corev1.NodeSelectorOpIn, w.On
@@ -103,17 +110,17 @@ func (c *Client) RemovePod(ctx context.Context, w Workload, name string) error {
 	return c.CoreV1().Pods(w.Namespace).Delete(ctx, name, metav1.DeleteOptions{GracePeriodSeconds: new(int64(0))})
 }
 
-// Withdraw deletes the named workloads with their pods, and waits until they
-// are gone. Those that are not there are no error.
+// Withdraw deletes the named Deployments and all pods of the namespace, and waits
+// until they are gone. Those that are not there are no error.
 func (c *Client) Withdraw(ctx context.Context, namespace string, names ...string) error {
 	now := metav1.DeleteOptions{GracePeriodSeconds: new(int64(0)), PropagationPolicy: new(metav1.DeletePropagationBackground)}
 	for _, name := range names {
 		if err := c.AppsV1().Deployments(namespace).Delete(ctx, name, now); err != nil && !apierrors.IsNotFound(err) {
 			return err
 		}
-		if err := c.CoreV1().Pods(namespace).Delete(ctx, name, now); err != nil && !apierrors.IsNotFound(err) {
-			return err
-		}
+	}
+	if err := c.CoreV1().Pods(namespace).DeleteCollection(ctx, now, metav1.ListOptions{}); err != nil {
+		return err
 	}
 	return wait.PollUntilContextCancel(ctx, probePoll, true, func(ctx context.Context) (bool, error) {
 		list, err := c.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})

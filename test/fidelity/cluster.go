@@ -315,6 +315,7 @@ func objects() []Claim {
 			}
 			return strings.Join(all, " ") + " " + seen(errors.Join(c.Column(ctx, s.Host.Name()), c.FlannelRuns(ctx, names...)))
 		}), "cp-1trueReady cp-2trueReady cp-3trueReady w-1falseReady done"},
+		namesResolve(),
 		{"one scheduler and one controller-manager lead", []string{"GET"}, in(func(ctx context.Context, _ *Scene, c *kube.Client) string {
 			leaders, err := c.Leaders(ctx)
 			return fmt.Sprint(len(leaders), " ", seen(err))

@@ -23,6 +23,8 @@ var kinds = map[string]kind{
 	"configmaps":           {"ConfigMap", "v1", true},
 	"services":             {"Service", "v1", true},
 	"serviceaccounts":      {"ServiceAccount", "v1", true},
+	"events":               {"Event", "v1", true},
+	"networkpolicies":      {"NetworkPolicy", "networking.k8s.io/v1", true},
 	"daemonsets":           {"DaemonSet", "apps/v1", true},
 	"deployments":          {"Deployment", "apps/v1", true},
 	"leases":               {"Lease", "coordination.k8s.io/v1", true},

@@ -208,7 +208,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	verb, at, answered := s.serve(w, r)
 	s.mu.Unlock()
-	if answered && s.React != nil && r.Method != http.MethodGet {
+	if answered && s.React != nil && r.Method != http.MethodGet && r.URL.Query().Get("dryRun") == "" {
 		s.React(verb, at.resource, at.namespace, at.name)
 	}
 }

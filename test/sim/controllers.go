@@ -93,6 +93,9 @@ func control(api *kubeapi.Server) {
 		if resource == "deployments" || resource == "pods" || resource == "poddisruptionbudgets" {
 			countDisruptions(api, namespace)
 		}
+		if resource == "daemonsets" && namespace == metav1.NamespaceSystem || resource == "nodes" && verb == "DELETE" {
+			runDaemons(api)
+		}
 		if verb != "POST" {
 			return
 		}

@@ -367,6 +367,9 @@ func (h *Host) route(ip, port string) (*Host, *bufconn.Listener, error) {
 	if ip == h.w.vip && h.w.Outside != nil {
 		return h.w.Outside.lead(h)
 	}
+	if port == "53" {
+		return h.nameServer(ip)
+	}
 	if strings.HasPrefix(ip, "10.244.") && port == "8080" {
 		return h, h.server("pod", func(p *bufconn.Listener) {
 			h.serveHTTP(p, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "ok") }), nil)

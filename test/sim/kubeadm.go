@@ -89,6 +89,7 @@ func (h *Host) register() {
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 		node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: h.address}, {Type: corev1.NodeHostName, Address: h.name}}
 		h.w.API.Set("nodes", "", h.name, node)
+		runDaemons(h.w.API)
 	}
 	h.reportKubelet()
 	if h.Bridge == "" { // else flannel goes on with what is there
@@ -247,10 +248,7 @@ func (h *Host) Addon(config, name string) error {
 		h.w.API.Set("daemonsets", "kube-system", name, proxy)
 		h.store(name, "config.conf", config, "KubeProxyConfiguration")
 	} else {
-		dns := appsv1.Deployment{Status: appsv1.DeploymentStatus{UpdatedReplicas: 1, AvailableReplicas: 1}}
-		dns.Spec.Template.Spec = pods
-		h.w.API.Set("deployments", "kube-system", name, dns)
-		h.w.API.Set("configmaps", "kube-system", name, corev1.ConfigMap{})
+		installCoreDNS(h.w.API, pods)
 	}
 	return nil
 }

@@ -35,6 +35,10 @@ type World struct {
 	Exposed int
 	// MayLeave are the names of voters that may be removed.
 	MayLeave []string
+	// SharedDNS names the node that answers all lookups while the DNS Service does not prefer the client's.
+	SharedDNS string
+	// PodsCut names nodes whose pods do not reach each other.
+	PodsCut []string
 	// Strangers answer who are none of the hosts, by their addresses with ports.
 	Strangers map[string]Stranger
 	// SnapshotObjects has snapshots hold what a restore onto other hosts reads.

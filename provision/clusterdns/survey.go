@@ -1,0 +1,92 @@
+package clusterdns
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+// maxPeers is how many other nodes each node asks. Larger clusters form a ring.
+const maxPeers = 8
+
+// Host is a node to ask from.
+type Host struct {
+	Name string
+	kube.Dialer
+}
+
+// Survey looks name up from each host: at the Service, and at the DNS pods of
+// other hosts. That tests kube-proxy, CoreDNS and the pod network, and creates
+// nothing. Lookups run at once; one that outlasts ctx has failed.
+func (s *Servers) Survey(ctx context.Context, hosts []Host, name string) *Report {
+	r := &Report{Service: s.ServiceIP, PrefersSameNode: s.sameNode, Nodes: make([]Node, len(hosts))}
+	var all sync.WaitGroup
+	for i, h := range hosts {
+		n := &r.Nodes[i]
+		n.Name, n.Pod, n.PodErr = h.Name, s.pods[h.Name].name, s.pods[h.Name].trouble
+		all.Go(func() { s.resolve(ctx, h, name, n) })
+		n.Peers = s.peers(hosts, i)
+		if len(n.Peers) > maxPeers {
+			n.Peers, r.Limit = n.Peers[:maxPeers], fmt.Sprintf("each node asked the next %d, in a ring", maxPeers)
+		}
+		for j := range n.Peers {
+			all.Go(func() { s.reach(ctx, h, name, &n.Peers[j]) })
+		}
+	}
+	all.Wait()
+	if s.policy != "" {
+		r.Limit = "no node asked another: NetworkPolicy kube-system/" + s.policy + " guards the DNS pods"
+	}
+	return r
+}
+
+// peers are the other hosts with a ready pod, starting after hosts[i].
+func (s *Servers) peers(hosts []Host, i int) []Peer {
+	if s.policy != "" { // it may admit pods and deny hosts
+		return nil
+	}
+	var peers []Peer
+	for _, h := range slices.Concat(hosts[i+1:], hosts[:i]) {
+		if s.readyOn(h.Name) {
+			peers = append(peers, Peer{Name: h.Name})
+		}
+	}
+	return peers
+}
+
+// resolve asks where the node's pods ask.
+func (s *Servers) resolve(ctx context.Context, h Host, name string, n *Node) {
+	if s.policy != "" && !(s.sameNode && s.readyOn(h.Name)) {
+		return
+	}
+	began := time.Now()
+	err := Lookup(ctx, h, s.ServiceIP, name)
+	// A host without a default route reaches no Service, although its pods do.
+	// sshd gives the reason only as text.
+	if err != nil && strings.Contains(strings.ToLower(err.Error()), syscall.ENETUNREACH.Error()) {
+		if !s.readyOn(h.Name) {
+			return
+		}
+		err = Lookup(ctx, h, s.pods[h.Name].ip, name)
+	}
+	if err != nil {
+		n.Err = err.Error()
+		return
+	}
+	n.Took = new(units.Seconds(time.Since(began)))
+}
+
+// reach asks a peer's pod. A bad answer is that node's own problem, not the path's.
+func (s *Servers) reach(ctx context.Context, h Host, name string, p *Peer) {
+	if err := Lookup(ctx, h, s.pods[p.Name].ip, name); errors.Is(err, errNoConnection) {
+		p.Err = err.Error()
+	}
+}
