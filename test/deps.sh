@@ -24,6 +24,10 @@ of_tests() {
 }
 of_lab() {
 	need vagrant /usr/bin/vagrant
+	# For the programs that look names up as glibc and musl do.
+	need gcc /usr/bin/gcc
+	need libc6-dev /usr/include/netdb.h
+	need musl-tools /usr/bin/musl-gcc
 	# Of virtual machines the provider is the user's to install.
 	[ "${HA_INSTALL_LAB_PROVIDER:-lxc}" = lxc ] || return 0
 	need lxc /usr/bin/lxc-start

@@ -49,6 +49,12 @@ func drills(t *testing.T) {
 		} else {
 			t.Logf("%-18s pods: %d requests, none failed; a new one ran after %s, a deleted one's successor after %s", s.Scenario, w.Requests, w.Scheduled, w.Replaced)
 		}
+		for _, l := range s.Lookups {
+			t.Logf("%-18s lookups: %+v", s.Scenario, l)
+		}
+		if len(s.Lookups) < 3 || s.Lookups[0].From != drill.FromPod {
+			t.Errorf("%s: want lookups from a pod on each other node", s.Scenario)
+		}
 		switch s.Scenario {
 		case "etcd", "master", "balancer":
 			if s.Moved == 0 {
@@ -107,7 +113,7 @@ func drillWithPower(t *testing.T) {
 	}
 	// A host without power says nothing any more: no connection of its is closed.
 	const off = `pid=$(lxc-info --name "$name" --pid --no-humanize)
-for to in INPUT OUTPUT; do nsenter --target "$pid" --net iptables --wait --insert "$to" --jump DROP; done
+for to in INPUT OUTPUT; do nsenter --target "$pid" --net iptables --wait --table mangle --insert "$to" --jump DROP; done
 exec lxc-stop --kill --name "$name"
 `
 	const on = `exec lxc-start --daemon --name "$name"
@@ -151,7 +157,7 @@ func lookAtDrill(t *testing.T, file string, r drill.Report) {
 // marksOfDrill prints what an injection has left on a host.
 const marksOfDrill = `ls -d /run/ha-install-drill 2>/dev/null
 systemctl is-active --quiet ha-drill.service && echo its unit runs
-command -v iptables >/dev/null && iptables -S | grep HA-INSTALL-DRILL
+command -v iptables >/dev/null && iptables-save | grep HA-INSTALL-DRILL
 for u in kubelet haproxy keepalived; do
 	p=$(systemctl show -p MainPID --value $u.service); [ "${p:-0}" != 0 ] && grep -q '^State:.T' /proc/$p/status && echo "$u is frozen"
 	[ "$(systemctl is-enabled $u.service 2>/dev/null)" = enabled ] && ! systemctl is-active --quiet $u.service && echo "$u does not run"

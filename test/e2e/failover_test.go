@@ -93,15 +93,24 @@ func (ps probes) readBack(t *testing.T, what string) []probe.Report {
 	return reports
 }
 
-// powerOffMasters pulls the plug of each master in turn, while both probes write, and
-// puts it back.
+// powerOffMasters pulls the plug of a worker and of each master in turn, while both
+// probes write and pods look names up, and puts it back.
 func powerOffMasters(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
 	kubeconfig := kubeconfigOf(t, path)
 	ids := memberIDs(t, masters)
+	names := startLookups(t)
+	t.Run("w-1", func(t *testing.T) {
+		defer names.watch(t, "power off w-1", "w-1")()
+		power(t, "w-1", false)
+		names.await(t, 100, "w-1")
+		power(t, "w-1", true)
+		awaitFaultless(t, path, 4*time.Minute)
+	})
 	for _, host := range masters {
 		t.Run(host, func(t *testing.T) {
+			defer names.watch(t, "power off "+host, host)()
 			s, _ := statusOf(t, path)
 			what := "power off " + host
 			if s.Quorum.Leader == host {

@@ -238,8 +238,11 @@ func statusAlarm(t *testing.T, path string) {
 // statusNoAPI ends all API servers, and keeps the kubelets from starting new
 // ones. The votes are seen all the same, and what else runs.
 func statusNoAPI(t *testing.T, path string) {
+	names := startLookups(t)
+	defer names.watch(t, "all API servers stopped")()
 	frozenKubelets(t, masters...)
 	signal(t, "KILL", "^kube-apiserver --", masters...)
+	names.await(t, 100)
 	promptStatus(t, path, func(s status, r result) (wrong []string) {
 		if r.code != 10 || s.State != "DEGRADED" || s.Quorum.State != "PASS" || s.Quorum.Numbers.Healthy != 3 {
 			wrong = append(wrong, fmt.Sprintf("exit %d, %s, quorum %s %+v", r.code, s.State, s.Quorum.State, s.Quorum.Numbers))

@@ -43,13 +43,17 @@ func upgradeUnnoticed(t *testing.T) {
 	t.Run("plan", func(t *testing.T) { planOfUpgrade(t, after) })
 	ids, certificates := memberIDs(t, masters), leavesOf(t, masters)
 	kubeconfig := kubeconfigOf(t, before)
+	const what = "upgrade from " + lab.OlderVersion + " to " + lab.DefaultVersion
+	names := startLookups(t)
+	judgeLookups := names.watch(t, what)
 	crew := startCrew(t, kubeconfig)
 	ps := startProbes(t, kubeconfig, asTheyAre)
 	upgrade, allEqual := inTurnLast(t, "upgrade", "--yes", "-o", "json", after)
 	killedInAMastersTurn(t, upgrade...)
 	allEqual()
 	r := ha(t, upgrade...)
-	const what = "upgrade from " + lab.OlderVersion + " to " + lab.DefaultVersion
+	judgeLookups()
+	names.stop(t)
 	ps.unnoticed(t, what)
 	crew.end(t, what)
 	r.want(t, 0)
