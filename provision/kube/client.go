@@ -52,7 +52,8 @@ func NewClient(d Dialer, address string, kubeconfig []byte, before func(context.
 	config.QPS, config.Burst = 50, 100
 	config.UserAgent = "ha-install"
 	if d != nil {
-		config.Dial = d.DialContext
+		// Without a Proxy, client-go takes HTTPS_PROXY and dials that through the tunnel.
+		config.Dial, config.Proxy = d.DialContext, http.ProxyURL(nil)
 	}
 	if before != nil {
 		config.Wrap(func(next http.RoundTripper) http.RoundTripper { return guarded{next, before} })

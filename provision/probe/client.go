@@ -16,6 +16,7 @@ func newClient(config Config) (kubernetes.Interface, error) {
 	rc := rest.CopyConfig(config.REST)
 	rc.QPS = -1 // the probe keeps its own rate
 	rc.UserAgent = "ha-install-probe"
+	rc.Proxy = http.ProxyURL(nil) // it measures the endpoint, often through a tunnel: HTTPS_PROXY does not apply
 	switch config.Kind {
 	case LongLived:
 		client, err := kubernetes.NewForConfig(rc)
