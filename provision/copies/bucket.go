@@ -215,7 +215,8 @@ func (b *bucket) send(ctx context.Context, from, dir string, parts []string, che
 }
 
 // upload sends a part, a large one in pieces; the storage compares each piece
-// with its sum.
+// with its sum. A bucket with Object Lock demands a sum, and Content-MD5 is the one
+// that old and new servers both know.
 func (b *bucket) upload(ctx context.Context, from, dir, part string) error {
 	src, size, err := opened(from, part)
 	if err != nil {
@@ -226,7 +227,7 @@ func (b *bucket) upload(ctx context.Context, from, dir, part string) error {
 	// Pieces that a killed run left are kept, and paid for, unseen. Who may not
 	// ask for that may still send.
 	_ = b.client.RemoveIncompleteUpload(ctx, b.name, key)
-	_, err = b.client.PutObject(ctx, b.name, key, src, size, minio.PutObjectOptions{ContentType: "application/octet-stream"})
+	_, err = b.client.PutObject(ctx, b.name, key, src, size, minio.PutObjectOptions{ContentType: "application/octet-stream", SendContentMd5: true})
 	return b.explain(err)
 }
 

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/test/s3server"
@@ -35,6 +37,26 @@ func TestS3(t *testing.T) {
 		}
 		if found, err := p.List(bg, "prod"); err != nil || len(found) != 1 {
 			t.Errorf("%v, %v", found, err)
+		}
+	})
+	t.Run("Object Lock", func(t *testing.T) {
+		c := s3At(s, "s3://locked")
+		c.Endpoint = s.Locked(t, "locked")
+		roundTrip(t, opens(t, c), 20<<20)
+		kept := 0 // of the copy that roundTrip has removed
+		for o := range s.Client.ListObjects(bg, "locked", minio.ListObjectsOptions{Prefix: "prod/" + backup.Name(aday), Recursive: true, WithVersions: true}) {
+			if o.Err != nil {
+				t.Fatal(o.Err)
+			}
+			if !o.IsDeleteMarker {
+				kept++
+				if s.Client.RemoveObject(bg, "locked", o.Key, minio.RemoveObjectOptions{VersionID: o.VersionID}) == nil {
+					t.Errorf("%s was not locked", o.Key)
+				}
+			}
+		}
+		if kept == 0 {
+			t.Error("no version of the removed copy is left")
 		}
 	})
 	t.Run("no such bucket", func(t *testing.T) {

@@ -37,6 +37,8 @@ type Server struct {
 	CredentialsFile string
 	AccessKey       string
 	SecretKey       string
+	Client          *minio.Client // of the owner
+	transport       *http.Transport
 	line            *line
 }
 
@@ -56,14 +58,14 @@ func NewAt(t testing.TB, address, bucket string) *Server {
 	s := &Server{AccessKey: "tester", SecretKey: "not-a-secret-of-anybody", CAFile: filepath.Join(dir, "ca.crt"), CredentialsFile: filepath.Join(dir, "credentials")}
 	write(t, s.CredentialsFile, fmt.Sprintf("[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n", s.AccessKey, s.SecretKey))
 	certificate(t, address, s.CAFile, filepath.Join(dir, "tls.key"))
-	for _, d := range []string{"objects", "meta"} {
+	for _, d := range []string{"objects", "meta", "versions"} {
 		if err := os.Mkdir(filepath.Join(dir, d), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	behind := free(t)
 	cmd := exec.Command(binary, "--port", behind, "--cert", s.CAFile, "--key", filepath.Join(dir, "tls.key"), "--quiet",
-		"posix", "--sidecar", filepath.Join(dir, "meta"), filepath.Join(dir, "objects"))
+		"posix", "--versioning-dir", filepath.Join(dir, "versions"), "--sidecar", filepath.Join(dir, "meta"), filepath.Join(dir, "objects"))
 	cmd.Env = append(os.Environ(), "ROOT_ACCESS_KEY_ID="+s.AccessKey, "ROOT_SECRET_ACCESS_KEY="+s.SecretKey)
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
@@ -96,16 +98,17 @@ func (s *Server) makeBucket(t testing.TB, name string) {
 	}
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(ca)
-	c, err := minio.New(s.line.l.Addr().String(), &minio.Options{
+	s.transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}}
+	s.Client, err = minio.New(s.line.l.Addr().String(), &minio.Options{
 		Creds: credentials.NewStaticV4(s.AccessKey, s.SecretKey, ""), Secure: true, Region: "us-east-1",
-		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}}, MaxRetries: 1,
+		Transport: s.transport, MaxRetries: 1,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	deadline := time.Now().Add(30 * time.Second)
 	for {
-		if err = c.MakeBucket(t.Context(), name, minio.MakeBucketOptions{}); err == nil {
+		if err = s.Client.MakeBucket(t.Context(), name, minio.MakeBucketOptions{}); err == nil {
 			return
 		}
 		if time.Now().After(deadline) {
