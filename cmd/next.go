@@ -39,6 +39,8 @@ func whatNext(err error) string {
 		return "mend what is named, or list it in spec.preflight.ignoreErrors, then run the same command again; nothing was changed"
 	case errors.As(err, &auth):
 		return "name a key that the host accepts in spec.ssh.identityFiles, or load it into the SSH agent"
+	case errors.Is(err, host.ErrPenalized):
+		return host.PenaltyRemedy
 	case errors.As(err, &away) && away.Run != "":
 		return away.Run
 	case errors.As(err, &unreachable):

@@ -27,6 +27,7 @@ func TestErrorsSayWhatNext(t *testing.T) {
 		{"a host key does, too", &provision.UnreachableError{Err: &host.HostKeyError{}}, ""},
 		{"what preflight found", in(&preflight.Failure{}), "ignoreErrors"},
 		{"no key was accepted", &provision.UnreachableError{Err: &host.AuthError{}}, "identityFiles"},
+		{"a penalty is no death", &provision.UnreachableError{Err: &host.UnreachableError{Err: host.ErrPenalized}, Run: "replace it"}, "PerSourcePenaltyExemptList"},
 		{"a host that does not answer", &provision.UnreachableError{Err: &host.UnreachableError{Err: errors.New("x")}}, "firewall"},
 		{"a full disk", in(&host.NoSpaceError{}), "make room"},
 		{"kubeadm", in(&kube.StepError{}), "/var/lib/ha-install/steps"},

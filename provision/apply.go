@@ -60,7 +60,7 @@ func ApplyPlan(ctx context.Context, s *Site, agreed *Plan, run *phase.Runner) er
 		return err
 	}
 	defer a.close()
-	if err := a.schedulable(); err != nil {
+	if err := a.schedulable(ctx); err != nil {
 		return err
 	}
 	return s.operate(ctx, "apply", run, func(ctx context.Context) error {

@@ -1,11 +1,13 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -43,9 +45,9 @@ func (e *AliveError) Error() string {
 		e.Host, what, strings.Join(e.Seen, "; "), others)
 }
 
-// masterPorts are what listens on a master: SSH, etcd for clients and for its
+// masterPorts are what listens on a master besides SSH: etcd for clients and for its
 // peers, the API server, the kubelet.
-var masterPorts = []string{"22", "2379", "2380", apiPort, kubeletPort}
+var masterPorts = []string{"2379", "2380", apiPort, kubeletPort}
 
 const (
 	knock      = 2 * time.Second // how long an answer from a port is waited for
@@ -245,15 +247,13 @@ func (s *search) knock(ctx context.Context, lost inventory.Host) []string {
 			}
 		})
 	}
-	if ssh := s.Cluster.EffectiveSSH(lost); s.Operator != nil && ssh.Bastion == nil {
-		port := "22"
-		if ssh.Port != 0 {
-			port = fmt.Sprint(ssh.Port)
-		}
-		try("this machine", s.Operator, lost.Address, port)
+	sshd := s.sshdOf(ctx, lost)
+	sshPort := strconv.Itoa(sshd.port)
+	if sshd.address != "" {
+		try("this machine", s.Operator, sshd.address, sshPort)
 	}
 	_ = s.onAll(ctx, s.connected(s.Cluster.Spec.Hosts), func(_ context.Context, ih inventory.Host, h host.Host) error {
-		for _, port := range masterPorts {
+		for _, port := range append([]string{sshPort}, masterPorts...) {
 			try(ih.Name, h, lost.IP().String(), port)
 		}
 		return nil
@@ -261,6 +261,33 @@ func (s *search) knock(ctx context.Context, lost inventory.Host) []string {
 	all.Wait()
 	slices.Sort(seen)
 	return seen
+}
+
+// sshEndpoint is where a host's sshd listens.
+type sshEndpoint struct {
+	address string // for this machine; "" when it does not reach the host directly
+	port    int
+}
+
+// sshdOf asks the inventory and, on an operator's machine, its ssh configuration.
+func (s *Site) sshdOf(ctx context.Context, ih inventory.Host) sshEndpoint {
+	given := s.Cluster.EffectiveSSH(ih)
+	at := sshEndpoint{port: cmp.Or(given.Port, 22)}
+	if s.Operator == nil {
+		return at
+	}
+	config, err := host.ConfigFor(ctx, s.Cluster, ih, s.BaseDir)
+	if err == nil { // else the inventory has to do: a lost host needs no login
+		at.port = config.Port
+	}
+	switch {
+	case given.Bastion != nil, config.Bastion != nil:
+	case config.Address == ih.IP().String():
+		at.address = config.Address
+	default: // another HostName may be a port forwarder, which answers for a dead host, too
+		at.address = ih.Address
+	}
+	return at
 }
 
 // isOpen is the answer of a port on which something listens.

@@ -1,7 +1,6 @@
 package provision
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -156,8 +155,8 @@ func (d *drilling) facts(ctx context.Context) (drill.Facts, error) {
 }
 
 // place is what an injection has to know of its host.
-func (d *drilling) place(victim inventory.Host) drill.Place {
-	p := drill.Place{VIP: d.Cluster.Spec.LoadBalancer.VIP, SSHPort: cmp.Or(d.Cluster.EffectiveSSH(victim).Port, 22)}
+func (d *drilling) place(ctx context.Context, victim inventory.Host) drill.Place {
+	p := drill.Place{VIP: d.Cluster.Spec.LoadBalancer.VIP, SSHPort: d.sshdOf(ctx, victim).port}
 	for _, ih := range d.Cluster.Spec.Hosts {
 		if ih.Name == victim.Name {
 			continue

@@ -141,7 +141,7 @@ func (d *drilling) strike(ctx context.Context, sc drill.Scenario, victim invento
 	if err != nil {
 		return nil, err
 	}
-	if _, err := h.Run(ctx, host.Command{Argv: drill.StartCommand(host.LockDir, sc.Arguments(d.place(victim))...)}); err != nil {
+	if _, err := h.Run(ctx, host.Command{Argv: drill.StartCommand(host.LockDir, sc.Arguments(d.place(ctx, victim))...)}); err != nil {
 		// It may have begun, and its answer was lost.
 		return nil, errors.Join(fmt.Errorf("%s did not fail: %w", sc.Name, err), ignoreLost(d.end(ctx, h)))
 	}

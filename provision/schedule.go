@@ -19,14 +19,14 @@ import (
 
 // ScheduleBackups has the masters back etcd up by themselves, as the inventory says.
 func ScheduleBackups() Chore {
-	return Chore{"backup schedule", func(_ context.Context, c *chore) ([]phase.Stage, error) {
+	return Chore{"backup schedule", func(ctx context.Context, c *chore) ([]phase.Stage, error) {
 		if c.Cluster.Spec.Backup.Schedule == "" {
 			return nil, &ConflictError{
 				What: "the inventory does not say how often backups are to be made", Why: "spec.backup.schedule is not set",
 				Run: "set it, for example to 6h, and the same command again; --off takes the timers away",
 			}
 		}
-		return c.scheduling(), c.schedulable()
+		return c.scheduling(), c.schedulable(ctx)
 	}}
 }
 
@@ -126,7 +126,7 @@ func (a *apply) schedule(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return nil, err
 			}
-			keys, err := a.copyKeys()
+			keys, err := a.copyKeys(ctx)
 			if err != nil {
 				return nil, err
 			}
@@ -188,7 +188,7 @@ func (a *apply) scheduleFiles(ctx context.Context, ih inventory.Host) (host.Host
 	if err != nil {
 		return nil, nil, err
 	}
-	keys, err := a.copyKeys()
+	keys, err := a.copyKeys(ctx)
 	if err != nil {
 		return nil, nil, err
 	}

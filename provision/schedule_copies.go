@@ -17,7 +17,7 @@ import (
 
 // copyKeys are what masters need for the places of the inventory, read on this machine;
 // what cannot work on a master is refused.
-func (s *Site) copyKeys() ([]templates.CopyKeys, error) {
+func (s *Site) copyKeys(ctx context.Context) ([]templates.CopyKeys, error) {
 	b := s.Cluster.Spec.Backup
 	keys := make([]templates.CopyKeys, len(b.Copies))
 	for i, c := range b.Copies {
@@ -31,7 +31,7 @@ func (s *Site) copyKeys() ([]templates.CopyKeys, error) {
 		k := &keys[i]
 		switch at.Scheme {
 		case inventory.CopySFTP:
-			config, err := copies.ServerConfig(c, s.BaseDir)
+			config, err := copies.ServerConfig(ctx, c, s.BaseDir)
 			if err != nil {
 				return nil, err
 			}
@@ -51,11 +51,11 @@ func (s *Site) copyKeys() ([]templates.CopyKeys, error) {
 
 // schedulable refuses, before anything else, what would fail at the end: keys for
 // masters that this machine does not have.
-func (s *Site) schedulable() error {
+func (s *Site) schedulable(ctx context.Context) error {
 	if s.Cluster.Spec.Backup.Schedule == "" {
 		return nil
 	}
-	_, err := s.copyKeys()
+	_, err := s.copyKeys(ctx)
 	return err
 }
 

@@ -50,7 +50,7 @@ func backedUpEvery(c *inventory.Cluster, every string) *inventory.Cluster {
 func unscheduled(w *sim.World, c *inventory.Cluster) string {
 	var bad []string
 	site := &Site{Cluster: c}
-	keys, err := site.copyKeys()
+	keys, err := site.copyKeys(context.Background())
 	if err != nil {
 		return err.Error()
 	}

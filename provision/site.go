@@ -70,7 +70,7 @@ type Dial func(ctx context.Context, c *inventory.Cluster, h inventory.Host, base
 
 // SSH is the Dial that the program uses.
 func SSH(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (host.Host, error) {
-	config, err := host.ConfigFor(c, h, baseDir)
+	config, err := host.ConfigFor(ctx, c, h, baseDir)
 	if err != nil {
 		return nil, err
 	}

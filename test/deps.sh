@@ -21,6 +21,19 @@ of_tests() {
 	need sudo /usr/bin/sudo
 	need strace /usr/bin/strace
 	need util-linux /usr/bin/nsenter
+	recent_sshd
+}
+# PerSourcePenalties came with OpenSSH 9.8, after Debian 12 and Ubuntu 24.04. Without such
+# an sshd the tests replay its answer.
+recent_sshd() {
+	prefix=${HA_INSTALL_CACHE:-$HOME/.cache/ha-install}/openssh
+	if [ -x "$prefix/bin/sshd" ] || /usr/sbin/sshd -G -f /dev/null -o PerSourcePenalties=yes >/dev/null 2>&1; then
+		return 0
+	elif command -v micromamba >/dev/null; then
+		micromamba create -q -y -p "$prefix" -c conda-forge 'openssh>=9.8' >/dev/null
+	else
+		echo "no OpenSSH 9.8 and no micromamba to get it: its penalties are tested against a replay" >&2
+	fi
 }
 of_lab() {
 	need vagrant /usr/bin/vagrant

@@ -57,7 +57,7 @@ func Open(ctx context.Context, c inventory.BackupCopy, baseDir string) (*Place, 
 	p := &Place{name: c.To, explain: func(err error) error { return err }, end: func() {}}
 	switch at.Scheme {
 	case inventory.CopySFTP:
-		config, err := ServerConfig(c, baseDir)
+		config, err := ServerConfig(ctx, c, baseDir)
 		if err != nil {
 			return nil, err
 		}
@@ -73,7 +73,7 @@ func Open(ctx context.Context, c inventory.BackupCopy, baseDir string) (*Place, 
 }
 
 // ServerConfig says how an SFTP server is reached from this machine.
-func ServerConfig(c inventory.BackupCopy, baseDir string) (host.Config, error) {
+func ServerConfig(ctx context.Context, c inventory.BackupCopy, baseDir string) (host.Config, error) {
 	at, err := c.Place()
 	if err != nil {
 		return host.Config{}, fmt.Errorf("%s: %w", c.To, err)
@@ -81,7 +81,7 @@ func ServerConfig(c inventory.BackupCopy, baseDir string) (host.Config, error) {
 	ssh := c.SSH
 	ssh.User, ssh.Port = at.User, at.Port
 	// nothing of the cluster's own hosts: this machine is none of them
-	return host.ConfigFor(&inventory.Cluster{}, inventory.Host{Name: c.To, Address: at.Host, SSH: ssh}, baseDir)
+	return host.ConfigFor(ctx, &inventory.Cluster{}, inventory.Host{Name: c.To, Address: at.Host, SSH: ssh}, baseDir)
 }
 
 // OnServer is a place on an SFTP server that is reached as config says.

@@ -328,7 +328,7 @@ func TestSFTPDiskHangs(t *testing.T) {
 	t.Parallel()
 	s := sshd.New(t, sshd.Options{Room: 200_000, Hangs: true})
 	c := sftpAt(t, s, t.TempDir())
-	config, err := ServerConfig(c, "")
+	config, err := ServerConfig(bg, c, "")
 	if err != nil {
 		t.Fatal(err)
 	}

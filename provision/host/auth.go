@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"slices"
 
 	"golang.org/x/crypto/ssh"
@@ -16,21 +15,30 @@ import (
 // identities are the keys to offer to a host, in order, and the story of how
 // they were found, for the error when none is accepted.
 type identities struct {
-	signers []ssh.Signer
-	tried   []string
-	skipped []string
-	close   func()
+	keys         []offer
+	certificates []string // files; each is offered before its key
+	skipped      []string
+	close        func()
 }
 
-// loadIdentities gathers keys as ssh does: identity files first (through the
+// offer is a key, and its name in errors.
+type offer struct {
+	signer ssh.Signer
+	name   string
+}
+
+func (o offer) fingerprint() string { return ssh.FingerprintSHA256(o.signer.PublicKey()) }
+
+// loadIdentities gathers keys: identity files first (through the
 // agent where it holds the same key), then the agent's others.
 func loadIdentities(cfg Config) (*identities, error) {
-	ids := &identities{close: func() {}}
+	ids := &identities{close: func() {}, certificates: slices.Clone(cfg.Certificates)}
 	held, err := ids.openAgent(cfg)
 	if err != nil {
 		return nil, err
 	}
 	for _, f := range cfg.IdentityFiles {
+		ids.certificates = append(ids.certificates, f.Path+"-cert.pub")
 		if err := ids.addFile(f, &held); err != nil {
 			ids.close()
 			return nil, fmt.Errorf("%s: identity file: %w", cfg.Name, err)
@@ -66,7 +74,7 @@ func (ids *identities) openAgent(cfg Config) ([]ssh.Signer, error) {
 }
 
 func (ids *identities) addFile(f Identity, held *[]ssh.Signer) error {
-	raw, err := os.ReadFile(f.Path)
+	raw, err := readKey(f.Path)
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return ids.addPublic(f, held, err)
@@ -85,7 +93,7 @@ func (ids *identities) addFile(f Identity, held *[]ssh.Signer) error {
 		ids.skipped = append(ids.skipped, f.Path+" (a public key, which the agent does not hold)")
 		return nil
 	}
-	signer, err := ssh.ParsePrivateKey(raw)
+	signer, err := parsePrivate(raw)
 	var locked *ssh.PassphraseMissingError
 	switch {
 	case errors.As(err, &locked):
@@ -104,11 +112,6 @@ func (ids *identities) addFile(f Identity, held *[]ssh.Signer) error {
 	case err != nil:
 		ids.skipped = append(ids.skipped, fmt.Sprintf("%s (%v)", f.Path, err))
 		return nil
-	}
-	if cert, ok := readPublic(f.Path + "-cert.pub").(*ssh.Certificate); ok {
-		if cs, err := ssh.NewCertSigner(cert, signer); err == nil {
-			ids.add(cs, f.Path+"-cert.pub")
-		}
 	}
 	take(held, signer.PublicKey())
 	ids.add(signer, f.Path)
@@ -129,9 +132,21 @@ func (ids *identities) addPublic(f Identity, held *[]ssh.Signer, missing error) 
 	return nil
 }
 
-func (ids *identities) add(s ssh.Signer, what string) {
-	ids.signers = append(ids.signers, s)
-	ids.tried = append(ids.tried, what)
+// add offers a key after its certificates, and nothing twice: sshd counts every offer.
+func (ids *identities) add(s ssh.Signer, name string) {
+	var offers []offer
+	for _, file := range ids.certificates {
+		if cert, ok := readPublic(file).(*ssh.Certificate); ok {
+			if certified, err := ssh.NewCertSigner(cert, s); err == nil { // else it is another key's
+				offers = append(offers, offer{certified, file})
+			}
+		}
+	}
+	for _, o := range append(offers, offer{s, name}) {
+		if !slices.ContainsFunc(ids.keys, func(k offer) bool { return k.fingerprint() == o.fingerprint() }) {
+			ids.keys = append(ids.keys, o)
+		}
+	}
 }
 
 // take removes the agent's signer for a key from held and returns it.
@@ -151,7 +166,7 @@ func take(held *[]ssh.Signer, pub ssh.PublicKey) ssh.Signer {
 }
 
 func readPublic(path string) ssh.PublicKey {
-	raw, err := os.ReadFile(path)
+	raw, err := readKey(path)
 	if err != nil {
 		return nil
 	}

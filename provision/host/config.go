@@ -1,13 +1,16 @@
 package host
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/sshconfig"
 )
 
 // Config says how one host is reached and who to be there. ConfigFor makes it.
@@ -19,6 +22,7 @@ type Config struct {
 	// IdentityFiles are private keys. Those of the inventory must be there;
 	// ssh's defaults may be missing.
 	IdentityFiles []Identity
+	Certificates  []string // of these keys or the agent's, besides KEY-cert.pub
 	// IdentitiesOnly keeps agent keys that are not among IdentityFiles from being offered.
 	IdentitiesOnly bool
 	AgentSocket    string   // "" for no agent
@@ -63,6 +67,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+func (c Config) hostPort() string { return net.JoinHostPort(c.Address, strconv.Itoa(c.Port)) }
+
 func (c Config) sudo() bool {
 	if c.Sudo != nil {
 		return *c.Sudo && c.User != "root"
@@ -74,17 +80,18 @@ func (c Config) sudo() bool {
 // section, the inventory's defaults, ~/.ssh/config and /etc/ssh/ssh_config as
 // ssh reads them for the host's address, and ssh's defaults. Relative paths of
 // the inventory start at baseDir.
-func ConfigFor(c *inventory.Cluster, h inventory.Host, baseDir string) (Config, error) {
+func ConfigFor(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (Config, error) {
 	s, err := loadSettings()
 	if err != nil {
 		return Config{}, fmt.Errorf("%s: %w", h.Name, err)
 	}
-	return s.configFor(c, h, baseDir)
+	return s.configFor(ctx, c, h, baseDir)
 }
 
-func (s *settings) configFor(c *inventory.Cluster, h inventory.Host, baseDir string) (Config, error) {
+func (s *settings) configFor(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (Config, error) {
 	in := c.EffectiveSSH(h)
-	cfg, err := s.config(h.Name, target{address: h.Address, port: in.Port, user: in.User}, 0)
+	direct := h.SSH.Bastion != nil && h.SSH.Bastion.Address == inventory.NoBastion
+	cfg, err := s.config(ctx, h.Name, target{address: h.Address, port: in.Port, user: in.User}, "root", route{given: direct || in.Bastion != nil})
 	if err != nil {
 		return Config{}, fmt.Errorf("%s: %w", h.Name, err)
 	}
@@ -101,10 +108,8 @@ func (s *settings) configFor(c *inventory.Cluster, h inventory.Host, baseDir str
 		cfg.HostKeyAlias = ""
 	}
 	cfg.HostKeys = in.HostKeys
-	if direct := h.SSH.Bastion; direct != nil && direct.Address == inventory.NoBastion {
-		cfg.Bastion = nil
-	} else if b := in.Bastion; b != nil {
-		if cfg.Bastion, err = s.bastion(b, cfg, in, baseDir); err != nil {
+	if b := in.Bastion; b != nil && !direct {
+		if cfg.Bastion, err = s.bastion(ctx, b, cfg, in, baseDir); err != nil {
 			return Config{}, fmt.Errorf("%s: %w", h.Name, err)
 		}
 	} else {
@@ -114,18 +119,15 @@ func (s *settings) configFor(c *inventory.Cluster, h inventory.Host, baseDir str
 			}
 		}
 	}
-	return cfg.withDefaults(), nil
+	return cfg, nil
 }
 
 // bastion is the inventory's jump host; what it does not say is taken from
 // ssh's configuration, then from the host's own settings.
-func (s *settings) bastion(b *inventory.Bastion, host Config, in inventory.SSH, baseDir string) (*Config, error) {
-	cfg, err := s.config("bastion "+b.Address, target{address: b.Address, port: b.Port, user: b.User}, 0)
+func (s *settings) bastion(ctx context.Context, b *inventory.Bastion, host Config, in inventory.SSH, baseDir string) (*Config, error) {
+	cfg, err := s.config(ctx, "bastion "+b.Address, target{address: b.Address, port: b.Port, user: b.User}, host.User, route{})
 	if err != nil {
 		return nil, fmt.Errorf("bastion %s: %w", b.Address, err)
-	}
-	if cfg.User == "" {
-		cfg.User = host.User
 	}
 	switch {
 	case len(b.IdentityFiles) > 0:
@@ -140,7 +142,6 @@ func (s *settings) bastion(b *inventory.Bastion, host Config, in inventory.SSH, 
 		cfg.AgentSocket = ""
 	}
 	cfg.HostKeys = b.HostKeys
-	cfg = cfg.withDefaults()
 	return &cfg, nil
 }
 
@@ -166,10 +167,10 @@ func (s *settings) paths(files []string, baseDir string) []string {
 
 func (s *settings) expandHome(path string) string {
 	if path == "~" {
-		return s.home
+		return s.Home
 	}
 	if rest, ok := strings.CutPrefix(path, "~/"); ok {
-		return filepath.Join(s.home, rest)
+		return filepath.Join(s.Home, rest)
 	}
 	return path
 }
@@ -214,11 +215,11 @@ func parseTarget(s string) (target, error) {
 	return t, nil
 }
 
-// loadSettings reads the user's and the system's ssh configuration.
+// loadSettings finds the user's and the system's ssh configuration.
 func loadSettings() (*settings, error) {
 	dir, err := home()
 	if err != nil {
 		return nil, fmt.Errorf("ssh configuration: %w", err)
 	}
-	return readSettings(dir, filepath.Join(dir, ".ssh", "config"), "/etc/ssh/ssh_config")
+	return &settings{sshconfig.ForHome(dir)}, nil
 }

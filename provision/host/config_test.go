@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/sshconfig"
 )
 
 const sshConfig = `
@@ -32,6 +33,8 @@ Host direct
   GlobalKnownHostsFile none
 Host odd
   ProxyCommand nc %h %p
+Host second.example
+  ProxyCommand overridden by the hop before
 Host loop
   ProxyJump loop
 Host *
@@ -43,11 +46,7 @@ func testSettings(t *testing.T) *settings {
 	t.Setenv("SSH_AUTH_SOCK", "/agent")
 	name := filepath.Join(t.TempDir(), "config")
 	write(t, name, sshConfig)
-	s, err := readSettings("/home/me", name, name+".none")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
+	return &settings{sshconfig.Source{Home: "/home/me", UserFile: name}}
 }
 
 var (
@@ -88,6 +87,11 @@ func TestConfigFor(t *testing.T) {
 				KnownHosts: []string{"/home/me/kh", "/inv/kh"}, HostKeys: []string{"ssh-ed25519 AAAA"}, Sudo: &off,
 			},
 		},
+		"the inventory's route replaces a ProxyCommand": {
+			own:     inventory.SSH{Bastion: &inventory.Bastion{Address: inventory.NoBastion}},
+			address: "odd",
+			want:    Config{Address: "odd", Port: 22, User: "everybody", IdentityFiles: keys, AgentSocket: "/agent", KnownHosts: usual},
+		},
 		"an agent and known_hosts of ssh's configuration": {
 			address: "direct",
 			want: Config{
@@ -122,7 +126,7 @@ func TestConfigFor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := &inventory.Cluster{Spec: inventory.Spec{SSH: c.all}}
-			got, err := testSettings(t).configFor(cluster, inventory.Host{Name: "cp-1", Address: c.address, SSH: c.own}, "/inv")
+			got, err := testSettings(t).configFor(t.Context(), cluster, inventory.Host{Name: "cp-1", Address: c.address, SSH: c.own}, "/inv")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -138,7 +142,7 @@ func TestConfigFor(t *testing.T) {
 
 func TestConfigForRefuses(t *testing.T) {
 	for address, want := range map[string]string{"odd": "ProxyCommand is not supported", "loop": "more than"} {
-		_, err := testSettings(t).configFor(&inventory.Cluster{}, inventory.Host{Name: "cp-1", Address: address}, "/inv")
+		_, err := testSettings(t).configFor(t.Context(), &inventory.Cluster{}, inventory.Host{Name: "cp-1", Address: address}, "/inv")
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "cp-1: ") {
 			t.Errorf("%s: %v", address, err)
 		}
@@ -151,8 +155,8 @@ func TestConfigForReadsTheUsersFile(t *testing.T) {
 	if err := os.Mkdir(home+"/.ssh", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	write(t, home+"/.ssh/config", "Host 203.0.113.9\n User someone\n")
-	cfg, err := ConfigFor(&inventory.Cluster{}, inventory.Host{Name: "cp-1", Address: "203.0.113.9"}, "/inv")
+	write(t, home+"/.ssh/config", "Match final host a,203.0.113.9\n User someone\n")
+	cfg, err := ConfigFor(t.Context(), &inventory.Cluster{}, inventory.Host{Name: "cp-1", Address: "203.0.113.9"}, "/inv")
 	if err != nil || cfg.User != "someone" {
 		t.Errorf("%+v, %v", cfg, err)
 	}

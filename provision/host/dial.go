@@ -33,7 +33,7 @@ type link struct {
 // open connects, through the bastions, and verifies every host on the way.
 func open(ctx context.Context, cfg Config) (*link, error) {
 	cfg = cfg.withDefaults()
-	address := net.JoinHostPort(cfg.Address, fmt.Sprint(cfg.Port))
+	address := cfg.hostPort()
 	verify, err := newVerifier(cfg)
 	if err != nil {
 		return nil, err
@@ -43,29 +43,34 @@ func open(ctx context.Context, cfg Config) (*link, error) {
 		return nil, err
 	}
 	defer ids.close()
-	var last error
-	for attempt := range dropAttempts {
-		if attempt > 0 && !wait(ctx, dropPause) {
-			break
-		}
-		l, err := openOnce(ctx, cfg, address, verify, ids)
-		if err == nil {
+	keys, err := newLogin(cfg, ids)
+	if err != nil {
+		return nil, err
+	}
+	for drops := 1; ; {
+		l, err := openOnce(ctx, cfg, address, verify, keys)
+		var jump *BastionError
+		var refused *AuthError
+		switch {
+		case err == nil:
+			keys.succeeded()
 			return l, nil
-		}
-		last = err
-		if errors.Is(err, errKeyType) && !verify.any {
+		case errors.As(err, &jump): // it has had its own attempts
+			return nil, err
+		case errors.As(err, &refused) && keys.again(refused):
+		case errors.Is(err, errKeyType) && !verify.any:
 			verify.any = true // look at the key that is there, to report it
-			continue
-		}
-		if !droppedEarly(err) {
-			break
+		case droppedEarly(err) && drops < dropAttempts && wait(ctx, dropPause):
+			drops++
+		default:
+			return nil, err
 		}
 	}
-	return nil, last
 }
 
 // sshd drops connections unseen when too many are logging in at once
-// (MaxStartups); such a drop is worth another try.
+// (MaxStartups); such a drop is worth another try. A penalty looks the same, and
+// does not grow by it.
 const (
 	dropAttempts = 3
 	dropPause    = 500 * time.Millisecond
@@ -75,10 +80,10 @@ const (
 var errKeyType = errors.New("no host key of a known type")
 
 func droppedEarly(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, ErrPenalized) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-func openOnce(ctx context.Context, cfg Config, address string, verify *verifier, ids *identities) (*link, error) {
+func openOnce(ctx context.Context, cfg Config, address string, verify *verifier, keys *login) (*link, error) {
 	l := &link{sessions: newLimiter(maxSessions), done: make(chan struct{})}
 	raw, err := l.dialTCP(ctx, cfg, address)
 	if err != nil {
@@ -87,8 +92,11 @@ func openOnce(ctx context.Context, cfg Config, address string, verify *verifier,
 	}
 	watched := &watchedConn{Conn: raw, greeted: func() { Greeted(ctx) }}
 	watched.touch()
-	client, err := handshake(ctx, cfg, watched, address, verify, ids)
+	client, err := handshake(ctx, cfg, watched, address, verify, keys)
 	if err != nil {
+		if watched.notAllowed.Load() {
+			err = &UnreachableError{Host: cfg.Name, Address: address, Err: ErrPenalized}
+		}
 		raw.Close()
 		l.shut(err)
 		return nil, err
@@ -110,13 +118,16 @@ func (l *link) dialTCP(ctx context.Context, cfg Config, address string) (net.Con
 		}
 		return conn, nil
 	}
-	b, err := open(WhenGreeted(ctx, func() {}), *cfg.Bastion) // its words are not the host's
+	b, release, err := useBastion(ctx, cfg.Bastion.withDefaults())
 	if err != nil {
 		return nil, &BastionError{Host: cfg.Name, Err: err}
 	}
-	l.closers = append(l.closers, func() { b.shut(net.ErrClosed) })
+	l.closers = append(l.closers, release)
 	conn, err := b.client.DialContext(ctx, "tcp", address)
 	if err != nil {
+		if ctx.Err() == nil && lost(b, err) {
+			err = fmt.Errorf("%w: %w", io.EOF, err) // the shared connection has just ended: worth another try
+		}
 		err = fmt.Errorf("through bastion %s: %w", cfg.Bastion.Address, tunnelError(err))
 		return nil, &UnreachableError{Host: cfg.Name, Address: address, Err: err}
 	}
@@ -124,11 +135,10 @@ func (l *link) dialTCP(ctx context.Context, cfg Config, address string) (net.Con
 }
 
 // handshake makes an SSH connection of a TCP one, within the connect timeout.
-func handshake(ctx context.Context, cfg Config, conn net.Conn, address string, verify *verifier, ids *identities) (*ssh.Client, error) {
+func handshake(ctx context.Context, cfg Config, conn net.Conn, address string, verify *verifier, keys *login) (*ssh.Client, error) {
 	cc := &ssh.ClientConfig{
-		User: cfg.User,
-		// all keys in one method: the library tries each kind of method once
-		Auth:              []ssh.AuthMethod{ssh.PublicKeys(ids.signers...)},
+		User:              cfg.User,
+		AuthCallback:      keys.begin(),
 		HostKeyCallback:   verify.check,
 		HostKeyAlgorithms: verify.algorithms(),
 		ClientVersion:     "SSH-2.0-ha-install",
@@ -147,7 +157,7 @@ func handshake(ctx context.Context, cfg Config, conn net.Conn, address string, v
 		err = ctx.Err()
 	}
 	if err != nil {
-		return nil, handshakeError(ctx, cfg, address, verify, ids, err)
+		return nil, handshakeError(ctx, cfg, address, verify, keys, err)
 	}
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		c.Close()
@@ -157,7 +167,7 @@ func handshake(ctx context.Context, cfg Config, conn net.Conn, address string, v
 }
 
 // handshakeError says which of the things that go wrong it was.
-func handshakeError(ctx context.Context, cfg Config, address string, verify *verifier, ids *identities, err error) error {
+func handshakeError(ctx context.Context, cfg Config, address string, verify *verifier, keys *login, err error) error {
 	var key *HostKeyError
 	var algo *ssh.AlgorithmNegotiationError
 	switch {
@@ -167,8 +177,8 @@ func handshakeError(ctx context.Context, cfg Config, address string, verify *ver
 		return &UnreachableError{Host: cfg.Name, Address: address, Err: fmt.Errorf("%w: %w", errKeyType, err)}
 	case ctx.Err() != nil:
 		return &UnreachableError{Host: cfg.Name, Address: address, Err: ctx.Err()}
-	case strings.Contains(err.Error(), "unable to authenticate"):
-		return &AuthError{Host: cfg.Name, User: cfg.User, Address: address, Tried: ids.tried, Skipped: ids.skipped, Err: err}
+	case strings.Contains(err.Error(), "unable to authenticate"), tooManyKeys(err):
+		return keys.refusal(address, err)
 	default:
 		return &UnreachableError{Host: cfg.Name, Address: address, Err: err}
 	}
@@ -248,8 +258,13 @@ type watchedConn struct {
 	net.Conn
 	last    atomic.Int64
 	first   sync.Once
+	start   string // the first bytes
 	greeted func()
+	// notAllowed: sshd sent its refusal (drop_connection) in place of its version.
+	notAllowed atomic.Bool
 }
+
+const notAllowedText = "Not allowed at this time"
 
 func (c *watchedConn) touch() { c.last.Store(time.Now().UnixNano()) }
 
@@ -257,6 +272,10 @@ func (c *watchedConn) silence() time.Duration { return time.Since(time.Unix(0, c
 
 func (c *watchedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if missing := len(notAllowedText) - len(c.start); missing > 0 {
+		c.start += string(p[:min(n, missing)])
+		c.notAllowed.Store(c.start == notAllowedText)
+	}
 	if n > 0 {
 		c.touch()
 		c.first.Do(c.greeted)

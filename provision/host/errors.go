@@ -12,6 +12,17 @@ import (
 // change the host was under way: it may or may not have had its effect.
 var ErrConnectionLost = errors.New("connection lost")
 
+// ErrPenalized is the cause of an UnreachableError when sshd runs and turns our address away.
+var ErrPenalized = errors.New("sshd refuses this address for now: it had failed logins (PerSourcePenalties), or too many are logging in (MaxStartups)")
+
+// What to do about ErrPenalized, and about an sshd that forbids tunnels.
+const (
+	PenaltyRemedy = "wait, usually under a minute and by default 10 at most, then run the same command again; " +
+		"to avoid failed logins, name the right key in spec.ssh.identityFiles; or add this machine or its bastion to PerSourcePenaltyExemptList in the host's sshd_config"
+	TunnelRemedy = "set DisableForwarding no, AllowTcpForwarding yes (or local) and PermitOpen any in /etc/ssh/sshd_config and sshd_config.d, " +
+		"if need be under Match User, and reload sshd; the key in authorized_keys must not have restrict or no-port-forwarding"
+)
+
 // RunError is a command that ran on a host and did not exit with 0.
 type RunError struct {
 	Host   string
@@ -104,6 +115,7 @@ type AuthError struct {
 	Address string
 	Tried   []string // what was offered, one phrase each
 	Skipped []string // what could not be offered, and why
+	Untried int      // keys that were left when sshd would hear no more
 	Err     error
 }
 
@@ -116,6 +128,9 @@ func (e *AuthError) Error() string {
 	}
 	if len(e.Skipped) > 0 {
 		msg += "; not offered: " + strings.Join(e.Skipped, ", ")
+	}
+	if e.Untried > 0 {
+		msg += fmt.Sprintf("; %d more were not tried, because sshd limits attempts (MaxAuthTries): name the right key, or its .pub file, in ssh.identityFiles", e.Untried)
 	}
 	return msg
 }

@@ -5,10 +5,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
 	"slices"
+	"strings"
 
 	"crypto/ed25519"
 	"golang.org/x/crypto/ssh"
@@ -28,10 +27,11 @@ type verifier struct {
 // newVerifier reads pinned keys or, without any, the known_hosts files; files
 // that do not exist know nobody.
 func newVerifier(cfg Config) (*verifier, error) {
-	v := &verifier{host: cfg.Name, address: net.JoinHostPort(cfg.Address, fmt.Sprint(cfg.Port))}
+	v := &verifier{host: cfg.Name, address: cfg.hostPort()}
 	if cfg.HostKeyAlias != "" {
 		v.address = net.JoinHostPort(cfg.HostKeyAlias, "22") // as ssh: an alias stands for the port, too
 	}
+	v.address = strings.ToLower(v.address)
 	for i, line := range cfg.HostKeys {
 		key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line))
 		if err != nil {
@@ -48,25 +48,6 @@ func newVerifier(cfg Config) (*verifier, error) {
 	}
 	v.callback = cb
 	return v, nil
-}
-
-// KnownHosts reads files in ssh's known_hosts format; one that does not exist knows nobody.
-func KnownHosts(files ...string) (ssh.HostKeyCallback, error) {
-	var there []string
-	for _, f := range files {
-		switch _, err := os.Stat(f); {
-		case errors.Is(err, fs.ErrNotExist):
-		case err != nil:
-			return nil, fmt.Errorf("known hosts: %w", err)
-		default:
-			there = append(there, f)
-		}
-	}
-	known, err := knownhosts.New(there...)
-	if err != nil {
-		return nil, fmt.Errorf("known hosts: %w; take that line out of the file: ssh passes over what it cannot read, and who is known is not guessed here", err)
-	}
-	return known, nil
 }
 
 // check is the ssh.HostKeyCallback; its error is a *HostKeyError.

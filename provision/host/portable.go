@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
+
+	"github.com/ha-install/ha-install/provision/sshconfig"
 )
 
 // Portable is what another machine needs to log in somewhere as this one does.
@@ -29,7 +30,7 @@ func Carry(cfg Config) (Portable, error) {
 		return p, fmt.Errorf("it is reached through %s, which only this machine does", cfg.Bastion.Name)
 	}
 	for _, f := range cfg.IdentityFiles {
-		raw, err := os.ReadFile(f.Path)
+		raw, err := readKey(f.Path)
 		if errors.Is(err, fs.ErrNotExist) && !f.Required {
 			continue
 		}
@@ -37,7 +38,7 @@ func Carry(cfg Config) (Portable, error) {
 			return p, fmt.Errorf("identity file: %w", err)
 		}
 		var locked *ssh.PassphraseMissingError
-		switch _, err := ssh.ParsePrivateKey(raw); {
+		switch _, err := parsePrivate(raw); {
 		case errors.As(err, &locked):
 			return p, fmt.Errorf("identity file: %s has a passphrase, which nobody would enter there", f.Path)
 		case err != nil:
@@ -88,7 +89,7 @@ func knownLines(cfg Config) ([]byte, error) {
 		return nil, nil
 	}
 	for _, file := range cfg.KnownHosts {
-		raw, err := os.ReadFile(file)
+		raw, err := sshconfig.ReadText(file)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

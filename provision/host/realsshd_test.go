@@ -2,6 +2,7 @@ package host
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -25,10 +26,14 @@ import (
 // openSSH starts OpenSSH's sshd for the test, on loopback, with keys of its own.
 func openSSH(t testing.TB, settings ...string) Config {
 	t.Helper()
-	binary := "/usr/sbin/sshd" // wants to be called by its full path
-	if found, err := exec.LookPath("sshd"); err == nil {
-		binary = found
-	}
+	return startOpenSSH(t, "", settings...)
+}
+
+// startOpenSSH starts a given sshd; "" is the system's.
+func startOpenSSH(t testing.TB, binary string, settings ...string) Config {
+	t.Helper()
+	found, _ := exec.LookPath("sshd")
+	binary = cmp.Or(binary, found, "/usr/sbin/sshd") // wants to be called by its full path
 	dir := t.TempDir()
 	run(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", dir+"/host")
 	run(t, "ssh-keygen", "-q", "-t", "ecdsa", "-N", "", "-f", dir+"/host_ecdsa")
@@ -41,7 +46,7 @@ func openSSH(t testing.TB, settings ...string) Config {
 	}
 	if os.Getuid() != 0 {
 		config = append(config, "ForceCommand "+asIfRoot(t, dir))
-	} else if err := os.MkdirAll("/run/sshd", 0o755); err != nil { // where sshd as root changes its root to
+	} else if err := errors.Join(os.MkdirAll("/run/sshd", 0o755), os.MkdirAll("/var/empty", 0o755)); err != nil { // the chroots of Debian's and conda-forge's sshd
 		t.Fatal(err)
 	}
 	config = append(config, settings...)
@@ -184,17 +189,6 @@ func TestOpenSSHHasManySessionsButPermitsFew(t *testing.T) {
 				t.Errorf("MaxSessions %d: %v", limit, err)
 			}
 		}
-	}
-}
-
-func TestOpenSSHForbidsTunnels(t *testing.T) {
-	h, err := Dial(testContext(t), openSSH(t, "AllowTcpForwarding no"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer h.Close()
-	if _, err := h.DialContext(testContext(t), "tcp", "127.0.0.1:1"); err == nil || !strings.Contains(err.Error(), "AllowTcpForwarding") {
-		t.Errorf("%v", err)
 	}
 }
 

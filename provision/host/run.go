@@ -21,6 +21,10 @@ const (
 	locale     = "LC_ALL=C"
 )
 
+// withoutProxy are env's arguments that remove a proxy of /etc/environment or of systemd.
+// Our commands talk only to the cluster, and kubeadm would copy a proxy into its pods.
+var withoutProxy = []string{"-uHTTP_PROXY", "-uHTTPS_PROXY", "-uALL_PROXY", "-uhttp_proxy", "-uhttps_proxy", "-uall_proxy"}
+
 // stderrKept is how much of a failed command's standard error an error shows.
 const stderrKept = 4 << 10
 
@@ -90,7 +94,7 @@ type execution struct {
 
 // commandLine is what sshd hands to the user's login shell.
 func (h *SSH) commandLine(argv []string, env map[string]string) (string, error) {
-	line, err := withSettings(argv, env, searchPath, locale)
+	line, err := withSettings(argv, env, slices.Concat(withoutProxy, []string{searchPath, locale})...)
 	if err == nil && h.cfg.sudo() {
 		line = "sudo -n -- " + line
 	}

@@ -44,7 +44,7 @@ func tunnelError(err error) error {
 	}
 	switch {
 	case refusal.Reason == ssh.Prohibited:
-		return fmt.Errorf("sshd forbids tunnels; set AllowTcpForwarding to yes or local in sshd_config: %w", err)
+		return fmt.Errorf("sshd forbids tunnels; %s: %w", TunnelRemedy, err)
 	case strings.Contains(refusal.Message, "Connection refused"):
 		return fmt.Errorf("%w (%w)", syscall.ECONNREFUSED, err)
 	default:

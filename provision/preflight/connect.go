@@ -33,6 +33,8 @@ func decideConnection(name string, err error) Finding {
 		if sudo.Detail != "" {
 			f.Seen += ": " + oneLine(sudo.Detail)
 		}
+	case errors.Is(err, host.ErrPenalized):
+		f.Seen, f.Fix = withoutHost(err.Error(), name), host.PenaltyRemedy
 	case errors.As(err, &beyond):
 		f.Seen = "no answer from " + beyond.Address + ": " + oneLine(beyond.Err.Error())
 		f.Fix = "check the address and port in the inventory, and that the host is up"

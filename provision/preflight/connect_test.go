@@ -30,6 +30,8 @@ func TestDecideConnection(t *testing.T) {
 			CheckLogin, "log in to 10.0.0.21:22 as admin", "~admin/.ssh/authorized_keys"},
 		{"sudo asks for a password", &host.SudoError{Host: "cp-1", User: "admin", Reason: host.SudoPassword},
 			CheckSudo, "sudo asks for a password (user admin)", "NOPASSWD"},
+		{"sshd penalizes us", &host.UnreachableError{Host: "cp-1", Address: "10.0.0.21:22", Err: host.ErrPenalized},
+			CheckConnection, "PerSourcePenalties", "PerSourcePenaltyExemptList"},
 		{"the host is down", &host.UnreachableError{Host: "cp-1", Address: "10.0.0.21:22", Err: errors.New("i/o timeout")},
 			CheckConnection, "no answer from 10.0.0.21:22: i/o timeout", "is up"},
 		{"anything else loses the name that has a column", errors.New("cp-1: odd\nthing"), CheckConnection, "odd thing", ""},

@@ -211,7 +211,7 @@ func decideReach(c *inventory.Cluster, dials []dial) []Finding {
 		}
 		if slices.ContainsFunc(mine, func(d dial) bool { return d.answer == prohibited }) {
 			out = append(out, named(h.Name, CheckTunnels, fail("sshd forbids TCP forwarding", "connections to etcd and the API through SSH",
-				"AllowTcpForwarding yes (or local), and no PermitOpen, in /etc/ssh/sshd_config"))...)
+				host.TunnelRemedy))...)
 			continue
 		}
 		if len(mine) > 0 {

@@ -1,0 +1,81 @@
+package host
+
+import (
+	"context"
+	"net"
+	"sync"
+)
+
+// bastions are the connections to jump hosts, by Config.id. All hosts behind one share a
+// login: one each would run into its MaxStartups, or its penalties if the key is wrong.
+var bastions = struct {
+	sync.Mutex
+	open map[string]*bastion
+}{open: map[string]*bastion{}}
+
+type bastion struct {
+	users  int // guarded by bastions
+	cancel func()
+	ready  chan struct{} // closed when link or err is set
+	link   *link
+	err    error
+}
+
+// useBastion connects to a jump host, or joins the connection that is there. The last
+// release closes it.
+func useBastion(ctx context.Context, cfg Config) (l *link, release func(), err error) {
+	id := cfg.id()
+	bastions.Lock()
+	b := bastions.open[id]
+	if b == nil || b.broken() {
+		b = dialBastion(ctx, cfg)
+		bastions.open[id] = b
+	}
+	b.users++
+	bastions.Unlock()
+	select {
+	case <-b.ready:
+		l, err = b.link, b.err
+	case <-ctx.Done():
+		err = &UnreachableError{Host: cfg.Name, Address: cfg.hostPort(), Err: ctx.Err()}
+	}
+	if err != nil {
+		b.release(id)
+		return nil, nil, err
+	}
+	return l, func() { b.release(id) }, nil
+}
+
+// dialBastion outlives the host that asked first, and its greeting is not that host's.
+func dialBastion(ctx context.Context, cfg Config) *bastion {
+	ctx, cancel := context.WithCancel(WhenGreeted(context.WithoutCancel(ctx), func() {}))
+	b := &bastion{cancel: cancel, ready: make(chan struct{})}
+	go func() {
+		defer close(b.ready)
+		if b.link, b.err = open(ctx, cfg); b.err == nil {
+			context.AfterFunc(ctx, func() { b.link.shut(net.ErrClosed) })
+		}
+	}()
+	return b
+}
+
+func (b *bastion) broken() bool {
+	select {
+	case <-b.ready:
+		return b.err != nil || b.link.dead()
+	default:
+		return false
+	}
+}
+
+func (b *bastion) release(id string) {
+	bastions.Lock()
+	defer bastions.Unlock()
+	if b.users--; b.users > 0 {
+		return
+	}
+	b.cancel()
+	if bastions.open[id] == b {
+		delete(bastions.open, id)
+	}
+}
