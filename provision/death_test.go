@@ -43,7 +43,7 @@ func TestAnSSHPortOtherThan22(t *testing.T) {
 		if err := errors.Join(os.Mkdir(home+"/.ssh", 0o700), os.WriteFile(home+"/.ssh/config", []byte(c.config), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		lost := inventory.Host{Name: "cp-2", Address: "192.0.2.2", SSH: inventory.SSH{Port: c.port}}
+		lost := inventory.Host{Name: "cp-2", Address: "192.0.2.2", InternalAddress: "192.0.2.2", SSH: inventory.SSH{Port: c.port}}
 		site := newSite(&inventory.Cluster{Spec: inventory.Spec{Hosts: []inventory.Host{{Name: "cp-1", Address: "192.0.2.1"}}}}, home)
 		from := onlyPort{address: "192.0.2.2:2222"}
 		site.Operator, site.hosts["cp-1"] = from, from
