@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/host"
 )
 
 func newStatus() *cobra.Command {
@@ -262,11 +263,13 @@ func renderBackends(out io.Writer, st provision.Status) error {
 
 // mark is a table cell: why it is not ok stands below the table.
 func mark(s string) string {
-	switch s {
-	case "ok":
+	switch {
+	case s == "ok":
 		return "ok"
-	case "":
+	case s == "":
 		return "-"
+	case strings.Contains(s, host.TunnelsForbidden):
+		return "not asked"
 	default:
 		return "DOWN"
 	}

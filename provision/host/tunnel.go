@@ -36,6 +36,9 @@ func (h *SSH) DialContext(ctx context.Context, network, address string) (net.Con
 	return conn, nil
 }
 
+// TunnelsForbidden is in the text of every error of a tunnel that sshd does not allow.
+const TunnelsForbidden = "sshd forbids tunnels"
+
 // tunnelError gives the usual refusals of a tunnel their usual names.
 func tunnelError(err error) error {
 	var refusal *ssh.OpenChannelError
@@ -44,7 +47,7 @@ func tunnelError(err error) error {
 	}
 	switch {
 	case refusal.Reason == ssh.Prohibited:
-		return fmt.Errorf("sshd forbids tunnels; %s: %w", TunnelRemedy, err)
+		return fmt.Errorf("%s; %s: %w", TunnelsForbidden, TunnelRemedy, err)
 	case strings.Contains(refusal.Message, "Connection refused"):
 		return fmt.Errorf("%w (%w)", syscall.ECONNREFUSED, err)
 	default:
