@@ -3,8 +3,6 @@ package inventory
 import (
 	"fmt"
 	"reflect"
-	"slices"
-	"strings"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -21,7 +19,8 @@ type decoder struct {
 	*source
 	nodes int
 	depth int
-	full  bool // a bound was met, and said
+	full  bool   // a bound was met, and said
+	cni   *entry // spec.cni, if it was written
 }
 
 // decode fills c; false means that there is nothing in it worth a look.
@@ -29,6 +28,9 @@ func decode(s *source, root *yaml.Node, c *Cluster) bool {
 	d := &decoder{source: s}
 	d.marks[""] = mark{line: root.Line, column: root.Column}
 	d.value(root, reflect.ValueOf(c).Elem(), "")
+	if d.cni != nil {
+		d.shortCNI(*d.cni, &c.Spec.Network.CNI)
+	}
 	return root.Kind == yaml.MappingNode && !d.full
 }
 
@@ -101,27 +103,17 @@ func (d *decoder) object(n *yaml.Node, v reflect.Value, path string) {
 	entries := d.entries(n, path)
 	for _, e := range entries {
 		at := child(path, e.name)
-		index, known := fields[e.name]
-		if !known {
+		switch index, known := fields[e.name]; {
+		case known:
+			d.note(e, at)
+			d.value(e.value, v.Field(index), at)
+		case path == "" && extension(e.name): // checked where an alias uses it
+		case at == "spec.cni":
+			d.cni = &e
+		default:
 			d.unknown(e, path, names, entries)
-			continue
-		}
-		d.note(e, at)
-		d.value(e.value, v.Field(index), at)
-	}
-}
-
-// unknown reports a key that the section does not have. The field that was
-// probably meant is then not reported missing as well.
-func (d *decoder) unknown(e entry, path string, names []string, all []entry) {
-	hint := "known here: " + strings.Join(names, ", ")
-	if near := nearest(e.name, names); near != "" {
-		hint = "did you mean " + near + "?"
-		if !slices.ContainsFunc(all, func(e entry) bool { return e.name == near }) {
-			d.broken[child(path, near)] = true
 		}
 	}
-	d.at(e.key.Line, e.key.Column, child(path, e.name), "unknown field", hint)
 }
 
 func (d *decoder) list(n *yaml.Node, v reflect.Value, path string) {

@@ -20,7 +20,7 @@ func TestTypes(t *testing.T) {
 		},
 		{
 			name: "a field in another section", old: "    host: 192.0.2.10", with: "    host: 192.0.2.10\n    vip: 192.0.2.10",
-			want: `f:10:5: spec.endpoint.vip: unknown field; known here: host, port`,
+			want: `f:10:5: spec.endpoint.vip: unknown field; it belongs at spec.loadBalancer.vip`,
 		},
 		{
 			name: "a field in the wrong case", old: "    host: 192.0.2.10", with: "    Host: 192.0.2.10",
@@ -53,7 +53,7 @@ f:12:3: spec.ssh: duplicate key; remove one: the first is on line 11`,
 		},
 		{
 			name: "a version that YAML takes for a number", old: "v1.36.3", with: "1.36",
-			want: `f:7:14: spec.kubernetes.version: want text, found the number 1.36; quote it: "1.36"`,
+			want: `f:7:14: spec.kubernetes.version: "1.36" is not a release of Kubernetes; want a release with all three numbers, such as v1.36.3`,
 		},
 		{
 			name: "a truth value for text", old: "      address: 192.0.2.11\n", with: `      address: 192.0.2.11

@@ -13,17 +13,15 @@ func Parse(file string, data []byte) (*Cluster, []Issue, error) {
 	s := newSource(file)
 	sum := sha256.Sum256(data)
 	c := &Cluster{source: s, sum: hex.EncodeToString(sum[:])}
-	read := false
-	if readable(s, data) {
-		if root := document(s, data); root != nil {
-			read = decode(s, root, c) && !foreign(s, c)
-		}
-	}
-	if read {
+	root := document(s, data)
+	if root != nil && decode(s, root, c) && !foreign(s, c) {
 		setDefaults(s, c)
 		validate(s, c)
 	} else {
 		c = nil
+	}
+	if root != nil {
+		explainLookalikes(s, root)
 	}
 	var problems, warnings []Issue
 	for _, issue := range s.issues {

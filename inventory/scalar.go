@@ -15,8 +15,16 @@ import (
 // alike: 0644 is octal in one, 1_000 text in the other.
 var decimal = regexp.MustCompile(`^-?(0|[1-9][0-9]*)$`)
 
+var tightColon = regexp.MustCompile(`^[A-Za-z]+:[^ /]`)
+
 // wrong reports a value of the wrong type.
 func (d *decoder) wrong(n *yaml.Node, path, want, hint string) {
+	switch {
+	case n.Kind == yaml.ScalarNode && strings.HasPrefix(want, "a section") && tightColon.MatchString(n.Value):
+		hint = `write "key: value", with a space after the colon`
+	case n.Kind == yaml.MappingNode && len(n.Content) > 0 && n.Content[0].Kind == yaml.MappingNode:
+		hint = "{{ }} is a template placeholder: render the template first"
+	}
 	d.at(n.Line, n.Column, path, "want "+want+", found "+found(n), hint)
 }
 
@@ -62,6 +70,9 @@ func (d *decoder) text(n *yaml.Node, v reflect.Value, path string) {
 	switch n.ShortTag() {
 	case "!!str", "!!timestamp":
 	case "!!int", "!!float", "!!bool":
+		if spellings[withoutIndexes(path)] != nil {
+			break // quoting 1.36 or true would not change what validation says
+		}
 		d.wrong(n, path, "text", "quote it: "+quote(n.Value))
 		return
 	default:
@@ -76,7 +87,11 @@ func (d *decoder) text(n *yaml.Node, v reflect.Value, path string) {
 		d.at(n.Line, n.Column, path, "the text begins or ends with a space", "write "+quote(strings.TrimSpace(n.Value)))
 		return
 	}
-	v.SetString(n.Value)
+	text := n.Value
+	if canonical := spellings[withoutIndexes(path)]; canonical != nil {
+		text = canonical(text)
+	}
+	v.SetString(text)
 }
 
 func (d *decoder) number(n *yaml.Node, v reflect.Value, path string) {

@@ -67,7 +67,7 @@ func TestText(t *testing.T) {
 		},
 		{
 			name: "an unknown anchor", old: "name: lab", with: "name: *lab",
-			want: `f:4:9: not YAML: unknown anchor 'lab' referenced; define it before its use: &name`,
+			want: `f:4:9: not YAML: unknown anchor 'lab' referenced; define it before its use: &name; quote a value that begins with "*"`,
 		},
 		{
 			name: "a value that begins with a reserved character", old: "name: lab", with: "name: @lab",

@@ -34,6 +34,9 @@ func validate(s *source, c *Cluster) {
 	v.loadBalancer()
 	v.ssh("spec.ssh", c.Spec.SSH, true)
 	v.network()
+	if path := "spec.network.cni.networkPolicy"; v.given(path) {
+		oneOf(v, path, c.Spec.Network.CNI.NetworkPolicy, NetworkPolicyEnforce, NetworkPolicyIgnore)
+	}
 	v.inside()
 	v.software()
 	v.preflight()
@@ -112,9 +115,6 @@ func (v *validator) kubernetes() {
 	parts := release.FindStringSubmatch(version)
 	if parts == nil {
 		hint := fmt.Sprintf("want a release with all three numbers, such as v1.%d.3", testedMinor)
-		if release.MatchString("v" + version) {
-			hint = "write v" + version
-		}
 		v.err(path, quote(version)+" is not a release of Kubernetes", hint)
 		return
 	}

@@ -72,7 +72,7 @@ func (v *validator) unique(field string, of func(Host) string) {
 
 func (v *validator) host(path string, h Host) {
 	if v.required(path+".name", h.Name, "name the host; it becomes the Node's name") {
-		v.label(path+".name", h.Name)
+		v.hostName(path+".name", h.Name)
 	}
 	if v.required(path+".address", h.Address, "want the IP address or DNS name where SSH reaches the host") {
 		v.reachable(path+".address", h.Address)

@@ -11,7 +11,7 @@ func TestHosts(t *testing.T) {
 		},
 		{
 			name: "a name that is no DNS label", old: "name: cp-1", with: "name: cp_1",
-			want: `f:11:13: spec.hosts[0].name: "cp_1" is not a DNS label; want at most 63 of a-z, 0-9 and "-", beginning and ending with a letter or digit`,
+			want: `f:11:13: spec.hosts[0].name: "cp_1" is not a host name; want a-z, 0-9 and "-", with or without a domain: cp-1 or cp-1.example.com`,
 		},
 		{
 			name: "a name twice", old: "name: cp-2", with: "name: cp-1",
@@ -146,8 +146,8 @@ func TestHosts(t *testing.T) {
 			want: `f:11:7: spec.hosts[0].role: missing; want one of control-plane, load-balancer, worker`,
 		},
 		{
-			name: "an unknown role", old: "role: load-balancer", with: "role: loadbalancer",
-			want: `f:22:13: spec.hosts[3].role: "loadbalancer" is not known; did you mean load-balancer?`,
+			name: "an unknown role", old: "role: load-balancer", with: "role: loadbalanser",
+			want: `f:22:13: spec.hosts[3].role: "loadbalanser" is not known; did you mean load-balancer?`,
 		},
 		{name: "the role master", old: "role: control-plane", with: "role: master"},
 		{
@@ -223,7 +223,7 @@ f:13:34: spec.hosts[0].taints[0].value: "c d" is not a taint's value; want at mo
 			name: "a user in quotes of a word processor", old: "  hosts:\n", with: `  ssh: {user: “debian”}
   hosts:
 `,
-			want: `f:10:15: spec.ssh.user: "“debian”" is not a user's name; want a name such as debian`,
+			want: `f:10:15: spec.ssh.user: "“debian”" is not a user's name: it contains a curly quotation mark (U+201C); want a name such as debian`,
 		},
 		{
 			name: "a user that looks like an option", old: "  hosts:\n", with: `  ssh: {user: -oProxyCommand=x}

@@ -27,7 +27,6 @@ func TestCluster(t *testing.T) {
 		},
 		{
 			name: "a version without v", old: "v1.36.3", with: "1.36.3",
-			want: `f:7:14: spec.kubernetes.version: "1.36.3" is not a release of Kubernetes; write v1.36.3`,
 		},
 		{
 			name: "a version without a patch", old: "v1.36.3", with: "v1.36",

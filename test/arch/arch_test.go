@@ -115,7 +115,11 @@ var allowed = map[string][]string{
 	"templates/flannel":   {"inventory", "templates/fields"},
 	"templates/kubeadm":   {"inventory", "templates", "templates/fields", "templates/flannel"},
 	"inventory":           {},
+	userText:              {},
 }
+
+// userText is below all others: any package that reads a user's file may import it.
+const userText = "inventory/usertext"
 
 func TestImportsRunDownwards(t *testing.T) {
 	seen := map[string]bool{}
@@ -130,7 +134,7 @@ func TestImportsRunDownwards(t *testing.T) {
 		}
 		seen[s.dir()] = true
 		for _, i := range s.imports() {
-			if own, ok := strings.CutPrefix(i, module+"/"); ok && !slices.Contains(may, own) {
+			if own, ok := strings.CutPrefix(i, module+"/"); ok && own != userText && !slices.Contains(may, own) {
 				t.Errorf("%s imports %s; %s may import only %q of ours", s.path, own, s.dir(), may)
 			}
 		}

@@ -1,0 +1,43 @@
+package usertext
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+)
+
+// ReadFile reads a file through Decode, Lines or PEM. Every error names the file.
+func ReadFile(name string, decode func([]byte) ([]byte, error)) ([]byte, error) {
+	data, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	if data, err = decode(data); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return data, nil
+}
+
+// CheckScript reports a script whose "#!" line the kernel would misread. The
+// kernel itself says only "no such file" or "exec format error".
+func CheckScript(name string) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil // a program may be executable and not readable
+	}
+	defer f.Close()
+	start, err := io.ReadAll(io.LimitReader(f, 256))
+	if err != nil {
+		return err
+	}
+	line, _, _ := bytes.Cut(start, []byte("\n"))
+	switch text, _ := Decode(start); {
+	case !bytes.HasPrefix(text, []byte("#!")):
+	case !bytes.HasPrefix(line, []byte("#!")):
+		return fmt.Errorf("%s has a byte order mark or is UTF-16; save it as plain UTF-8", name)
+	case bytes.Contains(line, []byte("\r")):
+		return fmt.Errorf("%s has Windows line ends; save it with Unix line ends (LF)", name)
+	}
+	return nil
+}

@@ -1,0 +1,136 @@
+// Package usertext reads text as editors, Windows and copy-and-paste leave it.
+// It undoes what has one meaning and names the cause of the rest. Lines keep
+// their numbers. Errors never quote a line, which may hold a secret.
+package usertext
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// Fault is something wrong at one place in a text.
+type Fault struct {
+	Line, Column int // from 1, in characters
+	Message      string
+	Hint         string // what to do
+}
+
+func (f *Fault) Error() string { return fmt.Sprintf("line %d: %s; %s", f.Line, f.Message, f.Hint) }
+
+// faultAt makes a Fault at a byte offset.
+func faultAt(text []byte, offset int, message, hint string) *Fault {
+	before := text[:offset]
+	start := bytes.LastIndexByte(before, '\n') + 1
+	return &Fault{bytes.Count(before, []byte("\n")) + 1, utf8.RuneCount(before[start:]) + 1, message, hint}
+}
+
+const (
+	byteOrderMark = "\ufeff"
+	saveAsUTF8    = "save the file as UTF-8"
+)
+
+// Decode converts UTF-16 to UTF-8 and all line ends to "\n". It removes byte
+// order marks, and a Markdown code fence around the whole. The error is a *Fault.
+func Decode(data []byte) ([]byte, error) {
+	text, err := transcode(data)
+	if err != nil {
+		return nil, err
+	}
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
+	text = strings.ReplaceAll(text, "\n"+byteOrderMark, "\n") // files joined with cat
+	return []byte(fenced.ReplaceAllString(text, "$1\n$2")), nil
+}
+
+var fenced = regexp.MustCompile("(?s)\\A(\\s*)```[\\w \t\r-]*\n(.*\n)[ \t]*```\\s*\\z")
+
+// otherFormats are known by their first bytes.
+var otherFormats = []struct{ start, name, hint string }{
+	{"\xff\xfe\x00\x00", "UTF-32", saveAsUTF8},
+	{"\x00\x00\xfe\xff", "UTF-32", saveAsUTF8},
+	{`{\rtf`, "rich text (RTF)", "save it as plain text"},
+	{"PK\x03\x04", "a ZIP archive or an office document", "unpack it, or save it as plain text"},
+	{"\x1f\x8b\x08", "compressed with gzip", "unpack it"},
+	{"<!DOCTYPE html", "a web page", "download the raw file"},
+	{"<!doctype html", "a web page", "download the raw file"},
+}
+
+// transcode returns data in UTF-8, without a byte order mark. It keeps bytes of
+// other encodings: in a comment they may do no harm.
+func transcode(data []byte) (string, error) {
+	for _, f := range otherFormats {
+		if bytes.HasPrefix(bytes.TrimSpace(data), []byte(f.start)) {
+			return "", &Fault{1, 1, "the file is " + f.name, f.hint}
+		}
+	}
+	order := utf16Order(data)
+	if order == nil {
+		return strings.TrimLeft(string(data), byteOrderMark), nil
+	}
+	if len(data)%2 != 0 {
+		return "", &Fault{1, 1, "the file is UTF-16, and is cut off or continues in another encoding", saveAsUTF8}
+	}
+	units := make([]uint16, len(data)/2)
+	for i := range units {
+		units[i] = order.Uint16(data[2*i:])
+	}
+	return strings.TrimLeft(string(utf16.Decode(units)), byteOrderMark), nil
+}
+
+// utf16Order knows UTF-16 by its mark, or by two ASCII characters. It is nil for other data.
+func utf16Order(data []byte) binary.ByteOrder {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		ascii := func(at int) bool { u := order.Uint16(data[at:]); return u > 0 && u < utf8.RuneSelf }
+		if len(data) >= 2 && order.Uint16(data) == 0xfeff || len(data) >= 4 && ascii(0) && ascii(2) {
+			return order
+		}
+	}
+	return nil
+}
+
+// printable reports the first byte that is not UTF-8 text. Parsers do so too,
+// but without its line.
+func printable(text []byte) error {
+	for i := 0; i < len(text); {
+		r, size := utf8.DecodeRune(text[i:])
+		switch {
+		case r == utf8.RuneError && size == 1:
+			return faultAt(text, i, fmt.Sprintf("byte 0x%02x is not UTF-8", text[i]), saveAsUTF8)
+		case r == 0:
+			return faultAt(text, i, "a zero byte: the file is binary, or partly UTF-16", saveAsUTF8)
+		case r == 0x1b:
+			return faultAt(text, i, "a terminal's escape code (U+001B)", "copy the text again without colours")
+		case unicode.IsControl(r) && r != '\n' && r != '\t' && r != 0x85:
+			return faultAt(text, i, fmt.Sprintf("control character U+%04X", r), "remove it")
+		}
+		i += size
+	}
+	return nil
+}
+
+// Lines is Decode for formats where indentation means nothing, such as lists
+// of keys. It also trims each line and removes invisible characters.
+func Lines(data []byte) ([]byte, error) {
+	text, err := Decode(data)
+	if err != nil {
+		return nil, err
+	}
+	var out []byte
+	for line := range bytes.Lines(text) {
+		out = append(append(out, bytes.TrimSpace(bytes.Map(visible, line))...), '\n')
+	}
+	return out, nil
+}
+
+// FirstLine returns the first line of a file with a passphrase. Spaces and a
+// lone "\r" stay: the file may hold random bytes, and each adds to its strength.
+func FirstLine(data []byte) (string, error) {
+	text, err := transcode(data)
+	line, _, _ := strings.Cut(fenced.ReplaceAllString(text, "$2"), "\n")
+	return strings.TrimSuffix(line, "\r"), err
+}
