@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -120,6 +121,9 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	if c.Flags().Changed("scenario") && len(f.scenarios) == 0 { // an empty variable, say: not all of them
 		return &usageError{fmt.Errorf("%s: --scenario names none; there are %s", c.CommandPath(), strings.Join(drill.Names(), ", "))}
 	}
+	for i, name := range f.scenarios {
+		f.scenarios[i] = strings.ToLower(strings.TrimSpace(name))
+	}
 	scenarios, err := drill.Select(f.scenarios)
 	if err != nil {
 		return &usageError{err}
@@ -205,6 +209,9 @@ func (f *drillFlags) save(r drill.Report) error {
 // hook is a program of the operator's that gets a host's name.
 func hook(program string) (func(context.Context, string) error, error) {
 	path, err := exec.LookPath(program)
+	if err == nil {
+		err = usertext.CheckScript(path)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,9 @@
 package cmd
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -9,6 +11,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision"
 )
 
@@ -58,11 +61,13 @@ file are kept. "--file -" prints it instead.`,
 // mergeKubeconfig adds config's entries to the file and makes its context the
 // current one. The file is replaced as a whole, so that no reader sees half.
 func mergeKubeconfig(file string, config *clientcmdapi.Config) error {
-	merged := clientcmdapi.NewConfig()
-	if _, err := os.Stat(file); err == nil {
-		if merged, err = clientcmd.LoadFromFile(file); err != nil {
-			return fmt.Errorf("%s: %w", file, err)
-		}
+	existing, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	merged, err := decodeKubeconfig(existing)
+	if err != nil {
+		return fmt.Errorf("did not change %s: %w\nrun: fix the file, or name another with --file", file, err)
 	}
 	for name, v := range config.Clusters {
 		merged.Clusters[name] = v
@@ -79,6 +84,34 @@ func mergeKubeconfig(file string, config *clientcmdapi.Config) error {
 		return err
 	}
 	return writeFile(file, data)
+}
+
+// decodeKubeconfig refuses what client-go would read only in part: writing
+// that back would lose the user's other credentials.
+func decodeKubeconfig(data []byte) (*clientcmdapi.Config, error) {
+	text, err := usertext.Decode(data)
+	if err != nil {
+		return nil, err
+	}
+	docs, err := usertext.YAML(text)
+	keys, values := docs.Pasted()
+	switch {
+	case err != nil:
+		return nil, err
+	case len(docs) == 0:
+		return clientcmdapi.NewConfig(), nil
+	case len(keys) > 0:
+		return nil, keys[0]
+	case len(docs) > 1:
+		return nil, fmt.Errorf("line %d: a second document, which kubectl ignores; move it to its own file", docs[1].Line)
+	case docs.Joined() != nil:
+		return nil, docs.Joined()
+	}
+	config, err := clientcmd.Load(text)
+	if err != nil && len(values) > 0 {
+		return nil, fmt.Errorf("%w; %w", err, values[0])
+	}
+	return config, err
 }
 
 // writeFile replaces a local file atomically, mode 0600.

@@ -77,6 +77,7 @@ func newRecover() *cobra.Command {
 	_ = c.RegisterFlagCompletionFunc("way", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // the flag was just made
 	lostFlag(c, &lost, "masters and balancers that cannot be reached: your word that they are off and stay off", inventory.RoleControlPlane, inventory.RoleLoadBalancer)
 	c.RunE = func(c *cobra.Command, args []string) error {
+		way = strings.ToLower(way)
 		if way != "" && !slices.Contains(names, way) {
 			return &usageError{fmt.Errorf("--way %q: want one of %s", way, strings.Join(names, ", "))}
 		}

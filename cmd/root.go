@@ -246,6 +246,11 @@ func loadSite(c *cobra.Command, file string, change func(*inventory.Cluster) err
 		}
 	}
 	site := &provision.Site{Cluster: cluster, BaseDir: base}
+	if files {
+		for _, w := range site.ManifestWarnings() {
+			fmt.Fprintln(c.ErrOrStderr(), w)
+		}
+	}
 	if err := site.Render(); err != nil {
 		return nil, &invalidError{err}
 	}
@@ -267,6 +272,7 @@ func choiceFlag(c *cobra.Command, into *string, name, short, usage string, value
 	}
 	previous := c.PreRunE
 	c.PreRunE = func(c *cobra.Command, args []string) error {
+		*into = strings.ToLower(*into)
 		if !slices.Contains(values, *into) {
 			return &usageError{fmt.Errorf("%s %s: want %s", spelt, *into, strings.Join(values, " or "))}
 		}

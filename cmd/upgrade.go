@@ -125,6 +125,7 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 // check is what is wrong with the flags by themselves.
 func (f *upgradeFlags) check() (err error) {
 	if f.to != "" {
+		f.to = inventory.CanonicalVersion(f.to)
 		if _, err := release.Parse(f.to); err != nil {
 			return fmt.Errorf("--to: %w", err)
 		}

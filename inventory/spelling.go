@@ -24,6 +24,8 @@ var spellings = map[string]func(string) string{
 		}
 		return text
 	},
+	"spec.authentication.jwt[].issuer.audienceMatchPolicy": anyCase("MatchAny"),
+	"spec.authentication.jwt[].issuer.egressSelectorType":  anyCase("controlplane", "cluster"),
 }
 
 var listIndex = regexp.MustCompile(`\[[0-9]+\]`)

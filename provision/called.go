@@ -2,24 +2,20 @@ package provision
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// masterCalled is the inventory's name of the master whose own host name is called: by
-// it controller-managers and schedulers sign their leases, where Nodes, members and we
-// go by the inventory's. It is most often the same, or the same with a domain; only
-// otherwise the masters are asked. A name that is none of theirs comes back as it is.
+// masterCalled finds the inventory's name of the control plane node with that hostname.
+// Controller managers and schedulers sign their leases with the hostname. It asks the
+// nodes unless exactly one name fits. An unknown hostname comes back unchanged.
 func (s *Site) masterCalled(ctx context.Context, called string) (name string, master bool) {
-	short, _, _ := strings.Cut(called, ".")
-	for _, like := range []string{called, short} {
-		for _, ih := range s.Cluster.ControlPlanes() {
-			if strings.EqualFold(ih.Name, like) {
-				return ih.Name, true
-			}
-		}
+	fitting := slices.DeleteFunc(s.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !ih.HasHostname(called) })
+	if len(fitting) == 1 {
+		return fitting[0].Name, true
 	}
 	s.mu.Lock()
 	name, master = s.called[called]

@@ -121,7 +121,7 @@ func (c *chore) successor(v etcd.Verdict, to string) (etcd.Member, error) {
 	}
 	ih, ok := c.Cluster.HostByName(to)
 	if !ok || ih.Role != inventory.RoleControlPlane {
-		return etcd.Member{}, &ConflictError{What: to + " is no master of the inventory", Why: "etcd's members are on masters", Run: "ha-install etcd members INVENTORY, which names them"}
+		return etcd.Member{}, &ConflictError{What: to + " is no master of the inventory" + c.Cluster.SuggestHost(to), Why: "etcd's members are on masters", Run: "ha-install etcd members INVENTORY, which names them"}
 	}
 	m, _ := v.Find(0, peerURL(ih))
 	if m.Role != etcd.Voter || !m.Healthy {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -116,5 +117,5 @@ func (f *fileCheck) keys(field string, files []string) {
 // givenCA loads the CA set of spec.pki.directory.
 func (s *Site) givenCA() (*pki.CASet, error) {
 	dir := s.path(s.Cluster.Spec.PKI.Directory)
-	return pki.Load(func(name string) ([]byte, error) { return os.ReadFile(path.Join(dir, name)) }, time.Now())
+	return pki.Load(func(name string) ([]byte, error) { return usertext.ReadFile(path.Join(dir, name), usertext.PEM) }, time.Now())
 }

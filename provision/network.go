@@ -86,7 +86,7 @@ func (s *Site) manifest(name string) ([]*unstructured.Unstructured, error) {
 	if err != nil {
 		return nil, err
 	}
-	objects, err := kube.Decode(stream)
+	objects, _, err := kube.DecodeFile(stream)
 	if err == nil && len(objects) == 0 {
 		err = errors.New("no object is in it")
 	}

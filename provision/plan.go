@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -80,7 +81,11 @@ func (p Plan) digest() (string, error) {
 // ReadPlan reads a plan that was kept as JSON.
 func ReadPlan(data []byte) (Plan, error) {
 	var p Plan
-	if err := json.Unmarshal(data, &p); err != nil {
+	data, err := usertext.JSON(data)
+	if err == nil {
+		err = json.Unmarshal(data, &p)
+	}
+	if err != nil {
 		return p, fmt.Errorf("not a plan: %w", err)
 	}
 	if p.APIVersion != PlanAPIVersion || p.Kind != PlanKind {

@@ -51,7 +51,7 @@ func (rc *recovery) checkLost(ctx context.Context) error {
 		_, here := rc.Cluster.HostByName(name)
 		switch {
 		case !there || ih.Role == inventory.RoleWorker:
-			return &ConflictError{What: "the inventory has no master or balancer " + name, Why: "--lost names hosts that cannot be reached and stay off", Run: "leave it out of --lost; workers need no word"}
+			return &ConflictError{What: "the inventory has no master or balancer " + name + rc.whole.SuggestHost(name), Why: "--lost names hosts that cannot be reached and stay off", Run: "leave it out of --lost; workers need no word"}
 		case here && rc.way != WayFinish && rc.way.remakes(): // one that came back while it was half done is stopped
 			return &ConflictError{What: name + " is not lost: it can be reached", Why: "it takes part, or is stopped, by what is found on it", Run: "the same command without " + name + " in --lost"}
 		}

@@ -140,7 +140,7 @@ func removable(c *inventory.Cluster, name string) (inventory.Host, error) {
 	ih, ok := c.HostByName(name)
 	switch {
 	case !ok:
-		return ih, &ConflictError{What: "the inventory has no host " + name, Why: "a host is taken out of the cluster first and out of the inventory after that",
+		return ih, &ConflictError{What: "the inventory has no host " + name + c.SuggestHost(name), Why: "a host is taken out of the cluster first and out of the inventory after that",
 			Run: "put its lines back, if they were deleted already, then the same command again"}
 	case ih.Role == inventory.RoleLoadBalancer:
 		return ih, &ConflictError{What: name + " is a balancer", Why: "it has no member of etcd and no Node",

@@ -20,7 +20,7 @@ func RenewTarget(c *inventory.Cluster, lost []string) (*inventory.Cluster, []inv
 	less := c
 	for _, name := range lost {
 		if _, there := c.HostByName(name); !there {
-			return nil, nil, &ConflictError{What: "the inventory has no host " + name, Why: "--lost names hosts that cannot be reached and stay off", Run: "the same command without " + name + " in --lost"}
+			return nil, nil, &ConflictError{What: "the inventory has no host " + name + c.SuggestHost(name), Why: "--lost names hosts that cannot be reached and stay off", Run: "the same command without " + name + " in --lost"}
 		}
 		less = withoutHost(less, name)
 	}

@@ -300,6 +300,9 @@ func (a *apply) agree() phase.Phase {
 			if err != nil {
 				return err
 			}
+			if err := a.refuseRenamed(ctx, client); err != nil {
+				return err
+			}
 			cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, configMap, metav1.GetOptions{})
 			if err != nil {
 				return err

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"archive/tar"
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -9,11 +10,13 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"filippo.io/age"
 
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -34,12 +37,12 @@ func (s Seal) None() bool { return len(s.recipients) == 0 }
 func SealFor(recipients []string, recipientsFile, passphraseFile string) (Seal, error) {
 	var s Seal
 	for i, r := range recipients {
-		if err := s.add(r); err != nil { // not quoted: it may be a secret key by mistake
+		if err := s.add(strings.TrimSpace(r)); err != nil { // not quoted: it may be a secret key by mistake
 			return Seal{}, fmt.Errorf("recipient number %d is none (age1...): %w", i+1, err)
 		}
 	}
 	if recipientsFile != "" {
-		data, err := os.ReadFile(recipientsFile)
+		data, err := usertext.ReadFile(recipientsFile, usertext.Lines)
 		if err != nil {
 			return Seal{}, err
 		}
@@ -53,11 +56,11 @@ func SealFor(recipients []string, recipientsFile, passphraseFile string) (Seal, 
 	if !s.None() {
 		return Seal{}, errors.New("a passphrase cannot be combined with recipients: whoever knows it would have to be trusted as all of them")
 	}
-	phrase, err := readPassphrase(passphraseFile)
+	phrases, err := readPassphrase(passphraseFile)
 	if err != nil {
 		return Seal{}, err
 	}
-	r, err := age.NewScryptRecipient(phrase)
+	r, err := age.NewScryptRecipient(phrases[0])
 	if err != nil {
 		return Seal{}, err
 	}
@@ -68,7 +71,7 @@ func SealFor(recipients []string, recipientsFile, passphraseFile string) (Seal, 
 func (s *Seal) add(text string) error {
 	found, err := age.ParseRecipients(strings.NewReader(text))
 	if err != nil {
-		return err
+		return explainKeys(err, text, "AGE-SECRET-KEY-", "this is a secret key; age-keygen -y prints its recipient")
 	}
 	for _, r := range found {
 		name, ok := r.(fmt.Stringer)
@@ -80,16 +83,41 @@ func (s *Seal) add(text string) error {
 	return nil
 }
 
-func readPassphrase(file string) (string, error) {
+// explainKeys adds the likely cause to an error of age, which names little but
+// the line. A line that begins with otherHalf has the cause mixedUp.
+func explainKeys(err error, text, otherHalf, mixedUp string) error {
+	for line := range strings.Lines(text) {
+		switch what := usertext.Lookalike(line); {
+		case strings.HasPrefix(line, "#"):
+		case what != "":
+			return fmt.Errorf("%w: the key contains %s", err, what)
+		case strings.HasPrefix(line, otherHalf):
+			return fmt.Errorf("%w: %s", err, mixedUp)
+		}
+	}
+	return fmt.Errorf("%w; want one whole key of age-keygen a line, without quotation marks or other text", err)
+}
+
+// readPassphrase returns the passphrase of a file, then other readings that may
+// open a backup: the line's raw bytes, which earlier releases sealed with, and
+// the line without the spaces that pasting adds. With an error, the file is
+// unfit for sealing, but its raw bytes are still returned.
+func readPassphrase(file string) ([]string, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	line, _, _ := strings.Cut(string(data), "\n")
-	if line = strings.TrimSuffix(line, "\r"); line == "" {
-		return "", fmt.Errorf("%s: its first line, the passphrase, is empty", file)
+	raw, _, _ := strings.Cut(string(data), "\n")
+	raw = strings.TrimSuffix(raw, "\r")
+	line, err := usertext.FirstLine(data)
+	if err == nil && line == "" {
+		err = errors.New("its first line, the passphrase, is empty")
 	}
-	return line, nil
+	if err != nil {
+		err = fmt.Errorf("%s: %w", file, err)
+	}
+	phrases := slices.Compact([]string{line, raw, strings.TrimSpace(line)})
+	return slices.DeleteFunc(phrases, func(p string) bool { return p == "" }), err
 }
 
 // Openers reads what opens archives: a file of age identities, a file with a
@@ -97,20 +125,23 @@ func readPassphrase(file string) (string, error) {
 func Openers(identityFile, passphraseFile string) ([]age.Identity, error) {
 	var all []age.Identity
 	if identityFile != "" {
-		f, err := os.Open(identityFile)
+		text, err := usertext.ReadFile(identityFile, usertext.Lines)
 		if err != nil {
 			return nil, err
 		}
-		defer f.Close()
-		if all, err = age.ParseIdentities(f); err != nil {
+		if all, err = age.ParseIdentities(bytes.NewReader(text)); err != nil {
+			err = explainKeys(err, string(text), "age1", "this is a public key; want the secret one that age-keygen wrote")
 			return nil, fmt.Errorf("%s: no age identities: %w", identityFile, err)
 		}
 	}
-	if passphraseFile != "" {
-		phrase, err := readPassphrase(passphraseFile)
-		if err != nil {
-			return nil, err
-		}
+	if passphraseFile == "" {
+		return all, nil
+	}
+	phrases, err := readPassphrase(passphraseFile)
+	if len(phrases) == 0 {
+		return nil, err
+	}
+	for _, phrase := range phrases {
 		id, err := age.NewScryptIdentity(phrase)
 		if err != nil {
 			return nil, err

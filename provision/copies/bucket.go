@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -19,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/host"
 )
 
@@ -81,7 +83,7 @@ func transportFor(secure bool, caFile string) (*http.Transport, error) {
 	if caFile == "" {
 		return t, nil
 	}
-	pem, err := os.ReadFile(caFile)
+	pem, err := usertext.ReadFile(caFile, usertext.PEM)
 	if err != nil {
 		return nil, fmt.Errorf("caFile: %w", err)
 	}
@@ -123,15 +125,15 @@ func (b *bucket) credentials(file string) (keys *credentials.Credentials, err er
 }
 
 func findCredentials(file string) (keys *credentials.Credentials, v credentials.Value, source string, err error) {
-	switch {
-	case file != "":
-		keys, source = credentials.NewFileAWSCredentials(file, ""), file
-	case os.Getenv("AWS_ACCESS_KEY_ID") != "":
+	if file == "" && os.Getenv("AWS_ACCESS_KEY_ID") != "" {
 		keys, source = credentials.NewEnvAWS(), "AWS_ACCESS_KEY_ID of the environment"
-	default:
-		keys, source = credentials.NewFileAWSCredentials("", os.Getenv("AWS_PROFILE")), "~/.aws/credentials"
+	} else {
+		source = cmp.Or(file, "~/.aws/credentials")
+		keys, err = fileCredentials(file)
 	}
-	v, err = keys.GetWithContext(nil)
+	if err == nil {
+		v, err = keys.GetWithContext(nil)
+	}
 	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
 		err = errors.New("they are not complete")
 	}
@@ -157,7 +159,7 @@ func BucketKeys(c inventory.BackupCopy, baseDir string) (keys []byte, source str
 	}
 	if name := host.Absolute(c.CAFile, baseDir); name != "" {
 		if _, err = transportFor(true, name); err == nil {
-			ca, err = os.ReadFile(name)
+			ca, err = usertext.ReadFile(name, usertext.PEM)
 		}
 	}
 	return fmt.Appendf(nil, "[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n", v.AccessKeyID, v.SecretAccessKey), source, ca, err

@@ -249,9 +249,8 @@ func decideTime(s subject) []verdict {
 
 func decideHostname(s subject) []verdict {
 	name := s.facts.Hostname
-	short, _, _ := strings.Cut(name, ".")
 	var out []verdict
-	if !strings.EqualFold(name, s.host.Name) && !strings.EqualFold(short, s.host.Name) {
+	if !s.host.HasHostname(name) {
 		out = warn(name, s.host.Name+", the name in the inventory",
 			"hostnamectl set-hostname "+s.host.Name+"; the node is called "+s.host.Name+" either way")
 	}

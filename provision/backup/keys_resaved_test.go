@@ -1,0 +1,74 @@
+package backup
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"filippo.io/age"
+
+	"github.com/ha-install/ha-install/test/resaved"
+)
+
+func TestResavedKeyFiles(t *testing.T) {
+	id, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	secret, public := id.String(), id.Recipient().String()
+	for form, text := range resaved.Pasted("# a key\n" + secret + "\n") {
+		if got, err := Openers(resaved.File(t, text), ""); err != nil || len(got) != 1 || fmt.Sprint(got[0]) != secret {
+			t.Errorf("identity, %s: %v", form, err)
+		}
+	}
+	for form, text := range resaved.Pasted(public + "\n") {
+		if got, err := SealFor(nil, resaved.File(t, text), ""); err != nil || !slices.Equal(got.names, []string{public}) {
+			t.Errorf("recipient, %s: %v", form, err)
+		}
+	}
+	for text, want := range map[string]string{public: "a public key", "“" + secret + "”": "curly", secret[:40] + "\n" + secret[40:]: "one whole key"} {
+		if _, err := Openers(resaved.File(t, text), ""); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[20:30]) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestResavedPassphraseOpensOldAndNewBackups(t *testing.T) {
+	const phrase = "correct\rhorse "
+	for form, text := range resaved.Encoded(phrase + "\n") {
+		file := resaved.File(t, text)
+		if got, err := readPassphrase(file); err != nil || got[0] != phrase {
+			t.Errorf("%s seals with %q, %v", form, got, err)
+		}
+		openers, err := Openers("", file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		raw, _, _ := strings.Cut(text, "\n")
+		for _, sealedWith := range []string{phrase, strings.TrimSpace(phrase), strings.TrimSuffix(raw, "\r")} {
+			if _, err := age.Decrypt(cheaplySealed(t, sealedWith), openers...); err != nil {
+				t.Errorf("%s does not open what %q sealed: %v", form, sealedWith, err)
+			}
+		}
+	}
+}
+
+func cheaplySealed(t *testing.T, phrase string) *bytes.Buffer {
+	t.Helper()
+	r, err := age.NewScryptRecipient(phrase)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.SetWorkFactor(1)
+	var sealed bytes.Buffer
+	w, err := age.Encrypt(&sealed, r)
+	if err == nil {
+		err = w.Close()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &sealed
+}

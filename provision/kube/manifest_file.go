@@ -1,0 +1,40 @@
+package kube
+
+import (
+	"bytes"
+	"errors"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/ha-install/ha-install/inventory/usertext"
+)
+
+// DecodeFile is Decode for a file that a user wrote. The warnings are about
+// what kubectl also accepts, but reads differently from how it looks.
+func DecodeFile(data []byte) (objects []*unstructured.Unstructured, warnings []*usertext.Fault, err error) {
+	text, err := usertext.Decode(data)
+	if err != nil {
+		return nil, nil, err
+	}
+	// Kubernetes' reader decides. Ours knows the cause, and its line in the whole file.
+	objects, err = Decode(text)
+	docs, syntax := usertext.YAML(text)
+	keys, warnings := docs.Pasted()
+	fault, broken := errors.AsType[*usertext.Fault](syntax)
+	if broken && !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) { // a stream of JSON objects is not YAML
+		if err != nil {
+			return nil, nil, fault
+		}
+		warnings = append(warnings, fault)
+	}
+	switch {
+	case len(keys) > 0:
+		return nil, nil, keys[0]
+	case err != nil && len(warnings) > 0:
+		return nil, nil, errors.New(err.Error() + "; " + warnings[0].Error())
+	}
+	if joined := docs.Joined(); joined != nil {
+		warnings = append(warnings, joined)
+	}
+	return objects, warnings, err
+}

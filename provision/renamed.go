@@ -1,0 +1,39 @@
+package provision
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// refuseRenamed stops at a running node whose name gained or lost a domain.
+// apply would take such a worker for a failed join, and reset it undrained.
+func (a *apply) refuseRenamed(ctx context.Context, client *kube.Client) error {
+	nodes, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return err
+	}
+	running, _ := a.divide(a.Cluster.Nodes())
+	for _, ih := range running {
+		if slices.ContainsFunc(nodes.Items, func(n corev1.Node) bool { return n.Name == ih.Name }) {
+			continue
+		}
+		address := corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ih.IP().String()}
+		for _, n := range nodes.Items {
+			if ih.HasHostname(n.Name) && slices.Contains(n.Status.Addresses, address) {
+				return phase.Final(&ConflictError{
+					What: fmt.Sprintf("%s is in the cluster as %s", ih.Name, n.Name),
+					Why:  "Kubernetes cannot rename a Node",
+					Run:  fmt.Sprintf("write name: %s again; to rename it, then run ha-install remove INVENTORY %[1]s, change the name, and apply", n.Name),
+				})
+			}
+		}
+	}
+	return nil
+}
