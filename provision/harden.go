@@ -256,7 +256,8 @@ const endFunctions = kube.ProcessFunction + `ends() {
 //
 // What the host's controller-manager and scheduler led is given back, as they do
 // not do themselves when they end: another one leads after 2 s and not after 15,
-// in which pods would go and no Service hear of it. $node is the Node's name.
+// in which pods would go and no Service hear of it. $node is the Node's name;
+// leases carry the hostname, which may differ from it.
 const endColumn = `trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
 ` + endFunctions + `ends kube-apiserver "$api" TERM "$grace"
@@ -268,7 +269,7 @@ if [ "$grace" != 0 ] && command -v kubectl >/dev/null; then
 		holder=$(kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system get lease "$lease" \
 			--output 'jsonpath={.spec.holderIdentity}' --request-timeout=5s) || continue
 		case $holder in
-		"$node"_*) kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system patch lease "$lease" --type json --request-timeout=5s \
+		"$node"_* | "$(uname -n)"_*) kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system patch lease "$lease" --type json --request-timeout=5s \
 			--patch '[{"op":"test","path":"/spec/holderIdentity","value":"'"$holder"'"},{"op":"replace","path":"/spec/holderIdentity","value":""}]' || true ;;
 		esac
 	done
