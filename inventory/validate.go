@@ -112,9 +112,6 @@ func (v *validator) kubernetes() {
 	parts := release.FindStringSubmatch(version)
 	if parts == nil {
 		hint := fmt.Sprintf("want a release with all three numbers, such as v1.%d.3", testedMinor)
-		if release.MatchString("v" + version) {
-			hint = "write v" + version
-		}
 		v.err(path, quote(version)+" is not a release of Kubernetes", hint)
 		return
 	}

@@ -271,7 +271,7 @@ func (v *validator) cni(path string, cni CNI) {
 	case v.given(path + ".backend"):
 		v.err(path+".backend", "a backend is flannel's, and plugin is "+string(cni.Plugin), "set plugin: flannel, or remove it")
 	}
-	if cni.NetworkPolicy != "" {
+	if v.given(path + ".networkPolicy") {
 		oneOf(v, path+".networkPolicy", cni.NetworkPolicy, NetworkPolicyEnforce, NetworkPolicyIgnore)
 	}
 	if cni.NetworkPolicy == NetworkPolicyEnforce && cni.Plugin != CNIFlannel {

@@ -91,6 +91,7 @@ var allowed = map[string][]string{
 	"cmd":                  {"inventory", "provision", "provision/backup", "provision/boot", "provision/bundle", "provision/certs", "provision/clusterdns", "provision/drill", "provision/etcd", "provision/host", "provision/kube", "provision/phase", "provision/preflight", "provision/release", "provision/schedule", "provision/units", "provision/versions"},
 	"cmd/ha-install":       {"cmd"},
 	"inventory":            {},
+	"inventory/usertext":   {},
 	"provision":            {"inventory", "provision/backup", "provision/bundle", "provision/certs", "provision/clusterdns", "provision/copies", "provision/drill", "provision/etcd", "provision/haproxy", "provision/host", "provision/kube", "provision/netpolicy", "provision/phase", "provision/pki", "provision/preflight", "provision/probe", "provision/relay", "provision/release", "provision/schedule", "provision/units", "provision/versions", "templates", "templates/flannel", "templates/kubeadm"},
 	"provision/backup":     {"provision/etcd", "provision/pki", "provision/units", "templates"},
 	"provision/boot":       {"provision/backup", "provision/bundle", "provision/units", "templates"},
@@ -120,6 +121,9 @@ var allowed = map[string][]string{
 	"templates/kubeadm":    {"inventory", "templates", "templates/fields", "templates/flannel"},
 }
 
+// userText is below all others: any package that reads a user's file may import it.
+const userText = "inventory/usertext"
+
 func TestImportsRunDownwards(t *testing.T) {
 	seen := map[string]bool{}
 	for _, s := range sources(t) {
@@ -133,7 +137,7 @@ func TestImportsRunDownwards(t *testing.T) {
 		}
 		seen[s.dir()] = true
 		for _, i := range s.imports() {
-			if own, ok := strings.CutPrefix(i, module+"/"); ok && !slices.Contains(may, own) {
+			if own, ok := strings.CutPrefix(i, module+"/"); ok && own != userText && !slices.Contains(may, own) {
 				t.Errorf("%s imports %s; %s may import only %q of ours", s.path, own, s.dir(), may)
 			}
 		}
