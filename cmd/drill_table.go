@@ -120,7 +120,7 @@ func drillNotes(s drill.Result) []string {
 		lines = append(lines, fmt.Sprintf("DNS on %s (%s): %d of %d lookups failed, the slowest took %s", l.Node, l.From, l.Failed, l.Total, drillTime(l.Slowest)))
 	}
 	if w := s.Workload; w != nil && w.Late > 0 {
-		lines = append(lines, fmt.Sprintf("%d requests to a running pod took up to %s; each connected in time, which points to a busy host, not the pod network", w.Late, drillTime(w.Slowest)))
+		lines = append(lines, fmt.Sprintf("%d requests to a running pod took up to %s; the pod network connected in time, so a host or the SSH tunnel was busy", w.Late, drillTime(w.Slowest)))
 	}
 	return lines
 }

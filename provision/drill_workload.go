@@ -107,17 +107,7 @@ func (d *drilling) asker(victim inventory.Host, pod kube.ReadyPod) (kube.Dialer,
 
 // ask sends one request after the other, each with a new connection.
 func (w *workload) ask(ctx context.Context, from kube.Dialer, url string) {
-	// The kernel accepts a connection without the pod's process. So its time is
-	// the pod network's, and what follows is the pod's wait for a processor.
-	connect := func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeoutCause(ctx, askTimeout, fmt.Errorf("no connection within %s", askTimeout))
-		defer cancel()
-		conn, err := from.DialContext(ctx, network, address)
-		if err != nil {
-			return nil, cmp.Or(context.Cause(ctx), err)
-		}
-		return conn, nil
-	}
+	connect := func(ctx context.Context, _, address string) (net.Conn, error) { return connectPod(ctx, from, address) }
 	transport := &http.Transport{DialContext: connect, DisableKeepAlives: true}
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()
@@ -140,6 +130,26 @@ func (w *workload) ask(ctx context.Context, from kube.Dialer, url string) {
 		}
 		w.mu.Unlock()
 	}
+}
+
+// connectPod gives the pod network askTimeout for a connection, which the kernel
+// accepts without the pod's process. A slow tunnel must not count against that.
+// So the clock stops halfway, for a round trip to the asking host's own kubelet.
+func connectPod(ctx context.Context, from kube.Dialer, address string) (net.Conn, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		if pause(ctx, askTimeout/2) {
+			_ = kube.KubeletHealthz(ctx, from) // any answer shows that the tunnel moves
+			pause(ctx, askTimeout/2)
+			cancel(fmt.Errorf("no connection within %s", askTimeout))
+		}
+	}()
+	conn, err := from.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
+	}
+	return conn, nil
 }
 
 func askOnce(ctx context.Context, transport http.RoundTripper, url string) (err error) {

@@ -110,8 +110,8 @@ type Workload struct {
 	Failed   int `json:"failed"`
 	// LastFailure says what became of the last request that failed.
 	LastFailure string `json:"lastFailure,omitempty"`
-	// Late counts requests that connected within a second and were answered later,
-	// Slowest is the longest of them. They did not fail: the pod network carried them.
+	// Late counts answers that took more than a second although the pod network
+	// connected in time. Slowest is the longest of them.
 	Late    int           `json:"late,omitempty"`
 	Slowest units.Seconds `json:"slowestSeconds,omitempty"`
 	// Scheduled is until a new pod ran that was made right after the failure,
