@@ -112,6 +112,14 @@ spec:
   #       credentialsFile: s3-credentials  # in the form of ~/.aws/credentials
   #     - to: masters:///var/backups/ha-install # on every control plane host
 
+  # Logins through OpenID Connect, as in Kubernetes' AuthenticationConfiguration.
+  # authentication:
+  #   jwt:
+  #     - issuer: {url: "https://login.example.com", audiences: [kubernetes]}
+  #       claimMappings:
+  #         username: {claim: email, prefix: ""}
+  #         groups: {claim: groups, prefix: "oidc:"}
+
   # Failed checks that only warn, by the name that preflight prints.
   # preflight:
   #   ignoreErrors: [Memory]

@@ -69,6 +69,7 @@ func (d *decoder) text(n *yaml.Node, v reflect.Value, path string) {
 		return
 	}
 	switch {
+	case v.Type() == reflect.TypeFor[Lines]():
 	case strings.ContainsAny(n.Value, "\n\r\t"):
 		d.at(n.Line, n.Column, path, "the text contains a line break or a tab", "write it on one line")
 		return

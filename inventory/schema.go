@@ -24,13 +24,16 @@ var copiesSource string
 //go:embed network_policy.go
 var networkPolicySource string
 
+//go:embed authentication.go
+var authenticationSource string
+
 // object is one JSON Schema.
 type object = map[string]any
 
 // Schema is the JSON Schema (2020-12) of an inventory, for editors. It knows
 // less than Parse: what one value means for another, it mostly cannot say.
 func Schema() ([]byte, error) {
-	docs, err := readDocs(typesSource, backupSource, copiesSource, networkPolicySource)
+	docs, err := readDocs(typesSource, backupSource, copiesSource, networkPolicySource, authenticationSource)
 	if err != nil {
 		return nil, fmt.Errorf("schema: read the types' comments: %w", err)
 	}

@@ -3,7 +3,8 @@ package inventory
 // Patterns of the schema; Parse's own checks say more.
 const (
 	patternLabel   = `^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`
-	patternRelease = `^v1\.(3[3-9]|[4-9][0-9]|[1-9][0-9]{2,})\.(0|[1-9][0-9]*)$`
+	patternHost    = `^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`
+	patternRelease = `^v?1\.(3[3-9]|[4-9][0-9]|[1-9][0-9]{2,})\.(0|[1-9][0-9]*)$`
 	patternCIDR    = `^[0-9a-fA-F.:]+/[0-9]{1,3}$`
 	patternName    = `^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$`
 	patternCheck   = `^[A-Za-z][A-Za-z0-9-]*$`
@@ -23,6 +24,9 @@ var (
 
 // rules are what Go's types do not say, by "Type.field" and by "Type".
 var rules = map[string]object{
+	"Cluster":                      {"patternProperties": object{"^x-": object{"description": "ignored; a place for YAML anchors"}}},
+	"Issuer.url":                   {"pattern": "^https://"},
+	"Issuer.audiences":             {"minItems": 1},
 	"Cluster.apiVersion":           {"const": APIVersion},
 	"Cluster.kind":                 {"const": Kind},
 	"Metadata.name":                {"pattern": patternLabel},
@@ -40,7 +44,7 @@ var rules = map[string]object{
 	"Bastion.address":              nonEmpty,
 	"Bastion.port":                 portRule,
 	"Bastion.hostKeys":             keysRule,
-	"Host.name":                    {"pattern": patternLabel},
+	"Host.name":                    {"pattern": patternHost, "maxLength": 63},
 	"Host.address":                 nonEmpty,
 	"Host.internalAddress":         ipRule,
 	"Host.role":                    {"enum": []Role{RoleControlPlane, RoleLoadBalancer, RoleWorker, roleMaster}},

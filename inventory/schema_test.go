@@ -73,6 +73,19 @@ func TestSchemaAcceptsTheExamples(t *testing.T) {
 	}
 }
 
+func TestSchemaAcceptsWhatPeopleType(t *testing.T) {
+	schema := compiled(t)
+	for _, r := range []row{
+		{name: "a key for anchors", old: "metadata:\n", with: "x-ssh: {user: admin}\nmetadata:\n"},
+		{name: "a version without v", old: "v1.36.3", with: "1.36.3"},
+		{name: "a host name with a domain", old: "name: cp-1", with: "name: cp-1.example.com"},
+	} {
+		if err := schema.Validate(instance(t, []byte(edit(t, base, r.old, r.with)))); err != nil {
+			t.Errorf("%s: %v", r.name, err)
+		}
+	}
+}
+
 func TestSchemaRefuses(t *testing.T) {
 	schema := compiled(t)
 	for _, r := range []row{
@@ -112,6 +125,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 		reflect.TypeFor[Endpoint](), reflect.TypeFor[LoadBalancer](), reflect.TypeFor[SSH](), reflect.TypeFor[Bastion](),
 		reflect.TypeFor[Host](), reflect.TypeFor[Taint](), reflect.TypeFor[Network](), reflect.TypeFor[CNI](),
 		reflect.TypeFor[Software](), reflect.TypeFor[PKI](), reflect.TypeFor[Preflight](), reflect.TypeFor[Backup](), reflect.TypeFor[BackupCopy](), reflect.TypeFor[Kubeadm](),
+		reflect.TypeFor[Authentication](), reflect.TypeFor[JWTAuthenticator](), reflect.TypeFor[Issuer](), reflect.TypeFor[ClaimValidationRule](),
+		reflect.TypeFor[ClaimMappings](), reflect.TypeFor[PrefixedClaim](), reflect.TypeFor[Claim](), reflect.TypeFor[ExtraMapping](), reflect.TypeFor[UserValidationRule](),
 	} {
 		schema, ok := defs[of.Name()].(map[string]any)
 		if of.Name() == "Cluster" {
@@ -139,8 +154,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got := len(defs) + 1; got != 18 {
-		t.Errorf("%d types in the schema, 18 in this test", got)
+	if got := len(defs) + 1; got != 27 {
+		t.Errorf("%d types in the schema, 27 in this test", got)
 	}
 }
 

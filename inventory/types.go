@@ -43,6 +43,8 @@ type Spec struct {
 	Preflight    Preflight    `json:"preflight,omitempty"`
 	Backup       Backup       `json:"backup,omitempty"`
 	Kubeadm      Kubeadm      `json:"kubeadm,omitempty"`
+	// Authentication lets people log in through OpenID Connect issuers.
+	Authentication Authentication `json:"authentication,omitempty"`
 	// Containerd is merged into the generated containerd configuration
 	// (version 3 layout), key by key.
 	Containerd map[string]any `json:"containerd,omitempty"`
@@ -117,7 +119,7 @@ const (
 
 // Host is one machine.
 type Host struct {
-	Name            string            `json:"name"`                      // DNS label; the Node's name
+	Name            string            `json:"name"`                      // the Node's name; may have a domain
 	Address         string            `json:"address"`                   // where SSH reaches it: IP or DNS name
 	InternalAddress string            `json:"internalAddress,omitempty"` // IP used inside the cluster; default: address when it is an IP
 	Role            Role              `json:"role"`

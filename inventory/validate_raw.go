@@ -172,3 +172,20 @@ func lookup(raw map[string]any, path, dotted string) (at string, value any) {
 	inner, _ := value.(map[string]any)
 	return lookup(inner, at, rest)
 }
+
+// Arg is one item of a component's extraArgs.
+type Arg struct{ Name, Value string }
+
+// ExtraArgs returns what the inventory gives a component of ClusterConfiguration
+// ("apiServer", "etcd.local"), in its order. What is not text is "".
+func (k Kubeadm) ExtraArgs(component string) []Arg {
+	_, value := lookup(k.ClusterConfiguration, "", component+".extraArgs")
+	items, _ := value.([]any)
+	args := make([]Arg, len(items))
+	for i, item := range items {
+		arg, _ := item.(map[string]any)
+		args[i].Name, _ = arg["name"].(string)
+		args[i].Value, _ = arg["value"].(string)
+	}
+	return args
+}
