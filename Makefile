@@ -84,13 +84,13 @@ lab-ssh: ## Log in to a lab host: make lab-ssh HOST=cp-1
 # late, and no write may fail where the suite says so.
 e2e: build lab-up ## The suite on real hosts, and the report's page in a browser
 	@./test/deps.sh browser
-	@./test/suite.sh -timeout 70m ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot
+	@./test/suite.sh -timeout 70m ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
 
 e2e-long: build lab-up ## The suite, and the parts that are too long for each change
 	go run ./test/software -k8s v1.36.1
 	go run ./test/software -distribution bookworm -distribution noble -distribution trixie
 	@./test/deps.sh browser
-	@./test/suite.sh -timeout 120m ./test/e2e -long
+	@./test/suite.sh -timeout 120m ./test/e2e ./templates/settings -long
 
 demo: deps build ## Bare hosts to a verified cluster, and a look around
 	go run ./test/software

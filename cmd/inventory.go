@@ -154,6 +154,7 @@ func check(file string, data []byte) (*inventory.Cluster, validation, error) {
 	site := provision.Site{Cluster: cluster, BaseDir: base}
 	absent, wrong := site.Files()
 	v.warn(absent)
+	v.warn(site.Warnings())
 	err = v.add(site.Render(), inventory.Join(wrong...))
 	return cluster, v, err
 }

@@ -211,6 +211,9 @@ func loadChanged(c *cobra.Command, file string, change func(*inventory.Cluster) 
 	if err != nil {
 		return nil, "", err
 	}
+	for _, w := range site.Warnings() {
+		fmt.Fprintln(c.ErrOrStderr(), w)
+	}
 	absent, wrong := site.Files()
 	if err := inventory.Join(append(absent, wrong...)...); err != nil {
 		return nil, "", &invalidError{err}

@@ -117,7 +117,7 @@ func (s *Site) Fields() error {
 	if err := kubeadm.CheckFields(s.Cluster); err != nil {
 		all = append(all, placed(s.Cluster, err))
 	}
-	return phase.Join(all...)
+	return phase.Join(append(all, s.refusedSettings())...)
 }
 
 // unsupported are settings that the inventory allows and the workflows do not

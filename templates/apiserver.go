@@ -4,6 +4,10 @@ import (
 	_ "embed"
 	"encoding/base64"
 	"fmt"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
 )
@@ -53,6 +57,13 @@ func authenticationConfig(c *inventory.Cluster) ([]byte, error) {
 	if v.Minor() < 34 {
 		api = "v1beta1"
 	}
+	var jwt []byte
+	if len(c.Spec.Authentication.JWT) > 0 {
+		if jwt, err = yaml.Marshal(c.Spec.Authentication); err != nil {
+			return nil, fmt.Errorf("spec.authentication: %w", err)
+		}
+	}
+	// An API server refuses to reload a file whose anonymous section has changed.
 	return fmt.Appendf(nil, `apiVersion: apiserver.config.k8s.io/%s
 kind: AuthenticationConfiguration
 anonymous:
@@ -61,19 +72,50 @@ anonymous:
   - path: /livez
   - path: /readyz
   - path: /healthz
-`, api), nil
+%s`, api, jwt), nil
+}
+
+// AuthenticationFile is the AuthenticationConfiguration, which running API servers reload.
+func AuthenticationFile(c *inventory.Cluster) (File, error) {
+	content, err := authenticationConfig(c)
+	return File{Path: AuthenticationPath, Mode: 0o600, Content: content}, err
+}
+
+// eventRateLimit has the limit for namespaces from Kubernetes' own example. The CIS
+// benchmark asks for this plugin, and an API server does not start with it unconfigured.
+const eventRateLimit = `- name: EventRateLimit
+  configuration:
+    apiVersion: eventratelimit.admission.k8s.io/v1alpha1
+    kind: Configuration
+    limits:
+    - {type: Namespace, qps: 50, burst: 100, cacheSize: 2000}
+`
+
+// admission configures the admission plugins, unless the inventory names a file of its own.
+func admission(c *inventory.Cluster) []byte {
+	limited := false
+	for _, arg := range c.Spec.Kubeadm.ExtraArgs("apiServer") {
+		if arg.Name == "admission-control-config-file" && arg.Value != AdmissionConfigPath {
+			return admissionConfig
+		}
+		limited = limited || arg.Name == "enable-admission-plugins" && strings.Contains(arg.Value, "EventRateLimit")
+	}
+	if !limited {
+		return admissionConfig
+	}
+	return slices.Concat(admissionConfig, []byte(eventRateLimit))
 }
 
 // apiServerFiles are what every API server of the cluster reads, but for the
 // encryption key, which is made once: see EncryptionFile.
 func apiServerFiles(c *inventory.Cluster) ([]File, error) {
-	authentication, err := authenticationConfig(c)
+	authentication, err := AuthenticationFile(c)
 	if err != nil {
 		return nil, err
 	}
 	return []File{
 		{Path: AuditPolicyPath, Mode: 0o600, Content: auditPolicy},
-		{Path: AdmissionConfigPath, Mode: 0o600, Content: admissionConfig},
-		{Path: AuthenticationPath, Mode: 0o600, Content: authentication},
+		{Path: AdmissionConfigPath, Mode: 0o600, Content: admission(c)},
+		authentication,
 	}, nil
 }

@@ -69,6 +69,11 @@ func sysctls(c *inventory.Cluster) []byte {
 		"-fs.inotify.max_user_instances = 8192",
 		"-fs.inotify.max_user_watches = 524288",
 	}
+	if c.Spec.Kubeadm.KubeletConfiguration["protectKernelDefaults"] == true {
+		// Such a kubelet no longer sets these itself, and exits without them (setupKernelTunables).
+		lines = append(lines, "-vm.overcommit_memory = 1", "-vm.panic_on_oom = 0", "-kernel.panic = 10", "-kernel.panic_on_oops = 1",
+			"-kernel.keys.root_maxkeys = 1000000", "-kernel.keys.root_maxbytes = 25000000")
+	}
 	if hasIPv6(c.Spec.Network.PodCIDR) {
 		lines = append(lines, "net.ipv6.conf.all.forwarding = 1")
 	}

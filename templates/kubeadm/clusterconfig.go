@@ -135,6 +135,10 @@ func kubeletConfiguration(c *inventory.Cluster) (map[string]any, error) {
 		ShutdownGracePeriodCriticalPods: metav1.Duration{Duration: 15 * time.Second},
 		ContainerLogMaxSize:             "50Mi",
 	}
+	if byPriority, _ := c.Spec.Kubeadm.KubeletConfiguration["shutdownGracePeriodByPodPriority"].([]any); len(byPriority) > 0 {
+		// A kubelet does not start with both kinds.
+		doc.ShutdownGracePeriod, doc.ShutdownGracePeriodCriticalPods = metav1.Duration{}, metav1.Duration{}
+	}
 	return mergeRaw("spec.kubeadm.kubeletConfiguration", doc, c.Spec.Kubeadm.KubeletConfiguration)
 }
 

@@ -100,6 +100,15 @@ func ClusterConfiguration(c *inventory.Cluster, etcdExisting bool) ([]byte, erro
 	return fields.YAML(doc)
 }
 
+// KubeletConfiguration returns the kubelets' document, alone and not yet defaulted.
+func KubeletConfiguration(c *inventory.Cluster) ([]byte, error) {
+	doc, err := kubeletConfiguration(c)
+	if err != nil {
+		return nil, err
+	}
+	return fields.YAML(doc)
+}
+
 // sharedDocuments are those that are equal on every master.
 func sharedDocuments(c *inventory.Cluster, etcdArgs ...v1beta4.Arg) ([]map[string]any, error) {
 	cluster, err := clusterConfiguration(c, etcdArgs...)

@@ -90,7 +90,7 @@ func (s source) imports() []string {
 var allowed = map[string][]string{
 	"cmd/ha-install":      {"cmd"},
 	"cmd":                 {"inventory", "provision", "provision/backup", "provision/boot", "provision/bundle", "provision/certs", "provision/drill", "provision/etcd", "provision/host", "provision/kube", "provision/phase", "provision/preflight", "provision/release", "provision/schedule", "provision/units", "provision/versions"},
-	"provision":           {"inventory", "templates", "templates/flannel", "templates/kubeadm", "provision/backup", "provision/bundle", "provision/certs", "provision/copies", "provision/drill", "provision/etcd", "provision/haproxy", "provision/host", "provision/kube", "provision/phase", "provision/pki", "provision/preflight", "provision/probe", "provision/relay", "provision/release", "provision/schedule", "provision/units", "provision/versions"},
+	"provision":           {"inventory", "templates", "templates/flannel", "templates/kubeadm", "templates/settings", "provision/backup", "provision/bundle", "provision/certs", "provision/copies", "provision/drill", "provision/etcd", "provision/haproxy", "provision/host", "provision/kube", "provision/phase", "provision/pki", "provision/preflight", "provision/probe", "provision/relay", "provision/release", "provision/schedule", "provision/units", "provision/versions"},
 	"provision/preflight": {"inventory", "provision/host", "provision/units"},
 	"provision/kube":      {"provision/host", "provision/units"},
 	"provision/etcd":      {"provision/units"},
@@ -114,6 +114,7 @@ var allowed = map[string][]string{
 	"templates/fields":    {},
 	"templates/flannel":   {"inventory", "templates/fields"},
 	"templates/kubeadm":   {"inventory", "templates", "templates/fields", "templates/flannel"},
+	"templates/settings":  {"inventory", "templates", "templates/kubeadm"},
 	"inventory":           {},
 }
 

@@ -1,0 +1,45 @@
+package settings
+
+import (
+	"strconv"
+	"time"
+
+	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
+)
+
+func etcdFlags(c *component) {
+	c.oneOf("auto-compaction-mode", "periodic", "revision")
+	c.oneOf("tls-min-version", "TLS1.2", "TLS1.3")
+	c.oneOf("tls-max-version", "TLS1.2", "TLS1.3")
+	if keep := c.value("auto-compaction-retention"); keep != "" && !parses(strconv.Atoi)(keep) && !parses(time.ParseDuration)(keep) {
+		c.refuse("auto-compaction-retention", "etcd cannot parse the value of auto-compaction-retention", "want a number, or a duration such as 24h")
+	}
+	switch suites, err := tlsutil.GetCipherSuites(c.list("cipher-suites")); {
+	case err != nil:
+		c.refuse("cipher-suites", err.Error(), cipherHint)
+	case len(suites) > 0 && c.value("tls-min-version") == "TLS1.3":
+		c.refuse("cipher-suites", "etcd does not start with cipher-suites when only TLS 1.3 is on", "remove it")
+	default:
+		c.servesHTTP2("cipher-suites")
+	}
+	if election := c.number("election-timeout", 1000); election < 5*c.number("heartbeat-interval", 100) || election > 50000 {
+		flag := "election-timeout"
+		if !c.has(flag) {
+			flag = "heartbeat-interval"
+		}
+		c.refuse(flag, "etcd does not start with these election times", "want election-timeout (default 1000) from 5 times heartbeat-interval (100) to 50000")
+	}
+	if c.flags != nil { // kubeadm gives older versions of etcd these flags themselves
+		if flag := "experimental-initial-corrupt-check"; c.has(flag) && !c.has("feature-gates") {
+			c.refuse(flag, "etcd does not start with it beside kubeadm's feature gate InitialCorruptCheck", "remove it: the check is on")
+		}
+		if flag := "experimental-watch-progress-notify-interval"; c.has(flag) {
+			c.refuse(flag, "etcd does not start with it beside its successor, which kubeadm sets", "write watch-progress-notify-interval")
+		}
+	}
+	if dir := c.value("wal-dir"); dir != "" {
+		if _, ok := c.volumeOf(dir); !ok {
+			c.refuse("wal-dir", "the directory is not on a volume, so etcd would lose its log with its container", "remove it")
+		}
+	}
+}

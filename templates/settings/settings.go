@@ -1,0 +1,82 @@
+// Package settings finds what passes kubeadm's validation and then stops a component:
+// flags, kubelet fields and login settings. Like templates it is pure. Its e2e tests
+// compare its verdicts with the real programs.
+package settings
+
+import (
+	"k8s.io/apimachinery/pkg/util/version"
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+const clusterField = "spec.kubeadm.clusterConfiguration"
+
+// Check returns the settings that cannot work, and those that probably do not do what was
+// meant, each with its place. It skips documents that kubeadm.CheckFields rejects.
+func Check(c *inventory.Cluster) (refused, warnings []inventory.Issue) {
+	release, err := templates.Release(c)
+	if err != nil {
+		return nil, nil // the inventory's own validation reports it
+	}
+	k := &checker{cluster: c, release: release, catalog: catalogOf(release)}
+	doc, ok := mergedConfiguration(c)
+	api := k.component(apiServer, doc.APIServer)
+	k.jwt(api)
+	if ok {
+		api.check(commonFlags, servingFlags, loginFlags, authorizationFlags, admissionFlags, apiServerFlags)
+		k.component(controllerManager, doc.ControllerManager).check(commonFlags, servingFlags, electedFlags, controllerManagerFlags)
+		k.component(scheduler, doc.Scheduler).check(commonFlags, servingFlags, electedFlags)
+		k.component(etcd, doc.Etcd.Local).check(commonFlags, etcdFlags)
+	}
+	k.kubelet()
+	if c.Spec.Kubeadm.KubeProxyConfiguration["mode"] == "ipvs" {
+		k.warnAt("spec.kubeadm.kubeProxyConfiguration.mode", "kube-proxy's ipvs mode is deprecated since Kubernetes 1.35, and will be removed", "write mode: nftables")
+	}
+	return k.refused, k.warnings
+}
+
+// checker collects the issues of one inventory.
+type checker struct {
+	cluster           *inventory.Cluster
+	release           *version.Version
+	catalog           *catalog // nil for a minor without one
+	refused, warnings []inventory.Issue
+}
+
+func (k *checker) refuseAt(path, message, hint string) {
+	k.refused = append(k.refused, k.cluster.Issue(path, message, hint))
+}
+
+func (k *checker) warnAt(path, message, hint string) {
+	issue := k.cluster.Issue(path, message, hint)
+	issue.Warning = true
+	k.warnings = append(k.warnings, issue)
+}
+
+// configuration is the part of kubeadm's ClusterConfiguration that is checked here.
+type configuration struct {
+	ImageRepository                              string
+	APIServer, ControllerManager, Scheduler, DNS section
+	Etcd                                         struct{ Local section }
+}
+
+type section struct {
+	ImageRepository, ImageTag string
+	ExtraArgs                 []inventory.Arg
+	ExtraVolumes              []volume
+}
+
+type volume struct {
+	MountPath string
+	ReadOnly  bool
+}
+
+// mergedConfiguration has our settings and the inventory's, as kubeadm gets them.
+func mergedConfiguration(c *inventory.Cluster) (doc configuration, ok bool) {
+	text, err := kubeadm.ClusterConfiguration(c, false)
+	ok = err == nil && yaml.Unmarshal(text, &doc) == nil
+	return doc, ok
+}

@@ -1,0 +1,143 @@
+package settings
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+func wantOne(t *testing.T, about string, issues []inventory.Issue, text string) {
+	t.Helper()
+	if issues = inventory.Sorted(issues); len(issues) != 1 || !strings.Contains(issues[0].String(), text) {
+		t.Errorf("%s: got %v, want one issue with %q", about, issues, text)
+	}
+}
+
+func TestVerdicts(t *testing.T) {
+	for _, release := range releases {
+		for _, row := range working {
+			c := row.parse(t, release)
+			refused, _ := Check(c)
+			if err := kubeadm.Validate(c); err != nil || len(refused) > 0 {
+				t.Errorf("%s, %s: %v %v", release, row.name, refused, err)
+			}
+		}
+		for _, row := range broken {
+			refused, _ := Check(row.parse(t, release))
+			wantOne(t, release+" "+row.String(), refused, row.we)
+		}
+	}
+}
+
+func TestWarnings(t *testing.T) {
+	if refused, warnings := Check(setup{}.parse(t, "")); len(refused)+len(warnings) > 0 {
+		t.Errorf("without settings: %v %v", refused, warnings)
+	}
+	for s, want := range map[setup]string{
+		{proxy: "mode: ipvs"}:                                              ":20:36: warning: spec.kubeadm.kubeProxyConfiguration.mode: kube-proxy's ipvs mode is deprecated",
+		{api: "v=2 audit-log-path=/var/log/audit.log"}:                     ":17:9: warning: spec.kubeadm.clusterConfiguration.apiServer.extraArgs[1]: the audit log",
+		{api: "enable-admission-plugins=EventRateLimit"}:                   "add NodeRestriction",
+		{api: "enable-admission-plugins=NodeRestriction,AlwaysPullImages"}: "bundle's images",
+		{api: "encryption-provider-config=/etc/kubernetes/pki/own.yaml"}:   "backups",
+		{api: "kubelet-certificate-authority=/etc/kubernetes/pki/ca.crt"}:  "serverTLSBootstrap",
+		{api: "feature-gates=AddedByAPatch=true"}:                          "no feature gate",
+		{volumes: ownVolume + ", extraArgs: []"}:                           "encryption at rest",
+		{scheduler: "leader-elect=false"}:                                  "at the same time",
+	} {
+		refused, warnings := Check(s.parse(t, "v1.36.99"))
+		if wantOne(t, s.String(), warnings, want); len(refused) > 0 {
+			t.Errorf("%s: refused: %v", s, refused)
+		}
+	}
+}
+
+func TestFlagsOfUnknownProgramsPass(t *testing.T) {
+	if refused, _ := Check(setup{api: "new-flag=1 feature-gates=New=true"}.parse(t, "v1.99.0")); len(refused) > 0 {
+		t.Error(refused)
+	}
+}
+
+const someJWT = `  authentication:
+    jwt:
+      - issuer:
+          url: https://login.example.com
+          audiences: [kubernetes]
+        claimMappings:
+          username: {claim: sub, prefix: ""}`
+
+func TestJWT(t *testing.T) {
+	for _, row := range []struct{ old, with, want string }{
+		{"https:", "http:", ":24:16: spec.authentication.jwt[0].issuer.url: Kubernetes rejects it: URL scheme must be https"},
+		{"login.", "me:hunter2@login.", "must not contain a username"},
+		{"login.example.com", "kubernetes.default.svc.cluster.local", "disallowed issuers"},
+		{"[kubernetes]", "[a, b]", "MatchAny"},
+		{"[kubernetes]", "[a]\n          certificateAuthority: ca.crt", "not a path"},
+		{"[kubernetes]", "[a]\n          egressSelectorType: cluster", "egress-selector-config-file"},
+		{`{claim: sub, prefix: ""}`, "\n            expression: |\n              claims\n                .email", "email_verified"},
+		{`, prefix: ""`, "", `write prefix: ""`},
+		{`claim: sub, prefix: ""`, "expression: claim.sub", ":27:34: spec.authentication.jwt[0].claimMappings.username.expression: Kubernetes rejects it: compilation failed"},
+	} {
+		refused, _ := Check(setup{spec: strings.Replace(someJWT, row.old, row.with, 1)}.parse(t, ""))
+		if wantOne(t, row.with, refused, row.want); strings.Contains(fmt.Sprint(refused), "hunter2") {
+			t.Errorf("a password is shown: %v", refused)
+		}
+	}
+	refused, _ := Check(setup{spec: someJWT, api: "authentication-config="}.parse(t, ""))
+	wantOne(t, "no file", refused, "does not read spec.authentication.jwt")
+}
+
+// pasted returns the lines that Check offers for oidc flags.
+func pasted(t *testing.T, flags string) string {
+	t.Helper()
+	refused, _ := Check(setup{api: flags}.parse(t, ""))
+	if len(refused) != 1 {
+		t.Fatalf("got %v, want one refusal", refused)
+	}
+	_, lines, _ := strings.Cut(refused[0].Hint, "\n")
+	return lines
+}
+
+func TestOfferedLinesKeepUserNames(t *testing.T) {
+	for flags, want := range map[string]string{
+		"":                          "https://a.example#sub",
+		"oidc-username-claim=email": "email",
+		"oidc-username-prefix=- oidc-signing-algs=RS256": "sub",
+		"oidc-username-prefix=oidc:":                     "oidc:sub",
+	} {
+		c := setup{spec: pasted(t, "oidc-issuer-url=https://a.example oidc-client-id=123 "+flags)}.parse(t, "")
+		name := c.Spec.Authentication.JWT[0].ClaimMappings.Username
+		if refused, _ := Check(c); len(refused) > 0 || *name.Prefix+name.Claim != want {
+			t.Errorf("%q: got %s%s, want %s; refused: %v", flags, *name.Prefix, name.Claim, want, refused)
+		}
+	}
+}
+
+func TestImages(t *testing.T) {
+	upstream := []string{"registry.k8s.io/kube-apiserver:v1", "registry.k8s.io/etcd:3", "registry.k8s.io/coredns/coredns:v1"}
+	mirrored := []string{"mirror.example:5000/kube-apiserver:v1", "mirror.example:5000/coredns:v1"}
+	plain, mirror := setup{}.parse(t, ""), setup{cluster: "imageRepository: 'mirror.example:5000'"}.parse(t, "")
+	if issues := append(Images(plain, upstream), Images(mirror, mirrored)...); len(issues) > 0 {
+		t.Errorf("equal names: %v", issues)
+	}
+	wantOne(t, "a mirror", Images(mirror, upstream), "asks for mirror.example:5000/kube-apiserver")
+	wantOne(t, "a mirror's bundle", Images(plain, mirrored), "write imageRepository: mirror.example:5000")
+	wantOne(t, "DNS alone", Images(setup{cluster: "dns: {imageRepository: a.example}"}.parse(t, ""), upstream), "dns.imageRepository")
+}
+
+func TestProtectKernelDefaultsBringsItsSysctls(t *testing.T) {
+	for _, on := range []bool{true, false} {
+		c := setup{kubelet: fmt.Sprint("protectKernelDefaults: ", on)}.parse(t, "")
+		files, err := templates.HostFiles(c, c.Spec.Hosts[0])
+		set := false
+		for _, f := range files {
+			set = set || strings.Contains(string(f.Content), "vm.overcommit_memory = 1")
+		}
+		if err != nil || set != on {
+			t.Errorf("protectKernelDefaults %t: sysctls set: %t, error %v", on, set, err)
+		}
+	}
+}
