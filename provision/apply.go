@@ -96,7 +96,7 @@ func (a *apply) stages() []phase.Stage {
 	stages = append(stages, a.onto.begun()...)
 	stages = append(stages,
 		phase.Together(phase.AtOnce(all, a.software), phase.One(a.makeSecrets())),
-		phase.AtOnce(bare, a.configure),
+		phase.AtOnce(bare, func(ih inventory.Host) phase.Phase { return a.configure(ih) }),
 		phase.InTurn(running, a.reconfigure),
 		phase.AtOnce(c.Nodes(), a.images),
 		phase.AtOnce(masters, a.pushSecrets),

@@ -18,12 +18,13 @@ import (
 )
 
 // configure puts the files of a node in place (kernel settings, containerd,
-// units) and starts containerd. The kubelet is left to kubeadm.
-func (a *apply) configure(ih inventory.Host) phase.Phase {
+// units) and starts containerd. The kubelet is left to kubeadm, and the paths in
+// except to the caller.
+func (a *apply) configure(ih inventory.Host, except ...string) phase.Phase {
 	return phase.Phase{
 		Name: "configure", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, files, err := a.nodeFiles(ih)
+			h, files, err := a.nodeFiles(ih, except...)
 			if err != nil {
 				return false, err
 			}
@@ -34,7 +35,7 @@ func (a *apply) configure(ih inventory.Host) phase.Phase {
 			return active(ctx, h, "containerd")
 		},
 		Do: func(ctx context.Context) error {
-			h, files, err := a.nodeFiles(ih)
+			h, files, err := a.nodeFiles(ih, except...)
 			if err != nil {
 				return err
 			}
@@ -59,7 +60,7 @@ func (a *apply) configure(ih inventory.Host) phase.Phase {
 				[]string{"systemctl", "enable", "containerd.service", "kubelet.service"},
 				[]string{"systemctl", verb, "containerd.service"})
 		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) { return a.explainConfigure(ctx, ih) },
+		Explain: func(ctx context.Context) ([]phase.Change, error) { return a.explainConfigure(ctx, ih, except...) },
 	}
 }
 
@@ -67,7 +68,7 @@ func (a *apply) configure(ih inventory.Host) phase.Phase {
 // after a master the next one only when its control plane runs. It starts a
 // kubelet that an earlier run had to stop and could not start again.
 func (a *apply) reconfigure(ih inventory.Host) phase.Phase {
-	p := a.configure(ih)
+	p := a.configure(ih, templates.AuthenticationPath)
 	configured, configure, explain := p.Done, p.Do, p.Explain
 	kubelet := func(ctx context.Context) (host.Host, bool, error) {
 		h, err := a.host(ih.Name)
@@ -108,16 +109,18 @@ func (a *apply) reconfigure(ih inventory.Host) phase.Phase {
 	if ih.Role == inventory.RoleControlPlane {
 		p.Gate = []phase.Check{a.kubeletHealthy(ih), a.columnRuns(ih)}
 		p.GateTimeout = restartGate
+		p = authenticationReload{a, ih}.before(p)
 	}
 	return p
 }
 
-func (a *apply) nodeFiles(ih inventory.Host) (host.Host, []host.File, error) {
+func (a *apply) nodeFiles(ih inventory.Host, except ...string) (host.Host, []host.File, error) {
 	h, err := a.host(ih.Name)
 	if err != nil {
 		return nil, nil, err
 	}
 	rendered, err := templates.HostFiles(a.Cluster, ih)
+	rendered = slices.DeleteFunc(rendered, func(f templates.File) bool { return slices.Contains(except, f.Path) })
 	return h, hostFiles(rendered), err
 }
 

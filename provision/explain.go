@@ -220,8 +220,8 @@ func (a *apply) foreseeImages(ctx context.Context, ih inventory.Host) (phase.Sta
 	return phase.ToChange, explainImages(all), nil
 }
 
-func (a *apply) explainConfigure(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
-	h, files, err := a.nodeFiles(ih)
+func (a *apply) explainConfigure(ctx context.Context, ih inventory.Host, except ...string) ([]phase.Change, error) {
+	h, files, err := a.nodeFiles(ih, except...)
 	if err != nil {
 		return nil, err
 	}

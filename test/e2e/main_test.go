@@ -99,6 +99,7 @@ func TestCluster(t *testing.T) {
 		{"planned restarts are not noticed", plannedRestarts, true},
 		{"certificates", expiring, true},
 		{"changed settings", settings, true},
+		{"JWT login", jwtLogin, true},
 		{"kubeconfig of a user", kubeconfigOfAUser, false},
 		{"etcd members", etcdMembers, false},
 		{"fault 10: two data directories are emptied", emptied, false},

@@ -39,6 +39,12 @@ func moving() []Claim {
 			_, err := s.api(ctx).DeprecatedUse(ctx)
 			return seen(err)
 		}, "done"},
+		{"an API server reports the sum of its authentication file", []string{"GET /metrics"}, func(ctx context.Context, s *Scene) string {
+			const file = "/etc/kubernetes/apiserver/authentication.yaml"
+			loaded, err := s.api(ctx).AuthenticationSum(ctx)
+			files, statErr := s.Host.Stat(ctx, file)
+			return fmt.Sprint(loaded != "" && loaded == files[file].Sum, " ", seen(errors.Join(err, statErr)))
+		}, "true done"},
 		{"a cordon is taken back by who made it", []string{"PUT /api/v1/nodes"}, func(ctx context.Context, s *Scene) string {
 			c, all := s.api(ctx), []string{}
 			for _, step := range []func() error{

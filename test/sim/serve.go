@@ -142,6 +142,9 @@ func (h *Host) answer(w http.ResponseWriter, r *http.Request) error {
 			h.w.inspectDeletion(name)
 		}
 		h.w.API.ServeHTTP(w, r)
+		if r.URL.Path == "/metrics" {
+			h.authenticationMetric(w)
+		}
 		return nil
 	}
 	name, writes := r.Method+" "+withoutNames(r.URL.Path), r.Method != http.MethodGet && r.URL.Query().Get("dryRun") == ""
