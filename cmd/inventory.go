@@ -155,6 +155,7 @@ func check(file string, data []byte) (*inventory.Cluster, validation, error) {
 	absent, wrong := site.Files()
 	v.warn(absent)
 	v.warn(site.ManifestWarnings())
+	v.warn(site.Warnings())
 	err = v.add(site.Render(), inventory.Join(wrong...))
 	return cluster, v, err
 }

@@ -92,7 +92,7 @@ var allowed = map[string][]string{
 	"cmd/ha-install":       {"cmd"},
 	"inventory":            {},
 	"inventory/usertext":   {},
-	"provision":            {"inventory", "provision/backup", "provision/bundle", "provision/certs", "provision/clusterdns", "provision/copies", "provision/drill", "provision/etcd", "provision/haproxy", "provision/host", "provision/kube", "provision/netpolicy", "provision/phase", "provision/pki", "provision/preflight", "provision/probe", "provision/relay", "provision/release", "provision/schedule", "provision/units", "provision/versions", "templates", "templates/flannel", "templates/kubeadm"},
+	"provision":            {"inventory", "provision/backup", "provision/bundle", "provision/certs", "provision/clusterdns", "provision/copies", "provision/drill", "provision/etcd", "provision/haproxy", "provision/host", "provision/kube", "provision/netpolicy", "provision/phase", "provision/pki", "provision/preflight", "provision/probe", "provision/relay", "provision/release", "provision/schedule", "provision/units", "provision/versions", "templates", "templates/flannel", "templates/kubeadm", "templates/settings"},
 	"provision/backup":     {"provision/etcd", "provision/pki", "provision/units", "templates"},
 	"provision/boot":       {"provision/backup", "provision/bundle", "provision/units", "templates"},
 	"provision/bundle":     {"inventory"},
@@ -119,6 +119,7 @@ var allowed = map[string][]string{
 	"templates/fields":     {},
 	"templates/flannel":    {"inventory", "templates/fields"},
 	"templates/kubeadm":    {"inventory", "templates", "templates/fields", "templates/flannel"},
+	"templates/settings":   {"inventory", "templates", "templates/kubeadm"},
 }
 
 // userText is below all others: any package that reads a user's file may import it.
