@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -46,7 +47,7 @@ func (a *apply) tellDropped(ctx context.Context, ih inventory.Host) error {
 	for _, address := range templates.KeepalivedPeers(before) {
 		known := slices.ContainsFunc(a.Cluster.Spec.Hosts, func(o inventory.Host) bool { return o.IP().String() == address })
 		if !known && !net.ParseIP(address).IsLoopback() {
-			phase.Tell(ctx, fmt.Sprintf("%s balanced until now, and is in the inventory no more: while its keepalived runs, it holds %s beside the others\n  power it off, or on it: systemctl disable --now keepalived haproxy",
+			phase.Tell(ctx, fmt.Sprintf("%s balanced until now, and is in the inventory no more: while its keepalived runs, it holds %s beside the others\n  power it off or, if they serve nothing else, as root on it: systemctl disable --now keepalived haproxy",
 				address, a.Cluster.Spec.LoadBalancer.VIP))
 		}
 	}
@@ -137,6 +138,9 @@ var balancerUnits = []struct{ name, dir string }{{"haproxy", "/etc/haproxy/"}, {
 // before it takes the place of the old one, and reloads without dropping a
 // connection.
 func configureBalancer(ctx context.Context, h host.Host, files []host.File) error {
+	if err := keepBalancer(ctx, h, files); err != nil {
+		return err
+	}
 	changed, err := owe(ctx, h, "balancer", files)
 	if err != nil {
 		return err
@@ -147,7 +151,7 @@ func configureBalancer(ctx context.Context, h host.Host, files []host.File) erro
 	if err := testKeepalived(ctx, h, files); err != nil {
 		return err
 	}
-	if err := putFiles(ctx, h, files); err != nil {
+	if _, err := host.UploadAll(ctx, h, files); err != nil {
 		return err
 	}
 	commands := [][]string{
@@ -163,6 +167,21 @@ func configureBalancer(ctx context.Context, h host.Host, files []host.File) erro
 		commands = append(commands, []string{"systemctl", verb, unit.name + ".service"})
 	}
 	return settle(ctx, h, "balancer", commands...)
+}
+
+// keepBalancer refuses a balancer that serves anybody else, and copies the files
+// that are about to be replaced. A package's default needs no copy.
+func keepBalancer(ctx context.Context, h host.Host, files []host.File) error {
+	b, err := ownBalancer(ctx, h)
+	if err != nil {
+		return err
+	}
+	for _, c := range []hostfiles.Config{b.HAProxy, b.Keepalived} {
+		if c.Owner == hostfiles.Package {
+			files = slices.DeleteFunc(slices.Clone(files), func(f host.File) bool { return f.Path == c.Path })
+		}
+	}
+	return keepReplaced(ctx, h, files)
 }
 
 // testKeepalived has keepalived itself read its new configuration.

@@ -12,16 +12,20 @@ import (
 )
 
 // leftovers removes what kubeadm reset leaves of the pod network: interfaces,
-// leases and the rules that kube-proxy and flannel made. Rules of others stay.
+// leases and the rules that kube-proxy and flannel made. Rules of others stay,
+// and so do the leases of other networks, such as Podman's.
 const leftovers = `set -u
 for link in cni0 flannel.1 flannel-v6.1 kube-ipvs0; do ip link delete "$link" 2>/dev/null; done
-rm -rf /var/lib/cni /run/flannel
+rm -rf /var/lib/cni/flannel /var/lib/cni/networks/cbr0 /var/lib/cni/results/cbr0-* /run/flannel
 for t in iptables ip6tables; do
 	command -v "$t-save" >/dev/null || continue
 	"$t-save" | grep -v -e KUBE- -e FLANNEL -e CNI- | "$t-restore" 2>/dev/null
 done
 exit 0
 `
+
+// seccompProfiles are the administrator's, in a directory that kubeadm reset empties.
+const seccompProfiles = "/var/lib/kubelet/seccomp"
 
 // cleanNode takes Kubernetes off a host. What may hold data or keys is moved
 // aside, never deleted. etcd membership is not its business: whoever calls it
@@ -31,6 +35,9 @@ func cleanNode(ctx context.Context, h host.Host) error {
 		return err
 	}
 	if err := keep(ctx, h, "/etc/kubernetes"); err != nil {
+		return err
+	}
+	if err := keepCopy(ctx, h, seccompProfiles); err != nil {
 		return err
 	}
 	// kubeadm's own removal of the member exits 0 when it failed (fact 11).

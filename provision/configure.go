@@ -178,8 +178,11 @@ func sum(f host.File) string {
 	return hex.EncodeToString(digest[:])
 }
 
-// putFiles uploads what differs; none is replaced before all have arrived.
+// putFiles uploads what differs; none is replaced before all have arrived, or without a copy.
 func putFiles(ctx context.Context, h host.Host, files []host.File) error {
+	if err := keepReplaced(ctx, h, files); err != nil {
+		return err
+	}
 	_, err := host.UploadAll(ctx, h, files)
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -118,6 +119,8 @@ func newWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	})
 	w.StepScript(settleScript, func(h *sim.Host, args []string) []func() error { return h.Settle(args[0]) })
 	teachJournals(w)
+	w.Script(hostfiles.CopyScript, (*sim.Host).Copy)
+	w.Script(hostfiles.PackagedScript, (*sim.Host).Conffiles)
 	w.StepScript(finishScript, func(h *sim.Host, _ []string) []func() error { return []func() error{h.Mark} })
 	w.StepScript(swapScript, func(h *sim.Host, args []string) []func() error { return h.Swap(args[0], args[1]) })
 	teachUpgrades(w)

@@ -28,17 +28,17 @@ import (
 // Preflight asks all hosts whether the cluster can be built on them, and
 // changes nothing. software may be nil.
 func Preflight(ctx context.Context, s *Site, software *bundle.Bundle) preflight.Report {
-	return s.preflight(ctx, software, false, true)
+	return s.preflight(ctx, software, false, preflight.Options{ListenAlways: true, Balancers: true})
 }
 
 // preflight writes only when probeDisks is set: the short probe of etcd's disk.
-// With patience it also looks for what takes a while and seldom changes.
-func (s *Site) preflight(ctx context.Context, software *bundle.Bundle, probeDisks, patience bool) preflight.Report {
+// It completes the options with what the site and the bundle know.
+func (s *Site) preflight(ctx context.Context, software *bundle.Bundle, probeDisks bool, options preflight.Options) preflight.Report {
 	readers := map[string]host.Reader{}
 	for name, h := range s.hosts {
 		readers[name] = h
 	}
-	options := preflight.Options{ConnectErrors: s.down, CAFingerprint: s.runningCA(ctx), ListenAlways: patience}
+	options.ConnectErrors, options.CAFingerprint = s.down, s.runningCA(ctx)
 	if software != nil {
 		options.Arch = software.Manifest().Arch
 		options.Debs = slices.ContainsFunc(software.Manifest().Items, func(i bundle.Item) bool { return i.Kind == bundle.KindPackage })
@@ -80,11 +80,16 @@ func (s *Site) runningCA(ctx context.Context) string {
 
 // preflight is the first phase: what is found on any host is reported at once,
 // before anything is changed.
-func (a *apply) preflight() phase.Phase {
+func (a *apply) preflight() phase.Phase { return a.preflightWith(preflight.Options{Balancers: true}) }
+
+// preflight of an upgrade accepts any balancer configuration: it writes none.
+func (u *upgrade) preflight() phase.Phase { return u.preflightWith(preflight.Options{}) }
+
+func (a *apply) preflightWith(options preflight.Options) phase.Phase {
 	return phase.Phase{
 		Name: "preflight",
 		Gate: []phase.Check{{Name: "preflight", Run: func(ctx context.Context) error {
-			report := a.Site.preflight(ctx, a.bundle, !a.readOnly, false)
+			report := a.Site.preflight(ctx, a.bundle, !a.readOnly, options)
 			var table strings.Builder
 			if err := report.Render(&table); err != nil {
 				return phase.Final(err)

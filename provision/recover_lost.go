@@ -111,7 +111,7 @@ func (rc *recovery) before(r *restore) []phase.Stage {
 			fenced = append(fenced, ih)
 		}
 	}
-	return []phase.Stage{phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{gate}}), phase.InTurn(r.leavesOut(), r.leaveOut), phase.AtOnce(fenced, func(ih inventory.Host) phase.Phase {
+	return []phase.Stage{phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{gate, r.ownBalancers(r.leavesOut())}}), phase.InTurn(r.leavesOut(), r.leaveOut), phase.AtOnce(fenced, func(ih inventory.Host) phase.Phase {
 		p := out.stop(ih)
 		p.Name = "fence"
 		if !rc.whole.Balances(ih) {

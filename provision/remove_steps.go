@@ -27,18 +27,25 @@ const remover = "remove"
 // host, and shows the numbers of quorum before and after.
 func (r *removal) ready() phase.Phase {
 	p := phase.Phase{Name: "ready", GateTimeout: restartGate}
+	if r.going.Role == inventory.RoleControlPlane {
+		balancers := r.kept.Cluster.Balancers()
+		if r.ours && r.Cluster.Balances(r.going) {
+			balancers = append(balancers, r.going)
+		}
+		p.Gate = append(p.Gate, r.ownBalancers(balancers))
+	}
 	if r.member.ID == 0 {
-		p.Gate = []phase.Check{r.kept.quorumWith(etcd.Want{What: "before any change", Learners: etcd.AnyLearners})}
+		p.Gate = append(p.Gate, r.kept.quorumWith(etcd.Want{What: "before any change", Learners: etcd.AnyLearners}))
 		return p
 	}
-	p.Gate = []phase.Check{{Name: "the other masters to do without " + r.Host, Run: func(ctx context.Context) error {
+	p.Gate = append(p.Gate, phase.Check{Name: "the other masters to do without " + r.Host, Run: func(ctx context.Context) error {
 		op := r.operation()
 		v, err := r.allowed(ctx, op, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
 		}
 		return phase.Final(spareAfter(v, etcd.Project(v, op), r.Force))
-	}}}
+	}})
 	if r.Cluster.Balances(r.going) {
 		for _, ih := range r.kept.Cluster.Balancers() { // one of them takes the VIP
 			p.Gate = append(p.Gate, r.kept.unitActive(ih, "keepalived"))

@@ -46,7 +46,7 @@ func (r *replacement) ready() phase.Phase {
 			phase.Tell(ctx, withoutThem(r.names(), all[len(all)-1].After))
 		}
 		return nil
-	}}}}
+	}}, r.kept.ownBalancers(r.kept.Cluster.Balancers())}}
 }
 
 // withoutThem says what is left when the dead are out.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates"
@@ -37,6 +38,8 @@ type hostFacts struct {
 	// VIP, or is ready to.
 	balances bool
 	routerID int // VRRP's, by that configuration
+	// foreignVRRP: somebody else wrote that configuration.
+	foreignVRRP bool
 	// holdsVIP is asked only where who balances, or by which router ID, changes.
 	holdsVIP bool
 }
@@ -80,6 +83,9 @@ func (a *apply) survey(ctx context.Context) (map[string]hostFacts, error) {
 	facts := map[string]hostFacts{}
 	err := a.onAll(ctx, a.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		f, err := readFacts(ctx, h)
+		if f.foreignVRRP && !a.Cluster.Balances(ih) { // an ingress's, say: not ours to retire
+			f.balances = false
+		}
 		if err == nil && f.balances && !a.Cluster.Balances(ih) && a.Cluster.Spec.LoadBalancer.VIP != "" {
 			f.holdsVIP, err = holds(ctx, h, a.Cluster.Spec.LoadBalancer.VIP)
 		}
@@ -123,7 +129,7 @@ func readFacts(ctx context.Context, h host.Reader) (hostFacts, error) {
 		if err != nil {
 			return f, err
 		}
-		f.routerID = routerIDIn(config)
+		f.routerID, f.foreignVRRP = routerIDIn(config), !hostfiles.HasHeader(config)
 	}
 	if _, ok := seen[apiServerManifest]; ok {
 		pod, err := h.ReadFile(ctx, apiServerManifest)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -129,12 +130,26 @@ func (a *apply) forget(ih inventory.Host) phase.Phase {
 
 // endBalancer ends keepalived first: it gives the VIP up while HAProxy still
 // serves. Its configuration goes last, by which a later run knows what is left to do.
+// A daemon that runs with somebody else's configuration is left alone.
 func endBalancer(ctx context.Context, h host.Host) error {
-	if err := endUnits(ctx, h, []string{"systemctl", "disable", "--now"}, "keepalived.service", "haproxy.service"); err != nil {
+	b, err := hostfiles.ReadBalancer(ctx, h)
+	if err != nil {
 		return err
 	}
-	for _, p := range []string{templates.HAProxyConfigPath, templates.HAProxyCAPath, templates.KeepalivedPath} {
-		if _, err := h.MoveAside(ctx, p); err != nil {
+	files := []string{templates.HAProxyConfigPath, templates.HAProxyCAPath, templates.KeepalivedPath}
+	if b.HAProxy.Owner == hostfiles.Others { // its configuration may name the CA
+		files = []string{templates.KeepalivedPath}
+	}
+	for _, c := range []hostfiles.Config{b.Keepalived, b.HAProxy} {
+		if c.Owner == hostfiles.Others {
+			phase.Tell(ctx, h.Name()+": left "+c.Unit+" alone: "+c.Path+" was not written by ha-install")
+			files = slices.DeleteFunc(files, func(p string) bool { return p == c.Path })
+		} else if err := endUnits(ctx, h, []string{"systemctl", "disable", "--now"}, c.Unit); err != nil {
+			return err
+		}
+	}
+	for _, p := range files {
+		if err := keep(ctx, h, p); err != nil {
 			return err
 		}
 	}

@@ -241,6 +241,13 @@ var runtimeBinaries = []string{"containerd", "containerd-shim-runc-v2", "runc"}
 // reconfigureRuntime brings the node's files to what the version wants, and
 // says whether the script has to restart containerd for its new binaries.
 func (u *upgrade) reconfigureRuntime(ctx context.Context, ih inventory.Host) (string, error) {
+	h, err := u.host(ih.Name)
+	if err != nil {
+		return "", err
+	}
+	if err := keepCopy(ctx, h, kube.KubeletConfig); err != nil {
+		return "", err
+	}
 	p := u.configure(ih)
 	done, err := p.Done(ctx)
 	if err == nil && !done {

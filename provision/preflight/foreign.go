@@ -1,10 +1,13 @@
 package preflight
 
 import (
+	"context"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 )
 
 // filesShown bounds the list in a finding; the count says how many there are.
@@ -25,7 +28,7 @@ func decideForeignFiles(s subject) []verdict {
 	case len(files) == 0 && s.facts.CA == "":
 		if s.facts.Journal != "" && s.facts.Journal != s.cluster.Metadata.Name {
 			return fail("/var/lib/ha-install/cluster.json says that the host belongs to the cluster "+s.facts.Journal,
-				"a bare host, or one of "+s.cluster.Metadata.Name, "take it out of that cluster first (ha-install reset with its inventory)")
+				"a bare host, or one of "+s.cluster.Metadata.Name, "leave the host as it is while that cluster needs it. If that cluster is gone for good, reinstall the host")
 		}
 		return ok("none")
 	case s.ours():
@@ -38,11 +41,55 @@ func decideForeignFiles(s subject) []verdict {
 	case otherCA:
 		what = "files of a cluster with another CA (" + s.facts.CA[:12] + "): "
 	}
-	fix := "if the host is a member of that cluster, take it out there first; then, on the host, kubeadm reset and move the files away"
+	// A cluster that is only stopped looks the same as one that was given up.
+	fix := "leave the host as it is while that cluster needs it. If that cluster is gone for good, reinstall the host or move these files aside"
 	if s.is(inventory.RoleLoadBalancer) && s.facts.Journal == "" {
 		return warn(what+listed(files, filesShown), "a balancer without a control plane", fix)
 	}
 	return fail(what+listed(files, filesShown), "a bare host, or one of this cluster", fix)
+}
+
+// leaveRunning is the only advice for a host of somebody else's running cluster.
+const leaveRunning = "a running cluster lives here; leave the host as it is, and check its address and metadata.name in the inventory"
+
+// spareRunningClusters replaces all advice about hosts that run another cluster.
+// Freeing their ports or renaming them would break it.
+func spareRunningClusters(findings []Finding, all []subject) {
+	for _, s := range all {
+		if !s.runsAnotherCluster() {
+			continue
+		}
+		for i, f := range findings {
+			if f.Host == s.host.Name && f.Severity != OK {
+				findings[i].Fix = leaveRunning
+			}
+		}
+	}
+}
+
+func (s subject) runsAnotherCluster() bool {
+	return decideForeignFiles(s)[0].Severity != OK && slices.ContainsFunc(s.facts.Listeners, func(l Listener) bool {
+		return slices.Contains([]int{portAPI, portEtcdClient, portEtcdPeer, portKubelet}, l.Port)
+	})
+}
+
+// checkBalancer refuses to take over an HAProxy or keepalived that serves anybody
+// else. A host that is not to balance matters only while it still does so for us.
+func checkBalancer(ctx context.Context, balances bool, h hostfiles.Reader) []verdict {
+	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
+	defer cancel()
+	b, err := hostfiles.ReadBalancer(ctx, h)
+	if err != nil {
+		return fail(brief(err), "a readable configuration of HAProxy and keepalived", "check the file on the host, then run the same command again")
+	}
+	if !balances && b.Keepalived.Owner != hostfiles.Us {
+		return nil
+	}
+	var out []verdict
+	for _, c := range b.Conflicts() {
+		out = append(out, fail(c.What, "a file that serves only this cluster: ha-install replaces all of it", c.Fix)...)
+	}
+	return out
 }
 
 // harmless is what packages ship, and what we moved aside ourselves.

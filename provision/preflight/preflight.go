@@ -40,6 +40,9 @@ type Options struct {
 	// ListenAlways listens for the VRRP of others also on balancers that have the
 	// inventory's router ID in use already, which takes its time.
 	ListenAlways bool
+	// Balancers refuses an HAProxy or keepalived that serves anybody else, on the
+	// hosts where apply would rewrite or stop it.
+	Balancers bool
 	// Parallel bounds the hosts asked at a time; default 32.
 	Parallel int
 }
@@ -89,6 +92,7 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 	findings = append(findings, decideRouterID(c, all, carried)...)
 	findings = append(findings, decideEndpoint(c, all, endpoint)...)
 	findings = append(findings, probeDisks(ctx, all, &opt)...)
+	spareRunningClusters(findings, all)
 	demote(findings, c.Spec.Preflight.IgnoreErrors)
 	sortFindings(findings, c)
 	return Report{Findings: findings, Hosts: len(c.Spec.Hosts), Took: units.Seconds(time.Since(began))}
@@ -113,6 +117,9 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 				return nil
 			}
 			facts[i], found[i] = f, named(h.Name, CheckConnection, ok("a root shell over SSH"))
+			if opt.Balancers {
+				found[i] = append(found[i], named(h.Name, CheckForeignFiles, checkBalancer(ctx, c.Balances(h), reader))...)
+			}
 			if opt.Software != nil {
 				found[i] = append(found[i], named(h.Name, CheckSoftware, decideSoftware(opt.Software(ctx, h, reader)))...)
 			}

@@ -90,8 +90,9 @@ func (s source) imports() []string {
 var allowed = map[string][]string{
 	"cmd/ha-install":      {"cmd"},
 	"cmd":                 {"inventory", "provision", "provision/backup", "provision/boot", "provision/bundle", "provision/certs", "provision/drill", "provision/etcd", "provision/host", "provision/kube", "provision/phase", "provision/preflight", "provision/release", "provision/schedule", "provision/units", "provision/versions"},
-	"provision":           {"inventory", "templates", "templates/flannel", "templates/kubeadm", "provision/backup", "provision/bundle", "provision/certs", "provision/copies", "provision/drill", "provision/etcd", "provision/haproxy", "provision/host", "provision/kube", "provision/phase", "provision/pki", "provision/preflight", "provision/probe", "provision/relay", "provision/release", "provision/schedule", "provision/units", "provision/versions"},
-	"provision/preflight": {"inventory", "provision/host", "provision/units"},
+	"provision":           {"inventory", "templates", "templates/flannel", "templates/kubeadm", "provision/backup", "provision/bundle", "provision/certs", "provision/copies", "provision/drill", "provision/etcd", "provision/haproxy", "provision/host", "provision/hostfiles", "provision/kube", "provision/phase", "provision/pki", "provision/preflight", "provision/probe", "provision/relay", "provision/release", "provision/schedule", "provision/units", "provision/versions"},
+	"provision/preflight": {"inventory", "provision/host", "provision/hostfiles", "provision/units"},
+	"provision/hostfiles": {"templates", "provision/host"},
 	"provision/kube":      {"provision/host", "provision/units"},
 	"provision/etcd":      {"provision/units"},
 	"provision/haproxy":   {"provision/host", "provision/units"},

@@ -20,7 +20,7 @@ const lastingFootprint = `set -u
 cd /
 find etc/kubernetes etc/haproxy etc/keepalived etc/containerd etc/cni etc/systemd/system etc/sysctl.d etc/modules-load.d etc/crictl.yaml \
 	usr/local/bin opt/cni var/lib/ha-install var/lib/etcd var/lib/kubelet/config.yaml var/lib/kubelet/kubeadm-flags.env \
-	-xdev \( -path 'var/lib/ha-install/*/*' -o -path 'var/lib/etcd/member/*' -o -name '*.ha-install-[0-9]*' \) -prune -o -printf '%p %y %m %u %l\n' 2>/dev/null |
+	-xdev \( -path 'var/lib/ha-install/*/*' -o -path var/lib/ha-install/kept -o -path 'var/lib/etcd/member/*' -o -name '*.ha-install-[0-9]*' \) -prune -o -printf '%p %y %m %u %l\n' 2>/dev/null |
 	sed 's|^etc/cni/net.d d [0-9]* |etc/cni/net.d d - |' | sort
 find etc/kubernetes/manifests etc/haproxy etc/keepalived etc/containerd etc/cni etc/systemd/system etc/sysctl.d etc/modules-load.d etc/crictl.yaml \
 	usr/local/bin opt/cni var/lib/kubelet/config.yaml var/lib/kubelet/kubeadm-flags.env \

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -55,6 +56,17 @@ func files() []Claim {
 			to, err := s.Host.MoveAside(ctx, scratch+"/away")
 			return fmt.Sprint(strings.HasPrefix(to, scratch+"/away.ha-install-"), " ", seen(err), " ", s.read(ctx, scratch+"/away/f"), " ", s.read(ctx, to+"/f"))
 		}, "true done not there dear"},
+		{"a copy leaves its original, and is never overwritten", nil, func(ctx context.Context, s *Scene) string {
+			keep := []string{"sh", "-c", hostfiles.CopyScript, "sh", scratch + "/original", scratch + "/copies/one"}
+			s.put(ctx, scratch+"/original", 0o644, "first")
+			first := s.run(ctx, keep...) + " " + s.read(ctx, scratch+"/original")
+			s.put(ctx, scratch+"/original", 0o644, "second")
+			return first + ", " + s.run(ctx, keep...) + " " + s.read(ctx, scratch+"/copies/one")
+		}, "done first, done first"},
+		{"packages that are not installed have shipped no configuration", nil, func(ctx context.Context, s *Scene) string {
+			out, end := s.query(ctx, "sh", "-c", hostfiles.PackagedScript)
+			return fmt.Sprint(strings.Contains(out, templates.HAProxyConfigPath), " ", end)
+		}, "false done"},
 		{"what is not there is not moved aside", []string{"move aside"}, func(ctx context.Context, s *Scene) string {
 			to, err := s.Host.MoveAside(ctx, scratch+"/none")
 			return fmt.Sprintf("%q %s", to, seen(err))

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/test/kubeapi"
 	"github.com/ha-install/ha-install/test/sim"
 )
@@ -45,6 +46,9 @@ var movedAside = regexp.MustCompile(`\.ha-install-[0-9TZ]+`)
 // What etcd and the records of steps are made of is their own business, and a
 // moved path is told by its old name.
 func file(p string) string {
+	if strings.HasPrefix(p, hostfiles.KeptDir+"/") { // depends on all that the host went through
+		return ""
+	}
 	if i := movedAside.FindStringIndex(p); i != nil {
 		return p[:i[0]] + " moved aside"
 	}

@@ -183,7 +183,7 @@ func (h *Host) install(argv []string, file string) error {
 	}
 	if name == "haproxy" {
 		if _, ok := h.Files["/etc/haproxy/haproxy.cfg"]; !ok {
-			h.Put("/etc/haproxy/haproxy.cfg", 0o644, "# Debian's own")
+			h.Put("/etc/haproxy/haproxy.cfg", 0o644, packagedHAProxy)
 		}
 		return h.start(argv, "haproxy.service")
 	}

@@ -1,0 +1,39 @@
+package preflight
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/test/clusters"
+)
+
+func TestAdviceSparesAnotherCluster(t *testing.T) {
+	c := clusters.Prod()
+	kubelet, files := []Listener{{Port: portKubelet, Process: "kubelet (pid 7)"}}, []string{"/etc/kubernetes/kubelet.conf"}
+	for _, row := range []struct {
+		name, host string
+		change     func(*Facts)
+		want       string // in all advice about the host
+	}{
+		{"a running master of another name", "cp-1", func(f *Facts) { f.Files, f.Listeners, f.Hostname = files, kubelet, "other" }, leaveRunning},
+		{"a running worker", "w-1", func(f *Facts) { f.Files, f.Listeners = files, kubelet }, leaveRunning},
+		{"a master taken for a balancer", "lb-1", func(f *Facts) { f.Files, f.Listeners = files, []Listener{{Port: portAPI}} }, leaveRunning},
+		{"a stopped cluster", "cp-1", func(f *Facts) { f.Files = files }, "leave the host as it is while"},
+		{"another cluster of ours", "lb-1", func(f *Facts) { f.Journal = "other" }, "leave the host as it is while"},
+		{"a port that no cluster holds", "w-1", func(f *Facts) { f.Listeners = kubelet }, "stop what listens"},
+	} {
+		s := subject{cluster: c, opt: &Options{}, host: hostNamed(c, row.host)}
+		s.facts = healthy(s.host)
+		row.change(&s.facts)
+		findings := decideHost(s)
+		spareRunningClusters(findings, []subject{s})
+		if !strings.Contains(problems(findings), "error") {
+			t.Errorf("%s is not refused", row.name)
+		}
+		for _, f := range findings {
+			if f.Severity != OK && (!strings.Contains(f.Fix, row.want) || strings.Contains(f.Fix, "reset")) {
+				t.Errorf("%s: %s advises %q, want %q", row.name, f.Check, f.Fix, row.want)
+			}
+		}
+	}
+}
