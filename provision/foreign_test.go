@@ -61,6 +61,15 @@ func TestNoWorkflowDropsAnAddedFrontend(t *testing.T) {
 			w.Destroy("cp-3")
 			return removeDead(ctx, w, withoutCA(c), dirs[0], named("cp-3"), nil)
 		},
+		"recover": func(ctx context.Context, w *sim.World) (phase.Tally, error) {
+			w.Slow = true
+			lost(w, "cp-2", "cp-3")
+			_, err := recoverAll(ctx, w, withoutCA(c), dirs[0], onlyMasters(w, "cp-1"), cp1Left, nil, nil)
+			if strings.Contains(string(w.Host("lb-1").Files[templates.HAProxyConfigPath].Content), "server cp-2") {
+				return phase.Tally{}, err // its snapshot counts as a change, and alters nothing
+			}
+			return phase.Tally{Changed: 1}, err
+		},
 		"replace": func(ctx context.Context, w *sim.World) (phase.Tally, error) {
 			w.Destroy("cp-3")
 			w.Wipe(c, "cp-3")

@@ -119,7 +119,7 @@ func newWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	})
 	w.StepScript(settleScript, func(h *sim.Host, args []string) []func() error { return h.Settle(args[0]) })
 	teachJournals(w)
-	w.Script(hostfiles.CopyScript, (*sim.Host).Copy)
+	w.Script(hostfiles.CopyScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.Copy(args[0], args[1]) })
 	w.Script(hostfiles.PackagedScript, (*sim.Host).Conffiles)
 	w.StepScript(finishScript, func(h *sim.Host, _ []string) []func() error { return []func() error{h.Mark} })
 	w.StepScript(swapScript, func(h *sim.Host, args []string) []func() error { return h.Swap(args[0], args[1]) })

@@ -311,7 +311,7 @@ func TestInstalledSoftwareIsAskedFor(t *testing.T) {
 	a.Cluster = c
 	w.Host("lb-2").Put(markerFile, 0o644, `{"cluster":"prod","established":true}`)
 	lacking := map[string]string{}
-	for _, f := range a.Site.preflight(t.Context(), nil, false, false).Findings {
+	for _, f := range a.Site.preflight(t.Context(), nil, false, preflight.Options{}).Findings {
 		if f.Check == preflight.CheckSoftware && f.Severity == preflight.Error {
 			lacking[f.Host] = f.Seen
 		}

@@ -109,6 +109,7 @@ func TestCluster(t *testing.T) {
 		{"restore", restores, true},
 		{"recover", recovers, true},
 		{"conflicts", conflicts, false},
+		{"other people's files", otherPeoplesFiles, false},
 		{"replace", replaced, true},
 		{"another distribution", otherDistribution, true},
 		{"grow through faults", grow, false},
