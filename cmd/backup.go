@@ -204,5 +204,5 @@ func (f found) none() error {
 	if len(f.all) > 0 {
 		return nil
 	}
-	return fmt.Errorf("%w in %s; `ha-install backup create` makes one", errNoBackup, f.where)
+	return fmt.Errorf("%w in %s; `ha-install backup create INVENTORY` makes one", errNoBackup, f.where)
 }

@@ -160,7 +160,7 @@ func (f found) named(name []string) (backup.Entry, error) {
 			return e, nil
 		}
 	}
-	return backup.Entry{}, fmt.Errorf("%w of the name %s in %s; `ha-install backup list` shows those that there are", errNoBackup, name[0], f.where)
+	return backup.Entry{}, fmt.Errorf("%w of the name %s in %s; `ha-install backup list INVENTORY` shows those that there are", errNoBackup, name[0], f.where)
 }
 
 func newBackupFetch() *cobra.Command {

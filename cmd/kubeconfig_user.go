@@ -128,7 +128,7 @@ func checkUser(user string, groups []string, ttl time.Duration) error {
 			return fmt.Errorf("a user and a group need a name")
 		}
 		if strings.HasPrefix(name, "system:") || strings.HasPrefix(name, "kubeadm:") {
-			return fmt.Errorf("%s is a name of the cluster's own; the administrator's kubeconfig is what `ha-install kubeconfig` writes", name)
+			return fmt.Errorf("%s is a name of the cluster's own; the administrator's kubeconfig is what `ha-install kubeconfig INVENTORY` writes", name)
 		}
 	}
 	if ttl < kube.MinUserTTL || ttl > mostUserTTL {

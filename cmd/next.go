@@ -42,7 +42,7 @@ func whatNext(err error) string {
 	case errors.As(err, &away) && away.Run != "":
 		return away.Run
 	case errors.As(err, &unreachable):
-		return "see that the host is up, and look at its address, port, bastion and firewall; `ha-install preflight` asks all hosts and changes nothing"
+		return "see that the host is up, and look at its address, port, bastion and firewall; `ha-install preflight INVENTORY` asks all hosts and changes nothing"
 	case errors.As(err, &space):
 		return "make room there, then run the same command again: it goes on from what is there"
 	case errors.As(err, &step):

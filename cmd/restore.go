@@ -87,7 +87,7 @@ func newRestore() *cobra.Command {
 	c.Flags().BoolVar(&again, "again", false, "although this backup was restored already")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if from == "" {
-			return &usageError{errors.New("--from is missing: the backup to restore; `ha-install backup list` shows those that there are")}
+			return &usageError{errors.New("--from is missing: the backup to restore; `ha-install backup list INVENTORY` shows those that there are")}
 		}
 		cluster, base, err := load(c, args[0])
 		if err != nil {

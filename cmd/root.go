@@ -110,7 +110,7 @@ func newVersion() *cobra.Command {
 		Short: "Print the version of ha-install itself",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return &usageError{errors.New("ha-install version takes no argument; `ha-install versions INVENTORY` shows what is on the hosts")}
+				return &usageError{errors.New("version takes no argument; `ha-install versions INVENTORY` shows what is on the hosts")}
 			}
 			return nil
 		},

@@ -23,16 +23,16 @@ func (c *conclusion) backend(h HostStatus) {
 	for _, server := range h.Backend.Servers {
 		switch {
 		case !c.isMaster(server.Name):
-			c.problem("%s: backend %s is no master of the inventory, and is %s; `ha-install apply` takes it out", h.Name, server.Name, server)
+			c.problem("%s: backend %s is no master of the inventory, and is %s; `ha-install apply INVENTORY` takes it out", h.Name, server.Name, server)
 		case server.Out():
-			c.problem("%s: backend %s is %s: by order, it gets nobody new; a restart may be under way, else `ha-install apply` takes that back, as the balancer itself does after %s", h.Name, server.Name, server, drainExpiry)
+			c.problem("%s: backend %s is %s: by order, it gets nobody new; a restart may be under way, else `ha-install apply INVENTORY` takes that back, as the balancer itself does after %s", h.Name, server.Name, server, drainExpiry)
 		case server.State != haproxy.Up:
-			c.problem("%s: backend %s is %s; if its API server is well, `ha-install preflight` says what is between them", h.Name, server.Name, server)
+			c.problem("%s: backend %s is %s; if its API server is well, `ha-install preflight INVENTORY` says what is between them", h.Name, server.Name, server)
 		}
 	}
 	for _, master := range c.st.Hosts {
 		if _, there := h.Backend.Server(master.Name); !there && master.Role == inventory.RoleControlPlane {
-			c.problem("%s: backend %s is not configured; `ha-install apply` adds it", h.Name, master.Name)
+			c.problem("%s: backend %s is not configured; `ha-install apply INVENTORY` adds it", h.Name, master.Name)
 		}
 	}
 }

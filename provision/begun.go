@@ -56,7 +56,7 @@ func (a *apply) asBegun(ctx context.Context) error {
 	return &ConflictError{
 		What: "a run that broke off has begun the cluster on " + a.first.Name + " with other settings",
 		Why:  strings.Join(differ, "\n     "),
-		Run:  "set these fields back; or ha-install reset with this inventory, then apply again, which makes it anew",
+		Run:  "set these fields back; or ha-install reset INVENTORY, then apply again, which makes it anew",
 	}
 }
 

@@ -39,7 +39,7 @@ func (e *AliveError) Error() string {
 	if e.Others {
 		others = "; to go on with the others alone, the same command without " + e.Host
 	}
-	return fmt.Sprintf("%s %s\nwhy: %s\nrun: if it only hangs or is slow, wait for it or restart it; to take it out while it lives, ha-install remove; to be rid of it, power it off, then the same command again%s",
+	return fmt.Sprintf("%s %s\nwhy: %s\nrun: if it only hangs or is slow, wait for it or restart it; to take it out while it lives, ha-install remove INVENTORY HOST; to be rid of it, power it off, then the same command again%s",
 		e.Host, what, strings.Join(e.Seen, "; "), others)
 }
 

@@ -50,7 +50,7 @@ func unalarmed(what string, v etcd.Verdict, kinds ...string) error {
 			refused.Run = "ha-install etcd alarms disarm INVENTORY, which does all of it in order"
 		default:
 			refused.Reason += ": its data differ from the others', which neither defragmenting nor disarming mends"
-			refused.Run = "stop its etcd, then ha-install replace INVENTORY " + cmp.Or(m.Host, "that host")
+			refused.Run = "stop its etcd, then ha-install replace INVENTORY " + cmp.Or(m.Host, "HOST")
 		}
 		return refused
 	}

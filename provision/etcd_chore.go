@@ -73,7 +73,7 @@ func (c Chore) begin(ctx context.Context, a *chore) ([]phase.Stage, error) {
 		return nil, err
 	}
 	if !a.established {
-		return nil, &ConflictError{What: "there is no running cluster on the hosts of the inventory", Why: "no master bears its marker", Run: "ha-install apply, which makes it"}
+		return nil, &ConflictError{What: "there is no running cluster on the hosts of the inventory", Why: "no master bears its marker", Run: "ha-install apply INVENTORY, which makes it"}
 	}
 	return c.stages(ctx, a)
 }

@@ -96,5 +96,5 @@ func membersOf(v etcd.Verdict) EtcdMembers {
 // remedies are what to do about an alarm.
 var remedies = map[string]string{
 	etcd.KindNoSpace: "delete what is not needed, then ha-install etcd alarms disarm INVENTORY",
-	etcd.KindCorrupt: "its data differ from the others': stop its etcd, and ha-install replace INVENTORY that host",
+	etcd.KindCorrupt: "its data differ from the others': stop its etcd, and ha-install replace INVENTORY HOST",
 }

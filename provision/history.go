@@ -100,7 +100,7 @@ var ErrNoOperation = errors.New("no master that answers knows of this operation"
 // HistoryOf is one operation with all that was noted of it.
 func HistoryOf(ctx context.Context, s *Site, id string) (Past, error) {
 	if !operationID.MatchString(id) {
-		return Past{}, fmt.Errorf("%q is no operation's ID; ha-install history lists them", id)
+		return Past{}, fmt.Errorf("%q is no operation's ID; ha-install history INVENTORY lists them", id)
 	}
 	heard := newHearsay()
 	err := s.askMasters(ctx, func(ctx context.Context, ih inventory.Host, h host.Host) error {

@@ -32,7 +32,7 @@ func Kubeconfig(ctx context.Context, s *Site) (*clientcmdapi.Config, error) {
 		}
 		seen = append(seen, onHost(ih.Name, err))
 	}
-	return nil, fmt.Errorf("no master has given a kubeconfig; `ha-install status` shows where the cluster stands, apply makes one:\n%w", phase.Join(seen...))
+	return nil, fmt.Errorf("no master has given a kubeconfig; `ha-install status INVENTORY` shows where the cluster stands, apply makes one:\n%w", phase.Join(seen...))
 }
 
 // Issued is a user's kubeconfig. It is a secret.
@@ -59,7 +59,7 @@ func UserKubeconfig(ctx context.Context, s *Site, user string, groups []string, 
 		issued, err := s.issueBy(ctx, ih, client, user, groups, ttl)
 		return issued, onHost(ih.Name, err)
 	}
-	return Issued{}, fmt.Errorf("no API server is ready, and none can sign; `ha-install status` shows where the cluster stands:\n%w", phase.Join(seen...))
+	return Issued{}, fmt.Errorf("no API server is ready, and none can sign; `ha-install status INVENTORY` shows where the cluster stands:\n%w", phase.Join(seen...))
 }
 
 func (s *Site) issueBy(ctx context.Context, ih inventory.Host, client *kube.Client, user string, groups []string, ttl time.Duration) (Issued, error) {
@@ -80,7 +80,7 @@ func (s *Site) issueBy(ctx context.Context, ih inventory.Host, client *kube.Clie
 		return Issued{}, err
 	}
 	if err := s.knows(ctx, h, issued.Config, user, groups); err != nil {
-		return Issued{}, fmt.Errorf("the certificate of %s was signed and is thrown away: %w; `ha-install status` shows the endpoint", user, err)
+		return Issued{}, fmt.Errorf("the certificate of %s was signed and is thrown away: %w; `ha-install status INVENTORY` shows the endpoint", user, err)
 	}
 	return issued, nil
 }

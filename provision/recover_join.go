@@ -12,7 +12,7 @@ import (
 // join has the bare masters join, by all that apply does, and says what is missing.
 func (rc *recovery) join(ctx context.Context, run *phase.Runner) error {
 	if without := rc.facts.without; rc.way == WayFinish && len(without) > 0 {
-		return run.Run(ctx, absent(without, "They are members of the new cluster, and do not vote.\n"+thoseOff+without[0]))
+		return run.Run(ctx, absent(without, "They are members of the new cluster, and do not vote.\n"+thoseOff(without[0])))
 	}
 	var away, unfit, empty []string
 	bare := false
@@ -54,14 +54,16 @@ func (rc *recovery) join(ctx context.Context, run *phase.Runner) error {
 	case len(gone) == 0:
 		return nil
 	case !rc.way.remakes() && (rc.note == nil || !rc.note.Done):
-		return run.Run(ctx, absent(gone, "The cluster is as it was, with them as members.\n"+thoseOff+gone[0]))
+		return run.Run(ctx, absent(gone, "The cluster is as it was, with them as members.\n"+thoseOff(gone[0])))
 	}
-	return run.Run(ctx, absent(gone, fmt.Sprintf("The cluster has %d of %d masters. Set them up anew, bare, and run ha-install apply: they join.\nOne that comes back as it was cannot merge: ha-install recover takes the old data off it, and has it join",
+	return run.Run(ctx, absent(gone, fmt.Sprintf("The cluster has %d of %d masters. Set them up anew, bare, and run ha-install apply INVENTORY: they join.\nOne that comes back as it was cannot merge: ha-install recover INVENTORY takes the old data off it, and has it join",
 		len(rc.facts.masters)-len(gone), len(rc.facts.masters))))
 }
 
-// thoseOff is how to go on where masters are members and do not vote; a name follows.
-const thoseOff = "One that is only off: power it on, then ha-install recover. One that is lost: ha-install replace INVENTORY "
+// thoseOff is how to go on where masters are members and do not vote.
+func thoseOff(name string) string {
+	return "One that is only off: power it on, then ha-install recover INVENTORY. One that is lost: ha-install replace INVENTORY " + name
+}
 
 // absent says who is missing, and what becomes of them.
 func absent(names []string, text string) []phase.Stage {
@@ -81,7 +83,7 @@ func says(name, text string, data phase.Data) phase.Phase {
 func (rc *recovery) balancersHere() error {
 	for _, ih := range rc.whole.Balancers() {
 		if _, here := rc.Cluster.HostByName(ih.Name); !here {
-			return errors.New("the balancer " + ih.Name + " cannot be reached: no master joins without it\nrun: bring it back, then ha-install apply")
+			return errors.New("the balancer " + ih.Name + " cannot be reached: no master joins without it\nrun: bring it back, then ha-install apply INVENTORY")
 		}
 	}
 	return nil

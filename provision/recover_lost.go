@@ -182,5 +182,5 @@ func (m masterSeen) bare() bool {
 // hasQuorum refuses to make anew what is well.
 func hasQuorum() error {
 	return &ConflictError{What: "the cluster has its quorum: it is not made anew", Why: "what is written to it now would be lost",
-		Run: "ha-install status, which shows what is wrong else; a master that is lost while the others vote: ha-install replace; back to a backup by intent: ha-install restore"}
+		Run: "ha-install status INVENTORY, which shows what is wrong else; a master that is lost while the others vote: ha-install replace INVENTORY HOST; back to a backup by intent: ha-install restore INVENTORY --from BACKUP"}
 }

@@ -160,7 +160,7 @@ func (f recoverFacts) choose(wished RecoverWay) (RecoverWay, string, error) {
 		return WayBackup, "as --way says; what was half done is given up", nil
 	case f.halfDone:
 		return "", "", &ConflictError{What: strings.Join(f.stuck, ", ") + " takes part in the recovery that is half done, and cannot be reached", Why: "its data may be of the new cluster already",
-			Run: "bring it back, then the same command again; where it is lost for good, too: ha-install recover --way backup --lost " + strings.Join(f.stuck, ",") + ", which begins anew from the best backup; the snapshot of what is half done is one, in " + f.snapshot}
+			Run: "bring it back, then the same command again; where it is lost for good, too: ha-install recover --way backup --lost " + strings.Join(f.stuck, ",") + " INVENTORY, which begins anew from the best backup; the snapshot of what is half done is one, in " + f.snapshot}
 	case f.quorum && len(returned) > 0:
 		return WayClean, fmt.Sprintf("%s came back with data of the cluster before, which cannot merge with that of now", strings.Join(returned, ", ")), nil
 	case f.full && (wished == WayNone || f.quorum || len(away) == 0):
@@ -205,14 +205,14 @@ func (f recoverFacts) tooLate(stands, majority int) error {
 // noSpace refuses where etcd is full and well else: no way of a recovery makes room
 // without losing anything.
 func (f recoverFacts) noSpace(away []string) error {
-	run := disarmVerb + " INVENTORY"
+	run := "ha-install etcd alarms disarm INVENTORY"
 	if len(away) > 0 {
 		run += "; it wants all masters: power " + strings.Join(away, ", ") + " on"
 		if !f.quorum {
-			run += ". What is lost for good: ha-install recover --way survivor --lost " + strings.Join(away, ",") + ", which makes the cluster anew of those that are left, and room in it"
+			run += ". What is lost for good: ha-install recover --way survivor --lost " + strings.Join(away, ",") + " INVENTORY, which makes the cluster anew of those that are left, and room in it"
 		}
 	}
-	return &ConflictError{What: "the cluster takes no write, and has not lost its quorum", Why: "its members vote, and a database is at its quota (NOSPACE alarm)", Run: "ha-install " + run}
+	return &ConflictError{What: "the cluster takes no write, and has not lost its quorum", Why: "its members vote, and a database is at its quota (NOSPACE alarm)", Run: run}
 }
 
 func (f recoverFacts) impossible(way RecoverWay, why string) error {

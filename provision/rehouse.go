@@ -99,7 +99,7 @@ func keysWanted(m backup.Manifest) error {
 	}
 	if m.Keys == nil {
 		e.Why += ", and this backup was made without them"
-		e.Run = "take a backup that has keys (ha-install backup list); without any: ha-install apply makes a new cluster"
+		e.Run = "take a backup that has keys (ha-install backup list INVENTORY); without any: ha-install apply INVENTORY makes a new cluster"
 	}
 	return e
 }
@@ -192,7 +192,7 @@ func (r *rehousing) takeUpNote() error {
 		return &ConflictError{
 			What: "the inventory has no master " + r.note.Cluster,
 			Why:  "a restore onto these hosts is half done, and that is where it makes the first member",
-			Run: "put it back into the inventory under this name and address. If its host is lost: see that it is off for good; ha-install reset with this inventory, " +
+			Run: "put it back into the inventory under this name and address. If its host is lost: see that it is off for good; ha-install reset INVENTORY, " +
 				"which is without it, takes back what is half done on the others; then the same command again, which begins anew",
 		}
 	}

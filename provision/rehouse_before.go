@@ -47,7 +47,7 @@ func (r *rehousing) stillThere(ctx context.Context) error {
 		all = append(all, &ConflictError{
 			What: "masters of the cluster in the backup still serve",
 			Why:  strings.Join(masters, "; ") + ": clients would be told two truths by two clusters with the same CA",
-			Run:  "power them off for good, or restore onto them: ha-install restore with their inventory. Something else that says nothing there: stop it until the restore is done",
+			Run:  "power them off for good, or restore onto them: ha-install restore THEIR_INVENTORY --from BACKUP. Something else that says nothing there: stop it until the restore is done",
 		})
 	}
 	if len(kubelets) > 0 {

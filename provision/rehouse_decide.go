@@ -46,7 +46,7 @@ func onto(c *inventory.Cluster, seen map[string]masterSeen) (bool, error) {
 	return false, &ConflictError{
 		What: fmt.Sprintf("%s is no master of cluster %s, %s is", strings.Join(bare, ", "), c.Metadata.Name, strings.Join(masters, ", ")),
 		Why:  "a restore takes the masters of the cluster back, all of them, or makes the cluster anew where all masters are bare: of both at once nobody could say which data count",
-		Run: "with " + strings.Join(masters, ", ") + ": ha-install recover, which does without the others, and ha-install apply, by which bare masters join; " +
+		Run: "with " + strings.Join(masters, ", ") + ": ha-install recover INVENTORY, which does without the others, and ha-install apply INVENTORY, by which bare masters join; " +
 			"on bare hosts alone: an inventory without " + strings.Join(masters, ", ") + ", which have to be off and stay off",
 	}
 }
@@ -90,8 +90,8 @@ func givenUp(c *inventory.Cluster, seen map[string]masterSeen) error {
 	return &ConflictError{
 		What: "a restore was begun on " + on + " and given up: what is there is no part of the cluster of " + strings.Join(by, ", "),
 		Why:  fmt.Sprintf("%s began it at %s with %s; %s there says so. Nothing goes on with it, or it would undo that cluster", first.By, first.Began.UTC().Format(time.DateTime+"Z"), first.From, restoreFile),
-		Run: "take " + on + " out of the inventory, then the same command again. To have it as a master later: install it anew, or run ha-install reset with an inventory that has " + on +
-			" and no other host, and loadBalancer.mode masters (data and keys are moved aside there); then put it back, and ha-install apply",
+		Run: "take " + on + " out of the inventory, then the same command again. To have it as a master later: install it anew, or run ha-install reset OTHER_INVENTORY, a file that has " + on +
+			" and no other host, and loadBalancer.mode masters (data and keys are moved aside there); then put it back, and ha-install apply INVENTORY",
 	}
 }
 
@@ -160,7 +160,7 @@ func rehousable(c *inventory.Cluster, m backup.Manifest, then backedUp, own, giv
 			"take spec.pki.directory out of the inventory")
 	}
 	if len(then.settings) == 0 {
-		refuse("the backup has no ConfigMap kube-system/"+configMap, "it is of no cluster that kubeadm has made, or of one that was not finished", "take another backup; ha-install backup list")
+		refuse("the backup has no ConfigMap kube-system/"+configMap, "it is of no cluster that kubeadm has made, or of one that was not finished", "take another backup; ha-install backup list INVENTORY")
 	} else if differ, err := differentSettings(then.settings, wanted, networks); err != nil {
 		all = append(all, err)
 	} else if len(differ) > 0 {

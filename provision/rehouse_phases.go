@@ -231,7 +231,7 @@ func (r *rehousing) report() phase.Phase {
 		fmt.Fprintf(&b, "restored  %s onto %s\nlost      %s\netcd      cluster %s, in the backup %s; revisions go on above %d",
 			r.source.dir, strings.Join(namesOf(r.Cluster.ControlPlanes()), ", "), n.Loss, n.After, orUnknown(r.source.m.ClusterID), n.Revision)
 		fmt.Fprintf(&b, "\nnodes     those of the backup are taken out: %s", strings.Join(sortedKeys(r.then.nodes), ", "))
-		b.WriteString("\nnext      keep the hosts of before off; ha-install kubeconfig INVENTORY, for the endpoint of now; ha-install backup create")
+		b.WriteString("\nnext      keep the hosts of before off; ha-install kubeconfig INVENTORY, for the endpoint of now; ha-install backup create INVENTORY")
 		phase.TellData(ctx, b.String(), phase.Data{"restore": n, "nodesRemoved": sortedKeys(r.then.nodes)})
 		return nil
 	}}}}

@@ -273,7 +273,7 @@ func TestTheHostOfTheFirstMemberIsLostHalfWay(t *testing.T) {
 				w.Back()
 				w.Destroy("cp-1")
 				var conflict *ConflictError
-				if _, err := restoreAll(t.Context(), w, less, dirs[0], lost.o, nil, nil); !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "ha-install reset with this inventory") {
+				if _, err := restoreAll(t.Context(), w, less, dirs[0], lost.o, nil, nil); !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "off for good; ha-install reset INVENTORY") {
 					t.Fatalf("without its host: %v", err)
 				}
 				if err := reset(t.Context(), w, less, nil); err != nil {

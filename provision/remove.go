@@ -113,7 +113,7 @@ func newRemoval(ctx context.Context, s *Site, o RemoveOptions) (*removal, error)
 	}
 	if !r.established {
 		return nil, &ConflictError{What: "no master of the inventory is part of a running cluster", Why: "there is nothing to take " + o.Host + " out of",
-			Run: "ha-install reset, if what is on the hosts is to go"}
+			Run: "ha-install reset INVENTORY, if what is on the hosts is to go"}
 	}
 	r.ours = r.facts[o.Host].marker.Cluster == s.Cluster.Metadata.Name
 	// What the inventory has and the cluster has not, not yet or not any more, is
@@ -144,10 +144,10 @@ func removable(c *inventory.Cluster, name string) (inventory.Host, error) {
 			Run: "put its lines back, if they were deleted already, then the same command again"}
 	case ih.Role == inventory.RoleLoadBalancer:
 		return ih, &ConflictError{What: name + " is a balancer", Why: "it has no member of etcd and no Node",
-			Run: "take it out of the inventory and power it off, when the other balancers hold the endpoint; then ha-install apply"}
+			Run: "take it out of the inventory and power it off, when the other balancers hold the endpoint; then ha-install apply INVENTORY"}
 	case ih.Role == inventory.RoleControlPlane && len(c.ControlPlanes()) == 1:
 		return ih, &ConflictError{What: name + " is the last master", Why: "without it there is no cluster",
-			Run: "ha-install reset, which takes the cluster off all its hosts"}
+			Run: "add other masters first. Only to take the whole cluster down: ha-install reset INVENTORY"}
 	}
 	return ih, nil
 }

@@ -78,7 +78,7 @@ func spareAfter(v etcd.Verdict, d etcd.Decision, force bool) error {
 	d.Overrulable = true
 	return &etcd.QuorumError{What: d.Op.String(), Verdict: v, Decision: &d,
 		Reason: fmt.Sprintf("the cluster can lose %d now, and none afterwards", d.Before.CanLose),
-		Run:    "join another master first: put it into the inventory and run ha-install apply; or, where this host joins again at once, give --force"}
+		Run:    "join another master first: put it into the inventory and run ha-install apply INVENTORY; or, where this host joins again at once, give --force"}
 }
 
 // snapshot takes a backup while the member is still one.
@@ -372,5 +372,5 @@ func (r *removal) letGo() phase.Phase {
 
 // stillListed is what the operator has to know of the inventory afterwards.
 func stillListed(name string) string {
-	return name + " is out of the cluster, and still in the inventory: delete its lines there; with them the next ha-install apply joins it again"
+	return name + " is out of the cluster, and still in the inventory: delete its lines there; with them the next ha-install apply INVENTORY joins it again"
 }

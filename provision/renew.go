@@ -143,7 +143,7 @@ func (r *renewal) begin(ctx context.Context) error {
 			return &ConflictError{
 				What: ih.Name + " belongs to no running cluster yet",
 				Why:  "there is nothing to renew on it",
-				Run:  "ha-install apply, which makes its certificates; where those of the others have expired, power it off, and renew them with --lost " + ih.Name,
+				Run:  "ha-install apply INVENTORY, which makes its certificates; where those of the others have expired, power it off, and renew them with --lost " + ih.Name,
 			}
 		}
 	}

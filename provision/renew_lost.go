@@ -26,7 +26,7 @@ func RenewTarget(c *inventory.Cluster, lost []string) (*inventory.Cluster, []inv
 	}
 	if len(less.ControlPlanes()) == 0 {
 		return nil, nil, &ConflictError{What: "no master is left", Why: "certificates are signed with the CA set that masters hold",
-			Run: "power a master on; where all are lost for good: ha-install restore onto other hosts"}
+			Run: "power a master on; where all are lost for good: ha-install restore NEW_INVENTORY --from BACKUP, onto other hosts"}
 	}
 	return less, notIn(less, c.Spec.Hosts), nil
 }
@@ -92,7 +92,7 @@ func tooFew(masters int) error {
 	return &ConflictError{
 		What: fmt.Sprintf("a renewal without an outage needs three masters or more, the cluster has %d", masters),
 		Why:  "while one master is restarted the others have to hold quorum and answer",
-		Run:  "add masters to the inventory and run ha-install apply first; or `kubeadm certs renew all` on the master, and restart its static pods",
+		Run:  "add masters to the inventory and run ha-install apply INVENTORY first; or `kubeadm certs renew all` on the master, and restart its static pods",
 	}
 }
 
@@ -162,10 +162,10 @@ func (r *renewal) left() []phase.Stage {
 		text += ", which starts etcd anew on the others, too"
 	}
 	if len(nodes) > 0 {
-		text += ". What is lost for good: ha-install remove --dead INVENTORY " + strings.Join(nodes, " ") + ", or ha-install replace where another master comes"
+		text += ". What is lost for good: ha-install remove --dead INVENTORY " + strings.Join(nodes, " ") + ", or ha-install replace --with NEWHOST INVENTORY HOST where another master comes"
 	}
 	if len(balancers) > 0 {
-		text += ". A balancer that is lost for good (" + strings.Join(balancers, ", ") + ") is taken out of the inventory, then ha-install apply"
+		text += ". A balancer that is lost for good (" + strings.Join(balancers, ", ") + ") is taken out of the inventory, then ha-install apply INVENTORY"
 	}
 	return absent(namesOf(r.Lost), text)
 }

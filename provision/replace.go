@@ -54,7 +54,7 @@ func ReplaceTarget(c *inventory.Cluster, lost, with []string) (*inventory.Cluste
 	gone, missing := masters(lost)
 	if missing != "" {
 		return nil, ReplaceOptions{}, &ConflictError{What: "the inventory has no master " + missing, Why: "a lost master is told by its addresses, which are in its lines",
-			Run: "leave its lines in the inventory until it has been replaced; a worker is taken out by ha-install remove, with --dead where it is dead, and another one joins by apply"}
+			Run: "leave its lines in the inventory until it has been replaced; a worker is taken out by ha-install remove INVENTORY HOST, with --dead where it is dead, and another one joins by apply"}
 	}
 	come, missing := masters(with)
 	if missing != "" {
@@ -189,7 +189,7 @@ func (o ReplaceOptions) reachable(s *Site) error {
 				Run: "if you have installed it anew: compare the fingerprint on its console, put the new key into hostKeys of " + name + " in the inventory (or into known_hosts, for the old one), then the same command again"}
 		case slices.Contains(namesOf(o.Lost), name):
 			return &ConflictError{What: name + " cannot be reached, and no other host is named for its place", Why: down.Error(),
-				Run: "install it anew under its name and addresses, then the same command again; or ha-install replace --with NEWHOST, which is in the inventory as one more master; or, where there is no other host, ha-install remove --dead"}
+				Run: "install it anew under its name and addresses, then the same command again; or ha-install replace --with NEWHOST INVENTORY " + name + ", with NEWHOST in the inventory as one more master; or, where there is no other host, ha-install remove --dead INVENTORY " + name}
 		}
 	}
 	return s.requireLiving(o.Lost, o.With)
@@ -262,7 +262,7 @@ const lossBudget = 15 * time.Second
 // withoutQuorum is why nothing can be done for the lost ones.
 func (o ReplaceOptions) withoutQuorum(v etcd.Verdict, cause error) error {
 	return &etcd.QuorumError{What: o.verb() + " " + o.names(), Reason: "a member can only be " + o.verb() + "d while the others hold quorum", Verdict: v, Err: cause,
-		Run: "bring other masters back first; when they are lost for good that is a recovery: ha-install recover"}
+		Run: "bring other masters back first; when they are lost for good that is a recovery: ha-install recover INVENTORY"}
 }
 
 // seeLosses asks the masters that stay what they have of the lost ones.
@@ -333,7 +333,7 @@ func (r *replacement) isLoss(ctx context.Context, l *lostHost) error {
 		return nil
 	}
 	return &ConflictError{What: l.Name + " is not lost: it answers, and has its etcd data", Why: fmt.Sprintf("its member %s is %s", l.member.ID, l.member.State),
-		Run: "nothing, if all is well; to make it anew, ha-install remove, which moves its data aside, and apply, which joins it again"}
+		Run: "nothing, if all is well; to make it anew, ha-install remove INVENTORY " + l.Name + ", which moves its data aside, and apply, which joins it again"}
 }
 
 // removal is all that happens before another host joins.

@@ -53,7 +53,7 @@ func (r *replacement) ready() phase.Phase {
 func withoutThem(names string, after etcd.Numbers) string {
 	text := fmt.Sprintf("without %s: %s", names, after)
 	if after.CanLose <= 0 {
-		text += "\nwarning: the cluster can lose no master then, as it can lose none now: put another one into the inventory as soon as you have one, and run ha-install apply"
+		text += "\nwarning: the cluster can lose no master then, as it can lose none now: put another one into the inventory as soon as you have one, and run ha-install apply INVENTORY"
 	}
 	return text
 }

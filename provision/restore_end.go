@@ -162,7 +162,7 @@ func (r *restore) report() phase.Phase {
 			}
 			fmt.Fprintf(&b, "\naway      %s: restart its kubelet when it is back", name)
 		}
-		b.WriteString("\nnext      ha-install apply, which brings Nodes that the backup does not know to what the inventory says")
+		b.WriteString("\nnext      ha-install apply INVENTORY, which brings Nodes that the backup does not know to what the inventory says")
 		phase.TellData(ctx, b.String(), phase.Data{"restore": n})
 		return nil
 	}}}}

@@ -124,7 +124,7 @@ func (r *restore) stillFull(ctx context.Context, c *chore) error {
 		}
 		run := "raise quota-backend-bytes in the inventory (spec.kubeadm.clusterConfiguration.etcd.local.extraArgs), then the same command again, which starts etcd with it"
 		if r.serves() {
-			run = "delete objects that are not needed (the API servers that run take deletions), then ha-install " + disarmVerb + " INVENTORY, then the same command again"
+			run = "delete objects that are not needed (the API servers that run take deletions), then ha-install etcd alarms disarm INVENTORY, then the same command again"
 		}
 		return phase.Final(&etcd.QuorumError{
 			What: "make room", Verdict: c.look(ctx), Run: run,

@@ -121,7 +121,7 @@ func sameSecrets(one, other string, a, b *secrets) error {
 		return &ConflictError{
 			What: fmt.Sprintf("%s and %s encrypt Secrets with different keys", one, other),
 			Why:  "what one of them writes, the other cannot read; apply overwrites neither",
-			Run:  "make " + templates.EncryptionConfigPath + " equal on all masters, then apply again",
+			Run:  "make " + templates.EncryptionConfigPath + " equal on all masters, with every key of each: a Secret is unreadable without its key. Then apply again",
 		}
 	}
 	return nil

@@ -187,9 +187,9 @@ func (s *Site) requireLiving(lost []inventory.Host, newcomers []string) error {
 func namedAtOnce(dead []string, workers bool) string {
 	names := strings.Join(dead, " ")
 	if workers {
-		return "all that are dead are taken out at once, ha-install remove --dead INVENTORY " + names + ", and others join by ha-install apply"
+		return "all that are dead are taken out at once, ha-install remove --dead INVENTORY " + names + ", and others join by ha-install apply INVENTORY"
 	}
-	return "all that are dead are named at once, " + names + ": ha-install replace, where others come for masters, or ha-install remove --dead"
+	return "all that are dead are named at once, " + names + ": ha-install replace --with NEWHOSTS INVENTORY " + names + ", where others come for masters, or ha-install remove --dead INVENTORY " + names
 }
 
 // onceForEachBastion says what is wrong with a bastion once for all the hosts

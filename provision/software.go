@@ -351,7 +351,7 @@ func (a *apply) importImage(ctx context.Context, h host.Host, item bundle.Item) 
 	}
 	if got := hex.EncodeToString(digest.Sum(nil)); got != item.SHA256 {
 		remove := append([]string{"ctr", "-n", "k8s.io", "images", "rm"}, item.Images...)
-		return errors.Join(fmt.Errorf("%s in the bundle is damaged: SHA-256 %s, its manifest says %s; see `ha-install bundle verify`", item.Path, got, item.SHA256),
+		return errors.Join(fmt.Errorf("%s in the bundle is damaged: SHA-256 %s, its manifest says %s; see `ha-install bundle verify BUNDLE`", item.Path, got, item.SHA256),
 			runAll(ctx, h, remove))
 	}
 	return nil

@@ -105,9 +105,9 @@ func (c *conclusion) backups() {
 	}
 	switch {
 	case len(all.Masters) == 0 && st.wanted > 0 && len(without) > 0:
-		c.warn("the inventory has backups made every %s, and no master has the timer for it: run ha-install backup schedule", st.wanted)
+		c.warn("the inventory has backups made every %s, and no master has the timer for it: run ha-install backup schedule INVENTORY", st.wanted)
 	case len(all.Masters) > 0 && len(without) > 0:
-		c.warn("%s: no timer for scheduled backups, which %s have: run ha-install backup schedule", strings.Join(without, ", "), strings.Join(all.Masters, ", "))
+		c.warn("%s: no timer for scheduled backups, which %s have: run ha-install backup schedule INVENTORY", strings.Join(without, ", "), strings.Join(all.Masters, ", "))
 	}
 	if st.Backups = nil; len(all.Masters) == 0 {
 		return
@@ -148,7 +148,7 @@ func (c *conclusion) scheduleOn(name string, s *ScheduleStatus) {
 	silent := lateLooks*s.config.Tick() + lateBy
 	switch {
 	case s.Timer != "active":
-		c.warn("%s: the timer of scheduled backups is %s: run ha-install backup schedule", name, s.Timer)
+		c.warn("%s: the timer of scheduled backups is %s: run ha-install backup schedule INVENTORY", name, s.Timer)
 	case s.Err != "":
 		c.warn("%s: scheduled backups: %s", name, s.Err)
 	case s.Result != "" && s.Result != "success":

@@ -182,7 +182,7 @@ func sameVersion(c *inventory.Cluster, facts map[string]hostFacts) error {
 			return &ConflictError{
 				What: "an upgrade has begun with " + h.Name + " and did not come to its end",
 				Why:  "what runs there may be of two versions, or not run at all",
-				Run:  "ha-install upgrade with the inventory of that upgrade: it goes on with " + h.Name,
+				Run:  "ha-install upgrade INVENTORY, with the inventory of that upgrade: it goes on with " + h.Name,
 			}
 		}
 	}
@@ -194,7 +194,7 @@ func sameVersion(c *inventory.Cluster, facts map[string]hostFacts) error {
 			return &ConflictError{
 				What: fmt.Sprintf("%s runs Kubernetes %s, the inventory wants %s", h.Name, v, c.Spec.Kubernetes.Version),
 				Why:  "apply does not change the version of a running cluster: an upgrade has an order of its own",
-				Run:  "ha-install upgrade with this inventory; or set spec.kubernetes.version to " + v + " to go on with what runs",
+				Run:  "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to go on with what runs",
 			}
 		}
 	}
@@ -259,7 +259,7 @@ func oneCA(c *inventory.Cluster, facts map[string]hostFacts) error {
 			return &ConflictError{
 				What: fmt.Sprintf("%s and %s belong to two different clusters of the name %s", at, h.Name, c.Metadata.Name),
 				Why:  fmt.Sprintf("their CA sets are %.12s and %.12s", sum, m.CASHA256),
-				Run:  "ha-install reset with the inventory of the cluster that is to go, then apply again",
+				Run:  "check the hosts' addresses, and list only hosts of one cluster in the inventory",
 			}
 		}
 		sum, at = m.CASHA256, h.Name
@@ -290,7 +290,7 @@ func noOrphans(c *inventory.Cluster, facts map[string]hostFacts, b beginning) er
 	return &ConflictError{
 		What: fmt.Sprintf("%s belong to a cluster %s already, but no master of the inventory does", strings.Join(orphans, ", "), c.Metadata.Name),
 		Why:  "making a new cluster would take their balancers and workers away from the running one",
-		Run:  "put the cluster's masters into the inventory, or reset these hosts with its old inventory first",
+		Run:  "put the cluster's masters into the inventory, as in its old inventory, or use other hosts. If that cluster is gone for good, reinstall these hosts",
 	}
 }
 
@@ -353,7 +353,7 @@ type UnledError struct{ Err error }
 
 func (e *UnledError) Error() string {
 	return "no host can join: a component of the control plane runs on no master\nwhy: " + e.Err.Error() +
-		"\nrun: ha-install status, which shows the component on each master"
+		"\nrun: ha-install status INVENTORY, which shows the component on each master"
 }
 
 func (e *UnledError) Unwrap() error { return e.Err }

@@ -70,7 +70,7 @@ func (t Turn) copy(ctx context.Context, view schedule.View, cfg *tls.Config, rec
 	}
 	recording := records.Amend(ctx, schedule.Note{Host: view.Self.Name, Path: dir, Copies: s.Sent.Copies})
 	if failed != nil {
-		failed.Run = "nothing: it is tried again; ha-install status shows when it is there"
+		failed.Run = "nothing: it is tried again; ha-install status INVENTORY shows when it is there"
 		return errors.Join(append(c.untidy, failed, recording)...)
 	}
 	return errors.Join(append(c.untidy, recording)...)

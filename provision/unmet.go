@@ -44,7 +44,7 @@ func (a *apply) tellUnmet(ctx context.Context, client kubernetes.Interface) erro
 	}
 	if len(unmet) > 0 {
 		phase.Tell(ctx, "the cluster runs without these settings of the inventory, and apply changes them on no node that has joined:\n  "+
-			strings.Join(unmet, "\n  ")+"\nha-install upgrade brings them, also without another version, one master at a time")
+			strings.Join(unmet, "\n  ")+"\nha-install upgrade INVENTORY brings them, also without another version, one master at a time")
 	}
 	return nil
 }

@@ -199,7 +199,7 @@ func fewMasters(c *inventory.Cluster) error {
 		return &ConflictError{
 			What: fmt.Sprintf("an upgrade without an outage needs three masters or more, the cluster has %d", n),
 			Why:  "while one master is restarted the others have to hold quorum and answer",
-			Run:  "add masters to the inventory and run ha-install apply first; or reset the trial cluster and make it anew",
+			Run:  "add masters to the inventory and run ha-install apply INVENTORY first; or reset the trial cluster and make it anew",
 		}
 	}
 	return nil

@@ -83,7 +83,7 @@ func upgradable(c *inventory.Cluster, facts map[string]hostFacts) error {
 	return &ConflictError{
 		What: fmt.Sprintf("%s belong to no running cluster yet", strings.Join(bare, ", ")),
 		Why:  "an upgrade changes what runs; it makes no cluster and joins no host",
-		Run:  "ha-install apply with the version that the cluster has now, then ha-install upgrade",
+		Run:  "ha-install apply INVENTORY with the version that the cluster has now, then ha-install upgrade INVENTORY",
 	}
 }
 
@@ -164,7 +164,7 @@ func (u *upgrade) seeNodes(ctx context.Context) (map[string]nodeSeen, error) {
 	err = u.onAll(ctx, u.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		n, there := registered[ih.Name]
 		if !there {
-			return fmt.Errorf("it is no Node of the cluster; ha-install apply joins it")
+			return fmt.Errorf("it is no Node of the cluster; ha-install apply INVENTORY joins it")
 		}
 		s := nodeSeen{kubelet: n.Status.NodeInfo.KubeletVersion, cordoned: n.Annotations[kube.CordonedBy], broken: u.facts[ih.Name].exchanging}
 		if s.repinned, err = u.repins(ctx, h, s.broken); err != nil {

@@ -69,7 +69,7 @@ func (u *upgrade) nothingRemoved() phase.Check {
 		return phase.Final(&ConflictError{
 			What: fmt.Sprintf("%s does not serve what clients have asked for since the API servers started: %s", to, strings.Join(sortedKeys(gone), ", ")),
 			Why:  "they would fail as soon as the first master is upgraded; the audit log says who they are (annotation k8s.io/deprecated)",
-			Run:  "bring them up to date; or ha-install upgrade --accept-removed-apis when they do not matter",
+			Run:  "bring them up to date; or ha-install upgrade --accept-removed-apis INVENTORY when they do not matter",
 		})
 	}}
 }
@@ -206,7 +206,7 @@ func (u *upgrade) configAgrees() phase.Check {
 			return phase.Final(&ConflictError{
 				What: "kubeadm-config in the cluster holds what the inventory does not",
 				Why:  "the upgrade would take it away:\n" + d,
-				Run:  "put what is to stay into spec.kubeadm.clusterConfiguration; or ha-install upgrade --accept-config, and the inventory wins",
+				Run:  "put what is to stay into spec.kubeadm.clusterConfiguration; or ha-install upgrade --accept-config INVENTORY, and the inventory wins",
 			})
 		default:
 			phase.Tell(ctx, "kubeadm-config will be what the inventory says:\n"+d)
@@ -278,7 +278,7 @@ func (u *upgrade) componentsAgree() phase.Check {
 		return phase.Final(&ConflictError{
 			What: "ConfigMaps in the cluster hold what the inventory does not",
 			Why:  "the upgrade would take it back:\n     " + strings.Join(edits, "\n     "),
-			Run:  "put what is to stay into spec.kubeadm.kubeletConfiguration or kubeProxyConfiguration; or ha-install upgrade --accept-config, and the inventory wins",
+			Run:  "put what is to stay into spec.kubeadm.kubeletConfiguration or kubeProxyConfiguration; or ha-install upgrade --accept-config INVENTORY, and the inventory wins",
 		})
 	}}
 }

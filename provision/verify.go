@@ -202,7 +202,7 @@ func (a *apply) awaitsNetwork(ctx context.Context, client *kube.Client) (bool, e
 	}
 	phase.Tell(ctx, fmt.Sprintf(`not ready for want of a pod network: %s
 left to do, as spec.network.cni.plugin is none:
-  1. install a pod network for %s: ha-install kubeconfig writes the kubeconfig for kubectl
+  1. install a pod network for %s: ha-install kubeconfig INVENTORY writes the kubeconfig for kubectl
   2. run the same apply again: it proves that pods on all nodes reach each other`, strings.Join(nodes, ", "), a.Cluster.Spec.Network.PodCIDR))
 	return true, nil
 }

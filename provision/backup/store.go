@@ -42,7 +42,7 @@ func (e *SpaceError) Error() string {
 	if e.Err == nil {
 		why = fmt.Sprintf("it needs %d MB, %d MB are free", mega(e.Needed), mega(e.Free))
 	}
-	return what + "\nwhy: " + why + "; earlier backups are as they were\nrun: make room there (ha-install backup prune), or name another directory for backups"
+	return what + "\nwhy: " + why + "; earlier backups are as they were\nrun: make room there (ha-install backup prune --dry-run --keep 7 INVENTORY shows what could go), or name another directory for backups"
 }
 
 func (e *SpaceError) Unwrap() error { return e.Err }

@@ -62,7 +62,7 @@ func whole(ctx context.Context, b *bundle.Bundle, item bundle.Item, read func(io
 		return err
 	}
 	if sum := hex.EncodeToString(h.Sum(nil)); sum != item.SHA256 {
-		return fmt.Errorf("%s: sha256 is %s, the manifest says %s; `ha-install bundle verify` says what else is damaged", item.Path, sum, item.SHA256)
+		return fmt.Errorf("%s: sha256 is %s, the manifest says %s; `ha-install bundle verify BUNDLE` says what else is damaged", item.Path, sum, item.SHA256)
 	}
 	return ctx.Err()
 }

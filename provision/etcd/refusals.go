@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	seeStatus = "ha-install status"
+	seeStatus = "ha-install status INVENTORY"
 	disarm    = "ha-install etcd alarms disarm INVENTORY, which compacts, defragments each member and takes the alarm back"
 )
 
@@ -16,12 +16,12 @@ func byState(v Verdict) *refusal {
 	case Pass, Degraded:
 		return nil
 	case Split:
-		return &refusal{reason: "the cluster is SPLIT: " + strings.Join(v.Reasons, "; "), run: "stop etcd on the odd one out, then ha-install status; --force does not overrule this"}
+		return &refusal{reason: "the cluster is SPLIT: " + strings.Join(v.Reasons, "; "), run: "stop etcd on the odd one out, then ha-install status INVENTORY; --force does not overrule this"}
 	case NoQuorum:
 		if len(v.Alarms) > 0 {
 			return &refusal{reason: "there is no quorum without an alarm: " + strings.Join(v.Reasons, "; "), run: disarm}
 		}
-		return &refusal{reason: "there is no quorum: " + strings.Join(v.Reasons, "; "), run: "bring the missing members back, then ha-install status; when they are lost for good: ha-install recover"}
+		return &refusal{reason: "there is no quorum: " + strings.Join(v.Reasons, "; "), run: "bring the missing members back, then ha-install status INVENTORY; when they are lost for good: ha-install recover INVENTORY"}
 	default:
 		return &refusal{reason: "quorum could not be proven: " + strings.Join(v.Reasons, "; "), run: seeStatus}
 	}
@@ -118,7 +118,7 @@ func promoteRefusals(v Verdict, m Member) []refusal {
 
 func removeDeadRefusals(op Operation, m Member) []refusal {
 	var rs []refusal
-	fence := "power " + m.Name + " off, or stop its kubelet and move the etcd manifest away"
+	fence := "power " + m.Name + " off" // its etcd outlives a stopped kubelet
 	switch {
 	case m.Role != Voter:
 		rs = append(rs, refusal{reason: "it is a learner, not a voter", run: seeStatus})
@@ -186,8 +186,19 @@ func alarmed(v Verdict) []refusal {
 	return rs
 }
 
-// removeCommand is what takes a member out by hand, where no verb of ours may.
+// etcdctl reaches the member on the master where it is run.
+const etcdctl = "etcdctl --endpoints https://127.0.0.1:2379 --cacert /etc/kubernetes/pki/etcd/ca.crt" +
+	" --cert /etc/kubernetes/pki/etcd/healthcheck-client.crt --key /etc/kubernetes/pki/etcd/healthcheck-client.key"
+
+// removeCommand says how to get rid of a member that is in the way. A healthy
+// voter is never removed by hand: that skips the quorum check and the backup.
 func removeCommand(v Verdict, m Member) string {
+	if m.Healthy && m.Role == Voter {
+		if m.Ghost { // most likely its host was deleted from the inventory
+			return "put its host back into the inventory. To remove it after that: ha-install remove INVENTORY " + m.Name
+		}
+		return "check the names and addresses in the inventory: this member is healthy"
+	}
 	from := "a healthy master"
 	for _, o := range v.Members {
 		if o.Healthy && o.Role == Voter && o.Host != "" {
@@ -195,9 +206,5 @@ func removeCommand(v Verdict, m Member) string {
 			break
 		}
 	}
-	by := fmt.Sprintf("once you know that it is not needed, on %s: etcdctl member remove %s", from, m.ID)
-	if m.Ghost && m.Healthy { // most likely a host that was taken out of the inventory
-		return "put its host back into the inventory; or, " + by
-	}
-	return by
+	return fmt.Sprintf("once you know that it is not needed, as root on %s: %s member remove %s", from, etcdctl, m.ID)
 }

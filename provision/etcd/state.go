@@ -277,7 +277,7 @@ func (a *assessment) warn() {
 func AlarmRemedy(kind string) string {
 	switch kind {
 	case KindNoSpace:
-		return ": run ha-install etcd alarms disarm, which makes room first"
+		return ": run ha-install etcd alarms disarm INVENTORY, which makes room first"
 	case KindCorrupt:
 		return ": stop its etcd, and replace it"
 	}

@@ -92,7 +92,7 @@ func (c *Client) sign(ctx context.Context, request []byte, ttl time.Duration) (c
 		return len(cert) > 0, nil
 	})
 	if wait.Interrupted(err) {
-		err = fmt.Errorf("the controller-manager has not signed it; `ha-install status` shows who leads: %w", errors.Join(err, last))
+		err = fmt.Errorf("the controller-manager has not signed it; `ha-install status INVENTORY` shows who leads: %w", errors.Join(err, last))
 	}
 	return cert, err
 }

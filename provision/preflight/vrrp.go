@@ -171,10 +171,10 @@ func strangersIn(c *inventory.Cluster, all []subject, h heard) []verdict {
 		switch v := vip(c); {
 		case slices.Contains(a.addresses, v):
 			out = append(out, fail(what, v.String()+", the VIP, on this cluster's balancers alone",
-				"end VRRP there, above all if it was a balancer of this cluster (systemctl disable --now keepalived), or choose another VIP")...)
+				"choose another VIP. Only if that host is a former balancer of this cluster, as root on it: systemctl disable --now keepalived")...)
 		case a.routerID == id:
 			out = append(out, fail(what, fmt.Sprintf("nobody else with ID %d on the link: by this number two virtual routers are told apart", id),
-				"another loadBalancer.virtualRouterID (1 to 255) in the inventory, or end VRRP there")...)
+				"another loadBalancer.virtualRouterID (1 to 255) in the inventory")...)
 		}
 	}
 	if len(out) > 0 {

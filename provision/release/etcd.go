@@ -33,7 +33,7 @@ func ParseEtcd(text string) (Version, error) {
 func EtcdCrossing(members map[string]string, to string) []Problem {
 	target, err := ParseEtcd(to)
 	if err != nil {
-		return []Problem{{"etcd", err.Error(), "look into the bundle: `ha-install bundle inspect`"}}
+		return []Problem{{"etcd", err.Error(), "look into the bundle: `ha-install bundle inspect BUNDLE`"}}
 	}
 	var problems []Problem
 	for _, name := range slices.Sorted(maps.Keys(members)) {

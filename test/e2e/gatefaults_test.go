@@ -38,13 +38,13 @@ func fault9(t *testing.T) {
 				id, _, _ = strings.Cut(line, ",")
 			}
 		}
-		r := refusedOnCluster(t, with(t, "cp-4"), "cp-4", 10, "ghost "+role, id, ghostURL, "etcdctl member remove "+id)
+		r := refusedOnCluster(t, with(t, "cp-4"), "cp-4", 10, "ghost "+role, id, ghostURL, " member remove "+id)
 		t.Logf("a ghost %s was refused in %s:\n%s", role, r.took.Round(100*time.Millisecond), r.stderr)
-		command := regexp.MustCompile(`on (\S+): etcdctl (member remove [0-9a-f]+)`).FindStringSubmatch(r.stderr)
+		command := regexp.MustCompile(`on (\S+): (etcdctl .*)`).FindStringSubmatch(r.stderr)
 		if command == nil {
 			t.Fatalf("no command in\n%s", r.stderr)
 		}
-		etcdctl(t, command[1], strings.Fields(command[2])...)
+		shell(t, command[1], command[2]) // as printed
 	}
 	memberIDs(t, masters)
 }
