@@ -181,7 +181,7 @@ func (r *replacement) mayGo(l *lostHost) phase.Check {
 // removeLost takes a lost member off etcd's list, by its ID.
 func (r *replacement) removeLost(l *lostHost) phase.Phase {
 	title := "without " + l.Name
-	gate := r.quorumWithin(title)
+	gate := r.kept.quorumWithin(title)
 	if l != r.lost[len(r.lost)-1] { // those that come after it are still missing
 		gate = r.kept.quorumWith(etcd.Want{What: title, Learners: etcd.AnyLearners})
 	}
