@@ -111,7 +111,7 @@ func (rc *recovery) before(r *restore) []phase.Stage {
 			fenced = append(fenced, ih)
 		}
 	}
-	return []phase.Stage{phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{gate}}), phase.InTurn(r.leavesOut(), r.leaveOut), phase.AtOnce(fenced, func(ih inventory.Host) phase.Phase {
+	return []phase.Stage{phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{gate, r.ownBalancers(r.leavesOut())}}), phase.InTurn(r.leavesOut(), r.leaveOut), phase.AtOnce(fenced, func(ih inventory.Host) phase.Phase {
 		p := out.stop(ih)
 		p.Name = "fence"
 		if !rc.whole.Balances(ih) {
@@ -182,5 +182,5 @@ func (m masterSeen) bare() bool {
 // hasQuorum refuses to make anew what is well.
 func hasQuorum() error {
 	return &ConflictError{What: "the cluster has its quorum: it is not made anew", Why: "what is written to it now would be lost",
-		Run: "ha-install status, which shows what is wrong else; a master that is lost while the others vote: ha-install replace; back to a backup by intent: ha-install restore"}
+		Run: "ha-install status INVENTORY, which shows what is wrong else; a master that is lost while the others vote: ha-install replace INVENTORY HOST; back to a backup by intent: ha-install restore INVENTORY --from BACKUP"}
 }

@@ -27,18 +27,25 @@ const remover = "remove"
 // host, and shows the numbers of quorum before and after.
 func (r *removal) ready() phase.Phase {
 	p := phase.Phase{Name: "ready", GateTimeout: restartGate}
+	if r.going.Role == inventory.RoleControlPlane {
+		balancers := r.kept.Cluster.Balancers()
+		if r.ours && r.Cluster.Balances(r.going) {
+			balancers = append(balancers, r.going)
+		}
+		p.Gate = append(p.Gate, r.ownBalancers(balancers))
+	}
 	if r.member.ID == 0 {
-		p.Gate = []phase.Check{r.kept.quorumWith(etcd.Want{What: "before any change", Learners: etcd.AnyLearners})}
+		p.Gate = append(p.Gate, r.kept.quorumWith(etcd.Want{What: "before any change", Learners: etcd.AnyLearners}))
 		return p
 	}
-	p.Gate = []phase.Check{{Name: "the other masters to do without " + r.Host, Run: func(ctx context.Context) error {
+	p.Gate = append(p.Gate, phase.Check{Name: "the other masters to do without " + r.Host, Run: func(ctx context.Context) error {
 		op := r.operation()
 		v, err := r.allowed(ctx, op, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
 		}
 		return phase.Final(spareAfter(v, etcd.Project(v, op), r.Force))
-	}}}
+	}})
 	if r.Cluster.Balances(r.going) {
 		for _, ih := range r.kept.Cluster.Balancers() { // one of them takes the VIP
 			p.Gate = append(p.Gate, r.kept.unitActive(ih, "keepalived"))
@@ -71,7 +78,7 @@ func spareAfter(v etcd.Verdict, d etcd.Decision, force bool) error {
 	d.Overrulable = true
 	return &etcd.QuorumError{What: d.Op.String(), Verdict: v, Decision: &d,
 		Reason: fmt.Sprintf("the cluster can lose %d now, and none afterwards", d.Before.CanLose),
-		Run:    "join another master first: put it into the inventory and run ha-install apply; or, where this host joins again at once, give --force"}
+		Run:    "join another master first: put it into the inventory and run ha-install apply INVENTORY; or, where this host joins again at once, give --force"}
 }
 
 // snapshot takes a backup while the member is still one.
@@ -365,5 +372,5 @@ func (r *removal) letGo() phase.Phase {
 
 // stillListed is what the operator has to know of the inventory afterwards.
 func stillListed(name string) string {
-	return name + " is out of the cluster, and still in the inventory: delete its lines there; with them the next ha-install apply joins it again"
+	return name + " is out of the cluster, and still in the inventory: delete its lines there; with them the next ha-install apply INVENTORY joins it again"
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates"
@@ -37,6 +38,8 @@ type hostFacts struct {
 	// VIP, or is ready to.
 	balances bool
 	routerID int // VRRP's, by that configuration
+	// foreignVRRP: somebody else wrote that configuration.
+	foreignVRRP bool
 	// holdsVIP is asked only where who balances, or by which router ID, changes.
 	holdsVIP bool
 }
@@ -80,6 +83,9 @@ func (a *apply) survey(ctx context.Context) (map[string]hostFacts, error) {
 	facts := map[string]hostFacts{}
 	err := a.onAll(ctx, a.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		f, err := readFacts(ctx, h)
+		if f.foreignVRRP && !a.Cluster.Balances(ih) { // an ingress's, say: not ours to retire
+			f.balances = false
+		}
 		if err == nil && f.balances && !a.Cluster.Balances(ih) && a.Cluster.Spec.LoadBalancer.VIP != "" {
 			f.holdsVIP, err = holds(ctx, h, a.Cluster.Spec.LoadBalancer.VIP)
 		}
@@ -123,7 +129,7 @@ func readFacts(ctx context.Context, h host.Reader) (hostFacts, error) {
 		if err != nil {
 			return f, err
 		}
-		f.routerID = routerIDIn(config)
+		f.routerID, f.foreignVRRP = routerIDIn(config), !hostfiles.HasHeader(config)
 	}
 	if _, ok := seen[apiServerManifest]; ok {
 		pod, err := h.ReadFile(ctx, apiServerManifest)
@@ -176,7 +182,7 @@ func sameVersion(c *inventory.Cluster, facts map[string]hostFacts) error {
 			return &ConflictError{
 				What: "an upgrade has begun with " + h.Name + " and did not come to its end",
 				Why:  "what runs there may be of two versions, or not run at all",
-				Run:  "ha-install upgrade with the inventory of that upgrade: it goes on with " + h.Name,
+				Run:  "ha-install upgrade INVENTORY, with the inventory of that upgrade: it goes on with " + h.Name,
 			}
 		}
 	}
@@ -188,7 +194,7 @@ func sameVersion(c *inventory.Cluster, facts map[string]hostFacts) error {
 			return &ConflictError{
 				What: fmt.Sprintf("%s runs Kubernetes %s, the inventory wants %s", h.Name, v, c.Spec.Kubernetes.Version),
 				Why:  "apply does not change the version of a running cluster: an upgrade has an order of its own",
-				Run:  "ha-install upgrade with this inventory; or set spec.kubernetes.version to " + v + " to go on with what runs",
+				Run:  "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to go on with what runs",
 			}
 		}
 	}
@@ -253,7 +259,7 @@ func oneCA(c *inventory.Cluster, facts map[string]hostFacts) error {
 			return &ConflictError{
 				What: fmt.Sprintf("%s and %s belong to two different clusters of the name %s", at, h.Name, c.Metadata.Name),
 				Why:  fmt.Sprintf("their CA sets are %.12s and %.12s", sum, m.CASHA256),
-				Run:  "ha-install reset with the inventory of the cluster that is to go, then apply again",
+				Run:  "check the hosts' addresses, and list only hosts of one cluster in the inventory",
 			}
 		}
 		sum, at = m.CASHA256, h.Name
@@ -284,7 +290,7 @@ func noOrphans(c *inventory.Cluster, facts map[string]hostFacts, b beginning) er
 	return &ConflictError{
 		What: fmt.Sprintf("%s belong to a cluster %s already, but no master of the inventory does", strings.Join(orphans, ", "), c.Metadata.Name),
 		Why:  "making a new cluster would take their balancers and workers away from the running one",
-		Run:  "put the cluster's masters into the inventory, or reset these hosts with its old inventory first",
+		Run:  "put the cluster's masters into the inventory, as in its old inventory, or use other hosts. If that cluster is gone for good, reinstall these hosts",
 	}
 }
 
@@ -350,7 +356,7 @@ type UnledError struct{ Err error }
 
 func (e *UnledError) Error() string {
 	return "no host can join: a component of the control plane runs on no master\nwhy: " + e.Err.Error() +
-		"\nrun: ha-install status, which shows the component on each master"
+		"\nrun: ha-install status INVENTORY, which shows the component on each master"
 }
 
 func (e *UnledError) Unwrap() error { return e.Err }

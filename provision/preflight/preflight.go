@@ -42,6 +42,9 @@ type Options struct {
 	ListenAlways bool
 	// NetworkPolicy says that the nodes are to enforce NetworkPolicies.
 	NetworkPolicy bool
+	// Balancers refuses an HAProxy or keepalived that serves anybody else, on the
+	// hosts where apply would rewrite or stop it.
+	Balancers bool
 	// Parallel bounds the hosts asked at a time; default 32.
 	Parallel int
 }
@@ -91,6 +94,7 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 	findings = append(findings, decideRouterID(c, all, carried)...)
 	findings = append(findings, decideEndpoint(c, all, endpoint)...)
 	findings = append(findings, probeDisks(ctx, all, &opt)...)
+	spareRunningClusters(findings, all)
 	demote(findings, c.Spec.Preflight.IgnoreErrors)
 	sortFindings(findings, c)
 	return Report{Findings: findings, Hosts: len(c.Spec.Hosts), Took: units.Seconds(time.Since(began))}
@@ -115,6 +119,9 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 				return nil
 			}
 			facts[i], found[i] = f, named(h.Name, CheckConnection, ok("a root shell over SSH"))
+			if opt.Balancers {
+				found[i] = append(found[i], named(h.Name, CheckForeignFiles, checkBalancer(ctx, c.Balances(h), reader))...)
+			}
 			if opt.Software != nil {
 				found[i] = append(found[i], named(h.Name, CheckSoftware, decideSoftware(opt.Software(ctx, h, reader)))...)
 			}
