@@ -12,7 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// refuseRenamed stops at a running node whose name gained or lost a domain.
+// refuseRenamed stops at a running node that the inventory calls by a new name.
 // apply would take such a worker for a failed join, and reset it undrained.
 func (a *apply) refuseRenamed(ctx context.Context, client *kube.Client) error {
 	nodes, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
@@ -26,7 +26,8 @@ func (a *apply) refuseRenamed(ctx context.Context, client *kube.Client) error {
 		}
 		address := corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ih.IP().String()}
 		for _, n := range nodes.Items {
-			if ih.HasHostname(n.Name) && slices.Contains(n.Status.Addresses, address) {
+			// A restore may bring back the dead Node of an earlier host with this address.
+			if (ih.HasHostname(n.Name) || kube.NodeState(&n) == "Ready") && slices.Contains(n.Status.Addresses, address) {
 				return phase.Final(&ConflictError{
 					What: fmt.Sprintf("%s is in the cluster as %s", ih.Name, n.Name),
 					Why:  "Kubernetes cannot rename a Node",
