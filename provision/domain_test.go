@@ -71,18 +71,18 @@ func TestHostNamesWithADomain(t *testing.T) {
 }
 
 // A Node cannot be renamed.
-func TestADomainAddedToARunningNodeIsRefused(t *testing.T) {
+func TestANewNameOfARunningNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), baseDirs(t)[0]
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, c)
 		running(t, w, c, dir)
-		for _, i := range []int{3, 5} {
+		for i, suffix := range map[int]string{3: ".example.com", 5: "-new"} {
 			renamed, before := clusters.Prod(), w.Snapshot(nil)
-			renamed.Spec.Hosts[i].Name += ".example.com"
+			renamed.Spec.Hosts[i].Name += suffix
 			ctx := w.Begin(t.Context(), nil)
 			site := Connect(ctx, renamed, dir, func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
-				ih.Name = strings.TrimSuffix(ih.Name, ".example.com") // the same machine
+				ih.Name = strings.TrimSuffix(ih.Name, suffix) // the same machine
 				return w.Dial(ctx, c, ih, dir)
 			})
 			err := Apply(ctx, site, &phase.Runner{})
