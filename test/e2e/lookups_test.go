@@ -31,7 +31,7 @@ var (
 
 const lookupsSet = `apiVersion: apps/v1
 kind: DaemonSet
-metadata: {name: lookups, namespace: default}
+metadata: {name: lookups, namespace: kube-system} # where Pod Security allows a hostPath
 spec:
   selector: {matchLabels: {app: lookups}}
   template:
@@ -46,7 +46,7 @@ spec:
 
 const lookupsContainer = `      - name: %[1]s
         image: ` + echoImage + `
-        command: [/dir/%[1]s, kubernetes, /dir/%[1]s.log]
+        command: [/dir/%[1]s, kube-dns, /dir/%[1]s.log]
         resources: {requests: {cpu: 50m}}
         volumeMounts: [{name: dir, mountPath: /dir}]
 `
@@ -92,7 +92,7 @@ func sendClient(ctx context.Context, node, program string) error {
 func (l *lookups) stop(t *testing.T) {
 	if !l.stopped {
 		l.stopped = true
-		kubectl(t, "delete", "daemonset", "lookups", "--cascade=foreground")
+		kubectl(t, "-n", "kube-system", "delete", "daemonset", "lookups", "--cascade=foreground")
 	}
 }
 

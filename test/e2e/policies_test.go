@@ -29,7 +29,7 @@ spec:
 
 const onlyDNSPolicy = `apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata: {name: lookups, namespace: default, labels: {test: policies}}
+metadata: {name: lookups, namespace: kube-system, labels: {test: policies}}
 spec:
   podSelector: {matchLabels: {app: lookups}}
   policyTypes: [Ingress, Egress]
@@ -42,7 +42,7 @@ spec:
 // "far" on another. It returns the server's URL.
 func startPolicyPods(t *testing.T) string {
 	t.Helper()
-	t.Cleanup(func() { kubectl(t, "delete", "pods,networkpolicies", "-l", "test=policies") })
+	t.Cleanup(func() { kubectl(t, "delete", "pods,networkpolicies", "--all-namespaces", "-l", "test=policies") })
 	applyManifest(t, "policy-pods", fmt.Sprintf(policyPod, "server", "w-1")+fmt.Sprintf(policyPod, "near", "w-1")+fmt.Sprintf(policyPod, "far", "cp-1"))
 	kubectl(t, "wait", "--for=condition=Ready", "--timeout=55s", "pods", "-l", "test=policies")
 	return "http://" + kubectl(t, "get", "pod", "server", "-o", "jsonpath={.status.podIP}") + ":8080"
