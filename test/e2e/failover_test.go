@@ -104,7 +104,7 @@ func powerOffMasters(t *testing.T) {
 	t.Run("w-1", func(t *testing.T) {
 		defer names.watch(t, "power off w-1", "w-1")()
 		power(t, "w-1", false)
-		names.await(t, 100, "w-1")
+		names.await(t, 5, "w-1")
 		power(t, "w-1", true)
 		awaitFaultless(t, path, 4*time.Minute)
 	})

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,6 +30,9 @@ var (
 	}
 )
 
+// At 20, as in make e2e-long, the lookups take a fifth of a machine with two cores.
+var lookupRate = flag.Int("lookups", 2, "lookups a second of each DNS client")
+
 const lookupsSet = `apiVersion: apps/v1
 kind: DaemonSet
 metadata: {name: lookups, namespace: kube-system} # where Pod Security allows a hostPath
@@ -46,13 +50,13 @@ spec:
 
 const lookupsContainer = `      - name: %[1]s
         image: ` + echoImage + `
-        command: [/dir/%[1]s, kube-dns, /dir/%[1]s.log]
+        command: [/dir/%[1]s, kube-dns, /dir/%[1]s.log, "%[2]d"]
         resources: {requests: {cpu: 50m}}
         volumeMounts: [{name: dir, mountPath: /dir}]
 `
 
 // lookups is a pod on each node in which glibc, musl and Go each resolve a
-// Service 20 times a second. They log to their host, which needs no API to read.
+// Service all the time. They log to their host, which needs no API to read.
 type lookups struct{ stopped bool }
 
 func startLookups(t *testing.T) *lookups {
@@ -67,7 +71,7 @@ func startLookups(t *testing.T) *lookups {
 			t.Fatalf("%s: %v\n%s", build, err, out)
 		}
 		together(t, baseNodes, func(ctx context.Context, node string) error { return sendClient(ctx, node, program) })
-		manifest += fmt.Sprintf(lookupsContainer, name)
+		manifest += fmt.Sprintf(lookupsContainer, name, *lookupRate)
 	}
 	applyManifest(t, "lookups", manifest)
 	l := &lookups{}
@@ -100,8 +104,8 @@ func nodesBut(off []string) []string {
 	return slices.DeleteFunc(slices.Clone(baseNodes), func(n string) bool { return slices.Contains(off, n) })
 }
 
-// await waits until each client on the other nodes has resolved the name n more times.
-func (*lookups) await(t *testing.T, n int, off ...string) {
+// await waits until each client on the other nodes has resolved the name for some more seconds.
+func (*lookups) await(t *testing.T, seconds int, off ...string) {
 	t.Helper()
 	const script = `cd ` + lookupsDir + `
 for log in *.log; do
@@ -110,7 +114,7 @@ for log in *.log; do
 done
 wait`
 	together(t, nodesBut(off), func(ctx context.Context, node string) error {
-		_, err := theLab.Exec(ctx, node, "timeout", "120", "sh", "-c", script, fmt.Sprint(n))
+		_, err := theLab.Exec(ctx, node, "timeout", "120", "sh", "-c", script, fmt.Sprint(*lookupRate*seconds))
 		return err
 	})
 }
@@ -119,7 +123,7 @@ wait`
 // the test if a lookup has failed since, or has taken more than a second.
 func (l *lookups) watch(t *testing.T, what string, off ...string) (judge func()) {
 	t.Helper()
-	l.await(t, 5, off...)
+	l.await(t, 1, off...)
 	for _, node := range nodesBut(off) {
 		shell(t, node, "truncate -s 0 "+lookupsDir+"/*.log")
 	}

@@ -242,7 +242,7 @@ func statusNoAPI(t *testing.T, path string) {
 	defer names.watch(t, "all API servers stopped")()
 	frozenKubelets(t, masters...)
 	signal(t, "KILL", "^kube-apiserver --", masters...)
-	names.await(t, 100)
+	names.await(t, 5)
 	promptStatus(t, path, func(s status, r result) (wrong []string) {
 		if r.code != 10 || s.State != "DEGRADED" || s.Quorum.State != "PASS" || s.Quorum.Numbers.Healthy != 3 {
 			wrong = append(wrong, fmt.Sprintf("exit %d, %s, quorum %s %+v", r.code, s.State, s.Quorum.State, s.Quorum.Numbers))

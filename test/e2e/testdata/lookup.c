@@ -1,10 +1,9 @@
 /* The C twin of ../lookup: the same arguments and lines, with the C library's resolver. */
 #include <netdb.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
-
-enum { every_ms = 50 };
 
 static long now_ms(void) {
 	struct timespec t;
@@ -13,9 +12,10 @@ static long now_ms(void) {
 }
 
 int main(int argc, char **argv) {
-	FILE *log = argc == 3 ? fopen(argv[2], "a") : NULL;
+	FILE *log = argc == 4 ? fopen(argv[2], "a") : NULL;
 	if (!log)
 		return 2;
+	long every_ms = 1000 / atoi(argv[3]);
 	for (;;) {
 		struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
 		long began = now_ms();

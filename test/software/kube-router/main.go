@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
 )
 
 func main() {
@@ -83,8 +84,11 @@ func newFirewall(config *options.KubeRouterConfig, stop <-chan struct{}) (*netpo
 	if err != nil {
 		return nil, err
 	}
-	_, podsErr := pods.AddEventHandler(firewall.PodEventHandler)
-	_, namespacesErr := namespaces.AddEventHandler(firewall.NamespaceEventHandler)
+	// Each event starts dozens of iptables processes on every node. Without a
+	// policy that changes nothing, and the first policy syncs all pods.
+	hasPolicies := func(any) bool { return len(policies.GetStore().ListKeys()) > 0 }
+	_, podsErr := pods.AddEventHandler(cache.FilteringResourceEventHandler{FilterFunc: hasPolicies, Handler: firewall.PodEventHandler})
+	_, namespacesErr := namespaces.AddEventHandler(cache.FilteringResourceEventHandler{FilterFunc: hasPolicies, Handler: firewall.NamespaceEventHandler})
 	_, policiesErr := policies.AddEventHandler(firewall.NetworkPolicyEventHandler)
 	return firewall, errors.Join(podsErr, namespacesErr, policiesErr)
 }
