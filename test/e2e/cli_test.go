@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/clusterdns"
 )
 
 // cliLimit is longer than any one command of the program may take.
@@ -153,6 +155,7 @@ func (r result) changed(t *testing.T) int {
 
 // status is what the tests read of `status -o json`.
 type status struct {
+	DNS         *clusterdns.Report
 	Schema      int
 	TookSeconds float64
 	State       string
@@ -263,6 +266,14 @@ func (s status) faultless() error {
 				bad = append(bad, h.Name+": "+component+" "+state)
 			}
 		}
+	}
+	for _, problem := range s.Problems {
+		if strings.Contains(problem, "network policy pod") {
+			bad = append(bad, problem)
+		}
+	}
+	if s.DNS != nil {
+		bad = append(bad, s.DNS.Problems()...)
 	}
 	n := s.Quorum.Numbers
 	if s.Quorum.State != "PASS" || n.Voters != masters || n.Healthy != masters || n.Learners+n.Unnamed > 0 {

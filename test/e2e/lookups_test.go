@@ -124,6 +124,12 @@ wait`
 func (l *lookups) watch(t *testing.T, what string, off ...string) (judge func()) {
 	t.Helper()
 	l.await(t, 1, off...)
+	if len(off) > 0 {
+		// A node that has just booted has asked other nodes, and a reused port follows
+		// that flow until it expires (see the manual's limits). This saves the wait.
+		onEach(t, nodesBut(off), "conntrack -D -p udp --dport 53 >/dev/null 2>&1 || true")
+		l.await(t, 1, off...)
+	}
 	for _, node := range nodesBut(off) {
 		shell(t, node, "truncate -s 0 "+lookupsDir+"/*.log")
 	}
