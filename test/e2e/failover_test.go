@@ -30,9 +30,6 @@ func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config))
 	var ps probes
 	for _, kind := range []probe.Kind{probe.NewConnection, probe.LongLived} {
 		config := probe.Config{REST: endpoint, Rate: 20, Kind: kind}
-		if *slow {
-			config.Rate = slowWriteRate
-		}
 		for _, f := range change {
 			f(&config)
 		}

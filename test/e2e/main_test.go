@@ -139,7 +139,7 @@ func TestCluster(t *testing.T) {
 	parts = slices.DeleteFunc(parts, func(p part) bool { return p.long && !*long })
 	for _, part := range parts {
 		began := time.Now()
-		passed := t.Run(part.name, unlessTooSlow(part.name, part.run))
+		passed := t.Run(part.name, part.run)
 		if took := time.Since(began); took > time.Second { // else -run has left it out
 			t.Logf("%-36s %s", part.name, took.Round(100*time.Millisecond))
 		}

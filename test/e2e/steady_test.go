@@ -34,7 +34,6 @@ func secondApply(t *testing.T) {
 		t.Errorf("a third apply changed %d steps", n)
 	}
 	t.Logf("an apply with nothing to do: %s", r.took.Round(100*time.Millisecond))
-	*slow = *slow || r.took > slowApply
 	const bound = time.Minute
 	if r.took > bound {
 		t.Errorf("an apply with nothing to do took %s, want less than %s", r.took, bound)
