@@ -196,7 +196,7 @@ func TestValidate(t *testing.T) {
 // Nobody wants to be told of one fault after the other.
 func TestEveryKindOfFaultIsToldAtOnce(t *testing.T) {
 	file := writeInventory(t, func(s string) string {
-		return strings.Replace(s, "v1.36.3", "1.36.3", 1) + `  loadBalancer: {vip: "2001:db8::10"}
+		return strings.Replace(s, "v1.36.3", "v1.36.x", 1) + `  loadBalancer: {vip: "2001:db8::10"}
   kubeadm:
     kubeletConfiguration: {maxPodz: 3}
     clusterConfiguration: {apiServer: {extraArgs: {audit-log-maxage: "3"}}, dnz: {}}
@@ -205,7 +205,7 @@ func TestEveryKindOfFaultIsToldAtOnce(t *testing.T) {
 	for _, verb := range []string{"validate", "preflight"} {
 		code, _, errOut := run(t, "", verb, file)
 		for _, want := range []string{
-			`spec.kubernetes.version: "1.36.3" is not a release`, "spec.loadBalancer.vip: IPv6 is not supported yet", `unknown field "maxPodz"`, `unknown field "dnz"`,
+			`spec.kubernetes.version: "v1.36.x" is not a release`, "spec.loadBalancer.vip: IPv6 is not supported yet", `unknown field "maxPodz"`, `unknown field "dnz"`,
 			"spec.kubeadm.clusterConfiguration.apiServer.extraArgs: apiServer.extraArgs is an object, want a list of {name, value}",
 		} {
 			if code != exitInvalid || !strings.Contains(errOut, want) {

@@ -156,7 +156,7 @@ func (r authenticationReload) prove(ctx context.Context, h host.Reader, f host.F
 		return err
 	}
 	if !bytes.Contains(manifest, []byte("--authentication-config="+f.Path)) {
-		phase.Tell(ctx, name+": the API server does not read "+f.Path+"; ha-install upgrade changes its flags")
+		phase.Tell(ctx, name+": the API server does not read "+f.Path+"; to change its flags, run ha-install upgrade INVENTORY")
 		return nil
 	}
 	// A stopped one may need the rest of the phase to start. The gate waits for it.

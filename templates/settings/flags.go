@@ -132,7 +132,7 @@ func (c *component) servesHTTP2(flag string) {
 // electedFlags are those of the controller manager and the scheduler.
 func electedFlags(c *component) {
 	if c.has("secure-port") && c.value("secure-port") != c.port {
-		c.warn("secure-port", "ha-install status asks "+c.name+" at port "+c.port+", and will report it as down", "remove it")
+		c.warn("secure-port", "the status command asks "+c.name+" at port "+c.port+", and will report it as down", "remove it")
 	}
 	if c.off("leader-elect") {
 		if len(c.cluster.ControlPlanes()) > 1 {
