@@ -90,7 +90,7 @@ e2e-long: build lab-up ## The suite, and the parts that are too long for each ch
 	go run ./test/software -k8s v1.36.1
 	go run ./test/software -distribution bookworm -distribution noble -distribution trixie
 	@./test/deps.sh browser
-	@./test/suite.sh -timeout 180m ./test/e2e -long -lookups 20
+	@./test/suite.sh -timeout 180m ./test/e2e -long
 	@./test/suite.sh -timeout 30m ./templates/settings -long
 
 demo: deps build ## Bare hosts to a verified cluster, and a look around

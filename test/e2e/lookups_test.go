@@ -30,8 +30,8 @@ var (
 	}
 )
 
-// At 20, as in make e2e-long, the lookups take a fifth of a machine with two cores.
-var lookupRate = flag.Int("lookups", 2, "lookups a second of each DNS client")
+// At a lower rate ports are seldom reused, which hides stale conntrack entries.
+var lookupRate = flag.Int("lookups", 20, "lookups a second of each DNS client")
 
 const lookupsSet = `apiVersion: apps/v1
 kind: DaemonSet
