@@ -5,7 +5,9 @@
 set -uo pipefail
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-go test -tags e2e -count=1 -p 1 -v "$@" 2>&1 | tee "$log" && exit
+# The clients share their cores with the hosts, and wake up as seldom: see lab/box/customize.sh.
+echo 2000000 >/proc/self/timerslack_ns
+GOGC=400 chrt --batch 0 go test -tags e2e -count=1 -p 1 -v "$@" 2>&1 | tee "$log" && exit
 echo "== what went wrong, once more"
 sed -n 's/^ *--- FAIL: \([^ ]*\).*/\1/p' "$log" | sort -u | while read -r name; do
 	grep -qE "^ *--- FAIL: ${name//\//\\/}/" "$log" || # an inner one says why
