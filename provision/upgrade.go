@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
@@ -48,8 +49,9 @@ type upgrade struct {
 	// balancers of their own, who holds the VIP last.
 	balancers []inventory.Host
 
-	mu   sync.Mutex
-	dues map[string]bool // by host; see due
+	mu       sync.Mutex
+	dues     map[string]bool          // by host; see due
+	binaries map[string][]bundle.Item // by host; see exchanged
 }
 
 func newUpgrade(s *Site, o UpgradeOptions) (*upgrade, error) {
@@ -61,7 +63,7 @@ func newUpgrade(s *Site, o UpgradeOptions) (*upgrade, error) {
 		o.DrainTimeout = DefaultDrainTimeout
 	}
 	o.WorkersAtOnce = max(o.WorkersAtOnce, 1)
-	return &upgrade{apply: a, UpgradeOptions: o, dues: map[string]bool{}}, nil
+	return &upgrade{apply: a, UpgradeOptions: o, dues: map[string]bool{}, binaries: map[string][]bundle.Item{}}, nil
 }
 
 // Upgrade takes a running cluster to the version of the inventory, one master

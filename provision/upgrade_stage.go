@@ -76,8 +76,26 @@ func (u *upgrade) stage(ih inventory.Host) phase.Phase {
 	}
 }
 
-// exchanged are the binaries of the bundle that a host has otherwise, or not at all.
+// exchanged returns the bundle's binaries that a host lacks, or has in another
+// version, before its turn. A run asks once: the host hashes 400 MB for it.
 func (u *upgrade) exchanged(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
+	u.mu.Lock()
+	items, known := u.binaries[ih.Name]
+	u.mu.Unlock()
+	if known {
+		return items, nil
+	}
+	items, err := u.differingBinaries(ctx, ih)
+	if err != nil {
+		return nil, err
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.binaries[ih.Name] = items
+	return items, nil
+}
+
+func (u *upgrade) differingBinaries(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
 	h, err := u.host(ih.Name)
 	if err != nil {
 		return nil, err
