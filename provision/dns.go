@@ -22,16 +22,6 @@ const (
 	podsGate      = 3 * time.Minute
 )
 
-// dns gives every node its own CoreDNS pod.
-func (s *Site) dns() phase.Phase {
-	p := s.applying("dns", clusterdns.Objects)
-	p.After = []string{"init", kube.CoreDNS}
-	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) {
-		return phase.ToChange, explainObjects([]string{"DaemonSet kube-system/" + clusterdns.DaemonSet, "Service kube-system/" + clusterdns.Service}), nil
-	}
-	return p
-}
-
 // verifyPods proves on every run that names resolve on each node, that nodes
 // reach each other's pods, and that the firewall runs. It changes nothing.
 func (s *Site) verifyPods() phase.Phase {
@@ -44,10 +34,8 @@ func (s *Site) podsWork(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.Cluster.Spec.Network.CNI.Plugin == inventory.CNINone {
-		if waiting, err := client.NodesWithoutNetwork(ctx); len(waiting) > 0 || err != nil {
-			return err // data-path says what is left to do
-		}
+	if waiting, err := s.awaitsOwnNetwork(ctx, client); waiting || err != nil {
+		return err // data-path says what is left to do
 	}
 	for _, name := range []string{clusterdns.DaemonSet, netpolicy.Name} {
 		if err := client.DaemonsReady(ctx, name, namesOf(s.Cluster.Nodes())); err != nil {
@@ -62,6 +50,15 @@ func (s *Site) podsWork(ctx context.Context) error {
 		return errors.Join(ctx.Err(), errors.New(strings.Join(problems, "; ")))
 	}
 	return nil
+}
+
+// awaitsOwnNetwork reports whether pods cannot start until the user installs a pod network.
+func (s *Site) awaitsOwnNetwork(ctx context.Context, client *kube.Client) (bool, error) {
+	if s.Cluster.Spec.Network.CNI.Plugin != inventory.CNINone {
+		return false, nil
+	}
+	waiting, err := client.NodesWithoutNetwork(ctx)
+	return len(waiting) > 0, err
 }
 
 // surveyDNS asks from every node.

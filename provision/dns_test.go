@@ -1,13 +1,16 @@
 package provision
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/clusterdns"
@@ -21,9 +24,16 @@ import (
 )
 
 func withKubeadmsDNS(w *sim.World) {
+	deployment := w.API.Get("deployments", "kube-system", "coredns")
+	deployment["spec"].(kubeapi.Object)["replicas"] = 2
+	w.API.Set("deployments", "kube-system", "coredns", deployment)
 	service := w.API.Get("services", "kube-system", clusterdns.Service)
 	delete(service["spec"].(kubeapi.Object), "trafficDistribution")
 	w.API.Set("services", "kube-system", clusterdns.Service, service)
+	removeLocalDNS(w)
+}
+
+func removeLocalDNS(w *sim.World) {
 	w.API.Remove("daemonsets", "kube-system", clusterdns.DaemonSet)
 	w.API.React("DELETE", "daemonsets", "kube-system", clusterdns.DaemonSet)
 }
@@ -40,6 +50,76 @@ func wantLocalDNS(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) 
 	if r := statusNow(t, w, c, dir).DNS; r == nil || len(r.Nodes) != len(c.Nodes()) || len(r.Warnings())+len(r.Problems()) > 0 {
 		t.Errorf("DNS: %+v", r)
 	}
+	if n := dnsReplicas(w); n != "0" {
+		t.Errorf("the Deployment has %s replicas", n)
+	}
+}
+
+func dnsReplicas(w *sim.World) string {
+	return fmt.Sprint(w.API.Get("deployments", "kube-system", "coredns")["spec"].(kubeapi.Object)["replicas"])
+}
+
+func TestUpgradeMovesLookupsBeforeItDrains(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.Prod(), baseDirs(t)[0]
+	start := finished(t, ofOlder(c), c)
+	bubble(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		withKubeadmsDNS(w)
+		w.API.Set("pods", "kube-system", "coredns-abc-x", corev1.Pod{
+			ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"k8s-app": "kube-dns", "pod-template-hash": "abc"}},
+			Status:     corev1.PodStatus{Phase: corev1.PodRunning, PodIPs: []corev1.PodIP{{IP: "10.244.0.2"}}},
+		})
+		var flows atomic.Int32
+		flows.Store(3)
+		w.Script(clusterdns.ExpireFlowsCommand()[2], func(h *sim.Host, ips []string) ([]byte, error) {
+			if h.Name() != "w-1" || !slices.Equal(ips, []string{"10.244.0.2"}) || flows.Load() == 0 {
+				return []byte("0\n"), nil
+			}
+			return fmt.Appendln(nil, flows.Add(-1)), nil
+		})
+		err := upgradeWith(t.Context(), w, c, dir, UpgradeOptions{Backup: backupsIn(w), Before: func(context.Context, string) error {
+			if flows.Load() > 0 {
+				return errors.New("lookups still go to the Deployment's pod")
+			}
+			return nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantLocalDNS(t, w, c, dir)
+	})
+}
+
+func TestTheDeploymentStaysUntilEveryNodeHasItsPod(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.Prod(), baseDirs(t)[0]
+	start := finished(t, c, c)
+	bubble(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		withKubeadmsDNS(w)
+		w.API.React = func(_, _, _, _ string) {} // no pod starts
+		if _, err := applyAll(t.Context(), w, c, dir, nil, nil); !strings.Contains(fmt.Sprint(err), "coredns-local is not ready on cp-1") || dnsReplicas(w) != "2" {
+			t.Errorf("%s replicas, %v", dnsReplicas(w), err)
+		}
+	})
+}
+
+func TestApplyBringsADeletedDaemonSetBack(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.Prod(), baseDirs(t)[0]
+	start := finished(t, c, c)
+	bubble(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		removeLocalDNS(w)
+		if _, err := applyAll(t.Context(), w, c, dir, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		wantLocalDNS(t, w, c, dir)
+	})
 }
 
 func TestDrillFailsOnKubeadmsDNSAndApplyFixesIt(t *testing.T) {

@@ -130,6 +130,7 @@ func (u *upgrade) stages() []phase.Stage {
 		phase.AtOnce(c.ControlPlanes(), u.keepFiles),
 		phase.One(u.backup()),
 		phase.One(u.readmitWell()),
+		phase.One(u.dnsBeforeDrains()),
 	}
 	for _, ih := range u.order {
 		stages = append(stages, u.masterInTurn(ih))

@@ -27,21 +27,21 @@ const (
 
 const (
 	ownLabel = "ha-install.io/dns"
-	// drainSeconds is how long a deleted pod still answers, so that kube-proxy
-	// drops its endpoint first. A custom Corefile may have no lameduck.
-	drainSeconds = 5
+	// drainSeconds is how long a deleted pod still answers, so that its flows
+	// expire first. A custom Corefile may have no lameduck.
+	drainSeconds = 10
 )
 
-// Objects returns what to apply, derived from kubeadm's Deployment. The
-// Deployment itself stays as it is: kubeadm upgrades it, and users may scale it.
+// Objects returns what to apply, derived from kubeadm's Deployment.
 // There are no objects for a cluster whose owner has turned kubeadm's CoreDNS off.
 func Objects(ctx context.Context, c *kube.Client) ([]*unstructured.Unstructured, error) {
 	deployment, err := c.AppsV1().Deployments(metav1.NamespaceSystem).Get(ctx, kube.CoreDNS, metav1.GetOptions{})
+	var service *corev1.Service
 	if err == nil {
-		_, err = c.CoreV1().Services(metav1.NamespaceSystem).Get(ctx, Service, metav1.GetOptions{})
+		service, err = c.CoreV1().Services(metav1.NamespaceSystem).Get(ctx, Service, metav1.GetOptions{})
 	}
-	if err == nil && ptr.Deref(deployment.Spec.Replicas, 1) == 0 {
-		// With no replicas and no DaemonSet, another program serves the names.
+	if err == nil && ptr.Deref(deployment.Spec.Replicas, 1) == 0 && !prefersSameNode(service) {
+		// With no replicas and nothing of ours, another program serves the names.
 		_, err = c.AppsV1().DaemonSets(metav1.NamespaceSystem).Get(ctx, DaemonSet, metav1.GetOptions{})
 	}
 	if apierrors.IsNotFound(err) {
@@ -55,6 +55,10 @@ func Objects(ctx context.Context, c *kube.Client) ([]*unstructured.Unstructured,
 		// Unlike internalTrafficPolicy, this falls back to other nodes.
 		Spec: corev1.ServiceSpec{TrafficDistribution: new(corev1.ServiceTrafficDistributionPreferSameNode)},
 	})
+}
+
+func prefersSameNode(s *corev1.Service) bool {
+	return ptr.Deref(s.Spec.TrafficDistribution, "") == corev1.ServiceTrafficDistributionPreferSameNode
 }
 
 func daemonSet(from *appsv1.Deployment) *appsv1.DaemonSet {
@@ -87,9 +91,10 @@ func onEveryNode(pod *corev1.PodSpec) {
 		if c.Lifecycle == nil {
 			c.Lifecycle = &corev1.Lifecycle{PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: drainSeconds}}}
 		}
-		// The node's pods have no other server until this one is not ready.
+		// The node's pods have no other server until this one is not ready. kube-proxy
+		// also keeps flows to a stopping pod until then, which must be within its lameduck.
 		if p := c.ReadinessProbe; p != nil {
-			p.PeriodSeconds, p.TimeoutSeconds, p.FailureThreshold = 2, 2, 2
+			p.PeriodSeconds, p.TimeoutSeconds, p.FailureThreshold = 1, 2, 2
 		}
 	}
 }

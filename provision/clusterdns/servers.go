@@ -11,7 +11,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/utils/ptr"
 
 	"github.com/ha-install/ha-install/provision/kube"
 )
@@ -38,10 +37,7 @@ func Find(ctx context.Context, c *kube.Client) (*Servers, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the DNS Service: %w", err)
 	}
-	s := &Servers{
-		ServiceIP: service.Spec.ClusterIP, pods: map[string]pod{},
-		sameNode: ptr.Deref(service.Spec.TrafficDistribution, "") == corev1.ServiceTrafficDistributionPreferSameNode,
-	}
+	s := &Servers{ServiceIP: service.Spec.ClusterIP, pods: map[string]pod{}, sameNode: prefersSameNode(service)}
 	if len(service.Spec.Selector) == 0 {
 		return s, nil
 	}

@@ -98,7 +98,7 @@ func kubeadmsDNS(t *testing.T) {
 	system("patch", "service", "kube-dns", "-p", `{"spec":{"trafficDistribution":null}}`)
 	system("delete", "daemonset", "coredns-local", "--cascade=foreground")
 	s, _ := statusOf(t, path)
-	system("patch", "deployment", "coredns", "-p", `{"spec":{"template":{"spec":{"nodeName":"`+s.Quorum.Leader+`"}}}}`) // the drill's victim
+	system("patch", "deployment", "coredns", "-p", `{"spec":{"replicas":2,"template":{"spec":{"nodeName":"`+s.Quorum.Leader+`"}}}}`) // the drill's victim
 	t.Cleanup(func() { system("rollout", "undo", "deployment/coredns") })
 	system("rollout", "status", "deployment/coredns")
 	wantSaid(t, ha(t, "status", path), "no DNS pod runs on ")
@@ -109,7 +109,7 @@ func kubeadmsDNS(t *testing.T) {
 	if report.Verdict != drill.Fail || !strings.Contains(reasons, "lookups on w-1 failed") {
 		t.Errorf("the drill says %s", report.Verdict)
 	}
-	wantSaid(t, ha(t, "plan", path), "DaemonSet kube-system/coredns-local", "Service kube-system/kube-dns")
+	wantSaid(t, ha(t, "plan", path), "DaemonSet kube-system/coredns-local", "Service kube-system/kube-dns", "Deployment kube-system/coredns")
 	defer startLookups(t).watch(t, "apply adds a CoreDNS to each node")()
 	ha(t, "apply", path).want(t, 0)
 }

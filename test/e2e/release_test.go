@@ -26,7 +26,7 @@ func wantRelease(t *testing.T, version string, masters []string, workers ...stri
 		wantColumn(t, host, images)
 	}
 	for what, argv := range map[string][]string{
-		"kube-proxy": {"daemonset/kube-proxy"}, "coredns": {"deployment/coredns"},
+		"kube-proxy": {"daemonset/kube-proxy"}, "coredns": {"daemonset/coredns-local"},
 	} {
 		if image := kubectl(t, "-n", "kube-system", "get", argv[0], "-o", "jsonpath={.spec.template.spec.containers[0].image}"); image != images[what] {
 			t.Errorf("%s is of the image %s, want %s", what, image, images[what])

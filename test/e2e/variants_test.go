@@ -251,7 +251,7 @@ func trial(t *testing.T) {
 	if n := r.changed(t); n != 1 {
 		t.Errorf("with the network there, apply changed %d steps, want one, the proof of the data path", n)
 	}
-	onHost(t, "cp-4", "kubectl", "--kubeconfig", admin, "-n", "kube-system", "wait", "--for=condition=Available", "deployment/coredns", "--timeout=50s")
+	onHost(t, "cp-4", "kubectl", "--kubeconfig", admin, "-n", "kube-system", "rollout", "status", "daemonset/coredns-local", "--timeout=50s")
 
 	ha(t, "reset", "--confirm", "trial", path).want(t, 0)
 	r = ha(t, "apply", installed)

@@ -139,6 +139,10 @@ func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
 		return nil, nil
 	case "sh":
 		return h.shell(argv)
+	case "perl":
+		if s, ok := h.w.script[argv[2]]; ok {
+			return s(h, argv[3:])
+		}
 	}
 	return nil, h.unknown(argv)
 }

@@ -24,7 +24,10 @@ const dnsServiceIP = "10.96.0.10"
 // the replica count and the Corefile.
 func installCoreDNS(api *kubeapi.Server, pod corev1.PodSpec) {
 	labels := map[string]string{"k8s-app": "kube-dns"}
-	count := int32(replicas(api.Get("deployments", "kube-system", "coredns")))
+	count := int32(2)
+	if installed := api.Get("deployments", "kube-system", "coredns"); installed != nil {
+		count = int32(replicas(installed))
+	}
 	api.Set("deployments", "kube-system", "coredns", appsv1.Deployment{
 		Spec:   appsv1.DeploymentSpec{Replicas: &count, Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: labels}, Spec: pod}},
 		Status: appsv1.DeploymentStatus{UpdatedReplicas: count, AvailableReplicas: count},

@@ -1,0 +1,128 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+const dnsRolloutTimeout = 2 * time.Minute
+
+var scaleDownDNS = phase.Change{Kind: changeObject, Name: "Deployment kube-system/" + kube.CoreDNS, Text: "scaled to 0 once every node has its own CoreDNS"}
+
+// dnsStep moves lookups to the DaemonSet's current pods without losing one.
+type dnsStep struct {
+	site    *Site
+	objects phase.Phase
+}
+
+// dns gives every node its own CoreDNS pod.
+func (s *Site) dns() phase.Phase {
+	d := dnsStep{s, s.applying("dns", clusterdns.Objects)}
+	return phase.Phase{Name: "dns", Done: d.done, Do: d.do, After: []string{"init", kube.CoreDNS}, Explain: d.explain, Foresee: d.predict}
+}
+
+// dnsBeforeDrains keeps drains from evicting the only DNS pods that a cluster has.
+func (s *Site) dnsBeforeDrains() phase.Phase {
+	p := s.dns()
+	p.Name, p.After = "local-dns", nil
+	return p
+}
+
+func (d dnsStep) done(ctx context.Context) (bool, error) {
+	if done, err := d.objects.Done(ctx); !done || err != nil {
+		return false, err
+	}
+	due, err := d.scaleDownDue(ctx)
+	return !due, err
+}
+
+func (d dnsStep) scaleDownDue(ctx context.Context) (bool, error) {
+	client, err := d.site.anyAPI(ctx)
+	if err != nil {
+		return false, err
+	}
+	if waiting, err := d.site.awaitsOwnNetwork(ctx, client); waiting || err != nil {
+		return false, err
+	}
+	return clusterdns.Redundant(ctx, client)
+}
+
+func (d dnsStep) do(ctx context.Context) error {
+	if err := d.objects.Do(ctx); err != nil {
+		return err
+	}
+	client, err := d.site.anyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	if waiting, err := d.site.awaitsOwnNetwork(ctx, client); waiting || err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, dnsRolloutTimeout)
+	defer cancel()
+	err = d.site.awaitPods(limited, "CoreDNS on every node", d.handOver)
+	if err != nil && ctx.Err() == nil {
+		// A later phase may fix the node, as an upgrade does that sets resolvConf. verify-pods judges.
+		phase.Tell(ctx, "going on with the DNS pods that run: "+err.Error())
+		return nil
+	}
+	return err
+}
+
+// handOver takes one step of the rollout. It fails until the rollout is complete.
+func (d dnsStep) handOver(ctx context.Context) error {
+	client, err := d.site.anyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	pending := client.DaemonsReady(ctx, clusterdns.DaemonSet, namesOf(d.site.Cluster.Nodes()))
+	if pending == nil {
+		pending = clusterdns.ScaleDown(ctx, client)
+	}
+	leaving, err := clusterdns.Leaving(ctx, client)
+	if len(leaving) > 0 {
+		err = d.site.onAll(ctx, d.site.Cluster.Nodes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+			return expireFlows(ctx, h, leaving)
+		})
+	}
+	if pending != nil {
+		return pending
+	}
+	return err
+}
+
+func expireFlows(ctx context.Context, h host.Host, podIPs []string) error {
+	found, err := h.Run(ctx, host.Command{Argv: clusterdns.ExpireFlowsCommand(podIPs...)})
+	if err != nil {
+		return fmt.Errorf("expiring DNS flows: %w", err)
+	}
+	if strings.TrimSpace(string(found)) != "0" {
+		return errors.New("lookups still go to the old pods")
+	}
+	return nil
+}
+
+func (d dnsStep) explain(ctx context.Context) ([]phase.Change, error) {
+	changes, err := d.objects.Explain(ctx)
+	if err != nil {
+		return nil, err
+	}
+	due, err := d.scaleDownDue(ctx)
+	if due {
+		changes = append(changes, scaleDownDNS)
+	}
+	return changes, err
+}
+
+func (dnsStep) predict(context.Context, []string) (phase.State, []phase.Change, error) {
+	return phase.ToChange, explainObjects([]string{"DaemonSet kube-system/" + clusterdns.DaemonSet, "Service kube-system/" + clusterdns.Service}), nil
+}
