@@ -79,10 +79,7 @@ func drills(t *testing.T) {
 // the reasons of one that failed are in there.
 func played(t *testing.T, r result) drill.Report {
 	t.Helper()
-	var report drill.Report
-	if err := json.Unmarshal([]byte(r.stdout), &report); err != nil {
-		t.Fatalf("exit %d, drill -o json: %v\n%s", r.code, err, r.tail())
-	}
+	report := drillReport(t, r)
 	for _, s := range report.Scenarios {
 		if s.Verdict != drill.Pass {
 			t.Errorf("%s on %s: %s: %q", s.Scenario, s.Host, s.Verdict, s.Reasons)
@@ -90,6 +87,15 @@ func played(t *testing.T, r result) drill.Report {
 	}
 	if r.code != 0 {
 		t.Errorf("the drill ended with exit %d, want 0: %q", r.code, report.Error)
+	}
+	return report
+}
+
+func drillReport(t *testing.T, r result) drill.Report {
+	t.Helper()
+	var report drill.Report
+	if err := json.Unmarshal([]byte(r.stdout), &report); err != nil {
+		t.Fatalf("exit %d, drill -o json: %v\n%s", r.code, err, r.tail())
 	}
 	return report
 }

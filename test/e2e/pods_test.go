@@ -103,7 +103,9 @@ func kubeadmsDNS(t *testing.T) {
 	system("rollout", "status", "deployment/coredns")
 	wantSaid(t, ha(t, "status", path), "no DNS pod runs on ")
 
-	report := played(t, ha(t, "drill", "--confirm", clusterName, "--scenario", "master", "-o", "json", path))
+	r := ha(t, "drill", "--confirm", clusterName, "--scenario", "master", "-o", "json", path)
+	r.want(t, 14)
+	report := drillReport(t, r)
 	reasons := strings.Join(report.Scenarios[0].Reasons, "\n")
 	t.Log(reasons)
 	if report.Verdict != drill.Fail || !strings.Contains(reasons, "lookups on w-1 failed") {
