@@ -34,7 +34,7 @@ ExecStart=/bin/mount --make-rshared /
 WantedBy=sysinit.target
 UNIT
 chroot "$root" systemctl enable lab-shared-root.service ssh.service
-# Some hundred Go programs share the machine's cores. Their idle threads and
+# Dozens of Go programs share the machine's cores. Their idle threads and
 # 20-microsecond timers would cost as much as their work.
 mkdir -p "$root/etc/systemd/system.conf.d"
 printf '[Manager]\nTimerSlackNSec=2ms\nDefaultEnvironment=GOMAXPROCS=1 GOGC=200\n' >"$root/etc/systemd/system.conf.d/lab.conf"
