@@ -13,8 +13,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// How long a gate may take, from quorum.md: a join pulls up a whole column, a
-// restart one static pod.
+// Gate timeouts. A join gets longer than a restart: it starts all control plane components
+// for the first time.
 const (
 	joinGate    = 8 * time.Minute
 	restartGate = 5 * time.Minute
@@ -23,11 +23,11 @@ const (
 // apply is one run of `ha-install apply`.
 type apply struct {
 	*Site
-	bundle  *bundle.Bundle // nil when software is found installed
+	bundle  *bundle.Bundle // nil when the software is preinstalled
 	secrets *secrets       // filled by the phase "secrets"
 	facts   map[string]hostFacts
-	onto    *rehousing // what the cluster is made anew from; nil for a plain apply
-	made    sync.Map   // what documents and networkManifests have made
+	onto    *rehousing // the restore to new hosts; nil for a plain apply
+	made    sync.Map   // cache of kubeadm documents and network manifests
 	beginning
 	forecast
 }
@@ -46,15 +46,14 @@ func (a *apply) close() {
 	}
 }
 
-// Apply brings the hosts to what the inventory says: from bare hosts to a
-// verified cluster, or from a half-done run to its end, or nothing at all.
-// It needs every host.
+// Apply converges the hosts on the inventory. It installs and verifies a cluster, finishes
+// an interrupted run, or changes nothing. Every host must be reachable.
 func Apply(ctx context.Context, s *Site, run *phase.Runner) error {
 	return ApplyPlan(ctx, s, nil, run)
 }
 
-// ApplyPlan is Apply for a plan that was agreed to: a *MovedError, before
-// anything is changed, when another one would be made now. nil agrees to any.
+// ApplyPlan is Apply for an approved plan. If the current plan differs, it returns a
+// *MovedError before changing anything. A nil plan skips that check.
 func ApplyPlan(ctx context.Context, s *Site, agreed *Plan, run *phase.Runner) error {
 	a, err := newApply(s)
 	if err != nil {
@@ -122,10 +121,10 @@ func (a *apply) stages() []phase.Stage {
 	}
 	stages = append(stages, a.onto.settled()...)
 	stages = append(stages,
-		phase.One(a.network()), // pods that find none wait out a back-off of 10 s and more
+		phase.One(a.network()), // early: pods without a network back off for 10 s or more
 		phase.InTurn(a.joiners(), a.join),
 		phase.AtOnce(masters, a.establish))
-	if a.established { // an earlier run may have broken off between harden and readmit
+	if a.established { // an interrupted run may have left a master drained
 		stages = append(stages, phase.One(a.readmitAll()))
 	}
 	if len(masters) >= hardenFrom {
@@ -150,9 +149,9 @@ func notNodes(hosts []inventory.Host) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool { return h.Role != inventory.RoleLoadBalancer })
 }
 
-// newcomersLast puts the hosts that balance already before those that do not
-// yet: a newcomer whom the holder of the VIP does not know as a peer would hear
-// no announcement, and take the address too.
+// newcomersLast sorts existing balancers before new ones. Until the VIP holder lists a new
+// balancer as a peer, that balancer gets no VRRP advertisements and would take the VIP
+// too.
 func newcomersLast(balancers []inventory.Host, facts map[string]hostFacts) []inventory.Host {
 	ordered := slices.Clone(balancers)
 	slices.SortStableFunc(ordered, func(a, b inventory.Host) int {
@@ -167,8 +166,7 @@ func newcomersLast(balancers []inventory.Host, facts map[string]hostFacts) []inv
 	return ordered
 }
 
-// divide parts the hosts that the cluster relies on from those that it does
-// not yet: the first are changed one at a time.
+// divide separates nodes in service, which must be changed one at a time, from new ones.
 func (a *apply) divide(nodes []inventory.Host) (running, bare []inventory.Host) {
 	for _, h := range nodes {
 		f := a.facts[h.Name]
@@ -187,8 +185,8 @@ func (a *apply) openBundle() (err error) {
 	return err
 }
 
-// OpenBundle opens the inventory's bundle and checks that it is of the wanted
-// version; nil without an error when software is found installed.
+// OpenBundle opens the inventory's bundle and checks its Kubernetes version. It returns
+// nil, nil when the software is preinstalled.
 func OpenBundle(s *Site) (*bundle.Bundle, error) {
 	spec := s.Cluster.Spec
 	if spec.Software.Source != inventory.SourceBundle {
@@ -209,8 +207,8 @@ func OpenBundle(s *Site) (*bundle.Bundle, error) {
 	return b, nil
 }
 
-// joiners are the masters that join, or have joined: all but the one that the
-// cluster is made on, and all of them once it is established.
+// joiners returns the masters that get a join phase: all except the one that runs kubeadm
+// init, or all once the cluster is established.
 func (a *apply) joiners() []inventory.Host {
 	var joiners []inventory.Host
 	for _, h := range a.Cluster.ControlPlanes() {

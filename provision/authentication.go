@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// previousAuthentication holds the old file until the API server has loaded the new
-	// one. It also tells the next run that an interrupted one still owes that proof.
+	// previousAuthentication holds the old file until the API server has loaded the new one.
+	// After an interruption, it tells the next run that the reload is unverified.
 	previousAuthentication = stateDir + "/authentication.previous"
 	// reloadBudget allows for an API server that tries an earlier file's issuer for a
 	// minute, and then reads the file at its next poll, a minute later.
 	reloadBudget = 150 * time.Second
 )
 
-// authenticationReload brings spec.authentication to one running API server.
+// authenticationReload applies spec.authentication to one running API server.
 type authenticationReload struct {
 	run  *apply
 	node inventory.Host
@@ -145,7 +145,7 @@ func copyIfThere(ctx context.Context, h host.Host, from, to string) (bool, error
 	return err == nil, err
 }
 
-// prove waits until the API server uses f. Where no proof can be had, it says so.
+// prove waits until the API server uses f. If it cannot verify that, it tells the user.
 func (r authenticationReload) prove(ctx context.Context, h host.Reader, f host.File) error {
 	name := r.node.Name
 	manifest, err := h.ReadFile(ctx, apiServerManifest)
@@ -159,7 +159,7 @@ func (r authenticationReload) prove(ctx context.Context, h host.Reader, f host.F
 		phase.Tell(ctx, name+": the API server does not read "+f.Path+"; to change its flags, run ha-install upgrade INVENTORY")
 		return nil
 	}
-	// A stopped one may need the rest of the phase to start. The gate waits for it.
+	// A stopped API server may need the rest of the phase to start. The gate waits for it.
 	brief, stop := context.WithTimeout(ctx, 15*time.Second)
 	defer stop()
 	if phase.Wait(brief, r.run.apiReady(r.node)) != nil {

@@ -8,11 +8,10 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// apiServers is the backend of every balancer.
+// apiServers is the HAProxy backend of the API servers, the same on every balancer.
 var apiServers = haproxy.Backend{Socket: templates.HAProxySocket, Name: templates.HAProxyBackend}
 
-// backend names the API servers that a balancer sends nobody to, those that it does
-// not know, and those that it should not know any more.
+// backend reports a balancer's servers that are drained, down, missing or not in the inventory.
 func (c *conclusion) backend(h HostStatus) {
 	if h.BackendErr != "" && h.Units["haproxy"] == ok {
 		c.problem("%s: haproxy does not say how its backends are: %s", h.Name, h.BackendErr)

@@ -16,42 +16,40 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// BackupOptions say where a backup goes and who can open its keys.
+// BackupOptions set where a backup is stored and who can decrypt its keys.
 type BackupOptions struct {
-	Directory string      // on this machine; it has a directory for each cluster
-	Seal      backup.Seal // none: without the keys
-	// keysIfAny has the backup be made without the keys where they cannot be had.
+	Directory string      // local; holds one subdirectory per cluster
+	Seal      backup.Seal // if empty, the backup omits the keys
+	// keysIfAny omits the keys instead of failing when they cannot be read.
 	keysIfAny bool
-	Copies    CopyOptions // where copies go besides
-	// Spare is what has to stay free there, in bytes, where others live on the
-	// same disk.
+	Copies    CopyOptions // where to send copies
+	// Spare is the number of bytes to leave free for other users of the disk.
 	Spare int64
-	// Room is asked for that in place of the directory's file system; for tests.
+	// Room replaces the free space check in tests.
 	Room func(needed int64) error
-	// Prefer is whose member is asked for the snapshot before others as good.
+	// Prefer names the host to snapshot first, if its member is a healthy follower.
 	Prefer string
-	// Scheduled is what the manifest says of who made it.
+	// Scheduled marks the backup as scheduled in its manifest.
 	Scheduled bool
-	// Sure is asked before the backup appears under its name; nil: it may.
+	// Sure, if set, runs just before the backup is committed. An error discards the backup.
 	Sure func(context.Context) error
 }
 
-// beforeRepair are the options where the snapshot counts: what is wrong with the keys
-// of a broken cluster must not keep it from being mended.
+// beforeRepair makes the keys optional. Before a repair the snapshot is what matters, and
+// unreadable keys must not block it.
 func (o BackupOptions) beforeRepair() BackupOptions {
 	o.keysIfAny = true
 	return o
 }
 
-// Backed is a backup that was made.
+// Backed describes a completed backup.
 type Backed struct {
 	Path     string          `json:"path"`
 	Manifest backup.Manifest `json:"manifest"`
 }
 
-// Backup takes a backup of a running cluster, or of what is left of one. It
-// changes nothing on any host, and needs no lock: what it takes is a state that
-// etcd had at one revision, whoever works on the cluster meanwhile.
+// Backup backs up a running or degraded cluster. It changes no host and takes no lock: a
+// snapshot is consistent at one etcd revision, even during another operation.
 func Backup(ctx context.Context, s *Site, o BackupOptions, run *phase.Runner) (Backed, error) {
 	b := s.newBacking(o)
 	if len(o.Copies.To) > 0 {
@@ -70,8 +68,7 @@ func (b *backing) run(ctx context.Context, run *phase.Runner) (Backed, error) {
 	return b.done, err
 }
 
-// backupTo is Backup within a phase of another workflow, in whose name it
-// reports.
+// backupTo takes a backup inside another workflow's phase and reports under that phase.
 func (s *Site) backupTo(ctx context.Context, o BackupOptions) (Backed, error) {
 	b := s.newBacking(o)
 	defer b.close()
@@ -83,23 +80,23 @@ func (s *Site) backupTo(ctx context.Context, o BackupOptions) (Backed, error) {
 	return b.done, nil
 }
 
-// explainBackup is what a plan says of the backup that is taken before.
+// explainBackup returns the plan entry for the backup that precedes a workflow.
 func explainBackup(o BackupOptions) []phase.Change {
 	return []phase.Change{{Kind: changeRun, Name: "snapshot of etcd", Text: "kept and verified in " + o.Directory + " on this machine"}}
 }
 
-// backing is one backup on its way.
+// backing is a backup in progress.
 type backing struct {
 	origin
 	members *etcd.Members
 	options BackupOptions
 	store   backup.Store
-	draft   *backup.Draft // nil before it is begun
+	draft   *backup.Draft // nil until begin
 	began   time.Time
 	m       backup.Manifest
 	done    Backed
-	last    []backupStep // after it is whole
-	// given takes the snapshot from elsewhere than a member that answers; nil: one is asked.
+	last    []backupStep // run after the commit
+	// given, if set, supplies the snapshot instead of a running member.
 	given func(context.Context) error
 }
 
@@ -111,10 +108,10 @@ func newBacking(of origin, members *etcd.Members, cluster, version string, o Bac
 	return &backing{origin: of, members: members, options: o, store: backup.In(o.Directory, cluster), began: time.Now(), m: backup.Manifest{Cluster: cluster, Program: version, Scheduled: o.Scheduled}}
 }
 
-// close removes what did not become a backup.
+// close removes an uncommitted draft.
 func (b *backing) close() {
 	if b.draft != nil {
-		_ = b.draft.Close() // else the next one does
+		_ = b.draft.Close() // on failure, the next backup removes it
 	}
 }
 
@@ -128,7 +125,7 @@ func (b *backing) steps() []backupStep {
 	return append([]backupStep{{"begin", b.begin}, {"snapshot", b.snapshot}, {"keys", b.keys}, {"keep", b.keep}}, b.last...)
 }
 
-// begin clears what runs left that died, and makes the new directory.
+// begin removes the drafts of interrupted runs and creates a new one.
 func (b *backing) begin(ctx context.Context) error {
 	swept, err := b.store.Sweep()
 	if err != nil {
@@ -147,8 +144,8 @@ func (b *backing) begin(ctx context.Context) error {
 	return err
 }
 
-// snapshot takes one from the best source; when that fails on the way, from
-// the next one, chosen anew.
+// snapshot takes a snapshot from the best member. On failure it ranks the remaining
+// members again and tries the next.
 func (b *backing) snapshot(ctx context.Context) error {
 	if b.given != nil {
 		return b.given(ctx)
@@ -176,7 +173,7 @@ func (b *backing) snapshot(ctx context.Context) error {
 	}
 }
 
-// hasRoom wants room for a database of that size.
+// hasRoom checks that there is free space to back up a database of dbSize bytes.
 func (b *backing) hasRoom(dbSize int64) error {
 	room := b.options.Room
 	if room == nil {
@@ -185,14 +182,14 @@ func (b *backing) hasRoom(dbSize int64) error {
 	return room(roomFor(dbSize) + b.options.Spare)
 }
 
-// roomFor is what a backup of a database of that size may need.
+// roomFor estimates the bytes needed to back up a database of dbSize bytes.
 func roomFor(dbSize int64) int64 { return dbSize + dbSize/10 + 1<<20 }
 
-// errNoSnapshot means that each member that could give a snapshot was asked, and failed.
+// errNoSnapshot means that the snapshot failed on every eligible member.
 var errNoSnapshot = errors.New("no member gave a snapshot")
 
-// nextSource is the best of the members that have not failed yet; of followers that
-// are as good the one that is preferred.
+// nextSource returns the best member that has not failed yet. The member on host prefer
+// comes first if it is a healthy follower.
 func nextSource(v etcd.Verdict, prefer string, failed map[string]error) (etcd.Member, error) {
 	sources, err := etcd.SnapshotSources(v)
 	if i := slices.IndexFunc(sources, func(m etcd.Member) bool { return m.Host == prefer && m.Healthy && !m.Leader }); i > 0 {
@@ -228,7 +225,7 @@ func (b *backing) takeFrom(ctx context.Context, v etcd.Verdict, from etcd.Member
 	}
 	s, err := b.draft.WriteSnapshot(ctx, counted, agreed)
 	if err != nil {
-		phase.Expect(ctx, -stream.Size) // the next one is a whole one again
+		phase.Expect(ctx, -stream.Size) // the next attempt adds its own full size
 		return err
 	}
 	b.m.Snapshot, b.m.ClusterID, b.m.EtcdVersion = s, stream.Cluster, stream.Version
@@ -250,14 +247,14 @@ func listMembers(v etcd.Verdict) []backup.Member {
 	return members
 }
 
-// WithoutKeys is what it means that a backup has no keys.
+// WithoutKeys is the warning for a backup without keys.
 const WithoutKeys = `warning: the backup holds no keys: neither the CA set nor the key of the encryption at rest
 without them it restores onto these masters as long as one of them has its /etc/kubernetes; when all
 masters are lost, no certificate of the cluster can be renewed, and its Secrets cannot be read by anybody
 list age recipients in spec.backup.recipients, or give --recipient, --recipients-file or --passphrase-file,
 to put them in, encrypted`
 
-// keys seals the CA set and the key of the encryption at rest.
+// keys adds the CA set and the encryption-at-rest key to the backup, encrypted.
 func (b *backing) keys(ctx context.Context) error {
 	b.m.KubernetesVersion = b.runningVersion(ctx, b.m.From)
 	if b.options.Seal.None() {
@@ -282,7 +279,7 @@ func (b *backing) keys(ctx context.Context) error {
 	return err
 }
 
-// keep lets the backup appear under its name.
+// keep commits the draft under its final name.
 func (b *backing) keep(ctx context.Context) error {
 	b.m.Took = units.Seconds(time.Since(b.began).Round(time.Millisecond))
 	if b.options.Sure != nil {
@@ -303,7 +300,7 @@ func (b *backing) keep(ctx context.Context) error {
 	return nil
 }
 
-// String is the backup in a few lines.
+// String summarizes the backup in a few lines.
 func (b Backed) String() string {
 	m := b.Manifest
 	role, label := "follower", string(m.Verdict)

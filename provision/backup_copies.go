@@ -20,12 +20,11 @@ import (
 // CopyOptions say where copies of backups are kept.
 type CopyOptions struct {
 	To []inventory.BackupCopy
-	// Here is the host that this program runs on, which masters:// leaves out; ""
-	// when it is none of the cluster's.
+	// Here is the cluster host that runs this program, if any. masters:// skips it.
 	Here string
 }
 
-// OnMasters reports whether a place is on the cluster's own hosts.
+// OnMasters reports whether any location is masters://.
 func (o CopyOptions) OnMasters() bool {
 	for _, c := range o.To {
 		if strings.HasPrefix(c.To, string(inventory.CopyMasters)+"://") {
@@ -35,10 +34,10 @@ func (o CopyOptions) OnMasters() bool {
 	return false
 }
 
-// Copied is what became of one copy.
+// Copied is the result of copying a backup to one location.
 type Copied struct {
 	Place string `json:"place"`
-	// There says that it was there already; it was read, not sent.
+	// There is true if the copy already existed and was only verified.
 	There bool          `json:"alreadyThere"`
 	Bytes int64         `json:"bytes"`
 	Took  units.Seconds `json:"tookSeconds"`
@@ -47,7 +46,7 @@ type Copied struct {
 	err error
 }
 
-// String is a line.
+// String formats the result as one line.
 func (c Copied) String() string {
 	switch {
 	case c.err != nil:
@@ -58,12 +57,12 @@ func (c Copied) String() string {
 	return fmt.Sprintf("copy      %s: %s sent and read back in %s", c.Place, units.Bytes(c.Bytes), c.Took)
 }
 
-// CopiesError means that a backup is whole, and some of its copies were not made.
+// CopiesError means that the backup succeeded but some copies failed.
 type CopiesError struct {
 	Path   string
-	Failed []error // one for each copy, which it names
-	Places int     // how many copies there were to be
-	Run    string  // what to do
+	Failed []error // one per failed copy, naming its location
+	Places int     // number of copies attempted
+	Run    string  // the command to run next
 }
 
 func (e *CopiesError) Error() string {
@@ -76,14 +75,13 @@ func (e *CopiesError) Error() string {
 
 func (e *CopiesError) Unwrap() []error { return e.Failed }
 
-// opening is a place that is not connected to yet.
+// opening is a copy location that has not been opened yet.
 type opening struct {
 	name string
 	open func(context.Context) (*copies.Place, error)
 }
 
-// openings are all places of the options, in their order; of masters:// one for
-// each master.
+// openings lists the copy locations in order, expanding masters:// to one per master.
 func (s *Site) openings(o CopyOptions) []opening {
 	var all []opening
 	for _, c := range o.To {
@@ -107,7 +105,7 @@ func (s *Site) openings(o CopyOptions) []opening {
 	return all
 }
 
-// at opens the place, does something there, and closes it.
+// at opens the location, calls do, and closes it.
 func (o opening) at(ctx context.Context, do func(*copies.Place) error) error {
 	p, err := o.open(ctx)
 	if err == nil {
@@ -120,9 +118,8 @@ func (o opening) at(ctx context.Context, do func(*copies.Place) error) error {
 	return err
 }
 
-// CopyBackup sends a backup, which has to be whole, to all places at once, and
-// reads each copy back; tell hears of each as it ends. The error is a
-// *CopiesError where one was not made.
+// CopyBackup sends a complete backup to all locations in parallel and reads each copy
+// back. It calls tell as each copy finishes, and returns a *CopiesError if any failed.
 func CopyBackup(ctx context.Context, s *Site, dir string, o CopyOptions, tell func(Copied)) ([]Copied, error) {
 	e := backup.Read(dir)
 	if e.Err != nil {
@@ -146,14 +143,13 @@ func CopyBackup(ctx context.Context, s *Site, dir string, o CopyOptions, tell fu
 	return made, nil
 }
 
-// sending is a place that a backup is to be sent to.
+// sending is a named destination for a backup.
 type sending struct {
 	name string
 	send func(context.Context, backup.Entry) (there bool, err error)
 }
 
-// sendTo sends a backup to all places at once; tell hears of each as it ends. nil
-// when all have it.
+// sendTo sends a backup to all destinations in parallel and calls tell as each finishes.
 func sendTo(ctx context.Context, e backup.Entry, places []sending, tell func(Copied)) ([]Copied, *CopiesError) {
 	made := make([]Copied, len(places))
 	var mu sync.Mutex
@@ -186,7 +182,7 @@ func sendTo(ctx context.Context, e backup.Entry, places []sending, tell func(Cop
 	return made, nil
 }
 
-// sendCopies sends a backup that was just made; it stays whatever becomes of them.
+// sendCopies copies a new backup. The backup is kept even if its copies fail.
 func (s *Site) sendCopies(ctx context.Context, path string, o CopyOptions) error {
 	_, err := CopyBackup(ctx, s, path, o, func(c Copied) {
 		phase.TellData(ctx, c.String(), phase.Data{"copy": c})
@@ -194,14 +190,14 @@ func (s *Site) sendCopies(ctx context.Context, path string, o CopyOptions) error
 	return err
 }
 
-// Kept is what a place has of a cluster's backups.
+// Kept lists a cluster's backup copies at one location.
 type Kept struct {
 	Place  string
-	Copies []copies.Copy // the newest first; their place is closed
+	Copies []copies.Copy // newest first; the location is already closed
 	Err    error
 }
 
-// ListCopies asks all places at once.
+// ListCopies lists all locations in parallel.
 func ListCopies(ctx context.Context, s *Site, o CopyOptions) []Kept {
 	places := s.openings(o)
 	kept := make([]Kept, len(places))
@@ -220,8 +216,8 @@ func ListCopies(ctx context.Context, s *Site, o CopyOptions) []Kept {
 	return kept
 }
 
-// FetchBackup brings a copy by its name from the first place that has it whole,
-// into the cluster's directory in directory.
+// FetchBackup downloads the named backup from the first location with an intact copy, into
+// the cluster's subdirectory of directory.
 func FetchBackup(ctx context.Context, s *Site, o CopyOptions, name, directory string, want backup.Expected) (backup.Report, error) {
 	var failed []error
 	for _, place := range s.openings(o) {
@@ -245,17 +241,16 @@ func FetchBackup(ctx context.Context, s *Site, o CopyOptions, name, directory st
 	return backup.Report{}, fmt.Errorf("no place gave %s whole:\n%w", name, phase.Join(failed...))
 }
 
-// PrunedCopy is what becomes of one copy.
+// PrunedCopy is the pruning result for one copy.
 type PrunedCopy struct {
 	Place string
 	backup.Fate
-	Err error // of its removal, or of the place as a whole, which then has no Fate
+	Err error // from the removal, or from the location itself (Fate is then empty)
 }
 
-// PruneCopies holds the copies of each place for itself against a rule, and
-// deletes what is to go, the oldest first, unless dry. Of each place the newest
-// copy that counts is read to its end before it counts; those after it are taken
-// at their manifest's word, which was written when they had been read back.
+// PruneCopies applies a retention rule to each location separately and, unless dry,
+// deletes the surplus oldest first. The newest copy counts towards the rule only after a
+// full read. Older copies are trusted: their manifests were written after a read-back.
 func PruneCopies(ctx context.Context, s *Site, o CopyOptions, r backup.Rule, now time.Time, dry bool) []PrunedCopy {
 	places := s.openings(o)
 	pruned := make([][]PrunedCopy, len(places))
@@ -279,13 +274,13 @@ func PruneCopies(ctx context.Context, s *Site, o CopyOptions, r backup.Rule, now
 	return flat
 }
 
-// pruning is a rule for the copies of one place.
+// pruning holds the options for pruning one location.
 type pruning struct {
 	rule backup.Rule
 	now  time.Time
 	dry  bool
-	only func(backup.Manifest) bool // the copies that are meant; nil: all
-	sure string                     // a copy that was read just now, by its name
+	only func(backup.Manifest) bool // selects the copies to consider; nil selects all
+	sure string                     // name of a copy that was just verified
 }
 
 func pruneAt(ctx context.Context, p *copies.Place, cluster string, how pruning) ([]PrunedCopy, error) {
@@ -308,7 +303,7 @@ func pruneAt(ctx context.Context, p *copies.Place, cluster string, how pruning) 
 		}
 		checking := at[e.Path].Check(ctx)
 		proven = checking == nil
-		// A line that broke says nothing about the copy: then nothing is decided.
+		// A connection error says nothing about the copy, so prune nothing.
 		if checking != nil && !copies.IsDamage(checking) && err == nil {
 			err = checking
 		}

@@ -9,24 +9,23 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// origin is what a backup is taken of, beside etcd: the hosts over SSH, or the
-// master that the program runs on.
+// origin supplies the parts of a backup that are not in etcd, either over SSH or from the
+// local master.
 type origin interface {
-	// commonSecrets reads the secrets of every master that answers; they must be
-	// the same.
+	// commonSecrets reads the secrets from every reachable master. They must match.
 	commonSecrets(ctx context.Context) (*secrets, error)
-	// caFingerprint is that of the CA set; empty when nobody can say.
+	// caFingerprint returns the CA set's fingerprint, or "" if unknown.
 	caFingerprint(ctx context.Context) string
-	// runningVersion is what the API server on a master is of, or on another one;
-	// empty when nobody can say.
+	// runningVersion returns the API server version of the given master, falling back to the
+	// others, or "" if unknown.
 	runningVersion(ctx context.Context, on string) string
 }
 
 func (s *Site) caFingerprint(ctx context.Context) string { return CAFingerprint(ctx, s) }
 
-// CAFingerprint tells the cluster of the hosts from others of its name: the
-// fingerprint of its CA set, as the first master with a marker of the cluster
-// says; empty when none does.
+// CAFingerprint returns the CA set's fingerprint, which distinguishes clusters with the
+// same name. It uses the first master with this cluster's ownership marker, and returns ""
+// if there is none.
 func CAFingerprint(ctx context.Context, s *Site) string {
 	for _, ih := range s.Cluster.ControlPlanes() {
 		h, err := s.host(ih.Name)
@@ -64,7 +63,7 @@ func (s *Site) commonSecrets(ctx context.Context) (*secrets, error) {
 	return found[names[0]], nil
 }
 
-// runningVersion is what the manifests of the API servers say.
+// runningVersion reads the version from an API server's static pod manifest.
 func (s *Site) runningVersion(ctx context.Context, on string) string {
 	masters := s.Cluster.ControlPlanes()
 	for _, first := range []bool{true, false} {

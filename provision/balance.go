@@ -16,8 +16,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// balance configures HAProxy and keepalived on one host that balances. Hosts
-// take turns, so that another one holds the VIP meanwhile.
+// balance configures HAProxy and keepalived on one balancer. Balancers are configured one
+// at a time, so that another can hold the VIP.
 func (a *apply) balance(ih inventory.Host) phase.Phase {
 	p := a.balanceWith("balancer", ih, leaving(a.Cluster, a.facts))
 	configure := p.Do
@@ -30,8 +30,8 @@ func (a *apply) balance(ih inventory.Host) phase.Phase {
 	return p
 }
 
-// tellDropped names the peers of a balancer that the inventory has no more. Nobody
-// announces the VIP to them from now on, so that those that still run take it, too.
+// tellDropped warns about keepalived peers that are no longer in the inventory. They stop
+// receiving VRRP advertisements, so any that still run take the VIP too.
 func (a *apply) tellDropped(ctx context.Context, ih inventory.Host) error {
 	h, err := a.host(ih.Name)
 	if err != nil {
@@ -54,11 +54,11 @@ func (a *apply) tellDropped(ctx context.Context, ih inventory.Host) error {
 	return nil
 }
 
-// balanceWith has keepalived know of guests beside the hosts that balance.
+// balanceWith configures a balancer with guests as additional keepalived peers.
 func (a *apply) balanceWith(name string, ih inventory.Host, guests []inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: name, Host: ih.Name,
-		ForAll: true, // what asks the balancers has to wait for it
+		ForAll: true, // phases on any host may query this balancer
 		Done: func(ctx context.Context) (bool, error) {
 			h, files, err := a.balancerFiles(ctx, ih, guests)
 			if err != nil {
@@ -111,7 +111,7 @@ func addressesOf(ctx context.Context, h host.Reader, ip string) ([]byte, error) 
 	return h.Query(ctx, "ip", "-oneline", "address", "show", "to", ip)
 }
 
-// holds says whether an address is on the host now.
+// holds reports whether ip is currently assigned to the host.
 func holds(ctx context.Context, h host.Reader, ip string) (bool, error) {
 	out, err := addressesOf(ctx, h, ip)
 	return len(out) > 0, err
@@ -134,9 +134,8 @@ func interfaceOf(ctx context.Context, h host.Reader, ip string) (string, error) 
 // balancerUnits are the daemons of a balancer, each with its directory.
 var balancerUnits = []struct{ name, dir string }{{"haproxy", "/etc/haproxy/"}, {"keepalived", "/etc/keepalived/"}}
 
-// configureBalancer has the new HAProxy configuration tested by HAProxy itself
-// before it takes the place of the old one, and reloads without dropping a
-// connection.
+// configureBalancer validates the HAProxy and keepalived configurations, installs them,
+// and reloads without dropping connections.
 func configureBalancer(ctx context.Context, h host.Host, files []host.File) error {
 	if err := keepBalancer(ctx, h, files); err != nil {
 		return err
@@ -169,8 +168,8 @@ func configureBalancer(ctx context.Context, h host.Host, files []host.File) erro
 	return settle(ctx, h, "balancer", commands...)
 }
 
-// keepBalancer refuses a balancer that serves anybody else, and copies the files
-// that are about to be replaced. A package's default needs no copy.
+// keepBalancer rejects a balancer that also serves something else, and backs up the files
+// about to be replaced. Package defaults are not backed up.
 func keepBalancer(ctx context.Context, h host.Host, files []host.File) error {
 	b, err := ownBalancer(ctx, h)
 	if err != nil {
@@ -184,10 +183,10 @@ func keepBalancer(ctx context.Context, h host.Host, files []host.File) error {
 	return keepReplaced(ctx, h, files)
 }
 
-// testKeepalived has keepalived itself read its new configuration.
+// testKeepalived validates the new configuration with keepalived --config-test.
 func testKeepalived(ctx context.Context, h host.Host, files []host.File) error {
 	for _, f := range files {
-		if f.Path == templates.KeepalivedCheckPath { // the test asks for what the configuration names
+		if f.Path == templates.KeepalivedCheckPath { // the test needs the check script in place
 			if _, err := h.Upload(ctx, f); err != nil {
 				return err
 			}
@@ -212,8 +211,7 @@ func testKeepalived(ctx context.Context, h host.Host, files []host.File) error {
 	return nil
 }
 
-// testHAProxy uploads configuration and CA beside the ones in use and runs
-// HAProxy's own check on them.
+// testHAProxy uploads the CA and a candidate configuration, and validates them with haproxy -c.
 func testHAProxy(ctx context.Context, h host.Host, files []host.File) error {
 	candidate := templates.HAProxyConfigPath + ".candidate"
 	for _, f := range files {

@@ -14,11 +14,11 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// An operator who ends a first run, since an address in the inventory is wrong, runs
-// the same command with another one. kubeadm keeps what it finds.
+// An operator may interrupt the first apply, correct an address in the inventory, and
+// apply again. kubeadm would then reuse the files that it generated for the old settings.
 
-// asBegun refuses settings that the first master was not initialised with. There is an
-// etcd then, and perhaps an API with objects in it.
+// asBegun rejects immutable settings that differ from those of an interrupted kubeadm
+// init. By then etcd exists and may hold objects.
 func (a *apply) asBegun(ctx context.Context) error {
 	if a.established || !a.exists || a.onto != nil {
 		return nil
@@ -60,7 +60,7 @@ func (a *apply) asBegun(ctx context.Context) error {
 	}
 }
 
-// documentOf is the one of a kind among several; nil for none.
+// documentOf returns the YAML document of the given kind, or nil.
 func documentOf(documents []byte, kind string) []byte {
 	for document := range bytes.SplitSeq(documents, []byte("---\n")) {
 		if bytes.Contains(document, []byte("kind: "+kind+"\n")) {
@@ -70,7 +70,7 @@ func documentOf(documents []byte, kind string) []byte {
 	return nil
 }
 
-// madeByKubeadm is all that kubeadm makes before anything runs.
+// madeByKubeadm lists the files that kubeadm generates before it starts any component.
 var madeByKubeadm = func() []string {
 	paths := append([]string{kube.SuperAdminConf}, prepared...)
 	for _, p := range prepared {
@@ -81,15 +81,15 @@ var madeByKubeadm = func() []string {
 	return paths
 }()
 
-// outdated are the files that kubeadm has made on a host of another configuration,
-// and that nobody relies on yet: neither etcd nor a kubelet was started there.
+// outdated lists the files that kubeadm generated from a different configuration. It
+// returns none once etcd or the kubelet has started on the host, as they are then in use.
 func (a *apply) outdated(ctx context.Context, ih inventory.Host, o kubeadm.Init) ([]string, error) {
 	h, err := a.host(ih.Name)
 	if err != nil {
 		return nil, err
 	}
 	inUse := []string{etcdManifest, kube.KubeletConfig}
-	if a.onto == nil { // else a backup's data are there before anything else
+	if a.onto == nil { // a restore writes the data first, so it does not mean that etcd started
 		inUse = append(inUse, etcdMember)
 	}
 	seen, err := h.Stat(ctx, slices.Concat(inUse, madeByKubeadm)...)
@@ -111,7 +111,7 @@ func (a *apply) outdated(ctx context.Context, ih inventory.Host, o kubeadm.Init)
 	return slices.DeleteFunc(slices.Clone(madeByKubeadm), func(path string) bool { return !there(path) }), nil
 }
 
-// dropOutdated moves aside what is outdated: kubeadm keeps what it finds.
+// dropOutdated moves stale certificates and kubeconfigs aside, or kubeadm would reuse them.
 func (a *apply) dropOutdated(ctx context.Context, ih inventory.Host, o kubeadm.Init) error {
 	old, err := a.outdated(ctx, ih, o)
 	if err != nil || len(old) == 0 {

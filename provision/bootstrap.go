@@ -23,10 +23,9 @@ const (
 	apiServerManifest = kube.ManifestDir + "/kube-apiserver.yaml"
 )
 
-// initialise runs kubeadm init on the first master. kubeadm init takes up what
-// is already there (certificates, kubeconfigs, a running etcd), so a first run
-// that broke off is simply run again, with its complaints about files and
-// ports of the first run set aside.
+// initialise runs kubeadm init on the first master. kubeadm reuses existing certificates,
+// kubeconfigs and a running etcd. An interrupted init is therefore rerun, ignoring the
+// preflight errors about its own files and ports.
 func (a *apply) initialise() phase.Phase {
 	ih := a.first
 	return phase.Phase{
@@ -53,12 +52,12 @@ func (a *apply) initialise() phase.Phase {
 				return err
 			}
 			args := []string{"--config", kube.InitConfig, "--skip-token-print", "--skip-certificate-key-print"}
-			// Asked anew: an earlier try of this run may have begun it.
+			// Read again: an earlier attempt in this run may have started etcd.
 			facts, err := readFacts(ctx, h)
 			if err != nil {
 				return err
 			}
-			// Without a member in it, etcd's directory is a mount point at most.
+			// etcd's directory may be a mount point, which is not empty even without a member.
 			ignores := append([]string{"DirAvailable--var-lib-etcd"}, a.Cluster.Spec.Preflight.IgnoreErrors...)
 			if facts.etcd {
 				ignores = append(ignores, resumeIgnores()...)
@@ -73,7 +72,7 @@ func (a *apply) initialise() phase.Phase {
 	}
 }
 
-// resumeIgnores are kubeadm's complaints about what its own first run left.
+// resumeIgnores lists the kubeadm preflight errors that an interrupted init causes.
 func resumeIgnores() []string {
 	ignores := []string{"Port-6443", "Port-10259", "Port-10257", "Port-10250", "Port-2379", "Port-2380"}
 	for _, component := range kube.Components {
@@ -82,8 +81,8 @@ func resumeIgnores() []string {
 	return ignores
 }
 
-// initialised says whether kubeadm init has run to its end: the last things it
-// makes are the addons. It may have been on any master.
+// initialised reports whether kubeadm init has finished on any master. It checks for the
+// addons, which kubeadm creates last.
 func (a *apply) initialised(ctx context.Context) (bool, error) {
 	if !a.exists {
 		return false, nil
@@ -104,8 +103,8 @@ func (a *apply) initialised(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// notInitialised tells an init that broke off before its API server was up
-// from a cluster that is down: the second must not be initialised again.
+// notInitialised returns nil if the API is down because init was interrupted. It returns
+// an error for an existing cluster that is down, which must not be initialised again.
 func (a *apply) notInitialised(ctx context.Context, cause error) error {
 	if err := a.onlyMember(ctx, a.first); err != nil {
 		return errors.Join(err, cause)
@@ -113,7 +112,7 @@ func (a *apply) notInitialised(ctx context.Context, cause error) error {
 	return nil
 }
 
-// onlyMember is an error unless no other master than ih has anything of etcd.
+// onlyMember fails if any master other than ih has an etcd manifest or etcd data.
 func (a *apply) onlyMember(ctx context.Context, ih inventory.Host) error {
 	var others []inventory.Host
 	for _, m := range a.Cluster.ControlPlanes() {
@@ -133,7 +132,7 @@ func (a *apply) onlyMember(ctx context.Context, ih inventory.Host) error {
 	})
 }
 
-// sayIn reports the lines of a long command in the name of ctx's phase.
+// sayIn returns a function that reports command output under ctx's phase.
 func sayIn(ctx context.Context) func(string) {
 	return func(line string) { phase.Say(ctx, line) }
 }
@@ -142,5 +141,5 @@ func tellIn(ctx context.Context) func(string) {
 	return func(text string) { phase.Tell(ctx, text) }
 }
 
-// path resolves what the inventory names relative to itself.
+// path resolves a path relative to the inventory's directory.
 func (s *Site) path(name string) string { return host.Absolute(name, s.BaseDir) }

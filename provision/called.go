@@ -23,7 +23,7 @@ func (s *Site) masterCalled(ctx context.Context, called string) (name string, ma
 	if master {
 		return name, true
 	}
-	// Who does not answer is not known by its name; the others are.
+	// An unreachable node only leaves its own hostname unknown.
 	_ = s.onAll(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		out, err := h.Query(ctx, "uname", "-n")
 		if err != nil {

@@ -25,8 +25,8 @@ func (s *Site) awaitPods(ctx context.Context, what string, check func(context.Co
 	return phase.Wait(ctx, s.withLikelyCauses(phase.Check{Name: what, Every: podsPoll, Run: check}))
 }
 
-// withLikelyCauses adds what may be wrong with the nodes to a check on pods that
-// keeps failing. It tells that at once, as a wait shows only an error's first line.
+// withLikelyCauses adds a diagnosis of the nodes to a pod check that keeps failing. It
+// also emits a notice, because a wait shows only an error's first line.
 func (s *Site) withLikelyCauses(c phase.Check) phase.Check {
 	run := c.Run
 	var due time.Time
@@ -54,7 +54,7 @@ func (s *Site) withLikelyCauses(c phase.Check) phase.Check {
 	return c
 }
 
-// likelyCauses asks the nodes and CoreDNS. What cannot be asked adds no cause.
+// likelyCauses inspects the nodes and CoreDNS, skipping whatever is unreachable.
 func (s *Site) likelyCauses(ctx context.Context) []string {
 	var mu sync.Mutex
 	var causes []string

@@ -22,37 +22,37 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// certsBudget is for hosts that are connected.
+// certsBudget limits reading the certificates of connected hosts.
 const certsBudget = 10 * time.Second
 
-// CertificatesSchema is the version of the JSON form of Certificates. It is raised
-// when a field changes its meaning or goes; new fields do not raise it.
+// CertificatesSchema is the JSON schema version of Certificates. It increases when a field
+// is removed or changes meaning, but not for new fields.
 const CertificatesSchema = 1
 
-// Certificates are those of all hosts.
+// Certificates is the certificate report for all hosts.
 type Certificates struct {
 	Schema  int           `json:"schema"`
 	Cluster string        `json:"cluster"`
-	At      time.Time     `json:"at"` // what is judged by it is by this machine's clock
+	At      time.Time     `json:"at"` // expiry is judged by this machine's clock
 	Took    units.Seconds `json:"tookSeconds"`
 	Within  units.Seconds `json:"withinSeconds"`
-	// State is that of the worst certificate that was seen, in a file or in use.
+	// State is the worst state of any certificate, on disk or being served.
 	State certs.State        `json:"state"`
 	Hosts []HostCertificates `json:"hosts"`
 
 	down []error
 }
 
-// HostCertificates are those of one host.
+// HostCertificates is the certificate report for one host.
 type HostCertificates struct {
 	Name         string              `json:"name"`
 	Role         inventory.Role      `json:"role"`
-	SSH          string              `json:"ssh"` // "ok", or why nothing is known
+	SSH          string              `json:"ssh"` // "ok", or why the host could not be queried
 	Certificates []certs.Certificate `json:"certificates"`
 	Problems     []string            `json:"problems,omitempty"` // files that cannot be read
 }
 
-// Err is an *UnreachableError unless every host was asked.
+// Err returns an *UnreachableError if any host could not be queried.
 func (c Certificates) Err() error {
 	if err := phase.Join(c.down...); err != nil {
 		return &UnreachableError{Err: err}
@@ -60,10 +60,9 @@ func (c Certificates) Err() error {
 	return nil
 }
 
-// TakeCertificates asks all hosts at once, each with one command and a handshake
-// for each port, and changes nothing; neither the API nor etcd has to work. within
-// is how soon a certificate may expire to be called due. What does not answer is
-// part of the answer: it never fails.
+// TakeCertificates queries all hosts in parallel, with one command per host and one
+// handshake per port. It is read-only and needs neither the API nor etcd. Certificates
+// that expire within the given time are due. Unreachable hosts are recorded in the report.
 func TakeCertificates(ctx context.Context, s *Site, within time.Duration) Certificates {
 	began := s.round()
 	c := Certificates{Schema: CertificatesSchema, Cluster: s.Cluster.Metadata.Name, At: time.Now().UTC(), Within: units.Seconds(within),
@@ -101,8 +100,8 @@ func (c *Certificates) conclude() {
 	c.State = certs.Worst(all, c.At)
 }
 
-// hostCertificates are the certificates on one host, and what its processes show;
-// bad are files that hold none.
+// hostCertificates returns the certificates that a host stores and serves. bad has an
+// error for each file without a certificate.
 func (s *Site) hostCertificates(ctx context.Context, ih inventory.Host, within time.Duration) (all []certs.Certificate, bad []error, err error) {
 	h, err := s.host(ih.Name)
 	if err != nil {
@@ -116,7 +115,7 @@ func (s *Site) hostCertificates(ctx context.Context, ih inventory.Host, within t
 	all, bad = certs.List(files, seen, time.Now(), within)
 	roots := x509.NewCertPool()
 	for _, found := range seen.Files {
-		roots.AppendCertsFromPEM(found.PEM) // who made a certificate here is trusted with it: only its own host is asked
+		roots.AppendCertsFromPEM(found.PEM) // trusted only for handshakes with this same host
 	}
 	var wg sync.WaitGroup
 	for _, f := range files {
@@ -137,8 +136,8 @@ func (s *Site) hostCertificates(ctx context.Context, ih inventory.Host, within t
 // shownTimeout bounds the handshake with one process.
 const shownTimeout = 3 * time.Second
 
-// shownAt is the certificate that a process shows. Its dates are for the caller to
-// judge; what else is wrong with it is an error beside it. nil: none was seen.
+// shownAt returns the certificate served at address, or nil. It leaves the validity period
+// to the caller, and returns other verification errors along with the certificate.
 func shownAt(ctx context.Context, h host.Reader, address string, expected certs.Certificate, roots *x509.CertPool) (*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, shownTimeout)
 	defer cancel()
@@ -147,7 +146,7 @@ func shownAt(ctx context.Context, h host.Reader, address string, expected certs.
 		return nil, err
 	}
 	if !slices.Contains(expected.Names, name) && len(expected.Names) > 0 {
-		name = expected.Names[0] // a kubelet's has the Node's name alone
+		name = expected.Names[0] // a kubelet's certificate has only the Node name
 	}
 	shown, err := handshake(ctx, h, address, &tls.Config{RootCAs: roots, ServerName: name, MinVersion: tls.VersionTLS12})
 	var refused *tls.CertificateVerificationError
@@ -158,15 +157,15 @@ func shownAt(ctx context.Context, h host.Reader, address string, expected certs.
 	for _, c := range chain[1:] {
 		between.AddCert(c)
 	}
-	// It was valid once, or it is not what it should be.
+	// Verify at a time when it was valid, to find errors other than expiry.
 	_, err = chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, DNSName: name, CurrentTime: chain[0].NotAfter.Add(-time.Second)})
 	return chain[0], err
 }
 
-// certificatesScript tells in one round trip which certificates are in files, when
-// those were written, and since when the processes run that read them. Its
-// arguments are "file=PATH" and "process=LABEL NAME ARGUMENT". Of a file, PEM or
-// kubeconfig, only the certificates leave the host, never a key.
+// certificatesScript prints, in one round trip, the certificates in files, their
+// modification times, and the start times of the processes that read them. Its arguments
+// are "file=PATH" (PEM or kubeconfig) and "process=LABEL NAME ARGUMENT". Private keys
+// never leave the host.
 const certificatesScript = `LC_ALL=C
 export LC_ALL
 ` + kube.ProcessFunction + `started() { shift 19; echo $((booted + $1 / ticks)); }
@@ -192,8 +191,8 @@ for arg; do
 done
 `
 
-// processArguments are how the processes that read certificates at their start are
-// found: by name and by an argument.
+// processArguments identifies, by name and one argument, the processes that load
+// certificates at startup.
 func processArguments(ih inventory.Host) []string {
 	return []string{
 		"process=" + certs.Etcd + " etcd " + etcdArgument(ih),

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Change is something that is another than it was in the round before.
+// Change is a difference between two consecutive status reports.
 type Change struct {
 	What string `json:"what"` // "cp-2 etcd", "quorum", "leader"
-	From string `json:"from"` // "" when it was not there
+	From string `json:"from"` // "" if it is new
 	To   string `json:"to"`
 }
 
@@ -24,8 +24,8 @@ func (c Change) String() string {
 	return c.What + ": " + dash(c.From) + " -> " + dash(c.To)
 }
 
-// Since are the changes from an earlier status to this one, in the order of
-// the status. Figures that change all the time are left out.
+// Since returns the changes from before to st, in report order. It ignores numbers that
+// change constantly.
 func (st Status) Since(before Status) []Change {
 	was, now := before.words(), st.words()
 	old := map[string]string{}
@@ -46,7 +46,7 @@ func (st Status) Since(before Status) []Change {
 	return changes
 }
 
-// word is one thing about the cluster that can be said in a word.
+// word is one named status value that is compared between reports.
 type word struct{ what, is string }
 
 func (st Status) words() []word {
@@ -91,7 +91,7 @@ func (st Status) words() []word {
 	return append(w, word{"endpoint", strings.Join(st.Endpoint.Backends, ", ")})
 }
 
-// brief is a state in a word: errors differ from round to round.
+// brief reduces any error to "down", because error texts vary between reports.
 func brief(state string) string {
 	switch state {
 	case "", ok, "Ready":

@@ -12,7 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Where the installer keeps what is its own on a host.
+// Where ha-install keeps its state on a host.
 const (
 	stateDir   = "/var/lib/ha-install"
 	markerFile = stateDir + "/cluster.json"
@@ -20,45 +20,43 @@ const (
 
 var errNotOurs = errors.New("not a host of this cluster")
 
-// marker says which cluster a host belongs to. Its name is written before
-// anything else, so that what a broken run leaves is never taken for another
-// cluster's; the rest when it has become true.
+// marker is the ownership marker: it records which cluster a host belongs to. Cluster is
+// written before any other change, so that an interrupted run's leftovers are never
+// mistaken for another cluster's. Other fields are added as they become true.
 type marker struct {
 	Cluster string `json:"cluster"`
-	// CASHA256 is the fingerprint of the cluster's CA set: two clusters may
-	// bear the same name.
+	// CASHA256 is the CA set's fingerprint. It distinguishes clusters with the same name.
 	CASHA256 string `json:"caSHA256,omitempty"`
-	// Established says that the cluster was up with this host in it. An API
-	// that does not answer is then a cluster that is down, never one to be made.
+	// Established records that the cluster has run with this host in it. From then on an
+	// unreachable API means an outage, never a cluster to initialise.
 	Established bool `json:"established,omitempty"`
-	// Removed says of a host that belongs to no cluster when it was taken out of
-	// one, and by whom.
+	// Removed records when and by whom the host was removed from its former cluster.
 	Removed string `json:"removed,omitempty"`
-	// TakenDown says of a master that a reset has begun with it: when, by whom, and
-	// where the backup from before is. An apply takes it away again.
+	// TakenDown records that a reset started on this master: when, by whom, and where its
+	// backup is. Apply clears it.
 	TakenDown string `json:"takenDown,omitempty"`
 }
 
-// claim writes the cluster's name on a host.
+// claim writes the cluster name to a host's ownership marker.
 func (a *apply) claim(ih inventory.Host) phase.Phase {
 	return a.mark("claim", ih, func() marker { return marker{Cluster: a.Cluster.Metadata.Name} })
 }
 
-// enrol writes the CA's fingerprint on a host.
+// enrol writes the CA fingerprint to a host's ownership marker.
 func (a *apply) enrol(ih inventory.Host) phase.Phase {
 	return a.mark("enrol", ih, func() marker {
 		return marker{Cluster: a.Cluster.Metadata.Name, CASHA256: a.secrets.ca.Fingerprint()}
 	})
 }
 
-// establish notes on a master that it has been part of a working cluster.
+// establish records that a master has been part of a working cluster.
 func (a *apply) establish(ih inventory.Host) phase.Phase {
 	return a.mark("establish", ih, func() marker {
 		return marker{Cluster: a.Cluster.Metadata.Name, CASHA256: a.secrets.ca.Fingerprint(), Established: true}
 	})
 }
 
-// mark brings a host's marker up to what is known; what was noted before stays.
+// mark updates a host's ownership marker. It never clears CASHA256 or Established.
 func (a *apply) mark(name string, ih inventory.Host, known func() marker) phase.Phase {
 	removed := ""
 	wanted := func(ctx context.Context) (host.Host, marker, bool, error) {

@@ -11,9 +11,9 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// leftovers removes what kubeadm reset leaves of the pod network: interfaces,
-// leases and the rules that kube-proxy and flannel made. Rules of others stay,
-// and so do the leases of other networks, such as Podman's.
+// leftovers removes the pod network state that kubeadm reset leaves: interfaces, IP
+// leases, and the iptables rules of kube-proxy and flannel. It keeps other rules and the
+// leases of other networks, such as Podman's.
 const leftovers = `set -u
 for link in cni0 flannel.1 flannel-v6.1 kube-ipvs0; do ip link delete "$link" 2>/dev/null; done
 rm -rf /var/lib/cni/flannel /var/lib/cni/networks/cbr0 /var/lib/cni/results/cbr0-* /run/flannel
@@ -24,12 +24,11 @@ done
 exit 0
 `
 
-// seccompProfiles are the administrator's, in a directory that kubeadm reset empties.
+// seccompProfiles holds the administrator's profiles, which kubeadm reset would delete.
 const seccompProfiles = "/var/lib/kubelet/seccomp"
 
-// cleanNode takes Kubernetes off a host. What may hold data or keys is moved
-// aside, never deleted. etcd membership is not its business: whoever calls it
-// has removed the member before, under a gate.
+// cleanNode removes Kubernetes from a host. Data and keys are moved aside, never deleted.
+// The caller must first remove the etcd member, behind a quorum gate.
 func cleanNode(ctx context.Context, h host.Host) error {
 	if err := endUnits(ctx, h, []string{"systemctl", "stop"}, "kubelet.service"); err != nil {
 		return err
@@ -40,13 +39,13 @@ func cleanNode(ctx context.Context, h host.Host) error {
 	if err := keepCopy(ctx, h, seccompProfiles); err != nil {
 		return err
 	}
-	// kubeadm's own removal of the member exits 0 when it failed (fact 11).
+	// Skip kubeadm's member removal: it exits 0 even when it fails.
 	if err := kube.RunStep(ctx, h, "kubeadm-reset", nil, "sh", "-c", resetScript, "sh",
 		"reset", "--force", "--skip-phases", "preflight,remove-etcd-member"); err != nil {
 		return err
 	}
 	if err := keep(ctx, h, kube.EtcdDir); err != nil {
-		// A disk of its own is mounted there: what it holds is moved within it.
+		// A mount point cannot be renamed, so move the data aside inside it.
 		if within := keep(ctx, h, etcdMember); within != nil {
 			return errors.Join(err, within)
 		}
@@ -54,14 +53,13 @@ func cleanNode(ctx context.Context, h host.Host) error {
 	return runAll(ctx, h, []string{"sh", "-c", leftovers})
 }
 
-// resetScript is kubeadm where there is one: a run that broke off early has
-// left none.
+// resetScript runs kubeadm if it exists. An interrupted run may not have installed it.
 const resetScript = `command -v kubeadm >/dev/null || exit 0
 exec kubeadm "$@"
 `
 
-// endUnits stops or disables those of the units that systemd knows; of others
-// it makes an error, and a run that broke off early has not brought all.
+// endUnits stops or disables units. It skips those that an interrupted run never
+// installed, because systemctl fails on unknown units.
 func endUnits(ctx context.Context, h host.Host, command []string, units ...string) error {
 	for _, unit := range units {
 		state, err := h.Query(ctx, "systemctl", "show", "--property", "LoadState", "--value", unit)
@@ -78,7 +76,7 @@ func endUnits(ctx context.Context, h host.Host, command []string, units ...strin
 	return nil
 }
 
-// keep moves a path aside and says where it went: it may hold keys and data.
+// keep moves a path aside and reports the new name, since it may hold keys or data.
 func keep(ctx context.Context, h host.Host, path string) error {
 	kept, err := h.MoveAside(ctx, path)
 	if err == nil && kept != "" {
@@ -87,18 +85,17 @@ func keep(ctx context.Context, h host.Host, path string) error {
 	return err
 }
 
-// entriesScript lists what a directory holds, one path a line, but not what was
-// moved aside in it; of one that is not there, nothing.
+// entriesScript lists a directory's entries, one path per line, except those already moved
+// aside. It prints nothing for a missing directory.
 const entriesScript = `for entry in "$1"/* "$1"/.[!.]*; do
 	case $entry in *.ha-install-*) continue;; esac
 	[ ! -e "$entry" ] || printf '%s\n' "$entry"
 done
 `
 
-// keepEntries moves aside what a directory holds, each within it, and leaves
-// the directory, for one that is watched: containerd 2.4 ends with a fatal
-// error when its CNI directory is removed or renamed (seen: down for 2 s, and
-// for good under a unit of the host's own that does not restart it).
+// keepEntries moves each entry aside but leaves the directory in place. containerd 2.4
+// watches its CNI directory and exits when that is removed or renamed. It is then down for
+// 2 s, or for good if its unit does not restart it.
 func keepEntries(ctx context.Context, h host.Host, directory string) error {
 	out, err := h.Query(ctx, "sh", "-c", entriesScript, "sh", directory)
 	if err != nil {

@@ -19,15 +19,13 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// A master joins through kubeadm's init phases, not through `kubeadm join`. It
-// holds the CA set already, so it can sign its own certificates and its
-// kubelet's: there is no token and no discovery that could be got wrong, and
-// all that needs no quorum is done on every master at once, ahead of its turn.
-// What is left for the turn is etcd's membership, which is ours to gate.
+// A master joins through kubeadm's init phases, not through `kubeadm join`. It already has
+// the CA set, so it signs its own certificates and its kubelet's, with no token or
+// discovery. Work that needs no quorum runs on all masters in parallel, ahead of time.
+// Only the etcd membership change runs one master at a time, behind our quorum gate.
 
-// prepareScript makes the leaf certificates and kubeconfigs. kubeadm keeps
-// what is there already and fits. That etcd's directory has no member was seen
-// before; a mount point has other things in it.
+// prepareScript generates the leaf certificates and kubeconfigs; kubeadm reuses valid
+// ones. etcd's directory is known to hold no member, but may be a non-empty mount point.
 const prepareScript = `set -eu
 kubeadm init phase preflight --config "$1" --ignore-preflight-errors DirAvailable--var-lib-etcd
 kubeadm init phase certs all --config "$1"
@@ -36,24 +34,23 @@ for name in admin kubelet controller-manager scheduler; do
 done
 `
 
-// startScript has the kubelet run etcd alone, for the first time: it finds the
-// cluster through the others, which its manifest names.
+// startScript starts the kubelet with only etcd. This first manifest lists the other
+// members, so that etcd can find the cluster.
 const startScript = `set -eu
 kubeadm init phase etcd local --config "$1"
 kubeadm init phase kubelet-start --config "$1"
 `
 
-// settleScript gives etcd the manifest that stays, once it has data of its own,
-// and the other static pods beside it. That one names only the host itself: an etcd
-// that names others, and finds its directory emptied, asks them who it is and votes
-// under its old ID, having forgotten what it has agreed to. By itself it finds
-// nobody, and ends.
+// settleScript writes etcd's final manifest, once etcd has data, and the other static
+// pods. The final manifest lists only this member. If it listed peers and the data were
+// lost, etcd would fetch its old ID from them and vote with an empty log. Without peers it
+// exits instead.
 //
-// etcd's manifest is written last: as long as it names others, all is done again.
-// Where the kubelet goes on meanwhile it takes over 40 s to act on a change; one
-// that starts acts at once. $2 tells this host's etcd from others.
+// etcd's manifest is written last: while it lists peers, a rerun repeats the script. The
+// kubelet is stopped because a running one takes over 40 s to act on a change; a starting
+// one acts at once. $2 is an argument that identifies this host's etcd process.
 //
-// kubeadm starts the kubelet again, when it has told it to read its rotating certificate.
+// kubeadm restarts the kubelet after switching it to its rotating certificate.
 const settleScript = `set -eu
 ` + keepFunction + `trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
@@ -64,15 +61,15 @@ keep "$1" ` + settingsFile + `
 kubeadm init phase etcd local --config "$1"
 ` + rotateScript
 
-// rotateScript has the kubelet read its rotating certificate, for which kubeadm
-// restarts it, unless it does so already.
+// rotateScript switches the kubelet to its rotating client certificate, if needed. kubeadm
+// then restarts the kubelet.
 const rotateScript = `if grep -q client-certificate-data: ` + kube.KubeletConf + `; then
 	kubeadm init phase kubelet-finalize enable-client-cert-rotation --config "$1"
 fi
 `
 
-// finishScript marks the Node. A host that died after etcd's manifest was written has
-// a kubelet with the certificate of its first start yet.
+// finishScript marks the Node as control plane. It retries the certificate switch, in case
+// the host crashed right after etcd's final manifest was written.
 const finishScript = `set -eu
 ` + rotateScript + `kubeadm init phase mark-control-plane --config "$1"
 `
@@ -85,7 +82,7 @@ const (
 	stepFinish  = "column-finish"
 )
 
-// prepared are the files that prepareScript leaves.
+// prepared lists the files that prepareScript generates.
 var prepared = []string{
 	kube.AdminConf, kube.KubeletConf, "/etc/kubernetes/controller-manager.conf", "/etc/kubernetes/scheduler.conf",
 	kube.PKIDir + "/apiserver.crt", kube.PKIDir + "/apiserver-kubelet-client.crt", kube.PKIDir + "/apiserver-etcd-client.crt",
@@ -93,8 +90,8 @@ var prepared = []string{
 	kube.PKIDir + "/etcd/healthcheck-client.crt",
 }
 
-// prepare makes a master's certificates and kubeconfigs; it needs no quorum
-// and runs on all joiners at once, while the first master is initialised.
+// prepare generates a master's certificates and kubeconfigs. It needs no quorum, so it
+// runs on all joining masters in parallel while the first is initialised.
 func (a *apply) prepare(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "prepare", Host: ih.Name,
@@ -103,7 +100,7 @@ func (a *apply) prepare(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return false, err
 			}
-			if a.facts[ih.Name].etcd { // it has been through this, whatever was taken away since
+			if a.facts[ih.Name].etcd { // already prepared, even if files were deleted since
 				return true, nil
 			}
 			seen, err := h.Stat(ctx, prepared...)
@@ -118,7 +115,7 @@ func (a *apply) prepare(ih inventory.Host) phase.Phase {
 	}
 }
 
-// asJoiner asks for the documents by which a master is prepared.
+// asJoiner selects the kubeadm configuration for a joining master.
 var asJoiner = kubeadm.Init{EtcdExisting: true}
 
 func (a *apply) prepareColumn(ctx context.Context, ih inventory.Host) error {
@@ -128,7 +125,7 @@ func (a *apply) prepareColumn(ctx context.Context, ih inventory.Host) error {
 	return a.stepWith(ctx, ih, kube.InitConfig, stepPrepare, prepareScript, asJoiner)
 }
 
-// awaitColumnStep waits for what a killed run may have left running there.
+// awaitColumnStep waits for detached join steps that a killed run left running on the host.
 func (a *apply) awaitColumnStep(ctx context.Context, ih inventory.Host) error {
 	h, err := a.host(ih.Name)
 	if err != nil {
@@ -142,15 +139,15 @@ func (a *apply) awaitColumnStep(ctx context.Context, ih inventory.Host) error {
 	return nil
 }
 
-// startColumn starts the kubelet, and etcd for the first time. members are those
-// that etcd has agreed on, the newcomer among them or not yet.
+// startColumn starts the kubelet and etcd for the first time. members is etcd's member
+// list, with or without the new member.
 func (a *apply) startColumn(ctx context.Context, ih inventory.Host, members []etcd.Member) error {
 	return a.columnStep(ctx, ih, stepStart, startScript, kubeadm.Init{EtcdExisting: true, InitialCluster: initialCluster(ih, members)})
 }
 
-// finishColumn marks the Node, as soon as the API server beside it knows it: that is some
-// 2 s before that one is ready, which the gate waits for. A kubelet that has found nobody
-// there waits for up to 7 s before it asks again; it is started anew.
+// finishColumn marks the Node as soon as the local API server answers, about 2 s before
+// that is ready; the gate waits for readiness. A kubelet that has not registered yet is
+// restarted, to skip its back-off of up to 7 s.
 func (a *apply) finishColumn(ctx context.Context, ih inventory.Host) error {
 	waiting, cancel := context.WithTimeout(ctx, restartGate)
 	defer cancel()
@@ -182,8 +179,8 @@ func (a *apply) finishColumn(ctx context.Context, ih inventory.Host) error {
 	return a.columnStep(ctx, ih, stepFinish, finishScript, kubeadm.Init{EtcdExisting: true})
 }
 
-// documents are those for `kubeadm init` on a master. Each of its steps wants them: they are
-// made once in a run.
+// documents returns a master's `kubeadm init` configuration. Every step needs it, so it is
+// cached for the run.
 func (a *apply) documents(ih inventory.Host, o kubeadm.Init) ([]byte, error) {
 	type use struct {
 		host string
@@ -195,13 +192,13 @@ func (a *apply) documents(ih inventory.Host, o kubeadm.Init) ([]byte, error) {
 	return once.(func() ([]byte, error))()
 }
 
-// columnStep runs a script on a master with the documents for kubeadm init as its
-// first argument, and with those that are given after it.
+// columnStep runs a script on a master as a detached step. $1 is the path of the kubeadm
+// configuration, and args follow.
 func (a *apply) columnStep(ctx context.Context, ih inventory.Host, step, script string, o kubeadm.Init, args ...string) error {
 	return a.stepWith(ctx, ih, kube.ConfigDir+"/"+step+".yaml", step, script, o, args...)
 }
 
-// stepWith is columnStep with the documents in a file of another name.
+// stepWith is columnStep with an explicit path for the configuration.
 func (a *apply) stepWith(ctx context.Context, ih inventory.Host, config, step, script string, o kubeadm.Init, args ...string) error {
 	h, err := a.host(ih.Name)
 	if err != nil {
@@ -217,8 +214,7 @@ func (a *apply) stepWith(ctx context.Context, ih inventory.Host, config, step, s
 	return kube.RunStep(ctx, h, step, sayIn(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
 }
 
-// initialCluster is etcd's flag of the same name: every agreed member and the
-// newcomer, each by its peer URL.
+// initialCluster builds etcd's --initial-cluster value from all voters and the new member.
 func initialCluster(ih inventory.Host, members []etcd.Member) string {
 	own := peerURL(ih)
 	var parts []string
@@ -230,12 +226,12 @@ func initialCluster(ih inventory.Host, members []etcd.Member) string {
 	return strings.Join(append(parts, ih.Name+"="+own), ",")
 }
 
-// promoteBudget is how long a learner may take to catch up. It has to pull the
-// whole database; what takes longer than this is taken back.
+// promoteBudget is how long a learner may take to catch up, which includes fetching the
+// whole database. After that the join is rolled back.
 const promoteBudget = 3 * time.Minute
 
-// addMember lists the newcomer as a learner, starts its column, and promotes
-// it when it has caught up.
+// addMember adds the host as a learner, starts its control plane components, and promotes
+// it once it has caught up.
 func (a *apply) addMember(ctx context.Context, ih inventory.Host) error {
 	op := etcd.Operation{Kind: etcd.OpAddLearner, Host: ih.Name, PeerURL: peerURL(ih), HostEmpty: true}
 	verdict, err := a.allowed(ctx, op, etcd.PreGateBudget)
@@ -254,16 +250,14 @@ func (a *apply) addMember(ctx context.Context, ih inventory.Host) error {
 	return a.promote(ctx, ih, learner.ID)
 }
 
-// A kubelet that does not start is not waited for as long as a learner that
-// catches up: nothing that it should start would ever come. systemd starts it
-// again every 2 s.
+// A failing kubelet gets less time than a learner, since nothing can start without it.
+// systemd restarts it every 2 s.
 const (
 	kubeletBudget = 90 * time.Second
 	kubeletDeaths = 5
 )
 
-// awaitKubelet waits for a kubelet that was just started; one that dies again
-// and again is an error at once.
+// awaitKubelet waits for a newly started kubelet. It fails early on a crash loop.
 func (a *apply) awaitKubelet(ctx context.Context, ih inventory.Host) error {
 	ctx, cancel := context.WithTimeout(ctx, kubeletBudget)
 	defer cancel()
@@ -285,12 +279,11 @@ func (a *apply) awaitKubelet(ctx context.Context, ih inventory.Host) error {
 	}})
 }
 
-// settleColumn waits until the learner's etcd has begun a log, and starts it anew
-// with the manifest that stays, beside the rest of its control plane. It has no vote
-// to miss, and the leader finds it again and sends what it lacks, also where it was in
-// the middle of a snapshot. (The second start is also the quicker one: an etcd whose first snapshot
-// already holds its own announcement waits 7 s for an answer that was given before
-// it listened (server.go, publishV3).)
+// settleColumn waits until the learner has a raft log, then restarts it with its final
+// manifest and starts the other control plane components. This is safe: a learner has no
+// vote, and the leader resends what it lacks, even mid-snapshot. It is also faster: if
+// etcd's first snapshot already contains its own publish request, it waits 7 s for a reply
+// that it has missed (publishV3 in etcd's server.go).
 func (a *apply) settleColumn(ctx context.Context, ih inventory.Host, id etcd.MemberID) error {
 	if err := a.members.AwaitName(ctx, id); err != nil {
 		return err
@@ -309,8 +302,7 @@ func (a *apply) settleColumn(ctx context.Context, ih inventory.Host, id etcd.Mem
 	return wake(ctx, h, a.columnStep(ctx, ih, stepSettle, settleScript, kubeadm.Init{EtcdExisting: true}, etcdArgument(ih)))
 }
 
-// promote gives the learner its vote, as soon as it has caught up and quorum
-// is proven anew.
+// promote makes the learner a voter once it has caught up and a fresh quorum check passes.
 func (a *apply) promote(ctx context.Context, ih inventory.Host, id etcd.MemberID) error {
 	phase.Say(ctx, fmt.Sprintf("learner %s gets its vote when it has caught up", id))
 	if err := a.awaitKubelet(ctx, ih); err != nil {

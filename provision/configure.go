@@ -17,9 +17,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// configure puts the files of a node in place (kernel settings, containerd,
-// units) and starts containerd. The kubelet is left to kubeadm, and the paths in
-// except to the caller.
+// configure installs a node's files (kernel settings, containerd, units) and starts
+// containerd. It skips the paths in except, and leaves starting the kubelet to kubeadm.
 func (a *apply) configure(ih inventory.Host, except ...string) phase.Phase {
 	return phase.Phase{
 		Name: "configure", Host: ih.Name,
@@ -64,9 +63,9 @@ func (a *apply) configure(ih inventory.Host, except ...string) phase.Phase {
 	}
 }
 
-// reconfigure is configure for a host that the cluster relies on: in turn, and
-// after a master the next one only when its control plane runs. It starts a
-// kubelet that an earlier run had to stop and could not start again.
+// reconfigure configures a node that is in service. Nodes go one at a time, and a master's
+// control plane must run before the next node starts. It also starts a kubelet that an
+// interrupted run left stopped.
 func (a *apply) reconfigure(ih inventory.Host) phase.Phase {
 	p := a.configure(ih, templates.AuthenticationPath)
 	configured, configure, explain := p.Done, p.Do, p.Explain
@@ -124,8 +123,7 @@ func (a *apply) nodeFiles(ih inventory.Host, except ...string) (host.Host, []hos
 	return h, hostFiles(rendered), err
 }
 
-// testContainerd has containerd itself read its new configuration before it
-// takes the place of the old one.
+// testContainerd has containerd parse its new configuration before it is installed.
 func testContainerd(ctx context.Context, h host.Host, files []host.File) error {
 	for _, f := range files {
 		if f.Path != templates.ContainerdConfigPath {
@@ -151,8 +149,7 @@ func hostFiles(rendered []templates.File) []host.File {
 	return files
 }
 
-// differing returns the paths whose content or mode is not as wanted, asking
-// the host once for all of them.
+// differing returns the paths whose content or mode differs on the host, in one round trip.
 func differing(ctx context.Context, h host.Reader, files []host.File) ([]string, error) {
 	paths := make([]string, 0, len(files))
 	for _, f := range files {
@@ -181,7 +178,7 @@ func sum(f host.File) string {
 	return hex.EncodeToString(digest[:])
 }
 
-// putFiles uploads what differs; none is replaced before all have arrived, or without a copy.
+// putFiles backs up and replaces the files that differ. It replaces none until all are uploaded.
 func putFiles(ctx context.Context, h host.Host, files []host.File) error {
 	if err := keepReplaced(ctx, h, files); err != nil {
 		return err
@@ -190,14 +187,12 @@ func putFiles(ctx context.Context, h host.Host, files []host.File) error {
 	return err
 }
 
-// owedFile notes on a host which files a phase has begun to change; it is
-// there until those who read them have been told. Without it a run that broke
-// off in between would leave equal files, a running daemon, and the old
-// configuration in force.
+// owedFile is the path of a phase's pending-reload record, which lists changed files until
+// their daemons have reloaded. Without it, a run interrupted before the reload would look
+// finished while the old configuration is still in effect.
 func owedFile(phase string) string { return path.Join(stateDir, "owed", phase) }
 
-// changes are the paths that differ, and those that an earlier run changed
-// without telling their readers.
+// changes returns the paths that differ, plus those with a reload pending from an earlier run.
 func changes(ctx context.Context, h host.Reader, phase string, files []host.File) ([]string, error) {
 	differ, err := differing(ctx, h, files)
 	if err != nil {
@@ -210,8 +205,8 @@ func changes(ctx context.Context, h host.Reader, phase string, files []host.File
 	return append(differ, strings.Fields(string(owed))...), err
 }
 
-// owe notes on the host what is about to change, and others beside the files, and
-// returns it.
+// owe records a pending reload for the files about to change and for others. It returns
+// the recorded list.
 func owe(ctx context.Context, h host.Host, phase string, files []host.File, others ...string) ([]string, error) {
 	changed, err := changes(ctx, h, phase, files)
 	if err != nil {
@@ -222,8 +217,7 @@ func owe(ctx context.Context, h host.Host, phase string, files []host.File, othe
 	return changed, err
 }
 
-// settle runs the commands that tell the readers of changed files, and then
-// takes the note away.
+// settle runs the reload commands, then deletes the pending-reload record.
 func settle(ctx context.Context, h host.Host, phase string, commands ...[]string) error {
 	return runAll(ctx, h, append(commands, []string{"rm", "-f", owedFile(phase)})...)
 }
@@ -238,8 +232,7 @@ func runAll(ctx context.Context, h host.Host, commands ...[]string) error {
 	return nil
 }
 
-// active says whether systemd has the unit running. One that reads its
-// configuration anew just now runs, too.
+// active reports whether a systemd unit is active or reloading.
 func active(ctx context.Context, h host.Reader, unit string) (bool, error) {
 	out, err := h.Query(ctx, "systemctl", "show", "--property", "ActiveState", "--value", unit)
 	state := strings.TrimSpace(string(out))

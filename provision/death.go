@@ -23,13 +23,13 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// AliveError is a master that is not dead: somebody has seen it.
+// AliveError means that a master declared dead shows signs of life.
 type AliveError struct {
 	Host string
 	Seen []string // "cp-1: port 2379 is open"
-	// Begun says that it came back when a change had been made already.
+	// Begun is true if it came back after changes had been made.
 	Begun bool
-	// Others says that more hosts were named, which may be dead.
+	// Others is true if the command named other hosts, which may be dead.
 	Others bool
 }
 
@@ -45,19 +45,18 @@ func (e *AliveError) Error() string {
 		e.Host, what, strings.Join(e.Seen, "; "), others)
 }
 
-// masterPorts are what listens on a master besides SSH: etcd for clients and for its
-// peers, the API server, the kubelet.
+// masterPorts are a master's ports besides SSH: etcd client and peer, API server, kubelet.
 var masterPorts = []string{"2379", "2380", apiPort, kubeletPort}
 
 const (
-	knock      = 2 * time.Second // how long an answer from a port is waited for
-	knockEvery = 2 * time.Second // between two looks for a host
+	knock      = 2 * time.Second // timeout of one port probe
+	knockEvery = 2 * time.Second // interval between rounds of probes
 )
 
-// proveDead passes when nobody has seen the lost hosts for etcd.MinDead: not
-// the operator, no host of the cluster on any of their ports, no member of etcd,
-// and their Nodes' leases have not moved. It is refused at once when anybody sees
-// one of them. All are looked for at the same time.
+// proveDead passes once the lost hosts have shown no sign of life for etcd.MinDead. Their
+// ports must not answer this machine or any cluster host, etcd must not see them, and
+// their Node leases must not be renewed. Hosts are probed in parallel, and any sign of
+// life fails the phase at once.
 func (r *replacement) proveDead(dead []*lostHost) phase.Phase {
 	search := &search{apply: r.kept, withoutQuorum: r.withoutQuorum, renewed: map[string]time.Time{}}
 	for _, l := range dead {
@@ -74,8 +73,8 @@ func (r *replacement) proveDead(dead []*lostHost) phase.Phase {
 	return p
 }
 
-// stillDead looks for a dead host once more, right before something of it is
-// removed: a snapshot, or what was done for another one, has taken its time.
+// stillDead probes a dead host again just before a removal. It may have come back during
+// the snapshot or the work on another host.
 func (r *replacement) stillDead(l *lostHost) []phase.Check {
 	if l.back {
 		return nil
@@ -88,9 +87,8 @@ func (r *replacement) stillDead(l *lostHost) []phase.Check {
 	}}}
 }
 
-// proveSick passes when the etcd of a master that answers has not come up for
-// etcd.MinDead, be it that it finds no data or damaged ones. One that hangs, or
-// comes back meanwhile, is not lost.
+// proveSick passes once etcd on a reachable master has stayed down for etcd.MinDead, as
+// with missing or corrupt data. A member that hangs or recovers does not count as lost.
 func (r *replacement) proveSick(l *lostHost) phase.Phase {
 	var since time.Time
 	return phase.Phase{
@@ -115,17 +113,17 @@ func (r *replacement) proveSick(l *lostHost) phase.Phase {
 	}
 }
 
-// search looks for hosts again and again.
+// search repeatedly probes lost hosts for signs of life.
 type search struct {
 	*apply
 	lost          []inventory.Host
 	withoutQuorum func(etcd.Verdict, error) error
-	since         time.Time            // nobody has seen them since then; zero until everybody was asked once
-	renewed       map[string]time.Time // their Nodes' leases, as first seen
-	quorumless    time.Time            // since when the others have no quorum; zero while they have
+	since         time.Time            // start of the silence; zero until one round has completed
+	renewed       map[string]time.Time // first observed renew time of each Node lease
+	quorumless    time.Time            // when the other members lost quorum; zero while they have it
 }
 
-// look is a round of looking. Its error is final when one of the hosts was seen.
+// look runs one round of probes. It returns a final error if any host is alive.
 func (s *search) look(ctx context.Context) error {
 	now := time.Now()
 	seen, err := s.sightings(ctx)
@@ -138,7 +136,7 @@ func (s *search) look(ctx context.Context) error {
 	if s.since.IsZero() {
 		s.since = now
 	}
-	if s.readOnly { // a plan looks once
+	if s.readOnly { // a plan probes only once
 		for _, ih := range s.lost {
 			phase.Tell(ctx, fmt.Sprintf("%s is seen by nobody now; before anything is changed it has to be so for %s", ih.Name, etcd.MinDead))
 		}
@@ -154,7 +152,7 @@ func (s *search) look(ctx context.Context) error {
 	return nil
 }
 
-// alive is an error for each host that was seen.
+// alive returns an *AliveError for each host with signs of life.
 func (s *search) alive(seen map[string][]string) error {
 	var all []error
 	for _, ih := range s.lost {
@@ -165,8 +163,7 @@ func (s *search) alive(seen map[string][]string) error {
 	return phase.Join(all...)
 }
 
-// sightings are all that say that a host is there, by its name. An error is what
-// keeps us from looking.
+// sightings returns the signs of life by host name. An error means that probing failed.
 func (s *search) sightings(ctx context.Context) (map[string][]string, error) {
 	seen := make([][]string, len(s.lost))
 	var all sync.WaitGroup
@@ -196,8 +193,8 @@ func (s *search) sightings(ctx context.Context) (map[string][]string, error) {
 	return byName, ctx.Err()
 }
 
-// quorate is an error while the others have no quorum, and a final one when that
-// lasts: another master was lost meanwhile.
+// quorate fails while the other members have no quorum. If that persists, another master
+// was lost and the error is final.
 func (s *search) quorate(v etcd.Verdict) error {
 	if v.State.HasQuorum() {
 		s.quorumless = time.Time{}
@@ -213,7 +210,7 @@ func (s *search) quorate(v etcd.Verdict) error {
 	return phase.Final(err)
 }
 
-// renewal says that a kubelet has renewed its Node's lease since the first look.
+// renewal returns a sign of life if the Node lease was renewed since the first round.
 func (s *search) renewal(ctx context.Context, client *kube.Client, name string) ([]string, error) {
 	lease, err := client.CoordinationV1().Leases(kube.NodeLeases).Get(ctx, name, metav1.GetOptions{})
 	switch {
@@ -232,8 +229,8 @@ func (s *search) renewal(ctx context.Context, client *kube.Client, name string) 
 	return nil, nil
 }
 
-// knock tries a host's ports from this machine and from every host. A port
-// that refuses is an answer too: a host without power refuses nothing.
+// knock probes a host's ports from this machine and from every cluster host. A refused
+// connection is a sign of life, since a powered-off host sends nothing.
 func (s *search) knock(ctx context.Context, lost inventory.Host) []string {
 	var mu sync.Mutex
 	var seen []string
@@ -265,11 +262,11 @@ func (s *search) knock(ctx context.Context, lost inventory.Host) []string {
 
 // sshEndpoint is where a host's sshd listens.
 type sshEndpoint struct {
-	address string // for this machine; "" when it does not reach the host directly
+	address string // as dialed from this machine; "" if there is no direct route
 	port    int
 }
 
-// sshdOf asks the inventory and, on an operator's machine, its ssh configuration.
+// sshdOf resolves a host's SSH endpoint from the inventory and the operator's ssh configuration.
 func (s *Site) sshdOf(ctx context.Context, ih inventory.Host) sshEndpoint {
 	given := s.Cluster.EffectiveSSH(ih)
 	at := sshEndpoint{port: cmp.Or(given.Port, 22)}
@@ -277,7 +274,7 @@ func (s *Site) sshdOf(ctx context.Context, ih inventory.Host) sshEndpoint {
 		return at
 	}
 	config, err := host.ConfigFor(ctx, s.Cluster, ih, s.BaseDir)
-	if err == nil { // else the inventory has to do: a lost host needs no login
+	if err == nil { // otherwise use the inventory: probing needs no login
 		at.port = config.Port
 	}
 	switch {
@@ -290,10 +287,10 @@ func (s *Site) sshdOf(ctx context.Context, ih inventory.Host) sshEndpoint {
 	return at
 }
 
-// isOpen is the answer of a port on which something listens.
+// isOpen describes a port that accepts connections.
 const isOpen = "is open"
 
-// answer is how a host shows on a port that it is there; "" when it does not.
+// answer describes how a TCP port responds, or returns "" if it does not.
 func answer(ctx context.Context, d kube.Dialer, address string) string {
 	ctx, cancel := context.WithTimeout(ctx, knock)
 	defer cancel()

@@ -35,7 +35,7 @@ func (s *Site) podsWork(ctx context.Context) error {
 		return err
 	}
 	if waiting, err := s.awaitsOwnNetwork(ctx, client); waiting || err != nil {
-		return err // data-path says what is left to do
+		return err // the data-path phase tells the user what to do
 	}
 	for _, name := range []string{clusterdns.DaemonSet, netpolicy.Name} {
 		if err := client.DaemonsReady(ctx, name, namesOf(s.Cluster.Nodes())); err != nil {
@@ -61,7 +61,7 @@ func (s *Site) awaitsOwnNetwork(ctx context.Context, client *kube.Client) (bool,
 	return len(waiting) > 0, err
 }
 
-// surveyDNS asks from every node.
+// surveyDNS tests DNS from every node.
 func (s *Site) surveyDNS(ctx context.Context, servers *clusterdns.Servers) *clusterdns.Report {
 	var hosts []clusterdns.Host
 	for _, ih := range s.Cluster.Nodes() {
@@ -86,7 +86,7 @@ func (t tunnelFrom) DialContext(ctx context.Context, network, address string) (n
 	return h.DialContext(ctx, network, address)
 }
 
-// dnsUpgradable refuses early what would make kubeadm fail on CoreDNS, or lose an edit.
+// dnsUpgradable fails early if kubeadm could not upgrade CoreDNS or would discard a user's edit.
 func (u *upgrade) dnsUpgradable() phase.Check {
 	return phase.Check{Name: "CoreDNS to be upgradable", Run: func(ctx context.Context) error {
 		if done, err := u.addon(kube.CoreDNS).Done(ctx); done || err != nil {

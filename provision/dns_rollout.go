@@ -71,7 +71,8 @@ func (d dnsStep) do(ctx context.Context) error {
 	defer cancel()
 	err = d.site.awaitPods(limited, "CoreDNS on every node", d.handOver)
 	if err != nil && ctx.Err() == nil {
-		// A later phase may fix the node, as an upgrade does that sets resolvConf. verify-pods judges.
+		// A later phase may fix the node, such as an upgrade that sets resolvConf. verify-pods has
+		// the final say.
 		phase.Tell(ctx, "going on with the DNS pods that run: "+err.Error())
 		return nil
 	}

@@ -16,24 +16,21 @@ import (
 )
 
 const (
-	// drainExpiry is after how long a balancer takes a drain back by itself:
-	// longer than a restart and its gate may last. Early would do no harm: the
-	// balancer's own check is asked as ever.
+	// drainExpiry is when a balancer cancels a drain by itself. It outlasts a restart and its
+	// gate. Early expiry is harmless, because health checks still apply.
 	drainExpiry = restartGate + 5*time.Minute
-	// leaveBudget is for the others to be up on all balancers: two checks of a
-	// server that has just come back, and some patience.
+	// leaveBudget limits the wait for the other masters to be up on all balancers. It covers
+	// two health checks of a server that just came back, plus a margin.
 	leaveBudget = 30 * time.Second
 	moveBudget  = 10 * time.Second
-	// steadyFor is how often in a row an API server that has just started has to
-	// say that it is ready.
+	// steadyFor is how many consecutive readiness checks a restarted API server must pass.
 	steadyFor = 2
 )
 
-// leave prepares a master for the restart of its API server or its etcd, so
-// that nobody notices: etcd's leadership is handed on, and no balancer sends it
-// anybody new. It is refused unless every other master is served by every
-// balancer. Who is connected stays until the API server says goodbye; readmit
-// is the way back.
+// leave prepares a master for a restart of its API server or etcd that clients do not
+// notice. It moves etcd leadership away and drains the master on every balancer. It fails
+// unless all other masters are up on all balancers. Existing connections stay until the
+// API server's graceful shutdown. The "readmit" phase ends the drain.
 func (s *Site) leave(ctx context.Context, ih inventory.Host) error {
 	if err := s.handOn(ctx, ih); err != nil {
 		return err
@@ -41,8 +38,8 @@ func (s *Site) leave(ctx context.Context, ih inventory.Host) error {
 	return s.leaveBalancers(ctx, ih)
 }
 
-// leaveBalancers is leave without etcd's part in it. Masters that are lost need not be
-// served.
+// leaveBalancers drains a master on every balancer, once all other masters are up there.
+// Masters named in lost need not be up.
 func (s *Site) leaveBalancers(ctx context.Context, ih inventory.Host, lost ...string) error {
 	waiting, cancel := context.WithTimeout(ctx, leaveBudget)
 	defer cancel()
@@ -55,7 +52,7 @@ func (s *Site) leaveBalancers(ctx context.Context, ih inventory.Host, lost ...st
 		if err == nil {
 			err = haproxy.MayDrain(views, ih.Name)
 		}
-		if err == nil || last == nil || ctx.Err() == nil { // a question that the deadline cut off says nothing
+		if err == nil || last == nil || ctx.Err() == nil { // keep the real cause if the deadline cut this attempt short
 			last = err
 		}
 		return last
@@ -68,15 +65,14 @@ func (s *Site) leaveBalancers(ctx context.Context, ih inventory.Host, lost ...st
 	})
 }
 
-// enable has all balancers send clients to a master again, as soon as their
-// own checks agree.
+// enable ends a master's drain on all balancers. Traffic returns once health checks pass.
 func (s *Site) enable(ctx context.Context, ih inventory.Host) error {
 	return s.onAll(ctx, s.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
 		return apiServers.Enable(ctx, h, ih.Name)
 	})
 }
 
-// askBalancers is the backend as the HAProxy of each balancer sees it.
+// askBalancers returns HAProxy's view of the API server backend, by balancer name.
 func (s *Site) askBalancers(ctx context.Context) (map[string]haproxy.View, error) {
 	var mu sync.Mutex
 	views := map[string]haproxy.View{}
@@ -92,8 +88,7 @@ func (s *Site) askBalancers(ctx context.Context) (map[string]haproxy.View, error
 	return views, err
 }
 
-// keptOut are the masters, of those given, that any balancer sends nobody to
-// by order.
+// keptOut returns the masters that are administratively out of rotation on any balancer.
 func (s *Site) keptOut(ctx context.Context, masters []inventory.Host) ([]inventory.Host, error) {
 	views, err := s.askBalancers(ctx)
 	if err != nil {
@@ -109,13 +104,12 @@ func (s *Site) keptOut(ctx context.Context, masters []inventory.Host) ([]invento
 	}), nil
 }
 
-// readmit puts a master behind the balancers again, when its API server says
-// over the master's own connection that it is ready, and goes on saying so.
+// readmit returns a master to the balancers once its API server, queried directly, stays ready.
 func (a *apply) readmit(ih inventory.Host) phase.Phase {
 	p := a.readmitting([]inventory.Host{ih})
 	p.Host = ih.Name
 	p.Gate, p.GateTimeout = []phase.Check{a.served(ih)}, restartGate
-	p.After = []string{"init", "balancer", "join", "readmit", "harden-etcd", "upgrade", "renew", "defragment"} // a balancer that is to come keeps nobody out
+	p.After = []string{"init", "balancer", "join", "readmit", "harden-etcd", "upgrade", "renew", "defragment"} // a balancer that is not installed yet has no drains
 	p.Foresee = func(_ context.Context, pending []string) (phase.State, []phase.Change, error) {
 		leaves := slices.ContainsFunc(pending, func(id string) bool {
 			return id == ih.Name+": harden-etcd" || id == ih.Name+": upgrade" || id == ih.Name+": renew" || id == ih.Name+": defragment"
@@ -128,7 +122,7 @@ func (a *apply) readmit(ih inventory.Host) phase.Phase {
 	return p
 }
 
-// readmitAll is readmit for whatever a run that broke off has left out.
+// readmitAll returns to the balancers every master that an interrupted run left drained.
 func (a *apply) readmitAll() phase.Phase {
 	p := a.readmitting(a.Cluster.ControlPlanes())
 	p.After = []string{"balancer", "join"}
@@ -171,7 +165,7 @@ func (a *apply) readmitting(masters []inventory.Host) phase.Phase {
 	}
 }
 
-// balancerNames are the balancers in a sentence.
+// balancerNames returns the balancers' names, separated by commas.
 func (a *apply) balancerNames() string {
 	var names []string
 	for _, ih := range a.Cluster.Balancers() {
@@ -184,8 +178,8 @@ func (a *apply) readmission(ih inventory.Host) phase.Change {
 	return phase.Change{Kind: changeRun, Name: "HAProxy of " + a.balancerNames(), Text: "sends clients to " + ih.Name + " again, when its API server is ready"}
 }
 
-// awaitSteady waits for a master's own API server to be ready several times in
-// a row: one that has just started may still go again.
+// awaitSteady waits for a master's API server to be ready several times in a row, because
+// readiness can flap after a start.
 func (s *Site) awaitSteady(ctx context.Context, ih inventory.Host) error {
 	ctx, cancel := context.WithTimeout(ctx, restartGate)
 	defer cancel()
@@ -202,7 +196,7 @@ func (s *Site) awaitSteady(ctx context.Context, ih inventory.Host) error {
 	}})
 }
 
-// served wants every balancer to send clients to the master.
+// served checks that the master is up on every balancer.
 func (s *Site) served(ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the balancers to serve " + ih.Name, Run: func(ctx context.Context) error {
 		views, err := s.askBalancers(ctx)

@@ -13,24 +13,23 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// DrillOptions say what a drill plays.
+// DrillOptions configure a drill.
 type DrillOptions struct {
 	Scenarios  []drill.Scenario
 	Thresholds drill.Thresholds
-	// PowerOff and PowerOn take the power of a host away and give it back, by
-	// the operator's own means; both or none. Without them a master that is off
-	// is one without services and without a network.
+	// PowerOff and PowerOn are the operator's power controls; set both or neither. Without
+	// them, a power loss is simulated by stopping services and cutting the network.
 	PowerOff, PowerOn func(ctx context.Context, host string) error
-	Rate              int // writes a second of each client; 0: as many as probe.Config says
+	Rate              int // writes per second per client; 0 uses probe.Config's default
 }
 
-// drillGate is how long a cluster may take to be whole after a failure: a
-// kubelet that lost all its containers waits between its tries.
+// drillGate limits the recovery after a failure. It is long because a kubelet that lost
+// all its containers backs off between restarts.
 const drillGate = 6 * time.Minute
 
-// Drill makes one failure after the other on the running cluster, measures what
-// clients see of it, repairs it, and proves the cluster whole before the next.
-// What was measured is returned with an error, too. It needs every host.
+// Drill injects failures into a running cluster, one at a time. For each it measures the
+// effect on clients, repairs it, and waits for a healthy cluster. It returns the
+// measurements even on error. Every host must be reachable.
 func Drill(ctx context.Context, s *Site, o DrillOptions, run *phase.Runner) (drill.Report, error) {
 	d := &drilling{Site: s, options: o, report: drill.Report{
 		Schema: drill.Schema, Cluster: s.Cluster.Metadata.Name, Began: time.Now().UTC(), Thresholds: o.Thresholds,
@@ -52,9 +51,9 @@ type drilling struct {
 	*Site
 	options DrillOptions
 	report  drill.Report
-	names   map[etcd.MemberID]string // hosts, by their members
-	image   string                   // what pods run that are watched; "" for none
-	// namespace holds all that the drill makes in the cluster; "" before it makes any.
+	names   map[etcd.MemberID]string // host names by member ID
+	image   string                   // image of the test pods; "" if there is none
+	// namespace holds the drill's objects; "" until it is created.
 	namespace string
 }
 
@@ -70,12 +69,12 @@ func (d *drilling) run(ctx context.Context, run *phase.Runner) (err error) {
 	})
 }
 
-// ready wants the cluster whole before anything is done to it.
+// ready requires a healthy cluster before the first failure.
 func (d *drilling) ready() phase.Phase {
 	return phase.Phase{Name: "ready", Gate: []phase.Check{d.quorum("drill"), d.whole()}}
 }
 
-// whole wants a status without problems.
+// whole checks that the cluster status has no problems.
 func (d *drilling) whole() phase.Check {
 	return phase.Check{Name: "a cluster without problems", Run: func(ctx context.Context) error {
 		st := TakeStatus(ctx, d.Site)
@@ -90,8 +89,7 @@ func (d *drilling) whole() phase.Check {
 	}}
 }
 
-// NotWholeError means that something else is wrong with the cluster already, or
-// still: nothing more is made to fail.
+// NotWholeError means that the cluster is too unhealthy for the operation to continue.
 type NotWholeError struct {
 	State    etcd.State
 	Problems []string // a sentence each
@@ -101,8 +99,7 @@ func (e *NotWholeError) Error() string {
 	return fmt.Sprintf("%s: %s", e.State, strings.Join(e.Problems, "; "))
 }
 
-// scenario is one failure from its proof that it can be afforded to the proof
-// that it is over.
+// scenario checks quorum, runs one failure scenario, and waits for full recovery.
 func (d *drilling) scenario(sc drill.Scenario) phase.Phase {
 	return phase.Phase{
 		Name:        "drill-" + sc.Name,
@@ -113,7 +110,7 @@ func (d *drilling) scenario(sc drill.Scenario) phase.Phase {
 	}
 }
 
-// facts are who leads what now.
+// facts gathers the current leaders and the VIP holder.
 func (d *drilling) facts(ctx context.Context) (drill.Facts, error) {
 	f := drill.Facts{Leaders: map[string]string{}}
 	for _, ih := range d.Cluster.ControlPlanes() {
@@ -154,7 +151,7 @@ func (d *drilling) facts(ctx context.Context) (drill.Facts, error) {
 	return f, nil
 }
 
-// place is what an injection has to know of its host.
+// place returns the addresses and SSH port that fault injection on victim needs.
 func (d *drilling) place(ctx context.Context, victim inventory.Host) drill.Place {
 	p := drill.Place{VIP: d.Cluster.Spec.LoadBalancer.VIP, SSHPort: d.sshdOf(ctx, victim).port}
 	for _, ih := range d.Cluster.Spec.Hosts {

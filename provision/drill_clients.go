@@ -19,16 +19,16 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// drillNamespace is what a drill's namespace is for, and how its name begins.
+// drillNamespace is the purpose and name prefix of a drill's namespace.
 const drillNamespace = "ha-install-drill"
 
-// leftBehind is how long what a drill has made may take to go before that is told.
+// leftBehind is how long namespace deletion may take before the user is told.
 const leftBehind = 30 * time.Second
 
-// namespaceBudget is for a namespace controller that has just got a new leader.
+// namespaceBudget allows for a namespace controller that has just changed leader.
 const namespaceBudget = 2 * time.Minute
 
-// ground makes the drill's namespace, empty.
+// ground creates the drill's namespace.
 func (d *drilling) ground() phase.Phase {
 	return phase.Phase{Name: "namespace", Do: func(ctx context.Context) error {
 		d.image = d.probeImage(ctx)
@@ -43,15 +43,14 @@ func (d *drilling) ground() phase.Phase {
 	}}
 }
 
-// tidy takes away what a drill has made in the cluster, on a context that
-// outlives an interrupt.
+// tidy deletes the drill's namespace, even after an interrupt.
 func (d *drilling) tidy(ctx context.Context, run *phase.Runner) error {
 	if d.namespace == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namespaceBudget)
 	defer cancel()
-	own := phase.Runner{Events: run.Events} // that nobody has told to stop
+	own := phase.Runner{Events: run.Events} // run itself may have been stopped
 	return own.Run(ctx, []phase.Stage{phase.One(phase.Phase{Name: "tidy", Do: func(ctx context.Context) error {
 		client, err := d.anyAPI(ctx)
 		if err != nil {
@@ -61,9 +60,9 @@ func (d *drilling) tidy(ctx context.Context, run *phase.Runner) error {
 	}})})
 }
 
-// endpointConfig is the endpoint with the administrator's credentials, and the
-// way there: from the operator's machine where it reaches the endpoint, else
-// through a host that is not the victim. via names the way.
+// endpointConfig returns an admin client configuration for the endpoint. It dials from
+// this machine if possible, otherwise through a host other than the victim. via names that
+// machine.
 func (d *drilling) endpointConfig(ctx context.Context, victim string) (config *rest.Config, via string, err error) {
 	kubeconfig, err := Kubeconfig(ctx, d.Site)
 	if err != nil {
@@ -88,13 +87,13 @@ func (d *drilling) endpointConfig(ctx context.Context, victim string) (config *r
 	return nil, "", fmt.Errorf("the endpoint %s cannot be reached: %w", d.endpoint(), phase.Join(seen...))
 }
 
-// way is a place from which the endpoint may be reached.
+// way is a machine from which to dial the endpoint.
 type way struct {
 	name   string
 	dialer kube.Dialer
 }
 
-// ways are the operator's machine, then workers, masters and balancers.
+// ways lists the routes to try, in order: this machine, workers, masters, balancers.
 func (d *drilling) ways(victim string) []way {
 	var all []way
 	if d.Operator != nil {
@@ -137,7 +136,7 @@ const (
 	steadyBudget = time.Minute
 )
 
-// await waits until every client has written so many times more.
+// await waits until every client has completed another steadyWrites writes.
 func (c clients) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, steadyBudget)
 	defer cancel()
@@ -150,14 +149,14 @@ func (c clients) await(ctx context.Context) error {
 	return phase.Join(errs...)
 }
 
-// abandon ends clients whose reports nobody wants.
+// abandon stops the clients and discards their reports.
 func (c clients) abandon() {
 	for _, p := range c {
 		p.Abandon()
 	}
 }
 
-// reports ends the clients and returns what each has seen.
+// reports stops the clients and returns their reports.
 func (c clients) reports(ctx context.Context) ([]probe.Report, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namespaceBudget)
 	defer cancel()
@@ -170,7 +169,7 @@ func (c clients) reports(ctx context.Context) ([]probe.Report, error) {
 	return reports, phase.Join(errs...)
 }
 
-// seenBy is a client's report in the form of the drill's.
+// seenBy converts a probe report for the drill report.
 func seenBy(r probe.Report, failed time.Time) drill.Client {
 	c := drill.Client{
 		Kind: string(r.Kind), Writes: r.Attempts, FailedWrites: len(r.Failures),
@@ -187,7 +186,7 @@ func seenBy(r probe.Report, failed time.Time) drill.Client {
 	return c
 }
 
-// buckets sums requests up for a chart, in the order of time.
+// buckets aggregates requests into chronological buckets for a chart.
 func buckets(samples []probe.Sample, failed time.Time) []drill.Bucket {
 	byTime := map[time.Duration]*drill.Bucket{}
 	for _, s := range samples {
@@ -215,8 +214,8 @@ func buckets(samples []probe.Sample, failed time.Time) []drill.Bucket {
 	return all
 }
 
-// moved is when the last of the requests had failed that were sent between the
-// failure and the repair; 0 when none did.
+// moved returns the failover time: from the failure to the end of the last failed request
+// sent before the repair. It is 0 if no request failed.
 func moved(reports []probe.Report, failed, repaired time.Time) units.Seconds {
 	var last time.Duration
 	for _, r := range reports {

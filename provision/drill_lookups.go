@@ -18,15 +18,15 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// lookups looks a name up all the time on every node but the victim. Each
-// element stops one node's lookups and returns their counts.
+// lookups runs continuous DNS lookups on every node but the victim. Each element stops one
+// node's lookups and returns their counts.
 type lookups []func(context.Context) (drill.Lookups, error)
 
 // errNoCounts means that there is no probe image, or that it does not look names up.
 var errNoCounts = errors.New("the pod counts no lookups")
 
-// startLookups uses a pod on each node, or the host where no such pod can be
-// had. Lookups from hosts end with ctx at the latest.
+// startLookups runs lookups from a pod on each node, or from the host if there is no
+// suitable image. Host lookups also stop when ctx ends.
 func (d *drilling) startLookups(ctx context.Context, victim inventory.Host) (lookups, error) {
 	client, err := d.anyAPI(ctx)
 	if err != nil {

@@ -17,19 +17,18 @@ import (
 )
 
 const (
-	// leastDown is how long a failure lasts: long enough for whoever is slow to
-	// notice it, and to notice it again.
+	// leastDown is the minimum duration of a failure, so that slow health checks see it twice.
 	leastDown = 15 * time.Second
-	// mostDown is how long somebody who takes over is waited for.
+	// mostDown limits the wait for a failover.
 	mostDown = 60 * time.Second
-	// repairBudget bounds a repair, which an interrupt does not reach.
+	// repairBudget limits a repair, which ignores interrupts.
 	repairBudget = 90 * time.Second
-	// powerBudget is for a host that boots.
+	// powerBudget allows for a host to boot.
 	powerBudget = 10 * time.Minute
 )
 
-// play makes one failure, watches, and repairs it. Whatever happens, it does
-// not return before the repair was made or found impossible.
+// play injects one failure, observes it, and repairs it. It never returns before the
+// repair has succeeded or failed.
 func (d *drilling) play(ctx context.Context, sc drill.Scenario) error {
 	r := drill.Result{Scenario: sc.Name, Fails: sc.Fails, Mitigates: sc.Mitigates}
 	facts, err := d.facts(ctx)
@@ -76,7 +75,7 @@ func (d *drilling) play(ctx context.Context, sc drill.Scenario) error {
 	return d.measure(ctx, strike{sc, victim, target, c, load, names}, r)
 }
 
-// strike is one failure, and who watches it.
+// strike is one injected failure and its observers.
 type strike struct {
 	scenario drill.Scenario
 	victim   inventory.Host
@@ -86,7 +85,7 @@ type strike struct {
 	lookups  lookups
 }
 
-// measure is play from the failure on.
+// measure injects the failure, repairs it, and records what the observers saw.
 func (d *drilling) measure(ctx context.Context, s strike, r drill.Result) error {
 	r.Failed = time.Now().UTC()
 	failed := time.Now()
@@ -122,7 +121,7 @@ func (d *drilling) measure(ctx context.Context, s strike, r drill.Result) error 
 	return errors.Join(err, reading)
 }
 
-// add judges a result and shows it.
+// add compares a result with the thresholds and reports it.
 func (d *drilling) add(ctx context.Context, r drill.Result) {
 	r = d.options.Thresholds.Judge(r)
 	d.report.Scenarios = append(d.report.Scenarios, r)
@@ -133,15 +132,14 @@ func (d *drilling) add(ctx context.Context, r drill.Result) {
 	phase.TellData(ctx, text, phase.Data{"drill": r})
 }
 
-// lostInjectionError is an injection that had ended before we ended it.
+// lostInjectionError means that an injected failure ended before the drill repaired it.
 type lostInjectionError struct{ host string }
 
 func (e *lostInjectionError) Error() string {
 	return e.host + ": the failure had ended before it was repaired: the connection to the host was lost, or somebody else repaired it; nothing was measured"
 }
 
-// strike makes the failure on its host. What it returns repairs it, and outlives
-// an interrupt.
+// strike injects the failure on victim. The returned repair runs even after an interrupt.
 func (d *drilling) strike(ctx context.Context, sc drill.Scenario, victim inventory.Host) (repair func(context.Context) error, err error) {
 	if sc.HostIsOff() && d.options.PowerOff != nil {
 		return d.powerOff(ctx, victim)
@@ -151,7 +149,7 @@ func (d *drilling) strike(ctx context.Context, sc drill.Scenario, victim invento
 		return nil, err
 	}
 	if _, err := h.Run(ctx, host.Command{Argv: drill.StartCommand(host.LockDir, sc.Arguments(d.place(ctx, victim))...)}); err != nil {
-		// It may have begun, and its answer was lost.
+		// The injection may have started even though the reply was lost.
 		return nil, errors.Join(fmt.Errorf("%s did not fail: %w", sc.Name, err), ignoreLost(d.end(ctx, h)))
 	}
 	return func(ctx context.Context) error { return d.end(ctx, h) }, nil
@@ -179,7 +177,7 @@ func ignoreLost(err error) error {
 	return err
 }
 
-// powerOff takes the host's power by the operator's own command.
+// powerOff runs the operator's power-off command and returns a function that powers on again.
 func (d *drilling) powerOff(ctx context.Context, victim inventory.Host) (func(context.Context) error, error) {
 	on := func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), powerBudget)
@@ -192,9 +190,8 @@ func (d *drilling) powerOff(ctx context.Context, victim inventory.Host) (func(co
 	return on, nil
 }
 
-// watch waits until others lead what the victim has led and pods run again, or
-// for mostDown. An
-// error is ctx's alone.
+// watch waits, up to mostDown, until the victim's leader roles have failed over and pods
+// run again. It fails only if ctx ends.
 func (d *drilling) watch(ctx context.Context, s strike, failed time.Time) ([]drill.Takeover, error) {
 	watching, enough := context.WithTimeout(ctx, mostDown)
 	defer enough()
@@ -224,13 +221,12 @@ func (d *drilling) watch(ctx context.Context, s strike, failed time.Time) ([]dri
 const (
 	etcdPoll  = 50 * time.Millisecond
 	leasePoll = 250 * time.Millisecond
-	// askBudget bounds one question; a host that is silent must not hide the
-	// others' answers.
+	// askBudget limits one query, so that an unresponsive host does not block the others.
 	askBudget = time.Second
 )
 
-// successor asks the masters that are left until one of them names another
-// leader than the victim; "" when ctx ends before.
+// successor polls the remaining masters until one reports a leader other than the victim.
+// It returns "" if ctx ends first.
 func (d *drilling) successor(ctx context.Context, what string, victim inventory.Host) string {
 	named := make(chan string, len(d.Cluster.ControlPlanes()))
 	asking, enough := context.WithCancel(ctx)
@@ -266,7 +262,7 @@ func (d *drilling) successor(ctx context.Context, what string, victim inventory.
 	}
 }
 
-// leaderBy is who leads, as one master has it; "" when it does not say.
+// leaderBy returns the leader according to one master, or "" if it does not answer.
 func (d *drilling) leaderBy(ctx context.Context, what string, by inventory.Host) string {
 	ctx, cancel := context.WithTimeout(ctx, askBudget)
 	defer cancel()

@@ -18,11 +18,11 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// What runs in the drill's namespace, by name.
+// Names of the workloads in the drill's namespace.
 const (
-	servesPod   = "serves"   // is asked all the time
+	servesPod   = "serves"   // receives requests throughout
 	replacedPod = "replaced" // its pod is deleted
-	newPod      = "new"      // is made after the failure
+	newPod      = "new"      // created after the failure
 )
 
 const (
@@ -33,12 +33,12 @@ const (
 	podPoll     = 250 * time.Millisecond
 )
 
-// workload is what pods go through in one scenario.
+// workload measures the effect of one scenario on pods.
 type workload struct {
 	d      *drilling
 	victim inventory.Host
 	image  string
-	old    kube.ReadyPod // of the Deployment whose pod is deleted
+	old    kube.ReadyPod // the Deployment pod to delete
 
 	asking context.CancelFunc
 	asked  sync.WaitGroup
@@ -50,8 +50,8 @@ func (w *workload) of(name string) kube.Workload {
 	return kube.Workload{Namespace: w.d.namespace, Name: name, Image: w.image, Not: w.victim.Name}
 }
 
-// startWorkload brings up what is watched, on other hosts than the victim, and
-// begins to ask it. nil when there is no image to run.
+// startWorkload starts the test pods on nodes other than the victim and begins sending
+// requests. It returns nil if there is no probe image.
 func (d *drilling) startWorkload(ctx context.Context, victim inventory.Host) (*workload, error) {
 	if d.image == "" {
 		return nil, nil
@@ -85,8 +85,8 @@ func (d *drilling) startWorkload(ctx context.Context, victim inventory.Host) (*w
 	return w, nil
 }
 
-// asker is a node that is neither the victim nor, where there is a choice, the
-// pod's own: the pod network is asked, too.
+// asker picks a node other than the victim to send requests from. It avoids the pod's own
+// node if it can, so that requests cross the pod network.
 func (d *drilling) asker(victim inventory.Host, pod kube.ReadyPod) (kube.Dialer, error) {
 	var own kube.Dialer
 	for _, ih := range d.Cluster.Nodes() {
@@ -132,15 +132,15 @@ func (w *workload) ask(ctx context.Context, from kube.Dialer, url string) {
 	}
 }
 
-// connectPod gives the pod network askTimeout for a connection, which the kernel
-// accepts without the pod's process. A slow tunnel must not count against that.
-// So the clock stops halfway, for a round trip to the asking host's own kubelet.
+// connectPod gives the pod network askTimeout to connect; the kernel accepts without the
+// pod's process. A slow SSH tunnel must not count, so the clock pauses halfway for a round
+// trip to the sending host's kubelet.
 func connectPod(ctx context.Context, from kube.Dialer, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
 		if pause(ctx, askTimeout/2) {
-			_ = kube.KubeletHealthz(ctx, from) // any answer shows that the tunnel moves
+			_ = kube.KubeletHealthz(ctx, from) // any reply shows that the tunnel works
 			pause(ctx, askTimeout/2)
 			cancel(fmt.Errorf("no connection within %s", askTimeout))
 		}
@@ -178,8 +178,8 @@ func askOnce(ctx context.Context, transport http.RoundTripper, url string) (err 
 	return nil
 }
 
-// suffer makes a new pod and deletes one of a Deployment, as soon as an API
-// server takes it, and notes when there is another one. It ends with ctx.
+// suffer creates a pod and deletes a Deployment's pod, as soon as an API server accepts
+// the requests. It records when each new pod is ready, or gives up when ctx ends.
 func (w *workload) suffer(ctx context.Context, failed time.Time) {
 	var both sync.WaitGroup
 	both.Go(func() {
@@ -213,8 +213,8 @@ func (w *workload) note(at **units.Seconds, failed time.Time) {
 	*at = &took
 }
 
-// until tries something on the API servers that are left until one does it; false
-// when ctx ended before.
+// until calls try on the remaining API servers until it succeeds. It returns false if ctx
+// ends first.
 func (w *workload) until(ctx context.Context, try func(context.Context, *kube.Client) error) bool {
 	for {
 		for _, ih := range w.d.Cluster.ControlPlanes() {
@@ -240,7 +240,7 @@ func (w *workload) until(ctx context.Context, try func(context.Context, *kube.Cl
 	}
 }
 
-// end stops asking, takes everything away, and returns what was seen.
+// end stops the requests, deletes the workloads, and returns the measurements.
 func (w *workload) end(ctx context.Context) (*drill.Workload, error) {
 	w.asking()
 	w.asked.Wait()
@@ -256,8 +256,8 @@ func (w *workload) end(ctx context.Context) (*drill.Workload, error) {
 	return &seen, err
 }
 
-// probeImage is the image of the bundle that answers HTTP, which the nodes
-// have; "" with a word to the operator where there is none.
+// probeImage returns the bundle's HTTP probe image, which every node has. If there is
+// none, it tells the user and returns "".
 func (d *drilling) probeImage(ctx context.Context) string {
 	b, err := OpenBundle(d.Site)
 	why := "the software is not from a bundle"

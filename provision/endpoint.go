@@ -107,8 +107,8 @@ func (s *Site) servingCertificates(ctx context.Context) (map[string]string, erro
 	return names, nil
 }
 
-// backendsSeen asks the endpoint from a host, new connection by new
-// connection, until every master has answered or the tries are used up.
+// backendsSeen opens up to tries connections from h to the endpoint, and returns the
+// masters that answered. It stops once all have.
 func (s *Site) backendsSeen(ctx context.Context, h host.Reader, tries int) ([]string, error) {
 	ca, err := s.clusterCA(ctx)
 	if err != nil {
@@ -144,9 +144,8 @@ func sortedKeys[V any](m map[string]V) []string {
 	return keys
 }
 
-// backends is the check that every master answers at the endpoint, as seen
-// from the given master: a balancer that cannot send a backend its own
-// connection (hairpin) is found here.
+// backends checks that ih reaches every master through the endpoint. This detects a
+// balancer that cannot route a backend's connection back to that backend (hairpin).
 func (s *Site) backends(ctx context.Context, ih inventory.Host) error {
 	h, err := s.host(ih.Name)
 	if err != nil {

@@ -12,16 +12,14 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// despite is what gates want while NOSPACE alarms are raised: every member healthy
-// as always, but for the writes that are refused.
+// despite is the gate condition under NOSPACE alarms: all members healthy, but writes may fail.
 var despite = etcd.Want{AllHealthy: true, NoSpace: true}
 
 const disarmVerb = "etcd alarms disarm"
 
-// DisarmAlarms takes NOSPACE alarms back, and their cause before: old revisions are
-// compacted, which frees room inside the databases; each member is defragmented,
-// which gives it back; only then, and where it was enough, the alarms go, and a write
-// proves it. In any other order the next write would raise them again.
+// DisarmAlarms clears NOSPACE alarms and their cause. It compacts old revisions, then
+// defragments each member to release the space. If that freed enough, it disarms the
+// alarms and verifies a write. In any other order the next write would raise them again.
 func DisarmAlarms() Chore {
 	return Chore{disarmVerb, func(ctx context.Context, c *chore) ([]phase.Stage, error) {
 		v := c.look(ctx)
@@ -36,7 +34,7 @@ func DisarmAlarms() Chore {
 	}}
 }
 
-// unalarmed refuses a chore that cannot do anything while such alarms are raised.
+// unalarmed returns an *etcd.QuorumError if an alarm of one of the given kinds is active.
 func unalarmed(what string, v etcd.Verdict, kinds ...string) error {
 	for _, alarm := range v.Alarms {
 		if !slices.Contains(kinds, alarm.Kind) {
@@ -57,8 +55,8 @@ func unalarmed(what string, v etcd.Verdict, kinds ...string) error {
 	return nil
 }
 
-// full are the NOSPACE alarms that are raised now. That they are not known is an
-// error. Another kind of alarm is not ours to take back: gates refuse to go on.
+// full returns the active NOSPACE alarms, or an error if they cannot be determined. Other
+// kinds are never disarmed; the gates fail on them.
 func (c *chore) full(ctx context.Context) ([]etcd.Alarm, error) {
 	v := c.look(ctx)
 	if len(v.Alarms) == 0 && !v.State.HasQuorum() {
@@ -72,12 +70,12 @@ func (c *chore) noAlarm(ctx context.Context) (bool, error) {
 	return len(alarms) == 0, err
 }
 
-// despiteAlarms is the gate of quorum while writes are refused.
+// despiteAlarms is the quorum gate for use while etcd rejects writes.
 func (c *chore) despiteAlarms(title string) phase.Check {
 	return c.quorumWith(etcd.Want{What: title, AllHealthy: true, NoSpace: true})
 }
 
-// statuses are what all members say of themselves, in the inventory's order.
+// statuses returns each member's status, in inventory order.
 func (c *chore) statuses(ctx context.Context) ([]etcd.Status, error) {
 	var all []etcd.Status
 	for _, ih := range c.Cluster.ControlPlanes() {
@@ -103,7 +101,7 @@ func (c *chore) compact() phase.Phase {
 	}
 }
 
-// compactAll has all members forget what keys were before.
+// compactAll compacts etcd up to its latest revision.
 func (c *chore) compactAll(ctx context.Context) error {
 	all, err := c.statuses(ctx)
 	if err != nil {
@@ -116,8 +114,8 @@ func (c *chore) compactAll(ctx context.Context) error {
 	return c.members.Compact(ctx, revision)
 }
 
-// makeRoom is a member's turn while writes are refused. Nodes and leaders cannot
-// say that they live meanwhile, so that neither is asked for.
+// makeRoom defragments one member under a NOSPACE alarm. Nodes and leaders cannot renew
+// their leases then, so its gates check neither.
 func (c *chore) makeRoom(ih inventory.Host) phase.Phase {
 	explain := func(ctx context.Context) ([]phase.Change, error) {
 		return c.explainDefragment(ctx, ih, etcd.Options{NoSpace: true})
@@ -128,7 +126,7 @@ func (c *chore) makeRoom(ih inventory.Host) phase.Phase {
 			if none, err := c.noAlarm(ctx); none || err != nil {
 				return none, err
 			}
-			s, err := c.members.Ask(ctx, ih.Name) // an earlier run may have come this far
+			s, err := c.members.Ask(ctx, ih.Name) // an earlier run may have defragmented it
 			return err == nil && hasRoom(s) && !worthwhile(s), err
 		},
 		Needs:       []phase.Check{c.othersCarryWhile(defragmenting(ih), despite, c.apiReady)},
@@ -136,7 +134,7 @@ func (c *chore) makeRoom(ih inventory.Host) phase.Phase {
 		Undo:        func(ctx context.Context) error { return c.comeBack(ctx, ih) },
 		Gate:        []phase.Check{c.despiteAlarms("defragment " + ih.Name), c.apiReady(ih)},
 		GateTimeout: restartGate,
-		After:       []string{"compact"}, // which makes the room that is given back
+		After:       []string{"compact"}, // compaction frees the space that this releases
 		Explain:     explain,
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
 			changes, err := explain(ctx)
@@ -163,7 +161,7 @@ func (c *chore) disarm() phase.Phase {
 	}
 }
 
-// disarmAll takes all NOSPACE alarms back.
+// disarmAll disarms all NOSPACE alarms.
 func (c *chore) disarmAll(ctx context.Context) error {
 	alarms, err := c.full(ctx)
 	for _, alarm := range alarms {
@@ -174,11 +172,11 @@ func (c *chore) disarmAll(ctx context.Context) error {
 	return err
 }
 
-// hasRoom says that a database would not raise its alarm again with the next write.
-// One that does not tell its quota (etcd before 3.6) is left to that write.
+// hasRoom reports whether a database is far enough below its quota for the next write.
+// etcd before 3.6 reports no quota, so it passes and that write decides.
 func hasRoom(s etcd.Status) bool { return s.Fullness() < etcd.QuotaRefuse }
 
-// rooms wants room in every database.
+// rooms checks that every database has free space.
 func (c *chore) rooms() phase.Check {
 	return phase.Check{Name: "room in every database", Run: func(ctx context.Context) error {
 		all, err := c.statuses(ctx)

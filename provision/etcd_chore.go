@@ -11,8 +11,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Chore is a verb of `ha-install etcd` that changes something: phases that are
-// planned, and run under the lock, as those of an apply are.
+// Chore is an `ha-install etcd` subcommand that makes changes. Like apply, it can be
+// planned and runs under the lock.
 type Chore struct {
 	verb   string
 	stages func(context.Context, *chore) ([]phase.Stage, error)
@@ -21,8 +21,8 @@ type Chore struct {
 // chore is one run of a Chore.
 type chore struct{ *apply }
 
-// Run does it, if the plan that was agreed to still holds; nil agrees to any. It
-// needs every host, and goes on where an earlier run broke off.
+// Run runs the task if the approved plan still matches; a nil plan skips that check. It
+// resumes an interrupted run. Every host must be reachable.
 func (c Chore) Run(ctx context.Context, s *Site, agreed *Plan, run *phase.Runner) error {
 	if err := s.RequireAll(); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (c Chore) Run(ctx context.Context, s *Site, agreed *Plan, run *phase.Runner
 	})
 }
 
-// Plan says what Run would do, as MakePlan does of Apply.
+// Plan returns what Run would do.
 func (c Chore) Plan(ctx context.Context, s *Site, tell func(string)) (Plan, error) {
 	return c.plan(ctx, s, phase.Planner{Tell: tell})
 }
@@ -78,13 +78,12 @@ func (c Chore) begin(ctx context.Context, a *chore) ([]phase.Stage, error) {
 	return c.stages(ctx, a)
 }
 
-// look is etcd as it stands now.
+// look returns etcd's current state without writing to it.
 func (c *chore) look(ctx context.Context) etcd.Verdict {
 	return c.members.Look(ctx, etcd.Options{ReadOnly: true})
 }
 
-// leaderLast are the masters, the one that leads etcd at the end, so that
-// leadership moves once.
+// leaderLast returns the masters with the etcd leader last, so that leadership moves once.
 func (c *chore) leaderLast(v etcd.Verdict) []inventory.Host {
 	masters := c.Cluster.ControlPlanes()
 	leads := func(h inventory.Host) int {
@@ -97,8 +96,8 @@ func (c *chore) leaderLast(v etcd.Verdict) []inventory.Host {
 	return masters
 }
 
-// MoveLeader hands etcd's leadership to the master of that name, or, for "", to the
-// healthy follower with the fastest disk.
+// MoveLeader moves etcd leadership to the named master or, if to is "", to the healthy
+// follower with the fastest disk.
 func MoveLeader(to string) Chore {
 	return Chore{"etcd move-leader", func(ctx context.Context, c *chore) ([]phase.Stage, error) {
 		v := c.members.Look(ctx, etcd.Options{ReadOnly: true, Disk: true})
@@ -110,7 +109,7 @@ func MoveLeader(to string) Chore {
 	}}
 }
 
-// successor is the member that is to lead.
+// successor picks the new leader.
 func (c *chore) successor(v etcd.Verdict, to string) (etcd.Member, error) {
 	if to == "" {
 		m, ok := v.Successor()
@@ -133,7 +132,7 @@ func (c *chore) successor(v etcd.Verdict, to string) (etcd.Member, error) {
 func (c *chore) moving(from string, to etcd.Member) phase.Phase {
 	leads := func(ctx context.Context) error {
 		v := c.look(ctx)
-		if m, _ := v.Find(to.ID, ""); v.LeaderID != to.ID || !m.Healthy { // the others may not know yet that it is gone
+		if m, _ := v.Find(to.ID, ""); v.LeaderID != to.ID || !m.Healthy { // the others may still report a dead member as leader
 			return fmt.Errorf("%s leads, %s is wanted", cmp.Or(v.LeaderName, "nobody"), to.Name)
 		}
 		return nil

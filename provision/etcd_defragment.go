@@ -10,19 +10,19 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// A database is worth the pause of a defragmentation when so many bytes, and so
-// much of it, would be freed; one that nears its quota when so many bytes would.
+// Defragmenting is worth the pause if it frees at least worthBytes and worthRatio of the
+// database. Near the quota, worthBytes is enough.
 const (
 	worthRatio = 0.2
 	worthBytes = 8 << 20
 )
 
-// allHealthy is what gates want around a member's turn: the member itself healthy,
-// too. One that is cut off or behind has other worries than free room.
+// allHealthy is the gate condition for defragmenting. It includes the member itself: a
+// partitioned or lagging member must be fixed first.
 var allHealthy = etcd.Want{AllHealthy: true}
 
-// Defragment has the members write their databases anew, one at a time and the
-// leader last: those where it is worth it, or all.
+// Defragment defragments the members one at a time, the leader last. Unless all is set, it
+// skips members with little space to free.
 func Defragment(all bool) Chore {
 	return Chore{"etcd defragment", func(ctx context.Context, c *chore) ([]phase.Stage, error) {
 		v := c.look(ctx)
@@ -37,13 +37,12 @@ func Defragment(all bool) Chore {
 	}}
 }
 
-// votes proves what a chore leaves: all members vote, accept a write and hold the
-// same data.
+// votes is the final gate: all members vote, accept a write and hold the same data.
 func (c *chore) votes() phase.Phase {
 	return phase.Phase{Name: "votes", Gate: []phase.Check{c.allVotes()}, GateTimeout: restartGate}
 }
 
-// defragment is a member's turn where no alarm is raised.
+// defragment defragments one member while no alarm is active.
 func (c *chore) defragment(ih inventory.Host, all bool) phase.Phase {
 	return phase.Phase{
 		Name: "defragment", Host: ih.Name,
@@ -75,9 +74,8 @@ func defragmenting(ih inventory.Host) etcd.Operation {
 	return etcd.Operation{Kind: etcd.OpDefragment, Host: ih.Name, PeerURL: peerURL(ih)}
 }
 
-// rewrite takes a master from behind the balancers, its etcd from the lead, and
-// defragments it when the others hold quorum, as it is wanted. The old size and the
-// new one are told.
+// rewrite moves leadership off a master and drains it, then defragments its member once
+// the quorum gate passes. It reports the size before and after.
 func (c *chore) rewrite(ctx context.Context, ih inventory.Host, want etcd.Want) error {
 	if err := c.leave(ctx, ih); err != nil {
 		return err

@@ -8,19 +8,19 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// MembersSchema is the version of the JSON form of EtcdMembers. It is raised when a
-// field changes its meaning or goes; new fields do not raise it.
+// MembersSchema is the JSON schema version of EtcdMembers. It increases when a field is
+// removed or changes meaning, but not for new fields.
 const MembersSchema = 1
 
-// EtcdMembers are etcd's members as they stand.
+// EtcdMembers reports the current state of etcd's members.
 type EtcdMembers struct {
 	Schema  int           `json:"schema"`
 	Cluster string        `json:"cluster"`
 	At      time.Time     `json:"at"`
-	Took    units.Seconds `json:"tookSeconds"` // connecting included
+	Took    units.Seconds `json:"tookSeconds"` // includes connecting
 	State   etcd.State    `json:"state"`
 	Reasons []string      `json:"reasons,omitempty"` // why it is not PASS
-	Leader  string        `json:"leader,omitempty"`  // its host
+	Leader  string        `json:"leader,omitempty"`  // host name
 	Term    uint64        `json:"term"`
 	Members []EtcdMember  `json:"members"`
 	Alarms  []EtcdAlarm   `json:"alarms"`
@@ -30,8 +30,8 @@ type EtcdMembers struct {
 // EtcdMember is one member, or a host where one is missing (its role is "").
 type EtcdMember struct {
 	ID      etcd.MemberID    `json:"id"`
-	Name    string           `json:"name"`           // of its host; etcd's name where no host fits
-	Host    string           `json:"host,omitempty"` // in the inventory; empty for a ghost
+	Name    string           `json:"name"`           // host name, or etcd's member name if no host matches
+	Host    string           `json:"host,omitempty"` // empty if no inventory host matches
 	PeerURL string           `json:"peerURL"`
 	Role    etcd.Role        `json:"role"`
 	Leader  bool             `json:"leader"`
@@ -39,10 +39,9 @@ type EtcdMember struct {
 	Healthy bool             `json:"healthy"`
 	Version string           `json:"version,omitempty"`
 	DBSize  int64            `json:"dbSize"`  // bytes; 0: it did not answer
-	DBInUse int64            `json:"dbInUse"` // bytes of it that hold data; the rest is what a defragmentation gives back
-	DBQuota int64            `json:"dbQuota"` // bytes; 0: not told
-	// Behind is how many entries of the raft log are known to a member that
-	// answers, and not applied by this one.
+	DBInUse int64            `json:"dbInUse"` // bytes that hold data; defragmenting frees the rest
+	DBQuota int64            `json:"dbQuota"` // bytes; 0: not reported
+	// Behind is the highest raft index of any reachable member minus this one's applied index.
 	Behind uint64   `json:"behind"`
 	Alarms []string `json:"alarms,omitempty"`
 	Why    string   `json:"why,omitempty"`
@@ -56,8 +55,8 @@ type EtcdAlarm struct {
 	Remedy string        `json:"remedy"` // what to do
 }
 
-// LookAtMembers asks all masters, each over its own connection; neither the API nor
-// quorum is needed. It changes nothing.
+// LookAtMembers queries etcd on each master directly. It is read-only and needs neither
+// the API nor quorum.
 func LookAtMembers(ctx context.Context, s *Site) EtcdMembers {
 	began := s.round()
 	looking, enough := context.WithDeadline(ctx, began.Add(lookBudget))
@@ -93,7 +92,7 @@ func membersOf(v etcd.Verdict) EtcdMembers {
 	return all
 }
 
-// remedies are what to do about an alarm.
+// remedies maps each alarm kind to its fix.
 var remedies = map[string]string{
 	etcd.KindNoSpace: "delete what is not needed, then ha-install etcd alarms disarm INVENTORY",
 	etcd.KindCorrupt: "its data differ from the others': stop its etcd, and ha-install replace INVENTORY HOST",

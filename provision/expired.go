@@ -14,24 +14,22 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
-// vital are the certificates of a master without which etcd's members do not hear each
-// other, an API server has no etcd, either answers nobody, or a kubelet does not start.
+// vital lists the certificates that a master needs for etcd peering, for etcd and the API
+// server to serve and connect, and for the kubelet to start.
 var vital = []string{
 	kube.PKIDir + "/etcd/server.crt", kube.PKIDir + "/etcd/peer.crt", kube.PKIDir + "/etcd/healthcheck-client.crt",
 	kube.PKIDir + "/apiserver.crt", kube.PKIDir + "/apiserver-etcd-client.crt", kube.AdminConf, certs.KubeletClient,
 }
 
-// expiredOn are the vital certificates of one master that have expired, the first of
-// them first.
+// expiredOn lists a master's expired essential certificates, earliest first.
 type expiredOn struct {
 	host  string
 	files []Expiry
 }
 
-// inDate refuses, before anything is changed, to start or to make anew what would not
-// come up: the vital certificates of the masters have to be valid. It is to be asked
-// before quorum is looked for, as without them there is none to see. away are the hosts
-// that cannot be reached.
+// inDate fails if an essential certificate has expired on any of the masters, since their
+// components would not start. Call it before any change, and before checking quorum:
+// expired certificates look like lost quorum. away lists the unreachable hosts.
 func (s *Site) inDate(ctx context.Context, masters, away []inventory.Host) error {
 	var mu sync.Mutex
 	var expired []expiredOn
@@ -55,7 +53,7 @@ func (s *Site) inDate(ctx context.Context, masters, away []inventory.Host) error
 	return renewFirst(expired, away)
 }
 
-// renewFirst says what has expired where, and the way out.
+// renewFirst builds the error that lists expired certificates and how to renew them.
 func renewFirst(expired []expiredOn, away []inventory.Host) error {
 	var names, why []string
 	for _, e := range expired {
@@ -76,8 +74,8 @@ func renewFirst(expired []expiredOn, away []inventory.Host) error {
 	}
 }
 
-// takingPart are the masters whose data and files the recovery may go on with: others are
-// taken off the cluster, or join anew.
+// takingPart returns the masters whose data and files the recovery can reuse. The others
+// are removed or rejoin from scratch.
 func (rc *recovery) takingPart() []inventory.Host {
 	return slices.DeleteFunc(rc.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
 		i := slices.IndexFunc(rc.facts.masters, func(m recoverSeen) bool { return m.name == ih.Name })

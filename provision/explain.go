@@ -23,7 +23,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// What a plan calls the kinds of change.
+// The kinds of change in a plan.
 const (
 	changeFile        = "file"
 	changePackage     = "package"
@@ -40,21 +40,20 @@ const (
 	changeClean       = "clean"
 )
 
-// Why a plan withholds a content.
+// Reasons why a plan hides a file's content.
 const (
 	withheldSecret = "secret"
 	withheldDrawn  = "drawn by the run itself"
 )
 
-// forecast is what a plan knows of the states between its steps. A run leaves
-// it empty.
+// forecast is the state that a plan predicts between its steps. A real run leaves it empty.
 type forecast struct {
 	fmu      sync.Mutex
-	willBear map[string]marker // by host: what it will bear
-	etcd     *etcd.Verdict     // with the joins so far
+	willBear map[string]marker // predicted ownership markers, by host
+	etcd     *etcd.Verdict     // after the joins planned so far
 }
 
-// plannedMarker is what an earlier step of the plan will have written.
+// plannedMarker returns the ownership marker that an earlier plan step will write.
 func (a *apply) plannedMarker(host string) (marker, bool) {
 	a.fmu.Lock()
 	defer a.fmu.Unlock()
@@ -105,8 +104,8 @@ func (a *apply) explainFiles(ctx context.Context, h host.Reader, files []host.Fi
 	return explained, nil
 }
 
-// explainFile compares a file with what is there. What is secret, and what was
-// drawn at random, is not shown.
+// explainFile diffs a file against its old content. It hides secret and randomly generated
+// content.
 func (a *apply) explainFile(f host.File, old []byte, there bool) phase.Change {
 	c := phase.Change{Kind: changeFile, Name: f.Path, Mode: fmt.Sprintf("%04o", f.Mode.Perm()), New: !there}
 	switch {
@@ -126,8 +125,8 @@ func (a *apply) explainFile(f host.File, old []byte, there bool) phase.Change {
 	return c
 }
 
-// drawn says whether a file holds anything of a CA set that only this process
-// has: the next plan would show another.
+// drawn reports whether f contains part of a CA set that this process generated. Such
+// content would differ in the next plan.
 func (a *apply) drawn(f host.File) bool {
 	if a.secrets == nil || !a.secrets.drawn {
 		return false
@@ -183,11 +182,11 @@ func explainImages(items []bundle.Item) []phase.Change {
 	return explained
 }
 
-// containerdState is there when containerd has ever run: it may know images
-// that it cannot be asked for while it does not run.
+// containerdState exists once containerd has run. A stopped containerd may then have
+// images that cannot be listed.
 const containerdState = "/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db"
 
-// foreseeImages knows all where containerd runs, or has never run.
+// foreseeImages predicts the images to import. It is exact if containerd runs or has never run.
 func (a *apply) foreseeImages(ctx context.Context, ih inventory.Host) (phase.State, []phase.Change, error) {
 	if a.bundle == nil {
 		return phase.AlreadyDone, nil, nil
@@ -268,7 +267,7 @@ func (a *apply) explainBalancer(ctx context.Context, ih inventory.Host, guests [
 	return explained, nil
 }
 
-// daemon says what becomes of one whose files change, or that does not run.
+// daemon returns the planned start of a stopped unit, or verb for one whose files change.
 func daemon(unit, verb string, changed, up bool) []phase.Change {
 	switch {
 	case !up:
@@ -279,7 +278,7 @@ func daemon(unit, verb string, changed, up bool) []phase.Change {
 	return nil
 }
 
-// owed are the files that an earlier run changed without telling their readers.
+// owed returns plan entries for files that are up to date but have a reload pending.
 func owed(explained []phase.Change, changed []string) []phase.Change {
 	left := map[string]bool{}
 	for _, p := range changed {
@@ -294,7 +293,8 @@ func owed(explained []phase.Change, changed []string) []phase.Change {
 	return more
 }
 
-// certificateNames are those that kubeadm makes on a master, without their keys.
+// certificateNames returns plan entries, without content, for certificates that kubeadm
+// will generate.
 func certificateNames(missing []string) []phase.Change {
 	var made []phase.Change
 	for _, p := range missing {
@@ -303,7 +303,7 @@ func certificateNames(missing []string) []phase.Change {
 	return made
 }
 
-// notThere are those of the paths that a host does not have.
+// notThere returns the paths that do not exist on the host.
 func notThere(ctx context.Context, h host.Reader, paths []string) ([]string, error) {
 	seen, err := h.Stat(ctx, paths...)
 	missing := slices.DeleteFunc(slices.Clone(paths), func(p string) bool { _, ok := seen[p]; return ok })

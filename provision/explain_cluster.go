@@ -15,7 +15,7 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// figures are the arithmetic of quorum before and after a change.
+// figures returns the quorum numbers before and after a change.
 func figures(before, after etcd.Numbers) []phase.Figure {
 	return []phase.Figure{
 		{Name: "voters", Before: before.Voters, After: after.Voters},
@@ -35,8 +35,8 @@ func quorumOf(n etcd.Numbers) int {
 
 func etcdHost(ih inventory.Host) etcd.Host { return etcd.Host{Name: ih.Name, PeerURL: peerURL(ih)} }
 
-// grow projects one more join on top of those planned so far. seen is what
-// etcd shows now; nil where it does not run yet.
+// grow predicts one more join on top of those planned so far. seen is etcd's current
+// state, or nil if it does not run yet.
 func (a *apply) grow(ih inventory.Host, seen *etcd.Verdict) phase.Change {
 	a.fmu.Lock()
 	defer a.fmu.Unlock()
@@ -59,7 +59,7 @@ func (a *apply) plannedEtcd() *etcd.Verdict {
 	return a.forecast.etcd
 }
 
-// toMake are the certificates and kubeconfigs that kubeadm will make on a master.
+// toMake lists the certificates and kubeconfigs that kubeadm will generate on a master.
 func (a *apply) toMake(ctx context.Context, ih inventory.Host, h host.Reader, o kubeadm.Init) ([]string, error) {
 	old, err := a.outdated(ctx, ih, o)
 	if err != nil || len(old) > 0 {
@@ -93,7 +93,7 @@ func (a *apply) explainInit(ctx context.Context) ([]phase.Change, error) {
 	}
 	member := a.grow(ih, nil)
 	member.Text = "the first voter"
-	if a.exists { // it may vote already: what etcd says is not asked before it is whole
+	if a.exists { // it may already vote, but etcd is not queried until init has finished
 		member.Figures = nil
 	}
 	return append(explained, phase.Change{Kind: changeRun, Name: "kubeadm init", Text: text}, member, phase.Change{Kind: changeStart, Name: "kubelet"}), nil
@@ -128,7 +128,7 @@ func (a *apply) explainJoin(ctx context.Context, ih inventory.Host) ([]phase.Cha
 	case joinFresh:
 		op := etcd.Operation{Kind: etcd.OpAddLearner, Host: ih.Name, PeerURL: peerURL(ih), HostEmpty: true}
 		v := found.verdict
-		if planned := a.plannedEtcd(); planned != nil { // a learner that is in the way now has its own join before
+		if planned := a.plannedEtcd(); planned != nil { // an earlier planned join resolves any learner that blocks this one now
 			v = *planned
 		}
 		if d := etcd.Project(v, op); !d.Allowed && d.Definite {
@@ -142,13 +142,13 @@ func (a *apply) explainJoin(ctx context.Context, ih inventory.Host) ([]phase.Cha
 	return append(explained, member, columnStarts(ih)), nil
 }
 
-// columnStarts is what a new master runs.
+// columnStarts is the plan entry for starting a new master's components.
 func columnStarts(ih inventory.Host) phase.Change {
 	return phase.Change{Kind: changeStart, Name: "kubelet", Text: "with etcd, the API server and the other static pods of " + ih.Name}
 }
 
-// foreseeJoin knows what a join does before there is a cluster, on a host
-// that has nothing of etcd.
+// foreseeJoin predicts a join before the cluster exists. The result is unknown if the host
+// already has etcd files.
 func (a *apply) foreseeJoin(ih inventory.Host) (phase.State, []phase.Change, error) {
 	if a.facts[ih.Name].etcd {
 		return phase.NotKnown, nil, nil
@@ -160,7 +160,7 @@ func explainExisting() []phase.Change {
 	return []phase.Change{{Kind: changeObject, Name: "ConfigMap kube-system/" + configMap, Text: "etcd.local.extraArgs: initial-cluster-state=" + stateExists}}
 }
 
-// hardenChange is the restart of one member under the gate.
+// hardenChange returns the plan entries for restarting one member with a hardened manifest.
 func (a *apply) hardenChange(ih inventory.Host, v etcd.Verdict, diff phase.Change) []phase.Change {
 	d := etcd.Project(v, etcd.Operation{Kind: etcd.OpRestart, Host: ih.Name, PeerURL: peerURL(ih)})
 	changes := []phase.Change{diff}
@@ -197,8 +197,8 @@ func (a *apply) explainHarden(ctx context.Context, ih inventory.Host) ([]phase.C
 	return a.hardenChange(ih, *planned, a.explainFile(host.File{Path: etcdManifest, Mode: 0o600, Content: changed}, manifest, true)), nil
 }
 
-// foreseeHarden: kubeadm init gives the first master's etcd another flag, the
-// joins give the right one.
+// foreseeHarden predicts a change only for the first master of a new cluster. Joins
+// already write a hardened manifest; kubeadm init does not.
 func (a *apply) foreseeHarden(ih inventory.Host) (phase.State, []phase.Change, error) {
 	if a.established || ih.Name != a.first.Name {
 		return phase.AlreadyDone, nil, nil
@@ -207,7 +207,7 @@ func (a *apply) foreseeHarden(ih inventory.Host) (phase.State, []phase.Change, e
 	if planned := a.plannedEtcd(); planned != nil {
 		v = *planned
 	}
-	v.State = etcd.Pass // it is proven before
+	v.State = etcd.Pass // the preceding gate ensures this
 	return phase.ToChange, a.hardenChange(ih, v, phase.Change{Kind: changeFile, Name: etcdManifest, Text: stateFlag + stateExists}), nil
 }
 

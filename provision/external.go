@@ -13,8 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// BalancerError is a balancer of the user's own through which no host could
-// join, with all that is wrong with it.
+// BalancerError lists the faults that keep hosts from joining through an external balancer.
 type BalancerError struct {
 	Endpoint string
 	Found    []string
@@ -25,19 +24,19 @@ func (e *BalancerError) Error() string {
 		"\nrun: the same command again, when the balancer is put right"
 }
 
-// external says whether the balancer is the user's own.
+// external reports whether the user provides the balancer.
 func (s *Site) external() bool { return s.Cluster.Spec.LoadBalancer.Mode == inventory.BalancerExternal }
 
-// A balancer notices only with its next health checks that an API server has
-// come up: until then it is looked at again. Each look costs it many connections.
+// A balancer sees a new API server only after its next health checks, so probes are
+// retried. They are spaced out because each opens many connections.
 const (
 	balancerPatience = 40 * time.Second
 	balancerPause    = 5 * time.Second
 )
 
-// balancerFit wants the user's own balancer to lead every host to the API
-// servers that run, and to nobody else; else it is a *BalancerError, at once
-// where somebody serves who must not.
+// balancerFit checks that the external balancer routes every host to the running API
+// servers and to nothing else. It fails with a *BalancerError, without retrying if an
+// unexpected server answers.
 func (s *Site) balancerFit() phase.Check {
 	return phase.Check{Name: "the API servers at " + s.endpoint() + ", from every host", Run: func(ctx context.Context) error {
 		for began := time.Now(); ; {
@@ -53,8 +52,7 @@ func (s *Site) balancerFit() phase.Check {
 	}}
 }
 
-// lookForFaults is one look at the balancer; definite says that another one
-// would see the same.
+// lookForFaults probes the balancer once. definite means that retrying would not help.
 func (s *Site) lookForFaults(ctx context.Context) (bad *BalancerError, definite bool, err error) {
 	serving, err := s.servingMasters(ctx)
 	if err != nil {
@@ -72,14 +70,14 @@ func (s *Site) lookForFaults(ctx context.Context) (bad *BalancerError, definite 
 	return &BalancerError{s.endpoint(), found}, definite, nil
 }
 
-// checkBalancer is balancerFit between kubeadm init and the first join: only
-// then is there an API server for the balancer to lead to.
+// checkBalancer checks the external balancer before the first join. It runs after kubeadm
+// init, because the balancer needs an API server to route to.
 func (a *apply) checkBalancer() phase.Phase {
 	return phase.Phase{Name: "balancer", Gate: []phase.Check{a.balancerFit()}}
 }
 
-// withBalancer adds to a kubeadm init that failed what is wrong with the user's
-// balancer, which kubeadm goes through to its own API server.
+// withBalancer adds the external balancer's faults to a kubeadm init error, since kubeadm
+// reaches its API server through the balancer.
 func (a *apply) withBalancer(ctx context.Context, err error) error {
 	var bad *BalancerError
 	if err != nil && a.external() && errors.As(a.balancerFit().Run(ctx), &bad) {
@@ -88,8 +86,7 @@ func (a *apply) withBalancer(ctx context.Context, err error) error {
 	return err
 }
 
-// servingMasters are the masters whose own API server is ready, asked without
-// the balancer.
+// servingMasters returns the masters whose API server is ready, bypassing the balancer.
 func (s *Site) servingMasters(ctx context.Context) ([]string, error) {
 	masters := s.connected(s.Cluster.ControlPlanes())
 	failed := make([]error, len(masters))
@@ -116,12 +113,12 @@ func (s *Site) servingMasters(ctx context.Context) ([]string, error) {
 	return serving, nil
 }
 
-// unfit says what is wrong with a balancer, a sentence each, from what every
-// host met there; serving are the masters that should have been met.
+// unfit turns the hosts' probe results into one sentence per balancer fault. serving lists
+// the masters that should have answered.
 func unfit(sights []sight, serving []string) []string {
 	var found []string
 	met, failed := map[string]bool{}, 0
-	others, hosts := map[string]int{}, map[string][]string{} // by what was met instead
+	others, hosts := map[string]int{}, map[string][]string{} // by unexpected responder
 	for _, s := range sights {
 		for name := range s.answers {
 			met[name] = true
@@ -152,7 +149,7 @@ func unfit(sights []sight, serving []string) []string {
 	return found
 }
 
-// unanswered says why a host's connections may have come to nothing.
+// unanswered describes a host's failed connections and their likely cause.
 func (s sight) unanswered(met map[string]bool, serving []string) string {
 	count := fmt.Sprintf("%s: %d of %d connections failed (%s)", s.from, s.silences, s.tries(), s.silence)
 	switch own := slices.Contains(serving, s.from); {

@@ -15,10 +15,10 @@ import (
 	"github.com/ha-install/ha-install/provision/pki"
 )
 
-// Files looks at what the inventory names on the operator's own machine: the
-// bundle, CA files, manifests, login keys and known hosts. wrong are those that apply could
-// not use, absent those that are not there but may lie with who will apply;
-// each has its place in the inventory. No host is touched.
+// Files checks the local files that the inventory names: bundle, CA files, manifests, SSH
+// keys and known hosts. wrong lists unusable files. absent lists missing ones, which may
+// exist on the machine that runs apply. Each issue points to its inventory field. Files
+// contacts no host.
 func (s *Site) Files() (absent, wrong []inventory.Issue) {
 	f := &fileCheck{site: s}
 	f.bundle()
@@ -36,7 +36,7 @@ type fileCheck struct {
 	absent, wrong []inventory.Issue
 }
 
-// add takes what is wrong with a file that the field names.
+// add records a problem with the file that field names.
 func (f *fileCheck) add(field string, err error, hint string) {
 	issue := f.site.Cluster.Issue(field, err.Error(), hint)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -70,7 +70,7 @@ func (f *fileCheck) ca() {
 			f.add(field, fmt.Errorf("%s: %w", dir, err), "")
 		case missing.None():
 			f.add(field, fmt.Errorf("%s: %w", dir, err), "want the eight files of "+kube.PKIDir+"; the masters of a finished cluster hold them: there the field may go")
-		default: // what is there will not do
+		default: // a partial CA set is wrong, not absent
 			f.add(field, fmt.Errorf("%s: %s", dir, missing), "")
 		}
 	}
@@ -82,7 +82,7 @@ func (f *fileCheck) manifests() {
 		return
 	}
 	for i, name := range cni.Manifests {
-		if _, err := f.site.manifest(name); err != nil { // it belongs to the inventory: absent is wrong, too
+		if _, err := f.site.manifest(name); err != nil { // manifests ship with the inventory, so a missing one is wrong
 			f.wrong = append(f.wrong, f.site.Cluster.Issue(fmt.Sprintf("spec.network.cni.manifests[%d]", i), err.Error(),
 				"want a file of Kubernetes objects in YAML; a relative path starts at the inventory's directory"))
 		}
@@ -101,7 +101,7 @@ func (f *fileCheck) ssh(at string, ssh inventory.SSH) {
 	}
 }
 
-// keys may lie in an agent, with only the public half on the disk.
+// keys checks identity files. A .pub file is enough, since an agent may hold the private key.
 func (f *fileCheck) keys(field string, files []string) {
 	for i, name := range files {
 		file := f.site.path(name)

@@ -13,12 +13,11 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// ownDirs hold only files of ha-install. Some are credentials, which must not
-// live on in a copy.
+// ownDirs hold only ha-install's files. They get no backup copies, as some are credentials.
 var ownDirs = []string{stateDir, path.Dir(templates.BackupProgram), path.Dir(templates.BackupConfigPath)}
 
-// keepReplaced copies what uploading the files would overwrite, whoever wrote it:
-// a file of ours may have been edited since.
+// keepReplaced backs up the files that an upload would overwrite. That includes ours,
+// which may have been edited.
 func keepReplaced(ctx context.Context, h host.Host, files []host.File) error {
 	var paths []string
 	for _, f := range files {
@@ -58,7 +57,7 @@ func keepCopy(ctx context.Context, h host.Host, name string) error {
 	return err
 }
 
-// ownBalancer reads a host's balancer, and refuses one that serves anybody else.
+// ownBalancer reads a host's balancer configuration, and fails if it serves anything else.
 func ownBalancer(ctx context.Context, h host.Reader) (hostfiles.Balancer, error) {
 	b, err := hostfiles.ReadBalancer(ctx, h)
 	if err != nil {

@@ -20,16 +20,16 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// peerURL is what ties a master to its etcd member.
+// peerURL returns a master's etcd peer URL, which identifies its member.
 func peerURL(ih inventory.Host) string {
 	return "https://" + net.JoinHostPort(ih.IP().String(), "2380")
 }
 
-// newMembers makes the view of etcd through every master's own connection.
+// newMembers returns an etcd client that reaches each member through its host's SSH connection.
 func (s *Site) newMembers() *etcd.Members { return s.membersOf(s.Cluster) }
 
-// membersOf is the view of all masters of a cluster, also of those that the site
-// leaves out: without them they would be members on no host of the inventory.
+// membersOf returns an etcd client for all masters of c, including those outside the
+// session. Their members would otherwise appear to match no inventory host.
 func (s *Site) membersOf(c *inventory.Cluster) *etcd.Members {
 	var targets []etcd.Target
 	for _, ih := range c.ControlPlanes() {
@@ -81,15 +81,15 @@ func etcdClientTLS(ctx context.Context, h fileReader) (*tls.Config, error) {
 	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}, nil
 }
 
-// quorum is the gate: every voter healthy, no learner, a stable term. It shows
-// its table.
+// quorum is the standard gate: every voter healthy, no learner, a stable term. It prints
+// the member table.
 func (s *Site) quorum(title string) phase.Check {
 	return s.quorumWith(etcd.Want{What: title, AllHealthy: true})
 }
 
-// quorumWithin is the gate while masters are still joining: the named hosts
-// must vote, and a learner that a broken run left on a master of the inventory
-// is no obstacle, for its own join takes it up. A ghost is one anyhow.
+// quorumWithin is the gate while masters are joining. The given hosts must be voters. A
+// learner left by an interrupted run is allowed, because its host's join resumes it. A
+// member that matches no inventory host still fails the gate.
 func (s *Site) quorumWithin(title string, voters ...inventory.Host) phase.Check {
 	return s.quorumWith(etcd.Want{What: title, AllHealthy: true, Learners: etcd.AnyLearners}, voters...)
 }
@@ -113,21 +113,20 @@ func (s *Site) quorumWith(want etcd.Want, voters ...inventory.Host) phase.Check 
 	}}
 }
 
-// proof is a verdict with quorum, and how many changes this operation had begun
-// when it was asked for.
+// proof is a cached verdict with quorum, and the operation's change count when it was requested.
 type proof struct {
 	verdict etcd.Verdict
 	changes int64
 }
 
-// proofLasts is how long a proof of quorum will do for phases that change nothing.
+// proofLasts is how long phases that change nothing may reuse a cached verdict.
 const proofLasts = time.Second
 
-// proven looks until everything wanted holds. A phase that has changed nothing
-// takes what another one has proven a moment ago, unless a change was begun since:
-// a finished cluster is not asked the same ten times in a row.
+// proven polls etcd until want holds. A phase that changed nothing reuses a recent
+// verdict, unless a change has started since. This spares a converged cluster many
+// identical checks.
 func (s *Site) proven(ctx context.Context, want etcd.Want, budget time.Duration) (etcd.Verdict, error) {
-	if s.lock == nil || want.Hash || want.NoSpace { // no changes are counted; more is asked, or less
+	if s.lock == nil || want.Hash || want.NoSpace { // no change counter, or not the kind of check that is cached
 		return s.members.Gate(ctx, want, budget)
 	}
 	changes := s.lock.changes.Load()
@@ -148,13 +147,13 @@ func (s *Site) proven(ctx context.Context, want etcd.Want, budget time.Duration)
 	return v, err
 }
 
-// allowed proves quorum anew, projects the operation and shows both; a
-// refusal is an *etcd.QuorumError.
+// allowed checks quorum afresh, predicts the effect of op, and prints both. It returns an
+// *etcd.QuorumError if op is unsafe.
 func (s *Site) allowed(ctx context.Context, op etcd.Operation, budget time.Duration) (etcd.Verdict, error) {
 	return s.allowedWith(ctx, op, etcd.Want{}, budget)
 }
 
-// allowedWith is allowed with more that is wanted.
+// allowedWith checks that op is safe and that the conditions in want hold.
 func (s *Site) allowedWith(ctx context.Context, op etcd.Operation, want etcd.Want, budget time.Duration) (etcd.Verdict, error) {
 	want.Op, want.Watch = &op, sayMissing(ctx)
 	v, err := s.members.Gate(ctx, want, budget)
@@ -201,8 +200,8 @@ func (s *Site) columnRuns(ih inventory.Host) phase.Check {
 	}}
 }
 
-// columnWell is columnRuns, and all four pods answer what makes them Ready. Their kubelet
-// asks them that up to 20 s later.
+// columnWell extends columnRuns by calling the four pods' health endpoints directly. The
+// kubelet's own probes can lag by up to 20 s.
 func (s *Site) columnWell(ih inventory.Host) phase.Check {
 	runs := s.columnRuns(ih)
 	return phase.Check{Name: runs.Name, Run: func(ctx context.Context) error {
@@ -232,8 +231,8 @@ func (s *Site) apiReady(ih inventory.Host) phase.Check {
 	}}
 }
 
-// nodeReady waits for a Node to be Ready. Where the pod network is left to the
-// user, a Node that lacks nothing else is as ready as we can make it.
+// nodeReady waits for a Node to be Ready. If the user installs the pod network, a Node
+// that lacks only the network passes.
 func (s *Site) nodeReady(ih inventory.Host) phase.Check {
 	return phase.Check{Name: "node " + ih.Name + " to be ready", Run: func(ctx context.Context) error {
 		client, err := s.anyAPI(ctx)
@@ -273,8 +272,8 @@ func (s *Site) unitActive(ih inventory.Host, unit string) phase.Check {
 	}}
 }
 
-// endpointFrom asks whether a host reaches the API through the endpoint: a
-// join through a balancer that is not there would hang.
+// endpointFrom checks that a host reaches the API through the endpoint. A join would hang
+// otherwise.
 func (s *Site) endpointFrom(ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the endpoint from " + ih.Name, Run: func(ctx context.Context) error {
 		h, err := s.host(ih.Name)
@@ -293,8 +292,8 @@ func (s *Site) endpointFrom(ih inventory.Host) phase.Check {
 	}}
 }
 
-// idleBalancers names the hosts that should balance and do not, as the reason for an
-// endpoint that does not answer; "" when all do, or none is ours.
+// idleBalancers returns an error suffix that names the managed balancers with an inactive
+// unit, or "" if there are none.
 func (s *Site) idleBalancers(ctx context.Context) string {
 	var idle strings.Builder
 	for _, ih := range s.Cluster.Balancers() {
@@ -308,9 +307,9 @@ func (s *Site) idleBalancers(ctx context.Context) string {
 	return idle.String()
 }
 
-// etcdServes waits until a member that starts answers at all. Its ports are
-// open seconds before, so that the gate's patient questions would each be
-// held up there; these give up quickly and ask again.
+// etcdServes waits until a starting member completes a TLS handshake. etcd opens its ports
+// seconds before it serves, which would stall the quorum gate's requests. This check uses
+// a short timeout and retries.
 func (s *Site) etcdServes(ih inventory.Host) phase.Check {
 	return phase.Check{Name: "etcd on " + ih.Name + " to start", Run: func(ctx context.Context) error {
 		h, err := s.host(ih.Name)
@@ -331,8 +330,8 @@ func (s *Site) etcdServes(ih inventory.Host) phase.Check {
 
 const impatience = 300 * time.Millisecond
 
-// etcdRunsHardened waits until the etcd that runs on a host is one that refuses to
-// start on an empty data directory: a manifest is a wish, the process is the fact.
+// etcdRunsHardened waits until the etcd process, not just its manifest, has the flags that
+// keep it from starting on an empty data directory.
 func (s *Site) etcdRunsHardened(ih inventory.Host) phase.Check {
 	return phase.Check{Name: "etcd on " + ih.Name + " to run with its new manifest", Run: func(ctx context.Context) error {
 		h, err := s.host(ih.Name)

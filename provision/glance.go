@@ -21,11 +21,11 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// glanceScript tells in one round trip what a status wants to know of a host.
-// Its arguments are "disk=DIRECTORY", "etcd=MANIFEST" and "cert=FILE". Of the files, PEM or
-// kubeconfig, only the certificates leave the host, never a key; no name has
-// blanks. One program looks at all of a kind: starting one for each took a busy host
-// longer than all else. The two stamps bracket what the host took itself.
+// glanceScript gathers a host's status data in one round trip. Its arguments are
+// "disk=DIRECTORY", "etcd=MANIFEST" and "cert=FILE" (PEM or kubeconfig), without spaces.
+// Private keys never leave the host. One process handles all arguments of a kind, because
+// process startup dominates on a busy host. The two timestamps bracket the script's run
+// time.
 const glanceScript = `LC_ALL=C
 export LC_ALL
 echo "clock_begin=$(date +%s.%N)"
@@ -62,34 +62,34 @@ $1 == "client-certificate-data:" { print "data=" $2 }' $certs
 echo "clock_end=$(date +%s.%N)"
 `
 
-// glance is what a host itself says of its machine and its certificates.
+// glance is the result of probing a host's clock, disks and certificates.
 type glance struct {
 	bootID       string
 	uptime       time.Duration
-	offset       time.Duration // of its clock from ours; positive is ahead
-	offsetWithin time.Duration // what the round trip leaves open
-	etcdEmpty    bool          // it is to run etcd, and has no data for it
+	offset       time.Duration // host clock minus local clock
+	offsetWithin time.Duration // uncertainty of offset, from the round trip
+	etcdEmpty    bool          // the host has an etcd manifest but no data
 	disks        []Disk
 	certificates []Expiry          // soonest first
 	pem          map[string][]byte // by file
 }
 
-// Disk is a file system of a host, by a directory on it.
+// Disk is the usage of the file system that holds Path.
 type Disk struct {
 	Path       string  `json:"path"`
 	TotalBytes int64   `json:"totalBytes"`
-	FreeBytes  int64   `json:"freeBytes"` // for those who are not root
+	FreeBytes  int64   `json:"freeBytes"` // available to non-root users
 	Used       float64 `json:"usedRatio"`
 }
 
-// Expiry is when a certificate of a host runs out.
+// Expiry records when a certificate on a host expires.
 type Expiry struct {
 	File     string    `json:"file"`
 	Subject  string    `json:"subject"`
 	NotAfter time.Time `json:"notAfter"`
 }
 
-// expiryFiles are the certificates that a cluster dies of when they run out.
+// expiryFiles lists the certificates whose expiry breaks the cluster.
 var expiryFiles = []string{
 	"/etc/kubernetes/pki/ca.crt", "/etc/kubernetes/pki/apiserver.crt", "/etc/kubernetes/pki/apiserver-kubelet-client.crt",
 	"/etc/kubernetes/pki/apiserver-etcd-client.crt", "/etc/kubernetes/pki/front-proxy-ca.crt", "/etc/kubernetes/pki/front-proxy-client.crt",
@@ -99,7 +99,7 @@ var expiryFiles = []string{
 	"/var/lib/kubelet/pki/kubelet-client-current.pem",
 }
 
-// look asks a host for its glance.
+// look probes a host.
 func look(ctx context.Context, h host.Reader, role inventory.Role) (glance, error) {
 	argv := []string{"sh", "-c", glanceScript, "ha-install-glance", "disk=/"}
 	switch role {
@@ -119,8 +119,7 @@ func look(ctx context.Context, h host.Reader, role inventory.Role) (glance, erro
 	return parseGlance(out, sent, time.Now())
 }
 
-// parseGlance reads what the script printed between sent and received, by our
-// clock.
+// parseGlance parses the script's output. sent and received are local times.
 func parseGlance(out []byte, sent, received time.Time) (glance, error) {
 	g := glance{pem: map[string][]byte{}}
 	var begin, end time.Time
@@ -131,7 +130,7 @@ func parseGlance(out []byte, sent, received time.Time) (glance, error) {
 		key, value, found := strings.Cut(text, "=")
 		var err error
 		switch {
-		case !found || !glanceKeys[key]: // of a certificate, whose lines end in "=" now and then
+		case !found || !glanceKeys[key]: // a PEM line, which may end in "="
 			g.pem[file] = append(g.pem[file], line...)
 		case key == "clock_begin":
 			begin, err = parseStamp(value)
@@ -161,15 +160,15 @@ func parseGlance(out []byte, sent, received time.Time) (glance, error) {
 	if begin.IsZero() || end.IsZero() {
 		return g, fmt.Errorf("the host's answer has no time")
 	}
-	// NTP's arithmetic: four stamps, the host's two in the middle.
+	// NTP's offset calculation from four timestamps.
 	g.offset = (begin.Sub(sent) + end.Sub(received)) / 2
 	g.offsetWithin = max((received.Sub(sent)-end.Sub(begin))/2, 0)
-	// Container hosts share the kernel's boot ID and uptime; when their init
-	// began tells their boots apart.
+	// Container hosts share the kernel's boot ID and uptime, so the start time of init
+	// distinguishes their boots.
 	g.bootID += "." + strconv.FormatInt(int64(began/tick), 10)
 	g.uptime -= began
 	delete(g.pem, "")
-	rows, _ := pki.Expiry(g.pem) // a file without any shows in the checks that use it
+	rows, _ := pki.Expiry(g.pem) // other checks report a file without a certificate
 	for _, c := range rows {
 		g.certificates = append(g.certificates, Expiry{c.File, c.Subject, c.NotAfter})
 	}
@@ -178,12 +177,12 @@ func parseGlance(out []byte, sent, received time.Time) (glance, error) {
 
 var glanceKeys = map[string]bool{"init": true, "clock_begin": true, "clock_end": true, "boot": true, "uptime": true, "cert": true, "data": true, "disk": true, "etcd": true}
 
-// tick is the unit of times in /proc, the same on all that Linux runs on.
+// tick is the unit of times in /proc (USER_HZ).
 const tick = 10 * time.Millisecond
 
-// initBegan reads when process 1 began, after the kernel, from its stat file.
+// initBegan parses /proc/1/stat for the start time of init, relative to kernel boot.
 func initBegan(stat string) (time.Duration, error) {
-	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]) // from the state, the third field, on
+	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]) // starts at field 3, the state
 	if len(fields) < 20 {
 		return 0, fmt.Errorf("%d fields", len(fields))
 	}
@@ -192,7 +191,7 @@ func initBegan(stat string) (time.Duration, error) {
 }
 
 func parseStamp(s string) (time.Time, error) {
-	f, err := strconv.ParseFloat(strings.TrimSuffix(s, ".%N"), 64) // a date without %N prints it as it is
+	f, err := strconv.ParseFloat(strings.TrimSuffix(s, ".%N"), 64) // some date programs print %N literally
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -221,7 +220,7 @@ func (g *glance) disk(s string) error {
 	return nil
 }
 
-// certificate is the first one that the host has in a file.
+// certificate returns the first certificate in file.
 func (g glance) certificate(file string) (*x509.Certificate, error) {
 	block, _ := pem.Decode(g.pem[file])
 	if block == nil {

@@ -15,25 +15,23 @@ import (
 )
 
 const (
-	// readyBudget is how long the hosts may take to find what is to be held.
+	// readyBudget limits how long the scripts may take to find their API server process.
 	readyBudget = 2 * time.Second
-	// holdBudget is how long all may take to say that they hold, or go on.
+	// holdBudget limits how long the scripts may take to acknowledge a pause or resume.
 	holdBudget = 150 * time.Millisecond
-	// holdMost is after how long an API server that is held goes on by itself:
-	// before a balancer's second check of it could fail.
+	// holdMost is when a paused API server resumes by itself: before a second balancer health
+	// check could fail.
 	holdMost = 500 * time.Millisecond
-	// holdTries is how often it is tried to have all hold at once.
+	// holdTries is the number of attempts to pause all API servers together.
 	holdTries = 4
-	// inFlight is how long what an API server wrote right before it was held may
-	// take to etcd's leader.
+	// inFlight is the time allowed for writes sent just before the pause to reach the leader.
 	inFlight = 20 * time.Millisecond
 )
 
-// holdScript stops the API server of the address $1 where it stands when it reads
-// "hold ...", and lets it go on when it reads another line, at the end of its
-// input, or after $2 seconds, whatever becomes of us and of it: who sees to that
-// is there before, and hears each line first. It says "ready", and each line when
-// it has done so.
+// holdScript pauses the API server that advertises $1 when it reads "hold ...". It resumes
+// it on any other line, at end of input, or after $2 seconds. A detached watchdog gets
+// each line first and enforces that timeout, even if we or the script die. The script
+// prints "ready", then echoes each line after acting on it.
 const holdScript = `set -u
 ` + kube.ProcessFunction + `api=$(processes kube-apiserver "--advertise-address=$1")
 [ -n "$api" ] || exit 0
@@ -59,7 +57,7 @@ while read -r word; do
 done' bash "$most" "$@" >/dev/null 2>&1
 `
 
-// handOn moves etcd's leadership to another member, if the master's own leads.
+// handOn moves etcd leadership to another member if ih is the leader.
 func (s *Site) handOn(ctx context.Context, ih inventory.Host) error {
 	m, there := s.members.Look(ctx, etcd.Options{ReadOnly: true}).Find(0, peerURL(ih))
 	if !there || !m.Leader {
@@ -68,14 +66,12 @@ func (s *Site) handOn(ctx context.Context, ih inventory.Host) error {
 	return s.moveLeader(ctx, 0)
 }
 
-// moveLeader is etcd's, with all API servers held for the moment in which etcd
-// has no leader. It drops what is proposed to it in that moment ("raft proposal
-// dropped"; what comes through a follower even unsaid, until the request times
-// out after seven seconds), and no API server tries it again: its client would
-// see an error. Held, it answers some tenth of a second later.
+// moveLeader moves etcd leadership and pauses all API servers during the transfer. etcd
+// drops proposals then ("raft proposal dropped"); those sent through a follower silently
+// time out after 7 s. API servers do not retry, so clients would see errors. With the
+// pause they see a delay of about 0.1 s.
 //
-// It is a courtesy: one that cannot be told in time may drop a write, as all
-// would without it.
+// Pausing is best effort: an API server that is not paused in time may fail a write.
 func (s *Site) moveLeader(ctx context.Context, to etcd.MemberID) error {
 	ctx, cancel := context.WithTimeout(ctx, moveBudget)
 	defer cancel()
@@ -84,17 +80,17 @@ func (s *Site) moveLeader(ctx context.Context, to etcd.MemberID) error {
 	return s.members.MoveLeader(ctx, to, func() func() { return all.hold(ctx) })
 }
 
-// holders are the scripts that hold API servers, by host.
+// holders are the running pause scripts, one per master.
 type holders []*holder
 
-// holder is one of them, ready to hold.
+// holder controls one running pause script.
 type holder struct {
-	lines chan string // to its script
+	lines chan string // the script's input
 	said  chan string
 	ended chan struct{}
 }
 
-// holders has all masters ready to hold; who is not ready in time is left out.
+// holders starts the pause script on each reachable master and waits up to readyBudget for them.
 func (s *Site) holders(ctx context.Context) holders {
 	var all holders
 	for _, ih := range s.Cluster.ControlPlanes() {
@@ -124,9 +120,9 @@ func (s *Site) holders(ctx context.Context) holders {
 	return all
 }
 
-// hold has all stop their API server, and waits until they have. One that is late
-// would be caught writing, so that all go on and are asked once more; when one is
-// late each time, the rest hold without it. What it returns has all go on.
+// hold pauses all API servers and returns a function that resumes them. A late one could
+// still be writing, so it then resumes all and retries. The last attempt proceeds without
+// the late one.
 func (all holders) hold(ctx context.Context) (goOn func()) {
 	for try := 1; ; try++ {
 		turn := strconv.Itoa(try)
@@ -135,7 +131,7 @@ func (all holders) hold(ctx context.Context) (goOn func()) {
 			break
 		}
 		goOn()
-		if !pause(ctx, holdMost) { // what they held is answered meanwhile
+		if !pause(ctx, holdMost) { // let them serve the queued requests
 			return func() {}
 		}
 	}
@@ -143,7 +139,7 @@ func (all holders) hold(ctx context.Context) (goOn func()) {
 	return goOn
 }
 
-// tell sends all a line, at once, and waits until they have done as it says.
+// tell sends a line to all scripts and reports whether they acknowledged it in time.
 func (all holders) tell(line string) bool {
 	for _, h := range all {
 		h.lines <- line
@@ -151,8 +147,7 @@ func (all holders) tell(line string) bool {
 	return all.hear(line, holdBudget)
 }
 
-// hear waits until all who are there still have said a line, for so long at most,
-// and says whether they have.
+// hear reports whether every running script prints line within the timeout.
 func (all holders) hear(line string, most time.Duration) bool {
 	over := time.After(most)
 	for _, h := range all {
@@ -170,7 +165,7 @@ func (all holders) hear(line string, most time.Duration) bool {
 	return true
 }
 
-// release ends the scripts; an API server that is held then goes on.
+// release ends the scripts, which resumes any paused API server.
 func (all holders) release() {
 	for _, h := range all {
 		close(h.lines)
@@ -185,7 +180,7 @@ func (all holders) release() {
 	}
 }
 
-// words hands on what is written to it, a line at a time, as long as there is room.
+// words is a writer that sends each line to a channel, dropping it if the channel is full.
 type words struct {
 	mu   sync.Mutex
 	rest []byte

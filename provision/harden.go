@@ -19,8 +19,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// hardenFrom is the number of masters from which one etcd may be restarted
-// without an outage; fewer are for trying out.
+// hardenFrom is the fewest masters that allow an etcd restart without an outage. Smaller
+// clusters are for evaluation only.
 const hardenFrom = 3
 
 const (
@@ -31,9 +31,9 @@ const (
 	configMapKey = "ClusterConfiguration"
 )
 
-// rememberExisting stores initial-cluster-state=existing where kubeadm looks
-// for it, so that no later upgrade writes a manifest that lets etcd start an
-// empty cluster over a lost data directory (fact 4 of quorum.md).
+// rememberExisting stores initial-cluster-state=existing in kubeadm's ConfigMap. Otherwise
+// an upgrade would write a manifest that lets etcd bootstrap an empty cluster after losing
+// its data directory.
 func (a *apply) rememberExisting() phase.Phase {
 	return phase.Phase{
 		Name: "etcd-state",
@@ -110,8 +110,8 @@ func submap(m map[string]any, key string) map[string]any {
 	return sub
 }
 
-// hardenInTurn hardens one master after the other; each is back behind the
-// balancers before the next one leaves them.
+// hardenInTurn hardens one master at a time. Each is back in the balancers before the next
+// is drained.
 func (a *apply) hardenInTurn(masters []inventory.Host) phase.Stage {
 	var s phase.Stage
 	for _, ih := range masters {
@@ -120,9 +120,8 @@ func (a *apply) hardenInTurn(masters []inventory.Host) phase.Stage {
 	return s
 }
 
-// harden makes a master's etcd refuse to start on an empty data directory. Masters
-// that join do so from their promotion on; the first one's etcd is restarted once,
-// under the gate.
+// harden makes a master's etcd refuse to start on an empty data directory. Joined masters
+// already do. The first master's etcd needs one restart, behind the quorum gate.
 func (a *apply) harden(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "harden-etcd", Host: ih.Name,
@@ -140,7 +139,7 @@ func (a *apply) harden(ih inventory.Host) phase.Phase {
 		},
 		Needs: []phase.Check{a.quorum("harden " + ih.Name)},
 		Do: func(ctx context.Context) error {
-			// The run that makes the cluster has told nobody of it yet.
+			// A new cluster has no clients yet, so it needs no graceful shutdown.
 			goes := "now"
 			if a.established {
 				goes = "leave"
@@ -174,18 +173,18 @@ func (a *apply) harden(ih inventory.Host) phase.Phase {
 	}
 }
 
-// wake starts the kubelet of a host again after a step that has stopped it and
-// has ended with an error: a script that was killed itself could not.
+// wake starts the kubelet if err comes from a failed step. A step that stopped the kubelet
+// and was then killed cannot restart it.
 func wake(ctx context.Context, h host.Host, err error) error {
 	var ended *kube.StepError
-	if !errors.As(err, &ended) { // it may still go on, and does it then
+	if !errors.As(err, &ended) { // a step that is still running restarts the kubelet itself
 		return err
 	}
 	return errors.Join(err, runAll(ctx, h, []string{"systemctl", "start", "kubelet.service"}))
 }
 
-// hardened is the manifest of an etcd that refuses to start on an empty data
-// directory, and whether that differs from the given one.
+// hardened rewrites a manifest so that etcd refuses to start on an empty data directory,
+// and reports whether it changed.
 func hardened(manifest []byte) ([]byte, bool, error) {
 	var pod corev1.Pod
 	if err := yaml.UnmarshalStrict(manifest, &pod); err != nil {
@@ -204,9 +203,9 @@ func hardened(manifest []byte) ([]byte, bool, error) {
 	return out, true, err
 }
 
-// hardenedCommand is etcd's command line with the two flags that matter where it
-// finds no data: the cluster exists, so that it makes none, and it names no other
-// member. It would ask those who it is, and vote under its old ID with an empty log.
+// hardenedCommand sets the two flags that etcd reads when it has no data. State "existing"
+// keeps it from bootstrapping a cluster. An initial cluster without peers keeps it from
+// fetching its old ID and voting with an empty log.
 func hardenedCommand(command []string) []string {
 	var out []string
 	for _, arg := range command {
@@ -223,9 +222,9 @@ func hardenedCommand(command []string) []string {
 	return out
 }
 
-// itself is what a list of initial members, "cp-1=https://198.51.100.21:2380,...",
-// says of the one whose command line it is in. A list without it stays: with that one
-// no etcd starts on an empty directory either.
+// itself reduces an initial cluster, "cp-1=https://198.51.100.21:2380,...", to the entry
+// for the command's --name. A list without that entry is returned unchanged: it also keeps
+// etcd from starting on an empty directory.
 func itself(command []string, members string) string {
 	for _, arg := range command {
 		name, ok := strings.CutPrefix(arg, "--name=")
@@ -238,8 +237,9 @@ func itself(command []string, members string) string {
 	return members
 }
 
-// endFunctions has "ends NAME ARGUMENT SIGNAL FIFTHS" besides "processes", which ends
-// a program and waits that many fifths of a second for it.
+// endFunctions defines the shell functions "processes" and "ends NAME ARGUMENT SIGNAL
+// FIFTHS". ends signals a process and waits up to FIFTHS fifths of a second for it to
+// exit.
 const endFunctions = kube.ProcessFunction + `ends() {
 	kill -s "$3" $(processes "$1" "$2") 2>/dev/null || return 0
 	for _ in $(seq "$4"); do
@@ -249,15 +249,14 @@ const endFunctions = kube.ProcessFunction + `ends() {
 }
 `
 
-// endColumn stops the kubelet, which is started again whatever happens, and ends
-// the four static pods. $api and $etcd tell this host's API server and etcd from
-// others; the first has $grace fifths of a second to say goodbye. With 0 nobody is
-// waited for, as where it serves nobody.
+// endColumn stops the kubelet and the four static pods; an exit trap restarts the kubelet.
+// $api and $etcd are arguments that identify this host's API server and etcd. $grace
+// limits the API server's graceful shutdown, in fifths of a second. Use 0 if it has no
+// clients.
 //
-// What the host's controller-manager and scheduler led is given back, as they do
-// not do themselves when they end: another one leads after 2 s and not after 15,
-// in which pods would go and no Service hear of it. $node is the Node's name;
-// leases carry the hostname, which may differ from it.
+// It releases the controller manager's and scheduler's leases, which they keep on exit.
+// Failover then takes 2 s instead of 15 s, during which Services would miss pod changes.
+// $node is the Node name; leases carry the hostname, which may differ.
 const endColumn = `trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
 ` + endFunctions + `ends kube-apiserver "$api" TERM "$grace"
@@ -284,21 +283,19 @@ ends etcd "$etcd" KILL 25
 // swapScript changes the manifest of etcd while the kubelet is stopped: a
 // running kubelet takes over 40 s to act on it, one that starts acts at once.
 //
-// All four static pods are ended before. A kubelet that starts and finds no etcd and
-// no API server starts both at once, and is done in 4 s. Left alone, the old etcd
-// would go on until the kubelet has heard from the API server, and the new one die on
-// its port once (18 s); an API server that has lived through the absence of its etcd
-// says that it is ready while some of its own etcd clients still wait out a back-off,
-// and fails writes for seconds; and a controller-manager or a scheduler that has lived
-// through the absence of its API server leads on, and hears of no new pod for 10 s.
+// It first stops all four static pods, so the kubelet starts etcd and the API server
+// together, in 4 s. Each would cause trouble if left running. The old etcd would stay
+// until the kubelet reaches the API server, and the new one would crash once on its port
+// (18 s). An API server that outlives its etcd reports ready while some etcd clients still
+// back off, and fails writes for seconds. A controller manager or scheduler that outlives
+// its API server stays leader but sees no new pod for 10 s.
 //
-// With "leave" as $6 the API server has time to say goodbye: it announces that it
-// leaves, serves on for a while, sends its clients elsewhere and ends. One that
-// has not ended after 30 s is killed, as the kubelet itself would. "now" kills it.
+// If $6 is "leave", the API server shuts down gracefully: it reports not ready, keeps
+// serving briefly, sends its clients elsewhere and exits. It is killed after 30 s, as the
+// kubelet would do. "now" kills it at once.
 //
-// The pods' mirrors in the API are deleted, by way of the endpoint: a kubelet that
-// finds old ones deletes them itself, and may wait 34 s for an answer. Without
-// kubectl it does.
+// If kubectl is installed, the mirror pods are deleted through the endpoint. Otherwise the
+// kubelet deletes them itself, which can block it for 34 s.
 //
 //	$1 the new manifest   $2 where it belongs   $3 the node's name
 //	$4 $5 arguments that tell this host's etcd and API server from others
@@ -311,9 +308,9 @@ esac
 ` + endColumn + `mv -f -- "$1" "$2"
 `
 
-// replaceEtcdManifest puts a changed manifest of etcd in place as one detached
-// step, so that a host is never left with its kubelet stopped. The API server of
-// the host shall "leave" before, or go "now".
+// replaceEtcdManifest installs a new etcd manifest in one detached step, so that the
+// kubelet is never left stopped. goes is "leave" to shut the API server down gracefully,
+// or "now" to kill it.
 func replaceEtcdManifest(ctx context.Context, h host.Host, ih inventory.Host, content []byte, goes string) error {
 	staged := path.Join(stateDir, "manifests", path.Base(etcdManifest))
 	if _, err := h.Upload(ctx, host.File{Path: staged, Mode: 0o600, Content: content}); err != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// Past is one operation, as the masters' journals tell it.
+// Past summarizes one operation from the masters' journals.
 type Past struct {
 	ID        string        `json:"id"`
 	Command   string        `json:"command"`
@@ -29,22 +29,21 @@ type Past struct {
 	Cluster   string        `json:"cluster"`
 	Version   string        `json:"version"`
 	Inventory string        `json:"inventorySHA256"`
-	Epoch     int           `json:"epoch"` // counts operations, whatever clocks say
+	Epoch     int           `json:"epoch"` // orders operations independently of clocks
 	Began     time.Time     `json:"began"`
-	Took      units.Seconds `json:"tookSeconds"` // to the last thing that is known
+	Took      units.Seconds `json:"tookSeconds"` // until the last recorded entry
 	Result    Result        `json:"result"`
 	ExitCode  int           `json:"exitCode"`
 	Error     string        `json:"error,omitempty"`
-	// Phases are those that failed, or that were under way when it broke off:
-	// "cp-2: join".
+	// Phases lists the phases that failed or were interrupted, such as "cp-2: join".
 	Phases    []string `json:"phases,omitempty"`
 	Changed   int      `json:"changed"`
 	Unchanged int      `json:"unchanged"`
-	On        []string `json:"on"`                // the masters that know of it
-	Entries   []Entry  `json:"entries,omitempty"` // of one that is shown alone
+	On        []string `json:"on"`                // masters that have its journal
+	Entries   []Entry  `json:"entries,omitempty"` // set only by HistoryOf
 }
 
-// journalsScript prints of every journal what a list needs.
+// journalsScript prints the lines of each journal that a summary needs.
 const journalsScript = `cd "$1" 2>/dev/null || exit 0
 for f in *.jsonl; do
 	[ -e "$f" ] || continue
@@ -58,9 +57,8 @@ done
 exit 0
 `
 
-// History is every operation that a reachable master knows of, the newest
-// first. Masters that cannot be asked are left out; it fails when there is
-// nobody to ask.
+// History lists the operations recorded on reachable masters, newest first. It fails only
+// if no master answers.
 func History(ctx context.Context, s *Site) ([]Past, error) {
 	heard := newHearsay()
 	err := s.askMasters(ctx, func(ctx context.Context, ih inventory.Host, h host.Host) error {
@@ -94,10 +92,10 @@ func History(ctx context.Context, s *Site) ([]Past, error) {
 
 var operationID = regexp.MustCompile(`^[a-z0-9-]{1,100}$`)
 
-// ErrNoOperation means that no reachable master knows of an operation.
+// ErrNoOperation means that no reachable master has the operation's journal.
 var ErrNoOperation = errors.New("no master that answers knows of this operation")
 
-// HistoryOf is one operation with all that was noted of it.
+// HistoryOf returns one operation with all its journal entries.
 func HistoryOf(ctx context.Context, s *Site, id string) (Past, error) {
 	if !operationID.MatchString(id) {
 		return Past{}, fmt.Errorf("%q is no operation's ID; ha-install history INVENTORY lists them", id)
@@ -145,12 +143,12 @@ func (s *Site) askMasters(ctx context.Context, ask func(context.Context, invento
 	return &UnreachableError{Err: err}
 }
 
-// hearsay gathers what several masters say of the same operations.
+// hearsay merges the journals of several masters.
 type hearsay struct {
 	mu      sync.Mutex
 	entries map[string]map[int]Entry // by ID and number
 	on      map[string][]string
-	runs    map[string]bool // who holds the lock now
+	runs    map[string]bool // IDs of the operations that hold a lock
 }
 
 func newHearsay() *hearsay {
@@ -166,7 +164,7 @@ func (g *hearsay) know(name, id string) {
 	}
 }
 
-// line takes one line; what was cut off by a crash is no entry.
+// line adds one journal line, ignoring a line truncated by a crash.
 func (g *hearsay) line(id string, line []byte) {
 	var e Entry
 	if json.Unmarshal(line, &e) != nil || e.N == 0 {
@@ -190,7 +188,7 @@ func (g *hearsay) holder(ctx context.Context, h host.Host) error {
 	return nil
 }
 
-// ordered are an operation's entries in the order in which they were noted.
+// ordered returns an operation's entries in sequence.
 func (g *hearsay) ordered(id string) []Entry {
 	return slices.SortedFunc(maps.Values(g.entries[id]), func(a, b Entry) int { return cmp.Compare(a.N, b.N) })
 }
@@ -201,8 +199,8 @@ func (g *hearsay) tell(id string) Past {
 	return p
 }
 
-// told sums up an operation's entries. One without an end is running when it
-// holds the lock; else its program died, or lost every master.
+// told summarizes an operation's entries. Without an end entry, the operation is running
+// if it holds the lock. Otherwise its process died or lost contact with every master.
 func told(entries []Entry, holds bool) Past {
 	p := Past{Result: ResultBrokeOff}
 	if holds {
@@ -242,8 +240,8 @@ func told(entries []Entry, holds bool) Past {
 	return p
 }
 
-// ended are the kinds that end a phase.
+// ended holds the event kinds that end a phase.
 var ended = map[phase.EventKind]bool{phase.Finished: true, phase.Skipped: true, phase.Failed: true, phase.Stopped: true}
 
-// Where names the phases of an operation in a few words.
+// Where returns the failed or interrupted phases, separated by commas.
 func (p Past) Where() string { return strings.Join(p.Phases, ", ") }

@@ -15,8 +15,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// join makes a host the next master: one at a time, the quorum proven before
-// and after.
+// join adds a master. Masters join one at a time, with a quorum check before and after.
 func (a *apply) join(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "join", Host: ih.Name,
@@ -68,9 +67,9 @@ func (a *apply) join(ih inventory.Host) phase.Phase {
 	}
 }
 
-// joinFacts is what can be seen of a host that is to be a master.
+// joinFacts is the observed state of a joining master.
 type joinFacts struct {
-	member   *etcd.Member // at the host's peer URL in the agreed list; nil when not listed
+	member   *etcd.Member // the member with the host's peer URL; nil if there is none
 	data     bool         // there is an etcd data directory
 	manifest bool         // there is an etcd manifest
 	node     bool         // its Node exists and is marked as control plane
@@ -80,15 +79,15 @@ type joinFacts struct {
 type joinAction int
 
 const (
-	joinFresh    joinAction = iota // nothing of ours is there
-	joinNothing                    // it is a master
+	joinFresh    joinAction = iota // no member, data or manifest
+	joinNothing                    // already joined
 	joinTakeBack                   // leftovers, or a learner that never started: remove, clean, join
-	joinPromote                    // a learner that runs: wait for it, give it its vote
+	joinPromote                    // a running learner: wait for it and promote it
 	joinFinish                     // it votes, but the rest of the join is missing
 	joinRefuse                     // it votes and has lost its data: only a replacement helps
 )
 
-// action decides what a join has to do, from what is there.
+// action decides what the join has to do.
 func (f joinFacts) action() joinAction {
 	switch {
 	case f.member == nil && !f.data && !f.manifest:
@@ -138,8 +137,8 @@ func (a *apply) examineJoiner(ctx context.Context, ih inventory.Host) (joinFacts
 	return f, err
 }
 
-// stillMembers refuses a master that was taken out while it was off, and came back
-// as it was: its static pods wait for an etcd that nobody lists.
+// stillMembers rejects a master that was removed while powered off and came back
+// uncleaned. Its static pods would wait for an etcd that is no longer a member.
 func (a *apply) stillMembers() phase.Check {
 	return phase.Check{Name: "etcd's list of the masters", Run: func(ctx context.Context) error {
 		v := a.members.Look(ctx, etcd.Options{ReadOnly: true})
@@ -156,8 +155,8 @@ func (a *apply) stillMembers() phase.Check {
 	}}
 }
 
-// listedAsMaster asks whether the API lists the host as a master. An API server
-// whose etcd has lost its leader meanwhile does not answer: the next one is asked.
+// listedAsMaster reports whether the host's Node is marked as control plane. It retries on
+// any API server, because one whose etcd has lost its leader does not answer.
 func (a *apply) listedAsMaster(ctx context.Context, ih inventory.Host) (is bool, err error) {
 	ask := func(ctx context.Context) error {
 		client, err := a.anyAPI(ctx)
@@ -177,7 +176,7 @@ func (a *apply) listedAsMaster(ctx context.Context, ih inventory.Host) (is bool,
 	return is, err
 }
 
-// joinAnew takes a broken join back and joins from the beginning.
+// joinAnew rolls back an interrupted join and starts over.
 func (a *apply) joinAnew(ctx context.Context, ih inventory.Host, found joinFacts) error {
 	if err := a.takeBack(ctx, ih, found); err != nil {
 		return err
@@ -188,9 +187,8 @@ func (a *apply) joinAnew(ctx context.Context, ih inventory.Host, found joinFacts
 	return a.addMember(ctx, ih)
 }
 
-// takeBack removes what a broken join left: the learner by its ID, then the
-// host's files, and puts back what a bare master holds. etcd's directory is
-// moved aside, never deleted.
+// takeBack rolls back a join. It removes the learner by ID, cleans the host, and
+// reinstalls the node files and secrets. etcd's directory is moved aside, never deleted.
 func (a *apply) takeBack(ctx context.Context, ih inventory.Host, found joinFacts) error {
 	if found.member != nil {
 		removing, cancel := context.WithTimeout(ctx, etcd.PreGateBudget)

@@ -12,26 +12,25 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Entry is one line of an operation's journal: what a run said, in order, with
-// a first line that says who began what and a last one that says how it ended.
-// It holds no secret, as events do not.
+// Entry is one line of an operation's journal. A journal has a begin entry, the run's
+// events in order, and an end entry. Like events, entries hold no secrets.
 type Entry struct {
-	N int `json:"n"` // from 1; a line that is there twice was sent twice
+	N int `json:"n"` // sequence number from 1; a duplicate is a resent line
 	phase.Event
 	Begin *Began `json:"begin,omitempty"`
 	End   *Ended `json:"end,omitempty"`
 }
 
-// The kinds of the first line and the last; the others are those of events.
+// The kinds of the first and last entry. Other entries have their event's kind.
 const (
 	entryBegin phase.EventKind = "begin"
 	entryEnd   phase.EventKind = "end"
 )
 
-// Began is who began what.
+// Began records who started which operation.
 type Began struct {
 	host.Holder
-	Epoch           int    `json:"epoch"` // counts operations, whatever clocks say
+	Epoch           int    `json:"epoch"` // orders operations independently of clocks
 	Cluster         string `json:"cluster"`
 	Version         string `json:"version"`
 	InventorySHA256 string `json:"inventorySHA256"`
@@ -40,15 +39,15 @@ type Began struct {
 // Result says how an operation ended.
 type Result string
 
-// The results. The last two are found by who reads a journal without an end.
+// The results. The last two are never written: readers infer them when the end entry is missing.
 const (
 	ResultDone        Result = "done"
 	ResultFailed      Result = "failed"
-	ResultStopped     Result = "stopped"     // at a safe point, as the operator wished
-	ResultInterrupted Result = "interrupted" // at once
+	ResultStopped     Result = "stopped"     // at a safe point, on request
+	ResultInterrupted Result = "interrupted" // without waiting for a safe point
 	ResultTakenOver   Result = "taken over"  // by another operation
 	ResultRunning     Result = "running"     // it holds the lock now
-	ResultBrokeOff    Result = "broke off"   // its program or its machine died
+	ResultBrokeOff    Result = "broke off"   // its process or machine died
 )
 
 // Ended is how an operation ended.
@@ -61,22 +60,22 @@ type Ended struct {
 	Unchanged int      `json:"unchanged"`
 }
 
-// journal writes on every master what a run says.
+// journal records a run's events on every master.
 type journal struct {
 	to []host.Lock
 
 	mu     sync.Mutex
 	n      int
-	synced int // the newest line that has to be on a disk
-	noted  int // the newest line that is on one
+	synced int // last entry that must reach a disk
+	noted  int // last entry that a master acknowledged
 	told   chan struct{}
-	deaf   bool // nobody answered the last time
+	deaf   bool // the last wait for an acknowledgement timed out
 	failed []string
 }
 
 func newJournal() *journal { return &journal{told: make(chan struct{}, 1)} }
 
-// write adds an entry. What must be known after a crash goes to the disk.
+// write adds an entry. Set sync if it must survive a crash.
 func (j *journal) write(e Entry, sync bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -94,7 +93,7 @@ func (j *journal) write(e Entry, sync bool) {
 	}
 }
 
-// event writes what of an event is of use later.
+// event records an event, unless it only shows progress.
 func (j *journal) event(e phase.Event) {
 	e.Data, e.Stages = nil, nil // the message says the same
 	switch e.Kind {
@@ -108,23 +107,22 @@ func (j *journal) event(e phase.Event) {
 	j.write(Entry{Event: e}, e.Kind != phase.Output && e.Kind != phase.Skipped && e.Kind != phase.Notice)
 }
 
-// heard is told by a master which line has arrived.
+// heard records that a master acknowledged entry n.
 func (j *journal) heard(n int) {
 	j.mu.Lock()
 	j.noted, j.deaf = max(j.noted, n), false
 	j.mu.Unlock()
 	select {
 	case j.told <- struct{}{}:
-	default: // there is word already
+	default: // a signal is already pending
 	}
 }
 
-// noteBudget bounds how long a change waits for the journal: masters whose
-// disks are full or slow must not keep a cluster from being mended.
+// noteBudget limits how long a change waits for the journal. Full or slow disks must not
+// block a repair.
 const noteBudget = time.Second
 
-// known waits until one master has on its disk that the phases under way have
-// started, for noteBudget at most.
+// known waits, up to noteBudget, until one master has the start of the running phases on disk.
 func (j *journal) known(ctx context.Context) {
 	late := time.NewTimer(noteBudget)
 	defer late.Stop()
@@ -137,7 +135,7 @@ func (j *journal) known(ctx context.Context) {
 		}
 		select {
 		case <-j.told:
-		case <-time.After(notePoll): // another who waits has taken the word
+		case <-time.After(notePoll): // another waiter may have consumed the signal
 		case <-ctx.Done():
 			return
 		case <-late.C:
@@ -160,7 +158,7 @@ func (j *journal) begin(s *Site, who host.Holder, epoch int) {
 	}, true)
 }
 
-// end writes the last line and waits until it has arrived, for a while.
+// end writes the last line and waits up to flushBudget for it to arrive.
 func (j *journal) end(ctx context.Context, s *Site, tally phase.Tally, err error) {
 	e := Ended{Result: resultOf(err), Changed: tally.Changed, Unchanged: tally.Skipped, Phases: j.failed}
 	if err != nil {
@@ -174,12 +172,12 @@ func (j *journal) end(ctx context.Context, s *Site, tally phase.Tally, err error
 	defer cancel()
 	var all sync.WaitGroup
 	for _, h := range j.to {
-		all.Go(func() { _ = h.Flush(ctx) }) // a master that is away has the beginning, the others the end
+		all.Go(func() { _ = h.Flush(ctx) }) // if one master misses the end, the others have it
 	}
 	all.Wait()
 }
 
-// flushBudget is for the last line.
+// flushBudget limits the wait for the last line to be written.
 const flushBudget = 3 * time.Second
 
 func resultOf(err error) Result {
@@ -198,7 +196,7 @@ func resultOf(err error) Result {
 	return ResultFailed
 }
 
-// listen has the journal hear what the runner says, beside who hears it now.
+// listen subscribes the journal to the runner's events, keeping any existing listener.
 func (j *journal) listen(run *phase.Runner) {
 	others := run.Events
 	run.Events = func(e phase.Event) {
@@ -209,7 +207,7 @@ func (j *journal) listen(run *phase.Runner) {
 	}
 }
 
-// holder is how this operation presents itself.
+// holder identifies this operation as a lock holder.
 func (s *Site) holder(id, verb string, pid int) host.Holder {
 	return host.Holder{
 		Operation: id, Command: cmp.Or(s.Operation.Command, verb), Operator: s.Operation.Operator,
