@@ -198,7 +198,7 @@ func OpenBundle(s *Site) (*bundle.Bundle, error) {
 	}
 	if v := b.Manifest().KubernetesVersion; v != spec.Kubernetes.Version {
 		b.Close()
-		return nil, fmt.Errorf("the bundle %s holds Kubernetes %s, the inventory wants %s", spec.Software.Bundle, v, spec.Kubernetes.Version)
+		return nil, fmt.Errorf("the bundle %s holds Kubernetes %s, but the inventory wants %s", spec.Software.Bundle, v, spec.Kubernetes.Version)
 	}
 	if cni := spec.Network.CNI; cni.NetworkPolicy == inventory.NetworkPolicyEnforce && netpolicy.Image(cni, b) == "" {
 		b.Close()

@@ -14,7 +14,7 @@ var apiServers = haproxy.Backend{Socket: templates.HAProxySocket, Name: template
 // backend reports a balancer's servers that are drained, down, missing or not in the inventory.
 func (c *conclusion) backend(h HostStatus) {
 	if h.BackendErr != "" && h.Units["haproxy"] == ok {
-		c.problem("%s: haproxy does not say how its backends are: %s", h.Name, h.BackendErr)
+		c.problem("%s: cannot read haproxy's backend states: %s", h.Name, h.BackendErr)
 	}
 	if h.Backend == nil {
 		return
@@ -22,11 +22,11 @@ func (c *conclusion) backend(h HostStatus) {
 	for _, server := range h.Backend.Servers {
 		switch {
 		case !c.isMaster(server.Name):
-			c.problem("%s: backend %s is no master of the inventory, and is %s; `ha-install apply INVENTORY` takes it out", h.Name, server.Name, server)
+			c.problem("%s: backend %s is not a master in the inventory, and is %s; `ha-install apply INVENTORY` removes it", h.Name, server.Name, server)
 		case server.Out():
-			c.problem("%s: backend %s is %s: by order, it gets nobody new; a restart may be under way, else `ha-install apply INVENTORY` takes that back, as the balancer itself does after %s", h.Name, server.Name, server, drainExpiry)
+			c.problem("%s: backend %s is %s: it gets no new connections; unless a restart is in progress, `ha-install apply INVENTORY` re-enables it; a drain also expires after %s", h.Name, server.Name, server, drainExpiry)
 		case server.State != haproxy.Up:
-			c.problem("%s: backend %s is %s; if its API server is well, `ha-install preflight INVENTORY` says what is between them", h.Name, server.Name, server)
+			c.problem("%s: backend %s is %s; if its API server is healthy, `ha-install preflight INVENTORY` checks the network between them", h.Name, server.Name, server)
 		}
 	}
 	for _, master := range c.st.Hosts {

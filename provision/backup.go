@@ -132,13 +132,13 @@ func (b *backing) begin(ctx context.Context) error {
 		return err
 	}
 	for _, dir := range swept.Removed {
-		phase.Tell(ctx, "removed "+dir+": a run that was ended before its end left it")
+		phase.Tell(ctx, "removed "+dir+": left by an interrupted run")
 	}
 	for _, dir := range swept.Held {
-		phase.Tell(ctx, dir+": another run is at work there; this one makes its own backup")
+		phase.Tell(ctx, dir+": in use by another run; this run takes its own backup")
 	}
 	for _, dir := range swept.Strange {
-		phase.Tell(ctx, "warning: "+dir+" looks like what a broken run leaves, but has other files in it; it was left alone")
+		phase.Tell(ctx, "warning: "+dir+" looks like an interrupted backup, but contains other files; it was left alone")
 	}
 	b.draft, err = b.store.Begin(b.began)
 	return err
@@ -232,7 +232,7 @@ func (b *backing) takeFrom(ctx context.Context, v etcd.Verdict, from etcd.Member
 	b.m.From, b.m.Member, b.m.Leader = from.Host, stream.Member, stream.Leader
 	b.m.Quorum, b.m.Verdict, b.m.Members = v.State.HasQuorum(), v.State, listMembers(v)
 	if !b.m.Quorum {
-		phase.Tell(ctx, fmt.Sprintf("warning: %s when the snapshot of %s was taken: writes that were acknowledged last may be missing in it; it is labelled so", v.State, from.Host))
+		phase.Tell(ctx, fmt.Sprintf("warning: %s when the snapshot of %s was taken: the latest acknowledged writes may be missing; the backup is marked as taken without quorum", v.State, from.Host))
 	}
 	return nil
 }
@@ -248,11 +248,11 @@ func listMembers(v etcd.Verdict) []backup.Member {
 }
 
 // WithoutKeys is the warning for a backup without keys.
-const WithoutKeys = `warning: the backup holds no keys: neither the CA set nor the key of the encryption at rest
-without them it restores onto these masters as long as one of them has its /etc/kubernetes; when all
-masters are lost, no certificate of the cluster can be renewed, and its Secrets cannot be read by anybody
+const WithoutKeys = `warning: the backup holds no keys: neither the CA set nor the encryption-at-rest key
+you can restore it only while one of these masters still has its /etc/kubernetes; if all
+masters are lost, the cluster's certificates cannot be renewed and its Secrets cannot be read
 list age recipients in spec.backup.recipients, or give --recipient, --recipients-file or --passphrase-file,
-to put them in, encrypted`
+to include the keys, encrypted`
 
 // keys adds the CA set and the encryption-at-rest key to the backup, encrypted.
 func (b *backing) keys(ctx context.Context) error {
@@ -264,7 +264,7 @@ func (b *backing) keys(ctx context.Context) error {
 	}
 	found, err := b.commonSecrets(ctx)
 	if err != nil && ctx.Err() == nil && b.options.keysIfAny {
-		phase.Tell(ctx, fmt.Sprintf("warning: the backup holds no keys, as they cannot be had: %v", err))
+		phase.Tell(ctx, fmt.Sprintf("warning: the backup holds no keys, because reading them failed: %v", err))
 		b.m.CASHA256 = b.caFingerprint(ctx)
 		return nil
 	}
@@ -312,12 +312,12 @@ func (b Backed) String() string {
 	}
 	text := fmt.Sprintf("backup    %s\nsnapshot  %s, revision %d, %d keys, from %s (%s), %s", b.Path, units.Bytes(m.Snapshot.Bytes), m.Snapshot.Revision, m.Snapshot.Keys, m.From, role, label)
 	if h := m.Snapshot.Hash; h != nil {
-		text += fmt.Sprintf("\nproved    read back and opened; its data at revision %d are those that the members serve (hash %08x)", h.Revision, h.Sum)
+		text += fmt.Sprintf("\nproved    read back and opened; its data at revision %d matches what the members serve (hash %08x)", h.Revision, h.Sum)
 	} else {
-		text += "\nproved    read back and opened; not compared with what the members serve: they were not heard, or compacted meanwhile"
+		text += "\nproved    read back and opened; not compared with what the members serve: they did not answer, or had compacted that revision"
 	}
 	if m.Keys == nil {
 		return text + "\nkeys      none"
 	}
-	return text + fmt.Sprintf("\nkeys      the CA set and the key of the encryption at rest, encrypted for %s", strings.Join(m.Keys.SealedFor, ", "))
+	return text + fmt.Sprintf("\nkeys      the CA set and the encryption-at-rest key, encrypted for %s", strings.Join(m.Keys.SealedFor, ", "))
 }

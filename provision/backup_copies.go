@@ -52,7 +52,7 @@ func (c Copied) String() string {
 	case c.err != nil:
 		return "copy      FAILED  " + c.err.Error()
 	case c.There:
-		return fmt.Sprintf("copy      %s: was there already, read back whole", c.Place)
+		return fmt.Sprintf("copy      %s: already exists, verified", c.Place)
 	}
 	return fmt.Sprintf("copy      %s: %s sent and read back in %s", c.Place, units.Bytes(c.Bytes), c.Took)
 }
@@ -66,7 +66,7 @@ type CopiesError struct {
 }
 
 func (e *CopiesError) Error() string {
-	text := fmt.Sprintf("%d of %d copies of %s were not made; the backup itself is whole", len(e.Failed), e.Places, e.Path)
+	text := fmt.Sprintf("%d of %d copies of %s were not made; the backup itself is intact", len(e.Failed), e.Places, e.Path)
 	for _, err := range e.Failed {
 		text += "\n" + err.Error()
 	}
@@ -137,7 +137,7 @@ func CopyBackup(ctx context.Context, s *Site, dir string, o CopyOptions, tell fu
 	}
 	made, failed := sendTo(ctx, e, places, tell)
 	if failed != nil {
-		failed.Run = fmt.Sprintf("ha-install backup copy INVENTORY %s (with the same --copy-to, where there was one) when the cause is gone", filepath.Base(dir))
+		failed.Run = fmt.Sprintf("ha-install backup copy INVENTORY %s (with the same --copy-to, if any) after fixing the cause", filepath.Base(dir))
 		return made, failed
 	}
 	return made, nil
@@ -236,9 +236,9 @@ func FetchBackup(ctx context.Context, s *Site, o CopyOptions, name, directory st
 		failed = append(failed, err)
 	}
 	if len(failed) == 0 {
-		return backup.Report{}, errors.New("no place for copies is known; give --copy-to, or list them in spec.backup.copies")
+		return backup.Report{}, errors.New("no copy location is configured; pass --copy-to, or list locations in spec.backup.copies")
 	}
-	return backup.Report{}, fmt.Errorf("no place gave %s whole:\n%w", name, phase.Join(failed...))
+	return backup.Report{}, fmt.Errorf("no location returned an intact copy of %s:\n%w", name, phase.Join(failed...))
 }
 
 // PrunedCopy is the pruning result for one copy.

@@ -53,7 +53,7 @@ func (s *Site) commonSecrets(ctx context.Context) (*secrets, error) {
 	})
 	names := sortedKeys(found)
 	if len(names) == 0 {
-		return nil, fmt.Errorf("no master has given the cluster's CA set:\n%w", failed)
+		return nil, fmt.Errorf("cannot read the cluster's CA set from any master:\n%w", failed)
 	}
 	for _, name := range names[1:] {
 		if err := sameSecrets(names[0], name, found[names[0]], found[name]); err != nil {

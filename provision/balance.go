@@ -47,7 +47,7 @@ func (a *apply) tellDropped(ctx context.Context, ih inventory.Host) error {
 	for _, address := range templates.KeepalivedPeers(before) {
 		known := slices.ContainsFunc(a.Cluster.Spec.Hosts, func(o inventory.Host) bool { return o.IP().String() == address })
 		if !known && !net.ParseIP(address).IsLoopback() {
-			phase.Tell(ctx, fmt.Sprintf("%s balanced until now, and is in the inventory no more: while its keepalived runs, it holds %s beside the others\n  power it off or, if they serve nothing else, as root on it: systemctl disable --now keepalived haproxy",
+			phase.Tell(ctx, fmt.Sprintf("%s was a balancer and is no longer in the inventory: while its keepalived runs, it also holds %s\n  power it off or, if both daemons serve nothing else, run there as root: systemctl disable --now keepalived haproxy",
 				address, a.Cluster.Spec.LoadBalancer.VIP))
 		}
 	}
@@ -205,7 +205,7 @@ func testKeepalived(ctx context.Context, h host.Host, files []host.File) error {
 			err = removal
 		}
 		if err != nil {
-			return fmt.Errorf("keepalived refuses its new configuration, the old one stays: %w", err)
+			return fmt.Errorf("keepalived refuses its new configuration; kept the current one: %w", err)
 		}
 	}
 	return nil
@@ -232,7 +232,7 @@ func testHAProxy(ctx context.Context, h host.Host, files []host.File) error {
 		err = removal
 	}
 	if err != nil {
-		return fmt.Errorf("HAProxy refuses its new configuration, the old one stays: %w", err)
+		return fmt.Errorf("HAProxy refuses its new configuration; kept the current one: %w", err)
 	}
 	return nil
 }

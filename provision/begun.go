@@ -54,9 +54,9 @@ func (a *apply) asBegun(ctx context.Context) error {
 	}
 	slices.Sort(differ)
 	return &ConflictError{
-		What: "a run that broke off has begun the cluster on " + a.first.Name + " with other settings",
+		What: "an interrupted run initialised the cluster on " + a.first.Name + " with other settings",
 		Why:  strings.Join(differ, "\n     "),
-		Run:  "set these fields back; or ha-install reset INVENTORY, then apply again, which makes it anew",
+		Run:  "set these fields back; or ha-install reset INVENTORY, then apply again, which recreates the cluster",
 	}
 }
 
@@ -121,7 +121,7 @@ func (a *apply) dropOutdated(ctx context.Context, ih inventory.Host, o kubeadm.I
 	if err != nil {
 		return err
 	}
-	phase.Tell(ctx, ih.Name+": certificates and kubeconfigs that an earlier run has made with other settings are made anew")
+	phase.Tell(ctx, ih.Name+": regenerating certificates and kubeconfigs that an earlier run created with other settings")
 	for _, path := range old {
 		if _, err := h.MoveAside(ctx, path); err != nil {
 			return err

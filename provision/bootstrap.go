@@ -126,7 +126,7 @@ func (a *apply) onlyMember(ctx context.Context, ih inventory.Host) error {
 			return err
 		}
 		if len(seen) > 0 {
-			return fmt.Errorf("it has etcd data, and no API server of the cluster answers: this is a cluster that is down, not one to be made; run `ha-install status INVENTORY`")
+			return fmt.Errorf("it has etcd data, and no API server of the cluster answers: this is a cluster that is down, not a new one; run `ha-install status INVENTORY`")
 		}
 		return nil
 	})

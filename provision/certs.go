@@ -243,7 +243,7 @@ func parseCertificates(out []byte) (certs.Seen, error) {
 		stamp, name, _ := strings.Cut(value, " ")
 		seconds, err := strconv.ParseInt(stamp, 10, 64)
 		if err != nil || name == "" {
-			return seen, fmt.Errorf("the host's answer %.80q: no time and name", text)
+			return seen, fmt.Errorf("unexpected host output %.80q: no time and name", text)
 		}
 		when := time.Unix(seconds, 0)
 		if isFile {

@@ -94,7 +94,7 @@ func (a *apply) mark(name string, ih inventory.Host, known func() marker) phase.
 				return err
 			}
 			if removed != "" {
-				phase.Tell(ctx, ih.Name+" was taken out by ha-install remove ("+removed+"); the inventory has it, so it joins again")
+				phase.Tell(ctx, ih.Name+" was removed by ha-install remove ("+removed+"); it is in the inventory, so it joins again")
 			}
 			content, err := json.Marshal(m)
 			if err != nil {

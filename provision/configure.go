@@ -134,7 +134,7 @@ func testContainerd(ctx context.Context, h host.Host, files []host.File) error {
 			return err
 		}
 		if _, err := h.Run(ctx, host.Command{Argv: []string{"containerd", "--config", f.Path, "config", "dump"}}); err != nil {
-			return fmt.Errorf("containerd refuses its new configuration, the old one stays: %w", err)
+			return fmt.Errorf("containerd refuses its new configuration; kept the current one: %w", err)
 		}
 		return runAll(ctx, h, []string{"rm", "-f", f.Path})
 	}

@@ -36,12 +36,12 @@ type AliveError struct {
 func (e *AliveError) Error() string {
 	what, others := "is not dead: refused, nothing was changed", ""
 	if e.Begun {
-		what = "is not dead any more: stopped here, what was done before stays"
+		what = "is not dead any more: stopped; earlier changes remain"
 	}
 	if e.Others {
-		others = "; to go on with the others alone, the same command without " + e.Host
+		others = "; to continue with only the other hosts, the same command without " + e.Host
 	}
-	return fmt.Sprintf("%s %s\nwhy: %s\nrun: if it only hangs or is slow, wait for it or restart it; to take it out while it lives, ha-install remove INVENTORY HOST; to be rid of it, power it off, then the same command again%s",
+	return fmt.Sprintf("%s %s\nwhy: %s\nrun: if it only hangs or is slow, wait for it or restart it; to remove it while it runs, ha-install remove INVENTORY HOST; to treat it as dead, power it off, then the same command again%s",
 		e.Host, what, strings.Join(e.Seen, "; "), others)
 }
 
@@ -64,7 +64,7 @@ func (r *replacement) proveDead(dead []*lostHost) phase.Phase {
 	}
 	p := phase.Phase{
 		Name:        "dead",
-		Gate:        []phase.Check{{Name: strings.Join(namesOf(search.lost), ", ") + " to be seen by nobody", Run: search.look, Every: knockEvery}},
+		Gate:        []phase.Check{{Name: strings.Join(namesOf(search.lost), ", ") + " to stay unreachable", Run: search.look, Every: knockEvery}},
 		GateTimeout: etcd.MinDead + etcd.PreGateBudget,
 	}
 	if len(dead) == 1 {
@@ -79,7 +79,7 @@ func (r *replacement) stillDead(l *lostHost) []phase.Check {
 	if l.back {
 		return nil
 	}
-	return []phase.Check{{Name: "looking for it once more", Run: func(ctx context.Context) error {
+	return []phase.Check{{Name: "the host to still be unreachable", Run: func(ctx context.Context) error {
 		if seen := (&search{apply: r.kept}).knock(ctx, l.Host); len(seen) > 0 {
 			return phase.Final(&AliveError{Host: l.Name, Seen: seen, Begun: true, Others: len(r.lost) > 1})
 		}
@@ -106,7 +106,7 @@ func (r *replacement) proveSick(l *lostHost) phase.Phase {
 				since = time.Now()
 			}
 			if down := time.Since(since); down < etcd.MinDead && !r.readOnly {
-				return fmt.Errorf("it is %s, and was not up for %s: %s", m.State, down.Round(time.Second), m.Why)
+				return fmt.Errorf("it is %s, and has been down for %s: %s", m.State, down.Round(time.Second), m.Why)
 			}
 			return nil
 		}}},
@@ -138,15 +138,15 @@ func (s *search) look(ctx context.Context) error {
 	}
 	if s.readOnly { // a plan probes only once
 		for _, ih := range s.lost {
-			phase.Tell(ctx, fmt.Sprintf("%s is seen by nobody now; before anything is changed it has to be so for %s", ih.Name, etcd.MinDead))
+			phase.Tell(ctx, fmt.Sprintf("%s is unreachable now; it must stay unreachable for %s before anything is changed", ih.Name, etcd.MinDead))
 		}
 		return nil
 	}
 	if unseen := time.Since(s.since); unseen < etcd.MinDead {
-		return fmt.Errorf("nobody has seen it for %s, %s are wanted", unseen.Round(time.Second), etcd.MinDead)
+		return fmt.Errorf("unreachable for %s of the required %s", unseen.Round(time.Second), etcd.MinDead)
 	}
 	for _, ih := range s.lost {
-		phase.Tell(ctx, fmt.Sprintf("%s was seen by nobody for %s: not by this machine, not by %s, not by etcd, and its Node's lease has not moved",
+		phase.Tell(ctx, fmt.Sprintf("%s was unreachable for %s from this machine, from %s and from etcd, and its Node lease was not renewed",
 			ih.Name, etcd.MinDead, strings.Join(namesOf(s.Cluster.Spec.Hosts), ", ")))
 	}
 	return nil
@@ -300,7 +300,7 @@ func answer(ctx context.Context, d kube.Dialer, address string) string {
 		conn.Close()
 		return isOpen
 	case errors.Is(err, syscall.ECONNREFUSED), strings.Contains(strings.ToLower(err.Error()), "connection refused"):
-		return "is refused by it, so that it runs"
+		return "refuses connections, so the host is up"
 	}
 	return ""
 }

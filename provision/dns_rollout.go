@@ -73,7 +73,7 @@ func (d dnsStep) do(ctx context.Context) error {
 	if err != nil && ctx.Err() == nil {
 		// A later phase may fix the node, such as an upgrade that sets resolvConf. verify-pods has
 		// the final say.
-		phase.Tell(ctx, "going on with the DNS pods that run: "+err.Error())
+		phase.Tell(ctx, "continuing with the running DNS pods: "+err.Error())
 		return nil
 	}
 	return err

@@ -58,7 +58,7 @@ func (s *Site) leaveBalancers(ctx context.Context, ih inventory.Host, lost ...st
 		return last
 	}})
 	if err != nil {
-		return fmt.Errorf("%s stays where it is: %w\nrun: ha-install status INVENTORY shows what each balancer sees; bring back what is down there, and run the same command again", ih.Name, err)
+		return fmt.Errorf("did not drain %s: %w\nrun: ha-install status INVENTORY shows what each balancer sees; bring back what is down there, and run the same command again", ih.Name, err)
 	}
 	return s.onAll(ctx, s.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
 		return apiServers.Drain(ctx, h, ih.Name, drainExpiry)

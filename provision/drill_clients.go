@@ -54,7 +54,7 @@ func (d *drilling) tidy(ctx context.Context, run *phase.Runner) error {
 	return own.Run(ctx, []phase.Stage{phase.One(phase.Phase{Name: "tidy", Do: func(ctx context.Context) error {
 		client, err := d.anyAPI(ctx)
 		if err != nil {
-			return fmt.Errorf("removing what the drill has made: %w\n  run: kubectl delete namespace %s", err, d.namespace)
+			return fmt.Errorf("deleting the drill's namespace: %w\n  run: kubectl delete namespace %s", err, d.namespace)
 		}
 		return client.LeaveNamespace(ctx, d.namespace, leftBehind, tellIn(ctx))
 	}})})

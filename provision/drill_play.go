@@ -58,11 +58,11 @@ func (d *drilling) play(ctx context.Context, sc drill.Scenario) error {
 	defer stop()
 	names, err := d.startLookups(ctx, victim)
 	if err != nil {
-		return fmt.Errorf("before anything was done: %w", err)
+		return fmt.Errorf("before injecting the failure: %w", err)
 	}
 	load, err := d.startWorkload(ctx, victim)
 	if err != nil {
-		return fmt.Errorf("before anything was done: %w", err)
+		return fmt.Errorf("before injecting the failure: %w", err)
 	}
 	c, err := d.startClients(ctx, config)
 	if err != nil {
@@ -70,7 +70,7 @@ func (d *drilling) play(ctx context.Context, sc drill.Scenario) error {
 	}
 	defer c.abandon()
 	if err := c.await(ctx); err != nil {
-		return fmt.Errorf("before anything was done: %w", err)
+		return fmt.Errorf("before injecting the failure: %w", err)
 	}
 	return d.measure(ctx, strike{sc, victim, target, c, load, names}, r)
 }
@@ -93,7 +93,7 @@ func (d *drilling) measure(ctx context.Context, s strike, r drill.Result) error 
 	if err != nil {
 		return err
 	}
-	phase.Say(ctx, s.victim.Name+" has failed; watching what becomes of it")
+	phase.Say(ctx, s.victim.Name+" has failed; measuring the effect")
 	r.Takeovers, err = d.watch(ctx, s, failed)
 	r.Down = units.Seconds(time.Since(failed))
 	repaired := time.Now()
@@ -150,7 +150,7 @@ func (d *drilling) strike(ctx context.Context, sc drill.Scenario, victim invento
 	}
 	if _, err := h.Run(ctx, host.Command{Argv: drill.StartCommand(host.LockDir, sc.Arguments(d.place(ctx, victim))...)}); err != nil {
 		// The injection may have started even though the reply was lost.
-		return nil, errors.Join(fmt.Errorf("%s did not fail: %w", sc.Name, err), ignoreLost(d.end(ctx, h)))
+		return nil, errors.Join(fmt.Errorf("could not inject %s: %w", sc.Name, err), ignoreLost(d.end(ctx, h)))
 	}
 	return func(ctx context.Context) error { return d.end(ctx, h) }, nil
 }

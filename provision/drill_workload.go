@@ -100,7 +100,7 @@ func (d *drilling) asker(victim inventory.Host, pod kube.ReadyPod) (kube.Dialer,
 		}
 	}
 	if own == nil {
-		return nil, errors.New("no node is left to ask a pod from")
+		return nil, errors.New("no node is left to send requests to the pod")
 	}
 	return own, nil
 }
@@ -271,6 +271,6 @@ func (d *drilling) probeImage(ctx context.Context) string {
 		}
 		why = `no image with purpose "probe" is in the bundle`
 	}
-	phase.Tell(ctx, "what becomes of pods is not watched: "+why)
+	phase.Tell(ctx, "the effect on pods is not measured: "+why)
 	return ""
 }

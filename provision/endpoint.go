@@ -126,7 +126,7 @@ func (s *Site) backendsSeen(ctx context.Context, h host.Reader, tries int) ([]st
 		}
 		name, known := byPrint[print]
 		if !known {
-			return nil, fmt.Errorf("a backend that is no master of the inventory answers at %s: certificate %s", s.endpoint(), print)
+			return nil, fmt.Errorf("a backend that is not a master in the inventory answers at %s: certificate %s", s.endpoint(), print)
 		}
 		if answered[name] = true; len(answered) == len(byPrint) {
 			break

@@ -41,13 +41,13 @@ func unalarmed(what string, v etcd.Verdict, kinds ...string) error {
 			continue
 		}
 		m, _ := v.Find(alarm.Member, "")
-		refused := &etcd.QuorumError{What: what, Verdict: v, Reason: fmt.Sprintf("%s (member %s) has raised a %s alarm", cmp.Or(m.Name, "nobody of the list"), alarm.Member, alarm.Kind)}
+		refused := &etcd.QuorumError{What: what, Verdict: v, Reason: fmt.Sprintf("%s (member %s) has raised a %s alarm", cmp.Or(m.Name, "an unknown host"), alarm.Member, alarm.Kind)}
 		switch alarm.Kind {
 		case etcd.KindNoSpace:
-			refused.Reason += ": old revisions have to be compacted first, and no write proves that a member came through"
+			refused.Reason += ": old revisions have to be compacted first, and members cannot be verified while writes fail"
 			refused.Run = "ha-install etcd alarms disarm INVENTORY, which does all of it in order"
 		default:
-			refused.Reason += ": its data differ from the others', which neither defragmenting nor disarming mends"
+			refused.Reason += ": its data differs from the other members'; neither defragmenting nor disarming fixes that"
 			refused.Run = "stop its etcd, then ha-install replace INVENTORY " + cmp.Or(m.Host, "HOST")
 		}
 		return refused
@@ -146,7 +146,7 @@ func (c *chore) makeRoom(ih inventory.Host) phase.Phase {
 func (c *chore) disarm() phase.Phase {
 	return phase.Phase{
 		Name: "disarm", Done: c.noAlarm,
-		Needs: []phase.Check{c.despiteAlarms("before alarms are taken back"), c.rooms()},
+		Needs: []phase.Check{c.despiteAlarms("before alarms are disarmed"), c.rooms()},
 		Do:    c.disarmAll,
 		Gate: []phase.Check{{Name: "the alarms to be gone", Run: func(ctx context.Context) error {
 			alarms, err := c.full(ctx)
@@ -178,7 +178,7 @@ func hasRoom(s etcd.Status) bool { return s.Fullness() < etcd.QuotaRefuse }
 
 // rooms checks that every database has free space.
 func (c *chore) rooms() phase.Check {
-	return phase.Check{Name: "room in every database", Run: func(ctx context.Context) error {
+	return phase.Check{Name: "free space in every database", Run: func(ctx context.Context) error {
 		all, err := c.statuses(ctx)
 		if err != nil {
 			return err
@@ -189,8 +189,8 @@ func (c *chore) rooms() phase.Check {
 			}
 			return phase.Final(&etcd.QuorumError{
 				What: "disarm", Verdict: c.look(ctx),
-				Reason: fmt.Sprintf("the database of %s still has %s of a quota of %s, compacted and defragmented; the next write would raise the alarm again", c.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
-				Run:    "delete objects that are not needed (deleting works while the alarm is raised), or raise quota-backend-bytes of etcd in its manifest on each master, and in the inventory too, by which an upgrade or a restore writes the manifest anew; then the same command again",
+				Reason: fmt.Sprintf("the database of %s still has %s of a quota of %s after compaction and defragmentation; the next write would raise the alarm again", c.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
+				Run:    "delete objects that are not needed (deleting works while the alarm is raised), or raise quota-backend-bytes of etcd in its manifest on each master, and in the inventory too, since an upgrade or restore regenerates the manifest; then the same command again",
 			})
 		}
 		return nil

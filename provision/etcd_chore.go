@@ -73,7 +73,7 @@ func (c Chore) begin(ctx context.Context, a *chore) ([]phase.Stage, error) {
 		return nil, err
 	}
 	if !a.established {
-		return nil, &ConflictError{What: "there is no running cluster on the hosts of the inventory", Why: "no master bears its marker", Run: "ha-install apply INVENTORY, which makes it"}
+		return nil, &ConflictError{What: "there is no running cluster on the hosts of the inventory", Why: "no master is marked as part of it", Run: "ha-install apply INVENTORY, which creates it"}
 	}
 	return c.stages(ctx, a)
 }
@@ -114,13 +114,13 @@ func (c *chore) successor(v etcd.Verdict, to string) (etcd.Member, error) {
 	if to == "" {
 		m, ok := v.Successor()
 		if !ok {
-			return m, &NotWholeError{State: v.State, Problems: append([]string{"no healthy follower could take etcd's leadership over"}, v.Reasons...)}
+			return m, &NotWholeError{State: v.State, Problems: append([]string{"no healthy follower can take over etcd leadership"}, v.Reasons...)}
 		}
 		return m, nil
 	}
 	ih, ok := c.Cluster.HostByName(to)
 	if !ok || ih.Role != inventory.RoleControlPlane {
-		return etcd.Member{}, &ConflictError{What: to + " is no master of the inventory" + c.Cluster.SuggestHost(to), Why: "etcd's members are on masters", Run: "ha-install etcd members INVENTORY, which names them"}
+		return etcd.Member{}, &ConflictError{What: to + " is not a master in the inventory" + c.Cluster.SuggestHost(to), Why: "etcd members run only on masters", Run: "ha-install etcd members INVENTORY, which lists them"}
 	}
 	m, _ := v.Find(0, peerURL(ih))
 	if m.Role != etcd.Voter || !m.Healthy {
@@ -133,7 +133,7 @@ func (c *chore) moving(from string, to etcd.Member) phase.Phase {
 	leads := func(ctx context.Context) error {
 		v := c.look(ctx)
 		if m, _ := v.Find(to.ID, ""); v.LeaderID != to.ID || !m.Healthy { // the others may still report a dead member as leader
-			return fmt.Errorf("%s leads, %s is wanted", cmp.Or(v.LeaderName, "nobody"), to.Name)
+			return fmt.Errorf("%s leads, expected %s", cmp.Or(v.LeaderName, "nobody"), to.Name)
 		}
 		return nil
 	}

@@ -95,5 +95,5 @@ func membersOf(v etcd.Verdict) EtcdMembers {
 // remedies maps each alarm kind to its fix.
 var remedies = map[string]string{
 	etcd.KindNoSpace: "delete what is not needed, then ha-install etcd alarms disarm INVENTORY",
-	etcd.KindCorrupt: "its data differ from the others': stop its etcd, and ha-install replace INVENTORY HOST",
+	etcd.KindCorrupt: "its data differs from the other members': stop its etcd, and ha-install replace INVENTORY HOST",
 }

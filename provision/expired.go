@@ -65,12 +65,12 @@ func renewFirst(expired []expiredOn, away []inventory.Host) error {
 	}
 	run := "ha-install certs renew INVENTORY"
 	if len(away) > 0 {
-		run += ", with --lost " + strings.Join(namesOf(away), ",") + " if they stay away"
+		run += ", with --lost " + strings.Join(namesOf(away), ",") + " if they stay unreachable"
 	}
 	return &ConflictError{
 		What: "certificates have expired on " + strings.Join(names, ", ") + "; nothing was changed",
 		Why:  strings.Join(append(why, "without them etcd and the API do not come up, whatever else is wrong"), "\n     "),
-		Run:  run + ". It needs neither the API nor quorum, and may be all that is wrong; if not, the same command again",
+		Run:  run + ". It needs neither the API nor quorum, and may be the only fix needed; if not, the same command again",
 	}
 }
 

@@ -20,8 +20,8 @@ type BalancerError struct {
 }
 
 func (e *BalancerError) Error() string {
-	return "the balancer at " + e.Endpoint + " is not fit for a host to join through it\nwhy: " + strings.Join(e.Found, "\n     ") +
-		"\nrun: the same command again, when the balancer is put right"
+	return "the balancer at " + e.Endpoint + " is not ready for hosts to join through it\nwhy: " + strings.Join(e.Found, "\n     ") +
+		"\nrun: the same command again, after fixing the balancer"
 }
 
 // external reports whether the user provides the balancer.
@@ -130,10 +130,10 @@ func unfit(sights []sight, serving []string) []string {
 		failed += s.silences
 	}
 	for _, what := range sortedKeys(others) {
-		found = append(found, fmt.Sprintf("from %s: %d connections meet %s", strings.Join(hosts[what], ", "), others[what], what))
+		found = append(found, fmt.Sprintf("from %s: %d connections reach %s", strings.Join(hosts[what], ", "), others[what], what))
 	}
 	if len(met) == 0 && len(found) == 0 {
-		return []string{fmt.Sprintf("no host meets an API server there (%s), though %s runs: add port 6443 of every master to its backends, and look at its health checks and at the way there",
+		return []string{fmt.Sprintf("no host reaches an API server there (%s), though %s runs: add port 6443 of every master to its backends, and check its health checks and the network path",
 			sights[0].silence, strings.Join(serving, ", "))}
 	}
 	for _, s := range sights {
@@ -143,7 +143,7 @@ func unfit(sights []sight, serving []string) []string {
 	}
 	for _, name := range serving {
 		if !met[name] && failed == 0 {
-			found = append(found, "nobody meets "+name+", although its API server is ready: add it to the backends, or look at its health check")
+			found = append(found, "no connection reaches "+name+", although its API server is ready: add it to the backends, or look at its health check")
 		}
 	}
 	return found
@@ -154,9 +154,9 @@ func (s sight) unanswered(met map[string]bool, serving []string) string {
 	count := fmt.Sprintf("%s: %d of %d connections failed (%s)", s.from, s.silences, s.tries(), s.silence)
 	switch own := slices.Contains(serving, s.from); {
 	case own && s.answers[s.from] == 0 && met[s.from]:
-		return count + ", and it never meets itself, as others do: the balancer cannot hairpin; have it connect from an address of its own (source NAT), not from the client's"
+		return count + ", and it never reaches itself, although other hosts reach it: the balancer cannot hairpin; have it connect from an address of its own (source NAT), not from the client's"
 	case len(s.answers) == 0:
-		return count + ": look at the way there, and at the balancer's own access rules"
+		return count + ": check the network path and the balancer's access rules"
 	}
 	return count + ": a backend that does not answer is in rotation; have the balancer check GET /readyz of each"
 }

@@ -69,7 +69,7 @@ func (f *fileCheck) ca() {
 		case !errors.As(err, &missing):
 			f.add(field, fmt.Errorf("%s: %w", dir, err), "")
 		case missing.None():
-			f.add(field, fmt.Errorf("%s: %w", dir, err), "want the eight files of "+kube.PKIDir+"; the masters of a finished cluster hold them: there the field may go")
+			f.add(field, fmt.Errorf("%s: %w", dir, err), "want the eight files of "+kube.PKIDir+"; once the cluster is installed, the masters have them and you can remove this field")
 		default: // a partial CA set is wrong, not absent
 			f.add(field, fmt.Errorf("%s: %s", dir, missing), "")
 		}

@@ -105,7 +105,7 @@ func (s *Site) quorumWith(want etcd.Want, voters ...inventory.Host) phase.Check 
 		}
 		for _, ih := range voters {
 			if m, ok := v.Find(0, peerURL(ih)); !ok || m.Role != etcd.Voter {
-				return fmt.Errorf("%s is no voter yet", ih.Name)
+				return fmt.Errorf("%s is not a voter yet", ih.Name)
 			}
 		}
 		tellVerdict(ctx, v, want.What, nil)
@@ -348,7 +348,7 @@ func (s *Site) etcdRunsHardened(ih inventory.Host) phase.Check {
 				return nil
 			}
 		}
-		return errors.New("etcd runs with another one: " + strings.TrimSpace(string(out)))
+		return errors.New("etcd is not running with the new flags: " + strings.TrimSpace(string(out)))
 	}}
 }
 

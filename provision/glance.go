@@ -154,11 +154,11 @@ func parseGlance(out []byte, sent, received time.Time) (glance, error) {
 			err = g.disk(value)
 		}
 		if err != nil {
-			return g, fmt.Errorf("the host's answer %.80q: %w", text, err)
+			return g, fmt.Errorf("unexpected host output %.80q: %w", text, err)
 		}
 	}
 	if begin.IsZero() || end.IsZero() {
-		return g, fmt.Errorf("the host's answer has no time")
+		return g, fmt.Errorf("the host's output has no timestamps")
 	}
 	// NTP's offset calculation from four timestamps.
 	g.offset = (begin.Sub(sent) + end.Sub(received)) / 2

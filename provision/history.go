@@ -93,12 +93,12 @@ func History(ctx context.Context, s *Site) ([]Past, error) {
 var operationID = regexp.MustCompile(`^[a-z0-9-]{1,100}$`)
 
 // ErrNoOperation means that no reachable master has the operation's journal.
-var ErrNoOperation = errors.New("no master that answers knows of this operation")
+var ErrNoOperation = errors.New("no reachable master has a record of this operation")
 
 // HistoryOf returns one operation with all its journal entries.
 func HistoryOf(ctx context.Context, s *Site, id string) (Past, error) {
 	if !operationID.MatchString(id) {
-		return Past{}, fmt.Errorf("%q is no operation's ID; ha-install history INVENTORY lists them", id)
+		return Past{}, fmt.Errorf("%q is not an operation ID; ha-install history INVENTORY lists them", id)
 	}
 	heard := newHearsay()
 	err := s.askMasters(ctx, func(ctx context.Context, ih inventory.Host, h host.Host) error {

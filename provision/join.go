@@ -38,10 +38,10 @@ func (a *apply) join(ih inventory.Host) phase.Phase {
 			case joinFresh:
 				err = a.addMember(ctx, ih)
 			case joinTakeBack:
-				phase.Tell(ctx, ih.Name+": an earlier join broke off before its etcd started; taking it back")
+				phase.Tell(ctx, ih.Name+": an earlier join was interrupted before its etcd started; rolling it back")
 				err = a.joinAnew(ctx, ih, found)
 			case joinPromote:
-				phase.Tell(ctx, ih.Name+": an earlier join broke off before it had a vote; going on from there")
+				phase.Tell(ctx, ih.Name+": an earlier join was interrupted before promotion; resuming it")
 				err = a.promote(ctx, ih, found.member.ID)
 			}
 			if err != nil {
@@ -110,7 +110,7 @@ func (f joinFacts) action() joinAction {
 func (f joinFacts) voter() bool { return f.member != nil && f.member.Role == etcd.Voter }
 
 func (f joinFacts) refusal(name string) error {
-	return fmt.Errorf("%s is voter %s of the cluster, but its data directory %s is gone; starting it again would bring an empty member to life under an old ID\n  remove the member by its ID first, then apply again", name, f.member.ID, etcdMember)
+	return fmt.Errorf("%s is voter %s of the cluster, but its data directory %s is gone; starting it would rejoin an empty member under its old ID\n  remove the member by its ID first, then apply again", name, f.member.ID, etcdMember)
 }
 
 func (a *apply) examineJoiner(ctx context.Context, ih inventory.Host) (joinFacts, error) {
@@ -140,14 +140,14 @@ func (a *apply) examineJoiner(ctx context.Context, ih inventory.Host) (joinFacts
 // stillMembers rejects a master that was removed while powered off and came back
 // uncleaned. Its static pods would wait for an etcd that is no longer a member.
 func (a *apply) stillMembers() phase.Check {
-	return phase.Check{Name: "etcd's list of the masters", Run: func(ctx context.Context) error {
+	return phase.Check{Name: "etcd's member list", Run: func(ctx context.Context) error {
 		v := a.members.Look(ctx, etcd.Options{ReadOnly: true})
 		if !v.State.HasQuorum() {
 			return fmt.Errorf("%s: %s", v.State, strings.Join(v.Reasons, "; "))
 		}
 		for _, ih := range a.Cluster.ControlPlanes() {
 			if m, listed := v.Find(0, peerURL(ih)); a.facts[ih.Name].marker.Established && (!listed || m.Role == etcd.NoRole) {
-				return phase.Final(&ConflictError{What: ih.Name + " was part of the cluster, and is no member of etcd any more", Why: "it was taken out while it was off, or not to the end, and is as it was",
+				return phase.Final(&ConflictError{What: ih.Name + " was part of the cluster, but is no longer an etcd member", Why: "it was never cleaned: it was off during its removal, or the removal was interrupted",
 					Run: "ha-install remove INVENTORY " + ih.Name + ", which cleans it and moves its data aside; then the same command again, which joins it"})
 			}
 		}
@@ -172,7 +172,7 @@ func (a *apply) listedAsMaster(ctx context.Context, ih inventory.Host) (is bool,
 	}
 	ctx, cancel := context.WithTimeout(ctx, etcd.PreGateBudget)
 	defer cancel()
-	err = phase.Wait(ctx, phase.Check{Name: "the API to say what it knows of " + ih.Name, Run: ask})
+	err = phase.Wait(ctx, phase.Check{Name: "the API to report on node " + ih.Name, Run: ask})
 	return is, err
 }
 
