@@ -32,7 +32,7 @@ func Kubeconfig(ctx context.Context, s *Site) (*clientcmdapi.Config, error) {
 		}
 		seen = append(seen, onHost(ih.Name, err))
 	}
-	return nil, fmt.Errorf("no master has given a kubeconfig; `ha-install status INVENTORY` shows where the cluster stands, apply makes one:\n%w", phase.Join(seen...))
+	return nil, fmt.Errorf("could not read a kubeconfig from any master; check the cluster with `ha-install status INVENTORY`, or create it with apply:\n%w", phase.Join(seen...))
 }
 
 // Issued is a user's kubeconfig. It is a secret.
@@ -41,10 +41,9 @@ type Issued struct {
 	NotAfter time.Time // of its certificate
 }
 
-// UserKubeconfig has the cluster sign a certificate for a user, by way of the first
-// master whose API server is ready, and proves that the endpoint, asked from that
-// master, knows the user by it. It changes no host and needs no lock: the request
-// is an object of its own, and gone when this ends.
+// UserKubeconfig has the cluster sign a user certificate through the first ready API
+// server. It then checks from that master that the endpoint authenticates the user. It
+// changes no host and needs no lock: it only creates a temporary signing request.
 func UserKubeconfig(ctx context.Context, s *Site, user string, groups []string, ttl time.Duration) (Issued, error) {
 	var seen []error
 	for _, ih := range s.Cluster.ControlPlanes() {
@@ -59,7 +58,7 @@ func UserKubeconfig(ctx context.Context, s *Site, user string, groups []string, 
 		issued, err := s.issueBy(ctx, ih, client, user, groups, ttl)
 		return issued, onHost(ih.Name, err)
 	}
-	return Issued{}, fmt.Errorf("no API server is ready, and none can sign; `ha-install status INVENTORY` shows where the cluster stands:\n%w", phase.Join(seen...))
+	return Issued{}, fmt.Errorf("cannot sign the certificate: no API server is ready; check the cluster with `ha-install status INVENTORY`:\n%w", phase.Join(seen...))
 }
 
 func (s *Site) issueBy(ctx context.Context, ih inventory.Host, client *kube.Client, user string, groups []string, ttl time.Duration) (Issued, error) {
@@ -80,12 +79,12 @@ func (s *Site) issueBy(ctx context.Context, ih inventory.Host, client *kube.Clie
 		return Issued{}, err
 	}
 	if err := s.knows(ctx, h, issued.Config, user, groups); err != nil {
-		return Issued{}, fmt.Errorf("the certificate of %s was signed and is thrown away: %w; `ha-install status INVENTORY` shows the endpoint", user, err)
+		return Issued{}, fmt.Errorf("discarded the signed certificate of %s: %w; check the endpoint with `ha-install status INVENTORY`", user, err)
 	}
 	return issued, nil
 }
 
-// knows asks the endpoint, as a host reaches it, who the bearer of a kubeconfig is.
+// knows checks from a host that the endpoint authenticates config as user and groups.
 func (s *Site) knows(ctx context.Context, from kube.Dialer, config *clientcmdapi.Config, user string, groups []string) error {
 	data, err := clientcmd.Write(*config)
 	if err != nil {
@@ -101,7 +100,7 @@ func (s *Site) knows(ctx context.Context, from kube.Dialer, config *clientcmdapi
 	}
 	missing := slices.DeleteFunc(slices.Clone(groups), func(g string) bool { return slices.Contains(in, g) })
 	if name != user || len(missing) > 0 {
-		return fmt.Errorf("the endpoint %s takes its bearer for %q in %q", s.endpoint(), name, in)
+		return fmt.Errorf("the endpoint %s authenticates it as %q in groups %q", s.endpoint(), name, in)
 	}
 	return nil
 }
@@ -109,13 +108,13 @@ func (s *Site) knows(ctx context.Context, from kube.Dialer, config *clientcmdapi
 func issuedTo(cluster, server, user string, ca, cert, key []byte) (Issued, error) {
 	block, _ := pem.Decode(cert)
 	if block == nil {
-		return Issued{}, fmt.Errorf("the cluster signed what is no certificate")
+		return Issued{}, fmt.Errorf("the cluster did not return a PEM certificate")
 	}
 	parsed, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
 		return Issued{}, err
 	}
-	name := user + "@" + cluster // never that of the administrator
+	name := user + "@" + cluster // cannot collide with the administrator's entry
 	config := clientcmdapi.NewConfig()
 	config.Clusters[cluster] = &clientcmdapi.Cluster{Server: server, CertificateAuthorityData: ca}
 	config.AuthInfos[name] = &clientcmdapi.AuthInfo{ClientCertificateData: cert, ClientKeyData: key}

@@ -14,9 +14,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// finishSteps waits for what a run that was killed has left running: steps go
-// on without their installer. Nothing may be looked at or decided before: a
-// kubeadm reset that is still under way takes away what is put in place now.
+// finishSteps waits for the steps that a killed run left running on the hosts. Call it
+// before any probe or decision: a running kubeadm reset would delete new files.
 func (s *Site) finishSteps(ctx context.Context, run *phase.Runner) error {
 	running, err := s.runningSteps(ctx)
 	if err != nil || len(running) == 0 {
@@ -36,14 +35,14 @@ func (s *Site) finishSteps(ctx context.Context, run *phase.Runner) error {
 				if err != nil {
 					return err
 				}
-				phase.Tell(ctx, ih.Name+": waiting for what an earlier run has begun")
+				phase.Tell(ctx, ih.Name+": waiting for steps of an earlier run")
 				return kube.AwaitSteps(ctx, h, running[ih.Name], sayIn(ctx))
 			},
 		}
 	})})
 }
 
-// runningSteps are the IDs of the steps that are under way, by host.
+// runningSteps returns the IDs of running steps, by host.
 func (s *Site) runningSteps(ctx context.Context) (map[string][]string, error) {
 	var mu sync.Mutex
 	running := map[string][]string{}
@@ -59,12 +58,12 @@ func (s *Site) runningSteps(ctx context.Context) (map[string][]string, error) {
 	return running, err
 }
 
-// stepPoll is how often AwaitSteps looks again.
+// stepPoll is the polling interval of AwaitSteps.
 const stepPoll = time.Second
 
-// AwaitSteps waits, without touching them, for steps that a run has left under
-// way: what they are changing can not be planned. tell is given what is waited
-// for, once. A host that is away is for the plan to complain about.
+// AwaitSteps waits, read-only, for the steps of an earlier run: a plan needs a stable
+// state. It lists them once through tell. It leaves reporting unreachable hosts to the
+// plan.
 func AwaitSteps(ctx context.Context, s *Site, tell func(string)) error {
 	if s.RequireAll() != nil {
 		return nil
@@ -78,7 +77,7 @@ func AwaitSteps(ctx context.Context, s *Site, tell func(string)) error {
 		if !told {
 			told = true
 			for _, name := range slices.Sorted(maps.Keys(running)) {
-				tell(name + ": waiting for what an earlier run has begun: " + strings.Join(running[name], ", "))
+				tell(name + ": waiting for steps of an earlier run: " + strings.Join(running[name], ", "))
 			}
 		}
 		select {

@@ -20,7 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Operation says who runs what. No secret may be in it.
+// Operation records who runs which command. It must not contain secrets.
 type Operation struct {
 	Command         string // "ha-install apply prod.yaml"
 	Operator        string // "ops@laptop"
@@ -29,51 +29,50 @@ type Operation struct {
 	ExitCode        func(error) int // of the program, for the journal; may be nil
 }
 
-// errReadOnly means that a plan tried to change something: a defect of ours.
-var errReadOnly = errors.New("this run only looks, and was about to change the cluster")
+// errReadOnly means that a plan tried to change something, which is a bug.
+var errReadOnly = errors.New("a read-only run tried to change the cluster")
 
-// LockedError means that another operation is under way; nothing was changed.
+// LockedError means that another operation is running. Nothing was changed.
 type LockedError struct {
 	Cluster string
 	Holder  host.Holder
-	Host    string        // where it was met
-	Age     time.Duration // since it began
+	Host    string        // where the lock was found
+	Age     time.Duration // how long the lock has been held
 	Err     error         // *host.BusyError or *host.WorkingError
 }
 
 func (e *LockedError) Error() string {
 	var working *host.WorkingError
 	if errors.As(e.Err, &working) {
-		return fmt.Sprintf("cluster %s: %s\nwhy: two operations at a time would undo each other; nothing was changed\nrun: wait until they have ended, or end them on %s, and run the same command again",
+		return fmt.Sprintf("cluster %s: %s\nwhy: two operations at a time would undo each other; nothing was changed\nrun: wait for them to finish, or stop them on %s, then run the same command again",
 			e.Cluster, working, working.Host)
 	}
-	return fmt.Sprintf("cluster %s is held by %s, who runs %q (pid %d) for %s; met on %s\nwhy: two operations at a time would undo each other; nothing was changed\nrun: wait, ha-install history INVENTORY shows how far it is; if that operator has died or is cut off, the lock frees itself within %s",
+	return fmt.Sprintf("cluster %s is held by %s, running %q (pid %d) for %s; lock found on %s\nwhy: two operations at a time would undo each other; nothing was changed\nrun: wait, and follow its progress with ha-install history INVENTORY; if that process died or lost its connection, the lock expires within %s",
 		e.Cluster, cmp.Or(e.Holder.Operator, "somebody"), e.Holder.Command, e.Holder.PID, e.Age, e.Host, host.LockExpiry)
 }
 
 func (e *LockedError) Unwrap() error { return e.Err }
 
-// lock is held on every host of the site. Masters decide: it is ours while a
-// majority of them says so.
+// lock is held on every host of the session. It is valid while a majority of the masters
+// confirms it.
 type lock struct {
 	id      string
 	who     host.Holder
 	epoch   int
 	masters []string
 	journal *journal
-	fence   context.CancelCauseFunc // ends the operation
+	fence   context.CancelCauseFunc // cancels the operation
 
-	changes atomic.Int64 // that were begun
+	changes atomic.Int64 // number of changes started
 
 	mu     sync.Mutex
 	held   map[string]host.Lock // by host
 	fenced *host.FencedError
 }
 
-// operate runs the one operation that the cluster has at a time: the lock is
-// taken on every host before do, and given back after it; what run says
-// meanwhile is kept in the masters' journals. When another operation takes
-// over, do's context ends and the error is *host.FencedError.
+// operate runs do while holding the lock on every host, and records the events of run in
+// the masters' journals. If another operation takes over, it cancels do's context and
+// returns *host.FencedError.
 func (s *Site) operate(ctx context.Context, verb string, run *phase.Runner, do func(context.Context) error) error {
 	ctx, fence := context.WithCancelCause(ctx)
 	defer fence(nil)
@@ -96,8 +95,8 @@ func (s *Site) operate(ctx context.Context, verb string, run *phase.Runner, do f
 	return err
 }
 
-// mayAct is asked before every change, of a host, of members and of what an API
-// server holds. What only looks has no lock and needs none.
+// mayAct must pass before every change to a host, etcd membership or an API object. Reads
+// need no lock.
 func (s *Site) mayAct(ctx context.Context) error {
 	if s.readOnly {
 		return errReadOnly
@@ -108,8 +107,8 @@ func (s *Site) mayAct(ctx context.Context) error {
 	return s.lock.confirm(ctx)
 }
 
-// takeLock takes all hosts or none. The first master, by address, is taken
-// alone: of two operators who begin at the same moment, one comes through.
+// takeLock locks all hosts or none. It locks the master with the lowest address before the
+// others, so one of two simultaneous runs wins.
 func (s *Site) takeLock(ctx context.Context, verb string, fence context.CancelCauseFunc) (*lock, error) {
 	masters := lockOrder(s.Cluster)
 	l := &lock{id: newOperationID(), journal: newJournal(), fence: fence, held: map[string]host.Lock{}}
@@ -148,7 +147,7 @@ func (s *Site) takeLock(ctx context.Context, verb string, fence context.CancelCa
 	return l, nil
 }
 
-// lockOrder are the masters by address: the first one decides between operators.
+// lockOrder returns the masters sorted by address. The first one breaks ties between runs.
 func lockOrder(c *inventory.Cluster) []inventory.Host {
 	masters := c.ControlPlanes()
 	slices.SortFunc(masters, func(a, b inventory.Host) int { return a.IP().Compare(b.IP()) })
@@ -167,15 +166,15 @@ func (s *Site) lockError(err error) error {
 	return err
 }
 
-// newOperationID sorts by time and is met only once.
+// newOperationID returns a unique ID that sorts by time.
 func newOperationID() string {
 	var random [3]byte
 	_, _ = rand.Read(random[:]) // never fails
 	return time.Now().UTC().Format("20060102t150405z") + "-" + hex.EncodeToString(random[:])
 }
 
-// nextEpoch is above that of every host: a host that was away when the last
-// one was raised must not make it go backwards.
+// nextEpoch returns an epoch above that of every host. A host that missed the last
+// increment must not make the epoch go backwards.
 func (l *lock) nextEpoch() int {
 	highest := 0
 	for _, h := range l.held {
@@ -187,7 +186,7 @@ func (l *lock) nextEpoch() int {
 	return highest + 1
 }
 
-// takenOver is told by a host that another operation has raised its epoch.
+// takenOver is called when a host reports that another operation has raised its epoch.
 func (l *lock) takenOver(e *host.FencedError) {
 	l.mu.Lock()
 	if l.fenced == nil {
@@ -197,7 +196,7 @@ func (l *lock) takenOver(e *host.FencedError) {
 	l.fence(e)
 }
 
-// lost is why the lock is not ours any more; nil while it may be.
+// lost returns why the lock was lost, or nil if no loss is known.
 func (l *lock) lost() *host.FencedError {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -205,14 +204,13 @@ func (l *lock) lost() *host.FencedError {
 }
 
 const (
-	// confirmPatience is for masters that are on their way back.
+	// confirmPatience gives masters time to reconnect.
 	confirmPatience = time.Minute
 	confirmPoll     = 50 * time.Millisecond
 )
 
-// confirm passes while a majority of the masters has said so lately that the
-// lock cannot be another's yet. One that was frozen or suspended finds what
-// was said too old, and waits for a fresh word.
+// confirm passes if a majority of the masters confirmed the lock so recently that it
+// cannot have expired. After this process was suspended, it waits for new confirmations.
 func (l *lock) confirm(ctx context.Context) error {
 	l.changes.Add(1)
 	ctx, cancel := context.WithTimeout(ctx, confirmPatience)
@@ -228,20 +226,20 @@ func (l *lock) confirm(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the lock is not confirmed by a majority of the masters, %s do not answer: %w: %w", strings.Join(stale, ", "), host.ErrConnectionLost, ctx.Err())
+			return fmt.Errorf("the lock is not confirmed by a majority of the masters; no answer from %s: %w: %w", strings.Join(stale, ", "), host.ErrConnectionLost, ctx.Err())
 		case <-time.After(confirmPoll):
 		}
 	}
 }
 
-// stale are the masters that have not confirmed the lock lately.
+// stale returns the masters that have not confirmed the lock recently.
 func (l *lock) stale() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(l.masters), func(name string) bool { return l.held[name] != nil && l.held[name].Fresh() })
 }
 
-// release gives all hosts free.
+// release unlocks all hosts.
 func (l *lock) release() {
 	var all sync.WaitGroup
 	for _, h := range l.held {

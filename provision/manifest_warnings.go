@@ -8,8 +8,8 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
-// ManifestWarnings lists what the user's manifests probably do not mean.
-// Files reports those that cannot be read.
+// ManifestWarnings lists likely mistakes in the user's manifests. Files reports unreadable
+// ones.
 func (s *Site) ManifestWarnings() (issues []inventory.Issue) {
 	for i, name := range s.Cluster.Spec.Network.CNI.Manifests {
 		data, _ := os.ReadFile(s.path(name))

@@ -24,7 +24,7 @@ func (a *apply) network() phase.Phase {
 	return p
 }
 
-// applying is a phase that applies objects, server-side, unless they are there already.
+// applying returns a phase that applies objects server-side, unless they already match.
 func (s *Site) applying(name string, wanted func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error)) phase.Phase {
 	read := func(ctx context.Context) (*kube.Client, []*unstructured.Unstructured, error) {
 		client, err := s.anyAPI(ctx)
@@ -63,7 +63,7 @@ func (s *Site) applying(name string, wanted func(context.Context, *kube.Client) 
 	}
 }
 
-// networkManifests are the objects to be applied, made once in a run.
+// networkManifests returns the objects of the pod network, built once per run.
 func (a *apply) networkManifests() ([]*unstructured.Unstructured, error) {
 	once, _ := a.made.LoadOrStore("network", sync.OnceValues(a.makeNetworkManifests))
 	return once.(func() ([]*unstructured.Unstructured, error))()
@@ -100,7 +100,7 @@ func (s *Site) manifest(name string) ([]*unstructured.Unstructured, error) {
 	}
 	objects, _, err := kube.DecodeFile(stream)
 	if err == nil && len(objects) == 0 {
-		err = errors.New("no object is in it")
+		err = errors.New("the file contains no objects")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -108,8 +108,7 @@ func (s *Site) manifest(name string) ([]*unstructured.Unstructured, error) {
 	return objects, nil
 }
 
-// labels puts the inventory's labels and taints on a Node. Those that others
-// put there stay.
+// labels puts the inventory's labels and taints on a Node. It keeps those set by others.
 func (a *apply) labels(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "labels", Host: ih.Name,

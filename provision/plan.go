@@ -15,30 +15,29 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// The identity of a plan's document.
+// The apiVersion and kind of a saved plan.
 const (
 	PlanAPIVersion = "ha-install.io/v1alpha1"
 	PlanKind       = "Plan"
 )
 
-// Plan is what apply would do, from the state that was seen. It holds no
-// secret, and two plans of the same state are equal.
+// Plan is what apply would do from the observed state. It holds no secrets, and two plans
+// of the same state are equal.
 type Plan struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
 	Cluster    string `json:"cluster"`
 	phase.Plan
-	// Inputs are fingerprints of all that was given, by name: each field of the
-	// inventory, the bundle, the manifests of the pod network.
+	// Inputs holds a fingerprint of each input, by name: every inventory field, the bundle and
+	// the pod network manifests.
 	Inputs map[string]string `json:"inputs"`
 	// Digest is the SHA-256 of all of the above.
 	Digest string `json:"digest"`
 }
 
-// MakePlan says what Apply would do, by the same list of phases, and changes
-// nothing: hosts, etcd and the API refuse every change. An error is what
-// Apply would stop at, too. tell is given what the operator should read
-// besides (the table of preflight); nil is allowed.
+// MakePlan walks the same phases as Apply through read-only clients and returns what it
+// would do. Any error would stop Apply too. tell, which may be nil, receives other output
+// for the operator, such as the preflight table.
 func MakePlan(ctx context.Context, s *Site, tell func(string)) (Plan, error) {
 	return makePlan(ctx, s, phase.Planner{Tell: tell})
 }
@@ -78,7 +77,7 @@ func (p Plan) digest() (string, error) {
 	return fingerprintOf(p)
 }
 
-// ReadPlan reads a plan that was kept as JSON.
+// ReadPlan parses a saved JSON plan and verifies its digest.
 func ReadPlan(data []byte) (Plan, error) {
 	var p Plan
 	data, err := usertext.JSON(data)
@@ -89,11 +88,11 @@ func ReadPlan(data []byte) (Plan, error) {
 		return p, fmt.Errorf("not a plan: %w", err)
 	}
 	if p.APIVersion != PlanAPIVersion || p.Kind != PlanKind {
-		return p, fmt.Errorf("not a plan: it is a %s of %s, wanted %s of %s", p.Kind, p.APIVersion, PlanKind, PlanAPIVersion)
+		return p, fmt.Errorf("not a plan: found %s of %s, expected %s of %s", p.Kind, p.APIVersion, PlanKind, PlanAPIVersion)
 	}
 	digest, err := p.digest()
 	if err == nil && digest != p.Digest {
-		err = fmt.Errorf("the plan was changed after it was made: its digest is %.12s, it says %.12s", digest, p.Digest)
+		err = fmt.Errorf("the plan was changed after it was made: its digest is %.12s, but the file records %.12s", digest, p.Digest)
 	}
 	return p, err
 }
@@ -104,8 +103,8 @@ func fingerprintOf(v any) (string, error) {
 	return hex.EncodeToString(digest[:]), err
 }
 
-// inputs are fingerprints of everything that was given. What a raw field holds
-// may be secret and easy to guess, so that its fingerprint is of all of it.
+// inputs fingerprints every input. It hashes each raw field as a whole, because a single
+// value in it may be a guessable secret.
 func (a *apply) inputs() (map[string]string, error) {
 	data, err := json.Marshal(a.Cluster)
 	if err != nil {
@@ -136,8 +135,8 @@ func (a *apply) inputs() (map[string]string, error) {
 	return inputs, nil
 }
 
-// flatten gives every field of a document a name of its own; hosts are named
-// by their names, so that one more does not rename the others.
+// flatten stores every field of a document under its path. It keys hosts by name, so
+// adding one does not change the paths of the others.
 func flatten(into map[string]any, at string, value any) {
 	m, isMap := value.(map[string]any)
 	list, isList := value.([]any)
@@ -158,10 +157,10 @@ func flatten(into map[string]any, at string, value any) {
 	}
 }
 
-// MovedError means that what was agreed to is no longer what would be done.
+// MovedError means that the approved plan no longer matches what would be done.
 type MovedError struct{ Differ []string }
 
-// movedShown is how many differences an error spells out.
+// movedShown is how many differences the error lists.
 const movedShown = 12
 
 func (e *MovedError) Error() string {
@@ -169,18 +168,18 @@ func (e *MovedError) Error() string {
 	if len(shown) > movedShown {
 		shown = append(slices.Clone(shown[:movedShown]), fmt.Sprintf("and %d more", len(e.Differ)-movedShown))
 	}
-	return "the plan does not hold any more; nothing was changed\nwhy: " + strings.Join(shown, "\n     ") +
-		"\nrun: look at what would be done now, and agree to that: the same command shows it on a terminal, as does ha-install plan INVENTORY, or ha-install upgrade --plan INVENTORY"
+	return "the plan is out of date; nothing was changed\nwhy: " + strings.Join(shown, "\n     ") +
+		"\nrun: review and approve a new plan: the same command on a terminal, ha-install plan INVENTORY, or ha-install upgrade --plan INVENTORY"
 }
 
-// Moved is a *MovedError when now is another plan than p, nil when it is the same.
+// Moved returns a *MovedError if now differs from p.
 func (p Plan) Moved(now Plan) error {
 	if p.Digest == now.Digest {
 		return nil
 	}
 	var differ []string
 	if p.Cluster != now.Cluster {
-		differ = append(differ, fmt.Sprintf("the plan is of cluster %s, the inventory is of %s", p.Cluster, now.Cluster))
+		differ = append(differ, fmt.Sprintf("the plan is for cluster %s, but the inventory is for %s", p.Cluster, now.Cluster))
 	}
 	differ = append(differ, differentInputs(p.Inputs, now.Inputs)...)
 	differ = append(differ, differentSteps(p.Steps, now.Steps)...)
@@ -201,7 +200,7 @@ func differentInputs(then, now map[string]string) []string {
 		case !was:
 			what = "was added"
 		case !is:
-			what = "was taken away"
+			what = "was removed"
 		}
 		if host, field, ok := strings.Cut(name, "]."); ok && comesOrGoes(then, now, host) {
 			if field != "name" { // one line for the whole host
@@ -214,7 +213,7 @@ func differentInputs(then, now map[string]string) []string {
 	return differ
 }
 
-// comesOrGoes says whether a host is in only one of the two.
+// comesOrGoes reports whether a host is in only one of the two sets of inputs.
 func comesOrGoes(then, now map[string]string, host string) bool {
 	_, was := then[host+"].name"]
 	_, is := now[host+"].name"]
@@ -249,7 +248,7 @@ func differentSteps(then, now []phase.PlannedStep) []string {
 			differ = append(differ, fmt.Sprintf("%s: %s then, %s now", id, stateText(before, ok1), stateText(after, ok2)))
 		default:
 			if name := differentChange(before.Changes, after.Changes); name != "" {
-				differ = append(differ, id+": another change of "+name)
+				differ = append(differ, id+": a different change to "+name)
 			}
 		}
 	}

@@ -26,14 +26,13 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// Preflight asks all hosts whether the cluster can be built on them, and
-// changes nothing. software may be nil.
+// Preflight checks, read-only, that all hosts can run the cluster. software may be nil.
 func Preflight(ctx context.Context, s *Site, software *bundle.Bundle) preflight.Report {
 	return s.preflight(ctx, software, false, preflight.Options{ListenAlways: true, Balancers: true})
 }
 
-// preflight writes only when probeDisks is set: the short probe of etcd's disk.
-// It completes the options with what the site and the bundle know.
+// preflight completes options from the session and the bundle, and runs the checks. Its
+// only write is a short probe of etcd's disk, if probeDisks is set.
 func (s *Site) preflight(ctx context.Context, software *bundle.Bundle, probeDisks bool, options preflight.Options) preflight.Report {
 	readers := map[string]host.Reader{}
 	for name, h := range s.hosts {
@@ -62,9 +61,8 @@ func (s *Site) preflight(ctx context.Context, software *bundle.Bundle, probeDisk
 	return preflight.Run(ctx, s.Cluster, readers, options)
 }
 
-// runningCA is the fingerprint of the CA of the cluster that already runs on
-// the masters, "" when there is none: by it a host is told from one of an
-// earlier cluster of the same name.
+// runningCA returns the CA fingerprint of the running cluster, or "" if there is none. It
+// distinguishes this cluster's hosts from those of an earlier one with the same name.
 func (s *Site) runningCA(ctx context.Context) string {
 	for _, ih := range s.connected(s.Cluster.ControlPlanes()) {
 		h := s.hosts[ih.Name]
@@ -81,8 +79,7 @@ func (s *Site) runningCA(ctx context.Context) string {
 	return ""
 }
 
-// preflight is the first phase: what is found on any host is reported at once,
-// before anything is changed.
+// preflight is the first phase. It reports the findings of all hosts before any change.
 func (a *apply) preflight() phase.Phase { return a.preflightWith(preflight.Options{Balancers: true}) }
 
 // preflight of an upgrade accepts any balancer configuration: it writes none.
@@ -103,8 +100,8 @@ func (a *apply) preflightWith(options preflight.Options) phase.Phase {
 	}
 }
 
-// Render checks what would be made of the inventory: the documents as kubeadm
-// validates them. For the files that it names see Site.Files.
+// Render runs kubeadm's validation on the documents rendered from the inventory.
+// Site.Files checks the files that the inventory names.
 func (s *Site) Render() error {
 	if err := s.Fields(); err != nil {
 		return err
@@ -115,8 +112,8 @@ func (s *Site) Render() error {
 	return nil
 }
 
-// Fields checks what can be looked at also where the inventory has other faults: the
-// names and types of raw fields, and what is not supported yet.
+// Fields checks the names and types of raw fields, and rejects unsupported settings. It
+// works even if the inventory has other errors.
 func (s *Site) Fields() error {
 	var all []error
 	if err := s.unsupported(); err != nil {
@@ -128,8 +125,8 @@ func (s *Site) Fields() error {
 	return phase.Join(append(all, s.refusedSettings())...)
 }
 
-// unsupported are settings that the inventory allows and the workflows do not
-// know yet, or that collide with what we run.
+// unsupported rejects valid settings that the workflows do not support yet, or that
+// collide with a service we run.
 func (s *Site) unsupported() error {
 	var issues []inventory.Issue
 	for i, h := range s.Cluster.Spec.Hosts {
@@ -141,24 +138,24 @@ func (s *Site) unsupported() error {
 	for _, at := range []struct{ field, address string }{{"spec.endpoint.host", s.Cluster.Spec.Endpoint.Host}, {"spec.loadBalancer.vip", s.Cluster.Spec.LoadBalancer.VIP}} {
 		if ip, err := netip.ParseAddr(at.address); err == nil && ip.Is6() {
 			issues = append(issues, s.Cluster.Issue(at.field, "IPv6 is not supported yet", "give an IPv4 address"))
-			break // the second is the first, unless it was written
+			break // the VIP defaults to the endpoint host; report it once
 		}
 	}
 	if s.Cluster.Spec.Endpoint.Port == templates.BalancerHealthPort {
-		issues = append(issues, s.Cluster.Issue("spec.endpoint.port", fmt.Sprintf("%d is taken by HAProxy's own health answer", templates.BalancerHealthPort), "take another port, 6443 for example"))
+		issues = append(issues, s.Cluster.Issue("spec.endpoint.port", fmt.Sprintf("%d is taken by HAProxy's health endpoint", templates.BalancerHealthPort), "use another port, for example 6443"))
 	}
 	return inventory.Join(issues...)
 }
 
-// A complaint about a raw field begins with where it is; the field within is
-// named by kubeadm's strict decoder.
+// An error about a raw field starts with its inventory path. kubeadm's strict decoder
+// names the nested field.
 var (
 	rawPlace = regexp.MustCompile(`^(spec\.[A-Za-z0-9_.]+): (.*)$`)
 	rawField = regexp.MustCompile(`^(?:unknown field "([^"]+)"|([A-Za-z0-9_.]+) is an? )`)
 )
 
-// placed gives the complaints about raw fields their place in the file. What
-// has none is said as it is.
+// placed adds inventory file positions to errors about raw fields. It leaves other errors
+// unchanged.
 func placed(c *inventory.Cluster, err error) error {
 	var issues []inventory.Issue
 	var others []error
@@ -184,8 +181,8 @@ func placed(c *inventory.Cluster, err error) error {
 	return phase.Join(append([]error{inventory.Join(issues...)}, others...)...)
 }
 
-// inRawFields are the complaints of kubeadm's own validation, with the names of its
-// fields, when all of them are about what the inventory sets raw; else nil.
+// inRawFields converts kubeadm's validation errors to inventory issues. It returns nil
+// unless all of them concern raw fields that the inventory sets.
 func inRawFields(c *inventory.Cluster, err error) []inventory.Issue {
 	var all utilerrors.Aggregate
 	if !errors.As(err, &all) {
@@ -206,7 +203,7 @@ func inRawFields(c *inventory.Cluster, err error) []inventory.Issue {
 	return issues
 }
 
-// Flat takes multierrors apart, however deep, and drops those that are nil.
+// Flat flattens nested multierrors and drops nil errors.
 func Flat(errs ...error) []error {
 	var out []error
 	for _, err := range errs {

@@ -12,18 +12,18 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
-// The thresholds of what is asked of hosts; etcd's own lie with etcd.
+// Host thresholds. Package etcd has the thresholds for etcd.
 const (
 	certificateWarn   = 30 * 24 * time.Hour
-	certificateRefuse = 24 * time.Hour // renewal excepted
+	certificateRefuse = 24 * time.Hour // does not block a renewal
 	clockWarn         = 500 * time.Millisecond
-	clockRefuse       = 60 * time.Second // a join
+	clockRefuse       = 60 * time.Second // blocks a join
 	diskWarn          = 0.85
 	diskRefuse        = 0.95
 )
 
-// Conclude judges what was seen: it fills in State, Operations, Problems,
-// Warnings and Thresholds. The same facts always give the same conclusion.
+// Conclude derives State, Operations, Problems, Warnings and Thresholds from the observed
+// facts. It is deterministic.
 func (st *Status) Conclude() {
 	c := conclusion{st: st, problems: []string{}, warnings: append([]string{}, st.Quorum.Warnings...), crossed: append([]etcd.Crossing{}, st.Quorum.Crossed...)}
 	masters := 0
@@ -38,7 +38,7 @@ func (st *Status) Conclude() {
 			c.problem("etcd member %s (%s) is on no host of the inventory", m.ID, m.Name)
 		}
 		if !m.Healthy && slices.ContainsFunc(st.Hosts, func(h HostStatus) bool { return h.Name == m.Host && h.EtcdDataGone }) {
-			c.problem("%s: the data of its etcd are gone from %s: put them back, or run ha-install replace INVENTORY %s", m.Host, kube.EtcdDir, m.Host)
+			c.problem("%s: its etcd data is missing from %s: put it back, or run ha-install replace INVENTORY %s", m.Host, kube.EtcdDir, m.Host)
 		}
 	}
 	for _, a := range st.Quorum.Alarms {
@@ -61,7 +61,7 @@ func (st *Status) Conclude() {
 	}
 }
 
-// conclusion is the work space of Conclude.
+// conclusion collects the results of Conclude.
 type conclusion struct {
 	st       *Status
 	problems []string
@@ -73,7 +73,8 @@ func (c *conclusion) problem(format string, args ...any) {
 	c.problems = append(c.problems, fmt.Sprintf(format, args...))
 }
 
-// cross files a threshold that was crossed; the refusing ones are problems.
+// cross records a crossed threshold: as a problem if it blocks operations, else as a
+// warning.
 func (c *conclusion) cross(x etcd.Crossing) {
 	c.crossed = append(c.crossed, x)
 	if x.Refuses {
@@ -124,10 +125,10 @@ func (c *conclusion) host(h HostStatus) {
 
 const renewRemedy = ": run ha-install certs renew INVENTORY"
 
-// renewable says that a certificate is none of the CA set, which nothing renews.
+// renewable reports whether a certificate can be renewed. CA certificates cannot.
 func renewable(file string) bool { return !strings.HasSuffix(file, "ca.crt") }
 
-// certificates warns of those that run out soon, once for each host.
+// certificates warns once per host about certificates that expire soon.
 func (c *conclusion) certificates(h HostStatus) {
 	var soon []string
 	for _, e := range h.Certificates {
@@ -143,10 +144,10 @@ func (c *conclusion) certificates(h HostStatus) {
 	x := etcd.Crossing{
 		Subject: h.Name, What: "certificate " + first.File, Value: left.Seconds(), Unit: "seconds",
 		Warn: certificateWarn.Seconds(), Refuse: certificateRefuse.Seconds(), Refuses: left < certificateRefuse,
-		Text: fmt.Sprintf("%s: certificate %s runs out at %s", h.Name, first.File, first.NotAfter.UTC().Format(time.DateTime)),
+		Text: fmt.Sprintf("%s: certificate %s expires at %s", h.Name, first.File, first.NotAfter.UTC().Format(time.DateTime)),
 	}
 	if left <= 0 {
-		x.Text = fmt.Sprintf("%s: certificate %s ran out at %s", h.Name, first.File, first.NotAfter.UTC().Format(time.DateTime))
+		x.Text = fmt.Sprintf("%s: certificate %s expired at %s", h.Name, first.File, first.NotAfter.UTC().Format(time.DateTime))
 	}
 	if len(soon) > 1 {
 		x.Text += fmt.Sprintf(" (%d within 30 days: %s)", len(soon), strings.Join(soon, ", "))
@@ -157,8 +158,8 @@ func (c *conclusion) certificates(h HostStatus) {
 	c.cross(x)
 }
 
-// clocks compares the hosts with this machine, and when they agree with each
-// other says whose clock is the odd one.
+// clocks compares the hosts' clocks with this machine's. If the hosts agree with each
+// other, it blames this machine.
 func (c *conclusion) clocks() {
 	var low, high, sure time.Duration
 	seen, off := 0, 0
@@ -179,7 +180,7 @@ func (c *conclusion) clocks() {
 		return
 	}
 	if off == seen && seen > 1 && high-low < clockWarn {
-		c.cross(clockCrossing("operator", sure, false, fmt.Sprintf("the hosts' clocks agree with each other and are %+.3f s from this machine's: set the clock of this one", low.Seconds())))
+		c.cross(clockCrossing("operator", sure, false, fmt.Sprintf("the hosts' clocks agree with each other and are %+.3f s from this machine's: set this machine's clock", low.Seconds())))
 		return
 	}
 	for _, h := range c.st.Hosts {
@@ -194,7 +195,7 @@ func clockCrossing(who string, off time.Duration, refuses bool, text string) etc
 		Warn: clockWarn.Seconds(), Refuse: clockRefuse.Seconds(), Refuses: refuses, Text: text}
 }
 
-// restore says that one is half done: no other verb runs until it is finished.
+// restore reports an interrupted restore or recovery, which blocks other commands.
 func (c *conclusion) restore() {
 	seen := map[string]masterSeen{}
 	for _, h := range c.st.Hosts {
@@ -204,7 +205,7 @@ func (c *conclusion) restore() {
 	}
 	heed(seen)
 	if n, on := begunOn(seen); n != nil {
-		c.problem("a %s is half done, by %s at %s (%s): nothing else can be done to the cluster until it is finished; run %s",
+		c.problem("a %s is unfinished, started by %s at %s (%s): it blocks all other changes to the cluster; run %s",
 			n.Verb, n.By, n.Began.UTC().Format(time.DateTime+"Z"), strings.Join(on, ", "), n.goOn())
 	}
 }
@@ -218,7 +219,7 @@ func (c *conclusion) endpoint(masters int) {
 	}
 	for _, v := range e.From {
 		switch {
-		case e.Err != "": // said above
+		case e.Err != "": // reported above
 		case v.Err != "":
 			c.problem("endpoint %s from %s: %s", e.Address, v.Host, v.Err)
 		case len(v.Backends) < len(e.Backends):
@@ -239,8 +240,8 @@ func (c *conclusion) endpoint(masters int) {
 	}
 }
 
-// operations are the projections, with what the hosts add to them: nothing but
-// a renewal is begun beside a certificate that is about to run out.
+// operations returns which etcd operations are allowed. A certificate about to expire
+// blocks all of them except snapshots and the removal of dead members.
 func (c *conclusion) operations() []etcd.Decision {
 	decisions := etcd.Projections(c.st.Quorum)
 	for _, x := range c.crossed {
@@ -251,7 +252,7 @@ func (c *conclusion) operations() []etcd.Decision {
 			d := &decisions[i]
 			if d.Allowed && d.Op.Kind != etcd.OpSnapshot && d.Op.Kind != etcd.OpRemoveDead {
 				d.Allowed, d.Reason = false, strings.TrimSuffix(x.Text, renewRemedy)
-				if d.Run = "exchange the CA set first, which is for you to do"; renewable(x.What) {
+				if d.Run = "replace the CA set manually first"; renewable(x.What) {
 					d.Run = "renew the certificates first: ha-install certs renew INVENTORY"
 				}
 			}

@@ -9,35 +9,33 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// How long a status waits for a connection: for a host that says nothing at least
-// leastPatience, three times what the others took, but never more than
-// mostPatience; for one whose sshd has greeted, mostPatience. A dead host must not
-// keep the answer of the living back, and a slow one must not be called dead.
+// How long status waits for a connection. A silent host gets three times what the others
+// took, clamped between leastPatience and mostPatience. A host that has sent its SSH
+// banner gets mostPatience. A dead host must not delay the report, and a slow one must not
+// be reported dead.
 const (
 	leastPatience = 1300 * time.Millisecond
 	mostPatience  = 2500 * time.Millisecond
-	// dialBudget bounds a dial that nobody waits for any more; it may still
-	// bring the host back for a later look.
+	// dialBudget bounds a dial that continues in the background. A later probe can still use
+	// its connection.
 	dialBudget = 10 * time.Second
 )
 
-// dialled is how one dial ended.
+// dialled is the result of one dial.
 type dialled struct {
 	name string
 	conn host.Host
 	err  error
 }
 
-// ConnectSoon begins to connect to all hosts at once and does not wait for
-// them: who asks for a host waits until it is connected, or patience is over.
-// Its hosts refuse to be changed; it is for workflows that only look. The
-// caller closes the Site; ctx has to outlive it.
+// ConnectSoon dials all hosts in the background. Using a host blocks until it connects or
+// the wait times out. The hosts are read-only. The caller closes the Site, and ctx must
+// outlive it.
 func ConnectSoon(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) *Site {
 	return ConnectWithin(ctx, c, baseDir, dial, StatusBudget)
 }
 
-// ConnectWithin is ConnectSoon where a status may take longer than StatusBudget, or has
-// to be quicker: all that hosts are given is stretched alike.
+// ConnectWithin is ConnectSoon with all host timeouts scaled by budget / StatusBudget.
 func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial, budget time.Duration) *Site {
 	s := newSite(c, baseDir)
 	s.stretch = float64(budget) / float64(StatusBudget)
@@ -56,7 +54,7 @@ func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, di
 	return s
 }
 
-// stretched is a time that a status gives its hosts.
+// stretched scales a host timeout to the session's status budget.
 func (s *Site) stretched(d time.Duration) time.Duration {
 	if s.stretch == 0 {
 		return d
@@ -64,7 +62,7 @@ func (s *Site) stretched(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * s.stretch)
 }
 
-// dialSoon dials one host in the background and keeps what comes of it.
+// dialSoon dials one host in the background and records the result.
 func (s *Site) dialSoon(ctx context.Context, ih inventory.Host, tell func(dialled)) {
 	s.mu.Lock()
 	s.dialling[ih.Name] = true
@@ -78,14 +76,14 @@ func (s *Site) dialSoon(ctx context.Context, ih inventory.Host, tell func(dialle
 	}()
 }
 
-// hear notes that a host lives, and is to be waited for.
+// hear records that a host has sent its SSH banner and is worth waiting for.
 func (s *Site) hear(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.heard[name] = true
 }
 
-// keep files the result of a dial. One that comes after Close is closed.
+// keep records the result of a dial. It closes a connection that arrives after Close.
 func (s *Site) keep(d dialled) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,7 +100,7 @@ func (s *Site) keep(d dialled) {
 	s.release(d.name)
 }
 
-// release ends the wait for a host; s.mu is held.
+// release unblocks callers waiting for a host. The caller holds s.mu.
 func (s *Site) release(name string) {
 	if waiting := s.pending[name]; waiting != nil {
 		close(waiting)
@@ -110,7 +108,7 @@ func (s *Site) release(name string) {
 	}
 }
 
-// settle gives up the wait for hosts that take much longer than the others.
+// settle stops waiting for hosts that take much longer than the others.
 func (s *Site) settle(began time.Time, results <-chan dialled, total int) {
 	least, most := s.stretched(leastPatience), s.stretched(mostPatience)
 	timer := time.NewTimer(most)
@@ -138,7 +136,7 @@ func (s *Site) settle(began time.Time, results <-chan dialled, total int) {
 	}
 }
 
-// giveUp ends the wait for hosts that have not said a word, or for all that are left.
+// giveUp marks silent pending hosts unreachable, or every pending host if all is set.
 func (s *Site) giveUp(took time.Duration, all bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,8 +155,7 @@ func (s *Site) address(name string) string {
 	return ih.Address
 }
 
-// Redial begins to connect to the hosts that are not connected, and waits for
-// none of them.
+// Redial dials the disconnected hosts in the background.
 func (s *Site) Redial(ctx context.Context) {
 	for _, ih := range s.Cluster.Spec.Hosts {
 		s.mu.Lock()

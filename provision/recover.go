@@ -17,47 +17,46 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// RecoverOptions say how a cluster that lost its quorum may come back.
+// RecoverOptions configures the recovery of a cluster that lost quorum.
 type RecoverOptions struct {
-	// Way is the operator's own choice; WayNone leaves it to what loses least.
+	// Way is the operator's choice. WayNone picks the way that loses the least data.
 	Way RecoverWay
-	// Lost are the names of the masters and balancers that cannot be reached, are
-	// off and stay off, on the operator's word.
+	// Lost names the unreachable masters and balancers that the operator confirms are off and
+	// will stay off.
 	Lost []string
-	// Agreed is the way that was agreed to, as PlanRecover returned it; another
-	// one is a *MovedError. nil: nobody was asked.
+	// Agreed is the approved way from PlanRecover. Any other way is a *MovedError. nil accepts
+	// any way.
 	Agreed *RecoverWay
-	// Backup is where backups lie, and the survivor's snapshot is put.
+	// Backup says where to find backups and where to save the survivor's snapshot.
 	Backup BackupOptions
-	// Expected is what a backup is held against besides: openers of its keys.
+	// Expected holds further inputs to verify a backup: the openers that decrypt its keys.
 	Expected backup.Expected
 }
 
-// recovery is one run of `ha-install recover`, on the hosts that are here.
+// recovery is one run of `ha-install recover` on the reachable hosts.
 type recovery struct {
 	*Site
 	RecoverOptions
-	whole *inventory.Cluster // as the inventory has it
+	whole *inventory.Cluster // includes unreachable hosts
 	seen  map[string]masterSeen
 	now   etcd.Verdict
 	facts recoverFacts
 	way   RecoverWay
 	why   string
-	full  bool            // etcd votes, and takes no write
-	note  *restoreNote    // of the recovery that is half done, or was done last; nil for none
+	full  bool            // etcd has quorum but rejects writes (NOSPACE)
+	note  *restoreNote    // of the interrupted or latest recovery; nil if none
 	best  backup.Manifest // of facts.backup
 
 	mu     sync.Mutex
-	read   []dataRead // what the data of those told that answer nobody
-	unread []error    // of those that could not be read
+	read   []dataRead // offline snapshots of unresponsive members
+	unread []error    // errors of failed offline snapshots
 }
 
-// Recover brings a cluster back that lost its quorum, in the way that loses
-// least, and on the masters that can be reached; bare ones join at the end. It
-// begins where an earlier run stopped. On a cluster that has its quorum it has
-// those join that do not vote, and changes nothing else. Where etcd is made anew
-// without the operator's word for all that cannot be reached it is a
-// *ConflictError, and an *AliveError where somebody sees such a host.
+// Recover restores quorum on the reachable masters with the least data loss, then joins
+// bare ones. It resumes an interrupted run. If the cluster has quorum, it only joins the
+// masters that do not vote. Before rebuilding etcd, it returns *ConflictError unless every
+// unreachable master and balancer is declared lost, and *AliveError if one responds to a
+// probe.
 func Recover(ctx context.Context, s *Site, o RecoverOptions, run *phase.Runner) error {
 	rc, done, err := newRecovery(s, o)
 	if err != nil {
@@ -81,8 +80,8 @@ func Recover(ctx context.Context, s *Site, o RecoverOptions, run *phase.Runner) 
 	})
 }
 
-// PlanRecover says what Recover would do, and by which way. tell is given what
-// was seen, and what would be lost.
+// PlanRecover returns what Recover would do, and by which way. tell receives the observed
+// state and the expected data loss.
 func PlanRecover(ctx context.Context, s *Site, o RecoverOptions, tell func(string)) (Plan, RecoverWay, error) {
 	view, closeView := s.view()
 	defer closeView()
@@ -100,7 +99,7 @@ func PlanRecover(ctx context.Context, s *Site, o RecoverOptions, tell func(strin
 	return p, rc.way, err
 }
 
-// newRecovery leaves the hosts that are away out of the site. The caller calls done.
+// newRecovery narrows the session to the reachable hosts. The caller calls done.
 func newRecovery(s *Site, o RecoverOptions) (*recovery, func(), error) {
 	if len(s.connected(s.Cluster.ControlPlanes())) == 0 {
 		if err := s.requireMasters(); err != nil {
@@ -113,7 +112,7 @@ func newRecovery(s *Site, o RecoverOptions) (*recovery, func(), error) {
 	return &recovery{Site: here, RecoverOptions: o, whole: s.Cluster}, done, nil
 }
 
-// begin looks at every member and every data directory, and chooses the way.
+// begin probes every member and data directory, and chooses the way.
 func (rc *recovery) begin(ctx context.Context) (err error) {
 	if rc.seen, err = rc.seeMasters(ctx); err != nil {
 		return err
@@ -139,7 +138,7 @@ func (rc *recovery) begin(ctx context.Context) (err error) {
 	return rc.checkLost(ctx)
 }
 
-// outlook is what was seen, and what would be done and lost.
+// outlook describes the observed state, the chosen way and the expected data loss.
 func (rc *recovery) outlook() string {
 	var b strings.Builder
 	for _, m := range rc.facts.masters {
@@ -148,23 +147,23 @@ func (rc *recovery) outlook() string {
 	if rc.facts.backup != "" {
 		fmt.Fprintf(&b, "backup   %s: revision %d, of %s\n", rc.facts.backup, rc.best.Snapshot.Revision, rc.best.Time.UTC().Format(time.DateTime+"Z"))
 	} else {
-		fmt.Fprintf(&b, "backup   none that is whole in %s\n", rc.Backup.Directory)
+		fmt.Fprintf(&b, "backup   none intact in %s\n", rc.Backup.Directory)
 	}
 	fmt.Fprintf(&b, "way      %s: %s", cmp.Or(string(rc.way), "none"), rc.why)
 	switch rc.way {
 	case WaySurvivor:
-		b.WriteString("\nlost     nothing that the survivor knows to be committed. If another master led etcd at the end, what was acknowledged in the last moment before the others died (a heartbeat, 0.1 s) may be missing; all since then, where the survivor had been off or cut off before them")
+		b.WriteString("\nlost     nothing that the survivor knows to be committed. If another master was the etcd leader, writes acknowledged in the last heartbeat (0.1 s) may be missing. If the survivor went offline before the others, all later writes are missing")
 		if len(rc.silent()) > 0 {
-			b.WriteString("\n         An etcd that answers nobody was started anew: all of its log is taken, so that what nobody was told to be written may be written")
+			b.WriteString("\n         A restarted etcd does not answer. Recovery uses its whole log, so unacknowledged writes may be applied too")
 		}
 	case WayBackup:
 		fmt.Fprintf(&b, "\nlost     %s", lossOf(rc.best, rc.now, time.Now()))
 	}
 	if away := namesOf(rc.away()); len(away) > 0 && rc.leavesBehind() {
-		fmt.Fprintf(&b, "\nwarning  %s cannot be reached. If they are only off, power them on instead: with them nothing is lost.", strings.Join(away, ", "))
-		b.WriteString("\n         Once the cluster is made anew they must not serve: the balancers are told to leave them out, and their data cannot join")
+		fmt.Fprintf(&b, "\nwarning  %s cannot be reached. If they are only off, power them on instead: then no data is lost.", strings.Join(away, ", "))
+		b.WriteString("\n         They must not serve after the cluster is rebuilt: the balancers will exclude them, and they cannot rejoin with their data")
 		if rc.whole.Spec.LoadBalancer.Mode == inventory.BalancerExternal {
-			b.WriteString("\n         The balancer is yours: have it send clients to no master but those that are left")
+			b.WriteString("\n         Configure your external balancer to send clients only to the remaining masters")
 		}
 	}
 	if rc.leavesBehind() {
@@ -173,12 +172,12 @@ func (rc *recovery) outlook() string {
 		}
 	}
 	if names := rc.unsaid(); len(names) > 0 {
-		fmt.Fprintf(&b, "\nwanted   --lost %s: your word that they are off and stay off", strings.Join(namesOf(rc.away()), ","))
+		fmt.Fprintf(&b, "\nneeds    --lost %s: confirms that they are off and will stay off", strings.Join(namesOf(rc.away()), ","))
 	}
 	return b.String()
 }
 
-// data is what the outlook says, for programs.
+// data is the machine-readable summary.
 func (rc *recovery) data() phase.Data {
 	type master struct {
 		Name     string `json:"name"`
@@ -192,8 +191,8 @@ func (rc *recovery) data() phase.Data {
 	return phase.Data{"recover": map[string]any{"way": cmp.Or(rc.way, "none"), "why": rc.why, "masters": masters, "backup": rc.facts.backup, "away": namesOf(rc.away())}}
 }
 
-// left says whether a host takes part when the cluster is made anew: masters
-// that are whole and here do, or those that the half done recovery began with.
+// left reports whether a host takes part in the rebuild. A master does if it is reachable
+// and intact or, when resuming, if the interrupted recovery included it.
 func (rc *recovery) left(ih inventory.Host) bool {
 	m := rc.seen[ih.Name]
 	switch {
@@ -205,7 +204,7 @@ func (rc *recovery) left(ih inventory.Host) bool {
 	return m.lacks == "" && m.marker.CASHA256 != ""
 }
 
-// goOn does what was chosen, until every master that is here votes.
+// goOn carries out the chosen way, until every reachable master votes.
 func (rc *recovery) goOn(ctx context.Context, run *phase.Runner) error {
 	wake := rc.wake()
 	if rc.way == WaySurvivor && len(wake) > 0 {
@@ -222,7 +221,7 @@ func (rc *recovery) goOn(ctx context.Context, run *phase.Runner) error {
 			return err
 		}
 		if err := run.Run(ctx, rc.together()); err != nil {
-			return fmt.Errorf("%w\nthe members that were started do not come to a quorum; --way survivor makes the cluster anew of the most advanced of them", err)
+			return fmt.Errorf("%w\nthe started members did not reach quorum; --way survivor rebuilds the cluster from the most advanced one", err)
 		}
 		rc.Way = WayNone
 		if err := rc.lookAgain(ctx, run); err != nil {
@@ -254,8 +253,8 @@ func (rc *recovery) goOn(ctx context.Context, run *phase.Runner) error {
 	return rc.join(ctx, run)
 }
 
-// lookAgain chooses the way anew when members were started: they tell their
-// revision now, or have their quorum.
+// lookAgain chooses the way again after members were started: they may now report a
+// revision or have quorum.
 func (rc *recovery) lookAgain(ctx context.Context, run *phase.Runner) error {
 	if err := rc.begin(ctx); err != nil {
 		return err
@@ -269,7 +268,7 @@ func (rc *recovery) lookAgain(ctx context.Context, run *phase.Runner) error {
 	return nil
 }
 
-// anew makes the cluster of one snapshot on the masters that are left.
+// anew rebuilds the cluster from one snapshot on the remaining masters.
 func (rc *recovery) anew(ctx context.Context, run *phase.Runner) error {
 	from := rc.facts.backup
 	if rc.way == WaySurvivor {
@@ -293,7 +292,7 @@ func (rc *recovery) anew(ctx context.Context, run *phase.Runner) error {
 	return run.Run(ctx, r.stages())
 }
 
-// remake is the restore on the masters that are left. The caller calls done.
+// remake returns a restore for the remaining masters. The caller calls done.
 func (rc *recovery) remake(ctx context.Context, from string) (*restore, func(), error) {
 	o := RestoreOptions{From: from, Expected: rc.Expected, Again: true, Backup: rc.Backup}
 	if rc.way == WayFinish {
@@ -308,14 +307,13 @@ func (rc *recovery) remake(ctx context.Context, from string) (*restore, func(), 
 	return r, done, nil
 }
 
-// source is the snapshot of a recovery that is half done.
+// source returns the snapshot of an interrupted recovery.
 func (n restoreNote) source() restoreSource {
 	return restoreSource{dir: n.From, file: filepath.Join(n.From, backup.SnapshotFile), sum: n.SHA256, size: n.Bytes, m: n.Manifest}
 }
 
-// canFinish says whether what a half done recovery needs of its snapshot is
-// still there. Where it is not, nothing has stopped yet: without the snapshot no
-// master has come to that.
+// canFinish reports whether the interrupted recovery's snapshot still exists, locally or
+// on a master. If not, nothing was stopped yet: masters stop only after they receive it.
 func (rc *recovery) canFinish() bool {
 	if info, err := os.Stat(rc.note.source().file); err == nil && info.Size() == rc.note.Bytes {
 		return true

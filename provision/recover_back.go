@@ -13,10 +13,10 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// holds says that the cluster before what was begun has its quorum, still or again: what
-// is written to it counts. One who takes part and votes with its own data proves that
-// nothing new has started: all have theirs in their place before the first one does. Where
-// only others vote, nobody who takes part may have started.
+// holds reports whether the cluster from before the interrupted run has quorum, so its
+// writes count. A participant that votes with its old data proves that no new member
+// started: all participants swap their data before the first one starts. If only
+// non-participants vote, no participant may have started.
 func (rc *recovery) holds() bool {
 	others := false
 	for _, m := range rc.now.Members {
@@ -33,7 +33,7 @@ func (rc *recovery) holds() bool {
 	return others && !rc.started()
 }
 
-// started says that a new member may have run.
+// started reports whether a new member may have run.
 func (rc *recovery) started() bool {
 	for _, m := range rc.seen {
 		if rc.note.made(m) && m.manifest["etcd"] {
@@ -43,8 +43,8 @@ func (rc *recovery) started() bool {
 	return false
 }
 
-// given is the note of what is given up on a master, nil for none: what is known to be
-// and, with all, what is half done.
+// given returns a master's note of an abandoned restore, or nil. With all, an interrupted
+// restore counts as abandoned too.
 func (rc *recovery) given(name string, all bool) *restoreNote {
 	m := rc.seen[name]
 	if m.left == nil && all && m.note != nil && !m.note.Done {
@@ -53,11 +53,11 @@ func (rc *recovery) given(name string, all bool) *restoreNote {
 	return m.left
 }
 
-// before says that a master has the data of before what the note is about: in their
-// place, or where the exchange has moved them.
+// before reports whether a master still has its data from before this restore, in place or
+// moved aside.
 func (n restoreNote) before(m masterSeen) bool { return m.data && !n.made(m) || n.keptBy(m) != "" }
 
-// keptBy is the mark of the data that the exchange has moved aside on a master; "" for none.
+// keptBy returns the token on the data that this restore moved aside on a master, or "".
 func (n restoreNote) keptBy(m masterSeen) string {
 	for _, token := range strings.Fields(m.kept) {
 		if token == n.Token || token == n.Former {
@@ -67,8 +67,8 @@ func (n restoreNote) keptBy(m masterSeen) string {
 	return ""
 }
 
-// giveUp takes back what was begun and has made nothing anew, when the quorum that it
-// was for is there; and what is left of it on masters that come back.
+// giveUp rolls back an interrupted run that rebuilt nothing, once quorum is back. It also
+// rolls back its leftovers on returning masters.
 func (rc *recovery) giveUp() []phase.Stage {
 	if !rc.facts.quorum {
 		return nil
@@ -77,12 +77,12 @@ func (rc *recovery) giveUp() []phase.Stage {
 	if len(stages) == 0 {
 		return nil
 	}
-	return append(stages, phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{rc.quorumWith(etcd.Want{What: "as it was", NoSpace: true})}, GateTimeout: restartGate}))
+	return append(stages, phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{rc.quorumWith(etcd.Want{What: "after the rollback", NoSpace: true})}, GateTimeout: restartGate}))
 }
 
-// takeBack has masters be as they were before what is given up: those on which that is
-// known and, with all, those that take part in what is half done. All notes say so before
-// anything starts: once clients may write, no later run may go on with it.
+// takeBack rolls back the masters of an abandoned restore and, with all, of an interrupted
+// one. It marks all notes abandoned before it starts anything: once clients can write, no
+// later run may resume that restore.
 func (rc *recovery) takeBack(all bool) []phase.Stage {
 	var noted, back, balancers []inventory.Host
 	for _, ih := range rc.Cluster.ControlPlanes() {
@@ -101,7 +101,7 @@ func (rc *recovery) takeBack(all bool) []phase.Stage {
 	if len(noted)+len(back) == 0 {
 		return nil
 	}
-	if all && rc.note.Verb == "recover" { // a restore leaves nobody out
+	if all && rc.note.Verb == "recover" { // a restore excludes no master from the balancers
 		balancers = rc.Cluster.Balancers()
 	}
 	out := &restore{apply: &apply{Site: rc.Site}, whole: rc.whole}
@@ -119,8 +119,8 @@ func (rc *recovery) takeBack(all bool) []phase.Stage {
 	})}
 }
 
-// dropNote has a master take no part any more in what its note is about; forAll says
-// that nobody does, also who is away and comes back with such a note.
+// dropNote withdraws a master from the restore in its note. forAll marks the restore
+// abandoned for every master, including those that return later with the same note.
 func (rc *recovery) dropNote(ih inventory.Host, forAll bool, why string) phase.Phase {
 	return phase.Phase{
 		Name: "give-up", Host: ih.Name,
@@ -146,11 +146,10 @@ func (rc *recovery) dropNote(ih inventory.Host, forAll bool, why string) phase.P
 	}
 }
 
-// takeBackScript gives the data that markKeptScript has marked their place again, and
-// static pods theirs, from which stopScript has moved them; then it starts the kubelet
-// that runs them.
+// takeBackScript moves back the data that markKeptScript marked and the static pod
+// manifests that stopScript moved. Then it starts the kubelet.
 //
-//	$1 where manifests are kept  $2 the mark of the data, "" where they are in their place
+//	$1 directory of the saved manifests  $2 token of the data, "" if already in place
 const takeBackScript = `set -eu
 if [ -n "$2" ]; then
 	for d in /var/lib/etcd/member.ha-install-*; do
@@ -166,9 +165,8 @@ done
 systemctl start kubelet.service
 `
 
-// runAgain has a master run what was stopped for a cluster that is not made, with the
-// data of before. New ones, which no cluster has, are moved aside; one that has no others
-// stays as it is: its member would come back without what it has voted for.
+// runAgain restarts a master with its old data, and moves the abandoned new data aside. A
+// master without old data stays stopped: its member would have forgotten its votes.
 func (r *restore) runAgain(ih inventory.Host, n restoreNote, m masterSeen) phase.Phase {
 	p := phase.Phase{
 		Name: "take-back", Host: ih.Name,
@@ -198,7 +196,8 @@ func (r *restore) runAgain(ih inventory.Host, n restoreNote, m masterSeen) phase
 	return p
 }
 
-// clearMember makes room for the data of before: what may run with others is stopped.
+// clearMember stops the control plane and moves its etcd data aside, so the old data can
+// return.
 func (r *restore) clearMember(ctx context.Context, ih inventory.Host, h host.Host, m masterSeen) error {
 	if m.stopped() != nil || m.kubelet {
 		if err := r.step(ctx, ih, "restore-stop", stopScript, keptManifests, etcdArgument(ih), apiArgument(ih)); err != nil {

@@ -17,33 +17,30 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// An etcd that has seen no quorum since it started answers no client, whatever
-// its data hold: so it is with the one master that came back after a power cut.
-// What they hold a copy of them tells, when it is started as a cluster of one
-// that nobody else can reach.
+// An etcd that has had no quorum since it started answers no client. This happens when
+// only one master returns after a power cut. To read its data, we start a copy as an
+// isolated single-member cluster.
 
 const (
-	// readDir has the copy and what it gave, on the same disk as the data.
+	// readDir holds the copy and its snapshot, on the same disk as the data.
 	readDir      = kube.EtcdDir + "/survivor"
 	readSnapshot = readDir + "/snapshot.db"
 	readStatus   = readDir + "/status.json"
 )
 
-// readDataScript takes a snapshot of a copy of a host's data. The data themselves
-// are only read, with no etcd on them: it is ended, and stays so when the script
-// has come to its end, as whatever it takes from then on is lost.
+// readDataScript snapshots a copy of a host's etcd data, and only reads the original. It
+// stops etcd first and leaves it stopped on success, because later writes would be lost.
 //
-// The copy is started with etcd as it ran here, which a host has in its image
-// only. It listens on sockets in a directory of root's: no API server, and none of
-// the other members, finds it. Its quota is off, or entries of its log that come
-// late would raise an alarm in the snapshot.
+// The copy runs the binary of the running etcd, which otherwise exists only in its image.
+// It listens on sockets in a root-only directory, so no API server or member can reach it.
+// Its quota is off, or replaying the log could raise an alarm in the snapshot.
 //
-// etcd marks in its log what is committed with the entry that follows, so that in the
-// moment of a power cut what was acknowledged last is there without a mark, and would
-// be dropped. In the copy all of the log is marked: what nobody was told to be written
-// may be written, what anybody was told is. Where that fails the copy is taken as it is.
+// etcd persists a commit index with the next entry. After a power cut, the last
+// acknowledged writes look uncommitted and would be dropped. So the script marks the
+// copy's whole log committed, which may also apply unacknowledged writes. If that fails,
+// it uses the copy unchanged.
 //
-//	$1 $2 arguments that tell this host's etcd and API server  $3 wholeLogScript
+//	$1 $2 arguments that identify this host's etcd and API server  $3 wholeLogScript
 const readDataScript = `set -eu
 umask 077
 mkdir -p /var/lib/etcd/survivor
@@ -108,10 +105,11 @@ sync -f .
 trap - EXIT
 `
 
-// readSlack is what is left free besides, in KiB: etcd writes its log 64 MB at a time.
+// readSlack is the extra free space required, in KiB: etcd allocates its log in 64 MB
+// files.
 const readSlack = "196608"
 
-// dataRead is what the data of a host's etcd have told.
+// dataRead describes a snapshot taken from a copy of a host's etcd data.
 type dataRead struct {
 	host     string
 	revision int64
@@ -121,7 +119,7 @@ type dataRead struct {
 	size     int64 // of the snapshot's file
 }
 
-// parseDataRead reads what etcdctl says of the copy.
+// parseDataRead parses the copy's `etcdctl endpoint status`.
 func parseDataRead(host string, text []byte) (dataRead, error) {
 	var all []struct {
 		Status struct {
@@ -137,13 +135,13 @@ func parseDataRead(host string, text []byte) (dataRead, error) {
 		return dataRead{}, fmt.Errorf("%s: %w", readStatus, err)
 	}
 	if len(all) != 1 || all[0].Status.Header.Revision < 1 || all[0].Status.Header.Cluster == 0 {
-		return dataRead{}, fmt.Errorf("%s: it tells no revision: %.200s", readStatus, text)
+		return dataRead{}, fmt.Errorf("%s: found no revision: %.200s", readStatus, text)
 	}
 	s := all[0].Status
 	return dataRead{host: host, revision: s.Header.Revision, cluster: etcd.MemberID(s.Header.Cluster), member: etcd.MemberID(s.Header.Member), version: s.Version}, nil
 }
 
-// silent are the masters whose data are there, and whose etcd answers nobody.
+// silent returns the masters that have data but whose etcd does not answer.
 func (rc *recovery) silent() []inventory.Host {
 	var all []inventory.Host
 	for i, ih := range rc.whole.ControlPlanes() {
@@ -154,8 +152,8 @@ func (rc *recovery) silent() []inventory.Host {
 	return all
 }
 
-// readAll reads the data of every survivor that answers nobody: only then is known
-// which of them has most. One that cannot be read keeps nobody from being it.
+// readAll snapshots every unresponsive survivor to find the most advanced one. A failure
+// on one does not rule out the others.
 func (rc *recovery) readAll() []phase.Stage {
 	if len(rc.silent()) == 0 {
 		return nil
@@ -206,8 +204,8 @@ func (rc *recovery) readData(ctx context.Context, ih inventory.Host) (dataRead, 
 	return d, err
 }
 
-// mostRead is what has told the highest revision of those that answer nobody;
-// nil when one that answers has as much.
+// mostRead returns the offline snapshot with the highest revision, or nil if a responding
+// member is at least as advanced.
 func (rc *recovery) mostRead() *dataRead {
 	if len(rc.read) == 0 {
 		return nil
@@ -221,7 +219,7 @@ func (rc *recovery) mostRead() *dataRead {
 	return &most
 }
 
-// backupOfRead makes a backup of a snapshot that lies on a host.
+// backupOfRead turns an offline snapshot on a host into a backup.
 func (rc *recovery) backupOfRead(ctx context.Context, d dataRead) (Backed, error) {
 	b := rc.newBacking(rc.Backup.beforeRepair())
 	defer b.close()
@@ -234,7 +232,7 @@ func (rc *recovery) backupOfRead(ctx context.Context, d dataRead) (Backed, error
 	return b.done, nil
 }
 
-// fetchRead takes the snapshot into the backup's draft, which proves it.
+// fetchRead downloads the snapshot into the backup's draft, which verifies it.
 func (rc *recovery) fetchRead(ctx context.Context, b *backing, d dataRead) error {
 	if err := b.hasRoom(d.size); err != nil {
 		return err
@@ -248,7 +246,7 @@ func (rc *recovery) fetchRead(ctx context.Context, b *backing, d dataRead) error
 	go func() {
 		defer close(ended)
 		_, err := h.Run(ctx, host.Command{Argv: []string{"sh", "-c", fetchScript, "sh", readSnapshot}, Stdout: w})
-		w.CloseWithError(err) // nil is the end of it
+		w.CloseWithError(err) // nil means EOF
 	}()
 	phase.Expect(ctx, d.size)
 	counted := phase.Count(ctx, r)
@@ -260,14 +258,14 @@ func (rc *recovery) fetchRead(ctx context.Context, b *backing, d dataRead) error
 	}
 	b.m.ClusterID, b.m.Member, b.m.EtcdVersion, b.m.From = d.cluster, d.member, d.version, d.host
 	b.m.Verdict, b.m.Members = rc.now.State, listMembers(rc.now)
-	phase.Tell(ctx, fmt.Sprintf("warning: the etcd of %s answered nobody, and the snapshot is of a copy of its data: what was acknowledged last may be missing in it; it is labelled so", d.host))
+	phase.Tell(ctx, fmt.Sprintf("warning: etcd on %s did not answer, so the snapshot comes from a copy of its data. The last acknowledged writes may be missing; the backup records this", d.host))
 	return nil
 }
 
 // fetchScript sends a file.
 const fetchScript = `exec cat -- "$1"`
 
-// forget removes what was read, when it is a backup here: the restore needs the room.
+// forget deletes the offline snapshots after the download: the restore needs the space.
 func (rc *recovery) forget() []phase.Stage {
 	if len(rc.silent()) == 0 {
 		return nil
@@ -289,8 +287,8 @@ func (rc *recovery) forget() []phase.Stage {
 	})}
 }
 
-// upOrWaits waits until a host's etcd answers. One that could answer alone does so at
-// once; one that runs and does not waits for a quorum.
+// upOrWaits waits until a host's etcd answers. For WaySurvivor it gives up early: an etcd
+// that runs but stays silent is waiting for quorum.
 func (rc *recovery) upOrWaits(ih inventory.Host) phase.Check {
 	serves := rc.etcdServes(ih)
 	var since time.Time
@@ -312,11 +310,11 @@ func (rc *recovery) upOrWaits(ih inventory.Host) phase.Check {
 		case since.IsZero():
 			since = time.Now()
 		case time.Since(since) > aloneBudget:
-			return phase.Final(errors.New("it runs, and answers nobody: it has seen no quorum since it started"))
+			return phase.Final(errors.New("it runs but does not answer: it has had no quorum since it started"))
 		}
 		return err
 	}}
 }
 
-// aloneBudget is how long an etcd that needs nobody may take to answer.
+// aloneBudget is how long an etcd that needs no peers may take to answer.
 const aloneBudget = 10 * time.Second

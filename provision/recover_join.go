@@ -9,10 +9,10 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// join has the bare masters join, by all that apply does, and says what is missing.
+// join runs the apply stages to join bare masters, and reports the masters still missing.
 func (rc *recovery) join(ctx context.Context, run *phase.Runner) error {
 	if without := rc.facts.without; rc.way == WayFinish && len(without) > 0 {
-		return run.Run(ctx, absent(without, "They are members of the new cluster, and do not vote.\n"+thoseOff(without[0])))
+		return run.Run(ctx, absent(without, "They are members of the new cluster but do not vote.\n"+thoseOff(without[0])))
 	}
 	var away, unfit, empty []string
 	bare := false
@@ -45,7 +45,7 @@ func (rc *recovery) join(ctx context.Context, run *phase.Runner) error {
 		}
 	}
 	if len(empty) > 0 {
-		if err := run.Run(ctx, absent(empty, "They are members, and their data are gone: ha-install replace INVENTORY "+empty[0])); err != nil {
+		if err := run.Run(ctx, absent(empty, "They are members, but their data is gone: ha-install replace INVENTORY "+empty[0])); err != nil {
 			return err
 		}
 	}
@@ -54,23 +54,23 @@ func (rc *recovery) join(ctx context.Context, run *phase.Runner) error {
 	case len(gone) == 0:
 		return nil
 	case !rc.way.remakes() && (rc.note == nil || !rc.note.Done):
-		return run.Run(ctx, absent(gone, "The cluster is as it was, with them as members.\n"+thoseOff(gone[0])))
+		return run.Run(ctx, absent(gone, "The cluster is unchanged, and they are still members.\n"+thoseOff(gone[0])))
 	}
-	return run.Run(ctx, absent(gone, fmt.Sprintf("The cluster has %d of %d masters. Set them up anew, bare, and run ha-install apply INVENTORY: they join.\nOne that comes back as it was cannot merge: ha-install recover INVENTORY takes the old data off it, and has it join",
+	return run.Run(ctx, absent(gone, fmt.Sprintf("The cluster has %d of %d masters. Reinstall the missing hosts, then join them with ha-install apply INVENTORY.\nA host that returns with its old data cannot rejoin: ha-install recover INVENTORY moves that data aside and joins it",
 		len(rc.facts.masters)-len(gone), len(rc.facts.masters))))
 }
 
-// thoseOff is how to go on where masters are members and do not vote.
+// thoseOff says what to run for masters that are members but do not vote.
 func thoseOff(name string) string {
-	return "One that is only off: power it on, then ha-install recover INVENTORY. One that is lost: ha-install replace INVENTORY " + name
+	return "If a host is only off: power it on, then ha-install recover INVENTORY. If it is lost: ha-install replace INVENTORY " + name
 }
 
-// absent says who is missing, and what becomes of them.
+// absent reports the missing hosts and what to do about them.
 func absent(names []string, text string) []phase.Stage {
 	return []phase.Stage{phase.One(says("missing", "missing: "+strings.Join(names, ", ")+". "+text, phase.Data{"missing": names}))}
 }
 
-// says is a phase that only tells something.
+// says returns a phase that only prints a message.
 func says(name, text string, data phase.Data) phase.Phase {
 	return phase.Phase{Name: name, Gate: []phase.Check{{Name: name, Run: func(ctx context.Context) error {
 		phase.TellData(ctx, text, data)
@@ -78,12 +78,12 @@ func says(name, text string, data phase.Data) phase.Phase {
 	}}}}
 }
 
-// balancersHere wants all balancers: one that was away would not know those that
-// join, and those that are here would not know it, and both hold the VIP.
+// balancersHere requires all balancers to be reachable. An absent one would not learn of
+// new masters. Its peers would drop it, and both sides would hold the VIP.
 func (rc *recovery) balancersHere() error {
 	for _, ih := range rc.whole.Balancers() {
 		if _, here := rc.Cluster.HostByName(ih.Name); !here {
-			return errors.New("the balancer " + ih.Name + " cannot be reached: no master joins without it\nrun: bring it back, then ha-install apply INVENTORY")
+			return errors.New("the balancer " + ih.Name + " cannot be reached: masters cannot join without it\nrun: bring it back, then ha-install apply INVENTORY")
 		}
 	}
 	return nil

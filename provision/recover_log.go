@@ -1,11 +1,10 @@
 package provision
 
-// wholeLogScript marks all of a log as committed, in a copy of it that no etcd has
-// open: it appends one record to the last file, the member's state with the last
-// entry's index for its mark. Each record is a length, its upper byte the padding,
-// and a message of a type (2 is an entry, 3 a state, 4 a checksum to begin with), the
-// CRC-32C of all data up to it, and data. Only how the log ends is checked here: etcd
-// checks all of it when it opens it.
+// wholeLogScript marks every entry committed in an offline copy of a write-ahead log. It
+// appends a HardState record whose commit index is the last entry's index. Each record is
+// a length, with the padding in its upper byte, and a message. The message has a type (2
+// entry, 3 state, 4 initial checksum), the running CRC-32C, and data. The script checks
+// only the end of the log; etcd checks all of it on start.
 //
 //	the first argument is the directory
 const wholeLogScript = `use strict; use warnings;

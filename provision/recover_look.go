@@ -11,8 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 )
 
-// lastNote is the newest note about etcd having been made anew; one that is not
-// done comes before all others.
+// lastNote returns the newest restore note. Unfinished notes take precedence.
 func (rc *recovery) lastNote() *restoreNote {
 	var last *restoreNote
 	for _, name := range sortedKeys(rc.seen) {
@@ -25,12 +24,11 @@ func (rc *recovery) lastNote() *restoreNote {
 	return last
 }
 
-// gather puts together what is known of each master.
+// gather collects the facts about each master.
 func (rc *recovery) gather() recoverFacts {
 	answers, listed := map[string]*etcd.Status{}, map[string]bool{}
 	anew := rc.note != nil && rc.note.Done
-	// Once etcd was made anew only what is of the new cluster counts: old members
-	// may have a quorum of their own.
+	// After a rebuild only the new cluster counts: old members may have their own quorum.
 	f := recoverFacts{quorum: rc.now.State.HasQuorum() && (!anew || rc.now.ClusterID == rc.note.After)}
 	f.full = rc.full && (!anew || rc.now.ClusterID == rc.note.After)
 	for _, m := range rc.now.Members {
@@ -82,8 +80,8 @@ func (rc *recovery) gather() recoverFacts {
 	return f
 }
 
-// weigh says how what is half done goes on, and without whom; or whether all can be as
-// it was.
+// weigh decides whether an interrupted run can resume, without which masters, and whether
+// it can be rolled back.
 func (rc *recovery) weigh(f *recoverFacts) {
 	f.snapshot = rc.note.From
 	forgot, served := rc.note.forgot(rc.whole, rc.seen)
@@ -104,7 +102,7 @@ func (rc *recovery) weigh(f *recoverFacts) {
 		}
 	}
 	if served && !serves && !f.quorum {
-		return // What is left of the new cluster is the cluster: it has lost its quorum.
+		return // The new cluster served and then lost quorum, so it is the one to recover.
 	}
 	f.halfDone, f.stuck = true, stuck
 	if serves {
@@ -114,7 +112,7 @@ func (rc *recovery) weigh(f *recoverFacts) {
 	f.takeBack = f.back && (!begun || len(gone) > 0)
 }
 
-// isFull says that etcd votes and takes no write all the same: a database is at its
+// isFull reports whether etcd has quorum but rejects writes because a database is at its
 // quota.
 func (rc *recovery) isFull(ctx context.Context) bool {
 	if !slices.ContainsFunc(rc.now.Alarms, func(a etcd.Alarm) bool { return a.Kind == etcd.KindNoSpace }) {
@@ -123,14 +121,14 @@ func (rc *recovery) isFull(ctx context.Context) bool {
 	return rc.members.Judge(ctx, etcd.Options{ReadOnly: true, NoSpace: true}).State.HasQuorum()
 }
 
-// has says that a master takes part in what the note is about.
+// has reports whether a master takes part in this restore.
 func (n restoreNote) has(ih inventory.Host) bool {
 	return slices.Contains(strings.Split(n.Cluster, ","), ih.Name+"="+peerURL(ih))
 }
 
-// bestBackup is the one that is whole and of the highest revision: each restore
-// raises revisions above all that were seen before. One that was taken later may
-// be of less, when its member had fallen behind.
+// bestBackup selects the intact backup with the highest revision. Each restore raises
+// revisions above all earlier ones. A newer backup may hold less, if its member was
+// lagging.
 func (rc *recovery) bestBackup(ctx context.Context) error {
 	all, err := backup.In(rc.Backup.Directory, rc.Cluster.Metadata.Name).List()
 	if err != nil {

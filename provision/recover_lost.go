@@ -11,8 +11,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// away are the masters and balancers that cannot be reached: what they run
-// cannot be stopped, nor told of the new cluster.
+// away returns the unreachable masters and balancers, which we can neither stop nor
+// reconfigure.
 func (rc *recovery) away() []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(rc.whole.Spec.Hosts), func(ih inventory.Host) bool {
 		_, here := rc.Cluster.HostByName(ih.Name)
@@ -20,19 +20,18 @@ func (rc *recovery) away() []inventory.Host {
 	})
 }
 
-// remakes says that the way makes etcd anew, so that what old members still
-// take is lost.
+// remakes reports whether the way rebuilds etcd, which loses later writes to old members.
 func (w RecoverWay) remakes() bool {
 	return w == WaySurvivor || w == WayBackup || w == WayFinish
 }
 
-// leavesBehind says that etcd is made anew without those that are away. That is not
-// so where it was, and has its quorum: one that comes back is a member of it, or
-// finds nobody who takes it for one.
+// leavesBehind reports whether this run rebuilds etcd without the unreachable hosts. It is
+// false if the rebuilt cluster already has quorum: a returning host is then either a
+// member or rejected.
 func (rc *recovery) leavesBehind() bool { return rc.way.remakes() && len(rc.facts.without) == 0 }
 
-// unsaid are the hosts that cannot be reached and that nobody has said to be
-// lost: not now, and not when a recovery was begun that is half done.
+// unsaid returns the unreachable hosts that neither this run nor the interrupted one
+// declared lost.
 func (rc *recovery) unsaid() []string {
 	if !rc.leavesBehind() {
 		return nil
@@ -44,16 +43,16 @@ func (rc *recovery) unsaid() []string {
 	return slices.DeleteFunc(namesOf(rc.away()), func(name string) bool { return slices.Contains(said, name) })
 }
 
-// checkLost refuses a word about hosts that is not so: they answer.
+// checkLost rejects --lost hosts that are unknown or still respond.
 func (rc *recovery) checkLost(ctx context.Context) error {
 	for _, name := range rc.Lost {
 		ih, there := rc.whole.HostByName(name)
 		_, here := rc.Cluster.HostByName(name)
 		switch {
 		case !there || ih.Role == inventory.RoleWorker:
-			return &ConflictError{What: "the inventory has no master or balancer " + name + rc.whole.SuggestHost(name), Why: "--lost names hosts that cannot be reached and stay off", Run: "leave it out of --lost; workers need no word"}
-		case here && rc.way != WayFinish && rc.way.remakes(): // one that came back while it was half done is stopped
-			return &ConflictError{What: name + " is not lost: it can be reached", Why: "it takes part, or is stopped, by what is found on it", Run: "the same command without " + name + " in --lost"}
+			return &ConflictError{What: "the inventory has no master or balancer " + name + rc.whole.SuggestHost(name), Why: "--lost names hosts that cannot be reached and stay off", Run: "leave it out of --lost; workers need not be listed"}
+		case here && rc.way != WayFinish && rc.way.remakes(): // a resumed run stops a host that returned meanwhile
+			return &ConflictError{What: name + " is not lost: it can be reached", Why: "recovery includes or stops a reachable host, depending on its state", Run: "the same command without " + name + " in --lost"}
 		}
 	}
 	if !rc.leavesBehind() {
@@ -62,8 +61,8 @@ func (rc *recovery) checkLost(ctx context.Context) error {
 	return rc.unseen(ctx, rc.away())
 }
 
-// unseen refuses when anybody sees one of the hosts that cannot be reached: it lives,
-// and cannot be stopped.
+// unseen fails if an unreachable host responds to any probe: it is alive, and we cannot
+// stop it.
 func (s *Site) unseen(ctx context.Context, away []inventory.Host) error {
 	var all []error
 	for _, ih := range away {
@@ -74,28 +73,28 @@ func (s *Site) unseen(ctx context.Context, away []inventory.Host) error {
 	return phase.Join(all...)
 }
 
-// agreed wants the operator's word for every host that is away, and that what
-// was agreed to is what would be done.
+// agreed requires --lost to name every unreachable host, and the way to be the approved
+// one.
 func (rc *recovery) agreed() error {
 	if names := rc.unsaid(); len(names) > 0 {
 		return &ConflictError{
 			What: strings.Join(names, ", ") + " cannot be reached, and may still run",
-			Why:  "what cannot be reached cannot be stopped: old masters that see each other go on taking writes, which would be lost, and a balancer would send clients there",
-			Run:  "power on what is only off: with its data nothing is lost. What is lost for good: make sure that it is off and stays off, then the same command with --lost " + strings.Join(namesOf(rc.away()), ","),
+			Why:  "recovery cannot stop an unreachable host. Old masters that reach each other keep accepting writes, which would be lost. An old balancer would send clients to them",
+			Run:  "power on hosts that are only off: then no data is lost. Make sure that permanently lost hosts stay off, then run the same command with --lost " + strings.Join(namesOf(rc.away()), ","),
 		}
 	}
 	if rc.Agreed != nil && *rc.Agreed != rc.way {
-		return &MovedError{Differ: []string{fmt.Sprintf("the way was %q, it is %q: %s", *rc.Agreed, rc.way, rc.why)}}
+		return &MovedError{Differ: []string{fmt.Sprintf("the way was %q, now it is %q: %s", *rc.Agreed, rc.way, rc.why)}}
 	}
 	return nil
 }
 
-// before is what has to be so when nothing has stopped yet: nobody sees what is
-// away, the old cluster has no quorum after all. Then no balancer sends anybody
-// to masters that are left out, should they come back, also while this run is
-// broken off; and old members on hosts that do not take part are stopped.
+// before returns the stages that run before anything stops. They confirm that quorum is
+// still lost and no lost host responds. They drop excluded masters from the balancers, in
+// case those return, even while this run is interrupted. Then they stop the old members on
+// excluded hosts.
 func (rc *recovery) before(r *restore) []phase.Stage {
-	gate := phase.Check{Name: "quorum to be lost, and what is lost to be seen by nobody", Run: func(ctx context.Context) error {
+	gate := phase.Check{Name: "confirmation that quorum is lost and the lost hosts are offline", Run: func(ctx context.Context) error {
 		if v := rc.members.Judge(ctx, etcd.Options{ReadOnly: true, Inputs: true}); !r.resumed && v.State.HasQuorum() {
 			return phase.Final(hasQuorum())
 		}
@@ -124,7 +123,7 @@ func (rc *recovery) before(r *restore) []phase.Stage {
 			}
 			return retire.Done(ctx)
 		}
-		p.Do = func(ctx context.Context) error { // it would send clients to all it knew
+		p.Do = func(ctx context.Context) error { // its balancer would send clients to all old masters
 			if err := retire.Do(ctx); err != nil {
 				return err
 			}
@@ -134,8 +133,8 @@ func (rc *recovery) before(r *restore) []phase.Stage {
 	})}
 }
 
-// parted stops those that are left out of what goes on and can be reached: without its
-// new data a master's member must not come back. Its note would hold up its replacement.
+// parted stops the reachable masters that a resumed run excludes: a member must not return
+// without its new data. It deletes their notes, which would block a replacement.
 func (rc *recovery) parted(*restore) []phase.Stage {
 	var here []inventory.Host
 	for _, ih := range rc.Cluster.ControlPlanes() {
@@ -156,8 +155,8 @@ func (rc *recovery) parted(*restore) []phase.Stage {
 	})}
 }
 
-// hold wants quorum to be there without the votes of some: one whose data were deleted
-// votes on until its etcd ends.
+// hold requires quorum without the given hosts. A member whose data was deleted keeps
+// voting until its etcd exits.
 func (rc *recovery) hold(without []inventory.Host) phase.Check {
 	return phase.Check{Name: "the others to hold quorum", Run: func(ctx context.Context) error {
 		v := rc.members.Look(ctx, etcd.Options{ReadOnly: true, NoSpace: true})
@@ -168,19 +167,19 @@ func (rc *recovery) hold(without []inventory.Host) phase.Check {
 			}
 		}
 		if !v.State.HasQuorum() || healthy < v.Quorum {
-			return fmt.Errorf("%d voters are healthy without %s, %d are a quorum", healthy, strings.Join(namesOf(without), ", "), v.Quorum)
+			return fmt.Errorf("%d voters are healthy without %s; quorum needs %d", healthy, strings.Join(namesOf(without), ", "), v.Quorum)
 		}
 		return nil
 	}}
 }
 
-// bare says that a host has nothing of a master.
+// bare reports whether a host has no control plane state.
 func (m masterSeen) bare() bool {
 	return !m.marker.Established && !m.data && len(m.manifest) == 0 && len(m.runs) == 0
 }
 
-// hasQuorum refuses to make anew what is well.
+// hasQuorum returns the refusal to rebuild a cluster that has quorum.
 func hasQuorum() error {
-	return &ConflictError{What: "the cluster has its quorum: it is not made anew", Why: "what is written to it now would be lost",
-		Run: "ha-install status INVENTORY, which shows what is wrong else; a master that is lost while the others vote: ha-install replace INVENTORY HOST; back to a backup by intent: ha-install restore INVENTORY --from BACKUP"}
+	return &ConflictError{What: "did not rebuild the cluster: it has its quorum", Why: "a rebuild would lose current writes",
+		Run: "ha-install status INVENTORY to find other problems; to replace a lost master: ha-install replace INVENTORY HOST; to go back to a backup: ha-install restore INVENTORY --from BACKUP"}
 }

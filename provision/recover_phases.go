@@ -34,17 +34,16 @@ func (rc *recovery) survive(into *string) phase.Phase {
 	}}
 }
 
-// withoutSurvivor says what is left when no survivor's data could be had.
+// withoutSurvivor lists the options left when no survivor's data is readable.
 func (rc *recovery) withoutSurvivor() string {
 	if rc.facts.backup == "" {
-		return "nothing was made anew, and all data are as they were; there is no backup that is whole"
+		return "nothing was rebuilt, and all data is unchanged; there is no intact backup"
 	}
-	return fmt.Sprintf("nothing was made anew, and all data are as they were\nonce they are given up: --way backup makes the cluster of %s, and loses all that was written after %s", rc.facts.backup, rc.best.Time.UTC().Format(time.DateTime+"Z"))
+	return fmt.Sprintf("nothing was rebuilt, and all data is unchanged\nto abandon that data: --way backup rebuilds the cluster from %s and loses all writes after %s", rc.facts.backup, rc.best.Time.UTC().Format(time.DateTime+"Z"))
 }
 
-// wake starts the kubelets of masters whose etcd does not answer although its
-// data are there. To make the cluster anew of them it is enough that etcd runs: one
-// that waits for others is asked by its data (see readAll).
+// wake restarts the kubelet on masters that have data but whose etcd does not answer. For
+// a rebuild, etcd only needs to run: readAll can snapshot it without quorum.
 func (rc *recovery) wake() []phase.Stage {
 	asleep := rc.silent()
 	if rc.way == WaySurvivor {
@@ -62,7 +61,7 @@ func (rc *recovery) wake() []phase.Stage {
 					return err
 				}
 				commands := [][]string{{"systemctl", "restart", "kubelet.service"}}
-				if rc.way == WayBringBack { // what a run has read that was broken off
+				if rc.way == WayBringBack { // delete the offline snapshot of an interrupted run
 					commands = append(commands, []string{"rm", "-rf", readDir})
 				}
 				if err := runAll(ctx, h, commands...); err != nil {
@@ -71,7 +70,7 @@ func (rc *recovery) wake() []phase.Stage {
 				waiting, cancel := context.WithTimeout(ctx, wakeBudget)
 				defer cancel()
 				if err := phase.Wait(waiting, rc.upOrWaits(ih)); err != nil {
-					phase.Tell(ctx, fmt.Sprintf("%s: its etcd does not come up with the data that are there: %v", ih.Name, err))
+					phase.Tell(ctx, fmt.Sprintf("%s: etcd does not come up with its existing data: %v", ih.Name, err))
 				}
 				return ctx.Err()
 			},
@@ -85,19 +84,19 @@ func (rc *recovery) wake() []phase.Stage {
 // wakeBudget is how long an etcd may take to come up alone.
 const wakeBudget = 2 * time.Minute
 
-// bringBack starts what is only stopped.
+// bringBack starts the members that are only stopped.
 func (rc *recovery) bringBack() []phase.Stage {
 	return append(rc.takeBack(rc.facts.holds || rc.facts.back), rc.wake()...)
 }
 
-// together proves the quorum of what was started.
+// together waits for the started members to reach quorum.
 func (rc *recovery) together() []phase.Stage {
 	gate := rc.quorumWith(etcd.Want{What: "brought back", NoSpace: true})
 	return []phase.Stage{phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{gate}, GateTimeout: restartGate})}
 }
 
-// clean takes masters that came back off the cluster before; their data are
-// moved aside. That the new one has its quorum is proven first.
+// clean resets masters that returned with data of the old cluster, and moves that data
+// aside. It first verifies the new cluster's quorum.
 func (rc *recovery) clean() []phase.Stage {
 	var returned []inventory.Host
 	for i, ih := range rc.whole.ControlPlanes() {
@@ -112,22 +111,21 @@ func (rc *recovery) clean() []phase.Stage {
 	}
 }
 
-// newOneHolds proves the quorum of the cluster that was made anew, without those
-// that do not belong to it.
+// newOneHolds verifies the rebuilt cluster's quorum, ignoring the returned masters.
 func (rc *recovery) newOneHolds(returned []inventory.Host) phase.Check {
-	return phase.Check{Name: "quorum of the cluster that was made anew", Run: func(ctx context.Context) error {
+	return phase.Check{Name: "quorum of the rebuilt cluster", Run: func(ctx context.Context) error {
 		here, done := rc.withOnly(func(ih inventory.Host) bool {
 			return !slices.ContainsFunc(returned, func(r inventory.Host) bool { return r.Name == ih.Name })
 		})
 		defer done()
-		v, err := here.members.Gate(ctx, etcd.Want{What: "before members of the cluster before are taken off", NoSpace: true}, etcd.PreGateBudget)
+		v, err := here.members.Gate(ctx, etcd.Want{What: "before resetting members of the old cluster", NoSpace: true}, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
 		}
 		if v.ClusterID != rc.note.After {
-			return phase.Final(fmt.Errorf("the masters that should be of the new cluster are of %s, not of %s", v.ClusterID, rc.note.After))
+			return phase.Final(fmt.Errorf("the masters belong to etcd cluster %s, not to the rebuilt cluster %s", v.ClusterID, rc.note.After))
 		}
-		tellVerdict(ctx, v, "before members of the cluster before are taken off", nil)
+		tellVerdict(ctx, v, "before resetting members of the old cluster", nil)
 		return nil
 	}}
 }
@@ -167,8 +165,8 @@ func (rc *recovery) plan(ctx context.Context) (Plan, error) {
 	return (&apply{Site: rc.Site}).plan(ctx, phase.Planner{SkipGates: true}, stages)
 }
 
-// foresee is the restore that a plan is made of; of a snapshot that is not taken
-// yet as much as its member tells.
+// foresee returns the restore to plan. If the snapshot does not exist yet, it uses the
+// status of the source member instead.
 func (rc *recovery) foresee(ctx context.Context) (*restore, func(), error) {
 	switch rc.way {
 	case WayBackup:
@@ -177,7 +175,7 @@ func (rc *recovery) foresee(ctx context.Context) (*restore, func(), error) {
 		return rc.remake(ctx, "")
 	}
 	m := backup.Manifest{Cluster: rc.Cluster.Metadata.Name, Time: time.Now()}
-	for _, seen := range rc.seen { // until its own member says
+	for _, seen := range rc.seen { // fallback if the source member reports no version
 		m.EtcdVersion = cmp.Or(m.EtcdVersion, seen.etcdutl)
 	}
 	source := restoreSource{dir: rc.Backup.Directory}

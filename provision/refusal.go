@@ -9,19 +9,17 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// How long the other hosts wait until the first master has said who holds it: while
-// it has not said a word, and once its sshd has greeted. A dead master must not keep
-// its own replacement waiting.
+// How long the other dials wait for the first master to report its lock holder: before and
+// after its SSH banner. A dead master must not delay its own replacement.
 const (
 	headStart       = 500 * time.Millisecond
 	holderPatience  = 5 * time.Second
 	holderOfTimeout = 10 * time.Second
 )
 
-// ConnectToChange is Connect for a workflow that changes the cluster. The first
-// master is asked before the others are connected to: while another operation holds
-// it the error is *LockedError, at once and for the price of one login. What is free
-// now may be taken a moment later: the lock itself is for the workflow to take.
+// ConnectToChange is Connect for a workflow that changes the cluster. It asks the first
+// master before it dials the others, so a held lock returns *LockedError after one login.
+// This is only an early check: the workflow must still take the lock.
 func ConnectToChange(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) (*Site, error) {
 	s := newSite(c, baseDir)
 	s.members = s.newMembers()
@@ -34,7 +32,7 @@ func ConnectToChange(ctx context.Context, c *inventory.Cluster, baseDir string, 
 		s.connect(host.WhenGreeted(ctx, greets), []inventory.Host{first}, dial)
 		busy := s.holderOf(ctx, first)
 		if busy != nil {
-			refuse() // no answer of the others matters any more
+			refuse() // the other connections are no longer needed
 		}
 		holder <- busy
 	}()
@@ -52,7 +50,7 @@ func ConnectToChange(ctx context.Context, c *inventory.Cluster, baseDir string, 
 	return s, nil
 }
 
-// inTime is what the first master says, as far as it says so in time.
+// inTime waits for the first master to report its lock holder. known is false on timeout.
 func inTime(holder <-chan *host.BusyError, greeted <-chan struct{}) (busy *host.BusyError, known bool) {
 	patience := time.NewTimer(headStart)
 	defer patience.Stop()
@@ -69,8 +67,8 @@ func inTime(holder <-chan *host.BusyError, greeted <-chan struct{}) (busy *host.
 	}
 }
 
-// holderOf is who holds a host; nil for nobody, and for a host that does not say so:
-// the workflow meets it again.
+// holderOf returns the holder of a host's lock. It returns nil if the lock is free or the
+// query fails; the workflow checks again when it takes the lock.
 func (s *Site) holderOf(ctx context.Context, ih inventory.Host) *host.BusyError {
 	h, err := s.host(ih.Name)
 	if err != nil {

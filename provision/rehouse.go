@@ -15,21 +15,20 @@ import (
 	"github.com/ha-install/ha-install/provision/release"
 )
 
-// rehousing makes a cluster anew on bare hosts from a backup of one that is
-// lost. It is an apply whose first member starts with the backup's data, and
-// whose masters get the backup's keys: what apply does besides makes the cluster
-// one of these hosts, with their addresses and their endpoint.
+// rehousing restores a lost cluster from a backup to bare hosts. It is an apply whose
+// first member starts with the backup's data and whose masters get the backup's keys. The
+// rest of apply adapts the cluster to the new addresses and endpoint.
 type rehousing struct {
 	*restore
 	keys *secrets // of the backup
 	then backedUp
-	// cramped says that the first member takes no write until there is room in its
-	// database: kubeadm init would wait for it in vain.
+	// cramped means that the first member rejects writes until space is freed in its database.
+	// kubeadm init would time out on it.
 	cramped bool
-	done    func() // closes what is its own; nil for nothing
+	done    func() // closes the seed-only session; may be nil
 }
 
-// ontoBare looks at all masters, and says which restore it is.
+// ontoBare probes all masters and reports whether this is a restore to new hosts.
 func (s *Site) ontoBare(ctx context.Context) (bool, error) {
 	if err := s.requireMasters(); err != nil {
 		return false, err
@@ -41,8 +40,8 @@ func (s *Site) ontoBare(ctx context.Context) (bool, error) {
 	return onto(s.Cluster, seen)
 }
 
-// newRehousing proves the backup, opens its keys, and holds both against the
-// inventory; nothing of it needs a host. The caller calls close.
+// newRehousing verifies the backup, decrypts its keys and compares both with the
+// inventory. It changes no host. The caller calls close.
 func newRehousing(ctx context.Context, s *Site, o RestoreOptions) (r *rehousing, err error) {
 	a, err := newApply(s)
 	if err != nil {
@@ -90,16 +89,16 @@ func (r *rehousing) close() {
 	r.apply.close()
 }
 
-// keysWanted refuses a backup whose keys are not there, or cannot be opened.
+// keysWanted refuses a backup whose keys are missing or cannot be decrypted.
 func keysWanted(m backup.Manifest) error {
 	e := &ConflictError{
-		What: "all masters of the inventory are bare, and the backup's keys are not at hand",
-		Why:  "on other hosts the cluster needs its CA and the key by which its Secrets are encrypted: no host has them",
-		Run:  "the same command with what opens " + backup.KeysFile + ": --identity FILE, or --passphrase-file FILE",
+		What: "all masters of the inventory are bare, and the backup's keys are not available",
+		Why:  "new hosts need the cluster's CA and the encryption key for its Secrets: no host has them",
+		Run:  "the same command with a way to decrypt " + backup.KeysFile + ": --identity FILE, or --passphrase-file FILE",
 	}
 	if m.Keys == nil {
 		e.Why += ", and this backup was made without them"
-		e.Run = "take a backup that has keys (ha-install backup list INVENTORY); without any: ha-install apply INVENTORY makes a new cluster"
+		e.Run = "use a backup that has keys (ha-install backup list INVENTORY); if there is none, ha-install apply INVENTORY creates a new cluster"
 	}
 	return e
 }
@@ -136,13 +135,13 @@ func (s *Site) planRehouse(ctx context.Context, o RestoreOptions, tell func(stri
 	return r.plan(ctx, phase.Planner{SkipGates: true}, r.apply.stages())
 }
 
-// begin looks at everything under the lock, and refuses before anything is done.
+// begin probes the hosts under the lock and checks all prerequisites before any change.
 func (r *rehousing) begin(ctx context.Context) (err error) {
 	if r.seen, err = r.seeMasters(ctx); err != nil {
 		return err
 	}
 	if bare, err := onto(r.Cluster, r.seen); err != nil || !bare {
-		return cmp.Or(err, error(&MovedError{Differ: []string{"the masters were bare, and are not any more"}}))
+		return cmp.Or(err, error(&MovedError{Differ: []string{"the masters are no longer bare"}}))
 	}
 	if err := r.findFirst(ctx); err != nil {
 		return err
@@ -164,7 +163,7 @@ func (r *rehousing) begin(ctx context.Context) (err error) {
 	return phase.Join(all...)
 }
 
-// takeUpNote goes on with what an earlier run has begun, or begins.
+// takeUpNote loads the note of an interrupted run, or creates a new one.
 func (r *rehousing) takeUpNote() error {
 	for _, ih := range r.Cluster.ControlPlanes() {
 		n := r.seen[ih.Name].note
@@ -173,12 +172,12 @@ func (r *rehousing) takeUpNote() error {
 		}
 		if n.SHA256 != r.source.sum {
 			return &ConflictError{
-				What: "another backup is half restored onto these hosts",
-				Why:  fmt.Sprintf("%s began at %s with %s; %s on %s says so", n.By, n.Began.UTC().Format(time.DateTime+"Z"), n.From, restoreFile, ih.Name),
-				Run:  n.goOn() + "; to begin anew with this backup: ha-install reset INVENTORY, then the same command",
+				What: "a restore of another backup to these hosts was interrupted",
+				Why:  fmt.Sprintf("%s started it at %s from %s, according to %s on %s", n.By, n.Began.UTC().Format(time.DateTime+"Z"), n.From, restoreFile, ih.Name),
+				Run:  n.goOn() + "; to start over with this backup: ha-install reset INVENTORY, then the same command",
 			}
 		}
-		// The one on the seed's host knows most.
+		// The seed's note is the most complete.
 		if !r.resumed || ih.Name+"="+peerURL(ih) == n.Cluster {
 			r.note, r.resumed = *n, true
 		}
@@ -191,9 +190,9 @@ func (r *rehousing) takeUpNote() error {
 	if r.seed().Name == "" {
 		return &ConflictError{
 			What: "the inventory has no master " + r.note.Cluster,
-			Why:  "a restore onto these hosts is half done, and that is where it makes the first member",
-			Run: "put it back into the inventory under this name and address. If its host is lost: see that it is off for good; ha-install reset INVENTORY, " +
-				"which is without it, takes back what is half done on the others; then the same command again, which begins anew",
+			Why:  "an interrupted restore to these hosts uses it as the first etcd member",
+			Run: "put it back into the inventory under this name and address. If the host is lost: make sure that it stays off, run ha-install reset INVENTORY " +
+				"without it to clean the other hosts, then the same command to start over",
 		}
 	}
 	if !r.established {
@@ -212,25 +211,25 @@ func (r *rehousing) seed() inventory.Host {
 	return inventory.Host{}
 }
 
-// outlook is what the operator has to know before agreeing.
+// outlook describes the restore for the operator to approve.
 func (r *rehousing) outlook() string {
 	m := r.source.m
 	var b strings.Builder
 	fmt.Fprintf(&b, "backup   %s: revision %d, %d keys, of %s", r.source.dir, m.Snapshot.Revision, m.Snapshot.Keys, m.Time.UTC().Format(time.DateTime+"Z"))
 	if !m.Quorum {
-		b.WriteString("; taken WITHOUT QUORUM: what was acknowledged last may be missing")
+		b.WriteString("; taken WITHOUT QUORUM: the last acknowledged writes may be missing")
 	}
 	fmt.Fprintf(&b, "\nonto     %s, which are bare: %s starts etcd with the backup's data, the others join it", strings.Join(namesOf(r.Cluster.ControlPlanes()), ", "), r.seed().Name)
 	if r.resumed {
-		fmt.Fprintf(&b, "\ngoes on  with what %s began at %s", r.note.By, r.note.Began.Format(time.DateTime+"Z"))
+		fmt.Fprintf(&b, "\nresumes  the run that %s started at %s", r.note.By, r.note.Began.Format(time.DateTime+"Z"))
 	}
 	fmt.Fprintf(&b, "\nlost     %s", r.note.Loss)
-	fmt.Fprintf(&b, "\nnodes    %s of the backup are taken out of the API, new hosts register anew; what pods kept on their disks is in no backup", strings.Join(sortedKeys(r.then.nodes), ", "))
+	fmt.Fprintf(&b, "\nnodes    %s from the backup will be deleted, and the new hosts register themselves; backups do not include pod data on local disks", strings.Join(sortedKeys(r.then.nodes), ", "))
 	if old := formerly(r.Cluster, m); len(old) > 0 {
-		fmt.Fprintf(&b, "\nwarning  the masters of before (%s) have to stay off: they would serve a cluster with the same CA", strings.Join(old, ", "))
+		fmt.Fprintf(&b, "\nwarning  the old masters (%s) have to stay off: they would serve a cluster with the same CA", strings.Join(old, ", "))
 	}
 	if old := elsewhereThan(r.Cluster, r.then.kubelets); len(old) > 0 {
-		fmt.Fprintf(&b, "\nwarning  no host of before may run (%s): its pods would leave the API and go on, or end with all that is only there", strings.Join(old, ", "))
+		fmt.Fprintf(&b, "\nwarning  all old hosts must be off (%s): their pods would keep running outside the API, or stop and lose their local data", strings.Join(old, ", "))
 	}
 	return b.String()
 }

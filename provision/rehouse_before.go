@@ -19,17 +19,16 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// atOnceKnocked is how many ports one host tries at a time.
+// atOnceKnocked is how many ports one host probes at a time.
 const atOnceKnocked = 32
 
 // kubeletPort is where every kubelet answers its API server.
 const kubeletPort = "10250"
 
-// stillThere refuses while anything of the cluster before is open to one of the
-// new masters: a member or an API server, and there would be two clusters with one
-// identity; or a kubelet, which would end its pods when their Node is taken out, or
-// go on with them beside those that are made anew. Members and API servers are told
-// by who has signed their certificates, kubelets have made theirs themselves.
+// stillThere fails while a new master can reach any part of the old cluster. An old member
+// or API server would mean two clusters with one identity. An old kubelet would kill its
+// pods when its Node is deleted, or run them alongside their replacements. Members and API
+// servers are recognised by their CA; kubelet certificates are self-signed.
 func (r *rehousing) stillThere(ctx context.Context) error {
 	etcdCA, clusterCA := x509.NewCertPool(), x509.NewCertPool()
 	etcdCA.AppendCertsFromPEM(r.keys.ca.EtcdCAPEM())
@@ -46,25 +45,25 @@ func (r *rehousing) stillThere(ctx context.Context) error {
 	if len(masters) > 0 {
 		all = append(all, &ConflictError{
 			What: "masters of the cluster in the backup still serve",
-			Why:  strings.Join(masters, "; ") + ": clients would be told two truths by two clusters with the same CA",
-			Run:  "power them off for good, or restore onto them: ha-install restore THEIR_INVENTORY --from BACKUP. Something else that says nothing there: stop it until the restore is done",
+			Why:  strings.Join(masters, "; ") + ": clients would get conflicting answers from two clusters with the same CA",
+			Run:  "power them off permanently, or restore onto them: ha-install restore THEIR_INVENTORY --from BACKUP. If an unrelated service listens there without answering, stop it until the restore is done",
 		})
 	}
 	if len(kubelets) > 0 {
 		all = append(all, &ConflictError{
 			What: "Nodes of the cluster in the backup still run, and are not in the inventory",
-			Why: strings.Join(kubelets, "; ") + ": their Nodes and pods are taken out of the API. What runs there would go on beside what is made anew, or, " +
-				"where their kubelets find the new cluster, be ended with what only it has on its disks",
-			Run: "save what their disks have, then power them off for good; or install them anew and put them into the inventory; then the same command again. " +
-				"A kubelet of another cluster, at an address that this one had: stop it until the restore is done",
+			Why: strings.Join(kubelets, "; ") + ": the restore deletes their Nodes and pods from the API. The pods would keep running alongside their replacements or, " +
+				"if their kubelets reach the new cluster, stop and lose their local data",
+			Run: "save their local data, then power them off permanently, or reinstall them and add them to the inventory; then the same command again. " +
+				"If another cluster's kubelet now uses such an address, stop it until the restore is done",
 		})
 	}
 	return phase.Join(all...)
 }
 
-// reached are those of the addresses at which something of the cluster before is
-// open to a master, by port: a pool has the CA that has signed what counts, without
-// one everything does.
+// reached lists the addresses and ports where a master reaches the old cluster. ports
+// gives the CA that identifies the old cluster on each port; with nil, any listener
+// counts.
 func (r *rehousing) reached(ctx context.Context, addresses []string, ports map[string]*x509.CertPool) ([]string, error) {
 	var mu sync.Mutex
 	var seen []string
@@ -87,16 +86,15 @@ func (r *rehousing) reached(ctx context.Context, addresses []string, ports map[s
 				})
 			}
 		}
-		_ = all.Wait() // knocking has no errors
+		_ = all.Wait() // probes return no errors
 		return ctx.Err()
 	})
 	slices.Sort(seen)
 	return seen, err
 }
 
-// ofBefore says whether what listens at an address shows a certificate that the CA
-// has signed, for whatever name and however long ago. What hangs shows none, and
-// counts: a member that is stopped comes back with its data.
+// ofBefore reports whether the listener presents a certificate signed by ca, whatever its
+// name or age. A hanging listener counts too: a frozen member can resume with its data.
 func ofBefore(ctx context.Context, d kube.Dialer, at string, ca *x509.CertPool) (how string, is bool) {
 	if ca == nil {
 		return "", true
@@ -104,14 +102,14 @@ func ofBefore(ctx context.Context, d kube.Dialer, at string, ca *x509.CertPool) 
 	ctx, cancel := context.WithTimeout(ctx, shownTimeout)
 	defer cancel()
 	name, _, _ := net.SplitHostPort(at)
-	// With no CA at all whatever is shown is handed over, to be judged here.
+	// An empty pool fails verification, and the error carries the presented chain.
 	_, err := handshake(ctx, d, at, &tls.Config{RootCAs: x509.NewCertPool(), ServerName: name, MinVersion: tls.VersionTLS12})
 	var shown *tls.CertificateVerificationError
 	switch {
 	case errors.As(err, &shown) && len(shown.UnverifiedCertificates) > 0:
 		return "", signedBy(ca, shown.UnverifiedCertificates)
 	case errors.Is(err, context.DeadlineExceeded):
-		return ", which says nothing", true
+		return ", which does not answer", true
 	}
 	return "", false
 }
@@ -121,7 +119,7 @@ func signedBy(ca *x509.CertPool, chain []*x509.Certificate) bool {
 	for _, c := range chain[1:] {
 		between.AddCert(c)
 	}
-	for _, when := range []time.Time{chain[0].NotBefore, chain[0].NotAfter} { // at one end or the other the CA was there, too
+	for _, when := range []time.Time{chain[0].NotBefore, chain[0].NotAfter} { // the CA was valid at one of these times
 		if _, err := chain[0].Verify(x509.VerifyOptions{Roots: ca, Intermediates: between, CurrentTime: when, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
 			return true
 		}

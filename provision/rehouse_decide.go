@@ -21,9 +21,8 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// onto says whether a restore makes the cluster anew on bare hosts, and not on
-// the masters that it has: by what all masters of the inventory are seen to be,
-// or by the note of an earlier run that has begun with it.
+// onto reports whether a restore goes to bare hosts rather than to the existing masters.
+// It decides from the state of all masters, or from the note of an interrupted run.
 func onto(c *inventory.Cluster, seen map[string]masterSeen) (bool, error) {
 	if err := givenUp(c, seen); err != nil {
 		return false, err
@@ -44,19 +43,18 @@ func onto(c *inventory.Cluster, seen map[string]masterSeen) (bool, error) {
 		return len(masters) == 0, nil
 	}
 	return false, &ConflictError{
-		What: fmt.Sprintf("%s is no master of cluster %s, %s is", strings.Join(bare, ", "), c.Metadata.Name, strings.Join(masters, ", ")),
-		Why:  "a restore takes the masters of the cluster back, all of them, or makes the cluster anew where all masters are bare: of both at once nobody could say which data count",
-		Run: "with " + strings.Join(masters, ", ") + ": ha-install recover INVENTORY, which does without the others, and ha-install apply INVENTORY, by which bare masters join; " +
-			"on bare hosts alone: an inventory without " + strings.Join(masters, ", ") + ", which have to be off and stay off",
+		What: fmt.Sprintf("%s is not a master of cluster %s, but %s is", strings.Join(bare, ", "), c.Metadata.Name, strings.Join(masters, ", ")),
+		Why:  "a restore needs either only existing masters or only bare hosts: with a mix, it is unclear which data counts",
+		Run: "to keep " + strings.Join(masters, ", ") + ": ha-install recover INVENTORY, which works without the others, then ha-install apply INVENTORY to join the bare masters; " +
+			"to use only bare hosts: an inventory without " + strings.Join(masters, ", ") + ", which have to be off and stay off",
 	}
 }
 
-// rehouses says that a restore onto bare hosts has begun on a master, and is not done.
+// rehouses reports whether a master has an unfinished restore to new hosts.
 func (m masterSeen) rehouses() bool { return m.note != nil && m.note.Onto && !m.note.Done }
 
-// outlives says that a master is of a cluster beside which the restore that has
-// begun on other was given up: it is part of one that was made otherwise, or bears
-// the note of a later try.
+// outlives reports whether m shows that the restore on other was abandoned: m belongs to a
+// cluster created separately, or has the note of a later attempt.
 func (m masterSeen) outlives(other masterSeen) bool {
 	switch {
 	case m.note != nil && m.note.Token == other.note.Token:
@@ -67,10 +65,9 @@ func (m masterSeen) outlives(other masterSeen) bool {
 	return m.marker.Established || m.note != nil && m.note.Done
 }
 
-// givenUp refuses masters that bear the note of a restore onto bare hosts which
-// was given up for another cluster, beside masters of that one: whoever went on
-// with it would write over the notes of a cluster that may be whole and in use. Of
-// seen only markers and notes are looked at.
+// givenUp refuses an inventory that mixes masters of an abandoned restore to new hosts
+// with masters of the cluster that superseded it. Resuming would overwrite the notes of a
+// cluster that may be in use. It reads only the markers and notes in seen.
 func givenUp(c *inventory.Cluster, seen map[string]masterSeen) error {
 	var left, by []string
 	var first *restoreNote
@@ -88,20 +85,20 @@ func givenUp(c *inventory.Cluster, seen map[string]masterSeen) error {
 	left, by = slices.Compact(left), slices.Compact(slices.Sorted(slices.Values(by)))
 	on := strings.Join(left, ", ")
 	return &ConflictError{
-		What: "a restore was begun on " + on + " and given up: what is there is no part of the cluster of " + strings.Join(by, ", "),
-		Why:  fmt.Sprintf("%s began it at %s with %s; %s there says so. Nothing goes on with it, or it would undo that cluster", first.By, first.Began.UTC().Format(time.DateTime+"Z"), first.From, restoreFile),
-		Run: "take " + on + " out of the inventory, then the same command again. To have it as a master later: install it anew, or run ha-install reset OTHER_INVENTORY, a file that has " + on +
-			" and no other host, and loadBalancer.mode masters (data and keys are moved aside there); then put it back, and ha-install apply INVENTORY",
+		What: "a restore was started on " + on + " and abandoned: its data does not belong to the cluster of " + strings.Join(by, ", "),
+		Why:  fmt.Sprintf("%s started it at %s from %s, according to %s there. Resuming it would undo that cluster", first.By, first.Began.UTC().Format(time.DateTime+"Z"), first.From, restoreFile),
+		Run: "remove " + on + " from the inventory, then the same command again. To use it as a master later: reinstall it, or run ha-install reset OTHER_INVENTORY with a file that lists " + on +
+			" alone and sets loadBalancer.mode to masters (reset moves data and keys aside); then add it back and run ha-install apply INVENTORY",
 	}
 }
 
-// unused says that a host holds nothing of any cluster; that it was claimed for
-// this one by name is nothing yet.
+// unused reports whether a host has no cluster state. An ownership marker with only this
+// cluster's name does not count.
 func (m masterSeen) unused(cluster string) bool {
 	return (m.marker.Cluster == "" || m.marker.Cluster == cluster) && m.marker.CASHA256 == "" && m.bare()
 }
 
-// backedUp is what a backup says of its cluster beside its data.
+// backedUp describes the cluster stored in a snapshot.
 type backedUp struct {
 	settings []byte            // kubeadm's ClusterConfiguration
 	nodes    map[string]string // their UIDs, by name
@@ -113,7 +110,7 @@ const (
 	registryConfig = "/registry/configmaps/kube-system/" + configMap
 )
 
-// readBackedUp reads it from the snapshot, which no etcd has to run for.
+// readBackedUp reads the snapshot file directly, without a running etcd.
 func readBackedUp(file string) (backedUp, error) {
 	b := backedUp{nodes: map[string]string{}}
 	values, err := backup.Records(file, func(key string) bool { return key == registryConfig || strings.HasPrefix(key, registryNodes) })
@@ -141,13 +138,12 @@ func readBackedUp(file string) (backedUp, error) {
 	return b, nil
 }
 
-// networks are the settings that what is in a backup depends on wherever it is
-// restored to; its endpoint may be another one.
+// networks lists the settings that must match the backup on any hosts. The endpoint may
+// differ.
 var networks = fixed[1:]
 
-// rehousable refuses what could not be brought to its end on bare hosts, before
-// any of them is changed: all that is wrong in one error, a *ConflictError each.
-// given is the CA set of the inventory, nil for none.
+// rehousable rejects a restore that could not finish on bare hosts, before any change. It
+// joins one *ConflictError per problem. given is the inventory's CA set, or nil.
 func rehousable(c *inventory.Cluster, m backup.Manifest, then backedUp, own, given *pki.CASet) error {
 	wanted, err := kubeadm.ClusterConfiguration(c, true)
 	if err != nil {
@@ -156,26 +152,26 @@ func rehousable(c *inventory.Cluster, m backup.Manifest, then backedUp, own, giv
 	var all []error
 	refuse := func(what, why, run string) { all = append(all, &ConflictError{What: what, Why: why, Run: run}) }
 	if given != nil && given.Fingerprint() != own.Fingerprint() {
-		refuse("the CA set in "+c.Spec.PKI.Directory+" is not the one of the backup", fmt.Sprintf("the backup has %.12s, spec.pki.directory has %.12s: what is in the backup trusts its own", own.Fingerprint(), given.Fingerprint()),
-			"take spec.pki.directory out of the inventory")
+		refuse("the CA set in "+c.Spec.PKI.Directory+" does not match the backup", fmt.Sprintf("the backup has %.12s, spec.pki.directory has %.12s: the restored cluster trusts only the backup's CA", own.Fingerprint(), given.Fingerprint()),
+			"remove spec.pki.directory from the inventory")
 	}
 	if len(then.settings) == 0 {
-		refuse("the backup has no ConfigMap kube-system/"+configMap, "it is of no cluster that kubeadm has made, or of one that was not finished", "take another backup; ha-install backup list INVENTORY")
+		refuse("the backup has no ConfigMap kube-system/"+configMap, "kubeadm did not create its cluster, or did not finish", "use another backup: ha-install backup list INVENTORY")
 	} else if differ, err := differentSettings(then.settings, wanted, networks); err != nil {
 		all = append(all, err)
 	} else if len(differ) > 0 {
-		refuse("the inventory has other networks than the cluster of the backup", strings.Join(differ, "\n     ")+"\n     every Service and Node in the backup has addresses of its own", "set these fields to what the cluster had")
+		refuse("the inventory's networks differ from the backup's", strings.Join(differ, "\n     ")+"\n     the Services and Nodes in the backup have addresses in the old networks", "set these fields to what the cluster had")
 	}
 	is, err1 := release.Parse(c.Spec.Kubernetes.Version)
 	was, err2 := release.Parse(m.KubernetesVersion)
 	if m.KubernetesVersion != "" && (err1 != nil || err2 != nil || is.Major != was.Major || is.Minor < was.Minor || is.Minor > was.Minor+1) {
-		refuse(fmt.Sprintf("the backup is of Kubernetes %s, the inventory wants %s", m.KubernetesVersion, c.Spec.Kubernetes.Version), "an API server reads what its own minor and the one before have stored",
-			"set spec.kubernetes.version and the bundle to "+m.KubernetesVersion+"; an upgrade comes after")
+		refuse(fmt.Sprintf("the backup is from Kubernetes %s, but the inventory specifies %s", m.KubernetesVersion, c.Spec.Kubernetes.Version), "an API server only reads data stored by its own or the previous minor version",
+			"set spec.kubernetes.version and the bundle to "+m.KubernetesVersion+"; upgrade afterwards")
 	}
 	return phase.Join(all...)
 }
 
-// bundledEtcdutl is the version of the bundle's etcdutl; "" when nobody says.
+// bundledEtcdutl returns the version of the bundle's etcdutl, or "" if unknown.
 func bundledEtcdutl(b *bundle.Bundle) string {
 	if b == nil {
 		return ""
@@ -188,8 +184,7 @@ func bundledEtcdutl(b *bundle.Bundle) string {
 	return ""
 }
 
-// formerly are the addresses of the backup's members that no host of the
-// inventory has.
+// formerly returns the addresses of the backup's members that are not in the inventory.
 func formerly(c *inventory.Cluster, m backup.Manifest) []string {
 	var all []string
 	for _, member := range m.Members {
@@ -200,7 +195,7 @@ func formerly(c *inventory.Cluster, m backup.Manifest) []string {
 	return elsewhereThan(c, all)
 }
 
-// elsewhereThan are those of the addresses that no host of the inventory has.
+// elsewhereThan returns the addresses that are not in the inventory.
 func elsewhereThan(c *inventory.Cluster, addresses []string) []string {
 	now := map[string]bool{}
 	for _, ih := range c.Spec.Hosts {

@@ -15,11 +15,11 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// The stages that apply has more when it makes a cluster of a backup; of nil,
-// which is a plain apply, there are none.
+// The extra stages that apply runs when it restores a backup. A nil receiver means a plain
+// apply and adds none.
 
-// begun notes on every master what is begun, once they are claimed: until it is
-// done nothing else makes a cluster there, and reset takes it back.
+// begun writes the restore note on every master, after the ownership marker. The note
+// blocks other installs until the restore finishes or reset removes it.
 func (r *rehousing) begun() []phase.Stage {
 	if r == nil {
 		return nil
@@ -27,8 +27,7 @@ func (r *rehousing) begun() []phase.Stage {
 	return append([]phase.Stage{phase.AtOnce(r.Cluster.ControlPlanes(), r.noteBegun)}, r.settling(r.note.Made)...)
 }
 
-// seeded has the first member's data made of the snapshot, and in their place
-// before anything starts etcd.
+// seeded restores the snapshot into the first member's data directory before etcd starts.
 func (r *rehousing) seeded() []phase.Stage {
 	if r == nil {
 		return nil
@@ -44,17 +43,16 @@ func explained(c phase.Change) func(context.Context) ([]phase.Change, error) {
 	return func(context.Context) ([]phase.Change, error) { return []phase.Change{c}, nil }
 }
 
-// toolFits holds the etcdutl that is there by now against the backup.
+// toolFits checks that the installed etcdutl can restore the backup.
 func (r *rehousing) toolFits() phase.Check {
 	return r.look(r.seed(), "etcdutl on "+r.seed().Name, func(f restoreFacts) error {
 		return phase.Final(phase.Join(fits(r.seed().Name, r.source, masterSeen{restoreFacts: f})...))
 	})
 }
 
-// initialise is apply's own, but for when it is done: what kubeadm init makes
-// last is in the backup, too. So it is noted on the host when it has come to its
-// end, with all that it writes anew for these hosts and their endpoint. One that
-// broke off is simply run again.
+// initialise changes how apply's init phase detects completion. The backup already
+// contains the objects that kubeadm init creates last, so the restore note records instead
+// that init has finished for the new hosts and endpoint. An interrupted init runs again.
 func (r *rehousing) initialise(p phase.Phase) phase.Phase {
 	if r == nil {
 		return p
@@ -81,8 +79,7 @@ func (r *rehousing) initialise(p phase.Phase) phase.Phase {
 	return p
 }
 
-// settled is what has to be so before anything joins: the cluster is one of its
-// own, and has no Nodes of hosts that are gone.
+// settled ensures a new cluster ID and deletes the old Nodes before any host joins.
 func (r *rehousing) settled() []phase.Stage {
 	if r == nil {
 		return nil
@@ -90,9 +87,9 @@ func (r *rehousing) settled() []phase.Stage {
 	return r.settling(!r.note.Made)
 }
 
-// settling comes before anything else where an earlier run has made the first
-// master: one that broke off among the Nodes may have left it without its own, and
-// whatever is done to a running master waits for that.
+// settling returns the stages that detach the cluster from the old hosts, if now is set.
+// They run first when an earlier run finished init. That run may have deleted the seed's
+// Node, and every step on a running master waits for its Node.
 func (r *rehousing) settling(now bool) []phase.Stage {
 	if !now {
 		return nil
@@ -100,17 +97,17 @@ func (r *rehousing) settling(now bool) []phase.Stage {
 	return []phase.Stage{phase.One(r.ownCluster()), phase.One(r.lostNodes())}
 }
 
-// ownCluster proves that etcd serves the backup's data, as a cluster that no
-// member of the one before can join.
+// ownCluster verifies that etcd serves the backup's data under a new cluster ID, so old
+// members cannot join.
 func (r *rehousing) ownCluster() phase.Phase {
 	return phase.Phase{Name: "own-cluster", GateTimeout: restartGate, Gate: []phase.Check{r.isNew(r.seed()), {
-		Name: "a cluster ID of its own", Run: func(ctx context.Context) error {
+		Name: "a new cluster ID", Run: func(ctx context.Context) error {
 			id := r.members.Look(ctx, etcd.Options{ReadOnly: true}).ClusterID
 			switch id {
 			case 0:
-				return fmt.Errorf("no member tells it")
+				return fmt.Errorf("no member reports a cluster ID")
 			case r.source.m.ClusterID:
-				return phase.Final(fmt.Errorf("it is %s, as in the backup: members from before could join", id))
+				return phase.Final(fmt.Errorf("it is %s, as in the backup: old members could join", id))
 			}
 			r.note.After = id
 			return nil
@@ -118,11 +115,9 @@ func (r *rehousing) ownCluster() phase.Phase {
 	}}}
 }
 
-// lostNodes takes the Nodes of the backup out of the API, all of them, told by
-// their UIDs: their hosts are lost, and a new one that bears an old name
-// registers anew, with addresses, networks and pods of its own. The seed's
-// kubelet has met an old one of its name: it is stopped meanwhile, or it would make
-// the mirrors of its pods anew.
+// lostNodes deletes all Nodes of the backup, matched by UID. A new host that reuses a name
+// then registers with its own addresses, networks and pods. If the seed reuses a name, its
+// kubelet is stopped meanwhile, or it would recreate its mirror pods.
 func (r *rehousing) lostNodes() phase.Phase {
 	left := func(ctx context.Context) (*kube.Client, []string, bool, error) {
 		client, err := r.anyAPI(ctx)
@@ -153,7 +148,7 @@ func (r *rehousing) lostNodes() phase.Phase {
 				}
 				registered = false
 			}
-			if err := client.ForgetNodes(ctx, names, "restore", func(name string) { phase.Say(ctx, "node "+name+" is taken out") }); err != nil {
+			if err := client.ForgetNodes(ctx, names, "restore", func(name string) { phase.Say(ctx, "node "+name+" is deleted") }); err != nil {
 				return err
 			}
 			if registered {
@@ -179,8 +174,8 @@ func (r *rehousing) explainLostNodes() []phase.Change {
 	return changes
 }
 
-// registerAnew has the seed's kubelet make its Node where there is none any more.
-// One that is there was made after all this: what flannel has made is of that one.
+// registerAnew makes the seed's kubelet register its Node if it is missing. An existing
+// Node is already the new one, and flannel's state matches it.
 func (r *rehousing) registerAnew(ctx context.Context, client *kube.Client) error {
 	_, err := client.CoreV1().Nodes().Get(ctx, r.seed().Name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -205,7 +200,7 @@ func (r *rehousing) runOnSeed(ctx context.Context, commands ...[]string) error {
 	return runAll(ctx, h, commands...)
 }
 
-// ended proves that controllers act, and says on every master that all is done.
+// ended verifies that controllers work, and marks the restore done on every master.
 func (r *rehousing) ended() []phase.Stage {
 	if r == nil {
 		return nil
@@ -213,7 +208,7 @@ func (r *rehousing) ended() []phase.Stage {
 	return []phase.Stage{phase.One(onceMade(r.tryControllers())), phase.AtOnce(r.Cluster.ControlPlanes(), r.finish), phase.One(r.report())}
 }
 
-// onceMade is a phase that a plan cannot ask about before there is a cluster.
+// onceMade makes a plan predict p instead of probing it while there is no cluster yet.
 func onceMade(p phase.Phase) phase.Phase {
 	p.After = []string{"init", "join"}
 	p.Foresee = func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
@@ -223,15 +218,15 @@ func onceMade(p phase.Phase) phase.Phase {
 	return p
 }
 
-// report tells what was lost.
+// report prints what was restored and what was lost.
 func (r *rehousing) report() phase.Phase {
 	return phase.Phase{Name: "report", Gate: []phase.Check{{Name: "the report", Run: func(ctx context.Context) error {
 		n := r.note
 		var b strings.Builder
-		fmt.Fprintf(&b, "restored  %s onto %s\nlost      %s\netcd      cluster %s, in the backup %s; revisions go on above %d",
+		fmt.Fprintf(&b, "restored  %s onto %s\nlost      %s\netcd      cluster %s, in the backup %s; revisions continue above %d",
 			r.source.dir, strings.Join(namesOf(r.Cluster.ControlPlanes()), ", "), n.Loss, n.After, orUnknown(r.source.m.ClusterID), n.Revision)
-		fmt.Fprintf(&b, "\nnodes     those of the backup are taken out: %s", strings.Join(sortedKeys(r.then.nodes), ", "))
-		b.WriteString("\nnext      keep the hosts of before off; ha-install kubeconfig INVENTORY, for the endpoint of now; ha-install backup create INVENTORY")
+		fmt.Fprintf(&b, "\nnodes     deleted the backup's Nodes: %s", strings.Join(sortedKeys(r.then.nodes), ", "))
+		b.WriteString("\nnext      keep the old hosts off; ha-install kubeconfig INVENTORY for the new endpoint; ha-install backup create INVENTORY")
 		phase.TellData(ctx, b.String(), phase.Data{"restore": n, "nodesRemoved": sortedKeys(r.then.nodes)})
 		return nil
 	}}}}

@@ -10,8 +10,8 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// leavesNoRoom says that an etcd which starts with the snapshot takes no write: it has
-// an alarm, or is so large that the first write raises one.
+// leavesNoRoom reports whether an etcd restored from the snapshot would reject writes: it
+// has an alarm, or is so large that the first write raises one.
 func leavesNoRoom(c *inventory.Cluster, source restoreSource) (bool, error) {
 	quota, err := kubeadm.EtcdQuota(c)
 	if err != nil {
@@ -23,8 +23,8 @@ func leavesNoRoom(c *inventory.Cluster, source restoreSource) (bool, error) {
 	return backup.Full(source.file)
 }
 
-// roomy starts the first member alone and makes room in it, as on the masters that a
-// cluster has, before kubeadm init writes to it. kubeadm takes up an etcd that runs.
+// roomy starts the first member alone and frees space in it, as an in-place restore does,
+// before kubeadm init writes to it. kubeadm adopts a running etcd.
 func (r *rehousing) roomy() []phase.Stage {
 	if !r.cramped {
 		return nil
@@ -34,7 +34,7 @@ func (r *rehousing) roomy() []phase.Stage {
 	r.done = done
 	alone := &restore{apply: &apply{Site: here}, seen: r.seen, note: r.note}
 	prepare := r.prepare(seed)
-	prepare.Done = func(ctx context.Context) (bool, error) { // that there are data says nothing here
+	prepare.Done = func(ctx context.Context) (bool, error) { // restored data does not mean that the host is prepared
 		h, err := r.host(seed.Name)
 		if err != nil {
 			return false, err

@@ -14,17 +14,16 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// RemoveOptions say which host is taken out of a cluster, and what that may cost.
+// RemoveOptions selects the host to remove and the acceptable disruption.
 type RemoveOptions struct {
-	Host string // its name in the inventory, which still has it
-	// DrainTimeout bounds how long its pods are asked to leave; 0 means
-	// DefaultDrainTimeout.
+	Host string // must still be in the inventory
+	// DrainTimeout bounds pod eviction; 0 means DefaultDrainTimeout.
 	DrainTimeout time.Duration
-	// DeleteUnmanaged lets pods go that nobody will bring back elsewhere.
+	// DeleteUnmanaged allows deleting pods that no controller will recreate.
 	DeleteUnmanaged bool
-	// Force accepts a cluster that can lose no master afterwards.
+	// Force accepts a cluster that tolerates no master failure afterwards.
 	Force bool
-	// Backup is where the snapshot from before goes; of a worker none is taken.
+	// Backup says where to save the snapshot taken first. Removing a worker takes none.
 	Backup BackupOptions
 }
 
@@ -35,20 +34,17 @@ type removal struct {
 	*apply
 	RemoveOptions
 	going  inventory.Host
-	kept   *apply      // what stays
+	kept   *apply      // the remaining hosts
 	member etcd.Member // the host's; ID 0 when it has none
 	node   bool        // its Node is in the API
-	ours   bool        // it bears the cluster's marker: what is on it is ours to clean
+	ours   bool        // it has this cluster's ownership marker, so we may clean it
 	done   func()
 }
 
-// Remove takes a live host out of a running cluster: its pods move elsewhere,
-// the balancers forget it, etcd's member is removed by its ID before anything
-// on the host is stopped, and the host is cleaned. The inventory still has the
-// host; whoever applies it afterwards with the host in it joins it again. It
-// needs every host, changes nothing where the host is out already, and goes on
-// where an earlier run stopped. agreed is the plan that the operator has seen;
-// nil agrees to any.
+// Remove removes a live host from a running cluster. It drains the host, drops it from the
+// balancers, removes its etcd member by ID before stopping it, and cleans it. A later
+// apply rejoins the host if the inventory still lists it. Remove needs every host, is
+// idempotent and resumes an interrupted run. agreed is the approved plan; nil accepts any.
 func Remove(ctx context.Context, s *Site, o RemoveOptions, agreed *Plan, run *phase.Runner) error {
 	if err := s.requireLiving(nil, nil); err != nil {
 		return err
@@ -75,7 +71,7 @@ func Remove(ctx context.Context, s *Site, o RemoveOptions, agreed *Plan, run *ph
 	})
 }
 
-// PlanRemove says what Remove would do, as MakePlan does of Apply.
+// PlanRemove returns what Remove would do; see MakePlan.
 func PlanRemove(ctx context.Context, s *Site, o RemoveOptions, tell func(string)) (Plan, error) {
 	return planRemove(ctx, s, o, phase.Planner{Tell: tell})
 }
@@ -94,8 +90,7 @@ func planRemove(ctx context.Context, s *Site, o RemoveOptions, planner phase.Pla
 	return r.plan(ctx, planner, r.stages())
 }
 
-// newRemoval looks at what there is of the host in the cluster. Its done is to
-// be called at the end.
+// newRemoval probes the host's state in the cluster. The caller calls done on the result.
 func newRemoval(ctx context.Context, s *Site, o RemoveOptions) (*removal, error) {
 	if o.DrainTimeout == 0 {
 		o.DrainTimeout = DefaultDrainTimeout
@@ -112,12 +107,11 @@ func newRemoval(ctx context.Context, s *Site, o RemoveOptions) (*removal, error)
 		return nil, err
 	}
 	if !r.established {
-		return nil, &ConflictError{What: "no master of the inventory is part of a running cluster", Why: "there is nothing to take " + o.Host + " out of",
-			Run: "ha-install reset INVENTORY, if what is on the hosts is to go"}
+		return nil, &ConflictError{What: "no master of the inventory is part of a running cluster", Why: "there is no cluster to remove " + o.Host + " from",
+			Run: "ha-install reset INVENTORY, if you want to clean the hosts"}
 	}
 	r.ours = r.facts[o.Host].marker.Cluster == s.Cluster.Metadata.Name
-	// What the inventory has and the cluster has not, not yet or not any more, is
-	// no part of what stays.
+	// Inventory hosts that are not currently in the cluster do not count as remaining.
 	without, done := s.without(func(h inventory.Host) bool {
 		return h.Name == o.Host || r.facts[h.Name].marker.Cluster != s.Cluster.Metadata.Name
 	})
@@ -129,22 +123,22 @@ func newRemoval(ctx context.Context, s *Site, o RemoveOptions) (*removal, error)
 	return r, nil
 }
 
-// Removable says, before any host is asked, why a host cannot be taken out; nil where it may be.
+// Removable checks from the inventory alone that a host can be removed.
 func Removable(c *inventory.Cluster, name string) error {
 	_, err := removable(c, name)
 	return err
 }
 
-// removable finds the host, which has to be one that a cluster can go on without.
+// removable returns the named host if the cluster can run without it.
 func removable(c *inventory.Cluster, name string) (inventory.Host, error) {
 	ih, ok := c.HostByName(name)
 	switch {
 	case !ok:
-		return ih, &ConflictError{What: "the inventory has no host " + name + c.SuggestHost(name), Why: "a host is taken out of the cluster first and out of the inventory after that",
-			Run: "put its lines back, if they were deleted already, then the same command again"}
+		return ih, &ConflictError{What: "the inventory has no host " + name + c.SuggestHost(name), Why: "a host must stay in the inventory until it is removed from the cluster",
+			Run: "if you deleted its entry, put it back, then the same command again"}
 	case ih.Role == inventory.RoleLoadBalancer:
-		return ih, &ConflictError{What: name + " is a balancer", Why: "it has no member of etcd and no Node",
-			Run: "take it out of the inventory and power it off, when the other balancers hold the endpoint; then ha-install apply INVENTORY"}
+		return ih, &ConflictError{What: name + " is a balancer", Why: "it has no etcd member and no Node",
+			Run: "once the other balancers hold the endpoint, remove it from the inventory and power it off; then ha-install apply INVENTORY"}
 	case ih.Role == inventory.RoleControlPlane && len(c.ControlPlanes()) == 1:
 		return ih, &ConflictError{What: name + " is the last master", Why: "without it there is no cluster",
 			Run: "add other masters first. Only to take the whole cluster down: ha-install reset INVENTORY"}
@@ -152,10 +146,10 @@ func removable(c *inventory.Cluster, name string) (inventory.Host, error) {
 	return ih, nil
 }
 
-// seeMembership asks etcd and the API what they have of the host.
+// seeMembership looks up the host's etcd member and Node.
 func (r *removal) seeMembership(ctx context.Context) error {
 	if r.going.Role == inventory.RoleControlPlane {
-		v, err := r.members.Gate(ctx, etcd.Want{What: "look at " + r.Host, Learners: etcd.AnyLearners}, etcd.PreGateBudget)
+		v, err := r.members.Gate(ctx, etcd.Want{What: "probe " + r.Host, Learners: etcd.AnyLearners}, etcd.PreGateBudget)
 		if err != nil {
 			return err
 		}
@@ -175,9 +169,9 @@ func (r *removal) seeMembership(ctx context.Context) error {
 	return err
 }
 
-// without is the site less some hosts, on the same connections and under the
-// same lock. Of those that are lost etcd's members are known as such, and they are
-// not asked themselves. Closing it closes only what is its own.
+// without returns a session without the hosts that match out, sharing connections and
+// lock. It recognises the etcd members of lost hosts but never contacts them. The returned
+// function closes only what is not shared.
 func (s *Site) without(out func(inventory.Host) bool, lost ...inventory.Host) (*Site, func()) {
 	c := *s.Cluster
 	c.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), out)
@@ -205,8 +199,8 @@ func (s *Site) without(out func(inventory.Host) bool, lost ...inventory.Host) (*
 	return w, func() { _ = w.members.Close() } // always says "context canceled"
 }
 
-// errLost is why a lost host is not connected to.
-var errLost = errors.New("not asked, as it is lost")
+// errLost is the connection error of a host declared lost.
+var errLost = errors.New("not contacted: declared lost")
 
 func (r *removal) stages() []phase.Stage {
 	if r.going.Role == inventory.RoleWorker {

@@ -20,11 +20,11 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// remover is what the cordon of a removal is noted as.
+// remover identifies a cordon set by remove.
 const remover = "remove"
 
-// ready proves, before anything is changed, that the cluster can do without the
-// host, and shows the numbers of quorum before and after.
+// ready verifies before any change that the cluster can run without the host. It shows the
+// quorum numbers before and after.
 func (r *removal) ready() phase.Phase {
 	p := phase.Phase{Name: "ready", GateTimeout: restartGate}
 	if r.going.Role == inventory.RoleControlPlane {
@@ -38,7 +38,7 @@ func (r *removal) ready() phase.Phase {
 		p.Gate = append(p.Gate, r.kept.quorumWith(etcd.Want{What: "before any change", Learners: etcd.AnyLearners}))
 		return p
 	}
-	p.Gate = append(p.Gate, phase.Check{Name: "the other masters to do without " + r.Host, Run: func(ctx context.Context) error {
+	p.Gate = append(p.Gate, phase.Check{Name: "the other masters to hold quorum without " + r.Host, Run: func(ctx context.Context) error {
 		op := r.operation()
 		v, err := r.allowed(ctx, op, etcd.PreGateBudget)
 		if err != nil {
@@ -59,8 +59,8 @@ func (r *removal) ready() phase.Phase {
 	return p
 }
 
-// operation is the removal of the host's member. One that does not answer is
-// removed as a live one too: its host is in our hands, and cannot come back.
+// operation returns the removal of the host's member. An unresponsive member counts as
+// live too: we control its host, so it cannot come back.
 func (r *removal) operation() etcd.Operation {
 	op := etcd.Operation{Kind: etcd.OpRemoveLive, Host: r.Host, ID: r.member.ID, PeerURL: peerURL(r.going), Force: r.Force}
 	if r.member.Role == etcd.Learner {
@@ -69,8 +69,7 @@ func (r *removal) operation() etcd.Operation {
 	return op
 }
 
-// spareAfter refuses, unless forced, a removal that leaves a cluster which can
-// lose no master any more.
+// spareAfter refuses, unless forced, a removal that drops fault tolerance to zero.
 func spareAfter(v etcd.Verdict, d etcd.Decision, force bool) error {
 	if d.Before.CanLose <= 0 || d.After.CanLose > 0 || force {
 		return nil
@@ -78,10 +77,10 @@ func spareAfter(v etcd.Verdict, d etcd.Decision, force bool) error {
 	d.Overrulable = true
 	return &etcd.QuorumError{What: d.Op.String(), Verdict: v, Decision: &d,
 		Reason: fmt.Sprintf("the cluster can lose %d now, and none afterwards", d.Before.CanLose),
-		Run:    "join another master first: put it into the inventory and run ha-install apply INVENTORY; or, where this host joins again at once, give --force"}
+		Run:    "join another master first: add it to the inventory and run ha-install apply INVENTORY; or use --force if this host will rejoin right away"}
 }
 
-// snapshot takes a backup while the member is still one.
+// snapshot takes a backup before the member is removed.
 func (r *removal) snapshot() phase.Phase {
 	return phase.Phase{
 		Name: "backup",
@@ -94,8 +93,8 @@ func (r *removal) snapshot() phase.Phase {
 	}
 }
 
-// drain moves the host's pods elsewhere, as their disruption budgets allow. A
-// host whose kubelet is stopped cannot end any; its pods go with its Node.
+// drain evicts the host's pods, respecting disruption budgets. A stopped kubelet cannot
+// terminate pods, so those are deleted with the Node.
 func (r *removal) drain() phase.Phase {
 	return phase.Phase{
 		Name: "drain", Host: r.Host,
@@ -134,8 +133,8 @@ func (r *removal) drain() phase.Phase {
 	}
 }
 
-// retireBalancer ends the balancer of a master that balances: the VIP goes to
-// the others, who forget this one after it.
+// retireBalancer stops the balancer on a master. The VIP moves to the other balancers,
+// which then drop this one as a peer.
 func (r *removal) retireBalancer() phase.Phase {
 	return phase.Phase{
 		Name: "retire", Host: r.Host,
@@ -161,9 +160,9 @@ func (r *removal) retireBalancer() phase.Phase {
 	}
 }
 
-// goodbyeScript tells the API server that it ends, so that its clients go to
-// the others while it can still answer them; the kubelet starts another one,
-// which no balancer knows any more. $1 is an argument that tells it from others.
+// goodbyeScript shuts the API server down gracefully, so its clients move while it can
+// still answer. The kubelet starts a new one, which no balancer uses. $1 is an argument
+// that identifies the process.
 const goodbyeScript = `set -eu
 ` + endFunctions + `old=$(processes kube-apiserver "$1")
 [ -n "$old" ] || exit 0
@@ -180,8 +179,8 @@ done
 
 const stepGoodbye = "apiserver-goodbye"
 
-// removeMember takes the member off etcd's list, by its ID, while it still
-// runs: stopped before, it would be a vote that is missing.
+// removeMember removes the etcd member by ID while it still runs. Stopping it first would
+// cost a vote.
 func (r *removal) removeMember() phase.Phase {
 	return phase.Phase{
 		Name: "remove-member", Host: r.Host,
@@ -212,8 +211,7 @@ func (r *removal) removeMember() phase.Phase {
 	}
 }
 
-// clean takes everything of the cluster off the host. What may hold keys or
-// data is moved aside.
+// clean removes all cluster state from the host. It moves keys and data aside.
 func (r *removal) clean() phase.Phase {
 	p := r.resetNode(r.going)
 	p.Name = "clean"
@@ -224,14 +222,12 @@ func (r *removal) clean() phase.Phase {
 	return p
 }
 
-// deleteNode takes the Node out of the API, when nothing is left on the host
-// that would register it again.
+// deleteNode deletes the Node once nothing on the host can register it again.
 func (r *removal) deleteNode() phase.Phase {
 	return deleteNode(r.kept, r.Host, func() bool { return r.node })
 }
 
-// deleteNode is the phase that takes a host's Node out of the API, asked
-// through the masters of a.
+// deleteNode returns a phase that deletes a Node through the masters of a.
 func deleteNode(a *apply, name string, there func() bool) phase.Phase {
 	return phase.Phase{
 		Name: "delete-node", Host: name,
@@ -249,14 +245,14 @@ func deleteNode(a *apply, name string, there func() bool) phase.Phase {
 	}
 }
 
-// forgetNames takes the host's names out of what kubeadm remembers of the
-// cluster; certificates that are made from now on do not have them.
+// forgetNames removes the host's names from kubeadm's ConfigMap, so future certificates
+// omit them.
 func (r *removal) forgetNames() phase.Phase {
 	return forgetNames(r.kept, r.Cluster)
 }
 
-// forgetNames is the phase that takes those names out of kubeadm's ConfigMap
-// that the inventory had before, and that of a does not have.
+// forgetNames returns a phase that removes from kubeadm's ConfigMap the SANs that before
+// has and a's inventory lacks.
 func forgetNames(a *apply, before *inventory.Cluster) phase.Phase {
 	wanted := func(ctx context.Context) (*kube.Client, *corev1.ConfigMap, bool, error) {
 		client, err := a.anyAPI(ctx)
@@ -298,8 +294,7 @@ func forgetNames(a *apply, before *inventory.Cluster) phase.Phase {
 	}
 }
 
-// namesGone are the certificates' names that one inventory gives and the other
-// does not.
+// namesGone returns the certificate SANs that before has and after lacks.
 func namesGone(before, after *inventory.Cluster) ([]string, error) {
 	var names [2][]string
 	for i, c := range []*inventory.Cluster{before, after} {
@@ -318,8 +313,8 @@ func namesGone(before, after *inventory.Cluster) ([]string, error) {
 	return slices.DeleteFunc(names[0], func(name string) bool { return slices.Contains(names[1], name) }), nil
 }
 
-// withoutNames takes names out of a ClusterConfiguration's certSANs and leaves
-// every other field, known to us or not, alone.
+// withoutNames removes names from a ClusterConfiguration's certSANs. It preserves all
+// other fields, including unknown ones.
 func withoutNames(document []byte, gone []string) ([]byte, bool, error) {
 	var config map[string]any
 	if err := yaml.Unmarshal(document, &config); err != nil {
@@ -339,9 +334,8 @@ func withoutNames(document []byte, gone []string) ([]byte, bool, error) {
 	return out, true, err
 }
 
-// letGo says on the host that it was taken out: it may join again, here or
-// elsewhere, and an apply that still has it in its inventory says what it does.
-// It is last, so that a removal that broke off is repeated as a whole.
+// letGo marks the host as removed. It can then join any cluster, and an apply that still
+// lists it reports the rejoin. This comes last, so an interrupted removal reruns in full.
 func (r *removal) letGo() phase.Phase {
 	return phase.Phase{
 		Name: "release", Host: r.Host,
@@ -370,7 +364,7 @@ func (r *removal) letGo() phase.Phase {
 	}
 }
 
-// stillListed is what the operator has to know of the inventory afterwards.
+// stillListed reminds the operator to update the inventory.
 func stillListed(name string) string {
-	return name + " is out of the cluster, and still in the inventory: delete its lines there; with them the next ha-install apply INVENTORY joins it again"
+	return name + " is out of the cluster but still in the inventory: delete its lines there, or the next ha-install apply INVENTORY joins it again"
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// refuseRenamed stops at a running node that the inventory calls by a new name.
-// apply would take such a worker for a failed join, and reset it undrained.
+// refuseRenamed rejects a running node that has a new name in the inventory. apply would
+// mistake such a worker for a failed join, and reset it undrained.
 func (a *apply) refuseRenamed(ctx context.Context, client *kube.Client) error {
 	nodes, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {

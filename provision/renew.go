@@ -15,12 +15,12 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// RenewOptions say which certificates are renewed.
+// RenewOptions selects the certificates to renew.
 type RenewOptions struct {
-	Within time.Duration // those that expire within it
-	All    bool          // every one
-	// Lost are the hosts that cannot be reached, are off and stay off, on the
-	// operator's word: it does without them.
+	Within time.Duration // renew those that expire within this time
+	All    bool          // renew all
+	// Lost lists unreachable hosts to skip. The operator confirms that they are off and will
+	// stay off.
 	Lost []inventory.Host
 }
 
@@ -28,46 +28,42 @@ const renewVerb = "certs renew"
 
 // renewal is one run of `ha-install certs renew`.
 //
-// Where certificates have expired, etcd cannot be asked: its gate cannot be what
-// the first step waits for. What is done then stands on this: making a
-// certificate anew changes files and stops no process, and etcd reads its
-// certificate and key anew for each handshake. So the files of all masters come
-// first, all at once; they can only give etcd its members back, whatever holds of
-// quorum now. Then quorum is looked for. Where there is none after all, no vote can
-// be lost, and the members are started anew, one after the other. From there on
-// everything is as in a planned restart: one master at a time under the gate,
-// those first that serve nobody.
+// With expired certificates etcd cannot be queried, so the quorum gate cannot come first.
+// But renewing only changes files, and etcd rereads its certificate and key on each
+// handshake. So the run first renews those files on all masters in parallel, which can
+// only bring members back. If there is still no quorum, there is none to lose, and it
+// restarts the members one by one. The rest is a gated rolling restart, starting with the
+// masters that serve no clients.
 //
-// Where a master is lost no member of etcd is to spare: those that vote are left
-// alone, as they read their files anyhow.
+// If a master is lost, etcd has no member to spare. Voting members are then not restarted,
+// since they reread their files anyway.
 type renewal struct {
 	*apply // of the hosts that are not lost
 	RenewOptions
 	missing []string               // the peer URLs of masters that are lost
-	hosts   map[string]hostRenewal // by host, as it was in the beginning
+	hosts   map[string]hostRenewal // by host, at the start of the run
 	order   []inventory.Host       // masters: those whose API server is not ready first, the leader of etcd last
-	ends    *shortRenewal          // nil: it goes on once the files are new
+	ends    *shortRenewal          // set if the run must stop after renewing the files
 
 	mu   sync.Mutex
-	made map[string]bool // "certificates" or "kubelet" and the host: what this run has made anew
+	made map[string]bool // what this run renewed; the key is "certificates HOST" or "kubelet HOST"
 }
 
 // hostRenewal is what a host needs.
 type hostRenewal struct {
 	renew   []certs.Certificate // by kubeadm, on a master
-	kubelet []string            // the files of its kubelet's own
-	expired bool                // one of a master's own has
-	lapsed  bool                // one of these has, or its kubelet's
-	serial  string              // of the first that is renewed
+	kubelet []string            // kubelet certificate files to renew
+	expired bool                // a control plane certificate has expired
+	lapsed  bool                // a control plane or kubelet client certificate has expired
+	serial  string              // of the first certificate to renew
 	serves  bool                // a master's API server is ready
 }
 
-// Renew renews the certificates that expire, and proves that the processes use
-// the new ones. It needs neither the API nor quorum, and every host but those that
-// are lost; s is connected to the hosts of RenewTarget. It goes on where an earlier
-// run broke off; where nothing is due, and every process uses what lies in its
-// files, it changes nothing. While a restore is half done it makes new files where
-// some have expired, and its error says how that one goes on.
+// Renew renews expiring certificates and verifies that the processes use them. It needs
+// neither the API nor quorum, but s must reach all hosts of RenewTarget. It resumes an
+// interrupted run, and changes nothing if all certificates are current and in use. During
+// an interrupted restore it only renews files if some have expired, and its error says how
+// to resume the restore.
 func Renew(ctx context.Context, s *Site, o RenewOptions, agreed *Plan, run *phase.Runner) error {
 	r, done, err := newRenewal(s, o)
 	if err != nil {
@@ -94,7 +90,7 @@ func Renew(ctx context.Context, s *Site, o RenewOptions, agreed *Plan, run *phas
 	})
 }
 
-// PlanRenew says what Renew would do, as MakePlan does of Apply.
+// PlanRenew returns what Renew would do; see MakePlan.
 func PlanRenew(ctx context.Context, s *Site, o RenewOptions, tell func(string)) (Plan, error) {
 	return planRenew(ctx, s, o, phase.Planner{Tell: tell})
 }
@@ -113,7 +109,7 @@ func planRenew(ctx context.Context, s *Site, o RenewOptions, planner phase.Plann
 	return r.plan(ctx, planner, r.stages())
 }
 
-// newRenewal needs no bundle: nothing is sent but certificates. The caller calls done.
+// newRenewal needs no bundle: it only uploads certificates. The caller calls done.
 func newRenewal(s *Site, o RenewOptions) (r *renewal, done func(), err error) {
 	if err := o.reachable(s); err != nil {
 		return nil, nil, err
@@ -129,9 +125,9 @@ func newRenewal(s *Site, o RenewOptions) (r *renewal, done func(), err error) {
 	return r, done, nil
 }
 
-// begin reads what is due where, and decides in which order the masters go.
+// begin finds the certificates that are due and orders the masters.
 func (r *renewal) begin(ctx context.Context) error {
-	// A worker that lives only keeps its old certificate.
+	// A lost worker that is still alive is harmless: it just keeps its old certificate.
 	if err := r.unseen(ctx, notWorkers(r.Lost)); err != nil {
 		return err
 	}
@@ -141,9 +137,9 @@ func (r *renewal) begin(ctx context.Context) error {
 	for _, ih := range r.Cluster.ControlPlanes() {
 		if !r.facts[ih.Name].marker.Established {
 			return &ConflictError{
-				What: ih.Name + " belongs to no running cluster yet",
+				What: ih.Name + " is not part of a running cluster yet",
 				Why:  "there is nothing to renew on it",
-				Run:  "ha-install apply INVENTORY, which makes its certificates; where those of the others have expired, power it off, and renew them with --lost " + ih.Name,
+				Run:  "ha-install apply INVENTORY, which creates its certificates; if the other hosts' certificates have expired, power it off and renew them with --lost " + ih.Name,
 			}
 		}
 	}
@@ -169,7 +165,7 @@ func (r *renewal) begin(ctx context.Context) error {
 	return r.decideEnd(ctx, v)
 }
 
-// needs says what is to be done about the certificates of a host.
+// needs decides which of a host's certificates to renew.
 func (r *renewal) needs(all []certs.Certificate) (n hostRenewal) {
 	for _, c := range all {
 		due := r.All || c.State != certs.Good
@@ -190,7 +186,7 @@ func (r *renewal) needs(all []certs.Certificate) (n hostRenewal) {
 	return n
 }
 
-// ledBy is the master whose etcd leads, as far as it was seen.
+// ledBy returns the host of the etcd leader, or "" if unknown.
 func ledBy(v etcd.Verdict) string {
 	for _, m := range v.Members {
 		if m.Leader {
@@ -215,7 +211,7 @@ func (r *renewal) renewOrder(leader string) []inventory.Host {
 	return masters
 }
 
-// those are the hosts, of some, of which f holds.
+// those returns the hosts whose renewal state satisfies f.
 func (r *renewal) those(hosts []inventory.Host, f func(hostRenewal) bool) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(ih inventory.Host) bool { return !f(r.hosts[ih.Name]) })
 }
@@ -242,8 +238,8 @@ func (r *renewal) stages() []phase.Stage {
 	return slices.Concat(stages, []phase.Stage{phase.One(r.verifyBy(r.votes("verify", true)))}, r.left())
 }
 
-// fresh is what is still to be done about a host; "" for nothing. A certificate
-// that was asked for whatever its dates counts until this run has made it.
+// fresh returns the certificates still due on a host, and why a process needs a restart
+// ("" if none does). With All, a certificate is due until this run has renewed it.
 func (r *renewal) fresh(ctx context.Context, ih inventory.Host) (names []string, stale string, err error) {
 	all, _, err := r.hostCertificates(ctx, ih, r.Within)
 	if err != nil {
@@ -257,11 +253,11 @@ func (r *renewal) fresh(ctx context.Context, ih inventory.Host) (names []string,
 			names = append(names, c.Renewal)
 		}
 		switch {
-		case len(r.missing) > 0 && c.Process == certs.Etcd && c.Served != nil && c.Served.Same: // it shows the new one, and goes on
+		case len(r.missing) > 0 && c.Process == certs.Etcd && c.Served != nil && c.Served.Same: // etcd serves the new one and keeps running
 		case c.Restart != "":
 			stale = c.File + ": " + c.Restart
 		case stale == "" && c.Served != nil && !c.Served.Same:
-			stale = fmt.Sprintf("%s: nothing shows it on %s: %s", c.File, c.Served.Address, c.Served.Err)
+			stale = fmt.Sprintf("%s: not served on %s: %s", c.File, c.Served.Address, c.Served.Err)
 		}
 	}
 	return names, stale, nil
@@ -279,7 +275,7 @@ func (r *renewal) nowMade(what string, ih inventory.Host) {
 	r.made[what+" "+ih.Name] = true
 }
 
-// reread has what we are connected with be read anew from a host: it was renewed.
+// reread drops a host's cached clients, so new ones load the renewed credentials.
 func (s *Site) reread(ih inventory.Host) {
 	s.members.Forget(ih.Name)
 	s.mu.Lock()

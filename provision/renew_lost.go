@@ -13,9 +13,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// RenewTarget finds the hosts that a renewal does without, and returns the cluster less
-// them, to which the Site for Renew is connected: they are never asked anything but
-// whether they are off.
+// RenewTarget returns the cluster without the lost hosts, and those hosts. Connect the
+// Site for Renew to that cluster. Lost hosts are only probed to confirm that they are off.
 func RenewTarget(c *inventory.Cluster, lost []string) (*inventory.Cluster, []inventory.Host, error) {
 	less := c
 	for _, name := range lost {
@@ -26,32 +25,32 @@ func RenewTarget(c *inventory.Cluster, lost []string) (*inventory.Cluster, []inv
 	}
 	if len(less.ControlPlanes()) == 0 {
 		return nil, nil, &ConflictError{What: "no master is left", Why: "certificates are signed with the CA set that masters hold",
-			Run: "power a master on; where all are lost for good: ha-install restore NEW_INVENTORY --from BACKUP, onto other hosts"}
+			Run: "power a master on; if all are permanently lost, restore to new hosts: ha-install restore NEW_INVENTORY --from BACKUP"}
 	}
 	return less, notIn(less, c.Spec.Hosts), nil
 }
 
-// reachable wants every host of the site, and says how to go on without some.
+// reachable requires every host of the session. Its error says how to skip lost ones.
 func (o RenewOptions) reachable(s *Site) error {
 	err := s.RequireAll()
 	var away *UnreachableError
 	if errors.As(err, &away) {
 		names := slices.Concat(namesOf(o.Lost), sortedKeys(s.Down()))
-		away.Run = "power on what is only off; without what is lost: the same command with --lost " + strings.Join(names, ",")
+		away.Run = "power on hosts that are only off; to skip lost hosts: the same command with --lost " + strings.Join(names, ",")
 	}
 	return err
 }
 
-// shortRenewal is one that ends once the files are new.
+// shortRenewal describes a renewal that stops after renewing the files.
 type shortRenewal struct {
 	why      error  // for the operator
-	refusal  error  // where nothing has expired; nil: why
+	refusal  error  // returned if nothing has expired; defaults to why
 	next     string // the command that brings the cluster back
-	halfDone bool   // it is a restore's
+	halfDone bool   // the cause is an interrupted restore
 }
 
-// decideEnd says whether all can go on once the files are new. Where it cannot, and
-// nothing has expired, new files help nobody, and that is refused at once.
+// decideEnd decides whether the run must stop after renewing the files. If so, and nothing
+// has expired, new files would not help and it refuses at once.
 func (r *renewal) decideEnd(ctx context.Context, v etcd.Verdict) error {
 	seen, err := r.restoreNotes(ctx)
 	if err != nil {
@@ -73,8 +72,8 @@ func (r *renewal) decideEnd(ctx context.Context, v etcd.Verdict) error {
 	case all < hardenFrom:
 		next := "run the command again that has asked for new certificates; else restart the static pods of each master: move /etc/kubernetes/manifests away, and back when they have ended"
 		r.ends = &shortRenewal{next: next, refusal: tooFew(all), why: &ConflictError{
-			What: "the certificates are new, and not everything that runs has read them",
-			Why:  fmt.Sprintf("with %d of three masters a restart is an outage, which you begin yourself", all),
+			What: "the certificates are new, but some processes have not loaded them",
+			Why:  fmt.Sprintf("with only %d of three masters a restart causes an outage, so you must start it yourself", all),
 			Run:  next,
 		}}
 	default:
@@ -87,7 +86,7 @@ func (r *renewal) decideEnd(ctx context.Context, v etcd.Verdict) error {
 	return nil
 }
 
-// tooFew refuses a renewal that would be an outage.
+// tooFew refuses a renewal that would cause an outage.
 func tooFew(masters int) error {
 	return &ConflictError{
 		What: fmt.Sprintf("a renewal without an outage needs three masters or more, the cluster has %d", masters),
@@ -100,7 +99,7 @@ func notWorkers(hosts []inventory.Host) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(ih inventory.Host) bool { return ih.Role == inventory.RoleWorker })
 }
 
-// end says, as its error, how the cluster comes back now.
+// end stops the run with an error that says how to bring the cluster back.
 func (r *renewal) end() phase.Phase {
 	return phase.Phase{
 		Name: "next",
@@ -114,15 +113,15 @@ func (r *renewal) end() phase.Phase {
 	}
 }
 
-// votes wants every master to vote and to be healthy, but those that are lost.
+// votes requires every master that is not lost to be a healthy voter.
 func (r *renewal) votes(title string, hash bool) phase.Check {
 	return r.quorumWith(etcd.Want{What: title, AllHealthy: true, Hash: hash, Missing: r.missing}, r.Cluster.ControlPlanes()...)
 }
 
-// othersServe wants the other masters that are left to carry the cluster while one has no
-// API server. Its etcd goes on.
+// othersServe requires the other remaining masters to serve while one API server is down.
+// That master's etcd keeps running.
 func (r *renewal) othersServe(ih inventory.Host) phase.Check {
-	return phase.Check{Name: "the masters beside " + ih.Name + " to serve", Run: func(ctx context.Context) error {
+	return phase.Check{Name: "the masters other than " + ih.Name + " to serve", Run: func(ctx context.Context) error {
 		if err := r.votes("before "+ih.Name, false).Run(ctx); err != nil {
 			return err
 		}
@@ -138,13 +137,12 @@ func (r *renewal) othersServe(ih inventory.Host) phase.Check {
 	}}
 }
 
-// leaveToOthers has the balancers send nobody new to a master, and does not wait for
-// those that are lost.
+// leaveToOthers stops new connections to a master. It does not wait for lost hosts.
 func (r *renewal) leaveToOthers(ctx context.Context, ih inventory.Host) error {
 	return r.leaveBalancers(ctx, ih, namesOf(r.Lost)...)
 }
 
-// left says what remains to be done about the hosts that are lost.
+// left reports what remains to be done about the lost hosts.
 func (r *renewal) left() []phase.Stage {
 	if len(r.Lost) == 0 {
 		return nil
@@ -157,15 +155,15 @@ func (r *renewal) left() []phase.Stage {
 			nodes = append(nodes, ih.Name)
 		}
 	}
-	text := "What comes back has its old certificates: ha-install certs renew INVENTORY once more"
+	text := "A host that comes back has its old certificates: run ha-install certs renew INVENTORY again"
 	if len(r.missing) > 0 {
-		text += ", which starts etcd anew on the others, too"
+		text += ", which also restarts etcd on the others"
 	}
 	if len(nodes) > 0 {
-		text += ". What is lost for good: ha-install remove --dead INVENTORY " + strings.Join(nodes, " ") + ", or ha-install replace --with NEWHOST INVENTORY HOST where another master comes"
+		text += ". For permanently lost hosts: ha-install remove --dead INVENTORY " + strings.Join(nodes, " ") + ", or ha-install replace --with NEWHOST INVENTORY HOST if you have a new master"
 	}
 	if len(balancers) > 0 {
-		text += ". A balancer that is lost for good (" + strings.Join(balancers, ", ") + ") is taken out of the inventory, then ha-install apply INVENTORY"
+		text += ". If a balancer is permanently lost (" + strings.Join(balancers, ", ") + "), remove it from the inventory, then ha-install apply INVENTORY"
 	}
 	return absent(namesOf(r.Lost), text)
 }

@@ -21,18 +21,18 @@ import (
 // How a master's certificates are renewed; the fifth argument of renewScript.
 const (
 	renewFiles = "files" // nothing is restarted
-	renewNow   = "now"   // its API server serves nobody
-	renewLeave = "leave" // its API server says goodbye
+	renewNow   = "now"   // restart at once: the API server has no clients
+	renewLeave = "leave" // shut the API server down gracefully
 )
 
-// renewScript has kubeadm make certificates anew with the CA set on the host's
-// disk, which needs no API, and starts all four static pods anew. kubeadm writes
-// over the old files: there has to be room.
+// renewScript has kubeadm renew certificates with the CA set on disk, which needs no API.
+// It then restarts the four static pods. kubeadm overwrites files in place, so the script
+// checks free space first.
 //
 //	$1 kubeadm's configuration   $2 the node's name
-//	$3 $4 arguments that tell this host's etcd and API server from others; with an
-//	empty $3 etcd goes on
-//	$5 how   $6... what kubeadm calls the certificates
+//	$3 $4 arguments that identify this host's etcd and API server; an empty $3
+//	leaves etcd running
+//	$5 mode   $6... kubeadm's names of the certificates
 const renewScript = `set -eu
 config=$1 node=$2 etcd=$3 api=$4 how=$5
 shift 5
@@ -45,11 +45,11 @@ leave) grace=150 ;;
 esac
 ` + endColumn
 
-// kubeletScript gives a kubelet other certificates, beside those that it had, and
-// starts it anew: $1 is the client's with its key, or empty, $2 the kubelet's
-// directory, $3 the time in the name, $4 "restart" or, where one that is stopped has to
-// stay so, "try-restart", $5 the name of the one that it shows, which it makes itself
-// where there is none, or empty.
+// kubeletScript installs new kubelet certificates, keeps the old ones and restarts the
+// kubelet. $1 is the client certificate and key, or empty. $2 is the kubelet's directory
+// and $3 the timestamp for file names. $4 is "restart", or "try-restart" if a stopped
+// kubelet must stay stopped. $5 names the serving certificate for the kubelet to
+// regenerate, or is empty.
 const kubeletScript = `set -eu
 umask 077
 mkdir -p -- "$2"
@@ -70,11 +70,11 @@ const (
 	stepKubelet = "kubelet-renew"
 )
 
-// stagedKubelet is where a kubelet's new certificate waits.
+// stagedKubelet is the upload path of a kubelet's new certificate.
 const stagedKubelet = stateDir + "/kubelet-client.pem"
 
-// kubeletLifetime is how long a kubelet's certificate is good for, as one that the
-// controller-manager signs.
+// kubeletLifetime matches the validity of kubelet certificates that the controller-manager
+// signs.
 const kubeletLifetime = 365 * 24 * time.Hour
 
 // keepFiles copies a master's keys and kubeconfigs before they are renewed.
@@ -117,8 +117,8 @@ func (r *renewal) certificates(ih inventory.Host) phase.Phase {
 	}
 }
 
-// renewColumn renews what is due on a master now. member tells the etcd that is started
-// anew with all else; "" leaves it alone.
+// renewColumn renews the certificates due on a master. member identifies the etcd process
+// to restart with the other components; "" leaves it running.
 func (r *renewal) renewColumn(ctx context.Context, ih inventory.Host, how, member string) error {
 	due, _, err := r.fresh(ctx, ih)
 	if err != nil {
@@ -141,8 +141,8 @@ func (r *renewal) renewColumn(ctx context.Context, ih inventory.Host, how, membe
 	return nil
 }
 
-// kubelet signs a client certificate for a kubelet, which cannot ask for one with
-// a certificate that has expired, nor while there is no API.
+// kubelet signs a kubelet's client certificate. The kubelet cannot request one with an
+// expired certificate or without the API.
 func (r *renewal) kubelet(ih inventory.Host) phase.Phase {
 	due, restart, gate := r.hosts[ih.Name].kubelet, "restart", []phase.Check{r.kubeletHealthy(ih)}
 	if r.ends != nil && r.ends.halfDone { // the restore has stopped kubelets, or is about to
@@ -201,11 +201,11 @@ func (r *renewal) kubelet(ih inventory.Host) phase.Phase {
 // new certificates: they try several times a second.
 const reviveBudget = 20 * time.Second
 
-// revive proves quorum after certificates had expired. Members that do not find
-// each other are started anew: where there is no quorum none can be lost. Once there is
-// one, those that it needs are left alone.
+// revive verifies quorum after certificates expired. It restarts members that do not
+// reconnect, which is safe without quorum. Once quorum is back, it skips the members that
+// quorum depends on.
 func (r *renewal) revive() phase.Phase {
-	// A full database is no reason to start members anew: the gates after this name it.
+	// A full database is no reason to restart members; later gates report it.
 	look := etcd.Options{ReadOnly: true, NoSpace: true}
 	quorate := func(ctx context.Context) error {
 		if v := r.members.Look(ctx, look); !v.State.HasQuorum() {
@@ -252,7 +252,7 @@ func (r *renewal) revive() phase.Phase {
 	}
 }
 
-// master renews what is due on a master and restarts all that has not read it.
+// master renews a master's due certificates and restarts the components that use old ones.
 func (r *renewal) master(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "renew", Host: ih.Name,
@@ -268,8 +268,8 @@ func (r *renewal) master(ih inventory.Host) phase.Phase {
 	}
 }
 
-// restart is a planned one where the master serves anybody: it leaves the
-// balancers before. One whose API server does not even answer has nobody to lose.
+// restart renews and restarts a master. If its API server is ready, it first leaves the
+// balancers. Otherwise it has no clients to lose.
 func (r *renewal) restart(ctx context.Context, ih inventory.Host) error {
 	carry, leave, member := r.othersCarry(ih), r.leave, etcdArgument(ih)
 	if len(r.missing) > 0 {
@@ -296,13 +296,13 @@ func (r *renewal) restart(ctx context.Context, ih inventory.Host) error {
 	return r.renewColumn(ctx, ih, how, member)
 }
 
-// restartOf is the restart of a master's member of etcd.
+// restartOf returns the operation that restarts a master's etcd member.
 func restartOf(ih inventory.Host) etcd.Operation {
 	return etcd.Operation{Kind: etcd.OpRestart, Host: ih.Name, PeerURL: peerURL(ih)}
 }
 
-// uses wants every process of a master to show, or to have read, what lies in its
-// files.
+// uses requires every process on a master to serve or have loaded the certificates on
+// disk.
 func (r *renewal) uses(ih inventory.Host) phase.Check {
 	return phase.Check{Name: ih.Name + " to use its new certificates", Run: func(ctx context.Context) error {
 		due, stale, err := r.fresh(ctx, ih)
@@ -321,7 +321,7 @@ func (r *renewal) uses(ih inventory.Host) phase.Check {
 func (r *renewal) explainMaster(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
 	n := r.hosts[ih.Name]
 	var changes []phase.Change
-	if !n.expired { // else they come first, in a phase of their own
+	if !n.expired { // otherwise an earlier phase lists them
 		changes = explainRenewed(n)
 	}
 	if names := r.balancerNames(); names != "" && n.serves {

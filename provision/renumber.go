@@ -14,7 +14,7 @@ import (
 
 var routerIDLine = regexp.MustCompile(`(?m)^\s*virtual_router_id (\d+)$`)
 
-// routerIDIn is what a configuration of keepalived announces; 0 for none.
+// routerIDIn returns the virtual router ID in a keepalived configuration, or 0.
 func routerIDIn(config []byte) int {
 	m := routerIDLine.FindSubmatch(config)
 	if m == nil {
@@ -27,9 +27,8 @@ func routerIDIn(config []byte) int {
 	return id
 }
 
-// announcers are the hosts of this cluster that keepalived is configured on,
-// the one to keep the VIP first: who holds it, with the inventory's router ID
-// rather than with another one.
+// announcers returns this cluster's hosts that have keepalived configured. The first
+// should keep the VIP: a current holder, preferably one with the inventory's router ID.
 func announcers(c *inventory.Cluster, facts map[string]hostFacts) []inventory.Host {
 	all := slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool {
 		f := facts[h.Name]
@@ -48,17 +47,16 @@ func announcers(c *inventory.Cluster, facts map[string]hostFacts) []inventory.Ho
 	return all
 }
 
-// misnumbered are those of the hosts with another router ID than the inventory's.
+// misnumbered returns the hosts whose router ID differs from the inventory's.
 func misnumbered(c *inventory.Cluster, facts map[string]hostFacts, hosts []inventory.Host) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool {
 		return facts[h.Name].routerID == c.Spec.LoadBalancer.VirtualRouterID
 	})
 }
 
-// renumbering has the router ID change where the VIP is, while the others are
-// silent: two that announce different IDs do not hear each other, and both would
-// hold the VIP. It returns the balancers in the order in which they are to be
-// configured, which starts them again.
+// renumbering stops keepalived on the other hosts, so the VIP holder changes its router ID
+// first. Peers with different IDs ignore each other, and both would hold the VIP. It also
+// returns the order in which to configure the balancers, which restarts them.
 func (a *apply) renumbering(balancers []inventory.Host) ([]phase.Stage, []inventory.Host) {
 	all := announcers(a.Cluster, a.facts)
 	if len(misnumbered(a.Cluster, a.facts, all)) == 0 {
@@ -73,7 +71,7 @@ func (a *apply) renumbering(balancers []inventory.Host) ([]phase.Stage, []invent
 	return []phase.Stage{phase.InTurn(misnumbered(a.Cluster, a.facts, all[1:]), silence)}, ordered
 }
 
-// silence ends keepalived on a host until it is configured anew.
+// silence stops keepalived on a host until it is reconfigured.
 func (a *apply) silence(ih, keeper inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "silence", Host: ih.Name,
@@ -100,7 +98,8 @@ func (a *apply) silence(ih, keeper inventory.Host) phase.Phase {
 	}
 }
 
-// notMovedTo wants the VIP not to have moved to a host that is about to give it up.
+// notMovedTo checks that the VIP has not moved to a host whose keepalived is about to
+// stop.
 func (a *apply) notMovedTo(ih, keeper inventory.Host) phase.Check {
 	vip := a.Cluster.Spec.LoadBalancer.VIP
 	return phase.Check{Name: vip + " to stay on " + keeper.Name, Run: func(ctx context.Context) error {

@@ -17,22 +17,19 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// ReplaceOptions say which hosts are lost, and what comes in their place.
+// ReplaceOptions names the lost hosts and their replacements.
 type ReplaceOptions struct {
 	Lost []inventory.Host
-	// With names the hosts that come in their place: other ones of the inventory
-	// or, under their own names, the same ones, installed anew or without their
-	// data. With none the lost ones are taken out, and that is all.
+	// With names the replacements: other inventory hosts, or the same hosts reinstalled or
+	// without their data. If it is empty, the lost hosts are only removed.
 	With []string
-	// Backup is where the snapshot from before goes.
+	// Backup says where to save the snapshot taken before any change.
 	Backup BackupOptions
 }
 
-// ReplaceTarget finds the lost masters in an inventory and returns the cluster as
-// it is to be, to which the Site for Replace is connected. with names the hosts
-// that come in their place; none stands for the lost ones' own names. Who does not
-// come back is in the cluster no more: it is never asked anything but whether it
-// is dead.
+// ReplaceTarget finds the lost masters and returns the desired cluster. Connect the Site
+// for Replace to that cluster. with names the replacements and defaults to lost. A lost
+// host that does not return is left out, and only probed to confirm that it is dead.
 func ReplaceTarget(c *inventory.Cluster, lost, with []string) (*inventory.Cluster, ReplaceOptions, error) {
 	if len(with) == 0 {
 		with = lost
@@ -53,14 +50,14 @@ func ReplaceTarget(c *inventory.Cluster, lost, with []string) (*inventory.Cluste
 	}
 	gone, missing := masters(lost)
 	if missing != "" {
-		return nil, ReplaceOptions{}, &ConflictError{What: "the inventory has no master " + missing, Why: "a lost master is told by its addresses, which are in its lines",
-			Run: "leave its lines in the inventory until it has been replaced; a worker is taken out by ha-install remove INVENTORY HOST, with --dead where it is dead, and another one joins by apply"}
+		return nil, ReplaceOptions{}, &ConflictError{What: "the inventory has no master " + missing, Why: "replace identifies a lost master by the addresses in its inventory entry",
+			Run: "leave its lines in the inventory until it has been replaced; for a worker, run ha-install remove INVENTORY HOST (with --dead if it is dead), then join a new one with apply"}
 	}
 	come, missing := masters(with)
 	if missing != "" {
 		all := strings.Join(lost, ", ")
-		return nil, ReplaceOptions{}, &ConflictError{What: "the inventory has no master " + missing, Why: "what comes in the place of " + all + " has to be described there, as one more master",
-			Run: "add its lines with role control-plane, leave those of " + all + ", then the same command again"}
+		return nil, ReplaceOptions{}, &ConflictError{What: "the inventory has no master " + missing, Why: "the replacement for " + all + " must be listed there as an additional master",
+			Run: "add its lines with role control-plane, keep those of " + all + ", then the same command again"}
 	}
 	o := ReplaceOptions{Lost: gone, With: namesOf(come)}
 	for _, name := range lost {
@@ -71,10 +68,10 @@ func ReplaceTarget(c *inventory.Cluster, lost, with []string) (*inventory.Cluste
 	return c, o, nil
 }
 
-// comesBack says that a lost master comes under its own name.
+// comesBack reports whether a lost master is replaced under its own name.
 func (o ReplaceOptions) comesBack(name string) bool { return slices.Contains(o.With, name) }
 
-// verb is what the operator has asked for.
+// verb returns the command that the operator ran.
 func (o ReplaceOptions) verb() string {
 	if len(o.With) == 0 {
 		return "remove"
@@ -82,40 +79,37 @@ func (o ReplaceOptions) verb() string {
 	return "replace"
 }
 
-// names are those of all that are lost.
+// names lists the lost hosts, separated by commas.
 func (o ReplaceOptions) names() string { return strings.Join(namesOf(o.Lost), ", ") }
 
-// lostHost is one that is lost, and what the cluster still has of it.
+// lostHost is a lost host and its remaining state in the cluster.
 type lostHost struct {
 	inventory.Host
 	member etcd.Member // ID 0 when it has none
 	node   bool        // its Node is in the API
-	back   bool        // it comes under its own name
-	fenced bool        // and nothing of the cluster is on it
-	sick   bool        // or there is a data directory on it, and no etcd that runs
+	back   bool        // it is replaced under its own name
+	fenced bool        // and it has no old cluster state
+	sick   bool        // or it has a data directory but no running etcd
 }
 
-// replacement is one run of `ha-install replace`, or of `ha-install remove --dead`:
-// what the lost hosts have left is removed through those that stay, then the
-// others join as in an apply.
+// replacement is one run of `ha-install replace` or `ha-install remove --dead`. It removes
+// the lost hosts through the remaining ones, then joins the replacements as apply does.
 type replacement struct {
-	*apply // of the cluster as it is to be
+	*apply // of the desired cluster
 	ReplaceOptions
-	kept  *apply // the masters and other hosts that are part of the cluster and were not lost
+	kept  *apply // the cluster's hosts that are not lost
 	lost  []*lostHost
-	begun bool                     // an earlier run has begun to remove members
-	noted map[string]etcd.MemberID // which, by host; 0 when it has ended, or was made by an older version
-	ended bool                     // that run came to its end
+	begun bool                     // an earlier run started removing members
+	noted map[string]etcd.MemberID // their IDs by host; 0 if that run finished or used an older version
+	ended bool                     // that run finished
 	done  func()
 }
 
-// Replace puts hosts in the place of masters that are lost for good: dead as
-// seen from everywhere, or, under their own names, installed anew or without
-// their data. All members of lost ones are removed by their IDs, one at a time
-// under the gate, before another one is added: etcd adds none while a voter is
-// away. It is refused when a master that is said to be dead is seen by anybody, or
-// when quorum is not there. s is connected to the hosts of ReplaceTarget, or of
-// RemoveDeadTarget, and needs all of them. A run that broke off is gone on with.
+// Replace replaces permanently lost masters: dead from every vantage point, reinstalled,
+// or without their data. It removes all lost members by ID, one at a time under the gate,
+// before adding any: etcd rejects additions while a voter is down. It refuses if a dead
+// master responds or there is no quorum. s must reach all hosts of ReplaceTarget or
+// RemoveDeadTarget. It resumes an interrupted run.
 func Replace(ctx context.Context, s *Site, o ReplaceOptions, agreed *Plan, run *phase.Runner) error {
 	if err := o.reachable(s); err != nil {
 		return err
@@ -145,7 +139,7 @@ func Replace(ctx context.Context, s *Site, o ReplaceOptions, agreed *Plan, run *
 			r.kept.onlyOwnMembers()
 			return run.Run(ctx, r.forgetting())
 		}
-		for _, name := range o.With { // what was known of a host that was cleaned is not so any more
+		for _, name := range o.With { // the cached clients of a cleaned host are stale
 			s.forget(name)
 		}
 		if err := r.findFirst(ctx); err != nil {
@@ -155,8 +149,7 @@ func Replace(ctx context.Context, s *Site, o ReplaceOptions, agreed *Plan, run *
 	})
 }
 
-// PlanReplace says what Replace would do, as MakePlan does of Apply; how the
-// other hosts join is told in one step each.
+// PlanReplace returns what Replace would do; see MakePlan. Each join appears as one step.
 func PlanReplace(ctx context.Context, s *Site, o ReplaceOptions, tell func(string)) (Plan, error) {
 	return planReplace(ctx, s, o, phase.Planner{Tell: tell})
 }
@@ -178,24 +171,24 @@ func planReplace(ctx context.Context, s *Site, o ReplaceOptions, planner phase.P
 	return r.plan(ctx, planner, append(r.removal(), phase.InTurn(o.With, r.joinAsPlanned)))
 }
 
-// reachable wants a connection to every host of the cluster as it is to be.
+// reachable requires a connection to every host of the desired cluster.
 func (o ReplaceOptions) reachable(s *Site) error {
 	for _, name := range o.With {
 		var key *host.HostKeyError
 		switch down := s.Down()[name]; {
 		case down == nil:
 		case errors.As(down, &key) && key.Changed():
-			return &ConflictError{What: "the host at the address of " + name + " shows another SSH host key than the one that is known", Why: key.Error(),
-				Run: "if you have installed it anew: compare the fingerprint on its console, put the new key into hostKeys of " + name + " in the inventory (or into known_hosts, for the old one), then the same command again"}
+			return &ConflictError{What: "the host at the address of " + name + " presents another SSH host key than the known one", Why: key.Error(),
+				Run: "if you reinstalled it: verify the fingerprint on its console, put the new key into hostKeys of " + name + " in the inventory (or replace the old key in known_hosts), then the same command again"}
 		case slices.Contains(namesOf(o.Lost), name):
-			return &ConflictError{What: name + " cannot be reached, and no other host is named for its place", Why: down.Error(),
-				Run: "install it anew under its name and addresses, then the same command again; or ha-install replace --with NEWHOST INVENTORY " + name + ", with NEWHOST in the inventory as one more master; or, where there is no other host, ha-install remove --dead INVENTORY " + name}
+			return &ConflictError{What: name + " cannot be reached, and no replacement is named", Why: down.Error(),
+				Run: "reinstall it with the same name and addresses, then the same command again; or ha-install replace --with NEWHOST INVENTORY " + name + ", with NEWHOST added to the inventory as a master; or, if there is no other host, ha-install remove --dead INVENTORY " + name}
 		}
 	}
 	return s.requireLiving(o.Lost, o.With)
 }
 
-// forget drops what is kept of a host that was made anew.
+// forget drops the cached etcd and API clients of a reinstalled host.
 func (s *Site) forget(name string) {
 	s.members.Forget(name)
 	s.mu.Lock()
@@ -208,8 +201,8 @@ func (r *replacement) close() {
 	r.apply.close()
 }
 
-// newReplacement looks at what the lost hosts have left, and refuses what is no
-// loss. It is closed by its caller.
+// newReplacement probes the state of the lost hosts, and rejects any that is not lost. The
+// caller calls close.
 func newReplacement(ctx context.Context, s *Site, o ReplaceOptions) (_ *replacement, err error) {
 	r := &replacement{ReplaceOptions: o, apply: &apply{Site: s}, done: func() {}}
 	for _, ih := range o.Lost {
@@ -243,8 +236,8 @@ func newReplacement(ctx context.Context, s *Site, o ReplaceOptions) (_ *replacem
 	return r, nil
 }
 
-// begin reads what is on the hosts. Where nobody joins, an upgrade that is half
-// done is no obstacle: it waits for the dead to be out.
+// begin probes the hosts. If no host joins, it tolerates an interrupted upgrade, which
+// cannot resume until the dead hosts are removed.
 func (r *replacement) begin(ctx context.Context) (err error) {
 	if len(r.With) > 0 {
 		return r.findFirst(ctx)
@@ -256,16 +249,16 @@ func (r *replacement) begin(ctx context.Context) (err error) {
 	return err
 }
 
-// lossBudget is how long a look waits for a quorum that comes and goes.
+// lossBudget is how long a probe waits for an unstable quorum.
 const lossBudget = 15 * time.Second
 
-// withoutQuorum is why nothing can be done for the lost ones.
+// withoutQuorum explains that lost members cannot be removed without quorum.
 func (o ReplaceOptions) withoutQuorum(v etcd.Verdict, cause error) error {
 	return &etcd.QuorumError{What: o.verb() + " " + o.names(), Reason: "a member can only be " + o.verb() + "d while the others hold quorum", Verdict: v, Err: cause,
-		Run: "bring other masters back first; when they are lost for good that is a recovery: ha-install recover INVENTORY"}
+		Run: "bring other masters back first; if they are permanently lost: ha-install recover INVENTORY"}
 }
 
-// seeLosses asks the masters that stay what they have of the lost ones.
+// seeLosses looks up the lost hosts' members and Nodes through the remaining masters.
 func (r *replacement) seeLosses(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, lossBudget)
 	defer cancel()
@@ -304,7 +297,7 @@ func (r *replacement) seeLosses(ctx context.Context) error {
 	return nil
 }
 
-// isLoss refuses a host under a lost master's name that has not lost anything.
+// isLoss rejects a replacement under the same name if that master has lost nothing.
 func (r *replacement) isLoss(ctx context.Context, l *lostHost) error {
 	if !l.back {
 		return nil
@@ -321,22 +314,22 @@ func (r *replacement) isLoss(ctx context.Context, l *lostHost) error {
 		l.fenced = r.facts[l.Name].marker.Cluster != r.Cluster.Metadata.Name
 		return nil
 	}
-	// A sick one is another loss once it votes, whoever has finished its join: apply
-	// does, too, and says so nowhere.
+	// An unhealthy voter is a new loss even if the note is unfinished: apply can finish a join
+	// too, and does not update the note.
 	joining := !r.ended && l.member.Role == etcd.Learner
 	joins := r.begun && l.member.ID != r.noted[l.Name] && (joining || l.member.Healthy)
 	if l.member.ID == 0 || joins {
-		l.member, l.node, l.fenced = etcd.Member{}, false, true // what is there is of the join
+		l.member, l.node, l.fenced = etcd.Member{}, false, true // this state belongs to the join
 		return nil
 	}
-	if l.sick = !l.member.Healthy; l.sick { // an etcd that finds no data makes a directory, and dies
+	if l.sick = !l.member.Healthy; l.sick { // an etcd without data creates the directory, then exits
 		return nil
 	}
 	return &ConflictError{What: l.Name + " is not lost: it answers, and has its etcd data", Why: fmt.Sprintf("its member %s is %s", l.member.ID, l.member.State),
-		Run: "nothing, if all is well; to make it anew, ha-install remove INVENTORY " + l.Name + ", which moves its data aside, and apply, which joins it again"}
+		Run: "nothing, if all is well; to rebuild it: ha-install remove INVENTORY " + l.Name + ", which moves its data aside, then apply to rejoin it"}
 }
 
-// removal is all that happens before another host joins.
+// removal returns the stages that run before any replacement joins.
 func (r *replacement) removal() []phase.Stage {
 	var dead, back, sick []*lostHost
 	for _, l := range r.lost {
@@ -354,7 +347,7 @@ func (r *replacement) removal() []phase.Stage {
 	if len(r.With) == 0 {
 		stages = []phase.Stage{phase.One(r.ready())}
 	}
-	proofs := phase.AtOnce(sick, r.proveSick) // each takes its two minutes
+	proofs := phase.AtOnce(sick, r.proveSick) // in parallel: each takes two minutes
 	if len(dead) > 0 {
 		proofs.Phases = append(proofs.Phases, r.proveDead(dead))
 	}

@@ -10,8 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// RemoveDeadTarget is ReplaceTarget for masters and workers that are dead and that
-// nobody replaces: they are taken out of the cluster.
+// RemoveDeadTarget is ReplaceTarget for dead masters and workers that have no replacement.
 func RemoveDeadTarget(c *inventory.Cluster, dead []string) (*inventory.Cluster, ReplaceOptions, error) {
 	var o ReplaceOptions
 	less := c
@@ -25,7 +24,7 @@ func RemoveDeadTarget(c *inventory.Cluster, dead []string) (*inventory.Cluster, 
 	return less, o, nil
 }
 
-// notIn are the hosts, of some, that an inventory does not have.
+// notIn returns the hosts that c does not list.
 func notIn(c *inventory.Cluster, hosts []inventory.Host) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(ih inventory.Host) bool {
 		_, there := c.HostByName(ih.Name)
@@ -33,10 +32,10 @@ func notIn(c *inventory.Cluster, hosts []inventory.Host) []inventory.Host {
 	})
 }
 
-// ready shows, before anything is changed, what the cluster can lose without the
-// dead. It is never less than with them.
+// ready shows, before any change, the fault tolerance without the dead hosts. Removing
+// them never lowers it.
 func (r *replacement) ready() phase.Phase {
-	return phase.Phase{Name: "ready", GateTimeout: restartGate, Gate: []phase.Check{{Name: "the others to do without " + r.names(), Run: func(ctx context.Context) error {
+	return phase.Phase{Name: "ready", GateTimeout: restartGate, Gate: []phase.Check{{Name: "the others to hold quorum without " + r.names(), Run: func(ctx context.Context) error {
 		v, err := r.kept.members.Gate(ctx, etcd.Want{What: "before any change", Learners: etcd.AnyLearners, Watch: sayMissing(ctx)}, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
@@ -49,24 +48,24 @@ func (r *replacement) ready() phase.Phase {
 	}}, r.kept.ownBalancers(r.kept.Cluster.Balancers())}}
 }
 
-// withoutThem says what is left when the dead are out.
+// withoutThem describes quorum after the dead hosts are removed.
 func withoutThem(names string, after etcd.Numbers) string {
 	text := fmt.Sprintf("without %s: %s", names, after)
 	if after.CanLose <= 0 {
-		text += "\nwarning: the cluster can lose no master then, as it can lose none now: put another one into the inventory as soon as you have one, and run ha-install apply INVENTORY"
+		text += "\nwarning: the cluster can lose no master, now or afterwards: add another one to the inventory as soon as you can, and run ha-install apply INVENTORY"
 	}
 	return text
 }
 
-// onlyOwnMembers looks no more for members on hosts that are no part of the site: each
-// look would wait for those that are off.
+// onlyOwnMembers limits etcd probes to the session's hosts. Otherwise every probe would
+// wait for hosts that are off.
 func (s *Site) onlyOwnMembers() {
 	_ = s.members.Close() // always says "context canceled"
 	s.members = s.newMembers()
 }
 
-// forgetting is what those that stay do when the dead are out and nobody joins:
-// what apply would do in a replacement.
+// forgetting updates the remaining hosts after a removal. In a replacement, apply does
+// this.
 func (r *replacement) forgetting() []phase.Stage {
 	before := *r.Cluster
 	before.Spec.Hosts = append(before.Spec.Hosts[:len(before.Spec.Hosts):len(before.Spec.Hosts)], r.Lost...)

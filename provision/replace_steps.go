@@ -12,22 +12,21 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// noteReplacing is the note of the last replacement, "cp-2 with cp-4" while it is
-// under way and with ended behind it afterwards: once the lost member is gone,
-// what there is on the other host is of the join, and no sign of a master that
-// was never lost.
+// noteReplacing is the key that records the last replacement, such as "cp-2 with cp-4".
+// noteEnded is appended when it finishes. It tells a resumed run that state on the new
+// host comes from the join, not from a master that was never lost.
 const (
 	noteReplacing = "replacing"
 	noteEnded     = ", ended"
 	noteMember    = ", member "
 )
 
-// note is that of this replacement.
+// note returns the text that identifies this replacement.
 func (o ReplaceOptions) note() string {
 	return strings.Join(namesOf(o.Lost), " ") + " with " + cmp.Or(strings.Join(o.With, " "), "nobody")
 }
 
-// heard says whether a note is of such a replacement, and of which members.
+// heard reports whether a note describes this replacement, and returns its member IDs.
 func (o ReplaceOptions) heard(noted string) (bool, map[string]etcd.MemberID) {
 	noted = strings.TrimSuffix(noted, noteEnded)
 	whose, ids, _ := strings.Cut(noted, noteMember)
@@ -40,10 +39,11 @@ func (o ReplaceOptions) heard(noted string) (bool, map[string]etcd.MemberID) {
 	return whose == o.note(), members
 }
 
-// removed says that no member is left to be removed.
+// removed reports whether no member is left to remove.
 func (r *replacement) removed(context.Context) (bool, error) { return len(r.operations()) == 0, nil }
 
-// nothingLeft says that the cluster had nothing of the lost ones when this run began.
+// nothingLeft reports whether the lost hosts had no member and no Node when this run
+// started.
 func (r *replacement) nothingLeft() bool {
 	return !slices.ContainsFunc(r.lost, func(l *lostHost) bool { return l.member.ID != 0 || l.node })
 }
@@ -61,7 +61,7 @@ func (r *replacement) snapshot() phase.Phase {
 	}
 }
 
-// remember notes in the cluster what is under way.
+// remember records the replacement in the cluster.
 func (r *replacement) remember() phase.Phase {
 	return r.noting("begin", func(context.Context) (bool, error) { return r.nothingLeft(), nil }, func() string {
 		var ids []string
@@ -72,7 +72,7 @@ func (r *replacement) remember() phase.Phase {
 	})
 }
 
-// end notes that it came to its end, and says what is left to the operator.
+// end marks the replacement finished and tells the operator what is left to do.
 func (r *replacement) end() phase.Phase {
 	p := r.noting("end", func(ctx context.Context) (bool, error) {
 		if !r.nothingLeft() {
@@ -93,7 +93,7 @@ func (r *replacement) end() phase.Phase {
 		}
 		for _, l := range r.lost {
 			if !l.back {
-				phase.Tell(ctx, l.Name+" is out of the cluster, and still in the inventory: delete its lines there. It must not be powered on again as it is: its balancer or kubelet would come back")
+				phase.Tell(ctx, l.Name+" is out of the cluster but still in the inventory: delete its lines there. It must not be powered on again as it is: its balancer or kubelet would come back")
 			}
 		}
 		return nil
@@ -117,9 +117,8 @@ func (r *replacement) noting(name string, done func(context.Context) (bool, erro
 	}
 }
 
-// fence cleans a host that has come back without its etcd data under a lost
-// master's name, before its member is removed: an etcd that starts there in
-// between would be an empty one under an old ID.
+// fence cleans a master that returned without its etcd data, before its member is removed.
+// Otherwise etcd could start there as an empty member under the old ID.
 func (r *replacement) fence(l *lostHost) phase.Phase {
 	reset, balancer := r.resetNode(l.Host), r.resetBalancer(l.Host)
 	return phase.Phase{
@@ -135,7 +134,7 @@ func (r *replacement) fence(l *lostHost) phase.Phase {
 			if err := reset.Do(ctx); err != nil {
 				return err
 			}
-			return r.disown(l.Host).Do(ctx) // its marker is the last to go: until then all is repeated
+			return r.disown(l.Host).Do(ctx) // the marker goes last, so an interrupted run repeats everything
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: changeClean, Name: l.Name, Text: "kubelet and containers are stopped; /etc/kubernetes is moved aside, never deleted"}}, nil
@@ -143,8 +142,8 @@ func (r *replacement) fence(l *lostHost) phase.Phase {
 	}
 }
 
-// operation is the removal of a lost member: as a dead one, which has to be
-// proven, or as one whose host is in our hands and has nothing to come back with.
+// operation returns the removal of a lost member. It must be proven dead, unless we
+// control its host and it has no data to return with.
 func (l *lostHost) operation() etcd.Operation {
 	op := etcd.Operation{Kind: etcd.OpRemoveDead, Host: l.Name, ID: l.member.ID, PeerURL: peerURL(l.Host), Fenced: true}
 	switch {
@@ -156,7 +155,7 @@ func (l *lostHost) operation() etcd.Operation {
 	return op
 }
 
-// operations are all removals of members, in their order.
+// operations returns all member removals, in order.
 func (r *replacement) operations() []etcd.Operation {
 	var ops []etcd.Operation
 	for _, l := range r.lost {
@@ -167,9 +166,9 @@ func (r *replacement) operations() []etcd.Operation {
 	return ops
 }
 
-// mayGo wants the others to hold quorum without a lost member.
+// mayGo requires the others to hold quorum without a lost member.
 func (r *replacement) mayGo(l *lostHost) phase.Check {
-	return phase.Check{Name: "the other masters to do without " + l.Name, Run: func(ctx context.Context) error {
+	return phase.Check{Name: "the other masters to hold quorum without " + l.Name, Run: func(ctx context.Context) error {
 		if l.member.ID == 0 {
 			return nil
 		}
@@ -178,11 +177,11 @@ func (r *replacement) mayGo(l *lostHost) phase.Check {
 	}}
 }
 
-// removeLost takes a lost member off etcd's list, by its ID.
+// removeLost removes a lost etcd member by ID.
 func (r *replacement) removeLost(l *lostHost) phase.Phase {
 	title := "without " + l.Name
 	gate := r.kept.quorumWithin(title)
-	if l != r.lost[len(r.lost)-1] { // those that come after it are still missing
+	if l != r.lost[len(r.lost)-1] { // other lost members are still listed
 		gate = r.kept.quorumWith(etcd.Want{What: title, Learners: etcd.AnyLearners})
 	}
 	return phase.Phase{
@@ -213,14 +212,14 @@ func (r *replacement) removeLost(l *lostHost) phase.Phase {
 	}
 }
 
-// deleteNode takes a lost host's Node out of the API.
+// deleteNode deletes a lost host's Node.
 func (r *replacement) deleteNode(l *lostHost) phase.Phase {
 	p := deleteNode(r.kept, l.Name, func() bool { return l.node })
 	p.Needs = r.stillDead(l)
 	return p
 }
 
-// joinAsPlanned tells in one step what the phases of apply do after the removal.
+// joinAsPlanned summarises the apply phases that follow the removal as one plan step.
 func (r *replacement) joinAsPlanned(name string) phase.Phase {
 	return phase.Phase{
 		Name: "join", Host: name,
@@ -242,7 +241,7 @@ func (r *replacement) joinAsPlanned(name string) phase.Phase {
 	}
 }
 
-// withoutHost is the inventory less one host.
+// withoutHost returns a copy of the inventory without the named host.
 func withoutHost(c *inventory.Cluster, name string) *inventory.Cluster {
 	less := *c
 	less.Spec.Hosts = nil

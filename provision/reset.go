@@ -13,27 +13,26 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// ResetOptions are what the operator decides about a reset.
+// ResetOptions configures a reset.
 type ResetOptions struct {
-	// Backup is where the snapshot from before goes.
+	// Backup says where to save the snapshot taken before the reset.
 	Backup BackupOptions
-	// NoBackup has the reset go on without one.
+	// NoBackup skips that snapshot.
 	NoBackup bool
 }
 
-// takedown is a reset on its way.
+// takedown is one run of `ha-install reset`.
 type takedown struct {
 	*Site
 	ResetOptions
-	seen map[string]resetFacts // of the hosts that bear a marker
-	// backedUp is where the backup lies that this run has taken; "" for none.
+	seen map[string]resetFacts // only hosts with an ownership marker
+	// backedUp is the path of the backup that this run took, or "".
 	backedUp string
 }
 
-// Reset takes a backup and then the cluster off its hosts: workers, then masters, then
-// what balances, be it on the masters themselves. Keys, manifests and etcd's data are
-// moved aside on each host, so that a cluster that was reset by mistake can be brought
-// back. Hosts that bear no marker of this cluster are left alone.
+// Reset takes a backup, then removes the cluster from workers, masters and balancers, in
+// that order. It moves keys, manifests and etcd data aside on each host, so a mistaken
+// reset can be undone. It skips hosts without this cluster's ownership marker.
 func Reset(ctx context.Context, s *Site, o ResetOptions, run *phase.Runner) error {
 	if err := s.RequireAll(); err != nil {
 		return err
@@ -61,7 +60,7 @@ func (r *takedown) stages() []phase.Stage {
 	}
 }
 
-// ours are those of the hosts that bear this cluster's marker.
+// ours returns the hosts that have this cluster's ownership marker.
 func (r *takedown) ours(hosts []inventory.Host) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(ih inventory.Host) bool { return !r.isOurs(ih) })
 }
@@ -70,8 +69,8 @@ func (r *takedown) isOurs(ih inventory.Host) bool {
 	return r.seen[ih.Name].Cluster == r.Cluster.Metadata.Name
 }
 
-// mayBalance are the hosts that balance, and those that still may from before
-// the inventory had it otherwise.
+// mayBalance returns the hosts that run a balancer, or may still run one from an earlier
+// inventory.
 func mayBalance(c *inventory.Cluster) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool { return h.Role != inventory.RoleLoadBalancer && !c.Balances(h) })
 }
@@ -95,7 +94,7 @@ func (s *Site) resetNode(ih inventory.Host) phase.Phase {
 			if err := keepEntries(ctx, h, templates.CNIConfigDir); err != nil {
 				return err
 			}
-			// What an upgrade kept is of this cluster: the next one keeps its own.
+			// Files saved by an upgrade belong to this cluster; the next must not reuse them.
 			if err := keep(ctx, h, beforeUpgrade); err != nil {
 				return err
 			}
@@ -107,7 +106,7 @@ func (s *Site) resetNode(ih inventory.Host) phase.Phase {
 func (s *Site) resetBalancer(ih inventory.Host) phase.Phase {
 	name := "reset"
 	if ih.Role != inventory.RoleLoadBalancer {
-		name = "reset-balancer" // the other one is the master's
+		name = "reset-balancer" // this master already has a "reset" phase
 	}
 	return phase.Phase{
 		Name: name, Host: ih.Name,
@@ -121,8 +120,8 @@ func (s *Site) resetBalancer(ih inventory.Host) phase.Phase {
 	}
 }
 
-// disown removes the marker and what we kept beside it; last, so that a reset
-// that broke off can be repeated. The records of steps stay.
+// disown removes the ownership marker and related state, but keeps step records. It runs
+// last, so an interrupted reset can be repeated.
 func (s *Site) disown(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "disown", Host: ih.Name,
@@ -137,7 +136,7 @@ func (s *Site) disown(ih inventory.Host) phase.Phase {
 	}
 }
 
-// resetFacts are what a reset has to know of a host before it begins.
+// resetFacts is the state of a host before the reset.
 type resetFacts struct {
 	marker
 	manifest, data bool // of etcd

@@ -15,11 +15,11 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// sourcePatience is how long a reset waits for a member that can give a snapshot: all
-// masters may just have been powered on.
+// sourcePatience is how long a reset waits for a member that can serve a snapshot: all
+// masters may have just booted.
 const sourcePatience = 30 * time.Second
 
-// backup takes a snapshot while all that is left of the cluster runs.
+// backup takes a snapshot before anything is stopped.
 func (r *takedown) backup() phase.Phase {
 	return phase.Phase{
 		Name: "backup",
@@ -34,7 +34,7 @@ func (r *takedown) backup() phase.Phase {
 	}
 }
 
-// withoutBackup says why none is taken; "" where one has to be.
+// withoutBackup returns why the backup is skipped, or "" if one is required.
 func (r *takedown) withoutBackup() string {
 	there := false
 	for _, ih := range r.ours(r.Cluster.ControlPlanes()) {
@@ -43,24 +43,24 @@ func (r *takedown) withoutBackup() string {
 	earlier := r.earlier()
 	switch {
 	case earlier.gone:
-		return "no backup is taken of what is left: " + earlier.String()
+		return "no backup is taken of the remaining data: " + earlier.String()
 	case !there:
-		return "no backup is taken: no master of the cluster has an etcd"
+		return "no backup is taken: no master of the cluster has etcd"
 	case r.NoBackup:
-		return "no backup is taken, as --no-backup says. " + onlyAside
+		return "no backup is taken because of --no-backup. " + onlyAside
 	}
 	return ""
 }
 
-// earlierReset is one that did not come to its end.
+// earlierReset describes an interrupted reset.
 type earlierReset struct {
-	masters []string // that it has begun with; none where there was no such reset
-	note    string   // what it has written on them
-	gone    bool     // one of them has no etcd any more
+	masters []string // the masters it reached; empty if there was no such reset
+	note    string   // the note it wrote on them
+	gone    bool     // one of them no longer has etcd
 }
 
 func (e earlierReset) String() string {
-	return fmt.Sprintf("an earlier reset has begun with %s, %s", strings.Join(e.masters, ", "), e.note)
+	return fmt.Sprintf("an earlier reset started on %s, %s", strings.Join(e.masters, ", "), e.note)
 }
 
 func (r *takedown) earlier() (e earlierReset) {
@@ -72,12 +72,12 @@ func (r *takedown) earlier() (e earlierReset) {
 	return e
 }
 
-// onlyAside is what a reset without a backup means.
-const onlyAside = "What was written since the last backup is only in what is moved aside on the masters: etcd's data as /var/lib/etcd.ha-install-*, the cluster's keys as /etc/kubernetes.ha-install-*"
+// onlyAside explains the consequence of a reset without a backup.
+const onlyAside = "Writes since the last backup survive only in the files moved aside on the masters: etcd's data as /var/lib/etcd.ha-install-*, the cluster's keys as /etc/kubernetes.ha-install-*"
 
-// takeBackup goes on without one only where no member gives a snapshot and there is no
-// quorum: a dead cluster has to be cleared away, too. Whatever else fails, on this
-// machine say, stops the reset before anything is taken down.
+// takeBackup continues without a backup only if there is no quorum and no member serves a
+// snapshot: a dead cluster must be resettable too. Any other failure, such as a local one,
+// stops the reset before any change.
 func (r *takedown) takeBackup(ctx context.Context) error {
 	here, done := r.withOnly(r.isOurs) // a master of another cluster has other data
 	defer done()
@@ -85,7 +85,7 @@ func (r *takedown) takeBackup(ctx context.Context) error {
 	if err == nil {
 		var b Backed
 		if b, err = here.backupTo(ctx, r.Backup.beforeRepair()); err == nil {
-			r.backedUp, err = filepath.Abs(b.Path) // the next run may begin elsewhere
+			r.backedUp, err = filepath.Abs(b.Path) // the next run may start in another directory
 			return err
 		}
 		now = here.members.Judge(ctx, etcd.Options{ReadOnly: true})
@@ -93,15 +93,15 @@ func (r *takedown) takeBackup(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return err
 	}
-	// Members that nobody can ask may be well, and have all their data.
+	// Members with expired certificates may be healthy and have all their data.
 	var expired *ConflictError
 	if late := here.inDate(ctx, here.Cluster.ControlPlanes(), nil); errors.As(late, &expired) {
 		err = expired
 	}
 	if now.State.HasQuorum() || now.State == etcd.Split || !ofMembers(err) {
-		return fmt.Errorf("%w\nnothing was taken down; --no-backup goes on without a backup", err)
+		return fmt.Errorf("%w\nnothing was taken down; use --no-backup to reset without a backup", err)
 	}
-	text := fmt.Sprintf("warning: no member gives a snapshot, and there is no backup of what is there now: %s\n%s", strings.Join(now.Reasons, "; "), onlyAside)
+	text := fmt.Sprintf("warning: no member can serve a snapshot, so the current data has no backup: %s\n%s", strings.Join(now.Reasons, "; "), onlyAside)
 	if e := r.earlier(); len(e.masters) > 0 {
 		text += "\n" + e.String()
 	}
@@ -109,14 +109,14 @@ func (r *takedown) takeBackup(ctx context.Context) error {
 	return nil
 }
 
-// awaitSource waits until a member could give a snapshot, and returns what was seen
-// last. The error is a *etcd.QuorumError, or that of ctx.
+// awaitSource waits until a member can serve a snapshot, and returns the last verdict. The
+// error is a *etcd.QuorumError or comes from ctx.
 func (s *Site) awaitSource(ctx context.Context) (now etcd.Verdict, err error) {
 	waiting, cancel := context.WithTimeout(ctx, sourcePatience)
 	defer cancel()
-	err = phase.Wait(waiting, phase.Check{Name: "a member that can give a snapshot", Run: func(ctx context.Context) error {
+	err = phase.Wait(waiting, phase.Check{Name: "a member that can serve a snapshot", Run: func(ctx context.Context) error {
 		v := s.members.Look(ctx, etcd.Options{ReadOnly: true})
-		if ctx.Err() == nil || now.State == "" { // a look that is cut short sees less
+		if ctx.Err() == nil || now.State == "" { // a cancelled probe is incomplete
 			now = v
 		}
 		if backupPossible(now) {
@@ -131,14 +131,14 @@ func (s *Site) awaitSource(ctx context.Context) (now etcd.Verdict, err error) {
 	return now, err
 }
 
-// ofMembers says that a backup failed since no member gave a snapshot.
+// ofMembers reports whether a backup failed because no member served a snapshot.
 func ofMembers(err error) bool {
 	var refused *etcd.QuorumError
 	return errors.Is(err, errNoSnapshot) || errors.As(err, &refused)
 }
 
-// resetMaster has the next run know first, if this one is killed, that the master is
-// none any more of which a backup should be taken.
+// resetMaster marks the master before resetting it. If this run is killed, the next one
+// knows not to take a backup from it.
 func (r *takedown) resetMaster(ih inventory.Host) phase.Phase {
 	p := r.resetNode(ih)
 	reset := p.Do
@@ -165,13 +165,13 @@ func (r *takedown) noteTakenDown(ctx context.Context, ih inventory.Host) error {
 	_, err = h.Upload(ctx, host.File{Path: markerFile, Mode: 0o644, Content: content})
 	var full *host.NoSpaceError
 	if errors.As(err, &full) {
-		return nil // a master whose disk is full has to go, too
+		return nil // a full disk must not block the reset
 	}
 	return err
 }
 
-// note says who takes the cluster down, when, and where the backup from before is: that
-// of this run, or of the one that has begun.
+// note records who reset the cluster, when, and where this run or the interrupted one
+// saved the backup.
 func (r *takedown) note() string {
 	if e := r.earlier(); r.backedUp == "" && e.note != "" {
 		return e.note
