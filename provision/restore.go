@@ -15,36 +15,35 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// restore makes etcd anew on all masters of its site from one snapshot, and
-// brings up the control planes on it. What was there is kept beside.
+// restore rebuilds etcd on all masters of its session from one snapshot and starts the
+// control plane on it. The old data is kept beside the new.
 type restore struct {
 	*apply // without a bundle; for its gates
 	RestoreOptions
 	verb   string
 	source restoreSource
 	seen   map[string]masterSeen
-	now    etcd.Verdict // what the members said before
+	now    etcd.Verdict // the state of etcd before the restore
 	note   restoreNote
-	// resumed says that the note is of an earlier run that did not come to its end.
+	// resumed is set if the note comes from an interrupted run.
 	resumed bool
-	// goesOn is a note that is finished without some of those who took part: the new
-	// cluster has its quorum among the masters of the site.
+	// goesOn is the note of a restore to finish without some of its masters. The masters of
+	// the session form a quorum of the new cluster.
 	goesOn *restoreNote
-	// restored is the note of an earlier run that did; nil for none.
+	// restored is the note of an earlier run that finished, or nil.
 	restored *restoreNote
 	away     []string                     // hosts that are left out
-	whole    *inventory.Cluster           // as the inventory has it
-	saved    bool                         // what is there now is the source itself
-	lost     []string                     // the hosts that the operator has said to be lost
-	before   func(*restore) []phase.Stage // what comes before anything stops; nil for nothing
+	whole    *inventory.Cluster           // including the skipped hosts
+	saved    bool                         // the source is a snapshot of the current data
+	lost     []string                     // hosts that the operator declared lost
+	before   func(*restore) []phase.Stage // stages to run before anything stops; may be nil
 }
 
-// Restore takes a cluster back to what it was in a backup. Where all masters of
-// the inventory are bare it is made anew on them, see rehousing; else on the same
-// masters: on all of them etcd is stopped and made anew from the same snapshot, as a
-// cluster that no member of the one before can join. It needs every master. A
-// run that broke off is finished by the next one of the same backup; a backup
-// that was restored already is left alone, unless again.
+// Restore rolls a cluster back to a backup. If all masters of the inventory are bare, it
+// restores to them as new hosts. Otherwise it stops etcd on every master and rebuilds it
+// from the snapshot, as a cluster that no old member can join. It needs every master.
+// Running it again with the same backup resumes an interrupted run. A backup that is
+// already restored is skipped unless o.Again is set.
 func Restore(ctx context.Context, s *Site, o RestoreOptions, run *phase.Runner) error {
 	if bare, err := s.ontoBare(ctx); err != nil || bare {
 		if err != nil {
@@ -68,7 +67,7 @@ func Restore(ctx context.Context, s *Site, o RestoreOptions, run *phase.Runner) 
 	})
 }
 
-// PlanRestore says what Restore would do. tell is given what would be lost.
+// PlanRestore returns what Restore would do. tell receives a summary of the data loss.
 func PlanRestore(ctx context.Context, s *Site, o RestoreOptions, tell func(string)) (Plan, error) {
 	view, closeView := s.view()
 	defer closeView()
@@ -91,8 +90,8 @@ func PlanRestore(ctx context.Context, s *Site, o RestoreOptions, tell func(strin
 	return r.plan(ctx, phase.Planner{SkipGates: true}, r.stages())
 }
 
-// newRestore proves the backup, and leaves out of the site what can be done
-// without: workers and balancers that are away. The caller calls done.
+// newRestore verifies the backup and leaves unreachable workers and balancers out of the
+// session. The caller must call done.
 func newRestore(ctx context.Context, s *Site, o RestoreOptions) (r *restore, done func(), err error) {
 	if err := s.requireMasters(); err != nil {
 		return nil, nil, err
@@ -106,7 +105,7 @@ func newRestore(ctx context.Context, s *Site, o RestoreOptions) (r *restore, don
 	return &restore{apply: &apply{Site: here}, RestoreOptions: o, verb: "restore", source: source, away: sortedKeys(s.down), whole: s.Cluster}, done, nil
 }
 
-// requireMasters is an *UnreachableError unless every master is connected.
+// requireMasters returns an *UnreachableError unless every master is connected.
 func (s *Site) requireMasters() error {
 	var all []error
 	for _, ih := range s.Cluster.ControlPlanes() {
@@ -118,14 +117,14 @@ func (s *Site) requireMasters() error {
 	return nil
 }
 
-// ofTheConnected is the site of the cluster without the hosts that are away, on
-// the same connections. The caller calls done, which closes what is its own.
+// ofTheConnected returns a session of the reachable hosts, on the same connections. The
+// caller must call done, which leaves those connections open.
 func (s *Site) ofTheConnected() (here *Site, done func()) {
 	return s.withOnly(func(ih inventory.Host) bool { return s.down[ih.Name] == nil })
 }
 
-// withOnly is the site of the cluster with only some of its hosts, under the
-// same lock. The caller calls done, which closes what is its own.
+// withOnly returns a session of the selected hosts, under the same lock. The caller must
+// call done, which leaves the shared connections open.
 func (s *Site) withOnly(stays func(inventory.Host) bool) (here *Site, done func()) {
 	c := *s.Cluster
 	c.Spec.Hosts = slices.DeleteFunc(slices.Clone(s.Cluster.Spec.Hosts), func(ih inventory.Host) bool { return !stays(ih) })
@@ -138,7 +137,7 @@ func (s *Site) withOnly(stays func(inventory.Host) bool) (here *Site, done func(
 	return here, func() { _ = here.members.Close() } // always says "context canceled"
 }
 
-// begin looks at everything, and refuses before anything stops.
+// begin inspects the masters and rejects an impossible restore before anything stops.
 func (r *restore) begin(ctx context.Context) (err error) {
 	if r.seen, err = r.seeMasters(ctx); err != nil {
 		return err
@@ -170,15 +169,15 @@ func (r *restore) begin(ctx context.Context) (err error) {
 	return restorable(r.Cluster, r.source, r.seen, r.note.Token)
 }
 
-// newNote is what this run writes on the masters before it stops anything.
+// newNote builds the note that this run writes to the masters before it stops anything.
 func (r *restore) newNote(notes map[string]restoreNote, cluster string) restoreNote {
 	at := time.Now().UTC().Truncate(time.Second)
 	revision, before := newestRevision(r.now)
-	if r.saved && revision == 0 { // nobody answers: the snapshot tells of which cluster it is
+	if r.saved && revision == 0 { // no member answers: take the cluster ID from the snapshot
 		before = r.source.m.ClusterID
 	}
 	highest := revision
-	for _, n := range notes { // of clusters that nobody can ask any more
+	for _, n := range notes { // from earlier clusters that can no longer be queried
 		highest = max(highest, n.Revision)
 	}
 	m := r.source.m
@@ -190,14 +189,14 @@ func (r *restore) newNote(notes map[string]restoreNote, cluster string) restoreN
 	}
 }
 
-// newToken is met only once.
+// newToken returns a unique initial cluster token.
 func newToken(cluster string) string {
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // never fails
 	return cluster + "-" + hex.EncodeToString(random[:])
 }
 
-// initialClusterOf is etcd's flag of that name for all masters.
+// initialClusterOf returns etcd's --initial-cluster value for all masters.
 func initialClusterOf(c *inventory.Cluster) string {
 	var parts []string
 	for _, ih := range c.ControlPlanes() {
@@ -244,33 +243,33 @@ func (r *restore) stages() []phase.Stage {
 	})
 }
 
-// onceServed is a phase that a plan cannot ask about while API servers are to be
-// started: those of now may not answer, and hold other data.
+// onceServed makes a plan report p as unknown while the API servers have yet to start.
+// The current ones may be down, and they hold other data.
 func onceServed(p phase.Phase) phase.Phase {
 	p.After = []string{"start-api"}
 	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) { return phase.NotKnown, nil, nil }
 	return p
 }
 
-// outlook is what the operator has to know before agreeing.
+// outlook returns what the operator must know before confirming.
 func (r *restore) outlook() string {
 	m := r.source.m
 	var b strings.Builder
-	fmt.Fprintf(&b, "backup   %s: revision %d, %d keys, of %s", r.source.dir, m.Snapshot.Revision, m.Snapshot.Keys, m.Time.UTC().Format(time.DateTime+"Z"))
+	fmt.Fprintf(&b, "backup   %s: revision %d, %d keys, taken %s", r.source.dir, m.Snapshot.Revision, m.Snapshot.Keys, m.Time.UTC().Format(time.DateTime+"Z"))
 	if !m.Quorum {
-		b.WriteString("; taken WITHOUT QUORUM: what was acknowledged last may be missing")
+		b.WriteString("; taken WITHOUT QUORUM: the last acknowledged writes may be missing")
 	}
 	switch {
 	case r.restored != nil:
-		fmt.Fprintf(&b, "\nrestored already, at %s; nothing is to be done (--again would restore it once more)", r.restored.Began.Format(time.DateTime+"Z"))
+		fmt.Fprintf(&b, "\nrestored already, at %s; nothing to do (use --again to repeat the restore)", r.restored.Began.Format(time.DateTime+"Z"))
 		return b.String()
 	case r.resumed:
-		fmt.Fprintf(&b, "\ngoes on  with what %s began at %s", r.note.By, r.note.Began.Format(time.DateTime+"Z"))
+		fmt.Fprintf(&b, "\nresumes  the run that %s started at %s", r.note.By, r.note.Began.Format(time.DateTime+"Z"))
 	}
 	fmt.Fprintf(&b, "\nlost     %s", r.note.Loss)
-	fmt.Fprintf(&b, "\nkept     the data of now, on each master beside the new ones")
+	fmt.Fprintf(&b, "\nkept     the current data, beside the new data on each master")
 	if !r.resumed && backupPossible(r.now) {
-		b.WriteString(", and a backup of them here")
+		b.WriteString(", and a backup of it on this machine")
 	}
 	for _, w := range append(differentMembers(r.Cluster, m), lowered(r.Cluster, r.now)...) {
 		b.WriteString("\nwarning  " + w)
@@ -278,12 +277,12 @@ func (r *restore) outlook() string {
 	for _, name := range r.away {
 		b.WriteString("\nwarning  " + name + " cannot be reached and is left out")
 	}
-	fmt.Fprintf(&b, "\noutage   no API server runs on any master meanwhile; pods go on")
+	fmt.Fprintf(&b, "\noutage   no API server runs on any master during the restore; pods keep running")
 	return b.String()
 }
 
-// differentMembers says how the backup's members differ from the inventory's
-// masters. All of them are made anew, so that it is no obstacle.
+// differentMembers describes how the backup's members differ from the inventory's
+// masters. These are only warnings, because a restore recreates every member.
 func differentMembers(c *inventory.Cluster, m backup.Manifest) []string {
 	then := map[string]bool{}
 	for _, member := range m.Members {
@@ -292,12 +291,12 @@ func differentMembers(c *inventory.Cluster, m backup.Manifest) []string {
 	var all []string
 	for _, ih := range c.ControlPlanes() {
 		if !then[peerURL(ih)] {
-			all = append(all, ih.Name+" was no member when the backup was taken; it becomes one")
+			all = append(all, ih.Name+" was not a member when the backup was taken; it becomes one")
 		}
 		delete(then, peerURL(ih))
 	}
 	for _, url := range sortedKeys(then) {
-		all = append(all, "the member at "+url+" is no master of the inventory; it is in the backup's Nodes, and has to be removed from them afterwards")
+		all = append(all, "the member at "+url+" is not a master in the inventory; the backup contains its Node, so delete that Node afterwards")
 	}
 	return all
 }

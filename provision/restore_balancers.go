@@ -10,9 +10,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// leavesOut are the balancers that have to forget masters: where some are left
-// out for good, they must get no clients should they come back and serve what
-// they had.
+// leavesOut returns the balancers to reconfigure when masters are left out for good.
+// Such a master must get no clients if it comes back with its old data.
 func (r *restore) leavesOut() []inventory.Host {
 	if len(r.whole.ControlPlanes()) == len(r.Cluster.ControlPlanes()) {
 		return nil
@@ -20,10 +19,10 @@ func (r *restore) leavesOut() []inventory.Host {
 	return r.Cluster.Balancers()
 }
 
-// leaveOut has a balancer send clients only to the masters that take part. Who balances
-// has to know each other still, also those that are away: one that comes back as it was
-// would send clients to masters as they were. It hears that the VIP is held by somebody
-// who is ahead of it, until all are configured alike again.
+// leaveOut makes a balancer send clients only to the masters being restored. Unreachable
+// balancers remain VRRP peers, because one that comes back still has the old backends.
+// It then sees a VIP holder of higher priority, until all balancers have the same
+// configuration again.
 func (r *restore) leaveOut(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "leave-out", Host: ih.Name,
@@ -49,7 +48,7 @@ func (r *restore) leaveOut(ih inventory.Host) phase.Phase {
 	}
 }
 
-// reducedFiles are a balancer's, with only the masters that take part behind HAProxy.
+// reducedFiles returns a balancer's files with only the restored masters as backends.
 func (r *restore) reducedFiles(ctx context.Context, ih inventory.Host) (host.Host, []host.File, error) {
 	if err := r.readOwnSecrets(ctx); err != nil {
 		return nil, nil, err
@@ -72,7 +71,7 @@ func (r *restore) reducedFiles(ctx context.Context, ih inventory.Host) (host.Hos
 	return h, hostFiles(all), nil
 }
 
-// readOwnSecrets takes the cluster's secrets from the first master that takes part.
+// readOwnSecrets loads the cluster's secrets from the first master being restored.
 func (r *restore) readOwnSecrets(ctx context.Context) error {
 	if r.secrets != nil {
 		return nil

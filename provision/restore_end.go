@@ -13,28 +13,28 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// backupPossible says that some member could give a snapshot of now.
+// backupPossible reports whether any member can provide a snapshot.
 func backupPossible(now etcd.Verdict) bool {
 	sources, err := etcd.SnapshotSources(now)
 	return err == nil && len(sources) > 0
 }
 
-// keepBackup takes a backup of what is there now. Where no member can give one
-// the directories that are kept on the masters are all there is.
+// keepBackup backs up the current data. If no member can provide a snapshot, the
+// directories kept on the masters are the only copy.
 func (r *restore) keepBackup() phase.Phase {
 	return phase.Phase{
 		Name: "backup",
-		// What an earlier run has left half done is nothing to go back to.
+		// The state that an interrupted run left is not worth a backup.
 		Done: func(ctx context.Context) (bool, error) {
 			if !r.resumed && !r.saved && !backupPossible(r.now) {
-				phase.Tell(ctx, "no member can give a snapshot of what is there now: the directories that are kept on the masters are all there is of it")
+				phase.Tell(ctx, "no member can give a snapshot of the current data: the directories kept on the masters are the only copy")
 			}
 			return r.resumed || r.saved || !backupPossible(r.now), nil
 		},
 		Do: func(ctx context.Context) error {
 			_, err := r.backupTo(ctx, r.Backup.beforeRepair())
 			if err != nil && !r.now.State.HasQuorum() {
-				phase.Tell(ctx, fmt.Sprintf("no backup of what is there now, the directories that are kept on the masters are all there is of it: %v", err))
+				phase.Tell(ctx, fmt.Sprintf("no backup of the current data; the directories kept on the masters are the only copy: %v", err))
 				return ctx.Err()
 			}
 			return err
@@ -45,8 +45,8 @@ func (r *restore) keepBackup() phase.Phase {
 	}
 }
 
-// isWhole is what a gate wants of the new cluster; where one of its masters was lost
-// since, that it votes.
+// isWhole returns what gates require of the new cluster: full health, or only quorum if
+// a master was lost since the restore started.
 func (r *restore) isWhole() etcd.Want {
 	if r.goesOn != nil {
 		return etcd.Want{What: "the new cluster"}
@@ -54,21 +54,21 @@ func (r *restore) isWhole() etcd.Want {
 	return etcd.Want{What: "the new cluster", Voters: len(r.Cluster.ControlPlanes()), AllHealthy: true, Hash: true}
 }
 
-// newQuorum proves the new cluster before anything uses it: all members vote,
-// hold the same data, and are of no cluster that was there before. Whether it takes
-// a write, which it does not with the alarm of a snapshot, is shown by writes.
+// newQuorum checks the new cluster before anything uses it: all members vote, hold the
+// same data and have a new cluster ID. A later phase checks writes, because an alarm
+// carried over in the snapshot blocks them.
 func (r *restore) newQuorum() phase.Phase {
 	want := r.isWhole()
 	want.NoSpace = true
 	all := r.quorumWith(want)
 	return phase.Phase{Name: "quorum", GateTimeout: restartGate, Gate: []phase.Check{all, {
-		Name: "a cluster ID of its own", Run: func(ctx context.Context) error {
+		Name: "a new cluster ID", Run: func(ctx context.Context) error {
 			id := r.members.Look(ctx, etcd.Options{ReadOnly: true}).ClusterID
 			switch id {
 			case 0:
-				return errors.New("no member tells it")
+				return errors.New("no member reports a cluster ID")
 			case r.note.Before, r.source.m.ClusterID:
-				return phase.Final(fmt.Errorf("it is %s, as before the restore: members from before could join", id))
+				return phase.Final(fmt.Errorf("the cluster ID is %s, as before the restore: old members could join", id))
 			}
 			r.note.After = id
 			return nil
@@ -76,8 +76,8 @@ func (r *restore) newQuorum() phase.Phase {
 	}}}
 }
 
-// verifyHere is apply's proof of all; without a master that was lost since, of those
-// that are here.
+// verifyHere runs apply's final checks. If a master was lost since the restore started,
+// it checks only the remaining hosts.
 func (r *restore) verifyHere() phase.Phase {
 	p := r.verify()
 	if r.goesOn == nil {
@@ -94,8 +94,8 @@ func (r *restore) verifyHere() phase.Phase {
 	return p
 }
 
-// tryControllers has a Deployment made, scaled and deleted: what acts on the API
-// may hold on to what it knew before.
+// tryControllers creates, scales and deletes a Deployment, because controllers may still
+// hold state from before the restore.
 func (r *restore) tryControllers() phase.Phase {
 	return phase.Phase{
 		Name: "try-controllers",
@@ -113,7 +113,7 @@ func (r *restore) tryControllers() phase.Phase {
 				r.bundle = nil
 			}
 			if image == "" {
-				phase.Tell(ctx, "the trial's pods were only scheduled and not started: there is no bundle here that has an image for it")
+				phase.Tell(ctx, "the test pods were only scheduled, not started: no bundle with a probe image is available")
 			}
 			return client.TryControllers(ctx, image, namesOf(r.Cluster.Nodes()), sayIn(ctx), tellIn(ctx))
 		},
@@ -123,7 +123,7 @@ func (r *restore) tryControllers() phase.Phase {
 	}
 }
 
-// finish notes on a master that all is done, and removes what it took.
+// finish marks the restore as done on a master and removes its working files.
 func (r *restore) finish(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "finish", Host: ih.Name,
@@ -149,20 +149,20 @@ func (r *restore) finish(ih inventory.Host) phase.Phase {
 	}
 }
 
-// report tells what was lost.
+// report prints the result, including the data loss.
 func (r *restore) report() phase.Phase {
 	return phase.Phase{Name: "report", Gate: []phase.Check{{Name: "the report", Run: func(ctx context.Context) error {
 		n := r.note
 		var b strings.Builder
-		fmt.Fprintf(&b, "restored  %s\nlost      %s\netcd      cluster %s, before it %s; revisions go on above %d", r.source.dir, n.Loss, n.After, orUnknown(n.Before), r.source.m.Snapshot.Revision+n.Bump)
-		fmt.Fprintf(&b, "\nkept      on each master: %s.ha-install-*; delete it when it is not needed any more", etcdMember)
+		fmt.Fprintf(&b, "restored  %s\nlost      %s\netcd      cluster %s, previously %s; revisions continue above %d", r.source.dir, n.Loss, n.After, orUnknown(n.Before), r.source.m.Snapshot.Revision+n.Bump)
+		fmt.Fprintf(&b, "\nkept      on each master: %s.ha-install-*; delete it when you no longer need it", etcdMember)
 		for _, name := range r.away {
 			if ih, _ := r.whole.HostByName(name); ih.Role != inventory.RoleWorker {
 				continue
 			}
 			fmt.Fprintf(&b, "\naway      %s: restart its kubelet when it is back", name)
 		}
-		b.WriteString("\nnext      ha-install apply INVENTORY, which brings Nodes that the backup does not know to what the inventory says")
+		b.WriteString("\nnext      ha-install apply INVENTORY, which applies the inventory to Nodes that are missing from the backup")
 		phase.TellData(ctx, b.String(), phase.Data{"restore": n})
 		return nil
 	}}}}
@@ -175,11 +175,11 @@ func orUnknown(id etcd.MemberID) string {
 	return id.String()
 }
 
-// alreadyRestored is the whole of a run that has nothing to do.
+// alreadyRestored is the only phase of a run that has nothing to do.
 func (r *restore) alreadyRestored() phase.Phase {
 	return phase.Phase{Name: "report", Gate: []phase.Check{{Name: "the report", Run: func(ctx context.Context) error {
 		n := r.restored
-		phase.TellData(ctx, fmt.Sprintf("%s was restored at %s, by %s; nothing was changed\nto do it again, and lose what was written since: --again", r.source.dir, n.Began.Format(time.DateTime+"Z"), n.By), phase.Data{"restore": *n})
+		phase.TellData(ctx, fmt.Sprintf("%s was restored at %s, by %s; nothing was changed\nto restore it again and lose all later writes, use --again", r.source.dir, n.Began.Format(time.DateTime+"Z"), n.By), phase.Data{"restore": *n})
 		return nil
 	}}}}
 }

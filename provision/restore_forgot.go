@@ -6,13 +6,13 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// forgot are the masters whose new members have run, and have lost their data since.
-// With those of the snapshot each would come back under its old ID, and not know what
-// it has acknowledged and voted for: a majority with it could drop what was committed.
-// served says that clients may have written to the new cluster.
+// forgot returns the masters whose new member has run and then lost its data. Restored
+// from the snapshot, such a member would rejoin under its old ID without its votes and
+// acknowledged entries. A majority that includes it could drop committed writes. served
+// reports that clients may have written to the new cluster.
 //
-// All masters had stopped before the first one got new data, and had them before the
-// first etcd started: where some have them, each static pod is of the new cluster.
+// All masters stop before the first gets new data, and all have it before the first etcd
+// starts. So if any master has new data, every static pod belongs to the new cluster.
 func (n restoreNote) forgot(c *inventory.Cluster, seen map[string]masterSeen) (names []string, served bool) {
 	var exchanged, started bool
 	for _, ih := range c.ControlPlanes() {
@@ -33,9 +33,9 @@ func (n restoreNote) forgot(c *inventory.Cluster, seen map[string]masterSeen) (n
 	return names, served && len(names) > 0
 }
 
-// resume is what a run goes on with that finishes the one of the note. Where a new
-// member has lost its data all are made once more, as another cluster; what was written
-// to the one that is given up forbids it.
+// resume returns the note with which to resume the interrupted run. If a new member lost
+// its data, all members are recreated under a new token. That is refused once clients
+// may have written to the new cluster.
 func (n restoreNote) resume(c *inventory.Cluster, seen map[string]masterSeen) (restoreNote, error) {
 	names, served := n.forgot(c, seen)
 	if len(names) == 0 {
@@ -44,16 +44,16 @@ func (n restoreNote) resume(c *inventory.Cluster, seen map[string]masterSeen) (r
 	lost := strings.Join(names, ", ")
 	if served {
 		return n, &ConflictError{
-			What: lost + " has lost its new data while the " + n.Verb + " was half done",
-			Why:  "the new cluster serves already: with the backup's data its member would have forgotten what it voted for, and what was written since could be lost",
-			Run:  "ha-install recover INVENTORY, which finishes with the data that the others have; it says what becomes of " + lost,
+			What: lost + " has lost its new data while the " + n.Verb + " was unfinished",
+			Why:  "the new cluster is already serving: a member restored from the backup would forget its votes, and later writes could be lost",
+			Run:  "ha-install recover INVENTORY, which finishes with the data of the other masters and says what happens to " + lost,
 		}
 	}
 	n.Former, n.Token, n.Began = n.Token, newToken(c.Metadata.Name), beganNow(seen)
 	return n, nil
 }
 
-// made says that a master has data of what the note is about.
+// made reports whether a master's data comes from this note's restore.
 func (n restoreNote) made(m masterSeen) bool {
 	return m.token != "" && (m.token == n.Token || m.token == n.Former)
 }

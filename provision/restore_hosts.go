@@ -18,19 +18,19 @@ import (
 )
 
 const (
-	// restoreDir has the snapshot on each master while it is restored.
+	// restoreDir holds the snapshot on each master during a restore.
 	restoreDir = stateDir + "/restore"
-	// keptManifests has the static pods while nothing of them may run. It lies
-	// beside the kubelet's directory: what moves there moves at once.
+	// keptManifests holds the static pod manifests while the pods must not run. It is next
+	// to the kubelet's manifest directory, so moves are atomic.
 	keptManifests = "/etc/kubernetes/ha-install-restore"
 )
 
-// unpackScript makes a new member's data of the snapshot, beside those of now:
-// what is wrong with it shows while everything still runs. The mark is written
-// last, and goes with the data wherever they are moved.
+// unpackScript builds a new member's data from the snapshot, beside the current data, so
+// that a bad snapshot fails while everything still runs. The marker is written last and
+// moves with the data.
 //
 //	$1 the snapshot  $2 token  $3 member's name  $4 initial cluster
-//	$5 its own peer URL  $6 by how much revisions are raised
+//	$5 its own peer URL  $6 revision bump
 const unpackScript = `set -eu
 mkdir -p /var/lib/etcd
 chmod 0700 /var/lib/etcd
@@ -43,11 +43,11 @@ mv -T -- "restore-$2.part" "restore-$2"
 sync -f .
 `
 
-// stopScript ends a master's control plane and keeps it from coming back: not
-// by its kubelet, not after a reboot. Clients first, so that etcd's last entry
-// is as old on all masters as can be.
+// stopScript stops a master's control plane so that neither the kubelet nor a reboot
+// restarts it. etcd's clients stop first, so that its log ends at nearly the same entry
+// on all masters.
 //
-//	$1 where manifests are kept  $2 $3 arguments that tell this host's etcd and API server
+//	$1 where manifests are kept  $2 $3 arguments that identify this host's etcd and API server
 const stopScript = `set -eu
 systemctl stop kubelet.service
 mkdir -p -m 0700 "$1"
@@ -61,8 +61,8 @@ ends etcd "$2" TERM 50
 ends etcd "$2" KILL 25
 `
 
-// markKeptScript marks the data that are to be moved aside, so that they are found again
-// if the restore is given up. Where an etcd has found none there is nothing to find.
+// markKeptScript marks the data about to be moved aside, so that an abandoned restore
+// can find it again. It skips a directory without a write-ahead log.
 //
 //	$1 token
 const markKeptScript = `set -eu
@@ -72,8 +72,7 @@ for f in member/wal/*.wal; do
 done
 `
 
-// exchangeScript gives the new data their place, where the old ones are gone
-// from already.
+// exchangeScript moves the new data into place. The old data must already be gone.
 //
 //	$1 token
 const exchangeScript = `set -eu
@@ -84,11 +83,11 @@ rm -rf -- "restore-$1"
 sync -f .
 `
 
-// startEtcdScript writes etcd's static pod, and starts the kubelet with it alone; on a
-// host that was bare the kubelet has no configuration yet. An etcd that runs already,
-// with less than it may have by now, is ended before.
+// startEtcdScript writes etcd's manifest and starts the kubelet with only that pod. On a
+// bare host it also configures the kubelet. It first stops a running etcd, whose quota
+// may have been raised since.
 //
-//	$1 kubeadm's configuration  $2 an argument that tells this host's etcd
+//	$1 kubeadm's configuration  $2 an argument that identifies this host's etcd
 const startEtcdScript = `set -eu
 systemctl stop kubelet.service
 kubeadm init phase etcd local --config "$1"
@@ -97,9 +96,9 @@ ends etcd "$2" KILL 25
 if [ -e ` + kube.KubeletConfig + ` ]; then systemctl start kubelet.service; else kubeadm init phase kubelet-start --config "$1"; fi
 `
 
-// placeScript brings static pods back that were kept, or has kubeadm write them.
+// placeScript moves parked manifests back, or has kubeadm write them.
 //
-//	$1 kubeadm's configuration  $2 where manifests are kept  $3... kubeadm's names of them
+//	$1 kubeadm's configuration  $2 where manifests are kept  $3... kubeadm's component names
 const placeScript = `set -eu
 config=$1 kept=$2
 shift 2
@@ -114,10 +113,10 @@ for name in "$@"; do
 done
 `
 
-// has says that a master's data are those of this restore already.
+// has reports whether a master already has this restore's data.
 func (r *restore) has(ih inventory.Host) bool { return r.seen[ih.Name].token == r.note.Token }
 
-// stands says that a master has them, and that no etcd runs there with others.
+// stands reports whether a master has the new data and runs no etcd on other data.
 func (r *restore) stands(ih inventory.Host) bool {
 	return r.seen[ih.Name].renewed(r.note.Token) == nil
 }
@@ -136,7 +135,7 @@ func (r *restore) push(ih inventory.Host) phase.Phase {
 				return false, err
 			}
 			there, err := h.Stat(ctx, file.Path)
-			return file.Sum != "" && there[file.Path].Sum == file.Sum, err // a snapshot that is still to be taken has none
+			return file.Sum != "" && there[file.Path].Sum == file.Sum, err // a snapshot not yet taken has no checksum
 		},
 		Do: func(ctx context.Context) error {
 			h, err := r.host(ih.Name)
@@ -154,8 +153,8 @@ func (r *restore) push(ih inventory.Host) phase.Phase {
 	}
 }
 
-// openSnapshot opens the snapshot on this machine; where it is not, a run that
-// another machine began is finished, and some master has it.
+// openSnapshot opens the local snapshot. If it is missing, the run was started on
+// another machine, and the snapshot is read from a master.
 func (r *restore) openSnapshot(ctx context.Context) (io.ReadCloser, error) {
 	f, err := os.Open(r.source.file)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -174,7 +173,7 @@ func (r *restore) openSnapshot(ctx context.Context) (io.ReadCloser, error) {
 	return nil, err
 }
 
-// unpack makes the new member's data beside those of now.
+// unpack builds the new member's data beside the current data.
 func (r *restore) unpack(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "unpack", Host: ih.Name,
@@ -186,7 +185,7 @@ func (r *restore) unpack(ih inventory.Host) phase.Phase {
 		},
 		Gate: []phase.Check{r.look(ih, "the new data of "+ih.Name, func(f restoreFacts) error {
 			if f.token != r.note.Token && f.unpacked != r.note.Token {
-				return fmt.Errorf("there are none of this restore")
+				return fmt.Errorf("found no data from this restore")
 			}
 			return nil
 		})},
@@ -196,8 +195,8 @@ func (r *restore) unpack(ih inventory.Host) phase.Phase {
 	}
 }
 
-// stop ends what a master's control plane runs. The next stage begins when none
-// of the masters runs any: no member of the old cluster serves beside the new.
+// stop stops a master's control plane. The next stage starts only when all masters have
+// stopped, so no old member serves alongside the new cluster.
 func (r *restore) stop(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "stop", Host: ih.Name,
@@ -215,17 +214,17 @@ func (r *restore) stop(ih inventory.Host) phase.Phase {
 	}
 }
 
-// oldIsStopped wants that nothing of the cluster before runs on a master.
+// oldIsStopped checks that no component of the old cluster runs on a master.
 func (r *restore) oldIsStopped(ih inventory.Host) phase.Check {
 	return r.look(ih, "the control plane of "+ih.Name+" to be stopped", func(f restoreFacts) error {
-		if f.token == r.note.Token { // what runs there is of the new cluster
+		if f.token == r.note.Token { // anything running belongs to the new cluster
 			return f.renewed(r.note.Token)
 		}
 		return f.stopped()
 	})
 }
 
-// exchange moves the old data aside and the new ones into their place.
+// exchange moves the old data aside and the new data into place.
 func (r *restore) exchange(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "exchange", Host: ih.Name,
@@ -236,7 +235,7 @@ func (r *restore) exchange(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			if !r.note.made(r.seen[ih.Name]) { // else those of before are beside already
+			if !r.note.made(r.seen[ih.Name]) { // otherwise the original data is already aside
 				if err := runAll(ctx, h, []string{"sh", "-c", markKeptScript, "sh", r.note.Token}); err != nil {
 					return err
 				}
@@ -253,17 +252,16 @@ func (r *restore) exchange(ih inventory.Host) phase.Phase {
 	}
 }
 
-// isNew wants a master's data to be those of this restore, and no etcd with others.
+// isNew checks that a master has the new data and runs no etcd on other data.
 func (r *restore) isNew(ih inventory.Host) phase.Check {
-	return r.look(ih, "the new data of "+ih.Name+" in their place", func(f restoreFacts) error {
+	return r.look(ih, "the new data of "+ih.Name+" to be in place", func(f restoreFacts) error {
 		return f.renewed(r.note.Token)
 	})
 }
 
-// startEtcd starts a master's new member, when all masters have theirs and no etcd
-// of the cluster before runs anywhere. Whatever stopped them may be long ago, so
-// that all are looked at again in the last moment; one that starts beside us, with
-// the new data, has a moment to open them.
+// startEtcd starts a master's new member once all masters have the new data and no old
+// etcd runs. They may have been stopped long ago, so it checks them all again first. The
+// check waits, because a member starting in parallel needs a moment to open its data.
 func (r *restore) startEtcd(ih inventory.Host) phase.Phase {
 	p := phase.Phase{
 		Name: "start-etcd", Host: ih.Name,
@@ -276,8 +274,8 @@ func (r *restore) startEtcd(ih inventory.Host) phase.Phase {
 			return !more, err
 		},
 		Do: func(ctx context.Context) error {
-			// Its data know the others; naming them here would let an emptied directory join
-			// under its old ID. On bare hosts kubeadm init writes the same manifest once more.
+			// The data already lists the peers. Naming them here would let an emptied member rejoin
+			// under its old ID. On bare hosts, kubeadm init rewrites the same manifest.
 			return r.columnStep(ctx, ih, "restore-etcd", startEtcdScript, kubeadm.Init{EtcdExisting: !r.note.Onto}, etcdArgument(ih))
 		},
 		Gate:        []phase.Check{r.etcdServes(ih)},
@@ -293,13 +291,13 @@ func (r *restore) startEtcd(ih inventory.Host) phase.Phase {
 	return p
 }
 
-// startAPI brings a master's API server back, when etcd has its quorum.
+// startAPI starts a master's API server once etcd has quorum.
 func (r *restore) startAPI(ih inventory.Host) phase.Phase {
 	return r.place("start-api", ih, r.apiReady(ih), "apiserver")
 }
 
-// noLeaders takes away what the backup knows of leaders: none runs before the stage
-// that follows, and each would be waited for, 15 s.
+// noLeaders clears the leader leases that came with the backup. Their holders are not
+// running, and each lease would delay the next stage by 15 s.
 func (r *restore) noLeaders() phase.Phase {
 	return phase.Phase{
 		Name: "no-leaders",
@@ -322,7 +320,7 @@ func (r *restore) noLeaders() phase.Phase {
 	}
 }
 
-// startControllers brings back what acts on the API.
+// startControllers starts the controller-manager and the scheduler.
 func (r *restore) startControllers(ih inventory.Host) phase.Phase {
 	return r.place("start-controllers", ih, r.columnRuns(ih), "controller-manager", "scheduler")
 }
@@ -353,8 +351,8 @@ func (r *restore) place(name string, ih inventory.Host, gate phase.Check, compon
 	}
 }
 
-// restartKubelet has a worker's kubelet ask for everything anew: what it knows
-// is of a history that is gone. One whose Node is in no backup registers it.
+// restartKubelet restarts a worker's kubelet to drop its cache of the discarded history.
+// The kubelet registers its Node again if the backup lacks it.
 func (r *restore) restartKubelet(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "restart-kubelet", Host: ih.Name,
@@ -372,7 +370,7 @@ func (r *restore) restartKubelet(ih inventory.Host) phase.Phase {
 	}
 }
 
-// step runs a script on a master that goes on without us.
+// step runs a script on a master. The script survives a lost connection.
 func (r *restore) step(ctx context.Context, ih inventory.Host, name, script string, args ...string) error {
 	h, err := r.host(ih.Name)
 	if err != nil {
@@ -381,7 +379,7 @@ func (r *restore) step(ctx context.Context, ih inventory.Host, name, script stri
 	return kube.RunStep(ctx, h, name, sayIn(ctx), append([]string{"sh", "-c", script, "sh"}, args...)...)
 }
 
-// look is a check of what a master says now.
+// look returns a check that passes a master's current facts to judge.
 func (r *restore) look(ih inventory.Host, name string, judge func(restoreFacts) error) phase.Check {
 	return phase.Check{Name: name, Run: func(ctx context.Context) error {
 		h, err := r.host(ih.Name)

@@ -19,47 +19,47 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// masterSeen is what a restore has to know of a master.
+// masterSeen is what a restore needs to know about a master.
 type masterSeen struct {
 	marker marker
-	note   *restoreNote // nil: there is none
-	left   *restoreNote // one of what is given up, here or while the master was away; nil: none
-	noted  time.Time    // when that began which the note on the host is about, whatever it means now
-	pushed bool         // the snapshot that the note is about is there
-	lacks  string       // a file that a master must have; "" for none
+	note   *restoreNote // nil if there is none
+	left   *restoreNote // note of a restore abandoned here or while the master was down; may be nil
+	noted  time.Time    // start time in the host's note, even a superseded one
+	pushed bool         // the note's snapshot is on the host
+	lacks  string       // a required file that is missing, or ""
 	tags   map[string]string
 	restoreFacts
 }
 
-// restoreFacts are the answers of restoreLookScript.
+// restoreFacts is the parsed output of the probe script.
 type restoreFacts struct {
 	etcdutl   string // its version, "3.6.8"; "" for none
-	etcdFree  int64  // in bytes, where etcd's data lie
-	stateFree int64  // in bytes, where ours do
-	kubelet   bool   // it runs
-	data      bool   // there are a member's data; an etcd that finds none leaves an empty database, and no log
-	// token is that of the restore which made the data; "" for data of etcd's own.
+	etcdFree  int64  // bytes free for etcd's data
+	stateFree int64  // bytes free for the state directory
+	kubelet   bool   // the kubelet is running
+	data      bool   // a write-ahead log exists; an etcd started without data leaves only an empty database
+	// token identifies the restore that created the data; "" if etcd created it.
 	token    string
-	unpacked string          // that of data which wait beside
-	kept     string          // the marks of data that were moved aside for new ones
+	unpacked string          // token of unpacked data that is not yet in place
+	kept     string          // tokens in the data directories that were moved aside
 	manifest map[string]bool // by component
-	runs     map[string]bool // by component: its process
-	// stranger says that an etcd runs which has other data open than those in
-	// their place: of a cluster before, if those are new.
+	runs     map[string]bool // by component: its process is running
+	// stranger is set if a running etcd has other data open than the data in place. If the
+	// data in place is new, that etcd belongs to the old cluster.
 	stranger bool
 }
 
 const (
-	// restoreMark is the file within a restored member's directory that has its token.
+	// restoreMark is the file in a restored member directory that holds the restore's token.
 	restoreMark = "ha-install-restore"
-	// keptMark is the one within a member's directory that was moved aside for those of a
-	// restore, and has its token.
+	// keptMark is the file in a moved-aside member directory that holds the token of the
+	// restore that replaced it.
 	keptMark = "ha-install-kept"
 )
 
-// restoreLookScript answers a line for each fact.
+// restoreLookScript prints one line per fact.
 //
-//	$1 $2 arguments that tell this host's etcd and API server from others
+//	$1 $2 arguments that identify this host's etcd and API server
 const restoreLookScript = `set -u
 ` + kube.ProcessFunction + kube.HoldsFunction + `free() {
 	d=$1
@@ -89,7 +89,7 @@ echo unpacked $(for d in /var/lib/etcd/restore-*; do case $d in *.part) ;; *) ca
 echo kept $(cat /var/lib/etcd/member.ha-install-*/` + keptMark + ` 2>/dev/null)
 `
 
-// parseRestoreFacts reads restoreLookScript's answer.
+// parseRestoreFacts parses the output of the probe script.
 func parseRestoreFacts(text string) (restoreFacts, error) {
 	f := restoreFacts{manifest: map[string]bool{}, runs: map[string]bool{}}
 	for line := range strings.Lines(text) {
@@ -100,7 +100,7 @@ func parseRestoreFacts(text string) (restoreFacts, error) {
 		case "etcd-free", "state-free":
 			kib, err := strconv.ParseInt(value, 10, 64)
 			if err != nil {
-				return f, fmt.Errorf("free disk space: %q is no number of KiB", value)
+				return f, fmt.Errorf("free disk space: %q is not a number of KiB", value)
 			}
 			if key == "etcd-free" {
 				f.etcdFree = kib << 10
@@ -128,32 +128,32 @@ func parseRestoreFacts(text string) (restoreFacts, error) {
 	return f, nil
 }
 
-// stopped says that nothing of a control plane runs, nor would after a reboot.
+// stopped returns an error if a control plane component runs, or would after a reboot.
 func (f restoreFacts) stopped() error {
 	for _, c := range kube.Components {
 		switch {
 		case f.runs[c]:
 			return fmt.Errorf("%s still runs", c)
 		case f.manifest[c]:
-			return fmt.Errorf("%s has its manifest, and would run again", c)
+			return fmt.Errorf("%s still has its manifest and would start again", c)
 		}
 	}
 	return nil
 }
 
-// renewed says that the data of a restore are in their place, and that no etcd
-// runs with others: one that was left over goes on with what was moved aside.
+// renewed returns an error unless the restore's data is in place and no etcd runs on
+// other data. A leftover etcd keeps using the directory that was moved aside.
 func (f restoreFacts) renewed(token string) error {
 	switch {
 	case f.token != token:
-		return phase.Final(fmt.Errorf("%s is not of this restore", etcdMember))
+		return phase.Final(fmt.Errorf("%s is not from this restore", etcdMember))
 	case f.stranger:
-		return errors.New("an etcd runs that has other data open than those in their place")
+		return errors.New("a running etcd has other data open than the restored data")
 	}
 	return nil
 }
 
-// etcdArgument and apiArgument tell a master's own processes from others.
+// etcdArgument and apiArgument identify a master's own processes.
 func etcdArgument(ih inventory.Host) string {
 	return "--advertise-client-urls=https://" + net.JoinHostPort(ih.IP().String(), "2379")
 }
@@ -168,7 +168,7 @@ func lookAtRestore(ctx context.Context, ih inventory.Host, h host.Reader) (resto
 	return parseRestoreFacts(string(out))
 }
 
-// seeMasters looks at all masters at once.
+// seeMasters inspects all masters in parallel.
 func (s *Site) seeMasters(ctx context.Context) (map[string]masterSeen, error) {
 	var mu sync.Mutex
 	seen := map[string]masterSeen{}
@@ -183,8 +183,8 @@ func (s *Site) seeMasters(ctx context.Context) (map[string]masterSeen, error) {
 	return seen, err
 }
 
-// masterFiles are those without which a master cannot start; kubeadm's join and
-// the cluster's keys made them.
+// masterFiles lists the files that a master needs to start. They come from kubeadm's
+// join and from the cluster's keys.
 func masterFiles() []string {
 	files := append([]string{kube.KubeletConfig}, prepared...)
 	for _, name := range pki.Names {

@@ -18,45 +18,44 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// restoreFile is the note about a restore on every master that takes part.
+// restoreFile holds the restore note on every master being restored.
 const restoreFile = stateDir + "/restore.json"
 
-// restoreNote says on a master that etcd is made anew from a snapshot. It is
-// written before anything stops: until it says Done nothing else may be done to
-// the cluster, for half of its members may be of a cluster that is gone.
+// restoreNote records on a master that etcd is being rebuilt from a snapshot. It is
+// written before anything stops. Until Done is set it blocks other operations, because
+// some members may still belong to the old cluster.
 type restoreNote struct {
-	// Token is the initial cluster token of the new members, met only once: no
-	// member of the cluster before can join those that bear it.
+	// Token is the unique initial cluster token of the new members. It keeps old members
+	// from joining them.
 	Token string `json:"token"`
-	// Former is the token of new members that were given up for these, as one of them had
-	// lost its data; "" for none.
+	// Former is the token of an earlier attempt, abandoned because one of its members lost
+	// its data; "" for none.
 	Former string `json:"former,omitempty"`
 	Verb   string `json:"verb"` // "restore" or "recover"
-	From   string `json:"from"` // the backup, on the machine of who began
-	By     string `json:"by"`   // who began
-	// SHA256 and Bytes are of the snapshot's file.
+	From   string `json:"from"` // backup path on the machine that started the restore
+	By     string `json:"by"`   // the operator who started it
+	// SHA256 and Bytes describe the snapshot file.
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
-	// Manifest is the backup's: a recovery is finished from any machine.
+	// Manifest is the backup's manifest, so that any machine can finish a recovery.
 	Manifest backup.Manifest `json:"manifest"`
-	// Lost are the hosts that the operator has said to be lost for good.
+	// Lost lists the hosts that the operator declared permanently lost.
 	Lost []string `json:"lost,omitempty"`
 	// Bump is what is added to the snapshot's revision.
 	Bump int64 `json:"bump"`
 	// Cluster is the new members' --initial-cluster.
 	Cluster string `json:"initialCluster"`
-	// Before is the ID of the cluster that was there; 0 when nobody told.
+	// Before is the ID of the old cluster; 0 if unknown.
 	Before etcd.MemberID `json:"before"`
-	// Revision is above all that anybody has seen before, and that of the first
-	// write after.
+	// Revision is that of the first write after the restore. It exceeds every earlier one.
 	Revision int64     `json:"revision"`
 	Loss     Loss      `json:"loss"`
 	Began    time.Time `json:"began"`
 	Done     bool      `json:"done"`
-	// GivenUp says that nothing was made anew, nor will be, by anybody's note of this token.
+	// GivenUp means that nothing was or will be restored under this token, on any master.
 	GivenUp bool `json:"givenUp,omitempty"`
-	// Onto says that the cluster is made anew on bare hosts; Made, on the host of
-	// its first member, that kubeadm init has come to its end there.
+	// Onto marks a restore to bare hosts. The next field is set on the first member's host
+	// once kubeadm init has finished there.
 	Onto bool `json:"onto,omitempty"`
 	Made bool `json:"made,omitempty"`
 	// After is the ID of the new cluster; 0 before it is Done.
@@ -87,8 +86,7 @@ func writeRestoreNote(ctx context.Context, h host.Host, n restoreNote) error {
 	return err
 }
 
-// restoreNotes reads the notes and markers of the masters that are connected;
-// nothing else of them is seen.
+// restoreNotes reads only the notes and ownership markers of the connected masters.
 func (s *Site) restoreNotes(ctx context.Context) (map[string]masterSeen, error) {
 	var mu sync.Mutex
 	seen := map[string]masterSeen{}
@@ -109,9 +107,9 @@ func (s *Site) restoreNotes(ctx context.Context) (map[string]masterSeen, error) 
 	return seen, err
 }
 
-// heed forgets the notes that mean nothing any more: of what was given up, and of what
-// was half done when etcd was made anew otherwise. A master that was away has them still,
-// and whoever went on with one would undo the cluster of now.
+// heed drops the notes of abandoned restores, and of interrupted ones that a later
+// restore superseded. A master that was down still has such a note, and resuming it
+// would undo the current cluster.
 func heed(seen map[string]masterSeen) {
 	var all []restoreNote
 	for name, m := range seen {
@@ -140,8 +138,8 @@ func heed(seen map[string]masterSeen) {
 	}
 }
 
-// beganNow is the time of a new note. It is after those of all that are there, whatever
-// this machine's clock says: which of two is the newer one decides what is gone on with.
+// beganNow returns the start time for a new note. It is later than all existing notes,
+// whatever the local clock says, because the newest note decides what is resumed.
 func beganNow(seen map[string]masterSeen) time.Time {
 	at := time.Now().UTC().Truncate(time.Second)
 	for _, m := range seen {
@@ -152,13 +150,13 @@ func beganNow(seen map[string]masterSeen) time.Time {
 	return at
 }
 
-// makesAnew are the verbs that may run while a restore is half done: those that
-// finish it, the one that takes all away, and the one that a restore needs whose
-// cluster serves and is full by now. That one's gates want all members to vote, and
-// to be of one cluster. A renewal sees to it itself that it changes nothing but files.
+// makesAnew lists the verbs that may run while a restore is unfinished. restore and
+// recover finish it, and reset removes everything. Disarming alarms is needed when the
+// restored cluster serves and has filled up; its gates require all members to vote in
+// one cluster. Certificate renewal limits itself to changing files.
 var makesAnew = map[string]bool{"restore": true, "recover": true, "reset": true, disarmVerb: true, renewVerb: true}
 
-// notHalfRestored refuses every other operation while a restore is half done.
+// notHalfRestored rejects all other operations while a restore is unfinished.
 func (s *Site) notHalfRestored(ctx context.Context, verb string) error {
 	if makesAnew[verb] {
 		return nil
@@ -177,7 +175,7 @@ func (s *Site) notHalfRestored(ctx context.Context, verb string) error {
 	return halfDone(*n, strings.Join(on, ", "))
 }
 
-// begunOn is the newest note of what is half done, and who bears one; nil for none.
+// begunOn returns the newest unfinished note, or nil, and the masters that have one.
 func begunOn(seen map[string]masterSeen) (newest *restoreNote, on []string) {
 	for _, name := range sortedKeys(seen) {
 		n := seen[name].note
@@ -194,27 +192,27 @@ func begunOn(seen map[string]masterSeen) (newest *restoreNote, on []string) {
 func halfDone(n restoreNote, on string) error {
 	why := "Members of two clusters may run until it is finished"
 	if n.Onto {
-		why = "Until it is finished its hosts hold a part of the backup at most"
+		why = "Until it is finished the hosts hold at most part of the backup"
 	}
 	return &ConflictError{
-		What: fmt.Sprintf("a %s of the cluster is half done", n.Verb),
-		Why:  fmt.Sprintf("%s began it at %s; %s on %s says so. %s", n.By, n.Began.UTC().Format(time.DateTime+"Z"), restoreFile, on, why),
+		What: fmt.Sprintf("a %s of the cluster was interrupted", n.Verb),
+		Why:  fmt.Sprintf("%s started it at %s, according to %s on %s. %s", n.By, n.Began.UTC().Format(time.DateTime+"Z"), restoreFile, on, why),
 		Run:  n.goOn(),
 	}
 }
 
-// goOn is the command that finishes what the note is about.
+// goOn returns the command that finishes the note's restore.
 func (n restoreNote) goOn() string {
 	if n.Verb == "recover" {
-		return "ha-install recover INVENTORY, which goes on from what is there"
+		return "ha-install recover INVENTORY, which resumes it"
 	}
 	with := ""
 	if n.Onto {
 		with = ", with the same --identity or --passphrase-file"
 	}
-	text := "ha-install restore INVENTORY --from " + n.From + with + ", which goes on from what is there"
+	text := "ha-install restore INVENTORY --from " + n.From + with + ", which resumes it"
 	if !n.Onto {
-		text += "; where a master was lost since: ha-install recover INVENTORY; where it is not wanted any more: ha-install recover --way bring-back INVENTORY"
+		text += "; if a master was lost since: ha-install recover INVENTORY; to abandon the restore: ha-install recover --way bring-back INVENTORY"
 	}
 	return text
 }
@@ -240,9 +238,8 @@ func (r *restore) noteBegun(ih inventory.Host) phase.Phase {
 	}
 }
 
-// adopt takes up the note of an earlier run that is half done and is about the
-// same snapshot and the same masters; else nil. Of several the newest counts:
-// one that an even earlier run left was given up for it.
+// adopt returns the note of an interrupted run with the same snapshot and masters, or
+// nil. The newest note wins, because it superseded the older ones.
 func adopt(notes map[string]restoreNote, sum, cluster string) *restoreNote {
 	var newest *restoreNote
 	for _, name := range sortedKeys(notes) {
@@ -257,8 +254,8 @@ func adopt(notes map[string]restoreNote, sum, cluster string) *restoreNote {
 	return newest
 }
 
-// completed is the note that all masters bear of the same restore of the same
-// snapshot when nothing of it is left to do; else nil.
+// completed returns the note of a restore of this snapshot that finished on every
+// master, or nil.
 func completed(notes map[string]restoreNote, masters int, sum string) *restoreNote {
 	var first *restoreNote
 	for _, name := range sortedKeys(notes) {

@@ -13,10 +13,9 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// room makes room in the new members' databases where the snapshot is of one that
-// had none: it brings its alarm along, of a member that is no more, and its size. It
-// is what `etcd alarms disarm` does, but that nobody has to be led around a member
-// that answers nobody: no API server runs yet.
+// room frees space in the new databases. A snapshot of a full database carries over its
+// size and the alarm of a former member. This phase does what `etcd alarms disarm` does,
+// but need not steer clients away from a busy member: no API server runs yet.
 func (r *restore) room() phase.Phase {
 	c := &chore{r.apply}
 	return phase.Phase{
@@ -56,20 +55,20 @@ func (r *restore) room() phase.Phase {
 	}
 }
 
-// writes proves all of the new cluster, a write among it.
+// writes runs all checks of the new cluster, including a write.
 func (r *restore) writes() phase.Phase {
 	c := &chore{r.apply}
 	return phase.Phase{Name: "writes", GateTimeout: restartGate, Gate: []phase.Check{r.quorumWith(r.isWhole()), {Name: "no alarm", Run: func(ctx context.Context) error {
 		alarms, err := c.full(ctx)
-		if err == nil && len(alarms) > 0 { // of a member that is no more it takes no vote away
+		if err == nil && len(alarms) > 0 { // a former member's alarm does not fail the quorum check
 			err = fmt.Errorf("member %s has a %s alarm", alarms[0].Member, alarms[0].Kind)
 		}
 		return err
 	}}}}
 }
 
-// rewriteUnused defragments a member where it is worth it, when all members are there:
-// also after leadership moved, for one may have been lost with it.
+// rewriteUnused defragments a member if that is worthwhile. It waits for all members
+// first, and again after moving leadership, in case one was lost meanwhile.
 func (r *restore) rewriteUnused(ctx context.Context, c *chore, ih inventory.Host) error {
 	if err := r.allThere(ctx); err != nil {
 		return err
@@ -93,12 +92,12 @@ func (r *restore) rewriteUnused(ctx context.Context, c *chore, ih inventory.Host
 	}
 	after, err := c.members.Ask(ctx, ih.Name)
 	if err == nil {
-		phase.Tell(ctx, fmt.Sprintf("%s: the database had %s, it has %s", ih.Name, units.Bytes(before.DBSize), units.Bytes(after.DBSize)))
+		phase.Tell(ctx, fmt.Sprintf("%s: the database went from %s to %s", ih.Name, units.Bytes(before.DBSize), units.Bytes(after.DBSize)))
 	}
 	return err
 }
 
-// allThere waits until the new cluster is whole, with its alarms.
+// allThere waits until the new cluster is healthy, ignoring NOSPACE alarms.
 func (r *restore) allThere(ctx context.Context) error {
 	want := r.isWhole()
 	want.NoSpace, want.Hash = true, false
@@ -107,8 +106,8 @@ func (r *restore) allThere(ctx context.Context) error {
 	return phase.Wait(waiting, r.quorumWith(want))
 }
 
-// stillFull is an error when a database has no room although all was done: how to go
-// on depends on whether objects can be deleted, which they can through an API server.
+// stillFull returns an error if a database is full even after defragmentation. The
+// advice depends on whether an API server runs, through which objects can be deleted.
 func (r *restore) stillFull(ctx context.Context, c *chore) error {
 	alarms, err := c.full(ctx)
 	if err != nil {
@@ -124,26 +123,26 @@ func (r *restore) stillFull(ctx context.Context, c *chore) error {
 		}
 		run := "raise quota-backend-bytes in the inventory (spec.kubeadm.clusterConfiguration.etcd.local.extraArgs), then the same command again, which starts etcd with it"
 		if r.serves() {
-			run = "delete objects that are not needed (the API servers that run take deletions), then ha-install etcd alarms disarm INVENTORY, then the same command again"
+			run = "delete unneeded objects (the running API servers accept deletions), then ha-install etcd alarms disarm INVENTORY, then the same command again"
 		}
 		return phase.Final(&etcd.QuorumError{
-			What: "make room", Verdict: c.look(ctx), Run: run,
-			Reason: fmt.Sprintf("what was restored is too large for the quota: the database of %s still has %s of %s, compacted and defragmented, and takes no write", r.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
+			What: "free space", Verdict: c.look(ctx), Run: run,
+			Reason: fmt.Sprintf("the restored data is too large for the quota: the database of %s still uses %s of %s after compaction and defragmentation, and rejects writes", r.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
 		})
 	}
 	return nil
 }
 
-// serves says that some master's API server was started on the new data already.
+// serves reports whether any API server was already started on the new data.
 func (r *restore) serves() bool {
 	return slices.ContainsFunc(r.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
 		return r.stands(ih) && r.seen[ih.Name].manifest["kube-apiserver"]
 	})
 }
 
-// mayHaveMore says that the inventory gives etcd a larger quota than it runs with:
-// it was raised since an earlier run found that it was too small. Once API servers
-// run nobody's etcd is restarted for it.
+// mayHaveMore reports whether the inventory's quota exceeds that of the running etcd, as
+// after a run that found it too small. Once API servers run, etcd is not restarted for
+// this.
 func (r *restore) mayHaveMore(ctx context.Context, ih inventory.Host) (bool, error) {
 	if r.serves() {
 		return false, nil
@@ -153,35 +152,35 @@ func (r *restore) mayHaveMore(ctx context.Context, ih inventory.Host) (bool, err
 		return false, err
 	}
 	s, err := r.members.Ask(ctx, ih.Name)
-	// One that does not answer yet is waited for by the gate; one before 3.6 tells none.
+	// The gate waits for a member that does not answer yet. etcd before 3.6 reports no quota.
 	return err == nil && s.DBQuota > 0 && s.DBQuota < quota, ctx.Err()
 }
 
-// lowered says whose etcd runs with a larger quota than the inventory gives it: it was
-// raised by hand, and what is made anew has the inventory's.
+// lowered warns of members whose quota was raised by hand. The restored members get the
+// inventory's smaller quota.
 func lowered(c *inventory.Cluster, now etcd.Verdict) []string {
 	quota, err := kubeadm.EtcdQuota(c)
 	if err != nil {
-		return nil // who writes the manifest says so
+		return nil // reported when the manifest is written
 	}
 	var all []string
 	for _, m := range now.Members {
 		if m.DBQuota > quota && quota > 0 {
-			all = append(all, fmt.Sprintf("etcd of %s runs with a quota of %s; it will have %s, which the inventory says (quota-backend-bytes)", m.Name, units.Bytes(m.DBQuota), units.Bytes(quota)))
+			all = append(all, fmt.Sprintf("etcd of %s runs with a quota of %s; it will have %s, as set in the inventory (quota-backend-bytes)", m.Name, units.Bytes(m.DBQuota), units.Bytes(quota)))
 		}
 	}
 	return all
 }
 
 const (
-	// stillFor is for how long what is in use has to be the same everywhere.
+	// stillFor is how long the bytes in use must stay constant on every member.
 	stillFor = 2 * time.Second
-	// stillBudget is how long that is waited for.
+	// stillBudget bounds the wait for that.
 	stillBudget = time.Minute
 )
 
-// awaitStill waits until no member has less in use than a moment ago: the members of
-// a snapshot compact by themselves when they start, and say of none when it is done.
+// awaitStill waits until the bytes in use stop changing. Restored members compact at
+// startup and do not report when they finish.
 func (c *chore) awaitStill(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, stillBudget)
 	defer cancel()
@@ -200,11 +199,11 @@ func (c *chore) awaitStill(ctx context.Context) error {
 			last, since = now, time.Now()
 		}
 		if time.Since(since) < stillFor {
-			return fmt.Errorf("they have %d bytes in use, for %s", now, time.Since(since).Round(time.Second))
+			return fmt.Errorf("bytes in use: %d, unchanged for %s", now, time.Since(since).Round(time.Second))
 		}
 		return nil
 	}})
-	if err != nil && ctx.Err() == nil { // it is defragmented to less effect, which is looked at
+	if err != nil && ctx.Err() == nil { // defragmentation frees less; the result is checked later
 		phase.Tell(ctx, err.Error())
 		err = nil
 	}

@@ -20,17 +20,17 @@ import (
 // RestoreOptions say what a cluster is restored from.
 type RestoreOptions struct {
 	From string // the directory of a backup on this machine
-	// Expected is what the backup is held against besides: openers of its keys.
+	// Expected holds further checks of the backup, such as identities that open its keys.
 	Expected backup.Expected
-	// Openers open the backup's keys, which are needed on bare hosts.
+	// Openers decrypt the backup's keys, which bare hosts need.
 	Openers []age.Identity
-	// Again restores a backup once more that was restored already.
+	// Again repeats the restore of a backup that is already restored.
 	Again bool
-	// Backup is where what the cluster holds now is put before.
+	// Backup says where the current data is backed up first.
 	Backup BackupOptions
 }
 
-// restoreSource is the snapshot of which the new members are made.
+// restoreSource is the snapshot from which the new members are built.
 type restoreSource struct {
 	dir, file string // on this machine
 	sum       string // SHA-256 of the whole file, in hex
@@ -38,8 +38,8 @@ type restoreSource struct {
 	m         backup.Manifest
 }
 
-// sourceOf proves a backup, all of it, and returns its snapshot. A backup that
-// is not whole is a *backup.DamagedError; no host is touched before.
+// sourceOf verifies a whole backup and returns its snapshot, without touching a host. A
+// damaged backup yields a *backup.DamagedError.
 func sourceOf(ctx context.Context, o RestoreOptions, cluster string) (restoreSource, error) {
 	want := o.Expected
 	want.Cluster = cluster
@@ -66,42 +66,41 @@ func sumOfFile(file string) (sum string, size int64, err error) {
 	return hex.EncodeToString(h.Sum(nil)), size, err
 }
 
-// onHosts is where the snapshot lies on a master while it is restored.
+// onHosts returns the snapshot's path on a master during the restore.
 func (s restoreSource) onHosts() string {
 	return restoreDir + "/" + s.sum[:min(16, len(s.sum))] + ".db"
 }
 
-// bumpStep is by how much revisions are raised, as upstream advises: what
-// watches from before the restore ask for must be older than all there is, or
-// they would wait for revisions to come, and take new ones for those they know.
+// bumpStep is the revision bump that upstream advises. Watches from before the restore
+// must find their revision compacted. Otherwise they would wait for future revisions and
+// mistake new ones for ones they know.
 const bumpStep = 1_000_000_000
 
-// bumpFor is what a snapshot's revision has to be raised by to come out above
-// every revision that anybody has seen.
+// bumpFor returns the bump that lifts a snapshot's revision above every revision seen.
 func bumpFor(snapshot, seen int64) int64 {
 	return (max(seen-snapshot, 0)/bumpStep + 1) * bumpStep
 }
 
-// Loss is what a restore throws away: all that was written after the snapshot.
+// Loss is what a restore discards: all writes after the snapshot.
 type Loss struct {
 	From time.Time `json:"from"` // when the snapshot was taken
-	To   time.Time `json:"to"`   // when the cluster was looked at, or stopped
-	// Revisions counts the writes between; -1 when it cannot be known.
+	To   time.Time `json:"to"`   // when the cluster was inspected or stopped
+	// Revisions counts the writes in between; -1 if unknown.
 	Revisions int64 `json:"revisions"`
 }
 
-// String is a sentence.
+// String describes the loss in a sentence.
 func (l Loss) String() string {
 	const layout = "2006-01-02 15:04:05Z"
 	text := fmt.Sprintf("all that was written between %s and %s (%s)", l.From.UTC().Format(layout), l.To.UTC().Format(layout), units.Seconds(l.To.Sub(l.From).Round(time.Second)))
 	if l.Revisions < 0 {
-		return text + "; how much that is cannot be known: there was no quorum that could tell, or its history is another one than the backup's"
+		return text + "; the amount cannot be known: etcd had no quorum, or its history differs from the backup's"
 	}
 	return text + fmt.Sprintf(": %d revisions", l.Revisions)
 }
 
-// lossOf holds what the members have now against a snapshot. Without quorum who is left
-// may be behind it.
+// lossOf compares the members' revision with a snapshot's. Without quorum the count is
+// unknown, because the remaining members may lag.
 func lossOf(m backup.Manifest, now etcd.Verdict, at time.Time) Loss {
 	l := Loss{From: m.Time, To: at, Revisions: -1}
 	if revision, cluster := newestRevision(now); revision > 0 && cluster == m.ClusterID && now.State.HasQuorum() {
@@ -110,8 +109,8 @@ func lossOf(m backup.Manifest, now etcd.Verdict, at time.Time) Loss {
 	return l
 }
 
-// newestRevision is the highest that any member tells, and that member's
-// cluster; 0 when none answers.
+// newestRevision returns the highest revision that a member reports, and that member's
+// cluster ID; 0 if none answers.
 func newestRevision(v etcd.Verdict) (revision int64, cluster etcd.MemberID) {
 	for _, m := range v.Members {
 		if m.Inputs == nil || m.Inputs.Last == nil {

@@ -17,20 +17,20 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// ScheduleBackups has the masters back etcd up by themselves, as the inventory says.
+// ScheduleBackups sets up the inventory's backup schedule on the masters.
 func ScheduleBackups() Chore {
 	return Chore{"backup schedule", func(ctx context.Context, c *chore) ([]phase.Stage, error) {
 		if c.Cluster.Spec.Backup.Schedule == "" {
 			return nil, &ConflictError{
-				What: "the inventory does not say how often backups are to be made", Why: "spec.backup.schedule is not set",
-				Run: "set it, for example to 6h, and the same command again; --off takes the timers away",
+				What: "the inventory does not say how often to take backups", Why: "spec.backup.schedule is not set",
+				Run: "set it, for example to 6h, then run the same command again; --off removes the timers",
 			}
 		}
 		return c.scheduling(), c.schedulable(ctx)
 	}}
 }
 
-// UnscheduleBackups ends that; backups stay where they are.
+// UnscheduleBackups removes the schedule and keeps existing backups.
 func UnscheduleBackups() Chore {
 	return Chore{"backup schedule --off", func(ctx context.Context, c *chore) ([]phase.Stage, error) {
 		if c.Cluster.Spec.Backup.Schedule != "" {
@@ -40,9 +40,8 @@ func UnscheduleBackups() Chore {
 	}}
 }
 
-// scheduling sets scheduled backups up on every master; none where the inventory
-// has no schedule. The program is large, and sent to one after the other: masters
-// serve meanwhile.
+// scheduling sets up scheduled backups on every master, if the inventory has a schedule.
+// The binary is large and the masters are serving, so it goes to one at a time.
 func (a *apply) scheduling() []phase.Stage {
 	if a.Cluster.Spec.Backup.Schedule == "" {
 		return nil
@@ -50,7 +49,7 @@ func (a *apply) scheduling() []phase.Stage {
 	return []phase.Stage{phase.InTurn(a.Cluster.ControlPlanes(), a.schedule)}
 }
 
-// schedule puts the program and its timer on a master.
+// schedule installs this program and its timer on a master.
 func (a *apply) schedule(ih inventory.Host) phase.Phase {
 	var gate []phase.Check
 	for _, unit := range a.scheduleUnits() {
@@ -101,7 +100,7 @@ func (a *apply) schedule(ih inventory.Host) phase.Phase {
 				return err
 			}
 			if _, err := h.Query(ctx, checkTurn()...); err != nil {
-				return fmt.Errorf("the program that was sent cannot take a turn here: %w", err)
+				return fmt.Errorf("the uploaded program cannot run scheduled backups on this host: %w", err)
 			}
 			if err := removeStale(ctx, h, changed, files); err != nil {
 				return err
@@ -146,7 +145,7 @@ func (a *apply) schedule(ih inventory.Host) phase.Phase {
 	}
 }
 
-// scheduleUnits are what runs on a master: the timer, and who takes copies.
+// scheduleUnits returns a master's units: the timer and, if needed, the socket for copies.
 func (s *Site) scheduleUnits() []string {
 	if s.Cluster.Spec.Backup.BetweenMasters() {
 		return []string{templates.BackupTimer, templates.ReceiveSocket}
@@ -154,7 +153,7 @@ func (s *Site) scheduleUnits() []string {
 	return []string{templates.BackupTimer}
 }
 
-// removeStale removes what was noted as changed and is wanted no more.
+// removeStale removes the changed paths that are no longer among files.
 func removeStale(ctx context.Context, h host.Host, changed []string, files []host.File) error {
 	var stale []string
 	for _, path := range changed {
@@ -173,12 +172,12 @@ func removeStale(ctx context.Context, h host.Host, changed []string, files []hos
 	return runAll(ctx, h, append([]string{"rm", "-f"}, stale...))
 }
 
-// checkTurn asks the program on a master whether it could take a turn there.
+// checkTurn returns the command that tests whether a master can run scheduled backups.
 func checkTurn() []string {
 	return []string{templates.BackupProgram, "backup", "turn", "--check", "--config", templates.BackupConfigPath}
 }
 
-// scheduleFiles are what a master needs; the program is the first.
+// scheduleFiles returns the files that a master needs, the binary first.
 func (a *apply) scheduleFiles(ctx context.Context, ih inventory.Host) (host.Host, []host.File, error) {
 	h, err := a.host(ih.Name)
 	if err != nil {
@@ -196,10 +195,10 @@ func (a *apply) scheduleFiles(ctx context.Context, ih inventory.Host) (host.Host
 	return h, append([]host.File{program}, hostFiles(rendered)...), err
 }
 
-// thisProgram is where the program lies; a test has a smaller one.
+// thisProgram returns the path of this binary. Tests substitute a smaller one.
 var thisProgram = os.Executable
 
-// program is this program, as it is sent to masters.
+// program returns this binary as a file to upload to masters.
 func (s *Site) program(ctx context.Context) (host.File, error) {
 	file, err := thisProgram()
 	if err != nil {
@@ -228,16 +227,15 @@ func (s *Site) program(ctx context.Context) (host.File, error) {
 	return f, nil
 }
 
-// runsAnywhere refuses a program that needs this machine's libraries, or is not for
-// Linux: masters have neither.
+// runsAnywhere rejects a binary that is dynamically linked or not built for Linux.
 func runsAnywhere(file string) error {
 	refuse := func(why string) error {
-		return &ConflictError{What: file + " cannot be put on the masters", Why: why, Run: "the same command with ha-install as `make build` makes it, for Linux"}
+		return &ConflictError{What: file + " cannot be put on the masters", Why: why, Run: "the same command with a Linux binary of ha-install from `make build`"}
 	}
 	f, err := elf.Open(file)
 	var format *elf.FormatError
 	if errors.As(err, &format) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return refuse("it is no program for Linux")
+		return refuse("it is not a Linux executable")
 	}
 	if err != nil {
 		return err
@@ -245,13 +243,13 @@ func runsAnywhere(file string) error {
 	defer f.Close()
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP {
-			return refuse("it is linked with libraries of this machine")
+			return refuse("it is dynamically linked")
 		}
 	}
 	return nil
 }
 
-// unschedule takes the timer off a master.
+// unschedule removes the timer from a master.
 func (s *Site) unschedule(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "unschedule", Host: ih.Name,
@@ -276,8 +274,8 @@ func (s *Site) unschedule(ih inventory.Host) phase.Phase {
 	}
 }
 
-// scheduled says whether anything of scheduled backups is on a host. Its
-// configuration is the last to go.
+// scheduled reports whether a host has any file of the backup schedule. The
+// configuration file is removed last.
 func scheduled(ctx context.Context, h host.Reader) (bool, error) {
 	seen, err := h.Stat(ctx, append(scheduleUnitFiles(), templates.BackupConfigPath)...)
 	return len(seen) > 0, err
@@ -287,13 +285,13 @@ func scheduleUnitFiles() []string {
 	return slices.Concat(templates.BackupUnits(), templates.ReceiveUnits())
 }
 
-// endSchedule takes scheduled backups off a host, where they are. A backup under way
-// is given up; those that are whole stay.
+// endSchedule removes the backup schedule from a host, if present. It aborts a running
+// backup and keeps complete ones.
 func endSchedule(ctx context.Context, h host.Host) error {
 	if there, err := scheduled(ctx, h); err != nil || !there {
 		return err
 	}
-	// A run that broke off may have removed units that systemd has not forgotten.
+	// An interrupted run may have removed units that systemd still has loaded.
 	if err := runAll(ctx, h, []string{"systemctl", "daemon-reload"}); err != nil {
 		return err
 	}
@@ -313,11 +311,11 @@ func endSchedule(ctx context.Context, h host.Host) error {
 		[]string{"rm", "-f", templates.BackupConfigPath})
 }
 
-// LoadTurn is the turn as the configuration on a master has it.
+// LoadTurn reads the configuration of a scheduled run on a master.
 func LoadTurn(config, version string) (Turn, error) {
 	c, err := schedule.ReadConfig(config)
 	return Turn{Config: c, Version: version, State: templates.BackupStatePath}, err
 }
 
-// TurnConfig is where masters have the configuration of a turn.
+// TurnConfig is the path of that configuration.
 const TurnConfig = templates.BackupConfigPath

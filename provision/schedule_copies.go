@@ -15,8 +15,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// copyKeys are what masters need for the places of the inventory, read on this machine;
-// what cannot work on a master is refused.
+// copyKeys reads, on this machine, the credentials that masters need for the inventory's
+// copy locations. It rejects those that cannot work on a master.
 func (s *Site) copyKeys(ctx context.Context) ([]templates.CopyKeys, error) {
 	b := s.Cluster.Spec.Backup
 	keys := make([]templates.CopyKeys, len(b.Copies))
@@ -42,15 +42,14 @@ func (s *Site) copyKeys(ctx context.Context) ([]templates.CopyKeys, error) {
 			k.Address, k.Port, k.User, k.Identities, k.KnownHosts = config.Address, config.Port, config.User, p.Identities, p.KnownHosts
 		case inventory.CopyS3:
 			if k.Credentials, k.From, k.CA, err = copies.BucketKeys(c, s.BaseDir); err != nil {
-				return nil, refused(err, fmt.Sprintf("name a file with lasting keys in spec.backup.copies[%d].credentialsFile, then the same command again", i))
+				return nil, refused(err, fmt.Sprintf("name a file with long-lived keys in spec.backup.copies[%d].credentialsFile, then the same command again", i))
 			}
 		}
 	}
 	return keys, nil
 }
 
-// schedulable refuses, before anything else, what would fail at the end: keys for
-// masters that this machine does not have.
+// schedulable fails early if this machine lacks credentials that the masters will need.
 func (s *Site) schedulable(ctx context.Context) error {
 	if s.Cluster.Spec.Backup.Schedule == "" {
 		return nil
@@ -59,7 +58,7 @@ func (s *Site) schedulable(ctx context.Context) error {
 	return err
 }
 
-// tellKeys adds to what a plan shows of secret files where they come from.
+// tellKeys adds the origin of each credentials file to a plan's changes.
 func (s *Site) tellKeys(changes []phase.Change, keys []templates.CopyKeys) {
 	for i, c := range s.Cluster.Spec.Backup.Copies {
 		from := "identity file of the inventory"
@@ -74,8 +73,8 @@ func (s *Site) tellKeys(changes []phase.Change, keys []templates.CopyKeys) {
 	}
 }
 
-// staleCopies are the files of an earlier configuration that the one to come does not
-// have: keys above all, which nobody needs any more.
+// staleCopies returns the files of the previous configuration that the new one lacks,
+// chiefly unused credentials.
 func staleCopies(ctx context.Context, h host.Reader, files []host.File) ([]string, error) {
 	var stale []string
 	wanted := func(path string) bool {
@@ -105,8 +104,7 @@ func staleCopies(ctx context.Context, h host.Reader, files []host.File) ([]strin
 	return stale, err
 }
 
-// endReceiving takes the socket off a host; its unit files stay until others have been
-// removed with them.
+// endReceiving stops and disables the socket for copies. The caller removes its unit files.
 func endReceiving(ctx context.Context, h host.Host) error {
 	return endUnits(ctx, h, []string{"systemctl", "disable", "--now"}, templates.ReceiveSocket)
 }

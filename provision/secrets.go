@@ -17,14 +17,13 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// secrets are what all masters hold in common: the CA set and the key of the
-// encryption at rest. They are made once, by this process or by the user, and
-// never leave memory but for the masters' disks.
+// secrets are shared by all masters: the CA set and the key for encryption at rest. This
+// process or the user creates them once. They are written only to the masters' disks.
 type secrets struct {
 	ca         *pki.CASet
 	encryption []byte // the EncryptionConfiguration document
-	// drawn says that the CA set was drawn by this run: no plan shows of it
-	// what the next one would draw anew.
+	// drawn is set if this run generated the CA set. A plan hides such content, because the
+	// next run would generate a different one.
 	drawn bool
 }
 
@@ -33,8 +32,8 @@ func (s *secrets) files() []host.File {
 	return append(files, hostFiles([]templates.File{templates.EncryptionFile(s.encryption)})...)
 }
 
-// makeSecrets finds the CA set: on a master that belongs to this cluster, else
-// in the inventory's directory, else it is made.
+// makeSecrets takes the CA set from a master of this cluster, or else from the
+// inventory's directory, or else generates it.
 func (a *apply) makeSecrets() phase.Phase {
 	return phase.Phase{
 		Name:  "secrets",
@@ -70,8 +69,8 @@ func (a *apply) givenOrNewCA() (*pki.CASet, error) {
 	return a.givenCA()
 }
 
-// findSecrets reads the CA set from the masters that bear this cluster's
-// marker. nil without an error: none has a whole set yet.
+// findSecrets reads the CA set from the masters marked as this cluster's. It returns
+// nil, nil if none has a complete set yet.
 func (a *apply) findSecrets(ctx context.Context) (*secrets, error) {
 	var found *secrets
 	var at string
@@ -96,7 +95,7 @@ func (a *apply) findSecrets(ctx context.Context) (*secrets, error) {
 			found, at = s, ih.Name
 		}
 	}
-	if a.onto != nil { // nothing is drawn: what is in the backup can be read with its own keys only
+	if a.onto != nil { // generate nothing: only the backup's own keys can decrypt its data
 		if found != nil {
 			if err := sameSecrets("the backup", at, a.onto.keys, found); err != nil {
 				return nil, err
@@ -107,8 +106,8 @@ func (a *apply) findSecrets(ctx context.Context) (*secrets, error) {
 	return found, a.givenAgrees(ctx, found)
 }
 
-// sameSecrets refuses to choose between two masters: whichever were
-// overwritten, something could no longer be read.
+// sameSecrets refuses to choose between different secrets. Overwriting either would make
+// some data unreadable.
 func sameSecrets(one, other string, a, b *secrets) error {
 	switch {
 	case a.ca.Fingerprint() != b.ca.Fingerprint():
@@ -120,15 +119,15 @@ func sameSecrets(one, other string, a, b *secrets) error {
 	case !bytes.Equal(a.encryption, b.encryption):
 		return &ConflictError{
 			What: fmt.Sprintf("%s and %s encrypt Secrets with different keys", one, other),
-			Why:  "what one of them writes, the other cannot read; apply overwrites neither",
-			Run:  "make " + templates.EncryptionConfigPath + " equal on all masters, with every key of each: a Secret is unreadable without its key. Then apply again",
+			Why:  "neither can read what the other writes, and apply overwrites neither",
+			Run:  "make " + templates.EncryptionConfigPath + " identical on all masters, keeping every key: a Secret is unreadable without its key. Then apply again",
 		}
 	}
 	return nil
 }
 
-// givenAgrees refuses a CA set in the inventory that is not the one in force:
-// apply does not exchange the CA of a cluster.
+// givenAgrees rejects a CA set in the inventory that differs from the one in use. apply
+// does not replace a cluster's CA.
 func (a *apply) givenAgrees(ctx context.Context, found *secrets) error {
 	if found == nil || a.Cluster.Spec.PKI.Directory == "" {
 		return nil
@@ -140,20 +139,19 @@ func (a *apply) givenAgrees(ctx context.Context, found *secrets) error {
 	switch {
 	case given.Fingerprint() == found.ca.Fingerprint():
 		return nil
-	case !a.established: // half made: what an earlier run has put on the masters counts
-		phase.Tell(ctx, "the masters hold another CA set than "+a.Cluster.Spec.PKI.Directory+", from an earlier run; it is kept")
+	case !a.established: // interrupted install: the set already on the masters wins
+		phase.Tell(ctx, "the masters hold a different CA set from "+a.Cluster.Spec.PKI.Directory+", from an earlier run; it is kept")
 		return nil
 	default:
 		return &ConflictError{
-			What: "the CA set in " + a.Cluster.Spec.PKI.Directory + " is not the one of the cluster",
+			What: "the CA set in " + a.Cluster.Spec.PKI.Directory + " is not the cluster's",
 			Why:  fmt.Sprintf("the masters have %.12s, spec.pki.directory has %.12s", found.ca.Fingerprint(), given.Fingerprint()),
-			Run:  "take spec.pki.directory out of the inventory, or give the cluster's own files",
+			Run:  "remove spec.pki.directory from the inventory, or supply the cluster's own files",
 		}
 	}
 }
 
-// fileReader is whoever can read a master's files: a connection to it, or the
-// program on the master itself.
+// fileReader reads a master's files, over a connection or on the master itself.
 type fileReader interface {
 	ReadFile(ctx context.Context, path string) ([]byte, error)
 }

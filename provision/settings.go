@@ -18,13 +18,13 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// settingsFile are the documents by which a master's static pods were last written.
-// One that kubeadm init has made has none until its first upgrade: there it is
-// kubeadm-config that says how they run.
+// settingsFile holds the kubeadm documents from which a master's static pods were last
+// written. A master created by kubeadm init has none until its first upgrade;
+// kubeadm-config describes its pods instead.
 const settingsFile = kube.ConfigDir + "/settings.yaml"
 
-// keepFunction is a shell function: keep DOCUMENTS FILE keeps those by which something has
-// just been written.
+// keepFunction defines the shell function keep DOCUMENTS FILE, which saves the kubeadm
+// documents that were just applied.
 const keepFunction = `keep() {
 	mkdir -p -m 0700 -- "${2%/*}"
 	cp -p -- "$1" "$2.part"
@@ -33,15 +33,15 @@ const keepFunction = `keep() {
 }
 `
 
-// A kubelet notes on its disk by which policies it shares out processors and memory, and
-// with a static one also what it has. It does not start where its settings say otherwise.
+// A kubelet checkpoints its CPU and memory manager policies and, with a static policy,
+// its resources. It does not start if its settings contradict the checkpoint.
 var (
 	policies = []string{"cpuManagerPolicy", "memoryManagerPolicy"}
 	shared   = []string{"cpuManagerPolicyOptions", "kubeReserved", "systemReserved", "reservedSystemCPUs", "reservedMemory", "evictionHard"}
 )
 
-// repins says whether the inventory changes that on a host, or may have done so in an
-// exchange that was broken off.
+// repins reports whether the inventory invalidates a kubelet's checkpoints, or may have
+// done so in an interrupted upgrade.
 func (u *upgrade) repins(ctx context.Context, h host.Reader, broken bool) (bool, error) {
 	config, err := h.ReadFile(ctx, kube.KubeletConfig)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -58,7 +58,7 @@ func (u *upgrade) repins(ctx context.Context, h host.Reader, broken bool) (bool,
 	}), err
 }
 
-// unpins tells the scripts what repins has found.
+// unpins returns the second argument of the shell function unpin for a host.
 func (u *upgrade) unpins(ih inventory.Host) string {
 	if u.nodes[ih.Name].repinned {
 		return "all"
@@ -66,8 +66,9 @@ func (u *upgrade) unpins(ih inventory.Host) string {
 	return "others"
 }
 
-// unpinFunction is a shell function for a kubelet that is stopped: unpin CONFIGURATION all
-// moves those notes aside, and with "others" those of another policy than the configuration's.
+// unpinFunction defines the shell function unpin CONFIGURATION MODE, for a stopped
+// kubelet. Mode "all" moves all checkpoints aside; "others" moves those whose policy
+// differs from the configuration's.
 const unpinFunction = `unpin() {
 	for of in cpu:none memory:None; do
 		manager=${of%:*}
@@ -79,8 +80,8 @@ const unpinFunction = `unpin() {
 }
 `
 
-// settingsOwed are the settings of the inventory that a node runs without, although it
-// has the version: its kubelet's, and on a master those of its static pods.
+// settingsOwed returns the inventory settings that a node at the target version still
+// lacks: for its kubelet and, on a master, its static pods.
 func (u *upgrade) settingsOwed(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
 	h, err := u.host(ih.Name)
 	if err != nil {
@@ -128,7 +129,7 @@ func (u *upgrade) settingsOwed(ctx context.Context, ih inventory.Host) ([]phase.
 
 const servingCertificate = kube.PKIDir + "/apiserver.crt"
 
-// notNamed are those of the names that a master's API server cannot be asked under.
+// notNamed returns the names that a master's API server certificate does not cover.
 func notNamed(ctx context.Context, h host.Reader, names []string) ([]string, error) {
 	if len(names) == 0 {
 		return nil, nil
@@ -144,7 +145,7 @@ func notNamed(ctx context.Context, h host.Reader, names []string) ([]string, err
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return all[0].VerifyHostname(name) == nil }), nil
 }
 
-// columnSettings are those with which a master's static pods run.
+// columnSettings returns the settings with which a master's static pods run.
 func (u *upgrade) columnSettings(ctx context.Context, h host.Reader) ([]byte, error) {
 	documents, err := h.ReadFile(ctx, settingsFile)
 	if err == nil {
@@ -164,16 +165,16 @@ func (u *upgrade) columnSettings(ctx context.Context, h host.Reader) ([]byte, er
 	return kubeadm.ColumnSettings([]byte(running.document))
 }
 
-// The documents by which the cluster's ConfigMaps were last written, on the master that
-// wrote them: those of kubeadm and of kubelets, and those of an addon under its name.
+// The kubeadm documents from which the cluster's ConfigMaps were last written, on the
+// master that wrote them: one file for kubeadm and the kubelets, and one per addon.
 const (
 	storedDir  = kube.ConfigDir + "/stored"
 	storedFile = storedDir + "/cluster.yaml"
 )
 
-// byUs says whether what the cluster holds is what kubeadm made of documents that we gave
-// it, as made compares them: then nobody has edited it since, and the inventory may change
-// it. Those of a cluster whose ConfigMaps are its first are on all masters that joined.
+// byUs reports whether a ConfigMap matches, according to made, documents that we gave
+// kubeadm. If so, it has no manual edits and the inventory may change it. The documents
+// of the original ConfigMaps are on every master that joined.
 func (u *upgrade) byUs(ctx context.Context, made func(documents []byte) (bool, error)) (bool, error) {
 	for _, ih := range u.Cluster.ControlPlanes() {
 		h, err := u.host(ih.Name)
@@ -188,7 +189,7 @@ func (u *upgrade) byUs(ctx context.Context, made func(documents []byte) (bool, e
 			if err != nil {
 				return false, err
 			}
-			// What kubeadm does not read any more, as an API that is gone, proves nothing.
+			// Documents that no longer parse, such as those of a removed API, prove nothing.
 			if ours, err := made(documents); err == nil && ours {
 				return true, nil
 			}
@@ -205,7 +206,7 @@ var (
 	ofKubeProxy = component{"kube-proxy", "config.conf", kubeadm.KubeProxyGroup}
 )
 
-// owes are the fields of a ConfigMap that the inventory wants otherwise.
+// owes returns the fields of a ConfigMap that differ from the inventory.
 func (u *upgrade) owes(ctx context.Context, of component) ([]string, error) {
 	client, err := u.anyAPI(ctx)
 	if err != nil {

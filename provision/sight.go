@@ -14,13 +14,13 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
-// sight is what one host meets at the endpoint, connection by connection.
+// sight counts the results of one host's connections to the endpoint.
 type sight struct {
 	from     string
 	answers  map[string]int // connections by the master that served them
-	others   map[string]int // connections by what was wrong with who served them
-	silences int            // connections that nobody served
-	silence  string         // why, of the last one
+	others   map[string]int // connections to an unexpected server, by problem
+	silences int            // unanswered connections
+	silence  string         // why the last of those failed
 }
 
 // tries is how many connections were made.
@@ -36,16 +36,16 @@ func (s sight) tries() int {
 }
 
 const (
-	// sightsOfEach is how often each backend is met where they take turns: one
-	// that is met by chance is hardly ever missed.
+	// sightsOfEach is how often a round robin reaches each backend. It is high enough that
+	// random balancing rarely misses one.
 	sightsOfEach = 6
-	// silencesEnough ends a look: a silence takes as long as sightTimeout.
+	// silencesEnough ends a probe early, because each failure can take a full timeout.
 	silencesEnough = 3
 	sightTimeout   = 2 * time.Second
 )
 
-// lookAtEndpoint has all hosts connect to the endpoint at once, often enough to
-// meet so many backends, and a few that should not be there.
+// lookAtEndpoint connects to the endpoint from the hosts in parallel, often enough to
+// reach the given number of backends and a few unexpected ones.
 func (s *Site) lookAtEndpoint(ctx context.Context, from []inventory.Host, backends int) ([]sight, error) {
 	ca, err := s.clusterCA(ctx)
 	if err != nil {
@@ -63,7 +63,7 @@ func (s *Site) lookAtEndpoint(ctx context.Context, from []inventory.Host, backen
 	err = s.onAll(ctx, from, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		seen := sight{from: ih.Name, answers: map[string]int{}, others: map[string]int{}}
 		for range sightsOfEach * (backends + 1) {
-			// In step they would all meet the same backend of a round robin.
+			// In lockstep, the hosts would keep reaching the same backend of a round robin.
 			if seen.silences == silencesEnough || !stagger(ctx) {
 				break
 			}
@@ -73,13 +73,13 @@ func (s *Site) lookAtEndpoint(ctx context.Context, from []inventory.Host, backen
 		return nil
 	})
 	if err == nil {
-		err = ctx.Err() // what was cut short is no sight
+		err = ctx.Err() // a cancelled probe is not a result
 	}
 	return sights, err
 }
 
-// encounter is the end of one connection: the master that served it, or what
-// is wrong with who did, or why nobody did.
+// encounter is the result of one connection: the master that served it, the problem with
+// an unexpected server, or the reason for no answer.
 type encounter struct{ master, other, silence string }
 
 func (s *sight) add(e encounter) {
@@ -103,7 +103,7 @@ func meet(ctx context.Context, d kube.Dialer, endpoint string, ca *x509.CertPool
 		if name := byPrint[print]; name != "" {
 			return encounter{master: name}
 		}
-		return encounter{other: fmt.Sprintf("a server with a certificate of this cluster that is no master of the inventory (SHA-256 %.12s): take it out of the backends", print)}
+		return encounter{other: fmt.Sprintf("a server with a certificate of this cluster that is not a master in the inventory (SHA-256 %.12s): remove it from the backends", print)}
 	}
 	var refused *tls.CertificateVerificationError
 	if !errors.As(err, &refused) || len(refused.UnverifiedCertificates) == 0 {
@@ -112,8 +112,8 @@ func meet(ctx context.Context, d kube.Dialer, endpoint string, ca *x509.CertPool
 	return encounter{other: mismatch(err, refused.UnverifiedCertificates[0], ca, byPrint)}
 }
 
-// mismatch says why a certificate was not accepted, and what to do. A name that
-// is missing counts for less than a CA that is not ours, which is asked after it.
+// mismatch explains why a certificate was rejected and what to do. A foreign CA matters
+// more than a missing name, but TLS checks the name first, so this checks the CA again.
 func mismatch(err error, shown *x509.Certificate, ca *x509.CertPool, byPrint map[string]string) string {
 	whose := fmt.Sprintf("a server with a certificate of %q", shown.Subject.CommonName)
 	if name := byPrint[fingerprint(shown.Raw)]; name != "" {
@@ -124,7 +124,7 @@ func mismatch(err error, shown *x509.Certificate, ca *x509.CertPool, byPrint map
 	_, issued := shown.Verify(x509.VerifyOptions{Roots: ca})
 	switch {
 	case errors.As(issued, &authority):
-		return fmt.Sprintf("%s, issued by %q, which is not this cluster's CA: a stale backend, or one of another cluster; take it out of the backends", whose, shown.Issuer.CommonName)
+		return fmt.Sprintf("%s, issued by %q, which is not this cluster's CA: a stale backend, or one of another cluster; remove it from the backends", whose, shown.Issuer.CommonName)
 	case errors.As(err, &name):
 		names := append([]string(nil), shown.DNSNames...)
 		for _, ip := range shown.IPAddresses {

@@ -27,34 +27,33 @@ import (
 type Site struct {
 	Cluster *inventory.Cluster
 	BaseDir string // what relative paths in the inventory are relative to
-	// Operation is what other operators and the journal are told of this run.
+	// Operation describes this run to other operators and in the journal.
 	Operation Operation
-	// Operator dials from the machine that runs the program; nil: a status does
-	// not ask the endpoint from here.
+	// Operator dials from the local machine. If nil, status does not probe the endpoint from here.
 	Operator kube.Dialer
 
-	programSum  string // of this program, once it was read; mu guards it
+	programSum  string // cached checksum of this binary; guarded by mu
 	programSize int64
 
 	hosts   map[string]host.Host
-	down    map[string]error // hosts that no connection could be made to
+	down    map[string]error // unreachable hosts
 	members *etcd.Members
-	lock    *lock // of the operation that runs; nil for one that only looks
-	// readOnly: nothing may be changed, not even for a moment.
+	lock    *lock // held by the running operation; nil for a read-only one
+	// readOnly forbids all changes, even temporary ones.
 	readOnly bool
 
 	mu     sync.Mutex
-	proof  proof                   // of quorum, the last one
+	proof  proof                   // the latest proof of quorum
 	apis   map[string]*kube.Client // by host name
-	called map[string]string       // masters by their own host names, as far as they were asked
+	called map[string]string       // masters by their OS hostname, filled on demand
 
-	// What ConnectSoon needs; mu guards all maps of its Site.
+	// State for connecting in the background, during which mu guards all maps.
 	dial     Dial
 	began    time.Time
-	stretch  float64                  // of the times that a status gives its hosts; 0 is 1
-	pending  map[string]chan struct{} // hosts that are waited for; closed when that ends
+	stretch  float64                  // scales the status timeouts; 0 means 1
+	pending  map[string]chan struct{} // hosts being waited for; closed when the wait ends
 	dialling map[string]bool
-	heard    map[string]bool // hosts whose sshd has greeted
+	heard    map[string]bool // hosts whose sshd sent its banner
 	closed   bool
 }
 
@@ -77,9 +76,9 @@ func SSH(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir st
 	return host.Dial(ctx, config)
 }
 
-// Connect connects to all hosts at once. Hosts that do not answer are
-// remembered, not an error: what is needed is for the workflow to say (see
-// Site.RequireAll). The caller closes the Site.
+// Connect connects to all hosts in parallel. Unreachable hosts are recorded, not an
+// error: each workflow decides which hosts it needs (see RequireAll). The caller must
+// close the session.
 func Connect(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) *Site {
 	s := newSite(c, baseDir)
 	s.connect(ctx, c.Spec.Hosts, dial)
@@ -87,7 +86,7 @@ func Connect(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dia
 	return s
 }
 
-// connect dials the hosts at once, and files what comes of it.
+// connect dials the hosts in parallel and records the results.
 func (s *Site) connect(ctx context.Context, hosts []inventory.Host, dial Dial) {
 	var all sync.WaitGroup
 	for _, h := range hosts {
@@ -117,8 +116,7 @@ func (s *Site) Close() error {
 	return err
 }
 
-// ReadOnly makes every host, etcd and the API refuse to be changed, for
-// workflows that only look.
+// ReadOnly blocks all changes to hosts, etcd and the API through this session.
 func (s *Site) ReadOnly() {
 	for name, h := range s.hosts {
 		s.hosts[name] = host.ReadOnly(h)
@@ -127,8 +125,7 @@ func (s *Site) ReadOnly() {
 	s.readOnly = true
 }
 
-// view is a site on the same connections that refuses every change. Closing
-// it closes only what is its own.
+// view returns a read-only session on the same connections. closeView leaves them open.
 func (s *Site) view() (view *Site, closeView func()) {
 	v := newSite(s.Cluster, s.BaseDir)
 	v.Operator = s.Operator
@@ -143,13 +140,13 @@ func (s *Site) view() (view *Site, closeView func()) {
 // UnreachableError names every host that could not be connected to.
 type UnreachableError struct {
 	Err error
-	Run string // what to do about it; "" for what is the same for all verbs
+	Run string // what to run; "" for the default advice
 }
 
 func (e *UnreachableError) Error() string { return e.Err.Error() }
 func (e *UnreachableError) Unwrap() error { return e.Err }
 
-// RequireAll is an *UnreachableError unless every host is connected.
+// RequireAll returns an *UnreachableError unless every host is connected.
 func (s *Site) RequireAll() error {
 	var all []error
 	for _, h := range s.Cluster.Spec.Hosts {
@@ -161,8 +158,8 @@ func (s *Site) RequireAll() error {
 	return nil
 }
 
-// requireLiving is RequireAll of a running cluster, less those that are said to be
-// lost: it says what to do when more of its hosts are. Newcomers are no part of it.
+// requireLiving is RequireAll for a running cluster without the hosts declared lost. If
+// more nodes are down, not counting newcomers, the error says what to run.
 func (s *Site) requireLiving(lost []inventory.Host, newcomers []string) error {
 	err := s.RequireAll()
 	var away *UnreachableError
@@ -177,23 +174,22 @@ func (s *Site) requireLiving(lost []inventory.Host, newcomers []string) error {
 		}
 	}
 	if len(dead) > len(lost) {
-		away.Run = "power on what is only off; " + namedAtOnce(namesOf(dead), workers) + "; a dead balancer is taken out of the inventory"
+		away.Run = "power on hosts that are only switched off; " + namedAtOnce(namesOf(dead), workers) + "; delete a dead balancer from the inventory"
 	}
 	return away
 }
 
-// namedAtOnce is the way out with several dead hosts: none of them can be asked for
-// while the others are dealt with. Only masters are replaced.
+// namedAtOnce returns the commands for several dead hosts. They must be named together,
+// because a command needs all other hosts reachable. Only masters can be replaced.
 func namedAtOnce(dead []string, workers bool) string {
 	names := strings.Join(dead, " ")
 	if workers {
-		return "all that are dead are taken out at once, ha-install remove --dead INVENTORY " + names + ", and others join by ha-install apply INVENTORY"
+		return "remove all dead hosts at once: ha-install remove --dead INVENTORY " + names + ", then add new ones with ha-install apply INVENTORY"
 	}
-	return "all that are dead are named at once, " + names + ": ha-install replace --with NEWHOSTS INVENTORY " + names + ", where others come for masters, or ha-install remove --dead INVENTORY " + names
+	return "name all dead hosts at once, " + names + ": ha-install replace --with NEWHOSTS INVENTORY " + names + " to replace masters, or ha-install remove --dead INVENTORY " + names
 }
 
-// onceForEachBastion says what is wrong with a bastion once for all the hosts
-// behind it.
+// onceForEachBastion merges the errors of all hosts behind a failed bastion into one.
 func onceForEachBastion(all []error) []error {
 	var out []error
 	said := map[string]*host.BastionError{}
@@ -214,7 +210,7 @@ func onceForEachBastion(all []error) []error {
 	return out
 }
 
-// Down are the hosts that could not be connected to, by name.
+// Down returns the errors of unreachable hosts, by host name.
 func (s *Site) Down() map[string]error { return s.down }
 
 // host returns the connection to a host of the inventory.
@@ -223,7 +219,7 @@ func (s *Site) host(name string) (host.Host, error) {
 	waiting := s.pending[name]
 	s.mu.Unlock()
 	if waiting != nil {
-		<-waiting // settle bounds it
+		<-waiting // bounded by the connection deadline
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -277,7 +273,7 @@ func (s *Site) onAll(ctx context.Context, hosts []inventory.Host, f func(context
 	return phase.Join(all...)
 }
 
-// onHost puts the host's name before an error that does not begin with it.
+// onHost prefixes err with the host's name, unless it already starts with it.
 func onHost(name string, err error) error {
 	if err == nil || strings.HasPrefix(err.Error(), name+": ") {
 		return err
@@ -288,8 +284,7 @@ func onHost(name string, err error) error {
 // apiPort is where every API server listens on its own host.
 const apiPort = "6443"
 
-// api returns a client for the API server on the given host, with the
-// administrator's credentials that lie there.
+// api returns a client for a host's API server, using the host's admin kubeconfig.
 func (s *Site) api(ctx context.Context, ih inventory.Host) (*kube.Client, error) {
 	s.mu.Lock()
 	cached := s.apis[ih.Name]

@@ -22,18 +22,18 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// packageDir is where packages of the bundle lie on a host before dpkg reads them.
+// packageDir holds the bundle's packages on a host until dpkg installs them.
 const packageDir = "/var/lib/ha-install/packages"
 
-// software puts packages and binaries of the bundle on a host. What is there
-// with the right version or sum is not sent again.
+// software installs the bundle's packages and binaries on a host. It skips those already
+// present with the right version or checksum.
 func (a *apply) software(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "software", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			missing, err := a.missingSoftware(ctx, ih)
 			if len(missing.others) > 0 {
-				phase.Tell(ctx, fmt.Sprintf("%s: left as they are, although the bundle has others: %s", ih.Name, strings.Join(missing.others, ", ")))
+				phase.Tell(ctx, fmt.Sprintf("%s: kept binaries that differ from the bundle's: %s", ih.Name, strings.Join(missing.others, ", ")))
 			}
 			return err == nil && missing.empty(), err
 		},
@@ -68,12 +68,12 @@ type missing struct {
 	packages []bundle.Item
 	binaries []bundle.Item
 	tools    []string // with software.source installed: what was not found
-	// others are binaries of a running node that differ from the bundle's.
-	// They stay: exchanging what runs is an upgrade, one host at a time.
+	// others are binaries of a running node that differ from the bundle's. They are kept:
+	// only an upgrade replaces them, one host at a time.
 	others []string
 }
 
-// notInstalled is the refusal where no bundle could bring what is missing.
+// notInstalled returns the error for missing software when there is no bundle.
 func (m missing) notInstalled() error {
 	return fmt.Errorf("the inventory says that software is installed (spec.software.source), but the host does not have %s", strings.Join(m.tools, ", "))
 }
@@ -98,8 +98,7 @@ func (a *apply) missingSoftware(ctx context.Context, ih inventory.Host) (missing
 		return m, err
 	}
 	for _, item := range packages {
-		// A package that the distribution has brought itself, in whatever
-		// version, is the host's own business; it is never up- or downgraded.
+		// An installed package is left alone, whatever its version.
 		if !installed[item.Package.Name] {
 			m.packages = append(m.packages, item)
 		}
@@ -131,9 +130,8 @@ func (a *apply) missingSoftware(ctx context.Context, ih inventory.Host) (missing
 	return m, nil
 }
 
-// packagesOf are the packages of the bundle that a host needs, of the host's own
-// distribution. Preflight has refused others; one that was exchanged since is
-// never given packages that were made for another.
+// packagesOf returns the bundle's packages for a host's roles and distribution.
+// Preflight checks the distribution too, but the host may have been reinstalled since.
 func (a *apply) packagesOf(ctx context.Context, h host.Reader, ih inventory.Host) ([]bundle.Item, error) {
 	has := a.bundle.Manifest().Distributions()
 	if len(has) == 0 {
@@ -165,22 +163,22 @@ func installedPackages(ctx context.Context, h host.Reader) (map[string]bool, err
 	return names, nil
 }
 
-// toolsFor are the programs that must be found when the bundle brings none.
+// toolsFor lists the programs that must be installed when there is no bundle.
 var toolsFor = map[inventory.Role][]string{
 	inventory.RoleControlPlane: {"kubeadm", "kubelet", "containerd", "ctr", "runc"},
 	inventory.RoleWorker:       {"kubeadm", "kubelet", "containerd", "ctr", "runc"},
 	inventory.RoleLoadBalancer: {"haproxy", "keepalived"},
 }
 
-// toolsScript prints those of its arguments that are no command.
+// toolsScript prints the arguments that are not found as commands.
 const toolsScript = `for t; do command -v "$t" >/dev/null || echo "$t"; done`
 
-// versionsScript prints what kubeadm and containerd say of themselves.
+// versionsScript prints the versions of kubeadm and containerd.
 const versionsScript = `kubeadm version -o short && containerd --version`
 
-// installedSoftware says, before anything is changed, why the software that a host has is
-// not enough. One that runs the cluster already is asked in its turn: there another
-// release is a matter of an upgrade.
+// installedSoftware checks a host's preinstalled software before any change. An
+// established host is checked later, because a different version there calls for an
+// upgrade.
 func (s *Site) installedSoftware(ctx context.Context, ih inventory.Host, r host.Reader) error {
 	if m, err := readMarker(ctx, r); err == nil && m.Established {
 		return nil
@@ -215,9 +213,8 @@ func missingTools(ctx context.Context, h host.Reader, roles []inventory.Role, ve
 // containerdVersion finds the major version in "containerd github.com/... v2.4.2 <commit>".
 var containerdVersion = regexp.MustCompile(`(?m)^containerd .* v?([0-9]+)\.[0-9]+\.[0-9]+`)
 
-// installedFits compares installed software with what is to be made of it:
-// kubeadm makes its own release, and our containerd configuration has the
-// layout of containerd 2.
+// installedFits checks the preinstalled versions. kubeadm must match the Kubernetes
+// version, and our containerd configuration needs containerd 2.
 func installedFits(said, version string) error {
 	kubeadm, _, _ := strings.Cut(said, "\n")
 	if kubeadm = strings.TrimSpace(kubeadm); kubeadm != version {
@@ -225,7 +222,7 @@ func installedFits(said, version string) error {
 	}
 	m := containerdVersion.FindStringSubmatch(said)
 	if m == nil {
-		return fmt.Errorf("containerd does not say its version: %q", said)
+		return fmt.Errorf("containerd did not report its version: %q", said)
 	}
 	if major, err := strconv.Atoi(m[1]); err != nil || major < 2 {
 		return fmt.Errorf("containerd is %s, 2 or later is needed: install it, or use a bundle", m[1])
@@ -264,19 +261,18 @@ func (a *apply) installPackages(ctx context.Context, h host.Host, items []bundle
 	return nil
 }
 
-// dpkgPatience is for another dpkg to end: a machine that has just been set up
-// brings its packages up to date first.
+// dpkgPatience bounds the wait for another dpkg. A new machine often updates its
+// packages first.
 const dpkgPatience = 15 * time.Minute
 
-// dpkgIsLocked says that another dpkg or apt is at work; ours gave up at once
-// and did nothing.
+// dpkgIsLocked reports whether dpkg exited without changes because another dpkg or apt
+// holds the lock.
 func dpkgIsLocked(err error) bool {
 	var run *host.RunError
 	return errors.As(err, &run) && run.Code == 2 && strings.Contains(run.Stderr, "locked by another process")
 }
 
-// bundleFile is a file that comes out of the bundle; its bytes are reported
-// while it is sent.
+// bundleFile returns a bundle item as a file that reports its upload progress.
 func (a *apply) bundleFile(ctx context.Context, item bundle.Item, at string, mode fs.FileMode) host.File {
 	return host.File{
 		Path: at, Mode: mode, Sum: item.SHA256, Size: item.Size,
@@ -331,10 +327,9 @@ func (a *apply) images(ih inventory.Host) phase.Phase {
 	}
 }
 
-// importImage streams an archive into containerd and checks its sum on the way.
-// What was unpacked is on the disk before containerd counts on it: else a host that
-// loses its power in the next half minute has an image of empty files, and no run of
-// ours would see it. (Only a local import does so.)
+// importImage streams an archive into containerd and verifies its checksum on the way.
+// --sync-fs, which needs --local, flushes the unpacked files. Without it, a power loss
+// within 30 s leaves an image of empty files that no later run would detect.
 func (a *apply) importImage(ctx context.Context, h host.Host, item bundle.Item) error {
 	archive := phase.Count(ctx, a.bundle.Reader(item))
 	defer archive.Close()

@@ -17,56 +17,54 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// A status answers within StatusBudget of the begin of connecting, whatever is
-// dead or hangs. What is asked of hosts and API servers ends before that, so
-// that their silence is a part of the answer.
+// Status answers within StatusBudget of starting to connect, even if hosts are dead or
+// hang. Its queries time out earlier, so that their timeouts appear in the result.
 const (
 	StatusBudget   = 4500 * time.Millisecond
-	lookBudget     = 4200 * time.Millisecond // etcd's members, and lookups
+	lookBudget     = 4200 * time.Millisecond // etcd members and DNS lookups
 	questionBudget = 3500 * time.Millisecond
 )
 
-// StatusSchema is the version of the JSON form of a Status. It is raised when
-// a field changes its meaning or goes; new fields do not raise it.
+// StatusSchema is the version of the JSON form of a Status. It increases when a field
+// changes meaning or is removed, not when one is added.
 const StatusSchema = 1
 
-// Status is where the cluster stands, as seen from every host at once.
+// Status is the state of the cluster, as seen from all hosts at once.
 type Status struct {
 	Schema     int             `json:"schema"`
 	Cluster    string          `json:"cluster"`
 	At         time.Time       `json:"at"`
 	Took       units.Seconds   `json:"tookSeconds"` // connecting included
-	State      etcd.State      `json:"state"`       // of everything: quorum that is PASS with problems beside it is DEGRADED
+	State      etcd.State      `json:"state"`       // overall: a PASS quorum with other problems is DEGRADED
 	Quorum     etcd.Verdict    `json:"quorum"`
-	Operations []etcd.Decision `json:"operations"` // what would become of each operation on members now
+	Operations []etcd.Decision `json:"operations"` // whether each membership operation is allowed now
 	Endpoint   Endpoint        `json:"endpoint"`
 	Hosts      []HostStatus    `json:"hosts"`
 	// DNS is nil when no API server answered, or the cluster has no Service kube-dns.
 	DNS *clusterdns.Report `json:"dns,omitempty"`
-	// Running are the operations that hold hosts now; more than one only while
-	// they contend.
+	// Running lists the operations that hold host locks. There are several only while they
+	// contend.
 	Running   []Running    `json:"running,omitempty"`
 	Leaders   []LeaderName `json:"leaders,omitempty"`
 	LeaderErr string       `json:"leaderError,omitempty"`
 	// Problems make the State DEGRADED at least; Warnings do not. A sentence each.
 	Problems []string `json:"problems"`
 	Warnings []string `json:"warnings"`
-	// Thresholds are those that were crossed, the quorum's own included.
+	// Thresholds lists the crossed thresholds, including the quorum's.
 	Thresholds []etcd.Crossing `json:"thresholds"`
-	// Backups are those that the masters make by themselves; nil where none has the
-	// timer.
+	// Backups describes scheduled backups; nil if no master has the timer.
 	Backups *ScheduledBackups `json:"scheduledBackups,omitempty"`
-	// Changes are since the round before, when there was one.
+	// Changes lists what changed since the previous round, if any.
 	Changes []Change `json:"changes,omitempty"`
 
-	wanted time.Duration // between scheduled backups, as the inventory has it; 0 for none
+	wanted time.Duration // the inventory's backup interval; 0 for none
 }
 
-// Running is an operation under way, as the hosts tell it.
+// Running is an operation in progress, according to the host locks.
 type Running struct {
 	host.Holder
 	Hosts []string      `json:"hosts"`
-	Age   units.Seconds `json:"ageSeconds"` // since the first of them was taken, by its own clock
+	Age   units.Seconds `json:"ageSeconds"` // age of the oldest lock, by its host's clock
 }
 
 // LeaderName says which node leads a component.
@@ -75,17 +73,16 @@ type LeaderName struct {
 	Node      string `json:"node"`
 }
 
-// Endpoint is what answers where clients connect to.
+// Endpoint is the status of the address that clients connect to.
 type Endpoint struct {
 	Address  string   `json:"address"`
 	Backends []string `json:"backends,omitempty"` // masters that answered there
 	Via      string   `json:"via,omitempty"`      // the first host from which it was reached
 	Err      string   `json:"error,omitempty"`    // why no host reached it
-	// From is the endpoint as each control plane host sees it: a balancer that
-	// cannot send a backend its own connection shows here.
+	// From is the endpoint as each control plane node sees it. It reveals a balancer that
+	// cannot route a backend's connection back to it (hairpinning).
 	From []Vantage `json:"from,omitempty"`
-	// Operator is the endpoint as the machine that asks sees it, which need not
-	// be able to.
+	// Operator is the endpoint as seen from the local machine, which need not reach it.
 	Operator *Vantage `json:"operator,omitempty"`
 }
 
@@ -96,11 +93,11 @@ type Vantage struct {
 	Err      string   `json:"error,omitempty"`
 }
 
-// HostStatus is one host. Empty strings were not asked; "ok" is good.
+// HostStatus is the status of one host. An empty string means not checked; "ok" means healthy.
 type HostStatus struct {
 	Name              string            `json:"name"`
 	Role              inventory.Role    `json:"role"`
-	Balances          bool              `json:"balances,omitempty"` // it is to run haproxy and keepalived
+	Balances          bool              `json:"balances,omitempty"` // it should run haproxy and keepalived
 	SSH               string            `json:"ssh"`
 	APIServer         string            `json:"apiserver,omitempty"`
 	ControllerManager string            `json:"controllerManager,omitempty"`
@@ -113,36 +110,36 @@ type HostStatus struct {
 	EtcdDataGone      bool              `json:"etcdDataGone,omitempty"`
 	Units             map[string]string `json:"units,omitempty"` // haproxy, keepalived
 	HoldsVIP          bool              `json:"holdsVIP,omitempty"`
-	// Backend is what the HAProxy of a balancer makes of the API servers; nil,
-	// and BackendErr says why, when it was not heard.
+	// Backend is the state of the API servers in this host's HAProxy. It is nil if HAProxy
+	// did not answer; BackendErr says why.
 	Backend    *haproxy.View `json:"backend,omitempty"`
 	BackendErr string        `json:"backendError,omitempty"`
 
 	BootID string        `json:"bootID,omitempty"`
 	Uptime units.Seconds `json:"uptimeSeconds,omitempty"`
-	// Clock is nil when the host's was not seen.
+	// Clock is nil if the host's clock could not be read.
 	Clock        *Clock   `json:"clock,omitempty"`
 	Disks        []Disk   `json:"disks,omitempty"`
 	Certificates []Expiry `json:"certificates,omitempty"` // soonest first
 	Expires      *Expiry  `json:"firstExpiry,omitempty"`
-	// Schedule is what a master knows of scheduled backups; nil where it makes none.
+	// Schedule is a master's backup schedule status; nil if it has no schedule.
 	Schedule *ScheduleStatus `json:"schedule,omitempty"`
 
 	held *host.BusyError
-	note *restoreNote // about etcd having been made anew
+	note *restoreNote // the host's restore note, if any
 }
 
-// Clock is a host's clock beside ours.
+// Clock compares a host's clock with the local one.
 type Clock struct {
 	Offset units.Seconds `json:"offsetSeconds"` // positive is ahead
-	Within units.Seconds `json:"withinSeconds"` // what the round trip leaves open
+	Within units.Seconds `json:"withinSeconds"` // uncertainty from the round trip
 }
 
 const ok = "ok"
 
-// TakeStatus looks at everything at once and changes nothing. What does not
-// answer is part of the answer: it never fails. A host that is still being
-// connected to is waited for, within limits, while the others are asked.
+// TakeStatus probes everything in parallel and changes nothing. It never fails: missing
+// answers are part of the result. It waits a limited time for hosts that are still
+// connecting, while it queries the others.
 func TakeStatus(ctx context.Context, s *Site) Status {
 	began := s.round()
 	st := Status{Schema: StatusSchema, Cluster: s.Cluster.Metadata.Name, At: began.UTC(), Hosts: make([]HostStatus, len(s.Cluster.Spec.Hosts)), wanted: s.Cluster.Spec.Backup.Every()}
@@ -184,7 +181,7 @@ func TakeStatus(ctx context.Context, s *Site) Status {
 	return st
 }
 
-// runningOn gathers the holders of hosts, each with all of its hosts.
+// runningOn groups the locked hosts by operation.
 func runningOn(hosts []HostStatus) []Running {
 	var all []Running
 	for _, h := range hosts {
@@ -201,7 +198,7 @@ func runningOn(hosts []HostStatus) []Running {
 	return all
 }
 
-// round is when a round began: the first one with the connecting.
+// round returns the start time of a status round. The first round includes connecting.
 func (s *Site) round() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -227,7 +224,7 @@ func (s *Site) hostStatus(ctx context.Context, ih inventory.Host, st *HostStatus
 		if err != nil {
 			glances.put(ih.Name, nil)
 			if silent(err) {
-				st.SSH = "connected, but a command was not answered: " + err.Error()
+				st.SSH = "connected, but a command got no answer: " + err.Error()
 			}
 			return
 		}
@@ -239,7 +236,7 @@ func (s *Site) hostStatus(ctx context.Context, ih inventory.Host, st *HostStatus
 			st.Expires = &g.certificates[0]
 		}
 	})
-	wg.Go(func() { st.held, _ = h.Holder(ctx) }) // who does not answer is told by the others
+	wg.Go(func() { st.held, _ = h.Holder(ctx) }) // other probes report an unresponsive host
 	if st.Balances {
 		wg.Go(func() { s.balancerStatus(ctx, h, st) })
 	}
@@ -248,7 +245,7 @@ func (s *Site) hostStatus(ctx context.Context, ih inventory.Host, st *HostStatus
 	case inventory.RoleControlPlane:
 		wg.Go(func() { st.ControllerManager = verdictOf(kube.ControllerManagerHealthz(ctx, h)) })
 		wg.Go(func() { st.Scheduler = verdictOf(kube.SchedulerReadyz(ctx, h)) })
-		wg.Go(func() { st.Schedule, _ = askSchedule(ctx, h) }) // a warning at most; who is silent is told by the others
+		wg.Go(func() { st.Schedule, _ = askSchedule(ctx, h) }) // a warning at most; other probes report an unresponsive host
 		wg.Go(func() { st.note, _ = readRestoreNote(ctx, h) })
 		fallthrough
 	default:
@@ -257,7 +254,7 @@ func (s *Site) hostStatus(ctx context.Context, ih inventory.Host, st *HostStatus
 	wg.Wait()
 }
 
-// silent says that a host did not answer, as opposed to answering no.
+// silent reports whether err means that a host did not answer at all.
 func silent(err error) bool {
 	var unreachable *host.UnreachableError
 	return errors.As(err, &unreachable) || errors.Is(err, host.ErrConnectionLost) || errors.Is(err, context.DeadlineExceeded)
@@ -306,11 +303,10 @@ func (s *Site) balancerStatus(ctx context.Context, h host.Reader, st *HostStatus
 	wg.Wait()
 }
 
-// apiStatus asks a master's own API server, and hands on the client of one
-// that is ready.
+// apiStatus checks a master's API server and, if it is ready, sends its client to ready.
 func (s *Site) apiStatus(ctx context.Context, ih inventory.Host, ready chan<- *kube.Client) string {
 	if _, err := s.host(ih.Name); err != nil {
-		return "" // said already
+		return "" // already reported
 	}
 	client, err := s.api(ctx, ih)
 	if err == nil {
@@ -322,7 +318,7 @@ func (s *Site) apiStatus(ctx context.Context, ih inventory.Host, ready chan<- *k
 	return verdictOf(err)
 }
 
-// sureOffset is by how much a clock is off at least.
+// sureOffset returns the lower bound of the clock's absolute offset.
 func (c Clock) sureOffset() time.Duration {
 	return max(time.Duration(c.Offset), -time.Duration(c.Offset)) - time.Duration(c.Within)
 }

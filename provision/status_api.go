@@ -88,12 +88,12 @@ func (a apiAnswer) fill(st *Status, plugin inventory.CNIPlugin) {
 			if n.Name == h.Name {
 				h.Node, h.Version = kube.NodeState(&n), n.Status.NodeInfo.KubeletVersion
 				if plugin == inventory.CNINone && kube.LacksNetwork(&n) {
-					h.Node = "not ready: it lacks a pod network, which is yours to install: spec.network.cni.plugin is none"
+					h.Node = "not ready: it lacks a pod network, which you must install: spec.network.cni.plugin is none"
 				}
 				h.Pods = maps.Clone(a.pods[n.Name])
 			}
 		}
-		if h.SSH != ok || h.Node != "Ready" { // that is its problem; its pods only follow
+		if h.SSH != ok || h.Node != "Ready" { // report the node's problem, not its effect on pods
 			if st.DNS != nil {
 				st.DNS.Omit(h.Name)
 			}
@@ -103,7 +103,7 @@ func (a apiAnswer) fill(st *Status, plugin inventory.CNIPlugin) {
 	}
 }
 
-// glances are what the masters say of themselves, as far as they did.
+// glances collects the masters' probe results as they arrive.
 type glances struct {
 	mu      sync.Mutex
 	masters sync.WaitGroup
@@ -120,7 +120,7 @@ func newGlances(c *inventory.Cluster) *glances {
 	return g
 }
 
-// put files a host's glance, nil when there is none; once for each host.
+// put records a host's result, or nil if the probe failed. Call it once per host.
 func (g *glances) put(name string, seen *glance) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -135,8 +135,7 @@ const (
 	operatorBudget = 1500 * time.Millisecond
 )
 
-// askEndpoint asks the endpoint from every control plane host at once, and
-// from here.
+// askEndpoint probes the endpoint in parallel from every master and the local machine.
 func (s *Site) askEndpoint(ctx context.Context, g *glances) Endpoint {
 	g.masters.Wait()
 	e := Endpoint{Address: s.endpoint()}
@@ -167,7 +166,7 @@ func (s *Site) askEndpoint(ctx context.Context, g *glances) Endpoint {
 	return e
 }
 
-// gather makes the whole of what each vantage saw.
+// gather merges the results from all hosts.
 func (e *Endpoint) gather(seen []*Vantage) {
 	all := map[string]bool{}
 	for _, v := range seen {
@@ -191,11 +190,11 @@ func (e *Endpoint) gather(seen []*Vantage) {
 	}
 }
 
-// asker knows the masters' serving certificates.
+// asker identifies the endpoint's backends by their serving certificates.
 type asker struct {
 	address string
 	ca      *x509.CertPool
-	byPrint map[string]string // masters by the fingerprint of what they serve
+	byPrint map[string]string // master names by certificate fingerprint
 	unseen  int               // masters whose certificate is not known
 }
 
@@ -224,14 +223,13 @@ func newAsker(c *inventory.Cluster, address string, seen map[string]*glance) (*a
 	return a, nil
 }
 
-// from makes connection after connection until every master has answered.
+// from connects repeatedly until every master has answered.
 func (a *asker) from(ctx context.Context, name string, d kube.Dialer) *Vantage {
 	v := &Vantage{Host: name}
 	answered := map[string]bool{}
 	failures, masters := 0, len(a.byPrint)+a.unseen
 	for i := range 4 * masters {
-		// Several that ask in step would meet the same backend of a round robin
-		// again and again.
+		// Hosts that probe in lockstep would keep reaching the same backend of a round robin.
 		if i >= masters && !stagger(ctx) {
 			break
 		}
@@ -239,7 +237,7 @@ func (a *asker) from(ctx context.Context, name string, d kube.Dialer) *Vantage {
 		print, err := serving(one, d, a.address, a.ca)
 		cancel()
 		if err != nil {
-			// One that fails may be a backend that the balancer is about to drop.
+			// A single failure may be a backend that the balancer is about to drop.
 			v.Err = endpointError(err)
 			if failures++; failures > 1 || ctx.Err() != nil {
 				break
@@ -248,7 +246,7 @@ func (a *asker) from(ctx context.Context, name string, d kube.Dialer) *Vantage {
 		}
 		backend, known := a.byPrint[print]
 		if !known && a.unseen == 0 {
-			v.Err = fmt.Sprintf("a backend that is no master of the inventory answers there: certificate %s", print)
+			v.Err = fmt.Sprintf("a backend that is not a master in the inventory answers there: certificate %s", print)
 			break
 		}
 		if known {

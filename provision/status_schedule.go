@@ -15,8 +15,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// scheduleScript tells what a master knows of scheduled backups; nothing where it
-// makes none. $1 is the configuration, $2 the state, $3 the timer, $4 its service.
+// scheduleScript prints a master's backup schedule status, or nothing if it has no
+// schedule. $1 is the configuration, $2 the state, $3 the timer, $4 its service.
 const scheduleScript = `[ -e "$1" ] || exit 0
 echo "config=$(tr -d '\n' <"$1")"
 [ ! -e "$2" ] || echo "state=$(tr -d '\n' <"$2")"
@@ -24,25 +24,25 @@ echo "timer=$(systemctl show --property ActiveState --value "$3")"
 echo "result=$(systemctl show --property Result --value "$4")"
 `
 
-// ScheduleStatus is what one master says of scheduled backups.
+// ScheduleStatus is one master's backup schedule status.
 type ScheduleStatus struct {
-	Timer  string `json:"timer"`  // systemd's word: "active"
+	Timer  string `json:"timer"`  // systemd's ActiveState: "active"
 	Result string `json:"result"` // of the service's last run: "success"
 	schedule.State
 	config templates.BackupConfig
 }
 
-// ScheduledBackups are what the masters make by themselves, as all of them tell it.
+// ScheduledBackups summarizes the scheduled backups of all masters.
 type ScheduledBackups struct {
 	Every   units.Seconds `json:"everySeconds"`
 	Masters []string      `json:"masters"` // that have the timer
-	// Newest is the one on record; nil for none yet. It lies on the master of its
-	// name, and at the places of its copies that have no error.
+	// Newest is the latest recorded backup, or nil. It is stored on the master that it names
+	// and at each copy location without an error.
 	Newest *schedule.Note `json:"newest,omitempty"`
-	Age    units.Seconds  `json:"ageSeconds,omitempty"` // of it
+	Age    units.Seconds  `json:"ageSeconds,omitempty"` // of Newest
 }
 
-// askSchedule is nil where the host makes no backups.
+// askSchedule returns nil if the host has no backup schedule.
 func askSchedule(ctx context.Context, h host.Reader) (*ScheduleStatus, error) {
 	out, err := h.Query(ctx, "sh", "-c", scheduleScript, "ha-install-schedule",
 		templates.BackupConfigPath, templates.BackupStatePath, templates.BackupTimer, templates.BackupService)
@@ -69,15 +69,13 @@ func askSchedule(ctx context.Context, h host.Reader) (*ScheduleStatus, error) {
 	return &s, nil
 }
 
-// lateLooks is for how many looks of its own, and how long beside, a master may be
-// silent.
+// A master's timer is overdue after this many ticks plus this margin.
 const (
 	lateLooks = 4
 	lateBy    = 2 * time.Minute
 )
 
-// backups makes one thing of what the masters say of scheduled backups, and warns of
-// what is not as it should be.
+// backups summarizes the masters' scheduled backups and warns of problems.
 func (c *conclusion) backups() {
 	st := c.st
 	var all ScheduledBackups
@@ -105,7 +103,7 @@ func (c *conclusion) backups() {
 	}
 	switch {
 	case len(all.Masters) == 0 && st.wanted > 0 && len(without) > 0:
-		c.warn("the inventory has backups made every %s, and no master has the timer for it: run ha-install backup schedule INVENTORY", st.wanted)
+		c.warn("the inventory schedules a backup every %s, but no master has the timer for it: run ha-install backup schedule INVENTORY", st.wanted)
 	case len(all.Masters) > 0 && len(without) > 0:
 		c.warn("%s: no timer for scheduled backups, which %s have: run ha-install backup schedule INVENTORY", strings.Join(without, ", "), strings.Join(all.Masters, ", "))
 	}
@@ -130,11 +128,11 @@ func (c *conclusion) warn(format string, args ...any) {
 	c.warnings = append(c.warnings, fmt.Sprintf(format, args...))
 }
 
-// copiesOf warns of places that have not got a master's newest backup; the look that
-// found out may be long over.
+// copiesOf warns of locations that lack a master's newest backup. The failed attempt may
+// predate the last run.
 func (c *conclusion) copiesOf(name string, s *ScheduleStatus) {
 	if s.Sent == nil || s.Err != "" {
-		return // the error says it, of all places
+		return // the error already covers all locations
 	}
 	for _, at := range s.Sent.Copies {
 		if at.Err != "" {
@@ -143,7 +141,7 @@ func (c *conclusion) copiesOf(name string, s *ScheduleStatus) {
 	}
 }
 
-// scheduleOn warns of a master whose timer or last look is not well.
+// scheduleOn warns if a master's timer is inactive or overdue, or its last run failed.
 func (c *conclusion) scheduleOn(name string, s *ScheduleStatus) {
 	silent := lateLooks*s.config.Tick() + lateBy
 	switch {
@@ -154,6 +152,6 @@ func (c *conclusion) scheduleOn(name string, s *ScheduleStatus) {
 	case s.Result != "" && s.Result != "success":
 		c.warn("%s: the service of scheduled backups ended with %s: journalctl -u %s there says why", name, s.Result, templates.BackupService)
 	case !s.At.IsZero() && c.st.At.Sub(s.At) > silent && c.st.At.Sub(s.At) > s.config.Every:
-		c.warn("%s: it has not looked for scheduled backups since %s", name, s.At.UTC().Format(time.DateTime))
+		c.warn("%s: the backup timer has not run since %s", name, s.At.UTC().Format(time.DateTime))
 	}
 }

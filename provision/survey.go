@@ -29,33 +29,30 @@ type hostFacts struct {
 	etcd    bool   // an etcd manifest or data directory
 	node    bool   // a kubelet was configured: the host is, or was, a Node
 	version string // of the API server's manifest; "" for none
-	// unreadable is why there is no version, although there is a manifest.
+	// unreadable is the error from parsing that manifest.
 	unreadable error
-	// exchanging: an upgrade has begun to exchange what runs here, and did not
-	// come to its end.
+	// exchanging is set if an upgrade of this host started and did not finish.
 	exchanging bool
-	// balances: keepalived was configured, which says that the host holds the
-	// VIP, or is ready to.
+	// balances is set if keepalived is configured, so the host holds the VIP or can take it.
 	balances bool
-	routerID int // VRRP's, by that configuration
-	// foreignVRRP: somebody else wrote that configuration.
+	routerID int // the VRRP router ID in that configuration
+	// foreignVRRP is set if ha-install did not write that configuration.
 	foreignVRRP bool
-	// holdsVIP is asked only where who balances, or by which router ID, changes.
+	// holdsVIP is read only when the set of balancers or the router ID changes.
 	holdsVIP bool
 }
 
 // beginning is where a run of apply starts from.
 type beginning struct {
-	// established: the cluster was up before; every master joins it, or has.
+	// established is set if the cluster has been up. Every master then joins it or has joined.
 	established bool
-	// first is where the cluster is made; without meaning once established.
+	// first is the master that bootstraps the cluster; unused once it is established.
 	first inventory.Host
-	// exists: an init has begun on first.
+	// exists is set if kubeadm init has started on first.
 	exists bool
 }
 
-// ConflictError is an inventory that cannot be of the cluster that the hosts
-// already form.
+// ConflictError reports that the inventory conflicts with the cluster on the hosts.
 type ConflictError struct{ What, Why, Run string }
 
 func (e *ConflictError) Error() string {
@@ -83,7 +80,7 @@ func (a *apply) survey(ctx context.Context) (map[string]hostFacts, error) {
 	facts := map[string]hostFacts{}
 	err := a.onAll(ctx, a.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		f, err := readFacts(ctx, h)
-		if f.foreignVRRP && !a.Cluster.Balances(ih) { // an ingress's, say: not ours to retire
+		if f.foreignVRRP && !a.Cluster.Balances(ih) { // for example an ingress's keepalived: leave it alone
 			f.balances = false
 		}
 		if err == nil && f.balances && !a.Cluster.Balances(ih) && a.Cluster.Spec.LoadBalancer.VIP != "" {
@@ -154,8 +151,8 @@ func imageVersion(path string, manifest []byte) (string, error) {
 	return image[strings.LastIndex(image, ":")+1:], nil
 }
 
-// decideBeginning refuses an inventory that contradicts what its hosts say,
-// and finds where the cluster is, or is to be made.
+// decideBeginning rejects an inventory that contradicts its hosts, and finds the master
+// that has the cluster or will bootstrap it.
 func decideBeginning(c *inventory.Cluster, facts map[string]hostFacts) (beginning, error) {
 	b := beginning{first: c.ControlPlanes()[0]}
 	if err := oneCA(c, facts); err != nil {
@@ -174,15 +171,14 @@ func decideBeginning(c *inventory.Cluster, facts map[string]hostFacts) (beginnin
 	return b, noOrphans(c, facts, b)
 }
 
-// sameVersion refuses to apply another version than what runs, and to build on
-// what an upgrade has left half done.
+// sameVersion rejects a version change, and a cluster whose upgrade was interrupted.
 func sameVersion(c *inventory.Cluster, facts map[string]hostFacts) error {
 	for _, h := range c.Nodes() {
 		if facts[h.Name].exchanging {
 			return &ConflictError{
-				What: "an upgrade has begun with " + h.Name + " and did not come to its end",
-				Why:  "what runs there may be of two versions, or not run at all",
-				Run:  "ha-install upgrade INVENTORY, with the inventory of that upgrade: it goes on with " + h.Name,
+				What: "an upgrade of " + h.Name + " was interrupted",
+				Why:  "its components may have mixed versions or be down",
+				Run:  "ha-install upgrade INVENTORY, with the inventory of that upgrade: it resumes with " + h.Name,
 			}
 		}
 	}
@@ -193,18 +189,18 @@ func sameVersion(c *inventory.Cluster, facts map[string]hostFacts) error {
 		if v := facts[h.Name].version; v != "" && v != c.Spec.Kubernetes.Version {
 			return &ConflictError{
 				What: fmt.Sprintf("%s runs Kubernetes %s, the inventory wants %s", h.Name, v, c.Spec.Kubernetes.Version),
-				Why:  "apply does not change the version of a running cluster: an upgrade has an order of its own",
-				Run:  "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to go on with what runs",
+				Why:  "apply does not change the version of a running cluster: an upgrade must follow a specific order",
+				Run:  "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to keep the running version",
 			}
 		}
 	}
 	return nil
 }
 
-// sameBalancers refuses a change of who balances that apply cannot make: it
-// has to reach who holds the VIP now, for nobody else may take it meanwhile.
+// sameBalancers rejects a balancer change that apply cannot make. apply must reach the
+// current VIP holder, because no other host may take the VIP meanwhile.
 func sameBalancers(c *inventory.Cluster, facts map[string]hostFacts, b beginning) error {
-	held := false // by one that is to
+	held := false // by one of the inventory's balancers
 	for _, h := range c.Balancers() {
 		held = held || facts[h.Name].balances
 	}
@@ -212,19 +208,18 @@ func sameBalancers(c *inventory.Cluster, facts map[string]hostFacts, b beginning
 	refusal := &ConflictError{What: fmt.Sprintf("the inventory wants spec.loadBalancer.mode %s, the cluster has another one", c.Spec.LoadBalancer.Mode)}
 	switch {
 	case c.Spec.LoadBalancer.Mode == inventory.BalancerExternal && len(left) > 0:
-		refusal.Why = fmt.Sprintf("%s balance with HAProxy and keepalived, and would go on holding the endpoint's address", strings.Join(namesOf(left), ", "))
-		refusal.Run = "set spec.loadBalancer back to what the cluster was made with"
+		refusal.Why = fmt.Sprintf("%s run HAProxy and keepalived and would keep the endpoint's address", strings.Join(namesOf(left), ", "))
+		refusal.Run = "set spec.loadBalancer back to the value that the cluster was created with"
 		return refusal
 	case b.established && c.Spec.LoadBalancer.Mode == inventory.BalancerMasters && !held && len(left) == 0:
-		refusal.Why = "no host of the inventory has keepalived: what holds " + c.Spec.LoadBalancer.VIP + " is elsewhere, and would go on holding it"
-		refusal.Run = "leave the hosts with role load-balancer in the inventory until apply has taken their balancers off"
+		refusal.Why = "no host of the inventory has keepalived: the holder of " + c.Spec.LoadBalancer.VIP + " is elsewhere and would keep it"
+		refusal.Run = "leave the hosts with role load-balancer in the inventory until apply has removed their balancers"
 		return refusal
 	}
 	return nil
 }
 
-// leaving are the hosts of the cluster that balance and are not to any more,
-// who holds the VIP last.
+// leaving returns the hosts that run a balancer but no longer should, the VIP holder last.
 func leaving(c *inventory.Cluster, facts map[string]hostFacts) []inventory.Host {
 	var left, holders []inventory.Host
 	for _, h := range c.Spec.Hosts {
@@ -247,7 +242,7 @@ func namesOf(hosts []inventory.Host) []string {
 	return names
 }
 
-// oneCA refuses hosts that bear the same cluster's name and different CAs.
+// oneCA rejects hosts that are marked with the same cluster name but different CAs.
 func oneCA(c *inventory.Cluster, facts map[string]hostFacts) error {
 	sum, at := "", ""
 	for _, h := range c.Spec.Hosts {
@@ -257,7 +252,7 @@ func oneCA(c *inventory.Cluster, facts map[string]hostFacts) error {
 		}
 		if sum != "" && m.CASHA256 != sum {
 			return &ConflictError{
-				What: fmt.Sprintf("%s and %s belong to two different clusters of the name %s", at, h.Name, c.Metadata.Name),
+				What: fmt.Sprintf("%s and %s belong to two different clusters named %s", at, h.Name, c.Metadata.Name),
 				Why:  fmt.Sprintf("their CA sets are %.12s and %.12s", sum, m.CASHA256),
 				Run:  "check the hosts' addresses, and list only hosts of one cluster in the inventory",
 			}
@@ -267,15 +262,15 @@ func oneCA(c *inventory.Cluster, facts map[string]hostFacts) error {
 	return nil
 }
 
-// noOrphans refuses to make a cluster where workers or balancers already serve
-// one whose masters the inventory does not have.
+// noOrphans refuses to create a cluster if workers or balancers already belong to one
+// whose masters are not in the inventory.
 func noOrphans(c *inventory.Cluster, facts map[string]hostFacts, b beginning) error {
 	if b.established || b.exists {
 		return nil
 	}
 	for _, h := range c.ControlPlanes() {
 		if facts[h.Name].marker.CASHA256 != "" {
-			return nil // a run broke off before init
+			return nil // a run was interrupted before init
 		}
 	}
 	var orphans []string
@@ -294,9 +289,8 @@ func noOrphans(c *inventory.Cluster, facts map[string]hostFacts, b beginning) er
 	}
 }
 
-// agree proves, before anything is changed, that a cluster that was up is
-// whole, that its members are on hosts of the inventory, and that the
-// inventory changes nothing that apply cannot change.
+// agree checks an established cluster before any change. It must be healthy, its members
+// must be on inventory hosts, and its immutable settings must match the inventory.
 func (a *apply) agree() phase.Phase {
 	p := phase.Phase{Name: "agree", Gate: []phase.Check{
 		a.quorumWithin("before any change"),
@@ -332,12 +326,11 @@ func (a *apply) agree() phase.Phase {
 	return p
 }
 
-// takeover is how long a component whose leader has died may go without one:
-// the lease runs for 15 s.
+// takeover is how long a component may take to replace a dead leader. The lease lasts 15 s.
 const takeover = 25 * time.Second
 
-// ledBeforeJoin refuses newcomers while all controller-managers or all
-// schedulers are dead: their Nodes would be approved by nobody.
+// ledBeforeJoin blocks joins while all controller-managers or all schedulers are down,
+// because nothing would approve the new Nodes.
 func (a *apply) ledBeforeJoin() phase.Check {
 	led := a.leaders()
 	return phase.Check{Name: led.Name, Run: func(ctx context.Context) error {
@@ -350,8 +343,7 @@ func (a *apply) ledBeforeJoin() phase.Check {
 	}}
 }
 
-// UnledError is a cluster in which every controller-manager or every
-// scheduler is dead.
+// UnledError reports that every controller-manager or every scheduler is down.
 type UnledError struct{ Err error }
 
 func (e *UnledError) Error() string {
@@ -361,7 +353,7 @@ func (e *UnledError) Error() string {
 
 func (e *UnledError) Unwrap() error { return e.Err }
 
-// fixedField is a setting by its names in a ClusterConfiguration and in an inventory.
+// fixedField names a setting in a ClusterConfiguration and in an inventory.
 type fixedField struct{ field, inventory string }
 
 // fixed are the settings of a cluster that every certificate, kubeconfig and
@@ -373,8 +365,8 @@ var fixed = []fixedField{
 	{"networking.dnsDomain", "spec.network.dnsDomain"},
 }
 
-// sameSettings compares two ClusterConfiguration documents in what apply
-// cannot change on a running cluster; all differences are in one error.
+// sameSettings compares the immutable fields of two ClusterConfiguration documents. It
+// reports all differences in one error.
 func sameSettings(running, wanted []byte) error {
 	differ, err := differentSettings(running, wanted, fixed)
 	if err != nil || len(differ) == 0 {

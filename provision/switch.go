@@ -13,9 +13,9 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// balancing sets up the hosts that balance. Where others did until now, the VIP
-// is handed over: who holds it gets to know those that will, they come up beside
-// him as his peers, and only then he gives it up, announcing that at once.
+// balancing sets up the balancers. If they replace other hosts, the VIP is handed over.
+// The old holder learns of the new hosts, they start as its VRRP peers, and only then
+// does it release the VIP, announcing that at once.
 func (a *apply) balancing() []phase.Stage {
 	stages, balancers := a.renumbering(newcomersLast(a.Cluster.Balancers(), a.facts))
 	left := leaving(a.Cluster, a.facts)
@@ -30,8 +30,8 @@ func (a *apply) balancing() []phase.Stage {
 	)
 }
 
-// introduce has a host that is to give up the VIP announce it to those that
-// will hold it: they would take it beside him otherwise.
+// introduce makes a retiring balancer advertise the VIP to its successors. Otherwise
+// they would take the VIP while it still holds it.
 func (a *apply) introduce(ih inventory.Host) phase.Phase {
 	wanted := func(ctx context.Context) (host.Host, []host.File, error) {
 		h, b, err := a.balancer(ctx, ih, leaving(a.Cluster, a.facts))
@@ -82,7 +82,7 @@ func (a *apply) introduce(ih inventory.Host) phase.Phase {
 	}
 }
 
-// retire ends the balancer of a host whose place others have taken.
+// retire stops the balancer on a host that others have replaced.
 func (a *apply) retire(ih inventory.Host) phase.Phase {
 	needs, gate := []phase.Check{a.oneHolder()}, []phase.Check{a.oneHolder()}
 	if a.established {
@@ -115,7 +115,7 @@ func (a *apply) retire(ih inventory.Host) phase.Phase {
 	}
 }
 
-// forget takes the hosts that balance no more from the peers of those that do.
+// forget removes the retired hosts from a balancer's VRRP peers.
 func (a *apply) forget(ih inventory.Host) phase.Phase {
 	p := a.balanceWith("forget", ih, nil)
 	p.After = []string{"balancer"}
@@ -128,9 +128,9 @@ func (a *apply) forget(ih inventory.Host) phase.Phase {
 	return p
 }
 
-// endBalancer ends keepalived first: it gives the VIP up while HAProxy still
-// serves. Its configuration goes last, by which a later run knows what is left to do.
-// A daemon that runs with somebody else's configuration is left alone.
+// endBalancer stops keepalived first, so it releases the VIP while HAProxy still serves.
+// keepalived's configuration is removed last, because it tells a later run that work
+// remains. A daemon whose configuration ha-install did not write is left alone.
 func endBalancer(ctx context.Context, h host.Host) error {
 	b, err := hostfiles.ReadBalancer(ctx, h)
 	if err != nil {
@@ -156,12 +156,12 @@ func endBalancer(ctx context.Context, h host.Host) error {
 	return nil
 }
 
-// manyHold says what is wrong where hosts hold the VIP together.
+// manyHold describes the problem when several hosts hold the VIP.
 func manyHold(holders []string) string {
-	return strings.Join(holders, " and ") + " hold the VIP at once, as keepalived there does not hear the other: let IP protocol 112 (VRRP) pass between them"
+	return strings.Join(holders, " and ") + " hold the VIP at once, because their keepalived instances cannot reach each other: let IP protocol 112 (VRRP) pass between them"
 }
 
-// oneHolder wants the VIP on exactly one host.
+// oneHolder checks that exactly one host holds the VIP.
 func (a *apply) oneHolder() phase.Check {
 	vip := a.Cluster.Spec.LoadBalancer.VIP
 	return phase.Check{Name: "one host to hold " + vip, Run: func(ctx context.Context) error {

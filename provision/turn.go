@@ -17,35 +17,35 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Turn is what the program does on a master when its timer wakes it.
+// Turn is one run of the backup timer on a master.
 type Turn struct {
 	Config  templates.BackupConfig
 	Version string // of the program
-	State   string // the file that says how it ended
+	State   string // path of the file that records the outcome
 
-	// For tests; the zero values are a master's own.
-	Root     string // before the paths of the cluster's files
+	// Overrides for tests; leave them zero on a real master.
+	Root     string // prefix for the paths of the cluster's files
 	Endpoint string // of this master's etcd
 	Room     func(needed int64) error
 	Now      func() time.Time
-	Receiver func(master string) string // where it takes copies
+	Receiver func(master string) string // the address at which a master receives copies
 }
 
 const (
 	localEtcdURL = "https://127.0.0.1:2379"
-	// backupSpare stays free on a master's disk beside a backup: etcd is most
-	// often on the same one.
+	// backupSpare is the number of bytes that a backup must leave free. etcd usually shares
+	// the disk.
 	backupSpare = 1 << 30
 )
 
-// localFiles are those of the machine that the program runs on.
+// localFiles reads files on the local machine.
 type localFiles struct{ root string }
 
 func (l localFiles) ReadFile(_ context.Context, path string) ([]byte, error) {
 	return os.ReadFile(filepath.Join(l.root, path))
 }
 
-// onMaster is the master that the program runs on, as the origin of a backup.
+// onMaster is the local master as the source of a backup.
 type onMaster struct {
 	localFiles
 	cluster string
@@ -72,15 +72,15 @@ func (m onMaster) runningVersion(ctx context.Context, _ string) string {
 	return v
 }
 
-// Take looks whether a backup is due, and makes it if the turn is this master's. How
-// it ended is kept in the state file, too.
+// Take takes a backup if one is due and it is this master's turn. It also records the
+// outcome in the state file.
 func (t Turn) Take(ctx context.Context, run *phase.Runner) (outcome string, err error) {
 	if t.Now == nil {
 		t.Now = time.Now
 	}
 	s, reading := schedule.ReadState(t.State)
 	if reading != nil {
-		s = schedule.State{} // it only tells of the past
+		s = schedule.State{} // the state is only history
 	}
 	if s.Since.IsZero() {
 		s.Since = t.Now().UTC()
@@ -93,8 +93,8 @@ func (t Turn) Take(ctx context.Context, run *phase.Runner) (outcome string, err 
 	return outcome, errors.Join(err, s.Write(t.State))
 }
 
-// Check proves that a turn could be taken here: the configuration can be read, and
-// etcd answers through quorum.
+// Check verifies that scheduled backups can run here: the configuration is valid and
+// etcd answers a quorum read.
 func (t Turn) Check(ctx context.Context) error {
 	if _, err := backup.SealFor(t.Config.Recipients, "", ""); err != nil {
 		return err
@@ -172,17 +172,16 @@ func (t Turn) take(ctx context.Context, run *phase.Runner, s *schedule.State) (s
 	}
 	s.Recorded = note.Time
 	s.Last = &note
-	turn.End(ctx) // sending takes its time, and needs no turn
+	turn.End(ctx) // copying is slow and does not need the lock
 	if len(t.Config.Copies) > 0 {
 		err = t.copy(ctx, view, cfg, records, s, made.Path)
 	}
 	return "made " + note.Path + freed, errors.Join(err, t.prune(ctx, made))
 }
 
-// own are the whole backups of this cluster that this master has, the newest first.
-// What it has of the time before a restore is of another cluster by its ID, and what it
-// has of one of the same name that was reset by its CA set: the ID comes of a master's
-// address, and may be the same.
+// own returns this master's complete backups of this cluster, newest first. The cluster
+// ID excludes backups from before a restore. The CA set excludes those from before a
+// reset, since the ID derives from a master's address and may repeat.
 func (t Turn) own(ctx context.Context, cluster etcd.MemberID) ([]backup.Entry, error) {
 	all, err := backup.In(t.Config.Directory, t.Config.Cluster).List()
 	ca := t.master().caFingerprint(ctx)
@@ -203,8 +202,7 @@ func times(entries []backup.Entry) []time.Time {
 	return all
 }
 
-// work makes the backup of the period, or finds the one that was made and not put on
-// record.
+// work takes the period's backup, or adopts one that was taken but not recorded.
 func (t Turn) work(ctx context.Context, run *phase.Runner, d schedule.Decision, view schedule.View, turn *schedule.Turn, cfg *tls.Config, own []backup.Entry) (schedule.Note, Backed, error) {
 	for _, e := range own {
 		if d.Kind != schedule.Adopt || e.Manifest.Time.Before(d.Period) {
@@ -231,7 +229,7 @@ func (t Turn) work(ctx context.Context, run *phase.Runner, d schedule.Decision, 
 	return noteOf(made, d, view), made, err
 }
 
-// targets are the voters as this master reaches them: its own over the loopback, the
+// targets returns the voters as this master reaches them: its own over loopback, the
 // others at their addresses, all with its own certificate.
 func (t Turn) targets(view schedule.View, cfg *tls.Config) []etcd.Target {
 	var targets []etcd.Target
@@ -254,15 +252,15 @@ func noteOf(b Backed, d schedule.Decision, view schedule.View) schedule.Note {
 		Revision: m.Snapshot.Revision, Bytes: m.Snapshot.Bytes, SHA256: m.Snapshot.SHA256, Keys: m.Keys != nil}
 }
 
-// prune removes what is beyond the number to keep, of this cluster's: by its CA set, so
-// that those of before a restore go in their time, too.
+// prune removes this cluster's backups beyond the retention count. It selects them by CA
+// set, so backups from before a restore expire too.
 func (t Turn) prune(ctx context.Context, made Backed) error {
 	return t.pruneStore(ctx, backup.In(t.Config.Directory, t.Config.Cluster), made.Path, func(m backup.Manifest) bool { return m.CASHA256 == made.Manifest.CASHA256 })
 }
 
-// pruneStore removes what is beyond the number to keep of those that are meant. The one
-// that was made just now is proved and stays; of older ones it is enough that they are
-// there as long as their manifests say, or each turn would read them all.
+// pruneStore applies the retention count to the backups that meant selects. The new
+// backup is verified and always kept. Older ones are checked only by size, so that a run
+// need not read them all.
 func (t Turn) pruneStore(ctx context.Context, store backup.Store, made string, meant func(backup.Manifest) bool) error {
 	found, err := store.List()
 	if err != nil {

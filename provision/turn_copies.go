@@ -27,14 +27,14 @@ import (
 )
 
 const (
-	// copyBudget is for all copies of a backup: what has not ended by then is told
-	// before systemd ends the program.
+	// copyBudget bounds all copies of a backup, so that a timeout is reported before systemd
+	// kills the program.
 	copyBudget = 100 * time.Minute
-	// A copy that was not made is tried again after a quarter of the period, or this.
+	// longestRetry caps the delay before a failed copy is retried, normally a quarter period.
 	longestRetry = time.Hour
 )
 
-// copying sends one backup of this master to the places of the configuration.
+// copying sends one of this master's backups to the configured locations.
 type copying struct {
 	Turn
 	view schedule.View
@@ -42,12 +42,12 @@ type copying struct {
 	made backup.Manifest
 
 	mu     sync.Mutex
-	untidy []error // copies were made, and older ones are left
+	untidy []error // the copy succeeded, but older ones were not removed
 }
 
-// copy sends a backup to the places that do not have it yet, as far as is known, and
-// keeps in s what became of it. The turn is over by then: another master makes no
-// backup of the same period, as that is on record.
+// copy sends a backup to the locations not known to have it, and records the result in
+// s. It needs no lock: the backup is recorded, so no other master takes one for this
+// period.
 func (t Turn) copy(ctx context.Context, view schedule.View, cfg *tls.Config, records *schedule.Records, s *schedule.State, dir string) error {
 	e := backup.Read(dir)
 	if e.Err != nil {
@@ -70,13 +70,13 @@ func (t Turn) copy(ctx context.Context, view schedule.View, cfg *tls.Config, rec
 	}
 	recording := records.Amend(ctx, schedule.Note{Host: view.Self.Name, Path: dir, Copies: s.Sent.Copies})
 	if failed != nil {
-		failed.Run = "nothing: it is tried again; ha-install status INVENTORY shows when it is there"
+		failed.Run = "nothing: the copy is retried automatically; ha-install status INVENTORY shows the result"
 		return errors.Join(append(c.untidy, failed, recording)...)
 	}
 	return errors.Join(append(c.untidy, recording)...)
 }
 
-// sent is what is known of all places, after some were sent to.
+// sent returns the state of all locations after copies to some of them.
 func sent(before *schedule.Sent, name string, all []sending, made []Copied, now time.Time) *schedule.Sent {
 	after := &schedule.Sent{Backup: name, Tried: now.UTC()}
 	for _, to := range all {
@@ -91,8 +91,8 @@ func sent(before *schedule.Sent, name string, all []sending, made []Copied, now 
 	return after
 }
 
-// copyMissing tries again what failed, or was never begun, with this master's newest
-// backup: a server may be back, a master on again.
+// copyMissing retries the failed or unstarted copies of this master's newest backup. The
+// destination may be back.
 func (t Turn) copyMissing(ctx context.Context, view schedule.View, cfg *tls.Config, records *schedule.Records, s *schedule.State, own []backup.Entry) error {
 	if len(own) == 0 || len(t.Config.Copies) == 0 {
 		s.Sent = nil
@@ -102,7 +102,7 @@ func (t Turn) copyMissing(ctx context.Context, view schedule.View, cfg *tls.Conf
 	if s.Sent != nil && s.Sent.Backup == name {
 		c := copying{Turn: t, view: view}
 		all := c.sendings()
-		s.Sent.Copies = slices.DeleteFunc(s.Sent.Copies, func(at schedule.Copy) bool { // of places that are none any more
+		s.Sent.Copies = slices.DeleteFunc(s.Sent.Copies, func(at schedule.Copy) bool { // locations that are no longer configured
 			return !slices.ContainsFunc(all, func(to sending) bool { return to.name == at.Place })
 		})
 		there := func(to sending) bool { return s.Sent.At(name, to.name) }
@@ -113,8 +113,8 @@ func (t Turn) copyMissing(ctx context.Context, view schedule.View, cfg *tls.Conf
 	return t.copy(ctx, view, cfg, records, s, own[0].Path)
 }
 
-// sendings are the places, those on other masters one for each voter: etcd says who
-// they are, through quorum.
+// sendings returns the copy destinations. A location on the masters yields one for each
+// other voter, according to a quorum read of etcd.
 func (c *copying) sendings() []sending {
 	var all []sending
 	for _, to := range c.Config.Copies {
@@ -143,8 +143,8 @@ func (c *copying) sendings() []sending {
 	return all
 }
 
-// openFromMaster opens a place with what a master was given for it, and nothing else
-// that may lie there.
+// openFromMaster opens a location with the configured credentials only, ignoring any
+// others on the master.
 func openFromMaster(ctx context.Context, to templates.ScheduledCopy) (*copies.Place, error) {
 	c := inventory.BackupCopy{To: to.To, Endpoint: to.Endpoint, Region: to.Region, CredentialsFile: to.CredentialsFile, CAFile: to.CAFile}
 	s := to.Server
@@ -158,14 +158,13 @@ func openFromMaster(ctx context.Context, to templates.ScheduledCopy) (*copies.Pl
 	return copies.OnServer(ctx, c, config)
 }
 
-// alike says which copies at a place the retention is of: those that this cluster's
-// masters made in their turns. What an operator sent there stays.
+// alike selects the copies that retention applies to: this cluster's scheduled backups.
+// Copies that an operator sent are kept.
 func alike(made backup.Manifest) func(backup.Manifest) bool {
 	return func(m backup.Manifest) bool { return m.Scheduled && m.CASHA256 == made.CASHA256 }
 }
 
-// prunePlace removes what is beyond the number to keep at a place that has taken a
-// copy just now, and read it back.
+// prunePlace applies the retention count at a location whose new copy was just read back.
 func (c *copying) prunePlace(ctx context.Context, p *copies.Place, name string) {
 	pruned, err := pruneAt(ctx, p, c.Config.Cluster, pruning{rule: backup.Rule{Keep: c.Config.Keep}, now: c.Now(), only: alike(c.made), sure: name})
 	for _, one := range pruned {
@@ -182,7 +181,7 @@ func (c *copying) leftAt(place string, err error) {
 	c.untidy = append(c.untidy, fmt.Errorf("%s: prune: %w", place, err))
 }
 
-// toMaster hands the backup to another master, which proves it and keeps so many.
+// toMaster sends the backup to another master, which verifies it and prunes old copies.
 func (c *copying) toMaster(ctx context.Context, v schedule.Voter, name, dir string, e backup.Entry) (bool, error) {
 	address, err := receiverOf(v)
 	if c.Receiver != nil {
@@ -203,17 +202,17 @@ func (c *copying) toMaster(ctx context.Context, v schedule.Voter, name, dir stri
 	return there, err
 }
 
-// receiverOf is where a master takes copies: at the address of its etcd.
+// receiverOf returns the address at which a master receives copies, on the IP of its etcd.
 func receiverOf(v schedule.Voter) (string, error) {
 	u, err := url.Parse(v.ClientURL)
 	if err != nil || u.Hostname() == "" {
-		return "", fmt.Errorf("etcd says that it is at %q", v.ClientURL)
+		return "", fmt.Errorf("etcd reports an invalid client URL %q", v.ClientURL)
 	}
 	return net.JoinHostPort(u.Hostname(), strconv.Itoa(templates.ReceivePort)), nil
 }
 
-// Receive takes a copy of another master's backup from a connection, when this one is
-// to keep such.
+// Receive accepts a copy of another master's backup from conn, if this master is
+// configured to store copies.
 func (t Turn) Receive(ctx context.Context, conn net.Conn) error {
 	cfg, err := t.receiverTLS(ctx)
 	if err != nil {
@@ -231,8 +230,7 @@ func (t Turn) Receive(ctx context.Context, conn net.Conn) error {
 	}.Serve(ctx, conn, cfg)
 }
 
-// receiverTLS is etcd's own: its certificate for the master's addresses, and its CA for
-// who may send.
+// receiverTLS serves etcd's server certificate and authenticates senders with etcd's CA.
 func (t Turn) receiverTLS(ctx context.Context) (*tls.Config, error) {
 	cfg, err := etcdClientTLS(ctx, t.master())
 	if err != nil {
@@ -251,7 +249,8 @@ func (t Turn) receiverTLS(ctx context.Context) (*tls.Config, error) {
 	return &tls.Config{ClientCAs: cfg.RootCAs, Certificates: []tls.Certificate{pair}}, nil
 }
 
-// checkCopies proves that what the places need lies here; nobody is asked.
+// checkCopies checks that the credentials for all locations are on this host. It makes
+// no connections.
 func (t Turn) checkCopies(ctx context.Context) error {
 	for _, file := range t.Config.KeyFiles() {
 		if _, err := os.Stat(file); err != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/ha-install/ha-install/provision/schedule"
 )
 
-// workInRoom is work, and where the disk has no room for it work once more with one
-// backup less beside it: older ones go only after a newer one was made else, and a disk
-// that is full would stay so. freed is what a turn's outcome says of that besides.
+// workInRoom takes the backup. If the disk is full, it prunes early and tries once more.
+// Pruning normally follows a new backup, so a full disk would otherwise stay full. freed
+// is a suffix for the run's outcome.
 func (t Turn) workInRoom(ctx context.Context, run *phase.Runner, d schedule.Decision, view schedule.View, turn *schedule.Turn, cfg *tls.Config, own []backup.Entry) (note schedule.Note, made Backed, freed string, err error) {
 	note, made, err = t.work(ctx, run, d, view, turn, cfg, own)
 	var full *backup.SpaceError
@@ -24,16 +24,16 @@ func (t Turn) workInRoom(ctx context.Context, run *phase.Runner, d schedule.Deci
 	if freeing != nil || removed == 0 {
 		return note, made, "", errors.Join(err, freeing)
 	}
-	freed = fmt.Sprintf("there was no room, and of the older backups here %d went first", removed)
+	freed = fmt.Sprintf("the disk was full, so %d of the older backups had to be removed first", removed)
 	if note, made, err = t.work(ctx, run, d, view, turn, cfg, own); err != nil {
 		return note, made, "", fmt.Errorf("%s: %w", freed, err)
 	}
 	return note, made, "; " + freed, nil
 }
 
-// makeRoom removes those of this cluster's backups that go anyway when there is one
-// more. Those that stay are read to their ends before, and the newest that is whole is
-// one of them. Where it would not be enough, nothing is removed.
+// makeRoom removes the backups of this cluster that the next backup would displace
+// anyway. It first verifies the ones it keeps, which include the newest intact one. It
+// removes nothing if that would not free enough space.
 func (t Turn) makeRoom(ctx context.Context, full *backup.SpaceError) (removed int, err error) {
 	store, ca := backup.In(t.Config.Directory, t.Config.Cluster), t.master().caFingerprint(ctx)
 	all, err := store.List()
@@ -48,7 +48,7 @@ func (t Turn) makeRoom(ctx context.Context, full *backup.SpaceError) (removed in
 	}
 	keep := max(t.Config.Keep-1, 1)
 	if len(mine) <= keep || !enough(full, mine[keep:]) {
-		return 0, nil // as each look finds, without reading them all
+		return 0, nil // decided without reading the backups, since every tick gets here
 	}
 	fates := backup.Decide(mine, t.Config.Cluster, backup.Rule{Keep: keep}, t.Now(), func(e backup.Entry) bool {
 		r, verifying := backup.Verify(ctx, e.Path, backup.Expected{Cluster: t.Config.Cluster, CASHA256: ca})
@@ -69,15 +69,15 @@ func (t Turn) makeRoom(ctx context.Context, full *backup.SpaceError) (removed in
 	}
 	for _, e := range going {
 		if err := store.Remove(e); err != nil {
-			return removed, fmt.Errorf("make room: %w", err)
+			return removed, fmt.Errorf("free space: %w", err)
 		}
 		removed++
-		phase.Tell(ctx, "removed "+e.Path+": there is no room for a newer one")
+		phase.Tell(ctx, "removed "+e.Path+": a newer backup needs the space")
 	}
 	return removed, nil
 }
 
-// enough says whether there would be room without those, as far as is known.
+// enough reports whether removing the backups would free enough space, as far as is known.
 func enough(full *backup.SpaceError, without []backup.Entry) bool {
 	free := full.Free
 	for _, e := range without {

@@ -12,8 +12,8 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// tellUnmet names the kubeadm fields of the inventory that the cluster runs without.
-// That is no reason to refuse: a master may have to be replaced now.
+// tellUnmet reports the inventory's kubeadm fields that the cluster lacks. This is not
+// an error, because replacing a master may be urgent.
 func (a *apply) tellUnmet(ctx context.Context, client kubernetes.Interface) error {
 	own := a.Cluster.Spec.Kubeadm
 	var unmet []string
@@ -43,8 +43,8 @@ func (a *apply) tellUnmet(ctx context.Context, client kubernetes.Interface) erro
 		unmet = append(unmet, paths...)
 	}
 	if len(unmet) > 0 {
-		phase.Tell(ctx, "the cluster runs without these settings of the inventory, and apply changes them on no node that has joined:\n  "+
-			strings.Join(unmet, "\n  ")+"\nha-install upgrade INVENTORY brings them, also without another version, one master at a time")
+		phase.Tell(ctx, "the cluster runs without these settings of the inventory, and apply does not change them on existing nodes:\n  "+
+			strings.Join(unmet, "\n  ")+"\nha-install upgrade INVENTORY applies them, even without a version change, one master at a time")
 	}
 	return nil
 }

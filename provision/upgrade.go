@@ -14,28 +14,26 @@ import (
 	"github.com/ha-install/ha-install/provision/release"
 )
 
-// UpgradeOptions say what an upgrade may do besides.
+// UpgradeOptions configure an upgrade.
 type UpgradeOptions struct {
-	// DrainTimeout bounds how long the pods of one Node are asked to leave;
-	// 0 means DefaultDrainTimeout.
+	// DrainTimeout bounds the drain of one Node; 0 means DefaultDrainTimeout.
 	DrainTimeout time.Duration
-	// DeleteUnmanaged lets pods go that nobody will bring back elsewhere.
+	// DeleteUnmanaged allows deleting pods that no controller will recreate.
 	DeleteUnmanaged bool
 	// WorkersAtOnce is how many workers are upgraded at a time; 0 means one.
 	WorkersAtOnce int
-	// AcceptConfig lets the inventory win over what kubeadm-config holds in the
-	// cluster, where the two differ.
+	// AcceptConfig lets the inventory overwrite differing values in kubeadm-config.
 	AcceptConfig bool
-	// AcceptRemoved lets clients fail that ask for what the version has no more.
+	// AcceptRemoved allows the upgrade although clients use APIs that the new version removes.
 	AcceptRemoved bool
 	// Backup is where the snapshot from before the upgrade goes.
 	Backup BackupOptions
-	// Before and After are the operator's own, called with a host's name when it
-	// is about to be changed and when it is back; nil for none.
+	// Before and After are optional hooks. They are called with a host's name before it is
+	// changed and once it is back.
 	Before, After func(ctx context.Context, host string) error
 }
 
-// DefaultDrainTimeout is how long the pods of a Node may take to leave it.
+// DefaultDrainTimeout is the default time limit for draining a Node.
 const DefaultDrainTimeout = 5 * time.Minute
 
 // upgrade is one run of `ha-install upgrade`. The inventory names the version
@@ -44,14 +42,14 @@ type upgrade struct {
 	*apply
 	UpgradeOptions
 	nodes map[string]nodeSeen // by host
-	goal  string              // see goalOf
+	goal  string              // names the target version or settings
 	order []inventory.Host    // masters, the leader of etcd last
-	// balancers of their own, who holds the VIP last.
+	// balancers are the dedicated balancer hosts, the VIP holder last.
 	balancers []inventory.Host
 
 	mu       sync.Mutex
-	dues     map[string]bool          // by host; see due
-	binaries map[string][]bundle.Item // by host; see exchanged
+	dues     map[string]bool          // by host: whether it needs the upgrade
+	binaries map[string][]bundle.Item // by host: the binaries to replace
 }
 
 func newUpgrade(s *Site, o UpgradeOptions) (*upgrade, error) {
@@ -66,10 +64,9 @@ func newUpgrade(s *Site, o UpgradeOptions) (*upgrade, error) {
 	return &upgrade{apply: a, UpgradeOptions: o, dues: map[string]bool{}, binaries: map[string][]bundle.Item{}}, nil
 }
 
-// Upgrade takes a running cluster to the version of the inventory, one master
-// at a time, and then its workers. It begins where an earlier run stopped, and
-// changes nothing on a cluster that has arrived. agreed is the plan that the
-// operator has seen; nil agrees to any.
+// Upgrade takes a running cluster to the inventory's version: one master at a time, then
+// the workers. It resumes an interrupted run and changes nothing on an up-to-date
+// cluster. agreed is the plan that the operator approved; nil accepts any.
 func Upgrade(ctx context.Context, s *Site, o UpgradeOptions, agreed *Plan, run *phase.Runner) error {
 	u, err := newUpgrade(s, o)
 	if err != nil {
@@ -96,7 +93,7 @@ func Upgrade(ctx context.Context, s *Site, o UpgradeOptions, agreed *Plan, run *
 	})
 }
 
-// PlanUpgrade says what Upgrade would do, as MakePlan does of Apply.
+// PlanUpgrade returns what Upgrade would do.
 func PlanUpgrade(ctx context.Context, s *Site, o UpgradeOptions, tell func(string)) (Plan, error) {
 	return planUpgrade(ctx, s, o, phase.Planner{Tell: tell})
 }
@@ -120,7 +117,7 @@ func (u *upgrade) stages() []phase.Stage {
 	stages := []phase.Stage{
 		phase.One(u.preflight()),
 		phase.One(u.ready()),
-		// Masters in turn here too: they serve while their disks and cores unpack.
+		// One master at a time: unpacking loads its disk and CPU while it serves.
 		phase.InTurn(c.ControlPlanes(), u.stage),
 		phase.InTurn(c.ControlPlanes(), u.images),
 		phase.AtOnce(c.Workers(), u.stage),
@@ -142,19 +139,19 @@ func (u *upgrade) stages() []phase.Stage {
 		stages = append(stages, u.eachAnnounced("before-host", u.Before, batch), phase.AtOnce(batch, u.drain), phase.AtOnce(batch, u.packages), phase.AtOnce(batch, u.worker),
 			phase.AtOnce(batch, u.uncordon), u.eachAnnounced("after-host", u.After, batch))
 	}
-	// To remove much is work for a disk, too.
+	// Deleting large files loads the disk too.
 	stages = append(stages, phase.InTurn(c.ControlPlanes(), u.tidy), phase.AtOnce(c.Workers(), u.tidy))
 	return append(stages, phase.One(u.verify()), phase.One(u.dataPath()), phase.One(u.verifyPods()))
 }
 
-// masterInTurn is all that happens to one master, before the next one is touched.
+// masterInTurn holds all phases for one master. They finish before the next master starts.
 func (u *upgrade) masterInTurn(ih inventory.Host) phase.Stage {
 	return phase.Stage{Phases: slices.Concat(u.announce("before-host", u.Before, ih),
 		[]phase.Phase{u.drain(ih), u.packages(ih), u.master(ih), u.readmit(ih), u.uncordon(ih)}, u.announce("after-host", u.After, ih))}
 }
 
-// announce is the operator's own program for a host that has something to be
-// exchanged; no phase where none was given.
+// announce runs the operator's hook for a host that needs the upgrade. A nil hook yields
+// no phase.
 func (u *upgrade) announce(name string, hook func(context.Context, string) error, ih inventory.Host) []phase.Phase {
 	if hook == nil {
 		return nil
@@ -180,30 +177,29 @@ func (u *upgrade) eachAnnounced(name string, hook func(context.Context, string) 
 	return s
 }
 
-// readmitWell is for what a run that broke off has left out of the balancers, but
-// for a master that is down: it comes back in its own turn.
+// readmitWell re-enables the masters that an interrupted run left disabled in the
+// balancers. A master that is down is re-enabled after its own upgrade.
 func (u *upgrade) readmitWell() phase.Phase {
 	well := slices.DeleteFunc(u.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return u.nodes[ih.Name].out != nil })
 	return u.readmitting(well)
 }
 
-// minor says whether the upgrade leads to another minor version: what runs
-// pods on a Node has to be empty for that.
+// minor reports whether a node's kubelet changes minor version, which requires a drain.
 func (u *upgrade) minor(ih inventory.Host) bool {
 	is, err := release.Parse(u.nodes[ih.Name].kubelet)
 	to, err2 := release.Parse(u.Cluster.Spec.Kubernetes.Version)
 	return err != nil || err2 != nil || is.Minor != to.Minor
 }
 
-// emptied says whether the Node is drained before its turn.
+// emptied reports whether the Node is drained before its upgrade.
 func (u *upgrade) emptied(ih inventory.Host) bool { return u.minor(ih) || u.nodes[ih.Name].repinned }
 
 func fewMasters(c *inventory.Cluster) error {
 	if n := len(c.ControlPlanes()); n < hardenFrom {
 		return &ConflictError{
 			What: fmt.Sprintf("an upgrade without an outage needs three masters or more, the cluster has %d", n),
-			Why:  "while one master is restarted the others have to hold quorum and answer",
-			Run:  "add masters to the inventory and run ha-install apply INVENTORY first; or reset the trial cluster and make it anew",
+			Why:  "while one master restarts, the others must keep quorum and serve clients",
+			Run:  "add masters to the inventory and run ha-install apply INVENTORY first; or reset the trial cluster and create it again",
 		}
 	}
 	return nil

@@ -21,15 +21,15 @@ import (
 
 // nodeSeen is what runs on a node before an upgrade, or half way through one.
 type nodeSeen struct {
-	manifests map[string]string // of a master: the image tag by component
-	kubelet   string            // as its Node says
-	cordoned  string            // by whom, when by us; see kube.Cordon
-	out       error             // of a master: why its control plane does not run
-	broken    bool              // an exchange began and did not come to its end
-	repinned  bool              // its kubelet gets another policy for processors or memory
+	manifests map[string]string // masters only: image tags by component
+	kubelet   string            // the version that the Node reports
+	cordoned  string            // the owner of our cordon, if any; see kube.Cordon
+	out       error             // masters only: why the control plane is down
+	broken    bool              // an upgrade of this node was interrupted
+	repinned  bool              // the kubelet's CPU or memory manager policy changes
 }
 
-// begin reads what runs where, and decides in which order the masters go.
+// begin reads what runs on each node and decides the order of the masters.
 func (u *upgrade) begin(ctx context.Context) error {
 	facts, err := u.survey(ctx)
 	if err != nil {
@@ -65,8 +65,7 @@ func (u *upgrade) begin(ctx context.Context) error {
 	return err
 }
 
-// upgradable refuses hosts that are no whole cluster of the inventory: they
-// have to be made one first.
+// upgradable rejects an inventory with too few masters or with nodes that have not joined.
 func upgradable(c *inventory.Cluster, facts map[string]hostFacts) error {
 	if err := fewMasters(c); err != nil {
 		return err
@@ -82,13 +81,13 @@ func upgradable(c *inventory.Cluster, facts map[string]hostFacts) error {
 	}
 	return &ConflictError{
 		What: fmt.Sprintf("%s belong to no running cluster yet", strings.Join(bare, ", ")),
-		Why:  "an upgrade changes what runs; it makes no cluster and joins no host",
+		Why:  "an upgrade does not create a cluster or join hosts",
 		Run:  "ha-install apply INVENTORY with the version that the cluster has now, then ha-install upgrade INVENTORY",
 	}
 }
 
-// mayStep refuses what no cluster is taken through: back, past a minor, a
-// kubelet too far behind, etcd across a line that its members may not cross yet.
+// mayStep rejects a downgrade, a skipped minor version, a kubelet too far behind, and an
+// etcd version that the members cannot move to yet.
 func (u *upgrade) mayStep() error {
 	to, err := release.Parse(u.Cluster.Spec.Kubernetes.Version)
 	if err != nil {
@@ -102,8 +101,8 @@ func (u *upgrade) mayStep() error {
 		if err != nil {
 			return onHost(ih.Name, err)
 		}
-		// A master whose kubelet is new beside old manifests is one that an upgrade
-		// broke off at: its kubelet asks its own API server, which comes next.
+		// A new kubelet beside old manifests marks an interrupted master. That kubelet talks to
+		// its own API server, which is upgraded next.
 		if seen.manifests == nil || is != to {
 			kubelets[ih.Name] = is
 		}
@@ -145,7 +144,7 @@ func (u *upgrade) imageTag(of string) string {
 	return ""
 }
 
-// seeNodes asks the masters' disks and the API what runs.
+// seeNodes reads the running versions from the masters' disks and the API.
 func (u *upgrade) seeNodes(ctx context.Context) (map[string]nodeSeen, error) {
 	client, err := u.anyAPI(ctx)
 	if err != nil {
@@ -164,7 +163,7 @@ func (u *upgrade) seeNodes(ctx context.Context) (map[string]nodeSeen, error) {
 	err = u.onAll(ctx, u.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		n, there := registered[ih.Name]
 		if !there {
-			return fmt.Errorf("it is no Node of the cluster; ha-install apply INVENTORY joins it")
+			return fmt.Errorf("it is not a Node of the cluster; ha-install apply INVENTORY joins it")
 		}
 		s := nodeSeen{kubelet: n.Status.NodeInfo.KubeletVersion, cordoned: n.Annotations[kube.CordonedBy], broken: u.facts[ih.Name].exchanging}
 		if s.repinned, err = u.repins(ctx, h, s.broken); err != nil {
@@ -185,8 +184,8 @@ func (u *upgrade) seeNodes(ctx context.Context) (map[string]nodeSeen, error) {
 	return seen, err
 }
 
-// manifestTags are the image tags of a master's static pods; a component whose
-// manifest is not there, or is none, as a full disk leaves it, is not in it.
+// manifestTags returns the image tags of a master's static pods. It omits a component
+// whose manifest is missing or invalid, as after a full disk.
 func manifestTags(ctx context.Context, h host.Reader) (map[string]string, error) {
 	var paths []string
 	for _, component := range kube.Components {
@@ -212,8 +211,8 @@ func manifestTags(ctx context.Context, h host.Reader) (map[string]string, error)
 	return tags, nil
 }
 
-// arrived says that a node's manifests and kubelet are of the version. etcd has
-// versions of its own, and its manifest is written together with the others.
+// arrived reports whether a node's manifests and kubelet are at version to. It ignores
+// etcd's tag: etcd has its own versions, and its manifest is written with the others.
 func (n nodeSeen) arrived(to string) bool {
 	for component, tag := range n.manifests {
 		if component != "etcd" && tag != to {
@@ -223,14 +222,13 @@ func (n nodeSeen) arrived(to string) bool {
 	return !n.broken && n.kubelet == to && (n.manifests == nil || len(n.manifests) == len(kube.Components))
 }
 
-// begun says that an earlier run has changed the node, and did not come to its end.
+// begun reports whether an interrupted run cordoned or changed the node.
 func (n nodeSeen) begun(to string) bool {
 	return n.cordoned != "" || n.changed(to)
 }
 
-// changed says that an earlier run has begun to exchange what runs there: whatever is
-// wrong with the node now may come of it. One that was cordoned, and no more, owes its
-// faults to nobody's upgrade.
+// changed reports whether an earlier run started replacing the node's components, which
+// may explain its current faults. A cordon alone does not count.
 func (n nodeSeen) changed(to string) bool {
 	if n.arrived(to) {
 		return n.out != nil
@@ -246,9 +244,8 @@ func (n nodeSeen) changed(to string) bool {
 	return false
 }
 
-// upgradeOrder puts the masters with which an earlier run did not come to an
-// end first: nobody else may go while one is out. Then those that follow, and
-// last the one that leads etcd, so that leadership moves once.
+// upgradeOrder puts interrupted masters first, because no other may go down while one is
+// down. Followers come next and the etcd leader last, so that leadership moves once.
 func upgradeOrder(c *inventory.Cluster, nodes map[string]nodeSeen, leader string) []inventory.Host {
 	rank := func(h inventory.Host) int {
 		switch {

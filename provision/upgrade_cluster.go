@@ -16,10 +16,9 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// configScript stores what the cluster's ConfigMaps say of it, and the rights
-// of joining nodes, as the new kubeadm would at its own upgrade. kubeadm-config,
-// by which it is known that all is stored, comes last. The token that it makes is
-// swept up after.
+// configScript uploads the cluster's ConfigMaps and the RBAC rules for joining nodes, as
+// `kubeadm upgrade` would. kubeadm-config comes last, because it marks the step as done.
+// A later phase deletes the token that this creates.
 const configScript = `set -eu
 ` + keepFunction + `kubeadm init phase upload-config kubelet --config "$1"
 kubeadm init phase bootstrap-token --config "$1" --skip-token-print
@@ -27,7 +26,7 @@ kubeadm init phase upload-config kubeadm --config "$1"
 keep "$1" ` + storedFile + `
 `
 
-// addonScript brings one of kubeadm's addons to the version of the kubeadm.
+// addonScript upgrades one of kubeadm's addons to match the installed kubeadm.
 const addonScript = `set -eu
 ` + keepFunction + `kubeadm init phase addon "$2" --config "$1"
 keep "$1" ` + storedDir + `/"$2".yaml
@@ -38,8 +37,8 @@ const (
 	stepAddon  = "cluster-addon"
 )
 
-// config has the cluster's ConfigMaps say the new version: not before all
-// masters have it, for a host that joins reads them.
+// config writes the new version to the cluster's ConfigMaps. Joining hosts read them, so
+// it runs only after all masters are upgraded.
 func (u *upgrade) config() phase.Phase {
 	return phase.Phase{
 		Name: "kubeadm-config",
@@ -74,8 +73,8 @@ func (u *upgrade) config() phase.Phase {
 	}
 }
 
-// addon brings one of kubeadm's addons to the version, when all API servers
-// have it. One that the cluster does not have was removed on purpose.
+// addon upgrades one of kubeadm's addons, after all API servers. It assumes that a
+// missing addon was removed on purpose.
 func (u *upgrade) addon(name string) phase.Phase {
 	return phase.Phase{
 		Name: name,
@@ -103,7 +102,7 @@ func (u *upgrade) addon(name string) phase.Phase {
 			if err != nil || tag != "" {
 				return strings.HasSuffix(is.Image, ":"+tag), err
 			}
-			running, _, err := u.configs(ctx) // which is written after the addons
+			running, _, err := u.configs(ctx) // kubeadm-config is written after the addons
 			return running.version == u.Cluster.Spec.Kubernetes.Version, err
 		},
 		Do: func(ctx context.Context) error {
@@ -122,9 +121,9 @@ func (u *upgrade) addon(name string) phase.Phase {
 			if err != nil || is.Generation != was.Generation {
 				return err
 			}
-			return client.RestartProxies(ctx) // its DaemonSet does not say what is in the ConfigMap
+			return client.RestartProxies(ctx) // a ConfigMap change alone does not roll the DaemonSet
 		},
-		Gate: []phase.Check{{Name: name + " to run on all that it is for", Run: func(ctx context.Context) error {
+		Gate: []phase.Check{{Name: name + " to roll out", Run: func(ctx context.Context) error {
 			client, err := u.anyAPI(ctx)
 			if err != nil {
 				return err
@@ -145,9 +144,8 @@ func (u *upgrade) addon(name string) phase.Phase {
 	}
 }
 
-// addonTag is the tag of the image that the version's kubeadm gives an addon;
-// "" where neither the inventory nor a bundle says it of CoreDNS, which has
-// versions of its own.
+// addonTag returns an addon's image tag for the target version. CoreDNS has its own
+// versions, so its tag is "" unless the inventory or the bundle names one.
 func (u *upgrade) addonTag(name string) (string, error) {
 	if name == kube.KubeProxy {
 		return u.Cluster.Spec.Kubernetes.Version, nil
@@ -161,7 +159,7 @@ func (u *upgrade) addonTag(name string) (string, error) {
 	return cmp.Or(setting(wanted, "dns.imageTag"), u.imageTag(name)), err
 }
 
-// onFirst runs a script of kubeadm's on the first master.
+// onFirst runs a kubeadm script on the first master.
 func (u *upgrade) onFirst(ctx context.Context, step, script string, args ...string) error {
 	return u.columnStep(ctx, u.Cluster.ControlPlanes()[0], step, script, kubeadm.Init{EtcdExisting: true}, args...)
 }
@@ -169,8 +167,7 @@ func (u *upgrade) onFirst(ctx context.Context, step, script string, args ...stri
 // storedConfig is what kubeadm-config holds.
 type storedConfig struct{ document, version, comparable string }
 
-// configs are the ClusterConfiguration of the cluster and the inventory's, the
-// second in its comparable form.
+// configs returns the cluster's ClusterConfiguration and, in comparable form, the inventory's.
 func (u *upgrade) configs(ctx context.Context) (running storedConfig, wanted string, err error) {
 	client, err := u.anyAPI(ctx)
 	if err != nil {

@@ -15,24 +15,22 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// A master is upgraded by the new kubeadm's init phases, as masters join, and
-// not by `kubeadm upgrade`: that exchanges one manifest after the other under a
-// running kubelet, which takes over 40 s to act on each, restarts etcd under a
-// running API server, and on an error puts back what it takes for the old etcd.
-// The manifests are the same; they are written while the kubelet is stopped, so
-// that it starts all four pods of the new version at once.
+// Masters are upgraded as they are joined, with the new kubeadm's init phases. `kubeadm
+// upgrade` replaces manifests one by one under a running kubelet, which takes over 40 s
+// to act on each. It also restarts etcd under a running API server, and on an error
+// rolls back to what it assumes is the old etcd. We write the same manifests while the
+// kubelet is stopped, so it starts all four new pods at once.
 
-// upgradeScript exchanges everything that a master runs. Nothing is changed
-// before there is room for it: kubeadm writes certificates and manifests over the
-// old ones, and on a full disk leaves them empty. Nothing is stopped before the
-// new certificates are made and the new binaries lie beside the old. That of the API
-// server is made for the names that the documents have: a renewal keeps the old ones. From then on
-// a note says that the exchange is under way; if the script is killed the disk may
-// look as before, or as after, with a kubelet that nothing starts again.
+// upgradeScript replaces everything that a master runs. It checks free space first:
+// kubeadm overwrites certificates and manifests in place, and a full disk leaves them
+// empty. Nothing stops until the new certificates and binaries are ready. The API server
+// certificate is reissued, because a renewal keeps the old names. From then on a marker
+// file shows that the upgrade is in progress. A killed script can leave a disk that
+// looks untouched or finished, with a kubelet that nothing restarts.
 //
-//	$1 kubeadm's configuration   $2 where the new binaries wait
-//	$3 the node's name           $4 $5 arguments that tell this host's etcd and API server from others
-//	$6 "restart" when the container runtime has to be   $7 for unpin
+//	$1 kubeadm's configuration   $2 the staging directory
+//	$3 the node's name           $4 $5 arguments that identify this host's etcd and API server
+//	$6 "restart" to restart the container runtime   $7 the mode for unpin
 const upgradeScript = `set -eu
 kubeadm=kubeadm
 for f in "$2"/usr/local/bin/kubeadm "$2"/usr/bin/kubeadm; do
@@ -67,12 +65,11 @@ keep "$1" ` + settingsFile + `
 rm -f -- ` + owedUpgrade + `
 `
 
-// stagedFunctions are shell functions, each with the directory of what is staged:
-// beside gives every file a second name, next to the one that it will have, settle
-// gives it that one, and forget takes back what has not come so far. Where the
-// directory is on another file system it is a copy, which goes to the disk file by
-// file: else it would all at once, with its last name, and keep whatever else writes
-// there waiting, as etcds do: for 8 s with 240 MB and a disk that takes 30 MB/s.
+// stagedFunctions defines shell functions that take the staging directory. beside links
+// each file next to its destination, settle renames it into place, and forget removes
+// leftovers. Across file systems, beside copies and syncs file by file. Otherwise the
+// renames would flush everything at once and stall other writers such as etcd: 8 s for
+// 240 MB at 30 MB/s.
 const stagedFunctions = `waiting() {
 	[ ! -d "$1" ] || (cd "$1" && find . -type f) | while read -r f; do
 		[ "$1/$f" -ef "/$f" ] || printf '%s\n' "$f"
@@ -89,8 +86,8 @@ settle() { waiting "$1" | while read -r f; do mv -f -- "/$f.ha-install" "/$f"; d
 forget() { waiting "$1" | while read -r f; do rm -f -- "/$f.ha-install"; done; }
 `
 
-// roomFunction is a shell function: room DIRECTORY fails where less than
-// preflight.ExchangeMB are free.
+// roomFunction defines the shell function room DIRECTORY, which fails if less than
+// preflight.ExchangeMB is free.
 const roomFunction = `room() {
 	free=$(df -Pk -- "$1" | awk 'NR == 2 { print $4 }')
 	if [ "$free" -lt 32768 ]; then
@@ -100,20 +97,20 @@ const roomFunction = `room() {
 }
 `
 
-// owedUpgrade is there while what a node runs is being exchanged.
+// owedUpgrade exists while a node's components are being replaced.
 const owedUpgrade = stateDir + "/owed/upgrade"
 
-// noteScript writes that note.
+// noteScript creates that file.
 const noteScript = `mkdir -p -m 0700 -- "$(dirname ` + owedUpgrade + `)"
 : > ` + owedUpgrade + `
 sync -- ` + owedUpgrade + `
 `
 
-// stepUpgrade is the name of the step under which its output is kept on the host.
+// stepUpgrade names the step; the host keeps its output under this name.
 const stepUpgrade = "column-upgrade"
 
-// master exchanges the whole column of a master and its kubelet: certificates,
-// manifests, binaries. The other masters carry quorum and clients meanwhile.
+// master replaces the certificates, manifests and binaries of a master's control plane
+// and kubelet. The other masters keep quorum and serve clients meanwhile.
 func (u *upgrade) master(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "upgrade", Host: ih.Name,
@@ -148,8 +145,8 @@ func (u *upgrade) master(ih inventory.Host) phase.Phase {
 	}
 }
 
-// whole is what has to hold of a master before the next one is touched. What
-// balances outside is asked, too: it may take longer than ours to come back.
+// whole returns the checks that a master must pass before the next one starts. They
+// include an external balancer, which may take longer than ours to re-enable it.
 func (u *upgrade) whole(ih inventory.Host) []phase.Check {
 	to := u.Cluster.Spec.Kubernetes.Version
 	gate := []phase.Check{u.etcdRunsHardened(ih), u.quorum("upgrade " + ih.Name), u.columnRuns(ih), u.runs(ih, to), u.led(renewsWithin),
@@ -160,8 +157,8 @@ func (u *upgrade) whole(ih inventory.Host) []phase.Check {
 	return gate
 }
 
-// due says that something of a node is to be exchanged. It is looked at once, as
-// hosts were when the run began: after the exchange it was due all the same.
+// due reports whether a node needs the upgrade. The first answer is cached, so it stays
+// true after this run upgrades the node.
 func (u *upgrade) due(ctx context.Context, ih inventory.Host) (bool, error) {
 	u.mu.Lock()
 	due, known := u.dues[ih.Name]
@@ -179,7 +176,7 @@ func (u *upgrade) due(ctx context.Context, ih inventory.Host) (bool, error) {
 	return !arrived, nil
 }
 
-// hasArrived says that nothing of a node is left to exchange.
+// hasArrived reports whether a node has nothing left to upgrade.
 func (u *upgrade) hasArrived(ctx context.Context, ih inventory.Host) (bool, error) {
 	if !u.nodes[ih.Name].arrived(u.Cluster.Spec.Kubernetes.Version) {
 		return false, nil
@@ -197,7 +194,7 @@ func (u *upgrade) hasArrived(ctx context.Context, ih inventory.Host) (bool, erro
 		if err != nil {
 			return false, err
 		}
-		if _, changed, err := hardened(manifest); err != nil || changed { // as an older version of ours has left it
+		if _, changed, err := hardened(manifest); err != nil || changed { // written by an older ha-install
 			return false, err
 		}
 	}
@@ -208,12 +205,12 @@ func (u *upgrade) hasArrived(ctx context.Context, ih inventory.Host) (bool, erro
 	return len(owed) == 0, err
 }
 
-// patience is for what an earlier run has just started: it is not started again.
+// patience is how long to wait for components that an earlier run has just started.
 const patience = time.Minute
 
-// comesUp says that a master runs, or comes up by itself. One that does not is
-// upgraded once more: what kept it down may be gone, and a kubelet that has
-// failed to start a pod many times waits five minutes before it tries again.
+// comesUp reports whether a master runs or comes up by itself. If not, it is upgraded
+// again: the cause may be gone, and a kubelet backs off for five minutes after repeated
+// failures.
 func (u *upgrade) comesUp(ctx context.Context, ih inventory.Host) bool {
 	if u.nodes[ih.Name].out == nil {
 		return true
@@ -226,7 +223,7 @@ func (u *upgrade) comesUp(ctx context.Context, ih inventory.Host) bool {
 	return phase.Wait(ctx, u.columnRuns(ih)) == nil
 }
 
-// exchange does it, when the balancers send nobody there any more.
+// exchange runs the upgrade script. The master must already be disabled in the balancers.
 func (u *upgrade) exchange(ctx context.Context, ih inventory.Host) error {
 	runtime, err := u.reconfigureRuntime(ctx, ih)
 	if err != nil {
@@ -235,11 +232,11 @@ func (u *upgrade) exchange(ctx context.Context, ih inventory.Host) error {
 	return u.columnStep(ctx, ih, stepUpgrade, upgradeScript, kubeadm.Init{EtcdExisting: true}, u.stageDir(), ih.Name, etcdArgument(ih), apiArgument(ih), runtime, u.unpins(ih))
 }
 
-// runtimeBinaries are those with which containerd has to be started anew.
+// runtimeBinaries require a containerd restart when they change.
 var runtimeBinaries = []string{"containerd", "containerd-shim-runc-v2", "runc"}
 
-// reconfigureRuntime brings the node's files to what the version wants, and
-// says whether the script has to restart containerd for its new binaries.
+// reconfigureRuntime updates the node's configuration files. It returns "restart" if the
+// script must restart containerd for new binaries, otherwise "keep".
 func (u *upgrade) reconfigureRuntime(ctx context.Context, ih inventory.Host) (string, error) {
 	h, err := u.host(ih.Name)
 	if err != nil {
@@ -265,27 +262,27 @@ func (u *upgrade) reconfigureRuntime(ctx context.Context, ih inventory.Host) (st
 	return "keep", err
 }
 
-// comeBack has the balancers send clients to a master again whose upgrade
-// failed, if its API server is still there, or there again.
+// comeBack re-enables a master in the balancers after a failed upgrade, if its API
+// server is ready.
 func (s *Site) comeBack(ctx context.Context, ih inventory.Host) error {
 	if s.apiReady(ih).Run(ctx) != nil {
-		phase.Tell(ctx, ih.Name+": its API server is not ready; the balancers send it nobody until the next run")
+		phase.Tell(ctx, ih.Name+": its API server is not ready; the balancers send it no clients until the next run")
 		return nil
 	}
 	return s.enable(ctx, ih)
 }
 
-// othersCarry wants every other master whole: its column, its vote, and a
-// stable leader among them.
+// othersCarry checks that all other masters run their components, vote, and have a
+// stable leader.
 func (s *Site) othersCarry(ih inventory.Host) phase.Check {
 	op := etcd.Operation{Kind: etcd.OpRestart, Host: ih.Name, PeerURL: peerURL(ih)}
 	return s.othersCarryWhile(op, etcd.Want{}, s.columnRuns)
 }
 
-// othersCarryWhile wants quorum while an operation on one member is under way, and
-// what whole asks for of every other master.
+// othersCarryWhile checks that quorum holds during op, and that every other master
+// passes whole.
 func (s *Site) othersCarryWhile(op etcd.Operation, want etcd.Want, whole func(inventory.Host) phase.Check) phase.Check {
-	return phase.Check{Name: "the masters beside " + op.Host + " to carry the cluster", Run: func(ctx context.Context) error {
+	return phase.Check{Name: "the masters other than " + op.Host + " to be healthy", Run: func(ctx context.Context) error {
 		want := want
 		want.Op, want.Watch = &op, sayMissing(ctx)
 		if _, err := s.members.Gate(ctx, want, etcd.PreGateBudget); err != nil {
@@ -303,8 +300,8 @@ func (s *Site) othersCarryWhile(op etcd.Operation, want etcd.Want, whole func(in
 	}}
 }
 
-// imagesThere wants the images on a host still, when its turn comes: a kubelet
-// that is short of disk deletes those that no pod uses yet.
+// imagesThere checks that a host still has the images just before its upgrade. A kubelet
+// that is low on disk space deletes unused images.
 func (u *upgrade) imagesThere(ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the images on " + ih.Name, Run: func(ctx context.Context) error {
 		missing, err := u.missingImages(ctx, ih)
@@ -316,20 +313,20 @@ func (u *upgrade) imagesThere(ih inventory.Host) phase.Check {
 			names = append(names, item.Images...)
 		}
 		return phase.Final(&ConflictError{
-			What: fmt.Sprintf("%s had %s when this run began, and has not any more", ih.Name, strings.Join(names, ", ")),
-			Why:  "a kubelet deletes images that no pod uses yet when more than 85 % of its disk are used, and so may an operator",
+			What: fmt.Sprintf("%s had %s when this run began, but they are gone", ih.Name, strings.Join(names, ", ")),
+			Why:  "a kubelet deletes unused images when its disk is more than 85 % full; an operator may also have deleted them",
 			Run:  "see `df -h /var/lib/containerd` on " + ih.Name + ", then run the same command again: it imports them once more",
 		})
 	}}
 }
 
-// renewsWithin is how long a leader that is there takes to say so again, with
-// patience: it renews its lease every 2 s, which is valid for 15. Without one a
-// drain takes pods away that Services still send clients to.
+// renewsWithin is a generous bound for a live leader to renew its lease. It renews every
+// 2 s, and the lease lasts 15 s. Without a leader, a drain evicts pods that Services
+// still route to.
 const renewsWithin = 6 * time.Second
 
-// runs wants what runs on a master to be of the version: what its own API
-// server says of itself, and the images of its pods. A manifest is a wish.
+// runs checks the version that a master's API server reports and the images of its pods.
+// A manifest alone does not prove what runs.
 func (u *upgrade) runs(ih inventory.Host, to string) phase.Check {
 	return phase.Check{Name: ih.Name + " to run " + to, Run: func(ctx context.Context) error {
 		client, err := u.api(ctx, ih)
@@ -341,7 +338,7 @@ func (u *upgrade) runs(ih inventory.Host, to string) phase.Check {
 			return err
 		}
 		if said.GitVersion != to {
-			return fmt.Errorf("its API server says that it is %s", said.GitVersion)
+			return fmt.Errorf("its API server reports version %s", said.GitVersion)
 		}
 		h, err := u.host(ih.Name)
 		if err != nil {
@@ -398,7 +395,7 @@ func (u *upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 	return append(changes, phase.Change{Kind: changeRestart, Name: "kubelet", Text: fromTo(seen.kubelet, to)}), nil
 }
 
-// fromTo are two versions, or the one that stays.
+// fromTo formats a version change, or the single version if it is unchanged.
 func fromTo(is, to string) string {
 	if is == to {
 		return to

@@ -12,8 +12,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// olderScript prints which packages a host has in an older version than the one
-// named after each, as dpkg orders versions.
+// olderScript takes NAME VERSION pairs and prints the packages that are installed in an
+// older version, by dpkg's ordering.
 const olderScript = `while [ $# -gt 1 ]; do
 	is=$(dpkg-query -W -f '${Version}' "$1" 2>/dev/null) && [ -n "$is" ] && dpkg --compare-versions "$is" lt "$2" && echo "$1"
 	shift 2
@@ -21,8 +21,8 @@ done
 exit 0
 `
 
-// olderPackages are those of the bundle that a host has in an older version. A
-// newer one, of the distribution's own updates, stays.
+// olderPackages returns the bundle's packages that a host has in an older version. Newer
+// ones from distribution updates are kept.
 func (u *upgrade) olderPackages(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
 	if u.bundle == nil {
 		return nil, nil
@@ -54,8 +54,8 @@ func (u *upgrade) olderPackages(ctx context.Context, ih inventory.Host) ([]bundl
 	return older, nil
 }
 
-// packages brings a host's packages to the bundle's versions. A balancer gives
-// the VIP away first: dpkg starts HAProxy anew.
+// packages upgrades a host's packages to the bundle's versions. A balancer releases the
+// VIP first, because dpkg restarts HAProxy.
 func (u *upgrade) packages(ih inventory.Host) phase.Phase {
 	p := phase.Phase{
 		Name: "packages", Host: ih.Name,
@@ -64,7 +64,7 @@ func (u *upgrade) packages(ih inventory.Host) phase.Phase {
 			if err != nil || len(older) > 0 || !u.Cluster.Balances(ih) {
 				return err == nil && len(older) == 0, err
 			}
-			return u.balancerRuns(ctx, ih) // a run that broke off may have left it silent
+			return u.balancerRuns(ctx, ih) // an interrupted run may have left it stopped
 		},
 		Do: func(ctx context.Context) error {
 			older, err := u.olderPackages(ctx, ih)
@@ -136,9 +136,9 @@ func (u *upgrade) balancerRuns(ctx context.Context, ih inventory.Host) (bool, er
 	return true, nil
 }
 
-// othersBalance wants another balancer that can take the VIP.
+// othersBalance checks that another balancer can take the VIP.
 func (u *upgrade) othersBalance(ih inventory.Host) phase.Check {
-	return phase.Check{Name: "another balancer beside " + ih.Name, Run: func(ctx context.Context) error {
+	return phase.Check{Name: "a balancer other than " + ih.Name, Run: func(ctx context.Context) error {
 		var seen []error
 		for _, other := range u.Cluster.Balancers() {
 			if other.Name == ih.Name {
@@ -157,8 +157,8 @@ func (u *upgrade) othersBalance(ih inventory.Host) phase.Check {
 	}}
 }
 
-// balances wants a balancer to serve every master but those that were down
-// before: their own turn brings them back.
+// balances checks that a balancer has every master up. It skips masters that were
+// already down; their own upgrade brings them back.
 func (u *upgrade) balances(ih inventory.Host) phase.Check {
 	return phase.Check{Name: ih.Name + " to balance", Run: func(ctx context.Context) error {
 		h, err := u.host(ih.Name)

@@ -18,9 +18,8 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// ready proves, before anything is changed, that the cluster is one that can be
-// upgraded: whole, or with no other master out than one that an earlier run of
-// the upgrade has begun to exchange.
+// ready checks, before any change, that the cluster can be upgraded. Only a master whose
+// upgrade was interrupted may be down.
 func (u *upgrade) ready() phase.Phase {
 	gate := []phase.Check{u.fixedSettings(), u.configAgrees(), u.componentsAgree(), u.dnsUpgradable(), u.nothingRemoved(), u.nobodyLost(), u.budgetsAllow()}
 	if u.nodes[u.order[0].Name].changed(u.Cluster.Spec.Kubernetes.Version) {
@@ -31,10 +30,10 @@ func (u *upgrade) ready() phase.Phase {
 	return phase.Phase{Name: "ready", Gate: gate, GateTimeout: restartGate}
 }
 
-// nothingRemoved refuses a version that does not serve what clients still ask
-// for. Each API server counts for itself, since it started.
+// nothingRemoved rejects a version that removes APIs that clients still use. Each API
+// server counts only its own requests since it started.
 func (u *upgrade) nothingRemoved() phase.Check {
-	return phase.Check{Name: "clients to ask for no API that goes away", Run: func(ctx context.Context) error {
+	return phase.Check{Name: "clients to use no removed API", Run: func(ctx context.Context) error {
 		to, err := release.Parse(u.Cluster.Spec.Kubernetes.Version)
 		if err != nil {
 			return phase.Final(err)
@@ -61,20 +60,20 @@ func (u *upgrade) nothingRemoved() phase.Check {
 			}
 		}
 		if len(later) > 0 {
-			phase.Tell(ctx, "deprecated, and still there in "+to.String()+": clients ask for "+strings.Join(sortedKeys(later), ", "))
+			phase.Tell(ctx, "deprecated, but still served in "+to.String()+": clients ask for "+strings.Join(sortedKeys(later), ", "))
 		}
 		if len(gone) == 0 || u.AcceptRemoved {
 			return nil
 		}
 		return phase.Final(&ConflictError{
-			What: fmt.Sprintf("%s does not serve what clients have asked for since the API servers started: %s", to, strings.Join(sortedKeys(gone), ", ")),
-			Why:  "they would fail as soon as the first master is upgraded; the audit log says who they are (annotation k8s.io/deprecated)",
-			Run:  "bring them up to date; or ha-install upgrade --accept-removed-apis INVENTORY when they do not matter",
+			What: fmt.Sprintf("%s does not serve APIs that clients have used since the API servers started: %s", to, strings.Join(sortedKeys(gone), ", ")),
+			Why:  "those clients would fail as soon as the first master is upgraded; the audit log identifies them (annotation k8s.io/deprecated)",
+			Run:  "update the clients; or ha-install upgrade --accept-removed-apis INVENTORY if they do not matter",
 		})
 	}}
 }
 
-// drained are the Nodes that will be.
+// drained returns the Nodes that will be drained.
 func (u *upgrade) drained() []string {
 	var names []string
 	for _, ih := range u.Cluster.Nodes() {
@@ -85,10 +84,9 @@ func (u *upgrade) drained() []string {
 	return names
 }
 
-// nobodyLost refuses, before anything is changed, where a Node that has to be
-// drained runs pods that nobody would bring back.
+// nobodyLost fails early if a Node to be drained runs pods that no controller would recreate.
 func (u *upgrade) nobodyLost() phase.Check {
-	return phase.Check{Name: "pods of Nodes that are drained to come back elsewhere", Run: func(ctx context.Context) error {
+	return phase.Check{Name: "pods on the Nodes to drain to have controllers", Run: func(ctx context.Context) error {
 		drained := u.drained()
 		if u.DeleteUnmanaged || len(drained) == 0 {
 			return nil
@@ -111,12 +109,11 @@ func (u *upgrade) nobodyLost() phase.Check {
 	}}
 }
 
-// budgetPatience is for budgets that allow nothing just now: a pod may be on its
-// way up.
+// budgetPatience is how long to wait for a budget that allows no eviction now. A pod may
+// be starting.
 const budgetPatience = 30 * time.Second
 
-// budgetsAllow refuses, before anything is changed, where a disruption budget
-// would hold a Node up that has to be drained.
+// budgetsAllow fails early if a disruption budget would block a drain.
 func (u *upgrade) budgetsAllow() phase.Check {
 	return phase.Check{Name: "disruption budgets to let Nodes be drained", Run: func(ctx context.Context) error {
 		drained := u.drained()
@@ -151,24 +148,24 @@ func (u *upgrade) budgetsAllow() phase.Check {
 
 var errBudget = errors.New("a disruption budget allows no eviction")
 
-// heldBy names the budgets, and the pods that they would keep on their Nodes.
+// heldBy names the budgets and the pods whose eviction they block.
 func heldBy(closed []kube.Budget) error {
 	var why []string
 	for _, b := range closed {
-		line := fmt.Sprintf("%s/%s: %d of %d pods healthy, %d have to be", b.Namespace, b.Name, b.Healthy, b.Expected, b.Desired)
+		line := fmt.Sprintf("%s/%s: %d of %d pods healthy, %d required", b.Namespace, b.Name, b.Healthy, b.Expected, b.Desired)
 		if b.Never {
-			line += "; as it is written it never allows an eviction"
+			line += "; as written, it never allows an eviction"
 		}
 		why = append(why, line+": "+strings.Join(b.Pods, ", "))
 	}
 	return &ConflictError{
 		What: "PodDisruptionBudgets would keep Nodes from being drained",
 		Why:  strings.Join(why, "\n     "),
-		Run:  "give what they guard more replicas, or let them allow one pod less, then run the same command again",
+		Run:  "add replicas to the workloads, or relax the budgets by one pod, then run the same command again",
 	}
 }
 
-// fixedSettings refuses what no running cluster can change.
+// fixedSettings rejects changes to settings that a running cluster cannot change.
 func (u *upgrade) fixedSettings() phase.Check {
 	return phase.Check{Name: "the cluster's settings", Run: func(ctx context.Context) error {
 		running, _, err := u.configs(ctx)
@@ -183,8 +180,8 @@ func (u *upgrade) fixedSettings() phase.Check {
 	}}
 }
 
-// configAgrees refuses to overwrite an operator's edit of kubeadm-config
-// unasked. What the inventory has more, or otherwise than before, is only told.
+// configAgrees refuses to overwrite manual edits of kubeadm-config without consent.
+// Settings added or changed in the inventory are only reported.
 func (u *upgrade) configAgrees() phase.Check {
 	return phase.Check{Name: "kubeadm-config to agree with the inventory", Run: func(ctx context.Context) error {
 		running, wanted, err := u.configs(ctx)
@@ -204,20 +201,19 @@ func (u *upgrade) configAgrees() phase.Check {
 		case d == "":
 		case edited:
 			return phase.Final(&ConflictError{
-				What: "kubeadm-config in the cluster holds what the inventory does not",
-				Why:  "the upgrade would take it away:\n" + d,
-				Run:  "put what is to stay into spec.kubeadm.clusterConfiguration; or ha-install upgrade --accept-config INVENTORY, and the inventory wins",
+				What: "kubeadm-config in the cluster has settings that the inventory lacks",
+				Why:  "the upgrade would remove them:\n" + d,
+				Run:  "copy the settings to keep into spec.kubeadm.clusterConfiguration; or ha-install upgrade --accept-config INVENTORY to overwrite them",
 			})
 		default:
-			phase.Tell(ctx, "kubeadm-config will be what the inventory says:\n"+d)
+			phase.Tell(ctx, "kubeadm-config will be updated from the inventory:\n"+d)
 		}
 		return nil
 	}}
 }
 
-// componentsAgree refuses to take back unasked what an operator has changed in the
-// ConfigMaps that hold the settings of kubelets and of kube-proxy. They are
-// looked at when they are about to be written.
+// componentsAgree refuses to overwrite manual edits of the kubelet and kube-proxy
+// ConfigMaps without consent. It checks only those that this run will write.
 func (u *upgrade) componentsAgree() phase.Check {
 	maps := []struct {
 		component
@@ -272,18 +268,18 @@ func (u *upgrade) componentsAgree() phase.Check {
 		case len(edits) == 0:
 			return nil
 		case u.AcceptConfig:
-			phase.Tell(ctx, "settings in the cluster's ConfigMaps will be what the inventory says:\n"+strings.Join(edits, "\n"))
+			phase.Tell(ctx, "settings in the cluster's ConfigMaps will be updated from the inventory:\n"+strings.Join(edits, "\n"))
 			return nil
 		}
 		return phase.Final(&ConflictError{
-			What: "ConfigMaps in the cluster hold what the inventory does not",
-			Why:  "the upgrade would take it back:\n     " + strings.Join(edits, "\n     "),
-			Run:  "put what is to stay into spec.kubeadm.kubeletConfiguration or kubeProxyConfiguration; or ha-install upgrade --accept-config INVENTORY, and the inventory wins",
+			What: "ConfigMaps in the cluster have settings that the inventory lacks",
+			Why:  "the upgrade would revert them:\n     " + strings.Join(edits, "\n     "),
+			Run:  "copy the settings to keep into spec.kubeadm.kubeletConfiguration or kubeProxyConfiguration; or ha-install upgrade --accept-config INVENTORY to overwrite them",
 		})
 	}}
 }
 
-// takesAway says whether a unified diff has lines that are only in the old.
+// takesAway reports whether a unified diff removes any line.
 func takesAway(diff string) bool {
 	return slices.ContainsFunc(strings.Split(diff, "\n"), func(line string) bool {
 		return strings.HasPrefix(line, "-") && !strings.HasPrefix(line, "---")

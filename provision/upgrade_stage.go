@@ -16,17 +16,16 @@ import (
 
 const staged = stateDir + "/staged"
 
-// stageDir is where the new binaries of a version wait on a host for its turn,
-// each under the path that it will have.
+// stageDir holds the new binaries on a host until its upgrade, each under its final path.
 func (u *upgrade) stageDir() string { return path.Join(staged, u.Cluster.Spec.Kubernetes.Version) }
 
 const beforeUpgrade = stateDir + "/before"
 
-// keptDir is where a master keeps its manifests, keys and kubeconfigs as they
-// were before an upgrade to the version, or to the settings where that one stays.
+// keptDir holds a master's manifests, keys and kubeconfigs from before this upgrade.
 func (u *upgrade) keptDir() string { return path.Join(beforeUpgrade, u.goal) }
 
-// goalOf names what an upgrade leads to: a version, or settings by their sum.
+// goalOf names the upgrade's target: the version, plus a hash of the settings if the
+// version is unchanged.
 func (u *upgrade) goalOf(ctx context.Context) (string, error) {
 	to := u.Cluster.Spec.Kubernetes.Version
 	running, _, err := u.configs(ctx)
@@ -76,8 +75,8 @@ func (u *upgrade) stage(ih inventory.Host) phase.Phase {
 	}
 }
 
-// exchanged returns the bundle's binaries that a host lacks, or has in another
-// version, before its turn. A run asks once: the host hashes 400 MB for it.
+// exchanged returns the bundle's binaries that are missing or different on a host before
+// its upgrade. The result is cached, because the host hashes 400 MB for it.
 func (u *upgrade) exchanged(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
 	u.mu.Lock()
 	items, known := u.binaries[ih.Name]
@@ -127,7 +126,7 @@ func (u *upgrade) differingBinaries(ctx context.Context, ih inventory.Host) ([]b
 	return others, nil
 }
 
-// unstaged are those of the exchanged binaries that do not wait on the host yet.
+// unstaged returns the binaries to replace that are not yet staged on the host.
 func (u *upgrade) unstaged(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
 	others, err := u.exchanged(ctx, ih)
 	if err != nil || len(others) == 0 {
@@ -154,7 +153,7 @@ func (u *upgrade) unstaged(ctx context.Context, ih inventory.Host) ([]bundle.Ite
 	return waiting, nil
 }
 
-// keepScript copies a directory as it is; what is under the final name is whole.
+// keepScript copies a directory atomically, unless the copy exists.
 const keepScript = `set -eu
 [ ! -e "$2" ] || exit 0
 umask 077
@@ -164,8 +163,8 @@ cp -a -- "$1" "$2.part"
 mv -- "$2.part" "$2"
 `
 
-// keepFiles copies a master's manifests, keys and kubeconfigs before anything
-// of them is changed. An earlier copy for the same version stays: it is older.
+// keepFiles copies a master's manifests, keys and kubeconfigs before they change. An
+// existing copy for the same target is kept, because it has the older state.
 func (u *upgrade) keepFiles(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "keep", Host: ih.Name,
@@ -193,8 +192,8 @@ func (u *upgrade) keepFiles(ih inventory.Host) phase.Phase {
 	}
 }
 
-// backup takes a verified snapshot to the operator's machine, as long as any
-// node has not arrived: kubeadm's own way back restores nothing.
+// backup saves a verified snapshot on the operator's machine if any node needs the
+// upgrade. kubeadm's own rollback restores nothing.
 func (u *upgrade) backup() phase.Phase {
 	return phase.Phase{
 		Name: "backup",
@@ -216,7 +215,7 @@ func (u *upgrade) backup() phase.Phase {
 	}
 }
 
-// tidy takes away what was staged, when all of it is where it belongs.
+// tidy removes the staging directory once everything is installed.
 func (u *upgrade) tidy(ih inventory.Host) phase.Phase {
 	explain := func() []phase.Change { return []phase.Change{{Kind: changeClean, Name: staged}} }
 	return phase.Phase{

@@ -9,12 +9,12 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// cordoner is what our own cordon is noted as, so that nobody else's is taken back.
+// cordoner marks the upgrade's own cordons, so that it lifts no others.
 const cordoner = "upgrade"
 
-// drain empties a Node before its kubelet changes its minor version, or how it shares
-// out processors and memory: no kubelet does so under running pods. Disruption budgets
-// are respected.
+// drain evicts a Node's pods before its kubelet changes minor version, or CPU or memory
+// manager policy. The kubelet supports neither with running pods. Disruption budgets are
+// respected.
 func (u *upgrade) drain(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "drain", Host: ih.Name,
@@ -30,7 +30,7 @@ func (u *upgrade) drain(ih inventory.Host) phase.Phase {
 			}
 			return client.Drain(ctx, ih.Name, kube.DrainOptions{Timeout: u.DrainTimeout, Force: u.DeleteUnmanaged, Say: sayIn(ctx)})
 		},
-		// A Node that could not be emptied takes pods again: it runs what it ran.
+		// Uncordon after a failed drain: the node's software is unchanged.
 		Undo: func(ctx context.Context) error {
 			client, err := u.anyAPI(ctx)
 			if err != nil {
@@ -80,7 +80,7 @@ func (u *upgrade) explainUncordon(ih inventory.Host) []phase.Change {
 	return []phase.Change{{Kind: changeObject, Name: "Node " + ih.Name, Text: "takes pods again, when it is ready"}}
 }
 
-// kubeletIs wants a Node to say that its kubelet is of the version.
+// kubeletIs checks that a Node reports kubelet version to.
 func (u *upgrade) kubeletIs(ih inventory.Host, to string) phase.Check {
 	return phase.Check{Name: "the kubelet of " + ih.Name + " to report " + to, Run: func(ctx context.Context) error {
 		client, err := u.anyAPI(ctx)
@@ -91,12 +91,12 @@ func (u *upgrade) kubeletIs(ih inventory.Host, to string) phase.Check {
 	}}
 }
 
-// workerScript exchanges what a worker runs: its configuration by kubeadm, whose
-// copy of the equal one before goes, then binaries and kubelet, with a note
-// meanwhile, as on a master. Where kubeadm fails all is as before: no note of a worker
-// that goes on as it was may keep a dead master from being replaced. Arguments: where
-// the new binaries wait, "restart" when the container runtime has to be,
-// preflight errors that kubeadm is to ignore, and what unpin wants.
+// workerScript upgrades a worker under the same marker file as a master. kubeadm updates
+// the configuration; the script deletes kubeadm's redundant backup, replaces the
+// binaries and restarts the kubelet. If kubeadm fails, everything is rolled back: a
+// marker on an unchanged worker must not block replacing a dead master. Arguments: the
+// staging directory, "restart" to restart the container runtime, preflight errors to
+// ignore, and the mode for unpin.
 const workerScript = `set -eu
 ` + unpinFunction + `kubeadm=kubeadm
 for f in "$1"/usr/local/bin/kubeadm "$1"/usr/bin/kubeadm; do
@@ -127,8 +127,7 @@ rm -f -- ` + owedUpgrade + `
 
 const stepWorker = "worker-upgrade"
 
-// worker exchanges a worker's kubelet, which has been drained before where the
-// minor version changes.
+// worker upgrades a worker's kubelet. For a new minor version, the Node is already drained.
 func (u *upgrade) worker(ih inventory.Host) phase.Phase {
 	to := u.Cluster.Spec.Kubernetes.Version
 	explain := func(ctx context.Context) ([]phase.Change, error) {

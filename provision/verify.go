@@ -20,18 +20,18 @@ import (
 
 const verifyGate = 5 * time.Minute
 
-// verify proves the finished cluster: votes, data, columns, leaders, backends,
-// nodes. It changes nothing.
+// verify checks the finished cluster: voters, data, control plane components, leaders,
+// backends and nodes. It changes nothing.
 func (a *apply) verify() phase.Phase { return a.verifyBy(a.allVotes()) }
 
-// verifyBy is verify with another look at etcd's members.
+// verifyBy verifies the cluster with a custom check of etcd's members.
 func (a *apply) verifyBy(votes phase.Check) phase.Phase {
 	gate := []phase.Check{votes}
 	for _, ih := range a.Cluster.ControlPlanes() {
 		gate = append(gate, a.columnWell(ih))
 	}
 	gate = append(gate, a.leaders())
-	if len(a.Cluster.Balancers()) > 0 { // first: whoever asks two that hold the VIP hangs
+	if len(a.Cluster.Balancers()) > 0 { // first: connections hang if two hosts hold the VIP
 		gate = append(gate, a.oneHolder())
 	}
 	gate = append(gate, a.allBackends())
@@ -44,15 +44,15 @@ func (a *apply) verifyBy(votes phase.Check) phase.Phase {
 	return phase.Phase{Name: "verify", Gate: gate, GateTimeout: verifyGate}
 }
 
-// verifyWhole is verify, and says which Nodes were left alone.
+// verifyWhole verifies the cluster and reports the Nodes that were left alone.
 func (a *apply) verifyWhole() phase.Phase {
 	p := a.verify()
 	p.Gate = append(p.Gate, a.tellOthers())
 	return p
 }
 
-// tellOthers names the Nodes that the inventory does not have. They may be somebody
-// else's; whoever has only deleted a host's lines expects it to be gone.
+// tellOthers reports Nodes that are not in the inventory. They may be managed elsewhere,
+// but an operator who only deleted a host's entry expects it to be gone.
 func (a *apply) tellOthers() phase.Check {
 	return phase.Check{Name: "the list of Nodes", Run: func(ctx context.Context) error {
 		client, err := a.anyAPI(ctx)
@@ -70,26 +70,24 @@ func (a *apply) tellOthers() phase.Check {
 			}
 		}
 		if len(others) > 0 {
-			phase.Tell(ctx, fmt.Sprintf("left alone, as the inventory does not have them: %s\n  one that is to leave the cluster: put its lines back, then ha-install remove INVENTORY %s", strings.Join(others, ", "), others[0]))
+			phase.Tell(ctx, fmt.Sprintf("left alone, as the inventory does not have them: %s\n  to remove one from the cluster, put it back in the inventory, then run ha-install remove INVENTORY %s", strings.Join(others, ", "), others[0]))
 		}
 		return nil
 	}}
 }
 
-// allVotes wants as many voters as the inventory has masters, no learner, one
-// cluster ID and equal hashes of the data.
+// allVotes checks for one voter per master, no learner, one cluster ID and equal data hashes.
 func (a *apply) allVotes() phase.Check {
 	return a.quorumWith(etcd.Want{What: "verify", Voters: len(a.Cluster.ControlPlanes()), AllHealthy: true, Hash: true})
 }
 
-// leaders wants a leader of each component, among the masters.
+// leaders checks that each component has a leader on one of the masters.
 func (a *apply) leaders() phase.Check { return a.led(kube.LeaseStale) }
 
-// led is leaders, of which each has said so within that time, or says so while
-// we look, whatever the clock of this machine says: one that has died holds its
-// lease on.
+// led checks for live leaders, since a dead one still holds its lease. Each must have
+// renewed within the given time or, in case of clock skew, between two polls.
 func (a *apply) led(within time.Duration) phase.Check {
-	renewed := map[string]time.Time{} // when they were first looked at
+	renewed := map[string]time.Time{} // renewal times at the first poll
 	return phase.Check{Name: "controller-manager and scheduler to have leaders", Run: func(ctx context.Context) error {
 		client, err := a.anyAPI(ctx)
 		if err != nil {
@@ -101,7 +99,7 @@ func (a *apply) led(within time.Duration) phase.Check {
 		}
 		for _, l := range leaders {
 			if _, ok := a.masterCalled(ctx, l.Node); !ok {
-				return fmt.Errorf("%s is led by %s, which is no master of the inventory, nor the host name of one", l.Component, l.Node)
+				return fmt.Errorf("%s is led by %s, which matches no master's name or hostname", l.Component, l.Node)
 			}
 			first, looked := renewed[l.Component]
 			if !looked {
@@ -111,12 +109,12 @@ func (a *apply) led(within time.Duration) phase.Check {
 				return fmt.Errorf("%s: last leader %s has not renewed for %s, by the clock of this machine", l.Component, l.Node, age.Round(time.Second))
 			}
 		}
-		clear(renewed) // the next one to ask looks anew
+		clear(renewed) // the next use starts afresh
 		return nil
 	}}
 }
 
-// podNetworks wants flannel to have set up every node: pods can start there.
+// podNetworks checks that flannel runs on every node, so that pods can start.
 func (a *apply) podNetworks() phase.Check {
 	return phase.Check{Name: "the pod network on every node", Run: func(ctx context.Context) error {
 		client, err := a.anyAPI(ctx)
@@ -127,7 +125,7 @@ func (a *apply) podNetworks() phase.Check {
 	}}
 }
 
-// allBackends wants every master to see every master at the endpoint.
+// allBackends checks that every master reaches every master through the endpoint.
 func (a *apply) allBackends() phase.Check {
 	return phase.Check{Name: "all masters at the endpoint", Run: func(ctx context.Context) error {
 		return a.onAll(ctx, a.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, _ host.Host) error {
@@ -136,9 +134,9 @@ func (a *apply) allBackends() phase.Check {
 	}}
 }
 
-// dataPath runs a pod on every node and has each reach every other by pod IP,
-// Service and DNS name. It is done once for a set of nodes and a network: what
-// it proved is noted in the cluster, so that a second apply changes nothing.
+// dataPath runs a pod on every node and checks that each reaches all others by pod IP,
+// Service and DNS name. It runs once per set of nodes and network. The result is
+// recorded in the cluster, so a second apply changes nothing.
 func (a *apply) dataPath() phase.Phase {
 	return phase.Phase{
 		Name: "data-path",
@@ -176,14 +174,14 @@ func (a *apply) dataPath() phase.Phase {
 			}
 			return client.Note(ctx, kube.NoteDataPath, now.String())
 		},
-		// Every new Node has to be proved.
+		// Every new Node must be checked.
 		After:   []string{"init", "join"},
 		Explain: func(context.Context) ([]phase.Change, error) { return explainDataPath(), nil },
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
 			switch {
 			case a.probeImage() == "":
 				return phase.AlreadyDone, nil, nil
-			case a.Cluster.Spec.Network.CNI.Plugin == inventory.CNINone: // whether the user's network will be there
+			case a.Cluster.Spec.Network.CNI.Plugin == inventory.CNINone: // depends on whether the user has installed a network
 				return phase.NotKnown, explainDataPath(), nil
 			}
 			return phase.ToChange, explainDataPath(), nil
@@ -191,8 +189,8 @@ func (a *apply) dataPath() phase.Phase {
 	}
 }
 
-// awaitsNetwork says that there is no data path yet because the pod network is
-// the user's to set up, and tells what is left to do.
+// awaitsNetwork reports whether the user has yet to install the pod network, and prints
+// the remaining steps.
 func (a *apply) awaitsNetwork(ctx context.Context, client *kube.Client) (bool, error) {
 	if a.Cluster.Spec.Network.CNI.Plugin != inventory.CNINone {
 		return false, nil
@@ -201,10 +199,10 @@ func (a *apply) awaitsNetwork(ctx context.Context, client *kube.Client) (bool, e
 	if len(nodes) == 0 || err != nil {
 		return false, err
 	}
-	phase.Tell(ctx, fmt.Sprintf(`not ready for want of a pod network: %s
+	phase.Tell(ctx, fmt.Sprintf(`not ready without a pod network: %s
 left to do, as spec.network.cni.plugin is none:
   1. install a pod network for %s: ha-install kubeconfig INVENTORY writes the kubeconfig for kubectl
-  2. run the same apply again: it proves that pods on all nodes reach each other`, strings.Join(nodes, ", "), a.Cluster.Spec.Network.PodCIDR))
+  2. run the same apply again: it checks that pods on all nodes reach each other`, strings.Join(nodes, ", "), a.Cluster.Spec.Network.PodCIDR))
 	return true, nil
 }
 
@@ -216,24 +214,23 @@ func (a *apply) probeImage() string {
 	return image
 }
 
-// paths are what a proof of the data path is of.
+// paths describes what a data path check covers.
 type paths struct {
-	network string   // a digest of all that the pod network is made from
+	network string   // digest of the pod network's settings and manifests
 	nodes   []string // UIDs of Nodes, each of which reaches all others
 }
 
-// String is the note of a proof.
+// String returns the form recorded in the cluster.
 func (p paths) String() string { return p.network + " " + strings.Join(p.nodes, ",") }
 
-// within says that a noted proof holds for these paths, too: Nodes that have left since
-// change nothing for those that stay.
+// within reports whether a recorded check covers p. Nodes removed since then do not matter.
 func (p paths) within(noted string) bool {
 	network, nodes, _ := strings.Cut(noted, " ")
 	proved := strings.Split(nodes, ",")
 	return network == p.network && !slices.ContainsFunc(p.nodes, func(uid string) bool { return !slices.Contains(proved, uid) })
 }
 
-// pathsNow are those that the cluster has now.
+// pathsNow returns the cluster's current network digest and Nodes.
 func (a *apply) pathsNow(ctx context.Context, client *kube.Client) (paths, error) {
 	nodes, err := client.NodeUIDs(ctx)
 	if err != nil {

@@ -19,34 +19,33 @@ import (
 	"github.com/ha-install/ha-install/provision/versions"
 )
 
-// versionsBudget is for hosts that are connected; programs take their time to
-// start on a busy one.
+// versionsBudget bounds the queries to connected hosts. Programs start slowly on a busy host.
 const versionsBudget = 10 * time.Second
 
-// VersionsSchema is the version of the JSON form of Versions. It is raised when
-// a field changes its meaning or goes; new fields do not raise it.
+// VersionsSchema is the version of the JSON form of Versions. It increases when a field
+// changes meaning or is removed, not when one is added.
 const VersionsSchema = 1
 
-// VersionState says what the versions of a cluster ask for.
+// VersionState compares a cluster's versions with the target version.
 type VersionState string
 
 const (
 	VersionsNone    VersionState = "none"    // there is no control plane on the hosts
-	VersionsCurrent VersionState = "current" // all is as it is offered
-	VersionsDue     VersionState = "due"     // what is offered may follow what is there
-	VersionsMixed   VersionState = "mixed"   // an upgrade to what is offered broke off
-	VersionsRefused VersionState = "refused" // what is offered may not follow what is there
-	VersionsUnknown VersionState = "unknown" // not all that matters was seen
+	VersionsCurrent VersionState = "current" // everything is at the target version
+	VersionsDue     VersionState = "due"     // an upgrade to the target is allowed
+	VersionsMixed   VersionState = "mixed"   // an upgrade to the target was interrupted
+	VersionsRefused VersionState = "refused" // an upgrade to the target is not allowed
+	VersionsUnknown VersionState = "unknown" // some versions could not be read
 )
 
-// Versions is what is on every host beside what is offered to them.
+// Versions lists the installed versions of every host and the target versions.
 type Versions struct {
 	Schema   int               `json:"schema"`
 	Cluster  string            `json:"cluster"`
 	Took     units.Seconds     `json:"tookSeconds"` // connecting included
 	State    VersionState      `json:"state"`
 	Summary  string            `json:"summary"`            // a sentence
-	Next     string            `json:"next,omitempty"`     // the verb that goes on from here: "upgrade", "apply"
+	Next     string            `json:"next,omitempty"`     // the verb to run next: "upgrade", "apply"
 	Problems []release.Problem `json:"problems,omitempty"` // why it is refused
 	Offer    VersionOffer      `json:"offer"`
 	Hosts    []HostVersions    `json:"hosts"`
@@ -54,10 +53,10 @@ type Versions struct {
 	down []error
 }
 
-// VersionOffer is what the hosts would be brought to.
+// VersionOffer holds the target versions.
 type VersionOffer struct {
 	Kubernetes string `json:"kubernetes"` // of the inventory, and of its bundle
-	Bundle     bool   `json:"bundle"`     // a bundle brings it; else only the version of Kubernetes is known
+	Bundle     bool   `json:"bundle"`     // false: only the Kubernetes version is known
 	versions.Set
 	Err string `json:"error,omitempty"` // why the bundle cannot be read
 }
@@ -66,13 +65,13 @@ type VersionOffer struct {
 type HostVersions struct {
 	Name     string         `json:"name"`
 	Role     inventory.Role `json:"role"`
-	Balances bool           `json:"balances,omitempty"` // it is to run haproxy and keepalived
+	Balances bool           `json:"balances,omitempty"` // it should run haproxy and keepalived
 	SSH      string         `json:"ssh"`                // "ok", or why nothing is known
 	versions.Set
-	Node string `json:"node,omitempty"` // the kubelet that runs, as its Node says
+	Node string `json:"node,omitempty"` // the kubelet version that the Node reports
 }
 
-// Err is an *UnreachableError unless every host was asked.
+// Err returns an *UnreachableError unless every host answered.
 func (v Versions) Err() error {
 	if err := phase.Join(v.down...); err != nil {
 		return &UnreachableError{Err: err}
@@ -80,8 +79,8 @@ func (v Versions) Err() error {
 	return nil
 }
 
-// TakeVersions asks all hosts at once and changes nothing. What does not
-// answer is part of the answer: it never fails.
+// TakeVersions queries all hosts in parallel and changes nothing. It never fails:
+// missing answers are part of the result.
 func TakeVersions(ctx context.Context, s *Site) Versions {
 	began := s.round()
 	v := Versions{Schema: VersionsSchema, Cluster: s.Cluster.Metadata.Name, Offer: s.versionOffer(), Hosts: make([]HostVersions, len(s.Cluster.Spec.Hosts))}
@@ -117,7 +116,7 @@ func TakeVersions(ctx context.Context, s *Site) Versions {
 	return v
 }
 
-// versionOffer is what the inventory, or its bundle, would bring.
+// versionOffer returns the versions that the inventory or its bundle would install.
 func (s *Site) versionOffer() VersionOffer {
 	o := VersionOffer{Kubernetes: s.Cluster.Spec.Kubernetes.Version}
 	b, err := OpenBundle(s)
@@ -147,8 +146,8 @@ func (s *Site) hostVersions(ctx context.Context, ih inventory.Host, into *HostVe
 	return onHost(ih.Name, err)
 }
 
-// nodeVersions are the kubelets that run, by Node, as the first API server
-// says that answers; empty when none does.
+// nodeVersions returns the kubelet versions by Node from the first API server that
+// answers, or nil.
 func nodeVersions(ctx context.Context, ready <-chan *kube.Client) map[string]string {
 	for client := range ready {
 		list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
@@ -164,9 +163,8 @@ func nodeVersions(ctx context.Context, ready <-chan *kube.Client) map[string]str
 	return nil
 }
 
-// Conclude says what the versions ask for, by the rules of package release. A
-// control plane's pods and the kubelet, both the program and the one that runs,
-// are what has to be of one version.
+// Conclude sets the state by the rules of package release. The control plane pods, the
+// kubelet binary and the running kubelet must all have the same version.
 func (v *Versions) Conclude() {
 	c := newCensus(v.Hosts)
 	v.State, v.Summary, v.Next, v.Problems = VersionsUnknown, "", "", nil
@@ -201,7 +199,7 @@ func (v *Versions) Conclude() {
 			v.State, v.Next = VersionsDue, "upgrade"
 		default:
 			v.State, v.Next = VersionsMixed, "upgrade"
-			v.Summary = fmt.Sprintf("%s: an upgrade to %s broke off", c.where(has), to)
+			v.Summary = fmt.Sprintf("%s: an upgrade to %s was interrupted", c.where(has), to)
 		}
 	}
 	if len(c.unseen) > 0 {
@@ -209,13 +207,13 @@ func (v *Versions) Conclude() {
 	}
 }
 
-// census is who has which version of Kubernetes.
+// census records which hosts have which Kubernetes version.
 type census struct {
 	on         map[release.Version][]string // hosts by version, in their order; one may have several
 	apiServers []release.Version
-	kubelets   map[string]release.Version // that run, or else would
-	unread     []string                   // what does not say its version, a sentence each
-	unseen     []string                   // nodes that were not asked
+	kubelets   map[string]release.Version // running, or else installed
+	unread     []string                   // one message per unparsable version
+	unseen     []string                   // nodes that did not answer
 }
 
 func newCensus(hosts []HostVersions) census {
@@ -244,7 +242,7 @@ func newCensus(hosts []HostVersions) census {
 	return c
 }
 
-// count enters a version of a host; there is none when the text is empty.
+// count records one of a host's versions. It returns false if text is empty or invalid.
 func (c *census) count(host, what, text string) (release.Version, bool) {
 	if text == "" {
 		return release.Version{}, false

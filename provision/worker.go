@@ -16,8 +16,8 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// tokenLife is the longest that one join may take; the token is deleted when
-// it ends, this bound is for an installer that dies.
+// tokenLife bounds one join. The token is deleted after the join, so the TTL matters
+// only if the installer dies.
 const tokenLife = 20 * time.Minute
 
 // joinWorker joins a worker; workers may join all at once.
@@ -49,7 +49,7 @@ func (a *apply) joinWorker(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			// What a broken join left on a worker holds no data of the cluster.
+			// The leftovers of an interrupted join hold no cluster data on a worker.
 			if seen, err := h.Stat(ctx, kube.KubeletConf, kube.BootstrapKubeletConf); err != nil {
 				return err
 			} else if running, err := kube.StepRunning(ctx, h, "kubeadm-join"); err != nil {
@@ -100,8 +100,8 @@ func (a *apply) kubeadmJoin(ctx context.Context, ih inventory.Host) error {
 	})
 }
 
-// withToken puts the join documents on the host with a token made for this one
-// join; both token and file are gone afterwards, also when do failed.
+// withToken uploads the join documents with a token for this join only. It deletes the
+// token and its file afterwards, even if do fails.
 func (a *apply) withToken(ctx context.Context, ih inventory.Host, do func(host.Host) error) (err error) {
 	h, err := a.host(ih.Name)
 	if err != nil {
@@ -139,8 +139,8 @@ func (a *apply) withToken(ctx context.Context, ih inventory.Host, do func(host.H
 	return do(h)
 }
 
-// sweepTokens deletes what joins of killed runs left behind: tokens in the
-// cluster, and on workers the file that held one.
+// sweepTokens deletes what interrupted joins left behind: bootstrap tokens in the
+// cluster and discovery files on workers.
 func (a *apply) sweepTokens() phase.Phase {
 	return phase.Phase{
 		Name: "tokens",
@@ -176,7 +176,7 @@ func (a *apply) sweepTokens() phase.Phase {
 		},
 		After:   []string{"init", "kubeadm-config"},
 		Explain: func(context.Context) ([]phase.Change, error) { return explainTokens(), nil },
-		// kubeadm makes one, whatever its configuration says.
+		// kubeadm always creates a token, whatever its configuration says.
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
 			return phase.ToChange, explainTokens(), nil
 		},
