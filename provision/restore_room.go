@@ -127,7 +127,7 @@ func (r *restore) stillFull(ctx context.Context, c *chore) error {
 		}
 		return phase.Final(&etcd.QuorumError{
 			What: "free space", Verdict: c.look(ctx), Run: run,
-			Reason: fmt.Sprintf("the restored data is too large for the quota: the database of %s still uses %s of %s after compaction and defragmentation, and rejects writes", r.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
+			Reason: fmt.Sprintf("the restored data is too large for the quota: the database of %s still has %s of %s after compaction and defragmentation, and rejects writes", r.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
 		})
 	}
 	return nil
