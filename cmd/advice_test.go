@@ -85,7 +85,7 @@ func folded(n ast.Node) string {
 }
 
 // mentions name a verb and tell nobody to run it.
-var mentions = strings.NewReplacer("taken out by ha-install remove (", "", "asked for by ha-install ", "", "ha-install version %s", "",
+var mentions = strings.NewReplacer("removed by ha-install remove (", "", "asked for by ha-install ", "", "ha-install version %s", "",
 	"all phases of ha-install ", "", "all that ha-install ", "")
 
 func TestCommandsInMessagesAreComplete(t *testing.T) {

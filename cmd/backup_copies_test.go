@@ -38,7 +38,7 @@ func TestBackupCopiesGoAndComeBack(t *testing.T) {
 			t.Fatalf("exit %d\n%s%s", code, out, errOut)
 		}
 	}
-	if code, out, _ := run(t, "", "backup", "copy", file); code != 0 || !strings.Contains(out, "was there already") {
+	if code, out, _ := run(t, "", "backup", "copy", file); code != 0 || !strings.Contains(out, "already exists, verified") {
 		t.Errorf("again: exit %d\n%s", code, out)
 	}
 

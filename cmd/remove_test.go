@@ -43,7 +43,7 @@ func TestRemoveAsksForTheHostsName(t *testing.T) {
 		code, _, errOut := run(t, typed, "remove", "--dead", file, "cp-2", "cp-3")
 		for _, want := range []string{
 			"takes cp-2, which is off and stays off, and cp-3, which is off and stays off, out of the cluster. Type the hosts' names (cp-2,cp-3) to go on: ",
-			"all that are dead are named at once, cp-2 cp-3 cp-1: ",
+			"name all dead hosts at once, cp-2 cp-3 cp-1: ",
 		} {
 			if code != exitUnreachable || !strings.Contains(errOut, want) {
 				t.Errorf("the right names: exit code %d, want %q in %s", code, want, errOut)

@@ -141,7 +141,7 @@ func TestBackupWithoutQuorumIsLabelled(t *testing.T) {
 		if m := b.Manifest; m.Quorum || m.Verdict.HasQuorum() || m.From != "cp-2" || !strings.Contains(b.String(), "WITHOUT QUORUM") {
 			t.Errorf("%+v", m)
 		}
-		if !strings.Contains(strings.Join(said, "\n"), "writes that were acknowledged last may be missing") {
+		if !strings.Contains(strings.Join(said, "\n"), "the latest acknowledged writes may be missing") {
 			t.Errorf("not said: %q", said)
 		}
 		if bad := stored(t.Context(), o.Directory, 1, identity); bad != "" {

@@ -188,14 +188,14 @@ func TestABalancerThatTheInventoryHasNoMore(t *testing.T) {
 		before, now *inventory.Cluster
 		want        string
 	}{
-		{"one less", c, less, "198.51.100.12 balanced until now"},
+		{"one less", c, less, "198.51.100.12 was a balancer and is no longer in the inventory"},
 		{"one more", less, c, ""},
 	} {
 		start := finished(t, row.before, c)
 		bubble(t, func(t *testing.T) {
 			var told []string
 			_, err := applyAll(t.Context(), start.World(t, c), withoutCA(row.now), dirs[0], nil, func(e phase.Event) {
-				if e.Kind == phase.Notice && strings.Contains(e.Message, "balanced until now") {
+				if e.Kind == phase.Notice && strings.Contains(e.Message, "was a balancer and is no longer in the inventory") {
 					told = append(told, e.Message)
 				}
 			})

@@ -274,7 +274,7 @@ func TestMoveLeaderChoosesAndRefuses(t *testing.T) {
 		if tally, _, err := choreAll(t.Context(), w, c, MoveLeader(now), nil); err != nil || tally.Changed != 0 {
 			t.Errorf("to who leads already: changed %d, error %v", tally.Changed, err)
 		}
-		for host, want := range map[string]string{"w-1": "w-1 is no master of the inventory", "nobody": "nobody is no master"} {
+		for host, want := range map[string]string{"w-1": "w-1 is not a master in the inventory", "nobody": "nobody is not a master"} {
 			var conflict *ConflictError
 			if _, _, err := choreAll(t.Context(), w, c, MoveLeader(host), nil); !errors.As(err, &conflict) || !strings.Contains(conflict.What, want) {
 				t.Errorf("to %s: error %v", host, err)

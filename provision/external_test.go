@@ -38,17 +38,17 @@ func TestUnfit(t *testing.T) {
 		{"every host meets every master", []sight{{from: "cp-1", answers: all(4)}, {from: "w-1", answers: all(4)}}, three, nil},
 		{"the first master alone serves, and all meet it", []sight{{from: "cp-1", answers: map[string]int{"cp-1": 9}}, {from: "cp-2", answers: map[string]int{"cp-1": 9}}}, three[:1], nil},
 		{"a host that misses one by chance is no fault while others meet it", []sight{{from: "cp-1", answers: map[string]int{"cp-1": 2, "cp-2": 2}}, {from: "cp-2", answers: all(4)}}, three, nil},
-		{"nobody meets a master that serves", []sight{{from: "cp-1", answers: map[string]int{"cp-1": 9, "cp-2": 9}}}, three, []string{"nobody meets cp-3...health check"}},
-		{"nobody is there", []sight{{from: "cp-1", silences: 3, silence: "refused"}}, three[:1], []string{"no host meets an API server there (refused), though cp-1 runs...way there"}},
-		{"one host does not get there", []sight{{from: "cp-1", answers: all(4)}, {from: "cp-2", silences: 3, silence: "no answer in time"}}, three[:1], []string{"cp-2: 3 of 3 connections failed (no answer in time): look at the way there...rules"}},
-		{"a stale backend among good ones", []sight{{from: "cp-1", answers: all(4), others: map[string]int{stale: 4}}}, three, []string{"from cp-1: 4 connections meet a server...old\""}},
+		{"nobody meets a master that serves", []sight{{from: "cp-1", answers: map[string]int{"cp-1": 9, "cp-2": 9}}}, three, []string{"no connection reaches cp-3...health check"}},
+		{"nobody is there", []sight{{from: "cp-1", silences: 3, silence: "refused"}}, three[:1], []string{"no host reaches an API server there (refused), though cp-1 runs...network path"}},
+		{"one host does not get there", []sight{{from: "cp-1", answers: all(4)}, {from: "cp-2", silences: 3, silence: "no answer in time"}}, three[:1], []string{"cp-2: 3 of 3 connections failed (no answer in time): check the network path...rules"}},
+		{"a stale backend among good ones", []sight{{from: "cp-1", answers: all(4), others: map[string]int{stale: 4}}}, three, []string{"from cp-1: 4 connections reach a server...old\""}},
 		{"a backend that does not answer", []sight{{from: "w-1", answers: all(4), silences: 3, silence: "EOF"}, {from: "cp-1", answers: all(4), silences: 3, silence: "EOF"}}, three,
 			[]string{"w-1: 3 of 15 connections failed (EOF): a backend that does not answer...of each", "cp-1: 3 of 15 connections failed (EOF): a backend that does not answer...of each"}},
 		{"a master that never meets itself, as others do", []sight{{from: "cp-1", answers: map[string]int{"cp-2": 4, "cp-3": 4}, silences: 3, silence: "no answer in time"}, {from: "cp-2", answers: all(4)}}, three,
-			[]string{"cp-1: 3 of 11 connections failed (no answer in time), and it never meets itself...cannot hairpin...client's"}},
+			[]string{"cp-1: 3 of 11 connections failed (no answer in time), and it never reaches itself...cannot hairpin...client's"}},
 		{"the only master that serves never meets itself", []sight{{from: "cp-1", silences: 3, silence: "no answer in time"}, {from: "cp-2", answers: map[string]int{"cp-1": 9}}}, three[:1],
-			[]string{"cp-1: 3 of 3 connections failed (no answer in time), and it never meets itself...cannot hairpin...client's"}},
-		{"somebody else answers for all", []sight{{from: "cp-1", others: map[string]int{stale: 9}}, {from: "cp-2", others: map[string]int{stale: 9}}}, three[:1], []string{"from cp-1, cp-2: 18 connections meet a server...old\"", "nobody meets cp-1...health check"}},
+			[]string{"cp-1: 3 of 3 connections failed (no answer in time), and it never reaches itself...cannot hairpin...client's"}},
+		{"somebody else answers for all", []sight{{from: "cp-1", others: map[string]int{stale: 9}}, {from: "cp-2", others: map[string]int{stale: 9}}}, three[:1], []string{"from cp-1, cp-2: 18 connections reach a server...old\"", "no connection reaches cp-1...health check"}},
 	}
 	for _, row := range rows {
 		got := unfit(row.sights, row.serving)
@@ -119,10 +119,10 @@ func TestExternalBalancerIsCheckedBeforeAnybodyJoins(t *testing.T) {
 	}{
 		{"a stale backend of another CA", sim.Outside{Other: servedBy(t, sets[1], c.Spec.Endpoint.Host)}, "not this cluster's CA: a stale backend"},
 		{"a stale backend of another CA, for another name", sim.Outside{Other: servedBy(t, sets[1], "198.51.100.99")}, "not this cluster's CA: a stale backend"},
-		{"a server of this CA that is no master", sim.Outside{Other: servedBy(t, sets[0], c.Spec.Endpoint.Host)}, "no master of the inventory"},
+		{"a server of this CA that is no master", sim.Outside{Other: servedBy(t, sets[0], c.Spec.Endpoint.Host)}, "not a master in the inventory"},
 		{"a certificate without the endpoint's name", sim.Outside{Other: servedBy(t, sets[0], "198.51.100.99")}, "not valid for 198.51.100.100 but for 198.51.100.99"},
 		{"no hairpin", sim.Outside{NoHairpin: true}, "cp-1: 3 of "},
-		{"a master that is not among the backends", sim.Outside{Without: "cp-2"}, "nobody meets cp-2"},
+		{"a master that is not among the backends", sim.Outside{Without: "cp-2"}, "no connection reaches cp-2"},
 	}
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, five)

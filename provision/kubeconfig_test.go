@@ -72,8 +72,8 @@ func TestUserKubeconfigIsKnownAtTheEndpoint(t *testing.T) {
 	}{
 		"a cluster that is well":  {func(*sim.World) {}, "", ""},
 		"the first master is off": {func(w *sim.World) { w.Destroy("cp-1") }, "", ""},
-		"nobody balances":         {func(w *sim.World) { w.Destroy("lb-1"); w.Destroy("lb-2") }, "", "cp-1: the certificate of jane was signed and is thrown away: the endpoint"},
-		"another name was signed": {func(*sim.World) {}, "joe", `takes its bearer for "joe"`},
+		"nobody balances":         {func(w *sim.World) { w.Destroy("lb-1"); w.Destroy("lb-2") }, "", "cp-1: discarded the signed certificate of jane: the endpoint"},
+		"another name was signed": {func(*sim.World) {}, "joe", `authenticates it as "joe"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

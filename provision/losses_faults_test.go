@@ -29,8 +29,8 @@ func TestLossesRefused(t *testing.T) {
 	}{
 		{"one of two lives", []string{"cp-1"}, twoDead, []string{"cp-6", "cp-7"}, []string{"cp-4 is not dead", "port 2379 is open", "the same command without cp-4"}},
 		{"one of two lives, and nobody comes", []string{"cp-1"}, twoDead, nil, []string{"cp-4 is not dead", "the same command without cp-4"}},
-		{"another one is dead, too", twoDead, twoDead[:1], []string{"cp-6"}, []string{"cp-4", "named at once, cp-1 cp-4: ha-install replace"}},
-		{"a worker is dead, too", []string{"cp-1", "w-1"}, []string{"cp-1"}, []string{"cp-6"}, []string{"w-1", "ha-install remove --dead INVENTORY cp-1 w-1, and others join by ha-install apply"}},
+		{"another one is dead, too", twoDead, twoDead[:1], []string{"cp-6"}, []string{"cp-4", "name all dead hosts at once, cp-1 cp-4: ha-install replace"}},
+		{"a worker is dead, too", []string{"cp-1", "w-1"}, []string{"cp-1"}, []string{"cp-6"}, []string{"w-1", "ha-install remove --dead INVENTORY cp-1 w-1, then add new ones with ha-install apply"}},
 		{"three of five are dead", []string{"cp-1", "cp-4", "cp-5"}, []string{"cp-1", "cp-4", "cp-5"}, nil, []string{"NO QUORUM", "ha-install recover"}},
 		{"one comes back that is off", twoDead, twoDead, []string{"cp-4", "cp-6"}, []string{"cp-4 cannot be reached", "remove --dead"}},
 		{"one comes back that has lost nothing", []string{"cp-1"}, twoDead, []string{"cp-4", "cp-6"}, []string{"cp-4 is not lost", "has its etcd data"}},

@@ -197,10 +197,10 @@ func TestRemoveOfTheDeadSaysWhatIsLeft(t *testing.T) {
 		dead []string
 		want []string
 	}{
-		{"two of five", five, twoDead, []string{"without cp-1, cp-4: voters 3  quorum 2  healthy 3  can lose 1", "cp-4 is seen by nobody now"}},
+		{"two of five", five, twoDead, []string{"without cp-1, cp-4: voters 3  quorum 2  healthy 3  can lose 1", "cp-4 is unreachable now"}},
 		{"one of three", three, []string{"cp-2"}, []string{"without cp-2: voters 2  quorum 2  healthy 2  can lose 0", "warning: the cluster can lose no master"}},
-		{"one of five and a worker", five, []string{"w-1", "cp-5"}, []string{"without w-1, cp-5: voters 4  quorum 3  healthy 4  can lose 1", "w-1 is seen by nobody now"}},
-		{"a worker", three, []string{"w-1"}, []string{"w-1 is seen by nobody now"}},
+		{"one of five and a worker", five, []string{"w-1", "cp-5"}, []string{"without w-1, cp-5: voters 4  quorum 3  healthy 4  can lose 1", "w-1 is unreachable now"}},
+		{"a worker", three, []string{"w-1"}, []string{"w-1 is unreachable now"}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()

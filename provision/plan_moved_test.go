@@ -98,10 +98,10 @@ func TestPlanThatDoesNotHoldIsNotApplied(t *testing.T) {
 	}
 	other := *c
 	other.Spec.LoadBalancer.VirtualRouterID = 77
-	refused("another inventory", &other, "spec.loadBalancer.virtualRouterID has changed", "lb-1: balancer: another change of /etc/keepalived/keepalived.conf")
-	refused("a host less", only(c, "lb-1", "lb-2", "cp-1", "cp-2", "cp-3"), "spec.hosts[w-1] was taken away")
+	refused("another inventory", &other, "spec.loadBalancer.virtualRouterID has changed", "lb-1: balancer: a different change to /etc/keepalived/keepalived.conf")
+	refused("a host less", only(c, "lb-1", "lb-2", "cp-1", "cp-2", "cp-3"), "spec.hosts[w-1] was removed")
 	w.Host("cp-2").Packages["runc"] = "installed"
-	refused("another state", c, "cp-2: software: another change of iptables")
+	refused("another state", c, "cp-2: software: a different change to iptables")
 	delete(w.Host("cp-2").Packages, "runc")
 	if err := tryPlan(c); err != nil {
 		t.Fatal(err)
@@ -135,19 +135,19 @@ func TestMoved(t *testing.T) {
 		want []string
 	}{
 		{"nothing has moved", func(*Plan) {}, nil},
-		{"another cluster", func(p *Plan) { p.Cluster = "test" }, []string{"the plan is of cluster prod, the inventory is of test"}},
+		{"another cluster", func(p *Plan) { p.Cluster = "test" }, []string{"the plan is for cluster prod, but the inventory is for test"}},
 		{"a field has changed", func(p *Plan) { p.Inputs["spec.endpoint.port"] = "9" }, []string{"spec.endpoint.port has changed"}},
 		{"a field was added", func(p *Plan) { p.Inputs["spec.pki.directory"] = "9" }, []string{"spec.pki.directory was added"}},
 		{"a host was added: one line", func(p *Plan) { p.Inputs["spec.hosts[w-1].name"], p.Inputs["spec.hosts[w-1].role"] = "4", "5" }, []string{"spec.hosts[w-1] was added"}},
 		{"a host was taken away: one line", func(p *Plan) {
 			maps.DeleteFunc(p.Inputs, func(k, _ string) bool { return strings.HasPrefix(k, "spec.hosts") })
-		}, []string{"spec.hosts[cp-1] was taken away"}},
+		}, []string{"spec.hosts[cp-1] was removed"}},
 		{"a field of a host was added", func(p *Plan) { p.Inputs["spec.hosts[cp-1].labels.x"] = "1" }, []string{"spec.hosts[cp-1].labels.x was added"}},
 		{"a step is done now", func(p *Plan) { p.Steps[0].State = phase.AlreadyDone }, []string{"cp-1: claim: to change then, done now"}},
 		{"a step has come", func(p *Plan) { p.Steps = append(p.Steps, step("claim", "w-1", phase.ToChange)) }, []string{"w-1: claim: no step then, to change now"}},
 		{"a step has gone", func(p *Plan) { p.Steps = p.Steps[:1] }, []string{"verify: a gate then, no step now"}},
-		{"a change is another one", func(p *Plan) { p.Steps[0].Changes[1].Diff = "+2" }, []string{"cp-1: claim: another change of /b"}},
-		{"a change less", func(p *Plan) { p.Steps[0].Changes = p.Steps[0].Changes[:1] }, []string{"cp-1: claim: another change of /b"}},
+		{"a change is another one", func(p *Plan) { p.Steps[0].Changes[1].Diff = "+2" }, []string{"cp-1: claim: a different change to /b"}},
+		{"a change less", func(p *Plan) { p.Steps[0].Changes = p.Steps[0].Changes[:1] }, []string{"cp-1: claim: a different change to /b"}},
 		{"the second of two steps of one name", func(p *Plan) { p.Steps = append(p.Steps, p.Steps[0]) }, []string{"cp-1: claim (2): no step then, to change now"}},
 	}
 	for _, row := range rows {

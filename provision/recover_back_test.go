@@ -126,7 +126,7 @@ func TestARestoreThatIsNotWantedIsGivenUp(t *testing.T) {
 			w := start.World(t, c)
 			killedAt(t, w, c, dirs[0], from, "start-api")
 			tally, err := recoverAll(t.Context(), w, withoutCA(c), dirs[0], w.Dial, RecoverOptions{Way: WayBringBack}, nil, nil)
-			if err == nil || !strings.Contains(err.Error(), "cannot be given up any more") || tally.Changed > 0 {
+			if err == nil || !strings.Contains(err.Error(), "can no longer be rolled back") || tally.Changed > 0 {
 				t.Errorf("changed %d, error %v", tally.Changed, err)
 			}
 		})

@@ -110,15 +110,15 @@ func TestTheSurvivorWasRebooted(t *testing.T) {
 		want string // of the error; "" for none
 	}{
 		{"a backup is there", func(t *testing.T, w *sim.World, o *RecoverOptions) { o.Backup.Directory = store },
-			[]string{"its etcd does not answer; its data are there, revision ", "way      survivor", "revisions"}, ""},
+			[]string{"its etcd does not answer; its data exists, revision ", "way      survivor", "revisions"}, ""},
 		{"no backup is there", func(t *testing.T, w *sim.World, o *RecoverOptions) { o.Backup.Directory = t.TempDir() },
-			[]string{"its data are there, revision ", "way      survivor"}, ""},
+			[]string{"its data exists, revision ", "way      survivor"}, ""},
 		{"nobody can read its data", func(t *testing.T, w *sim.World, o *RecoverOptions) {
 			o.Backup.Directory, w.Host("cp-1").Unreadable = store, true
-		}, []string{"cp-1: its data cannot be read"}, ", and loses all that was written after"},
+		}, []string{"cp-1: its data cannot be read"}, " and loses all writes after"},
 		{"nobody can read its data, and there is no backup", func(t *testing.T, w *sim.World, o *RecoverOptions) {
 			o.Backup.Directory, w.Host("cp-1").Unreadable = t.TempDir(), true
-		}, nil, "there is no backup that is whole"},
+		}, nil, "there is no intact backup"},
 		{"it had fallen behind the backup", func(t *testing.T, w *sim.World, o *RecoverOptions) {
 			o.Backup.Directory, w.Host("cp-1").Lags = store, 1
 		}, []string{"way      backup: the backup has revision "}, ""},

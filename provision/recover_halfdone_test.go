@@ -98,7 +98,7 @@ func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 					site := Connect(w.Begin(t.Context(), nil), withoutCA(c), dirs[0], dial)
 					_, way, err := PlanRecover(t.Context(), site, RecoverOptions{Backup: store}, func(text string) { planned = text })
 					site.Close()
-					if err != nil || way != WayFinish || !strings.Contains(planned, "goes on without cp-3") || strings.Contains(planned, "wanted") {
+					if err != nil || way != WayFinish || !strings.Contains(planned, "resume the interrupted run without cp-3") || strings.Contains(planned, "wanted") {
 						t.Errorf("the plan: way %q, error %v\n%s", way, err, planned)
 					}
 					var said []string

@@ -36,7 +36,7 @@ func TestARestoreOntoOtherHostsIsRefusedBeforeAnyIsChanged(t *testing.T) {
 		want    string
 	}{
 		{"nothing that opens the keys", func(_ *testing.T, _ *sim.World, _ *inventory.Cluster, o *RestoreOptions) { o.Openers = nil },
-			"the same command with what opens keys.tar.age"},
+			"the same command with a way to decrypt keys.tar.age"},
 		{"another's identity", func(t *testing.T, _ *sim.World, _ *inventory.Cluster, o *RestoreOptions) {
 			var err error
 			if o.Openers, err = backup.Openers(stranger, ""); err != nil {
@@ -48,34 +48,34 @@ func TestARestoreOntoOtherHostsIsRefusedBeforeAnyIsChanged(t *testing.T) {
 		}, "spec.network.podCIDR: the cluster has 10.244.0.0/16, the inventory wants 10.99.0.0/16"},
 		{"another CA in the inventory", func(_ *testing.T, _ *sim.World, c *inventory.Cluster, _ *RestoreOptions) {
 			c.Spec.PKI.Directory = others[1] + "/pki"
-		}, "is not the one of the backup"},
+		}, "does not match the backup"},
 		{"a version two minors further", func(_ *testing.T, _ *sim.World, c *inventory.Cluster, o *RestoreOptions) {
 			c.Spec.Kubernetes.Version, c.Spec.Software.Bundle = olderVersion, "older.tar"
-		}, "the backup is of Kubernetes v1.36.3, the inventory wants v1.35.4"},
+		}, "the backup is from Kubernetes v1.36.3, but the inventory specifies v1.35.4"},
 		{"one master of the cluster among them", func(_ *testing.T, w *sim.World, _ *inventory.Cluster, _ *RestoreOptions) {
 			w.Host("cp-8").Put(markerFile, 0o644, `{"cluster":"prod","caSHA256":"`+lost.ca+`","established":true}`)
-		}, "cp-1, cp-7 is no master of cluster prod, cp-8 is"},
+		}, "cp-1, cp-7 is not a master of cluster prod, but cp-8 is"},
 		{"a worker that belongs to it still", func(_ *testing.T, w *sim.World, _ *inventory.Cluster, _ *RestoreOptions) {
 			w.Host("w-1").Put(markerFile, 0o644, `{"cluster":"prod","caSHA256":"`+lost.ca+`"}`)
 		}, "w-1 belong to a cluster prod already"},
 		{"a master of the lost cluster that serves", func(t *testing.T, w *sim.World, _ *inventory.Cluster, _ *RestoreOptions) {
 			w.Strangers = map[string]sim.Stranger{former + ":2379": {Shows: shownBy(t, dirs[0], "etcd/ca", former, time.Now().Add(time.Hour))}}
-		}, "cp-8 reaches " + former + ":2379: clients would be told two truths"},
+		}, "cp-8 reaches " + former + ":2379: clients would get conflicting answers"},
 		{"one whose certificate has expired, and is for another name", func(t *testing.T, w *sim.World, _ *inventory.Cluster, _ *RestoreOptions) {
 			w.Strangers = map[string]sim.Stranger{former + ":6443": {Shows: shownBy(t, dirs[0], "ca", "198.51.100.9", time.Now().Add(-time.Second))}}
-		}, "cp-8 reaches " + former + ":6443: clients would be told two truths"},
+		}, "cp-8 reaches " + former + ":6443: clients would get conflicting answers"},
 		{"one that hangs", func(_ *testing.T, w *sim.World, _ *inventory.Cluster, _ *RestoreOptions) {
 			w.Strangers = map[string]sim.Stranger{former + ":2380": {Hangs: true}}
-		}, "cp-8 reaches " + former + ":2380, which says nothing: clients would be told two truths"},
+		}, "cp-8 reaches " + former + ":2380, which does not answer: clients would get conflicting answers"},
 		{"a worker of the lost cluster that runs", func(_ *testing.T, w *sim.World, _ *inventory.Cluster, _ *RestoreOptions) {
 			w.Strangers = map[string]sim.Stranger{worker + ":10250": {Plain: true}}
-		}, "cp-7 reaches " + worker + ":10250; cp-8 reaches " + worker + ":10250: their Nodes and pods are taken out"},
+		}, "cp-7 reaches " + worker + ":10250; cp-8 reaches " + worker + ":10250: the restore deletes their Nodes and pods"},
 		{"a kubelet of a lost master that runs", func(_ *testing.T, w *sim.World, _ *inventory.Cluster, _ *RestoreOptions) {
 			w.Strangers = map[string]sim.Stranger{former + ":10250": {Plain: true}}
 		}, "Nodes of the cluster in the backup still run"},
 		{"a full disk", func(_ *testing.T, w *sim.World, _ *inventory.Cluster, _ *RestoreOptions) {
 			w.Host("cp-1").Filled = 30<<20 - 1<<10
-		}, "cp-1 has no room for the snapshot"},
+		}, "cp-1 has too little free space for the snapshot"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -34,18 +34,18 @@ func TestWhereARestoreGoes(t *testing.T) {
 		{"all are bare", [3]masterSeen{bare, bare, bare}, true, ""},
 		{"all are claimed by name, and no more", [3]masterSeen{claimed, bare, claimed}, true, ""},
 		{"they were taken out of a cluster before", [3]masterSeen{removed, bare, bare}, true, ""},
-		{"one is bare", [3]masterSeen{master, bare, master}, false, "cp-2 is no master of cluster prod, cp-1, cp-3 is"},
-		{"one is not", [3]masterSeen{bare, bare, master}, false, "cp-1, cp-2 is no master of cluster prod, cp-3 is"},
-		{"one has etcd's data, of whatever", [3]masterSeen{bare, leftover, bare}, false, "cp-1, cp-3 is no master"},
-		{"one belongs to another cluster", [3]masterSeen{bare, stranger, bare}, false, "cp-1, cp-3 is no master"},
+		{"one is bare", [3]masterSeen{master, bare, master}, false, "cp-2 is not a master of cluster prod, but cp-1, cp-3 is"},
+		{"one is not", [3]masterSeen{bare, bare, master}, false, "cp-1, cp-2 is not a master of cluster prod, but cp-3 is"},
+		{"one has etcd's data, of whatever", [3]masterSeen{bare, leftover, bare}, false, "cp-1, cp-3 is not a master"},
+		{"one belongs to another cluster", [3]masterSeen{bare, stranger, bare}, false, "cp-1, cp-3 is not a master"},
 		{"an earlier run has begun on bare hosts", [3]masterSeen{begun, claimed, claimed}, true, ""},
 		{"it has come to its end on one of them", [3]masterSeen{made, begun, begun}, true, ""},
 		{"it has come to its end", [3]masterSeen{made, made, made}, false, ""},
-		{"one was left by a try that was given up, the others are masters by another", [3]masterSeen{made, early, made}, false, "begun on cp-2 and given up: what is there is no part of the cluster of cp-1, cp-3\nwhy: ops began it at 1970-01-01"},
-		{"the others are masters that were never restored", [3]masterSeen{early, master, bare}, false, "begun on cp-1 and given up"},
-		{"two were left", [3]masterSeen{early, early, made}, false, "take cp-1, cp-2 out of the inventory"},
-		{"the others are masters that a restore of theirs has left half done", [3]masterSeen{inPlace, inPlace, early}, false, "begun on cp-3 and given up"},
-		{"a later try is half done", [3]masterSeen{late, early, bare}, false, "begun on cp-2 and given up: what is there is no part of the cluster of cp-1\n"},
+		{"one was left by a try that was given up, the others are masters by another", [3]masterSeen{made, early, made}, false, "started on cp-2 and abandoned: its data does not belong to the cluster of cp-1, cp-3\nwhy: ops started it at 1970-01-01"},
+		{"the others are masters that were never restored", [3]masterSeen{early, master, bare}, false, "started on cp-1 and abandoned"},
+		{"two were left", [3]masterSeen{early, early, made}, false, "remove cp-1, cp-2 from the inventory"},
+		{"the others are masters that a restore of theirs has left half done", [3]masterSeen{inPlace, inPlace, early}, false, "started on cp-3 and abandoned"},
+		{"a later try is half done", [3]masterSeen{late, early, bare}, false, "started on cp-2 and abandoned: its data does not belong to the cluster of cp-1\n"},
 		{"only what is left of a try is there", [3]masterSeen{bare, early, early}, true, ""},
 		{"a restore of the masters is half done", [3]masterSeen{inPlace, master, master}, false, ""},
 	} {
@@ -68,9 +68,9 @@ func TestWhoServedBeforeAndIsNoHostNow(t *testing.T) {
 func TestWhatFinishesAHalfDoneRestore(t *testing.T) {
 	t.Parallel()
 	for want, n := range map[string]restoreNote{
-		"ha-install restore INVENTORY --from b, which goes on":                                                {Verb: "restore", From: "b"},
-		"ha-install restore INVENTORY --from b, with the same --identity or --passphrase-file, which goes on": {Verb: "restore", From: "b", Onto: true},
-		"ha-install recover INVENTORY, which goes on":                                                         {Verb: "recover", From: "b"},
+		"ha-install restore INVENTORY --from b, which resumes it":                                                {Verb: "restore", From: "b"},
+		"ha-install restore INVENTORY --from b, with the same --identity or --passphrase-file, which resumes it": {Verb: "restore", From: "b", Onto: true},
+		"ha-install recover INVENTORY, which resumes it":                                                         {Verb: "recover", From: "b"},
 	} {
 		if got := n.goOn(); !strings.HasPrefix(got, want) {
 			t.Errorf("%q, want %q", got, want)

@@ -154,7 +154,7 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 			t.Fatalf("the plan: %v", err)
 		}
 		for _, text := range []string{"onto     cp-1, cp-7, cp-8, which are bare: cp-1 starts etcd", "nodes    cp-1, cp-2, cp-3, w-1 of the backup", "198.51.100.21, 198.51.100.22, 198.51.100.23) have to stay off",
-			"no host of before may run (198.51.100.21, 198.51.100.22, 198.51.100.23, 198.51.100.31)"} {
+			"all old hosts must be off (198.51.100.21, 198.51.100.22, 198.51.100.23, 198.51.100.31)"} {
 			if !strings.Contains(told, text) {
 				t.Errorf("%q is not said:\n%s", text, told)
 			}
@@ -172,7 +172,7 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 		if bad := append(w.Broken(), lost.notRehoused(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
 		}
-		if text := strings.Join(said, "\n"); !strings.Contains(text, "lost      all that was written between") || !strings.Contains(text, "nodes     those of the backup are taken out: cp-1, cp-2, cp-3, w-1") {
+		if text := strings.Join(said, "\n"); !strings.Contains(text, "lost      all that was written between") || !strings.Contains(text, "nodes     deleted the backup's Nodes: cp-1, cp-2, cp-3, w-1") {
 			t.Errorf("what was lost is not said:\n%s", text)
 		}
 		if tally, err := applyAll(t.Context(), w, c, dirs[0], nil, nil); err != nil || tally.Changed > 0 {
@@ -231,7 +231,7 @@ func TestAHalfRestoredClusterIsMadeByNothingElse(t *testing.T) {
 					},
 				} {
 					var conflict *ConflictError
-					if err := run(); !errors.As(err, &conflict) || !strings.Contains(conflict.Error(), "a restore of the cluster is half done") || !strings.Contains(conflict.Run, "restore INVENTORY --from "+lost.o.From+", with the same --identity") {
+					if err := run(); !errors.As(err, &conflict) || !strings.Contains(conflict.Error(), "a restore of the cluster was interrupted") || !strings.Contains(conflict.Run, "restore INVENTORY --from "+lost.o.From+", with the same --identity") {
 						t.Errorf("%s: %v", verb, err)
 					}
 				}
@@ -273,7 +273,7 @@ func TestTheHostOfTheFirstMemberIsLostHalfWay(t *testing.T) {
 				w.Back()
 				w.Destroy("cp-1")
 				var conflict *ConflictError
-				if _, err := restoreAll(t.Context(), w, less, dirs[0], lost.o, nil, nil); !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "off for good; ha-install reset INVENTORY") {
+				if _, err := restoreAll(t.Context(), w, less, dirs[0], lost.o, nil, nil); !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "stays off, run ha-install reset INVENTORY") {
 					t.Fatalf("without its host: %v", err)
 				}
 				if err := reset(t.Context(), w, less, nil); err != nil {
@@ -324,7 +324,7 @@ func TestANoteOfARestoreThatWasGivenUpHarmsNoOtherCluster(t *testing.T) {
 			},
 		} {
 			var conflict *ConflictError
-			if err := run(); !errors.As(err, &conflict) || !strings.Contains(conflict.What, "a restore was begun on cp-8 and given up") || !strings.Contains(conflict.Run, "take cp-8 out of the inventory") {
+			if err := run(); !errors.As(err, &conflict) || !strings.Contains(conflict.What, "a restore was started on cp-8 and abandoned") || !strings.Contains(conflict.Run, "remove cp-8 from the inventory") {
 				t.Errorf("%s: %v", verb, err)
 			}
 		}

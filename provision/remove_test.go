@@ -163,14 +163,14 @@ func TestRemoveChangesNothingASecondTime(t *testing.T) {
 		}
 		var told []string
 		say := func(e phase.Event) {
-			if e.Kind == phase.Notice && strings.Contains(e.Message, "taken out") {
+			if e.Kind == phase.Notice && strings.Contains(e.Message, "was removed") {
 				told = append(told, e.Message)
 			}
 		}
 		if tally, err := applyAll(t.Context(), w, withoutCA(lessHost(c, "cp-2")), dirs[0], nil, say); err != nil || tally.Changed > 0 || len(told) > 0 {
 			t.Errorf("apply without its lines: changed %d, error %v, told %q", tally.Changed, err, told)
 		}
-		if _, err := applyAll(t.Context(), w, withoutCA(c), dirs[0], nil, say); err != nil || len(told) != 1 || !strings.HasPrefix(told[0], "cp-2 was taken out") {
+		if _, err := applyAll(t.Context(), w, withoutCA(c), dirs[0], nil, say); err != nil || len(told) != 1 || !strings.HasPrefix(told[0], "cp-2 was removed") {
 			t.Errorf("apply with its lines: error %v, told %q", err, told)
 		}
 		if text := joined(w, c); text != "" || len(w.Broken()) > 0 {

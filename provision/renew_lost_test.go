@@ -95,7 +95,7 @@ func TestRenewWithoutWhatIsLost(t *testing.T) {
 		want string
 	}{
 		{"a worker", lateWithout("w-1"), []string{"w-1"}, "ha-install remove --dead INVENTORY w-1"},
-		{"a master and a balancer", lateWithout("cp-3", "lb-1"), []string{"cp-3", "lb-1"}, "balancer that is lost for good (lb-1)"},
+		{"a master and a balancer", lateWithout("cp-3", "lb-1"), []string{"cp-3", "lb-1"}, "balancer is permanently lost (lb-1)"},
 		{"a master, and nothing has expired yet", func(w *sim.World) { soon(w); destroy(w, []string{"cp-1"}) }, []string{"cp-1"}, "ha-install remove --dead INVENTORY cp-1"},
 	} {
 		start := aged(t, clusters.Prod(), row.age)
@@ -165,7 +165,7 @@ func TestRenewingWhileARestoreIsHalfDoneStoppedAnywhere(t *testing.T) {
 				w.MayEnd = true
 				_, err := renewAll(ctx, w, c, RenewOptions{Within: month}, cut)
 				var conflict *ConflictError
-				if errors.As(err, &conflict) && strings.Contains(conflict.What, "half done") && strings.Contains(conflict.Run, "ha-install restore INVENTORY") {
+				if errors.As(err, &conflict) && strings.Contains(conflict.What, "was interrupted") && strings.Contains(conflict.Run, "ha-install restore INVENTORY") {
 					return nil
 				}
 				return fmt.Errorf("it does not say how the restore goes on: %w", err)

@@ -299,7 +299,7 @@ func TestRenewRefuses(t *testing.T) {
 		want   string
 	}{
 		"a member is down":   {func(w *sim.World) { w.Host("cp-1").Mute = true; w.Host("cp-1").Units["kubelet.service"].Active = false }, "cp-1"},
-		"a host has no name": {func(w *sim.World) { delete(w.Host("cp-1").Files, markerFile) }, "cp-1 belongs to no running cluster"},
+		"a host has no name": {func(w *sim.World) { delete(w.Host("cp-1").Files, markerFile) }, "cp-1 is not part of a running cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -339,7 +339,7 @@ func TestRenewOfTwoMasters(t *testing.T) {
 			for _, name := range []string{"cp-1", "cp-2"} {
 				w.Host(name).Expire(time.Now().Add(-time.Minute))
 			}
-		}, "the certificates are new, and not everything that runs has read them", true},
+		}, "the certificates are new, but some processes have not loaded them", true},
 	} {
 		start := aged(t, two, row.age)
 		t.Run(row.name, func(t *testing.T) {

@@ -155,7 +155,7 @@ func TestReplaceRefuses(t *testing.T) {
 	}{
 		{"one that lives", "cp-2", "cp-4", nil, []string{"cp-2 is not dead", "cp-1: port 2379 is open", "ha-install remove"}},
 		{"one that lives, by itself", "cp-2", "", nil, []string{"cp-2 is not lost", "has its etcd data"}},
-		{"one whose etcd alone is down", "cp-2", "cp-4", func(_ *testing.T, w *sim.World) { w.Host("cp-2").Mute = true }, []string{"port 2379 is refused by it, so that it runs"}},
+		{"one whose etcd alone is down", "cp-2", "cp-4", func(_ *testing.T, w *sim.World) { w.Host("cp-2").Mute = true }, []string{"port 2379 refuses connections, so the host is up"}},
 		{"one whose kubelet is heard of", "cp-2", "cp-4", func(t *testing.T, w *sim.World) {
 			renewedBy(w, "cp-2")
 			w.Destroy("cp-2")
@@ -178,7 +178,7 @@ func TestReplaceRefuses(t *testing.T) {
 			w.Host("cp-3").Mute = true
 		}, []string{"NO QUORUM", "ha-install recover"}},
 		{"a worker", "w-1", "cp-4", nil, []string{"no master w-1"}},
-		{"by a worker", "cp-2", "w-1", nil, []string{"no master w-1", "one more master"}},
+		{"by a worker", "cp-2", "w-1", nil, []string{"no master w-1", "an additional master"}},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
@@ -324,7 +324,7 @@ func TestPlanOfAReplacement(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if text := strings.Join(told, "\n"); !strings.Contains(text, "cp-3 is seen by nobody now") {
+		if text := strings.Join(told, "\n"); !strings.Contains(text, "cp-3 is unreachable now") {
 			t.Errorf("the plan tells %q", text)
 		}
 		want := []string{"backup", "begin", "cp-3: delete-node", "cp-3: remove-member", "cp-4: join"}

@@ -51,17 +51,17 @@ func TestResetTakesABackupFirst(t *testing.T) {
 	}{
 		{name: "a cluster that is well", backups: 1, says: "PASS"},
 		{name: "one of three masters has its etcd", mute: []string{"cp-1", "cp-3"}, backups: 1, says: "WITHOUT QUORUM"},
-		{name: "no master has", mute: []string{"cp-1", "cp-2", "cp-3"}, says: "no member gives a snapshot, and there is no backup of what is there now"},
-		{name: "no room here", o: ResetOptions{Backup: BackupOptions{Room: full}}, says: "--no-backup goes on without a backup", stops: true},
+		{name: "no master has", mute: []string{"cp-1", "cp-2", "cp-3"}, says: "no member can serve a snapshot, so the current data has no backup"},
+		{name: "no room here", o: ResetOptions{Backup: BackupOptions{Room: full}}, says: "--no-backup to reset without a backup", stops: true},
 		{name: "no room here, and no quorum", o: ResetOptions{Backup: BackupOptions{Room: full}}, mute: []string{"cp-1", "cp-3"}, says: "nothing was taken down", stops: true},
-		{name: "no directory here", o: ResetOptions{Backup: BackupOptions{Directory: notADirectory}}, says: "--no-backup goes on without a backup", stops: true},
+		{name: "no directory here", o: ResetOptions{Backup: BackupOptions{Directory: notADirectory}}, says: "--no-backup to reset without a backup", stops: true},
 		{name: "all certificates have expired, and nobody can ask etcd", before: late, says: "ha-install certs renew", stops: true},
 		{name: "two masters have different keys", before: func(w *sim.World) {
 			w.Host("cp-2").Put(templates.EncryptionConfigPath, 0o600, "other")
-		}, keyless: true, says: "the backup holds no keys, as they cannot be had"},
-		{name: "none is wanted", o: ResetOptions{NoBackup: true, Backup: BackupOptions{Room: full}}, says: "as --no-backup says"},
+		}, keyless: true, says: "the backup holds no keys, because reading them failed"},
+		{name: "none is wanted", o: ResetOptions{NoBackup: true, Backup: BackupOptions{Room: full}}, says: "because of --no-backup"},
 		{name: "an earlier reset has taken a master down", before: func(w *sim.World) { begun(w); delete(w.Host("cp-1").Files, etcdManifest) },
-			says: "of what is left: an earlier reset has begun with cp-1, yesterday by ops@desk, after a backup to /b"},
+			says: "of the remaining data: an earlier reset started on cp-1, yesterday by ops@desk, after a backup to /b"},
 		{name: "an earlier reset was given up before it had", before: begun, backups: 1, says: "PASS"},
 	} {
 		bubble(t, func(t *testing.T) {

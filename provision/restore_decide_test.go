@@ -81,9 +81,9 @@ func TestWhatARestoreLoses(t *testing.T) {
 	}{
 		{"the members tell", tells(7, 531), ": 431 revisions"},
 		{"nothing was written", tells(7, 100), ": 0 revisions"},
-		{"who is left tells, and may be behind", etcd.Verdict{State: etcd.NoQuorum, Members: tells(7, 531).Members}, "how much that is cannot be known"},
-		{"nobody tells", etcd.Verdict{}, "how much that is cannot be known"},
-		{"the members are of another restore", tells(8, 531), "how much that is cannot be known"},
+		{"who is left tells, and may be behind", etcd.Verdict{State: etcd.NoQuorum, Members: tells(7, 531).Members}, "the amount cannot be known"},
+		{"nobody tells", etcd.Verdict{}, "the amount cannot be known"},
+		{"the members are of another restore", tells(8, 531), "the amount cannot be known"},
 	} {
 		got := lossOf(m, test.now, from.Add(730*time.Second)).String()
 		if !strings.HasPrefix(got, "all that was written between 2026-11-23 04:26:01Z and 2026-11-23 04:38:11Z (12m10s)") || !strings.Contains(got, test.want) {
@@ -103,7 +103,7 @@ func TestWhatAMasterSaysOfARestore(t *testing.T) {
 		t.Errorf("stopped: %v", err)
 	}
 	f.runs = nil
-	if err := f.stopped(); err == nil || !strings.Contains(err.Error(), "would run again") {
+	if err := f.stopped(); err == nil || !strings.Contains(err.Error(), "would start again") {
 		t.Errorf("stopped: %v", err)
 	}
 	f.manifest = nil
@@ -127,9 +127,9 @@ func TestWhichVersionsARestoreReads(t *testing.T) {
 	}{
 		{"all the same", source("3.6.8", "v1.36.3"), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}, tags: map[string]string{"etcd": "3.6.8-0", "kube-apiserver": "v1.36.3"}}, ""},
 		{"the backup is of the minor before", source("3.5.24", "v1.35.4"), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}, tags: map[string]string{"etcd": "3.6.8-0", "kube-apiserver": "v1.36.3"}}, ""},
-		{"the backup is of a newer etcd", source("3.7.0", "v1.36.3"), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}}, "the backup is of etcd 3.7.0"},
-		{"the backup is of a newer Kubernetes", source("3.6.8", "v1.37.0"), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}, tags: map[string]string{"kube-apiserver": "v1.36.3"}}, "the backup is of Kubernetes v1.37.0"},
-		{"two minors lie between", source("3.6.8", "v1.34.4"), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}, tags: map[string]string{"kube-apiserver": "v1.36.3"}}, "the backup is of Kubernetes v1.34.4"},
+		{"the backup is of a newer etcd", source("3.7.0", "v1.36.3"), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}}, "the backup is from etcd 3.7.0"},
+		{"the backup is of a newer Kubernetes", source("3.6.8", "v1.37.0"), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}, tags: map[string]string{"kube-apiserver": "v1.36.3"}}, "the backup is from Kubernetes v1.37.0"},
+		{"two minors lie between", source("3.6.8", "v1.34.4"), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}, tags: map[string]string{"kube-apiserver": "v1.36.3"}}, "the backup is from Kubernetes v1.34.4"},
 		{"the tool is another minor's", source("3.6.8", ""), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}, tags: map[string]string{"etcd": "3.5.24-0"}}, "has etcdutl 3.6.8 and runs etcd 3.5.24-0"},
 		{"no tool", source("3.6.8", ""), masterSeen{}, "has no etcdutl"},
 		{"a mirror's tag", source("3.6.8", ""), masterSeen{restoreFacts: restoreFacts{etcdutl: "3.6.8"}, tags: map[string]string{"etcd": "our-build"}}, ""},

@@ -137,7 +137,7 @@ func TestARestoreThatFillsUpWhileItServes(t *testing.T) {
 		w.Bloat(33*mega, 33*mega, 32*mega, 32*mega, "cp-1", "cp-2") // and more than may stay
 		_, err = restoreAll(t.Context(), w, small, dirs[0], RestoreOptions{From: from}, nil, nil)
 		var refused *etcd.QuorumError
-		if !errors.As(err, &refused) || !strings.Contains(refused.Run, "delete objects") || !strings.Contains(refused.Run, "ha-install etcd alarms disarm") {
+		if !errors.As(err, &refused) || !strings.Contains(refused.Run, "delete unneeded objects") || !strings.Contains(refused.Run, "ha-install etcd alarms disarm") {
 			t.Fatalf("error %v", err)
 		}
 		w.Bloat(33*mega, 31*mega, 3*mega, 32*mega, "cp-2") // some were deleted

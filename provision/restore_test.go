@@ -232,19 +232,19 @@ func TestFault13ARestoreIsRefusedBeforeAnythingStops(t *testing.T) {
 		{"a master of another CA", func(_ *testing.T, w *sim.World, _ *inventory.Cluster) string {
 			w.Host("cp-2").Put(markerFile, 0o644, `{"cluster":"prod","caSHA256":"0123456789abcdef","established":true}`)
 			return good
-		}, "the backup is not of the cluster that cp-2 belongs to"},
+		}, "the backup is not from the cluster that cp-2 belongs to"},
 		{"a bare master", func(_ *testing.T, w *sim.World, c *inventory.Cluster) string {
 			w.Wipe(c, "cp-3")
 			return good
-		}, "cp-3 is no master of cluster prod"},
+		}, "cp-3 is not a master of cluster prod"},
 		{"a master without a key", func(_ *testing.T, w *sim.World, _ *inventory.Cluster) string {
 			delete(w.Host("cp-1").Files, "/etc/kubernetes/pki/etcd/ca.key")
 			return good
-		}, "cp-1 is not whole: it has no /etc/kubernetes/pki/etcd/ca.key"},
+		}, "cp-1 is incomplete: it has no /etc/kubernetes/pki/etcd/ca.key"},
 		{"a full disk", func(_ *testing.T, w *sim.World, _ *inventory.Cluster) string {
 			w.Host("cp-1").Filled = 30<<20 - 1<<10
 			return good
-		}, "cp-1 has no room for the snapshot"},
+		}, "cp-1 has too little free space for the snapshot"},
 		{"no etcdutl", func(_ *testing.T, w *sim.World, _ *inventory.Cluster) string {
 			w.Host("cp-2").NoEtcdutl = true
 			return good
@@ -285,7 +285,7 @@ func TestNothingElseRunsWhileARestoreIsHalfDone(t *testing.T) {
 		}
 		w.Back()
 		site := Connect(w.Begin(t.Context(), nil), withoutCA(c), dirs[0], w.Dial)
-		if said := strings.Join(TakeStatus(t.Context(), site).Problems, "\n"); !strings.Contains(said, "a restore is half done, by ") || !strings.Contains(said, "(cp-1, cp-2, cp-3)") || !strings.Contains(said, "ha-install restore INVENTORY --from "+from) {
+		if said := strings.Join(TakeStatus(t.Context(), site).Problems, "\n"); !strings.Contains(said, "a restore is unfinished, started by ") || !strings.Contains(said, "(cp-1, cp-2, cp-3)") || !strings.Contains(said, "ha-install restore INVENTORY --from "+from) {
 			t.Errorf("status does not say it:\n%s", said)
 		}
 		site.Close()
@@ -296,7 +296,7 @@ func TestNothingElseRunsWhileARestoreIsHalfDone(t *testing.T) {
 			},
 		} {
 			var conflict *ConflictError
-			if err := run(); !errors.As(err, &conflict) || !strings.Contains(conflict.Error(), "a restore of the cluster is half done") || !strings.Contains(conflict.Run, "ha-install restore INVENTORY --from "+from) {
+			if err := run(); !errors.As(err, &conflict) || !strings.Contains(conflict.Error(), "a restore of the cluster was interrupted") || !strings.Contains(conflict.Run, "ha-install restore INVENTORY --from "+from) {
 				t.Errorf("%s: %v", verb, err)
 			}
 		}
@@ -329,7 +329,7 @@ func TestNoNewClusterStartsBesideAStrayEtcd(t *testing.T) {
 		})
 		_, err := restoreAll(t.Context(), w, c, dirs[0], RestoreOptions{From: from}, nil, nil)
 		w.Watch(nil)
-		if err == nil || !strings.Contains(err.Error(), "cp-3: an etcd runs that has other data open than those in their place") {
+		if err == nil || !strings.Contains(err.Error(), "cp-3: a running etcd has other data open than the restored data") {
 			t.Fatalf("it went on: %v", err)
 		}
 		if token, _ := w.Restored(); token != "" {

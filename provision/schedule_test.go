@@ -241,8 +241,8 @@ func TestOnlyAProgramThatRunsAnywhereIsSent(t *testing.T) {
 		why     string
 	}{
 		"good":   {elfHead(), ""},
-		"script": {[]byte("#!/bin/sh\n"), "no program for Linux"},
-		"linked": {linked, "linked with libraries"},
+		"script": {[]byte("#!/bin/sh\n"), "not a Linux executable"},
+		"linked": {linked, "dynamically linked"},
 	} {
 		file := filepath.Join(dir, name)
 		if err := os.WriteFile(file, row.content, 0o755); err != nil {

@@ -15,7 +15,7 @@ func TestStatusSaysWhoseTheMissingNetworkIs(t *testing.T) {
 	bare.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionFalse,
 		Message: "container runtime network not ready: NetworkReady=false"}}
 	for plugin, want := range map[inventory.CNIPlugin]string{
-		inventory.CNINone:    "not ready: it lacks a pod network, which is yours to install",
+		inventory.CNINone:    "not ready: it lacks a pod network, which you must install",
 		inventory.CNIFlannel: "not ready: container runtime network not ready",
 	} {
 		st := Status{Hosts: []HostStatus{{Name: "cp-1"}}}

@@ -36,7 +36,7 @@ func TestStatusOfScheduledBackups(t *testing.T) {
 		age     time.Duration
 	}{
 		{"no master makes backups, and none is to", nil, "", 0},
-		{"none has the timer, although the inventory wants it", func(st *Status) { st.wanted = every }, "the inventory has backups made every 6h0m0s, and no master has the timer for it: run ha-install backup schedule INVENTORY", 0},
+		{"none has the timer, although the inventory wants it", func(st *Status) { st.wanted = every }, "the inventory schedules a backup every 6h0m0s, but no master has the timer for it: run ha-install backup schedule INVENTORY", 0},
 		{"all is well", timers(aged(5*time.Hour), nil), "", 5 * time.Hour},
 		{"one of twice the period is well", timers(aged(12*time.Hour), nil), "", 12 * time.Hour},
 		{"an older one warns", timers(aged(13*time.Hour), nil), "the newest scheduled backup is 13h0m0s old, and one is due every 6h0m0s: journalctl -u hainstall-backup.service on a master says why", 13 * time.Hour},
@@ -55,7 +55,7 @@ func TestStatusOfScheduledBackups(t *testing.T) {
 			st.Hosts[0].Schedule.Sent = &schedule.Sent{Backup: "2026-11-23T11-00-00Z", Copies: []schedule.Copy{{Place: "s3://b/p"}, {Place: "masters:///b/c on cp-3", Err: "masters:///b/c on cp-3: no route"}}}
 		}), "cp-1: its backup 2026-11-23T11-00-00Z is not at masters:///b/c on cp-3: no route", time.Hour},
 		{"the program was killed", timers(aged(time.Hour), func(st *Status) { st.Hosts[0].Schedule.Result = "signal" }), "cp-1: the service of scheduled backups ended with signal: journalctl -u hainstall-backup.service there says why", time.Hour},
-		{"a master is silent", timers(aged(time.Hour), func(st *Status) { st.Hosts[0].Schedule.At = statusTime.Add(-7 * time.Hour) }), "cp-1: it has not looked for scheduled backups since 2026-11-22 05:00:00", time.Hour},
+		{"a master is silent", timers(aged(time.Hour), func(st *Status) { st.Hosts[0].Schedule.At = statusTime.Add(-7 * time.Hour) }), "cp-1: the backup timer has not run since 2026-11-22 05:00:00", time.Hour},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			st := healthyStatus(row.is)

@@ -38,7 +38,7 @@ func TestStatusProblems(t *testing.T) {
 	st.Conclude()
 	want := []string{
 		"cp-2: connection timed out", "cp-3: apiserver: not ready: etcd", "cp-3: scheduler: refused", "cp-3: node: not ready: no network", "cp-3: etcd: CrashLoopBackOff",
-		"cp-3: kube-scheduler: not ready", "lb-1: keepalived: not active", "lb-1: haproxy does not say how its backends are: no answer in time", "endpoint 198.51.100.100:6443: refused",
+		"cp-3: kube-scheduler: not ready", "lb-1: keepalived: not active", "lb-1: cannot read haproxy's backend states: no answer in time", "endpoint 198.51.100.100:6443: refused",
 	}
 	if diff := cmp.Diff(want, st.Problems); diff != "" {
 		t.Errorf("problems (-want +got):\n%s", diff)
@@ -59,7 +59,7 @@ func TestStatusNamesBackendsThatAreNotServed(t *testing.T) {
 		}}}, HostStatus{Name: "lb-2", Role: inventory.RoleLoadBalancer, SSH: ok, Units: map[string]string{"haproxy": "not active"}, BackendErr: "no socket"})
 	})
 	bad := strings.Join(st.Problems, "\n")
-	for _, want := range []string{"lb-1: backend cp-1 is DOWN for 40s (L4CON: Connection refused)", "lb-1: backend cp-2 is DRAINED for 40s", "lb-1: backend cp-3 is not configured", "lb-1: backend cp-9 is no master of the inventory, and is UP for 40s", "lb-2: haproxy: not active"} {
+	for _, want := range []string{"lb-1: backend cp-1 is DOWN for 40s (L4CON: Connection refused)", "lb-1: backend cp-2 is DRAINED for 40s", "lb-1: backend cp-3 is not configured", "lb-1: backend cp-9 is not a master in the inventory, and is UP for 40s", "lb-2: haproxy: not active"} {
 		if !strings.Contains(bad, want) {
 			t.Errorf("no problem says %q:\n%s", want, bad)
 		}
@@ -85,7 +85,7 @@ func TestFault29AStaleBackendIsNamed(t *testing.T) {
 		defer site.Close()
 		return strings.Join(TakeStatus(t.Context(), site).Problems, "\n")
 	}
-	if said := problems(); !strings.HasPrefix(said, "lb-2: backend cp-4 is no master of the inventory, and is DOWN for ") || strings.Contains(said, "\n") {
+	if said := problems(); !strings.HasPrefix(said, "lb-2: backend cp-4 is not a master in the inventory, and is DOWN for ") || strings.Contains(said, "\n") {
 		t.Errorf("problems:\n%s", said)
 	}
 	running(t, w, withoutCA(c), dirs[1])
@@ -165,19 +165,19 @@ func TestStatusConcludes(t *testing.T) {
 	}{
 		{"all is well", nil, etcd.Pass, "", "", 0},
 		{"a certificate with 31 days left is well", expires(2, 31*24*time.Hour), etcd.Pass, "", "", 0},
-		{"one with 29 days left warns", expires(2, 29*24*time.Hour), etcd.Pass, "", "cp-2: certificate /pki/apiserver.crt runs out at 2026-12-21 12:00:00", 1},
-		{"one with 23 hours left is a problem", expires(2, 23*time.Hour), etcd.Degraded, "cp-2: certificate /pki/apiserver.crt runs out at 2026-11-23 11:00:00", "", 1},
-		{"one that ran out says so", expires(2, -time.Hour), etcd.Degraded, "cp-2: certificate /pki/apiserver.crt ran out at 2026-11-22 11:00:00: run ha-install certs renew INVENTORY", "", 1},
+		{"one with 29 days left warns", expires(2, 29*24*time.Hour), etcd.Pass, "", "cp-2: certificate /pki/apiserver.crt expires at 2026-12-21 12:00:00", 1},
+		{"one with 23 hours left is a problem", expires(2, 23*time.Hour), etcd.Degraded, "cp-2: certificate /pki/apiserver.crt expires at 2026-11-23 11:00:00", "", 1},
+		{"one that ran out says so", expires(2, -time.Hour), etcd.Degraded, "cp-2: certificate /pki/apiserver.crt expired at 2026-11-22 11:00:00: run ha-install certs renew INVENTORY", "", 1},
 		{"a clock off by less than the round trip leaves open is well", func(st *Status) {
 			st.Hosts[0].Clock = &Clock{Offset: units.Seconds(600 * time.Millisecond), Within: units.Seconds(200 * time.Millisecond)}
 		}, etcd.Pass, "", "", 0},
 		{"two balancers hold the VIP", func(st *Status) {
 			st.Hosts = append(st.Hosts, HostStatus{Name: "lb-1", SSH: ok, HoldsVIP: true}, HostStatus{Name: "lb-2", SSH: ok, HoldsVIP: true})
-		}, etcd.Degraded, "lb-1 and lb-2 hold the VIP at once, as keepalived there does not hear the other: let IP protocol 112 (VRRP) pass between them", "", 0},
+		}, etcd.Degraded, "lb-1 and lb-2 hold the VIP at once, because their keepalived instances cannot reach each other: let IP protocol 112 (VRRP) pass between them", "", 0},
 		{"a clock off by a second warns", ahead(0, time.Second), etcd.Pass, "", "cp-2: its clock is +1.000 s from this machine's", 1},
 		{"a clock behind warns too", ahead(0, 0, -2*time.Second), etcd.Pass, "", "cp-3: its clock is -2.000 s", 1},
 		{"a clock off by two hours is a problem", ahead(0, 2*time.Hour), etcd.Degraded, "cp-2: its clock is +7200.000 s", "", 1},
-		{"when all hosts agree, this machine's clock is the odd one", ahead(time.Hour, time.Hour, time.Hour), etcd.Pass, "", "set the clock of this one", 1},
+		{"when all hosts agree, this machine's clock is the odd one", ahead(time.Hour, time.Hour, time.Hour), etcd.Pass, "", "set this machine's clock", 1},
 		{"a file system 84 % full is well", filled(0.84), etcd.Pass, "", "", 0},
 		{"one 90 % full warns", filled(0.9), etcd.Pass, "", "cp-1: the file system of /var/lib/etcd is 90 % full", 1},
 		{"one 96 % full is a problem", filled(0.96), etcd.Degraded, "cp-1: the file system of /var/lib/etcd is 96 % full", "", 1},
@@ -197,7 +197,7 @@ func TestStatusConcludes(t *testing.T) {
 		{"data that are gone are a problem", func(st *Status) {
 			st.Hosts[1].EtcdDataGone = true
 			st.Quorum.State, st.Quorum.Members = etcd.Degraded, []etcd.Member{{Host: "cp-1"}, {Host: "cp-2"}}
-		}, etcd.Degraded, "cp-2: the data of its etcd are gone from /var/lib/etcd: put them back, or run ha-install replace INVENTORY cp-2", "", 0},
+		}, etcd.Degraded, "cp-2: its etcd data is missing from /var/lib/etcd: put it back, or run ha-install replace INVENTORY cp-2", "", 0},
 		{"a member that has yet to make its data is none", func(st *Status) {
 			st.Hosts[1].EtcdDataGone = true
 			st.Quorum.Members = []etcd.Member{{Host: "cp-2", Healthy: true}}

@@ -150,7 +150,7 @@ func TestUpgradeStopsBeforeTheNextMaster(t *testing.T) {
 			pod["status"] = map[string]any{"containerStatuses": []any{map[string]any{"state": map[string]any{"waiting": map[string]any{"reason": "CrashLoopBackOff"}}}}}
 			w.API.Set("pods", "kube-system", "kube-scheduler-"+host, pod)
 		}, "kube-scheduler (CrashLoopBackOff)"},
-		{"images are gone", func(w *sim.World, host string) { clear(w.Host(host).Images) }, "has not any more"},
+		{"images are gone", func(w *sim.World, host string) { clear(w.Host(host).Images) }, "but they are gone"},
 	} {
 		bubble(t, func(t *testing.T) {
 			w := start.World(t, c)

@@ -53,7 +53,7 @@ func conflicts(t *testing.T) {
 		shell(t, "cp-4", `mkdir -p /var/lib/ha-install && echo '{"cluster":"`+clusterName+`","caSHA256":"0123456789abcdef","established":true}' >/var/lib/ha-install/cluster.json`)
 		defer onHost(t, "cp-4", "rm", "-rf", "/var/lib/ha-install")
 		contradicted(t, writeInventory(t, append(slices.Clone(baseHosts), "cp-4"), nil), 3,
-			"cp-4 belong to two different clusters of the name "+clusterName, "0123456789ab")
+			"cp-4 belong to two different clusters named "+clusterName, "0123456789ab")
 	})
 	if now := memberIDs(t, masters); now != ids {
 		t.Errorf("members before:\n%s\nafter:\n%s", ids, now)

@@ -191,7 +191,7 @@ func drillsKilled(t *testing.T) {
 			awaitFaultless(t, path, 4*time.Minute)
 			struck := false
 			r := haWatched(t, func(line string) bool {
-				if !strings.Contains(line, "watching what becomes of it") {
+				if !strings.Contains(line, "measuring the effect") {
 					return false
 				}
 				for _, left := range onEach(t, baseHosts, marksOfDrill) {

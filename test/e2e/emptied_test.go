@@ -33,7 +33,7 @@ func emptied(t *testing.T) {
 	}
 	_, r := statusOf(t, path)
 	for _, host := range masters[:2] {
-		if want := host + ": the data of its etcd are gone"; !strings.Contains(r.stdout, want) {
+		if want := host + ": its etcd data is missing"; !strings.Contains(r.stdout, want) {
 			t.Errorf("status does not say %q:\n%s", want, r.stdout)
 		}
 	}

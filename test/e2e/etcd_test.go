@@ -52,7 +52,7 @@ func etcdMembers(t *testing.T) {
 	if r := ha(t, "etcd", "alarms", "list", path); r.code != 0 || !strings.Contains(r.stdout, "no alarm is raised  (PASS)") {
 		t.Errorf("no alarm: %s\n%s", r.stdout, r.tail())
 	}
-	ha(t, "etcd", "move-leader", path, "w-1").want(t, 3, "w-1 is no master of the inventory")
+	ha(t, "etcd", "move-leader", path, "w-1").want(t, 3, "w-1 is not a master in the inventory")
 	// Two rounds, since a hand-over that drops writes does so for milliseconds only.
 	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
 	moves, before := 0, now.Leader

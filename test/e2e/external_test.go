@@ -167,8 +167,8 @@ func externalBalancer(t *testing.T) {
 		{"a stale backend", "stale", ownBalancer{servers: good.servers + otherServer}, []string{`issued by "another-cluster", which is not this cluster's CA`, "cp-4"}},
 		{"a certificate without the endpoint's name", "nameless", ownBalancer{servers: good.servers + otherServer}, []string{"is not valid for " + usersName}},
 		{"a master does not reach itself", "stale", ownBalancer{servers: good.servers, self: servers(t, "cp-2", "cp-3") + "    server cp-1 198.51.100.254:6443\n"},
-			[]string{"cp-1: 3 of ", "never meets itself, as others do: the balancer cannot hairpin"}},
-		{"a master is not among the backends", "stale", ownBalancer{servers: servers(t, "cp-1", "cp-3")}, []string{"nobody meets cp-2, although its API server is ready"}},
+			[]string{"cp-1: 3 of ", "never reaches itself, although other hosts reach it: the balancer cannot hairpin"}},
+		{"a master is not among the backends", "stale", ownBalancer{servers: servers(t, "cp-1", "cp-3")}, []string{"no connection reaches cp-2, although its API server is ready"}},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {

@@ -33,7 +33,7 @@ func twoOfFiveLost(t *testing.T) {
 	for _, host := range dead {
 		turnOff(t, host)
 	}
-	ha(t, "remove", "--confirm", "cp-4", five, "cp-4").want(t, 5, "all that are dead are named at once, cp-4 cp-5: ")
+	ha(t, "remove", "--confirm", "cp-4", five, "cp-4").want(t, 5, "name all dead hosts at once, cp-4 cp-5: ")
 	command := slices.Concat([]string{"remove", "--dead", "--confirm", strings.Join(dead, ","), "--backup-directory", t.TempDir(), "-o", "json", five}, dead)
 	firstOut := func(line string) bool {
 		var e event

@@ -92,7 +92,7 @@ func restoredElsewhere(t *testing.T) {
 	if killed.code != -1 {
 		t.Fatalf("it was not killed: exit %d\n%s", killed.code, killed.tail())
 	}
-	ha(t, "apply", "--yes", after).want(t, 3, "a restore of the cluster is half done", "with the same --identity")
+	ha(t, "apply", "--yes", after).want(t, 3, "a restore of the cluster was interrupted", "with the same --identity")
 	const least = 16 // hosts prepared, the first member, lost Nodes, three joins, what follows
 	killedAtEveryEnd(t, least, restore...)
 	wantElsewhere(t, after, old, ca)

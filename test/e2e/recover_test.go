@@ -64,7 +64,7 @@ func fromTheBackup(t *testing.T) {
 	}
 	recovery := []string{"recover", "--backup-directory", store}
 	plan := ha(t, append(recovery, "--plan", path)...)
-	for _, want := range []string{"way      backup", "cp-1     its data are gone", "cp-2     its data are gone"} {
+	for _, want := range []string{"way      backup", "cp-1     its data is gone", "cp-2     its data is gone"} {
 		if plan.code != 2 || !strings.Contains(plan.stdout, want) {
 			t.Errorf("exit %d of the plan, want %q in\n%s", plan.code, want, plan.tail())
 		}
@@ -99,7 +99,7 @@ func fromASurvivor(t *testing.T) {
 	turnOff(t, "cp-3")
 	onEach(t, []string{"cp-2"}, `systemctl stop kubelet ssh; for p in /proc/[0-9]*; do [ "$(cat $p/comm 2>/dev/null)" = etcd ] && kill -9 ${p#/proc/}; done; exit 0`)
 	word := []string{"--lost", strings.Join(others, ","), "--confirm", clusterName, "-o", "json"}
-	ha(t, recovery(word...)...).want(t, 10, "cp-2 is not dead", "is refused by it, so that it runs")
+	ha(t, recovery(word...)...).want(t, 10, "cp-2 is not dead", "refuses connections, so the host is up")
 	turnOff(t, "cp-2")
 
 	plan := ha(t, recovery("--plan")...)
@@ -179,7 +179,7 @@ func fromARebootedSurvivor(t *testing.T) {
 
 	recovery := []string{"recover", "--backup-directory", t.TempDir(), "--lost", strings.Join(others, ","), path}
 	plan := ha(t, append(recovery, "--plan")...)
-	for _, want := range []string{"way      survivor", survivor + "     its etcd does not answer; its data are there", "backup   none"} {
+	for _, want := range []string{"way      survivor", survivor + "     its etcd does not answer; its data exists", "backup   none"} {
 		if plan.code != 2 || !strings.Contains(plan.stdout, want) {
 			t.Errorf("exit %d, want %q in\n%s", plan.code, want, plan.tail())
 		}

@@ -235,7 +235,7 @@ func removedAndJoined(t *testing.T) {
 	through(t, whole, "remove of "+leader+", which leads etcd", nil, "remove", "--force", "--confirm", leader, whole, leader)
 	r := through(t, whole, "apply with "+worker+" and "+leader+" again", nil, "apply", whole)
 	for _, host := range []string{worker, leader} {
-		if !strings.Contains(r.stdout, host+" was taken out by ha-install remove") {
+		if !strings.Contains(r.stdout, host+" was removed by ha-install remove") {
 			t.Errorf("apply does not say that %s was taken out\n%s", host, r.tail())
 		}
 	}

@@ -35,7 +35,7 @@ func settings(t *testing.T) {
 		unchanged(t, "an apply", func() {
 			r := ha(t, "apply", "--yes", changed)
 			r.want(t, 0)
-			for _, text := range []string{"apiServer.certSANs[api.example.com]", "maxPods", "minSyncPeriod", "ha-install upgrade INVENTORY brings them"} {
+			for _, text := range []string{"apiServer.certSANs[api.example.com]", "maxPods", "minSyncPeriod", "ha-install upgrade INVENTORY applies them"} {
 				if !strings.Contains(r.stdout, text) {
 					t.Errorf("apply does not say %q\n%s", text, r.tail())
 				}

@@ -180,7 +180,7 @@ func variants(t *testing.T) {
 		throughBastion(t, hostKey(t, bastionHost))(d)
 		d.spec()["pki"] = map[string]any{"directory": usersCA(t)}
 	})
-	ha(t, "apply", other).want(t, 3, "is not the one of the cluster")
+	ha(t, "apply", other).want(t, 3, "is not the cluster's")
 	wantSame(t, "an apply with another CA set", before, onEach(t, baseHosts, clusterFootprint))
 }
 
@@ -224,7 +224,7 @@ func trial(t *testing.T) {
 	ha(t, "apply", installed).want(t, 4, "w-2", "the host does not have haproxy, keepalived") // it was a worker
 	r := ha(t, "apply", path)
 	r.want(t, 0, "ONE control plane host: for trying out only", "one load-balancer host: the balancer itself is then a single point of failure")
-	for _, text := range []string{"not ready for want of a pod network: cp-4", "left to do", "run the same apply again", "voters 1  quorum 1  healthy 1  can lose 0"} {
+	for _, text := range []string{"not ready without a pod network: cp-4", "left to do", "run the same apply again", "voters 1  quorum 1  healthy 1  can lose 0"} {
 		if !strings.Contains(r.stdout, text) {
 			t.Errorf("apply without a pod network does not say %q\n%s", text, r.tail())
 		}
@@ -235,7 +235,7 @@ func trial(t *testing.T) {
 	}
 	s := ha(t, "status", path)
 	s.want(t, 10)
-	if !strings.Contains(s.stdout, "cp-4: node: not ready: it lacks a pod network, which is yours to install") {
+	if !strings.Contains(s.stdout, "cp-4: node: not ready: it lacks a pod network, which you must install") {
 		t.Errorf("status does not say what the node lacks:\n%s", s.stdout)
 	}
 
