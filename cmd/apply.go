@@ -53,10 +53,10 @@ Without a terminal nobody is asked. --plan FILE carries out a plan that
 		}
 		defer site.Close()
 		agreed.make = func(c *cobra.Command, site *provision.Site) (provision.Plan, error) {
-			return provision.MakePlan(c.Context(), site, nil)
+			return provision.ApplyWorkflow().Plan(c.Context(), site, nil)
 		}
 		err = agreed.carryOut(c, site, flags, report, func(plan *provision.Plan, run *phase.Runner) error {
-			return provision.ApplyPlan(c.Context(), site, plan, run)
+			return provision.ApplyWorkflow().Run(c.Context(), site, plan, run)
 		})
 		if err != nil {
 			return err

@@ -88,7 +88,7 @@ func (f *renewFlags) renew(c *cobra.Command, args []string) error {
 	if f.only {
 		return planOnly(c, cluster, base, f.run, func(site *provision.Site, tell func(string)) (provision.Plan, error) {
 			site.Operator = &net.Dialer{}
-			return provision.PlanRenew(c.Context(), site, o, tell)
+			return provision.RenewWorkflow(o).Plan(c.Context(), site, tell)
 		})
 	}
 	report, err := f.run.begin(c, cluster, "nothing to renew: no certificate expires within "+f.within.String()+", and every process uses what lies in its files")
@@ -102,9 +102,9 @@ func (f *renewFlags) renew(c *cobra.Command, args []string) error {
 	defer site.Close()
 	site.Operator = &net.Dialer{}
 	f.agreed.make = func(c *cobra.Command, site *provision.Site) (provision.Plan, error) {
-		return provision.PlanRenew(c.Context(), site, o, nil)
+		return provision.RenewWorkflow(o).Plan(c.Context(), site, nil)
 	}
 	return f.agreed.carryOut(c, site, f.run, report, func(plan *provision.Plan, run *phase.Runner) error {
-		return provision.Renew(c.Context(), site, o, plan, run)
+		return provision.RenewWorkflow(o).Run(c.Context(), site, plan, run)
 	})
 }

@@ -148,7 +148,7 @@ func (f *choreFlags) add(c *cobra.Command) {
 
 // do plans the chore, has it agreed to, and does it; none is what it means that
 // nothing was changed.
-func (f *choreFlags) do(c *cobra.Command, args []string, chore provision.Chore, none string) error {
+func (f *choreFlags) do(c *cobra.Command, args []string, chore provision.Workflow, none string) error {
 	cluster, base, err := load(c, args[0])
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ apply would end with when that would be refused.`,
 			return err
 		}
 		return planOnly(c, cluster, base, runFlags{output: output, verbose: verbose}, func(site *provision.Site, tell func(string)) (provision.Plan, error) {
-			plan, err := provision.MakePlan(c.Context(), site, tell)
+			plan, err := provision.ApplyWorkflow().Plan(c.Context(), site, tell)
 			if err != nil || out == "" {
 				return plan, err
 			}

@@ -97,7 +97,7 @@ func newRecover() *cobra.Command {
 				return plan, err
 			},
 			func(site *provision.Site, run *phase.Runner) error {
-				return provision.Recover(c.Context(), site, o, run)
+				return provision.RecoverWorkflow(o).Run(c.Context(), site, nil, run)
 			})
 	}
 	return c

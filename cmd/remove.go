@@ -111,7 +111,7 @@ func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 	}
 	f.options.Host = args[1]
 	plan := func(site *provision.Site, tell func(string)) (provision.Plan, error) {
-		return provision.PlanRemove(c.Context(), site, f.options, tell)
+		return provision.RemoveWorkflow(f.options).Plan(c.Context(), site, tell)
 	}
 	verb := hostVerb{run: f.run, names: args[1:], what: "takes " + args[1] + " out of the cluster", confirm: f.confirm, plan: plan,
 		none: args[1] + " is no part of the cluster: there is nothing to take out"}
@@ -119,7 +119,7 @@ func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 		return planOnly(c, cluster, base, f.run, plan)
 	}
 	return verb.carryOut(c, args, cluster, base, func(site *provision.Site, plan *provision.Plan, run *phase.Runner) error {
-		return provision.Remove(c.Context(), site, f.options, plan, run)
+		return provision.RemoveWorkflow(f.options).Run(c.Context(), site, plan, run)
 	})
 }
 

@@ -131,13 +131,13 @@ func replacing(lost, with []string) string {
 func (v hostVerb) ofTheLost(c *cobra.Command, args []string, target *inventory.Cluster, base string, options provision.ReplaceOptions, only bool) error {
 	v.plan = func(site *provision.Site, tell func(string)) (provision.Plan, error) {
 		site.Operator = &net.Dialer{}
-		return provision.PlanReplace(c.Context(), site, options, tell)
+		return provision.ReplaceWorkflow(options).Plan(c.Context(), site, tell)
 	}
 	if only {
 		return planOnly(c, target, base, v.run, v.plan)
 	}
 	return v.carryOut(c, args, target, base, func(site *provision.Site, plan *provision.Plan, run *phase.Runner) error {
 		site.Operator = &net.Dialer{}
-		return provision.Replace(c.Context(), site, options, plan, run)
+		return provision.ReplaceWorkflow(options).Run(c.Context(), site, plan, run)
 	})
 }

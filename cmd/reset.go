@@ -54,7 +54,7 @@ say, nothing is taken down, unless --no-backup is given.
 		}
 		defer site.Close()
 		run := &phase.Runner{Events: report.event, Stop: stopIn(c.Context())}
-		return report.end(c, provision.Reset(c.Context(), site, options, run), run.Tally)
+		return report.end(c, provision.ResetWorkflow(options).Run(c.Context(), site, nil, run), run.Tally)
 	}
 	return c
 }

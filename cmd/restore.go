@@ -110,10 +110,10 @@ func newRestore() *cobra.Command {
 		}
 		return flags.remake(c, cluster, base, args, "throws away what was written to the cluster since the backup",
 			func(site *provision.Site, tell func(string)) (provision.Plan, error) {
-				return provision.PlanRestore(c.Context(), site, o, tell)
+				return provision.RestoreWorkflow(o).Plan(c.Context(), site, tell)
 			},
 			func(site *provision.Site, run *phase.Runner) error {
-				return provision.Restore(c.Context(), site, o, run)
+				return provision.RestoreWorkflow(o).Run(c.Context(), site, nil, run)
 			})
 	}
 	return c

@@ -95,7 +95,7 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 			if err := site.RequireAll(); err != nil {
 				return provision.Plan{}, err
 			}
-			return provision.PlanUpgrade(c.Context(), site, f.options, tell)
+			return provision.UpgradeWorkflow(f.options).Plan(c.Context(), site, tell)
 		})
 	}
 	report, err := f.run.begin(c, cluster, "nothing to upgrade: everything runs "+cluster.Spec.Kubernetes.Version)
@@ -108,10 +108,10 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	}
 	defer site.Close()
 	f.agreed.make = func(c *cobra.Command, site *provision.Site) (provision.Plan, error) {
-		return provision.PlanUpgrade(c.Context(), site, f.options, nil)
+		return provision.UpgradeWorkflow(f.options).Plan(c.Context(), site, nil)
 	}
 	err = f.agreed.carryOut(c, site, f.run, report, func(plan *provision.Plan, run *phase.Runner) error {
-		return provision.Upgrade(c.Context(), site, f.options, plan, run)
+		return provision.UpgradeWorkflow(f.options).Run(c.Context(), site, plan, run)
 	})
 	if err != nil {
 		return err

@@ -20,130 +20,174 @@ const (
 	restartGate = 5 * time.Minute
 )
 
-// apply is one run of `ha-install apply`.
+// apply holds what hosts are made from: the software, the secrets, and what a survey
+// found. Steps that install or change a host take it; those that only talk to the
+// cluster take the session.
 type apply struct {
 	*Site
-	bundle  *bundle.Bundle // nil when the software is preinstalled
+	bundle  *bundle.Bundle // nil when the software is preinstalled, or not needed
 	secrets *secrets       // filled by the phase "secrets"
-	facts   map[string]hostFacts
-	onto    *rehousing // the restore to new hosts; nil for a plain apply
-	made    sync.Map   // cache of kubeadm documents and network manifests
+	// backupSecrets is set while a backup is restored to new hosts, which must get its keys.
+	backupSecrets *secrets
+	facts         map[string]hostFacts // by host
+	made          sync.Map             // cache of kubeadm documents and network manifests
 	beginning
 	forecast
 }
 
+// AtOnce is a stage that runs a step on all of hosts in parallel.
+func (a *apply) AtOnce(hosts []inventory.Host, step func(*apply, inventory.Host) phase.Phase) phase.Stage {
+	return phase.AtOnce(hosts, func(ih inventory.Host) phase.Phase { return step(a, ih) })
+}
+
+// InTurn is a stage that runs a step on one host at a time.
+func (a *apply) InTurn(hosts []inventory.Host, step func(*apply, inventory.Host) phase.Phase) phase.Stage {
+	return phase.InTurn(hosts, func(ih inventory.Host) phase.Phase { return step(a, ih) })
+}
+
+// planInputs returns what a saved plan depends on besides the inventory. The names are
+// part of the plan's format.
+func (a *apply) planInputs() (values map[string]any, err error) {
+	values = map[string]any{}
+	if a.bundle != nil {
+		values["the bundle"] = a.bundle.Manifest()
+	}
+	if a.Cluster.Spec.Network.CNI.Plugin == inventory.CNIManifests {
+		if values["the manifests of the pod network"], err = a.networkManifests(); err != nil {
+			return nil, err
+		}
+	}
+	return values, nil
+}
+
+// newApply returns a kit with the inventory's bundle. Every host must be reachable.
 func newApply(s *Site) (*apply, error) {
 	if err := s.RequireAll(); err != nil {
 		return nil, err
 	}
-	a := &apply{Site: s}
-	return a, a.openBundle()
-}
-
-func (a *apply) close() {
-	if a.bundle != nil {
-		_ = a.bundle.Close() // it was only read
+	b, err := OpenBundle(s)
+	if b != nil {
+		s.Defer(func() { _ = b.Close() }) // it was only read
 	}
+	return &apply{Site: s, bundle: b}, err
 }
 
-// Apply converges the hosts on the inventory. It installs and verifies a cluster, finishes
-// an interrupted run, or changes nothing. Every host must be reachable.
-func Apply(ctx context.Context, s *Site, run *phase.Runner) error {
-	return ApplyPlan(ctx, s, nil, run)
+// ApplyWorkflow converges the hosts on the inventory. It installs and verifies a cluster,
+// finishes an interrupted run, or changes nothing. Every host must be reachable.
+func ApplyWorkflow() Workflow {
+	return Workflow{Verb: "apply", Open: func(ctx context.Context, s *Site) (Job, error) {
+		k, err := newApply(s)
+		if err != nil {
+			return Job{}, err
+		}
+		return Job{
+			Begin:  k.findFirst,
+			Stages: func() []phase.Stage { return k.stages(Hooks{}) },
+			Inputs: k.planInputs,
+		}, s.schedulable(ctx)
+	}}
 }
 
-// ApplyPlan is Apply for an approved plan. If the current plan differs, it returns a
-// *MovedError before changing anything. A nil plan skips that check.
-func ApplyPlan(ctx context.Context, s *Site, agreed *Plan, run *phase.Runner) error {
-	a, err := newApply(s)
-	if err != nil {
-		return err
-	}
-	defer a.close()
-	if err := a.schedulable(ctx); err != nil {
-		return err
-	}
-	return s.operate(ctx, "apply", run, func(ctx context.Context) error {
-		if err := a.finishSteps(ctx, run); err != nil {
-			return err
-		}
-		if err := a.findFirst(ctx); err != nil {
-			return err
-		}
-		if agreed != nil {
-			now, err := makePlan(ctx, s, phase.Planner{SkipGates: true})
-			if err != nil {
-				return err
-			}
-			if err := agreed.Moved(now); err != nil {
-				return err
-			}
-		}
-		return run.Run(ctx, a.stages())
-	})
+// Hooks are the steps that a restore to new hosts adds to an install.
+type Hooks struct {
+	AfterMarking, BeforeInit, BeforeJoin, Last []phase.Stage
+	// WrapInit, if set, adapts the phase that runs kubeadm init.
+	WrapInit func(phase.Phase) phase.Phase
 }
 
-func (a *apply) stages() []phase.Stage {
-	c := a.Cluster
-	all, masters, workers := c.Spec.Hosts, c.ControlPlanes(), c.Workers()
-	running, bare := a.divide(c.Nodes())
-	isNew := !a.established && a.onto == nil
+// stages lists the steps from whatever the survey found to a verified cluster.
+func (a *apply) stages(hooks Hooks) []phase.Stage {
+	return slices.Concat(
+		a.checkAndMark(),
+		hooks.AfterMarking,
+		a.prepareHosts(),
+		a.balancing(),
+		a.firstMaster(hooks),
+		hooks.BeforeJoin,
+		a.otherMasters(),
+		a.workersAndPods(),
+		a.scheduling(), // before the last check: broken pods must not prevent backups
+		[]phase.Stage{phase.One(a.verifyPods())},
+		hooks.Last,
+	)
+}
+
+func (a *apply) checkAndMark() []phase.Stage {
 	stages := []phase.Stage{phase.One(a.preflight())}
 	if a.established {
 		stages = append(stages, phase.One(a.agree()))
 	}
-	stages = append(stages,
-		phase.AtOnce(all, a.claim))
-	stages = append(stages, a.onto.begun()...)
-	stages = append(stages,
-		phase.Together(phase.AtOnce(all, a.software), phase.One(a.makeSecrets())),
+	return append(stages, phase.AtOnce(a.Cluster.Spec.Hosts, a.claim))
+}
+
+func (a *apply) prepareHosts() []phase.Stage {
+	c := a.Cluster
+	running, bare := a.divide(c.Nodes())
+	return []phase.Stage{
+		phase.Together(phase.AtOnce(c.Spec.Hosts, a.software), phase.One(a.makeSecrets())),
 		phase.AtOnce(bare, func(ih inventory.Host) phase.Phase { return a.configure(ih) }),
 		phase.InTurn(running, a.reconfigure),
 		phase.AtOnce(c.Nodes(), a.images),
-		phase.AtOnce(masters, a.pushSecrets),
-		phase.AtOnce(masters, a.enrol),
-		phase.AtOnce(append(workers, notNodes(all)...), a.enrol),
-	)
-	stages = append(stages, a.balancing()...)
-	if !a.established {
-		stages = append(stages, a.onto.seeded()...)
-		stages = append(stages,
-			phase.Together(phase.One(a.onto.initialise(a.initialise())), phase.AtOnce(a.joiners(), a.prepare)))
-		if isNew {
-			stages = append(stages, phase.One(a.networkPolicy(isNew)))
-		}
-		stages = append(stages, phase.One(a.establish(a.first)))
-		if a.external() {
-			stages = append(stages, phase.One(a.checkBalancer()))
-		}
-	} else {
-		stages = append(stages, phase.AtOnce(a.joiners(), a.prepare))
+		phase.AtOnce(c.ControlPlanes(), a.pushSecrets),
+		phase.AtOnce(c.ControlPlanes(), a.enrol),
+		phase.AtOnce(append(c.Workers(), notNodes(c.Spec.Hosts)...), a.enrol),
 	}
-	stages = append(stages, a.onto.settled()...)
-	stages = append(stages,
+}
+
+// firstMaster creates the cluster if there is none. The other masters get their
+// certificates meanwhile.
+func (a *apply) firstMaster(hooks Hooks) []phase.Stage {
+	prepareOthers := phase.AtOnce(a.joiners(), a.prepare)
+	if a.established {
+		return []phase.Stage{prepareOthers}
+	}
+	first := a.initialise()
+	if hooks.WrapInit != nil {
+		first = hooks.WrapInit(first)
+	}
+	stages := append(slices.Clone(hooks.BeforeInit), phase.Together(phase.One(first), prepareOthers))
+	if a.newCluster() {
+		stages = append(stages, phase.One(a.networkPolicy(true)))
+	}
+	stages = append(stages, phase.One(a.establish(a.first)))
+	if a.external() {
+		stages = append(stages, phase.One(a.checkBalancer()))
+	}
+	return stages
+}
+
+func (a *apply) otherMasters() []phase.Stage {
+	masters := a.Cluster.ControlPlanes()
+	stages := []phase.Stage{
 		phase.One(a.network()), // early: pods without a network back off for 10 s or more
 		phase.InTurn(a.joiners(), a.join),
-		phase.AtOnce(masters, a.establish))
+		phase.AtOnce(masters, a.establish),
+	}
 	if a.established { // an interrupted run may have left a master drained
 		stages = append(stages, phase.One(a.readmitAll()))
 	}
 	if len(masters) >= hardenFrom {
 		stages = append(stages, phase.One(a.rememberExisting()), a.hardenInTurn(masters))
 	}
-	stages = append(stages,
-		phase.AtOnce(workers, a.joinWorker),
-		phase.AtOnce(c.Nodes(), a.labels),
+	return stages
+}
+
+func (a *apply) workersAndPods() []phase.Stage {
+	stages := []phase.Stage{
+		phase.AtOnce(a.Cluster.Workers(), a.joinWorker),
+		phase.AtOnce(a.Cluster.Nodes(), a.labels),
 		phase.One(a.sweepTokens()),
 		phase.One(a.verifyWhole()),
 		phase.One(a.dns()), // after verify: every node has its pod network
-	)
-	if !isNew {
-		stages = append(stages, phase.One(a.networkPolicy(isNew)))
 	}
-	stages = append(stages, phase.One(a.dataPath()))
-	// Broken pods fail the run, but do not keep backups from being scheduled.
-	return slices.Concat(stages, a.scheduling(), []phase.Stage{phase.One(a.verifyPods())}, a.onto.ended())
+	if !a.newCluster() {
+		stages = append(stages, phase.One(a.networkPolicy(false)))
+	}
+	return append(stages, phase.One(a.dataPath()))
 }
+
+// newCluster reports whether the run creates an empty cluster.
+func (a *apply) newCluster() bool { return !a.established && a.backupSecrets == nil }
 
 func notNodes(hosts []inventory.Host) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool { return h.Role != inventory.RoleLoadBalancer })
@@ -178,11 +222,6 @@ func (a *apply) divide(nodes []inventory.Host) (running, bare []inventory.Host) 
 		}
 	}
 	return running, bare
-}
-
-func (a *apply) openBundle() (err error) {
-	a.bundle, err = OpenBundle(a.Site)
-	return err
 }
 
 // OpenBundle opens the inventory's bundle and checks its Kubernetes version. It returns

@@ -21,7 +21,7 @@ func applyAll(ctx context.Context, w *sim.World, c *inventory.Cluster, dir strin
 	site := Connect(ctx, c, dir, w.Dial)
 	defer site.Close()
 	run := phase.Runner{Events: say}
-	err := Apply(ctx, site, &run)
+	err := ApplyWorkflow().Run(ctx, site, nil, &run)
 	return run.Tally(), err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -101,7 +102,7 @@ type backing struct {
 }
 
 func (s *Site) newBacking(o BackupOptions) *backing {
-	return newBacking(s, s.members, s.Cluster.Metadata.Name, s.Operation.Version, o)
+	return newBacking(overSSH{s}, s.members, s.Cluster.Metadata.Name, s.Operation.Version, o)
 }
 
 func newBacking(of origin, members *etcd.Members, cluster, version string, o BackupOptions) *backing {
@@ -204,7 +205,7 @@ func nextSource(v etcd.Verdict, prefer string, failed map[string]error) (etcd.Me
 		return etcd.Member{}, err
 	}
 	var all []error
-	for _, name := range sortedKeys(failed) {
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
 		all = append(all, failed[name])
 	}
 	return etcd.Member{}, fmt.Errorf("%w:\n%w", errNoSnapshot, phase.Join(append(all, err)...))

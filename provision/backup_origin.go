@@ -3,6 +3,8 @@ package provision
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -21,7 +23,10 @@ type origin interface {
 	runningVersion(ctx context.Context, on string) string
 }
 
-func (s *Site) caFingerprint(ctx context.Context) string { return CAFingerprint(ctx, s) }
+// overSSH reads from the masters of a session.
+type overSSH struct{ *Site }
+
+func (s overSSH) caFingerprint(ctx context.Context) string { return CAFingerprint(ctx, s.Site) }
 
 // CAFingerprint returns the CA set's fingerprint, which distinguishes clusters with the
 // same name. It uses the first master with this cluster's ownership marker, and returns ""
@@ -39,7 +44,7 @@ func CAFingerprint(ctx context.Context, s *Site) string {
 	return ""
 }
 
-func (s *Site) commonSecrets(ctx context.Context) (*secrets, error) {
+func (s overSSH) commonSecrets(ctx context.Context) (*secrets, error) {
 	var mu sync.Mutex
 	found := map[string]*secrets{}
 	failed := s.onAll(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
@@ -51,7 +56,7 @@ func (s *Site) commonSecrets(ctx context.Context) (*secrets, error) {
 		}
 		return err
 	})
-	names := sortedKeys(found)
+	names := slices.Sorted(maps.Keys(found))
 	if len(names) == 0 {
 		return nil, fmt.Errorf("cannot read the cluster's CA set from any master:\n%w", failed)
 	}
@@ -64,7 +69,7 @@ func (s *Site) commonSecrets(ctx context.Context) (*secrets, error) {
 }
 
 // runningVersion reads the version from an API server's static pod manifest.
-func (s *Site) runningVersion(ctx context.Context, on string) string {
+func (s overSSH) runningVersion(ctx context.Context, on string) string {
 	masters := s.Cluster.ControlPlanes()
 	for _, first := range []bool{true, false} {
 		for _, ih := range masters {

@@ -20,7 +20,7 @@ import (
 // asBegun rejects immutable settings that differ from those of an interrupted kubeadm
 // init. By then etcd exists and may hold objects.
 func (a *apply) asBegun(ctx context.Context) error {
-	if a.established || !a.exists || a.onto != nil {
+	if a.established || !a.exists || a.backupSecrets != nil {
 		return nil
 	}
 	h, err := a.host(a.first.Name)
@@ -89,7 +89,7 @@ func (a *apply) outdated(ctx context.Context, ih inventory.Host, o kubeadm.Init)
 		return nil, err
 	}
 	inUse := []string{etcdManifest, kube.KubeletConfig}
-	if a.onto == nil { // a restore writes the data first, so it does not mean that etcd started
+	if a.backupSecrets == nil { // a restore writes the data first, so it does not mean that etcd started
 		inUse = append(inUse, etcdMember)
 	}
 	seen, err := h.Stat(ctx, slices.Concat(inUse, madeByKubeadm)...)

@@ -104,7 +104,6 @@ func TestAWorkerKeepsWhatItRunsWith(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer a.close()
 		if old, err := a.outdated(t.Context(), master.Spec.Hosts[i], asJoiner); err != nil || len(old) > 0 {
 			t.Errorf("%v, would be moved aside: %q", err, old)
 		}

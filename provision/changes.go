@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,7 +68,7 @@ func (st Status) words() []word {
 		} {
 			w = append(w, word{h.Name + " " + part.what, brief(part.is)})
 		}
-		for _, unit := range sortedKeys(h.Units) {
+		for _, unit := range slices.Sorted(maps.Keys(h.Units)) {
 			w = append(w, word{h.Name + " " + unit, brief(h.Units[unit])})
 		}
 		if h.Backend != nil {

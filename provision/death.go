@@ -80,7 +80,7 @@ func (r *replacement) stillDead(l *lostHost) []phase.Check {
 		return nil
 	}
 	return []phase.Check{{Name: "the host to still be unreachable", Run: func(ctx context.Context) error {
-		if seen := (&search{apply: r.kept}).knock(ctx, l.Host); len(seen) > 0 {
+		if seen := r.kept.signsOfLife(ctx, l.Host); len(seen) > 0 {
 			return phase.Final(&AliveError{Host: l.Name, Seen: seen, Begun: true, Others: len(r.lost) > 1})
 		}
 		return nil
@@ -105,7 +105,7 @@ func (r *replacement) proveSick(l *lostHost) phase.Phase {
 			if since.IsZero() {
 				since = time.Now()
 			}
-			if down := time.Since(since); down < etcd.MinDead && !r.readOnly {
+			if down := time.Since(since); down < etcd.MinDead && !r.Planning() {
 				return fmt.Errorf("it is %s, and has been down for %s: %s", m.State, down.Round(time.Second), m.Why)
 			}
 			return nil
@@ -136,7 +136,7 @@ func (s *search) look(ctx context.Context) error {
 	if s.since.IsZero() {
 		s.since = now
 	}
-	if s.readOnly { // a plan probes only once
+	if s.Planning() { // a plan probes only once
 		for _, ih := range s.lost {
 			phase.Tell(ctx, fmt.Sprintf("%s is unreachable now; it must stay unreachable for %s before anything is changed", ih.Name, etcd.MinDead))
 		}
@@ -168,7 +168,7 @@ func (s *search) sightings(ctx context.Context) (map[string][]string, error) {
 	seen := make([][]string, len(s.lost))
 	var all sync.WaitGroup
 	for i, ih := range s.lost {
-		all.Go(func() { seen[i] = s.knock(ctx, ih) })
+		all.Go(func() { seen[i] = s.signsOfLife(ctx, ih) })
 	}
 	all.Wait()
 	v := s.members.Look(ctx, etcd.Options{ReadOnly: true})
@@ -229,9 +229,9 @@ func (s *search) renewal(ctx context.Context, client *kube.Client, name string) 
 	return nil, nil
 }
 
-// knock probes a host's ports from this machine and from every cluster host. A refused
+// signsOfLife probes a host's ports from this machine and from every cluster host. A refused
 // connection is a sign of life, since a powered-off host sends nothing.
-func (s *search) knock(ctx context.Context, lost inventory.Host) []string {
+func (s *Site) signsOfLife(ctx context.Context, lost inventory.Host) []string {
 	var mu sync.Mutex
 	var seen []string
 	var all sync.WaitGroup

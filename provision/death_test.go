@@ -47,7 +47,7 @@ func TestAnSSHPortOtherThan22(t *testing.T) {
 		site := newSite(&inventory.Cluster{Spec: inventory.Spec{Hosts: []inventory.Host{{Name: "cp-1", Address: "192.0.2.1"}}}}, home)
 		from := onlyPort{address: "192.0.2.2:2222"}
 		site.Operator, site.hosts["cp-1"] = from, from
-		if seen := (&search{apply: &apply{Site: site}}).knock(t.Context(), lost); !slices.Equal(seen, c.want) {
+		if seen := site.signsOfLife(t.Context(), lost); !slices.Equal(seen, c.want) {
 			t.Errorf("%s: seen %q, want %q", name, seen, c.want)
 		}
 		if port := (&drilling{Site: site}).place(t.Context(), lost).SSHPort; port != 2222 {

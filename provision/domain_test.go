@@ -85,7 +85,7 @@ func TestANewNameOfARunningNodeIsRefused(t *testing.T) {
 				ih.Name = strings.TrimSuffix(ih.Name, suffix) // the same machine
 				return w.Dial(ctx, c, ih, dir)
 			})
-			err := Apply(ctx, site, &phase.Runner{})
+			err := ApplyWorkflow().Run(ctx, site, nil, &phase.Runner{})
 			site.Close()
 			if diff := cmp.Diff(before, w.Snapshot(nil)); err == nil || !strings.Contains(err.Error(), "cannot rename") || diff != "" {
 				t.Errorf("%v\n%.1000s", err, diff)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -167,11 +168,7 @@ func (a *apply) readmitting(masters []inventory.Host) phase.Phase {
 
 // balancerNames returns the balancers' names, separated by commas.
 func (a *apply) balancerNames() string {
-	var names []string
-	for _, ih := range a.Cluster.Balancers() {
-		names = append(names, ih.Name)
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(namesOf(a.Cluster.Balancers()), ", ")
 }
 
 func (a *apply) readmission(ih inventory.Host) phase.Change {
@@ -203,11 +200,19 @@ func (s *Site) served(ih inventory.Host) phase.Check {
 		if err != nil {
 			return err
 		}
-		for _, name := range sortedKeys(views) {
+		for _, name := range slices.Sorted(maps.Keys(views)) {
 			if server, _ := views[name].Server(ih.Name); server.State != haproxy.Up {
 				return fmt.Errorf("on %s it is %s", name, server)
 			}
 		}
 		return nil
 	}}
+}
+
+// explainDrain is the plan's line for a drained master, or none without balancers of ours.
+func (a *apply) explainDrain(ih inventory.Host) []phase.Change {
+	if len(a.Cluster.Balancers()) == 0 {
+		return nil
+	}
+	return []phase.Change{{Kind: changeRun, Name: "HAProxy of " + a.balancerNames(), Text: "sends nobody new to " + ih.Name + " until it is ready again"}}
 }

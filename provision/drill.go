@@ -34,10 +34,10 @@ func Drill(ctx context.Context, s *Site, o DrillOptions, run *phase.Runner) (dri
 	d := &drilling{Site: s, options: o, report: drill.Report{
 		Schema: drill.Schema, Cluster: s.Cluster.Metadata.Name, Began: time.Now().UTC(), Thresholds: o.Thresholds,
 	}}
-	err := s.RequireAll()
-	if err == nil {
-		err = s.operate(ctx, "drill", run, func(ctx context.Context) error { return d.run(ctx, run) })
-	}
+	w := Workflow{Verb: "drill", Open: func(context.Context, *Site) (Job, error) {
+		return Job{Then: d.run}, s.RequireAll()
+	}}
+	err := w.Run(ctx, s, nil, run)
 	d.report.Ended = time.Now().UTC()
 	if err != nil {
 		d.report.Error = err.Error()
@@ -58,9 +58,6 @@ type drilling struct {
 }
 
 func (d *drilling) run(ctx context.Context, run *phase.Runner) (err error) {
-	if err := d.finishSteps(ctx, run); err != nil {
-		return err
-	}
 	defer func() { err = errors.Join(err, d.tidy(ctx, run)) }()
 	return run.Run(ctx, []phase.Stage{
 		phase.One(d.ready()),

@@ -44,7 +44,7 @@ func (d *drilling) play(ctx context.Context, sc drill.Scenario) error {
 	victim, _ := d.Cluster.HostByName(target.Host)
 	r.Host, r.Why = target.Host, target.Why
 	if target.Votes {
-		op := etcd.Operation{Kind: etcd.OpRestart, Host: victim.Name, PeerURL: peerURL(victim)}
+		op := restartOf(victim)
 		if _, err := d.allowed(ctx, op, etcd.PreGateBudget); err != nil {
 			return err
 		}

@@ -10,9 +10,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"path"
-	"sort"
+	"slices"
 	"strings"
 	"time"
 
@@ -132,16 +133,7 @@ func (s *Site) backendsSeen(ctx context.Context, h host.Reader, tries int) ([]st
 			break
 		}
 	}
-	return sortedKeys(answered), nil
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
+	return slices.Sorted(maps.Keys(answered)), nil
 }
 
 // backends checks that ih reaches every master through the endpoint. This detects a

@@ -15,23 +15,25 @@ import (
 // despite is the gate condition under NOSPACE alarms: all members healthy, but writes may fail.
 var despite = etcd.Want{AllHealthy: true, NoSpace: true}
 
-const disarmVerb = "etcd alarms disarm"
-
 // DisarmAlarms clears NOSPACE alarms and their cause. It compacts old revisions, then
 // defragments each member to release the space. If that freed enough, it disarms the
 // alarms and verifies a write. In any other order the next write would raise them again.
-func DisarmAlarms() Chore {
-	return Chore{disarmVerb, func(ctx context.Context, c *chore) ([]phase.Stage, error) {
-		v := c.look(ctx)
+func DisarmAlarms() Workflow {
+	w := onRunningCluster("etcd alarms disarm", func(ctx context.Context, k *apply) ([]phase.Stage, error) {
+		v := k.look(ctx)
 		if err := unalarmed("disarm", v, etcd.KindCorrupt); err != nil {
 			return nil, err
 		}
-		stages := []phase.Stage{phase.One(c.readmitAll()), phase.One(c.compact())}
-		for _, ih := range c.leaderLast(v) {
-			stages = append(stages, phase.Stage{Phases: []phase.Phase{c.makeRoom(ih), c.readmit(ih)}})
+		stages := []phase.Stage{phase.One(k.readmitAll()), phase.One(k.compact())}
+		for _, ih := range k.leaderLast(v) {
+			stages = append(stages, phase.Stage{Phases: []phase.Phase{k.makeRoom(ih), k.readmit(ih)}})
 		}
-		return append(stages, phase.One(c.disarm()), phase.One(c.votes())), nil
-	}}
+		return append(stages, phase.One(k.disarm()), phase.One(k.votes())), nil
+	})
+	// A restored cluster may fill up before its restore finishes. The gates require that
+	// all members vote in one cluster.
+	w.DuringRestore = true
+	return w
 }
 
 // unalarmed returns an *etcd.QuorumError if an alarm of one of the given kinds is active.
@@ -57,7 +59,7 @@ func unalarmed(what string, v etcd.Verdict, kinds ...string) error {
 
 // full returns the active NOSPACE alarms, or an error if they cannot be determined. Other
 // kinds are never disarmed; the gates fail on them.
-func (c *chore) full(ctx context.Context) ([]etcd.Alarm, error) {
+func (c *apply) full(ctx context.Context) ([]etcd.Alarm, error) {
 	v := c.look(ctx)
 	if len(v.Alarms) == 0 && !v.State.HasQuorum() {
 		return nil, &NotWholeError{State: v.State, Problems: v.Reasons}
@@ -65,18 +67,18 @@ func (c *chore) full(ctx context.Context) ([]etcd.Alarm, error) {
 	return slices.DeleteFunc(slices.Clone(v.Alarms), func(a etcd.Alarm) bool { return a.Kind != etcd.KindNoSpace }), nil
 }
 
-func (c *chore) noAlarm(ctx context.Context) (bool, error) {
+func (c *apply) noAlarm(ctx context.Context) (bool, error) {
 	alarms, err := c.full(ctx)
 	return len(alarms) == 0, err
 }
 
 // despiteAlarms is the quorum gate for use while etcd rejects writes.
-func (c *chore) despiteAlarms(title string) phase.Check {
+func (c *apply) despiteAlarms(title string) phase.Check {
 	return c.quorumWith(etcd.Want{What: title, AllHealthy: true, NoSpace: true})
 }
 
 // statuses returns each member's status, in inventory order.
-func (c *chore) statuses(ctx context.Context) ([]etcd.Status, error) {
+func (c *apply) statuses(ctx context.Context) ([]etcd.Status, error) {
 	var all []etcd.Status
 	for _, ih := range c.Cluster.ControlPlanes() {
 		s, err := c.members.Ask(ctx, ih.Name)
@@ -88,7 +90,7 @@ func (c *chore) statuses(ctx context.Context) ([]etcd.Status, error) {
 	return all, nil
 }
 
-func (c *chore) compact() phase.Phase {
+func (c *apply) compact() phase.Phase {
 	return phase.Phase{
 		Name: "compact", Done: c.noAlarm,
 		Needs:       []phase.Check{c.despiteAlarms("before revisions are compacted")},
@@ -102,7 +104,7 @@ func (c *chore) compact() phase.Phase {
 }
 
 // compactAll compacts etcd up to its latest revision.
-func (c *chore) compactAll(ctx context.Context) error {
+func (c *apply) compactAll(ctx context.Context) error {
 	all, err := c.statuses(ctx)
 	if err != nil {
 		return err
@@ -116,7 +118,7 @@ func (c *chore) compactAll(ctx context.Context) error {
 
 // makeRoom defragments one member under a NOSPACE alarm. Nodes and leaders cannot renew
 // their leases then, so its gates check neither.
-func (c *chore) makeRoom(ih inventory.Host) phase.Phase {
+func (c *apply) makeRoom(ih inventory.Host) phase.Phase {
 	explain := func(ctx context.Context) ([]phase.Change, error) {
 		return c.explainDefragment(ctx, ih, etcd.Options{NoSpace: true})
 	}
@@ -143,7 +145,7 @@ func (c *chore) makeRoom(ih inventory.Host) phase.Phase {
 	}
 }
 
-func (c *chore) disarm() phase.Phase {
+func (c *apply) disarm() phase.Phase {
 	return phase.Phase{
 		Name: "disarm", Done: c.noAlarm,
 		Needs: []phase.Check{c.despiteAlarms("before alarms are disarmed"), c.rooms()},
@@ -162,7 +164,7 @@ func (c *chore) disarm() phase.Phase {
 }
 
 // disarmAll disarms all NOSPACE alarms.
-func (c *chore) disarmAll(ctx context.Context) error {
+func (c *apply) disarmAll(ctx context.Context) error {
 	alarms, err := c.full(ctx)
 	for _, alarm := range alarms {
 		if err == nil {
@@ -177,7 +179,7 @@ func (c *chore) disarmAll(ctx context.Context) error {
 func hasRoom(s etcd.Status) bool { return s.Fullness() < etcd.QuotaRefuse }
 
 // rooms checks that every database has free space.
-func (c *chore) rooms() phase.Check {
+func (c *apply) rooms() phase.Check {
 	return phase.Check{Name: "free space in every database", Run: func(ctx context.Context) error {
 		all, err := c.statuses(ctx)
 		if err != nil {

@@ -11,80 +11,33 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Chore is an `ha-install etcd` subcommand that makes changes. Like apply, it can be
-// planned and runs under the lock.
-type Chore struct {
-	verb   string
-	stages func(context.Context, *chore) ([]phase.Stage, error)
-}
-
-// chore is one run of a Chore.
-type chore struct{ *apply }
-
-// Run runs the task if the approved plan still matches; a nil plan skips that check. It
-// resumes an interrupted run. Every host must be reachable.
-func (c Chore) Run(ctx context.Context, s *Site, agreed *Plan, run *phase.Runner) error {
-	if err := s.RequireAll(); err != nil {
-		return err
-	}
-	return s.operate(ctx, c.verb, run, func(ctx context.Context) error {
-		a := &chore{&apply{Site: s}}
-		if err := a.finishSteps(ctx, run); err != nil {
-			return err
-		}
-		stages, err := c.begin(ctx, a)
-		if err != nil {
-			return err
-		}
-		if agreed != nil {
-			now, err := c.plan(ctx, s, phase.Planner{SkipGates: true})
-			if err != nil {
+// onRunningCluster returns a workflow that needs every host and a running cluster, but
+// no bundle. decide returns its stages.
+func onRunningCluster(verb string, decide func(context.Context, *apply) ([]phase.Stage, error)) Workflow {
+	return Workflow{Verb: verb, Open: func(_ context.Context, s *Site) (Job, error) {
+		k := &apply{Site: s}
+		var stages []phase.Stage
+		begin := func(ctx context.Context) (err error) {
+			if err := k.findFirst(ctx); err != nil {
 				return err
 			}
-			if err := agreed.Moved(now); err != nil {
-				return err
+			if !k.established {
+				return &ConflictError{What: "there is no running cluster on the hosts of the inventory", Why: "no master is marked as part of it", Run: "ha-install apply INVENTORY, which creates it"}
 			}
+			stages, err = decide(ctx, k)
+			return err
 		}
-		return run.Run(ctx, stages)
-	})
-}
-
-// Plan returns what Run would do.
-func (c Chore) Plan(ctx context.Context, s *Site, tell func(string)) (Plan, error) {
-	return c.plan(ctx, s, phase.Planner{Tell: tell})
-}
-
-func (c Chore) plan(ctx context.Context, s *Site, planner phase.Planner) (Plan, error) {
-	if err := s.RequireAll(); err != nil {
-		return Plan{}, err
-	}
-	view, end := s.view()
-	defer end()
-	a := &chore{&apply{Site: view}}
-	stages, err := c.begin(ctx, a)
-	if err != nil {
-		return Plan{}, err
-	}
-	return a.plan(ctx, planner, stages)
-}
-
-func (c Chore) begin(ctx context.Context, a *chore) ([]phase.Stage, error) {
-	if err := a.findFirst(ctx); err != nil {
-		return nil, err
-	}
-	if !a.established {
-		return nil, &ConflictError{What: "there is no running cluster on the hosts of the inventory", Why: "no master is marked as part of it", Run: "ha-install apply INVENTORY, which creates it"}
-	}
-	return c.stages(ctx, a)
+		return Job{Begin: begin, Stages: func() []phase.Stage { return stages }, Inputs: k.planInputs}, s.RequireAll()
+	}}
 }
 
 // look returns etcd's current state without writing to it.
-func (c *chore) look(ctx context.Context) etcd.Verdict {
+func (c *apply) look(ctx context.Context) etcd.Verdict {
 	return c.members.Look(ctx, etcd.Options{ReadOnly: true})
 }
 
 // leaderLast returns the masters with the etcd leader last, so that leadership moves once.
-func (c *chore) leaderLast(v etcd.Verdict) []inventory.Host {
+func (c *apply) leaderLast(v etcd.Verdict) []inventory.Host {
 	masters := c.Cluster.ControlPlanes()
 	leads := func(h inventory.Host) int {
 		if m, _ := v.Find(0, peerURL(h)); m.Leader {
@@ -98,19 +51,19 @@ func (c *chore) leaderLast(v etcd.Verdict) []inventory.Host {
 
 // MoveLeader moves etcd leadership to the named master or, if to is "", to the healthy
 // follower with the fastest disk.
-func MoveLeader(to string) Chore {
-	return Chore{"etcd move-leader", func(ctx context.Context, c *chore) ([]phase.Stage, error) {
-		v := c.members.Look(ctx, etcd.Options{ReadOnly: true, Disk: true})
-		target, err := c.successor(v, to)
+func MoveLeader(to string) Workflow {
+	return onRunningCluster("etcd move-leader", func(ctx context.Context, k *apply) ([]phase.Stage, error) {
+		v := k.members.Look(ctx, etcd.Options{ReadOnly: true, Disk: true})
+		target, err := k.successor(v, to)
 		if err != nil {
 			return nil, err
 		}
-		return []phase.Stage{phase.One(c.moving(cmp.Or(v.LeaderName, "nobody"), target))}, nil
-	}}
+		return []phase.Stage{phase.One(k.moving(cmp.Or(v.LeaderName, "nobody"), target))}, nil
+	})
 }
 
 // successor picks the new leader.
-func (c *chore) successor(v etcd.Verdict, to string) (etcd.Member, error) {
+func (c *apply) successor(v etcd.Verdict, to string) (etcd.Member, error) {
 	if to == "" {
 		m, ok := v.Successor()
 		if !ok {
@@ -129,7 +82,7 @@ func (c *chore) successor(v etcd.Verdict, to string) (etcd.Member, error) {
 	return m, nil
 }
 
-func (c *chore) moving(from string, to etcd.Member) phase.Phase {
+func (c *apply) moving(from string, to etcd.Member) phase.Phase {
 	leads := func(ctx context.Context) error {
 		v := c.look(ctx)
 		if m, _ := v.Find(to.ID, ""); v.LeaderID != to.ID || !m.Healthy { // the others may still report a dead member as leader

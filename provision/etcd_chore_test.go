@@ -17,7 +17,7 @@ import (
 )
 
 // choreAll does a chore; what it said is returned.
-func choreAll(ctx context.Context, w *sim.World, c *inventory.Cluster, what Chore, cut *sim.Cut) (phase.Tally, string, error) {
+func choreAll(ctx context.Context, w *sim.World, c *inventory.Cluster, what Workflow, cut *sim.Cut) (phase.Tally, string, error) {
 	ctx = w.Begin(ctx, cut)
 	site := Connect(ctx, c, "", w.Dial)
 	defer site.Close()
@@ -32,7 +32,7 @@ func choreAll(ctx context.Context, w *sim.World, c *inventory.Cluster, what Chor
 }
 
 // caring is a chore as a workflow; wrong says what it has not done.
-func caring(name string, c *inventory.Cluster, start *sim.State, what Chore, wrong func(w *sim.World) string) workflow {
+func caring(name string, c *inventory.Cluster, start *sim.State, what Workflow, wrong func(w *sim.World) string) workflow {
 	return workflow{
 		name: name, c: c, start: start,
 		run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
@@ -204,7 +204,7 @@ func TestAlarmsThatAreNotForThisVerb(t *testing.T) {
 	c := withoutCA(clusters.Prod())
 	start := aged(t, clusters.Prod(), full)
 	for name, row := range map[string]struct {
-		chore   Chore
+		chore   Workflow
 		corrupt string
 		want    []string
 	}{
@@ -237,7 +237,7 @@ func TestChoresRefuseWhereQuorumWouldBeLost(t *testing.T) {
 	t.Parallel()
 	c := withoutCA(clusters.Prod())
 	start := aged(t, clusters.Prod(), bloated)
-	for name, what := range map[string]Chore{"defragment": Defragment(false), "move-leader": MoveLeader("cp-3")} {
+	for name, what := range map[string]Workflow{"defragment": Defragment(false), "move-leader": MoveLeader("cp-3")} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				w := start.World(t, c)
@@ -288,7 +288,7 @@ func TestChoresArePlanned(t *testing.T) {
 	c := withoutCA(clusters.Prod())
 	plain := finished(t, clusters.Prod(), clusters.Prod())
 	for name, row := range map[string]struct {
-		chore Chore
+		chore Workflow
 		bloat func(*sim.World)
 		want  []string // all that would change
 	}{

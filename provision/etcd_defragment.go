@@ -23,27 +23,27 @@ var allHealthy = etcd.Want{AllHealthy: true}
 
 // Defragment defragments the members one at a time, the leader last. Unless all is set, it
 // skips members with little space to free.
-func Defragment(all bool) Chore {
-	return Chore{"etcd defragment", func(ctx context.Context, c *chore) ([]phase.Stage, error) {
-		v := c.look(ctx)
+func Defragment(all bool) Workflow {
+	return onRunningCluster("etcd defragment", func(ctx context.Context, k *apply) ([]phase.Stage, error) {
+		v := k.look(ctx)
 		if err := unalarmed("defragment", v, etcd.KindNoSpace, etcd.KindCorrupt); err != nil {
 			return nil, err
 		}
-		stages := []phase.Stage{phase.One(c.readmitAll())}
-		for _, ih := range c.leaderLast(v) {
-			stages = append(stages, phase.Stage{Phases: []phase.Phase{c.defragment(ih, all), c.readmit(ih)}})
+		stages := []phase.Stage{phase.One(k.readmitAll())}
+		for _, ih := range k.leaderLast(v) {
+			stages = append(stages, phase.Stage{Phases: []phase.Phase{k.defragment(ih, all), k.readmit(ih)}})
 		}
-		return append(stages, phase.One(c.votes())), nil
-	}}
+		return append(stages, phase.One(k.votes())), nil
+	})
 }
 
 // votes is the final gate: all members vote, accept a write and hold the same data.
-func (c *chore) votes() phase.Phase {
+func (c *apply) votes() phase.Phase {
 	return phase.Phase{Name: "votes", Gate: []phase.Check{c.allVotes()}, GateTimeout: restartGate}
 }
 
 // defragment defragments one member while no alarm is active.
-func (c *chore) defragment(ih inventory.Host, all bool) phase.Phase {
+func (c *apply) defragment(ih inventory.Host, all bool) phase.Phase {
 	return phase.Phase{
 		Name: "defragment", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
@@ -76,7 +76,7 @@ func defragmenting(ih inventory.Host) etcd.Operation {
 
 // rewrite moves leadership off a master and drains it, then defragments its member once
 // the quorum gate passes. It reports the size before and after.
-func (c *chore) rewrite(ctx context.Context, ih inventory.Host, want etcd.Want) error {
+func (c *apply) rewrite(ctx context.Context, ih inventory.Host, want etcd.Want) error {
 	if err := c.leave(ctx, ih); err != nil {
 		return err
 	}
@@ -98,11 +98,9 @@ func (c *chore) rewrite(ctx context.Context, ih inventory.Host, want etcd.Want) 
 	return nil
 }
 
-func (c *chore) explainDefragment(ctx context.Context, ih inventory.Host, o etcd.Options) ([]phase.Change, error) {
+func (c *apply) explainDefragment(ctx context.Context, ih inventory.Host, o etcd.Options) ([]phase.Change, error) {
 	d := etcd.Project(c.members.Look(ctx, o), defragmenting(ih))
 	changes := []phase.Change{{Kind: changeRun, Name: "etcd's database on " + ih.Name, Text: "written anew, without the room that is free in it; the member answers nobody meanwhile", Figures: figures(d.Before, d.After)}}
-	if names := c.balancerNames(); names != "" {
-		changes = append(changes, phase.Change{Kind: changeRun, Name: "HAProxy of " + names, Text: "sends nobody new to " + ih.Name + " until it is ready again"})
-	}
+	changes = append(changes, c.explainDrain(ih)...)
 	return changes, nil
 }

@@ -162,10 +162,10 @@ func explainExisting() []phase.Change {
 
 // hardenChange returns the plan entries for restarting one member with a hardened manifest.
 func (a *apply) hardenChange(ih inventory.Host, v etcd.Verdict, diff phase.Change) []phase.Change {
-	d := etcd.Project(v, etcd.Operation{Kind: etcd.OpRestart, Host: ih.Name, PeerURL: peerURL(ih)})
+	d := etcd.Project(v, restartOf(ih))
 	changes := []phase.Change{diff}
-	if names := a.balancerNames(); a.established && names != "" {
-		changes = append(changes, phase.Change{Kind: changeRun, Name: "HAProxy of " + names, Text: "sends nobody new to " + ih.Name + " until it is ready again"})
+	if a.established {
+		changes = append(changes, a.explainDrain(ih)...)
 	}
 	goodbye := "together with its etcd"
 	if a.established {

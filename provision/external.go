@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -129,7 +130,7 @@ func unfit(sights []sight, serving []string) []string {
 		}
 		failed += s.silences
 	}
-	for _, what := range sortedKeys(others) {
+	for _, what := range slices.Sorted(maps.Keys(others)) {
 		found = append(found, fmt.Sprintf("from %s: %d connections reach %s", strings.Join(hosts[what], ", "), others[what], what))
 	}
 	if len(met) == 0 && len(found) == 0 {

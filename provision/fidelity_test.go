@@ -141,7 +141,7 @@ func TestEveryFakeIsCompared(t *testing.T) {
 			t.Fatal(err)
 		}
 		note()
-		for _, what := range []Chore{ScheduleBackups(), UnscheduleBackups()} {
+		for _, what := range []Workflow{ScheduleBackups(), UnscheduleBackups()} {
 			if _, _, err := choreAll(t.Context(), w, copied, what, nil); err != nil {
 				t.Fatal(err)
 			}

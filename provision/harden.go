@@ -147,7 +147,7 @@ func (a *apply) harden(ih inventory.Host) phase.Phase {
 					return err
 				}
 			}
-			if _, err := a.allowed(ctx, etcd.Operation{Kind: etcd.OpRestart, Host: ih.Name, PeerURL: peerURL(ih)}, etcd.PreGateBudget); err != nil {
+			if _, err := a.allowed(ctx, restartOf(ih), etcd.PreGateBudget); err != nil {
 				return err
 			}
 			h, err := a.host(ih.Name)

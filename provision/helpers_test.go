@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -70,7 +71,7 @@ func writeBundleFor(t testing.TB, file, version string, distributions map[string
 		name  string
 		roles []inventory.Role
 	}{{"runc", nodeRoles}, {"iptables", nodeRoles}, {"haproxy", []inventory.Role{inventory.RoleLoadBalancer}}, {"keepalived", []inventory.Role{inventory.RoleLoadBalancer}}} {
-		for _, of := range sortedKeys(distributions) {
+		for _, of := range slices.Sorted(maps.Keys(distributions)) {
 			v := distributions[of]
 			add(bundle.Item{Path: path.Join("packages", strings.ReplaceAll(of, " ", "-"), p.name+".deb"), Kind: bundle.KindPackage, Roles: p.roles, Mode: 0o644,
 				Package: &bundle.Package{Name: p.name, Version: v, Distribution: of}}, "deb "+p.name+" "+v)
@@ -151,21 +152,13 @@ func prepare(ctx context.Context, w *sim.World, c *inventory.Cluster, dir string
 	ctx = w.Begin(ctx, cut)
 	site := Connect(ctx, c, dir, w.Dial)
 	defer site.Close()
-	a := &apply{Site: site}
-	if err := a.openBundle(); err != nil {
-		return phase.Tally{}, err
-	}
-	defer a.bundle.Close()
+	all := ApplyWorkflow()
+	beforeInit := Workflow{Verb: all.Verb, Open: func(ctx context.Context, s *Site) (Job, error) {
+		job, err := all.Open(ctx, s)
+		return Job{Begin: job.Begin, Stages: func() []phase.Stage { return untilInit(job.Stages()) }}, err
+	}}
 	var run phase.Runner
-	err := site.operate(ctx, "apply", &run, func(ctx context.Context) error {
-		if err := site.finishSteps(ctx, &run); err != nil {
-			return err
-		}
-		if err := a.findFirst(ctx); err != nil {
-			return err
-		}
-		return run.Run(ctx, untilInit(a.stages()))
-	})
+	err := beforeInit.Run(ctx, site, nil, &run)
 	return run.Tally(), err
 }
 

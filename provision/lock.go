@@ -85,9 +85,7 @@ func (s *Site) operate(ctx context.Context, verb string, run *phase.Runner, do f
 	defer func() { s.lock = nil }()
 	l.journal.begin(s, l.who, l.epoch)
 	l.journal.listen(run)
-	if err = s.notHalfRestored(ctx, verb); err == nil {
-		err = do(ctx)
-	}
+	err = do(ctx)
 	if lost := l.lost(); lost != nil && err != nil {
 		err = lost
 	}

@@ -20,7 +20,7 @@ func operator(ctx context.Context, w *sim.World, c *inventory.Cluster, dir, name
 	site := Connect(ctx, c, dir, w.Dial)
 	defer site.Close()
 	site.Operation = Operation{Command: "ha-install apply prod.yaml", Operator: name}
-	return Apply(ctx, site, &phase.Runner{Events: say})
+	return ApplyWorkflow().Run(ctx, site, nil, &phase.Runner{Events: say})
 }
 
 // TestTwoOperatorsBeginAtOnce on bare hosts, each with a CA set of its own to

@@ -215,7 +215,7 @@ func TestRemoveOfTheDeadSaysWhatIsLeft(t *testing.T) {
 				o.Backup = backupsIn(w)
 				var told []string
 				if _, err = planBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, site *Site) (Plan, error) {
-					return PlanReplace(ctx, site, o, func(text string) { told = append(told, text) })
+					return ReplaceWorkflow(o).Plan(ctx, site, func(text string) { told = append(told, text) })
 				}); err != nil {
 					t.Fatal(err)
 				}
@@ -248,7 +248,7 @@ func TestPlanOfTwoRemovals(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Backup = backupsIn(w)
-		plan, err := planBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, site *Site) (Plan, error) { return PlanReplace(ctx, site, o, nil) })
+		plan, err := planBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, site *Site) (Plan, error) { return ReplaceWorkflow(o).Plan(ctx, site, nil) })
 		if err != nil {
 			t.Fatal(err)
 		}

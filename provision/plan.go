@@ -35,34 +35,16 @@ type Plan struct {
 	Digest string `json:"digest"`
 }
 
-// MakePlan walks the same phases as Apply through read-only clients and returns what it
-// would do. Any error would stop Apply too. tell, which may be nil, receives other output
-// for the operator, such as the preflight table.
-func MakePlan(ctx context.Context, s *Site, tell func(string)) (Plan, error) {
-	return makePlan(ctx, s, phase.Planner{Tell: tell})
-}
-
-func makePlan(ctx context.Context, s *Site, planner phase.Planner) (Plan, error) {
-	view, done := s.view()
-	defer done()
-	a, err := newApply(view)
-	if err != nil {
-		return Plan{}, err
+// newPlan walks the stages of a workflow without changing anything. more may be nil.
+func newPlan(ctx context.Context, c *inventory.Cluster, more func() (map[string]any, error), planner phase.Planner, stages []phase.Stage) (p Plan, err error) {
+	p = Plan{APIVersion: PlanAPIVersion, Kind: PlanKind, Cluster: c.Metadata.Name}
+	values := map[string]any{}
+	if more != nil {
+		if values, err = more(); err != nil {
+			return Plan{}, err
+		}
 	}
-	defer a.close()
-	if err := a.schedulable(ctx); err != nil {
-		return Plan{}, err
-	}
-	if err := a.findFirst(ctx); err != nil {
-		return Plan{}, err
-	}
-	return a.plan(ctx, planner, a.stages())
-}
-
-// plan walks the stages of a workflow without making any change.
-func (a *apply) plan(ctx context.Context, planner phase.Planner, stages []phase.Stage) (p Plan, err error) {
-	p = Plan{APIVersion: PlanAPIVersion, Kind: PlanKind, Cluster: a.Cluster.Metadata.Name}
-	if p.Inputs, err = a.inputs(); err != nil {
+	if p.Inputs, err = inputFingerprints(c, values); err != nil {
 		return Plan{}, err
 	}
 	if p.Plan, err = planner.Make(ctx, stages); err != nil {
@@ -103,10 +85,10 @@ func fingerprintOf(v any) (string, error) {
 	return hex.EncodeToString(digest[:]), err
 }
 
-// inputs fingerprints every input. It hashes each raw field as a whole, because a single
+// inputFingerprints fingerprints every input. It hashes each raw field as a whole, because a single
 // value in it may be a guessable secret.
-func (a *apply) inputs() (map[string]string, error) {
-	data, err := json.Marshal(a.Cluster)
+func inputFingerprints(c *inventory.Cluster, values map[string]any) (map[string]string, error) {
+	data, err := json.Marshal(c)
 	if err != nil {
 		return nil, err
 	}
@@ -114,16 +96,7 @@ func (a *apply) inputs() (map[string]string, error) {
 	if err := json.Unmarshal(data, &document); err != nil {
 		return nil, err
 	}
-	values := map[string]any{}
 	flatten(values, "", document)
-	if a.bundle != nil {
-		values["the bundle"] = a.bundle.Manifest()
-	}
-	if a.Cluster.Spec.Network.CNI.Plugin == inventory.CNIManifests {
-		if values["the manifests of the pod network"], err = a.networkManifests(); err != nil {
-			return nil, err
-		}
-	}
 	inputs := map[string]string{}
 	for name, value := range values {
 		sum, err := fingerprintOf(value)

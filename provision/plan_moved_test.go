@@ -77,7 +77,7 @@ func TestPlanThatDoesNotHoldIsNotApplied(t *testing.T) {
 		ctx := w.Begin(t.Context(), nil)
 		site := Connect(ctx, c, dirs[0], w.Dial)
 		defer site.Close()
-		return ApplyPlan(ctx, site, &plan, &phase.Runner{})
+		return ApplyWorkflow().Run(ctx, site, &plan, &phase.Runner{})
 	}
 	refused := func(what string, c *inventory.Cluster, texts ...string) {
 		t.Helper()

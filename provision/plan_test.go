@@ -17,7 +17,7 @@ import (
 
 // planOf is `ha-install plan`.
 func planOf(ctx context.Context, t testing.TB, w *sim.World, c *inventory.Cluster, dir string) (Plan, error) {
-	return planBy(ctx, t, w, c, dir, func(ctx context.Context, site *Site) (Plan, error) { return MakePlan(ctx, site, nil) })
+	return planBy(ctx, t, w, c, dir, func(ctx context.Context, site *Site) (Plan, error) { return ApplyWorkflow().Plan(ctx, site, nil) })
 }
 
 // planBy makes a plan; it fails the test when a single call writes.

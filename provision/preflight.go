@@ -35,10 +35,12 @@ func Preflight(ctx context.Context, s *Site, software *bundle.Bundle) preflight.
 // only write is a short probe of etcd's disk, if probeDisks is set.
 func (s *Site) preflight(ctx context.Context, software *bundle.Bundle, probeDisks bool, options preflight.Options) preflight.Report {
 	readers := map[string]host.Reader{}
-	for name, h := range s.hosts {
-		readers[name] = h
+	for _, ih := range s.Cluster.Spec.Hosts {
+		if h, err := s.host(ih.Name); err == nil {
+			readers[ih.Name] = h
+		}
 	}
-	options.ConnectErrors, options.CAFingerprint = s.down, s.runningCA(ctx)
+	options.ConnectErrors, options.CAFingerprint = s.Down(), s.runningCA(ctx)
 	if software != nil {
 		options.Arch = software.Manifest().Arch
 		options.Debs = slices.ContainsFunc(software.Manifest().Items, func(i bundle.Item) bool { return i.Kind == bundle.KindPackage })
@@ -64,8 +66,11 @@ func (s *Site) preflight(ctx context.Context, software *bundle.Bundle, probeDisk
 // runningCA returns the CA fingerprint of the running cluster, or "" if there is none. It
 // distinguishes this cluster's hosts from those of an earlier one with the same name.
 func (s *Site) runningCA(ctx context.Context) string {
-	for _, ih := range s.connected(s.Cluster.ControlPlanes()) {
-		h := s.hosts[ih.Name]
+	for _, ih := range s.Cluster.ControlPlanes() {
+		h, err := s.host(ih.Name)
+		if err != nil {
+			continue
+		}
 		if seen, err := h.Stat(ctx, etcdMember); err != nil || len(seen) == 0 {
 			continue
 		}
@@ -89,7 +94,7 @@ func (a *apply) preflightWith(options preflight.Options) phase.Phase {
 	return phase.Phase{
 		Name: "preflight",
 		Gate: []phase.Check{{Name: "preflight", Run: func(ctx context.Context) error {
-			report := a.Site.preflight(ctx, a.bundle, !a.readOnly, options)
+			report := a.Site.preflight(ctx, a.bundle, !a.Planning(), options)
 			var table strings.Builder
 			if err := report.Render(&table); err != nil {
 				return phase.Final(err)

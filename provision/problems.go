@@ -2,6 +2,7 @@ package provision
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -101,12 +102,12 @@ func (c *conclusion) host(h HostStatus) {
 			c.problem("%s: %s: %s", h.Name, part.name, part.state)
 		}
 	}
-	for _, component := range sortedKeys(h.Pods) {
+	for _, component := range slices.Sorted(maps.Keys(h.Pods)) {
 		if state := h.Pods[component]; !kube.PodWell(state) {
 			c.problem("%s: %s: %s", h.Name, component, state)
 		}
 	}
-	for _, unit := range sortedKeys(h.Units) {
+	for _, unit := range slices.Sorted(maps.Keys(h.Units)) {
 		if h.Units[unit] != ok {
 			c.problem("%s: %s: %s", h.Name, unit, h.Units[unit])
 		}

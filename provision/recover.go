@@ -31,11 +31,13 @@ type RecoverOptions struct {
 	Backup BackupOptions
 	// Expected holds further inputs to verify a backup: the openers that decrypt its keys.
 	Expected backup.Expected
+
+	planned *RecoverWay // if set, receives the way that a plan chose
 }
 
 // recovery is one run of `ha-install recover` on the reachable hosts.
 type recovery struct {
-	*Site
+	*apply
 	RecoverOptions
 	whole *inventory.Cluster // includes unreachable hosts
 	seen  map[string]masterSeen
@@ -52,64 +54,41 @@ type recovery struct {
 	unread []error    // errors of failed offline snapshots
 }
 
-// Recover restores quorum on the reachable masters with the least data loss, then joins
+// RecoverWorkflow restores quorum on the reachable masters with the least data loss, then joins
 // bare ones. It resumes an interrupted run. If the cluster has quorum, it only joins the
 // masters that do not vote. Before rebuilding etcd, it returns *ConflictError unless every
 // unreachable master and balancer is declared lost, and *AliveError if one responds to a
 // probe.
-func Recover(ctx context.Context, s *Site, o RecoverOptions, run *phase.Runner) error {
-	rc, done, err := newRecovery(s, o)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return rc.operate(ctx, "recover", run, func(ctx context.Context) error {
-		if err := rc.finishSteps(ctx, run); err != nil {
-			return err
+func RecoverWorkflow(o RecoverOptions) Workflow {
+	return Workflow{Verb: "recover", DuringRestore: true, Open: func(_ context.Context, s *Site) (Job, error) {
+		rc, err := newRecovery(s, o)
+		if err != nil {
+			return Job{}, err
 		}
-		if err := rc.begin(ctx); err != nil {
-			return err
-		}
-		if err := run.Run(ctx, []phase.Stage{phase.One(says("look", rc.outlook(), rc.data()))}); err != nil {
-			return err
-		}
-		if err := rc.agreed(); err != nil {
-			return err
-		}
-		return rc.goOn(ctx, run)
-	})
+		// Each step of a recovery changes what the next one finds, so there is no fixed list.
+		return Job{Hosts: rc.Site, Begin: rc.begin, Then: rc.goOn, Preview: rc.preview, Inputs: rc.planInputs, Summary: rc.outlook}, nil
+	}}
 }
 
-// PlanRecover returns what Recover would do, and by which way. tell receives the observed
-// state and the expected data loss.
+// PlanRecover returns what the workflow would do, and by which way. tell receives the
+// observed state and the expected data loss.
 func PlanRecover(ctx context.Context, s *Site, o RecoverOptions, tell func(string)) (Plan, RecoverWay, error) {
-	view, closeView := s.view()
-	defer closeView()
-	rc, done, err := newRecovery(view, o)
-	if err != nil {
-		return Plan{}, WayNone, err
-	}
-	defer done()
-	rc.ReadOnly()
-	if err := rc.begin(ctx); err != nil {
-		return Plan{}, WayNone, err
-	}
-	tell(rc.outlook())
-	p, err := rc.plan(ctx)
-	return p, rc.way, err
+	var way RecoverWay
+	o.planned = &way
+	p, err := RecoverWorkflow(o).Plan(ctx, s, tell)
+	return p, way, err
 }
 
-// newRecovery narrows the session to the reachable hosts. The caller calls done.
-func newRecovery(s *Site, o RecoverOptions) (*recovery, func(), error) {
+// newRecovery narrows the session to the reachable hosts.
+func newRecovery(s *Site, o RecoverOptions) (*recovery, error) {
 	if len(s.connected(s.Cluster.ControlPlanes())) == 0 {
 		if err := s.requireMasters(); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
-	here, done := s.ofTheConnected()
-	_ = here.members.Close()
-	here.members = here.membersOf(s.Cluster)
-	return &recovery{Site: here, RecoverOptions: o, whole: s.Cluster}, done, nil
+	here := s.ofTheConnected()
+	here.ExpectMembers(s.Cluster)
+	return &recovery{apply: &apply{Site: here}, RecoverOptions: o, whole: s.Cluster}, nil
 }
 
 // begin probes every member and data directory, and chooses the way.
@@ -206,6 +185,12 @@ func (rc *recovery) left(ih inventory.Host) bool {
 
 // goOn carries out the chosen way, until every reachable master votes.
 func (rc *recovery) goOn(ctx context.Context, run *phase.Runner) error {
+	if err := run.Run(ctx, []phase.Stage{phase.One(says("look", rc.outlook(), rc.data()))}); err != nil {
+		return err
+	}
+	if err := rc.agreed(); err != nil {
+		return err
+	}
 	wake := rc.wake()
 	if rc.way == WaySurvivor && len(wake) > 0 {
 		if err := run.Run(ctx, wake); err != nil {
@@ -281,30 +266,27 @@ func (rc *recovery) anew(ctx context.Context, run *phase.Runner) error {
 			return err
 		}
 	}
-	r, done, err := rc.remake(ctx, from)
+	r, err := rc.remake(ctx, from)
 	if err != nil {
 		return err
 	}
-	defer done()
 	if err := r.begin(ctx); err != nil {
 		return err
 	}
 	return run.Run(ctx, r.stages())
 }
 
-// remake returns a restore for the remaining masters. The caller calls done.
-func (rc *recovery) remake(ctx context.Context, from string) (*restore, func(), error) {
+// remake returns a restore for the remaining masters.
+func (rc *recovery) remake(ctx context.Context, from string) (*restore, error) {
 	o := RestoreOptions{From: from, Expected: rc.Expected, Again: true, Backup: rc.Backup}
 	if rc.way == WayFinish {
-		r, done := rc.remakeFrom(rc.note.source(), o)
-		return r, done, nil
+		return rc.remakeFrom(rc.note.source(), o), nil
 	}
-	source, err := sourceOf(ctx, o, rc.Cluster.Metadata.Name)
+	source, err := sourceOf(ctx, o.From, o.Expected, rc.Cluster.Metadata.Name)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	r, done := rc.remakeFrom(source, o)
-	return r, done, nil
+	return rc.remakeFrom(source, o), nil
 }
 
 // source returns the snapshot of an interrupted recovery.
@@ -326,18 +308,20 @@ func (rc *recovery) canFinish() bool {
 	return false
 }
 
-func (rc *recovery) remakeFrom(source restoreSource, o RestoreOptions) (*restore, func()) {
-	here, done := rc.withOnly(rc.left)
-	r := &restore{apply: &apply{Site: here}, RestoreOptions: o, verb: "recover", source: source, whole: rc.whole, saved: rc.way == WaySurvivor, lost: rc.Lost, before: rc.before}
+func (rc *recovery) remakeFrom(source restoreSource, o RestoreOptions) *restore {
+	here := rc.withOnly(rc.left)
+	r := &restore{
+		rebuild:        &rebuild{apply: &apply{Site: here}, source: source},
+		RestoreOptions: o, verb: "recover", whole: rc.whole, saved: rc.way == WaySurvivor, lost: rc.Lost, before: rc.before,
+	}
 	if len(rc.facts.without) > 0 {
 		r.goesOn, r.before = rc.note, rc.parted
-		_ = here.members.Close()
-		here.members = here.membersOf(rc.whole)
+		here.ExpectMembers(rc.whole)
 	}
 	for _, ih := range rc.whole.Spec.Hosts {
 		if _, in := here.Cluster.HostByName(ih.Name); !in {
 			r.away = append(r.away, ih.Name)
 		}
 	}
-	return r, done
+	return r
 }

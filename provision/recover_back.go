@@ -104,9 +104,9 @@ func (rc *recovery) takeBack(all bool) []phase.Stage {
 	if all && rc.note.Verb == "recover" { // a restore excludes no master from the balancers
 		balancers = rc.Cluster.Balancers()
 	}
-	out := &restore{apply: &apply{Site: rc.Site}, whole: rc.whole}
+	out := &rebuild{apply: rc.apply}
 	return []phase.Stage{phase.InTurn(balancers, func(ih inventory.Host) phase.Phase {
-		p := out.leaveOut(ih)
+		p := backends{rc.apply, rc.whole}.leaveOut(ih)
 		p.Name = "let-in"
 		p.Explain = func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: changeReload, Name: "haproxy", Text: "sends clients to all masters that are here again"}}, nil
@@ -167,7 +167,7 @@ systemctl start kubelet.service
 
 // runAgain restarts a master with its old data, and moves the abandoned new data aside. A
 // master without old data stays stopped: its member would have forgotten its votes.
-func (r *restore) runAgain(ih inventory.Host, n restoreNote, m masterSeen) phase.Phase {
+func (r *rebuild) runAgain(ih inventory.Host, n restoreNote, m masterSeen) phase.Phase {
 	p := phase.Phase{
 		Name: "take-back", Host: ih.Name,
 		Do: func(ctx context.Context) error {
@@ -198,7 +198,7 @@ func (r *restore) runAgain(ih inventory.Host, n restoreNote, m masterSeen) phase
 
 // clearMember stops the control plane and moves its etcd data aside, so the old data can
 // return.
-func (r *restore) clearMember(ctx context.Context, ih inventory.Host, h host.Host, m masterSeen) error {
+func (r *rebuild) clearMember(ctx context.Context, ih inventory.Host, h host.Host, m masterSeen) error {
 	if m.stopped() != nil || m.kubelet {
 		if err := r.step(ctx, ih, "restore-stop", stopScript, keptManifests, etcdArgument(ih), apiArgument(ih)); err != nil {
 			return err

@@ -36,11 +36,10 @@ func (rc *recovery) join(ctx context.Context, run *phase.Runner) error {
 		if err != nil {
 			return err
 		}
-		defer a.close()
 		if err := a.findFirst(ctx); err != nil {
 			return err
 		}
-		if err := run.Run(ctx, a.stages()); err != nil {
+		if err := run.Run(ctx, a.stages(Hooks{})); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,7 +15,7 @@ import (
 // lastNote returns the newest restore note. Unfinished notes take precedence.
 func (rc *recovery) lastNote() *restoreNote {
 	var last *restoreNote
-	for _, name := range sortedKeys(rc.seen) {
+	for _, name := range slices.Sorted(maps.Keys(rc.seen)) {
 		n := rc.seen[name].note
 		if n == nil || n.Manifest.Cluster != rc.Cluster.Metadata.Name || last != nil && (!last.Done && n.Done || last.Done == n.Done && !n.Began.After(last.Began)) {
 			continue

@@ -66,7 +66,7 @@ func (rc *recovery) checkLost(ctx context.Context) error {
 func (s *Site) unseen(ctx context.Context, away []inventory.Host) error {
 	var all []error
 	for _, ih := range away {
-		if seen := (&search{apply: &apply{Site: s}}).knock(ctx, ih); len(seen) > 0 {
+		if seen := s.signsOfLife(ctx, ih); len(seen) > 0 {
 			all = append(all, &AliveError{Host: ih.Name, Seen: seen})
 		}
 	}
@@ -103,34 +103,42 @@ func (rc *recovery) before(r *restore) []phase.Stage {
 		}
 		return nil
 	}}
-	out := &restore{apply: &apply{Site: rc.Site}, seen: rc.seen, note: r.note}
+	out := &rebuild{apply: rc.apply, seen: rc.seen, note: r.note}
 	var fenced []inventory.Host
 	for _, ih := range rc.Cluster.ControlPlanes() {
 		if _, in := r.Cluster.HostByName(ih.Name); !in && !rc.seen[ih.Name].bare() {
 			fenced = append(fenced, ih)
 		}
 	}
-	return []phase.Stage{phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{gate, r.ownBalancers(r.leavesOut())}}), phase.InTurn(r.leavesOut(), r.leaveOut), phase.AtOnce(fenced, func(ih inventory.Host) phase.Phase {
-		p := out.stop(ih)
-		p.Name = "fence"
-		if !rc.whole.Balances(ih) {
-			return p
-		}
-		stop, retire := p, (&removal{apply: out.apply, RemoveOptions: RemoveOptions{Host: ih.Name}, kept: out.apply}).retireBalancer()
-		p.Done = func(ctx context.Context) (bool, error) {
-			if done, err := stop.Done(ctx); !done || err != nil {
-				return false, err
-			}
-			return retire.Done(ctx)
-		}
-		p.Do = func(ctx context.Context) error { // its balancer would send clients to all old masters
-			if err := retire.Do(ctx); err != nil {
-				return err
-			}
-			return stop.Do(ctx)
-		}
+	restored := backends{r.apply, rc.whole}
+	return []phase.Stage{
+		phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{gate, r.ownBalancers(restored.leavesOut())}}),
+		phase.InTurn(restored.leavesOut(), restored.leaveOut),
+		phase.AtOnce(fenced, func(ih inventory.Host) phase.Phase { return rc.fence(out, ih) }),
+	}
+}
+
+// fence stops the control plane and the balancer of a master that is left out.
+func (rc *recovery) fence(out *rebuild, ih inventory.Host) phase.Phase {
+	p := out.stop(ih)
+	p.Name = "fence"
+	if !rc.whole.Balances(ih) {
 		return p
-	})}
+	}
+	stop, retire := p, retireBalancer(rc.Site, ih)
+	p.Done = func(ctx context.Context) (bool, error) {
+		if done, err := stop.Done(ctx); !done || err != nil {
+			return false, err
+		}
+		return retire.Done(ctx)
+	}
+	p.Do = func(ctx context.Context) error { // its balancer would send clients to all old masters
+		if err := retire.Do(ctx); err != nil {
+			return err
+		}
+		return stop.Do(ctx)
+	}
+	return p
 }
 
 // parted stops the reachable masters that a resumed run excludes: a member must not return
@@ -145,7 +153,7 @@ func (rc *recovery) parted(*restore) []phase.Stage {
 	if len(here) == 0 {
 		return nil
 	}
-	out := &restore{apply: &apply{Site: rc.Site}, seen: rc.seen, note: *rc.note}
+	out := &rebuild{apply: rc.apply, seen: rc.seen, note: *rc.note}
 	return []phase.Stage{phase.One(phase.Phase{Name: "others", Gate: []phase.Check{rc.hold(here)}}), phase.AtOnce(here, func(ih inventory.Host) phase.Phase {
 		p := out.stop(ih)
 		p.Name = "fence"

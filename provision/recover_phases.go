@@ -114,10 +114,9 @@ func (rc *recovery) clean() []phase.Stage {
 // newOneHolds verifies the rebuilt cluster's quorum, ignoring the returned masters.
 func (rc *recovery) newOneHolds(returned []inventory.Host) phase.Check {
 	return phase.Check{Name: "quorum of the rebuilt cluster", Run: func(ctx context.Context) error {
-		here, done := rc.withOnly(func(ih inventory.Host) bool {
+		here := rc.withOnly(func(ih inventory.Host) bool {
 			return !slices.ContainsFunc(returned, func(r inventory.Host) bool { return r.Name == ih.Name })
 		})
-		defer done()
 		v, err := here.members.Gate(ctx, etcd.Want{What: "before resetting members of the old cluster", NoSpace: true}, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
@@ -130,8 +129,11 @@ func (rc *recovery) newOneHolds(returned []inventory.Host) phase.Check {
 	}}
 }
 
-// plan walks what would be done without making any change.
-func (rc *recovery) plan(ctx context.Context) (Plan, error) {
+// preview returns the steps of the chosen way, for a plan.
+func (rc *recovery) preview(ctx context.Context) ([]phase.Stage, error) {
+	if rc.planned != nil {
+		*rc.planned = rc.way
+	}
 	var stages []phase.Stage
 	switch rc.way {
 	case WayBringBack:
@@ -139,13 +141,12 @@ func (rc *recovery) plan(ctx context.Context) (Plan, error) {
 	case WayClean:
 		stages = rc.clean()
 	case WaySurvivor, WayBackup, WayFinish:
-		r, done, err := rc.foresee(ctx)
+		r, err := rc.foresee(ctx)
 		if err != nil {
-			return Plan{}, err
+			return nil, err
 		}
-		defer done()
 		if err := r.begin(ctx); err != nil {
-			return Plan{}, err
+			return nil, err
 		}
 		if rc.way == WaySurvivor {
 			var path string
@@ -162,12 +163,12 @@ func (rc *recovery) plan(ctx context.Context) (Plan, error) {
 			},
 		}))
 	}
-	return (&apply{Site: rc.Site}).plan(ctx, phase.Planner{SkipGates: true}, stages)
+	return stages, nil
 }
 
 // foresee returns the restore to plan. If the snapshot does not exist yet, it uses the
 // status of the source member instead.
-func (rc *recovery) foresee(ctx context.Context) (*restore, func(), error) {
+func (rc *recovery) foresee(ctx context.Context) (*restore, error) {
 	switch rc.way {
 	case WayBackup:
 		return rc.remake(ctx, rc.facts.backup)
@@ -187,6 +188,5 @@ func (rc *recovery) foresee(ctx context.Context) (*restore, func(), error) {
 		}
 	}
 	source.m = m
-	r, done := rc.remakeFrom(source, RestoreOptions{Again: true, Backup: rc.Backup})
-	return r, done, nil
+	return rc.remakeFrom(source, RestoreOptions{Again: true, Backup: rc.Backup}), nil
 }

@@ -102,7 +102,7 @@ func recoverAll(ctx context.Context, w *sim.World, c *inventory.Cluster, dir str
 		o.Backup = backupsIn(w)
 	}
 	run := phase.Runner{Events: say}
-	err := Recover(ctx, site, o, &run)
+	err := RecoverWorkflow(o).Run(ctx, site, nil, &run)
 	return run.Tally(), err
 }
 

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,12 +22,10 @@ import (
 // rest of apply adapts the cluster to the new addresses and endpoint.
 type rehousing struct {
 	*restore
-	keys *secrets // of the backup
 	then backedUp
 	// cramped means that the first member rejects writes until space is freed in its database.
 	// kubeadm init would time out on it.
 	cramped bool
-	done    func() // closes the seed-only session; may be nil
 }
 
 // ontoBare probes all masters and reports whether this is a restore to new hosts.
@@ -47,14 +47,9 @@ func newRehousing(ctx context.Context, s *Site, o RestoreOptions) (r *rehousing,
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			a.close()
-		}
-	}()
 	o.Expected.Openers, o.Expected.CASHA256 = o.Openers, CAFingerprint(ctx, s)
-	r = &rehousing{restore: &restore{apply: a, RestoreOptions: o, verb: "restore", whole: s.Cluster}}
-	if r.source, err = sourceOf(ctx, o, s.Cluster.Metadata.Name); err != nil {
+	r = &rehousing{restore: &restore{rebuild: &rebuild{apply: a}, RestoreOptions: o, verb: "restore", whole: s.Cluster}}
+	if r.source, err = sourceOf(ctx, o.From, o.Expected, s.Cluster.Metadata.Name); err != nil {
 		return nil, err
 	}
 	m := r.source.m
@@ -65,7 +60,7 @@ func newRehousing(ctx context.Context, s *Site, o RestoreOptions) (r *rehousing,
 	if err != nil {
 		return nil, err
 	}
-	r.keys = &secrets{ca: set, encryption: encryption}
+	r.backupSecrets = &secrets{ca: set, encryption: encryption}
 	if r.then, err = readBackedUp(r.source.file); err != nil {
 		return nil, err
 	}
@@ -78,15 +73,7 @@ func newRehousing(ctx context.Context, s *Site, o RestoreOptions) (r *rehousing,
 			return nil, err
 		}
 	}
-	a.onto = r
 	return r, rehousable(s.Cluster, m, r.then, set, given)
-}
-
-func (r *rehousing) close() {
-	if r.done != nil {
-		r.done()
-	}
-	r.apply.close()
 }
 
 // keysWanted refuses a backup whose keys are missing or cannot be decrypted.
@@ -101,38 +88,6 @@ func keysWanted(m backup.Manifest) error {
 		e.Run = "use a backup that has keys (ha-install backup list INVENTORY); if there is none, ha-install apply INVENTORY creates a new cluster"
 	}
 	return e
-}
-
-// rehouse is Restore onto bare hosts.
-func (s *Site) rehouse(ctx context.Context, o RestoreOptions, run *phase.Runner) error {
-	r, err := newRehousing(ctx, s, o)
-	if err != nil {
-		return err
-	}
-	defer r.close()
-	return r.operate(ctx, r.verb, run, func(ctx context.Context) error {
-		if err := r.finishSteps(ctx, run); err != nil {
-			return err
-		}
-		if err := r.begin(ctx); err != nil {
-			return err
-		}
-		return run.Run(ctx, r.apply.stages())
-	})
-}
-
-// planRehouse is PlanRestore onto bare hosts.
-func (s *Site) planRehouse(ctx context.Context, o RestoreOptions, tell func(string)) (Plan, error) {
-	r, err := newRehousing(ctx, s, o)
-	if err != nil {
-		return Plan{}, err
-	}
-	defer r.close()
-	if err := r.begin(ctx); err != nil {
-		return Plan{}, err
-	}
-	tell(r.outlook())
-	return r.plan(ctx, phase.Planner{SkipGates: true}, r.apply.stages())
 }
 
 // begin probes the hosts under the lock and checks all prerequisites before any change.
@@ -224,7 +179,7 @@ func (r *rehousing) outlook() string {
 		fmt.Fprintf(&b, "\nresumes  the run that %s started at %s", r.note.By, r.note.Began.Format(time.DateTime+"Z"))
 	}
 	fmt.Fprintf(&b, "\nlost     %s", r.note.Loss)
-	fmt.Fprintf(&b, "\nnodes    %s from the backup will be deleted, and the new hosts register themselves; backups do not include pod data on local disks", strings.Join(sortedKeys(r.then.nodes), ", "))
+	fmt.Fprintf(&b, "\nnodes    %s from the backup will be deleted, and the new hosts register themselves; backups do not include pod data on local disks", strings.Join(slices.Sorted(maps.Keys(r.then.nodes)), ", "))
 	if old := formerly(r.Cluster, m); len(old) > 0 {
 		fmt.Fprintf(&b, "\nwarning  the old masters (%s) have to stay off: they would serve a cluster with the same CA", strings.Join(old, ", "))
 	}

@@ -31,8 +31,8 @@ const kubeletPort = "10250"
 // servers are recognised by their CA; kubelet certificates are self-signed.
 func (r *rehousing) stillThere(ctx context.Context) error {
 	etcdCA, clusterCA := x509.NewCertPool(), x509.NewCertPool()
-	etcdCA.AppendCertsFromPEM(r.keys.ca.EtcdCAPEM())
-	clusterCA.AppendCertsFromPEM(r.keys.ca.CAPEM())
+	etcdCA.AppendCertsFromPEM(r.backupSecrets.ca.EtcdCAPEM())
+	clusterCA.AppendCertsFromPEM(r.backupSecrets.ca.CAPEM())
 	masters, err := r.reached(ctx, formerly(r.Cluster, r.source.m), map[string]*x509.CertPool{"2379": etcdCA, "2380": etcdCA, apiPort: clusterCA})
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package provision
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -18,20 +19,25 @@ import (
 // The extra stages that apply runs when it restores a backup. A nil receiver means a plain
 // apply and adds none.
 
+// installStages lists the steps of an install, with those of the restore in between.
+func (r *rehousing) installStages() []phase.Stage {
+	return r.apply.stages(Hooks{
+		AfterMarking: r.begun(),
+		BeforeInit:   r.seeded(),
+		WrapInit:     r.initialise,
+		BeforeJoin:   r.settled(),
+		Last:         r.ended(),
+	})
+}
+
 // begun writes the restore note on every master, after the ownership marker. The note
 // blocks other installs until the restore finishes or reset removes it.
 func (r *rehousing) begun() []phase.Stage {
-	if r == nil {
-		return nil
-	}
 	return append([]phase.Stage{phase.AtOnce(r.Cluster.ControlPlanes(), r.noteBegun)}, r.settling(r.note.Made)...)
 }
 
 // seeded restores the snapshot into the first member's data directory before etcd starts.
 func (r *rehousing) seeded() []phase.Stage {
-	if r == nil {
-		return nil
-	}
 	unpack, exchange := r.unpack(r.seed()), r.exchange(r.seed())
 	unpack.Needs = append(unpack.Needs, r.toolFits())
 	unpack.Explain = explained(phase.Change{Kind: changeRun, Name: "etcdutl", Text: "makes the data of a first member of the snapshot: " + r.note.Cluster})
@@ -54,9 +60,6 @@ func (r *rehousing) toolFits() phase.Check {
 // contains the objects that kubeadm init creates last, so the restore note records instead
 // that init has finished for the new hosts and endpoint. An interrupted init runs again.
 func (r *rehousing) initialise(p phase.Phase) phase.Phase {
-	if r == nil {
-		return p
-	}
 	do := p.Do
 	p.Done = func(context.Context) (bool, error) { return r.note.Made, nil }
 	p.Needs = append(p.Needs, r.isNew(r.seed()))
@@ -81,9 +84,6 @@ func (r *rehousing) initialise(p phase.Phase) phase.Phase {
 
 // settled ensures a new cluster ID and deletes the old Nodes before any host joins.
 func (r *rehousing) settled() []phase.Stage {
-	if r == nil {
-		return nil
-	}
 	return r.settling(!r.note.Made)
 }
 
@@ -168,7 +168,7 @@ func (r *rehousing) lostNodes() phase.Phase {
 
 func (r *rehousing) explainLostNodes() []phase.Change {
 	var changes []phase.Change
-	for _, name := range sortedKeys(r.then.nodes) {
+	for _, name := range slices.Sorted(maps.Keys(r.then.nodes)) {
 		changes = append(changes, phase.Change{Kind: changeClean, Name: "node " + name, Text: "of the backup: taken out of the API with its pods, its lease, its CSINode and what is attached to it"})
 	}
 	return changes
@@ -202,9 +202,6 @@ func (r *rehousing) runOnSeed(ctx context.Context, commands ...[]string) error {
 
 // ended verifies that controllers work, and marks the restore done on every master.
 func (r *rehousing) ended() []phase.Stage {
-	if r == nil {
-		return nil
-	}
 	return []phase.Stage{phase.One(onceMade(r.tryControllers())), phase.AtOnce(r.Cluster.ControlPlanes(), r.finish), phase.One(r.report())}
 }
 
@@ -225,9 +222,9 @@ func (r *rehousing) report() phase.Phase {
 		var b strings.Builder
 		fmt.Fprintf(&b, "restored  %s onto %s\nlost      %s\netcd      cluster %s, in the backup %s; revisions continue above %d",
 			r.source.dir, strings.Join(namesOf(r.Cluster.ControlPlanes()), ", "), n.Loss, n.After, orUnknown(r.source.m.ClusterID), n.Revision)
-		fmt.Fprintf(&b, "\nnodes     deleted the backup's Nodes: %s", strings.Join(sortedKeys(r.then.nodes), ", "))
+		fmt.Fprintf(&b, "\nnodes     deleted the backup's Nodes: %s", strings.Join(slices.Sorted(maps.Keys(r.then.nodes)), ", "))
 		b.WriteString("\nnext      keep the old hosts off; ha-install kubeconfig INVENTORY for the new endpoint; ha-install backup create INVENTORY")
-		phase.TellData(ctx, b.String(), phase.Data{"restore": n, "nodesRemoved": sortedKeys(r.then.nodes)})
+		phase.TellData(ctx, b.String(), phase.Data{"restore": n, "nodesRemoved": append([]string{}, slices.Sorted(maps.Keys(r.then.nodes))...)})
 		return nil
 	}}}}
 }

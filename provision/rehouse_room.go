@@ -30,9 +30,8 @@ func (r *rehousing) roomy() []phase.Stage {
 		return nil
 	}
 	seed := r.seed()
-	here, done := r.withOnly(func(ih inventory.Host) bool { return ih.Name == seed.Name })
-	r.done = done
-	alone := &restore{apply: &apply{Site: here}, seen: r.seen, note: r.note}
+	here := r.withOnly(func(ih inventory.Host) bool { return ih.Name == seed.Name })
+	alone := &rebuild{apply: &apply{Site: here}, seen: r.seen, note: r.note}
 	prepare := r.prepare(seed)
 	prepare.Done = func(ctx context.Context) (bool, error) { // restored data does not mean that the host is prepared
 		h, err := r.host(seed.Name)

@@ -149,7 +149,7 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 		w.Slow = true
 		site := Connect(w.Begin(t.Context(), nil), c, dirs[0], w.Dial)
 		var told string
-		plan, err := PlanRestore(t.Context(), site, lost.o, func(text string) { told = text })
+		plan, err := RestoreWorkflow(lost.o).Plan(t.Context(), site, func(text string) { told = text })
 		if err != nil || plan.Nothing() {
 			t.Fatalf("the plan: %v", err)
 		}

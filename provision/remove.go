@@ -1,8 +1,8 @@
 package provision
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -31,96 +31,51 @@ type RemoveOptions struct {
 // cluster, on the same connections and under the same lock: one with the host
 // and one without.
 type removal struct {
-	*apply
+	*apply // all hosts, with the leaving one
 	RemoveOptions
 	going  inventory.Host
 	kept   *apply      // the remaining hosts
 	member etcd.Member // the host's; ID 0 when it has none
 	node   bool        // its Node is in the API
 	ours   bool        // it has this cluster's ownership marker, so we may clean it
-	done   func()
 }
 
-// Remove removes a live host from a running cluster. It drains the host, drops it from the
+// RemoveWorkflow removes a live host from a running cluster. It drains the host, drops it from the
 // balancers, removes its etcd member by ID before stopping it, and cleans it. A later
 // apply rejoins the host if the inventory still lists it. Remove needs every host, is
-// idempotent and resumes an interrupted run. agreed is the approved plan; nil accepts any.
-func Remove(ctx context.Context, s *Site, o RemoveOptions, agreed *Plan, run *phase.Runner) error {
-	if err := s.requireLiving(nil, nil); err != nil {
+// idempotent and resumes an interrupted run.
+func RemoveWorkflow(o RemoveOptions) Workflow {
+	o.DrainTimeout = cmp.Or(o.DrainTimeout, DefaultDrainTimeout)
+	return Workflow{Verb: "remove", Open: func(_ context.Context, s *Site) (Job, error) {
+		r := &removal{apply: &apply{Site: s}, RemoveOptions: o}
+		return Job{Begin: r.begin, Stages: r.stages, Inputs: r.planInputs}, s.requireLiving(nil, nil)
+	}}
+}
+
+// begin probes the host's state in the cluster.
+func (r *removal) begin(ctx context.Context) (err error) {
+	if r.going, err = removable(r.Cluster, r.Host); err != nil {
 		return err
 	}
-	return s.operate(ctx, "remove", run, func(ctx context.Context) error {
-		if err := s.finishSteps(ctx, run); err != nil {
-			return err
-		}
-		r, err := newRemoval(ctx, s, o)
-		if err != nil {
-			return err
-		}
-		defer r.done()
-		if agreed != nil {
-			now, err := planRemove(ctx, s, o, phase.Planner{SkipGates: true})
-			if err != nil {
-				return err
-			}
-			if err := agreed.Moved(now); err != nil {
-				return err
-			}
-		}
-		return run.Run(ctx, r.stages())
-	})
-}
-
-// PlanRemove returns what Remove would do; see MakePlan.
-func PlanRemove(ctx context.Context, s *Site, o RemoveOptions, tell func(string)) (Plan, error) {
-	return planRemove(ctx, s, o, phase.Planner{Tell: tell})
-}
-
-func planRemove(ctx context.Context, s *Site, o RemoveOptions, planner phase.Planner) (Plan, error) {
-	if err := s.requireLiving(nil, nil); err != nil {
-		return Plan{}, err
-	}
-	view, done := s.view()
-	defer done()
-	r, err := newRemoval(ctx, view, o)
-	if err != nil {
-		return Plan{}, err
-	}
-	defer r.done()
-	return r.plan(ctx, planner, r.stages())
-}
-
-// newRemoval probes the host's state in the cluster. The caller calls done on the result.
-func newRemoval(ctx context.Context, s *Site, o RemoveOptions) (*removal, error) {
-	if o.DrainTimeout == 0 {
-		o.DrainTimeout = DefaultDrainTimeout
-	}
-	r := &removal{apply: &apply{Site: s}, RemoveOptions: o}
-	var err error
-	if r.going, err = removable(s.Cluster, o.Host); err != nil {
-		return nil, err
-	}
-	if r.facts, err = r.survey(ctx); err != nil {
-		return nil, err
-	}
-	if r.beginning, err = decideBeginning(s.Cluster, r.facts); err != nil {
-		return nil, err
+	if err := r.Survey(ctx); err != nil {
+		return err
 	}
 	if !r.established {
-		return nil, &ConflictError{What: "no master of the inventory is part of a running cluster", Why: "there is no cluster to remove " + o.Host + " from",
+		return &ConflictError{What: "no master of the inventory is part of a running cluster", Why: "there is no cluster to remove " + r.Host + " from",
 			Run: "ha-install reset INVENTORY, if you want to clean the hosts"}
 	}
-	r.ours = r.facts[o.Host].marker.Cluster == s.Cluster.Metadata.Name
-	// Inventory hosts that are not currently in the cluster do not count as remaining.
-	without, done := s.without(func(h inventory.Host) bool {
-		return h.Name == o.Host || r.facts[h.Name].marker.Cluster != s.Cluster.Metadata.Name
-	})
-	r.kept, r.done = &apply{Site: without, facts: r.facts, beginning: r.beginning}, done
-	if err := r.seeMembership(ctx); err != nil {
-		done()
-		return nil, err
-	}
-	return r, nil
+	r.ours = r.facts[r.Host].marker.Cluster == r.Cluster.Metadata.Name
+	r.kept = remainingHosts(r.apply, []string{r.Host})
+	return r.seeMembership(ctx)
+}
+
+// remainingHosts returns the cluster without the leaving hosts. Hosts of the inventory
+// that have not joined yet do not count as remaining.
+func remainingHosts(all *apply, leaving []string, lost ...inventory.Host) *apply {
+	s := all.withOnly(func(ih inventory.Host) bool {
+		return !slices.Contains(leaving, ih.Name) && all.facts[ih.Name].marker.Cluster == all.Cluster.Metadata.Name
+	}, lost...)
+	return &apply{Site: s, facts: all.facts, beginning: all.beginning}
 }
 
 // Removable checks from the inventory alone that a host can be removed.
@@ -169,39 +124,6 @@ func (r *removal) seeMembership(ctx context.Context) error {
 	return err
 }
 
-// without returns a session without the hosts that match out, sharing connections and
-// lock. It recognises the etcd members of lost hosts but never contacts them. The returned
-// function closes only what is not shared.
-func (s *Site) without(out func(inventory.Host) bool, lost ...inventory.Host) (*Site, func()) {
-	c := *s.Cluster
-	c.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), out)
-	w := newSite(&c, s.BaseDir)
-	s.mu.Lock()
-	for _, ih := range c.Spec.Hosts {
-		if h := s.hosts[ih.Name]; h != nil {
-			w.hosts[ih.Name] = h
-		}
-		if err := s.down[ih.Name]; err != nil {
-			w.down[ih.Name] = err
-		}
-	}
-	s.mu.Unlock()
-	w.Operation, w.Operator, w.lock, w.readOnly = s.Operation, s.Operator, s.lock, s.readOnly
-	everyone := c
-	everyone.Spec.Hosts = slices.Concat(c.Spec.Hosts, lost)
-	for _, ih := range lost {
-		w.down[ih.Name] = errLost
-	}
-	w.members = w.membersOf(&everyone)
-	if s.readOnly {
-		w.members.ReadOnly()
-	}
-	return w, func() { _ = w.members.Close() } // always says "context canceled"
-}
-
-// errLost is the connection error of a host declared lost.
-var errLost = errors.New("not contacted: declared lost")
-
 func (r *removal) stages() []phase.Stage {
 	if r.going.Role == inventory.RoleWorker {
 		return []phase.Stage{
@@ -220,7 +142,7 @@ func (r *removal) stages() []phase.Stage {
 		phase.One(r.drain()),
 	}
 	if r.Cluster.Balances(r.going) {
-		stages = append(stages, phase.One(r.retireBalancer()))
+		stages = append(stages, phase.One(retireBalancer(r.Site, r.going, r.kept.oneHolder())))
 	}
 	return append(stages,
 		phase.InTurn(newcomersLast(r.kept.Cluster.Balancers(), r.facts), r.kept.balance),

@@ -16,7 +16,6 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -96,68 +95,19 @@ func (r *removal) snapshot() phase.Phase {
 // drain evicts the host's pods, respecting disruption budgets. A stopped kubelet cannot
 // terminate pods, so those are deleted with the Node.
 func (r *removal) drain() phase.Phase {
-	return phase.Phase{
-		Name: "drain", Host: r.Host,
-		Done: func(ctx context.Context) (bool, error) {
-			if !r.node {
-				return true, nil
-			}
-			h, err := r.host(r.Host)
-			if err != nil {
-				return false, err
-			}
-			up, err := active(ctx, h, "kubelet")
-			return !up, err
-		},
-		Do: func(ctx context.Context) error {
-			client, err := r.kept.anyAPI(ctx)
-			if err != nil {
-				return err
-			}
-			if err := client.Cordon(ctx, r.Host, remover); err != nil {
-				return err
-			}
-			return client.Drain(ctx, r.Host, kube.DrainOptions{Timeout: r.DrainTimeout, Force: r.DeleteUnmanaged, Say: sayIn(ctx)})
-		},
-		Undo: func(ctx context.Context) error {
-			client, err := r.kept.anyAPI(ctx)
-			if err != nil {
-				return err
-			}
-			_, err = client.Uncordon(ctx, r.Host, remover)
-			return err
-		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: changeObject, Name: "Node " + r.Host, Text: "takes no new pods; its pods are asked to leave, as their disruption budgets allow; what they keep in emptyDir volumes goes with them"}}, nil
-		},
+	p := drainNode(r.kept.Site, r.Host, remover, kube.DrainOptions{Timeout: r.DrainTimeout, Force: r.DeleteUnmanaged})
+	p.Done = func(ctx context.Context) (bool, error) {
+		if !r.node {
+			return true, nil
+		}
+		h, err := r.host(r.Host)
+		if err != nil {
+			return false, err
+		}
+		up, err := active(ctx, h, "kubelet")
+		return !up, err
 	}
-}
-
-// retireBalancer stops the balancer on a master. The VIP moves to the other balancers,
-// which then drop this one as a peer.
-func (r *removal) retireBalancer() phase.Phase {
-	return phase.Phase{
-		Name: "retire", Host: r.Host,
-		Done: func(ctx context.Context) (bool, error) {
-			h, err := r.host(r.Host)
-			if err != nil {
-				return false, err
-			}
-			seen, err := h.Stat(ctx, templates.KeepalivedPath)
-			return len(seen) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			h, err := r.host(r.Host)
-			if err != nil {
-				return err
-			}
-			return endBalancer(ctx, h)
-		},
-		Gate: []phase.Check{r.kept.oneHolder()},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: changeClean, Name: r.Host, Text: "its balancer: keepalived gives the VIP up and is disabled, as HAProxy is; their files are moved aside"}}, nil
-		},
-	}
+	return p
 }
 
 // goodbyeScript shuts the API server down gracefully, so its clients move while it can

@@ -27,7 +27,7 @@ func removeHost(ctx context.Context, w *sim.World, c *inventory.Cluster, o Remov
 	defer site.Close()
 	var run phase.Runner
 	o.Backup = backupsIn(w)
-	err := Remove(ctx, site, o, nil, &run)
+	err := RemoveWorkflow(o).Run(ctx, site, nil, &run)
 	return run.Tally(), err
 }
 
@@ -273,7 +273,7 @@ func TestPlanOfARemovalIsWhatItDoes(t *testing.T) {
 			w := f.world(t, p.state)
 			o := RemoveOptions{Host: "cp-1", Force: true, Backup: backupsIn(w)}
 			plan, err := planBy(t.Context(), t, w, withoutCA(c), dirs[0], func(ctx context.Context, site *Site) (Plan, error) {
-				return PlanRemove(ctx, site, o, nil)
+				return RemoveWorkflow(o).Plan(ctx, site, nil)
 			})
 			if err != nil {
 				t.Fatalf("%s: %v", p.story, err)
@@ -288,7 +288,7 @@ func TestPlanOfARemovalIsWhatItDoes(t *testing.T) {
 					changed = append(changed, phase.Phase{Name: e.Phase, Host: e.Host}.ID())
 				}
 			}}
-			if err := Remove(ctx, site, o, &plan, run); err != nil {
+			if err := RemoveWorkflow(o).Run(ctx, site, &plan, run); err != nil {
 				t.Fatalf("%s: %v", p.story, err)
 			}
 			compareWith(t, p.story, plan, changed)

@@ -59,70 +59,31 @@ type hostRenewal struct {
 	serves  bool                // a master's API server is ready
 }
 
-// Renew renews expiring certificates and verifies that the processes use them. It needs
+// RenewWorkflow renews expiring certificates and verifies that the processes use them. It needs
 // neither the API nor quorum, but s must reach all hosts of RenewTarget. It resumes an
 // interrupted run, and changes nothing if all certificates are current and in use. During
 // an interrupted restore it only renews files if some have expired, and its error says how
 // to resume the restore.
-func Renew(ctx context.Context, s *Site, o RenewOptions, agreed *Plan, run *phase.Runner) error {
-	r, done, err := newRenewal(s, o)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return r.operate(ctx, renewVerb, run, func(ctx context.Context) error {
-		if err := r.finishSteps(ctx, run); err != nil {
-			return err
+func RenewWorkflow(o RenewOptions) Workflow {
+	return Workflow{Verb: renewVerb, DuringRestore: true, Open: func(_ context.Context, s *Site) (Job, error) {
+		if err := o.reachable(s); err != nil {
+			return Job{}, err
 		}
-		if err := r.begin(ctx); err != nil {
-			return err
-		}
-		if agreed != nil {
-			now, err := planRenew(ctx, s, o, phase.Planner{SkipGates: true})
-			if err != nil {
-				return err
-			}
-			if err := agreed.Moved(now); err != nil {
-				return err
-			}
-		}
-		return run.Run(ctx, r.stages())
-	})
+		r := newRenewal(s, o)
+		return Job{Hosts: r.Site, Begin: r.begin, Stages: r.stages, Inputs: r.planInputs}, nil
+	}}
 }
 
-// PlanRenew returns what Renew would do; see MakePlan.
-func PlanRenew(ctx context.Context, s *Site, o RenewOptions, tell func(string)) (Plan, error) {
-	return planRenew(ctx, s, o, phase.Planner{Tell: tell})
-}
-
-func planRenew(ctx context.Context, s *Site, o RenewOptions, planner phase.Planner) (Plan, error) {
-	view, closeView := s.view()
-	defer closeView()
-	r, done, err := newRenewal(view, o)
-	if err != nil {
-		return Plan{}, err
-	}
-	defer done()
-	if err := r.begin(ctx); err != nil {
-		return Plan{}, err
-	}
-	return r.plan(ctx, planner, r.stages())
-}
-
-// newRenewal needs no bundle: it only uploads certificates. The caller calls done.
-func newRenewal(s *Site, o RenewOptions) (r *renewal, done func(), err error) {
-	if err := o.reachable(s); err != nil {
-		return nil, nil, err
-	}
-	r = &renewal{RenewOptions: o, made: map[string]bool{}}
+// newRenewal makes the etcd client recognise the members of lost masters.
+func newRenewal(s *Site, o RenewOptions) *renewal {
+	alive := s.withOnly(func(inventory.Host) bool { return true }, o.Lost...)
+	r := &renewal{apply: &apply{Site: alive}, RenewOptions: o, made: map[string]bool{}}
 	for _, ih := range o.Lost {
 		if ih.Role == inventory.RoleControlPlane {
 			r.missing = append(r.missing, peerURL(ih))
 		}
 	}
-	here, done := s.without(func(inventory.Host) bool { return false }, o.Lost...)
-	r.apply = &apply{Site: here}
-	return r, done, nil
+	return r
 }
 
 // begin finds the certificates that are due and orders the masters.
@@ -273,14 +234,6 @@ func (r *renewal) nowMade(what string, ih inventory.Host) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.made[what+" "+ih.Name] = true
-}
-
-// reread drops a host's cached clients, so new ones load the renewed credentials.
-func (s *Site) reread(ih inventory.Host) {
-	s.members.Forget(ih.Name)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.apis, ih.Name)
 }
 
 // explainRenewed names the certificates that are renewed.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -35,7 +36,7 @@ func (o RenewOptions) reachable(s *Site) error {
 	err := s.RequireAll()
 	var away *UnreachableError
 	if errors.As(err, &away) {
-		names := slices.Concat(namesOf(o.Lost), sortedKeys(s.Down()))
+		names := slices.Concat(namesOf(o.Lost), slices.Sorted(maps.Keys(s.Down())))
 		away.Run = "power on hosts that are only off; to skip lost hosts: the same command with --lost " + strings.Join(names, ",")
 	}
 	return err

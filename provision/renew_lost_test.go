@@ -24,7 +24,7 @@ func renewWithout(ctx context.Context, w *sim.World, c *inventory.Cluster, lost 
 	site := Connect(ctx, target, "", w.Dial)
 	defer site.Close()
 	run := phase.Runner{Events: say}
-	err = Renew(ctx, site, RenewOptions{Within: month, Lost: gone}, nil, &run)
+	err = RenewWorkflow(RenewOptions{Within: month, Lost: gone}).Run(ctx, site, nil, &run)
 	return run.Tally(), err
 }
 
@@ -212,7 +212,7 @@ func TestRenewalWithoutALostMasterIsPlanned(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := start.World(t, c)
 		plan, err := planBy(t.Context(), t, w, target, "", func(ctx context.Context, site *Site) (Plan, error) {
-			return PlanRenew(ctx, site, RenewOptions{Within: month, Lost: gone}, nil)
+			return RenewWorkflow(RenewOptions{Within: month, Lost: gone}).Plan(ctx, site, nil)
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -137,7 +137,7 @@ func (r *renewal) renewColumn(ctx context.Context, ih inventory.Host, how, membe
 		return err
 	}
 	r.nowMade("certificates", ih)
-	r.reread(ih)
+	r.Site.forget(ih.Name)
 	return nil
 }
 
@@ -221,7 +221,7 @@ func (r *renewal) revive() phase.Phase {
 	return phase.Phase{
 		Name: "revive",
 		Done: func(ctx context.Context) (bool, error) {
-			if r.readOnly { // a plan does not wait
+			if r.Planning() { // a plan does not wait
 				return quorate(ctx) == nil, nil
 			}
 			return found(ctx)
@@ -324,8 +324,8 @@ func (r *renewal) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 	if !n.expired { // otherwise an earlier phase lists them
 		changes = explainRenewed(n)
 	}
-	if names := r.balancerNames(); names != "" && n.serves {
-		changes = append(changes, phase.Change{Kind: changeRun, Name: "HAProxy of " + names, Text: "sends nobody new to " + ih.Name + " until it is ready again"})
+	if n.serves {
+		changes = append(changes, r.explainDrain(ih)...)
 	}
 	d := etcd.Project(r.members.Look(ctx, etcd.Options{ReadOnly: true}), restartOf(ih))
 	for _, component := range kube.Components {

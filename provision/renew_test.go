@@ -3,6 +3,7 @@ package provision
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -35,7 +36,7 @@ func renewAll(ctx context.Context, w *sim.World, c *inventory.Cluster, o RenewOp
 	site := Connect(ctx, c, "", w.Dial)
 	defer site.Close()
 	var run phase.Runner
-	err := Renew(ctx, site, o, nil, &run)
+	err := RenewWorkflow(o).Run(ctx, site, nil, &run)
 	return run.Tally(), err
 }
 
@@ -142,7 +143,7 @@ func TestRenewRenewsWhatIsDueAndNothingElse(t *testing.T) {
 		}
 		var changed []string
 		after := serials(w, c)
-		for _, name := range sortedKeys(before) {
+		for _, name := range slices.Sorted(maps.Keys(before)) {
 			if before[name] != after[name] {
 				changed = append(changed, name)
 			}
@@ -264,7 +265,7 @@ func TestRenewIsPlanned(t *testing.T) {
 				ctx := w.Begin(t.Context(), nil)
 				site := Connect(ctx, c, "", w.Dial)
 				defer site.Close()
-				plan, err := PlanRenew(ctx, site, RenewOptions{Within: month}, nil)
+				plan, err := RenewWorkflow(RenewOptions{Within: month}).Plan(ctx, site, nil)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -102,73 +102,21 @@ type replacement struct {
 	begun bool                     // an earlier run started removing members
 	noted map[string]etcd.MemberID // their IDs by host; 0 if that run finished or used an older version
 	ended bool                     // that run finished
-	done  func()
 }
 
-// Replace replaces permanently lost masters: dead from every vantage point, reinstalled,
+// ReplaceWorkflow replaces permanently lost masters: dead from every vantage point, reinstalled,
 // or without their data. It removes all lost members by ID, one at a time under the gate,
 // before adding any: etcd rejects additions while a voter is down. It refuses if a dead
 // master responds or there is no quorum. s must reach all hosts of ReplaceTarget or
 // RemoveDeadTarget. It resumes an interrupted run.
-func Replace(ctx context.Context, s *Site, o ReplaceOptions, agreed *Plan, run *phase.Runner) error {
-	if err := o.reachable(s); err != nil {
-		return err
-	}
-	return s.operate(ctx, o.verb(), run, func(ctx context.Context) error {
-		if err := s.finishSteps(ctx, run); err != nil {
-			return err
-		}
-		r, err := newReplacement(ctx, s, o)
+func ReplaceWorkflow(o ReplaceOptions) Workflow {
+	return Workflow{Verb: o.verb(), Open: func(_ context.Context, s *Site) (Job, error) {
+		r, err := newReplacement(s, o)
 		if err != nil {
-			return err
+			return Job{}, err
 		}
-		defer r.close()
-		if agreed != nil {
-			now, err := planReplace(ctx, s, o, phase.Planner{SkipGates: true})
-			if err != nil {
-				return err
-			}
-			if err := agreed.Moved(now); err != nil {
-				return err
-			}
-		}
-		if err := run.Run(ctx, r.removal()); err != nil {
-			return err
-		}
-		if len(o.With) == 0 {
-			r.kept.onlyOwnMembers()
-			return run.Run(ctx, r.forgetting())
-		}
-		for _, name := range o.With { // the cached clients of a cleaned host are stale
-			s.forget(name)
-		}
-		if err := r.findFirst(ctx); err != nil {
-			return err
-		}
-		return run.Run(ctx, append(r.stages(), phase.One(r.end())))
-	})
-}
-
-// PlanReplace returns what Replace would do; see MakePlan. Each join appears as one step.
-func PlanReplace(ctx context.Context, s *Site, o ReplaceOptions, tell func(string)) (Plan, error) {
-	return planReplace(ctx, s, o, phase.Planner{Tell: tell})
-}
-
-func planReplace(ctx context.Context, s *Site, o ReplaceOptions, planner phase.Planner) (Plan, error) {
-	if err := o.reachable(s); err != nil {
-		return Plan{}, err
-	}
-	view, done := s.view()
-	defer done()
-	r, err := newReplacement(ctx, view, o)
-	if err != nil {
-		return Plan{}, err
-	}
-	defer r.close()
-	if len(o.With) == 0 {
-		return r.plan(ctx, planner, append(r.removal(), r.forgetting()...))
-	}
-	return r.plan(ctx, planner, append(r.removal(), phase.InTurn(o.With, r.joinAsPlanned)))
+		return Job{Begin: r.begin, Stages: r.removal, Then: r.afterRemoval, Preview: r.previewAfterRemoval, Inputs: r.planInputs}, nil
+	}}
 }
 
 // reachable requires a connection to every host of the desired cluster.
@@ -188,7 +136,7 @@ func (o ReplaceOptions) reachable(s *Site) error {
 	return s.requireLiving(o.Lost, o.With)
 }
 
-// forget drops the cached etcd and API clients of a reinstalled host.
+// forget drops the cached etcd and API clients of a host with new certificates.
 func (s *Site) forget(name string) {
 	s.members.Forget(name)
 	s.mu.Lock()
@@ -196,57 +144,64 @@ func (s *Site) forget(name string) {
 	s.mu.Unlock()
 }
 
-func (r *replacement) close() {
-	r.done()
-	r.apply.close()
-}
-
-// newReplacement probes the state of the lost hosts, and rejects any that is not lost. The
-// caller calls close.
-func newReplacement(ctx context.Context, s *Site, o ReplaceOptions) (_ *replacement, err error) {
-	r := &replacement{ReplaceOptions: o, apply: &apply{Site: s}, done: func() {}}
+// newReplacement opens the bundle only if a host is to join.
+func newReplacement(s *Site, o ReplaceOptions) (r *replacement, err error) {
+	if err := o.reachable(s); err != nil {
+		return nil, err
+	}
+	r = &replacement{ReplaceOptions: o, apply: &apply{Site: s}}
 	for _, ih := range o.Lost {
 		r.lost = append(r.lost, &lostHost{Host: ih, back: o.comesBack(ih.Name)})
 	}
 	if len(o.With) > 0 {
-		if r.apply, err = newApply(s); err != nil {
-			return nil, err
-		}
+		r.apply, err = newApply(s)
 	}
-	defer func() {
-		if err != nil {
-			r.close()
-		}
-	}()
-	if err := r.begin(ctx); err != nil {
-		return nil, err
+	return r, err
+}
+
+// begin probes the remaining hosts and refuses if a host is not lost.
+func (r *replacement) begin(ctx context.Context) (err error) {
+	if len(r.With) > 0 {
+		err = r.findFirst(ctx)
+	} else { // nothing is installed, so mixed versions do not matter
+		err = r.Survey(ctx)
 	}
-	site, done := s.without(func(h inventory.Host) bool {
-		return slices.Contains(namesOf(o.Lost), h.Name) || r.facts[h.Name].marker.Cluster != s.Cluster.Metadata.Name
-	}, o.Lost...)
-	r.kept, r.done = &apply{Site: site, facts: r.facts, beginning: r.beginning}, done
+	if err != nil {
+		return err
+	}
+	r.kept = remainingHosts(r.apply, namesOf(r.Lost), r.Lost...)
 	if err := r.seeLosses(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	for _, l := range r.lost {
 		if err := r.isLoss(ctx, l); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return r, nil
+	return nil
 }
 
-// begin probes the hosts. If no host joins, it tolerates an interrupted upgrade, which
-// cannot resume until the dead hosts are removed.
-func (r *replacement) begin(ctx context.Context) (err error) {
-	if len(r.With) > 0 {
-		return r.findFirst(ctx)
+// afterRemoval joins the replacements, or reconfigures the remaining hosts if there are none.
+func (r *replacement) afterRemoval(ctx context.Context, run *phase.Runner) error {
+	if len(r.With) == 0 {
+		r.kept.ExpectMembers(r.kept.Cluster) // else every probe waits for hosts that are off
+		return run.Run(ctx, r.forgetting())
 	}
-	if r.facts, err = r.survey(ctx); err != nil {
+	for _, name := range r.With {
+		r.Site.forget(name)
+	}
+	if err := r.findFirst(ctx); err != nil {
 		return err
 	}
-	r.beginning, err = decideBeginning(r.Cluster, r.facts)
-	return err
+	return run.Run(ctx, append(r.stages(Hooks{}), phase.One(r.end())))
+}
+
+// previewAfterRemoval shows each join as one step.
+func (r *replacement) previewAfterRemoval(context.Context) ([]phase.Stage, error) {
+	if len(r.With) == 0 {
+		return r.forgetting(), nil
+	}
+	return []phase.Stage{phase.InTurn(r.With, r.joinAsPlanned)}, nil
 }
 
 // lossBudget is how long a probe waits for an unstable quorum.

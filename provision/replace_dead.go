@@ -57,13 +57,6 @@ func withoutThem(names string, after etcd.Numbers) string {
 	return text
 }
 
-// onlyOwnMembers limits etcd probes to the session's hosts. Otherwise every probe would
-// wait for hosts that are off.
-func (s *Site) onlyOwnMembers() {
-	_ = s.members.Close() // always says "context canceled"
-	s.members = s.newMembers()
-}
-
 // forgetting updates the remaining hosts after a removal. In a replacement, apply does
 // this.
 func (r *replacement) forgetting() []phase.Stage {

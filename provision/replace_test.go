@@ -46,7 +46,7 @@ func overcome(ctx context.Context, w *sim.World, target *inventory.Cluster, dir 
 	defer site.Close()
 	var run phase.Runner
 	o.Backup = backupsIn(w)
-	err := Replace(ctx, site, o, nil, &run)
+	err := ReplaceWorkflow(o).Run(ctx, site, nil, &run)
 	return run.Tally(), err
 }
 
@@ -319,7 +319,7 @@ func TestPlanOfAReplacement(t *testing.T) {
 		o.Backup = backupsIn(w)
 		var told []string
 		plan, err := planBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, site *Site) (Plan, error) {
-			return PlanReplace(ctx, site, o, func(text string) { told = append(told, text) })
+			return ReplaceWorkflow(o).Plan(ctx, site, func(text string) { told = append(told, text) })
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -404,7 +404,7 @@ func TestReplaceEndedBeforeItsFence(t *testing.T) {
 				end()
 			}
 		}}
-		if err := Replace(ctx, site, o, nil, &run); err == nil {
+		if err := ReplaceWorkflow(o).Run(ctx, site, nil, &run); err == nil {
 			t.Error("it was not ended")
 		}
 		site.Close()

@@ -23,30 +23,21 @@ type ResetOptions struct {
 
 // takedown is one run of `ha-install reset`.
 type takedown struct {
-	*Site
+	*apply
 	ResetOptions
 	seen map[string]resetFacts // only hosts with an ownership marker
 	// backedUp is the path of the backup that this run took, or "".
 	backedUp string
 }
 
-// Reset takes a backup, then removes the cluster from workers, masters and balancers, in
+// ResetWorkflow takes a backup, then removes the cluster from workers, masters and balancers, in
 // that order. It moves keys, manifests and etcd data aside on each host, so a mistaken
 // reset can be undone. It skips hosts without this cluster's ownership marker.
-func Reset(ctx context.Context, s *Site, o ResetOptions, run *phase.Runner) error {
-	if err := s.RequireAll(); err != nil {
-		return err
-	}
-	r := &takedown{Site: s, ResetOptions: o}
-	return s.operate(ctx, "reset", run, func(ctx context.Context) error {
-		if err := s.finishSteps(ctx, run); err != nil {
-			return err
-		}
-		if err := r.look(ctx); err != nil {
-			return err
-		}
-		return run.Run(ctx, r.stages())
-	})
+func ResetWorkflow(o ResetOptions) Workflow {
+	return Workflow{Verb: "reset", DuringRestore: true, Open: func(_ context.Context, s *Site) (Job, error) {
+		r := &takedown{apply: &apply{Site: s}, ResetOptions: o}
+		return Job{Begin: r.look, Stages: r.stages}, s.RequireAll()
+	}}
 }
 
 func (r *takedown) stages() []phase.Stage {
@@ -75,7 +66,7 @@ func mayBalance(c *inventory.Cluster) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool { return h.Role != inventory.RoleLoadBalancer && !c.Balances(h) })
 }
 
-func (s *Site) resetNode(ih inventory.Host) phase.Phase {
+func (s *apply) resetNode(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "reset", Host: ih.Name,
 		Do: func(ctx context.Context) error {
@@ -103,7 +94,7 @@ func (s *Site) resetNode(ih inventory.Host) phase.Phase {
 	}
 }
 
-func (s *Site) resetBalancer(ih inventory.Host) phase.Phase {
+func (s *apply) resetBalancer(ih inventory.Host) phase.Phase {
 	name := "reset"
 	if ih.Role != inventory.RoleLoadBalancer {
 		name = "reset-balancer" // this master already has a "reset" phase
@@ -122,7 +113,7 @@ func (s *Site) resetBalancer(ih inventory.Host) phase.Phase {
 
 // disown removes the ownership marker and related state, but keeps step records. It runs
 // last, so an interrupted reset can be repeated.
-func (s *Site) disown(ih inventory.Host) phase.Phase {
+func (s *apply) disown(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "disown", Host: ih.Name,
 		Do: func(ctx context.Context) error {

@@ -79,8 +79,7 @@ const onlyAside = "Writes since the last backup survive only in the files moved 
 // snapshot: a dead cluster must be resettable too. Any other failure, such as a local one,
 // stops the reset before any change.
 func (r *takedown) takeBackup(ctx context.Context) error {
-	here, done := r.withOnly(r.isOurs) // a master of another cluster has other data
-	defer done()
+	here := r.withOnly(r.isOurs) // a master of another cluster has other data
 	now, err := here.awaitSource(ctx)
 	if err == nil {
 		var b Backed

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -18,18 +19,12 @@ import (
 // restore rebuilds etcd on all masters of its session from one snapshot and starts the
 // control plane on it. The old data is kept beside the new.
 type restore struct {
-	*apply // without a bundle; for its gates
+	*rebuild
 	RestoreOptions
-	verb   string
-	source restoreSource
-	seen   map[string]masterSeen
-	now    etcd.Verdict // the state of etcd before the restore
-	note   restoreNote
+	verb string
+	now  etcd.Verdict // the state of etcd before the restore
 	// resumed is set if the note comes from an interrupted run.
 	resumed bool
-	// goesOn is the note of a restore to finish without some of its masters. The masters of
-	// the session form a quorum of the new cluster.
-	goesOn *restoreNote
 	// restored is the note of an earlier run that finished, or nil.
 	restored *restoreNote
 	away     []string                     // hosts that are left out
@@ -39,70 +34,43 @@ type restore struct {
 	before   func(*restore) []phase.Stage // stages to run before anything stops; may be nil
 }
 
-// Restore rolls a cluster back to a backup. If all masters of the inventory are bare, it
+// RestoreWorkflow rolls a cluster back to a backup. If all masters of the inventory are bare, it
 // restores to them as new hosts. Otherwise it stops etcd on every master and rebuilds it
 // from the snapshot, as a cluster that no old member can join. It needs every master.
 // Running it again with the same backup resumes an interrupted run. A backup that is
 // already restored is skipped unless o.Again is set.
-func Restore(ctx context.Context, s *Site, o RestoreOptions, run *phase.Runner) error {
-	if bare, err := s.ontoBare(ctx); err != nil || bare {
+func RestoreWorkflow(o RestoreOptions) Workflow {
+	return Workflow{Verb: "restore", DuringRestore: true, Open: func(ctx context.Context, s *Site) (Job, error) {
+		bare, err := s.ontoBare(ctx)
 		if err != nil {
-			return err
+			return Job{}, err
 		}
-		return s.rehouse(ctx, o, run)
-	}
-	r, done, err := newRestore(ctx, s, o)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return r.operate(ctx, r.verb, run, func(ctx context.Context) error {
-		if err := r.finishSteps(ctx, run); err != nil {
-			return err
+		if bare {
+			r, err := newRehousing(ctx, s, o)
+			if err != nil {
+				return Job{}, err
+			}
+			return Job{Begin: r.begin, Stages: r.installStages, Inputs: r.planInputs, Summary: r.outlook}, nil
 		}
-		if err := r.begin(ctx); err != nil {
-			return err
+		r, err := newRestore(ctx, s, o)
+		if err != nil {
+			return Job{}, err
 		}
-		return run.Run(ctx, r.stages())
-	})
+		return Job{Hosts: r.Site, Begin: r.begin, Stages: r.stages, Inputs: r.planInputs, Summary: r.outlook}, nil
+	}}
 }
 
-// PlanRestore returns what Restore would do. tell receives a summary of the data loss.
-func PlanRestore(ctx context.Context, s *Site, o RestoreOptions, tell func(string)) (Plan, error) {
-	view, closeView := s.view()
-	defer closeView()
-	if bare, err := view.ontoBare(ctx); err != nil || bare {
-		if err != nil {
-			return Plan{}, err
-		}
-		return view.planRehouse(ctx, o, tell)
-	}
-	r, done, err := newRestore(ctx, view, o)
-	if err != nil {
-		return Plan{}, err
-	}
-	defer done()
-	r.ReadOnly()
-	if err := r.begin(ctx); err != nil {
-		return Plan{}, err
-	}
-	tell(r.outlook())
-	return r.plan(ctx, phase.Planner{SkipGates: true}, r.stages())
-}
-
-// newRestore verifies the backup and leaves unreachable workers and balancers out of the
-// session. The caller must call done.
-func newRestore(ctx context.Context, s *Site, o RestoreOptions) (r *restore, done func(), err error) {
-	if err := s.requireMasters(); err != nil {
-		return nil, nil, err
-	}
+// newRestore verifies the backup and narrows the session to the reachable hosts.
+func newRestore(ctx context.Context, s *Site, o RestoreOptions) (*restore, error) {
 	o.Expected.CASHA256 = CAFingerprint(ctx, s)
-	source, err := sourceOf(ctx, o, s.Cluster.Metadata.Name)
+	source, err := sourceOf(ctx, o.From, o.Expected, s.Cluster.Metadata.Name)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	here, done := s.ofTheConnected()
-	return &restore{apply: &apply{Site: here}, RestoreOptions: o, verb: "restore", source: source, away: sortedKeys(s.down), whole: s.Cluster}, done, nil
+	return &restore{
+		rebuild:        &rebuild{apply: &apply{Site: s.ofTheConnected()}, source: source},
+		RestoreOptions: o, verb: "restore", away: slices.Sorted(maps.Keys(s.Down())), whole: s.Cluster,
+	}, nil
 }
 
 // requireMasters returns an *UnreachableError unless every master is connected.
@@ -115,26 +83,6 @@ func (s *Site) requireMasters() error {
 		return &UnreachableError{Err: err}
 	}
 	return nil
-}
-
-// ofTheConnected returns a session of the reachable hosts, on the same connections. The
-// caller must call done, which leaves those connections open.
-func (s *Site) ofTheConnected() (here *Site, done func()) {
-	return s.withOnly(func(ih inventory.Host) bool { return s.down[ih.Name] == nil })
-}
-
-// withOnly returns a session of the selected hosts, under the same lock. The caller must
-// call done, which leaves the shared connections open.
-func (s *Site) withOnly(stays func(inventory.Host) bool) (here *Site, done func()) {
-	c := *s.Cluster
-	c.Spec.Hosts = slices.DeleteFunc(slices.Clone(s.Cluster.Spec.Hosts), func(ih inventory.Host) bool { return !stays(ih) })
-	here = newSite(&c, s.BaseDir)
-	here.Operation, here.Operator, here.lock, here.readOnly = s.Operation, s.Operator, s.lock, s.readOnly
-	for _, ih := range s.connected(c.Spec.Hosts) {
-		here.hosts[ih.Name] = s.hosts[ih.Name]
-	}
-	here.members = here.newMembers()
-	return here, func() { _ = here.members.Close() } // always says "context canceled"
 }
 
 // begin inspects the masters and rejects an impossible restore before anything stops.
@@ -295,7 +243,7 @@ func differentMembers(c *inventory.Cluster, m backup.Manifest) []string {
 		}
 		delete(then, peerURL(ih))
 	}
-	for _, url := range sortedKeys(then) {
+	for _, url := range slices.Sorted(maps.Keys(then)) {
 		all = append(all, "the member at "+url+" is not a master in the inventory; the backup contains its Node, so delete that Node afterwards")
 	}
 	return all

@@ -10,9 +10,15 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
+// backends limits the balancers to the masters of its session.
+type backends struct {
+	*apply
+	whole *inventory.Cluster // with the masters that are left out
+}
+
 // leavesOut returns the balancers to reconfigure when masters are left out for good.
 // Such a master must get no clients if it comes back with its old data.
-func (r *restore) leavesOut() []inventory.Host {
+func (r backends) leavesOut() []inventory.Host {
 	if len(r.whole.ControlPlanes()) == len(r.Cluster.ControlPlanes()) {
 		return nil
 	}
@@ -23,7 +29,7 @@ func (r *restore) leavesOut() []inventory.Host {
 // balancers remain VRRP peers, because one that comes back still has the old backends.
 // It then sees a VIP holder of higher priority, until all balancers have the same
 // configuration again.
-func (r *restore) leaveOut(ih inventory.Host) phase.Phase {
+func (r backends) leaveOut(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "leave-out", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
@@ -49,7 +55,7 @@ func (r *restore) leaveOut(ih inventory.Host) phase.Phase {
 }
 
 // reducedFiles returns a balancer's files with only the restored masters as backends.
-func (r *restore) reducedFiles(ctx context.Context, ih inventory.Host) (host.Host, []host.File, error) {
+func (r backends) reducedFiles(ctx context.Context, ih inventory.Host) (host.Host, []host.File, error) {
 	if err := r.readOwnSecrets(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -72,7 +78,7 @@ func (r *restore) reducedFiles(ctx context.Context, ih inventory.Host) (host.Hos
 }
 
 // readOwnSecrets loads the cluster's secrets from the first master being restored.
-func (r *restore) readOwnSecrets(ctx context.Context) error {
+func (r backends) readOwnSecrets(ctx context.Context) error {
 	if r.secrets != nil {
 		return nil
 	}

@@ -47,7 +47,7 @@ func (r *restore) keepBackup() phase.Phase {
 
 // isWhole returns what gates require of the new cluster: full health, or only quorum if
 // a master was lost since the restore started.
-func (r *restore) isWhole() etcd.Want {
+func (r *rebuild) isWhole() etcd.Want {
 	if r.goesOn != nil {
 		return etcd.Want{What: "the new cluster"}
 	}
@@ -57,7 +57,7 @@ func (r *restore) isWhole() etcd.Want {
 // newQuorum checks the new cluster before anything uses it: all members vote, hold the
 // same data and have a new cluster ID. A later phase checks writes, because an alarm
 // carried over in the snapshot blocks them.
-func (r *restore) newQuorum() phase.Phase {
+func (r *rebuild) newQuorum() phase.Phase {
 	want := r.isWhole()
 	want.NoSpace = true
 	all := r.quorumWith(want)
@@ -104,13 +104,12 @@ func (r *restore) tryControllers() phase.Phase {
 			if err != nil {
 				return err
 			}
-			image := ""
-			if r.bundle != nil {
-				image = r.probeImage()
-			} else if err := r.openBundle(); err == nil {
-				image = r.probeImage()
-				r.close()
-				r.bundle = nil
+			image := r.probeImage()
+			if r.bundle == nil {
+				if b, _ := OpenBundle(r.Site); b != nil { // a restore must work without it
+					image, _ = b.Probe()
+					b.Close()
+				}
 			}
 			if image == "" {
 				phase.Tell(ctx, "the test pods were only scheduled, not started: no bundle with a probe image is available")
@@ -124,7 +123,7 @@ func (r *restore) tryControllers() phase.Phase {
 }
 
 // finish marks the restore as done on a master and removes its working files.
-func (r *restore) finish(ih inventory.Host) phase.Phase {
+func (r *rebuild) finish(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "finish", Host: ih.Name,
 		Done: func(context.Context) (bool, error) {

@@ -114,15 +114,15 @@ done
 `
 
 // has reports whether a master already has this restore's data.
-func (r *restore) has(ih inventory.Host) bool { return r.seen[ih.Name].token == r.note.Token }
+func (r *rebuild) has(ih inventory.Host) bool { return r.seen[ih.Name].token == r.note.Token }
 
 // stands reports whether a master has the new data and runs no etcd on other data.
-func (r *restore) stands(ih inventory.Host) bool {
+func (r *rebuild) stands(ih inventory.Host) bool {
 	return r.seen[ih.Name].renewed(r.note.Token) == nil
 }
 
 // push sends the snapshot to a master.
-func (r *restore) push(ih inventory.Host) phase.Phase {
+func (r *rebuild) push(ih inventory.Host) phase.Phase {
 	file := host.File{Path: r.source.onHosts(), Mode: 0o600, Sum: r.source.sum, Size: r.source.size, Secret: true}
 	return phase.Phase{
 		Name: "push", Host: ih.Name,
@@ -155,7 +155,7 @@ func (r *restore) push(ih inventory.Host) phase.Phase {
 
 // openSnapshot opens the local snapshot. If it is missing, the run was started on
 // another machine, and the snapshot is read from a master.
-func (r *restore) openSnapshot(ctx context.Context) (io.ReadCloser, error) {
+func (r *rebuild) openSnapshot(ctx context.Context) (io.ReadCloser, error) {
 	f, err := os.Open(r.source.file)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return f, err
@@ -174,7 +174,7 @@ func (r *restore) openSnapshot(ctx context.Context) (io.ReadCloser, error) {
 }
 
 // unpack builds the new member's data beside the current data.
-func (r *restore) unpack(ih inventory.Host) phase.Phase {
+func (r *rebuild) unpack(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "unpack", Host: ih.Name,
 		Done: func(context.Context) (bool, error) {
@@ -197,7 +197,7 @@ func (r *restore) unpack(ih inventory.Host) phase.Phase {
 
 // stop stops a master's control plane. The next stage starts only when all masters have
 // stopped, so no old member serves alongside the new cluster.
-func (r *restore) stop(ih inventory.Host) phase.Phase {
+func (r *rebuild) stop(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "stop", Host: ih.Name,
 		Done: func(context.Context) (bool, error) {
@@ -215,7 +215,7 @@ func (r *restore) stop(ih inventory.Host) phase.Phase {
 }
 
 // oldIsStopped checks that no component of the old cluster runs on a master.
-func (r *restore) oldIsStopped(ih inventory.Host) phase.Check {
+func (r *rebuild) oldIsStopped(ih inventory.Host) phase.Check {
 	return r.look(ih, "the control plane of "+ih.Name+" to be stopped", func(f restoreFacts) error {
 		if f.token == r.note.Token { // anything running belongs to the new cluster
 			return f.renewed(r.note.Token)
@@ -225,7 +225,7 @@ func (r *restore) oldIsStopped(ih inventory.Host) phase.Check {
 }
 
 // exchange moves the old data aside and the new data into place.
-func (r *restore) exchange(ih inventory.Host) phase.Phase {
+func (r *rebuild) exchange(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "exchange", Host: ih.Name,
 		Done:  func(context.Context) (bool, error) { return r.has(ih), nil },
@@ -253,7 +253,7 @@ func (r *restore) exchange(ih inventory.Host) phase.Phase {
 }
 
 // isNew checks that a master has the new data and runs no etcd on other data.
-func (r *restore) isNew(ih inventory.Host) phase.Check {
+func (r *rebuild) isNew(ih inventory.Host) phase.Check {
 	return r.look(ih, "the new data of "+ih.Name+" to be in place", func(f restoreFacts) error {
 		return f.renewed(r.note.Token)
 	})
@@ -262,7 +262,7 @@ func (r *restore) isNew(ih inventory.Host) phase.Check {
 // startEtcd starts a master's new member once all masters have the new data and no old
 // etcd runs. They may have been stopped long ago, so it checks them all again first. The
 // check waits, because a member starting in parallel needs a moment to open its data.
-func (r *restore) startEtcd(ih inventory.Host) phase.Phase {
+func (r *rebuild) startEtcd(ih inventory.Host) phase.Phase {
 	p := phase.Phase{
 		Name: "start-etcd", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
@@ -292,13 +292,13 @@ func (r *restore) startEtcd(ih inventory.Host) phase.Phase {
 }
 
 // startAPI starts a master's API server once etcd has quorum.
-func (r *restore) startAPI(ih inventory.Host) phase.Phase {
+func (r *rebuild) startAPI(ih inventory.Host) phase.Phase {
 	return r.place("start-api", ih, r.apiReady(ih), "apiserver")
 }
 
 // noLeaders clears the leader leases that came with the backup. Their holders are not
 // running, and each lease would delay the next stage by 15 s.
-func (r *restore) noLeaders() phase.Phase {
+func (r *rebuild) noLeaders() phase.Phase {
 	return phase.Phase{
 		Name: "no-leaders",
 		Done: func(context.Context) (bool, error) {
@@ -321,11 +321,11 @@ func (r *restore) noLeaders() phase.Phase {
 }
 
 // startControllers starts the controller-manager and the scheduler.
-func (r *restore) startControllers(ih inventory.Host) phase.Phase {
+func (r *rebuild) startControllers(ih inventory.Host) phase.Phase {
 	return r.place("start-controllers", ih, r.columnRuns(ih), "controller-manager", "scheduler")
 }
 
-func (r *restore) place(name string, ih inventory.Host, gate phase.Check, components ...string) phase.Phase {
+func (r *rebuild) place(name string, ih inventory.Host, gate phase.Check, components ...string) phase.Phase {
 	return phase.Phase{
 		Name: name, Host: ih.Name,
 		Done: func(context.Context) (bool, error) {
@@ -353,7 +353,7 @@ func (r *restore) place(name string, ih inventory.Host, gate phase.Check, compon
 
 // restartKubelet restarts a worker's kubelet to drop its cache of the discarded history.
 // The kubelet registers its Node again if the backup lacks it.
-func (r *restore) restartKubelet(ih inventory.Host) phase.Phase {
+func (r *rebuild) restartKubelet(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "restart-kubelet", Host: ih.Name,
 		Do: func(ctx context.Context) error {
@@ -371,7 +371,7 @@ func (r *restore) restartKubelet(ih inventory.Host) phase.Phase {
 }
 
 // step runs a script on a master. The script survives a lost connection.
-func (r *restore) step(ctx context.Context, ih inventory.Host, name, script string, args ...string) error {
+func (r *rebuild) step(ctx context.Context, ih inventory.Host, name, script string, args ...string) error {
 	h, err := r.host(ih.Name)
 	if err != nil {
 		return err
@@ -380,7 +380,7 @@ func (r *restore) step(ctx context.Context, ih inventory.Host, name, script stri
 }
 
 // look returns a check that passes a master's current facts to judge.
-func (r *restore) look(ih inventory.Host, name string, judge func(restoreFacts) error) phase.Check {
+func (r *rebuild) look(ih inventory.Host, name string, judge func(restoreFacts) error) phase.Check {
 	return phase.Check{Name: name, Run: func(ctx context.Context) error {
 		h, err := r.host(ih.Name)
 		if err != nil {

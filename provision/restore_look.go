@@ -212,7 +212,7 @@ func seeMaster(ctx context.Context, ih inventory.Host, h host.Reader) (m masterS
 		}
 	}
 	if m.note != nil {
-		snapshot := restoreSource{sum: m.note.SHA256}.onHosts()
+		snapshot := snapshotPath(m.note.SHA256)
 		if there, err = h.Stat(ctx, snapshot); err != nil {
 			return m, err
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -150,17 +151,8 @@ func beganNow(seen map[string]masterSeen) time.Time {
 	return at
 }
 
-// makesAnew lists the verbs that may run while a restore is unfinished. restore and
-// recover finish it, and reset removes everything. Disarming alarms is needed when the
-// restored cluster serves and has filled up; its gates require all members to vote in
-// one cluster. Certificate renewal limits itself to changing files.
-var makesAnew = map[string]bool{"restore": true, "recover": true, "reset": true, disarmVerb: true, renewVerb: true}
-
-// notHalfRestored rejects all other operations while a restore is unfinished.
-func (s *Site) notHalfRestored(ctx context.Context, verb string) error {
-	if makesAnew[verb] {
-		return nil
-	}
+// notHalfRestored fails while a restore is unfinished.
+func (s *Site) notHalfRestored(ctx context.Context) error {
 	seen, err := s.restoreNotes(ctx)
 	if err != nil {
 		return err
@@ -177,7 +169,7 @@ func (s *Site) notHalfRestored(ctx context.Context, verb string) error {
 
 // begunOn returns the newest unfinished note, or nil, and the masters that have one.
 func begunOn(seen map[string]masterSeen) (newest *restoreNote, on []string) {
-	for _, name := range sortedKeys(seen) {
+	for _, name := range slices.Sorted(maps.Keys(seen)) {
 		n := seen[name].note
 		if n == nil || n.Done {
 			continue
@@ -218,7 +210,7 @@ func (n restoreNote) goOn() string {
 }
 
 // noteBegun writes the note on a master, before anything stops.
-func (r *restore) noteBegun(ih inventory.Host) phase.Phase {
+func (r *rebuild) noteBegun(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "note", Host: ih.Name,
 		Done: func(context.Context) (bool, error) {
@@ -242,7 +234,7 @@ func (r *restore) noteBegun(ih inventory.Host) phase.Phase {
 // nil. The newest note wins, because it superseded the older ones.
 func adopt(notes map[string]restoreNote, sum, cluster string) *restoreNote {
 	var newest *restoreNote
-	for _, name := range sortedKeys(notes) {
+	for _, name := range slices.Sorted(maps.Keys(notes)) {
 		n := notes[name]
 		if n.Done || n.SHA256 != sum || n.Cluster != cluster {
 			continue
@@ -258,7 +250,7 @@ func adopt(notes map[string]restoreNote, sum, cluster string) *restoreNote {
 // master, or nil.
 func completed(notes map[string]restoreNote, masters int, sum string) *restoreNote {
 	var first *restoreNote
-	for _, name := range sortedKeys(notes) {
+	for _, name := range slices.Sorted(maps.Keys(notes)) {
 		n := notes[name]
 		if !n.Done || n.SHA256 != sum || first != nil && n.Token != first.Token {
 			return nil

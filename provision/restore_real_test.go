@@ -45,7 +45,7 @@ func TestRoomInRealDatabases(t *testing.T) {
 			c.Spec.Hosts = c.ControlPlanes()[:row.voters]
 			site := newSite(c, t.TempDir())
 			site.members = m
-			r := &restore{apply: &apply{Site: site}}
+			r := &rebuild{apply: &apply{Site: site}}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 			defer cancel()
 			var run phase.Runner

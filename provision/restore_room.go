@@ -16,34 +16,33 @@ import (
 // room frees space in the new databases. A snapshot of a full database carries over its
 // size and the alarm of a former member. This phase does what `etcd alarms disarm` does,
 // but need not steer clients away from a busy member: no API server runs yet.
-func (r *restore) room() phase.Phase {
-	c := &chore{r.apply}
+func (r *rebuild) room() phase.Phase {
 	return phase.Phase{
 		Name: "room",
 		Done: func(ctx context.Context) (bool, error) {
-			alarms, err := c.full(ctx)
+			alarms, err := r.full(ctx)
 			if err != nil || len(alarms) > 0 {
 				return false, err
 			}
-			all, err := c.statuses(ctx)
+			all, err := r.statuses(ctx)
 			return !slices.ContainsFunc(all, func(s etcd.Status) bool { return !hasRoom(s) }), err
 		},
 		Do: func(ctx context.Context) error {
-			if err := c.compactAll(ctx); err != nil {
+			if err := r.compactAll(ctx); err != nil {
 				return err
 			}
-			if err := c.awaitStill(ctx); err != nil {
+			if err := r.awaitStill(ctx); err != nil {
 				return err
 			}
-			for _, ih := range c.leaderLast(c.look(ctx)) {
-				if err := r.rewriteUnused(ctx, c, ih); err != nil {
+			for _, ih := range r.leaderLast(r.apply.look(ctx)) {
+				if err := r.rewriteUnused(ctx, ih); err != nil {
 					return err
 				}
 			}
-			if err := r.stillFull(ctx, c); err != nil {
+			if err := r.stillFull(ctx); err != nil {
 				return err
 			}
-			return c.disarmAll(ctx)
+			return r.disarmAll(ctx)
 		},
 		After: []string{"start-etcd"},
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
@@ -56,10 +55,9 @@ func (r *restore) room() phase.Phase {
 }
 
 // writes runs all checks of the new cluster, including a write.
-func (r *restore) writes() phase.Phase {
-	c := &chore{r.apply}
+func (r *rebuild) writes() phase.Phase {
 	return phase.Phase{Name: "writes", GateTimeout: restartGate, Gate: []phase.Check{r.quorumWith(r.isWhole()), {Name: "no alarm", Run: func(ctx context.Context) error {
-		alarms, err := c.full(ctx)
+		alarms, err := r.full(ctx)
 		if err == nil && len(alarms) > 0 { // a former member's alarm does not fail the quorum check
 			err = fmt.Errorf("member %s has a %s alarm", alarms[0].Member, alarms[0].Kind)
 		}
@@ -69,28 +67,28 @@ func (r *restore) writes() phase.Phase {
 
 // rewriteUnused defragments a member if that is worthwhile. It waits for all members
 // first, and again after moving leadership, in case one was lost meanwhile.
-func (r *restore) rewriteUnused(ctx context.Context, c *chore, ih inventory.Host) error {
+func (r *rebuild) rewriteUnused(ctx context.Context, ih inventory.Host) error {
 	if err := r.allThere(ctx); err != nil {
 		return err
 	}
-	before, err := c.members.Ask(ctx, ih.Name)
+	before, err := r.members.Ask(ctx, ih.Name)
 	if err != nil || !worthwhile(before) && hasRoom(before) {
 		return err
 	}
-	if m, _ := c.look(ctx).Find(0, peerURL(ih)); m.Leader && len(r.Cluster.ControlPlanes()) > 1 {
+	if m, _ := r.apply.look(ctx).Find(0, peerURL(ih)); m.Leader && len(r.Cluster.ControlPlanes()) > 1 {
 		moving, cancel := context.WithTimeout(ctx, moveBudget)
 		defer cancel()
-		if err := c.members.MoveLeader(moving, 0, nil); err != nil {
+		if err := r.members.MoveLeader(moving, 0, nil); err != nil {
 			return err
 		}
 		if err := r.allThere(ctx); err != nil {
 			return err
 		}
 	}
-	if err := c.members.Defragment(ctx, ih.Name); err != nil {
+	if err := r.members.Defragment(ctx, ih.Name); err != nil {
 		return err
 	}
-	after, err := c.members.Ask(ctx, ih.Name)
+	after, err := r.members.Ask(ctx, ih.Name)
 	if err == nil {
 		phase.Tell(ctx, fmt.Sprintf("%s: the database went from %s to %s", ih.Name, units.Bytes(before.DBSize), units.Bytes(after.DBSize)))
 	}
@@ -98,7 +96,7 @@ func (r *restore) rewriteUnused(ctx context.Context, c *chore, ih inventory.Host
 }
 
 // allThere waits until the new cluster is healthy, ignoring NOSPACE alarms.
-func (r *restore) allThere(ctx context.Context) error {
+func (r *rebuild) allThere(ctx context.Context) error {
 	want := r.isWhole()
 	want.NoSpace, want.Hash = true, false
 	waiting, cancel := context.WithTimeout(ctx, restartGate)
@@ -108,12 +106,12 @@ func (r *restore) allThere(ctx context.Context) error {
 
 // stillFull returns an error if a database is full even after defragmentation. The
 // advice depends on whether an API server runs, through which objects can be deleted.
-func (r *restore) stillFull(ctx context.Context, c *chore) error {
-	alarms, err := c.full(ctx)
+func (r *rebuild) stillFull(ctx context.Context) error {
+	alarms, err := r.full(ctx)
 	if err != nil {
 		return err
 	}
-	all, err := c.statuses(ctx)
+	all, err := r.statuses(ctx)
 	if err != nil {
 		return err
 	}
@@ -126,7 +124,7 @@ func (r *restore) stillFull(ctx context.Context, c *chore) error {
 			run = "delete unneeded objects (the running API servers accept deletions), then ha-install etcd alarms disarm INVENTORY, then the same command again"
 		}
 		return phase.Final(&etcd.QuorumError{
-			What: "free space", Verdict: c.look(ctx), Run: run,
+			What: "free space", Verdict: r.apply.look(ctx), Run: run,
 			Reason: fmt.Sprintf("the restored data is too large for the quota: the database of %s still has %s of %s after compaction and defragmentation, and rejects writes", r.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
 		})
 	}
@@ -134,7 +132,7 @@ func (r *restore) stillFull(ctx context.Context, c *chore) error {
 }
 
 // serves reports whether any API server was already started on the new data.
-func (r *restore) serves() bool {
+func (r *rebuild) serves() bool {
 	return slices.ContainsFunc(r.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
 		return r.stands(ih) && r.seen[ih.Name].manifest["kube-apiserver"]
 	})
@@ -143,7 +141,7 @@ func (r *restore) serves() bool {
 // mayHaveMore reports whether the inventory's quota exceeds that of the running etcd, as
 // after a run that found it too small. Once API servers run, etcd is not restarted for
 // this.
-func (r *restore) mayHaveMore(ctx context.Context, ih inventory.Host) (bool, error) {
+func (r *rebuild) mayHaveMore(ctx context.Context, ih inventory.Host) (bool, error) {
 	if r.serves() {
 		return false, nil
 	}
@@ -181,7 +179,7 @@ const (
 
 // awaitStill waits until the bytes in use stop changing. Restored members compact at
 // startup and do not report when they finish.
-func (c *chore) awaitStill(ctx context.Context) error {
+func (c *apply) awaitStill(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, stillBudget)
 	defer cancel()
 	var last []int64

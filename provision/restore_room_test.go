@@ -103,7 +103,7 @@ func TestAQuotaThatWasRaisedByHandIsSaidToBeLost(t *testing.T) {
 		site := Connect(w.Begin(t.Context(), nil), c, dirs[0], w.Dial)
 		defer site.Close()
 		var told string
-		if _, err := PlanRestore(t.Context(), site, RestoreOptions{From: from, Backup: backupsIn(w)}, func(text string) { told = text }); err != nil {
+		if _, err := RestoreWorkflow(RestoreOptions{From: from, Backup: backupsIn(w)}).Plan(t.Context(), site, func(text string) { told = text }); err != nil {
 			t.Fatal(err)
 		}
 		if want := "etcd of cp-2 runs with a quota of 17 GB; it will have 8.6 GB"; !strings.Contains(told, want) {

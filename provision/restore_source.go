@@ -40,10 +40,9 @@ type restoreSource struct {
 
 // sourceOf verifies a whole backup and returns its snapshot, without touching a host. A
 // damaged backup yields a *backup.DamagedError.
-func sourceOf(ctx context.Context, o RestoreOptions, cluster string) (restoreSource, error) {
-	want := o.Expected
+func sourceOf(ctx context.Context, dir string, want backup.Expected, cluster string) (restoreSource, error) {
 	want.Cluster = cluster
-	r, err := backup.Verify(ctx, o.From, want)
+	r, err := backup.Verify(ctx, dir, want)
 	if err == nil {
 		err = r.Err()
 	}
@@ -67,9 +66,10 @@ func sumOfFile(file string) (sum string, size int64, err error) {
 }
 
 // onHosts returns the snapshot's path on a master during the restore.
-func (s restoreSource) onHosts() string {
-	return restoreDir + "/" + s.sum[:min(16, len(s.sum))] + ".db"
-}
+func (s restoreSource) onHosts() string { return snapshotPath(s.sum) }
+
+// snapshotPath is where a master keeps the snapshot with this SHA-256 during a restore.
+func snapshotPath(sum string) string { return restoreDir + "/" + sum[:min(16, len(sum))] + ".db" }
 
 // bumpStep is the revision bump that upstream advises. Watches from before the restore
 // must find their revision compacted. Otherwise they would wait for future revisions and

@@ -63,7 +63,7 @@ func restoreAll(ctx context.Context, w *sim.World, c *inventory.Cluster, dir str
 	defer site.Close()
 	o.Backup = backupsIn(w)
 	run := phase.Runner{Events: say}
-	err := Restore(ctx, site, o, &run)
+	err := RestoreWorkflow(o).Run(ctx, site, nil, &run)
 	return run.Tally(), err
 }
 
@@ -355,7 +355,7 @@ func TestARestoreLeavesOutAWorkerThatIsAway(t *testing.T) {
 		site := Connect(ctx, c, dirs[0], without(w, "w-1"))
 		defer site.Close()
 		var told string
-		plan, err := PlanRestore(ctx, site, RestoreOptions{From: from, Backup: backupsIn(w)}, func(text string) { told = text })
+		plan, err := RestoreWorkflow(RestoreOptions{From: from, Backup: backupsIn(w)}).Plan(ctx, site, func(text string) { told = text })
 		if err != nil || plan.Nothing() || !strings.Contains(told, "w-1 cannot be reached and is left out") {
 			t.Errorf("%v, told %q", err, told)
 		}
@@ -364,7 +364,7 @@ func TestARestoreLeavesOutAWorkerThatIsAway(t *testing.T) {
 				t.Errorf("the plan changed %s by %q", call.Host, call.Name)
 			}
 		}
-		if err := Restore(ctx, site, RestoreOptions{From: from, Backup: backupsIn(w)}, &phase.Runner{}); err != nil {
+		if err := RestoreWorkflow(RestoreOptions{From: from, Backup: backupsIn(w)}).Run(ctx, site, nil, &phase.Runner{}); err != nil {
 			t.Fatal(err)
 		}
 		if bad := notRestored(w, c); bad != "" {
@@ -374,7 +374,7 @@ func TestARestoreLeavesOutAWorkerThatIsAway(t *testing.T) {
 		lame := Connect(ctx, c, dirs[0], without(w, "cp-2"))
 		defer lame.Close()
 		var away *UnreachableError
-		if err := Restore(ctx, lame, RestoreOptions{From: from}, &phase.Runner{}); !errors.As(err, &away) {
+		if err := RestoreWorkflow(RestoreOptions{From: from}).Run(ctx, lame, nil, &phase.Runner{}); !errors.As(err, &away) {
 			t.Errorf("without a master: %v", err)
 		}
 	})

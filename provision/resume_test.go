@@ -48,11 +48,12 @@ func resetWith(ctx context.Context, w *sim.World, c *inventory.Cluster, o ResetO
 	site := Connect(ctx, c, "", w.Dial)
 	defer site.Close()
 	site.Operation.Operator = "ops@laptop"
-	err = Reset(ctx, site, o, &phase.Runner{Events: func(e phase.Event) {
+	err = ResetWorkflow(o).Run(ctx, site, nil, &phase.Runner{Events: func(e phase.Event) {
 		if e.Kind == phase.Notice {
 			said += e.Message + "\n"
 		}
 	}})
+
 	return said, err
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
@@ -18,26 +19,26 @@ import (
 )
 
 // ScheduleBackups sets up the inventory's backup schedule on the masters.
-func ScheduleBackups() Chore {
-	return Chore{"backup schedule", func(ctx context.Context, c *chore) ([]phase.Stage, error) {
-		if c.Cluster.Spec.Backup.Schedule == "" {
+func ScheduleBackups() Workflow {
+	return onRunningCluster("backup schedule", func(ctx context.Context, k *apply) ([]phase.Stage, error) {
+		if k.Cluster.Spec.Backup.Schedule == "" {
 			return nil, &ConflictError{
 				What: "the inventory does not say how often to take backups", Why: "spec.backup.schedule is not set",
 				Run: "set it, for example to 6h, then run the same command again; --off removes the timers",
 			}
 		}
-		return c.scheduling(), c.schedulable(ctx)
-	}}
+		return k.scheduling(), k.schedulable(ctx)
+	})
 }
 
 // UnscheduleBackups removes the schedule and keeps existing backups.
-func UnscheduleBackups() Chore {
-	return Chore{"backup schedule --off", func(ctx context.Context, c *chore) ([]phase.Stage, error) {
-		if c.Cluster.Spec.Backup.Schedule != "" {
+func UnscheduleBackups() Workflow {
+	return onRunningCluster("backup schedule --off", func(ctx context.Context, k *apply) ([]phase.Stage, error) {
+		if k.Cluster.Spec.Backup.Schedule != "" {
 			phase.Tell(ctx, "the inventory still has spec.backup.schedule: the next apply sets the timers up again")
 		}
-		return []phase.Stage{phase.AtOnce(c.Cluster.ControlPlanes(), c.unschedule)}, nil
-	}}
+		return []phase.Stage{phase.AtOnce(k.Cluster.ControlPlanes(), k.unschedule)}, nil
+	})
 }
 
 // scheduling sets up scheduled backups on every master, if the inventory has a schedule.
@@ -183,7 +184,7 @@ func (a *apply) scheduleFiles(ctx context.Context, ih inventory.Host) (host.Host
 	if err != nil {
 		return nil, nil, err
 	}
-	program, err := a.program(ctx)
+	binary, err := program(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -192,40 +193,41 @@ func (a *apply) scheduleFiles(ctx context.Context, ih inventory.Host) (host.Host
 		return nil, nil, err
 	}
 	rendered, err := templates.BackupFiles(a.Cluster, ih, keys)
-	return h, append([]host.File{program}, hostFiles(rendered)...), err
+	return h, append([]host.File{binary}, hostFiles(rendered)...), err
 }
 
 // thisProgram returns the path of this binary. Tests substitute a smaller one.
 var thisProgram = os.Executable
 
 // program returns this binary as a file to upload to masters.
-func (s *Site) program(ctx context.Context) (host.File, error) {
+func program(ctx context.Context) (host.File, error) {
 	file, err := thisProgram()
 	if err != nil {
 		return host.File{}, err
 	}
-	f := host.File{Path: templates.BackupProgram, Mode: 0o755, Open: func() (io.ReadCloser, error) {
+	f, err := hashedProgram()
+	f.Open = func() (io.ReadCloser, error) {
 		r, err := os.Open(file)
 		if err != nil {
 			return nil, err
 		}
 		return phase.Count(ctx, r), nil
-	}}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.programSum == "" {
-		if err := runsAnywhere(file); err != nil {
-			return f, err
-		}
-		sum, size, err := sumOfFile(file)
-		if err != nil {
-			return f, err
-		}
-		s.programSum, s.programSize = sum, size
 	}
-	f.Sum, f.Size = s.programSum, s.programSize
-	return f, nil
+	return f, err
 }
+
+// hashedProgram checks and hashes this binary, once for all masters.
+var hashedProgram = sync.OnceValues(func() (host.File, error) {
+	f := host.File{Path: templates.BackupProgram, Mode: 0o755}
+	file, err := thisProgram()
+	if err == nil {
+		err = runsAnywhere(file)
+	}
+	if err == nil {
+		f.Sum, f.Size, err = sumOfFile(file)
+	}
+	return f, err
+})
 
 // runsAnywhere rejects a binary that is dynamically linked or not built for Linux.
 func runsAnywhere(file string) error {
@@ -250,7 +252,7 @@ func runsAnywhere(file string) error {
 }
 
 // unschedule removes the timer from a master.
-func (s *Site) unschedule(ih inventory.Host) phase.Phase {
+func (s *apply) unschedule(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "unschedule", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {

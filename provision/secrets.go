@@ -95,13 +95,13 @@ func (a *apply) findSecrets(ctx context.Context) (*secrets, error) {
 			found, at = s, ih.Name
 		}
 	}
-	if a.onto != nil { // generate nothing: only the backup's own keys can decrypt its data
+	if a.backupSecrets != nil { // generate nothing: only the backup's own keys can decrypt its data
 		if found != nil {
-			if err := sameSecrets("the backup", at, a.onto.keys, found); err != nil {
+			if err := sameSecrets("the backup", at, a.backupSecrets, found); err != nil {
 				return nil, err
 			}
 		}
-		return a.onto.keys, nil
+		return a.backupSecrets, nil
 	}
 	return found, a.givenAgrees(ctx, found)
 }

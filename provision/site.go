@@ -1,6 +1,3 @@
-// Package provision holds the workflows. Each is one function that returns a
-// list of phases and reads like a table of contents; what a phase does lies in
-// the files beside it.
 package provision
 
 import (
@@ -32,9 +29,6 @@ type Site struct {
 	// Operator dials from the local machine. If nil, status does not probe the endpoint from here.
 	Operator kube.Dialer
 
-	programSum  string // cached checksum of this binary; guarded by mu
-	programSize int64
-
 	hosts   map[string]host.Host
 	down    map[string]error // unreachable hosts
 	members *etcd.Members
@@ -42,10 +36,11 @@ type Site struct {
 	// readOnly forbids all changes, even temporary ones.
 	readOnly bool
 
-	mu     sync.Mutex
-	proof  proof                   // the latest proof of quorum
-	apis   map[string]*kube.Client // by host name
-	called map[string]string       // masters by their OS hostname, filled on demand
+	mu       sync.Mutex
+	proof    proof                   // the latest proof of quorum
+	cleanups []func()                // see Defer
+	apis     map[string]*kube.Client // by host name
+	called   map[string]string       // masters by their OS hostname, filled on demand
 
 	// State for connecting in the background, during which mu guards all maps.
 	dial     Dial
@@ -106,6 +101,7 @@ func (s *Site) connect(ctx context.Context, hosts []inventory.Host, dial Dial) {
 
 // Close ends all connections.
 func (s *Site) Close() error {
+	s.cleanUp()
 	err := s.members.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,16 +121,24 @@ func (s *Site) ReadOnly() {
 	s.readOnly = true
 }
 
-// view returns a read-only session on the same connections. closeView leaves them open.
-func (s *Site) view() (view *Site, closeView func()) {
-	v := newSite(s.Cluster, s.BaseDir)
-	v.Operator = s.Operator
+// Planning reports whether the session rejects changes. A plan does not wait or retry.
+func (s *Site) Planning() bool { return s.readOnly }
+
+// Defer calls release when the current workflow ends, or else when the session closes.
+func (s *Site) Defer(release func()) {
 	s.mu.Lock()
-	v.hosts, v.down = maps.Clone(s.hosts), maps.Clone(s.down)
+	defer s.mu.Unlock()
+	s.cleanups = append(s.cleanups, release)
+}
+
+func (s *Site) cleanUp() {
+	s.mu.Lock()
+	all := s.cleanups
+	s.cleanups = nil
 	s.mu.Unlock()
-	v.members = v.newMembers()
-	v.ReadOnly()
-	return v, func() { _ = v.members.Close() } // always says "context canceled"
+	for _, release := range slices.Backward(all) {
+		release()
+	}
 }
 
 // UnreachableError names every host that could not be connected to.
@@ -168,7 +172,7 @@ func (s *Site) requireLiving(lost []inventory.Host, newcomers []string) error {
 	}
 	dead, workers := slices.Clone(lost), false
 	for _, ih := range s.Cluster.Nodes() {
-		if s.down[ih.Name] != nil && !slices.Contains(newcomers, ih.Name) {
+		if s.Down()[ih.Name] != nil && !slices.Contains(newcomers, ih.Name) {
 			dead = append(dead, ih)
 			workers = workers || ih.Role == inventory.RoleWorker
 		}
@@ -267,7 +271,7 @@ func (s *Site) onAll(ctx context.Context, hosts []inventory.Host, f func(context
 	}
 	_ = group.Wait() // errors are gathered above, each with its host
 	var all []error
-	for _, name := range sortedKeys(failed) {
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
 		all = append(all, onHost(name, failed[name]))
 	}
 	return phase.Join(all...)

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"path"
+	"slices"
 	"sync"
 	"time"
 
@@ -181,7 +182,7 @@ func (e *Endpoint) gather(seen []*Vantage) {
 			e.Via = v.Host
 		}
 	}
-	if e.Backends = sortedKeys(all); len(e.Backends) > 0 {
+	if e.Backends = slices.Sorted(maps.Keys(all)); len(e.Backends) > 0 {
 		return
 	}
 	e.Err = "no master to ask from"
@@ -257,7 +258,7 @@ func (a *asker) from(ctx context.Context, name string, d kube.Dialer) *Vantage {
 			break
 		}
 	}
-	v.Backends = sortedKeys(answered)
+	v.Backends = slices.Sorted(maps.Keys(answered))
 	return v
 }
 

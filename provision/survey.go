@@ -61,18 +61,22 @@ func (e *ConflictError) Error() string {
 
 // findFirst reads all hosts and decides where to begin.
 func (a *apply) findFirst(ctx context.Context) error {
-	facts, err := a.survey(ctx)
-	if err != nil {
+	if err := a.Survey(ctx); err != nil {
 		return err
 	}
-	a.facts = facts
-	if a.beginning, err = decideBeginning(a.Cluster, facts); err != nil {
-		return err
-	}
-	if err := sameVersion(a.Cluster, facts); err != nil {
+	if err := sameVersion(a.Cluster, a.facts); err != nil {
 		return err
 	}
 	return a.asBegun(ctx)
+}
+
+// Survey reads every host and stores the facts and the starting point in the kit.
+func (a *apply) Survey(ctx context.Context) (err error) {
+	if a.facts, err = a.survey(ctx); err != nil {
+		return err
+	}
+	a.beginning, err = decideBeginning(a.Cluster, a.facts)
+	return err
 }
 
 func (a *apply) survey(ctx context.Context) (map[string]hostFacts, error) {

@@ -92,10 +92,17 @@ func (a *apply) retire(ih inventory.Host) phase.Phase {
 			}
 		}
 	}
+	p := retireBalancer(a.Site, ih, gate...)
+	p.Needs = needs
+	return p
+}
+
+// retireBalancer stops the balancer on a host. The VIP moves to another balancer.
+func retireBalancer(s *Site, ih inventory.Host, after ...phase.Check) phase.Phase {
 	return phase.Phase{
-		Name: "retire", Host: ih.Name, Needs: needs, Gate: gate,
+		Name: "retire", Host: ih.Name, Gate: after,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := a.host(ih.Name)
+			h, err := s.host(ih.Name)
 			if err != nil {
 				return false, err
 			}
@@ -103,7 +110,7 @@ func (a *apply) retire(ih inventory.Host) phase.Phase {
 			return len(seen) == 0, err
 		},
 		Do: func(ctx context.Context) error {
-			h, err := a.host(ih.Name)
+			h, err := s.host(ih.Name)
 			if err != nil {
 				return err
 			}

@@ -46,7 +46,7 @@ func TestSettingsThatARunningClusterLacksAreNamed(t *testing.T) {
 		}
 		site := Connect(w.Begin(t.Context(), nil), &changed, dirs[1], w.Dial)
 		defer site.Close()
-		if _, err := MakePlan(t.Context(), site, hear); err != nil {
+		if _, err := ApplyWorkflow().Plan(t.Context(), site, hear); err != nil {
 			t.Error(err)
 		}
 		if len(told) != 2 {

@@ -64,52 +64,17 @@ func newUpgrade(s *Site, o UpgradeOptions) (*upgrade, error) {
 	return &upgrade{apply: a, UpgradeOptions: o, dues: map[string]bool{}, binaries: map[string][]bundle.Item{}}, nil
 }
 
-// Upgrade takes a running cluster to the inventory's version: one master at a time, then
+// UpgradeWorkflow takes a running cluster to the inventory's version: one master at a time, then
 // the workers. It resumes an interrupted run and changes nothing on an up-to-date
-// cluster. agreed is the plan that the operator approved; nil accepts any.
-func Upgrade(ctx context.Context, s *Site, o UpgradeOptions, agreed *Plan, run *phase.Runner) error {
-	u, err := newUpgrade(s, o)
-	if err != nil {
-		return err
-	}
-	defer u.close()
-	return s.operate(ctx, "upgrade", run, func(ctx context.Context) error {
-		if err := u.finishSteps(ctx, run); err != nil {
-			return err
+// cluster.
+func UpgradeWorkflow(o UpgradeOptions) Workflow {
+	return Workflow{Verb: "upgrade", Open: func(_ context.Context, s *Site) (Job, error) {
+		u, err := newUpgrade(s, o)
+		if err != nil {
+			return Job{}, err
 		}
-		if err := u.begin(ctx); err != nil {
-			return err
-		}
-		if agreed != nil {
-			now, err := planUpgrade(ctx, s, o, phase.Planner{SkipGates: true})
-			if err != nil {
-				return err
-			}
-			if err := agreed.Moved(now); err != nil {
-				return err
-			}
-		}
-		return run.Run(ctx, u.stages())
-	})
-}
-
-// PlanUpgrade returns what Upgrade would do.
-func PlanUpgrade(ctx context.Context, s *Site, o UpgradeOptions, tell func(string)) (Plan, error) {
-	return planUpgrade(ctx, s, o, phase.Planner{Tell: tell})
-}
-
-func planUpgrade(ctx context.Context, s *Site, o UpgradeOptions, planner phase.Planner) (Plan, error) {
-	view, done := s.view()
-	defer done()
-	u, err := newUpgrade(view, o)
-	if err != nil {
-		return Plan{}, err
-	}
-	defer u.close()
-	if err := u.begin(ctx); err != nil {
-		return Plan{}, err
-	}
-	return u.plan(ctx, planner, u.stages())
+		return Job{Begin: u.begin, Stages: u.stages, Inputs: u.planInputs}, nil
+	}}
 }
 
 func (u *upgrade) stages() []phase.Stage {

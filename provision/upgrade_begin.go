@@ -30,16 +30,11 @@ type nodeSeen struct {
 }
 
 // begin reads what runs on each node and decides the order of the masters.
-func (u *upgrade) begin(ctx context.Context) error {
-	facts, err := u.survey(ctx)
-	if err != nil {
+func (u *upgrade) begin(ctx context.Context) (err error) {
+	if err := u.Survey(ctx); err != nil {
 		return err
 	}
-	u.facts = facts
-	if u.beginning, err = decideBeginning(u.Cluster, facts); err != nil {
-		return err
-	}
-	if err := upgradable(u.Cluster, facts); err != nil {
+	if err := upgradable(u.Cluster, u.facts); err != nil {
 		return err
 	}
 	if u.nodes, err = u.seeNodes(ctx); err != nil {
@@ -160,7 +155,7 @@ func (u *upgrade) seeNodes(ctx context.Context) (map[string]nodeSeen, error) {
 	}
 	var mu sync.Mutex
 	seen := map[string]nodeSeen{}
-	err = u.onAll(ctx, u.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	err = u.onAll(ctx, u.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) (err error) {
 		n, there := registered[ih.Name]
 		if !there {
 			return fmt.Errorf("it is not a Node of the cluster; ha-install apply INVENTORY joins it")

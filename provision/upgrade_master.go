@@ -125,7 +125,7 @@ func (u *upgrade) master(ih inventory.Host) phase.Phase {
 			if err := u.leave(ctx, ih); err != nil {
 				return err
 			}
-			if _, err := u.allowed(ctx, etcd.Operation{Kind: etcd.OpRestart, Host: ih.Name, PeerURL: peerURL(ih)}, etcd.PreGateBudget); err != nil {
+			if _, err := u.allowed(ctx, restartOf(ih), etcd.PreGateBudget); err != nil {
 				return err
 			}
 			return u.exchange(ctx, ih)
@@ -215,7 +215,7 @@ func (u *upgrade) comesUp(ctx context.Context, ih inventory.Host) bool {
 	if u.nodes[ih.Name].out == nil {
 		return true
 	}
-	if u.readOnly { // a plan does not wait
+	if u.Planning() { // a plan does not wait
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -275,7 +275,7 @@ func (s *Site) comeBack(ctx context.Context, ih inventory.Host) error {
 // othersCarry checks that all other masters run their components, vote, and have a
 // stable leader.
 func (s *Site) othersCarry(ih inventory.Host) phase.Check {
-	op := etcd.Operation{Kind: etcd.OpRestart, Host: ih.Name, PeerURL: peerURL(ih)}
+	op := restartOf(ih)
 	return s.othersCarryWhile(op, etcd.Want{}, s.columnRuns)
 }
 
@@ -364,9 +364,7 @@ func (u *upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 		return nil, err
 	}
 	changes := []phase.Change{{Kind: changeCertificate, Name: "all but the CA set's", Text: "renewed", Withheld: withheldSecret}}
-	if names := u.balancerNames(); names != "" {
-		changes = append(changes, phase.Change{Kind: changeRun, Name: "HAProxy of " + names, Text: "sends nobody new to " + ih.Name + " until it is ready again"})
-	}
+	changes = append(changes, u.explainDrain(ih)...)
 	for _, item := range others {
 		changes = append(changes, phase.Change{Kind: changeBinary, Name: item.Dest, Text: item.Version})
 	}
@@ -384,7 +382,7 @@ func (u *upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 	} else {
 		v = u.members.Look(ctx, etcd.Options{ReadOnly: true})
 	}
-	d := etcd.Project(v, etcd.Operation{Kind: etcd.OpRestart, Host: ih.Name, PeerURL: peerURL(ih)})
+	d := etcd.Project(v, restartOf(ih))
 	for _, component := range kube.Components {
 		c := phase.Change{Kind: changeRestart, Name: component, Text: fromTo(seen.manifests[component], to)}
 		if component == "etcd" {

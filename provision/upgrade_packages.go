@@ -3,6 +3,7 @@ package provision
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -40,7 +41,7 @@ func (u *upgrade) olderPackages(ctx context.Context, ih inventory.Host) ([]bundl
 	for _, item := range packages {
 		items[item.Package.Name] = item
 	}
-	for _, name := range sortedKeys(items) {
+	for _, name := range slices.Sorted(maps.Keys(items)) {
 		argv = append(argv, name, items[name].Package.Version)
 	}
 	out, err := h.Query(ctx, argv...)

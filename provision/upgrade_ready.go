@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -60,13 +61,13 @@ func (u *upgrade) nothingRemoved() phase.Check {
 			}
 		}
 		if len(later) > 0 {
-			phase.Tell(ctx, "deprecated, but still served in "+to.String()+": clients ask for "+strings.Join(sortedKeys(later), ", "))
+			phase.Tell(ctx, "deprecated, but still served in "+to.String()+": clients ask for "+strings.Join(slices.Sorted(maps.Keys(later)), ", "))
 		}
 		if len(gone) == 0 || u.AcceptRemoved {
 			return nil
 		}
 		return phase.Final(&ConflictError{
-			What: fmt.Sprintf("%s does not serve APIs that clients have used since the API servers started: %s", to, strings.Join(sortedKeys(gone), ", ")),
+			What: fmt.Sprintf("%s does not serve APIs that clients have used since the API servers started: %s", to, strings.Join(slices.Sorted(maps.Keys(gone)), ", ")),
 			Why:  "those clients would fail as soon as the first master is upgraded; the audit log identifies them (annotation k8s.io/deprecated)",
 			Run:  "update the clients; or ha-install upgrade --accept-removed-apis INVENTORY if they do not matter",
 		})

@@ -219,7 +219,6 @@ func TestWholeMaster(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer u.close()
 			ih, _ := c.HostByName(node)
 			var failed []string
 			for _, check := range u.whole(ih) {

@@ -51,7 +51,7 @@ func upgradeAll(ctx context.Context, w *sim.World, c *inventory.Cluster, dir str
 	site := Connect(ctx, c, dir, w.Dial)
 	defer site.Close()
 	var run phase.Runner
-	err := Upgrade(ctx, site, UpgradeOptions{Backup: backupsIn(w)}, nil, &run)
+	err := UpgradeWorkflow(UpgradeOptions{Backup: backupsIn(w)}).Run(ctx, site, nil, &run)
 	return run.Tally(), err
 }
 
@@ -59,7 +59,7 @@ func upgradeWith(ctx context.Context, w *sim.World, c *inventory.Cluster, dir st
 	ctx = w.Begin(ctx, nil)
 	site := Connect(ctx, c, dir, w.Dial)
 	defer site.Close()
-	return Upgrade(ctx, site, o, nil, &phase.Runner{})
+	return UpgradeWorkflow(o).Run(ctx, site, nil, &phase.Runner{})
 }
 
 // comesThrough upgrades to the end.
@@ -292,7 +292,7 @@ func TestPlanOfAnUpgradeIsWhatItDoes(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			w := f.world(t, p.state)
 			plan, err := planBy(t.Context(), t, w, withoutCA(c), dirs[0], func(ctx context.Context, site *Site) (Plan, error) {
-				return PlanUpgrade(ctx, site, UpgradeOptions{Backup: backupsIn(w)}, nil)
+				return UpgradeWorkflow(UpgradeOptions{Backup: backupsIn(w)}).Plan(ctx, site, nil)
 			})
 			if err != nil {
 				t.Fatalf("%s: %v", p.story, err)
@@ -309,7 +309,7 @@ func TestPlanOfAnUpgradeIsWhatItDoes(t *testing.T) {
 					changed = append(changed, phase.Phase{Name: e.Phase, Host: e.Host}.ID())
 				}
 			}}
-			if err := Upgrade(ctx, site, UpgradeOptions{Backup: backupsIn(w)}, &plan, run); err != nil {
+			if err := UpgradeWorkflow(UpgradeOptions{Backup: backupsIn(w)}).Run(ctx, site, &plan, run); err != nil {
 				t.Fatalf("%s: %v", p.story, err)
 			}
 			compareWith(t, p.story, plan, changed)

@@ -16,33 +16,10 @@ const cordoner = "upgrade"
 // manager policy. The kubelet supports neither with running pods. Disruption budgets are
 // respected.
 func (u *upgrade) drain(ih inventory.Host) phase.Phase {
-	return phase.Phase{
-		Name: "drain", Host: ih.Name,
-		Done:  func(context.Context) (bool, error) { return !u.emptied(ih), nil },
-		Needs: []phase.Check{u.imagesThere(ih)},
-		Do: func(ctx context.Context) error {
-			client, err := u.anyAPI(ctx)
-			if err != nil {
-				return err
-			}
-			if err := client.Cordon(ctx, ih.Name, cordoner); err != nil {
-				return err
-			}
-			return client.Drain(ctx, ih.Name, kube.DrainOptions{Timeout: u.DrainTimeout, Force: u.DeleteUnmanaged, Say: sayIn(ctx)})
-		},
-		// Uncordon after a failed drain: the node's software is unchanged.
-		Undo: func(ctx context.Context) error {
-			client, err := u.anyAPI(ctx)
-			if err != nil {
-				return err
-			}
-			_, err = client.Uncordon(ctx, ih.Name, cordoner)
-			return err
-		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: changeObject, Name: "Node " + ih.Name, Text: "takes no new pods; its pods are asked to leave, as their disruption budgets allow; what they keep in emptyDir volumes goes with them"}}, nil
-		},
-	}
+	p := drainNode(u.Site, ih.Name, cordoner, kube.DrainOptions{Timeout: u.DrainTimeout, Force: u.DeleteUnmanaged})
+	p.Done = func(context.Context) (bool, error) { return !u.emptied(ih), nil }
+	p.Needs = []phase.Check{u.imagesThere(ih)}
+	return p
 }
 
 // uncordon lets a Node take pods again, when it is ready.
@@ -175,6 +152,36 @@ func (u *upgrade) worker(ih inventory.Host) phase.Phase {
 			}
 			changes, err := explain(ctx)
 			return phase.ToChange, changes, err
+		},
+	}
+}
+
+// drainNode cordons a Node in the name of owner and evicts its pods. The caller sets Done.
+func drainNode(s *Site, name, owner string, o kube.DrainOptions) phase.Phase {
+	return phase.Phase{
+		Name: "drain", Host: name,
+		Do: func(ctx context.Context) error {
+			client, err := s.anyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			if err := client.Cordon(ctx, name, owner); err != nil {
+				return err
+			}
+			o.Say = sayIn(ctx)
+			return client.Drain(ctx, name, o)
+		},
+		// Uncordon after a failed drain: the node's software is unchanged.
+		Undo: func(ctx context.Context) error {
+			client, err := s.anyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			_, err = client.Uncordon(ctx, name, owner)
+			return err
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: changeObject, Name: "Node " + name, Text: "takes no new pods; its pods are asked to leave, as their disruption budgets allow; what they keep in emptyDir volumes goes with them"}}, nil
 		},
 	}
 }

@@ -1,0 +1,53 @@
+package provision
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+)
+
+var errLost = errors.New("not contacted: declared lost")
+
+// withOnly returns a session of the hosts that match keep. It shares the connections and
+// the lock, and ends with the workflow. It recognises the etcd members of the lost hosts
+// but never contacts them.
+func (s *Site) withOnly(keep func(inventory.Host) bool, lost ...inventory.Host) *Site {
+	c := *s.Cluster
+	c.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(ih inventory.Host) bool { return !keep(ih) })
+	subset := newSite(&c, s.BaseDir)
+	subset.Operation, subset.Operator, subset.lock, subset.readOnly = s.Operation, s.Operator, s.lock, s.readOnly
+	s.mu.Lock()
+	for _, ih := range c.Spec.Hosts {
+		if h := s.hosts[ih.Name]; h != nil {
+			subset.hosts[ih.Name] = h
+		}
+		if err := s.down[ih.Name]; err != nil {
+			subset.down[ih.Name] = err
+		}
+	}
+	s.mu.Unlock()
+	for _, ih := range lost {
+		subset.down[ih.Name] = errLost
+	}
+	withLost := c
+	withLost.Spec.Hosts = slices.Concat(c.Spec.Hosts, lost)
+	subset.ExpectMembers(&withLost)
+	s.Defer(subset.cleanUp)
+	return subset
+}
+
+// ofTheConnected returns a session of the hosts that answer.
+func (s *Site) ofTheConnected() *Site {
+	return s.withOnly(func(ih inventory.Host) bool { return s.down[ih.Name] == nil })
+}
+
+// ExpectMembers makes the etcd client of a subset probe the masters of c.
+func (s *Site) ExpectMembers(c *inventory.Cluster) {
+	client := s.membersOf(c)
+	if s.readOnly {
+		client.ReadOnly()
+	}
+	s.members = client
+	s.Defer(func() { _ = client.Close() }) // always returns "context canceled"
+}
