@@ -182,7 +182,7 @@ func TestPlanOfASwitchOfBalancers(t *testing.T) {
 func TestABalancerThatTheInventoryHasNoMore(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), baseDirs(t)
-	less := lessHost(c, "lb-2")
+	less := withoutHost(c, "lb-2")
 	for _, row := range []struct {
 		name        string
 		before, now *inventory.Cluster

@@ -44,9 +44,12 @@ func TestAnSSHPortOtherThan22(t *testing.T) {
 			t.Fatal(err)
 		}
 		lost := inventory.Host{Name: "cp-2", Address: "192.0.2.2", InternalAddress: "192.0.2.2", SSH: inventory.SSH{Port: c.port}}
-		site := newSite(&inventory.Cluster{Spec: inventory.Spec{Hosts: []inventory.Host{{Name: "cp-1", Address: "192.0.2.1"}}}}, home)
 		from := onlyPort{address: "192.0.2.2:2222"}
-		site.Operator, site.hosts["cp-1"] = from, from
+		cluster := &inventory.Cluster{Spec: inventory.Spec{Hosts: []inventory.Host{{Name: "cp-1", Address: "192.0.2.1"}}}}
+		site := Connect(t.Context(), cluster, home, func(context.Context, *inventory.Cluster, inventory.Host, string) (host.Host, error) {
+			return from, nil
+		})
+		site.Operator = from
 		if seen := site.signsOfLife(t.Context(), lost); !slices.Equal(seen, c.want) {
 			t.Errorf("%s: seen %q, want %q", name, seen, c.want)
 		}

@@ -22,7 +22,7 @@ var twoDead = []string{"cp-1", "cp-4"}
 
 // fiveOnly is a cluster of five masters, and andTwoMore has two more that are not
 // there yet.
-func fiveOnly(c *inventory.Cluster) *inventory.Cluster { return lessHost(fiveMasters(c), "w-2") }
+func fiveOnly(c *inventory.Cluster) *inventory.Cluster { return withoutHost(fiveMasters(c), "w-2") }
 
 func andTwoMore(five *inventory.Cluster) *inventory.Cluster {
 	seven := *five
@@ -36,7 +36,7 @@ func andTwoMore(five *inventory.Cluster) *inventory.Cluster {
 
 func lessHosts(c *inventory.Cluster, names []string) *inventory.Cluster {
 	for _, name := range names {
-		c = lessHost(c, name)
+		c = withoutHost(c, name)
 	}
 	return c
 }
@@ -164,7 +164,7 @@ func TestReplaceOfTwoOfFiveByOneOfThemStoppedAnywhere(t *testing.T) {
 			_, err := replaceHosts(ctx, w, withoutCA(five), dirs[0], twoDead, twoDead[1:], cut)
 			return err
 		},
-		wrong: func(w *sim.World) string { return joined(w, lessHost(five, twoDead[0])) },
+		wrong: func(w *sim.World) string { return joined(w, withoutHost(five, twoDead[0])) },
 		about: func(c sim.Call) bool { return notTheLock(c) && c.Writes },
 	}.everywhere(t)
 }

@@ -15,6 +15,7 @@ import (
 )
 
 func TestWhichSnapshotsLeaveNoRoom(t *testing.T) {
+	const mega = 1 << 20
 	t.Parallel()
 	c := clusters.Prod()
 	snapshot := func(full ...uint64) string {

@@ -53,20 +53,13 @@ func removing(name, host string, c *inventory.Cluster, start *sim.State, dirs [2
 	}
 }
 
-// lessHost is the inventory without one of its hosts.
-func lessHost(c *inventory.Cluster, name string) *inventory.Cluster {
-	less := *c
-	less.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool { return h.Name == name })
-	return &less
-}
-
 // notRemoved says what is left of a host in the cluster, and of the cluster on
 // the host, and what was not kept of it.
 func notRemoved(w *sim.World, c *inventory.Cluster, name string) []string {
 	var wrong []string
 	ih, _ := c.HostByName(name)
 	h := w.Host(name)
-	if text := unfinished(w, lessHost(c, name)); text != "" {
+	if text := unfinished(w, withoutHost(c, name)); text != "" {
 		wrong = append(wrong, text)
 	}
 	if slices.Contains(w.API.Names("nodes"), "/"+name) {
@@ -96,7 +89,7 @@ func notRemoved(w *sim.World, c *inventory.Cluster, name string) []string {
 	if !slices.Contains(h.Aside, kube.EtcdDir) || !slices.Contains(h.Aside, "/etc/kubernetes") {
 		wrong = append(wrong, fmt.Sprintf("moved aside: %q", h.Aside))
 	}
-	for _, lb := range lessHost(c, name).Balancers() {
+	for _, lb := range withoutHost(c, name).Balancers() {
 		for _, p := range []string{templates.HAProxyConfigPath, templates.KeepalivedPath} {
 			if strings.Contains(string(w.Host(lb.Name).Files[p].Content), ih.InternalAddress) {
 				wrong = append(wrong, lb.Name+" still has its address in "+p)
@@ -167,7 +160,7 @@ func TestRemoveChangesNothingASecondTime(t *testing.T) {
 				told = append(told, e.Message)
 			}
 		}
-		if tally, err := applyAll(t.Context(), w, withoutCA(lessHost(c, "cp-2")), dirs[0], nil, say); err != nil || tally.Changed > 0 || len(told) > 0 {
+		if tally, err := applyAll(t.Context(), w, withoutCA(withoutHost(c, "cp-2")), dirs[0], nil, say); err != nil || tally.Changed > 0 || len(told) > 0 {
 			t.Errorf("apply without its lines: changed %d, error %v, told %q", tally.Changed, err, told)
 		}
 		if _, err := applyAll(t.Context(), w, withoutCA(c), dirs[0], nil, say); err != nil || len(told) != 1 || !strings.HasPrefix(told[0], "cp-2 was removed") {
@@ -228,7 +221,7 @@ func TestRemoveRefuses(t *testing.T) {
 func TestRemoveOfTheLastMaster(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	one := lessHost(lessHost(c, "cp-2"), "cp-3")
+	one := withoutHost(withoutHost(c, "cp-2"), "cp-3")
 	var conflict *ConflictError
 	if _, err := removable(one, "cp-1"); !errors.As(err, &conflict) || !strings.Contains(err.Error(), "last master") {
 		t.Errorf("error %v", err)

@@ -54,7 +54,7 @@ func overcome(ctx context.Context, w *sim.World, target *inventory.Cluster, dir 
 func replacing(name, lost, with string, c *inventory.Cluster, start *sim.State, dirs [2]string) workflow {
 	whole := c
 	if with != "" {
-		whole = lessHost(c, lost)
+		whole = withoutHost(c, lost)
 	}
 	return workflow{
 		name: name, c: c, start: start,
@@ -84,7 +84,7 @@ func noted(w *sim.World) string {
 
 // one more master than the test's cluster has, which is not there yet.
 func andOneMore(c *inventory.Cluster) *inventory.Cluster {
-	return lessHost(lessHost(fiveMasters(c), "cp-5"), "w-2")
+	return withoutHost(withoutHost(fiveMasters(c), "cp-5"), "w-2")
 }
 
 // loss is a finished cluster in which something was lost.
@@ -251,13 +251,15 @@ func TestReplaceOfAnEtcdThatDoesNotComeUp(t *testing.T) {
 func TestReplaceSaysThatTheKeyIsNew(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	_, o, err := ReplaceTarget(c, named("cp-2"), nil)
+	_, o, err := ReplaceTarget(c, []string{"cp-2"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	changed := &host.HostKeyError{Host: "cp-2", Address: "198.51.100.22:22", Type: "ssh-ed25519", Fingerprint: "SHA256:new", Known: []host.KnownKey{{Type: "ssh-ed25519", Fingerprint: "SHA256:old", Where: "known_hosts:3"}}}
-	site := newSite(c, "")
-	site.down["cp-2"] = changed
+	site := Connect(t.Context(), c, "", func(context.Context, *inventory.Cluster, inventory.Host, string) (host.Host, error) {
+		return nil, changed
+	})
+	defer site.Close()
 	var conflict *ConflictError
 	if err := o.reachable(site); !errors.As(err, &conflict) || !strings.Contains(err.Error(), "hostKeys of cp-2") || !strings.Contains(err.Error(), "SHA256:new") {
 		t.Errorf("error %v", err)

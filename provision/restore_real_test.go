@@ -43,8 +43,7 @@ func TestRoomInRealDatabases(t *testing.T) {
 			}
 			c := clusters.Prod()
 			c.Spec.Hosts = c.ControlPlanes()[:row.voters]
-			site := newSite(c, t.TempDir())
-			site.members = m
+			site := &Site{Cluster: c, members: m}
 			r := &rebuild{apply: &apply{Site: site}}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 			defer cancel()

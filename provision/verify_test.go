@@ -17,7 +17,7 @@ func TestNodesThatTheInventoryDoesNotHaveAreNamed(t *testing.T) {
 	for _, row := range []struct{ gone, want string }{{"w-1", "does not have them: w-1\n"}, {"", ""}} {
 		bubble(t, func(t *testing.T) {
 			var told []string
-			tally, err := applyAll(t.Context(), start.World(t, c), withoutCA(lessHost(c, row.gone)), dirs[0], nil, func(e phase.Event) {
+			tally, err := applyAll(t.Context(), start.World(t, c), withoutCA(withoutHost(c, row.gone)), dirs[0], nil, func(e phase.Event) {
 				if e.Kind == phase.Notice && strings.Contains(e.Message, "left alone") {
 					told = append(told, e.Message)
 				}
