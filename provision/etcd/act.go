@@ -17,9 +17,8 @@ const (
 	moveBudget = 2 * time.Second
 )
 
-// Do gates an operation and performs it: the look, the projection and the
-// change are never further apart than MaxAge. It returns the verdict that the
-// decision was made on.
+// Do gates an operation and performs it within MaxAge of the last probe. It returns the
+// verdict that the decision was based on.
 func (m *Members) Do(ctx context.Context, op Operation, w Want, budget time.Duration) (Verdict, error) {
 	w.Op = &op
 	v, err := m.Gate(ctx, w, budget)
@@ -48,10 +47,10 @@ func (m *Members) Do(ctx context.Context, op Operation, w Want, budget time.Dura
 	return v, err
 }
 
-// AddLearner lists a newcomer as a learner and returns its entry. A learner
-// that is listed already is success; a voter is not, for kubeadm would start
-// it on an empty directory, and it would crash. Until ctx ends it waits while
-// etcd says that a voter was disconnected in the last five seconds.
+// AddLearner adds a learner and returns its entry. An existing learner at that URL is
+// success. An existing voter is an error: kubeadm would start it on an empty directory,
+// and it would crash. etcd refuses adds for 5 s after a voter reconnects, so AddLearner
+// retries until ctx ends.
 func (m *Members) AddLearner(ctx context.Context, peerURL, name string) (Listed, error) {
 	var found Listed
 	err := m.change(ctx, "add learner "+name, 0, func(ctx context.Context, list []Listed) (bool, error) {
@@ -88,8 +87,9 @@ func (m *Members) Promote(ctx context.Context, id MemberID) error {
 	}, nil)
 }
 
-// Remove takes a member off the list, by ID. If it leads, leadership is moved
-// first. A member that is not listed is success.
+// Remove removes a member by ID, and moves leadership away from it first. An unlisted
+// member is success. We do not rely on kubeadm reset: it exits with 0 even if the removal
+// fails.
 func (m *Members) Remove(ctx context.Context, id MemberID) error { return m.remove(ctx, id, nil) }
 
 func (m *Members) remove(ctx context.Context, id MemberID, again func(context.Context) error) error {
@@ -100,8 +100,8 @@ func (m *Members) remove(ctx context.Context, id MemberID, again func(context.Co
 		return !slices.ContainsFunc(list, func(l Listed) bool { return l.ID == id }), nil
 	}, func(ctx context.Context, c *conn) error {
 		if s, err := c.status(ctx); err == nil && s.Leader == id {
-			// Removing a leader is right too, but costs an election. A ghost
-			// that leads may be out of reach for the transfer.
+			// Best effort: removing the leader is safe, but costs an election. A ghost leader may be
+			// unreachable for the transfer.
 			moving, cancel := context.WithTimeout(ctx, moveBudget)
 			_ = m.MoveLeader(moving, 0, nil)
 			cancel()
@@ -111,12 +111,10 @@ func (m *Members) remove(ctx context.Context, id MemberID, again func(context.Co
 	}, again)
 }
 
-// change makes one change of membership: list, act if it is not already so,
-// and whatever the answer was, list again and decide by what is there. A
-// request whose leader died in flight may have been done or not. The member
-// that is to go is not asked: etcd 3.6 panics on a Status after its removal. again
-// is asked before another try, and its error is the change's: the member that did
-// not answer may be a vote that is missing now. nil allows all.
+// change makes one membership change. It acts unless the member list already shows the
+// result, then lists again: a request whose leader died may or may not have been applied.
+// It avoids the member being removed, because etcd 3.6 panics on Status after its removal.
+// again, if not nil, can veto each retry: the failure may mean that another vote is lost.
 func (m *Members) change(ctx context.Context, what string, going MemberID, done func(context.Context, []Listed) (bool, error), act func(context.Context, *conn) error, again func(context.Context) error) error {
 	var last error
 	tried := false
@@ -139,12 +137,12 @@ func (m *Members) change(ctx context.Context, what string, going MemberID, done 
 			tried = true
 			last = m.act(ctx, func(ctx context.Context) error { return act(ctx, l.conn) })
 			if last == nil {
-				continue // see it in the list
+				continue // confirm it in the list
 			}
 			if definiteRefusal(last) {
 				return fmt.Errorf("%s: %w", what, last)
 			}
-			l.conn = nil // it may be the one that went away
+			l.conn = nil // this member may have gone down
 		} else {
 			last = err
 		}
@@ -158,7 +156,7 @@ func (m *Members) change(ctx context.Context, what string, going MemberID, done 
 type lister struct {
 	m     *Members
 	conn  *conn
-	going MemberID // a member not to be asked
+	going MemberID // a member to avoid
 	skip  []string // its peer URLs, once they are known
 }
 
@@ -181,8 +179,8 @@ func (l *lister) list(ctx context.Context) ([]Listed, error) {
 // namePoll is how often AwaitName asks.
 const namePoll = 100 * time.Millisecond
 
-// AwaitName waits until the others know the member's name: it runs, and its
-// word has gone through quorum. The member itself is not asked.
+// AwaitName waits until the other members list the member's name. That proves that it runs
+// and has written through quorum.
 func (m *Members) AwaitName(ctx context.Context, id MemberID) error {
 	l := lister{m: m, going: id}
 	for {
@@ -196,7 +194,7 @@ func (m *Members) AwaitName(ctx context.Context, id MemberID) error {
 	}
 }
 
-// definiteRefusal tells answers that another try cannot change.
+// definiteRefusal reports whether a retry cannot help.
 func definiteRefusal(err error) bool {
 	var forbidden *notAllowedError
 	if errors.As(err, &forbidden) {
@@ -210,8 +208,8 @@ func definiteRefusal(err error) bool {
 	return false
 }
 
-// quorate finds a member that reads the list through quorum, the leader if it
-// can, but not the one that is going unless it is the only one.
+// quorate finds a member that can read the list through quorum. It tries the leader first
+// and the going member last.
 func (m *Members) quorate(ctx context.Context, going MemberID, skip []string) (*conn, []Listed, error) {
 	seen := m.answering(ctx, skip)
 	rank := func(s seenMember) int {
@@ -244,11 +242,10 @@ type seenMember struct {
 	status *Status
 }
 
-// leads says that the member takes itself for the leader.
+// leads reports whether the member considers itself the leader.
 func (s seenMember) leads() bool { return s.status.Leader == s.status.MemberID }
 
-// answering asks all targets for their status, as Observe does but no more;
-// those at the peer URLs to skip are left alone.
+// answering fetches the status of all targets, except those whose peer URL is in skip.
 func (m *Members) answering(ctx context.Context, skip []string) []seenMember {
 	ctx, cancel := context.WithTimeout(ctx, observeBudget)
 	defer cancel()

@@ -7,8 +7,7 @@ import (
 	"slices"
 )
 
-// Ask is what the member on one host of the inventory says of itself now, over
-// the host's own connection alone.
+// Ask returns the status of the member on an inventory host, using only that host's connection.
 func (m *Members) Ask(ctx context.Context, host string) (Status, error) {
 	at := slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == host })
 	if at < 0 {

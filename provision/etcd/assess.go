@@ -9,8 +9,8 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// Assess judges an observation. It has no I/O: the same facts always give the
-// same verdict. A vote that was not seen is a vote lost.
+// Assess turns an observation into a verdict. It is a pure function. A voter that was not
+// seen counts as lost.
 func Assess(o Observation) Verdict {
 	a := newAssessment(o)
 	a.members()
@@ -27,15 +27,15 @@ func Assess(o Observation) Verdict {
 	return a.v
 }
 
-// assessment is the work space of Assess.
+// assessment is the working state of Assess.
 type assessment struct {
 	o Observation
 	v Verdict
 
 	main    []*View // views of the cluster, as opposed to foreign ones
 	list    []Listed
-	claimed []*View // views already tied to a listed member
-	seen    []*View // by row of the verdict; nil where nobody looked
+	claimed []*View // views already matched to a listed member
+	seen    []*View // by row of the verdict; nil if not probed
 	atStart uint64  // what the leader had applied, at least, when the observation began
 
 	split   []string // definite: SPLIT
@@ -50,8 +50,8 @@ func newAssessment(o Observation) *assessment {
 	return a
 }
 
-// chooseCluster decides which cluster ID is the cluster's: the one that can
-// read through quorum, then the one with more members answering.
+// chooseCluster picks the cluster ID with the most linearizable reads, then the one with
+// the most answering members.
 func (a *assessment) chooseCluster() {
 	groups := map[MemberID][]*View{}
 	var ids []MemberID // in the inventory's order, which decides a tie
@@ -80,8 +80,8 @@ func (a *assessment) chooseCluster() {
 	}
 }
 
-// chooseLeader takes the leader that most members report. Its term is the highest
-// that they know: etcd's Status has that of the last entry a member has applied.
+// chooseLeader picks the leader that most members report, and the highest term among them.
+// Status reports the term of a member's last applied entry, which may lag.
 func (a *assessment) chooseLeader() {
 	votes, terms := map[MemberID]int{}, map[MemberID]uint64{}
 	for _, v := range a.main {
@@ -112,9 +112,9 @@ func (a *assessment) chooseLeader() {
 	}
 }
 
-// chooseList takes the member list that was read through quorum from a member
-// which follows the majority's leader; failing that, the most advanced local
-// one, which proves nothing; failing that, the inventory.
+// chooseList prefers a linearizable member list from a member that follows the majority's
+// leader. It falls back to the most advanced local list, then to the inventory. Neither
+// proves quorum.
 func (a *assessment) chooseList() {
 	var local *View
 	for _, v := range a.main {
@@ -143,8 +143,8 @@ func (a *assessment) chooseList() {
 	}
 }
 
-// members makes the rows: first the listed ones in the inventory's order,
-// then ghosts, then hosts that are no members.
+// members builds the rows: listed members in inventory order, then ghosts, then hosts
+// without a member.
 func (a *assessment) members() {
 	order := func(m Listed) int {
 		i := slices.IndexFunc(a.o.Hosts, func(h Host) bool { return hasURL(m.PeerURLs, h.PeerURL) })
@@ -156,7 +156,7 @@ func (a *assessment) members() {
 	list := slices.Clone(a.list)
 	slices.SortStableFunc(list, func(x, y Listed) int { return cmp.Compare(order(x), order(y)) })
 	views := make([]*View, len(list))
-	for i, m := range list { // all ties first: a stray view must not be taken twice
+	for i, m := range list { // match all views first, so that none is used twice
 		views[i] = a.viewOf(m)
 	}
 	for i, m := range list {
@@ -174,8 +174,7 @@ func (a *assessment) members() {
 	}
 }
 
-// viewOf ties a listed member to what we saw: the view asked at its peer URL,
-// else the one that answered under its ID.
+// viewOf matches a listed member to a view, by peer URL or else by member ID.
 func (a *assessment) viewOf(m Listed) *View {
 	for i := range a.o.Views {
 		if v := &a.o.Views[i]; !slices.Contains(a.claimed, v) && hasURL(m.PeerURLs, v.PeerURL) {
@@ -243,7 +242,7 @@ func (a *assessment) fill(m *Member, v *View) {
 	}
 }
 
-// stray is a host of the inventory, or an address, that no listed member has.
+// stray builds the row of a host or address that is not in the member list.
 func (a *assessment) stray(v *View) Member {
 	m := Member{Name: cmp.Or(v.Host, v.PeerURL), Host: v.Host, PeerURL: v.PeerURL, Role: NoRole}
 	a.fill(&m, v)
@@ -268,8 +267,8 @@ func (a *assessment) stray(v *View) Member {
 	return m
 }
 
-// disagree notes what is SPLIT if it lasts: right after a change, or while
-// the leader moves, members may differ for a moment.
+// disagree records a disagreement that becomes SPLIT if it lasts. Members may differ
+// briefly after a membership change or an election.
 func (a *assessment) disagree(key, text string) {
 	a.v.Disagrees = append(a.v.Disagrees, key)
 	for _, s := range a.o.History {

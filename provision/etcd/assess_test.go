@@ -16,7 +16,7 @@ func TestAssess(t *testing.T) {
 		state   State
 		healthy int
 		lose    int
-		member  int         // 0: none is looked at
+		member  int         // 0: check no member
 		is      MemberState // of that member
 		says    string      // somewhere in reasons, warnings or WHY
 	}{
@@ -176,7 +176,7 @@ func TestStability(t *testing.T) {
 	}
 }
 
-// TestWhenAnotherLookIsWorthIt: an election may be what the first one met.
+// The first probe may have hit an election.
 func TestWhenAnotherLookIsWorthIt(t *testing.T) {
 	for name, tt := range map[string]struct {
 		with fault

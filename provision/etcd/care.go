@@ -12,12 +12,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// careBudget bounds a compaction or a defragmentation: both rewrite the database,
-// 8 GB at the most that etcd's own advice allows.
+// careBudget bounds a compaction or defragmentation of up to 8 GB, etcd's recommended maximum.
 const careBudget = 10 * time.Minute
 
-// Defragment has the member on a host of the inventory write its database anew,
-// without the room that was freed in it. It answers nobody meanwhile.
+// Defragment rewrites the database of the member on an inventory host to release its free
+// space. The member serves no requests meanwhile.
 func (m *Members) Defragment(ctx context.Context, host string) error {
 	at := slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == host })
 	if at < 0 {
@@ -29,10 +28,9 @@ func (m *Members) Defragment(ctx context.Context, host string) error {
 	})
 }
 
-// Compact has all members forget every revision before the given one that is not a
-// key's last, and waits until each has. Only the member that is asked says when it is
-// done, and it does so once for a revision: each is asked for one more than the one
-// before it. What was compacted already is success.
+// Compact drops the history before revision and waits for every member to finish. Only the
+// member that gets the request reports completion, and a revision can be compacted only
+// once. So each member gets the next higher revision. Already compacted is success.
 func (m *Members) Compact(ctx context.Context, revision int64) error {
 	for i, t := range m.targets {
 		upTo := revision - int64(len(m.targets)-1-i)
@@ -47,7 +45,7 @@ func (m *Members) Compact(ctx context.Context, revision int64) error {
 	return nil
 }
 
-// careFor does something to one member's database, over the connection to its host.
+// careFor runs a maintenance call on one member, over its host's connection.
 func (m *Members) careFor(ctx context.Context, t Target, what string, do func(context.Context, *conn) error) error {
 	a := m.try(ctx, t.ClientURL, t)
 	if a.conn == nil {
@@ -59,8 +57,7 @@ func (m *Members) careFor(ctx context.Context, t Target, what string, do func(co
 	return nil
 }
 
-// Disarm takes an alarm back. etcd raises it again with the next write when its
-// cause is still there.
+// Disarm clears an alarm. If the cause remains, etcd raises it again on the next write.
 func (m *Members) Disarm(ctx context.Context, alarm Alarm) error {
 	c, _, err := m.quorate(ctx, 0, nil)
 	if err == nil {

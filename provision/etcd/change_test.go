@@ -17,8 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// scripted is a cluster of one member whose answers to changes are scripted:
-// each change is made or not, whatever is said of it.
+// scripted is a one-member cluster. Each change's effect and its reply are scripted separately.
 type scripted struct {
 	pb.UnimplementedClusterServer
 	pb.UnimplementedMaintenanceServer
@@ -91,8 +90,7 @@ func (s *scripted) serve(t *testing.T) *Members {
 	return m
 }
 
-// TestTheListDecidesWhatBecameOfAChange loses answers: whatever was said of a
-// change, what the member list shows afterwards is what counts.
+// Replies get lost, so only the member list shows whether a change took effect.
 func TestTheListDecidesWhatBecameOfAChange(t *testing.T) {
 	lost := status.Error(codes.Unavailable, "the leader went away")
 	first := &pb.Member{ID: 1, Name: "cp-1", PeerURLs: []string{peerURL(1)}}

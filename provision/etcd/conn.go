@@ -24,17 +24,16 @@ import (
 // connection that has answered is kept.
 type conn struct {
 	*clientv3.Client
-	// maint shares the connection; clientv3's own Maintenance dials anew for
-	// every Status and HashKV.
+	// maint shares the connection; clientv3's own Maintenance redials for every Status and HashKV.
 	maint clientv3.Maintenance
 
 	mu      sync.Mutex
 	first   net.Conn // until gRPC takes it
-	dialErr error    // of the last time that it was connected anew
+	dialErr error    // of the last reconnect
 }
 
-// connect makes a TCP connection, and prepares a client that begins with it: where
-// nobody listens, as on each master that is still to join, none is made.
+// connect dials first and hands the TCP connection to a new client. That saves creating a
+// client where nothing listens, as on a master that has not joined yet.
 func connect(ctx context.Context, to string, via Target, cfg *tls.Config) (*conn, error) {
 	at, err := url.Parse(to)
 	if err != nil {
@@ -50,7 +49,7 @@ func connect(ctx context.Context, to string, via Target, cfg *tls.Config) (*conn
 		}
 		nc, err := via.dial(ctx, addr)
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-			return nil, err // gRPC gave this attempt up for another one; it says nothing
+			return nil, err // gRPC replaced this attempt, so the error means nothing
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -65,8 +64,8 @@ func connect(ctx context.Context, to string, via Target, cfg *tls.Config) (*conn
 		Context:         context.WithoutCancel(ctx),
 		DialOptions: []grpc.DialOption{
 			grpc.WithContextDialer(dial),
-			// clientv3 names its endpoints once without this policy and once with it, and gRPC
-			// gives up what it has begun to connect to when the policy changes.
+			// clientv3 resolves its endpoints first without this policy, then with it. gRPC would drop
+			// the pending connection when the policy changes.
 			grpc.WithDefaultServiceConfig(`{"loadBalancingPolicy": "round_robin"}`),
 			// clientv3 makes every request wait for a connection; we want to
 			// know at once why there is none.
@@ -147,7 +146,7 @@ func within[T any](ctx context.Context, d time.Duration, f func(context.Context)
 	return none, ctx.Err()
 }
 
-// status asks the member about itself.
+// status fetches the member's status.
 func (c *conn) status(ctx context.Context) (*Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
@@ -214,10 +213,10 @@ func isTimeout(err error) bool {
 		s.Code() == codes.Unavailable && containsAny(s.Message(), "context deadline exceeded", "i/o timeout")
 }
 
-// lateText is the reason of whatever did not come in time.
+// lateText is the error text of every request that timed out.
 const lateText = "timeout"
 
-// reason is an error's text without the noise of the transport.
+// reason returns an error's text without gRPC's prefixes.
 func reason(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
 		return lateText

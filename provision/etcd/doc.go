@@ -5,14 +5,14 @@ package etcd
 
 import "time"
 
-// The budgets and thresholds of the gate. Durations that bound a single
-// exchange are small, because a member that hangs must be found, not waited for.
+// The timeouts and thresholds of the gate. Single requests get short timeouts, to detect a
+// hung member quickly.
 const (
 	DialTimeout = 2 * time.Second // one TCP connection with its TLS handshake
 	CallTimeout = 5 * time.Second // one request
 
-	// ElectionTimeout is what kubeadm leaves at etcd's default; leader and term
-	// must be the same over at least this span before they count as stable.
+	// ElectionTimeout is etcd's default, which kubeadm keeps. Leader and term are stable once
+	// they have not changed for this long.
 	ElectionTimeout = time.Second
 
 	// MaxAge is how old the last sample may be when we act on it.
@@ -26,12 +26,12 @@ const (
 	JoinGateBudget    = 8 * time.Minute  // after a join
 	RestartGateBudget = 5 * time.Minute  // after one static pod's restart
 
-	// hungIsLost is how long a member must have left its open port without an
-	// answer before it is more than late.
+	// hungIsLost is how long a member with an open port must stay silent before its vote
+	// counts as proven lost.
 	hungIsLost = 10 * time.Second
 
-	// QuotaWarn and QuotaRefuse are of a database over its quota: from the one on
-	// it warns, from the other on changes are refused.
+	// QuotaWarn and QuotaRefuse are the fractions of the database quota at which we warn and
+	// refuse changes.
 	QuotaWarn   = 0.80
 	QuotaRefuse = 0.95
 

@@ -19,7 +19,7 @@ type QuorumError struct {
 	// Decision is nil when a gate without an operation refused.
 	Decision *Decision
 	Run      string
-	// Err is what ended the wait, when waiting ended it.
+	// Err is the timeout or cancellation that ended the wait, if any.
 	Err error
 }
 
@@ -39,7 +39,7 @@ func (e *QuorumError) Error() string {
 	}
 	fmt.Fprintf(&b, "\nrun: %s", cmp.Or(e.Run, seeStatus))
 	if e.Decision != nil && e.Decision.Overrulable && e.Decision.Op.Kind == OpRemoveLive {
-		b.WriteString("; --force overrules this") // only the verb that removes a live one has that flag
+		b.WriteString("; --force overrules this") // only the remove verb has that flag
 	}
 	return b.String()
 }
@@ -47,7 +47,7 @@ func (e *QuorumError) Error() string {
 // Unwrap returns what ended the wait.
 func (e *QuorumError) Unwrap() error { return e.Err }
 
-// compact is the arithmetic on one line, below zero included.
+// compact formats the numbers on one line.
 func compact(n Numbers) string {
 	s := fmt.Sprintf("voters %d, quorum %d, healthy %d, can lose %d", n.Voters, n.Quorum, n.Healthy, max(n.CanLose, 0))
 	if n.Learners > 0 {
@@ -56,7 +56,7 @@ func compact(n Numbers) string {
 	return s
 }
 
-// refused makes the error of a decision.
+// refused converts a refused decision to an error.
 func refused(v Verdict, d Decision) *QuorumError {
 	return &QuorumError{What: d.Op.String(), Reason: d.Reason, Verdict: v, Decision: &d, Run: d.Run}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// condition is what a voter of the enumerated clusters may be in.
+// condition is a state of one voter in the enumerated clusters.
 type condition struct {
 	name  string
 	fault func(i int) fault
@@ -34,7 +34,7 @@ var conditions = []condition{
 	{"foreign", func(i int) fault { return edit(i, func(v *View) { v.Last.ClusterID = MemberID(900 + i) }) }, true, false},
 }
 
-// oddity is what may be wrong beside the voters' conditions.
+// oddity is a fault other than a voter's condition.
 type oddity struct {
 	name  string
 	fault func(n int) fault
@@ -84,7 +84,7 @@ func (p picture) assess() Verdict {
 		faults = append(faults, conditions[c].fault(i+1))
 	}
 	o := observed(n, oddities[p.f].fault(n))
-	if p.f > 4 { // as a status looks: nothing but the alarm itself tells of it
+	if p.f > 4 { // as in status: no failed write reveals the alarm
 		o.Write, o.ReadOnly = nil, true
 	}
 	for _, f := range faults {
@@ -130,9 +130,8 @@ func rank(s State) int {
 	return 2
 }
 
-// TestEveryCluster enumerates all clusters of one to five voters over the
-// conditions and oddities, and holds each verdict and projection against what
-// must be so whatever the rest looks like.
+// TestEveryCluster enumerates all clusters of one to five voters with all conditions and
+// oddities. It checks the invariants of each verdict and projection.
 func TestEveryCluster(t *testing.T) {
 	seen := map[State]int{}
 	tried, allowed := 0, 0
@@ -162,7 +161,7 @@ func TestEveryCluster(t *testing.T) {
 	t.Logf("%d clusters: %v; %d projections allowed", tried, seen, allowed)
 }
 
-// verdictHolds is what is broken about a verdict; nothing should be.
+// verdictHolds returns the invariants that a verdict violates.
 func verdictHolds(p picture, v Verdict) (broken []string) {
 	say := func(bad bool, text string, args ...any) {
 		if bad {
@@ -220,8 +219,8 @@ func verdictHolds(p picture, v Verdict) (broken []string) {
 	return broken
 }
 
-// monotonic tries every voter one condition worse, where worse is every
-// condition for a healthy one, and death for every one that contradicts nobody.
+// monotonic makes each voter worse in turn: a healthy one gets every condition, and one
+// that contradicts no other dies.
 func monotonic(p picture, v Verdict) (broken []string) {
 	for i, c := range p.of {
 		if i > 1 && p.of[i-1] == c { // one like it was tried, a leader and a follower
@@ -229,10 +228,10 @@ func monotonic(p picture, v Verdict) (broken []string) {
 		}
 		for to := range conditions {
 			worse := c == 0 && to != 0 || !conditions[c].loud && conditions[to].name == "dead"
-			if len(p.of) > 3 && to%3 != 2 { // of the many every third: late, unverified, dead, of before
+			if len(p.of) > 3 && to%3 != 2 { // sample every third: late, unverified, dead, pre-restore
 				continue
 			}
-			if !worse || i == 0 && p.f == 4 { // an alarm would go with its bearer's row
+			if !worse || i == 0 && p.f == 4 { // the alarm would vanish with its member's row
 				continue
 			}
 			q := picture{slices.Clone(p.of), p.f}
@@ -259,8 +258,8 @@ func everyProjection(v Verdict) []Decision {
 	return ds
 }
 
-// projectionHolds is what is broken about a decision; "" when nothing is. The
-// vote is counted anew, on the members.
+// projectionHolds returns the invariant that a decision violates, or "". It recounts the
+// votes from the members.
 func projectionHolds(v Verdict, d Decision) string {
 	if !d.Allowed {
 		return ""

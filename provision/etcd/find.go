@@ -5,22 +5,21 @@ import (
 	"time"
 )
 
-// hedge is how long a host's own connection has before others are asked too.
+// hedge is the head start of a host's own connection over those through other hosts.
 const hedge = 500 * time.Millisecond
 
-// answer is how one try to reach a member ended.
+// answer is the result of one attempt to reach a member.
 type answer struct {
 	conn    *conn
 	status  *Status
 	attempt Attempt
 }
 
-// find gets a connection to a target's member. The own connection is given a
-// head start; then every other host is a vantage point, all at once, so that
-// "SSH is down" and "etcd is down" can be told apart. What they see is taken where
-// the host itself fails, or is late though its certificate has been read: from far
-// away, or beside other work, logging in takes a second. A ghost, which has no
-// connection of its own, is looked for through the others only.
+// find connects to a target's member. The host's own connection gets a head start. Then
+// all other hosts try at once, which tells "SSH is down" from "etcd is down". Their result
+// is used if the own connection fails, or is still slow after the certificate was read: a
+// distant or busy host needs a second to log in. A ghost has no host, so only the others
+// try.
 func (m *Members) find(ctx context.Context, t Target, v *View) (*conn, *Status) {
 	own := make(chan answer, 1)
 	ownDone := t.Dial == nil
@@ -42,7 +41,7 @@ func (m *Members) find(ctx context.Context, t Target, v *View) (*conn, *Status) 
 		ownDone = true
 		v.Attempts = append(v.Attempts, a.attempt)
 		if o := a.attempt.Outcome; o == Refused || o == Rejected {
-			return nil, nil // its own host is witness enough
+			return nil, nil // its own host's answer is conclusive
 		}
 	case <-timer.C:
 	}
@@ -81,13 +80,13 @@ func (m *Members) find(ctx context.Context, t Target, v *View) (*conn, *Status) 
 	return nil, nil
 }
 
-// late is closed when a member has had its time since its host was heard.
+// late returns a channel that closes patience after the host's certificate has been read.
 func (m *Members) late(ctx context.Context, t Target, patience time.Duration) <-chan struct{} {
 	late := make(chan struct{})
 	go func() {
 		defer close(late)
 		if t.Dial != nil {
-			_, _ = m.clientTLS(ctx, t) // its error is the own connection's, which ends with it
+			_, _ = m.clientTLS(ctx, t) // the own connection reports this error
 			_ = pause(ctx, patience)
 		}
 	}()

@@ -13,32 +13,29 @@ const AnyLearners = -1
 
 const gatePoll = 500 * time.Millisecond
 
-// Want is what a gate waits for. Quorum, a stable leader and the absence of
-// ghosts are always wanted.
+// Want is what a gate waits for. Every gate also requires quorum, a stable leader and no ghosts.
 type Want struct {
 	What       string // "join cp-2: before"; for messages
 	Voters     int    // exactly; 0: any number
 	Learners   int    // exactly; AnyLearners
-	AllHealthy bool   // every voter, but those of Missing
+	AllHealthy bool   // every voter except those in Missing
 	Hash       bool   // equal HashKV too
-	NoSpace    bool   // NOSPACE alarms are no obstacle, and no write is tried
-	// Missing are the peer URLs of voters that are known to be away. Quorum is of all
-	// voters all the same.
+	NoSpace    bool   // ignore NOSPACE alarms and skip the write probe
+	// Missing are the peer URLs of voters known to be down. They still count towards the quorum size.
 	Missing []string
-	// Seen is a verdict that will do when all that is wanted holds in it; nil for
-	// none. Give one only where nothing was changed since.
+	// Seen is an optional earlier verdict. If it satisfies the gate, no probe is made. Pass
+	// one only if nothing has changed since.
 	Seen *Verdict
-	// Op is projected on each look; a gate passes only when it is allowed.
+	// Op is projected after each probe. The gate passes only if it is allowed.
 	Op *Operation
-	// Watch is told of each look and what is still missing ("" at the end).
+	// Watch receives each verdict and what is still missing ("" on success).
 	Watch func(v Verdict, missing string)
 }
 
-// Gate looks until everything wanted holds, and returns the last verdict. What
-// waiting cannot change (a ghost, a stray learner, SPLIT, an alarm, an operation
-// refused even at best) is returned at once, the rest when budget is over; both as
-// *QuorumError. On a healthy cluster it takes one election timeout, or a
-// single look when the last gate's samples are recent.
+// Gate probes until w holds, and returns the last verdict. It fails with *QuorumError when
+// budget expires, or at once if waiting cannot help: a ghost, a stray learner, SPLIT, an
+// alarm, or an operation that recovery would not allow. On a healthy cluster it takes one
+// election timeout, or one probe if recent samples exist.
 func (m *Members) Gate(ctx context.Context, w Want, budget time.Duration) (Verdict, error) {
 	if w.Seen != nil && w.missing(*w.Seen) == nil {
 		return *w.Seen, nil
@@ -75,14 +72,14 @@ func (m *Members) Gate(ctx context.Context, w Want, budget time.Duration) (Verdi
 	}
 }
 
-// cutShort says that a look which ended now was ended by the deadline: what it
-// did not see, nobody was given the time to show.
+// cutShort reports whether the deadline may have truncated the last probe, which then
+// proves nothing.
 func cutShort(ctx context.Context) bool {
 	deadline, bounded := ctx.Deadline()
 	return ctx.Err() != nil || bounded && time.Until(deadline) < lastStatus
 }
 
-// missing is the first thing that a verdict lacks.
+// shortfall is the first requirement of a gate that a verdict does not meet.
 type missing struct {
 	reason, run   string
 	definite      bool
@@ -105,8 +102,7 @@ func (m *missing) err(w Want, v Verdict, cause error) error {
 	return e
 }
 
-// missing compares a verdict with what is wanted; what waiting cannot change
-// comes first.
+// check returns nil if the verdict satisfies w. It reports permanent problems first.
 func (w Want) missing(v Verdict) *missing {
 	if v.State == Split {
 		r := byState(v)
@@ -142,7 +138,7 @@ func (w Want) missing(v Verdict) *missing {
 	return nil
 }
 
-// excused is how many voters are not healthy and known to be away.
+// excused counts the unhealthy voters that Missing lists.
 func (w Want) excused(v Verdict) int {
 	return len(v.only(func(m Member) bool { return m.Role == Voter && !m.Healthy && hasURL(w.Missing, m.PeerURL) }))
 }

@@ -25,7 +25,7 @@ func TestVotersThatAreKnownToBeAway(t *testing.T) {
 	}
 }
 
-// TestAGateWaitsForNoAlarmToGo: only an operator takes one back.
+// Only an operator clears an alarm, so waiting cannot help.
 func TestAGateWaitsForNoAlarmToGo(t *testing.T) {
 	for _, row := range []struct {
 		says     string

@@ -2,9 +2,8 @@ package etcd
 
 import "slices"
 
-// Grown is the verdict that a join of the host would leave, everything else
-// staying as it is: one more healthy voter, and no learner of its own. It is
-// for projecting several joins in a row before the first of them.
+// Grown predicts the verdict after the host has joined as a healthy voter. Plans use it to
+// project several joins in a row.
 func Grown(v Verdict, h Host) Verdict {
 	v.Members = slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return sameURL(m.PeerURL, h.PeerURL) })
 	v.Members = append(v.Members, Member{Name: h.Name, Host: h.Name, PeerURL: h.PeerURL, Role: Voter, State: MemberHealthy, Healthy: true})

@@ -85,7 +85,7 @@ func hung(i int) fault {
 	return silence(i, 5*time.Second, Attempt{Via: name(i), Outcome: Hung})
 }
 
-// ofBefore serves no client, and tells its peers of another cluster.
+// ofBefore has pre-restore data: it serves no client, and reports another cluster to peers.
 func ofBefore(i int) fault {
 	return func(o *Observation) {
 		hung(i)(o)
@@ -180,7 +180,7 @@ func hashesOf(sums ...uint32) fault {
 	}
 }
 
-// late: it answers, but its read through quorum not in time.
+// late: it answers, but its linearizable read times out.
 func late(i int) fault {
 	return edit(i, func(v *View) {
 		v.Agreed, v.AgreedErr = nil, "timeout"

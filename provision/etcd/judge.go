@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// judge decides one listed member's state. The order matters: the first thing
-// that is wrong is the one that explains the others.
+// judge decides one listed member's state. The order matters: the first problem explains
+// the later ones.
 func (a *assessment) judge(m Member, l Listed, v *View) (MemberState, string) {
 	if v == nil {
 		return MemberUnreachable, "nothing was asked at " + m.PeerURL
@@ -45,7 +45,7 @@ func (a *assessment) judge(m Member, l Listed, v *View) (MemberState, string) {
 		}
 		return MemberIsolated, why
 	}
-	if s.Term < a.v.Term { // who hears the leader, and gets no entries: so it was for 12 s after a cut
+	if s.Term < a.v.Term { // it hears the leader but gets no entries; this can last 12 s after a partition
 		return MemberLagging, fmt.Sprintf("has applied nothing since its leader was elected: its last entry is of term %d, now is %d", s.Term, a.v.Term)
 	}
 	if l.Learner {
@@ -54,8 +54,8 @@ func (a *assessment) judge(m Member, l Listed, v *View) (MemberState, string) {
 	return a.judgeVoter(m, v)
 }
 
-// ofBefore explains an etcd that serves nobody since its data are another cluster's: it
-// has no quorum there, and cannot join this one. "" is none of that.
+// ofBefore explains an etcd that serves no clients because its data belongs to another
+// cluster. It has no quorum there and cannot join this one. Otherwise it returns "".
 func (a *assessment) ofBefore(v *View) string {
 	if v.Last != nil || v.PeerCluster == 0 || a.v.ClusterID == 0 || v.PeerCluster == a.v.ClusterID {
 		return ""
@@ -63,7 +63,7 @@ func (a *assessment) ofBefore(v *View) string {
 	return fmt.Sprintf("its data are of another cluster, %s, which has no quorum: it serves nobody, and cannot join; so it is with data of before a restore", v.PeerCluster)
 }
 
-// judgeData reports an alarm that bears the member's ID.
+// judgeData reports an alarm raised for this member.
 func (a *assessment) judgeData(m Member, id MemberID) (MemberState, string) {
 	for _, al := range a.o.Alarms {
 		if al.Member != id {
@@ -104,8 +104,7 @@ func (a *assessment) judgeVoter(m Member, v *View) (MemberState, string) {
 	return MemberHealthy, ""
 }
 
-// lateOr tells an answer that did not come in time, which proves nothing, from
-// one that says what is wrong.
+// lateOr returns MemberLate for a timeout, which proves nothing, and state for a real error.
 func lateOr(state MemberState, late bool) MemberState {
 	if late {
 		return MemberLate
@@ -113,8 +112,9 @@ func lateOr(state MemberState, late bool) MemberState {
 	return state
 }
 
-// judgeLearner can ask less: etcd serves a learner's clients nothing but
-// Status and serializable reads.
+// judgeLearner checks less, because a learner serves only Status and serializable reads.
+// Its Status stays healthy even without quorum, so we compare its progress with the
+// leader's.
 func (a *assessment) judgeLearner(v *View) (MemberState, string) {
 	if !v.Serializable.OK() {
 		return lateOr(MemberFailing, v.Serializable.Late), "local read: " + orNotAsked(v.Serializable.Err)
@@ -137,9 +137,8 @@ func (a *assessment) isVoter(id MemberID) bool {
 	return false
 }
 
-// unanswered tells a dead member from one that only we cannot reach. Dead
-// needs a witness: its own host saying that nothing listens there, or another
-// working host that cannot connect to it either.
+// unanswered tells a dead member from one that only we cannot reach. Dead needs a witness:
+// its own host finds the port closed, or another working host cannot connect either.
 func (a *assessment) unanswered(v *View, deadFor time.Duration) (MemberState, string) {
 	var own string
 	witnesses := map[Outcome][]string{}
@@ -253,7 +252,7 @@ func orNotAsked(s string) string {
 	return s
 }
 
-// shortDuration drops what a reader does not need: 3m10s, 4ms.
+// shortDuration rounds a duration for display: 3m10s, 4ms.
 func shortDuration[D ~int64](short D) string {
 	switch d := time.Duration(short); {
 	case d >= time.Second:

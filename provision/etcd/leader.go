@@ -7,10 +7,9 @@ import (
 	"slices"
 )
 
-// MoveLeader hands leadership to the given voter; with 0, to the most advanced
-// voter that does not lead now. A member that leads already is success. hold, if
-// there is one, is called right before etcd is asked, and what it returns when
-// etcd has answered: in between there is no leader.
+// MoveLeader moves leadership to the given voter or, for 0, to the most advanced follower.
+// A target that already leads is success. The optional hold runs just before the request,
+// and its release just after: there is no leader in between.
 func (m *Members) MoveLeader(ctx context.Context, to MemberID, hold func() (release func())) error {
 	var last error
 	var from MemberID
@@ -44,7 +43,7 @@ func (m *Members) MoveLeader(ctx context.Context, to MemberID, hold func() (rele
 			})
 			release()
 			if last == nil {
-				continue // see it
+				continue // confirm it
 			}
 			if definiteRefusal(last) {
 				return fmt.Errorf("move leader to %s: %w", to, last)
@@ -72,9 +71,9 @@ func mostAdvanced(seen []seenMember, except MemberID) MemberID {
 	return best.MemberID
 }
 
-// HashKVAll compares the data of all voters at one revision, within ctx. It
-// returns nil only when every voter was asked and all are equal; a difference
-// is a *QuorumError whose verdict is SPLIT.
+// HashKVAll compares the data of all voters at one revision, within ctx. It returns nil
+// only if all answer and agree; a difference is a *QuorumError with verdict SPLIT. After a
+// restore, members can be ready and free of alarms yet hold different data.
 func (m *Members) HashKVAll(ctx context.Context) (Verdict, error) {
 	for {
 		v := m.Look(ctx, Options{Hash: true, ReadOnly: true})

@@ -19,7 +19,7 @@ import (
 // called concurrently.
 type Members struct {
 	targets  []Target
-	before   func(context.Context) error // asked before each change; may be nil
+	before   func(context.Context) error // can veto each change; may be nil
 	now      func() time.Time
 	readOnly bool
 
@@ -27,8 +27,8 @@ type Members struct {
 	conns     map[route]*conn
 	certs     map[string]cachedTLS // by host
 	reading   singleflight.Group   // of certs, by host
-	forgotten map[string]int       // how often its certs were forgotten, by host
-	down      map[string]time.Time // by peer URL: since when nothing answered
+	forgotten map[string]int       // calls of Forget, by host
+	down      map[string]time.Time // by peer URL: when the member stopped answering
 	history   []Sample
 	closed    bool
 }
@@ -38,15 +38,13 @@ type route struct{ to, via string }
 
 var errClosed = errors.New("etcd members: already closed")
 
-// NewMembers prepares to talk to the members on the given hosts; it connects
-// to none of them yet. before is asked before each change of membership or
-// leadership, and its error is the change's; nil allows all.
+// NewMembers returns a client for the members on the given hosts, without connecting. The
+// optional before runs before each change; an error cancels the change.
 func NewMembers(targets []Target, before func(context.Context) error) *Members {
 	return &Members{before: before, targets: slices.Clone(targets), now: time.Now, conns: map[route]*conn{}, certs: map[string]cachedTLS{}, forgotten: map[string]int{}, down: map[string]time.Time{}}
 }
 
-// ReadOnly makes every look one without the leased write. It is called before
-// anything else.
+// ReadOnly disables the write probe. Call it before any other method.
 func (m *Members) ReadOnly() { m.readOnly = true }
 
 // Close ends all connections.
@@ -61,8 +59,8 @@ func (m *Members) Close() error {
 	return nil
 }
 
-// Forget drops the connections through the named host, so that the next look
-// makes new ones: after its certificates or its SSH connection have changed.
+// Forget drops the connections through the named host. Call it after the host's
+// certificates or SSH connection have changed.
 func (m *Members) Forget(host string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -83,7 +81,7 @@ func (m *Members) kept(r route) *conn {
 	return m.conns[r]
 }
 
-// keep stores a connection that has answered; false when it came too late.
+// keep caches a connection that has answered. It returns false after Close.
 func (m *Members) keep(r route, c *conn) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -122,8 +120,7 @@ func (m *Members) reach(ctx context.Context, url string, via Target) (*conn, *St
 	}
 	cfg, err := m.clientTLS(ctx, via)
 	if err != nil {
-		// The certificate is read over the host's own connection; that it is
-		// missing was said by a host that works.
+		// The certificate is read over SSH, so "not found" proves that the host works.
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, nil, Attempt{Via: via.Name, Outcome: NoCertificate, Err: err.Error()}
 		}
@@ -151,7 +148,7 @@ func (m *Members) reach(ctx context.Context, url string, via Target) (*conn, *St
 // tlsLifetime is how long a client certificate is used before it is read again.
 const tlsLifetime = time.Minute
 
-// cachedTLS is a host's client certificate, as read at a time.
+// cachedTLS is a host's client certificate and when it was read.
 type cachedTLS struct {
 	cfg *tls.Config
 	at  time.Time
@@ -165,7 +162,7 @@ func (m *Members) clientTLS(ctx context.Context, t Target) (*tls.Config, error) 
 	if c.cfg != nil && m.now().Sub(c.at) < tlsLifetime {
 		return c.cfg, nil
 	}
-	read := m.reading.DoChan(t.Name, func() (any, error) { // also for those who ask meanwhile
+	read := m.reading.DoChan(t.Name, func() (any, error) { // concurrent callers share the read
 		cfg, err := within(context.WithoutCancel(ctx), DialTimeout, t.TLS, func(*tls.Config) {})
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -186,7 +183,7 @@ func (m *Members) clientTLS(ctx context.Context, t Target) (*tls.Config, error) 
 	return r.Val.(*tls.Config), nil
 }
 
-// remember keeps a sample for the stability of later looks.
+// remember stores a sample, so that later probes can judge stability.
 func (m *Members) remember(s Sample) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -196,7 +193,7 @@ func (m *Members) remember(s Sample) {
 	}
 }
 
-// downSince notes whether a member answered and returns since when it has not.
+// downSince records whether a member answered, and returns when it stopped answering.
 func (m *Members) downSince(peerURL string, answered bool) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -216,7 +213,7 @@ func (m *Members) act(ctx context.Context, f func(context.Context) error) error 
 	return m.actWithin(ctx, CallTimeout, f)
 }
 
-// actWithin is act for what takes its time.
+// actWithin is act with a custom timeout.
 func (m *Members) actWithin(ctx context.Context, budget time.Duration, f func(context.Context) error) error {
 	if m.before != nil {
 		if err := m.before(ctx); err != nil {
@@ -228,7 +225,7 @@ func (m *Members) actWithin(ctx context.Context, budget time.Duration, f func(co
 	return f(ctx)
 }
 
-// notAllowedError is the answer of before: another try does not change it.
+// notAllowedError wraps a veto of the before hook, which is never retried.
 type notAllowedError struct{ error }
 
 func (e *notAllowedError) Unwrap() error { return e.error }

@@ -12,8 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// TestHostsThatNeverAnswer: neither a certificate nor a connection may hold a
-// look up, even when whoever makes them does not heed the context.
+// A certificate read or a dial must not block a probe, even if it ignores the context.
 func TestHostsThatNeverAnswer(t *testing.T) {
 	t.Parallel()
 	end := make(chan struct{})
@@ -41,7 +40,7 @@ func TestHostsThatNeverAnswer(t *testing.T) {
 	}
 }
 
-// TestAMemberIsDialledOnce: through a host that is far away each time costs a round trip.
+// Each dial through a distant host costs a round trip.
 func TestAMemberIsDialledOnce(t *testing.T) {
 	t.Parallel()
 	m := (&scripted{members: []*pb.Member{{ID: 1, Name: "cp-1", PeerURLs: []string{peerURL(1)}}}}).serve(t)

@@ -18,16 +18,15 @@ const catchUpBudget = 500 * time.Millisecond
 
 // Options tune an observation.
 type Options struct {
-	ReadOnly bool // make no leased write
+	ReadOnly bool // skip the write probe
 	Hash     bool // compare HashKV too
 	Disk     bool // read the members' fsync latency too
-	Inputs   bool // keep the facts beside each row of the verdict
-	// NoSpace judges as if no NOSPACE alarm were raised, and tries no write: for
-	// what has to be done before one can be taken back.
+	Inputs   bool // attach the raw View to each row of the verdict
+	// NoSpace ignores NOSPACE alarms and skips the write probe, for the steps that precede disarming.
 	NoSpace bool
 }
 
-// Look observes and judges once, and remembers the sample.
+// Look observes and assesses the cluster once, and stores the sample.
 func (m *Members) Look(ctx context.Context, o Options) Verdict {
 	o.ReadOnly = o.ReadOnly || o.NoSpace
 	obs := m.Observe(ctx, o)
@@ -45,16 +44,15 @@ func (m *Members) Look(ctx context.Context, o Options) Verdict {
 	return v
 }
 
-// Judge looks once, and once more an election timeout later if the first look
-// may have caught a change under way and ctx leaves the time for it. It is for
-// reports; a mutation needs Gate.
+// Judge probes the cluster. If it may be changing and ctx allows, it probes again after an
+// election timeout. Use it for reports; changes need Gate.
 func (m *Members) Judge(ctx context.Context, o Options) Verdict {
 	began := time.Now()
 	v := m.Look(ctx, o)
 	if !v.mayBeChanging() {
 		return v
 	}
-	// A look that is cut short would be worth less than the one we have.
+	// A truncated probe would be worse than the one we have.
 	again := ElectionTimeout + time.Since(began)
 	if deadline, bounded := ctx.Deadline(); bounded && time.Until(deadline) < again {
 		return v
@@ -65,8 +63,8 @@ func (m *Members) Judge(ctx context.Context, o Options) Verdict {
 	return m.Look(ctx, o)
 }
 
-// Observe asks every member at once. It takes no longer than about six
-// seconds whatever hangs, and always returns what it has seen.
+// Observe queries all members in parallel and always returns what it saw. Apart from
+// HashKV it takes about six seconds at most, even if members hang.
 func (m *Members) Observe(ctx context.Context, o Options) Observation {
 	whole := ctx
 	ctx, cancel := context.WithTimeout(ctx, observeBudget)
@@ -101,7 +99,7 @@ func (m *Members) Observe(ctx context.Context, o Options) Observation {
 	return obs
 }
 
-// view looks at one target: over its own connection, else through the others.
+// view probes one target over its own connection, or else through other hosts.
 func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, o Options) (View, *conn) {
 	v := View{Host: t.Name, PeerURL: t.PeerURL}
 	c, first := m.find(ctx, t, &v)
@@ -116,7 +114,7 @@ func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, o Option
 			disk.Go(func() {
 				p99, _ := fsyncP99(ctx, t)
 				v.FsyncP99 = units.Seconds(p99)
-			}) // worth a warning at most
+			}) // an error only costs a warning
 		}
 		m.details(ctx, c, &v)
 		disk.Wait()
@@ -125,7 +123,7 @@ func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, o Option
 	return v, c
 }
 
-// inOrder sorts attempts as the inventory has the hosts, not as they ended.
+// inOrder sorts attempts in inventory order.
 func (m *Members) inOrder(attempts []Attempt) {
 	order := func(a Attempt) int {
 		return slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == a.Via })
@@ -133,12 +131,11 @@ func (m *Members) inOrder(attempts []Attempt) {
 	slices.SortStableFunc(attempts, func(a, b Attempt) int { return cmp.Compare(order(a), order(b)) })
 }
 
-// details asks an answering member everything else, in parallel, and its
-// status again at the end: by then it must have applied what the leader had
-// at the start.
+// details runs the remaining queries on a member in parallel, then fetches its status
+// again. By then it must have applied what the leader had at the start.
 func (m *Members) details(ctx context.Context, c *conn, v *View) {
 	var wg sync.WaitGroup
-	// What does not answer must leave the time for the status at the end.
+	// Hung requests must leave time for the final status.
 	asked, cancel := ctx, context.CancelFunc(func() {})
 	if deadline, bounded := ctx.Deadline(); bounded {
 		asked, cancel = context.WithDeadline(ctx, deadline.Add(-lastStatus))
@@ -171,7 +168,7 @@ func (m *Members) details(ctx context.Context, c *conn, v *View) {
 	v.Last = s
 }
 
-// lastStatus is what is kept of a look's time for the status at its end.
+// lastStatus is the time that a probe reserves for its final status.
 const lastStatus = 400 * time.Millisecond
 
 type listing struct {
@@ -179,9 +176,8 @@ type listing struct {
 	err  error
 }
 
-// repeated asks again each election timeout until one of the questions is
-// answered, with yes or no: etcd drops what was on its way to a leader that
-// died, and says nothing.
+// repeated resends a request every election timeout and returns the first result. etcd
+// silently drops requests that were forwarded to a leader that died.
 func repeated[T any](ctx context.Context, ask func(context.Context) T) T {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -200,9 +196,9 @@ func repeated[T any](ctx context.Context, ask func(context.Context) T) T {
 	}
 }
 
-// catchUp gives members a moment to apply what the leader had when we asked it
-// first: they were asked at the same time and may have been a few entries behind.
-// Of a leader that does not answer its followers tell how far it was, at least.
+// catchUp gives members a moment to reach the leader's first applied index. They were
+// queried at the same time, and may have been a few entries behind. If the leader does not
+// answer, its followers give a lower bound.
 func catchUp(ctx context.Context, views []View, conns []*conn) {
 	var ahead *Status
 	for _, v := range views {
@@ -232,7 +228,7 @@ func catchUp(ctx context.Context, views []View, conns []*conn) {
 	wg.Wait()
 }
 
-// tellsMore says that s has more to say than o of what the leader has applied.
+// tellsMore reports whether s is better evidence than o of the leader's applied index.
 func (s *Status) tellsMore(o *Status) bool {
 	leads := func(s *Status) int {
 		if s.Leader == s.MemberID {
@@ -259,7 +255,7 @@ func (c *conn) read(ctx context.Context, opts ...clientv3.OpOption) Read {
 	return Read{Done: true, Latency: units.Seconds(time.Since(began)), Err: text(err), Late: err != nil && isTimeout(err)}
 }
 
-// ghosts are listed members that no target stands for.
+// ghosts returns the listed members that match no target.
 func (m *Members) ghosts(views []View) []Listed {
 	var out []Listed
 	for _, v := range views {

@@ -17,11 +17,11 @@ const probePrefix = "/ha-install/probe/"
 
 const probeTTL = 15 // seconds
 
-// onceHedge is how long a request through quorum may be out before it is made
-// again: etcd drops what was on its way to a leader that died, and says nothing.
+// onceHedge is how long to wait before resending a request through quorum. etcd silently
+// drops requests that were forwarded to a leader that died.
 const onceHedge = 1500 * time.Millisecond
 
-// onceResult is what is asked once for the whole cluster.
+// onceResult holds the results of the cluster-wide requests.
 type onceResult struct {
 	alarms   []Alarm
 	alarmErr error
@@ -32,8 +32,8 @@ func (r onceResult) ok() bool {
 	return r.alarmErr == nil && (r.write == nil || r.write.Err == "" || len(r.alarms) > 0)
 }
 
-// askOnce takes what goes through quorum once, from the first member with a
-// leader; if it fails or is slow there, from the next one that comes.
+// askOnce lists alarms and runs the write probe on the first member that has a leader. If
+// that fails or is slow, it tries the next.
 func (m *Members) askOnce(ctx context.Context, led <-chan *conn, obs *Observation) {
 	obs.AlarmErr = "no member has a leader"
 	c, ok := <-led
@@ -84,8 +84,7 @@ func (c *conn) once(ctx context.Context, readOnly bool) onceResult {
 	return r
 }
 
-// alarms says which member bears which alarm. Status shows every alarm on
-// every member and cannot be used for that.
+// alarms lists alarms by member ID. Status cannot do that: it shows every alarm on every member.
 func (c *conn) alarms(ctx context.Context) ([]Alarm, error) {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), CallTimeout)
 	defer cancel()
@@ -102,7 +101,8 @@ func (c *conn) alarms(ctx context.Context) ([]Alarm, error) {
 	return out, nil
 }
 
-// write puts a leased key and takes it back.
+// write puts a leased key and revokes it. Only a write proves that etcd accepts writes:
+// /readyz stays 200 under a NOSPACE alarm.
 func (c *conn) write(ctx context.Context) *Write {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), CallTimeout)
 	defer cancel()
@@ -113,8 +113,8 @@ func (c *conn) write(ctx context.Context) *Write {
 	}
 	_, err = c.Put(ctx, probePrefix+rand.Text(), began.UTC().Format(time.RFC3339Nano), clientv3.WithLease(lease.ID))
 	w := &Write{Latency: units.Seconds(time.Since(began)), Err: text(err)}
-	// The lease would expire by itself, but its end is a write through quorum as
-	// well, and the last thing that is heard of it before somebody acts.
+	// The lease would expire anyway. But revoking also needs quorum, and is the latest
+	// evidence of it before we act.
 	if _, err := c.Revoke(ctx, lease.ID); err != nil && w.Err == "" {
 		w.Err = reason(err)
 	}

@@ -8,7 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// writing takes the probe's write, and fails in the call that it is told to.
+// writing accepts the write probe, and fails in the chosen call.
 type writing struct {
 	clientv3.KV
 	clientv3.Lease
@@ -34,7 +34,7 @@ func (w writing) Revoke(context.Context, clientv3.LeaseID) (*clientv3.LeaseRevok
 	return &clientv3.LeaseRevokeResponse{}, w.answer("revoke")
 }
 
-// Each of its three calls goes through quorum; the last one is the newest news of it.
+// All three calls need quorum, and the last is the latest evidence of it.
 func TestAWriteFailsWithAnyOfItsCalls(t *testing.T) {
 	for _, call := range []string{"", "grant", "put", "revoke"} {
 		w := writing{fails: call}

@@ -8,15 +8,13 @@ import (
 	"strings"
 )
 
-// clusterHeader is what etcd puts into its answers to peers: the ID of the cluster
-// that its data are of.
+// clusterHeader carries the cluster ID in etcd's responses to peers.
 const clusterHeader = "X-Etcd-Cluster-ID"
 
-// askPeerPort asks the port of a host's etcd for peers which cluster it is of, with the
-// host's own client certificate, which etcd's CA has signed as well. An etcd that has
-// not seen a quorum since it started answers no client, but it answers there: so one
-// that came back with data of before a restore is told from one that hangs. The channel
-// gets 0 when nothing is learnt within DialTimeout.
+// askPeerPort reads the cluster ID from a member's peer port, which accepts the host's
+// client certificate too. An etcd that has had no quorum since it started ignores clients
+// but answers there. That tells a member with pre-restore data from a hung one. The
+// channel gets 0 if there is no answer within DialTimeout.
 func (m *Members) askPeerPort(ctx context.Context, t Target) <-chan MemberID {
 	said := make(chan MemberID, 1)
 	if t.Dial == nil {
@@ -26,7 +24,7 @@ func (m *Members) askPeerPort(ctx context.Context, t Target) <-chan MemberID {
 	go func() {
 		id, err := m.peerCluster(ctx, t)
 		if err != nil {
-			id = 0 // it is asked beside others, who say what is wrong with the host
+			id = 0 // the parallel attempts report what is wrong
 		}
 		said <- id
 	}()

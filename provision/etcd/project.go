@@ -18,24 +18,24 @@ const (
 	OpRemoveDead    OpKind = "remove a dead member"
 	OpRemoveLive    OpKind = "remove a live member"
 	OpRestart       OpKind = "restart"
-	OpDefragment    OpKind = "defragment" // the member answers nobody meanwhile
+	OpDefragment    OpKind = "defragment" // the member serves no requests meanwhile
 	OpSnapshot      OpKind = "snapshot"
 )
 
-// Operation is what is about to be done. The target is named by ID or, for a
-// newcomer and where the ID is 0, by peer URL.
+// Operation is a planned action on one member. ID selects the member; if it is 0, as for a
+// new member, PeerURL does.
 type Operation struct {
 	Kind    OpKind   `json:"kind"`
-	Host    string   `json:"host,omitempty"` // for messages, and the newcomer's name
+	Host    string   `json:"host,omitempty"` // for messages, and a new member's name
 	ID      MemberID `json:"id,omitempty"`
 	PeerURL string   `json:"peerURL,omitempty"`
-	// HostEmpty says that the newcomer's data directory was seen empty.
+	// HostEmpty says that the new member's data directory was verified to be empty.
 	HostEmpty bool `json:"hostEmpty,omitempty"`
 	// Fenced says that a dead member cannot come back by itself: it is powered
 	// off, or its kubelet is stopped and its manifest moved away.
 	Fenced bool `json:"fenced,omitempty"`
-	// Force overrules a refusal by caution, never one by arithmetic, SPLIT,
-	// NO QUORUM or UNKNOWN.
+	// Force overrides precautions. It never overrides the quorum arithmetic, SPLIT, NO QUORUM
+	// or UNKNOWN, except to restart a healthy cluster of one or two voters.
 	Force bool `json:"force,omitempty"`
 }
 
@@ -55,11 +55,11 @@ func (o Operation) String() string {
 	return string(o.Kind) + " (" + who + ")"
 }
 
-// Decision is what Project says of an operation.
+// Decision is the result of Project.
 type Decision struct {
 	Op      Operation `json:"op"`
 	Before  Numbers   `json:"before"`
-	After   Numbers   `json:"after"` // while, and right after, it is done
+	After   Numbers   `json:"after"` // during and right after the operation
 	Allowed bool      `json:"allowed"`
 	Forced  bool      `json:"forced,omitempty"` // allowed only by Force
 	Reason  string    `json:"reason"`
@@ -86,8 +86,7 @@ func Project(v Verdict, op Operation) Decision {
 	return d
 }
 
-// ProjectInTurn projects removals that are made one after the other, each on what
-// those before it leave.
+// ProjectInTurn projects consecutive removals, each on the result of the previous one.
 func ProjectInTurn(v Verdict, removals ...Operation) []Decision {
 	all := make([]Decision, 0, len(removals))
 	for _, op := range removals {
@@ -99,8 +98,8 @@ func ProjectInTurn(v Verdict, removals ...Operation) []Decision {
 	return all
 }
 
-// atBest is the verdict that patience could give: every voter recovers but
-// those whose host is gone. What is refused even then is refused for good.
+// atBest is the best verdict that waiting could give: every voter recovers unless its host
+// is gone or it has an alarm. An operation refused even then is refused for good.
 func atBest(v Verdict, op Operation) Verdict {
 	v.Members = slices.Clone(v.Members)
 	healthy := 0

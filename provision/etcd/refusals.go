@@ -27,8 +27,10 @@ func byState(v Verdict) *refusal {
 	}
 }
 
-// addRefusals follow what etcd itself will refuse, and what it wrongly takes:
-// it accepts an add 1 s after a member froze, and kubeadm reuses a listed URL.
+// addRefusals judges adding a learner. etcd refuses adds while a voter is down, so a
+// replacement must remove the dead member first. We check health ourselves, because etcd
+// still accepts an add 1 s after a member freezes. kubeadm skips the add for a listed peer
+// URL, and the empty member then crashes with "tocommit out of range".
 func addRefusals(v Verdict, op Operation, m Member, listed bool) []refusal {
 	var rs []refusal
 	if listed {
@@ -68,12 +70,12 @@ func memberRefusals(v Verdict, op Operation, m Member, after Numbers) []refusal 
 		rs = append(rs, full(v)...)
 	case OpRestart:
 		rs = append(append(rs, restartRefusals(v, m)...), full(v)...)
-	case OpDefragment: // which mends what is full, but takes no alarm back
+	case OpDefragment: // allowed on a full database, but it clears no alarm
 		rs = append(alarmed(v), restartRefusals(v, m)...)
 	}
 	if !after.Holds() {
-		// A cluster of one or two cannot restart a member and keep quorum; who
-		// runs one for trying out may accept the outage.
+		// One or two voters cannot keep quorum through a restart. The owner of such a test cluster
+		// may accept the outage.
 		tiny := op.Kind == OpRestart && v.Voters <= 2 && v.Healthy == v.Voters
 		rs = append(rs, refusal{
 			reason:  fmt.Sprintf("%d of %d voters would be healthy, %d are needed", after.Healthy, after.Voters, after.Quorum),
@@ -91,7 +93,7 @@ func arithmeticRemedy(v Verdict) string {
 	return "add members first: three voters can lose one"
 }
 
-// bringBack is what makes sick voters healthy: with an alarm its remedy.
+// bringBack returns the disarm command if a voter has an alarm, else otherwise.
 func bringBack(v Verdict, otherwise string) string {
 	for _, m := range v.Members {
 		if m.Role == Voter && m.State == MemberAlarm {
@@ -144,8 +146,7 @@ func restartRefusals(v Verdict, m Member) []refusal {
 	return rs
 }
 
-// strangers are members that must not be there when membership or a process
-// is about to change: ghosts, other learners, members that never started.
+// strangers refuses a change while there are ghosts, other learners or members that never started.
 func strangers(v Verdict, except MemberID) []refusal {
 	var rs []refusal
 	for _, m := range v.Members {
@@ -162,7 +163,7 @@ func strangers(v Verdict, except MemberID) []refusal {
 	return rs
 }
 
-// full refuses mutations of a cluster that accepts, or soon accepts, no write.
+// full refuses changes while an alarm is raised or a database is nearly full.
 func full(v Verdict) []refusal {
 	rs := alarmed(v)
 	for _, m := range v.Members {

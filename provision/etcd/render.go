@@ -58,7 +58,7 @@ func header(b *bytes.Buffer, v Verdict) {
 	fmt.Fprintf(b, "%s     %s\n", left, right)
 }
 
-// reasons are shown where the rows do not already say it.
+// reasons returns the verdict's reasons, unless the rows already show them.
 func reasons(v Verdict) string {
 	if v.State == Pass || v.State == Degraded || len(v.Reasons) == 0 {
 		return ""

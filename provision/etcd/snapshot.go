@@ -20,11 +20,10 @@ type SnapshotInfo struct {
 	SHA256 string `json:"sha256"` // of the database, as the trailer says
 }
 
-// SnapshotSources orders the voters that a snapshot may be taken from, the best
-// first: healthy followers before the leader, and the most advanced of equals.
-// Without proven quorum it is whoever answers, the most advanced first; what
-// such a snapshot lacks nobody knows, so it has to be labelled. The error is a
-// *QuorumError: nobody answers, or the members disagree about what the cluster is.
+// SnapshotSources ranks the voters that can provide a snapshot: healthy followers, then
+// the leader, with ties going to the most advanced. Without quorum any answering voter
+// qualifies; its snapshot may lack writes and must be labelled. It returns *QuorumError if
+// no voter answers or the cluster is SPLIT.
 func SnapshotSources(v Verdict) ([]Member, error) {
 	if r := byState(v); v.State == Split {
 		return nil, refused(v, Decision{Op: Operation{Kind: OpSnapshot}, Before: v.Numbers, After: v.Numbers, Reason: r.reason, Run: r.run, Definite: true})
@@ -41,8 +40,8 @@ func SnapshotSources(v Verdict) ([]Member, error) {
 	return sources, nil
 }
 
-// snapshotRank sorts voters as sources of a snapshot; 0 for none. A member
-// that has no room left has all its data; one that has diverged has others'.
+// snapshotRank ranks a voter as a snapshot source: 1 is best, 0 is unusable. A member that
+// is out of space has all the data; a diverged one does not.
 func snapshotRank(v Verdict, m Member) int {
 	switch m.State {
 	case MemberHealthy, MemberAlarm:
@@ -64,8 +63,8 @@ func snapshotRank(v Verdict, m Member) int {
 	return 1
 }
 
-// SnapshotStream is a snapshot on its way. Reading it to io.EOF says nothing
-// about its bytes: give them to VerifySnapshot. The caller closes it.
+// SnapshotStream is a snapshot being downloaded. Reaching io.EOF does not prove it intact:
+// use VerifySnapshot. The caller closes it.
 type SnapshotStream struct {
 	io.ReadCloser
 	Host    string
@@ -80,9 +79,9 @@ type SnapshotStream struct {
 	idle   *time.Timer
 }
 
-// Snapshot asks the member on a host of the inventory for a snapshot. It works
-// without quorum; whom to ask is the question of SnapshotSources. It is given
-// up when nothing comes for half a minute, or when ctx ends.
+// Snapshot streams a snapshot from the member on an inventory host; SnapshotSources picks
+// the host. It works without quorum. It fails when no data arrives for snapshotIdle, or
+// when ctx ends.
 func (m *Members) Snapshot(ctx context.Context, host string) (*SnapshotStream, error) {
 	i := slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == host })
 	if i < 0 {
@@ -113,7 +112,7 @@ func (m *Members) Snapshot(ctx context.Context, host string) (*SnapshotStream, e
 	return s, nil
 }
 
-// Read puts the idle timer off with each read.
+// Read resets the idle timer whenever data arrives.
 func (s *SnapshotStream) Read(p []byte) (int, error) {
 	n, err := s.ReadCloser.Read(p)
 	if n > 0 {
@@ -125,7 +124,7 @@ func (s *SnapshotStream) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close ends the stream, wherever it is.
+// Close aborts or finishes the stream.
 func (s *SnapshotStream) Close() error {
 	s.end()
 	return s.ReadCloser.Close()
@@ -136,20 +135,19 @@ func (s *SnapshotStream) end() {
 	s.cancel(nil)
 }
 
-// cause is why the stream was given up, where it was; the transport says of
-// that only that it was cancelled.
+// cause returns why the stream was cancelled, which gRPC does not report, or else err.
 func (s *SnapshotStream) cause(err error) error { return cmp.Or(context.Cause(s.ctx), err) }
 
-// snapshotIdle is how long a snapshot may come to a halt: a large one may take
-// minutes, but a member that hangs must not hold us for ever.
+// snapshotIdle is how long a snapshot may stall. There is no total limit, because a large
+// one takes minutes.
 const snapshotIdle = 30 * time.Second
 
 // boltMagic opens both meta pages of the database, 16 bytes into the page.
 const boltMagic = 0xED0CDAED
 
-// VerifySnapshot reads a snapshot to its end and checks that it is a database
-// followed by that database's SHA-256; anything else is ErrCorruptSnapshot.
-// etcdutl's own status check passes damaged files.
+// VerifySnapshot checks that a snapshot is a database followed by its SHA-256, and returns
+// ErrCorruptSnapshot otherwise. "etcdutl snapshot status" is not enough: it passes
+// truncated and bit-flipped files.
 func VerifySnapshot(r io.Reader) (SnapshotInfo, error) {
 	sum := sha256.New()
 	var size int64

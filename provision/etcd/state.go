@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// count does the arithmetic. V is every voter of the list, started or not.
+// count computes Numbers. Every listed voter counts, started or not.
 func (a *assessment) count() {
 	var voters, healthy, learners, unnamed int
 	for _, m := range a.v.Members {
@@ -31,9 +31,8 @@ func (a *assessment) count() {
 	a.v.Numbers = numbers(voters, healthy, learners, unnamed)
 }
 
-// hashes compares HashKV where it was taken: equal revision and compaction
-// with another sum is divergence; the odd one out is named, or all when no sum
-// has a majority of those that were taken.
+// hashes compares HashKV results. Different hashes at the same revision and compaction
+// mean divergence. It blames the minority, or all members if no hash has a majority.
 func (a *assessment) hashes() {
 	byPoint := map[Hash]map[uint32][]string{} // by revision and compaction
 	var points []Hash
@@ -54,7 +53,7 @@ func (a *assessment) hashes() {
 	}
 }
 
-// oddOnes are all that are not in the majority.
+// oddOnes returns the members outside the majority.
 func oddOnes(sums map[uint32][]string) []string {
 	all, most := 0, 0
 	for _, names := range sums {
@@ -80,7 +79,7 @@ func (a *assessment) diverged(revision int64, odd []string) {
 	a.count()
 }
 
-// state puts the verdict into one word, the worst first.
+// state sets the verdict's State; the worst finding wins.
 func (a *assessment) state() {
 	switch {
 	case len(a.split) > 0:
@@ -99,7 +98,7 @@ func (a *assessment) state() {
 		if a.v.CanLose < 1 {
 			a.v.Reasons = append([]string{cmp.Or(a.v.sick(), fmt.Sprintf("%d voters can lose none", a.v.Voters))}, a.v.Reasons...)
 		}
-		if a.o.Write != nil && a.o.Write.Err != "" { // with an alarm, else unproven said so
+		if a.o.Write != nil && a.o.Write.Err != "" { // implies an alarm; unproven catches the rest
 			a.v.Reasons = append(a.v.Reasons, "no write is accepted: "+a.o.Write.Err)
 		}
 		if len(a.v.Reasons) > 0 {
@@ -108,8 +107,7 @@ func (a *assessment) state() {
 	}
 }
 
-// outOfPlace are members and alarms that a healthy cluster does not have,
-// however many votes it could lose.
+// outOfPlace lists members and alarms that degrade a cluster regardless of its spare votes.
 func (a *assessment) outOfPlace() []string {
 	var why []string
 	for _, m := range a.v.Members {
@@ -129,10 +127,9 @@ func (a *assessment) outOfPlace() []string {
 	return why
 }
 
-// provenLost says that so many voters were seen without a working leader, or
-// dead, that the rest cannot be a quorum. A voter that was merely not seen, or
-// answered late, proves nothing; nor do timeouts alone: the silent ones may be
-// a quorum beyond a cut. With them a member has to say that it has no leader.
+// provenLost reports whether so many voters are dead or leaderless that the rest cannot
+// form a quorum. Unseen and late voters prove nothing. Timeouts count only if a member
+// also reports no leader: the silent ones may have quorum behind a partition.
 func (a *assessment) provenLost() bool {
 	lost, certain, leaderless := 0, 0, false
 	for i, m := range a.v.Members {
@@ -167,12 +164,11 @@ func (a *assessment) provenLost() bool {
 	if a.v.Voters == 0 || lost <= blocking || certain <= blocking && !leaderless {
 		return false
 	}
-	// One member that reads through quorum proves the opposite, whatever the
-	// rest look like from here; only alarms make that worthless.
+	// One linearizable read proves quorum, however the others look from here. Only alarms outweigh it.
 	return !a.v.Proven || a.v.alarmed() > blocking
 }
 
-// saw says that an attempt to reach the member ended so.
+// saw reports whether any attempt to reach the member had this outcome.
 func (v *View) saw(o Outcome) bool {
 	return slices.ContainsFunc(v.Attempts, func(t Attempt) bool { return t.Outcome == o })
 }
@@ -202,8 +198,8 @@ func (a *assessment) unproven() string {
 	return ""
 }
 
-// unhashed says which healthy voter's data were not compared. Hashes taken at
-// different compactions cannot be: a member compacts when it gets to it.
+// unhashed says why the voters' data could not be compared, or returns "". Members compact
+// at different times, and hashes at different compactions are not comparable.
 func (a *assessment) unhashed() string {
 	compacted := map[int64]bool{}
 	for _, v := range a.main {
@@ -221,7 +217,7 @@ func (a *assessment) unhashed() string {
 	return ""
 }
 
-// stability measures over how long the samples agree, back from this one.
+// stability measures how long leader and term have been unchanged.
 func (a *assessment) stability() {
 	if a.v.LeaderID == 0 || len(a.pending) > 0 {
 		return
@@ -235,7 +231,7 @@ func (a *assessment) stability() {
 	}
 }
 
-// warn adds what does not change the verdict but wants attention.
+// warn adds warnings, which do not change the State.
 func (a *assessment) warn() {
 	say := func(f string, args ...any) { a.v.Warnings = append(a.v.Warnings, fmt.Sprintf(f, args...)) }
 	versions := map[string]bool{}
@@ -273,7 +269,7 @@ func (a *assessment) warn() {
 	}
 }
 
-// AlarmRemedy is what to do about an alarm, to be put behind its name.
+// AlarmRemedy returns advice to append to an alarm's name.
 func AlarmRemedy(kind string) string {
 	switch kind {
 	case KindNoSpace:

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// Successor is the voter that would lead best besides the one that leads now: a
-// healthy one, over its own host's connection, with the fastest disk; of equal ones
-// the first of the inventory. ok is false when there is none.
+// Successor picks the next leader: the healthy, directly reachable follower with the
+// fastest disk. Inventory order breaks ties. ok is false if there is none.
 func (v Verdict) Successor() (m Member, ok bool) {
 	fit := v.only(func(m Member) bool {
 		return m.Role == Voter && m.Healthy && !m.Leader && m.Host != "" && m.Via == ""
@@ -19,8 +18,8 @@ func (v Verdict) Successor() (m Member, ok bool) {
 	return slices.MinFunc(fit, func(a, b Member) int { return cmp.Compare(diskClass(a), diskClass(b)) }), true
 }
 
-// diskClass is how slow a member's disk is, in doublings from a millisecond: smaller
-// differences come and go. One that is not known is the slowest.
+// diskClass buckets fsync latency in doublings from 1 ms, because smaller differences are
+// noise. Unknown latency ranks slowest.
 func diskClass(m Member) int {
 	d := m.FsyncP99.Duration()
 	if d <= 0 {

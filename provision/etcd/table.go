@@ -10,11 +10,9 @@ import (
 	"text/tabwriter"
 )
 
-// Projections says of every operation on members what would become of it now:
-// add a learner, promote or remove each learner, remove a member that is dead
-// or alive, restart each, take a snapshot. It takes for granted what only the
-// operation itself can see to: that the newcomer's directory is empty, and
-// that a dead member is fenced.
+// Projections projects every operation that applies now: add, promote, remove, restart and
+// snapshot. It assumes what the operation itself ensures: a new member's directory is
+// empty, and a dead member is fenced.
 func Projections(v Verdict) []Decision {
 	ops := []Operation{{Kind: OpAddLearner, HostEmpty: true}}
 	each := func(kind OpKind, fits func(Member) bool) {

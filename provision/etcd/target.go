@@ -27,9 +27,9 @@ type Target struct {
 	MetricsURL string
 	// Dial opens a TCP connection from this host, through its own SSH connection.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// TLS returns this host's client certificate and etcd's CA; an error that is
-	// fs.ErrNotExist says that the host works but has none. It is asked again
-	// for new connections after a minute, since certificates are renewed.
+	// TLS returns this host's client certificate and etcd's CA. fs.ErrNotExist means that the
+	// host works but has none. The result is cached for only a minute, because certificates
+	// get renewed.
 	TLS func(ctx context.Context) (*tls.Config, error)
 }
 
@@ -44,9 +44,9 @@ func (t Target) remoteURL() string {
 	return u.Scheme + "://" + net.JoinHostPort(u.Hostname(), "2379")
 }
 
-// classifyDial tells whose fault a failed dial is. An answer from the host's
-// sshd ("connection refused", "no route to host") proves that the vantage
-// point works; everything else means that it does not, or that time ran out.
+// classifyDial classifies a failed dial. An answer from the host's sshd ("connection
+// refused", "no route to host") proves that the vantage point works. Anything else is a
+// timeout or a broken vantage point.
 func classifyDial(err error) Outcome {
 	var open *ssh.OpenChannelError
 	switch {
@@ -57,7 +57,7 @@ func classifyDial(err error) Outcome {
 		return Refused
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Refused
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.Canceled): // a look that was given up blames nobody
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.Canceled): // a cancelled probe proves nothing
 		return TimedOut
 	default:
 		var ne net.Error

@@ -11,9 +11,9 @@ type Crossing struct {
 	Subject string  `json:"subject"` // a host, a member, or "cluster"
 	What    string  `json:"what"`
 	Value   float64 `json:"value"`
-	Unit    string  `json:"unit"` // "seconds", or "ratio" of what there is
+	Unit    string  `json:"unit"` // "seconds" or "ratio"
 	Warn    float64 `json:"warn"`
-	Refuse  float64 `json:"refuse,omitempty"` // 0: nothing is refused for it
+	Refuse  float64 `json:"refuse,omitempty"` // 0: it only warns
 	// Refuses says that Refuse was crossed too.
 	Refuses bool   `json:"refuses,omitempty"`
 	Text    string `json:"text"`
@@ -50,10 +50,10 @@ func writeCrossing(w *Write) Crossing {
 	}
 }
 
-// Fullness is the member's database over its quota; 0 where the quota is not told.
+// Fullness is the used fraction of the database quota; 0 if the quota is unknown.
 func (m Member) Fullness() float64 { return fullness(m.DBSize, m.DBQuota) }
 
-// Fullness is the database over its quota; 0 where the quota is not told.
+// Fullness is the used fraction of the database quota; 0 if the quota is unknown.
 func (s Status) Fullness() float64 { return fullness(s.DBSize, s.DBQuota) }
 
 func fullness(size, quota int64) float64 {

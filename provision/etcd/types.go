@@ -36,8 +36,8 @@ func (id *MemberID) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// Host is a control plane host that the inventory expects. The peer URL, not
-// the name, is what ties it to a member.
+// Host is a control plane host of the inventory. Its peer URL ties it to a member; a
+// member has no name until it starts.
 type Host struct {
 	Name    string `json:"name"`
 	PeerURL string `json:"peerURL"`
@@ -52,18 +52,18 @@ type Listed struct {
 	Learner    bool     `json:"learner,omitempty"`
 }
 
-// Status is what a member says of itself.
+// Status is a member's reply to etcd's Status call.
 type Status struct {
 	ClusterID    MemberID `json:"clusterID"`
 	MemberID     MemberID `json:"memberID"`
-	Leader       MemberID `json:"leader"` // 0: it knows none
+	Leader       MemberID `json:"leader"` // 0: no leader
 	Term         uint64   `json:"term"`
 	RaftIndex    uint64   `json:"raftIndex"` // committed
 	AppliedIndex uint64   `json:"appliedIndex"`
 	Revision     int64    `json:"revision"`
 	DBSize       int64    `json:"dbSize"`
 	DBInUse      int64    `json:"dbInUse"`
-	DBQuota      int64    `json:"dbQuota"` // 0: not told (etcd before 3.6)
+	DBQuota      int64    `json:"dbQuota"` // 0: not reported (etcd before 3.6)
 	Version      string   `json:"version"`
 	Learner      bool     `json:"learner,omitempty"`
 	Errors       []string `json:"errors,omitempty"`
@@ -78,14 +78,14 @@ const (
 	TimedOut    Outcome = "timed out"    // no connection within DialTimeout
 	Hung        Outcome = "hung"         // connected, but no answer came
 	Rejected    Outcome = "rejected"     // connected, but TLS or the request failed
-	VantageDown Outcome = "vantage down" // the host we wanted to look from does not work
-	// NoCertificate: the host works but has no client certificate to look with.
+	VantageDown Outcome = "vantage down" // the host that we probe from is down
+	// NoCertificate: the host works but has no client certificate.
 	NoCertificate Outcome = "no client certificate"
 )
 
 // Attempt is one try to reach a member.
 type Attempt struct {
-	Via     string  `json:"via"` // the host that we looked from
+	Via     string  `json:"via"` // the host that we probed from
 	Outcome Outcome `json:"outcome"`
 	Err     string  `json:"err,omitempty"`
 }
@@ -108,15 +108,15 @@ type Hash struct {
 	Sum             uint32 `json:"sum"`
 }
 
-// View is what one member, or one host where a member is expected, showed.
+// View is the probe result of one member, or of a host where one is expected.
 type View struct {
-	Host    string `json:"host,omitempty"` // in the inventory; empty for a member that it does not have
+	Host    string `json:"host,omitempty"` // in the inventory; empty for a ghost
 	PeerURL string `json:"peerURL"`
 	// Via is the host through which the member answered, when not its own.
 	Via      string    `json:"via,omitempty"`
 	Attempts []Attempt `json:"attempts,omitempty"`
-	// PeerCluster is the cluster that an etcd which answered no client told its peers
-	// to be of; 0: not known.
+	// PeerCluster is the cluster ID from the peer port of an etcd that answered no client; 0
+	// if unknown.
 	PeerCluster MemberID `json:"peerCluster,omitempty"`
 	// First and Last are its status at the start and at the end of the
 	// observation; both nil when it did not answer.
@@ -131,10 +131,10 @@ type View struct {
 	Linearizable Read     `json:"linearizable"`
 	Hash         *Hash    `json:"hash,omitempty"`
 	HashErr      string   `json:"hashErr,omitempty"`
-	// FsyncP99 is of its write-ahead log since it started; 0: not known.
+	// FsyncP99 is the WAL fsync latency since the member started; 0 if unknown.
 	FsyncP99 units.Seconds `json:"fsyncP99Seconds,omitempty"`
 
-	// DownSince is the first look since which no vantage point got an answer.
+	// DownSince is when the member stopped answering from every vantage point.
 	DownSince time.Time `json:"downSince,omitzero"`
 }
 
@@ -156,7 +156,7 @@ type Write struct {
 	Err     string        `json:"err,omitempty"`
 }
 
-// Sample is what the stability of a cluster is judged by.
+// Sample is the part of a verdict that later probes use to judge stability.
 type Sample struct {
 	At        time.Time `json:"at"`
 	Leader    MemberID  `json:"leader"`
@@ -166,7 +166,7 @@ type Sample struct {
 
 // Observation is everything that Assess needs: facts without judgement.
 type Observation struct {
-	At     time.Time `json:"at"` // of its end
+	At     time.Time `json:"at"` // when it finished
 	Hosts  []Host    `json:"hosts"`
 	Views  []View    `json:"views"`
 	Alarms []Alarm   `json:"alarms,omitempty"`
@@ -176,7 +176,7 @@ type Observation struct {
 	Write *Write `json:"write,omitempty"`
 	// ReadOnly observations make no write and are not judged by one.
 	ReadOnly bool `json:"readOnly,omitempty"`
-	// Inputs asks for the facts beside each row of the verdict.
+	// Inputs attaches the raw View to each row of the verdict.
 	Inputs bool `json:"-"`
 	// Hashed observations also compare HashKV; every healthy voter must have one.
 	Hashed  bool     `json:"hashed,omitempty"`

@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// normalURL spells a peer or client URL in one way, so that equal addresses
-// compare equal: lower case, canonical IP, no trailing slash.
+// normalURL normalises a peer or client URL for comparison: lower case, canonical IP, no
+// trailing slash.
 func normalURL(s string) string {
-	// Nearly all are spelled so already, and are compared by the hundred on each look.
+	// Fast path: most URLs are already normal, and each probe compares hundreds.
 	if at, https := strings.CutPrefix(s, "https://"); https {
 		if addr, err := netip.ParseAddrPort(at); err == nil && addr.Addr().Is4() {
 			return s
@@ -31,13 +31,13 @@ func normalURL(s string) string {
 
 func sameURL(a, b string) bool { return a == b || normalURL(a) == normalURL(b) }
 
-// hasURL says whether one of urls is url.
+// hasURL reports whether urls contains want, after normalising.
 func hasURL(urls []string, want string) bool {
 	return slices.ContainsFunc(urls, func(u string) bool { return sameURL(u, want) })
 }
 
-// listKey spells a member list so that equal memberships compare equal. Names
-// are left out: a member publishes its name later than it joins.
+// listKey encodes a member list for comparison. It omits names, because a member publishes
+// its name after it joins.
 func listKey(l []Listed) string {
 	rows := make([]string, len(l))
 	for i, m := range l {

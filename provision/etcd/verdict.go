@@ -13,13 +13,13 @@ import (
 type State string
 
 const (
-	// Pass: quorum, it survives the loss of a voter, and no member is out of
-	// place (ghosts, learners, members that never started, alarms).
+	// Pass: quorum survives the loss of a voter, and there are no ghosts, learners, unstarted
+	// members or alarms.
 	Pass     State = "PASS"
-	Degraded State = "DEGRADED"  // quorum, but can lose 0, or one of these
-	NoQuorum State = "NO QUORUM" // proven to be without
+	Degraded State = "DEGRADED"  // quorum, but not Pass
+	NoQuorum State = "NO QUORUM" // quorum is proven lost
 	Split    State = "SPLIT"     // cluster IDs, lists, leaders or data disagree
-	Unknown  State = "UNKNOWN"   // it could not be proven
+	Unknown  State = "UNKNOWN"   // quorum is neither proven nor proven lost
 )
 
 // HasQuorum says whether quorum was proven.
@@ -34,7 +34,7 @@ const (
 	NoRole  Role = "" // not in the member list
 )
 
-// MemberState is what became of one member.
+// MemberState is the health of one member.
 type MemberState string
 
 const (
@@ -43,15 +43,15 @@ const (
 	MemberLagging     MemberState = "lagging"     // has not applied what the leader had
 	MemberIsolated    MemberState = "isolated"    // answers, but without the majority's leader
 	MemberDiverged    MemberState = "diverged"    // its list or its data differ
-	MemberAlarm       MemberState = "alarm"       // an alarm bears its ID
-	MemberFailing     MemberState = "failing"     // answers, but a read of its own fails
-	MemberLate        MemberState = "late"        // answers, but not every question in time; that proves nothing
+	MemberAlarm       MemberState = "alarm"       // an alarm is raised for it
+	MemberFailing     MemberState = "failing"     // answers, but a local read fails
+	MemberLate        MemberState = "late"        // some requests timed out, which proves nothing
 	MemberUnverified  MemberState = "unverified"  // its port is open, but TLS or the request failed
 	MemberHung        MemberState = "hung"        // its port is open, no answer comes
 	MemberDead        MemberState = "dead"        // from every vantage point
 	MemberUnreachable MemberState = "unreachable" // by us; no other vantage point to confirm it
 	MemberUnnamed     MemberState = "unnamed"     // added, never started
-	MemberForeign     MemberState = "foreign"     // of another cluster, or another member than the list says
+	MemberForeign     MemberState = "foreign"     // wrong cluster ID or member ID
 	MemberAbsent      MemberState = "absent"      // the inventory has the host, the list has no member there
 )
 
@@ -80,11 +80,12 @@ type Member struct {
 	Latency      units.Seconds `json:"latencySeconds,omitempty"` // of the linearizable read
 	FsyncP99     units.Seconds `json:"fsyncP99Seconds,omitempty"`
 	Why          string        `json:"why,omitempty"`
-	// Inputs are the facts that the row was judged by; nil when nobody looked.
+	// Inputs is the raw data behind the row; nil unless requested and probed.
 	Inputs *View `json:"inputs,omitempty"`
 }
 
-// Numbers are the arithmetic of quorum. The denominator is all voters.
+// Numbers are the quorum arithmetic. Quorum is a majority of all voters, never of the
+// healthy ones: that would allow a restart with 3 of 5 healthy.
 type Numbers struct {
 	Voters   int `json:"voters"`
 	Quorum   int `json:"quorum"`
@@ -142,8 +143,8 @@ type Verdict struct {
 	Disagrees []string `json:"disagrees,omitempty"`
 }
 
-// mayBeChanging says that another look could show something else soon: members
-// disagree, one is behind, or those that answer could elect a leader among themselves.
+// mayBeChanging reports whether another probe may soon differ: members disagree, one lags,
+// or enough answer to elect a leader.
 func (v Verdict) mayBeChanging() bool {
 	answering := v.only(func(m Member) bool { return m.Role == Voter && m.Version != "" })
 	switch v.State {
@@ -197,7 +198,7 @@ func (v Verdict) alarmed() int {
 	return len(v.only(func(m Member) bool { return m.Role == Voter && m.State == MemberAlarm }))
 }
 
-// only returns the rows for which keep says yes.
+// only returns the rows that match keep.
 func (v Verdict) only(keep func(Member) bool) []Member {
 	var out []Member
 	for _, m := range v.Members {

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/crypto/ssh/agent"
 )
 
-// identities are the keys to offer to a host, in order, and the story of how
-// they were found, for the error when none is accepted.
+// identities are the keys to offer to a host, in order, and the keys that were skipped. An
+// AuthError lists both.
 type identities struct {
 	keys         []offer
 	certificates []string // files; each is offered before its key
@@ -52,8 +52,8 @@ func loadIdentities(cfg Config) (*identities, error) {
 	return ids, nil
 }
 
-// openAgent lists the agent's keys. An agent that does not answer is noted,
-// not fatal: identity files may do.
+// openAgent lists the agent's keys. An unreachable agent is not fatal: the identity files
+// may be enough.
 func (ids *identities) openAgent(cfg Config) ([]ssh.Signer, error) {
 	if cfg.AgentSocket == "" {
 		return nil, nil
@@ -85,7 +85,7 @@ func (ids *identities) addFile(f Identity, held *[]ssh.Signer) error {
 		ids.skipped = append(ids.skipped, err.Error())
 		return nil
 	}
-	if pub := readPublic(f.Path); pub != nil { // the public half is named: the agent has the other
+	if pub := readPublic(f.Path); pub != nil { // the file is a public key; the agent has the private one
 		if s := take(held, pub); s != nil {
 			ids.add(s, f.Path+" (agent)")
 			return nil
@@ -118,8 +118,7 @@ func (ids *identities) addFile(f Identity, held *[]ssh.Signer) error {
 	return nil
 }
 
-// addPublic serves keys that live in an agent only, of which the disk holds
-// just the public half: "id" is missing, "id.pub" is there, or is what was named.
+// addPublic handles a key that only the agent holds: "id" is missing, but "id.pub" exists.
 func (ids *identities) addPublic(f Identity, held *[]ssh.Signer, missing error) error {
 	pub := readPublic(f.Path + ".pub")
 	if s := take(held, pub); s != nil {
@@ -137,7 +136,7 @@ func (ids *identities) add(s ssh.Signer, name string) {
 	var offers []offer
 	for _, file := range ids.certificates {
 		if cert, ok := readPublic(file).(*ssh.Certificate); ok {
-			if certified, err := ssh.NewCertSigner(cert, s); err == nil { // else it is another key's
+			if certified, err := ssh.NewCertSigner(cert, s); err == nil { // fails for another key's certificate
 				offers = append(offers, offer{certified, file})
 			}
 		}

@@ -6,8 +6,9 @@ import (
 	"sync"
 )
 
-// bastions are the connections to jump hosts, by Config.id. All hosts behind one share a
-// login: one each would run into its MaxStartups, or its penalties if the key is wrong.
+// bastions are the connections to jump hosts, by Config.id. Hosts behind a bastion share
+// one login. Separate logins would hit its MaxStartups, or its penalties if the key is
+// wrong.
 var bastions = struct {
 	sync.Mutex
 	open map[string]*bastion
@@ -21,8 +22,7 @@ type bastion struct {
 	err    error
 }
 
-// useBastion connects to a jump host, or joins the connection that is there. The last
-// release closes it.
+// useBastion connects to a jump host, or reuses the open connection. The last release closes it.
 func useBastion(ctx context.Context, cfg Config) (l *link, release func(), err error) {
 	id := cfg.id()
 	bastions.Lock()
@@ -46,7 +46,8 @@ func useBastion(ctx context.Context, cfg Config) (l *link, release func(), err e
 	return l, func() { b.release(id) }, nil
 }
 
-// dialBastion outlives the host that asked first, and its greeting is not that host's.
+// dialBastion connects in the background. The connection is shared, so it ignores the
+// first caller's cancellation and WhenGreeted callback.
 func dialBastion(ctx context.Context, cfg Config) *bastion {
 	ctx, cancel := context.WithCancel(WhenGreeted(context.WithoutCancel(ctx), func() {}))
 	b := &bastion{cancel: cancel, ready: make(chan struct{})}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// zeros have no end.
+// zeros is an endless reader.
 type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestFilesAreOnTheDiskBeforeTheirNames, and the names before the upload is done: a host that
-// loses its power has the old file or the new one, and never an empty one.
+// Content is synced before the rename, and the rename before Upload returns. After a power
+// loss the host has the old file or the new one, never an empty one.
 func TestFilesAreOnTheDiskBeforeTheirNames(t *testing.T) {
 	dir, tools := t.TempDir(), t.TempDir()
 	log := filepath.Join(tools, "log")

@@ -13,32 +13,32 @@ import (
 	"github.com/ha-install/ha-install/provision/sshconfig"
 )
 
-// Config says how one host is reached and who to be there. ConfigFor makes it.
+// Config says how to reach one host and log in. ConfigFor builds it.
 type Config struct {
 	Name    string // in the inventory; prefixes every error
 	Address string // IP or DNS name to dial
 	Port    int
 	User    string
-	// IdentityFiles are private keys. Those of the inventory must be there;
-	// ssh's defaults may be missing.
+	// IdentityFiles are private keys. Those from the inventory must exist; ssh's defaults may
+	// be missing.
 	IdentityFiles []Identity
 	Certificates  []string // of these keys or the agent's, besides KEY-cert.pub
 	// IdentitiesOnly keeps agent keys that are not among IdentityFiles from being offered.
 	IdentitiesOnly bool
 	AgentSocket    string   // "" for no agent
 	KnownHosts     []string // files in ssh's known_hosts format
-	HostKeys       []string // pinned keys; when set, KnownHosts is not asked
+	HostKeys       []string // pinned keys; when set, KnownHosts is ignored
 	HostKeyAlias   string   // the name to look up in KnownHosts; default Address
-	// Sudo gives root where the user has not got it; nil: unless User is root.
+	// Sudo runs commands through sudo; nil means true unless User is root.
 	Sudo    *bool
-	Bastion *Config // jump host, itself perhaps behind one
+	Bastion *Config // jump host, which may have its own
 
 	ConnectTimeout time.Duration // for TCP and handshake together; default 15 s
-	// KeepAlive is how often a silent peer is asked for a sign of life. A peer
-	// that has sent nothing for 2.5 of them is given up; default 5 s.
+	// KeepAlive is the interval of keepalive requests; default 5 s. The connection is closed
+	// after 2.5 intervals of silence.
 	KeepAlive time.Duration
-	// Patience is for how long an SFTP server may owe an answer before its session is
-	// given up; default 5 min.
+	// Patience is how long an SFTP server may leave a request unanswered before the connection
+	// is closed; default 5 min.
 	Patience time.Duration
 }
 
@@ -122,8 +122,8 @@ func (s *settings) configFor(ctx context.Context, c *inventory.Cluster, h invent
 	return cfg, nil
 }
 
-// bastion is the inventory's jump host; what it does not say is taken from
-// ssh's configuration, then from the host's own settings.
+// bastion configures the inventory's jump host. Unset fields come from ssh's
+// configuration, then from the host's own settings.
 func (s *settings) bastion(ctx context.Context, b *inventory.Bastion, host Config, in inventory.SSH, baseDir string) (*Config, error) {
 	cfg, err := s.config(ctx, "bastion "+b.Address, target{address: b.Address, port: b.Port, user: b.User}, host.User, route{})
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *settings) expandHome(path string) string {
 	return path
 }
 
-// target is what a user would say to ssh: ssh -p port user@address.
+// target holds the arguments of "ssh -p port user@address".
 type target struct {
 	address string
 	port    int

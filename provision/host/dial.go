@@ -55,11 +55,11 @@ func open(ctx context.Context, cfg Config) (*link, error) {
 		case err == nil:
 			keys.succeeded()
 			return l, nil
-		case errors.As(err, &jump): // it has had its own attempts
+		case errors.As(err, &jump): // the bastion's dial has retried already
 			return nil, err
 		case errors.As(err, &refused) && keys.again(refused):
 		case errors.Is(err, errKeyType) && !verify.any:
-			verify.any = true // look at the key that is there, to report it
+			verify.any = true // fetch the host's actual key, to report it
 		case droppedEarly(err) && drops < dropAttempts && wait(ctx, dropPause):
 			drops++
 		default:
@@ -68,9 +68,8 @@ func open(ctx context.Context, cfg Config) (*link, error) {
 	}
 }
 
-// sshd drops connections unseen when too many are logging in at once
-// (MaxStartups); such a drop is worth another try. A penalty looks the same, and
-// does not grow by it.
+// sshd drops new connections when too many are logging in (MaxStartups), so we retry. A
+// penalty looks the same, and retries do not extend it.
 const (
 	dropAttempts = 3
 	dropPause    = 500 * time.Millisecond
@@ -134,7 +133,7 @@ func (l *link) dialTCP(ctx context.Context, cfg Config, address string) (net.Con
 	return withDeadlines(conn, "", address), nil
 }
 
-// handshake makes an SSH connection of a TCP one, within the connect timeout.
+// handshake runs the SSH handshake on a TCP connection, within the connect timeout.
 func handshake(ctx context.Context, cfg Config, conn net.Conn, address string, verify *verifier, keys *login) (*ssh.Client, error) {
 	cc := &ssh.ClientConfig{
 		User:              cfg.User,
@@ -166,7 +165,7 @@ func handshake(ctx context.Context, cfg Config, conn net.Conn, address string, v
 	return ssh.NewClient(c, chans, reqs), nil
 }
 
-// handshakeError says which of the things that go wrong it was.
+// handshakeError classifies a failed handshake: host key, authentication or unreachable.
 func handshakeError(ctx context.Context, cfg Config, address string, verify *verifier, keys *login, err error) error {
 	var key *HostKeyError
 	var algo *ssh.AlgorithmNegotiationError
@@ -184,7 +183,7 @@ func handshakeError(ctx context.Context, cfg Config, address string, verify *ver
 	}
 }
 
-// shut closes the connection and all that hangs on it; only the first cause counts.
+// shut closes the connection and releases its bastion. Only the first cause is kept.
 func (l *link) shut(cause error) {
 	l.once.Do(func() {
 		if cause == nil {
@@ -210,9 +209,8 @@ func (l *link) dead() bool {
 	}
 }
 
-// keepAlive gives the connection up when the peer was silent for two and a
-// half intervals, although asked. Any byte counts as a sign of life: on a slow
-// line an answer waits behind the data that fills it.
+// keepAlive closes the connection after 2.5 intervals of silence. Any received byte counts
+// as a reply, because on a slow link the reply queues behind other data.
 func (l *link) keepAlive(conn *watchedConn, every time.Duration) {
 	t := time.NewTicker(every)
 	defer t.Stop()
@@ -229,7 +227,7 @@ func (l *link) keepAlive(conn *watchedConn, every time.Duration) {
 		}
 		if asking.CompareAndSwap(false, true) {
 			go func() {
-				// an answer of "unknown request" is an answer
+				// "unknown request" also proves that the peer is alive
 				_, _, _ = l.client.SendRequest("keepalive@openssh.com", true, nil)
 				asking.Store(false)
 			}()
@@ -239,21 +237,20 @@ func (l *link) keepAlive(conn *watchedConn, every time.Duration) {
 
 type greetingKey struct{}
 
-// WhenGreeted has f called when a host that is dialled in the name of the context
-// says its first word. One that hangs, or is off, says none; one that is busy does,
-// long before anybody is logged in.
+// WhenGreeted returns a context that calls f when a dialled host sends its first byte. A
+// busy host does so long before the login finishes; a hung or powered-off host never does.
 func WhenGreeted(ctx context.Context, f func()) context.Context {
 	return context.WithValue(ctx, greetingKey{}, f)
 }
 
-// Greeted tells what WhenGreeted waits for.
+// Greeted calls the context's WhenGreeted callback, if any.
 func Greeted(ctx context.Context) {
 	if f, ok := ctx.Value(greetingKey{}).(func()); ok {
 		f()
 	}
 }
 
-// watchedConn knows when it last read something, and tells of the first time.
+// watchedConn records the time of the last read, and calls greeted on the first.
 type watchedConn struct {
 	net.Conn
 	last    atomic.Int64
@@ -283,7 +280,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// wait pauses; false when ctx ended first.
+// wait sleeps for d. It returns false if ctx ends first.
 func wait(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

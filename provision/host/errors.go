@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// ErrConnectionLost means that the connection died while a command that may
-// change the host was under way: it may or may not have had its effect.
+// ErrConnectionLost means that the connection broke during a command that may change the
+// host. The command may or may not have taken effect.
 var ErrConnectionLost = errors.New("connection lost")
 
-// ErrPenalized is the cause of an UnreachableError when sshd runs and turns our address away.
+// ErrPenalized is the cause of an UnreachableError when sshd runs but rejects our address.
 var ErrPenalized = errors.New("sshd refuses this address for now: it had failed logins (PerSourcePenalties), or too many are logging in (MaxStartups)")
 
 // What to do about ErrPenalized, and about an sshd that forbids tunnels.
@@ -28,7 +28,7 @@ type RunError struct {
 	Host   string
 	Argv   []string
 	Code   int    // exit code; -1 when ended by a signal or without a status
-	Signal string // "KILL", without SIG; of a question it is in the code: 128 and its number
+	Signal string // "KILL", without SIG; a query reports 128 + the signal number in Code instead
 	Stderr string // the last part of standard error
 }
 
@@ -47,9 +47,7 @@ func (e *RunError) Error() string {
 	return msg
 }
 
-// HostKeyError means that a host could not be told from an impostor; no
-// command was sent. It covers a key that is not known and one that differs
-// from what is known.
+// HostKeyError means that a host's key is unknown, changed or revoked. No command was sent.
 type HostKeyError struct {
 	Host    string // name in the inventory
 	Address string // as dialled, "198.51.100.11:22"
@@ -73,11 +71,11 @@ type KnownKey struct {
 	Where       string // "file:line", or "inventory"
 }
 
-// Changed tells a key that differs from the known ones from one that is new.
+// Changed reports whether a different key is on record for the host.
 func (e *HostKeyError) Changed() bool { return len(e.Known) > 0 }
 
-// Anew is what takes the place of a changed key where it is known: a line of
-// known_hosts, or an entry of hostKeys in the inventory.
+// Anew returns the text that replaces a changed key: a known_hosts line, or an entry for
+// hostKeys in the inventory.
 func (e *HostKeyError) Anew() string {
 	if _, key, _ := strings.Cut(e.Line, " "); len(e.Known) > 0 && e.Known[0].Where == "inventory" {
 		return key
@@ -115,7 +113,7 @@ type AuthError struct {
 	Address string
 	Tried   []string // what was offered, one phrase each
 	Skipped []string // what could not be offered, and why
-	Untried int      // keys that were left when sshd would hear no more
+	Untried int      // keys left over when sshd hit MaxAuthTries
 	Err     error
 }
 
@@ -137,7 +135,7 @@ func (e *AuthError) Error() string {
 
 func (e *AuthError) Unwrap() error { return e.Err }
 
-// UnreachableError means that no SSH connection came about.
+// UnreachableError means that the SSH connection could not be established.
 type UnreachableError struct {
 	Host    string
 	Address string
@@ -150,8 +148,7 @@ func (e *UnreachableError) Error() string {
 
 func (e *UnreachableError) Unwrap() error { return e.Err }
 
-// BastionError means that a host is not reached because the bastion before it
-// is not, or is not who it should be.
+// BastionError means that connecting or logging in to a host's bastion failed.
 type BastionError struct {
 	Host string // or several, with ", " between them
 	Err  error  // names the bastion first; the same for all hosts behind it
@@ -161,10 +158,10 @@ func (e *BastionError) Error() string { return e.Host + ": " + e.Err.Error() }
 
 func (e *BastionError) Unwrap() error { return e.Err }
 
-// SudoReason says why there is no root on a host.
+// SudoReason says why commands cannot run as root.
 type SudoReason string
 
-// The reasons; each is said in words by SudoError.
+// The reasons, as SudoError prints them.
 const (
 	SudoMissing  SudoReason = "sudo is not installed"
 	SudoPassword SudoReason = "sudo asks for a password"
@@ -206,7 +203,7 @@ func (e *SudoError) Remedy() string {
 	}
 }
 
-// withoutNoise drops what sudo says although it goes on to run the command.
+// withoutNoise drops sudo's harmless warnings.
 func withoutNoise(stderr string) string {
 	for strings.HasPrefix(stderr, "sudo: unable to resolve host ") {
 		_, stderr, _ = strings.Cut(stderr, "\n")
@@ -214,8 +211,8 @@ func withoutNoise(stderr string) string {
 	return stderr
 }
 
-// sudoError recognises sudo's own complaints, and those of sudo-rs, which Ubuntu
-// has in its place since 25.10; nil when stderr is not one.
+// sudoError recognises errors of sudo and of sudo-rs, Ubuntu's default since 25.10. It
+// returns nil for other output.
 func sudoError(host, user, stderr string) *SudoError {
 	line := strings.TrimSpace(withoutNoise(stderr))
 	if i := strings.Index(line, "sudo: "); i > 0 && strings.HasPrefix(line, "We trust you") {
@@ -234,15 +231,14 @@ func sudoError(host, user, stderr string) *SudoError {
 	case strings.Contains(line, "is not in the sudoers file"), strings.Contains(line, "is not allowed to execute"),
 		strings.Contains(line, "may not run sudo"), strings.Contains(line, ". I'm afraid I can't do that"):
 		e.Reason = SudoDenied
-		e.Detail, _, _ = strings.Cut(first, " '/") // the command is long and ours
+		e.Detail, _, _ = strings.Cut(first, " '/") // omit our long command line
 	default:
 		return nil
 	}
 	return e
 }
 
-// RebootError means that the host was started anew while a step ran, so that
-// the step is dead and what it did is unknown.
+// RebootError means that the host rebooted during a step. The step's effect is unknown.
 type RebootError struct {
 	Host   string
 	Step   string
@@ -254,8 +250,8 @@ func (e *RebootError) Error() string {
 	return fmt.Sprintf("%s: step %s: the host rebooted while it ran (boot ID %s, now %s)", e.Host, e.Step, e.Before, e.After)
 }
 
-// StepLostError means that a step began, is running no more, and left no
-// result: its disk was full or broken, or its files were removed.
+// StepLostError means that a step stopped without leaving a result: the disk was full or
+// broken, or the step's files were removed.
 type StepLostError struct {
 	Host string
 	Step string
@@ -266,7 +262,7 @@ func (e *StepLostError) Error() string {
 	return fmt.Sprintf("%s: step %s: it runs no more and left no result; its output is in %s", e.Host, e.Step, e.Dir)
 }
 
-// NoSpaceError means that a file did not fit; what was there is untouched.
+// NoSpaceError means that a file did not fit. The existing file is untouched.
 type NoSpaceError struct {
 	Host string
 	Path string
@@ -278,7 +274,7 @@ func (e *NoSpaceError) Error() string {
 	return fmt.Sprintf("%s: upload %s: no space left on its file system: %d bytes needed, %d free", e.Host, e.Path, e.Need, e.Free)
 }
 
-// ReadOnlyError means that a plan tried to change a host: a defect of ours.
+// ReadOnlyError means that a plan tried to change a host, which is a bug in ha-install.
 type ReadOnlyError struct {
 	Host string
 	What string
@@ -288,7 +284,7 @@ func (e *ReadOnlyError) Error() string {
 	return fmt.Sprintf("%s: %s: refused, the host is opened for reading only", e.Host, e.What)
 }
 
-// stepWaitError adds to the reason for which waiting for a step ended that the step goes on.
+// stepWaitError reports that we stopped waiting for a step that keeps running.
 func stepWaitError(host, id string, waited time.Duration, err error) error {
 	return fmt.Errorf("%s: step %s: stopped waiting after %s, it goes on as unit %s: %w",
 		host, id, waited.Round(time.Second), unitName(id), err)

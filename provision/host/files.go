@@ -25,8 +25,8 @@ var (
 	asideScript string
 )
 
-// script is the argv that runs a constant script with arguments. Comments stay
-// here: sudo logs every command line on the host.
+// script returns the argv that runs a constant script with arguments. It strips comments,
+// because sudo logs every command line on the host.
 func script(text, name string, args ...string) []string {
 	var code []string
 	for _, line := range strings.Split(text, "\n") {
@@ -37,13 +37,13 @@ func script(text, name string, args ...string) []string {
 	return append([]string{"sh", "-c", strings.Join(code, "\n"), name}, args...)
 }
 
-// maxArguments keeps one command line below the 128 KiB that Linux permits for
-// a single argument, which the line is to the user's login shell.
+// maxArguments keeps a command line below Linux's limit of 128 KiB per argument. The login
+// shell receives the whole line as one argument.
 const maxArguments = 64 << 10
 
-// ReadFile returns a file's bytes, read as root; a missing file is fs.ErrNotExist.
-// The first few go through a shell that is there, the others through an SFTP server,
-// which takes a login and sudo to start, and then no process for each file.
+// ReadFile returns a file's bytes, read as root; a missing file is fs.ErrNotExist. The
+// first few reads use an open shell. Later ones use SFTP, which costs a login and sudo
+// once, but no process per file.
 func (h *SSH) ReadFile(ctx context.Context, name string) ([]byte, error) {
 	if h.facts.SFTPServer == "" || h.readsByShell() {
 		return h.readByCommand(ctx, name)
@@ -52,7 +52,7 @@ func (h *SSH) ReadFile(ctx context.Context, name string) ([]byte, error) {
 	var out []byte
 	err := h.idempotent(ctx, func(l *link) (err error) {
 		out, err = h.get(ctx, l, name)
-		if errors.Is(err, sftp.ErrSSHFxConnectionLost) && !lost(l, err) { // only the server has ended
+		if errors.Is(err, sftp.ErrSSHFxConnectionLost) && !lost(l, err) { // only sftp-server has exited
 			out, err = h.get(ctx, l, name)
 		}
 		return err
@@ -68,7 +68,7 @@ func (h *SSH) ReadFile(ctx context.Context, name string) ([]byte, error) {
 	return out, nil
 }
 
-// fewReads cost a host less than an SFTP server does.
+// fewReads is how many reads through a shell are cheaper than starting an SFTP server.
 const fewReads = 8
 
 func (h *SSH) readsByShell() bool {
@@ -77,8 +77,8 @@ func (h *SSH) readsByShell() bool {
 	return h.cur != nil && !h.cur.noShells.Load() && h.reads.Add(1) <= fewReads
 }
 
-// readByCommand says why a file cannot be read, where SFTP knows only "failure". It
-// also reads for hosts without an sftp-server, about which preflight has more to say.
+// readByCommand reads a file without SFTP. It reports why a read fails, where SFTP says
+// only "failure", and lets preflight inspect hosts that lack sftp-server.
 func (h *SSH) readByCommand(ctx context.Context, name string) ([]byte, error) {
 	out, err := h.Query(ctx, "cat", "--", name)
 	if run := new(*RunError); errors.As(err, run) {
@@ -92,7 +92,7 @@ func (h *SSH) readByCommand(ctx context.Context, name string) ([]byte, error) {
 
 const exitMissing = 44
 
-// fileError says what was done to which file, in place of the script.
+// fileError names the action and the file in an error, instead of the script.
 func (h *SSH) fileError(verb, name string, err error) error {
 	var run *RunError
 	if !errors.As(err, &run) {
@@ -106,9 +106,9 @@ func (h *SSH) fileError(verb, name string, err error) error {
 	return &brief
 }
 
-// Stat describes the paths in one round trip (more for thousands); a missing
-// path has no entry. Symbolic links are followed; one that leads nowhere is
-// described itself. Sum is filled for regular files only.
+// Stat describes the paths in one round trip (more for thousands); a missing path has no
+// entry. It follows symbolic links, except dangling ones. Sum is filled for regular files
+// only.
 func (h *SSH) Stat(ctx context.Context, paths ...string) (map[string]FileInfo, error) {
 	found := map[string]FileInfo{}
 	for len(paths) > 0 {
@@ -132,7 +132,8 @@ func chunk(args []string) int {
 	return len(args)
 }
 
-// statSome describes some paths; how is for a script that also changes something.
+// statSome describes one batch of paths. how is the fence mode, if the script also changes
+// the host.
 func (h *SSH) statSome(ctx context.Context, text, how string, paths []string, found map[string]FileInfo) error {
 	var out []byte
 	errs := &tail{max: maxArguments * 4}
@@ -154,9 +155,8 @@ func (h *SSH) statSome(ctx context.Context, text, how string, paths []string, fo
 	return nil
 }
 
-// onlyMissing passes complaints about paths that are not there and no others:
-// an I/O error must not look like a missing file. What sudo or the login shell
-// has to say is not about files.
+// onlyMissing returns any error of stat or sha256sum other than a missing path: an I/O
+// error must not look like a missing file. It ignores output of sudo and the login shell.
 func onlyMissing(stderr string) error {
 	for _, line := range strings.Split(strings.TrimSpace(stderr), "\n") {
 		if !strings.HasPrefix(line, "stat: ") && !strings.HasPrefix(line, "sha256sum: ") {
@@ -170,8 +170,8 @@ func onlyMissing(stderr string) error {
 	return nil
 }
 
-// parseStat adds what the script printed to found. A regular file without a
-// sum has vanished between the two if sha256sum said so.
+// parseStat adds the script's output to found. With vanished, a regular file without a
+// checksum counts as deleted between stat and sha256sum.
 func parseStat(out []byte, found map[string]FileInfo, vanished bool) error {
 	sums := false
 	for _, record := range bytes.Split(out, []byte{0}) {
@@ -249,7 +249,7 @@ func fileMode(m uint32) fs.FileMode {
 	return mode
 }
 
-// unixMode is the permission part of fileMode, backwards.
+// unixMode is the inverse of fileMode, for the permission bits.
 func unixMode(m fs.FileMode) uint32 {
 	u := uint32(m.Perm())
 	if m&fs.ModeSetuid != 0 {

@@ -220,7 +220,7 @@ func readsFiles(t *testing.T, h *SSH) {
 	if _, err := h.ReadFile(ctx, filepath.Dir(name)); err == nil || errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), "Is a directory") {
 		t.Errorf("a directory was read: %v", err)
 	}
-	// What a link leads to may lie on a disk that is not mounted yet.
+	// A link's target may be on a disk that is not mounted yet.
 	if err := os.Symlink("/nowhere", name+"-link"); err != nil {
 		t.Fatal(err)
 	}
@@ -229,8 +229,7 @@ func readsFiles(t *testing.T, h *SSH) {
 	}
 }
 
-// TestFilesTakeOneSessionAtMost: the shell that connecting leaves reads the first
-// ones, and SFTP all others.
+// The shell left by Dial reads the first files, and SFTP reads the rest.
 func TestFilesTakeOneSessionAtMost(t *testing.T) {
 	ctx := testContext(t)
 	h, s := dial(t, sshd.Options{}, "ops")
@@ -314,7 +313,7 @@ func TestStatDescribesWhatIsThere(t *testing.T) {
 	}
 }
 
-// TestSumsWithoutOpenSSL: some hosts have none, or one that cannot.
+// On some hosts openssl is missing or broken.
 func TestSumsWithoutOpenSSL(t *testing.T) {
 	const abc = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 	for _, openssl := range []string{"", "#!/bin/sh\nexit 127\n"} {

@@ -10,19 +10,18 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// FileServer is SFTP on a machine that files are kept on.
+// FileServer is an SFTP client that detects a hung server.
 type FileServer struct {
 	*sftp.Client
 	owed *owed
 	end  func()
 }
 
-// Fill writes a file to its end, with many requests under way. Who wants it on the disk
-// flushes the last piece.
+// Fill copies src to dst with concurrent requests. The caller must sync the last chunk to
+// make it durable.
 func (f *FileServer) Fill(dst *sftp.File, src io.Reader) error { return fill(f.Client, dst, src) }
 
-// ReadAhead reads a file with many requests under way: one at a time would wait for a
-// round trip every 32 KiB.
+// ReadAhead reads a file with concurrent requests, to avoid a round trip every 32 KiB.
 func (f *FileServer) ReadAhead(name string) (io.ReadCloser, error) {
 	file, err := f.Open(name)
 	if err != nil {
@@ -46,23 +45,22 @@ type reading struct {
 
 func (r *reading) Close() error {
 	r.PipeReader.Close()
-	<-r.ended // its writes fail now, or the connection has
+	<-r.ended // the copy stops at its next write, or with the connection
 	return r.file.Close()
 }
 
-// Explain says more of an error that this client gave, where more is known.
+// Explain adds the cause to an error of this client if the server had stopped answering.
 func (f *FileServer) Explain(err error) error { return f.owed.explain(err) }
 
-// Close ends the session and, where it was made for it alone, the connection.
+// Close closes a connection that DialFiles opened. A host's own connection stays open.
 func (f *FileServer) Close() error {
 	f.end()
 	return nil
 }
 
-// DialFiles logs in to a machine for files only: as the user of cfg, by sshd's
-// SFTP subsystem, without a command, so that one who may do nothing else will
-// do. The machine is verified as every host is. When ctx ends, or the machine
-// falls silent, so does the connection. Its errors are Dial's.
+// DialFiles opens sshd's SFTP subsystem as cfg's user. It runs no command, so an SFTP-only
+// account works. It verifies the host key and returns the same errors as Dial. The
+// connection closes when ctx ends or the machine stops answering.
 func DialFiles(ctx context.Context, cfg Config) (*FileServer, error) {
 	cfg.Sudo = new(bool)
 	h := &SSH{cfg: cfg.withDefaults()}
@@ -79,13 +77,12 @@ func DialFiles(ctx context.Context, cfg Config) (*FileServer, error) {
 	return &FileServer{Client: c.Client, owed: c.owed, end: func() { stop(); h.Close() }}, nil
 }
 
-// errNoFiles means that a host gives no SFTP, as a simulated one.
+// errNoFiles means that a host has no SFTP, for example a simulated one.
 var errNoFiles = errors.New("it gives no SFTP")
 
-// Files is SFTP as root over the host's own connection, which stays open when it
-// is closed. What is done through it is not fenced by the lock, and a host that is
-// opened for reading gives it, too: it is for files that belong to no operation, and
-// change nothing of the cluster.
+// Files opens SFTP as root over the host's own connection. It bypasses the lock's fence
+// and ReadOnly. Use it only for files that belong to no operation and do not affect the
+// cluster.
 func Files(ctx context.Context, h Host) (*FileServer, error) {
 	f, ok := h.(interface {
 		files(context.Context) (*FileServer, error)
@@ -96,8 +93,8 @@ func Files(ctx context.Context, h Host) (*FileServer, error) {
 	return f.files(ctx)
 }
 
-// Open reads a file on a host as it comes: it may be larger than the memory here. Of a
-// host that gives no SFTP it is read at once.
+// Open streams a file from a host, so the file may exceed local memory. Without SFTP it
+// reads the whole file first.
 func Open(ctx context.Context, h Host, name string) (io.ReadCloser, error) {
 	s, err := Files(ctx, h)
 	if errors.Is(err, errNoFiles) {
@@ -121,10 +118,10 @@ type opened struct {
 	what string
 }
 
-// Read keeps its errors from being taken for those of the host that the file goes to.
+// Read flattens errors, so that callers do not mistake them for errors of the destination host.
 func (o *opened) Read(p []byte) (int, error) {
 	n, err := o.ReadCloser.Read(p)
-	if err != nil && err != io.EOF { // the end itself, and nothing that wraps it
+	if err != nil && err != io.EOF { // a wrapped EOF is a failure
 		err = fmt.Errorf("%s: %v", o.what, o.of.Explain(err))
 	}
 	return n, err

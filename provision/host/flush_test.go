@@ -11,7 +11,7 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// TestABigFileGoesToTheDiskInParts: an etcd on the same disk waits for all that waits.
+// An etcd on the same disk waits for all unsynced data.
 func TestABigFileGoesToTheDiskInParts(t *testing.T) {
 	server := exec.CommandContext(t.Context(), "/usr/lib/openssh/sftp-server")
 	in := must[io.WriteCloser](t)(server.StdinPipe())
@@ -35,8 +35,7 @@ func TestABigFileGoesToTheDiskInParts(t *testing.T) {
 	_ = server.Wait()
 }
 
-// requests reads along what an SFTP client asks for: how much it has written, and how
-// much of that at the most since it last asked for a flush.
+// requests watches an SFTP client. It counts the bytes written, and the most between two fsyncs.
 type requests struct {
 	io.WriteCloser
 	rest                   []byte

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Epoch is Lock's.
+// Epoch implements Lock.
 func (d *hold) Epoch() string { return d.epoch }
 
-// Raise is Lock's.
+// Raise implements Lock.
 func (d *hold) Raise(ctx context.Context, epoch string) error {
 	name := d.h.cfg.Name
 	ctx, cancel := context.WithTimeout(ctx, workPatience+relock)
@@ -34,8 +34,8 @@ func (d *hold) Raise(ctx context.Context, epoch string) error {
 	return nil
 }
 
-// Fresh is Lock's. A suspended machine's monotonic clock stands still while
-// the other one goes on; a clock that is set moves only that other one.
+// Fresh implements Lock. It checks both clocks: the monotonic clock stops during suspend,
+// and the wall clock can be set back.
 func (d *hold) Fresh() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -47,18 +47,18 @@ func (d *hold) Fresh() bool {
 	return max(awake, wall) < d.h.lockExpiry-d.h.lockExpiry/beatsToExpiry
 }
 
-// Note is Lock's.
+// Note implements Lock.
 func (d *hold) Note(n int, line string, sync bool) {
 	d.mu.Lock()
 	d.notes = append(d.notes, note{n: n, line: line, sync: sync})
 	d.mu.Unlock()
 	select {
 	case d.wake <- struct{}{}:
-	default: // it is awake
+	default: // already signalled
 	}
 }
 
-// Flush is Lock's.
+// Flush implements Lock.
 func (d *hold) Flush(ctx context.Context) error {
 	for {
 		d.mu.Lock()
@@ -75,7 +75,7 @@ func (d *hold) Flush(ctx context.Context) error {
 
 const flushPoll = 5 * time.Millisecond
 
-// Release is Lock's.
+// Release implements Lock.
 func (d *hold) Release() {
 	d.stop()
 	<-d.ended

@@ -43,7 +43,7 @@ func dial(t testing.TB, opts sshd.Options, user string) (*SSH, *sshd.Server) {
 	return h, s
 }
 
-// inTemporary has a host keep what it keeps in a new directory.
+// inTemporary moves the host's state directories to a temporary one.
 func inTemporary(t testing.TB, h *SSH) {
 	t.Helper()
 	dir := t.TempDir()

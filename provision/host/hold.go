@@ -24,14 +24,13 @@ var (
 )
 
 const (
-	// retake is how often a lost session is made anew.
+	// retake is the pause between attempts to reopen a lost session.
 	retake = time.Second
-	// relock bounds the making of a session, the answer included.
+	// relock bounds opening a session and reading its first reply.
 	relock = 20 * time.Second
 )
 
-// hold is a Lock over SSH: a script on the host that holds it while it hears
-// from us.
+// hold is a Lock over SSH. A script on the host holds the lock while it receives our heartbeats.
 type hold struct {
 	h     *SSH
 	who   Holder
@@ -40,15 +39,15 @@ type hold struct {
 	ended chan struct{} // closed when the last session is over
 
 	mu      sync.Mutex
-	epoch   string // as found
-	raised  string // as we set it; "" before
+	epoch   string // the host's when we took the lock
+	raised  string // set by Raise; "" until then
 	heard   time.Time
 	fenced  bool
 	notes   []note        // not acknowledged yet
-	sent    int           // of notes, on the present session
-	wake    chan struct{} // there are notes
-	orders  chan string   // lines to be said
-	answers chan string   // to orders; "lost" when the session ended instead
+	sent    int           // notes sent in the current session
+	wake    chan struct{} // signals new notes
+	orders  chan string   // requests to send
+	answers chan string   // their replies; "lost" if the session ended first
 }
 
 type note struct {
@@ -57,7 +56,7 @@ type note struct {
 	sync bool
 }
 
-// Lock is Locker's.
+// Lock implements Locker.
 func (h *SSH) Lock(ctx context.Context, who Holder, hooks LockHooks) (Lock, error) {
 	if !stepID.MatchString(who.Operation) {
 		return nil, fmt.Errorf("%s: operation %q: an ID is made of a-z, 0-9 and '-'", h.cfg.Name, who.Operation)
@@ -68,14 +67,14 @@ func (h *SSH) Lock(ctx context.Context, who Holder, hooks LockHooks) (Lock, erro
 		return nil, err
 	}
 	d.epoch = epoch
-	// It outlives an interrupt: what is taken back then is taken back under it.
+	// The lock outlives an interrupt, because the rollback must run under it.
 	staying, stop := context.WithCancel(context.WithoutCancel(ctx))
 	d.stop = stop
 	go d.stay(staying, s)
 	return d, nil
 }
 
-// take makes a session and has it take the lock.
+// take opens a session and acquires the lock. It also returns the host's epoch.
 func (d *hold) take(ctx context.Context) (*holdSession, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, relock)
 	defer cancel()
@@ -125,7 +124,7 @@ func parseBusy(host, text string) *BusyError {
 	return &BusyError{Host: host, Holder: parseHolder(who), Age: time.Duration(n) * time.Second}
 }
 
-// Holder is Locker's.
+// Holder implements Locker.
 func (h *SSH) Holder(ctx context.Context) (*BusyError, error) {
 	out, err := h.Query(ctx, script(holderScript, "ha-install-holder", h.lockDir)...)
 	if err != nil || len(out) == 0 {
@@ -136,11 +135,11 @@ func (h *SSH) Holder(ctx context.Context) (*BusyError, error) {
 
 func parseHolder(text string) Holder {
 	var who Holder
-	_ = json.Unmarshal([]byte(strings.TrimSpace(text)), &who) // one that is cut off names nobody
+	_ = json.Unmarshal([]byte(strings.TrimSpace(text)), &who) // truncated JSON gives an unknown holder
 	return who
 }
 
-// stay keeps the lock over as many sessions as it takes.
+// stay keeps the lock, and reopens the session whenever it is lost.
 func (d *hold) stay(ctx context.Context, s *holdSession) {
 	defer close(d.ended)
 	for {
@@ -164,7 +163,7 @@ func (d *hold) stay(ctx context.Context, s *holdSession) {
 			}
 			d.lose(ctx)
 			return
-		case err != nil: // out of reach, or held by one who may yet let go
+		case err != nil: // unreachable, or held by an operation that may still release it
 			s = nil
 			if !wait(ctx, retake) {
 				return
@@ -175,8 +174,8 @@ func (d *hold) stay(ctx context.Context, s *holdSession) {
 	}
 }
 
-// now is the host's epoch while another holds it, who may have raised it or
-// not; ours when it cannot be read.
+// now reads the host's epoch, which another holder may have raised. It returns our own
+// epoch if the read fails.
 func (d *hold) now(ctx context.Context) string {
 	epoch, err := d.h.ReadFile(ctx, d.h.lockDir+"/epoch")
 	if err != nil {
@@ -185,7 +184,7 @@ func (d *hold) now(ctx context.Context) string {
 	return strings.TrimSpace(string(epoch))
 }
 
-// current is what the host's epoch must be while nobody took over.
+// current is the epoch that the host has unless another operation took over.
 func (d *hold) current() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -195,11 +194,11 @@ func (d *hold) current() string {
 	return d.epoch
 }
 
-// lose is told that the host has another epoch.
+// lose records that another operation has raised the epoch.
 func (d *hold) lose(ctx context.Context) {
 	by, err := d.h.ReadFile(ctx, d.h.lockDir+"/by")
 	if err != nil {
-		by = nil // it is fenced by whomever
+		by = nil // fenced by an unknown holder
 	}
 	d.markFenced(&FencedError{Host: d.h.cfg.Name, By: parseHolder(string(by))})
 }
@@ -214,7 +213,7 @@ func (d *hold) markFenced(e *FencedError) {
 	}
 }
 
-// attend speaks with one session until it ends.
+// attend sends heartbeats, notes and requests over one session until it ends.
 func (d *hold) attend(ctx context.Context, s *holdSession) {
 	d.mu.Lock()
 	d.sent = 0
@@ -250,10 +249,10 @@ func (d *hold) attend(ctx context.Context, s *holdSession) {
 	}
 }
 
-// silentBeats are sent to a host that does not answer.
+// silentBeats is the limit of unanswered heartbeats.
 const silentBeats = 10
 
-// heed takes one answer.
+// heed handles one reply of the script.
 func (d *hold) heed(line string, asked map[string]time.Time) {
 	word, rest, _ := strings.Cut(line, " ")
 	switch word {
@@ -282,7 +281,7 @@ func (d *hold) answer(line string) {
 	}
 }
 
-// noted drops what is acknowledged: answers come in the order of the notes.
+// noted drops the acknowledged notes. Acknowledgements arrive in order.
 func (d *hold) noted(n int) {
 	d.mu.Lock()
 	for len(d.notes) > 0 && d.notes[0].n <= n {
@@ -295,7 +294,7 @@ func (d *hold) noted(n int) {
 	}
 }
 
-// unsent are the lines that this session has not been sent.
+// unsent returns the notes not yet sent in this session, and marks them sent.
 func (d *hold) unsent() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -314,7 +313,7 @@ func (d *hold) unsent() []string {
 // holdSession is one run of the script.
 type holdSession struct {
 	in    io.WriteCloser
-	lines chan string // what it says; closed at its end
+	lines chan string // its output; closed when it exits
 	end   func()
 }
 
@@ -350,7 +349,7 @@ func (h *SSH) openHold(ctx context.Context, l *link) (*holdSession, error) {
 // fenceText is the script without its comments.
 func fenceText() string { return script(fenceScript, "")[2] }
 
-// listen hands on what the script says, and ends with it or its connection.
+// listen forwards the script's output until the script or the connection ends.
 func (s *holdSession) listen(out io.Reader, gone <-chan struct{}) {
 	defer close(s.lines)
 	scan := bufio.NewScanner(out)
@@ -368,8 +367,8 @@ func (s *holdSession) say(line string) error {
 	return err
 }
 
-// sender writes the lines that it is given, so that a host that reads nothing
-// keeps nobody waiting but its own queue.
+// sender returns a queue of lines to write, so that a host that stops reading does not
+// block the caller.
 func (s *holdSession) sender() chan<- string {
 	lines := make(chan string, 1024)
 	go func() {
@@ -379,17 +378,17 @@ func (s *holdSession) sender() chan<- string {
 			}
 		}
 		s.in.Close()
-		for range lines { // let the queue run dry
+		for range lines { // drain the queue
 		}
 	}()
 	return lines
 }
 
-// goodbye is how long a script that is told to end may take.
+// goodbye is how long a script may take to exit after its input is closed.
 const goodbye = 2 * time.Second
 
-// close ends the session. At a release it waits until the script has ended, so
-// that the next operation finds the host free; its input is closed already.
+// close ends the session. After Release it waits for the script to exit, so that the next
+// operation finds the host unlocked. The script's input is already closed.
 func (s *holdSession) close(ctx context.Context) {
 	defer s.end()
 	if ctx.Err() == nil {

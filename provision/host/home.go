@@ -20,8 +20,8 @@ func home() (string, error) {
 	return u.HomeDir, nil
 }
 
-// Absolute is a path of the inventory on this machine: "~/" is the user's directory, and
-// what is relative begins at baseDir. "" stays.
+// Absolute resolves a local path from the inventory: "~/" is the home directory, and
+// relative paths start at baseDir. It returns "" unchanged.
 func Absolute(name, baseDir string) string {
 	if rest, ok := strings.CutPrefix(name, "~/"); ok {
 		if dir, err := home(); err == nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Reader is what can be asked of a host without changing it. A plan gets only this.
+// Reader inspects a host without changing it. A plan gets only this.
 type Reader interface {
 	// Name is the host's name in the inventory.
 	Name() string
@@ -26,14 +26,13 @@ type Reader interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Writer is what changes a host.
+// Writer changes a host.
 type Writer interface {
 	// Run runs a command as root and returns its standard output. A non-zero
 	// exit is a *RunError.
 	Run(ctx context.Context, cmd Command) ([]byte, error)
-	// Upload puts the file in place atomically (temporary name, sum, fsync,
-	// rename), making missing directories 0755. It changes nothing and
-	// reports false when content and mode are already so.
+	// Upload installs the file atomically (temporary name, checksum, fsync, rename) and
+	// creates missing directories 0755. It returns false if content and mode already match.
 	Upload(ctx context.Context, f File) (changed bool, err error)
 	// MoveAside renames path to "<path>.ha-install-<UTC time>" and returns the
 	// new name; a missing path is no error and returns "".
@@ -55,8 +54,8 @@ type Host interface {
 type Command struct {
 	Argv  []string
 	Stdin io.Reader // secrets travel here, never in Argv
-	// Stdout gets what the command prints, as it comes, instead of Run's result:
-	// with Stdin, for a conversation. nil: Run returns it.
+	// Stdout streams the command's output, for example to talk to it through Stdin. If it is
+	// nil, Run returns the output.
 	Stdout io.Writer
 	Env    map[string]string // set by env(1)
 }
@@ -79,15 +78,13 @@ type FileInfo struct {
 	Mode  fs.FileMode
 	Size  int64
 	MTime time.Time
-	Sum   string // SHA-256, lower-case hex; "" for what is not a regular file
+	Sum   string // SHA-256, lower-case hex; regular files only
 }
 
-// Step is a command that must finish once begun, whatever becomes of the
-// connection. It runs as the transient unit "ha-install-<ID>.service"; output
-// and exit code are kept on the host under /var/lib/ha-install/steps/<ID>/.
-// Calling Step again with an ID that is running attaches to it; with an ID
-// that has ended returns its result without running again. A reboot in between
-// (another boot ID) is reported as *RebootError.
+// Step is a command that must finish even if the connection breaks. It runs as the
+// transient unit "ha-install-<ID>.service". The host keeps its output and exit code under
+// /var/lib/ha-install/steps/<ID>/. A second call with the same ID attaches to the running
+// step, or returns its stored result. A reboot in between gives a *RebootError.
 type Step struct {
 	ID     string // unique per attempt: "join-cp-2-1"
 	Argv   []string

@@ -14,18 +14,17 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 )
 
-// verifier decides whether a host is who it says it is. There is no verifier
-// that accepts anything.
+// verifier checks host keys. Verification cannot be switched off.
 type verifier struct {
 	host     string // name in the inventory, for errors
-	address  string // what known_hosts is asked for, "host:port"
+	address  string // to look up in known_hosts, "host:port"
 	callback ssh.HostKeyCallback
 	pinned   []ssh.PublicKey
-	any      bool // offer all key types, to see what is there; check stays as strict
+	any      bool // negotiate any key type, to report the host's key; check is unaffected
 }
 
-// newVerifier reads pinned keys or, without any, the known_hosts files; files
-// that do not exist know nobody.
+// newVerifier reads the pinned keys or, if there are none, the known_hosts files. Missing
+// files count as empty.
 func newVerifier(cfg Config) (*verifier, error) {
 	v := &verifier{host: cfg.Name, address: cfg.hostPort()}
 	if cfg.HostKeyAlias != "" {
@@ -64,7 +63,7 @@ func (v *verifier) check(_ string, remote net.Addr, key ssh.PublicKey) error {
 	}
 	err := v.callback(v.address, remote, key)
 	if cert, ok := key.(*ssh.Certificate); ok && err != nil && cert.Key != nil {
-		// of an authority that nobody here trusts: the key in it may be known by itself
+		// The certificate is not trusted, but its plain key may be known.
 		key = cert.Key
 		err = v.callback(v.address, remote, key)
 	}
@@ -105,8 +104,8 @@ func knownKeys(want []knownhosts.KnownKey) []KnownKey {
 	return out
 }
 
-// algorithms are those whose key is known for the host, so that the host shows
-// a key that can be compared; a host that nobody knows shows what it likes best.
+// algorithms returns the algorithms of the host's known keys, so that the host presents a
+// key that we can compare. An unknown host gets the defaults.
 func (v *verifier) algorithms() []string {
 	if v.any {
 		return defaultAlgorithms
@@ -124,8 +123,7 @@ func (v *verifier) algorithms() []string {
 		}
 	}
 	if len(v.pinned) == 0 && len(keys) > 0 {
-		// a line of known_hosts may be a certificate authority's: knownhosts
-		// does not tell, so certificates stay on offer, first
+		// knownhosts does not say whether a line is a certificate authority, so offer certificates first.
 		return append(slices.Clone(certAlgorithms), algos...)
 	}
 	if len(algos) == 0 {
@@ -143,8 +141,8 @@ func (v *verifier) recorded() []ssh.PublicKey {
 	return keys
 }
 
-// records asks known_hosts for a key that nobody has, whose refusal lists what is on
-// record.
+// records lists the host's known_hosts entries. It checks a random key, because the
+// library lists them only in its error.
 func (v *verifier) records() []knownhosts.KnownKey {
 	pub, _, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -173,7 +171,7 @@ var certAlgorithms = []string{
 	ssh.CertAlgoRSASHA512v01, ssh.CertAlgoRSASHA256v01,
 }
 
-// defaultAlgorithms has what people compare first at the front.
+// defaultAlgorithms starts with the key types whose fingerprints people usually compare.
 var defaultAlgorithms = []string{
 	ssh.KeyAlgoED25519, ssh.KeyAlgoECDSA256, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521,
 	ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256,

@@ -45,8 +45,8 @@ func parsePrivate(text []byte) (ssh.Signer, error) {
 	return nil, errors.New("the key's text is damaged; copy the file again")
 }
 
-// KnownHosts reads files in ssh's known_hosts format; one that does not exist knows
-// nobody. The callback wants host names in lower case.
+// KnownHosts reads files in ssh's known_hosts format; missing files count as empty. The
+// callback expects lower-case host names.
 func KnownHosts(files ...string) (ssh.HostKeyCallback, error) {
 	var readable, renamed []string
 	for _, f := range files {
@@ -85,8 +85,9 @@ func KnownHosts(files ...string) (ssh.HostKeyCallback, error) {
 // hostNames is the start of a line of known_hosts, unless it is hashed or a comment.
 var hostNames = regexp.MustCompile(`(?m)^[ \t]*(@\S+[ \t]+)?[^\s|#@]\S*`)
 
-// plainKnownHosts is the file's name, or that of a temporary copy if the library would
-// misread the file. The library reads only files, and unlike ssh it minds the case of names.
+// plainKnownHosts returns the file's name, or that of a normalised temporary copy if the
+// library would misread it. The library reads only files and, unlike ssh, is
+// case-sensitive.
 func plainKnownHosts(file string) (string, error) {
 	text, err := sshconfig.ReadText(file)
 	if err != nil {

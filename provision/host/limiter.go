@@ -15,28 +15,28 @@ import (
 // MaxSessions); tunnels do not count there.
 const maxSessions = 8
 
-// leastSessions are those of the lock, of SFTP, and of a command.
+// leastSessions is the minimum that we need: one each for the lock, SFTP and a command.
 const leastSessions = 3
 
 var errTooFewSessions = fmt.Errorf("sshd permits too few sessions on one connection: MaxSessions must be %d or more", leastSessions)
 
-// limiter bounds sessions and learns the server's own bound from its refusals.
-// Of the sessions some are shells, which are handed on from question to question.
+// limiter bounds the sessions of a connection, and learns the server's limit from its
+// refusals. It also pools the shells that queries reuse.
 type limiter struct {
 	mu       sync.Mutex
 	limit    int
 	used     int
-	kept     int           // of those in use, the ones that last as long as the connection
-	shells   int           // of those in use, the ones of shells that came up
-	idle     []*rootShell  // shells that wait for a question
-	opening  bool          // somebody opens a shell
-	patience time.Duration // what the last login for one took
-	freed    chan struct{} // closed and renewed when a place is free, or a shell waits
+	kept     int           // used slots that last as long as the connection
+	shells   int           // used slots that run a shell
+	idle     []*rootShell  // shells waiting for a query
+	opening  bool          // a shell is being opened
+	patience time.Duration // how long the last shell's login took
+	freed    chan struct{} // closed and replaced when a slot or a shell becomes free
 }
 
 func newLimiter(n int) *limiter { return &limiter{limit: n, freed: make(chan struct{})} }
 
-// acquire takes a place. A shell that waits gives up its own.
+// acquire takes a slot, and closes an idle shell if none is free.
 func (l *limiter) acquire(ctx context.Context) error {
 	for {
 		l.mu.Lock()
@@ -60,22 +60,21 @@ func (l *limiter) acquire(ctx context.Context) error {
 	}
 }
 
-// newShell is one that was opened, or why there is none.
+// newShell is the result of opening a shell.
 type newShell struct {
 	shell *rootShell
 	err   error
 }
 
-// shell takes one that waits for a question. Where others ask at the same time it
-// stands in line, for as long as a login takes: that costs a host more than the
-// answers to many questions do. Then it has another shell opened, one at a time, and
-// takes the first that is there; the error is that of opening it.
+// shell takes an idle shell. If all are busy, it waits as long as a login takes, because a
+// login costs more than many queries. Then it opens another shell, one at a time, and
+// takes whichever is free first.
 func (l *limiter) shell(ctx context.Context, open func() (*rootShell, error)) (*rootShell, error) {
 	joined := time.Now()
 	var ours chan newShell // nil until it was our turn to open one
 	defer func() {
 		if ours != nil {
-			go func() { // for others, if we have left before it came up
+			go func() { // pool the new shell if we return before it is ready
 				if n := <-ours; n.shell != nil {
 					l.wait(n.shell)
 				}
@@ -115,7 +114,7 @@ func (l *limiter) shell(ctx context.Context, open func() (*rootShell, error)) (*
 	}
 }
 
-// open gives who asked for it its shell before the next one has a turn.
+// open delivers a new shell to its requester before the next one may be opened.
 func (l *limiter) open(open func() (*rootShell, error), to chan<- newShell) {
 	shell, err := open()
 	to <- newShell{shell, err}
@@ -129,7 +128,7 @@ func (l *limiter) open(open func() (*rootShell, error), to chan<- newShell) {
 	l.wake()
 }
 
-// abandoned takes a shell out of account that answers no more.
+// abandoned stops counting a shell that no longer answers.
 func (l *limiter) abandoned() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,7 +136,7 @@ func (l *limiter) abandoned() {
 	l.wake()
 }
 
-// waiting takes a shell out of those that wait; nil is none.
+// waiting removes and returns an idle shell, or nil.
 func (l *limiter) waiting() *rootShell {
 	last := len(l.idle) - 1
 	if last < 0 {
@@ -148,10 +147,10 @@ func (l *limiter) waiting() *rootShell {
 	return shell
 }
 
-// idleShells is how many shells wait on one connection.
+// idleShells is the limit of idle shells per connection.
 const idleShells = 3
 
-// wait has a shell wait at its place for the next question.
+// wait returns a shell to the pool, or closes it if the pool is full.
 func (l *limiter) wait(shell *rootShell) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -164,12 +163,12 @@ func (l *limiter) wait(shell *rootShell) {
 	l.wake()
 }
 
-// keep says of a place that it is taken for long; the function that it returns, no more.
+// keep marks a slot as long-lived until the returned function is called.
 func (l *limiter) keep() func() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.kept++
-	l.limit = max(l.limit, l.kept+1) // it was learned when others were in the way
+	l.limit = max(l.limit, l.kept+1) // the learned limit may be too low; leave a slot for commands
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -193,9 +192,9 @@ func (l *limiter) wake() {
 	l.freed = make(chan struct{})
 }
 
-// refused gives back a place that the server would not grant and lowers the
-// limit to what it did grant; false when that leaves nothing to wait for but the
-// server. A shell that waits gives its place up first.
+// refused releases a slot that the server refused. It closes an idle shell if there is
+// one, or else lowers the limit to what the server granted. It returns false if the caller
+// must wait for the server rather than for one of our sessions.
 func (l *limiter) refused() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -212,8 +211,7 @@ func (l *limiter) refused() bool {
 	return true
 }
 
-// A server under load refuses for a while what it has to give: it takes a
-// place back only some time after the session on it has ended.
+// A loaded server frees a slot only some time after its session has ended, so we retry refusals.
 const (
 	reapPause = 50 * time.Millisecond
 	reapTries = 100

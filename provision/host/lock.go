@@ -10,10 +10,9 @@ import (
 
 // Locker is a host that one operation at a time can hold.
 type Locker interface {
-	// Lock takes the host for an operation, at once or not at all: the error
-	// is *BusyError when another holds it. It is held until Release, as long
-	// as this process is alive, awake and connected (see LockExpiry). A
-	// connection that was lost is made anew, and the lock taken again.
+	// Lock locks the host for an operation without waiting; it returns *BusyError if another
+	// operation holds it. The lock lasts until Release, while this process is alive, awake and
+	// connected (see LockExpiry). After a lost connection it reconnects and locks again.
 	Lock(ctx context.Context, who Holder, hooks LockHooks) (Lock, error)
 	// Holder says who holds the host now, as a *BusyError; nil for nobody. It
 	// changes nothing.
@@ -28,35 +27,34 @@ const JournalDir = "/var/lib/ha-install/journal"
 // it is the process that holds the host for its operator.
 const LockDir = "/var/lib/ha-install/lock"
 
-// Lock is a host that is held.
+// Lock is an acquired host lock.
 type Lock interface {
-	// Epoch is the host's when the lock was taken; "0" for none.
+	// Epoch is the host's epoch (its fencing token) when the lock was taken; "0" for none.
 	Epoch() string
-	// Raise gives the host a new epoch. From then on what the Writer does is
-	// done only while the host still has it, which the host itself checks in
-	// the same command: else the error is *FencedError. It waits for what an
-	// earlier operation has under way; *WorkingError when that takes too long.
+	// Raise sets a new epoch. From then on the host checks the epoch within every Writer
+	// command; a mismatch gives *FencedError. Raise waits for running commands of an earlier
+	// operation, and returns *WorkingError if they take too long.
 	Raise(ctx context.Context, epoch string) error
-	// Fresh says that the host cannot have given the lock to another yet: it
-	// acknowledged a heartbeat that is young enough, by every clock.
+	// Fresh reports whether the lock cannot have expired yet: the last acknowledged heartbeat
+	// is recent by both the monotonic and the wall clock.
 	Fresh() bool
-	// Note adds a line to the operation's journal on the host, in time and
-	// again after a lost connection; n counts from 1. With sync it is on the
-	// disk when LockHooks.Noted is told.
+	// Note queues a line for the operation's journal on the host, and resends it after a lost
+	// connection; n counts from 1. With sync, the line is on disk before LockHooks.Noted is
+	// called.
 	Note(n int, line string, sync bool)
 	// Flush waits until all notes are acknowledged, or for ctx.
 	Flush(ctx context.Context) error
-	// Release gives the host free.
+	// Release unlocks the host.
 	Release()
 }
 
-// LockHooks are told from other goroutines what happens to a Lock. Any may be nil.
+// LockHooks are callbacks of a Lock, called from other goroutines. Any may be nil.
 type LockHooks struct {
-	// Before is asked before each change of the host; its error is the change's.
+	// Before runs before each change to the host; an error cancels the change.
 	Before func(context.Context) error
-	// Fenced is told when the host turned out to have another epoch.
+	// Fenced is called when the host turns out to have another epoch.
 	Fenced func(*FencedError)
-	// Noted is told the number of the newest acknowledged note.
+	// Noted receives the number of the newest acknowledged note.
 	Noted func(n int)
 }
 
@@ -78,10 +76,10 @@ func (h Holder) String() string {
 }
 
 const (
-	// LockExpiry is how long a host waits for a sign of life of its holder.
+	// LockExpiry is how long a host keeps the lock without a heartbeat.
 	LockExpiry = 15 * time.Second
-	// beatsToExpiry is how many heartbeats may be lost, less one: the time of
-	// the last is for their way, and for timers that are late.
+	// beatsToExpiry is the number of heartbeat intervals in LockExpiry. Fresh keeps the last
+	// one as a margin for latency and late timers.
 	beatsToExpiry = 5
 	// workPatience is how long Raise waits for commands of an earlier holder.
 	workPatience = time.Minute
@@ -122,7 +120,7 @@ func (e *WorkingError) Error() string {
 	return fmt.Sprintf("%s: commands of an earlier operation are still at work: %s", e.Host, e.What)
 }
 
-// fence is what every change of a host is made under.
+// fence makes every change to a host conditional on the lock's epoch.
 type fence struct {
 	dir    string
 	epoch  string
@@ -141,7 +139,7 @@ const (
 	fencedMark = "ha-install-fenced "
 )
 
-// ask is what precedes a change, on our side.
+// ask runs the local LockHooks.Before check.
 func (f *fence) ask(ctx context.Context) error {
 	if f == nil || f.before == nil {
 		return nil
@@ -157,7 +155,7 @@ func (f *fence) wrap(how string, argv []string) []string {
 	return append([]string{"sh", f.dir + "/fence", how, f.epoch}, argv...)
 }
 
-// refusal is the check's own answer, if err is that.
+// refusal converts a failed epoch check to *FencedError, and returns other errors unchanged.
 func (f *fence) refusal(host string, err error) error {
 	var run *RunError
 	if f == nil || !errors.As(err, &run) {

@@ -186,8 +186,7 @@ func TestASleeperThatWakesUpCanDoNothing(t *testing.T) {
 	}
 }
 
-// TestAnUploadThatATakeoverOvertakes has its content on the way when another
-// operation raises the epoch: it must not be put in place.
+// Another operation raises the epoch during the transfer. The file must not be installed.
 func TestAnUploadThatATakeoverOvertakes(t *testing.T) {
 	ctx := testContext(t)
 	h, _ := operators(t, 2)
@@ -222,7 +221,7 @@ func TestALostConnectionTakesTheLockAgain(t *testing.T) {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	time.Sleep(3 * time.Second) // longer than what was heard before is good for
+	time.Sleep(3 * time.Second) // longer than the last heartbeat is valid
 	if !l.Fresh() {
 		t.Error("it has no fresh word of its lock")
 	}
@@ -244,8 +243,8 @@ func holds(h *SSH, operation string) bool {
 	return errors.As(err, &busy) && busy.Holder.Operation == operation
 }
 
-// TestASessionThatIsCutOffIsTakenOver has the host not notice that its operator
-// was cut off: the new connection must not wait for the old one's expiry.
+// The host does not notice the lost connection. The new one must not wait for the old lock
+// to expire.
 func TestASessionThatIsCutOffIsTakenOver(t *testing.T) {
 	h, s := operators(t, 1)
 	newProcess(t, h[0], s).signal(t, syscall.SIGSTOP)
@@ -267,7 +266,7 @@ func TestANewHolderWaitsForWhatIsUnderWay(t *testing.T) {
 		_, err := h[0].Run(ctx, Command{Argv: []string{"sh", "-c", "echo >" + dir + "/begun; sleep 1; echo >" + dir + "/ended"}})
 		done <- err
 	}()
-	feed, endless := io.Pipe() // an operator who sends no more
+	feed, endless := io.Pipe() // the operator stops sending
 	defer endless.Close()
 	go func() {
 		_, err := h[0].Run(ctx, Command{Argv: []string{"sh", "-c", "echo >" + dir + "/fed; cat >" + dir + "/half"}, Stdin: feed})
@@ -358,7 +357,7 @@ func TestNotesArriveOnceAndInOrderAcrossLostConnections(t *testing.T) {
 	}
 	seen := map[string]bool{}
 	var once []string
-	for _, line := range got { // one that was sent again stands there twice
+	for _, line := range got { // a resent note appears twice
 		if !seen[line] {
 			seen[line] = true
 			once = append(once, line)

@@ -13,7 +13,7 @@ import (
 // Since OpenSSH 9.8, sshd charges an address 5 s for each failed login and refuses it once
 // it owes more than 15 s (PerSourcePenalties). These bounds stay below that.
 const (
-	maxLogins  = 3                // connections for one set of keys; sshd hears six keys on each
+	maxLogins  = 3                // connections for one set of keys; sshd allows six keys on each
 	loginPause = 10 * time.Second // for each failed login, before the same keys are offered again
 )
 
@@ -28,8 +28,8 @@ type login struct {
 	failed  int    // connections that ended without a login
 }
 
-// logins is what this process has learned, by login.id. It spares reconnects and polls
-// their failed logins.
+// logins caches login results by login.id, so that reconnects and polls do not repeat
+// failed logins.
 var logins = struct {
 	sync.Mutex
 	last map[string]loginResult
@@ -38,11 +38,11 @@ var logins = struct {
 type loginResult struct {
 	accepted string // the key's fingerprint
 	refusal  AuthError
-	until    time.Time // of the refusal
+	until    time.Time // when the cached refusal expires
 }
 
-// newLogin puts the key first that the account accepted before. Its error is the
-// account's refusal of the same keys a moment ago.
+// newLogin moves the last accepted key to the front. It returns the cached error if the
+// account has just refused the same keys.
 func newLogin(cfg Config, ids *identities) (*login, error) {
 	l := &login{cfg: cfg, keys: slices.Clone(ids.keys), skipped: ids.skipped, id: cfg.id()}
 	for _, k := range l.keys {

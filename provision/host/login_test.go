@@ -107,7 +107,7 @@ func TestPollsDoNotRepeatAFailedLogin(t *testing.T) {
 	}
 }
 
-// penalizing is a server that turns us away, or is about to.
+// penalizing is a server that penalizes our address, or is about to.
 func penalizing(t *testing.T) Config {
 	binary := sshd.Recent()
 	if binary == "" {

@@ -9,10 +9,9 @@ import (
 	"time"
 )
 
-// owed are the answers that an SFTP server has still to give. When it owes one and says
-// nothing for too long, the connection is given up: the server's disk hangs, while sshd
-// itself still answers, and every caller would wait for ever. To end the session alone
-// would take sshd's consent, which waits for the server.
+// owed counts unanswered SFTP requests, and closes the connection when the server stays
+// silent too long. With a hung disk sshd still answers keepalives, so callers would wait
+// forever. Closing only the session does not work: sshd waits for sftp-server.
 type owed struct {
 	patience time.Duration
 
@@ -35,7 +34,7 @@ func (o *owed) silent() error {
 	return fmt.Errorf("its SFTP server has not answered for %s, as where a disk hangs", o.patience)
 }
 
-// explain says of an error that it comes of our giving up.
+// explain adds the timeout to an error that it caused.
 func (o *owed) explain(err error) error {
 	if err == nil || !o.gaveUp.Load() {
 		return err
@@ -43,7 +42,7 @@ func (o *owed) explain(err error) error {
 	return fmt.Errorf("%w: %w", o.silent(), err)
 }
 
-// heard accounts for bytes that go out, or come in. Each question has one answer.
+// heard counts the packets sent (sign 1) or received (sign -1). Each request has one reply.
 func (o *owed) heard(of *packets, b []byte, sign int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -54,18 +53,18 @@ func (o *owed) heard(of *packets, b []byte, sign int) {
 	}
 }
 
-// asking is the way to the server.
+// asking counts requests to the server.
 type asking struct {
 	io.WriteCloser
 	o *owed
 }
 
 func (a asking) Write(p []byte) (int, error) {
-	a.o.heard(&a.o.questions, p, 1) // before: the answer may be faster than we are
+	a.o.heard(&a.o.questions, p, 1) // count first: the reply may arrive before Write returns
 	return a.WriteCloser.Write(p)
 }
 
-// answering is the way back.
+// answering counts the server's replies.
 type answering struct {
 	io.Reader
 	o *owed
@@ -80,13 +79,13 @@ func (a answering) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// packets counts those in a stream: each has its length before it, in four bytes.
+// packets finds packet boundaries in a stream. Each packet has a four-byte length prefix.
 type packets struct {
-	length []byte // as much of it as has come
-	left   int    // of the packet that is under way, in bytes
+	length []byte // the part of the prefix read so far
+	left   int    // bytes left in the current packet
 }
 
-// end is how many packets end in the next bytes.
+// end consumes b and returns how many packets end in it.
 func (p *packets) end(b []byte) (n int) {
 	for len(b) > 0 {
 		if p.left == 0 {

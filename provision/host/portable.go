@@ -14,15 +14,14 @@ import (
 	"github.com/ha-install/ha-install/provision/sshconfig"
 )
 
-// Portable is what another machine needs to log in somewhere as this one does.
+// Portable holds the credentials that let another machine log in to a host.
 type Portable struct {
 	Identities [][]byte // private keys
 	KnownHosts []byte   // lines of known_hosts for this one host
 }
 
-// Carry takes what a login stands on out of this machine's files. What has no file
-// of its own (an agent, a bastion, a passphrase in somebody's head) cannot be
-// carried, and is refused; so is a host whose key is not known here.
+// Carry exports the private keys and host keys of a login. It fails if the login needs an
+// agent, a bastion or a passphrase, or if the host key is unknown.
 func Carry(cfg Config) (Portable, error) {
 	var p Portable
 	cfg = cfg.withDefaults()
@@ -57,8 +56,8 @@ func Carry(cfg Config) (Portable, error) {
 	return p, err
 }
 
-// knownLines are the keys by which a host is known, and those that are revoked, under
-// the address at which it is dialled, whatever alias or hash they have here.
+// knownLines returns known_hosts lines for the host's keys and for all revoked keys. They
+// use the dialled address instead of an alias or hash.
 func knownLines(cfg Config) ([]byte, error) {
 	v, err := newVerifier(cfg)
 	if err != nil {
@@ -99,7 +98,7 @@ func knownLines(cfg Config) ([]byte, error) {
 		for i, line := range bytes.Split(raw, []byte("\n")) {
 			marker, _, key, _, _, err := ssh.ParseKnownHosts(append(line, '\n'))
 			switch {
-			case err != nil: // a comment, or nothing
+			case err != nil: // a comment or a blank line
 			case marker == "revoked":
 				add(marker, "*", key)
 			case known[fmt.Sprintf("%s:%d", file, i+1)]:

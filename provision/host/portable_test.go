@@ -14,7 +14,7 @@ import (
 	"github.com/ha-install/ha-install/test/sshd"
 )
 
-// TestCarry logs in with what was carried alone, however the host is known here.
+// TestCarry logs in with only the exported credentials, for each way to know a host key.
 func TestCarry(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	address := net.JoinHostPort(s.Host(), strconv.Itoa(s.Port()))

@@ -11,14 +11,14 @@ import (
 
 var (
 	//go:embed scripts/boot.sh
-	bootScript string // defines boot, for the others
+	bootScript string // defines the shell function boot for other scripts
 	//go:embed scripts/probe.sh
 	probeScript string
 )
 
 const probeMark = "ha-install-probe"
 
-// probe makes sure of root and learns the facts, in one round trip.
+// probe checks root access and collects Facts in one round trip.
 func (h *SSH) probe(ctx context.Context, l *link) (Facts, error) {
 	out, err := h.exec(ctx, l, execution{argv: script(bootScript+probeScript, "probe")})
 	var sudo *SudoError
@@ -58,8 +58,7 @@ func (h *SSH) probe(ctx context.Context, l *link) (Facts, error) {
 	return Facts{BootID: facts["boot"], Kernel: facts["kernel"], Arch: facts["arch"], SFTPServer: facts["sftp"]}, nil
 }
 
-// probeSudoError reads the probe's failure as sudo's, which the script itself
-// cannot cause: it ends with 0 or is not run at all.
+// probeSudoError blames sudo for a failed probe, because the script itself always exits with 0.
 func (h *SSH) probeSudoError(run *RunError) *SudoError {
 	if !h.cfg.sudo() {
 		return nil

@@ -24,10 +24,10 @@ type process struct {
 	dir string // where it acts
 }
 
-// operatorEnv has the test's own program be such a process.
+// operatorEnv makes the test binary run as such a process.
 const operatorEnv = "HA_INSTALL_TEST_OPERATOR"
 
-// orders are what the process has to know.
+// orders configure the process.
 type orders struct {
 	Config                        Config
 	StepsDir, LockDir, JournalDir string

@@ -23,14 +23,14 @@ func Quote(argv []string) string {
 	return b.String()
 }
 
-// sums are long, and those of a secret are nobody's business.
+// sums matches checksums. Brief hides them: they are long, and may be those of secrets.
 var sums = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
 
-// briefWidth is how many bytes of a command people are shown.
+// briefWidth is how many bytes of a command Brief shows.
 const briefWidth = 300
 
-// Brief is a command on one line, for errors and logs. A script, which may have a
-// hundred lines, goes by its name and arguments, or by its first line.
+// Brief formats a command on one line, for errors and logs. It shortens a script to its
+// name and arguments, or to its first line.
 func Brief(argv []string) string {
 	if len(argv) > 2 && argv[0] == "sh" && argv[1] == "-c" && strings.Contains(argv[2], "\n") {
 		if len(argv) > 3 {
@@ -64,7 +64,7 @@ func quoteTo(b *strings.Builder, arg string) {
 	b.WriteByte('\'')
 }
 
-// plain says that every shell takes the word as it stands.
+// plain reports whether the word needs no quoting in any shell.
 func plain(arg string) bool {
 	if arg == "" {
 		return false
@@ -81,7 +81,7 @@ func plain(arg string) bool {
 	return true
 }
 
-// reserved are the plain words that mean something to a shell in first place.
+// reserved are words that a shell treats specially at the start of a command.
 var reserved = map[string]bool{
 	"if": true, "then": true, "else": true, "elif": true, "fi": true, "for": true, "in": true,
 	"do": true, "done": true, "case": true, "esac": true, "while": true, "until": true,

@@ -42,7 +42,7 @@ func startOpenSSH(t testing.TB, binary string, settings ...string) Config {
 	config := []string{
 		"ListenAddress 127.0.0.1", fmt.Sprint("Port ", port), "HostKey " + dir + "/host", "HostKey " + dir + "/host_ecdsa",
 		"AuthorizedKeysFile " + dir + "/id.pub", "StrictModes no", "UsePAM no", "PidFile none", "PasswordAuthentication no",
-		"SetEnv HOME=" + dir, // the start-up files of whoever runs the test are no part of it
+		"SetEnv HOME=" + dir, // ignore the start-up files of the user who runs the test
 	}
 	if os.Getuid() != 0 {
 		config = append(config, "ForceCommand "+asIfRoot(t, dir))
@@ -266,8 +266,8 @@ func BenchmarkOpenSSHSFTPOnly(b *testing.B) {
 	}
 }
 
-// TestOpenSSHWithADiskThatHangs stops the server's SFTP process in the middle of a file, as
-// the kernel does where a disk never answers. sshd goes on, and ends no session without it.
+// TestOpenSSHWithADiskThatHangs stops sftp-server in mid-file, as a hung disk does. sshd
+// keeps running, and cannot close the session.
 func TestOpenSSHWithADiskThatHangs(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -298,7 +298,7 @@ func TestOpenSSHWithADiskThatHangs(t *testing.T) {
 	}
 }
 
-// hanging is a file without an end, during which something happens.
+// hanging is an endless file that triggers an action while it is read.
 type hanging struct {
 	zeros
 	left int

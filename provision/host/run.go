@@ -14,8 +14,8 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// environment is set for every command, so that it does not depend on sshd,
-// PAM, sudo's secure_path or the user's locale.
+// Every command gets this environment, so that it does not depend on sshd, PAM, sudo's
+// secure_path or the user's locale.
 const (
 	searchPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin"
 	locale     = "LC_ALL=C"
@@ -42,8 +42,8 @@ func (h *SSH) Query(ctx context.Context, argv ...string) ([]byte, error) {
 	return out, nil
 }
 
-// Run runs a command as root and returns its standard output. It is sent once:
-// when the connection is lost under it, the error is ErrConnectionLost.
+// Run runs a command as root and returns its standard output. It never resends the
+// command: a connection lost meanwhile gives ErrConnectionLost.
 func (h *SSH) Run(ctx context.Context, cmd Command) ([]byte, error) {
 	sent, how := false, fencedWork
 	if cmd.Stdin != nil {
@@ -89,7 +89,7 @@ type execution struct {
 	stdout io.Writer // default: returned by exec
 	stderr io.Writer // in addition to what an error keeps
 	sent   *bool     // set when the command may have reached the host
-	fenced string    // how it changes the host; "" when it does not
+	fenced string    // fence mode; "" if the command changes nothing
 }
 
 // commandLine is what sshd hands to the user's login shell.
@@ -121,7 +121,7 @@ func withSettings(argv []string, env map[string]string, settings ...string) (str
 	if strings.Contains(argv[0], "=") {
 		return "", fmt.Errorf("a command cannot have '=' in its name: %q", argv[0]) // env would take it for a setting
 	}
-	if len(full) == 1 { // nothing to set, and a process less to start
+	if len(full) == 1 { // nothing to set: skip the env process
 		full = nil
 	}
 	full = append(full, argv...)
@@ -133,8 +133,7 @@ func withSettings(argv []string, env map[string]string, settings ...string) (str
 	return Quote(full), nil
 }
 
-// exec runs one command on the given connection and waits for its end or for
-// ctx, whose end closes the session.
+// exec runs one command on the connection and waits for it. Cancelling ctx closes the session.
 func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, err error) {
 	defer h.traced(ctx, &x, &result, &err)()
 	if x.fenced == "" && x.stdin == nil && x.stdout == nil {
@@ -202,13 +201,13 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 	return out.kept.Bytes(), nil
 }
 
-// mostSaid is how many bytes a file or the output of a command may have that is read into
-// memory: far more than any that we ask for.
+// mostSaid limits the bytes of a file or of command output that are read into memory. It
+// is far above anything we expect.
 const mostSaid = 64 << 20
 
 var errTooMuch = fmt.Errorf("there are more than %d MB of it", mostSaid>>20)
 
-// said keeps what a command prints. One that prints too much is heard out all the same.
+// said buffers a command's output. It discards the excess, so that the command can finish.
 type said struct {
 	kept bytes.Buffer
 	over bool
@@ -221,8 +220,8 @@ func (s *said) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// feed copies stdin beside the session: the session's own copying would make
-// the end of the command wait for the end of its input.
+// feed copies stdin in its own goroutine. With Session.Stdin, the library would wait for
+// EOF even after the command has exited.
 func feed(s *ssh.Session, stdin io.Reader) error {
 	if stdin == nil {
 		return nil
@@ -232,13 +231,13 @@ func feed(s *ssh.Session, stdin io.Reader) error {
 		return err
 	}
 	go func() {
-		_, _ = io.Copy(w, stdin) // a command that reads no further is no error by itself
+		_, _ = io.Copy(w, stdin) // the command may stop reading early
 		w.Close()
 	}()
 	return nil
 }
 
-// gate lets a session's goroutines write until the caller has gone.
+// gate stops a session's goroutines from writing after the caller has returned.
 type gate struct {
 	mu     sync.Mutex
 	closed bool
@@ -266,7 +265,7 @@ func (g *gated) Write(p []byte) (int, error) {
 	return g.w.Write(p)
 }
 
-// runError turns the library's account of a command's end into ours.
+// runError converts an ssh.ExitError to *RunError or *SudoError.
 func (h *SSH) runError(argv []string, stderr string, err error) error {
 	var exit *ssh.ExitError
 	if !errors.As(err, &exit) {

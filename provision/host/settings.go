@@ -8,12 +8,12 @@ import (
 	"github.com/ha-install/ha-install/provision/sshconfig"
 )
 
-// settings makes Configs of ssh's own client configuration.
+// settings builds Configs from OpenSSH's client configuration.
 type settings struct{ sshconfig.Source }
 
 // route says whether ProxyJump and ProxyCommand count for a target.
 type route struct {
-	given bool // no: the inventory or an earlier hop decides how it is reached
+	given bool // ignore them: the inventory or an earlier hop sets the route
 	depth int  // jump hosts that led here
 }
 

@@ -21,7 +21,7 @@ type sftpSession struct {
 	end  func()
 }
 
-// sftpClient is the link's client, made when first asked for.
+// sftpClient returns the link's SFTP client, and starts it on first use.
 func (h *SSH) sftpClient(ctx context.Context, l *link) (*sftpSession, error) {
 	l.sftpMu.Lock()
 	defer l.sftpMu.Unlock()
@@ -53,8 +53,8 @@ func (l *link) dropSFTP(c *sftpSession) {
 	}
 }
 
-// startSFTP runs sftp-server as root, as a command and not as the subsystem,
-// which would run as the user. Its umask keeps new files from everybody's eyes.
+// startSFTP runs sftp-server as a root command, because the subsystem would run as the
+// login user. The umask keeps new files private.
 func (h *SSH) startSFTP(ctx context.Context, l *link, s *ssh.Session) (*sftpSession, error) {
 	w, err := s.StdinPipe()
 	if err != nil {
@@ -100,8 +100,8 @@ func (h *SSH) startSFTP(ctx context.Context, l *link, s *ssh.Session) (*sftpSess
 	}
 }
 
-// sftpInFlight times 32 KiB is what may be under way unacknowledged: enough
-// for 40 MB/s at a round trip of 100 ms.
+// sftpInFlight is the number of concurrent 32 KiB requests: enough for 40 MB/s at a round
+// trip of 100 ms.
 const sftpInFlight = 128
 
 // get reads a file over the link's client.
@@ -134,14 +134,14 @@ func (h *SSH) getNow(ctx context.Context, l *link, name string) ([]byte, error) 
 		l.dropSFTP(c)
 		return nil, c.owed.explain(err)
 	case errors.Is(err, fs.ErrNotExist):
-		if _, e := c.Lstat(name); e == nil { // a link into a file system that is not mounted is no missing file
+		if _, e := c.Lstat(name); e == nil { // a dangling link is not a missing file: its target may be unmounted
 			return nil, &sftp.StatusError{Code: uint32(sftp.ErrSSHFxFailure)}
 		}
 		return nil, err
 	case err != nil:
 		return nil, err
 	}
-	defer func() { go f.Close() }() // its answer is not worth a round trip
+	defer func() { go f.Close() }() // do not wait a round trip for the reply
 	var content bytes.Buffer
 	content.Grow(oneRequest)
 	if _, err = content.ReadFrom(io.LimitReader(f, mostSaid+1)); err == nil && content.Len() > mostSaid {
@@ -150,7 +150,7 @@ func (h *SSH) getNow(ctx context.Context, l *link, name string) ([]byte, error) 
 	return content.Bytes(), err
 }
 
-// oneRequest is what every SFTP server returns at once.
+// oneRequest is the read size that every SFTP server supports.
 const oneRequest = 32 << 10
 
 // put writes the file's content to its temporary name.
@@ -176,13 +176,13 @@ func putNow(ctx context.Context, c *sftpSession, f File) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, dst.Close()) }()
-	if err := dst.Chmod(0o600); err != nil { // for servers that know no umask option
+	if err := dst.Chmod(0o600); err != nil { // for servers without a umask option
 		return err
 	}
 	return fill(c.Client, dst, &contextReader{ctx, src})
 }
 
-// fill writes a file to its end, and has the server flush it, piece by piece.
+// fill copies src to dst, with an fsync after each full chunk.
 func fill(c *sftp.Client, dst *sftp.File, src io.Reader) error {
 	_, flushes := c.HasExtension("fsync@openssh.com")
 	for {
@@ -198,12 +198,11 @@ func fill(c *sftp.Client, dst *sftp.File, src io.Reader) error {
 	}
 }
 
-// flushEach is how many bytes of a file wait in a host's memory for its disk at the
-// most. Whoever else writes there waits for all of them: 240 MB of new binaries kept
-// an etcd from its log for 8 s, on a disk that takes 30 MB/s.
+// flushEach limits a file's unsynced bytes on the host, because other writers wait for
+// them. On a 30 MB/s disk, 240 MB of binaries would block etcd's WAL for 8 s.
 const flushEach = 16 << 20
 
-// partName is where a file's content waits, beside its final place.
+// partName is the temporary name of an upload, in the target directory.
 func partName(p string) string {
 	return path.Join(path.Dir(p), "."+path.Base(p)+".ha-install-part")
 }

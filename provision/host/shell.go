@@ -14,22 +14,20 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// rootShell is a shell of root's that is handed one question after another. A
-// command of its own costs a login shell, PAM and sudo, which is many times what
-// most questions cost. Nothing that changes a host goes this way: each change
-// has its own line in sudo's log.
+// rootShell is a root shell that runs one query after another. A separate session costs a
+// login shell, PAM and sudo, far more than most queries. Changes never use it, so that
+// each has its own line in sudo's log.
 type rootShell struct {
 	in        io.WriteCloser
 	out, errs io.Reader
-	ended     chan error // the session's end, once
+	ended     chan error // receives the session's result once
 	signal    func(ssh.Signal) error
 	release   func()
-	login     time.Duration // what it took to come up
+	login     time.Duration // how long it took to start
 }
 
-// ask has a question answered by a shell that waits, or by a new one. Where no
-// shell answers, a session of its own does, or says what is wrong: answered is
-// false then.
+// ask runs a query in a pooled shell. If no shell works, answered is false and the caller
+// falls back to a separate session.
 func (h *SSH) ask(ctx context.Context, l *link, x execution) (out []byte, answered bool, err error) {
 	line, err := withSettings(x.argv, x.env)
 	if err != nil {
@@ -57,12 +55,12 @@ func (h *SSH) ask(ctx context.Context, l *link, x execution) (out []byte, answer
 	return a.out, true, nil
 }
 
-// greetingLimit is how long a new shell may take to show that it is there: a
-// command that sshd or a start-up file puts before it may wait for our input.
+// greetingLimit bounds the start of a shell. A ForceCommand or a start-up file may block
+// on our input.
 const greetingLimit = 10 * time.Second
 
-// openShell logs in for a new one. Once it has a session it does not end with ctx:
-// others want a shell, too.
+// openShell starts a shell. Once it has a session it ignores ctx, because other callers
+// can use the shell.
 func (h *SSH) openShell(ctx context.Context, l *link) (*rootShell, error) {
 	if l.noShells.Load() {
 		return nil, errors.New("none came up before")
@@ -84,7 +82,7 @@ func (h *SSH) openShell(ctx context.Context, l *link) (*rootShell, error) {
 		return nil, err
 	}
 	go func() { r.ended <- s.Run(line) }()
-	go func() { _, _ = io.WriteString(r.in, "printf %s "+mark+"\n") }() // that it did not arrive is seen at the other ends
+	go func() { _, _ = io.WriteString(r.in, "printf %s "+mark+"\n") }() // the reader notices a failed write
 	greeted := make(chan error, 1)
 	go func() {
 		before, _, err := until(r.out, mark, 0)
@@ -107,8 +105,8 @@ func (h *SSH) openShell(ctx context.Context, l *link) (*rootShell, error) {
 	return r, nil
 }
 
-// end has the shell end by itself, so that its place on the connection is free
-// on the host's side, too, when it is given back here; that closes the channel.
+// end lets the shell exit before releasing its slot, so that the slot is free on the host
+// too. The returned channel closes after the release.
 func (r *rootShell) end() <-chan struct{} {
 	free := make(chan struct{})
 	go func() {
@@ -123,23 +121,22 @@ func (r *rootShell) end() <-chan struct{} {
 	return free
 }
 
-// abandon leaves a question to itself.
+// abandon closes the shell without waiting for its query.
 func (r *rootShell) abandon() { // may block when the peer hangs
 	_ = r.signal(ssh.SIGTERM) // reaches what runs as the same user; closing stops the rest at its next write
 	r.release()
 }
 
-// answer is what a command had to say, and its exit code: of one that a signal
-// has ended, 128 and its number.
+// answer is a command's output and exit code (128 + the signal number if it was killed).
 type answer struct {
 	out, errs []byte
 	code      int
 }
 
-// ask runs one command line. An error means that the shell is of no more use.
+// ask runs one command line. After an error the shell is unusable.
 func (r *rootShell) ask(ctx context.Context, line string) (answer, error) {
-	begin, end := rand.Text(), rand.Text() // what an earlier question left behind may print, too
-	// exec takes a program, where the shell has a word of its own by that name.
+	begin, end := rand.Text(), rand.Text() // leftover processes of earlier queries may print too
+	// exec runs the program even if the shell has a builtin of that name.
 	question := fmt.Sprintf("printf %s\nprintf %s >&2\n(exec %s) </dev/null\nset -- $?\nprintf %%s%%03d %s $1\nprintf %%s%%03d %s $1 >&2\n",
 		begin, begin, line, end, end)
 	type part struct {
@@ -157,7 +154,7 @@ func (r *rootShell) ask(ctx context.Context, line string) (answer, error) {
 		return to
 	}
 	outs, errs := read(r.out), read(r.errs)
-	go func() { _, _ = io.WriteString(r.in, question) }() // that it did not arrive is seen at the other ends
+	go func() { _, _ = io.WriteString(r.in, question) }() // the readers notice a failed write
 	var a answer
 	for range 2 {
 		var p part
@@ -176,8 +173,7 @@ func (r *rootShell) ask(ctx context.Context, line string) (answer, error) {
 	return a, nil
 }
 
-// until reads up to a mark and the number of so many digits behind it; what
-// precedes is the text.
+// until reads up to mark. It returns the text before it and the fixed-width number after it.
 func until(r io.Reader, mark string, digits int) (text []byte, number int, err error) {
 	var got bytes.Buffer
 	chunk := make([]byte, 32<<10)

@@ -16,8 +16,7 @@ import (
 	"github.com/ha-install/ha-install/test/sshd"
 )
 
-// TestOneShellAnswersQuestions compares its answers with those that a session of
-// its own gives: Run's.
+// TestOneShellAnswersQuestions compares a pooled shell's results with those of Run.
 func TestOneShellAnswersQuestions(t *testing.T) {
 	all := make([]byte, 256)
 	for i := range all {
@@ -73,8 +72,7 @@ func TestQuestionsAtTheSameTimeDoNotMix(t *testing.T) {
 	}
 }
 
-// TestQuestionsStandInLine: a line that moves is cheaper than a login, and one
-// that does not is not waited for.
+// Queries wait for a busy shell rather than log in again, unless that shell is stuck.
 func TestQuestionsStandInLine(t *testing.T) {
 	h, s := dial(t, sshd.Options{}, "ops")
 	sessions := must[*link](t)(h.link(testContext(t))).sessions
@@ -108,7 +106,7 @@ func TestQuestionsStandInLine(t *testing.T) {
 	if n := len(s.Commands()) - before; n != 1 {
 		t.Errorf("a question behind one that hangs took %d logins", n)
 	}
-	// Nobody stands in line for shells that are gone.
+	// No query waits for shells that have exited.
 	stop()
 	loginTakes(time.Minute)
 	_, _ = h.Query(testContext(t), "sh", "-c", "kill -9 $PPID")
@@ -122,7 +120,7 @@ func TestAShellThatWasEndedWhileItWaited(t *testing.T) {
 	if out := must[[]byte](t)(h.Query(testContext(t), "echo", "hi")); string(out) != "hi\n" {
 		t.Errorf("%q", out)
 	}
-	// A question that ends its shell each time has no answer, and an end.
+	// A query that always kills its shell fails instead of looping.
 	_, err := h.Query(testContext(t), "sh", "-c", "kill -9 $PPID")
 	var run *RunError
 	if !errors.As(err, &run) {
@@ -140,8 +138,7 @@ func TestLateOutputIsNoAnswer(t *testing.T) {
 	}
 }
 
-// TestNoShellBehindACommandOfSshd: what sshd runs first may read all input, or
-// say something and end.
+// A ForceCommand may consume all input, or print something and exit.
 func TestNoShellBehindACommandOfSshd(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	wrapper := filepath.Join(t.TempDir(), "wrapper")
@@ -162,8 +159,8 @@ func TestNoShellBehindACommandOfSshd(t *testing.T) {
 	}
 }
 
-// TestShellsMakeRoom: two sessions last, as those of the lock and of SFTP do, and
-// sshd grants a third to whoever needs it.
+// sshd allows three sessions and two are long-lived, like the lock and SFTP. Shells and
+// commands must share the third.
 func TestShellsMakeRoom(t *testing.T) {
 	h := must[*SSH](t)(Dial(testContext(t), openSSH(t, "MaxSessions 3")))
 	defer h.Close()

@@ -12,16 +12,16 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// SSH is a Host over one multiplexed connection, which it opens anew when it
-// was lost. It is safe for concurrent use.
+// SSH is a Host over one multiplexed connection, which it reopens when lost. It is safe
+// for concurrent use.
 type SSH struct {
 	cfg Config
-	// Where things are kept, and for how long; fields for tests.
+	// Tests override these.
 	stepsDir, lockDir, journalDir string
 	lockExpiry                    time.Duration
 
-	fence atomic.Pointer[fence] // what changes are made under; nil for none
-	reads atomic.Int64          // of files, so far
+	fence atomic.Pointer[fence] // guards changes; nil until the epoch is raised
+	reads atomic.Int64          // files read so far
 
 	mu      sync.Mutex
 	cur     *link
@@ -32,9 +32,9 @@ type SSH struct {
 
 var _ Host = (*SSH)(nil)
 
-// Facts are what connecting learns about a host on the side.
+// Facts are what Dial learns about a host.
 type Facts struct {
-	BootID     string // changes with every boot, of a container, too
+	BootID     string // changes with every boot, also in a container
 	Kernel     string // "6.1.0-18-amd64"
 	Arch       string // as uname says: "x86_64"
 	SFTPServer string // path of sshd's sftp-server; "" when there is none
@@ -42,9 +42,8 @@ type Facts struct {
 
 var errClosed = errors.New("the host is closed")
 
-// Dial connects, verifies the host's key and makes sure of root. Its errors
-// are *HostKeyError, *AuthError, *UnreachableError, *SudoError, or about the
-// configuration.
+// Dial connects, verifies the host key and checks root access. It returns *HostKeyError,
+// *AuthError, *UnreachableError, *SudoError or a configuration error.
 func Dial(ctx context.Context, cfg Config) (*SSH, error) {
 	h := &SSH{cfg: cfg.withDefaults(), stepsDir: defaultStepsDir, lockDir: LockDir, journalDir: JournalDir, lockExpiry: LockExpiry}
 	l, err := h.link(ctx)
@@ -64,7 +63,7 @@ func (h *SSH) Name() string { return h.cfg.Name }
 // Facts are what the first connection found.
 func (h *SSH) Facts() Facts { return h.facts }
 
-// Close ends the connection and everything on it; steps go on.
+// Close closes the connection and its sessions. Steps keep running.
 func (h *SSH) Close() error {
 	h.mu.Lock()
 	h.closed = true
@@ -77,7 +76,7 @@ func (h *SSH) Close() error {
 	return nil
 }
 
-// link is the live connection; callers at the same time share one dial.
+// link returns the live connection. Concurrent callers share one dial.
 func (h *SSH) link(ctx context.Context) (*link, error) {
 	for {
 		h.mu.Lock()
@@ -127,12 +126,12 @@ func (h *SSH) dial(ctx context.Context, ended chan struct{}) (*link, error) {
 	return l, nil
 }
 
-// reconnects bounds how often one call goes over to a new connection.
+// reconnects is how many connections one call may try.
 const reconnects = 3
 
-// idempotent runs op, again on a new connection when the one it used was lost.
-// A connection that cannot be made is not tried again: that costs a timeout,
-// and the caller may have other ways to look at the host.
+// idempotent runs op, and retries on a new connection if the old one was lost. It does not
+// retry a failed dial: that costs a timeout, and the caller may have other ways to probe
+// the host.
 func (h *SSH) idempotent(ctx context.Context, op func(*link) error) error {
 	var err error
 	for range reconnects {
@@ -147,8 +146,7 @@ func (h *SSH) idempotent(ctx context.Context, op func(*link) error) error {
 	return err
 }
 
-// lost says that err is the connection's fault, not the command's, and that
-// trying again is a way out.
+// lost reports whether a lost connection caused err, so that a retry can help.
 func lost(l *link, err error) bool {
 	var run *RunError
 	var fenced *FencedError
@@ -163,8 +161,8 @@ func lost(l *link, err error) bool {
 	if errors.As(err, &refused) || errors.As(err, &sudo) {
 		return false
 	}
-	// a channel may learn of the end a moment before the connection does, and
-	// the library has no one error for it
+	// A channel can fail just before its connection does, and the library has no single error
+	// for that.
 	t := time.NewTimer(lostGrace)
 	defer t.Stop()
 	select {

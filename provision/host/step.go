@@ -25,8 +25,7 @@ var (
 
 const (
 	defaultStepsDir = "/var/lib/ha-install/steps"
-	// stepPatience is how long a host may be out of reach before waiting for
-	// its step is given up: a reboot takes less.
+	// stepPatience is how long Step waits for an unreachable host. It exceeds a reboot.
 	stepPatience = 5 * time.Minute
 )
 
@@ -34,10 +33,8 @@ var stepID = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,99}$`)
 
 func unitName(id string) string { return "ha-install-" + id + ".service" }
 
-// Step runs a long command as a transient systemd unit that outlives the
-// connection, and waits for it; see the type Step. A command that ended with
-// anything but 0 gives its result together with a *RunError. When ctx ends,
-// waiting does, the step does not.
+// Step implements Writer. A non-zero exit returns both the result and a *RunError.
+// Cancelling ctx stops the wait, not the step.
 func (h *SSH) Step(ctx context.Context, s Step) (StepResult, error) {
 	if !stepID.MatchString(s.ID) {
 		return StepResult{}, fmt.Errorf("%s: step %q: an ID is made of a-z, 0-9 and '-'", h.cfg.Name, s.ID)
@@ -66,7 +63,7 @@ func (h *SSH) Step(ctx context.Context, s Step) (StepResult, error) {
 	}
 }
 
-// stepPause is between attempts to reach the host of a step again.
+// stepPause is the pause between reconnects.
 const stepPause = time.Second
 
 // follower waits for one step over as many connections as it takes.
@@ -75,13 +72,13 @@ type follower struct {
 	step   Step
 	dir    string
 	unit   string
-	output bytes.Buffer // all there was so far
+	output bytes.Buffer // all output so far
 	line   []byte       // the line that is not complete yet
 	moved  bool         // the last attempt reached the step
 	result StepResult
 }
 
-// start begins the step or finds it begun; it is safe to repeat.
+// start starts the step unless it has already started. It is safe to repeat.
 func (f *follower) start(ctx context.Context) (string, error) {
 	h := f.host
 	run, err := f.runScript()
@@ -153,14 +150,14 @@ func (f *follower) follow(ctx context.Context) error {
 	return f.parse(end.String())
 }
 
-// retry says that the failure is the connection's and not the step's.
+// retry reports whether the connection failed, rather than the step.
 func (f *follower) retry(err error) bool {
 	var away *UnreachableError
 	return errors.Is(err, ErrConnectionLost) || errors.As(err, &away) ||
 		errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// Write takes output as it comes and hands it on by lines.
+// Write collects output and passes complete lines to Step.Output.
 func (f *follower) Write(p []byte) (int, error) {
 	f.output.Write(p)
 	if f.step.Output == nil {
@@ -186,12 +183,12 @@ func (f *follower) lostError(before, after string) error {
 
 const stepMark = "ha-install-step "
 
-// parse reads the line that ends what the follow script has to say:
-// "BOOT-ID SECONDS / RESULT CODE STATUS SECONDS" or "BOOT-ID SECONDS / lost BOOT-ID".
+// parse reads the last line of the follow script: "BOOT-ID SECONDS / RESULT CODE STATUS
+// SECONDS" or "BOOT-ID SECONDS / lost BOOT-ID".
 func (f *follower) parse(text string) error {
 	_, line, _ := cutLast(text, stepMark)
 	before, after, _ := strings.Cut(strings.TrimSpace(line), "/")
-	// a main process that never came to its first act left no "began"
+	// "began" is empty if the main process died before writing it
 	began, end := strings.Fields(before), strings.Fields(after)
 	if len(began) == 2 {
 		f.result.Began = seconds(began[1])
@@ -222,9 +219,9 @@ func seconds(s string) time.Time {
 	return time.Unix(n, 0).UTC()
 }
 
-// verdict turns systemd's SERVICE_RESULT, EXIT_CODE and EXIT_STATUS into ours.
+// verdict converts systemd's SERVICE_RESULT, EXIT_CODE and EXIT_STATUS to a *RunError or nil.
 func (f *follower) verdict(result, how, status string) error {
-	// systemd calls an end by SIGTERM a success, too
+	// systemd also reports success after SIGTERM
 	if result == "success" && how == "exited" && status == "0" {
 		return nil
 	}

@@ -8,12 +8,11 @@ import (
 	"time"
 )
 
-// Trace is what became of one command or file that was sent to a host. It
-// holds sizes of what went in and came out, never the content.
+// Trace records one command or file transfer. It holds the sizes of input and output,
+// never the content.
 type Trace struct {
 	Host string
-	// Argv is the command as it was asked for, without the environment; of a
-	// file, "upload" or "read" and its path.
+	// Argv is the command without its environment. For a file it is "upload" or "read" and the path.
 	Argv    []string
 	Began   time.Time
 	Took    time.Duration
@@ -25,8 +24,8 @@ type Trace struct {
 
 type tracerKey struct{}
 
-// WithTracer has everything that is done to a host in the name of the context
-// told to f, from several goroutines at once.
+// WithTracer returns a context that reports every command and transfer to f. Calls may be
+// concurrent.
 func WithTracer(ctx context.Context, f func(Trace)) context.Context {
 	return context.WithValue(ctx, tracerKey{}, f)
 }
@@ -36,7 +35,7 @@ func tracer(ctx context.Context) func(Trace) {
 	return f
 }
 
-// traced counts what goes through x and returns what reports its end.
+// traced counts the bytes of x and returns a function that reports the trace.
 func (h *SSH) traced(ctx context.Context, x *execution, out *[]byte, err *error) func() {
 	report := tracer(ctx)
 	if report == nil {
@@ -62,7 +61,7 @@ func (h *SSH) traced(ctx context.Context, x *execution, out *[]byte, err *error)
 	}
 }
 
-// tracedPut reports a file that was sent, or was not.
+// tracedPut traces an upload.
 func (h *SSH) tracedPut(ctx context.Context, f File, began time.Time, err error) {
 	if report := tracer(ctx); report != nil {
 		t := Trace{Host: h.cfg.Name, Argv: []string{"upload", f.Path}, Began: began, Took: time.Since(began), In: f.Size}
@@ -73,7 +72,7 @@ func (h *SSH) tracedPut(ctx context.Context, f File, began time.Time, err error)
 	}
 }
 
-// tracedGet reports a file that was read, or was not.
+// tracedGet traces a file read.
 func (h *SSH) tracedGet(ctx context.Context, name string, began time.Time, size int64, err error) {
 	if report := tracer(ctx); report != nil {
 		t := Trace{Host: h.cfg.Name, Argv: []string{"read", name}, Began: began, Took: time.Since(began), Out: size}

@@ -39,7 +39,7 @@ func (h *SSH) DialContext(ctx context.Context, network, address string) (net.Con
 // TunnelsForbidden is in the text of every error of a tunnel that sshd does not allow.
 const TunnelsForbidden = "sshd forbids tunnels"
 
-// tunnelError gives the usual refusals of a tunnel their usual names.
+// tunnelError explains a forbidden tunnel, and maps a refused one to ECONNREFUSED.
 func tunnelError(err error) error {
 	var refusal *ssh.OpenChannelError
 	if !errors.As(err, &refusal) {
@@ -55,8 +55,7 @@ func tunnelError(err error) error {
 	}
 }
 
-// withDeadlines puts a pipe, whose ends know deadlines, between the caller and
-// a channel.
+// withDeadlines adds deadlines to an SSH channel by putting a net.Pipe in front of it.
 func withDeadlines(channel net.Conn, via, address string) net.Conn {
 	ours, inner := net.Pipe()
 	t := &tunnelConn{Conn: ours, local: tunnelAddr(via), remote: tunnelAddr(address)}

@@ -27,9 +27,7 @@ var (
 
 const exitSumDiffers = 45
 
-// Upload puts the file in place atomically (temporary name, sum, fsync,
-// rename), making missing directories 0755. It changes nothing and reports
-// false when content and mode are already so. One writer for each path.
+// Upload implements Writer. Uploads to the same path must not run concurrently.
 func (h *SSH) Upload(ctx context.Context, f File) (bool, error) {
 	changed, err := h.UploadAll(ctx, []File{f})
 	return len(changed) > 0, err
@@ -73,8 +71,8 @@ func UploadAll(ctx context.Context, w Writer, files []File) (changed []string, e
 	return changed, nil
 }
 
-// uploadOnce is one attempt on one connection; again says that the attempt
-// fell to a lost connection. before are paths that an earlier attempt changed.
+// uploadOnce makes one attempt on one connection; again means that the connection was
+// lost. before lists the paths that earlier attempts changed.
 func (h *SSH) uploadOnce(ctx context.Context, files []File, before []string) (changed []string, again bool, err error) {
 	changed = before
 	todo, err := h.differing(ctx, files)
@@ -96,8 +94,8 @@ func (h *SSH) uploadOnce(ctx context.Context, files []File, before []string) (ch
 			return changed, false, h.commitError(todo[0], err)
 		}
 		for _, f := range todo[:n] {
-			// when the connection was lost they may be in place already: then
-			// the next attempt finds them so, and it was we who changed them
+			// The commit may have succeeded despite a lost connection. The retry would then see no
+			// difference, so count the files as changed now.
 			if !slices.Contains(changed, f.Path) {
 				changed = append(changed, f.Path)
 			}
@@ -110,7 +108,7 @@ func (h *SSH) uploadOnce(ctx context.Context, files []File, before []string) (ch
 	return changed, false, nil
 }
 
-// differing makes ready for an upload and returns the files that are not so yet.
+// differing prepares an upload and returns the files whose content or mode differs.
 func (h *SSH) differing(ctx context.Context, files []File) ([]File, error) {
 	var paths []string
 	for _, f := range files {
@@ -137,7 +135,8 @@ func (h *SSH) differing(ctx context.Context, files []File) ([]File, error) {
 	return todo, nil
 }
 
-// filesAtOnce share the SFTP client: small files wait for round trips, not for bytes.
+// filesAtOnce is the number of concurrent uploads. Small files are bound by latency, not
+// bandwidth.
 const filesAtOnce = 8
 
 func (h *SSH) send(ctx context.Context, l *link, files []File) error {
@@ -202,7 +201,7 @@ func (h *SSH) commitError(f File, err error) error {
 	return h.spaceError(f, h.named([]string{"upload", f.Path}, h.fileError("upload", f.Path, err)))
 }
 
-// spaceError recognises a full file system in what a command said.
+// spaceError recognises a full file system in a command's stderr.
 func (h *SSH) spaceError(f File, err error) error {
 	var run *RunError
 	if errors.As(err, &run) && strings.Contains(run.Stderr, "No space left on device") {

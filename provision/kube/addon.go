@@ -10,18 +10,17 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// The addons that kubeadm gives a cluster, by the name of what runs them in
-// kube-system and of its container.
+// kubeadm's addons, named as their workloads in kube-system and their containers.
 const (
 	CoreDNS   = "coredns"
 	KubeProxy = "kube-proxy"
 )
 
-// Addon is what is to be seen of one of kubeadm's addons.
+// Addon is the rollout state of a kubeadm addon.
 type Addon struct {
 	Image      string
-	Generation int64  // goes up when its pods are exchanged
-	Waiting    string // what of it does not run yet; "" when all does
+	Generation int64  // increases with each rollout
+	Waiting    string // what the rollout waits for; "" when complete
 }
 
 // Addon reads CoreDNS's Deployment or kube-proxy's DaemonSet; a NotFound error
@@ -47,7 +46,7 @@ func (c *Client) Addon(ctx context.Context, name string) (Addon, error) {
 	return addon("Deployment "+name, d.Spec.Template.Spec, d.Generation, s.ObservedGeneration, wanted, s.UpdatedReplicas, s.AvailableReplicas)
 }
 
-// addon judges the figures that both kinds have.
+// addon evaluates the status fields that Deployments and DaemonSets share.
 func addon(what string, pod corev1.PodSpec, generation, seen int64, wanted, updated, available int32) (Addon, error) {
 	if len(pod.Containers) == 0 {
 		return Addon{}, fmt.Errorf("%s has no container", what)
@@ -62,8 +61,8 @@ func addon(what string, pod corev1.PodSpec, generation, seen int64, wanted, upda
 	return a, nil
 }
 
-// StaleProxies says whether a pod of kube-proxy was started before its ConfigMap was last
-// changed: it goes on with what it read at its start. False where there is no kube-proxy.
+// StaleProxies reports whether a kube-proxy pod started before its ConfigMap last changed,
+// and so runs with the old configuration. It is false without kube-proxy.
 func (c *Client) StaleProxies(ctx context.Context) (bool, error) {
 	cm, err := c.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, KubeProxy, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -86,11 +85,10 @@ func (c *Client) StaleProxies(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// restartedAt is the note of a restart in a pod template, the one that kubectl writes, too.
+// restartedAt is the annotation that "kubectl rollout restart" sets.
 const restartedAt = "kubectl.kubernetes.io/restartedAt"
 
-// RestartProxies has the DaemonSet of kube-proxy exchange its pods, one after the
-// other. The rules that they have made stay in force meanwhile.
+// RestartProxies starts a rolling restart of kube-proxy. Its rules stay in force meanwhile.
 func (c *Client) RestartProxies(ctx context.Context) error {
 	sets := c.AppsV1().DaemonSets(metav1.NamespaceSystem)
 	return onConflict(func() error {

@@ -63,8 +63,7 @@ func ForApply(typed ...runtime.Object) ([]*unstructured.Unstructured, error) {
 	return objects, nil
 }
 
-// Apply applies the objects in order, server-side, and returns how many of
-// them that changed.
+// Apply applies the objects in order, server-side, and returns how many changed.
 func (c *Client) Apply(ctx context.Context, objects []*unstructured.Unstructured) (changed int, err error) {
 	return c.patch(ctx, objects, false)
 }
@@ -98,7 +97,7 @@ func ObjectName(o *unstructured.Unstructured) string {
 	return o.GetKind() + " " + path.Join(o.GetNamespace(), o.GetName())
 }
 
-// unready: the namespace or the definition of an object is still to be made.
+// unready reports whether an object's namespace or CRD does not exist yet.
 func unready(err error) bool { return apierrors.IsNotFound(err) || meta.IsNoMatchError(err) }
 
 func (c *Client) patch(ctx context.Context, objects []*unstructured.Unstructured, dryRun bool) (changed int, err error) {
@@ -143,14 +142,13 @@ func (c *Client) patch(ctx context.Context, objects []*unstructured.Unstructured
 // definitionBudget is how long a CustomResourceDefinition may take to be served.
 const definitionBudget = 30 * time.Second
 
-// awaitMapping waits for the kind of an object whose definition was applied
-// just before it.
+// awaitMapping waits until a CRD that was just applied is served.
 func awaitMapping(ctx context.Context, mapper *restmapper.DeferredDiscoveryRESTMapper, gvk schema.GroupVersionKind) (mapping *meta.RESTMapping, err error) {
 	_ = wait.PollUntilContextTimeout(ctx, probePoll, definitionBudget, true, func(context.Context) (bool, error) {
 		mapper.Reset()
 		mapping, err = mapper.RESTMapping(gvk.GroupKind(), gvk.Version)
 		return !meta.IsNoMatchError(err), nil
-	}) // what the last try said is the better error
+	}) // the last attempt's error says more than the timeout
 	return mapping, err
 }
 

@@ -15,23 +15,22 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
-// Budget is a PodDisruptionBudget that would hold a drain.
+// Budget is a PodDisruptionBudget that would block a drain.
 type Budget struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
 	Allowed   int    `json:"allowed"`  // how many of its pods may be evicted now
 	Healthy   int    `json:"healthy"`  // of its pods
 	Desired   int    `json:"desired"`  // that have to be healthy
-	Expected  int    `json:"expected"` // pods, when all are there
-	// Never: it allows no eviction even when all of its pods are healthy, as it
-	// is written and with as many pods as there are to be now.
+	Expected  int    `json:"expected"` // total pods expected
+	// Never means that, at the current replica count, it allows no eviction even with all pods
+	// healthy.
 	Never bool     `json:"never"`
 	Pods  []string `json:"pods"` // that a drain would have to evict: "shop/web-6f-x2@w-1", sorted
 }
 
-// Budgets are the PodDisruptionBudgets that allow no eviction now and guard a
-// pod that a drain of one of the nodes would evict, by namespace and name. nil
-// nodes are all.
+// Budgets returns the PodDisruptionBudgets that would block a drain of any of the nodes
+// now, sorted by namespace and name. nil means all nodes.
 func (c *Client) Budgets(ctx context.Context, nodes []string) ([]Budget, error) {
 	list, err := c.PolicyV1().PodDisruptionBudgets(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -48,7 +47,7 @@ func (c *Client) Budgets(ctx context.Context, nodes []string) ([]Budget, error) 
 	return holding(closed, pods.Items, nodes)
 }
 
-// holding are the budgets that guard a pod which a drain of one of the nodes evicts.
+// holding returns the budgets that cover a pod that draining the nodes would evict.
 func holding(closed []policyv1.PodDisruptionBudget, pods []corev1.Pod, nodes []string) ([]Budget, error) {
 	moving := slices.DeleteFunc(pods, func(p corev1.Pod) bool {
 		return p.Spec.NodeName == "" || nodes != nil && !slices.Contains(nodes, p.Spec.NodeName) || stays(&p)
@@ -81,8 +80,7 @@ func holding(closed []policyv1.PodDisruptionBudget, pods []corev1.Pod, nodes []s
 	return budgets, nil
 }
 
-// stays says that a drain leaves the pod where it is: it has ended, the
-// kubelet itself has made it, or a DaemonSet would make it anew on the node.
+// stays reports whether a drain skips the pod: it is finished, static or owned by a DaemonSet.
 func stays(p *corev1.Pod) bool {
 	_, mirror := p.Annotations[corev1.MirrorPodAnnotationKey]
 	return mirror || ended(p) || ofDaemonSet(p)
@@ -97,7 +95,7 @@ func ofDaemonSet(p *corev1.Pod) bool {
 	return ref != nil && ref.Kind == "DaemonSet" && ref.APIVersion == appsv1.SchemeGroupVersion.String()
 }
 
-// guards says whether the budget's selector takes the pod.
+// guards reports whether the budget's selector matches the pod.
 func guards(b *policyv1.PodDisruptionBudget, p *corev1.Pod) (bool, error) {
 	if b.Namespace != p.Namespace {
 		return false, nil
@@ -109,10 +107,9 @@ func guards(b *policyv1.PodDisruptionBudget, p *corev1.Pod) (bool, error) {
 	return selector.Matches(labels.Set(p.Labels)), nil
 }
 
-// never says whether the budget allows no eviction with all pods healthy.
-// DesiredHealthy is what the disruption controller has made of minAvailable or
-// maxUnavailable; while it has not seen the present specification, only what
-// can be told from that alone counts.
+// never reports whether the budget allows no eviction even with all pods healthy. It
+// trusts DesiredHealthy only after the disruption controller has observed the current
+// spec.
 func never(b *policyv1.PodDisruptionBudget) bool {
 	if most := b.Spec.MaxUnavailable; most != nil {
 		if n, err := intstr.GetScaledValueFromIntOrPercent(most, 100, true); err == nil && n <= 0 {

@@ -24,24 +24,22 @@ type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Client speaks to one API server. Interface holds the typed API.
+// Client talks to one API server. Interface holds the typed API.
 type Client struct {
 	kubernetes.Interface
 	Server string // "https://198.51.100.21:6443"
 	config *rest.Config
-	// connection is one for all that is asked of the server.
+	// connection is shared by the typed and dynamic clients.
 	connection *http.Client
 
-	before func(context.Context) error // asked before each change; nil allows all
+	before func(context.Context) error // can veto each change; may be nil
 
-	readyAt atomic.Pointer[time.Time] // when it last said so; nil: not since it was last asked
+	readyAt atomic.Pointer[time.Time] // time of the last Readyz; nil if it failed
 }
 
-// NewClient makes a client for the API server at address ("ip:port") with the
-// credentials of kubeconfig, whose own server is not used: each API server is
-// asked itself, past any balancer. TLS is verified against kubeconfig's CA.
-// before is asked before each request that changes something, and its error is
-// the request's; nil allows all.
+// NewClient returns a client for the API server at address ("ip:port"), bypassing any load
+// balancer. It uses the kubeconfig's credentials and CA, but not its server. The optional
+// before runs before each mutating request; an error cancels the request.
 func NewClient(d Dialer, address string, kubeconfig []byte, before func(context.Context) error) (*Client, error) {
 	config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
 	if err != nil {
@@ -69,7 +67,7 @@ func NewClient(d Dialer, address string, kubeconfig []byte, before func(context.
 	return &Client{Interface: typed, Server: config.Host, config: config, connection: connection, before: before}, nil
 }
 
-// guarded asks before it lets a change through.
+// guarded calls before on every mutating request.
 type guarded struct {
 	http.RoundTripper
 	before func(context.Context) error

@@ -6,12 +6,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// CordonedBy is the Node annotation that says which operation of ours made the
-// Node unschedulable, so that nobody else's cordon is ever taken back.
+// CordonedBy is the Node annotation that names our operation that cordoned it, so that we
+// never undo someone else's cordon.
 const CordonedBy = "ha-install.io/cordoned-by"
 
-// Cordon makes a Node unschedulable and notes that by did it ("upgrade"). One
-// that is unschedulable already stays as it is: whoever did that takes it back.
+// Cordon makes a Node unschedulable and records the operation by ("upgrade"). It leaves an
+// already cordoned Node unchanged.
 func (c *Client) Cordon(ctx context.Context, node, by string) error {
 	nodes := c.CoreV1().Nodes()
 	return onConflict(func() error {
@@ -28,8 +28,7 @@ func (c *Client) Cordon(ctx context.Context, node, by string) error {
 	})
 }
 
-// Uncordon takes back what Cordon did for by, and nothing else; changed says
-// whether there was anything.
+// Uncordon undoes a Cordon by the same operation, and no other.
 func (c *Client) Uncordon(ctx context.Context, node, by string) (changed bool, err error) {
 	nodes := c.CoreV1().Nodes()
 	err = onConflict(func() error {
@@ -49,9 +48,8 @@ func (c *Client) Uncordon(ctx context.Context, node, by string) (changed bool, e
 	return changed, err
 }
 
-// Cordoned says whether a Node is unschedulable, and which of our operations
-// made it so: by is "" when none did. A by without unschedulable is left where
-// somebody else has uncordoned the Node since; Uncordon takes it away.
+// Cordoned reports whether a Node is unschedulable, and which of our operations cordoned
+// it ("" for none). After a manual uncordon, by remains set until Uncordon.
 func (c *Client) Cordoned(ctx context.Context, node string) (by string, unschedulable bool, err error) {
 	n, err := c.CoreV1().Nodes().Get(ctx, node, metav1.GetOptions{})
 	if err != nil {

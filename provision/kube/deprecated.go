@@ -15,8 +15,7 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// deprecatedMetric is the gauge of an API server that has a 1 for each
-// deprecated API that was asked for since the server started.
+// deprecatedMetric is 1 for each deprecated API requested since the API server started.
 const deprecatedMetric = "apiserver_requested_deprecated_apis"
 
 var errNoMetrics = errors.New("it has none")
@@ -28,7 +27,7 @@ type DeprecatedAPI struct {
 	Version     string `json:"version"`
 	Resource    string `json:"resource"`
 	Subresource string `json:"subresource,omitempty"`
-	Removed     string `json:"removed,omitempty"` // the minor that has it no more, "1.37"; "" when none is planned
+	Removed     string `json:"removed,omitempty"` // the minor version that removes it, "1.37"; "" if none is planned
 }
 
 // String is "poddisruptionbudgets.v1beta1.policy".
@@ -40,7 +39,7 @@ func (d DeprecatedAPI) String() string {
 	return name
 }
 
-// Gone says that the minor of Kubernetes does not serve the API any more.
+// Gone reports whether the given Kubernetes version has removed the API.
 func (d DeprecatedAPI) Gone(major, minor int) bool {
 	var inMajor, inMinor int
 	if _, err := fmt.Sscanf(d.Removed, "%d.%d", &inMajor, &inMinor); err != nil {
@@ -49,18 +48,16 @@ func (d DeprecatedAPI) Gone(major, minor int) bool {
 	return major > inMajor || major == inMajor && minor >= inMinor
 }
 
-// DeprecatedUse are the deprecated APIs that clients have asked this API
-// server for since it started, sorted and without repeats. Each server counts
-// on its own, so the caller asks each. Who asked is not in it: that is in the
-// audit log (annotation k8s.io/deprecated).
+// DeprecatedUse returns the deprecated APIs requested from this API server since it
+// started, sorted and unique. Each server counts separately, so ask them all. Only the
+// audit log names the clients (annotation k8s.io/deprecated).
 func (c *Client) DeprecatedUse(ctx context.Context) ([]DeprecatedAPI, error) {
 	body, err := c.Discovery().RESTClient().Get().AbsPath("/metrics").Stream(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("apiserver %s: metrics: %w", c.Server, err)
 	}
 	defer body.Close()
-	// All metrics of an API server are megabytes: the parser is given the lines
-	// of the one.
+	// The response has megabytes, so parse only this metric's lines.
 	var lines bytes.Buffer
 	whole := bufio.NewScanner(body)
 	whole.Buffer(nil, 1<<20)

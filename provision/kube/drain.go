@@ -27,23 +27,20 @@ const (
 
 // DrainOptions say how a Node is drained.
 type DrainOptions struct {
-	// Force has pods evicted that no controller starts anew elsewhere. Without
-	// it a Node that has any is not touched.
+	// Force also evicts pods without a controller. Otherwise Drain refuses a Node that has any.
 	Force bool
-	// Timeout bounds all of it; 0 leaves that to the context.
+	// Timeout bounds the whole drain; 0 leaves that to the context.
 	Timeout time.Duration
-	// Say is told in a line of each pod that is gone, and once of each that is
-	// held back; nil for nobody. It is called from one goroutine.
+	// Say receives one line for each pod that is gone or blocked, from a single goroutine. It
+	// may be nil.
 	Say func(string)
 }
 
-// Drain evicts the pods of a Node and waits until they are gone. What a
-// DaemonSet or the kubelet itself has made stays, and so does what has ended.
-// What pods keep in emptyDir volumes is deleted with them, as in every drain.
-// PodDisruptionBudgets are respected: an eviction that one refuses is tried
-// again until Timeout. A *DrainError says what could not be moved. Drain does not
-// cordon; a pod that tolerates the cordon and comes back meanwhile is left
-// alone. It ends within moments of ctx, whose error it returns then.
+// Drain evicts a Node's pods and waits until they are gone. It skips DaemonSet, static and
+// finished pods, and deletes emptyDir data. It retries evictions that a
+// PodDisruptionBudget refuses until Timeout; a *DrainError lists the remaining pods. Drain
+// does not cordon, and ignores new pods that tolerate the cordon. If ctx ends, it promptly
+// returns ctx's error.
 func (c *Client) Drain(ctx context.Context, node string, o DrainOptions) error {
 	if o.Say == nil {
 		o.Say = func(string) {}
@@ -76,36 +73,34 @@ func (c *Client) Drain(ctx context.Context, node string, o DrainOptions) error {
 	}
 }
 
-// Lost are the pods of a Node for whose sake a Drain without Force would leave
-// it alone: nobody would bring them back.
+// Lost returns a Node's pods that no controller would recreate. They block a Drain without Force.
 func (c *Client) Lost(ctx context.Context, node string) ([]BlockedPod, error) {
 	d := &draining{Client: c, node: node}
 	_, err := d.look(ctx)
 	return d.alone, err
 }
 
-// draining is one drain under way.
+// draining is the state of one drain.
 type draining struct {
 	*Client
 	node   string
 	o      DrainOptions
-	pods   map[types.UID]*leaving // that a drain of the Node has to move and that are there
-	begun  bool                   // pods are those that were found at the beginning
+	pods   map[types.UID]*leaving // pods still to be moved
+	begun  bool                   // the first pod list has been read
 	alone  []BlockedPod           // pods that would be lost
 	said   map[string]bool
-	failed []error // looks in a row to which the API did not answer
+	failed []error // consecutive failures to list the pods
 }
 
-// leaving is a pod that has to go.
+// leaving is a pod to evict.
 type leaving struct {
 	pod    corev1.Pod
-	since  time.Time // its eviction was accepted; zero: not yet
-	why    string    // it was not
-	budget string    // that holds it; "" for none, or when that is not known
+	since  time.Time // when its eviction was accepted; zero until then
+	why    string    // why it is not evicted yet
+	budget string    // that blocks it; "" if none or unknown
 }
 
-// round looks once, and evicts what is still to be evicted. Its error is one
-// that time does not change.
+// round lists the pods once and evicts the remaining ones. It returns only permanent errors.
 func (d *draining) round(ctx context.Context) (done bool, err error) {
 	if d.before != nil {
 		if err := d.before(ctx); err != nil {
@@ -129,8 +124,8 @@ func (d *draining) round(ctx context.Context) (done bool, err error) {
 	return len(d.pods) == 0, nil
 }
 
-// look lists the pods that have to go, by UID. kubectl's rules select them;
-// that a pod without a controller is lost is judged by ours, which names it.
+// look lists the pods to evict, by UID, using kubectl's rules. Our own filter finds pods
+// without a controller, so that the error can name them.
 func (d *draining) look(ctx context.Context) (map[types.UID]corev1.Pod, error) {
 	d.alone = nil
 	helper := &drain.Helper{
@@ -149,7 +144,7 @@ func (d *draining) look(ctx context.Context) (map[types.UID]corev1.Pod, error) {
 	return there, nil
 }
 
-// filter sorts out what kubectl would delete.
+// filter narrows kubectl's selection and records pods without a controller.
 func (d *draining) filter(p corev1.Pod) drain.PodDeleteStatus {
 	_, known := d.pods[p.UID]
 	switch ref := metav1.GetControllerOf(&p); {
@@ -174,7 +169,7 @@ func toleratesCordon(p *corev1.Pod) bool {
 	})
 }
 
-// settle takes up what is there, and says what is gone.
+// settle tracks the listed pods and reports those that are gone.
 func (d *draining) settle(there map[types.UID]corev1.Pod) {
 	for _, l := range d.sorted() {
 		if _, still := there[l.pod.UID]; still {
@@ -209,9 +204,8 @@ func (d *draining) sorted() []*leaving {
 
 func name(p *corev1.Pod) string { return p.Namespace + "/" + p.Name }
 
-// evictAll asks for the eviction of each pod that is not ending already. What
-// is refused is asked again in the next round, whatever the reason: beside
-// budgets there are webhooks that first move what a pod keeps.
+// evictAll evicts each pod that is not already terminating. The next round retries every
+// refusal: besides budgets, webhooks may refuse while they move a pod's data.
 func (d *draining) evictAll(ctx context.Context) {
 	var group errgroup.Group
 	group.SetLimit(evictAtOnce)
@@ -228,7 +222,7 @@ func (d *draining) evictAll(ctx context.Context) {
 			switch {
 			case err == nil:
 				l.since, l.why, l.budget = time.Now(), "", ""
-			case apierrors.IsNotFound(err) || apierrors.IsConflict(err): // gone, or another of this name
+			case apierrors.IsNotFound(err) || apierrors.IsConflict(err): // gone, or replaced under the same name
 			case ctx.Err() == nil:
 				l.why = refusal(err)
 				refused = append(refused, l)
@@ -236,15 +230,14 @@ func (d *draining) evictAll(ctx context.Context) {
 			return nil
 		})
 	}
-	_ = group.Wait() // errors are sorted above
+	_ = group.Wait() // errors are handled above
 	if ctx.Err() == nil {
 		d.sayRefused(ctx, refused)
 	}
 }
 
-// evict asks once. The UID keeps a namesake safe that a StatefulSet has made
-// elsewhere meanwhile. The bound is for the answer that another should be tried
-// after 10 s, which client-go does by itself without saying so.
+// evict requests one eviction. The UID protects a StatefulSet's replacement pod of the
+// same name. The timeout stops client-go from silently obeying a Retry-After of 10 s.
 func (d *draining) evict(ctx context.Context, p *corev1.Pod) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -267,8 +260,7 @@ func refusal(err error) string {
 	return err.Error()
 }
 
-// sayRefused finds the budgets of the pods that were held back, and says each
-// of them once.
+// sayRefused finds the budgets of blocked pods, and reports each pod once.
 func (d *draining) sayRefused(ctx context.Context, refused []*leaving) {
 	budgets := map[string][]policyv1.PodDisruptionBudget{}
 	slices.SortFunc(refused, func(a, b *leaving) int { return strings.Compare(name(&a.pod), name(&b.pod)) })
@@ -276,7 +268,7 @@ func (d *draining) sayRefused(ctx context.Context, refused []*leaving) {
 		in, asked := budgets[l.pod.Namespace]
 		if !asked {
 			if list, err := d.PolicyV1().PodDisruptionBudgets(l.pod.Namespace).List(ctx, metav1.ListOptions{}); err == nil {
-				in = list.Items // else the refusal names it in its own words
+				in = list.Items // on error, the refusal's text still names the budget
 			}
 			budgets[l.pod.Namespace] = in
 		}
@@ -294,10 +286,10 @@ func (d *draining) sayRefused(ctx context.Context, refused []*leaving) {
 	}
 }
 
-// late is the error of a drain whose time is over.
+// late builds the error of a drain that timed out.
 func (d *draining) late() error {
 	e := &DrainError{Node: d.node, After: d.o.Timeout}
-	if len(d.failed) > 1 || !d.begun && len(d.failed) > 0 { // the last one may be cut short, or not even begin, for the end is near
+	if len(d.failed) > 1 || !d.begun && len(d.failed) > 0 { // the deadline itself may have caused the last failure
 		e.Err = d.failed[0]
 	}
 	for _, l := range d.sorted() {

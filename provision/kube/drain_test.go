@@ -56,7 +56,7 @@ func newShop(t *testing.T) (*kubeapi.Server, *Client) {
 	return api, client
 }
 
-// lines keeps what a drain says.
+// lines collects a drain's progress messages.
 func lines(to *[]string) func(string) { return func(text string) { *to = append(*to, text) } }
 
 // wantDrainError compares what is left with "namespace/name budget: why".
@@ -317,8 +317,7 @@ func TestDrainOutlivesAnAPIServerThatFails(t *testing.T) {
 	}
 }
 
-// TestDrainSaysNothingOfPodsThatWentAlready has pods that are gone, or followed
-// by a namesake, when their eviction is asked for.
+// The pods are deleted, or replaced under the same name, just before their eviction.
 func TestDrainSaysNothingOfPodsThatWentAlready(t *testing.T) {
 	t.Parallel()
 	for _, code := range []int{http.StatusNotFound, http.StatusConflict} {
@@ -348,8 +347,7 @@ func TestDrainForgetsWhatIsOver(t *testing.T) {
 	}
 }
 
-// TestTheEndOfADrainIsNoFailureOfTheAPI tells a look that the time limit cuts
-// short from an API server that does not answer.
+// A request that the drain's timeout cuts short is not an API failure.
 func TestTheEndOfADrainIsNoFailureOfTheAPI(t *testing.T) {
 	cut, dead := errors.New("rate limiter: deadline"), errors.New("connection refused")
 	for _, row := range []struct {
@@ -376,7 +374,7 @@ func TestDrainThatNeverHearsOfThePods(t *testing.T) {
 	api, client := newShop(t)
 	owned(api, "web-1", "w-1", "ReplicaSet/web")
 	seen := 0
-	client.before = func(context.Context) error { // asked before each look
+	client.before = func(context.Context) error { // called before each round
 		seen++
 		api.Fail("GET pods", http.StatusServiceUnavailable)
 		return nil

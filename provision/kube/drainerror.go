@@ -10,16 +10,16 @@ import (
 type BlockedPod struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
-	Budget    string `json:"budget,omitempty"` // the PodDisruptionBudget that holds it; more than one: "a, b"
+	Budget    string `json:"budget,omitempty"` // the PodDisruptionBudgets that block it: "a, b"
 	Why       string `json:"why"`
 }
 
 // DrainError is a Node that could not be drained.
 type DrainError struct {
 	Node  string
-	Pods  []BlockedPod  // that are left, by namespace and name
-	After time.Duration // how long it was tried; 0: it was refused, as Pods would be lost
-	Err   error         // why the API could not be asked in the end; nil when it could
+	Pods  []BlockedPod  // remaining pods, sorted by namespace and name
+	After time.Duration // the timeout; 0 if refused because Pods would be lost
+	Err   error         // set if the API was failing at the end
 }
 
 func (e *DrainError) Error() string {
@@ -42,14 +42,14 @@ func (e *DrainError) Error() string {
 	return b.String()
 }
 
-// next is what to do about the first pod that is left.
+// next returns advice for the first remaining pod.
 func (e *DrainError) next() string {
 	if len(e.Pods) == 0 {
 		return "see why the API does not answer"
 	}
 	p := e.Pods[0]
 	for _, other := range e.Pods {
-		if other.Budget != "" { // what holds several pods, and what the operator can change
+		if other.Budget != "" { // prefer a budget: it may block several pods, and the operator can change it
 			p = other
 			break
 		}

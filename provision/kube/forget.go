@@ -12,14 +12,11 @@ import (
 // NodeLeases is the namespace of the leases that kubelets renew.
 const NodeLeases = "kube-node-lease"
 
-// ForgetNodes takes Nodes whose hosts are lost out of the API, with the pods that
-// are bound to them, their leases, CSINodes and VolumeAttachments: what controllers make anew of
-// them goes elsewhere at once, and nothing of them meets a new host that comes under
-// an old name. All are cordoned before the first goes: lost ones look ready for as
-// long as nobody has missed their kubelets, and what is made anew would be bound to
-// the next of them; but DaemonSets, which no cordon holds, make pods for a Node until
-// it is gone, and so what is bound is looked for once more then. told is given each
-// that is out.
+// ForgetNodes deletes the Nodes of lost hosts with their pods, leases, CSINodes and
+// VolumeAttachments. Pods are then rescheduled at once, and a new host with an old name
+// inherits nothing. It cordons all Nodes first, because they may still look Ready and
+// attract the new pods. DaemonSets ignore cordons, so it deletes pods again at the end.
+// told receives the name of each deleted Node.
 func (c *Client) ForgetNodes(ctx context.Context, names []string, by string, told func(name string)) error {
 	for _, name := range names {
 		if err := c.Cordon(ctx, name, by); err != nil && !apierrors.IsNotFound(err) {
@@ -40,7 +37,7 @@ func (c *Client) ForgetNodes(ctx context.Context, names []string, by string, tol
 	return nil
 }
 
-// forgetPods deletes what is bound to a Node, of whose kubelet nobody waits for an end.
+// forgetPods force-deletes the pods bound to a Node.
 func (c *Client) forgetPods(ctx context.Context, node string) error {
 	bound, err := c.CoreV1().Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector("spec.nodeName", node).String()})
 	if err != nil {
@@ -56,7 +53,7 @@ func (c *Client) forgetPods(ctx context.Context, node string) error {
 	return nil
 }
 
-// forgetNode takes the Node itself last, so that what was broken off is seen by it.
+// forgetNode deletes the Node last, so that a rerun can detect an interrupted cleanup.
 func (c *Client) forgetNode(ctx context.Context, name string) error {
 	if err := c.forgetPods(ctx, name); err != nil {
 		return err
@@ -73,10 +70,10 @@ func (c *Client) forgetNode(ctx context.Context, name string) error {
 	return c.DeleteNode(ctx, name)
 }
 
-// forgetAttachments asks for what was attached to a Node to be detached. The driver's
-// attacher does it, and takes its finalizer away when it has: that is left to it.
+// forgetAttachments deletes a Node's VolumeAttachments. The CSI attacher then detaches the
+// volumes and removes its finalizer.
 func (c *Client) forgetAttachments(ctx context.Context, node string) error {
-	attached, err := c.StorageV1().VolumeAttachments().List(ctx, metav1.ListOptions{}) // the API selects none by their Node
+	attached, err := c.StorageV1().VolumeAttachments().List(ctx, metav1.ListOptions{}) // there is no field selector for the Node
 	if err != nil {
 		return err
 	}
@@ -91,8 +88,8 @@ func (c *Client) forgetAttachments(ctx context.Context, node string) error {
 	return nil
 }
 
-// NodesOf are the names of those Nodes that are still the ones of then, by their
-// UIDs: a host that came under an old name has another one.
+// NodesOf returns the Nodes that still have the UIDs in then, a map from name to UID. A
+// new host with an old name has another UID.
 func (c *Client) NodesOf(ctx context.Context, then map[string]string) ([]string, error) {
 	list, err := c.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -107,8 +104,8 @@ func (c *Client) NodesOf(ctx context.Context, then map[string]string) ([]string,
 	return same, nil
 }
 
-// ForgetLeaders takes the leases of controller-managers and schedulers away, of which
-// none runs: those that start next lead at once, and do not wait until they run out.
+// ForgetLeaders deletes the leader leases of controller-manager and scheduler, so that the
+// next instances need not wait for them to expire. No instance may be running.
 func (c *Client) ForgetLeaders(ctx context.Context) error {
 	for _, component := range electing {
 		err := c.CoordinationV1().Leases(metav1.NamespaceSystem).Delete(ctx, component, metav1.DeleteOptions{})

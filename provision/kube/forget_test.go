@@ -11,8 +11,7 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// TestPodsOfLostNodesGoToNoOtherLostOne has a scheduler beside it, to which all Nodes
-// look ready, and a DaemonSet that minds no cordon.
+// The scheduler sees all Nodes as Ready, and a DaemonSet ignores cordons.
 func TestPodsOfLostNodesGoToNoOtherLostOne(t *testing.T) {
 	api, client := newAPI(t)
 	for _, name := range []string{"w-1", "w-2", "w-3"} {
@@ -23,7 +22,7 @@ func TestPodsOfLostNodesGoToNoOtherLostOne(t *testing.T) {
 		api.Set("csinodes", "", name, kubeapi.Object{})
 		api.Set("volumeattachments", "", "csi-"+name, storagev1.VolumeAttachment{Spec: storagev1.VolumeAttachmentSpec{NodeName: name}})
 	}
-	var anew []string // where pods that are made anew are bound to
+	var anew []string // where recreated pods are bound
 	api.React = func(verb, resource, _, name string) {
 		if verb != "DELETE" || resource != "pods" {
 			return

@@ -9,8 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// TestChangesAskBefore has a run that has lost its lock: it may look, and
-// change nothing.
+// A run that has lost its lock may read, but not write.
 func TestChangesAskBefore(t *testing.T) {
 	lost := errors.New("the lock is another's")
 	api, client := newGuardedAPI(t, func(context.Context) error { return lost })
@@ -32,7 +31,7 @@ func TestChangesAskBefore(t *testing.T) {
 	}
 }
 
-// late is what a client's own time limit ends with.
+// late is a client-side timeout error.
 type late struct{}
 
 func (late) Error() string   { return "no answer in time" }

@@ -16,7 +16,7 @@ import (
 
 const controlPlaneLabel = "node-role.kubernetes.io/control-plane"
 
-// Components are the static pods of one control plane column.
+// Components are the static pods of a control plane node.
 var Components = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"}
 
 // Readyz asks this API server whether it is ready; the error names the parts that are not.
@@ -42,11 +42,11 @@ func (c *Client) Readyz(ctx context.Context) error {
 	return fmt.Errorf("apiserver %s: %w", c.Server, err)
 }
 
-// readyFor is how long an API server is taken for ready that has said so.
+// readyFor is how long a successful Readyz is cached.
 const readyFor = time.Second
 
-// ReadyLately is Readyz for who only looks for a server to ask: one that was ready
-// within the last second is not asked again.
+// ReadyLately is Readyz with success cached for a second, for callers that only need a
+// working server.
 func (c *Client) ReadyLately(ctx context.Context) error {
 	if at := c.readyAt.Load(); at != nil && time.Since(*at) < readyFor {
 		return nil
@@ -54,16 +54,15 @@ func (c *Client) ReadyLately(ctx context.Context) error {
 	return c.Readyz(ctx)
 }
 
-// IsControlPlane says whether kubeadm has marked the Node as a master, the
-// last act of init and join.
+// IsControlPlane reports whether the Node has the control plane label, which kubeadm init
+// and join set last.
 func IsControlPlane(n *corev1.Node) bool {
 	_, marked := n.Labels[controlPlaneLabel]
 	return marked
 }
 
-// Column reports whether the control plane of one node is there: its Node is
-// marked, and the containers of its four static pods run. The error names what
-// is missing. Whether they are well is for them to say.
+// Column checks that a Node has the control plane label and that its four static pods run.
+// The error names what is missing. It does not check their health.
 func (c *Client) Column(ctx context.Context, node string) error {
 	n, err := c.CoreV1().Nodes().Get(ctx, node, metav1.GetOptions{})
 	if err != nil {
@@ -98,12 +97,12 @@ func (c *Client) Column(ctx context.Context, node string) error {
 // States of a pod whose containers run.
 const (
 	podReady    = "ready"
-	podStarting = "starting"  // for less than startsWithin: its kubelet has not found it ready yet
+	podStarting = "starting"  // not ready, but younger than startsWithin
 	podUnready  = "not ready" // and should be by now
 )
 
-// startsWithin is how long a kubelet may take to find a pod ready that is well. It first
-// asks kubeadm's pods 10 s after their start, then every 10 s.
+// startsWithin is how long a kubelet may take to mark a healthy pod ready. It probes
+// kubeadm's pods 10 s after they start, then every 10 s.
 const startsWithin = time.Minute
 
 // PodWell says whether a static pod in that state is, or may still become, ready.
@@ -149,7 +148,7 @@ func (c *Client) NodeReady(ctx context.Context, node string) error {
 	return nil
 }
 
-// Leader is who holds the election lease of a control plane component.
+// Leader is the holder of a control plane component's leader lease.
 type Leader struct {
 	Component string        `json:"component"`
 	Node      string        `json:"node"`
@@ -157,14 +156,13 @@ type Leader struct {
 	Renewed   time.Time     `json:"-"`          // by the leader's own clock
 }
 
-// electing are the components of which one leads.
+// electing are the components that use leader election.
 var electing = []string{"kube-controller-manager", "kube-scheduler"}
 
-// LeaseStale is beyond the 15 s lease of kubeadm's defaults: nobody is leading.
+// LeaseStale is the age at which a lease counts as expired. The default lease lasts 15 s.
 const LeaseStale = 20 * time.Second
 
-// Leaders reads who leads among the controller-managers and schedulers. A
-// component whose lease has run out is an error that names it.
+// Leaders returns the leading controller-manager and scheduler. An expired lease is an error.
 func (c *Client) Leaders(ctx context.Context) ([]Leader, error) {
 	leaders, err := c.Elected(ctx)
 	if err != nil {
@@ -178,8 +176,7 @@ func (c *Client) Leaders(ctx context.Context) ([]Leader, error) {
 	return leaders, nil
 }
 
-// Elected reads who holds the leases of the controller-managers and schedulers,
-// which may have run out. A component whose lease nobody holds is an error.
+// Elected is Leaders without the expiry check. A lease without a holder is an error.
 func (c *Client) Elected(ctx context.Context) ([]Leader, error) {
 	var leaders []Leader
 	for _, component := range electing {
@@ -188,7 +185,7 @@ func (c *Client) Elected(ctx context.Context) ([]Leader, error) {
 			return leaders, fmt.Errorf("%s: %w", component, err)
 		}
 		holder := lease.Spec.HolderIdentity
-		if holder == nil || *holder == "" || lease.Spec.RenewTime == nil { // client-go gives a lease back by emptying it
+		if holder == nil || *holder == "" || lease.Spec.RenewTime == nil { // client-go releases a lease by emptying it
 			return leaders, fmt.Errorf("%s: nobody leads", component)
 		}
 		l := Leader{Component: component, Age: units.Seconds(time.Since(lease.Spec.RenewTime.Time)), Renewed: lease.Spec.RenewTime.Time}
@@ -214,7 +211,7 @@ func KubeletHealthz(ctx context.Context, d Dialer) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 200)) // more than the status is a courtesy
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 200)) // the body is optional
 		return fmt.Errorf("%s: %s", resp.Status, strings.TrimSpace(string(text)))
 	}
 	return nil
@@ -265,8 +262,8 @@ func NodeState(n *corev1.Node) string {
 	return "has not reported yet"
 }
 
-// ColumnIs reports whether the static pods of a node run the images of the
-// given tags, by component. The error names those that do not.
+// ColumnIs checks that a node's static pods run the given image tags, by component. The
+// error names those that do not.
 func (c *Client) ColumnIs(ctx context.Context, node string, tags map[string]string) error {
 	pods, err := c.staticPods(ctx, node)
 	if err != nil {
@@ -291,7 +288,7 @@ func (c *Client) ColumnIs(ctx context.Context, node string, tags map[string]stri
 	return nil
 }
 
-// KubeletIs reports whether a Node says that its kubelet is of the version.
+// KubeletIs checks that a Node reports this kubelet version.
 func (c *Client) KubeletIs(ctx context.Context, node, version string) error {
 	n, err := c.CoreV1().Nodes().Get(ctx, node, metav1.GetOptions{})
 	if err != nil {

@@ -241,7 +241,7 @@ func TestColumnIsOfTheWantedImages(t *testing.T) {
 	wanted := map[string]string{"etcd": "3.6.8-0", "kube-apiserver": "v1.36.3", "kube-controller-manager": "v1.36.3", "kube-scheduler": "v1.36.3"}
 	rows := []struct {
 		name             string
-		component, image string // of the one pod that is otherwise; "" removes its image
+		component, image string // of the one pod that differs; "" removes its image
 		waits            string // why its container does not run
 		missing, want    string
 	}{

@@ -10,8 +10,8 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// Where kubeadm's inputs lie on a host. They are 0600: the discovery file
-// holds a token while a join runs.
+// Paths on a host. kubeadm's input files are 0600, because the discovery file holds a
+// token during a join.
 const (
 	ConfigDir      = "/var/lib/ha-install/kubeadm"
 	InitConfig     = ConfigDir + "/init.yaml"
@@ -30,13 +30,13 @@ const (
 	stepsDir    = "/var/lib/ha-install/steps"
 )
 
-// StepError is a detached step, most often a kubeadm, that ended with an error.
+// StepError is a failed detached step, usually a kubeadm command.
 type StepError struct {
 	Host string
 	Name string // "kubeadm-init", "kubeadm-join", ...
 	Code int
 	Tail []string // the last lines of its output, the reason among them
-	ID   string   // under which the whole output is kept on the host
+	ID   string   // names the host directory with the full output
 }
 
 func (e *StepError) Error() string {
@@ -53,10 +53,9 @@ func Kubeadm(ctx context.Context, h host.Host, verb string, output func(string),
 	return RunStep(ctx, h, "kubeadm-"+verb, output, append(argv, args...)...)
 }
 
-// RunStep runs a command as a detached step under the given name. When an
-// earlier run of the same step is still under way on the host, that one is
-// awaited instead: a second installer never starts a second kubeadm. The argv
-// is kept on the host, so it must not hold a secret. output may be nil.
+// RunStep runs a command as a detached step. If a step of that name is still running, it
+// waits for that one instead, so kubeadm never runs twice at once. The host stores argv,
+// so it must not hold a secret. output may be nil.
 func RunStep(ctx context.Context, h host.Host, name string, output func(string), argv ...string) error {
 	id, err := nextStep(ctx, h, name)
 	if err != nil {
@@ -78,8 +77,8 @@ func tail(output []byte) []string {
 	return lines[max(0, len(lines)-tailLines):]
 }
 
-// AwaitStep waits for a step that an earlier run of the installer has begun and
-// that still runs. How it ended is for the caller to see from its effects.
+// AwaitStep waits for a step that an earlier run left running. It ignores the result; the
+// caller checks the step's effects.
 func AwaitStep(ctx context.Context, h host.Host, name string, output func(string)) error {
 	newest, running, err := newestStep(ctx, h, stepBase(name))
 	if err != nil || !running {
@@ -88,8 +87,8 @@ func AwaitStep(ctx context.Context, h host.Host, name string, output func(string
 	return attach(ctx, h, stepID(name, newest), output)
 }
 
-// attach waits for a step that has begun. It does not begin one: it gives the
-// command "true" for the case that the step's files were removed meanwhile.
+// attach waits for a started step. It passes the command "true" in case the step's files
+// were removed meanwhile.
 func attach(ctx context.Context, h host.Host, id string, output func(string)) error {
 	_, err := h.Step(ctx, host.Step{ID: id, Argv: []string{"true"}, Output: output})
 	var run *host.RunError
@@ -101,8 +100,7 @@ func attach(ctx context.Context, h host.Host, id string, output func(string)) er
 	return err
 }
 
-// RunningSteps are the IDs of all steps that are under way on the host, begun
-// by whichever run of the installer.
+// RunningSteps returns the IDs of all steps running on the host, whichever run started them.
 func RunningSteps(ctx context.Context, h host.Reader) ([]string, error) {
 	out, err := h.Query(ctx, "systemctl", "list-units", "--plain", "--no-legend", "--no-pager", "--type", "service",
 		"--state", "active,activating,deactivating,reloading", "ha-install-*.service")
@@ -129,8 +127,8 @@ func AwaitSteps(ctx context.Context, h host.Host, ids []string, output func(stri
 	return nil
 }
 
-// StepRunning says whether a step of that kind is under way on the host, begun
-// by whichever run of the installer. A step that was lost to a reboot is not.
+// StepRunning reports whether a step of that name is running, whichever run started it. A
+// step lost to a reboot is not.
 func StepRunning(ctx context.Context, h host.Reader, name string) (bool, error) {
 	_, running, err := newestStep(ctx, h, stepBase(name))
 	return running, err

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// KubeletError is a kubelet that ends as often as systemd starts it.
+// KubeletError means that the kubelet is crash-looping.
 type KubeletError struct {
 	Host   string
 	Deaths int
@@ -20,8 +20,7 @@ func (e *KubeletError) Error() string {
 		e.Host, e.Deaths, e.Host)
 }
 
-// KubeletDeaths is how often systemd has started the kubelet anew since it was
-// last started by hand.
+// KubeletDeaths counts systemd's automatic restarts of the kubelet since its last explicit start.
 func KubeletDeaths(ctx context.Context, h host.Reader) (int, error) {
 	out, err := h.Query(ctx, "systemctl", "show", "--property", "NRestarts", "--value", "kubelet.service")
 	if err != nil {

@@ -8,8 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// LeaseHolder is the node whose component holds its election lease, "" for
-// none. That the lease may have run out is not looked at.
+// LeaseHolder returns the node that holds a component's leader lease, or "". It ignores expiry.
 func (c *Client) LeaseHolder(ctx context.Context, component string) (string, error) {
 	lease, err := c.CoordinationV1().Leases(metav1.NamespaceSystem).Get(ctx, component, metav1.GetOptions{})
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
-// The ports on a master's loopback where its components say how they are.
+// The components' health ports on a master's loopback.
 const (
 	controllerManagerPort = "10257"
 	schedulerPort         = "10259"
@@ -30,22 +30,20 @@ func ControllerManagerHealthz(ctx context.Context, d Dialer) error {
 	return askLoopback(ctx, d, controllerManagerPort, "/healthz")
 }
 
-// SchedulerReadyz asks the scheduler of the host behind d, which says there whether it
-// has heard of all nodes and pods, too.
+// SchedulerReadyz checks the scheduler of the host behind d. Ready includes having synced
+// all nodes and pods.
 func SchedulerReadyz(ctx context.Context, d Dialer) error {
 	return askLoopback(ctx, d, schedulerPort, "/readyz")
 }
 
-// askLoopback asks a component on the host's own loopback, through the
-// host's SSH connection, which is what authenticates the host. Nothing is sent
-// that is secret, and nothing is trusted but a yes or no about health.
+// askLoopback checks a component on the host's loopback. The SSH connection authenticates
+// the host. The request holds no secret, and only the health result is trusted.
 func askLoopback(ctx context.Context, d Dialer, port, path string) error {
 	return askHealth(ctx, d, "https://"+net.JoinHostPort("127.0.0.1", port)+path)
 }
 
-// ColumnAnswers asks the static pods of a node, whose host is behind d, what their
-// kubelet is going to ask them: those that run and that it has not found ready yet. The
-// error names the first that would not become ready.
+// ColumnAnswers runs the kubelet's startup and readiness probes, through d, on a node's
+// static pods that are not ready yet. The error names the first that fails.
 func (c *Client) ColumnAnswers(ctx context.Context, node string, d Dialer) error {
 	pods, err := c.staticPods(ctx, node)
 	if err != nil {
@@ -81,7 +79,7 @@ func probeURL(p *corev1.Pod, container *corev1.Container, get *corev1.HTTPGetAct
 	return strings.ToLower(string(cmp.Or(get.Scheme, corev1.URISchemeHTTP))) + "://" + address + get.Path
 }
 
-// askHealth asks as a kubelet does, without credentials.
+// askHealth probes a URL as a kubelet does, without credentials.
 func askHealth(ctx context.Context, d Dialer, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -91,9 +89,9 @@ func askHealth(ctx context.Context, d Dialer, url string) error {
 	}
 	transport := &http.Transport{DialContext: d.DialContext, DisableKeepAlives: true, TLSClientConfig: &tls.Config{
 		MinVersion: tls.VersionTLS12,
-		// The controller-manager and the scheduler make themselves a CA and a
-		// certificate in memory at each start: there is no root to verify them
-		// against, and kubelets do not. What can be verified is.
+		// The controller-manager and the scheduler generate a CA and a certificate in memory at
+		// each start. There is no root to trust, and kubelets skip verification too. We still
+		// check that the chain is consistent.
 		InsecureSkipVerify: true,
 		VerifyConnection:   verifyOwnMade,
 	}}
@@ -103,15 +101,14 @@ func askHealth(ctx context.Context, d Dialer, url string) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 2000)) // more than the status is a courtesy
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 2000)) // the body is optional
 		return fmt.Errorf("%s: %s", resp.Status, failingParts(string(text)))
 	}
 	return nil
 }
 
-// verifyOwnMade accepts a chain that holds together up to the root that it
-// brings along. Names and dates are not looked at: nobody gave the certificate
-// out, and a component that runs for longer than a year does not make a new one.
+// verifyOwnMade verifies a chain against its own root. It ignores names and dates: the
+// certificate is self-signed, and a component that runs for over a year does not renew it.
 func verifyOwnMade(s tls.ConnectionState) error {
 	chain := s.PeerCertificates
 	if len(chain) == 0 {
@@ -128,8 +125,8 @@ func verifyOwnMade(s tls.ConnectionState) error {
 	return nil
 }
 
-// failingParts are the lines of a health report that say what is wrong, or the
-// whole report where it has no such lines.
+// failingParts names the failed checks of a health report, or returns the whole report if
+// it lists none.
 func failingParts(report string) string {
 	var bad []string
 	for line := range strings.Lines(report) {

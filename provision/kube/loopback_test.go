@@ -61,11 +61,11 @@ func TestComponentsSayHowTheyAre(t *testing.T) {
 	}
 }
 
-// TestWhatRunsIsAskedAsItsKubeletDoes: Kubernetes calls a pod ready only for that.
+// Only the kubelet's own probes make a pod ready.
 func TestWhatRunsIsAskedAsItsKubeletDoes(t *testing.T) {
 	for _, row := range []struct {
 		name, state string
-		clients     tls.ClientAuthType // what the component wants of those who ask
+		clients     tls.ClientAuthType // what the component requires of clients
 		code        int
 		asked, want string
 	}{

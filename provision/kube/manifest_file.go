@@ -16,7 +16,7 @@ func DecodeFile(data []byte) (objects []*unstructured.Unstructured, warnings []*
 	if err != nil {
 		return nil, nil, err
 	}
-	// Kubernetes' reader decides. Ours knows the cause, and its line in the whole file.
+	// The Kubernetes decoder decides what is valid. Ours adds the cause and the line number.
 	objects, err = Decode(text)
 	docs, syntax := usertext.YAML(text)
 	keys, warnings := docs.Pasted()

@@ -12,16 +12,16 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// PassingLabel is on the namespaces that a run makes for itself, with what for.
+// PassingLabel marks a run's temporary namespaces. Its value is their purpose.
 const PassingLabel = "ha-install.io/passing"
 
-// leaveBudget is for the deletion to be accepted.
+// leaveBudget is how long the API may take to accept the deletion.
 const leaveBudget = 20 * time.Second
 
-// PassingNamespace makes an empty namespace of a run's own, named after what it is for
-// and something that no other has: one that an earlier run has deleted may be there for
-// long. What runs left that were killed is deleted and not waited for. With an error
-// the name is of what may have been made.
+// PassingNamespace creates a temporary namespace. Its name is purpose plus a random
+// suffix, because an earlier one may stay Terminating for long. It deletes leftovers of
+// killed runs without waiting. It returns the name even on error if the namespace may
+// exist.
 func (c *Client) PassingNamespace(ctx context.Context, purpose string) (name string, err error) {
 	all, err := c.CoreV1().Namespaces().List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -29,7 +29,7 @@ func (c *Client) PassingNamespace(ctx context.Context, purpose string) (name str
 	}
 	name = purpose + "-" + rand.String(5)
 	for _, n := range all.Items {
-		// Programs of before used the bare name, and no label.
+		// Older versions used the bare name and no label.
 		if (n.Name == purpose || n.Labels[PassingLabel] == purpose) && n.DeletionTimestamp == nil {
 			_ = c.CoreV1().Namespaces().Delete(ctx, n.Name, metav1.DeleteOptions{}) // the next run tries again
 		}
@@ -40,9 +40,9 @@ func (c *Client) PassingNamespace(ctx context.Context, purpose string) (name str
 	return name, err
 }
 
-// LeaveNamespace deletes a run's own namespace, also after ctx has ended, and tells when
-// it is not gone so soon; "" is none. That is no error: as long as an aggregated API service does not
-// answer, Kubernetes ends no namespace at all.
+// LeaveNamespace deletes a temporary namespace, even after ctx has ended; "" does nothing.
+// If the namespace outlasts soon, it calls tell. That is not an error: no namespace
+// finishes terminating while an aggregated API service is down.
 func (c *Client) LeaveNamespace(ctx context.Context, name string, soon time.Duration, tell func(string)) error {
 	if name == "" {
 		return nil
@@ -86,7 +86,7 @@ func (c *Client) deleteNamespace(ctx context.Context, name string) error {
 	return err
 }
 
-// whyStill is what Kubernetes says of a namespace that does not end.
+// whyStill returns the conditions that keep a namespace Terminating.
 func whyStill(n *corev1.Namespace) string {
 	why := ""
 	if n == nil {

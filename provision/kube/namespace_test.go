@@ -13,7 +13,7 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// toldNothing wants nothing to be told.
+// toldNothing fails the test on any notice.
 func toldNothing(t *testing.T) func(string) {
 	return func(text string) { t.Errorf("told: %s", text) }
 }
@@ -28,8 +28,7 @@ func passing(api *kubeapi.Server, purpose string) (names []string) {
 	return names
 }
 
-// endless has no namespace of a purpose ever end, as when an aggregated API service does
-// not answer.
+// endless keeps namespaces Terminating forever, as when an aggregated API service is down.
 func endless(api *kubeapi.Server, purpose string) {
 	react := api.React
 	api.React = func(verb, resource, namespace, name string) {
@@ -76,7 +75,7 @@ func deployments(api *kubeapi.Server) {
 	}
 }
 
-// TestATrialEndsBeforeItsNamespace: it is told of, not waited for, and in nobody's way.
+// A Terminating namespace is reported, but blocks neither this run nor the next.
 func TestATrialEndsBeforeItsNamespace(t *testing.T) {
 	api, client := newAPI(t)
 	deployments(api)
@@ -102,7 +101,7 @@ func TestATrialEndsBeforeItsNamespace(t *testing.T) {
 	}
 }
 
-// TestATrialLeavesNothing, whether it passes or not, of itself or of runs before.
+// A trial cleans up after itself and earlier runs, whether it passes or fails.
 func TestATrialLeavesNothing(t *testing.T) {
 	for name, row := range map[string]struct {
 		controllers bool
@@ -116,7 +115,7 @@ func TestATrialLeavesNothing(t *testing.T) {
 			if row.controllers {
 				deployments(api)
 			}
-			api.Set("namespaces", "", trialNamespace, kubeapi.Object{}) // of an older program's run
+			api.Set("namespaces", "", trialNamespace, kubeapi.Object{}) // left by an older version
 			api.Set("namespaces", "", trialNamespace+"-abcde", kubeapi.Object{"metadata": kubeapi.Object{"labels": kubeapi.Object{PassingLabel: trialNamespace}}})
 			api.Set("namespaces", "", trialNamespace+"-of-users", kubeapi.Object{})
 			err := client.TryControllers(within(t, 2*time.Second), "", nil, func(string) {}, toldNothing(t))
@@ -128,7 +127,7 @@ func TestATrialLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestAProbeEndsBeforeItsNamespace, too.
+// A Terminating namespace does not block the probe either.
 func TestAProbeEndsBeforeItsNamespace(t *testing.T) {
 	api, client := newAPI(t)
 	setNode(api, "cp-1", "", nil)

@@ -10,13 +10,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// networkNotReady is how the kubelet begins a Node's condition when the
-// container runtime has no CNI configuration (kubelet's runtimeState). With
-// other reasons beside it, it writes a list in brackets.
+// networkNotReady starts the Ready condition's message when the runtime has no CNI
+// configuration (kubelet's runtimeState). With several reasons, the kubelet writes a list
+// in brackets instead.
 const networkNotReady = "container runtime network not ready:"
 
-// LacksNetwork says that a Node is not Ready for no other reason than that
-// nobody has set up a pod network on its host.
+// LacksNetwork reports whether a missing pod network is the only reason that a Node is not Ready.
 func LacksNetwork(n *corev1.Node) bool {
 	for _, cond := range n.Status.Conditions {
 		if cond.Type == corev1.NodeReady {
@@ -53,12 +52,12 @@ func (c *Client) NodesWithoutNetwork(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// flannelNote is what flannel notes on its Node when that has its pod network; the file
-// that the CNI plugin reads follows at once.
+// flannelNote is the annotation that flannel sets once a Node has its pod network. It
+// writes the CNI plugin's file right after.
 const flannelNote = "flannel.alpha.coreos.com/kube-subnet-manager"
 
-// FlannelRuns reports whether the named Nodes have their pod network from flannel. They are
-// Ready before, and a pod that comes in between waits 15 s for its next try.
+// FlannelRuns checks that flannel has set up the named Nodes. They become Ready earlier,
+// and a pod started in between waits 15 s for a retry.
 func (c *Client) FlannelRuns(ctx context.Context, names ...string) error {
 	nodes, err := c.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {

@@ -35,7 +35,7 @@ func (c *Client) DressNode(ctx context.Context, name string, labels map[string]s
 	})
 }
 
-// dress adds what is missing and says whether anything was.
+// dress adds missing labels and taints, and reports whether it changed the Node.
 func dress(n *corev1.Node, labels map[string]string, taints []corev1.Taint) bool {
 	changed := false
 	for key, value := range labels {
@@ -60,10 +60,8 @@ func dress(n *corev1.Node, labels map[string]string, taints []corev1.Taint) bool
 	return changed
 }
 
-// onConflict repeats an update that met another one. retry.RetryOnConflict
-// alone would return nil for a context that has ended: it takes that for the
-// end of its own patience, and for the error the last conflict, of which there
-// was none.
+// onConflict retries an update after a conflict. retry.RetryOnConflict alone mistakes a
+// context error for its own timeout, and returns the last conflict, which may be nil.
 func onConflict(update func() error) error {
 	var last error
 	err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
@@ -76,10 +74,9 @@ func onConflict(update func() error) error {
 	return err
 }
 
-// DeleteNode takes a Node out of the API together with its static pods' mirrors,
-// which a kubelet that comes back under its name would wait for. A Node that is
-// not there is success. Nothing of it may run any more: its kubelet would make
-// the mirrors anew.
+// DeleteNode deletes a Node and its mirror pods, which would delay a new kubelet of that
+// name. A missing Node is success. The kubelet must be stopped, or it recreates the mirror
+// pods.
 func (c *Client) DeleteNode(ctx context.Context, name string) error {
 	now := int64(0)
 	for _, component := range Components {

@@ -9,10 +9,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// notes is the ConfigMap in kube-system in which we note what was proved.
+// notes is the ConfigMap in kube-system that records what we have verified.
 const notes = "ha-install"
 
-// NoteDataPath is the note of the set of nodes whose data path was proved.
+// NoteDataPath is the key for the set of nodes whose data path was verified.
 const NoteDataPath = "data-path"
 
 // Noted reads a note, "" when there is none.

@@ -1,9 +1,8 @@
 package kube
 
-// EndPodNetwork is the command that takes away what flannel has made on a host for
-// a Node that is gone. A bridge keeps the network that it was made with: pods of the
-// next Node would have addresses that belong to another host. It is for a host on
-// which no kubelet runs.
+// EndPodNetwork returns the command that removes flannel's links and subnet file after a
+// Node was deleted. The old bridge would keep its subnet, and give new pods another host's
+// addresses. The kubelet must be stopped.
 func EndPodNetwork() []string {
 	return []string{"sh", "-c", `set -eu
 for link in cni0 flannel.1 flannel-v6.1; do

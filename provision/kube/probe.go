@@ -23,18 +23,18 @@ const (
 	probePoll      = 500 * time.Millisecond
 )
 
-// DataPath is how ProbeDataPath runs.
+// DataPath configures ProbeDataPath.
 type DataPath struct {
 	Image  string // the bundle's (bundle.PurposeProbe)
-	Domain string // of the cluster's names
-	// Wait repeats check until it passes or ctx ends, and shows what it says meanwhile.
+	Domain string // the cluster's DNS domain
+	// Wait repeats check until it passes or ctx ends, and shows its errors meanwhile.
 	Wait func(ctx context.Context, what string, check func(context.Context) error) error
 	Tell func(string)
 }
 
-// ProbeDataPath starts a pod on every node and, from each, asks every other by
-// pod IP, the Service by its cluster IP and by its DNS name. Everything is
-// deleted afterwards, and what is not gone at once is told.
+// ProbeDataPath starts a pod on every node. From each node it requests every other pod by
+// IP, and the Service by cluster IP and DNS name. It deletes everything afterwards, and
+// reports leftovers through Tell.
 func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeBudget)
 	defer cancel()
@@ -97,7 +97,7 @@ func (c *Client) startProbe(ctx context.Context, namespace, image string) (strin
 	return service.Spec.ClusterIP, err
 }
 
-// probePodSpec serves when there are no URLs, else asks them.
+// probePodSpec returns a server pod, or a client pod if urls are given.
 func probePodSpec(image string, urls []string) corev1.PodSpec {
 	spec := corev1.PodSpec{
 		Tolerations:                   []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
@@ -168,7 +168,7 @@ func (c *Client) startAsker(ctx context.Context, namespace, image string, from c
 	return err
 }
 
-// askersSucceeded checks that every asking pod has reached all servers and the name.
+// askersSucceeded checks that every client pod has reached all servers and the DNS name.
 func (c *Client) askersSucceeded(ctx context.Context, namespace, name string, servers []corev1.Pod) error {
 	list, err := c.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=ask"})
 	if err != nil {
@@ -194,7 +194,7 @@ func (c *Client) askersSucceeded(ctx context.Context, namespace, name string, se
 	return errors.New(strings.Join(append([]string{strings.Join(head, ", ")}, lines...), "\n  "))
 }
 
-// unanswered explains the output of an asking pod, which has a line for each URL that failed.
+// unanswered explains a client pod's output, which has a line for each failed URL.
 func unanswered(node, out, name string, servers []corev1.Pod) []string {
 	var lines []string
 	verdict := "addresses work, but names do not resolve"

@@ -11,15 +11,14 @@ import (
 // resolvedConf is what kubeadm gives a kubelet whose host runs systemd-resolved.
 const resolvedConf = "resolvConf: /run/systemd/resolve/resolv.conf\n"
 
-// ForgetResolver takes the name servers' file out of what all kubelets have in
-// common. kubeadm init finds it out for its own host and uploads it with the
-// rest; a host without systemd-resolved that joins then has no such file, and its
-// kubelet starts no pod. On a host that has it, kubeadm join finds it out again.
+// ForgetResolver removes resolvConf from the shared kubelet configuration. kubeadm init
+// detects it on its own host and uploads it. A host without systemd-resolved lacks that
+// file, so its kubelet would start no pod. kubeadm join detects it again where it exists.
 func (c *Client) ForgetResolver(ctx context.Context) error {
 	return onConflict(func() error {
 		m, err := c.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, "kubelet-config", metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
-			return nil // kubeadm says so better
+			return nil // kubeadm reports this more clearly
 		}
 		if err != nil {
 			return err

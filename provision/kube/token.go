@@ -26,9 +26,9 @@ const tokenDescription = "made by ha-install for one join"
 // tokenAlphabet is what kubeadm's token pattern allows.
 const tokenAlphabet = "abcdefghijklmnopqrstuvwxyz0123456789"
 
-// tokenTries is how often the making of a token is tried. An API server has a
-// connection to etcd for each kind of object, and after a restart of etcd each
-// comes back in its own time, /readyz or not: the first write may hang.
+// tokenTries is the number of attempts to create a token. An API server has one etcd
+// connection per resource. After an etcd restart each reconnects separately, so the first
+// write may hang although /readyz passes.
 const tokenTries = 3
 
 // CreateToken makes a bootstrap token that lives for ttl at most. It
@@ -52,7 +52,7 @@ func (c *Client) CreateToken(ctx context.Context, ttl time.Duration) (string, er
 	var err error
 	for try := range tokenTries {
 		_, err = c.CoreV1().Secrets(metav1.NamespaceSystem).Create(ctx, object, metav1.CreateOptions{})
-		if try > 0 && apierrors.IsAlreadyExists(err) { // an earlier try's answer was late
+		if try > 0 && apierrors.IsAlreadyExists(err) { // an earlier attempt timed out but succeeded
 			err = nil
 		}
 		var late net.Error
@@ -76,8 +76,7 @@ func (c *Client) DeleteToken(ctx context.Context, token string) error {
 	return nil
 }
 
-// bootstrapTokens lists the bootstrap tokens that are ours, and those with the
-// given descriptions. What others made for joins of their own stays.
+// bootstrapTokens lists our bootstrap tokens and those with the given descriptions, but no others.
 func (c *Client) bootstrapTokens(ctx context.Context, descriptions []string) (*corev1.SecretList, error) {
 	list, err := c.CoreV1().Secrets(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{
 		FieldSelector: "type=" + string(bootstrapapi.SecretTypeBootstrapToken),
@@ -116,8 +115,8 @@ func (c *Client) DeleteTokens(ctx context.Context, descriptions ...string) error
 	return nil
 }
 
-// randomText draws n letters. 256 is not a multiple of 36, so bytes beyond the
-// last full round are drawn again.
+// randomText returns n random characters. It rejects bytes above the last multiple of 36,
+// to avoid bias.
 func randomText(n int) string {
 	out := make([]byte, 0, n)
 	limit := byte(256 / len(tokenAlphabet) * len(tokenAlphabet))

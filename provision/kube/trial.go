@@ -16,12 +16,11 @@ const (
 	trialBudget    = 3 * time.Minute
 )
 
-// TryControllers proves that what acts on the API does: a Deployment of one pod
-// is made, scaled to two and deleted, in a namespace of its own that is deleted
-// after. Its pods run on the named nodes: others may be known to the API that are
-// no more, and tolerated. Without an image the pods only have to be given a node; with one, which
-// has to serve HTTP on port 8080, they have to get ready. What is left when all is
-// proved is told, and no error.
+// TryControllers checks that the controllers and the scheduler work. It creates a
+// Deployment in a temporary namespace, scales it from one pod to two, and deletes it. Pods
+// run only on the named nodes, because the API may still list dead ones. Without an image
+// they only have to be scheduled. With one, which must serve HTTP on port 8080, they must
+// become ready. A leftover namespace goes to tell and is not an error.
 func (c *Client) TryControllers(ctx context.Context, image string, nodes []string, say, tell func(string)) error {
 	ctx, cancel := context.WithTimeout(ctx, trialBudget)
 	defer cancel()
@@ -68,7 +67,7 @@ func (c *Client) scale(ctx context.Context, w Workload, replicas int32) error {
 	})
 }
 
-// awaitPods waits for so many pods of a workload that have a node, or are ready.
+// awaitPods waits until want pods of a workload are scheduled or, with ready, are ready.
 func (c *Client) awaitPods(ctx context.Context, w Workload, want int, ready bool) error {
 	seen, then := "nothing", ""
 	err := wait.PollUntilContextCancel(ctx, probePoll, true, func(ctx context.Context) (bool, error) {

@@ -28,9 +28,9 @@ const (
 	signBudget = 30 * time.Second
 )
 
-// IssueUser has the cluster sign a client certificate for a user in groups, good
-// for ttl: the request is made, approved with the client's own rights, and taken
-// away again. Certificate and key are PEM; the key is made here and goes nowhere.
+// IssueUser gets a client certificate for a user and groups, valid for ttl. It creates a
+// CSR, approves it with the client's own rights, and deletes it. Certificate and key are
+// PEM. The key is generated locally and never sent.
 func (c *Client) IssueUser(ctx context.Context, user string, groups []string, ttl time.Duration) (cert, key []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -97,7 +97,7 @@ func (c *Client) sign(ctx context.Context, request []byte, ttl time.Duration) (c
 	return cert, err
 }
 
-// WhoAmI is whom the API server takes the client for, and the groups.
+// WhoAmI returns the user and groups that the API server authenticates the client as.
 func (c *Client) WhoAmI(ctx context.Context) (user string, groups []string, err error) {
 	r, err := c.AuthenticationV1().SelfSubjectReviews().Create(ctx, &authenticationv1.SelfSubjectReview{}, metav1.CreateOptions{})
 	if err != nil {

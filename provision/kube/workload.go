@@ -18,17 +18,17 @@ import (
 // something else fails. It runs on any node but one.
 type Workload struct {
 	Namespace, Name, Image string
-	Not                    string   // the node that no pod of it runs on
-	On                     []string // the nodes that its pods may run on; none: any other
+	Not                    string   // the node to avoid
+	On                     []string // the allowed nodes; empty means all except Not
 	Lookup                 string   // a name that its pods look up all the time; "" for none
 }
 
 func (w Workload) labels() map[string]string { return map[string]string{"app": w.Name} }
 
-// podSpec is that of the data path's pods, kept off one node, or on some.
+// podSpec is the data path probe's pod spec with node affinity.
 func (w Workload) podSpec() corev1.PodSpec {
 	spec := probePodSpec(w.Image, nil)
-	// Without a request a pod gets the processor last, and a busy node would look like a broken network.
+	// Without a CPU request the pod could starve, and a busy node would look like a broken network.
 	spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("50m")}
 	if w.Lookup != "" {
 		spec.Containers[0].Env = []corev1.EnvVar{{Name: "LOOKUP", Value: w.Lookup}}
@@ -57,7 +57,7 @@ func (c *Client) Deploy(ctx context.Context, w Workload) error {
 	return err
 }
 
-// StartPod makes a pod of the workload's kind that no controller looks after.
+// StartPod creates a pod of the workload without a controller.
 func (c *Client) StartPod(ctx context.Context, w Workload) error {
 	_, err := c.CoreV1().Pods(w.Namespace).Create(ctx, &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: w.Name, Labels: w.labels()}, Spec: w.podSpec(),
@@ -74,8 +74,7 @@ type ReadyPod struct {
 // errNoPod means that no pod of a workload is ready.
 var errNoPod = errors.New("no pod is ready")
 
-// ReadyPod finds a ready pod of the workload with another name than the given
-// one, "" for any.
+// ReadyPod finds a ready pod of the workload, skipping the pod named not.
 func (c *Client) ReadyPod(ctx context.Context, w Workload, not string) (ReadyPod, error) {
 	list, err := c.CoreV1().Pods(w.Namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=" + w.Name})
 	if err != nil {
@@ -110,8 +109,8 @@ func (c *Client) RemovePod(ctx context.Context, w Workload, name string) error {
 	return c.CoreV1().Pods(w.Namespace).Delete(ctx, name, metav1.DeleteOptions{GracePeriodSeconds: new(int64(0))})
 }
 
-// Withdraw deletes the named Deployments and all pods of the namespace, and waits
-// until they are gone. Those that are not there are no error.
+// Withdraw deletes the named Deployments and all pods of the namespace, and waits until
+// the pods are gone. It ignores missing Deployments.
 func (c *Client) Withdraw(ctx context.Context, namespace string, names ...string) error {
 	now := metav1.DeleteOptions{GracePeriodSeconds: new(int64(0)), PropagationPolicy: new(metav1.DeletePropagationBackground)}
 	for _, name := range names {
