@@ -26,7 +26,7 @@ func (m *Members) Do(ctx context.Context, op Operation, w Want, budget time.Dura
 		return v, err
 	}
 	if age := m.now().Sub(v.At); age > MaxAge {
-		return v, fmt.Errorf("%s: the last look is %s old, %s are allowed", op, shortDuration(age), shortDuration(MaxAge))
+		return v, fmt.Errorf("%s: the last quorum check is %s old; the limit is %s", op, shortDuration(age), shortDuration(MaxAge))
 	}
 	target, _ := v.Find(op.ID, op.PeerURL)
 	ctx, cancel := context.WithTimeout(ctx, budget)

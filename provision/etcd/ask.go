@@ -11,7 +11,7 @@ import (
 func (m *Members) Ask(ctx context.Context, host string) (Status, error) {
 	at := slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == host })
 	if at < 0 {
-		return Status{}, fmt.Errorf("%s: not a master of the inventory", host)
+		return Status{}, fmt.Errorf("%s: not a master in the inventory", host)
 	}
 	a := m.try(ctx, m.targets[at].ClientURL, m.targets[at])
 	if a.status == nil {

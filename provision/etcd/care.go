@@ -20,7 +20,7 @@ const careBudget = 10 * time.Minute
 func (m *Members) Defragment(ctx context.Context, host string) error {
 	at := slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == host })
 	if at < 0 {
-		return fmt.Errorf("%s: not a master of the inventory", host)
+		return fmt.Errorf("%s: not a master in the inventory", host)
 	}
 	return m.careFor(ctx, m.targets[at], "defragment", func(ctx context.Context, c *conn) error {
 		_, err := c.maint.Defragment(ctx, "")

@@ -127,13 +127,13 @@ func (w Want) missing(v Verdict) *missing {
 	case op != nil:
 		return op
 	case w.Voters > 0 && v.Voters < w.Voters:
-		return &missing{reason: fmt.Sprintf("%d voters, %d are wanted", v.Voters, w.Voters)}
+		return &missing{reason: fmt.Sprintf("%d voters, expected %d", v.Voters, w.Voters)}
 	case w.Learners > v.Learners:
-		return &missing{reason: fmt.Sprintf("%d learners, %d are wanted", v.Learners, w.Learners)}
+		return &missing{reason: fmt.Sprintf("%d learners, expected %d", v.Learners, w.Learners)}
 	case w.AllHealthy && v.Healthy+w.excused(v) < v.Voters:
 		return &missing{reason: fmt.Sprintf("%d of %d voters are healthy: %s", v.Healthy, v.Voters, v.sick()), run: arithmeticRemedy(v), definite: v.alarmed() > 0}
 	case v.StableFor.Duration() < ElectionTimeout:
-		return &missing{reason: fmt.Sprintf("leader and term seen unchanged for %s, %s are wanted", shortDuration(v.StableFor), ElectionTimeout), onlyStability: true}
+		return &missing{reason: fmt.Sprintf("leader and term stable for %s, need %s", shortDuration(v.StableFor), ElectionTimeout), onlyStability: true}
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (w Want) definite(v Verdict) *missing {
 	for _, m := range v.Members {
 		if w.AllHealthy && m.Role == Voter && m.State == MemberForeign && !targeted(m) {
 			return &missing{definite: true, reason: fmt.Sprintf("%s is foreign: %s", m.Name, m.Why),
-				run: fmt.Sprintf("ha-install replace INVENTORY %s, which moves its data aside and joins it anew", m.Name)}
+				run: fmt.Sprintf("ha-install replace INVENTORY %s, which moves its data aside and rejoins it", m.Name)}
 		}
 	}
 	learners, names := 0, []string{}
@@ -172,10 +172,10 @@ func (w Want) definite(v Verdict) *missing {
 	}
 	if w.Learners >= 0 && learners > w.Learners {
 		return &missing{definite: true, run: removeCommand(v, one),
-			reason: fmt.Sprintf("%d learners, %d are wanted: %s", learners, w.Learners, strings.Join(names, ", "))}
+			reason: fmt.Sprintf("%d learners, expected %d: %s", learners, w.Learners, strings.Join(names, ", "))}
 	}
 	if w.Voters > 0 && v.Voters > w.Voters {
-		return &missing{definite: true, run: seeStatus, reason: fmt.Sprintf("%d voters, %d are wanted", v.Voters, w.Voters)}
+		return &missing{definite: true, run: seeStatus, reason: fmt.Sprintf("%d voters, expected %d", v.Voters, w.Voters)}
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 // the later ones.
 func (a *assessment) judge(m Member, l Listed, v *View) (MemberState, string) {
 	if v == nil {
-		return MemberUnreachable, "nothing was asked at " + m.PeerURL
+		return MemberUnreachable, "not probed at " + m.PeerURL
 	}
 	if why := a.ofBefore(v); why != "" {
 		return MemberForeign, why
@@ -46,7 +46,7 @@ func (a *assessment) judge(m Member, l Listed, v *View) (MemberState, string) {
 		return MemberIsolated, why
 	}
 	if s.Term < a.v.Term { // it hears the leader but gets no entries; this can last 12 s after a partition
-		return MemberLagging, fmt.Sprintf("has applied nothing since its leader was elected: its last entry is of term %d, now is %d", s.Term, a.v.Term)
+		return MemberLagging, fmt.Sprintf("has applied nothing since its leader was elected: its last entry has term %d, the current term is %d", s.Term, a.v.Term)
 	}
 	if l.Learner {
 		return a.judgeLearner(v)
@@ -60,7 +60,7 @@ func (a *assessment) ofBefore(v *View) string {
 	if v.Last != nil || v.PeerCluster == 0 || a.v.ClusterID == 0 || v.PeerCluster == a.v.ClusterID {
 		return ""
 	}
-	return fmt.Sprintf("its data are of another cluster, %s, which has no quorum: it serves nobody, and cannot join; so it is with data of before a restore", v.PeerCluster)
+	return fmt.Sprintf("its data belongs to another cluster, %s, which has no quorum: it serves no clients and cannot join; the data may predate a restore", v.PeerCluster)
 }
 
 // judgeData reports an alarm raised for this member.
@@ -80,7 +80,7 @@ func (a *assessment) judgeData(m Member, id MemberID) (MemberState, string) {
 
 func (a *assessment) judgeVoter(m Member, v *View) (MemberState, string) {
 	if !a.isVoter(v.Last.Leader) {
-		return MemberIsolated, fmt.Sprintf("its leader %s is no voter of the list", v.Last.Leader)
+		return MemberIsolated, fmt.Sprintf("its leader %s is not a listed voter", v.Last.Leader)
 	}
 	if v.Local == nil {
 		return lateOr(MemberFailing, v.LocalErr == lateText), "its member list: " + orNotAsked(v.LocalErr)
@@ -180,7 +180,7 @@ func (a *assessment) unanswered(v *View, deadFor time.Duration) (MemberState, st
 		}
 		return MemberDead, strings.Join(why, "; ")
 	default:
-		return MemberUnreachable, strings.Join(append(why, "no other host to look from"), "; ")
+		return MemberUnreachable, strings.Join(append(why, "no other host to probe from"), "; ")
 	}
 }
 

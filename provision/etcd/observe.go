@@ -36,7 +36,7 @@ func (m *Members) Look(ctx context.Context, o Options) Verdict {
 	}
 	v := Assess(obs)
 	if n := raised - len(obs.Alarms); n > 0 {
-		v.Warnings = append(v.Warnings, fmt.Sprintf("no write is accepted: %d NOSPACE alarms are raised, and are left out of account here", n))
+		v.Warnings = append(v.Warnings, fmt.Sprintf("no write is accepted: %d NOSPACE alarms are raised, which this check ignores", n))
 	}
 	if ctx.Err() == nil {
 		m.remember(v.Sample())

@@ -236,7 +236,7 @@ func allowedReason(v Verdict, op Operation, m Member) string {
 		}
 		return "restarting one member; the others hold quorum meanwhile"
 	case OpDefragment:
-		return "defragmenting one member; the others hold quorum while it answers nobody"
+		return "defragmenting one member; the others hold quorum while it is unavailable"
 	case OpSnapshot:
 		if v.State == Degraded {
 			return "snapshot; to be labelled DEGRADED"

@@ -38,8 +38,8 @@ func TestProject(t *testing.T) {
 		{"beside a member that never started, adding is refused", 3, []fault{extra(Listed{ID: 8, PeerURLs: []string{peerURL(4)}}, true)}, add, false, "", "never started", true},
 		{"beside a ghost, adding is refused with its ID", 3, []fault{extra(Listed{ID: 0xabcdef, Name: "old", PeerURLs: []string{peerURL(8)}}, false)}, add, false, "", "member abcdef", true},
 		{"a listed peer URL is refused: kubeadm would reuse it", 3, nil, Operation{Kind: OpAddLearner, Host: "new", PeerURL: peerURL(2), HostEmpty: true}, false, "", "already listed, as member 2", true},
-		{"a used name is refused", 3, nil, Operation{Kind: OpAddLearner, Host: "cp-2", PeerURL: peerURL(9), HostEmpty: true}, false, "", "already that of member 2", true},
-		{"a directory that is not empty is refused", 3, nil, Operation{Kind: OpAddLearner, Host: "cp-9", PeerURL: peerURL(9)}, false, "", "not seen empty", true},
+		{"a used name is refused", 3, nil, Operation{Kind: OpAddLearner, Host: "cp-2", PeerURL: peerURL(9), HostEmpty: true}, false, "", "already used by member 2", true},
+		{"a directory that is not empty is refused", 3, nil, Operation{Kind: OpAddLearner, Host: "cp-9", PeerURL: peerURL(9)}, false, "", "not known to be empty", true},
 		{"a NOSPACE alarm refuses an add", 3, []fault{alarm(2, "NOSPACE")}, add, false, "", "", true},
 
 		{"3 of 3: promoting a caught-up learner is allowed", 4, []fault{learnerAt(4, 61042)}, promote, true, "voters 4  quorum 3  healthy 4  can lose 1", "", false},
@@ -77,7 +77,7 @@ func TestProject(t *testing.T) {
 		{"beside a learner nothing is restarted", 4, []fault{learnerAt(4, 61042)}, restart, false, "", "cp-4 is a learner", true},
 		{"at 96 % of the quota nothing is restarted", 3, []fault{full}, restart, false, "", "fills 96 %", true},
 
-		{"3 of 3: defragmenting one is allowed, can lose 0 meanwhile", 3, nil, defragment, true, "voters 3  quorum 2  healthy 2  can lose 0", "answers nobody", false},
+		{"3 of 3: defragmenting one is allowed, can lose 0 meanwhile", 3, nil, defragment, true, "voters 3  quorum 2  healthy 2  can lose 0", "is unavailable", false},
 		{"2 of 3: defragmenting a healthy one is refused", 3, []fault{dead(2)}, defragment, false, "voters 3  quorum 2  healthy 1  can lose 0", "", false},
 		{"4 of 5: defragmenting a healthy one is one too many at a time", 5, []fault{dead(5)}, defragment, false, "", "one member at a time", false},
 		{"1 of 1: force does not defragment the only one", 1, nil, force(Operation{Kind: OpDefragment, ID: 1}), false, "", "0 of 1 voters would be healthy", true},

@@ -7,7 +7,7 @@ import (
 
 const (
 	seeStatus = "ha-install status INVENTORY"
-	disarm    = "ha-install etcd alarms disarm INVENTORY, which compacts, defragments each member and takes the alarm back"
+	disarm    = "ha-install etcd alarms disarm INVENTORY, which compacts, defragments each member and clears the alarm"
 )
 
 // byState refuses everything where quorum is not proven.
@@ -16,10 +16,10 @@ func byState(v Verdict) *refusal {
 	case Pass, Degraded:
 		return nil
 	case Split:
-		return &refusal{reason: "the cluster is SPLIT: " + strings.Join(v.Reasons, "; "), run: "stop etcd on the odd one out, then ha-install status INVENTORY; --force does not overrule this"}
+		return &refusal{reason: "the cluster is SPLIT: " + strings.Join(v.Reasons, "; "), run: "stop etcd on the member that differs, then ha-install status INVENTORY; --force does not overrule this"}
 	case NoQuorum:
 		if len(v.Alarms) > 0 {
-			return &refusal{reason: "there is no quorum without an alarm: " + strings.Join(v.Reasons, "; "), run: disarm}
+			return &refusal{reason: "too few voters are healthy and free of alarms: " + strings.Join(v.Reasons, "; "), run: disarm}
 		}
 		return &refusal{reason: "there is no quorum: " + strings.Join(v.Reasons, "; "), run: "bring the missing members back, then ha-install status INVENTORY; when they are lost for good: ha-install recover INVENTORY"}
 	default:
@@ -38,12 +38,12 @@ func addRefusals(v Verdict, op Operation, m Member, listed bool) []refusal {
 	}
 	for _, o := range v.Members {
 		if o.Role != NoRole && o.Name == op.Host && op.Host != "" && !sameURL(o.PeerURL, op.PeerURL) {
-			rs = append(rs, refusal{reason: fmt.Sprintf("the name %s is already that of member %s at %s", op.Host, o.ID, o.PeerURL), run: removeCommand(v, o)})
+			rs = append(rs, refusal{reason: fmt.Sprintf("the name %s is already used by member %s at %s", op.Host, o.ID, o.PeerURL), run: removeCommand(v, o)})
 		}
 	}
 	rs = append(rs, strangers(v, 0)...)
 	if !op.HostEmpty {
-		rs = append(rs, refusal{reason: "its etcd data directory was not seen empty", run: "move /var/lib/etcd aside on " + op.Host})
+		rs = append(rs, refusal{reason: "its etcd data directory is not known to be empty", run: "move /var/lib/etcd aside on " + op.Host})
 	}
 	if v.Healthy < v.Voters {
 		rs = append(rs, refusal{reason: "etcd adds no member while a voter is unhealthy: " + v.sick(), run: bringBack(v, "bring it back, or replace it first")})
@@ -129,7 +129,7 @@ func removeDeadRefusals(op Operation, m Member) []refusal {
 	case m.State != MemberDead && m.State != MemberUnnamed:
 		rs = append(rs, refusal{reason: fmt.Sprintf("it is %s, which does not prove it dead: %s", m.State, m.Why), run: fence})
 	case m.DeadFor.Duration() < MinDead:
-		rs = append(rs, refusal{reason: fmt.Sprintf("it has been dead for %s only, %s are wanted", shortDuration(m.DeadFor), shortDuration(MinDead)), run: "the same command again, when it has been dead for longer"})
+		rs = append(rs, refusal{reason: fmt.Sprintf("it has been dead for only %s; the minimum is %s", shortDuration(m.DeadFor), shortDuration(MinDead)), run: "the same command again, when it has been dead for longer"})
 	case !op.Fenced:
 		rs = append(rs, refusal{reason: "it is not fenced and could come back", run: fence})
 	}
@@ -168,7 +168,7 @@ func full(v Verdict) []refusal {
 	rs := alarmed(v)
 	for _, m := range v.Members {
 		if m.Role != NoRole && m.Fullness() >= QuotaRefuse {
-			rs = append(rs, refusal{reason: fmt.Sprintf("the database of %s fills %.0f %% of its quota", m.Name, m.Fullness()*100), run: "ha-install etcd defragment INVENTORY; where that frees too little, delete what is not needed first", caution: true})
+			rs = append(rs, refusal{reason: fmt.Sprintf("the database of %s fills %.0f %% of its quota", m.Name, m.Fullness()*100), run: "ha-install etcd defragment INVENTORY; if that frees too little, delete what is not needed first", caution: true})
 		}
 	}
 	return rs

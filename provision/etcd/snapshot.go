@@ -35,7 +35,7 @@ func SnapshotSources(v Verdict) ([]Member, error) {
 		return cmp.Or(cmp.Compare(snapshotRank(v, x), snapshotRank(v, y)), cmp.Compare(y.AppliedIndex, x.AppliedIndex))
 	})
 	if len(sources) == 0 {
-		return nil, refused(v, Decision{Op: Operation{Kind: OpSnapshot}, Before: v.Numbers, After: v.Numbers, Reason: "no voter answers that could give one", Run: seeStatus})
+		return nil, refused(v, Decision{Op: Operation{Kind: OpSnapshot}, Before: v.Numbers, After: v.Numbers, Reason: "no voter can provide a snapshot", Run: seeStatus})
 	}
 	return sources, nil
 }
@@ -85,7 +85,7 @@ type SnapshotStream struct {
 func (m *Members) Snapshot(ctx context.Context, host string) (*SnapshotStream, error) {
 	i := slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == host })
 	if i < 0 {
-		return nil, fmt.Errorf("%s: snapshot: no member of the inventory", host)
+		return nil, fmt.Errorf("%s: snapshot: not a master in the inventory", host)
 	}
 	finding, found := context.WithTimeout(ctx, observeBudget)
 	defer found()
@@ -102,7 +102,7 @@ func (m *Members) Snapshot(ctx context.Context, host string) (*SnapshotStream, e
 		Leader: status.Leader == status.MemberID, Version: status.Version,
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	s.idle = time.AfterFunc(snapshotIdle, func() { s.cancel(fmt.Errorf("nothing came for %s", snapshotIdle)) })
+	s.idle = time.AfterFunc(snapshotIdle, func() { s.cancel(fmt.Errorf("no data received for %s", snapshotIdle)) })
 	r, err := c.maint.SnapshotWithVersion(s.ctx)
 	if err != nil {
 		defer s.end()

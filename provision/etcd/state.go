@@ -183,7 +183,7 @@ func (a *assessment) unproven() string {
 	case a.v.LeaderID == 0:
 		return "no leader"
 	case !a.isVoter(a.v.LeaderID):
-		return fmt.Sprintf("the leader %s is no voter of the list", a.v.LeaderID)
+		return fmt.Sprintf("the leader %s is not a listed voter", a.v.LeaderID)
 	case !a.v.Holds():
 		return fmt.Sprintf("only %d of %d voters were seen healthy: %s", a.v.Healthy, a.v.Voters, a.v.sick())
 	case a.o.AlarmErr != "":
@@ -273,7 +273,7 @@ func (a *assessment) warn() {
 func AlarmRemedy(kind string) string {
 	switch kind {
 	case KindNoSpace:
-		return ": run ha-install etcd alarms disarm INVENTORY, which makes room first"
+		return ": run ha-install etcd alarms disarm INVENTORY, which frees space first"
 	case KindCorrupt:
 		return ": stop its etcd, and replace it"
 	}

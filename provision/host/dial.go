@@ -222,7 +222,7 @@ func (l *link) keepAlive(conn *watchedConn, every time.Duration) {
 		case <-t.C:
 		}
 		if silent := conn.silence(); silent > every*5/2 {
-			l.shut(fmt.Errorf("no sign of life for %s", silent.Round(time.Second)))
+			l.shut(fmt.Errorf("no response for %s", silent.Round(time.Second)))
 			return
 		}
 		if asking.CompareAndSwap(false, true) {

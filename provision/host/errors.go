@@ -91,14 +91,14 @@ func (e *HostKeyError) Error() string {
 		fmt.Fprintf(&b, "is revoked: %s %s, at %s", e.Type, e.Fingerprint, e.Known[0].Where)
 		return b.String()
 	case e.Changed():
-		fmt.Fprintf(&b, "has changed: the host shows %s %s, known is", e.Type, e.Fingerprint)
+		fmt.Fprintf(&b, "has changed: the host shows %s %s, expected", e.Type, e.Fingerprint)
 		for i, k := range e.Known {
 			if i > 0 {
 				b.WriteString(",")
 			}
 			fmt.Fprintf(&b, " %s %s (%s)", k.Type, k.Fingerprint, k.Where)
 		}
-		b.WriteString("; if the host was installed anew, compare the fingerprint on its console and put this in the place of the known key: " + e.Anew())
+		b.WriteString("; if the host was reinstalled, compare the fingerprint on its console and replace the known key with: " + e.Anew())
 	default:
 		fmt.Fprintf(&b, "is not known: %s %s; compare it with `ssh-keygen -lf` on the host's console, then add to known_hosts: %s",
 			e.Type, e.Fingerprint, e.Line)
@@ -259,7 +259,7 @@ type StepLostError struct {
 }
 
 func (e *StepLostError) Error() string {
-	return fmt.Sprintf("%s: step %s: it runs no more and left no result; its output is in %s", e.Host, e.Step, e.Dir)
+	return fmt.Sprintf("%s: step %s: it stopped without a result; its output is in %s", e.Host, e.Step, e.Dir)
 }
 
 // NoSpaceError means that a file did not fit. The existing file is untouched.
@@ -286,7 +286,7 @@ func (e *ReadOnlyError) Error() string {
 
 // stepWaitError reports that we stopped waiting for a step that keeps running.
 func stepWaitError(host, id string, waited time.Duration, err error) error {
-	return fmt.Errorf("%s: step %s: stopped waiting after %s, it goes on as unit %s: %w",
+	return fmt.Errorf("%s: step %s: stopped waiting after %s, it keeps running as unit %s: %w",
 		host, id, waited.Round(time.Second), unitName(id), err)
 }
 

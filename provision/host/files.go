@@ -198,7 +198,7 @@ func parseStat(out []byte, found map[string]FileInfo, vanished bool) error {
 		case vanished:
 			delete(found, name)
 		default:
-			return fmt.Errorf("stat: no sum of %s", name)
+			return fmt.Errorf("stat: no checksum for %s", name)
 		}
 	}
 	return nil

@@ -78,7 +78,7 @@ func DialFiles(ctx context.Context, cfg Config) (*FileServer, error) {
 }
 
 // errNoFiles means that a host has no SFTP, for example a simulated one.
-var errNoFiles = errors.New("it gives no SFTP")
+var errNoFiles = errors.New("the host has no SFTP")
 
 // Files opens SFTP as root over the host's own connection. It bypasses the lock's fence
 // and ReadOnly. Use it only for files that belong to no operation and do not affect the

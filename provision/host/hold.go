@@ -59,7 +59,7 @@ type note struct {
 // Lock implements Locker.
 func (h *SSH) Lock(ctx context.Context, who Holder, hooks LockHooks) (Lock, error) {
 	if !stepID.MatchString(who.Operation) {
-		return nil, fmt.Errorf("%s: operation %q: an ID is made of a-z, 0-9 and '-'", h.cfg.Name, who.Operation)
+		return nil, fmt.Errorf("%s: operation %q: an ID may contain only a-z, 0-9 and '-'", h.cfg.Name, who.Operation)
 	}
 	d := &hold{h: h, who: who, hooks: hooks, ended: make(chan struct{}), wake: make(chan struct{}, 1), orders: make(chan string, 1), answers: make(chan string, 1)}
 	s, epoch, err := d.take(ctx)

@@ -65,7 +65,7 @@ func KnownHosts(files ...string) (ssh.HostKeyCallback, error) {
 	original := strings.NewReplacer(renamed...).Replace
 	known, err := knownhosts.New(readable...)
 	if err != nil {
-		return nil, fmt.Errorf("known hosts: %s; the entry may be wrapped, or joined to the next by a missing line break; fix it, or take that line out of the file", original(err.Error()))
+		return nil, fmt.Errorf("known hosts: %s; the entry may be wrapped, or joined to the next by a missing line break; fix it, or remove that line", original(err.Error()))
 	}
 	return func(address string, remote net.Addr, key ssh.PublicKey) error {
 		err := known(address, remote, key)

@@ -70,7 +70,7 @@ type Holder struct {
 
 func (h Holder) String() string {
 	if h.Operation == "" {
-		return "somebody who left no name"
+		return "an unknown operator"
 	}
 	return fmt.Sprintf("%s (%s, pid %d)", h.Operator, h.Command, h.PID)
 }
@@ -105,9 +105,9 @@ type FencedError struct {
 
 func (e *FencedError) Error() string {
 	if e.By.Operation == "" {
-		return e.Host + ": the host no longer knows of this operation: it was set up anew, or /var/lib/ha-install was removed"
+		return e.Host + ": the host no longer knows of this operation: it was reinstalled, or /var/lib/ha-install was removed"
 	}
-	return fmt.Sprintf("%s: another operation took over: %s, begun %s", e.Host, e.By, e.By.Since.Local().Format(time.DateTime))
+	return fmt.Sprintf("%s: another operation took over: %s, started %s", e.Host, e.By, e.By.Since.Local().Format(time.DateTime))
 }
 
 // WorkingError means that commands of an earlier operation are still running.
@@ -117,7 +117,7 @@ type WorkingError struct {
 }
 
 func (e *WorkingError) Error() string {
-	return fmt.Sprintf("%s: commands of an earlier operation are still at work: %s", e.Host, e.What)
+	return fmt.Sprintf("%s: commands of an earlier operation are still running: %s", e.Host, e.What)
 }
 
 // fence makes every change to a host conditional on the lock's epoch.

@@ -31,7 +31,7 @@ func newOwed(patience time.Duration, end func(why error)) *owed {
 }
 
 func (o *owed) silent() error {
-	return fmt.Errorf("its SFTP server has not answered for %s, as where a disk hangs", o.patience)
+	return fmt.Errorf("its SFTP server has not answered for %s; the disk may be hanging", o.patience)
 }
 
 // explain adds the timeout to an error that it caused.

@@ -26,7 +26,7 @@ func Carry(cfg Config) (Portable, error) {
 	var p Portable
 	cfg = cfg.withDefaults()
 	if cfg.Bastion != nil {
-		return p, fmt.Errorf("it is reached through %s, which only this machine does", cfg.Bastion.Name)
+		return p, fmt.Errorf("it is reached through %s, which only this machine can use", cfg.Bastion.Name)
 	}
 	for _, f := range cfg.IdentityFiles {
 		raw, err := readKey(f.Path)
@@ -39,9 +39,9 @@ func Carry(cfg Config) (Portable, error) {
 		var locked *ssh.PassphraseMissingError
 		switch _, err := parsePrivate(raw); {
 		case errors.As(err, &locked):
-			return p, fmt.Errorf("identity file: %s has a passphrase, which nobody would enter there", f.Path)
+			return p, fmt.Errorf("identity file: %s has a passphrase, so it cannot be used unattended", f.Path)
 		case err != nil:
-			return p, fmt.Errorf("identity file: %s is no private key: %w", f.Path, err)
+			return p, fmt.Errorf("identity file: %s is not a private key: %w", f.Path, err)
 		}
 		p.Identities = append(p.Identities, raw)
 	}

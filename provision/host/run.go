@@ -110,7 +110,7 @@ func withSettings(argv []string, env map[string]string, settings ...string) (str
 	names := make([]string, 0, len(env))
 	for name := range env {
 		if name == "" || strings.ContainsAny(name, "=-") {
-			return "", fmt.Errorf("bad name of an environment variable: %q", name)
+			return "", fmt.Errorf("invalid environment variable name: %q", name)
 		}
 		names = append(names, name)
 	}
@@ -205,7 +205,7 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 // is far above anything we expect.
 const mostSaid = 64 << 20
 
-var errTooMuch = fmt.Errorf("there are more than %d MB of it", mostSaid>>20)
+var errTooMuch = fmt.Errorf("the content exceeds %d MB", mostSaid>>20)
 
 // said buffers a command's output. It discards the excess, so that the command can finish.
 type said struct {

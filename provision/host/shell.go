@@ -63,7 +63,7 @@ const greetingLimit = 10 * time.Second
 // can use the shell.
 func (h *SSH) openShell(ctx context.Context, l *link) (*rootShell, error) {
 	if l.noShells.Load() {
-		return nil, errors.New("none came up before")
+		return nil, errors.New("an earlier shell did not start")
 	}
 	s, release, err := l.newSession(ctx)
 	if err != nil {
@@ -94,7 +94,7 @@ func (h *SSH) openShell(ctx context.Context, l *link) (*rootShell, error) {
 	select {
 	case err = <-greeted:
 	case <-time.After(greetingLimit):
-		err = errors.New("no shell came up")
+		err = errors.New("the shell did not start")
 	}
 	if err != nil {
 		l.noShells.Store(true)

@@ -37,7 +37,7 @@ func unitName(id string) string { return "ha-install-" + id + ".service" }
 // Cancelling ctx stops the wait, not the step.
 func (h *SSH) Step(ctx context.Context, s Step) (StepResult, error) {
 	if !stepID.MatchString(s.ID) {
-		return StepResult{}, fmt.Errorf("%s: step %q: an ID is made of a-z, 0-9 and '-'", h.cfg.Name, s.ID)
+		return StepResult{}, fmt.Errorf("%s: step %q: an ID may contain only a-z, 0-9 and '-'", h.cfg.Name, s.ID)
 	}
 	began := time.Now()
 	f := &follower{host: h, step: s, dir: h.stepsDir + "/" + s.ID, unit: unitName(s.ID)}

@@ -126,7 +126,7 @@ func (h *SSH) differing(ctx context.Context, files []File) ([]File, error) {
 	for _, f := range files {
 		have, ok := found[f.Path]
 		if ok && !have.Mode.IsRegular() {
-			return nil, fmt.Errorf("%s: upload %s: there is something else: %s", h.cfg.Name, f.Path, have.Mode)
+			return nil, fmt.Errorf("%s: upload %s: the path is not a regular file: %s", h.cfg.Name, f.Path, have.Mode)
 		}
 		if !ok || have.Sum != f.Sum || unixMode(have.Mode) != unixMode(f.Mode) {
 			todo = append(todo, f)
@@ -196,7 +196,7 @@ func commitArgs(files []File) []string {
 func (h *SSH) commitError(f File, err error) error {
 	var run *RunError
 	if errors.As(err, &run) && run.Code == exitSumDiffers {
-		return fmt.Errorf("%s: upload: content differs from its sum: %s", h.cfg.Name, strings.TrimSpace(run.Stderr))
+		return fmt.Errorf("%s: upload: content does not match its checksum: %s", h.cfg.Name, strings.TrimSpace(run.Stderr))
 	}
 	return h.spaceError(f, h.named([]string{"upload", f.Path}, h.fileError("upload", f.Path, err)))
 }

@@ -56,7 +56,7 @@ func addon(what string, pod corev1.PodSpec, generation, seen int64, wanted, upda
 	case seen < generation:
 		a.Waiting = what + ": no controller has seen the change yet"
 	case updated < wanted || available < wanted:
-		a.Waiting = fmt.Sprintf("%s: of %d pods %d are of the new kind, %d are available", what, wanted, updated, available)
+		a.Waiting = fmt.Sprintf("%s: of %d pods, %d are updated and %d are available", what, wanted, updated, available)
 	}
 	return a, nil
 }

@@ -32,10 +32,10 @@ func TestAddon(t *testing.T) {
 	}{
 		{"CoreDNS runs", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 3, UpdatedReplicas: 2, AvailableReplicas: 2}), ""},
 		{"nobody has seen the new one", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 2, UpdatedReplicas: 2, AvailableReplicas: 2}), "Deployment coredns: no controller has seen the change yet"},
-		{"one pod is of the old kind", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 3, UpdatedReplicas: 1, AvailableReplicas: 2}), "Deployment coredns: of 2 pods 1 are of the new kind, 2 are available"},
-		{"one pod is not available", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 3, UpdatedReplicas: 2, AvailableReplicas: 1}), "Deployment coredns: of 2 pods 2 are of the new kind, 1 are available"},
+		{"one pod is of the old kind", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 3, UpdatedReplicas: 1, AvailableReplicas: 2}), "Deployment coredns: of 2 pods, 1 are updated and 2 are available"},
+		{"one pod is not available", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 3, UpdatedReplicas: 2, AvailableReplicas: 1}), "Deployment coredns: of 2 pods, 2 are updated and 1 are available"},
 		{"kube-proxy runs", KubeProxy, daemons(appsv1.DaemonSetStatus{ObservedGeneration: 3, DesiredNumberScheduled: 4, UpdatedNumberScheduled: 4, NumberAvailable: 4}), ""},
-		{"a Node has the old one", KubeProxy, daemons(appsv1.DaemonSetStatus{ObservedGeneration: 3, DesiredNumberScheduled: 4, UpdatedNumberScheduled: 3, NumberAvailable: 4}), "DaemonSet kube-proxy: of 4 pods 3 are of the new kind, 4 are available"},
+		{"a Node has the old one", KubeProxy, daemons(appsv1.DaemonSetStatus{ObservedGeneration: 3, DesiredNumberScheduled: 4, UpdatedNumberScheduled: 3, NumberAvailable: 4}), "DaemonSet kube-proxy: of 4 pods, 3 are updated and 4 are available"},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 // deprecatedMetric is 1 for each deprecated API requested since the API server started.
 const deprecatedMetric = "apiserver_requested_deprecated_apis"
 
-var errNoMetrics = errors.New("it has none")
+var errNoMetrics = errors.New("empty response")
 
 // DeprecatedAPI is an API that somebody uses and that a later release no
 // longer serves.

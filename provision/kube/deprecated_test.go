@@ -48,7 +48,7 @@ func TestDeprecatedUse(t *testing.T) {
 func TestDeprecatedUseIsNotGuessed(t *testing.T) {
 	api, client := newAPI(t)
 	for _, row := range []struct{ metrics, want string }{
-		{"", "it has none"},
+		{"", "empty response"},
 		{deprecatedMetric + `{group="",resource="endpoints",version="v1"} 1` + "\n", "is not a gauge"},
 		{deprecatedMetric + `{group="` + "\n", "metrics: "},
 	} {

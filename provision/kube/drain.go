@@ -135,7 +135,7 @@ func (d *draining) look(ctx context.Context) (map[types.UID]corev1.Pod, error) {
 	}
 	list, errs := helper.GetPodsForDeletion(d.node)
 	if len(errs) > 0 {
-		return nil, fmt.Errorf("%s: asking which pods are to be moved: %w", d.node, errors.Join(errs...))
+		return nil, fmt.Errorf("%s: listing the pods to evict: %w", d.node, errors.Join(errs...))
 	}
 	there := map[types.UID]corev1.Pod{}
 	for _, p := range list.Pods() {
@@ -154,9 +154,9 @@ func (d *draining) filter(p corev1.Pod) drain.PodDeleteStatus {
 		return drain.MakePodDeleteStatusSkip()
 	case d.o.Force || known || p.DeletionTimestamp != nil:
 	case ref == nil:
-		d.alone = append(d.alone, BlockedPod{Namespace: p.Namespace, Name: p.Name, Why: "no controller would start it anew elsewhere"})
+		d.alone = append(d.alone, BlockedPod{Namespace: p.Namespace, Name: p.Name, Why: "no controller would recreate it elsewhere"})
 	case ofDaemonSet(&p): // kubectl lets one through when its DaemonSet is gone
-		d.alone = append(d.alone, BlockedPod{Namespace: p.Namespace, Name: p.Name, Why: "its DaemonSet " + ref.Name + " is gone, and no controller would start it anew"})
+		d.alone = append(d.alone, BlockedPod{Namespace: p.Namespace, Name: p.Name, Why: "its DaemonSet " + ref.Name + " is gone, and no controller would recreate it"})
 	}
 	return drain.MakePodDeleteStatusOkay()
 }
@@ -295,9 +295,9 @@ func (d *draining) late() error {
 	for _, l := range d.sorted() {
 		b := BlockedPod{Namespace: l.pod.Namespace, Name: l.pod.Name, Budget: l.budget, Why: l.why}
 		if ending := l.pod.DeletionTimestamp; ending != nil {
-			b.Budget, b.Why = "", "was told to end and still runs"
+			b.Budget, b.Why = "", "is still terminating"
 			if grace := l.pod.DeletionGracePeriodSeconds; grace != nil {
-				b.Why += fmt.Sprintf(", with %d s to do so", *grace)
+				b.Why += fmt.Sprintf(", with a grace period of %d s", *grace)
 			}
 		}
 		e.Pods = append(e.Pods, b)

@@ -116,8 +116,8 @@ func TestDrainRefusesToLosePods(t *testing.T) {
 		set  func(*kubeapi.Server)
 		want string
 	}{
-		{"no controller", func(api *kubeapi.Server) { owned(api, "one", "w-1", "") }, "shop/one : no controller would start it anew elsewhere"},
-		{"a DaemonSet that is gone", orphan, "shop/logs-1 : its DaemonSet logs is gone, and no controller would start it anew"},
+		{"no controller", func(api *kubeapi.Server) { owned(api, "one", "w-1", "") }, "shop/one : no controller would recreate it elsewhere"},
+		{"a DaemonSet that is gone", orphan, "shop/logs-1 : its DaemonSet logs is gone, and no controller would recreate it"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
@@ -149,11 +149,11 @@ func TestDrainLetsEndWhatIsEnding(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 1500 * time.Millisecond})
-	wantDrainError(t, err, "shop/one : was told to end and still runs")
+	wantDrainError(t, err, "shop/one : is still terminating")
 	owned(api, "web-1", "w-2", "ReplicaSet/web", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
 	err = client.Drain(within(t, 10*time.Second), "w-2", DrainOptions{Timeout: 1500 * time.Millisecond})
 	var late *DrainError // evicted in the first round, seen to be ending in the second
-	if !errors.As(err, &late) || len(late.Pods) != 1 || late.Pods[0].Why != "was told to end and still runs" {
+	if !errors.As(err, &late) || len(late.Pods) != 1 || late.Pods[0].Why != "is still terminating" {
 		t.Errorf("evicted, and ending: %v", err)
 	}
 	gone := time.AfterFunc(500*time.Millisecond, func() { api.Remove("pods", "shop", "one") })
@@ -393,26 +393,26 @@ func TestDrainErrorSaysWhatToRun(t *testing.T) {
 		err  DrainError
 		want string
 	}{
-		{"a budget", DrainError{Node: "w-1", After: 5 * time.Minute, Pods: []BlockedPod{{"shop", "db-0", "", "was told to end and still runs"}, web}},
+		{"a budget", DrainError{Node: "w-1", After: 5 * time.Minute, Pods: []BlockedPod{{"shop", "db-0", "", "is still terminating"}, web}},
 			`w-1: not drained within 5m0s: 2 pods left
-  shop/db-0: was told to end and still runs
+  shop/db-0: is still terminating
   shop/web-1: the disruption budget web needs 2 healthy pods and has 2 currently
-  see ` + "`kubectl -n shop describe poddisruptionbudget web`" + `: more replicas, or a budget that allows one pod less, then run the same command again`},
+  see ` + "`kubectl -n shop describe poddisruptionbudget web`" + `: add replicas or relax the budget, then run the same command again`},
 		{"two budgets", DrainError{Node: "w-1", After: time.Minute, Pods: []BlockedPod{{"shop", "web-1", "a, b", "This pod has more than one PodDisruptionBudget."}}},
 			`w-1: not drained within 1m0s: 1 pod left
   shop/web-1: This pod has more than one PodDisruptionBudget.
-  see ` + "`kubectl -n shop describe poddisruptionbudget a`" + `: more replicas, or a budget that allows one pod less, then run the same command again`},
-		{"an end that lasts", DrainError{Node: "w-1", After: time.Minute, Pods: []BlockedPod{{"shop", "db-0", "", "was told to end and still runs, with 600 s to do so"}}},
+  see ` + "`kubectl -n shop describe poddisruptionbudget a`" + `: add replicas or relax the budget, then run the same command again`},
+		{"an end that lasts", DrainError{Node: "w-1", After: time.Minute, Pods: []BlockedPod{{"shop", "db-0", "", "is still terminating, with a grace period of 600 s"}}},
 			`w-1: not drained within 1m0s: 1 pod left
-  shop/db-0: was told to end and still runs, with 600 s to do so
+  shop/db-0: is still terminating, with a grace period of 600 s
   see ` + "`kubectl -n shop describe pod db-0`" + `, then run the same command again`},
-		{"a pod that would be lost", DrainError{Node: "w-1", Pods: []BlockedPod{{"shop", "one", "", "no controller would start it anew elsewhere"}}},
+		{"a pod that would be lost", DrainError{Node: "w-1", Pods: []BlockedPod{{"shop", "one", "", "no controller would recreate it elsewhere"}}},
 			`w-1: not drained: 1 pod would be lost
-  shop/one: no controller would start it anew elsewhere
-  delete what may go (` + "`kubectl -n shop delete pod one`" + `), then run the same command again`},
-		{"no answer", DrainError{Node: "w-1", After: time.Minute, Err: errors.New("w-1: asking which pods are to be moved: connection refused")},
-			`w-1: not drained within 1m0s: which pods are left is not known
-  w-1: asking which pods are to be moved: connection refused
+  shop/one: no controller would recreate it elsewhere
+  delete the pods that you can afford to lose (` + "`kubectl -n shop delete pod one`" + `), then run the same command again`},
+		{"no answer", DrainError{Node: "w-1", After: time.Minute, Err: errors.New("w-1: listing the pods to evict: connection refused")},
+			`w-1: not drained within 1m0s: could not list the remaining pods
+  w-1: listing the pods to evict: connection refused
   see why the API does not answer, then run the same command again`},
 	} {
 		if diff := cmp.Diff(row.want, row.err.Error()); diff != "" {

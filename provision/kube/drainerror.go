@@ -28,7 +28,7 @@ func (e *DrainError) Error() string {
 	case e.After == 0:
 		fmt.Fprintf(&b, "%s: not drained: %s would be lost", e.Node, counted(len(e.Pods)))
 	case len(e.Pods) == 0:
-		fmt.Fprintf(&b, "%s: not drained within %s: which pods are left is not known", e.Node, e.After)
+		fmt.Fprintf(&b, "%s: not drained within %s: could not list the remaining pods", e.Node, e.After)
 	default:
 		fmt.Fprintf(&b, "%s: not drained within %s: %s left", e.Node, e.After, counted(len(e.Pods)))
 	}
@@ -56,10 +56,10 @@ func (e *DrainError) next() string {
 	}
 	switch {
 	case e.After == 0:
-		return fmt.Sprintf("delete what may go (`kubectl -n %s delete pod %s`)", p.Namespace, p.Name)
+		return fmt.Sprintf("delete the pods that you can afford to lose (`kubectl -n %s delete pod %s`)", p.Namespace, p.Name)
 	case p.Budget != "":
 		budget, _, _ := strings.Cut(p.Budget, ", ")
-		return fmt.Sprintf("see `kubectl -n %s describe poddisruptionbudget %s`: more replicas, or a budget that allows one pod less", p.Namespace, budget)
+		return fmt.Sprintf("see `kubectl -n %s describe poddisruptionbudget %s`: add replicas or relax the budget", p.Namespace, budget)
 	default:
 		return fmt.Sprintf("see `kubectl -n %s describe pod %s`", p.Namespace, p.Name)
 	}

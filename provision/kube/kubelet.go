@@ -16,7 +16,7 @@ type KubeletError struct {
 }
 
 func (e *KubeletError) Error() string {
-	return fmt.Sprintf("%s: the kubelet does not start: it has ended %d times in a row, and nothing runs on the host without it\n  see `journalctl -u kubelet.service` on %s, then apply again",
+	return fmt.Sprintf("%s: the kubelet does not start: it has exited %d times in a row, and nothing runs on the host without it\n  see `journalctl -u kubelet.service` on %s, then apply again",
 		e.Host, e.Deaths, e.Host)
 }
 
@@ -28,7 +28,7 @@ func KubeletDeaths(ctx context.Context, h host.Reader) (int, error) {
 	}
 	n, err := strconv.Atoi(strings.TrimSpace(string(out)))
 	if err != nil {
-		return 0, fmt.Errorf("%s: how often the kubelet was started anew: %w", h.Name(), err)
+		return 0, fmt.Errorf("%s: reading the kubelet's restart count: %w", h.Name(), err)
 	}
 	return n, nil
 }

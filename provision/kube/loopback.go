@@ -120,7 +120,7 @@ func verifyOwnMade(s tls.ConnectionState) error {
 		between.AddCert(c)
 	}
 	if _, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: chain[0].NotBefore.Add(time.Second)}); err != nil {
-		return fmt.Errorf("its own certificate: %w", err)
+		return fmt.Errorf("self-signed certificate: %w", err)
 	}
 	return nil
 }

@@ -128,7 +128,7 @@ func TestOwnMadeCertificateHasToHoldTogether(t *testing.T) {
 		want  string
 	}{
 		"its own root, and older than a year": {[][]byte{der, own.Leaf.Raw}, ""},
-		"another root":                        {[][]byte{der, stranger.Leaf.Raw}, "its own certificate: "},
+		"another root":                        {[][]byte{der, stranger.Leaf.Raw}, "self-signed certificate: "},
 	} {
 		s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok")) }))
 		s.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: row.chain, PrivateKey: key}}}

@@ -61,7 +61,7 @@ func (c *Client) LeaveNamespace(ctx context.Context, name string, soon time.Dura
 		}
 		select {
 		case <-waiting.Done():
-			tell("namespace " + name + " was deleted, and is going away" + whyStill(n))
+			tell("namespace " + name + " was deleted, and is still terminating" + whyStill(n))
 			return nil
 		case <-time.After(probePoll):
 		}

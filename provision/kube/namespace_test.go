@@ -95,7 +95,7 @@ func TestATrialEndsBeforeItsNamespace(t *testing.T) {
 				t.Errorf("%s was not deleted", name)
 			}
 		}
-		if len(told) != 1 || !strings.Contains(told[0], "is going away\n  metrics.k8s.io/v1beta1: stale") {
+		if len(told) != 1 || !strings.Contains(told[0], "is still terminating\n  metrics.k8s.io/v1beta1: stale") {
 			t.Errorf("told %q", told)
 		}
 	}
@@ -138,7 +138,7 @@ func TestAProbeEndsBeforeItsNamespace(t *testing.T) {
 		if err := client.ProbeDataPath(within(t, 20*time.Second), dataPath(func(text string) { told += text })); err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(told, "is going away") {
+		if !strings.Contains(told, "is still terminating") {
 			t.Errorf("told %q", told)
 		}
 	}
