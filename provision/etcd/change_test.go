@@ -17,6 +17,11 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+const (
+	peer1 = "https://10.0.0.1:2380"
+	peer2 = "https://10.0.0.2:2380"
+)
+
 // scripted is a one-member cluster. Each change's effect and its reply are scripted separately.
 type scripted struct {
 	pb.UnimplementedClusterServer
@@ -83,7 +88,7 @@ func (s *scripted) serve(t *testing.T) *Members {
 	go func() { _ = server.Serve(l) }() // ends with the test
 	t.Cleanup(server.Stop)
 	m := NewMembers([]Target{{
-		Name: "cp-1", PeerURL: peerURL(1), ClientURL: "http://" + l.Addr().String(), Dial: (&net.Dialer{}).DialContext,
+		Name: "cp-1", PeerURL: peer1, ClientURL: "http://" + l.Addr().String(), Dial: (&net.Dialer{}).DialContext,
 		TLS: func(context.Context) (*tls.Config, error) { return nil, nil },
 	}}, nil)
 	t.Cleanup(func() { m.Close() })
@@ -93,12 +98,12 @@ func (s *scripted) serve(t *testing.T) *Members {
 // Replies get lost, so only the member list shows whether a change took effect.
 func TestTheListDecidesWhatBecameOfAChange(t *testing.T) {
 	lost := status.Error(codes.Unavailable, "the leader went away")
-	first := &pb.Member{ID: 1, Name: "cp-1", PeerURLs: []string{peerURL(1)}}
+	first := &pb.Member{ID: 1, Name: "cp-1", PeerURLs: []string{peer1}}
 	second := func(learner bool) []*pb.Member {
-		return []*pb.Member{first, {ID: 2, Name: "cp-2", PeerURLs: []string{peerURL(2)}, IsLearner: learner}}
+		return []*pb.Member{first, {ID: 2, Name: "cp-2", PeerURLs: []string{peer2}, IsLearner: learner}}
 	}
 	add := func(ctx context.Context, m *Members) error {
-		_, err := m.AddLearner(ctx, peerURL(2), "cp-2")
+		_, err := m.AddLearner(ctx, peer2, "cp-2")
 		return err
 	}
 	remove := func(ctx context.Context, m *Members) error { return m.Remove(ctx, 2) }

@@ -18,7 +18,6 @@ const (
 	// defaultMetricsURL is where kubeadm's etcd manifests serve metrics.
 	defaultMetricsURL = "http://127.0.0.1:2381/metrics"
 	fsyncMetric       = "etcd_disk_wal_fsync_duration_seconds"
-	slowFsync         = 10 * time.Millisecond // p99 above this warns
 )
 
 // fsyncP99 reads the 99th percentile of the member's WAL fsyncs since it

@@ -68,3 +68,12 @@ func (d Decision) Err(v Verdict) error {
 	}
 	return refused(v, d)
 }
+
+// stateError refuses what with a *QuorumError, unless quorum is proven.
+func (v Verdict) stateError(what string) error {
+	r := byState(v)
+	if r == nil {
+		return nil
+	}
+	return &QuorumError{What: what, Reason: r.reason, Run: r.run, Verdict: v}
+}

@@ -37,18 +37,18 @@ type Want struct {
 // alarm, or an operation that recovery would not allow. On a healthy cluster it takes one
 // election timeout, or one probe if recent samples exist.
 func (m *Members) Gate(ctx context.Context, w Want, budget time.Duration) (Verdict, error) {
-	if w.Seen != nil && w.missing(*w.Seen) == nil {
+	if w.Seen != nil && w.check(*w.Seen) == nil {
 		return *w.Seen, nil
 	}
 	whole := ctx
 	ctx, cancel := context.WithTimeout(ctx, budget)
 	defer cancel()
 	var last Verdict
-	var miss *missing
+	var miss *shortfall
 	for {
 		v := m.Look(ctx, Options{Hash: w.Hash, NoSpace: w.NoSpace})
 		if !cutShort(ctx) || miss == nil {
-			last, miss = v, w.missing(v)
+			last, miss = v, w.check(v)
 		}
 		if w.Watch != nil {
 			w.Watch(last, miss.text())
@@ -80,21 +80,23 @@ func cutShort(ctx context.Context) bool {
 }
 
 // shortfall is the first requirement of a gate that a verdict does not meet.
-type missing struct {
+type shortfall struct {
 	reason, run   string
-	definite      bool
-	onlyStability bool
+	definite      bool // waiting cannot help
+	onlyStability bool // all else holds, but the leader is too new
 	decision      *Decision
 }
 
-func (m *missing) text() string {
+// text is the reason, or "" for a nil shortfall.
+func (m *shortfall) text() string {
 	if m == nil {
 		return ""
 	}
 	return m.reason
 }
 
-func (m *missing) err(w Want, v Verdict, cause error) error {
+// err is the gate's *QuorumError. cause is what ended the wait, if anything did.
+func (m *shortfall) err(w Want, v Verdict, cause error) error {
 	e := &QuorumError{What: cmp.Or(w.What, "quorum"), Reason: m.reason, Run: m.run, Verdict: v, Decision: m.decision, Err: cause}
 	if w.What == "" && m.decision != nil {
 		e.What = m.decision.Op.String()
@@ -103,18 +105,18 @@ func (m *missing) err(w Want, v Verdict, cause error) error {
 }
 
 // check returns nil if the verdict satisfies w. It reports permanent problems first.
-func (w Want) missing(v Verdict) *missing {
+func (w Want) check(v Verdict) *shortfall {
 	if v.State == Split {
 		r := byState(v)
-		return &missing{reason: r.reason, run: r.run, definite: true}
+		return &shortfall{reason: r.reason, run: r.run, definite: true}
 	}
 	if d := w.definite(v); d != nil {
 		return d
 	}
-	var op *missing
+	var op *shortfall
 	if w.Op != nil {
 		if d := Project(v, *w.Op); !d.Allowed {
-			op = &missing{reason: d.Reason, run: d.Run, definite: d.Definite, decision: &d}
+			op = &shortfall{reason: d.Reason, run: d.Run, definite: d.Definite, decision: &d}
 			if d.Definite {
 				return op
 			}
@@ -123,17 +125,17 @@ func (w Want) missing(v Verdict) *missing {
 	switch {
 	case !v.State.HasQuorum():
 		r := byState(v)
-		return &missing{reason: r.reason, run: r.run, definite: v.alarmed() > 0 && v.Voters-v.alarmed() < v.Quorum}
+		return &shortfall{reason: r.reason, run: r.run, definite: v.alarmed() > 0 && v.Voters-v.alarmed() < v.Quorum}
 	case op != nil:
 		return op
 	case w.Voters > 0 && v.Voters < w.Voters:
-		return &missing{reason: fmt.Sprintf("%d voters, expected %d", v.Voters, w.Voters)}
+		return &shortfall{reason: fmt.Sprintf("%d voters, expected %d", v.Voters, w.Voters)}
 	case w.Learners > v.Learners:
-		return &missing{reason: fmt.Sprintf("%d learners, expected %d", v.Learners, w.Learners)}
+		return &shortfall{reason: fmt.Sprintf("%d learners, expected %d", v.Learners, w.Learners)}
 	case w.AllHealthy && v.Healthy+w.excused(v) < v.Voters:
-		return &missing{reason: fmt.Sprintf("%d of %d voters are healthy: %s", v.Healthy, v.Voters, v.sick()), run: arithmeticRemedy(v), definite: v.alarmed() > 0}
+		return &shortfall{reason: fmt.Sprintf("%d of %d voters are healthy: %s", v.Healthy, v.Voters, v.sick()), run: arithmeticRemedy(v), definite: v.alarmed() > 0}
 	case v.StableFor.Duration() < ElectionTimeout:
-		return &missing{reason: fmt.Sprintf("leader and term stable for %s, need %s", shortDuration(v.StableFor), ElectionTimeout), onlyStability: true}
+		return &shortfall{reason: fmt.Sprintf("leader and term stable for %s, need %s", shortDuration(v.StableFor), ElectionTimeout), onlyStability: true}
 	}
 	return nil
 }
@@ -145,20 +147,20 @@ func (w Want) excused(v Verdict) int {
 
 // definite finds members that will not go away by themselves. Without quorum
 // the list may be stale, and nothing is definite.
-func (w Want) definite(v Verdict) *missing {
+func (w Want) definite(v Verdict) *shortfall {
 	if !v.State.HasQuorum() {
 		return nil
 	}
 	targeted := func(m Member) bool { return w.Op != nil && targets(*w.Op, m) }
 	for _, m := range v.Members {
 		if m.Ghost && m.Role != NoRole && !targeted(m) {
-			return &missing{definite: true, run: removeCommand(v, m),
+			return &shortfall{definite: true, run: removeCommand(v, m),
 				reason: fmt.Sprintf("ghost %s: member %s at %s is on no host of the inventory", m.Role, m.ID, m.PeerURL)}
 		}
 	}
 	for _, m := range v.Members {
 		if w.AllHealthy && m.Role == Voter && m.State == MemberForeign && !targeted(m) {
-			return &missing{definite: true, reason: fmt.Sprintf("%s is foreign: %s", m.Name, m.Why),
+			return &shortfall{definite: true, reason: fmt.Sprintf("%s is foreign: %s", m.Name, m.Why),
 				run: fmt.Sprintf("ha-install replace INVENTORY %s, which moves its data aside and rejoins it", m.Name)}
 		}
 	}
@@ -171,11 +173,11 @@ func (w Want) definite(v Verdict) *missing {
 		}
 	}
 	if w.Learners >= 0 && learners > w.Learners {
-		return &missing{definite: true, run: removeCommand(v, one),
+		return &shortfall{definite: true, run: removeCommand(v, one),
 			reason: fmt.Sprintf("%d learners, expected %d: %s", learners, w.Learners, strings.Join(names, ", "))}
 	}
 	if w.Voters > 0 && v.Voters > w.Voters {
-		return &missing{definite: true, run: seeStatus, reason: fmt.Sprintf("%d voters, expected %d", v.Voters, w.Voters)}
+		return &shortfall{definite: true, run: seeStatus, reason: fmt.Sprintf("%d voters, expected %d", v.Voters, w.Voters)}
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func TestVotersThatAreKnownToBeAway(t *testing.T) {
 		{"3 of 5 are a quorum, and one of them more should be there", observed(5, dead(2), dead(3)), []string{peerURL(2)}, false},
 		{"who is said to be lost votes", observed(3), []string{peerURL(2)}, true},
 	} {
-		if m := (Want{AllHealthy: true, Missing: row.missing}).missing(Assess(row.o)); (m == nil) != row.passes {
+		if m := (Want{AllHealthy: true, Missing: row.missing}).check(Assess(row.o)); (m == nil) != row.passes {
 			t.Errorf("%s: missing %q", row.says, m.text())
 		}
 	}
@@ -39,7 +39,7 @@ func TestAGateWaitsForNoAlarmToGo(t *testing.T) {
 		{"a majority is dead", observed(3, dead(2), dead(3)), Want{}, false},
 		{"one is full, and the quorum went for another reason", observed(5, alarm(1, "NOSPACE"), dead(2), dead(3)), Want{}, false},
 	} {
-		m := row.want.missing(Assess(row.o))
+		m := row.want.check(Assess(row.o))
 		if m == nil || m.definite != row.definite || row.definite && !strings.Contains(m.run, "alarms disarm") {
 			t.Errorf("%s: missing %+v", row.says, m)
 		}

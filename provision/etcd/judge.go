@@ -225,6 +225,7 @@ func ownText(t Attempt) string {
 	}
 }
 
+// ownFailure says why a member did not answer over its own host's connection.
 func ownFailure(v *View) string {
 	for _, t := range v.Attempts {
 		if t.Via == v.Host {

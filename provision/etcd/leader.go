@@ -79,8 +79,7 @@ func (m *Members) HashKVAll(ctx context.Context) (Verdict, error) {
 		v := m.Look(ctx, Options{Hash: true, ReadOnly: true})
 		switch {
 		case v.State == Split:
-			r := byState(v)
-			return v, &QuorumError{What: "compare data", Reason: r.reason, Run: r.run, Verdict: v}
+			return v, v.stateError("compare data")
 		case v.State.HasQuorum() && v.Healthy == v.Voters:
 			return v, nil
 		}

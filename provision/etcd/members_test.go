@@ -21,8 +21,8 @@ func TestHostsThatNeverAnswer(t *testing.T) {
 	yesTLS := func(context.Context) (*tls.Config, error) { return &tls.Config{}, nil }
 	dial := func(context.Context, string, string) (net.Conn, error) { <-end; return nil, net.ErrClosed }
 	m := NewMembers([]Target{
-		{Name: "cp-1", PeerURL: peerURL(1), ClientURL: "https://127.0.0.1:2379", Dial: dial, TLS: noTLS},
-		{Name: "cp-2", PeerURL: peerURL(2), ClientURL: "https://127.0.0.1:2379", Dial: dial, TLS: yesTLS},
+		{Name: "cp-1", PeerURL: peer1, ClientURL: "https://127.0.0.1:2379", Dial: dial, TLS: noTLS},
+		{Name: "cp-2", PeerURL: peer2, ClientURL: "https://127.0.0.1:2379", Dial: dial, TLS: yesTLS},
 	}, nil)
 	defer m.Close()
 	began := time.Now()
@@ -43,7 +43,7 @@ func TestHostsThatNeverAnswer(t *testing.T) {
 // Each dial through a distant host costs a round trip.
 func TestAMemberIsDialledOnce(t *testing.T) {
 	t.Parallel()
-	m := (&scripted{members: []*pb.Member{{ID: 1, Name: "cp-1", PeerURLs: []string{peerURL(1)}}}}).serve(t)
+	m := (&scripted{members: []*pb.Member{{ID: 1, Name: "cp-1", PeerURLs: []string{peer1}}}}).serve(t)
 	var dials atomic.Int32
 	dial := m.targets[0].Dial
 	m.targets[0].Dial = func(ctx context.Context, network, address string) (net.Conn, error) {

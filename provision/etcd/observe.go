@@ -202,7 +202,7 @@ func repeated[T any](ctx context.Context, ask func(context.Context) T) T {
 func catchUp(ctx context.Context, views []View, conns []*conn) {
 	var ahead *Status
 	for _, v := range views {
-		if f := v.First; f != nil && f.Leader != 0 && (ahead == nil || f.tellsMore(ahead)) {
+		if f := v.First; f != nil && f.Leader != 0 && (ahead == nil || tellsMore(f, ahead)) {
 			ahead = f
 		}
 	}
@@ -229,7 +229,7 @@ func catchUp(ctx context.Context, views []View, conns []*conn) {
 }
 
 // tellsMore reports whether s is better evidence than o of the leader's applied index.
-func (s *Status) tellsMore(o *Status) bool {
+func tellsMore(s, o *Status) bool {
 	leads := func(s *Status) int {
 		if s.Leader == s.MemberID {
 			return 1

@@ -2,8 +2,34 @@ package etcd
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/units"
+)
+
+const (
+	// ElectionTimeout is etcd's default, which kubeadm keeps. Leader and term are stable once
+	// they have not changed for this long.
+	ElectionTimeout = time.Second
+
+	// sampleLifetime is how long a Sample counts as evidence.
+	sampleLifetime = 30 * time.Second
+
+	// MinDead is how long a member must have been dead from every vantage
+	// point before it may be removed as dead.
+	MinDead = 2 * time.Minute
+
+	// hungIsLost is how long a member with an open port must stay silent before its vote
+	// counts as proven lost.
+	hungIsLost = 10 * time.Second
+
+	// QuotaWarn and QuotaRefuse are the fractions of the database quota at which we warn and
+	// refuse changes.
+	QuotaWarn   = 0.80
+	QuotaRefuse = 0.95
+
+	slowRead  = 100 * time.Millisecond // a linearizable read above this warns
+	slowFsync = 10 * time.Millisecond  // a WAL fsync p99 above this warns
 )
 
 // Crossing is a threshold that was crossed.

@@ -17,13 +17,13 @@ var bastions = struct {
 type bastion struct {
 	users  int // guarded by bastions
 	cancel func()
-	ready  chan struct{} // closed when link or err is set
-	link   *link
+	ready  chan struct{} // closed when conn or err is set
+	conn   *Conn
 	err    error
 }
 
 // useBastion connects to a jump host, or reuses the open connection. The last release closes it.
-func useBastion(ctx context.Context, cfg Config) (l *link, release func(), err error) {
+func useBastion(ctx context.Context, cfg Config) (c *Conn, release func(), err error) {
 	id := cfg.id()
 	bastions.Lock()
 	b := bastions.open[id]
@@ -35,7 +35,7 @@ func useBastion(ctx context.Context, cfg Config) (l *link, release func(), err e
 	bastions.Unlock()
 	select {
 	case <-b.ready:
-		l, err = b.link, b.err
+		c, err = b.conn, b.err
 	case <-ctx.Done():
 		err = &UnreachableError{Host: cfg.Name, Address: cfg.hostPort(), Err: ctx.Err()}
 	}
@@ -43,7 +43,7 @@ func useBastion(ctx context.Context, cfg Config) (l *link, release func(), err e
 		b.release(id)
 		return nil, nil, err
 	}
-	return l, func() { b.release(id) }, nil
+	return c, func() { b.release(id) }, nil
 }
 
 // dialBastion connects in the background. The connection is shared, so it ignores the
@@ -53,8 +53,8 @@ func dialBastion(ctx context.Context, cfg Config) *bastion {
 	b := &bastion{cancel: cancel, ready: make(chan struct{})}
 	go func() {
 		defer close(b.ready)
-		if b.link, b.err = open(ctx, cfg); b.err == nil {
-			context.AfterFunc(ctx, func() { b.link.shut(net.ErrClosed) })
+		if b.conn, b.err = open(ctx, cfg); b.err == nil {
+			context.AfterFunc(ctx, func() { b.conn.shut(net.ErrClosed) })
 		}
 	}()
 	return b
@@ -63,7 +63,7 @@ func dialBastion(ctx context.Context, cfg Config) *bastion {
 func (b *bastion) broken() bool {
 	select {
 	case <-b.ready:
-		return b.err != nil || b.link.dead()
+		return b.err != nil || b.conn.dead()
 	default:
 		return false
 	}

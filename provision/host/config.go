@@ -48,6 +48,7 @@ type Identity struct {
 	Required bool // given by the inventory: an error when missing
 }
 
+// withDefaults fills in the unset fields that have a default.
 func (c Config) withDefaults() Config {
 	if c.Port == 0 {
 		c.Port = 22
@@ -67,9 +68,11 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// hostPort is the address to dial, "host:port".
 func (c Config) hostPort() string { return net.JoinHostPort(c.Address, strconv.Itoa(c.Port)) }
 
-func (c Config) sudo() bool {
+// usesSudo reports whether commands need sudo to run as root.
+func (c Config) usesSudo() bool {
 	if c.Sudo != nil {
 		return *c.Sudo && c.User != "root"
 	}

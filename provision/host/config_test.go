@@ -45,7 +45,7 @@ func testSettings(t *testing.T) *settings {
 	t.Helper()
 	t.Setenv("SSH_AUTH_SOCK", "/agent")
 	name := filepath.Join(t.TempDir(), "config")
-	write(t, name, sshConfig)
+	writeConfig(t, name, sshConfig)
 	return &settings{sshconfig.Source{Home: "/home/me", UserFile: name}}
 }
 
@@ -155,7 +155,7 @@ func TestConfigForReadsTheUsersFile(t *testing.T) {
 	if err := os.Mkdir(home+"/.ssh", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	write(t, home+"/.ssh/config", "Match final host a,203.0.113.9\n User someone\n")
+	writeConfig(t, home+"/.ssh/config", "Match final host a,203.0.113.9\n User someone\n")
 	cfg, err := ConfigFor(t.Context(), &inventory.Cluster{}, inventory.Host{Name: "cp-1", Address: "203.0.113.9"}, "/inv")
 	if err != nil || cfg.User != "someone" {
 		t.Errorf("%+v, %v", cfg, err)
@@ -179,5 +179,12 @@ func TestParseTarget(t *testing.T) {
 		if got, err := parseTarget(text); err == nil {
 			t.Errorf("%q: %+v", text, got)
 		}
+	}
+}
+
+func writeConfig(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -15,23 +15,47 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// link is one live SSH connection to a host, with all that hangs on it.
-type link struct {
-	client   *ssh.Client
-	sessions *limiter
-	closers  []func()      // bastion first
-	done     chan struct{} // closed when the connection is gone
-	once     sync.Once
-	cause    error // why, readable after done
+// Conn is one verified, logged-in SSH connection. It does not reconnect.
+type Conn struct {
+	client  *ssh.Client
+	closers []func() // bastion first
+	done    chan struct{}
+	once    sync.Once
+	cause   error
+}
 
-	noShells atomic.Bool // questions get sessions of their own
+// Done is closed when the connection has ended.
+func (c *Conn) Done() <-chan struct{} { return c.done }
 
-	sftpMu sync.Mutex
-	sftp   *sftpSession
+// Cause says why the connection ended. Call it only after Done is closed.
+func (c *Conn) Cause() error { return c.cause }
+
+// lostGrace is how far apart a channel and its connection may report the same failure.
+const lostGrace = 200 * time.Millisecond
+
+// lostWith reports whether a channel's error came with the loss of the connection.
+func (c *Conn) lostWith(err error) bool {
+	if c.dead() {
+		return true
+	}
+	var refused *ssh.OpenChannelError
+	if errors.As(err, &refused) {
+		return false
+	}
+	// A channel can fail just before its connection does, and the library has no single
+	// error for that.
+	t := time.NewTimer(lostGrace)
+	defer t.Stop()
+	select {
+	case <-c.done:
+		return true
+	case <-t.C:
+		return false
+	}
 }
 
 // open connects, through the bastions, and verifies every host on the way.
-func open(ctx context.Context, cfg Config) (*link, error) {
+func open(ctx context.Context, cfg Config) (*Conn, error) {
 	cfg = cfg.withDefaults()
 	address := cfg.hostPort()
 	verify, err := newVerifier(cfg)
@@ -48,13 +72,13 @@ func open(ctx context.Context, cfg Config) (*link, error) {
 		return nil, err
 	}
 	for drops := 1; ; {
-		l, err := openOnce(ctx, cfg, address, verify, keys)
+		c, err := openOnce(ctx, cfg, address, verify, keys)
 		var jump *BastionError
 		var refused *AuthError
 		switch {
 		case err == nil:
 			keys.succeeded()
-			return l, nil
+			return c, nil
 		case errors.As(err, &jump): // the bastion's dial has retried already
 			return nil, err
 		case errors.As(err, &refused) && keys.again(refused):
@@ -82,11 +106,11 @@ func droppedEarly(err error) bool {
 	return errors.Is(err, ErrPenalized) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-func openOnce(ctx context.Context, cfg Config, address string, verify *verifier, keys *login) (*link, error) {
-	l := &link{sessions: newLimiter(maxSessions), done: make(chan struct{})}
-	raw, err := l.dialTCP(ctx, cfg, address)
+func openOnce(ctx context.Context, cfg Config, address string, verify *verifier, keys *login) (*Conn, error) {
+	c := &Conn{done: make(chan struct{})}
+	raw, err := c.dialTCP(ctx, cfg, address)
 	if err != nil {
-		l.shut(err)
+		c.shut(err)
 		return nil, err
 	}
 	watched := &watchedConn{Conn: raw, greeted: func() { Greeted(ctx) }}
@@ -97,17 +121,17 @@ func openOnce(ctx context.Context, cfg Config, address string, verify *verifier,
 			err = &UnreachableError{Host: cfg.Name, Address: address, Err: ErrPenalized}
 		}
 		raw.Close()
-		l.shut(err)
+		c.shut(err)
 		return nil, err
 	}
-	l.client = client
-	go func() { l.shut(client.Wait()) }()
-	go l.keepAlive(watched, cfg.KeepAlive)
-	return l, nil
+	c.client = client
+	go func() { c.shut(client.Wait()) }()
+	go c.keepAlive(watched, cfg.KeepAlive)
+	return c, nil
 }
 
 // dialTCP reaches the host's sshd, directly or through its bastion.
-func (l *link) dialTCP(ctx context.Context, cfg Config, address string) (net.Conn, error) {
+func (c *Conn) dialTCP(ctx context.Context, cfg Config, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
 	defer cancel()
 	if cfg.Bastion == nil {
@@ -121,10 +145,10 @@ func (l *link) dialTCP(ctx context.Context, cfg Config, address string) (net.Con
 	if err != nil {
 		return nil, &BastionError{Host: cfg.Name, Err: err}
 	}
-	l.closers = append(l.closers, release)
+	c.closers = append(c.closers, release)
 	conn, err := b.client.DialContext(ctx, "tcp", address)
 	if err != nil {
-		if ctx.Err() == nil && lost(b, err) {
+		if ctx.Err() == nil && b.lostWith(err) {
 			err = fmt.Errorf("%w: %w", io.EOF, err) // the shared connection has just ended: worth another try
 		}
 		err = fmt.Errorf("through bastion %s: %w", cfg.Bastion.Address, tunnelError(err))
@@ -184,25 +208,26 @@ func handshakeError(ctx context.Context, cfg Config, address string, verify *ver
 }
 
 // shut closes the connection and releases its bastion. Only the first cause is kept.
-func (l *link) shut(cause error) {
-	l.once.Do(func() {
+func (c *Conn) shut(cause error) {
+	c.once.Do(func() {
 		if cause == nil {
 			cause = io.EOF
 		}
-		l.cause = cause
-		close(l.done)
-		if l.client != nil {
-			l.client.Close()
+		c.cause = cause
+		close(c.done)
+		if c.client != nil {
+			c.client.Close()
 		}
-		for i := len(l.closers) - 1; i >= 0; i-- {
-			l.closers[i]()
+		for i := len(c.closers) - 1; i >= 0; i-- {
+			c.closers[i]()
 		}
 	})
 }
 
-func (l *link) dead() bool {
+// dead reports whether the connection has ended.
+func (c *Conn) dead() bool {
 	select {
-	case <-l.done:
+	case <-c.done:
 		return true
 	default:
 		return false
@@ -211,24 +236,24 @@ func (l *link) dead() bool {
 
 // keepAlive closes the connection after 2.5 intervals of silence. Any received byte counts
 // as a reply, because on a slow link the reply queues behind other data.
-func (l *link) keepAlive(conn *watchedConn, every time.Duration) {
+func (c *Conn) keepAlive(conn *watchedConn, every time.Duration) {
 	t := time.NewTicker(every)
 	defer t.Stop()
 	var asking atomic.Bool
 	for {
 		select {
-		case <-l.done:
+		case <-c.done:
 			return
 		case <-t.C:
 		}
 		if silent := conn.silence(); silent > every*5/2 {
-			l.shut(fmt.Errorf("no response for %s", silent.Round(time.Second)))
+			c.shut(fmt.Errorf("no response for %s", silent.Round(time.Second)))
 			return
 		}
 		if asking.CompareAndSwap(false, true) {
 			go func() {
 				// "unknown request" also proves that the peer is alive
-				_, _, _ = l.client.SendRequest("keepalive@openssh.com", true, nil)
+				_, _, _ = c.client.SendRequest("keepalive@openssh.com", true, nil)
 				asking.Store(false)
 			}()
 		}

@@ -213,13 +213,13 @@ func withoutNoise(stderr string) string {
 
 // sudoError recognises errors of sudo and of sudo-rs, Ubuntu's default since 25.10. It
 // returns nil for other output.
-func sudoError(host, user, stderr string) *SudoError {
+func sudoError(name, user, stderr string) *SudoError {
 	line := strings.TrimSpace(withoutNoise(stderr))
 	if i := strings.Index(line, "sudo: "); i > 0 && strings.HasPrefix(line, "We trust you") {
 		line = line[i:] // the lecture comes first
 	}
 	first, _, _ := strings.Cut(line, "\n")
-	e := &SudoError{Host: host, User: user, Detail: first}
+	e := &SudoError{Host: name, User: user, Detail: first}
 	switch {
 	case strings.Contains(line, "sudo: command not found"), strings.Contains(line, "sudo: not found"),
 		strings.Contains(line, "Unknown command: sudo"), strings.Contains(line, "Unknown command 'sudo'"):

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/pkg/sftp"
 )
@@ -15,6 +16,22 @@ type FileServer struct {
 	*sftp.Client
 	owed *owed
 	end  func()
+}
+
+// newFileServer starts a client on an SFTP server's output and input. It calls abort,
+// which must close the connection, when a request stays unanswered for patience.
+func newFileServer(r io.Reader, w io.WriteCloser, patience time.Duration, abort func(error)) (*FileServer, error) {
+	o := newOwed(patience, abort)
+	c, err := sftp.NewClientPipe(answering{r, o}, asking{w, o}, sftp.UseConcurrentWrites(true), sftp.MaxConcurrentRequestsPerFile(sftpInFlight))
+	if err != nil {
+		return nil, err
+	}
+	return &FileServer{Client: c, owed: o, end: func() {}}, nil
+}
+
+// withClose returns a handle on the same client whose Close calls end.
+func (f *FileServer) withClose(end func()) *FileServer {
+	return &FileServer{Client: f.Client, owed: f.owed, end: end}
 }
 
 // Fill copies src to dst with concurrent requests. The caller must sync the last chunk to
@@ -74,7 +91,7 @@ func DialFiles(ctx context.Context, cfg Config) (*FileServer, error) {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { h.Close() })
-	return &FileServer{Client: c.Client, owed: c.owed, end: func() { stop(); h.Close() }}, nil
+	return c.withClose(func() { stop(); h.Close() }), nil
 }
 
 // errNoFiles means that a host has no SFTP, for example a simulated one.
@@ -85,12 +102,12 @@ var errNoFiles = errors.New("the host has no SFTP")
 // cluster.
 func Files(ctx context.Context, h Host) (*FileServer, error) {
 	f, ok := h.(interface {
-		files(context.Context) (*FileServer, error)
+		SFTP(context.Context) (*FileServer, error)
 	})
 	if !ok {
 		return nil, errNoFiles
 	}
-	return f.files(ctx)
+	return f.SFTP(ctx)
 }
 
 // Open streams a file from a host, so the file may exceed local memory. Without SFTP it
@@ -129,9 +146,10 @@ func (o *opened) Read(p []byte) (int, error) {
 
 func (o *opened) Close() error { return errors.Join(o.ReadCloser.Close(), o.of.Close()) }
 
-func (r readOnly) files(ctx context.Context) (*FileServer, error) { return Files(ctx, r.Host) }
+func (r readOnly) SFTP(ctx context.Context) (*FileServer, error) { return Files(ctx, r.Host) }
 
-func (h *SSH) files(ctx context.Context) (*FileServer, error) {
+// SFTP implements Files for this host.
+func (h *SSH) SFTP(ctx context.Context) (*FileServer, error) {
 	l, err := h.link(ctx)
 	if err != nil {
 		return nil, err
@@ -140,5 +158,5 @@ func (h *SSH) files(ctx context.Context) (*FileServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &FileServer{Client: c.Client, owed: c.owed, end: func() {}}, nil
+	return c.FileServer, nil
 }

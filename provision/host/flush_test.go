@@ -22,7 +22,7 @@ func TestABigFileGoesToTheDiskInParts(t *testing.T) {
 	asked := &requests{WriteCloser: in}
 	c := must[*sftp.Client](t)(sftp.NewClientPipe(out, asked, sftp.UseConcurrentWrites(true)))
 	f := File{Path: t.TempDir() + "/binary", Content: bytes.Repeat([]byte("0123456789abcdef"), (2*flushEach+flushEach/2)/16)}
-	if err := put(testContext(t), &sftpSession{Client: c}, f); err != nil {
+	if err := put(testContext(t), &sftpSession{FileServer: &FileServer{Client: c}}, f); err != nil {
 		t.Fatal(err)
 	}
 	if got := must[[]byte](t)(os.ReadFile(partName(f.Path))); !bytes.Equal(got, f.Content) {

@@ -118,10 +118,10 @@ func (d *hold) take(ctx context.Context) (*holdSession, string, error) {
 }
 
 // parseBusy reads "SECONDS HOLDER".
-func parseBusy(host, text string) *BusyError {
+func parseBusy(name, text string) *BusyError {
 	seconds, who, _ := strings.Cut(text, " ")
 	n, _ := strconv.Atoi(seconds) // 0 will do
-	return &BusyError{Host: host, Holder: parseHolder(who), Age: time.Duration(n) * time.Second}
+	return &BusyError{Host: name, Holder: parseHolder(who), Age: time.Duration(n) * time.Second}
 }
 
 // Holder implements Locker.
@@ -337,7 +337,7 @@ func (h *SSH) openHold(ctx context.Context, l *link) (*holdSession, error) {
 			if err = s.Start(line); err == nil {
 				unkept := l.sessions.keep()
 				hs := &holdSession{in: in, lines: make(chan string), end: sync.OnceFunc(func() { unkept(); release() })}
-				go hs.listen(out, l.done)
+				go hs.listen(out, l.Done())
 				return hs, nil
 			}
 		}

@@ -262,7 +262,7 @@ func (l *link) openSession(ctx context.Context) (*ssh.Session, error) {
 			}
 		}()
 		return nil, ctx.Err()
-	case <-l.done:
-		return nil, fmt.Errorf("%w: %w", io.EOF, l.cause)
+	case <-l.Done():
+		return nil, fmt.Errorf("%w: %w", io.EOF, l.Cause())
 	}
 }

@@ -75,9 +75,10 @@ func (h Holder) String() string {
 	return fmt.Sprintf("%s (%s, pid %d)", h.Operator, h.Command, h.PID)
 }
 
+// LockExpiry is how long a host keeps the lock without a heartbeat.
+const LockExpiry = 15 * time.Second
+
 const (
-	// LockExpiry is how long a host keeps the lock without a heartbeat.
-	LockExpiry = 15 * time.Second
 	// beatsToExpiry is the number of heartbeat intervals in LockExpiry. Fresh keeps the last
 	// one as a margin for latency and late timers.
 	beatsToExpiry = 5
@@ -156,7 +157,7 @@ func (f *fence) wrap(how string, argv []string) []string {
 }
 
 // refusal converts a failed epoch check to *FencedError, and returns other errors unchanged.
-func (f *fence) refusal(host string, err error) error {
+func (f *fence) refusal(name string, err error) error {
 	var run *RunError
 	if f == nil || !errors.As(err, &run) {
 		return err
@@ -166,7 +167,7 @@ func (f *fence) refusal(host string, err error) error {
 	if !gone && (run.Code != exitFenced || !refused) {
 		return err
 	}
-	e := &FencedError{Host: host, By: parseHolder(by)}
+	e := &FencedError{Host: name, By: parseHolder(by)}
 	if f.fenced != nil {
 		f.fenced(e)
 	}

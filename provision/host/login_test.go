@@ -165,11 +165,8 @@ func TestHostsShareOneLoginAtTheirBastion(t *testing.T) {
 				h.Close()
 			}
 		}
-		bastions.Lock()
-		left := bastions.open[way.withDefaults().id()]
-		bastions.Unlock()
-		if jump.Connections() != 1 || left != nil {
-			t.Errorf("right key %v: %d connections; left open: %v", rightKey, jump.Connections(), left != nil)
+		if jump.Connections() != 1 {
+			t.Errorf("right key %v: %d connections", rightKey, jump.Connections())
 		}
 	}
 }

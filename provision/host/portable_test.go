@@ -67,7 +67,7 @@ func TestCarryRefuses(t *testing.T) {
 	for why, change := range map[string]func(*Config){
 		"is reached through gate":         func(c *Config) { c.Bastion = &Config{Name: "gate"} },
 		"has a passphrase":                func(c *Config) { c.IdentityFiles = []Identity{{Path: lockedKey(t), Required: true}} },
-		"is not a private key":               func(c *Config) { c.IdentityFiles = []Identity{{Path: c.KnownHosts[0]}} },
+		"is not a private key":            func(c *Config) { c.IdentityFiles = []Identity{{Path: c.KnownHosts[0]}} },
 		"no such file":                    func(c *Config) { c.IdentityFiles = []Identity{{Path: "/nonexistent", Required: true}} },
 		"no identity file holds":          func(c *Config) { c.IdentityFiles = []Identity{{Path: "/nonexistent"}} },
 		"host key of 127.0.0.1 is not kn": func(c *Config) { c.KnownHosts = nil },

@@ -50,7 +50,7 @@ func (h *SSH) probe(ctx context.Context, l *link) (Facts, error) {
 	}
 	if facts["uid"] != "0" {
 		e := &SudoError{Host: h.cfg.Name, User: h.cfg.User, Reason: SudoOther, Detail: "commands run with user ID " + facts["uid"]}
-		if !h.cfg.sudo() {
+		if !h.cfg.usesSudo() {
 			e.Reason = SudoOff
 		}
 		return Facts{}, e
@@ -60,7 +60,7 @@ func (h *SSH) probe(ctx context.Context, l *link) (Facts, error) {
 
 // probeSudoError blames sudo for a failed probe, because the script itself always exits with 0.
 func (h *SSH) probeSudoError(run *RunError) *SudoError {
-	if !h.cfg.sudo() {
+	if !h.cfg.usesSudo() {
 		return nil
 	}
 	if e := sudoError(h.cfg.Name, h.cfg.User, run.Stderr); e != nil {

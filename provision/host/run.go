@@ -95,7 +95,7 @@ type execution struct {
 // commandLine is what sshd hands to the user's login shell.
 func (h *SSH) commandLine(argv []string, env map[string]string) (string, error) {
 	line, err := withSettings(argv, env, slices.Concat(withoutProxy, []string{searchPath, locale})...)
-	if err == nil && h.cfg.sudo() {
+	if err == nil && h.cfg.usesSudo() {
 		line = "sudo -n -- " + line
 	}
 	return line, err
@@ -184,11 +184,11 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 			release()
 		}()
 		return nil, ctx.Err()
-	case <-l.done:
+	case <-l.Done():
 		select {
 		case err = <-ended: // it may have ended just before
 		case <-time.After(lostGrace):
-			err = fmt.Errorf("%w: %w", io.EOF, l.cause)
+			err = fmt.Errorf("%w: %w", io.EOF, l.Cause())
 		}
 	}
 	if err != nil {
@@ -272,7 +272,7 @@ func (h *SSH) runError(argv []string, stderr string, err error) error {
 		return err
 	}
 	stderr = withoutNoise(stderr)
-	if h.cfg.sudo() && (strings.HasPrefix(stderr, "sudo: ") || strings.HasPrefix(stderr, "sudo-rs: ")) {
+	if h.cfg.usesSudo() && (strings.HasPrefix(stderr, "sudo: ") || strings.HasPrefix(stderr, "sudo-rs: ")) {
 		if e := sudoError(h.cfg.Name, h.cfg.User, stderr); e != nil {
 			return e
 		}

@@ -16,9 +16,8 @@ import (
 
 // sftpSession is the SFTP client of a link, running as root.
 type sftpSession struct {
-	*sftp.Client
-	owed *owed
-	end  func()
+	*FileServer
+	release func()
 }
 
 // sftpClient returns the link's SFTP client, and starts it on first use.
@@ -38,7 +37,7 @@ func (h *SSH) sftpClient(ctx context.Context, l *link) (*sftpSession, error) {
 		return nil, fmt.Errorf("start SFTP: %w", err)
 	}
 	unkept := l.sessions.keep()
-	c.end = func() { unkept(); release() }
+	c.release = func() { unkept(); release() }
 	l.sftp = c
 	return c, nil
 }
@@ -48,7 +47,7 @@ func (l *link) dropSFTP(c *sftpSession) {
 	l.sftpMu.Lock()
 	defer l.sftpMu.Unlock()
 	if l.sftp == c {
-		l.sftp.end()
+		l.sftp.release()
 		l.sftp = nil
 	}
 }
@@ -75,7 +74,7 @@ func (h *SSH) startSFTP(ctx context.Context, l *link, s *ssh.Session) (*sftpSess
 		if err := s.Start(line); err != nil {
 			return nil, err
 		}
-	case h.cfg.sudo():
+	case h.cfg.usesSudo():
 		return nil, errors.New("the host has no sftp-server; install openssh-sftp-server")
 	default:
 		if err := s.RequestSubsystem("sftp"); err != nil {
@@ -83,18 +82,17 @@ func (h *SSH) startSFTP(ctx context.Context, l *link, s *ssh.Session) (*sftpSess
 		}
 	}
 	type made struct {
-		c   *sftp.Client
+		c   *FileServer
 		err error
 	}
 	ch := make(chan made, 1)
-	o := newOwed(h.cfg.Patience, l.shut)
 	go func() {
-		c, err := sftp.NewClientPipe(answering{r, o}, asking{w, o}, sftp.UseConcurrentWrites(true), sftp.MaxConcurrentRequestsPerFile(sftpInFlight))
+		c, err := newFileServer(r, w, h.cfg.Patience, l.shut)
 		ch <- made{c, err}
 	}()
 	select {
 	case m := <-ch:
-		return &sftpSession{Client: m.c, owed: o}, m.err
+		return &sftpSession{FileServer: m.c}, m.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -132,7 +130,7 @@ func (h *SSH) getNow(ctx context.Context, l *link, name string) ([]byte, error) 
 	switch {
 	case errors.Is(err, sftp.ErrSSHFxConnectionLost):
 		l.dropSFTP(c)
-		return nil, c.owed.explain(err)
+		return nil, c.Explain(err)
 	case errors.Is(err, fs.ErrNotExist):
 		if _, e := c.Lstat(name); e == nil { // a dangling link is not a missing file: its target may be unmounted
 			return nil, &sftp.StatusError{Code: uint32(sftp.ErrSSHFxFailure)}
@@ -166,7 +164,7 @@ func put(ctx context.Context, c *sftpSession, f File) error {
 }
 
 func putNow(ctx context.Context, c *sftpSession, f File) (err error) {
-	src, err := f.open()
+	src, err := openContent(f)
 	if err != nil {
 		return err
 	}
@@ -179,7 +177,7 @@ func putNow(ctx context.Context, c *sftpSession, f File) (err error) {
 	if err := dst.Chmod(0o600); err != nil { // for servers without a umask option
 		return err
 	}
-	return fill(c.Client, dst, &contextReader{ctx, src})
+	return c.Fill(dst, &contextReader{ctx, src})
 }
 
 // fill copies src to dst, with an fsync after each full chunk.

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/crypto/ssh"
 )
 
 // SSH is a Host over one multiplexed connection, which it reopens when lost. It is safe
@@ -31,6 +29,16 @@ type SSH struct {
 }
 
 var _ Host = (*SSH)(nil)
+
+// link is one connection with its sessions, shells and SFTP client.
+type link struct {
+	*Conn
+	sessions *limiter
+	noShells atomic.Bool // every query gets its own session
+
+	sftpMu sync.Mutex
+	sftp   *sftpSession
+}
 
 // Facts are what Dial learns about a host.
 type Facts struct {
@@ -106,7 +114,11 @@ func (h *SSH) link(ctx context.Context) (*link, error) {
 }
 
 func (h *SSH) dial(ctx context.Context, ended chan struct{}) (*link, error) {
-	l, err := open(ctx, h.cfg)
+	var l *link
+	conn, err := open(ctx, h.cfg)
+	if err == nil {
+		l = &link{Conn: conn, sessions: newLimiter(maxSessions)}
+	}
 	h.mu.Lock()
 	h.dialing = nil
 	close(ended)
@@ -153,24 +165,9 @@ func lost(l *link, err error) bool {
 	if errors.As(err, &run) || errors.As(err, &fenced) || errors.Is(err, ErrConnectionLost) || errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	if l.dead() {
-		return true
-	}
-	var refused *ssh.OpenChannelError
 	var sudo *SudoError
-	if errors.As(err, &refused) || errors.As(err, &sudo) {
-		return false
+	if errors.As(err, &sudo) {
+		return l.dead()
 	}
-	// A channel can fail just before its connection does, and the library has no single error
-	// for that.
-	t := time.NewTimer(lostGrace)
-	defer t.Stop()
-	select {
-	case <-l.done:
-		return true
-	case <-t.C:
-		return false
-	}
+	return l.lostWith(err)
 }
-
-const lostGrace = 200 * time.Millisecond

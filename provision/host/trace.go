@@ -30,6 +30,7 @@ func WithTracer(ctx context.Context, f func(Trace)) context.Context {
 	return context.WithValue(ctx, tracerKey{}, f)
 }
 
+// tracer returns the context's WithTracer callback, or nil.
 func tracer(ctx context.Context) func(Trace) {
 	f, _ := ctx.Value(tracerKey{}).(func(Trace))
 	return f

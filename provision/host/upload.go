@@ -39,7 +39,7 @@ func (h *SSH) Upload(ctx context.Context, f File) (bool, error) {
 func (h *SSH) UploadAll(ctx context.Context, files []File) (changed []string, err error) {
 	files = append([]File(nil), files...)
 	for i := range files {
-		if err := files[i].complete(); err != nil {
+		if err := completeFile(&files[i]); err != nil {
 			return nil, fmt.Errorf("%s: upload %s: %w", h.cfg.Name, files[i].Path, err)
 		}
 	}
@@ -167,7 +167,7 @@ func (h *SSH) putError(ctx context.Context, l *link, c *sftpSession, f File, err
 	}
 	if errors.Is(err, sftp.ErrSSHFxConnectionLost) {
 		l.dropSFTP(c)
-		return fmt.Errorf("%s: upload %s: %w: %w", h.cfg.Name, f.Path, io.EOF, c.owed.explain(err))
+		return fmt.Errorf("%s: upload %s: %w: %w", h.cfg.Name, f.Path, io.EOF, c.Explain(err))
 	}
 	_ = c.Remove(partName(f.Path)) // the next upload would remove it too
 	if vfs, e := c.StatVFS(path.Dir(f.Path)); e == nil {
@@ -210,8 +210,8 @@ func (h *SSH) spaceError(f File, err error) error {
 	return err
 }
 
-// complete checks the file's description and fills in Sum and Size.
-func (f *File) complete() error {
+// completeFile checks the file's description and fills in Sum and Size.
+func completeFile(f *File) error {
 	if !path.IsAbs(f.Path) || path.Clean(f.Path) != f.Path || f.Path == "/" {
 		return errors.New("not a clean absolute path")
 	}
@@ -232,7 +232,7 @@ func (f *File) complete() error {
 	return nil
 }
 
-func (f *File) open() (io.ReadCloser, error) {
+func openContent(f File) (io.ReadCloser, error) {
 	if f.Open != nil {
 		return f.Open()
 	}
