@@ -52,7 +52,7 @@ func TestProject(t *testing.T) {
 		{"2 of 3 healthy: removing the sick one is allowed", 3, []fault{dead(3)}, removeDead, true, "voters 2  quorum 2  healthy 2  can lose 0", "removing a dead member", false},
 		{"3 of 5 healthy: removing one dead is allowed", 5, []fault{dead(3), dead(4)}, removeDead, true, "voters 4  quorum 3  healthy 3  can lose 0", "", false},
 		{"3 of 3: a healthy member is not dead", 3, nil, removeDead, false, "", "healthy, not dead", true},
-		{"a member dead for a second waits", 3, []fault{silence(3, 1e9, Attempt{Via: "cp-3", Outcome: Refused})}, removeDead, false, "", "dead for 1s only", false},
+		{"a member dead for a second waits", 3, []fault{silence(3, 1e9, Attempt{Via: "cp-3", Outcome: Refused})}, removeDead, false, "", "dead for only 1s", false},
 		{"a dead member that is not fenced could come back", 3, []fault{dead(3)}, Operation{Kind: OpRemoveDead, ID: 3}, false, "", "not fenced", true},
 		{"a member that is only unreachable is not dead", 3, []fault{unseen(3)}, removeDead, false, "", "does not prove it dead", false},
 		{"a hung member is not dead", 3, []fault{hung(3)}, removeDead, false, "", "does not prove it dead", false},
