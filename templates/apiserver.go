@@ -45,9 +45,9 @@ func EncryptionFile(content []byte) File {
 	return File{Path: EncryptionConfigPath, Mode: 0o600, Content: content, Secret: true}
 }
 
-// authenticationConfig lets nobody in unnamed but those who ask for health:
-// the kubelet's probes and the balancer. Joins use file discovery, which needs
-// no anonymous look at the cluster-info ConfigMap.
+// authenticationConfig limits anonymous access to the health endpoints, for the
+// kubelet's probes and the balancer. Joins use file discovery, so they need no
+// anonymous access to the cluster-info ConfigMap.
 func authenticationConfig(c *inventory.Cluster) ([]byte, error) {
 	v, err := Release(c)
 	if err != nil {
@@ -106,8 +106,8 @@ func admission(c *inventory.Cluster) []byte {
 	return slices.Concat(admissionConfig, []byte(eventRateLimit))
 }
 
-// apiServerFiles are what every API server of the cluster reads, but for the
-// encryption key, which is made once: see EncryptionFile.
+// apiServerFiles returns the files that every API server reads, except the
+// encryption key, which is generated once: see EncryptionFile.
 func apiServerFiles(c *inventory.Cluster) ([]File, error) {
 	authentication, err := AuthenticationFile(c)
 	if err != nil {

@@ -17,16 +17,15 @@ import (
 type Balancer struct {
 	Interface string // carries the VIP on this host
 	CAPEM     []byte // the cluster's CA, which the health checks verify against
-	// Guests are peers beside the hosts that balance: those that begin to, or
-	// end it, while others still do.
+	// Guests are extra VRRP peers: hosts that are becoming balancers or ceasing to be.
 	Guests []inventory.Host
-	// Ahead has the VIP go to this host whenever it can hold it. Peers that are as they
-	// were, of a cluster that is no more, have the usual priority.
+	// Ahead makes this host take the VIP whenever it can. It outranks peers that still
+	// run a former cluster's configuration.
 	Ahead bool
 }
 
-// Priorities of VRRP. The check for a backend takes 50 off: who is ahead is so without
-// one, too.
+// VRRP priorities. A failed backend check subtracts 50, so aheadPriority wins even
+// without a backend.
 const (
 	usualPriority = 100
 	aheadPriority = 200
@@ -47,29 +46,29 @@ type balancerView struct {
 
 var balancerTemplates = template.Must(template.ParseFS(files, "files/*.tmpl"))
 
-// KeepalivedFile is what keepalived reads on a host that balances, or that did
-// and is to announce itself to those that will.
+// KeepalivedFile renders keepalived.conf for a balancer, or for a former one that
+// must still advertise to its successors.
 func KeepalivedFile(c *inventory.Cluster, h inventory.Host, b Balancer) (File, error) {
 	content, err := render("keepalived.conf.tmpl", newBalancerView(c, h, b))
 	return File{Path: KeepalivedPath, Mode: 0o644, Content: content}, err
 }
 
-// KeepalivedPeers are the addresses that a KeepalivedFile announces the VIP to. One that
-// balances alone has the loopback's.
+// KeepalivedPeers returns the unicast peers in a KeepalivedFile. A single balancer
+// has only the loopback address.
 func KeepalivedPeers(content []byte) []string {
 	_, after, _ := strings.Cut(string(content), "unicast_peer {")
 	list, _, _ := strings.Cut(after, "}")
 	var peers []string
 	for line := range strings.Lines(list) {
-		if fields := strings.Fields(line); len(fields) > 0 { // what follows is what is wanted of its adverts
+		if fields := strings.Fields(line); len(fields) > 0 { // the other fields are options for its adverts
 			peers = append(peers, fields[0])
 		}
 	}
 	return peers
 }
 
-// BalancerFiles are what a host that balances holds: HAProxy in front of every
-// master of the inventory, keepalived between the hosts that balance.
+// BalancerFiles returns a balancer's files: HAProxy in front of all masters, and
+// keepalived between the balancers.
 func BalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]File, error) {
 	if err := checkBalancer(c, h, b); err != nil {
 		return nil, fmt.Errorf("%s: balancer files: %w", h.Name, err)
@@ -114,12 +113,12 @@ func checkBalancer(c *inventory.Cluster, h inventory.Host, b Balancer) error {
 }
 
 func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balancerView {
-	vip := netip.MustParseAddr(c.Spec.LoadBalancer.VIP) // checkBalancer has looked
+	vip := netip.MustParseAddr(c.Spec.LoadBalancer.VIP) // validated by checkBalancer
 	view := balancerView{
 		Cluster: c.Metadata.Name, Name: h.Name, Address: h.InternalAddress,
 		Socket: HAProxySocket, Backend: HAProxyBackend, CA: HAProxyCAPath, Check: KeepalivedCheckPath,
-		// Every address, not the VIP alone: the host that does not hold it can
-		// be asked too, and takes it over with its listener open.
+		// Bind all addresses, not only the VIP. A standby can then be probed, and is
+		// already listening when it takes over.
 		Bind:       net.JoinHostPort("", strconv.Itoa(c.Spec.Endpoint.Port)),
 		Interface:  b.Interface,
 		VIP:        netip.PrefixFrom(vip, vip.BitLen()).String(),
@@ -142,8 +141,8 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 		}
 	}
 	if len(view.Peers) == 0 {
-		// Without a peer keepalived turns to multicast, and obeys whoever
-		// announces more than it does. Nobody else speaks from loopback.
+		// Without a peer, keepalived falls back to multicast and yields to any higher
+		// priority. No other host can send from loopback.
 		view.Peers = []string{"127.0.0.1"}
 		if vip.Is6() {
 			view.Peers = []string{"::1"}

@@ -27,8 +27,7 @@ func ContainerdConfig(c *inventory.Cluster) ([]byte, error) {
 				"registry":      object{"config_path": RegistryConfigDir},
 			},
 			"io.containerd.cri.v1.runtime": object{
-				// The kubelet measures containers itself; to ask each of them every
-				// second, the default, is work for nobody.
+				// The kubelet collects container stats itself, so the default of one second is wasted work.
 				"stats_collect_period": "10s",
 				"containerd": object{
 					"default_runtime_name": "runc",

@@ -22,10 +22,10 @@ func (f File) String() string {
 	return fmt.Sprintf("%s (%04o, %d bytes)", f.Path, f.Mode.Perm(), len(f.Content))
 }
 
-// Format keeps every verb, %#v too, from walking into a secret.
+// Format prints String for every verb, so even %#v cannot leak a secret.
 func (f File) Format(s fmt.State, _ rune) { fmt.Fprint(s, f.String()) }
 
-// Where things lie on a host.
+// Paths, names and ports on a host.
 const (
 	KubernetesDir = "/etc/kubernetes"
 	PKIDir        = KubernetesDir + "/pki"

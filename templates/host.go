@@ -12,7 +12,7 @@ import (
 //go:embed files
 var files embed.FS
 
-// embedded is a file of the same bytes on every host.
+// embedded returns a static file that is identical on every host.
 func embedded(name, path string) File {
 	content, err := files.ReadFile("files/" + name)
 	if err != nil {
@@ -21,9 +21,8 @@ func embedded(name, path string) File {
 	return File{Path: path, Mode: 0o644, Content: content}
 }
 
-// HostFiles are what a master or a worker holds before kubeadm runs, but for
-// the CA set and the encryption key. Software that was found installed keeps
-// its own systemd units.
+// HostFiles returns the files that a node needs before kubeadm runs, except the CA
+// set and the encryption key. Preinstalled software keeps its own systemd units.
 func HostFiles(c *inventory.Cluster, h inventory.Host) ([]File, error) {
 	if h.Role != inventory.RoleControlPlane && h.Role != inventory.RoleWorker {
 		return nil, fmt.Errorf("%s: host files: role is %s, want %s or %s", h.Name, h.Role, inventory.RoleControlPlane, inventory.RoleWorker)

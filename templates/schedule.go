@@ -9,31 +9,31 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// Where scheduled backups lie on a master, and what makes them. The unit is not
-// named ha-install-...: those are steps, which a run waits for.
+// Paths and units for scheduled backups on a master. The units avoid the prefix
+// "ha-install-", which marks steps that a run waits for.
 const (
 	BackupProgram    = "/usr/local/lib/ha-install/ha-install" // this program
 	BackupConfigPath = "/etc/ha-install/backup.json"
 	BackupTimer      = "hainstall-backup.timer"
 	BackupService    = "hainstall-backup.service"
-	BackupStatePath  = "/var/lib/ha-install/backup-state.json" // how the last look ended
+	BackupStatePath  = "/var/lib/ha-install/backup-state.json" // result of the last schedule check
 	BackupDir        = "/var/lib/ha-install/backups"
 
 	systemdDir = "/etc/systemd/system/"
 )
 
-// BackupConfig is what a master is told of scheduled backups; the same on all.
+// BackupConfig configures scheduled backups. It is the same on all masters.
 type BackupConfig struct {
 	Cluster    string        `json:"cluster"`
 	Every      time.Duration `json:"everyNanoseconds"`
 	Keep       int           `json:"keep"`
-	Recipients []string      `json:"recipients"` // of age; none: without the cluster's keys
+	Recipients []string      `json:"recipients"` // age recipients; if empty, backups omit the cluster's keys
 	Directory  string        `json:"directory"`
-	// Copies are where a backup is sent that was made.
+	// Copies lists the locations that each backup is sent to.
 	Copies []ScheduledCopy `json:"copies,omitempty"`
 }
 
-// Tick is how often a master looks whether a backup is due.
+// Tick is how often a master checks whether a backup is due.
 func (c BackupConfig) Tick() time.Duration {
 	tick := ticks[0]
 	for _, t := range ticks {
@@ -44,10 +44,10 @@ func (c BackupConfig) Tick() time.Duration {
 	return tick.every
 }
 
-// Grace is how long a master leaves the turn to the one before it.
+// Grace is how long a master waits for the previous one in the rotation.
 func (c BackupConfig) Grace() time.Duration { return 3 * c.Tick() }
 
-// ticks are what a calendar of systemd can say, the shortest first.
+// ticks lists the intervals with their systemd OnCalendar values, shortest first.
 var ticks = []struct {
 	every    time.Duration
 	calendar string
@@ -56,8 +56,8 @@ var ticks = []struct {
 	{time.Minute, "*:0/1:00"}, {5 * time.Minute, "*:0/5:00"},
 }
 
-// BackupFiles are what a master holds, beside the program, to make scheduled
-// backups in its turn, and to send and take copies of them.
+// BackupFiles returns the files, other than the program, that a master needs to
+// take scheduled backups and to send and receive copies.
 func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]File, error) {
 	b := c.Spec.Backup
 	copies, files, err := scheduledCopies(b, keys)
@@ -88,9 +88,9 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 // BackupUnits are the paths of the unit files.
 func BackupUnits() []string { return []string{systemdDir + BackupTimer, systemdDir + BackupService} }
 
-// The service has no sandbox of namespaces: systemd cannot make one in every
-// container that a master may be. It goes before etcd does where memory is short.
-// Notices and worse are logged, or each look would fill the journal.
+// The service has no namespace sandbox, because systemd cannot create one in every
+// container. The OOM killer picks it before etcd. It logs only notices and above,
+// so that routine checks do not fill the journal.
 const backupService = `[Unit]
 Description=Scheduled backup of etcd, by the master whose turn it is
 Documentation=https://github.com/ha-install/ha-install
@@ -110,8 +110,8 @@ SyslogLevel=notice
 LogLevelMax=notice
 `
 
-// A look that was missed is made up for by the next one: what is due is decided
-// by the clock and by what etcd has on record, not by the timer.
+// The next tick makes up for a missed one. The clock and the record in etcd decide
+// what is due, not the timer.
 const backupTimer = `[Unit]
 Description=Looks whether a backup of etcd is due
 

@@ -10,21 +10,20 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// What sends a master's backups to the places for copies, and takes those of other
-// masters.
+// Paths, port and units for sending and receiving backup copies.
 const (
-	BackupCopyDir = "/etc/ha-install/copies" // keys of the places
-	// ReceivePort is where a master takes copies, at its internal address.
+	BackupCopyDir = "/etc/ha-install/copies" // credentials for the copy locations
+	// ReceivePort is where a master receives copies, on its internal address.
 	ReceivePort    = 2378
 	ReceiveSocket  = "hainstall-receive.socket"
 	receiveService = "hainstall-receive@.service"
 )
 
-// ScheduledCopy is a place for copies as masters reach it: its files are theirs.
+// ScheduledCopy is a copy location as masters reach it. Its paths are on the master.
 type ScheduledCopy struct {
 	To     string      `json:"to"` // as the inventory has it
 	Server *CopyServer `json:"server,omitempty"`
-	// Of an S3 storage.
+	// For S3.
 	Endpoint        string `json:"endpoint,omitempty"`
 	Region          string `json:"region,omitempty"`
 	CredentialsFile string `json:"credentialsFile,omitempty"`
@@ -40,21 +39,20 @@ type CopyServer struct {
 	KnownHosts    string   `json:"knownHosts"`
 }
 
-// Place takes the URL apart.
+// Place parses the URL.
 func (c ScheduledCopy) Place() (inventory.CopyPlace, error) {
 	return inventory.BackupCopy{To: c.To}.Place()
 }
 
-// CopyKeys are what a master needs for a place besides what the inventory says, as
-// the operator's machine has it.
+// CopyKeys holds the access details for a copy location, as resolved on the operator's machine.
 type CopyKeys struct {
-	// Of an SFTP server.
+	// For SFTP.
 	Address    string
 	Port       int
 	User       string
 	Identities [][]byte
 	KnownHosts []byte
-	// Of an S3 storage.
+	// For S3.
 	Credentials []byte
 	CA          []byte
 	From        string // where the credentials were found, for a plan
@@ -71,7 +69,7 @@ func (c BackupConfig) ReceivesIn() []string {
 	return dirs
 }
 
-// KeyFiles are the paths of all that was put on a master beside the configuration.
+// KeyFiles returns the paths of the credential and trust files on a master.
 func (c BackupConfig) KeyFiles() []string {
 	var all []string
 	for _, to := range c.Copies {
@@ -87,8 +85,8 @@ func (c BackupConfig) KeyFiles() []string {
 	return all
 }
 
-// scheduledCopies are the places of the inventory, and the files that they need;
-// keys are in the places' order.
+// scheduledCopies returns the inventory's copy locations and their files. keys is
+// indexed like b.Copies.
 func scheduledCopies(b inventory.Backup, keys []CopyKeys) ([]ScheduledCopy, []File, error) {
 	var all []ScheduledCopy
 	var files []File
@@ -125,15 +123,15 @@ func scheduledCopies(b inventory.Backup, keys []CopyKeys) ([]ScheduledCopy, []Fi
 	return all, files, nil
 }
 
-// IsCopyFile reports whether a file is of the place at an index of the inventory's; of
-// any for -1.
+// IsCopyFile reports whether a file belongs to the copy location at index, or to
+// any if index is -1.
 func IsCopyFile(file string, index int) bool {
 	name, ours := strings.CutPrefix(file, BackupCopyDir+"/")
 	return ours && !strings.Contains(name, "/") && (index < 0 || strings.HasPrefix(name, strconv.Itoa(index+1)+"-"))
 }
 
-// receiveUnits have a master take copies of others: the program runs only while one
-// comes. Who connects has to show a certificate of etcd's CA before anything is read.
+// receiveUnits returns the socket-activated units that receive copies. A sender
+// must present a certificate from etcd's CA before anything is read.
 func receiveUnits(ih inventory.Host) []File {
 	listen := net.JoinHostPort(ih.IP().String(), strconv.Itoa(ReceivePort))
 	return []File{
@@ -142,13 +140,13 @@ func receiveUnits(ih inventory.Host) []File {
 	}
 }
 
-// ReceiveUnits are the paths of the unit files of who takes copies.
+// ReceiveUnits returns the paths of the receiver's unit files.
 func ReceiveUnits() []string {
 	return []string{systemdDir + ReceiveSocket, systemdDir + receiveService}
 }
 
-// The address may come later than the socket (FreeBind), and strangers who knock
-// must not end it: systemd gives up a socket that is triggered too often.
+// FreeBind lets the socket start before the address exists. The trigger limit is
+// off, or a flood of connections would make systemd stop the socket.
 const receiveSocket = `[Unit]
 Description=Takes copies of backups that other masters have made
 

@@ -15,14 +15,14 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 )
 
-// Contents is what was read out of a snapshot's database.
+// Contents summarizes a snapshot's database.
 type Contents struct {
 	Revision int64 `json:"revision"` // the newest
 	Keys     int64 `json:"keys"`     // that exist at that revision
 	Records  int64 `json:"records"`  // of all revisions that it holds
 	// Compacted is the revision below which it holds no history.
 	Compacted int64           `json:"compacted"`
-	Members   []etcd.MemberID `json:"members"` // by its own list, sorted
+	Members   []etcd.MemberID `json:"members"` // from the members bucket, sorted
 }
 
 // The buckets and keys of etcd's database that are read here
@@ -36,25 +36,23 @@ var (
 	consistentKey = []byte("consistent_index")
 )
 
-// A record's name in the bucket of keys: two big-endian numbers with a byte
-// between them, and a mark where the key was deleted.
+// A record name in the key bucket is two big-endian numbers around a separator
+// byte. A tombstone has one more byte.
 const (
 	recordLen  = 8 + 1 + 8
 	deletedLen = recordLen + 1
 )
 
-// errNoDatabase means that a snapshot's bytes are as they were sent, and still
-// no database that etcd could be started from.
+// errNoDatabase means that a snapshot arrived intact, but etcd could not start from it.
 var errNoDatabase = errors.New("its database is damaged")
 
-// Inspect proves a snapshot by opening its database as etcd does, read-only,
-// and reading all of it: every bucket and every record can be read, each key's
-// records are in the order of their revisions. It starts no etcd, does not look
-// at pages that nothing lies on (bbolt's own check of those ends the process on
-// some damage), and does not say whether the values make sense to Kubernetes.
+// Inspect opens a snapshot's database read-only, without starting etcd. It checks
+// that every bucket and record is readable and that revisions are in order. It
+// skips free pages, because bbolt's check of them can crash the process. It does
+// not check that the values make sense to Kubernetes.
 //
-// With at, the database's HashKV at that revision is computed as well, nil when
-// it cannot be: the history of that time was compacted since.
+// If at is set, sum is the HashKV at that revision, or nil if the database no
+// longer has that history.
 func Inspect(ctx context.Context, file string, at *etcd.Hash) (c Contents, sum *uint32, err error) {
 	err = view(file, func(tx *bbolt.Tx) error {
 		if err := c.readBuckets(ctx, tx); err != nil {
@@ -72,7 +70,7 @@ func Inspect(ctx context.Context, file string, at *etcd.Hash) (c Contents, sum *
 	return c, sum, err
 }
 
-// readBuckets reads all that are not keys, and keeps what is of use.
+// readBuckets reads every bucket except the key bucket, and fills in Compacted and Members.
 func (c *Contents) readBuckets(ctx context.Context, tx *bbolt.Tx) error {
 	for _, name := range [][]byte{keyBucket, metaBucket, memberBucket} {
 		if tx.Bucket(name) == nil {
@@ -105,10 +103,10 @@ func (c *Contents) readBuckets(ctx context.Context, tx *bbolt.Tx) error {
 	})
 }
 
-// revision is where in etcd's history a record stands.
+// revision is a record's position in etcd's history.
 type revision struct{ main, sub int64 }
 
-// parseRecord takes a record's name apart.
+// parseRecord parses a record name.
 func parseRecord(k []byte) (r revision, deleted bool, err error) {
 	deleted = len(k) == deletedLen
 	if len(k) != recordLen && !deleted || k[8] != '_' || deleted && k[recordLen] != 't' {
@@ -117,10 +115,10 @@ func parseRecord(k []byte) (r revision, deleted bool, err error) {
 	return revision{int64(binary.BigEndian.Uint64(k)), int64(binary.BigEndian.Uint64(k[9:]))}, deleted, nil
 }
 
-// readRecord reads the key and value of a revision; what it returns is its own, not of the
-// file. Both may be empty: a restore raises the revision with such a record.
+// readRecord returns a copy of a revision's key and value. Both may be empty: a
+// restore bumps the revision with such a record.
 func readRecord(r revision, value []byte) (kv mvccpb.KeyValue, err error) {
-	if err = kv.Unmarshal(value); value == nil { // where bbolt takes a record for a bucket
+	if err = kv.Unmarshal(value); value == nil { // bbolt mistook the record for a bucket
 		err = errors.New("it is none")
 	}
 	if err != nil {
@@ -131,12 +129,12 @@ func readRecord(r revision, value []byte) (kv mvccpb.KeyValue, err error) {
 
 // state is a key's newest record.
 type state struct {
-	at      revision // up to the revision of a hash that is wanted
-	deleted bool     // then
-	gone    bool     // at the end
+	at      revision // the newest up to the hash's revision
+	deleted bool     // as of at
+	gone    bool     // deleted as of the snapshot's revision
 }
 
-// newest are the keys with their newest records.
+// newest maps each key to its newest record.
 type newest map[string]state
 
 // readKeys reads every record of every key.
@@ -178,9 +176,9 @@ func (c *Contents) readKeys(ctx context.Context, tx *bbolt.Tx, at *etcd.Hash) (n
 	return keys, err
 }
 
-// hashAt is etcd's HashKV: a CRC over all records up to a revision but those
-// that the compaction may have removed, which are all below it that are not a
-// key's newest. Members of a cluster that hold the same data say the same.
+// hashAt computes etcd's HashKV: a CRC over all records up to a revision. Up to
+// the compaction revision, only each live key's newest record counts. Members with
+// the same data have the same hash.
 func hashAt(ctx context.Context, tx *bbolt.Tx, keys newest, at etcd.Hash) (*uint32, error) {
 	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	_, _ = sum.Write(keyBucket) // never fails

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 )
 
-// mostManifest bounds what is read of a manifest from elsewhere.
+// mostManifest is the size limit, in bytes, for a remote manifest.
 const mostManifest = 1 << 20
 
 // IsName reports whether a directory of that name can be a backup.
@@ -25,8 +25,8 @@ func IsName(name string) bool {
 	return err == nil
 }
 
-// Parts are the files that a copy of the backup has. The manifest is the last:
-// as long as it is not there, nobody takes the others for a backup.
+// Parts lists the files of a backup copy. The manifest comes last, so a partial
+// copy is never mistaken for a backup.
 func (m Manifest) Parts() []string {
 	if m.Keys == nil {
 		return []string{SnapshotFile, ManifestFile}
@@ -34,7 +34,7 @@ func (m Manifest) Parts() []string {
 	return []string{SnapshotFile, KeysFile, ManifestFile}
 }
 
-// Bytes is what the parts take but for the manifest's own few.
+// Bytes returns the total size of the parts, excluding the manifest.
 func (m Manifest) Bytes() int64 {
 	if m.Keys == nil {
 		return m.Snapshot.Bytes
@@ -56,7 +56,7 @@ func ReadManifest(r io.Reader, name string) (Manifest, []byte, error) {
 	return m, data, err
 }
 
-// Size is how long a part is; of the manifest itself it does not say.
+// Size returns a part's size in bytes, or 0 for the manifest.
 func (m Manifest) Size(part string) int64 {
 	switch {
 	case part == SnapshotFile:
@@ -67,7 +67,7 @@ func (m Manifest) Size(part string) int64 {
 	return 0
 }
 
-// ParseManifest reads a manifest that comes from elsewhere.
+// ParseManifest parses a manifest from another machine.
 func ParseManifest(data []byte) (Manifest, error) {
 	if len(data) > mostManifest {
 		return Manifest{}, fmt.Errorf("it has %d bytes, want %d at most", len(data), mostManifest)
@@ -75,9 +75,8 @@ func ParseManifest(data []byte) (Manifest, error) {
 	return decode(data)
 }
 
-// Check reads a part to its end, and wants it to be, byte for byte, the one that
-// the manifest was made with. It opens no database: the bytes are those that
-// were proved when the backup was taken.
+// Check reads a part and compares its size and checksum with the manifest. It does
+// not open the database, which was inspected when the backup was taken.
 func (m Manifest) Check(ctx context.Context, part string, r io.Reader) error {
 	r = interruptible{ctx, r}
 	switch part {
@@ -103,11 +102,11 @@ func (m Manifest) Check(ctx context.Context, part string, r io.Reader) error {
 	}
 }
 
-// ErrThere means that a backup of the name is there already.
+// ErrThere means that a backup of that name already exists.
 var ErrThere = errors.New("a backup of that name is there already")
 
-// Receive begins a backup that comes from elsewhere, under the name that it has
-// there. What a run left that died while it received the same is removed.
+// Receive starts a draft for a backup from another machine, under the same name.
+// It removes what an interrupted transfer of that backup left behind.
 func (s Store) Receive(m Manifest) (*Draft, error) {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return nil, localError(s.dir, err)
@@ -152,13 +151,12 @@ func (d *Draft) Take(ctx context.Context, part string, r io.Reader) error {
 	return f.Keep()
 }
 
-// TakeBytes is Take of what is in memory.
+// TakeBytes is like Take for data in memory.
 func (d *Draft) TakeBytes(ctx context.Context, part string, data []byte) error {
 	return d.Take(ctx, part, bytes.NewReader(data))
 }
 
-// Accept makes all checks of Verify on what was received, and lets it appear
-// under its name when it is whole.
+// Accept verifies the received draft like Verify, and gives it its final name if it is intact.
 func (d *Draft) Accept(ctx context.Context, want Expected) (Report, error) {
 	r, err := verifyAs(ctx, d.dir, Name(d.Time), want)
 	if err != nil || !r.Whole {

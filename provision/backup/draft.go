@@ -13,8 +13,8 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 )
 
-// Draft is a backup that is being made. Until Commit it lies in a hidden
-// directory that is held by a lock, which ends with the process.
+// Draft is a backup in progress. Until Commit it is in a hidden, locked directory.
+// The lock ends with the process.
 type Draft struct {
 	Time  time.Time // what the backup will be named after
 	store Store
@@ -22,9 +22,9 @@ type Draft struct {
 	lock  *os.File
 }
 
-// Begin makes the directory of a new backup, of the given time or, if there are
-// some of that second and those after it already, of the next second: names grow, and
-// what was made last sorts last, also when some between them were removed.
+// Begin creates a draft named after the given time. If backups from that second or
+// the next minute exist, it takes the second after the newest. The latest backup
+// thus sorts last, even if pruning left gaps.
 func (s Store) Begin(at time.Time) (*Draft, error) {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return nil, localError(s.dir, err)
@@ -34,7 +34,7 @@ func (s Store) Begin(at time.Time) (*Draft, error) {
 	if err != nil {
 		return nil, localError(s.dir, err)
 	}
-	const ahead = time.Minute // beyond it is what another clock has made
+	const ahead = time.Minute // later names come from a different clock
 	for limit, i := at.Add(ahead), 0; i < len(there); i++ {
 		if t, err := time.Parse(nameLayout, there[i].Name()); err == nil && !t.Before(at) && t.Before(limit) {
 			at = t.Add(time.Second)
@@ -65,10 +65,10 @@ func (s Store) Begin(at time.Time) (*Draft, error) {
 
 func (d *Draft) final() string { return filepath.Join(d.store.dir, Name(d.Time)) }
 
-// Dir is where the draft lies.
+// Dir returns the draft's directory.
 func (d *Draft) Dir() string { return d.dir }
 
-// Create begins one of the draft's files anew, 0600, under a provisional name.
+// Create creates or truncates a file of the draft, with mode 0600 and a temporary name.
 func (d *Draft) Create(name string) (*File, error) {
 	path := filepath.Join(d.dir, name)
 	f, err := os.OpenFile(path+partSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
@@ -86,7 +86,7 @@ type File struct {
 	err   error
 }
 
-// Write keeps its first error, so that one can tell it from its source's.
+// Write records its first error, so callers can tell write errors from read errors.
 func (f *File) Write(p []byte) (int, error) {
 	n, err := f.f.Write(p)
 	if err != nil && f.err == nil {
@@ -98,10 +98,10 @@ func (f *File) Write(p []byte) (int, error) {
 // Err is the first error of a Write.
 func (f *File) Err() error { return f.err }
 
-// Path is where the bytes lie until Keep.
+// Path returns the file's temporary path, valid until Keep.
 func (f *File) Path() string { return f.path + partSuffix }
 
-// Sync has the bytes on the disk, and ends the writing.
+// Sync flushes the file to disk and closes it.
 func (f *File) Sync() error {
 	err := f.err
 	if err == nil {
@@ -113,13 +113,13 @@ func (f *File) Sync() error {
 	return localError(f.store, err)
 }
 
-// Keep gives the file its name, after Sync.
+// Keep renames the file to its final name. Call Sync first.
 func (f *File) Keep() error { return localError(f.store, os.Rename(f.Path(), f.path)) }
 
-// Close gives the file up; after Sync it does nothing.
+// Close abandons the file; after Sync it does nothing.
 func (f *File) Close() { _ = f.f.Close() }
 
-// Commit writes the manifest, and lets the backup appear under its name.
+// Commit writes the manifest and renames the draft to its final name.
 func (d *Draft) Commit(m Manifest) (string, error) {
 	m.Time = d.Time
 	data, err := m.encode()
@@ -147,7 +147,7 @@ func (d *Draft) Commit(m Manifest) (string, error) {
 	return d.final(), syncDir(d.store.dir)
 }
 
-// Close gives the draft up and removes it; after Commit it only ends the lock.
+// Close removes the draft; after Commit it only releases the lock.
 func (d *Draft) Close() error {
 	defer d.lock.Close()
 	return removeOurs(d.dir)
@@ -161,11 +161,10 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// WriteSnapshot takes a snapshot from r into the draft, and proves it before it
-// bears its name: its bytes are those that were sent, they are on the disk, and
-// they are a database that can be read (see Inspect). With agreed, on which all
-// voters agree, it also has their hash. The error is a *LocalError when it is of
-// this machine; any other is of the source.
+// WriteSnapshot streams a snapshot into the draft. Before the final rename it
+// verifies the checksum, syncs, reads the file back and runs Inspect. If agreed is
+// set, the data must also match this hash from the voters. A *LocalError comes
+// from this machine; any other error comes from the source.
 func (d *Draft) WriteSnapshot(ctx context.Context, r io.Reader, agreed *etcd.Hash) (Snapshot, error) {
 	f, err := d.Create(SnapshotFile)
 	if err != nil {

@@ -21,19 +21,19 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Seal says who can open the archive with the keys. The zero Seal is nobody:
-// the archive is left out.
+// Seal lists the recipients of the encrypted key archive. With the zero Seal, a
+// backup has no key archive.
 type Seal struct {
 	recipients []age.Recipient
 	names      []string
 }
 
-// None reports whether there is nobody to seal for.
+// None reports whether there are no recipients.
 func (s Seal) None() bool { return len(s.recipients) == 0 }
 
-// SealFor makes a Seal for age recipients ("age1...") and those in a file of
-// them, one a line, or for a passphrase that is the first line of a file. age
-// allows a passphrase beside nobody else. Empty names are left out.
+// SealFor builds a Seal from age recipients ("age1...") and a file with one per
+// line, or from the passphrase on a file's first line. age cannot combine a
+// passphrase with recipients. Empty file names are ignored.
 func SealFor(recipients []string, recipientsFile, passphraseFile string) (Seal, error) {
 	var s Seal
 	for i, r := range recipients {
@@ -67,7 +67,7 @@ func SealFor(recipients []string, recipientsFile, passphraseFile string) (Seal, 
 	return Seal{recipients: []age.Recipient{r}, names: []string{"passphrase"}}, nil
 }
 
-// add takes the recipients of a text with one a line.
+// add parses recipients, one per line.
 func (s *Seal) add(text string) error {
 	found, err := age.ParseRecipients(strings.NewReader(text))
 	if err != nil {
@@ -83,8 +83,8 @@ func (s *Seal) add(text string) error {
 	return nil
 }
 
-// explainKeys adds the likely cause to an error of age, which names little but
-// the line. A line that begins with otherHalf has the cause mixedUp.
+// explainKeys adds the likely cause to an age error, which gives little more than
+// the line number. If a line starts with otherHalf, the cause is mixedUp.
 func explainKeys(err error, text, otherHalf, mixedUp string) error {
 	for line := range strings.Lines(text) {
 		switch what := usertext.Lookalike(line); {
@@ -120,8 +120,8 @@ func readPassphrase(file string) ([]string, error) {
 	return slices.DeleteFunc(phrases, func(p string) bool { return p == "" }), err
 }
 
-// Openers reads what opens archives: a file of age identities, a file with a
-// passphrase. Empty names are left out.
+// Openers loads the identities that decrypt key archives, from an age identity
+// file and a passphrase file. Empty file names are ignored.
 func Openers(identityFile, passphraseFile string) ([]age.Identity, error) {
 	var all []age.Identity
 	if identityFile != "" {
@@ -146,15 +146,14 @@ func Openers(identityFile, passphraseFile string) ([]age.Identity, error) {
 		if err != nil {
 			return nil, err
 		}
-		id.SetMaxWorkFactor(workFactor) // one more takes twice the memory, before anything is proved
+		id.SetMaxWorkFactor(workFactor) // each step doubles the memory used before authentication
 		all = append(all, id)
 	}
 	return all, nil
 }
 
-// WriteKeys puts the files, which hold keys, into the draft as an archive that
-// is encrypted before it leaves memory. Paths in it are those on a host,
-// without the leading slash.
+// WriteKeys adds the key files to the draft as an archive, encrypted in memory.
+// Entries use their host paths without the leading slash.
 func (d *Draft) WriteKeys(files []templates.File, s Seal) (Keys, error) {
 	out, err := d.Create(KeysFile)
 	if err != nil {
@@ -201,13 +200,13 @@ func seal(w io.Writer, files []templates.File, s Seal, at time.Time) error {
 	return errors.Join(archive.Close(), sealed.Close())
 }
 
-// workFactor is the one that age writes: 256 MB of memory, for a second.
+// workFactor is age's default scrypt cost: 256 MB of memory for about a second.
 const workFactor = 18
 
 // mostKeys bounds what is unpacked into memory.
 const mostKeys = 4 << 20
 
-// OpenKeys decrypts an archive of WriteKeys; the files are by their paths on a host.
+// OpenKeys decrypts a key archive and returns its files by host path.
 func OpenKeys(file string, by []age.Identity) (map[string][]byte, error) {
 	f, err := os.Open(file)
 	if err != nil {
@@ -228,7 +227,7 @@ func OpenKeys(file string, by []age.Identity) (map[string][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if room -= h.Size; room < 0 { // a sparse file is larger than what the archive has of it
+		if room -= h.Size; room < 0 { // a sparse file expands beyond its size in the archive
 			return nil, fmt.Errorf("it holds more than %d MB of keys", mostKeys>>20)
 		}
 		content, err := io.ReadAll(archive)
@@ -239,9 +238,8 @@ func OpenKeys(file string, by []age.Identity) (map[string][]byte, error) {
 	}
 }
 
-// ReadKeys decrypts an archive of WriteKeys and returns the CA set, which has to
-// bear that fingerprint, and the configuration of the encryption at rest. now is
-// when the set is to be in force.
+// ReadKeys decrypts a key archive and returns the CA set and the encryption-at-rest
+// configuration. The CA set must match the fingerprint and be valid at now.
 func ReadKeys(file string, by []age.Identity, fingerprint string, now time.Time) (*pki.CASet, []byte, error) {
 	files, err := OpenKeys(file, by)
 	if err != nil {
@@ -250,8 +248,7 @@ func ReadKeys(file string, by []age.Identity, fingerprint string, now time.Time)
 	return keysIn(files, fingerprint, now)
 }
 
-// keysIn wants the files to be one usable CA set of that fingerprint, with the
-// key of the encryption at rest.
+// keysIn is ReadKeys for files that are already decrypted.
 func keysIn(files map[string][]byte, fingerprint string, now time.Time) (*pki.CASet, []byte, error) {
 	set, err := pki.Load(func(name string) ([]byte, error) {
 		content, ok := files[templates.PKIDir+"/"+name]

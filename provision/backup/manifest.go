@@ -1,6 +1,5 @@
-// Package backup is what lies on the operator's machine: the directories of a
-// cluster's backups, what is in them, and the proof that it is whole. It knows
-// nothing of hosts.
+// Package backup stores, verifies and prunes a cluster's backups on the local file
+// system. It knows nothing about hosts.
 package backup
 
 import (
@@ -17,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// What a manifest says of its own form.
+// The type of a manifest.
 const (
 	APIVersion = "ha-install.io/v1alpha1"
 	Kind       = "Backup"
@@ -26,26 +25,26 @@ const (
 // The files of a backup, each in the backup's own directory.
 const (
 	SnapshotFile = "snapshot.db"   // as etcd streams it: a database and its SHA-256
-	KeysFile     = "keys.tar.age"  // the CA set and the key of the encryption at rest
+	KeysFile     = "keys.tar.age"  // the CA set and the encryption-at-rest key
 	ManifestFile = "manifest.json" // the Manifest
-	verifiedFile = "verified.json" // when Verify found all whole last; of later than the backup
+	verifiedFile = "verified.json" // when Verify last passed; added later
 	nameLayout   = "2006-01-02T15-04-05Z"
 )
 
-// Manifest says what a backup is of, and what must be found in it.
+// Manifest describes a backup's origin and expected contents.
 type Manifest struct {
 	APIVersion string        `json:"apiVersion"`
 	Kind       string        `json:"kind"`
 	Cluster    string        `json:"cluster"`
 	ClusterID  etcd.MemberID `json:"clusterID"`
-	// CASHA256 tells clusters of the same name apart: pki.CASet.Fingerprint.
-	// Empty when no master could say.
+	// CASHA256 is pki.CASet.Fingerprint, which tells clusters of the same name apart.
+	// Empty if no master reported it.
 	CASHA256 string        `json:"caSHA256"`
-	Time     time.Time     `json:"time"` // when it was begun; the directory's name, too
+	Time     time.Time     `json:"time"` // start time; also the directory name
 	Took     units.Seconds `json:"tookSeconds"`
-	Program  string        `json:"program"` // its version
-	// Scheduled says that a master made it in its turn: where copies of such are kept
-	// the masters remove them again, and no others.
+	Program  string        `json:"program"` // the version of ha-install
+	// Scheduled marks a backup that a master took on schedule. Masters prune copies of
+	// these backups only.
 	Scheduled bool `json:"scheduled,omitempty"`
 
 	From   string        `json:"from"` // the host whose member gave the snapshot
@@ -58,7 +57,7 @@ type Manifest struct {
 	Members []Member   `json:"members"`
 
 	EtcdVersion       string `json:"etcdVersion"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty"` // empty when no master could say
+	KubernetesVersion string `json:"kubernetesVersion,omitempty"` // empty if no master reported it
 
 	Snapshot Snapshot `json:"snapshot"`
 	Keys     *Keys    `json:"keys,omitempty"` // nil: the archive was left out
@@ -75,14 +74,13 @@ type Member struct {
 	State   etcd.MemberState `json:"state"`
 }
 
-// Snapshot is what was proved of the database.
+// Snapshot describes the verified database.
 type Snapshot struct {
 	Bytes    int64  `json:"bytes"`  // of the file, etcd's trailer included
 	SHA256   string `json:"sha256"` // of the database: what the trailer says
 	Contents `json:"contents"`
-	// Hash is the HashKV on which all voters agreed before the snapshot was
-	// taken, and which the snapshot was found to have at that revision; nil when
-	// nobody could be asked, or the data were compacted in between.
+	// Hash is the HashKV that all voters agreed on before the snapshot, and that the snapshot
+	// matched. It is nil if the voters were unavailable or etcd compacted in between.
 	Hash *etcd.Hash `json:"hash,omitempty"`
 }
 
@@ -94,11 +92,11 @@ type Keys struct {
 	SealedFor []string `json:"sealedFor"`
 }
 
-// Name is the directory of a backup that was begun at t.
+// Name returns the directory name of a backup started at t.
 func Name(t time.Time) string { return t.UTC().Format(nameLayout) }
 
-// digestField finds the digest in the file. It is looked for in the bytes, so
-// that a later program's fields are covered too.
+// digestField finds the digest in the raw bytes, so the digest also covers fields
+// added by later releases.
 var digestField = regexp.MustCompile(`"manifestSHA256": "([0-9a-f]{0,64})"`)
 
 // encode fills in the digest.
@@ -117,8 +115,8 @@ func (m Manifest) encode() ([]byte, error) {
 // errEdited means that a manifest is not as it was written.
 var errEdited = errors.New("it was changed after it was written: its own SHA-256 does not fit")
 
-// decode reads a manifest and checks its digest; what could be read comes with
-// errEdited, too.
+// decode parses a manifest and checks its digest. It returns the parsed fields
+// even with errEdited.
 func decode(data []byte) (Manifest, error) {
 	var m Manifest
 	if err := json.Unmarshal(data, &m); err != nil {

@@ -14,8 +14,7 @@ import (
 
 // view reads a snapshot's database, whose pages may be damaged.
 func view(file string, read func(*bbolt.Tx) error) (err error) {
-	// A damaged page can lead outside of the file, which is a fault of memory
-	// for whoever reads it, or to what bbolt panics on.
+	// A damaged page can point outside the file and cause a memory fault, or make bbolt panic.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
@@ -41,7 +40,7 @@ func view(file string, read func(*bbolt.Tx) error) (err error) {
 	})
 }
 
-// mapFile has a file read where it lies.
+// mapFile maps a file into memory, read-only.
 func mapFile(file string) ([]byte, error) {
 	f, err := os.Open(file)
 	if err != nil {
@@ -59,11 +58,10 @@ func mapFile(file string) ([]byte, error) {
 	return data, nil
 }
 
-// A page of bbolt's begins with a header: its own number (8 bytes), what it is (2), how
-// many elements follow (2), and how many pages it goes on (4). An element has 16 bytes:
-// of a branch a place (4), the length of a key (4) and the page below (8), of a leaf what
-// it is (4), a place (4), and the lengths of a key and a value (4 each). Places are counted
-// from the element on. Numbers are as the processor has them.
+// bbolt's page layout, with sizes in bytes. Header: page ID (8), flags (2),
+// element count (2), overflow pages (4). Branch element: offset (4), key size (4),
+// child page (8). Leaf element: flags (4), offset (4), key size (4), value size
+// (4). Offsets are relative to the element. Numbers are in native byte order.
 const (
 	headerLen  = 16
 	elementLen = 16
@@ -71,36 +69,36 @@ const (
 	branchPage = 1
 	leafPage   = 2
 
-	bucketElement = 1 // its value is the number of a bucket's first page, and 8 bytes more
+	bucketElement = 1 // leaf flag: the value is a bucket's root page ID and 8 more bytes
 	bucketLen     = 16
 )
 
 var order = binary.NativeEndian
 
-// tree are the pages of a database that buckets lie on.
+// tree is the B+tree of a database file.
 type tree struct {
 	file     []byte
 	pageSize uint64
 }
 
-// way leads to a page from above.
+// way is a reference from a parent to a page.
 type way struct {
 	to    uint64
-	names bool // what is below names buckets, and holds no keys
+	names bool // the subtree holds buckets, not keys
 	depth int
 }
 
-// mostDepth is far more than the largest database has: a branch has dozens of ways. bbolt
-// takes a piece of its stack for each step down.
+// mostDepth limits bbolt's recursion. Real trees are far shallower, because a
+// branch has dozens of children.
 const mostDepth = 64
 
-// check proves what bbolt takes for granted, from the database's first page on.
+// check verifies two things that bbolt assumes, starting at the root page.
 //
-// Each page is reached by one way, and every way ends. Where a damaged one leads back to
-// itself, bbolt goes round and remembers each step, until the machine has no memory left.
+// Each page has one parent. On a cycle, bbolt loops and allocates until the
+// machine runs out of memory.
 //
-// And what a page holds lies on it. bbolt copies small buckets into our own memory, and
-// would point from there to where nothing is: Go ends a process that does.
+// Each element fits within its page. bbolt copies inline buckets to the heap,
+// where an out-of-bounds pointer makes the Go runtime abort.
 func (t tree) check(first uint64) error {
 	met := map[uint64]bool{}
 	for next := []way{{to: first, names: true}}; len(next) > 0; {
@@ -134,19 +132,19 @@ func (t tree) page(number uint64) (page, error) {
 	return readPage(rest[:length])
 }
 
-// page is one of a tree, or a small bucket's, where that is named.
+// page is a tree page or the embedded page of an inline bucket.
 type page []byte
 
 func (p page) kind() uint16         { return order.Uint16(p[8:]) }
 func (p page) count() int           { return int(order.Uint16(p[10:])) }
 func (p page) element(i int) []byte { return p[headerLen+i*elementLen:] }
 
-// number is one of 4 bytes.
+// number decodes a 4-byte integer.
 func number(b []byte) int { return int(order.Uint32(b)) }
 
-// readPage has all elements of a page lie on it.
+// readPage checks that all elements fit within the page.
 func readPage(p page) (page, error) {
-	if len(p) < headerLen || p.kind() != leafPage && (p.kind() != branchPage || p.count() == 0) { // bbolt follows a branch's first element also where there is none
+	if len(p) < headerLen || p.kind() != leafPage && (p.kind() != branchPage || p.count() == 0) { // bbolt follows the first element even of an empty branch
 		return nil, errors.New("neither a leaf nor a branch with something below")
 	}
 	room := len(p) - headerLen - p.count()*elementLen
@@ -169,7 +167,7 @@ func readPage(p page) (page, error) {
 	return p, nil
 }
 
-// below adds the ways that go on from a page, to which one leads.
+// below appends the references to the page's children. here is the reference to the page.
 func (p page) below(ways []way, here way) ([]way, error) {
 	if p.kind() == leafPage && !here.names {
 		return ways, nil

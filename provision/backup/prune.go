@@ -9,27 +9,26 @@ import (
 	"time"
 )
 
-// Rule says which backups stay: the newest ones, and those that are younger.
+// Rule is a retention policy: keep backups by count, by age, or both.
 type Rule struct {
-	Keep    int           // so many whole ones; 0: none by their number
-	Younger time.Duration // 0: none by their age
+	Keep    int           // number of intact backups; 0 keeps none by count
+	Younger time.Duration // 0 keeps none by age
 }
 
-// Fate is what becomes of one backup, and why.
+// Fate says whether to remove a backup, and why.
 type Fate struct {
 	Entry
 	Remove bool
 	Why    string
 }
 
-// Decide says what becomes of backups, the newest first, by a rule. whole is
-// asked whether a backup can be restored from, only as far as it matters: one
-// that is damaged does not count as kept, and goes only when it is older than
-// what is. Whatever the rule says, the newest whole one stays, and with none
-// that is whole all do.
+// Decide applies a rule to backups sorted newest first. It calls whole, only where
+// needed, to learn whether a backup is intact. A damaged backup does not count as
+// kept, and is removed only if it is older than the kept ones. The newest intact
+// backup is always kept. If none is intact, all are kept.
 func Decide(all []Entry, cluster string, r Rule, now time.Time, whole func(Entry) bool) []Fate {
 	fates := make([]Fate, len(all))
-	kept := 0 // whole ones
+	kept := 0 // intact ones
 	for i, e := range all {
 		f := &fates[i]
 		f.Entry = e
@@ -56,7 +55,7 @@ func Decide(all []Entry, cluster string, r Rule, now time.Time, whole func(Entry
 	return fates
 }
 
-// inDays reads "14 days", or "36h0m0s".
+// inDays formats d as "14 days" or "36h0m0s".
 func inDays(d time.Duration) string {
 	if day := 24 * time.Hour; d%day == 0 {
 		return fmt.Sprintf("%d days", d/day)
@@ -64,7 +63,7 @@ func inDays(d time.Duration) string {
 	return d.String()
 }
 
-// Fates looks at the store and decides; nothing is removed.
+// Fates runs Decide on the store's backups. It removes nothing.
 func (s Store) Fates(ctx context.Context, cluster string, r Rule, now time.Time) ([]Fate, error) {
 	all, err := s.List()
 	if err != nil {
@@ -78,9 +77,8 @@ func (s Store) Fates(ctx context.Context, cluster string, r Rule, now time.Time)
 	return fates, err
 }
 
-// Remove deletes one backup of the store: it loses its name first, so that no
-// half of it is ever taken for a backup. Where something lies in it that is not
-// a backup's, nothing is deleted.
+// Remove deletes a backup. It hides the directory first, so a partial one is never
+// mistaken for a backup. It deletes nothing if the directory holds foreign files.
 func (s Store) Remove(e Entry) error {
 	if e.Err != nil {
 		return fmt.Errorf("%s: not removed: %w", e.Path, e.Err)

@@ -7,9 +7,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Records reads the newest values of those keys of a snapshot that are wanted,
-// and exist at its end. The snapshot was proved by Verify before: of a damaged
-// one it returns an error, as Inspect does.
+// Records returns the latest values of the wanted keys in a snapshot, omitting deleted
+// keys. Run Verify first. Like Inspect, it returns an error for a damaged database.
 func Records(file string, wanted func(key string) bool) (map[string][]byte, error) {
 	values := map[string][]byte{}
 	return values, view(file, func(tx *bbolt.Tx) error {
@@ -37,8 +36,8 @@ func Records(file string, wanted func(key string) bool) (map[string][]byte, erro
 	})
 }
 
-// Full says whether a snapshot has a NOSPACE alarm: what is made of it takes no write
-// until the alarm is taken back. For the file it is as with Records.
+// Full reports whether a snapshot has a NOSPACE alarm. A cluster restored from it
+// rejects writes until the alarm is disarmed. Run Verify first.
 func Full(file string) (full bool, err error) {
 	err = view(file, func(tx *bbolt.Tx) error {
 		alarms := tx.Bucket(alarmBucket)

@@ -14,26 +14,25 @@ import (
 	"time"
 )
 
-// partSuffix marks what is not whole yet, or not any more: a file that is being
-// written, a directory that is being filled or emptied.
+// partSuffix marks a file or directory that is being written or removed.
 const partSuffix = ".part"
 
-// Store is the directory that holds one cluster's backups, each in a directory
-// of its own that appears under its name only when all in it is whole.
+// Store is the directory of one cluster's backups. Each backup is a subdirectory
+// that gets its final name only when it is complete.
 type Store struct{ dir string }
 
-// In is the store of a cluster in a directory for the backups of many.
+// In returns the cluster's store under dir.
 func In(dir, cluster string) Store { return Store{filepath.Join(dir, cluster)} }
 
-// Dir is where the store lies.
+// Dir returns the store's directory.
 func (s Store) Dir() string { return s.dir }
 
-// SpaceError means that the operator's machine has no room for a backup.
+// SpaceError means that this machine lacks the free space for a backup.
 type SpaceError struct {
 	Dir    string
 	Needed int64 // in bytes; 0: not known
 	Free   int64
-	Err    error // what the file system said; nil when it was only asked
+	Err    error // the file system's error; nil if the check before writing failed
 }
 
 func (e *SpaceError) Error() string {
@@ -49,13 +48,13 @@ func (e *SpaceError) Unwrap() error { return e.Err }
 
 func mega(n int64) int64 { return (n + 1e6 - 1) / 1e6 }
 
-// LocalError is of this machine's own file system: another source would not help.
-type LocalError struct{ Err error } // *SpaceError, or what the system said
+// LocalError is an error of the local file system. Another snapshot source would not help.
+type LocalError struct{ Err error } // a *SpaceError or the system's error
 
 func (e *LocalError) Error() string { return e.Err.Error() }
 func (e *LocalError) Unwrap() error { return e.Err }
 
-// localError tells a full disk of this machine from everything else.
+// localError wraps err in a *LocalError, with a *SpaceError inside if the disk is full.
 func localError(dir string, err error) error {
 	var said *LocalError
 	switch {
@@ -67,7 +66,7 @@ func localError(dir string, err error) error {
 	return &LocalError{err}
 }
 
-// Room is a *SpaceError unless the store's file system has room for so many bytes.
+// Room returns a wrapped *SpaceError if fewer than needed bytes are free.
 func (s Store) Room(needed int64) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return localError(s.dir, err)
@@ -82,18 +81,17 @@ func (s Store) Room(needed int64) error {
 	return nil
 }
 
-// Entry is one backup of a store, as its directory says.
+// Entry is one backup in a store.
 type Entry struct {
 	Path     string
 	Manifest Manifest
-	// Err is why the manifest is not to be trusted; nil when it is ours.
+	// Err says why the manifest is invalid; nil if it is valid.
 	Err error
-	// Verified is when all of it was found whole last.
+	// Verified is when the backup last passed verification.
 	Verified time.Time
 }
 
-// List returns the store's backups, the newest first. A store that is not
-// there has none.
+// List returns the store's backups, newest first. A missing store is empty.
 func (s Store) List() ([]Entry, error) {
 	names, err := os.ReadDir(s.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -115,7 +113,7 @@ func (s Store) List() ([]Entry, error) {
 // Read reads the manifest of the backup in a directory.
 func Read(dir string) Entry { return readAs(dir, filepath.Base(filepath.Clean(dir))) }
 
-// readAs is Read of a backup that is to have that name.
+// readAs is like Read, with the expected backup name given explicitly.
 func readAs(dir, name string) Entry {
 	e := Entry{Path: filepath.Clean(dir)}
 	data, err := os.ReadFile(filepath.Join(dir, ManifestFile))
@@ -133,14 +131,14 @@ func readAs(dir, name string) Entry {
 	return e
 }
 
-// errHeld means that another process is at work in a directory.
+// errHeld means that another process has locked a directory.
 var errHeld = errors.New("another process is at work there")
 
-// hold takes the lock of a directory; it ends with the process, or with Close.
+// hold locks a directory until the file is closed or the process exits.
 func hold(dir string) (*os.File, error) {
 	f, err := os.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errHeld // who removed it held it
+		return nil, errHeld // another process locked and removed it
 	}
 	if err != nil {
 		return nil, err
@@ -161,14 +159,14 @@ func hold(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Swept is what was found of other runs.
+// Swept lists the temporary directories that Sweep found.
 type Swept struct {
 	Removed []string // left by runs that died
-	Held    []string // of runs that are at work now
-	Strange []string // named like ours, with files in it that are not; left alone
+	Held    []string // locked by running processes
+	Strange []string // kept, because they hold foreign files
 }
 
-// Named is the backup of a name, and whether something bears that name.
+// Named returns the backup with that name, and whether the path exists.
 func (s Store) Named(name string) (Entry, bool) {
 	dir := filepath.Join(s.dir, name)
 	if _, err := os.Lstat(dir); err != nil {
@@ -177,8 +175,8 @@ func (s Store) Named(name string) (Entry, bool) {
 	return Read(dir), true
 }
 
-// SweepOlder is Sweep of what nobody has touched for so long: where others fill
-// directories over a network, the lock does not tell whether they are at work.
+// SweepOlder is like Sweep, but skips directories modified within age. Remote
+// writers do not take the lock.
 func (s Store) SweepOlder(age time.Duration) error {
 	_, err := s.sweep(func(d fs.DirEntry) bool {
 		info, err := d.Info()
@@ -187,9 +185,8 @@ func (s Store) SweepOlder(age time.Duration) error {
 	return err
 }
 
-// Sweep removes what runs have left that died while they made or removed a
-// backup: only files that bear names of ours, only in directories that nobody
-// holds.
+// Sweep removes the temporary directories of interrupted runs. It skips
+// directories that are locked or hold foreign files.
 func (s Store) Sweep() (Swept, error) { return s.sweep(func(fs.DirEntry) bool { return true }) }
 
 func (s Store) sweep(may func(fs.DirEntry) bool) (Swept, error) {
@@ -230,7 +227,7 @@ func (s Store) sweep(may func(fs.DirEntry) bool) (Swept, error) {
 	return w, nil
 }
 
-// strangeError means that a directory has files that are not a backup's.
+// strangeError means that a backup directory holds a foreign file.
 type strangeError struct {
 	dir  string
 	name string
@@ -240,8 +237,8 @@ func (e *strangeError) Error() string {
 	return fmt.Sprintf("%s: %s in it is no file of a backup; it was left", e.dir, e.name)
 }
 
-// removeOurs removes a directory with a backup's files in it and nothing else;
-// where there is something else, nothing is removed. One that is gone is no error.
+// removeOurs removes a backup directory, unless it holds foreign files. A missing
+// directory is not an error.
 func removeOurs(dir string) error {
 	err := onlyOurs(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -262,11 +259,11 @@ func removeOurs(dir string) error {
 
 var ours = []string{ManifestFile, SnapshotFile, KeysFile, verifiedFile}
 
-// Files are the names of all that may lie in a backup, the manifest first: what has
-// none is no backup.
+// Files lists the files that a backup may hold. The manifest comes first: once it
+// is removed, the rest no longer counts as a backup.
 func Files() []string { return slices.Clone(ours) }
 
-// onlyOurs is a *strangeError where something else lies.
+// onlyOurs returns a *strangeError if dir holds a foreign file.
 func onlyOurs(dir string) error {
 	names, err := os.ReadDir(dir)
 	if err != nil {
@@ -280,8 +277,8 @@ func onlyOurs(dir string) error {
 	return nil
 }
 
-// Find returns the backups in a directory, which is one itself, or a cluster's
-// store, or what has a store for each cluster; each cluster's newest first.
+// Find returns the backups in dir, newest first per cluster. dir may be a backup,
+// a cluster's store, or a directory of stores.
 func Find(dir string) ([]Entry, error) {
 	for _, name := range []string{ManifestFile, SnapshotFile} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// DamageKind says what is wrong with a backup, in a stable word.
+// DamageKind is a stable identifier for a defect in a backup.
 type DamageKind string
 
 // The kinds of damage.
@@ -28,17 +28,17 @@ const (
 	ManifestMissing   DamageKind = "manifest-missing"
 	ManifestEdited    DamageKind = "manifest-edited" // it differs from what was written, or cannot be read
 	SnapshotMissing   DamageKind = "snapshot-missing"
-	SnapshotEmpty     DamageKind = "snapshot-empty"     // no byte of it is there
+	SnapshotEmpty     DamageKind = "snapshot-empty"     // zero bytes
 	SnapshotTruncated DamageKind = "snapshot-truncated" // its end is missing
-	SnapshotAltered   DamageKind = "snapshot-altered"   // not the bytes that were sent: a bit, or more
-	SnapshotForeign   DamageKind = "snapshot-foreign"   // whole in itself, but not the one of the manifest
-	DatabaseDamaged   DamageKind = "database-damaged"   // as it was sent, and still no database
-	ContentsDiffer    DamageKind = "contents-differ"    // not what the manifest, or the other voters, say
+	SnapshotAltered   DamageKind = "snapshot-altered"   // the checksum does not match
+	SnapshotForeign   DamageKind = "snapshot-foreign"   // intact, but not the one in the manifest
+	DatabaseDamaged   DamageKind = "database-damaged"   // the checksum matches, but the database is invalid
+	ContentsDiffer    DamageKind = "contents-differ"    // differs from the manifest or the voters' hash
 	KeysMissing       DamageKind = "keys-missing"
 	KeysAltered       DamageKind = "keys-altered"
 	KeysUnusable      DamageKind = "keys-unusable" // decrypted, but not this cluster's set
 	OtherCluster      DamageKind = "other-cluster"
-	Unreadable        DamageKind = "unreadable" // this machine's file system
+	Unreadable        DamageKind = "unreadable" // a local file system error
 )
 
 // Damage is one thing that is wrong.
@@ -47,18 +47,18 @@ type Damage struct {
 	What string     `json:"what"`
 }
 
-// Report is what became of a verification.
+// Report is the result of a verification.
 type Report struct {
 	Path     string        `json:"path"`
 	Whole    bool          `json:"whole"`
-	Manifest *Manifest     `json:"manifest,omitempty"` // nil when there is none to be read
+	Manifest *Manifest     `json:"manifest,omitempty"` // nil if missing or unreadable
 	Damage   []Damage      `json:"damage"`
 	Opened   bool          `json:"keysOpened"` // the archive was decrypted and its CA set checked
 	At       time.Time     `json:"time"`
 	Took     units.Seconds `json:"tookSeconds"`
 }
 
-// DamagedError is a backup that is not whole.
+// DamagedError means that a backup failed verification.
 type DamagedError struct{ Report Report }
 
 func (e *DamagedError) Error() string {
@@ -69,7 +69,7 @@ func (e *DamagedError) Error() string {
 	return text
 }
 
-// Err is nil for a whole backup, else a *DamagedError.
+// Err returns nil for an intact backup, and a *DamagedError otherwise.
 func (r Report) Err() error {
 	if r.Whole {
 		return nil
@@ -77,29 +77,27 @@ func (r Report) Err() error {
 	return &DamagedError{r}
 }
 
-// Expected is what a verification is told from elsewhere.
+// Expected holds the optional inputs of a verification.
 type Expected struct {
 	Cluster  string         // its name; "" for any
-	CASHA256 string         // as the hosts say it; "" when they were not asked
-	Openers  []age.Identity // for the archive; it is only compared with its sum without
+	CASHA256 string         // as the hosts report it; "" for any
+	Openers  []age.Identity // decrypt the key archive; without them only its checksum is verified
 }
 
-// verification is the note of the last time that all was found whole.
+// verification records the last successful Verify.
 type verification struct {
 	At     time.Time `json:"time"`
 	Digest string    `json:"manifestSHA256"`
 }
 
-// Verify makes all checks of a backup again: the manifest is as it was written,
-// the snapshot's bytes are those that etcd sent, its database can be opened and
-// holds what the manifest says, the archive with the keys is there. What is
-// wrong is in the report, all of it. A whole backup is noted as verified now,
-// where the directory can be written to.
+// Verify checks the manifest's digest, the snapshot's checksum, the database's
+// contents and the key archive. The report lists all damage. For an intact backup,
+// Verify records the time if the directory is writable.
 func Verify(ctx context.Context, dir string, want Expected) (Report, error) {
 	return verifyAs(ctx, dir, filepath.Base(filepath.Clean(dir)), want)
 }
 
-// verifyAs is Verify of a backup that is to have that name.
+// verifyAs is like Verify, with the expected backup name given explicitly.
 func verifyAs(ctx context.Context, dir, name string, want Expected) (Report, error) {
 	e := readAs(dir, name)
 	r := Report{Path: e.Path, Damage: []Damage{}, At: time.Now().UTC().Truncate(time.Second)}
@@ -129,8 +127,8 @@ func (r *Report) damage(kind DamageKind, format string, args ...any) {
 	r.Damage = append(r.Damage, Damage{kind, fmt.Sprintf(format, args...)})
 }
 
-// check finds damage of the files, by the manifest as far as there is one. Its
-// error is the end of ctx.
+// check adds the files' damage to the report, using the manifest if there is one.
+// It returns an error only when ctx ends.
 func (r *Report) check(ctx context.Context, dir string, m Manifest, want Expected) error {
 	if r.Manifest != nil {
 		if want.Cluster != "" && m.Cluster != want.Cluster {
@@ -188,7 +186,7 @@ func (r *Report) checkSnapshot(ctx context.Context, file string, m Manifest) (*C
 	return nil, nil
 }
 
-// inspect opens a database whose bytes are right.
+// inspect checks the database after its checksum has matched.
 func (r *Report) inspect(ctx context.Context, file string, m Manifest) (*Contents, error) {
 	c, sum, err := Inspect(ctx, file, m.Snapshot.Hash)
 	switch {
@@ -205,7 +203,7 @@ func (r *Report) inspect(ctx context.Context, file string, m Manifest) (*Content
 	return &c, nil
 }
 
-// compare holds what was found against the manifest.
+// compare compares the contents with the manifest.
 func (r *Report) compare(m Manifest, c Contents) {
 	for _, of := range []struct {
 		what       string
@@ -222,8 +220,7 @@ func (r *Report) compare(m Manifest, c Contents) {
 	}
 }
 
-// checkArchive compares the archive with its sum and, where it can be opened,
-// with the cluster's CA.
+// checkArchive verifies the key archive's checksum and, given identities, its CA set.
 func (r *Report) checkArchive(file string, m Manifest, by []age.Identity) {
 	if m.Keys == nil {
 		return
@@ -263,8 +260,7 @@ func sumOf(file string) (size int64, sum string, err error) {
 	return size, hex.EncodeToString(h.Sum(nil)), err
 }
 
-// note is of use to a listing only: a directory that cannot be written to is
-// no damage.
+// note records a successful verification. Only listings use it, so write errors are ignored.
 func note(dir string, v verification) {
 	data, err := json.Marshal(v)
 	if err != nil {
@@ -276,7 +272,7 @@ func note(dir string, v verification) {
 	}
 }
 
-// interruptible ends a long read with its context.
+// interruptible is a reader that fails once its context ends.
 type interruptible struct {
 	ctx context.Context
 	r   io.Reader

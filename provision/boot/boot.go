@@ -1,7 +1,6 @@
-// Package boot is the restore drill that touches no cluster: it restores a
-// backup into a scratch directory on this machine, starts etcd and an API server
-// on it from a bundle, on loopback, with keys of their own, and counts what they
-// serve.
+// Package boot tests a backup without touching a cluster. It restores the backup into a
+// local scratch directory and starts etcd and an API server from a bundle. They listen on
+// loopback with throwaway keys. It then counts the objects that they serve.
 package boot
 
 import (
@@ -27,16 +26,16 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Options say what is booted, and from what.
+// Options selects the backup and the bundle.
 type Options struct {
-	Backup  backup.Entry // whole: it is not verified here
-	Bundle  string       // the file
+	Backup  backup.Entry // must already be verified
+	Bundle  string       // path
 	Openers []age.Identity
-	Scratch string // where a directory is made for the while; "": the system's
+	Scratch string // parent of the scratch directory; "" means os.TempDir
 	Tell    func(string)
 }
 
-// Result is what a backup holds, as an API server on it tells.
+// Result describes what the API server served from the backup.
 type Result struct {
 	Backup     string        `json:"backup"`
 	Kubernetes string        `json:"kubernetesVersion"` // of the API server that was started
@@ -46,18 +45,18 @@ type Result struct {
 	Objects    int64         `json:"objects"`  // through the API
 	Kinds      []Kind        `json:"kinds"`
 	Unread     []Unread      `json:"unread"`
-	Restore    units.Seconds `json:"restoreSeconds"` // until the data were there
-	Ready      units.Seconds `json:"readySeconds"`   // from then until /readyz
+	Restore    units.Seconds `json:"restoreSeconds"` // duration of the snapshot restore
+	Ready      units.Seconds `json:"readySeconds"`   // from the API server's start until /readyz passed
 	Took       units.Seconds `json:"tookSeconds"`
 }
 
-// Unread is a kind that the API server could not give.
+// Unread is a resource that the API server could not list.
 type Unread struct {
 	Resource string `json:"resource"`
 	Why      string `json:"why"`
 }
 
-// Error is a component that failed, with the end of what it said.
+// Error is a component's failure, with the tail of its log.
 type Error struct {
 	Component string
 	Err       error
@@ -74,13 +73,13 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// How long what is waited for may take. Large databases take etcd a while.
+// Timeout and interval for readiness. etcd starts slowly on a large database.
 const (
 	readyBudget = 3 * time.Minute
 	poll        = 200 * time.Millisecond
 )
 
-// drill is one boot.
+// drill is the state of one Boot call.
 type drill struct {
 	Options
 	dir       *scratch
@@ -88,15 +87,14 @@ type drill struct {
 	keys      *keys
 	began     time.Time
 	result    Result
-	// encryption is the file with the configuration of the encryption at rest; ""
-	// where its key is not known, and what is sealed cannot be read.
+	// encryption is the path of the encryption-at-rest configuration. It is "" if the
+	// key is unavailable; encrypted resources are then unreadable.
 	encryption string
 	sealed     bool
 }
 
-// Boot restores, starts, counts, and stops. Whatever becomes of it, nothing of it
-// is left: the processes end with this one, and the directory goes at the end,
-// or with the next boot where this one was killed.
+// Boot restores the backup, starts the components, counts objects and cleans up. If this
+// process is killed, its children die with it and the next Boot removes the directory.
 func Boot(ctx context.Context, o Options) (r Result, err error) {
 	d := &drill{Options: o, began: time.Now()}
 	m := o.Backup.Manifest
@@ -155,8 +153,8 @@ func (d *drill) unpack(ctx context.Context) error {
 	return err
 }
 
-// fits refuses an API server that is older than what wrote the data: it may not
-// know all of it. One that is newer reads what an older one wrote.
+// fits rejects an API server of an older minor than the backup, which may not
+// understand all the data. A newer one can read it.
 func fits(of, with string) error {
 	if of == "" {
 		return nil // the backup does not say
@@ -175,7 +173,7 @@ func fits(of, with string) error {
 	return nil
 }
 
-// restore makes a data directory of the snapshot.
+// restore creates an etcd data directory from the snapshot.
 func (d *drill) restore(ctx context.Context) error {
 	d.Tell(fmt.Sprintf("restoring %s into %s", units.Bytes(d.Backup.Manifest.Snapshot.Bytes), d.dir.path))
 	began := time.Now()
@@ -206,8 +204,8 @@ func (d *drill) startEtcd(ctx context.Context) error {
 	return d.await(ctx, d.etcd, ports[0], "/readyz")
 }
 
-// startAPI starts an API server that answers the holder of the scratch key, and
-// runs no webhook: those are pods of a cluster that is not here.
+// startAPI starts an API server that trusts only the throwaway CA. Webhooks are
+// disabled, because their pods do not run here.
 func (d *drill) startAPI(ctx context.Context) error {
 	k := d.keys
 	host, port, err := net.SplitHostPort(k.api)
@@ -222,8 +220,8 @@ func (d *drill) startAPI(ctx context.Context) error {
 		"--service-cluster-ip-range", "10.96.0.0/12", "--endpoint-reconciler-type", "none",
 		"--disable-admission-plugins", "MutatingAdmissionWebhook,ValidatingAdmissionWebhook,MutatingAdmissionPolicy,ValidatingAdmissionPolicy",
 		"--profiling=false", "--v", "1",
-		// Who asks once needs no cache; and an API server waits a minute for those that
-		// it cannot fill, as that of Secrets without their key.
+		// One listing needs no cache. The API server also waits a minute for a cache that
+		// it cannot fill, such as Secrets without their key.
 		"--watch-cache=false",
 	}
 	if d.encryption != "" {
@@ -236,15 +234,14 @@ func (d *drill) startAPI(ctx context.Context) error {
 	d.Tell("waiting for /readyz of kube-apiserver " + d.result.Kubernetes)
 	ready := "/readyz"
 	if d.sealed {
-		ready += "?exclude=informer-sync" // that of Secrets never is
+		ready += "?exclude=informer-sync" // the Secrets informer never syncs
 	}
 	err = d.await(ctx, d.api, k.api, ready)
 	d.result.Ready = since(began)
 	return err
 }
 
-// openKeys writes the configuration of the encryption at rest, where the backup's
-// keys can be opened.
+// openKeys writes the encryption-at-rest configuration if it can decrypt the backup's keys.
 func (d *drill) openKeys(context.Context) error {
 	sealed := d.Backup.Manifest.Keys
 	if sealed == nil || len(d.Openers) == 0 {
@@ -264,8 +261,7 @@ func (d *drill) openKeys(context.Context) error {
 	return os.WriteFile(d.encryption, files[templates.EncryptionConfigPath], 0o600)
 }
 
-// await polls a component until it says that it is ready, or has ended, or time
-// is up.
+// await polls a component until it is ready, exits or times out.
 func (d *drill) await(ctx context.Context, p *process, address, path string) error {
 	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: d.keys.client()}}
 	defer client.CloseIdleConnections()
@@ -306,14 +302,14 @@ func ask(ctx context.Context, c *http.Client, url string) error {
 	return nil
 }
 
-// client speaks TLS to what was started, and to nobody else.
+// client returns a TLS configuration that trusts only the throwaway CA.
 func (k *keys) client() *tls.Config {
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(k.caPEM)
 	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{k.pair}, MinVersion: tls.VersionTLS12}
 }
 
-// count asks the API server for all that there is.
+// count counts all objects through the API server.
 func (d *drill) count(ctx context.Context) error {
 	d.Tell("counting objects")
 	config := &rest.Config{Host: "https://" + d.keys.api, QPS: 200, Burst: 400, Timeout: time.Minute, WarningHandler: rest.NoWarnings{},

@@ -21,25 +21,25 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// Kind is how many objects there are of one.
+// Kind is the object count of one resource.
 type Kind struct {
 	Resource string `json:"resource"` // "deployments.apps"
 	Kind     string `json:"kind"`
 	Objects  int64  `json:"objects"`
-	// Namespaces has the count of each; nil for what has none.
+	// Namespaces has the count per namespace; nil for cluster-scoped resources.
 	Namespaces map[string]int64 `json:"namespaces,omitempty"`
 }
 
 // counting gathers what an API server serves.
 type counting struct {
-	since   time.Time // what was made later is of this very API server
+	since   time.Time // newer objects come from this API server, not the backup
 	sealed  bool
 	kinds   []Kind
 	unread  []Unread
 	objects int64
 }
 
-// page is how many objects are asked for at once.
+// page is the number of objects per list request.
 const page = 500
 
 // all counts every kind that can be listed.
@@ -52,7 +52,7 @@ func (c *counting) all(ctx context.Context, config *rest.Config) error {
 	lists, err := found.ServerPreferredResources()
 	var partly *discovery.ErrGroupDiscoveryFailed
 	if errors.As(err, &partly) {
-		for group, why := range partly.Groups { // served by a pod of the cluster, which is not here
+		for group, why := range partly.Groups { // aggregated APIs, whose pods do not run here
 			c.unread = append(c.unread, Unread{group.String(), "its API is not served here: " + firstLine(why.Error())})
 		}
 	} else if err != nil {
@@ -81,8 +81,7 @@ func (c *counting) all(ctx context.Context, config *rest.Config) error {
 	return nil
 }
 
-// counted leaves out what cannot be listed, what is asked of others than etcd,
-// and what is shown a second time under another name.
+// counted excludes resources that cannot be listed, are not stored in etcd, or are aliases.
 func counted(group string, r metav1.APIResource) bool {
 	switch {
 	case strings.Contains(r.Name, "/"), !slices.Contains(r.Verbs, "list"):
@@ -99,7 +98,7 @@ func named(group, resource string) string {
 	return schema.GroupResource{Group: group, Resource: resource}.String()
 }
 
-// kind counts one, page by page.
+// kind counts one resource, page by page.
 func (c *counting) kind(ctx context.Context, client metadata.Getter, group string, r metav1.APIResource) error {
 	k := Kind{Resource: named(group, r.Name), Kind: r.Kind}
 	if r.Namespaced {
@@ -139,7 +138,7 @@ func (c *counting) kind(ctx context.Context, client metadata.Getter, group strin
 	return nil
 }
 
-// answered tells an API server that cannot give a kind from one that is gone.
+// answered reports whether the error is a response from the API server.
 func answered(err error) bool {
 	var status apierrors.APIStatus
 	return errors.As(err, &status)
@@ -158,8 +157,7 @@ func firstLine(text string) string {
 	return line
 }
 
-// Write renders the result as a table; with namespaces, a line for each of a
-// kind's.
+// Write prints the result as a table, optionally with one row per resource and namespace.
 func (r Result) Write(out io.Writer, namespaces bool) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	if namespaces {

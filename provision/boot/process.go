@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// process is a component that runs until it is stopped, or this program is gone.
+// process is a child process that never outlives this program.
 type process struct {
 	name  string
 	log   string
 	cmd   *exec.Cmd
 	ended chan struct{}
-	err   error // how it ended, after ended
+	err   error // the exit error, valid once ended is closed
 }
 
 // start runs a program of the scratch directory, with its output in a log there.
@@ -31,12 +31,11 @@ func start(in *scratch, name string, args ...string) (*process, error) {
 	p.cmd = exec.Command(in.at(name), args...)
 	p.cmd.Dir, p.cmd.Env = in.path, []string{"PATH=/usr/bin:/bin", "HOME=" + in.path, "TMPDIR=" + in.path}
 	p.cmd.Stdout, p.cmd.Stderr = out, out
-	// A group of its own, so that Ctrl-C reaches this program alone; and killed
-	// with it, whatever ends it.
+	// Setpgid keeps Ctrl-C from reaching the child. Pdeathsig kills it when this program dies.
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	started := make(chan error)
 	go func() {
-		// The kernel means the thread that started it: that one has to stay.
+		// Pdeathsig fires when the starting thread exits, so keep that thread alive.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := p.cmd.Start()
@@ -53,7 +52,7 @@ func start(in *scratch, name string, args ...string) (*process, error) {
 	return p, nil
 }
 
-// wait is for a program that ends by itself.
+// wait waits for the program to exit.
 func (p *process) wait(ctx context.Context) error {
 	select {
 	case <-p.ended:
@@ -67,7 +66,7 @@ func (p *process) wait(ctx context.Context) error {
 	}
 }
 
-// patience is how long a component may take to stop by itself.
+// patience is the time between SIGTERM and SIGKILL.
 const patience = 5 * time.Second
 
 func (p *process) stop() {
@@ -87,10 +86,10 @@ func (p *process) failed(err error) error {
 	return &Error{Component: p.name, Err: err, Log: lastLines(p.log, 12)}
 }
 
-// longest is what is shown of a line.
+// longest is the most bytes shown of a log line.
 const longest = 400
 
-// lastLines is the end of a file, of which long lines are cut.
+// lastLines returns the last n lines of a file, truncating long ones.
 func lastLines(file string, n int) string {
 	data, err := os.ReadFile(file)
 	if err != nil {
@@ -107,7 +106,7 @@ func lastLines(file string, n int) string {
 	return strings.Join(lines, "\n")
 }
 
-// freePorts are addresses on loopback that nobody listens on.
+// freePorts returns n unused loopback addresses.
 func freePorts(n int) ([]string, error) {
 	var addresses []string
 	for range n {
@@ -115,7 +114,7 @@ func freePorts(n int) ([]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("find a free port: %w", err)
 		}
-		defer l.Close() // all at the end, or one would be given twice
+		defer l.Close() // keep all open until the end, so no port repeats
 		addresses = append(addresses, l.Addr().String())
 	}
 	return addresses, nil

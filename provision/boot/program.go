@@ -20,8 +20,8 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 )
 
-// program writes a program of the bundle to a file: a binary of that name, or
-// what bears it in the image of that name. Its version is the item's.
+// program extracts the named executable from the bundle, either a binary or a file
+// in the image of that name. It returns the item's version.
 func program(ctx context.Context, b *bundle.Bundle, name, to string) (string, error) {
 	for _, item := range b.Manifest().Items {
 		switch {
@@ -49,7 +49,7 @@ func imageNamed(item bundle.Item, name string) bool {
 	return false
 }
 
-// whole has an item read, and compares its sum.
+// whole passes an item to read, then verifies its checksum.
 func whole(ctx context.Context, b *bundle.Bundle, item bundle.Item, read func(io.Reader) error) error {
 	r := b.Reader(item)
 	defer r.Close()
@@ -58,7 +58,7 @@ func whole(ctx context.Context, b *bundle.Bundle, item bundle.Item, read func(io
 	if err := read(tee); err != nil {
 		return err
 	}
-	if _, err := io.Copy(io.Discard, tee); err != nil { // what is behind the end of a tar
+	if _, err := io.Copy(io.Discard, tee); err != nil { // padding after the end of a tar
 		return err
 	}
 	if sum := hex.EncodeToString(h.Sum(nil)); sum != item.SHA256 {
@@ -130,8 +130,8 @@ func fromImage(dir, name, to string) error {
 	}
 }
 
-// firstImage is the image of an index, or of the index in it. A bundle is of one
-// architecture.
+// firstImage returns the first image of a possibly nested index. A bundle has only
+// one architecture.
 func firstImage(index v1.ImageIndex) (v1.Image, error) {
 	m, err := index.IndexManifest()
 	if err != nil {

@@ -17,8 +17,7 @@ import (
 	"time"
 )
 
-// scratch is a directory for the while of a boot, held by a lock that ends with
-// the process. Keys may lie in it.
+// scratch is Boot's temporary directory, locked while the process lives. It may hold keys.
 type scratch struct {
 	path string
 	lock *os.File
@@ -29,7 +28,7 @@ const (
 	lockName      = "boot.lock"
 )
 
-// newScratch makes one in a directory, and removes those that killed runs left.
+// newScratch creates a scratch directory and removes any that killed runs left behind.
 func newScratch(in string) (*scratch, error) {
 	if in == "" {
 		in = os.TempDir()
@@ -56,7 +55,7 @@ func newScratch(in string) (*scratch, error) {
 	return s, nil
 }
 
-// removeLeft removes a directory of a boot, of this user, that nobody holds.
+// removeLeft removes a scratch directory if this user owns it and it is unlocked.
 func removeLeft(dir string) {
 	var st syscall.Stat_t
 	if syscall.Lstat(dir, &st) != nil || st.Mode&syscall.S_IFMT != syscall.S_IFDIR || int(st.Uid) != os.Getuid() {
@@ -64,7 +63,7 @@ func removeLeft(dir string) {
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, lockName), os.O_RDWR, 0)
 	if err != nil {
-		return // no lock: not ours, or one that begins just now
+		return // no lock file: not ours, or just being created
 	}
 	defer lock.Close()
 	if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil {
@@ -79,8 +78,7 @@ func (s *scratch) remove() error {
 	return os.RemoveAll(s.path)
 }
 
-// keys are one CA and one certificate under it, for all who take part: etcd, the
-// API server, and the administrator who counts.
+// keys holds a throwaway CA and one certificate, shared by etcd, the API server and the client.
 type keys struct {
 	ca, cert, key          string // files
 	caPEM, certPEM, keyPEM []byte

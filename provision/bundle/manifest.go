@@ -29,14 +29,13 @@ type Manifest struct {
 	Kind              string `json:"kind"`
 	KubernetesVersion string `json:"kubernetesVersion"` // "v1.36.3"
 	Arch              string `json:"arch"`              // as Go names it: "amd64"
-	// Distribution is that of all packages in bundles that were written before
-	// each package named its own; Open gives it to them and leaves this empty.
+	// Distribution applies to all packages in older bundles. Open copies it to each
+	// package and clears it.
 	Distribution string `json:"distribution,omitempty"`
 	Items        []Item `json:"items"`
 }
 
-// Distributions are those that there are packages for, sorted; none when there
-// are no packages, or it is not known what they are for.
+// Distributions returns the sorted distributions that the packages name, if any.
 func (m Manifest) Distributions() []string {
 	seen := map[string]bool{}
 	for _, item := range m.Items {
@@ -57,10 +56,10 @@ const (
 	KindPackage   Kind = "package"    // a .deb
 )
 
-// PurposeProbe marks the image that the final check of the data path runs: it serves
-// its host name on port 8080, and understands "get URL...", which asks each until it
-// answers and fails with a line for each that does not, and "lookup NAME". It may
-// also resolve $LOOKUP all the time, and return the counts at POST /lookups.
+// PurposeProbe marks the image for the final data path check. It serves its host
+// name on port 8080 and has two commands, "lookup NAME" and "get URL...". get
+// retries each URL, and fails with one line per URL that never answers. The image
+// may also resolve $LOOKUP continuously and return the counts at POST /lookups.
 const PurposeProbe = "probe"
 
 // Item is one entry of the archive.
@@ -85,13 +84,12 @@ type Item struct {
 type Package struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
-	// Distribution is what it was made for, as Distribution writes it; "" when
-	// that is not known: then it is for all.
+	// Distribution is the package's target, such as "debian 12"; "" means any.
 	Distribution string `json:"distribution,omitempty"`
 }
 
-// Distribution is the name of a distribution by its os-release: ID and
-// VERSION_ID, "debian 12". The latter is missing where nothing was released yet.
+// Distribution returns ID and VERSION_ID from an os-release file: "debian 12".
+// Unreleased distributions have no VERSION_ID.
 func Distribution(osRelease []byte) string {
 	values := map[string]string{}
 	for line := range strings.Lines(string(osRelease)) {

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// manifestLimit bounds what is read into memory on the word of a tar header.
+// manifestLimit is the largest manifest, in bytes, that Open reads into memory.
 const manifestLimit = 16 << 20
 
 // Bundle is an open bundle. Any number of goroutines may read from it at once.
@@ -27,9 +27,8 @@ type Bundle struct {
 	offsets  map[string]int64 // of an item's first byte, by path
 }
 
-// Open reads the manifest and finds every item's place; it reads no item, so
-// sums are Verify's to check. A bundle that is truncated, or whose entries are
-// not exactly those of its manifest, is refused with every problem named.
+// Open reads the manifest and locates every item; Verify checks the checksums. Open rejects a
+// bundle that is truncated or whose entries differ from its manifest, and lists the problems.
 func Open(path string) (*Bundle, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -183,8 +182,7 @@ func (b *Bundle) Probe() (ref string, ok bool) {
 	return "", false
 }
 
-// Reader returns the item's bytes as they are in the archive, unverified: the
-// sum is for whoever stores them to check.
+// Reader returns the item's bytes. The caller must verify the checksum.
 func (b *Bundle) Reader(item Item) io.ReadCloser {
 	offset, ok := b.offsets[item.Path]
 	if !ok {
@@ -193,8 +191,8 @@ func (b *Bundle) Reader(item Item) io.ReadCloser {
 	return io.NopCloser(io.NewSectionReader(b.file, offset, item.Size))
 }
 
-// Verify reads every item and compares its sum; progress, if given, is told of
-// each one in turn. The error names every item that is not what the manifest says.
+// Verify checks every item's checksum and calls progress, if set, after each. The
+// error names all items that differ from the manifest.
 func (b *Bundle) Verify(ctx context.Context, progress func(Item, error)) error {
 	var errs *multierror.Error
 	for _, item := range b.manifest.Items {

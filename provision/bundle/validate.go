@@ -83,7 +83,7 @@ func (m Manifest) validate() error {
 	return errs.ErrorOrNil()
 }
 
-// claims are the things that no two items may have in common.
+// claims returns the values that must be unique across items.
 func (i Item) claims() []string {
 	claims := []string{"path " + i.Path}
 	for _, image := range i.Images {

@@ -12,12 +12,12 @@ import (
 	"k8s.io/client-go/util/cert"
 )
 
-// State says how long a certificate, or the worst of several, is good for.
+// State is the expiry status of a certificate, or the worst of several.
 type State string
 
 const (
 	Good    State = "ok"
-	Due     State = "due"     // it expires within the time that was asked for
+	Due     State = "due"     // expires within the warning period
 	Expired State = "expired" // or is not valid yet
 )
 
@@ -35,49 +35,47 @@ type Certificate struct {
 	Changed   time.Time `json:"changed"`           // when the file was written, by the host's clock
 	Renewal   string    `json:"renewal,omitempty"` // its name for `kubeadm certs renew`
 	Process   string    `json:"process,omitempty"` // what reads the file
-	// Served is what the process that serves the file's certificate shows; nil
-	// where none serves it.
+	// Served is the certificate that the process presents; nil if no process serves this file.
 	Served *Served `json:"served,omitempty"`
-	// Restart says why the process has to be restarted to use the file; empty
-	// when it has not.
+	// Restart says why the process needs a restart to use the file; empty if it does not.
 	Restart string `json:"restart,omitempty"`
 
 	raw []byte
 }
 
-// MadeByKubelet is whether a kubelet has made the certificate for itself, as it does
-// at a start where there is none. Others are whoever's that configured them.
+// MadeByKubelet reports whether the kubelet generated this serving certificate, as it does
+// when it starts without one. Any other certificate is the user's to manage.
 func (c Certificate) MadeByKubelet() bool {
 	return c.File == KubeletServer && strings.Contains(c.Issuer, "-ca@")
 }
 
-// Served is what a process shows in a TLS handshake.
+// Served is the certificate that a process presents in a TLS handshake.
 type Served struct {
 	Address  string     `json:"address"`
 	Serial   string     `json:"serial,omitempty"` // hexadecimal; empty: no certificate was seen
 	NotAfter *time.Time `json:"notAfter,omitempty"`
-	Same     bool       `json:"same"`            // it is the file's
-	Err      string     `json:"error,omitempty"` // why none was seen, or what is wrong with it but its dates
+	Same     bool       `json:"same"`            // matches the file
+	Err      string     `json:"error,omitempty"` // a handshake or verification error, other than expiry
 }
 
-// Found is what a host has in one file.
+// Found is a certificate file read from a host.
 type Found struct {
 	PEM     []byte    // certificates alone
 	Changed time.Time // when it was written
 }
 
-// Seen is what a host says of its certificates.
+// Seen holds a host's certificate files and process start times.
 type Seen struct {
 	Files map[string]Found     // by path
-	Began map[string]time.Time // when processes did, the oldest where there are several of a name
+	Began map[string]time.Time // start time by process name; the oldest if several match
 }
 
-// slack is by how much the times of files and processes may be off: the kernel
-// tells when it began in whole seconds.
+// slack is the tolerance when comparing file and process times. The kernel reports
+// its boot time in whole seconds.
 const slack = time.Second
 
-// List are the certificates in the files that were found, in the order of files,
-// judged at now. What cannot be read is an error beside the others.
+// List returns the certificates found, in the order of files, with their state at
+// now. It also returns an error for each file that does not parse.
 func List(files []File, seen Seen, now time.Time, within time.Duration) ([]Certificate, []error) {
 	var all []Certificate
 	var bad []error
@@ -125,7 +123,7 @@ func stateOf(p *x509.Certificate, now time.Time, within time.Duration) State {
 	return Good
 }
 
-// older says that a process began before the file that it reads was written.
+// older returns a reason to restart if the process started before its file was written.
 func older(f File, found Found, seen Seen) string {
 	began, runs := seen.Began[f.Process]
 	if !runs || found.Changed.Sub(began) <= slack {
@@ -134,8 +132,8 @@ func older(f File, found Found, seen Seen) string {
 	return fmt.Sprintf("%s runs since %s, before the file was written", f.Process, began.UTC().Format(time.RFC3339))
 }
 
-// Serves notes what was seen of the certificate's process: the certificate, nil
-// for none, and what is wrong.
+// Serves records a handshake with the certificate's process. shown is nil if the
+// process presented no certificate.
 func (c *Certificate) Serves(address string, shown *x509.Certificate, wrong error) {
 	c.Served = &Served{Address: address}
 	if wrong != nil {
@@ -151,8 +149,7 @@ func (c *Certificate) Serves(address string, shown *x509.Certificate, wrong erro
 	}
 }
 
-// Worst is the worst state of several certificates, in files and as they are served,
-// at now.
+// Worst returns the worst state at now, across files and served certificates.
 func Worst(all []Certificate, now time.Time) State {
 	worst := Good
 	for _, c := range all {

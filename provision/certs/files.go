@@ -1,5 +1,5 @@
-// Package certs knows the certificates of a cluster's hosts: where they lie, what
-// reads them, what renews them, and how long they are good for. It does no I/O.
+// Package certs describes the certificates on a cluster's hosts: their paths,
+// readers, renewal and expiry. It does no I/O.
 package certs
 
 import (
@@ -17,14 +17,13 @@ const (
 	Kubelet           = "kubelet"
 )
 
-// File is where a certificate lies: PEM, or a kubeconfig with a client's.
+// File is a PEM file or a kubeconfig with a client certificate.
 type File struct {
 	Path string
-	// Renewal is what `kubeadm certs renew` calls it; empty where it is not for
-	// kubeadm to renew.
+	// Renewal is the name for `kubeadm certs renew`; empty if kubeadm does not renew it.
 	Renewal string
-	// Process reads the file when it starts, or later too; empty for what is
-	// there for people, or for who reads it each time.
+	// Process loads the file at startup, and may reload it. Empty if the file is for
+	// people or is read on every use.
 	Process string
 	// Port is where the process serves it.
 	Port string
@@ -32,8 +31,7 @@ type File struct {
 
 const confDir = "/etc/kubernetes"
 
-// The files of a kubelet. The client's certificate is a link to the newest of those
-// that the kubelet was given.
+// The kubelet's files. KubeletClient is a symlink to its newest client certificate.
 const (
 	KubeletDir    = "/var/lib/kubelet/pki"
 	KubeletClient = KubeletDir + "/kubelet-client-current.pem"
@@ -43,7 +41,7 @@ const (
 // CAs are the certificates of the CA set.
 var CAs = []File{pki("ca", "", "", ""), pki("etcd/ca", "", "", ""), pki("front-proxy-ca", "", "", "")}
 
-// leaves are what kubeadm makes on a master.
+// leaves are the certificates that kubeadm issues on a master.
 var leaves = []File{
 	pki("etcd/server", "etcd-server", Etcd, "2379"),
 	pki("etcd/peer", "etcd-peer", Etcd, "2380"),
@@ -55,8 +53,8 @@ var leaves = []File{
 	conf("admin", ""), conf("super-admin", ""), conf("controller-manager", ControllerManager), conf("scheduler", Scheduler),
 }
 
-// kubelets are a kubelet's own. kubelet.conf holds a certificate only until the
-// kubelet has its first one that it renews itself.
+// kubelets are the kubelet's files. kubelet.conf embeds a certificate only until
+// the kubelet gets its first rotating one.
 var kubelets = []File{
 	{Path: KubeletClient}, {Path: KubeletServer, Port: "10250"},
 	{Path: KubeletDir + "/kubelet-server-current.pem", Port: "10250"},
@@ -71,8 +69,7 @@ func conf(name, process string) File {
 	return File{Path: path.Join(confDir, name+".conf"), Renewal: name + ".conf", Process: process}
 }
 
-// On are the files that a host may have, as a master, as a worker, and as one that
-// balances.
+// On returns the files that a host with these roles may have.
 func On(master, worker, balances bool) []File {
 	var files []File
 	switch {

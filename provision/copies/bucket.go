@@ -24,8 +24,8 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// bucket keeps copies in S3-compatible storage. An object is there as a whole or
-// not at all; a copy is there when its manifest, which is sent last, is.
+// bucket keeps copies in S3-compatible storage. Object writes are atomic. A copy
+// exists once its manifest, which is sent last, exists.
 type bucket struct {
 	client *minio.Client
 	name   string
@@ -35,8 +35,8 @@ type bucket struct {
 
 const defaultRegion = "us-east-1"
 
-// attempts is how often a request is sent that found nobody, or was told to come
-// again. The library waits between them.
+// attempts limits the tries of a request after connection errors or retryable
+// responses. minio backs off between them.
 const attempts = 3
 
 func newBucket(c inventory.BackupCopy, at inventory.CopyPlace, baseDir string) (*bucket, error) {
@@ -65,8 +65,7 @@ func newBucket(c inventory.BackupCopy, at inventory.CopyPlace, baseDir string) (
 	return b, err
 }
 
-// transportFor verifies the storage by the system's authorities, or by those in
-// a file.
+// transportFor returns a transport that trusts the CAs in caFile, or else the system's.
 func transportFor(secure bool, caFile string) (*http.Transport, error) {
 	t, err := minio.DefaultTransport(secure)
 	if err != nil {
@@ -97,10 +96,10 @@ func transportFor(secure bool, caFile string) (*http.Transport, error) {
 	return t, nil
 }
 
-// silence ends a connection to a storage: it may fall silent in the middle of an object.
+// silence is the idle timeout of a connection. A server may stall in the middle of an object.
 const silence = 2 * time.Minute
 
-// lively is a connection on which something moves, one way or the other.
+// lively is a connection that extends its deadline on every read and write.
 type lively struct{ net.Conn }
 
 func (l lively) Read(p []byte) (int, error) {
@@ -117,8 +116,8 @@ func (l lively) Write(p []byte) (int, error) {
 	return l.Conn.Write(p)
 }
 
-// credentials are those of the file, or of the environment, or of the user's
-// own file; nobody is asked without any.
+// credentials loads the keys from the file, else the environment, else
+// ~/.aws/credentials. It never falls back to anonymous access.
 func (b *bucket) credentials(file string) (keys *credentials.Credentials, err error) {
 	keys, _, b.source, err = findCredentials(file)
 	return keys, err
@@ -143,9 +142,8 @@ func findCredentials(file string) (keys *credentials.Credentials, v credentials.
 	return keys, v, source, err
 }
 
-// BucketKeys are what another machine needs for an S3 storage: the keys that this one
-// would use, in the form of ~/.aws/credentials, where they were found, and the
-// authorities. Keys that end by themselves are refused.
+// BucketKeys returns what another machine needs to reach the bucket: this machine's keys
+// in ~/.aws/credentials format, their source, and the CAs. It rejects temporary keys.
 func BucketKeys(c inventory.BackupCopy, baseDir string) (keys []byte, source string, ca []byte, err error) {
 	_, v, source, err := findCredentials(host.Absolute(c.CredentialsFile, baseDir))
 	if err != nil {
@@ -209,16 +207,15 @@ func (b *bucket) send(ctx context.Context, from, dir string, parts []string, che
 		err = check(part, r)
 		r.Close()
 		if err != nil {
-			// What is wrong must not be completed by a manifest, nor be one.
+			// Remove the bad part, so it never counts towards a complete copy.
 			return errors.Join(err, b.explain(b.client.RemoveObject(ctx, b.name, b.key(path.Join(dir, part)), minio.RemoveObjectOptions{})))
 		}
 	}
 	return nil
 }
 
-// upload sends a part, a large one in pieces; the storage compares each piece
-// with its sum. A bucket with Object Lock demands a sum, and Content-MD5 is the one
-// that old and new servers both know.
+// upload sends one file, as a multipart upload if it is large. The server verifies each piece.
+// Object Lock requires a checksum, and both old and new servers support Content-MD5.
 func (b *bucket) upload(ctx context.Context, from, dir, part string) error {
 	src, size, err := opened(from, part)
 	if err != nil {
@@ -226,15 +223,15 @@ func (b *bucket) upload(ctx context.Context, from, dir, part string) error {
 	}
 	defer src.Close()
 	key := b.key(path.Join(dir, part))
-	// Pieces that a killed run left are kept, and paid for, unseen. Who may not
-	// ask for that may still send.
+	// Incomplete uploads from killed runs are invisible but billed. Ignore errors: the
+	// credentials may allow uploading but not this cleanup.
 	_ = b.client.RemoveIncompleteUpload(ctx, b.name, key)
 	_, err = b.client.PutObject(ctx, b.name, key, src, size, minio.PutObjectOptions{ContentType: "application/octet-stream", SendContentMd5: true})
 	return b.explain(err)
 }
 
 func (b *bucket) remove(ctx context.Context, dir string, parts []string) error {
-	for i := len(parts) - 1; i >= 0; i-- { // the manifest first: what has none is no backup
+	for i := len(parts) - 1; i >= 0; i-- { // manifest first, so the rest no longer counts as a backup
 		if err := b.client.RemoveObject(ctx, b.name, b.key(path.Join(dir, parts[i])), minio.RemoveObjectOptions{}); err != nil {
 			return b.explain(err)
 		}
@@ -242,7 +239,7 @@ func (b *bucket) remove(ctx context.Context, dir string, parts []string) error {
 	return nil
 }
 
-// explain says what the storage's codes mean here.
+// explain translates S3 error codes.
 func (b *bucket) explain(err error) error {
 	if err == nil {
 		return nil

@@ -1,6 +1,5 @@
-// Package copies keeps backups on other machines: behind SFTP, in S3-compatible
-// storage, on hosts of the cluster. What lies there has the form of what lies
-// here, CLUSTER/NAME with a backup's files, and is read back before it counts.
+// Package copies keeps backups on SFTP servers, in S3-compatible storage or on cluster hosts.
+// Copies use the local layout, CLUSTER/NAME. A copy counts only after it has been read back.
 package copies
 
 import (
@@ -20,35 +19,35 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// files are what a place can do. Paths have slashes and begin at the place.
+// files is a storage backend. Paths use slashes and are relative to the location.
 type files interface {
-	// list names the directories in one, sorted; one that is not there has none.
+	// list returns the subdirectories of dir, or none if dir is missing.
 	list(ctx context.Context, dir string) ([]string, error)
-	// open reads a file; one that is not there is fs.ErrNotExist.
+	// open reads a file, or returns fs.ErrNotExist.
 	open(ctx context.Context, file string) (io.ReadCloser, error)
-	// send puts the parts of a backup on this machine into dir, which appears as
-	// a whole, or by its last part; check reads each back before that.
+	// send uploads the parts of a local backup into dir, and check reads each back.
+	// The copy appears atomically, by a rename or with its last part.
 	send(ctx context.Context, from, dir string, parts []string, check func(part string, r io.Reader) error) error
 	// remove deletes the parts in dir, and dir when nothing else is in it.
 	remove(ctx context.Context, dir string, parts []string) error
 }
 
-// Place is somewhere that copies are kept.
+// Place is a location that stores backup copies.
 type Place struct {
 	name    string // its URL, and its host where there are several
 	files   files
-	explain func(error) error // says more of an error, where more is known
+	explain func(error) error // adds backend details to an error
 	end     func()
 }
 
-// String is the place's URL, and the host's name where one URL means several.
+// String returns the URL, plus the host name if the URL covers several hosts.
 func (p *Place) String() string { return p.name }
 
-// Close ends what is open to the place.
+// Close closes the connection.
 func (p *Place) Close() { p.end() }
 
-// Open connects to an SFTP server, or makes ready to ask an S3 storage, which
-// is not asked yet. Relative paths start at baseDir.
+// Open connects to an SFTP server, or creates an S3 client without sending a
+// request. Relative paths start at baseDir.
 func Open(ctx context.Context, c inventory.BackupCopy, baseDir string) (*Place, error) {
 	at, err := c.Place()
 	if err != nil {
@@ -80,11 +79,11 @@ func ServerConfig(ctx context.Context, c inventory.BackupCopy, baseDir string) (
 	}
 	ssh := c.SSH
 	ssh.User, ssh.Port = at.User, at.Port
-	// nothing of the cluster's own hosts: this machine is none of them
+	// An empty Cluster: the cluster's SSH settings do not apply to this server.
 	return host.ConfigFor(ctx, &inventory.Cluster{}, inventory.Host{Name: c.To, Address: at.Host, SSH: ssh}, baseDir)
 }
 
-// OnServer is a place on an SFTP server that is reached as config says.
+// OnServer opens a location on an SFTP server, using config.
 func OnServer(ctx context.Context, c inventory.BackupCopy, config host.Config) (*Place, error) {
 	at, err := c.Place()
 	if err != nil {
@@ -97,7 +96,7 @@ func OnServer(ctx context.Context, c inventory.BackupCopy, config host.Config) (
 	return &Place{name: c.To, files: &server{s, at.Dir, c.To}, explain: s.Explain, end: func() { s.Close() }}, nil
 }
 
-// OnHost is a directory on a host of the cluster.
+// OnHost opens a location on a cluster host.
 func OnHost(ctx context.Context, c inventory.BackupCopy, h host.Host) (*Place, error) {
 	at, err := c.Place()
 	if err != nil {
@@ -111,10 +110,10 @@ func OnHost(ctx context.Context, c inventory.BackupCopy, h host.Host) (*Place, e
 	return &Place{name: name, files: &server{s, at.Dir, name}, explain: s.Explain, end: func() { s.Close() }}, nil
 }
 
-// Copy is a backup at a place.
+// Copy is a backup at a remote location.
 type Copy struct {
 	Place    *Place
-	Dir      string // in the place: CLUSTER/NAME
+	Dir      string // CLUSTER/NAME, relative to the location
 	Manifest backup.Manifest
 	Err      error // why the manifest cannot be trusted; nil when it can
 }
@@ -124,7 +123,7 @@ func (c Copy) Entry() backup.Entry {
 	return backup.Entry{Path: c.Dir, Manifest: c.Manifest, Verified: c.Manifest.Time, Err: c.Err}
 }
 
-// read reads the manifest of one copy; its bytes come with it.
+// read returns a copy and the raw bytes of its manifest.
 func (p *Place) read(ctx context.Context, dir string) (Copy, []byte, error) {
 	r, err := p.files.open(ctx, path.Join(dir, backup.ManifestFile))
 	if err != nil {
@@ -135,8 +134,8 @@ func (p *Place) read(ctx context.Context, dir string) (Copy, []byte, error) {
 	return Copy{Place: p, Dir: dir, Manifest: m, Err: err}, data, nil
 }
 
-// List are a cluster's copies at the place, the newest first. What has no
-// manifest is no copy: it is on its way, or its sending broke off.
+// List returns a cluster's copies, newest first. It skips directories without a
+// manifest: their upload is running or was interrupted.
 func (p *Place) List(ctx context.Context, cluster string) ([]Copy, error) {
 	names, err := p.files.list(ctx, cluster)
 	if err != nil {
@@ -159,7 +158,7 @@ func (p *Place) List(ctx context.Context, cluster string) ([]Copy, error) {
 	return all, nil
 }
 
-// failed names the place before an error that does not.
+// failed prefixes an error with the location, unless it already starts with it.
 func (p *Place) failed(verb string, err error) error {
 	if strings.HasPrefix(err.Error(), p.name) {
 		return err
@@ -167,7 +166,7 @@ func (p *Place) failed(verb string, err error) error {
 	return fmt.Errorf("%s: %s: %w", p.name, verb, p.explain(err))
 }
 
-// Check reads all of a copy, and wants it to be what its manifest was made with.
+// Check reads the whole copy and compares it with its manifest.
 func (c Copy) Check(ctx context.Context) error {
 	if c.Err != nil {
 		return c.Err
@@ -197,7 +196,7 @@ func (c Copy) check(ctx context.Context, part string) error {
 	return err
 }
 
-// watched knows whether reading failed.
+// watched is a reader that records read errors.
 type watched struct {
 	r   io.Reader
 	err error
@@ -211,8 +210,8 @@ func (w *watched) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Send puts a copy of a whole backup on this machine into the place, and reads
-// it back. One that is there already is read, not sent; there says so.
+// Send uploads an intact local backup and reads it back. If the copy already
+// exists, Send only verifies it and returns true.
 func (p *Place) Send(ctx context.Context, e backup.Entry) (there bool, err error) {
 	m := e.Manifest
 	dir := path.Join(m.Cluster, filepath.Base(e.Path))
@@ -250,15 +249,15 @@ func (c Copy) Remove(ctx context.Context) error {
 	return nil
 }
 
-// Fetch brings a copy to this machine, into the cluster's store in directory,
-// where it appears after all checks of backup.Verify. One that lies there
-// already is only verified. What is not whole is a *backup.DamagedError.
+// Fetch downloads a copy into the cluster's store under directory. It appears
+// there once it passes verification. An existing local backup is only verified.
+// Damage is reported as a *backup.DamagedError.
 func (p *Place) Fetch(ctx context.Context, dir, directory string, want backup.Expected) (backup.Report, error) {
 	c, data, err := p.read(ctx, dir)
 	if err == nil {
 		err = c.Err
 	}
-	if is := path.Dir(dir); err == nil && c.Manifest.Cluster != is { // names of directories are made of it
+	if is := path.Dir(dir); err == nil && c.Manifest.Cluster != is { // the cluster name becomes part of a local path
 		err = fmt.Errorf("its manifest is of cluster %q, and lies among those of %s", c.Manifest.Cluster, is)
 	}
 	if err != nil {
@@ -299,8 +298,8 @@ func (p *Place) Fetch(ctx context.Context, dir, directory string, want backup.Ex
 	return r, err
 }
 
-// take brings a part, and no more than a byte beyond its size: that is damage, and
-// room was looked for as the manifest has it.
+// take downloads at most size+1 bytes of a part. The extra byte reveals an
+// oversized file, and free space was checked only for size.
 func (p *Place) take(ctx context.Context, d *backup.Draft, file string, size int64) error {
 	r, err := p.files.open(ctx, file)
 	if err != nil {
@@ -310,7 +309,7 @@ func (p *Place) take(ctx context.Context, d *backup.Draft, file string, size int
 	return d.Take(ctx, path.Base(file), io.LimitReader(r, size+1))
 }
 
-// opened is a part on this machine with its size.
+// opened opens a local part and returns its size.
 func opened(from, part string) (*os.File, int64, error) {
 	f, err := os.Open(filepath.Join(from, part))
 	if err != nil {
@@ -324,12 +323,12 @@ func opened(from, part string) (*os.File, int64, error) {
 	return f, info.Size(), nil
 }
 
-// damageError is a copy that was read, and is not what was sent.
+// damageError means that a copy differs from its manifest.
 type damageError struct{ error }
 
 func (e *damageError) Unwrap() error { return e.error }
 
-// IsDamage tells a copy that is not what was sent from one that could not be read.
+// IsDamage reports whether a copy is damaged, as opposed to unreachable.
 func IsDamage(err error) bool {
 	var damage *damageError
 	return errors.As(err, &damage)

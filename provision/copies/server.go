@@ -18,8 +18,8 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// server keeps copies in a directory behind SFTP, as backup.Store does here: a
-// copy is filled under a hidden name, and appears whole.
+// server keeps copies on an SFTP server. Like backup.Store, it writes to a hidden
+// directory and then renames it.
 type server struct {
 	*host.FileServer
 	root string
@@ -64,7 +64,7 @@ func (s *server) send(ctx context.Context, from, dir string, parts []string, che
 		err = s.Rename(s.at(draft), s.at(dir))
 	}
 	if err != nil {
-		_ = s.clear(draft) // else the next one does
+		_ = s.clear(draft) // on failure, a later run cleans up
 		return err
 	}
 	s.sweep(path.Dir(dir), dir)
@@ -95,7 +95,7 @@ func (s *server) fill(ctx context.Context, from, draft string, parts []string, c
 	return nil
 }
 
-// room asks, where the server can tell, whether all parts will fit.
+// room checks that all parts fit, if the server reports its free space.
 func (s *server) room(from, draft string, parts []string) error {
 	var need int64
 	for _, part := range parts {
@@ -109,8 +109,8 @@ func (s *server) room(from, draft string, parts []string) error {
 	return s.full(draft, need)
 }
 
-// full is a *host.NoSpaceError where so many bytes do not fit; nil when the
-// server does not tell.
+// full returns a *host.NoSpaceError if need bytes do not fit. It returns nil if
+// the server does not report free space.
 func (s *server) full(dir string, need int64) error {
 	vfs, err := s.StatVFS(s.at(dir))
 	if err != nil {
@@ -152,7 +152,7 @@ func (s *server) upload(ctx context.Context, from, draft, part string) (err erro
 	return fmt.Errorf("%s: %w", part, err)
 }
 
-// counted ends with its context, and knows how much was read.
+// counted is a reader that counts bytes and fails once its context ends.
 type counted struct {
 	ctx context.Context
 	r   io.Reader
@@ -168,8 +168,7 @@ func (c *counted) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// clear removes a directory with files of a backup in it, and nothing where it has
-// something else.
+// clear removes a backup directory, unless it holds foreign files.
 func (s *server) clear(dir string) error {
 	found, err := s.ReadDir(s.at(dir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -196,7 +195,7 @@ func (s *server) remove(_ context.Context, dir string, _ []string) error {
 	if err := s.clear(hidden); err != nil {
 		return err
 	}
-	if err := s.Rename(s.at(dir), s.at(hidden)); err != nil { // no half of it is ever taken for a backup
+	if err := s.Rename(s.at(dir), s.at(hidden)); err != nil { // so a partial copy is never mistaken for a backup
 		return err
 	}
 	if err := s.clear(hidden); err != nil {
@@ -205,11 +204,11 @@ func (s *server) remove(_ context.Context, dir string, _ []string) error {
 	return nil
 }
 
-// abandoned is the age at which nobody is at work any more on what is hidden.
+// abandoned is the age after which a hidden directory counts as abandoned.
 const abandoned = 24 * time.Hour
 
-// sweep removes what other runs have begun and left, by the server's own clock:
-// newest was made just now. What cannot be removed stays.
+// sweep removes abandoned uploads, ignoring errors. newest was just written, so
+// its modification time serves as the server's clock.
 func (s *server) sweep(dir, newest string) {
 	now, err := s.Stat(s.at(newest))
 	if err != nil {

@@ -17,24 +17,22 @@ var (
 	endScript string
 )
 
-// Unit is the transient unit that holds an injection on its host. Its name is
-// apart from those of steps, which a later run waits for.
+// Unit is the transient unit that keeps a fault active. It is not named like a
+// step's unit, because later runs wait for those.
 const Unit = "ha-drill.service"
 
-// MostTime is how long an injection can last, whatever becomes of everybody.
+// MostTime is the longest that a fault lasts, even if nothing ends it.
 const MostTime = 3 * time.Minute
 
-// StartCommand begins an injection on a host: it returns when the failure is
-// there. lock is the directory of the host's lock, whose holder's end ends the
-// injection, too. No argument has a blank in it.
+// StartCommand injects a fault on a host and returns once it is active. lock is the host's lock
+// directory; the fault also ends when the lock holder exits. Arguments must not contain spaces.
 func StartCommand(lock string, arguments ...string) []string {
 	seconds := strconv.Itoa(int(MostTime.Seconds()))
 	return append([]string{"sh", "-c", startScript, "sh", Unit, seconds, lock, injectScript, undoScript}, arguments...)
 }
 
-// EndCommand ends the injection on a host: it returns when all is undone. Its
-// output is Held, unless the injection had ended before.
+// EndCommand ends the fault on a host and returns once it is reverted.
 func EndCommand() []string { return []string{"sh", "-c", endScript, "sh", Unit} }
 
-// Held is what EndCommand prints of an injection that has lasted until then.
+// Held is EndCommand's output if the fault was still active.
 const Held = "held"

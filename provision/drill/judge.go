@@ -7,20 +7,19 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// Thresholds are what a scenario may cost. Acknowledged writes may never be
-// lost, whatever they say.
+// Thresholds are the limits for passing a scenario. Losing an acknowledged write always fails.
 type Thresholds struct {
 	WriteGap     units.Seconds `json:"writeGapSeconds"`  // the longest time without an acknowledged write
-	FailedWrites int           `json:"failedWrites"`     // of each client; below 0: any number
-	Takeover     units.Seconds `json:"takeoverSeconds"`  // until another one leads
-	Recovery     units.Seconds `json:"recoverySeconds"`  // from the repair until the cluster is whole
-	Pod          units.Seconds `json:"podSeconds"`       // until a new pod runs, or one in a deleted one's place
+	FailedWrites int           `json:"failedWrites"`     // per client; negative means unlimited
+	Takeover     units.Seconds `json:"takeoverSeconds"`  // until a new leader takes over
+	Recovery     units.Seconds `json:"recoverySeconds"`  // from the repair until the cluster is healthy
+	Pod          units.Seconds `json:"podSeconds"`       // until a new or replacement pod runs
 	WorkloadLoss int           `json:"workloadFailures"` // requests to a running pod that may fail
 }
 
-// Defaults are what a cluster of three masters behind our own balancers holds
-// with room to spare: a balancer needs 2 s to notice a host that is silent, a
-// lease of the scheduler or the controller-manager runs out after 15 s.
+// Defaults returns limits that three masters behind managed balancers meet
+// comfortably. A balancer detects a silent host in 2 s. Scheduler and
+// controller-manager leases expire after 15 s.
 func Defaults() Thresholds {
 	return Thresholds{
 		WriteGap: units.Seconds(5 * time.Second), FailedWrites: -1, Takeover: units.Seconds(25 * time.Second),
@@ -103,8 +102,8 @@ func (t Thresholds) workload(w Workload, bad func(string, ...any)) {
 	pod("a pod in a deleted one's place", w.Replaced)
 }
 
-// Conclude gives a report its verdict: the worst of its scenarios'. One in
-// which nothing was played has shown nothing.
+// Conclude sets the report's verdict to the worst of its scenarios. A report does
+// not pass unless a scenario ran.
 func (r *Report) Conclude() {
 	r.Verdict = LeftOut
 	for _, s := range r.Scenarios {

@@ -10,7 +10,7 @@ import (
 // changes its meaning or goes; new fields do not raise it.
 const Schema = 1
 
-// Verdict is what a scenario, or all of them, came to.
+// Verdict is the outcome of a scenario or a whole drill.
 type Verdict string
 
 // The verdicts.
@@ -20,7 +20,7 @@ const (
 	LeftOut Verdict = "LEFT OUT"
 )
 
-// Report is what a drill has shown.
+// Report is the result of a drill.
 type Report struct {
 	Schema     int        `json:"schema"`
 	Cluster    string     `json:"cluster"`
@@ -28,13 +28,12 @@ type Report struct {
 	Ended      time.Time  `json:"ended"`
 	Verdict    Verdict    `json:"verdict"`
 	Thresholds Thresholds `json:"thresholds"`
-	Scenarios  []Result   `json:"scenarios"` // as far as they were played
-	// Error is why the drill ended before its end; "" when it did not.
+	Scenarios  []Result   `json:"scenarios"` // up to where the drill ended
+	// Error says why the drill ended early, if it did.
 	Error string `json:"error,omitempty"`
 }
 
-// Result is what one scenario has shown. Times in seconds count from the
-// failure, unless they say otherwise.
+// Result is the result of one scenario. Durations count from the failure unless noted.
 type Result struct {
 	Scenario  string  `json:"scenario"`
 	Fails     string  `json:"fails"`
@@ -43,14 +42,14 @@ type Result struct {
 	// Reasons are why it failed or was left out, a sentence each.
 	Reasons []string  `json:"reasons,omitempty"`
 	Host    string    `json:"host,omitempty"`
-	Why     string    `json:"why,omitempty"` // this host
+	Why     string    `json:"why,omitempty"` // why this host was chosen
 	Failed  time.Time `json:"failed,omitzero"`
 	// Down is how long the failure lasted.
 	Down units.Seconds `json:"downSeconds,omitempty"`
-	// Moved is when the last request failed that failed before the repair: from
-	// then on all clients had found what was left. 0: none failed.
+	// Moved is the time of the last failed request before the repair. After it, all
+	// clients had failed over. 0 means that none failed.
 	Moved units.Seconds `json:"movedSeconds"`
-	// Recovered is the time from the repair until the cluster was whole.
+	// Recovered is the time from the repair until the cluster was healthy.
 	Recovered units.Seconds `json:"recoveredSeconds"`
 	Takeovers []Takeover    `json:"takeovers,omitempty"`
 	Clients   []Client      `json:"clients,omitempty"`
@@ -58,17 +57,16 @@ type Result struct {
 	Lookups   []Lookups     `json:"lookups,omitempty"` // on each node but the failed one
 }
 
-// Takeover is what somebody else leads since the failure.
+// Takeover is a change of leader after the failure.
 type Takeover struct {
 	What string `json:"what"`
 	From string `json:"from"`
 	To   string `json:"to,omitempty"` // "" when nobody took over before the repair
-	// After is until it was seen.
+	// After is the time until the new leader was observed.
 	After units.Seconds `json:"afterSeconds,omitempty"`
 }
 
-// Client is what one client of the endpoint has seen, from before the failure
-// until the cluster was whole again.
+// Client holds one API client's measurements, from before the failure until recovery.
 type Client struct {
 	Kind         string `json:"kind"`
 	Writes       int    `json:"writes"`
@@ -79,9 +77,9 @@ type Client struct {
 	Reads       int           `json:"reads"`
 	FailedReads int           `json:"failedReads"`
 	ReadOutage  units.Seconds `json:"readOutageSeconds"` // the longest, from a failed read to the next answer
-	// Lost are acknowledged writes that are gone, Stale reads that did not find
-	// what was acknowledged before, Backwards writes that got an older revision
-	// than one before. Verified says that Lost was found out.
+	// Lost counts acknowledged writes that are gone. Stale counts reads that missed an
+	// acknowledged write. Backwards counts writes with an older revision than an
+	// earlier write. Lost is valid only if Verified.
 	Lost      int    `json:"lostWrites"`
 	Stale     int    `json:"staleReads"`
 	Backwards int    `json:"backwards"`
@@ -91,7 +89,7 @@ type Client struct {
 	Timeline []Bucket `json:"timeline"`
 }
 
-// BucketWidth is what a Bucket sums up.
+// BucketWidth is the time span of a Bucket.
 const BucketWidth = 250 * time.Millisecond
 
 // Bucket sums up the requests that were sent within BucketWidth; buckets
@@ -103,20 +101,19 @@ type Bucket struct {
 	Slowest  units.Seconds `json:"slowestSeconds"`
 }
 
-// Workload is what pods have shown.
+// Workload holds the measurements of pods.
 type Workload struct {
-	// Requests and Failed are those of a client that asks a running pod all the time.
+	// Requests and Failed count continuous requests to a running pod.
 	Requests int `json:"requests"`
 	Failed   int `json:"failed"`
-	// LastFailure says what became of the last request that failed.
+	// LastFailure is the error of the last failed request.
 	LastFailure string `json:"lastFailure,omitempty"`
 	// Late counts answers that took more than a second although the pod network
 	// connected in time. Slowest is the longest of them.
 	Late    int           `json:"late,omitempty"`
 	Slowest units.Seconds `json:"slowestSeconds,omitempty"`
-	// Scheduled is until a new pod ran that was made right after the failure,
-	// Replaced until one ran in the place of a deleted pod of a Deployment. nil:
-	// not before the cluster was whole again.
+	// Scheduled is the time until a pod created right after the failure ran. Replaced is the
+	// time until a Deployment replaced a deleted pod. nil means not before recovery.
 	Scheduled *units.Seconds `json:"scheduledSeconds,omitempty"`
 	Replaced  *units.Seconds `json:"replacedSeconds,omitempty"`
 }
@@ -155,8 +152,7 @@ func (r Result) Lost() int {
 	return n
 }
 
-// TakenOver is when the last of what had to be taken over was; false when
-// something was not.
+// TakenOver returns the time of the last takeover, or false if one never happened.
 func (r Result) TakenOver() (units.Seconds, bool) {
 	var last units.Seconds
 	for _, t := range r.Takeovers {

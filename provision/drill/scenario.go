@@ -1,6 +1,5 @@
-// Package drill knows what can fail in a cluster, where it matters most, how it
-// is made to fail on a host, and what to think of the outcome. It touches
-// nothing itself.
+// Package drill defines failure scenarios, picks their target hosts, builds the
+// commands that inject them, and judges the results. It does no I/O.
 package drill
 
 import (
@@ -14,13 +13,13 @@ type Scenario struct {
 	Name string
 	// Fails says what fails, Mitigates what keeps that from being an outage.
 	Fails, Mitigates string
-	// kind and process are what the injection needs to know.
+	// kind and process are arguments of the injection script.
 	kind, process string
-	// leads is what the host leads that is hit; "" for the balancer.
+	// leads is the component whose leader is the target; "" for the balancer.
 	leads string
 }
 
-// What leads, by the names of leases where there is one.
+// The components that elect a leader, named after their leases if they have one.
 const (
 	Etcd              = "etcd"
 	Scheduler         = "kube-scheduler"
@@ -60,7 +59,7 @@ var scenarios = []Scenario{
 		Mitigates: "keepalived on another balancer takes the virtual IP"},
 }
 
-// Names are all scenarios, in the order in which they are played.
+// Names returns all scenario names in run order.
 func Names() []string {
 	var names []string
 	for _, s := range scenarios {
@@ -69,8 +68,7 @@ func Names() []string {
 	return names
 }
 
-// Select returns the named scenarios in the order in which they are played;
-// none named are all.
+// Select returns the named scenarios in run order, or all if names is empty.
 func Select(names []string) ([]Scenario, error) {
 	for _, name := range names {
 		if !slices.Contains(Names(), name) {
@@ -82,24 +80,23 @@ func Select(names []string) ([]Scenario, error) {
 	}), nil
 }
 
-// Facts are what the choice of a victim rests on.
+// Facts is the cluster state that Choose uses.
 type Facts struct {
 	Masters   []string
-	Leaders   map[string]string // what leads (Etcd, ...) -> host
+	Leaders   map[string]string // component (Etcd, ...) -> its leader's host
 	VIPHolder string            // the balancer that has the virtual IP; "" for none
-	Balancers []string          // hosts that run HAProxy and keepalived of ours
+	Balancers []string          // hosts that run the managed HAProxy and keepalived
 }
 
-// Target is where a scenario strikes.
+// Target is the host that a scenario disrupts.
 type Target struct {
 	Host string
-	Why  string // the host was chosen
-	// LeftOut is why there is nothing to strike at; the rest is empty then.
+	Why  string // why the host was chosen
+	// LeftOut says why there is no target; the other fields are then empty.
 	LeftOut string
-	// Votes says that the host's vote in etcd is lost meanwhile, or may be.
+	// Votes means that etcd may lose this host's vote during the scenario.
 	Votes bool
-	// Leads are what the host leads of all that the scenario takes away: others
-	// have to take it over.
+	// Leads lists the disrupted components that the host leads. Other hosts must take them over.
 	Leads []string
 }
 
@@ -139,7 +136,7 @@ func (s Scenario) chooseBalancer(f Facts) Target {
 	return Target{Host: f.VIPHolder, Why: "it holds the virtual IP"}
 }
 
-// takes is what the victim leads no more, if it did.
+// takes returns the components that the target can no longer lead.
 func (s Scenario) takes() []string {
 	switch {
 	case s.kind == kindMaster || s.kind == kindPartition:
@@ -154,10 +151,10 @@ func (s Scenario) takes() []string {
 
 func (s Scenario) takesEtcd() bool { return slices.Contains(s.takes(), Etcd) }
 
-// HostIsOff says that the scenario can be played by taking the power away.
+// HostIsOff reports whether the scenario can run by powering off the host.
 func (s Scenario) HostIsOff() bool { return s.kind == kindMaster }
 
-// Place is what the injection has to know of a host.
+// Place holds the network details that the injection script needs.
 type Place struct {
 	VIP     string   // "" without one
 	SSHPort int      // that stays open
@@ -165,7 +162,7 @@ type Place struct {
 	Others  []string // addresses of all other hosts of the cluster
 }
 
-// Arguments are what StartCommand is told of the scenario at a place.
+// Arguments returns the scenario's arguments for StartCommand.
 func (s Scenario) Arguments(p Place) []string {
 	vip := p.VIP
 	if vip == "" {

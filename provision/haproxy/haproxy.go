@@ -1,5 +1,5 @@
-// Package haproxy asks a running HAProxy what it does, and has it send nobody
-// new to a server for a while, through its admin socket.
+// Package haproxy reads a running HAProxy's state, and drains and enables its
+// servers, through the admin socket.
 package haproxy
 
 import (
@@ -15,10 +15,9 @@ type Backend struct {
 	Name   string
 }
 
-// askScript sends one line to a socket and prints the answer. perl-base is
-// essential in Debian and Ubuntu, where a minimal host has no other client of
-// Unix sockets. It has no "$" and no "%", which systemd would expand in the
-// command of a timer. The alarm is for a HAProxy that hangs.
+// askScript sends one line to a socket and prints the reply. It uses Perl because perl-base is
+// the only Unix socket client on a minimal Debian or Ubuntu. It avoids "$" and "%", which
+// systemd would expand in a timer's command. The alarm guards against a hanging HAProxy.
 const askScript = `use Socket; use POSIX ();
 alarm 3;
 socket(S, PF_UNIX, SOCK_STREAM, 0) && connect(S, pack_sockaddr_un(shift @ARGV)) or POSIX::perror("the admin socket of HAProxy"), exit 1;
@@ -26,12 +25,12 @@ syswrite S, shift(@ARGV) . chr(10);
 print while <S>;
 `
 
-// ask is the command that sends orders, separated by semicolons.
+// ask returns the argv that sends the given admin commands.
 func (b Backend) ask(orders ...string) []string {
 	return []string{"perl", "-e", askScript, b.Socket, strings.Join(orders, "; ")}
 }
 
-// Look asks for everything about the backend at once.
+// Look reads the backend's state in one round trip.
 func (b Backend) Look(ctx context.Context, h host.Reader) (View, error) {
 	out, err := h.Query(ctx, b.ask("show info", "show servers state "+b.Name, "show stat")...)
 	if err != nil {

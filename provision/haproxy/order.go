@@ -11,18 +11,17 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// DrainScript has HAProxy send nobody new to a server: $1 the name of a timer,
-// $2 the seconds after which it takes that back, $3 askScript, $4 the socket,
-// $5 the order, $6 the order that takes it back. The timer is there before the
-// order is given: whoever gives it may die at any moment.
+// DrainScript drains a server and sets a timer that enables it again. Arguments: $1 timer
+// name, $2 its delay in seconds, $3 askScript, $4 socket, $5 drain command, $6 enable
+// command. The timer is set first, because the caller may die at any moment.
 const DrainScript = `set -eu
 systemctl stop "$1.timer" 2>/dev/null || :
 systemd-run --quiet --collect --unit="$1" --on-active="$2" --timer-property=AccuracySec=1s perl -e "$3" "$4" "$6"
 exec perl -e "$3" "$4" "$5"
 `
 
-// EnableScript takes that back, with the same arguments but for $2: the timer
-// goes only when HAProxy has taken the order.
+// EnableScript reverts DrainScript. It takes the same arguments and ignores $2. It
+// stops the timer only after HAProxy has accepted the command.
 const EnableScript = `set -eu
 answer=$(perl -e "$3" "$4" "$6")
 if [ -n "$answer" ]; then
@@ -32,15 +31,14 @@ fi
 systemctl stop "$1.timer" 2>/dev/null || :
 `
 
-// Drain has HAProxy send no new connection to the server. Those that are there
-// stay; "disable server" would cut them, whatever is under way on them. The
-// checks go on. When nobody enables the server again within expiry, the host
-// does so by itself: then its checks alone decide, as ever.
+// Drain takes the server out of the balancer for new connections. Existing
+// connections stay open; "disable server" would cut them mid-request. Health
+// checks continue. After expiry, a timer on the host enables the server again.
 func (b Backend) Drain(ctx context.Context, h host.Host, server string, expiry time.Duration) error {
 	return b.order(ctx, h, DrainScript, server, expiry)
 }
 
-// Enable takes Drain back, and any other order that keeps the server out.
+// Enable ends drain or maintenance mode for the server.
 func (b Backend) Enable(ctx context.Context, h host.Host, server string) error {
 	return b.order(ctx, h, EnableScript, server, 0)
 }
@@ -52,12 +50,11 @@ func (b Backend) order(ctx context.Context, h host.Host, script, server string, 
 	if err != nil {
 		return err
 	}
-	if answer := strings.TrimSpace(string(out)); answer != "" { // it has nothing to say when it obeys
+	if answer := strings.TrimSpace(string(out)); answer != "" { // HAProxy prints nothing on success
 		return fmt.Errorf("%s: HAProxy: %w", h.Name(), errors.New(answer))
 	}
 	return nil
 }
 
-// timer is the systemd unit that enables a server again. Its name is not one of
-// a step's.
+// timer names the systemd unit that enables a server again. It must not look like a step's unit.
 func timer(server string) string { return "enable-" + server + "-by-ha-install" }

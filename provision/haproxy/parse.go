@@ -61,7 +61,7 @@ func (v *View) info(text string) error {
 	return nil
 }
 
-// adminStates reads the orders that servers are under, as bits.
+// adminStates returns each server's srv_admin_state bits.
 func adminStates(text string) (map[string]int64, error) {
 	lines := strings.Split(text, "\n")[1:]
 	columns := indexes(strings.Fields(strings.TrimPrefix(lines[0], "# ")))
@@ -85,8 +85,8 @@ func adminStates(text string) (map[string]int64, error) {
 
 // The bits of HAProxy's srv_admin_state.
 const (
-	maintenance = 0x01 | 0x02 | 0x04 | 0x20 | 0x40 // by order, inherited, in the configuration, no address
-	draining    = 0x08 | 0x10                      // by order, inherited
+	maintenance = 0x01 | 0x02 | 0x04 | 0x20 | 0x40 // forced, inherited, configured, no address
+	draining    = 0x08 | 0x10                      // forced, inherited
 )
 
 func (v *View) stat(text, backend string, orders map[string]int64) error {
@@ -125,8 +125,9 @@ func (v *View) stat(text, backend string, orders map[string]int64) error {
 	return nil
 }
 
-// state makes one word of HAProxy's ("UP", "UP 1/2", "DRAIN", "NOLB", "no
-// check", ...), which says DOWN also of a server that is drained and down.
+// state maps HAProxy's status ("UP 1/2", "DRAIN", "NOLB", "no check", ...) to a
+// State, and reports whether checks pass. It needs the admin bits, because a
+// drained server that is down shows as DOWN.
 func state(status string, order int64) (State, bool) {
 	word, _, _ := strings.Cut(status, " ")
 	well := word == "UP" || word == "DRAIN" || word == "no" || word == "NOLB"
@@ -143,8 +144,8 @@ func state(status string, order int64) (State, bool) {
 	return Down, false
 }
 
-// check reads "L7OK 200", "L4CON: Connection refused". A star is of a check
-// that is under way.
+// check formats a health check result: "L7OK 200", "L4CON: Connection refused". It
+// drops the star that marks a running check.
 func check(status, code, last string) string {
 	text := strings.TrimPrefix(status, "* ")
 	if code != "" {

@@ -8,15 +8,15 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// State is what HAProxy makes of a server.
+// State is a server's state in HAProxy.
 type State string
 
 const (
 	Up      State = "UP"
 	Down    State = "DOWN"
-	Leaving State = "LEAVING" // it has announced its end: only what is connected goes on
-	Drained State = "DRAINED" // by order, no new connections
-	Stopped State = "STOPPED" // by order, no connections at all (maintenance)
+	Leaving State = "LEAVING" // shutting down gracefully: existing connections only
+	Drained State = "DRAINED" // set by command: no new connections
+	Stopped State = "STOPPED" // set by command: no connections at all (maintenance)
 )
 
 // View is a backend as one HAProxy sees it.
@@ -30,16 +30,16 @@ type View struct {
 type Server struct {
 	Name  string        `json:"name"`
 	State State         `json:"state"`
-	For   units.Seconds `json:"forSeconds"` // it has been so
+	For   units.Seconds `json:"forSeconds"` // time in this state
 	// Check is how the last health check ended: "L7OK 200", "L4CON: Connection
 	// refused"; empty when there was none.
 	Check string `json:"check,omitempty"`
-	// Well is that checks pass, which they may also do while it is drained.
+	// Well means that health checks pass, even if the server is drained.
 	Well     bool `json:"well"`
 	Sessions int  `json:"sessions"`
 }
 
-// Out says that the server is kept out by an order, not by its checks.
+// Out reports whether an admin command, rather than a health check, excludes the server.
 func (s Server) Out() bool { return s.State == Drained || s.State == Stopped }
 
 // String reads "DOWN for 40s (L4CON: Connection refused)".
@@ -60,15 +60,14 @@ func (v View) Server(name string) (Server, bool) {
 	return v.Servers[i], true
 }
 
-// Without is the view less some servers, which are known to be away.
+// Without returns the view without the named servers.
 func (v View) Without(names ...string) View {
 	v.Servers = slices.DeleteFunc(slices.Clone(v.Servers), func(s Server) bool { return slices.Contains(names, s.Name) })
 	return v
 }
 
-// MayDrain decides whether a server may be drained, by what the HAProxy of
-// each host says: every one of them must send its clients to all the others.
-// The error says which does not.
+// MayDrain checks that a server can be drained: every host's HAProxy must know it
+// and see all other servers as UP. The error lists the exceptions.
 func MayDrain(views map[string]View, server string) error {
 	var bad []string
 	for at, v := range views {

@@ -15,14 +15,14 @@ const (
 	Started  EventKind = "started"
 	Waiting  EventKind = "waiting"  // Message completes "waiting for ...": the check, and what it last saw
 	Output   EventKind = "output"   // a line of a long command
-	Progress EventKind = "progress" // of what is sent; Transfer has the bytes
+	Progress EventKind = "progress" // upload progress; Transfer has the bytes
 	Notice   EventKind = "notice"   // something the operator should read: a quorum table, a warning
 	Undoing  EventKind = "undoing"  // Message is the cause
 	Finished EventKind = "finished" // changed, and the gate passed
 	Skipped  EventKind = "skipped"  // the effect was already there, and the gate passed
 	Failed   EventKind = "failed"   // Message is the error
 	Stopped  EventKind = "stopped"  // the operator asked for it; Message says in which part
-	Stopping EventKind = "stopping" // of the whole run: the operator asked for a stop at the next safe point
+	Stopping EventKind = "stopping" // run-wide: the operator asked to stop at the next safe point
 )
 
 // Event is one thing that happened in a run. It never holds a secret.
@@ -30,14 +30,14 @@ type Event struct {
 	Time    time.Time     `json:"time"`
 	Kind    EventKind     `json:"kind"`
 	Phase   string        `json:"phase,omitempty"` // empty for Workflow
-	Host    string        `json:"host,omitempty"`  // empty for what is of the cluster as a whole
+	Host    string        `json:"host,omitempty"`  // empty for cluster-wide events
 	Message string        `json:"message,omitempty"`
 	Elapsed units.Seconds `json:"elapsedSeconds,omitempty"` // since the phase started
 	// Transfer is what the phase has sent so far: with Progress, and at the end
 	// of a phase that sent something.
 	Transfer *Transfer `json:"transfer,omitempty"`
 	Stages   []Planned `json:"stages,omitempty"`
-	// Data are what Message shows, for programs, by the name of their form.
+	// Data is the machine-readable form of Message, keyed by type name.
 	Data Data `json:"data,omitempty"`
 }
 
@@ -50,13 +50,13 @@ type Planned struct {
 	Phases   []Target `json:"phases"`
 }
 
-// Target is a phase that is to come.
+// Target identifies a phase that will run.
 type Target struct {
 	Phase string `json:"phase"`
 	Host  string `json:"host,omitempty"`
 }
 
-// toCome names what the stages will run.
+// toCome lists the phases of each stage.
 func toCome(stages []Stage) []Planned {
 	all := make([]Planned, 0, len(stages))
 	for _, s := range stages {
@@ -73,9 +73,9 @@ type idleKey struct{}
 
 func withIdle(ctx context.Context) context.Context { return context.WithValue(ctx, idleKey{}, true) }
 
-// Idle says that a phase asks who has changed nothing yet: its Done, or its Gate when
-// Do was skipped. What was proven a moment ago will do for it. Do, and what it
-// needs, are not idle: they look anew at whatever they change.
+// Idle reports whether the calling phase has changed nothing: it is in Done, or in
+// Gate after a skipped Do. Such callers may reuse a recent result. Do and Needs
+// are never idle and must read fresh state.
 func Idle(ctx context.Context) bool { return ctx.Value(idleKey{}) != nil }
 
 type emitterKey struct{}
@@ -90,16 +90,16 @@ func emit(ctx context.Context, e Event) {
 	}
 }
 
-// Say reports one line of a long command in the name of the running phase.
+// Say emits one line of command output for the running phase.
 func Say(ctx context.Context, line string) { emit(ctx, Event{Kind: Output, Message: line}) }
 
 // Await reports what the running phase still waits for.
 func Await(ctx context.Context, what string) { emit(ctx, Event{Kind: Waiting, Message: what}) }
 
-// Tell reports something that the operator should read, in the name of the running phase.
+// Tell emits a notice to the operator for the running phase.
 func Tell(ctx context.Context, text string) { emit(ctx, Event{Kind: Notice, Message: text}) }
 
-// TellData is Tell with what the text shows, for programs.
+// TellData is like Tell, and attaches machine-readable data.
 func TellData(ctx context.Context, text string, data Data) {
 	emit(ctx, Event{Kind: Notice, Message: text, Data: data})
 }

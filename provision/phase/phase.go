@@ -1,5 +1,6 @@
-// Package phase is the step under every workflow: what must hold before, the
-// one mutation, what must hold after. It knows nothing of Kubernetes or SSH.
+// Package phase defines and runs the steps of a workflow. A step has
+// prerequisites, one mutation, and a gate that must pass afterwards. The package
+// knows nothing about Kubernetes or SSH.
 package phase
 
 import (
@@ -7,53 +8,48 @@ import (
 	"time"
 )
 
-// Check is a read-only question. Name completes the sentence "waiting for ...".
-// Its error says what was seen and what was wanted; an error made by Final is
-// an answer that time will not change.
+// Check is a read-only condition. Name completes the sentence "waiting for ...". Run's error
+// gives the observed and the expected state. Wrap it with Final if retrying cannot help.
 type Check struct {
 	Name string
 	Run  func(context.Context) error
-	// Every is how long a wait pauses between two answers; 0 for a moment.
+	// Every is the polling interval; 0 selects the default backoff.
 	Every time.Duration
 }
 
 // Phase is one mutation of one host, or of the cluster when Host is empty.
 type Phase struct {
-	Name string // stable: journal, events, --from
+	Name string // stable: used in journals, events and plans
 	Host string
 
 	// Done reports whether the effect is already there; nil means never.
 	Done func(context.Context) (bool, error)
-	// Needs are asked immediately before Do.
+	// Needs are the prerequisites, checked immediately before Do.
 	Needs []Check
 	// Do is the only mutation.
 	Do func(context.Context) error
-	// Gate must pass after Do, and also when Do was skipped: a resumed run
-	// proves where it stands before it moves.
+	// Gate must pass after Do. It also runs when Do was skipped, so a resumed run
+	// verifies each step before it continues.
 	Gate []Check
 	// GateTimeout bounds the polling of Gate; 0 means DefaultGateTimeout.
 	GateTimeout time.Duration
-	// Undo takes back a Do that ended in an error. It runs on a context that
-	// outlives an interrupt. It is never called after a failed gate: a change
-	// of membership that was made is not unwound by guesswork.
+	// Undo rolls back a failed Do, on a context that survives an interrupt. It never runs
+	// after a failed gate: reverting a completed membership change would be guesswork.
 	Undo func(context.Context) error
 
-	// Local says that Do fills only this process's memory: a plan runs it too,
-	// so that what follows can be explained.
+	// Local means that Do changes only this process's memory. The planner runs it too,
+	// so that it can explain later phases.
 	Local bool
-	// After names earlier phases that make what Done asks about. While one of
-	// them (on the same host, or for all) is still to change something, a plan
-	// asks Foresee instead of Done.
+	// After names the earlier phases that Done depends on. While one of them has changes
+	// pending for this host or for all hosts, the planner calls Foresee instead of Done.
 	After []string
-	// ForAll says that what the phase makes is for all hosts, although it runs
-	// on one.
+	// ForAll means that the phase affects all hosts, although it runs on one.
 	ForAll bool
-	// Explain says what Do would change, without changing it; a plan asks it
-	// when Done said no. What it says never holds a secret.
+	// Explain lists the changes that Do would make, without secrets. The planner calls
+	// it when Done returns false.
 	Explain func(context.Context) ([]Change, error)
-	// Foresee says what a plan can know while the pending phases (by their IDs)
-	// have not run: ToChange, AlreadyDone, or NotKnown with the changes that
-	// are possible. nil means that nothing can be known.
+	// Foresee predicts the state before the pending phases, given by ID, have run: ToChange,
+	// AlreadyDone, or NotKnown with the possible changes. nil means NotKnown.
 	Foresee func(ctx context.Context, pending []string) (State, []Change, error)
 }
 
@@ -65,11 +61,11 @@ func (p Phase) ID() string {
 	return p.Host + ": " + p.Name
 }
 
-// DefaultGateTimeout is how long a gate is polled when the phase names no other bound.
+// DefaultGateTimeout applies when a phase sets no GateTimeout.
 const DefaultGateTimeout = 60 * time.Second
 
-// Stage is a list of phases that run one after the other, or all at once.
-// Whatever changes membership or restarts a master belongs into a serial stage.
+// Stage is a list of phases that run serially or in parallel. Phases that change
+// membership or restart a master must be in a serial stage.
 type Stage struct {
 	Phases   []Phase
 	Parallel bool
@@ -88,8 +84,7 @@ func AtOnce[T any](items []T, phaseFor func(T) Phase) Stage {
 	return Stage{Phases: each(items, phaseFor), Parallel: true}
 }
 
-// Together runs the phases of several stages at the same time, where nothing
-// in one depends on another.
+// Together merges independent stages into one parallel stage.
 func Together(stages ...Stage) Stage {
 	all := Stage{Parallel: true}
 	for _, s := range stages {

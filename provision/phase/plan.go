@@ -6,32 +6,32 @@ import (
 	"sync"
 )
 
-// State is what a plan says of a phase.
+// State is the planned outcome of a phase.
 type State string
 
 const (
 	AlreadyDone State = "done"    // its effect is there
 	ToChange    State = "change"  // Do would run
-	NotKnown    State = "unknown" // it depends on what an earlier phase has yet to make
-	Proof       State = "gate"    // it only looks
+	NotKnown    State = "unknown" // depends on the result of an earlier phase
+	Proof       State = "gate"    // has a gate but no Do
 )
 
-// Figure is a number that a change moves: "voters" from 1 to 2.
+// Figure is a number before and after a change: "voters" from 1 to 2.
 type Figure struct {
 	Name   string `json:"name"`
 	Before int    `json:"before"`
 	After  int    `json:"after"`
 }
 
-// Change is one thing that a Do would change. It never holds a secret, nor
-// anything that differs from one plan of the same state to the next.
+// Change is one thing that Do would change. It never holds a secret, and it is
+// identical in every plan of the same state.
 type Change struct {
 	Kind string `json:"kind"` // "file", "package", "membership", "restart", ...; the workflow's own words
 	Name string `json:"name"` // what is changed: a path, a unit, a member
 	Text string `json:"text,omitempty"`
 	// Mode is the wanted mode of a file, "0644".
 	Mode string `json:"mode,omitempty"`
-	// New says that nothing of that name is there yet.
+	// New means that the object does not exist yet.
 	New   bool  `json:"new,omitempty"`
 	Bytes int64 `json:"bytes,omitempty"`
 	// Diff is the unified diff of a text; empty with Withheld.
@@ -41,7 +41,7 @@ type Change struct {
 	Figures  []Figure `json:"figures,omitempty"`
 }
 
-// PlannedStep is what a plan says of one phase.
+// PlannedStep is the plan for one phase.
 type PlannedStep struct {
 	Phase string `json:"phase"`
 	Host  string `json:"host,omitempty"`
@@ -73,21 +73,20 @@ func (p Plan) Count(s State) int {
 	return n
 }
 
-// Nothing says that a run would change nothing.
+// Nothing reports whether a run would change nothing.
 func (p Plan) Nothing() bool { return p.Count(ToChange)+p.Count(NotKnown) == 0 }
 
 // Planner walks the stages that a Runner would walk, with the same Done.
 type Planner struct {
-	// SkipGates leaves out even the gates that can be asked already.
+	// SkipGates skips even the gates that could already be checked.
 	SkipGates bool
-	// Tell is given what gates have to say; nil is allowed.
+	// Tell receives notices from gates; nil is allowed.
 	Tell func(text string)
 }
 
-// Make asks what a run of the stages would do. Parallel stages are asked in
-// parallel, as they are run. The gates of phases that only look are asked as
-// long as no earlier phase would change anything: a run would ask them in the
-// same state. An error is what would stop the run, too.
+// Make computes what running the stages would do. It plans parallel stages in
+// parallel. It checks gate-only phases while no earlier phase has changes pending,
+// because a run would see the same state. Any error would also stop the run.
 func (pl Planner) Make(ctx context.Context, stages []Stage) (Plan, error) {
 	var plan Plan
 	var pending []*Phase
@@ -159,8 +158,7 @@ func (pl Planner) step(ctx context.Context, p *Phase, pending []*Phase) (Planned
 	return step, err
 }
 
-// gate asks a gate as a run would, but for no longer than one that has no
-// bound of its own.
+// gate polls a gate as a run would, for at most DefaultGateTimeout.
 func (pl Planner) gate(ctx context.Context, p *Phase) error {
 	if pl.Tell != nil {
 		ctx = withEmitter(ctx, func(e Event) {
@@ -185,7 +183,7 @@ func (p *Phase) waitsFor(pending []*Phase) []string {
 	return ids
 }
 
-// look asks Done, and Explain where something is to do.
+// look fills in the step from Done and, if there is work to do, from Explain.
 func (p *Phase) look(ctx context.Context, step *PlannedStep) error {
 	if p.Done != nil {
 		done, err := p.Done(ctx)

@@ -14,14 +14,14 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// pollEvery is how often a failing check is asked again that does not say it, at first.
-// Who waits for long is asked less often, and learns of the end a hundredth later.
+// The default polling interval grows from pollEvery to pollMost as a wait goes on.
+// On average this lengthens a long wait by 1 %.
 const (
 	pollEvery = 250 * time.Millisecond
 	pollMost  = 3 * time.Second
 )
 
-// poll is the pause after a question, when one has waited that long.
+// poll returns the pause before the next attempt, given the time waited so far.
 func (c Check) poll(waited time.Duration) time.Duration {
 	if c.Every > 0 {
 		return c.Every
@@ -29,7 +29,7 @@ func (c Check) poll(waited time.Duration) time.Duration {
 	return min(max(pollEvery, waited/50), pollMost)
 }
 
-// undoBudget bounds an Undo, which the operator's interrupt does not reach.
+// undoBudget limits Undo, which ignores the operator's interrupt.
 const undoBudget = 2 * time.Minute
 
 // Runner walks a workflow.
@@ -37,9 +37,9 @@ type Runner struct {
 	// Events receives what happens, from several goroutines at once but one
 	// call at a time. nil is allowed.
 	Events func(Event)
-	// Stop is asked once, when Run begins, for a channel whose closing means
-	// "stop at the next safe point": a Do that is under way ends, nothing else
-	// is begun, and Run returns a *StoppedError. nil is allowed.
+	// Stop is called once, when Run starts. Closing its channel stops the run at the
+	// next safe point: a running Do finishes, nothing new starts, and Run returns a
+	// *StoppedError. nil is allowed.
 	Stop func() <-chan struct{}
 
 	stop <-chan struct{}
@@ -71,7 +71,7 @@ type Error struct {
 
 func (e *Error) Error() string {
 	host, _, _ := strings.Cut(e.Phase, ": ")
-	return e.Phase + ": " + strings.TrimPrefix(e.Err.Error(), host+": ") // the host once is enough
+	return e.Phase + ": " + strings.TrimPrefix(e.Err.Error(), host+": ") // name the host only once
 }
 
 func (e *Error) Unwrap() error { return e.Err }
@@ -120,8 +120,7 @@ func (r *Runner) runStage(ctx context.Context, s Stage) error {
 	return errStopped
 }
 
-// Join makes one error of those that are not nil, each on a line of its own.
-// errors.As and errors.Is see all of them.
+// Join combines the non-nil errors, one per line. errors.As and errors.Is see all of them.
 func Join(errs ...error) error {
 	all := &multierror.Error{ErrorFormat: func(errs []error) string {
 		lines := make([]string, len(errs))
@@ -138,7 +137,7 @@ func Join(errs ...error) error {
 	return all.ErrorOrNil()
 }
 
-// runPhase has failed until its gate has passed: the deferred event says so.
+// runPhase runs one phase. Its final event is Failed unless the gate passes or the run stops.
 func (r *Runner) runPhase(ctx context.Context, p *Phase) (err error) {
 	if r.stopping() {
 		return errStopped
@@ -200,7 +199,7 @@ func (r *Runner) act(ctx context.Context, p *Phase) error {
 	if err := r.needs(ctx, p); err != nil {
 		return err
 	}
-	if r.stopping() { // the last moment: a Do that has begun is not cut
+	if r.stopping() { // last chance: a stop never interrupts Do
 		return errStopped
 	}
 	if err := p.Do(ctx); err != nil {
@@ -209,7 +208,7 @@ func (r *Runner) act(ctx context.Context, p *Phase) error {
 	return nil
 }
 
-// needs asks the preconditions once each, within DefaultGateTimeout in all.
+// needs checks each prerequisite once, within DefaultGateTimeout in total.
 func (r *Runner) needs(ctx context.Context, p *Phase) error {
 	ctx, stop := r.looking(ctx, 0)
 	defer stop()
@@ -236,8 +235,8 @@ func (r *Runner) undo(ctx context.Context, p *Phase, cause error) error {
 	return cause
 }
 
-// gate proves what the phase stands for. Once a stop is asked for, a change
-// that was just made still gets a moment to show itself.
+// gate polls the phase's gate. After a stop request, a change that was just made
+// still gets stopGrace to pass.
 func (r *Runner) gate(ctx context.Context, p *Phase, skipped bool) error {
 	grace := stopGrace
 	if skipped {
@@ -284,8 +283,8 @@ func (r *Runner) emit(e Event) {
 	r.Events(e)
 }
 
-// remindEvery is how often a wait is reported that stays the same: whoever shows only
-// those that last has passed over its beginning.
+// remindEvery is how often an unchanged wait is reported again. A display that
+// shows only long waits has skipped the first report.
 const remindEvery = 3 * time.Second
 
 // Wait polls the check until it passes, gives a final answer, or the context
@@ -298,7 +297,7 @@ func Wait(ctx context.Context, c Check) error {
 	for {
 		err := c.Run(ctx)
 		if last != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-			err = last // what our own limit has cut short says nothing
+			err = last // more useful than our own deadline error
 		}
 		var final *finalError
 		if err == nil || errors.As(err, &final) {
@@ -322,7 +321,7 @@ type finalError struct{ err error }
 func (e *finalError) Error() string { return e.err.Error() }
 func (e *finalError) Unwrap() error { return e.err }
 
-// Final marks an error that polling again cannot mend.
+// Final marks an error as permanent, so Wait stops polling.
 func Final(err error) error {
 	if err == nil {
 		return nil

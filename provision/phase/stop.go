@@ -13,28 +13,27 @@ import (
 // polled after a stop was asked for.
 const stopGrace = 5 * time.Second
 
-// The parts in which a phase can be stopped; a Do is never cut.
+// The points at which a phase can stop. A stop never interrupts Do.
 const (
 	BeforeDo    = "before its change"
 	AfterDo     = "after its change, before that was proven"
 	OnlyLooking = "while it only looked"
 )
 
-// errStopped is what a stop looks like inside of the runner.
+// errStopped signals a stop inside the runner.
 var errStopped = errors.New("stopped")
 
-// StoppedError says where a run stands that was stopped at a safe point, as
-// the operator had asked.
+// StoppedError describes how far a run got before the operator stopped it.
 type StoppedError struct {
-	Ended []string          // IDs of the phases that ended, their gates passed
+	Ended []string          // IDs of the phases that passed their gates
 	At    map[string]string // ID -> part: the phases that were under way
-	Left  []string          // IDs of those that were not begun
+	Left  []string          // IDs of the phases that did not start
 	text  string
 }
 
 func (e *StoppedError) Error() string { return e.text }
 
-// stand is where a run stands; guarded by Runner.mu.
+// stand tracks a run's progress; guarded by Runner.mu.
 type stand struct {
 	ended []*Phase
 	at    []stop
@@ -85,7 +84,7 @@ func ids(phases []*Phase) []string {
 	return all
 }
 
-// brief names phases in their order, those of one name with their hosts.
+// brief lists phase names in order, each with its hosts.
 func brief(phases []*Phase) string {
 	if len(phases) == 0 {
 		return "nothing"
@@ -110,8 +109,8 @@ func brief(phases []*Phase) string {
 	return strings.Join(names, ", ")
 }
 
-// listen asks for the channel of Stop and says once that a stop was asked
-// for. The function that it returns ends that.
+// listen watches the Stop channel and emits one Stopping event when it closes. The
+// returned function ends the watch.
 func (r *Runner) listen() func() {
 	if r.Stop == nil {
 		return func() {}
@@ -138,8 +137,8 @@ func (r *Runner) stopping() bool {
 	}
 }
 
-// looking is a context for questions: they are cut some time after a stop was
-// asked for, because nothing is half done when they are.
+// looking returns a context for read-only work, which is safe to interrupt. A stop
+// request cancels it after grace.
 func (r *Runner) looking(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	if r.stop != nil {
@@ -159,7 +158,7 @@ func (r *Runner) looking(ctx context.Context, grace time.Duration) (context.Cont
 	return ctx, func() { cancel(context.Canceled) }
 }
 
-// whether tells a question that was cut by a stop from one with a bad answer.
+// whether returns errStopped if a stop cancelled ctx, and err otherwise.
 func (r *Runner) whether(ctx context.Context, err error) error {
 	if errors.Is(context.Cause(ctx), errStopped) {
 		return errStopped

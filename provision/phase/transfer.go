@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Transfer is how far the sending of bytes has got.
+// Transfer is the progress of a phase's uploads.
 type Transfer struct {
 	Done  int64   `json:"doneBytes"`
 	Total int64   `json:"totalBytes"`
@@ -27,8 +27,8 @@ type meter struct {
 	say         func(Transfer)
 	done, total int64
 	open        int           // files under way
-	since       time.Time     // when the first of those began
-	busy        time.Duration // before that
+	since       time.Time     // when open last rose from 0
+	busy        time.Duration // time spent sending before that
 	said        time.Time
 }
 
@@ -46,8 +46,8 @@ func Expect(ctx context.Context, bytes int64) {
 	}
 }
 
-// Count reports what is read from r as sent by the running phase. What was
-// read is taken back when r is closed before its end: it will be sent again.
+// Count adds the bytes read from r to the running phase's progress. Closing r
+// early subtracts them, because they will be sent again.
 func Count(ctx context.Context, r io.ReadCloser) io.ReadCloser {
 	m, ok := ctx.Value(meterKey{}).(*meter)
 	if !ok {
@@ -60,7 +60,7 @@ func Count(ctx context.Context, r io.ReadCloser) io.ReadCloser {
 type counted struct {
 	io.ReadCloser
 	meter  *meter
-	mu     sync.Mutex // an upload that was given up may still read
+	mu     sync.Mutex // an abandoned upload may still read
 	read   int64
 	whole  bool
 	closed bool
@@ -134,7 +134,7 @@ func (m *meter) state() Transfer {
 	return t
 }
 
-// sum is what was sent in all; nil when the phase sent nothing that it counts.
+// sum returns the totals, or nil if no bytes were counted.
 func (m *meter) sum() *Transfer {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -21,8 +21,8 @@ func decideBetween(all []subject) []Finding {
 	return append(out, decideClocks(all)...)
 }
 
-// groups collects the hosts that share a key; an empty key is shared by none.
-// Groups of one are left out, order is the inventory's.
+// groups returns the hosts that share a non-empty key, in inventory order. It
+// omits groups of one.
 func groups(all []subject, key func(subject) string) [][]subject {
 	at := map[string][]subject{}
 	var keys []string
@@ -45,8 +45,8 @@ func groups(all []subject, key func(subject) string) [][]subject {
 	return out
 }
 
-// duplicates finds hosts that share what must be a host's own: one error for
-// each, naming the others.
+// duplicates finds hosts that share a value that must be unique. Each gets an
+// error that names the others.
 func duplicates(all []subject, check, wanted, fix string, key func(subject) string) []Finding {
 	var out []Finding
 	for _, g := range groups(all, key) {
@@ -103,8 +103,8 @@ func sameMachine(g []subject, s subject) []string {
 	return names
 }
 
-// decideProducts compares firmware IDs. Containers of one machine show its ID:
-// that is no clone, but one power-off takes them all.
+// decideProducts compares firmware IDs. Containers show their machine's ID. They
+// are not clones, but one power failure stops them all.
 func decideProducts(all []subject) []Finding {
 	var out []Finding
 	containers := func(s subject) string {
@@ -129,8 +129,8 @@ func decideProducts(all []subject) []Finding {
 		"give the cloned machine a new UUID in its hypervisor", machines)...)
 }
 
-// decideCAs finds hosts of this cluster that hold different CAs: their parts
-// would never trust each other.
+// decideCAs finds hosts of this cluster with different CAs. Their components would
+// never trust each other.
 func decideCAs(all []subject) []Finding {
 	holders := map[string][]string{}
 	var mine []subject
@@ -152,8 +152,8 @@ func decideCAs(all []subject) []Finding {
 	return out
 }
 
-// decidePodNetwork looks whether flannel's host-gw can work: it makes each node
-// the gateway of its pods, so every node must be on the others' link.
+// decidePodNetwork checks that flannel's host-gw can work. It makes each node the
+// gateway for its pods, so all nodes must share a link.
 func decidePodNetwork(all []subject) []Finding {
 	var out []Finding
 	for _, s := range all {
@@ -162,7 +162,7 @@ func decidePodNetwork(all []subject) []Finding {
 		}
 		i := slices.IndexFunc(s.facts.Addresses, func(a Address) bool { return a.Prefix.Addr() == internal(s.host) })
 		if i < 0 {
-			continue // InternalAddress says it
+			continue // the InternalAddress check reports it
 		}
 		link := s.facts.Addresses[i].Prefix.Masked()
 		var beyond []string

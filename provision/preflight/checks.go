@@ -67,8 +67,8 @@ func Names() []string {
 	return names
 }
 
-// unignorable are the checks without which nothing can be done with a host,
-// and those that keep another cluster from being taken for this one.
+// unignorable lists the checks that a host must pass to be usable at all, and the
+// checks that protect other clusters.
 var unignorable = []string{CheckConnection, CheckHostKey, CheckLogin, CheckSudo, CheckFacts, CheckForeignFiles, CheckClusterCA}
 
 // order is the order of a host's findings in a report.

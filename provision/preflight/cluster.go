@@ -8,8 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// subject is one host under examination: what the inventory wants of it and
-// what it said of itself.
+// subject is a host under check: its inventory entry and its facts.
 type subject struct {
 	cluster *inventory.Cluster
 	opt     *Options
@@ -24,9 +23,8 @@ func (s subject) node() bool {
 	return s.is(inventory.RoleControlPlane) || s.is(inventory.RoleWorker)
 }
 
-// ours reports whether the host already belongs to this cluster, finished or
-// half built. The CA is stronger than any name: a host of an earlier cluster
-// that was called the same still holds the other CA.
+// ours reports whether the host belongs to this cluster, even if its install was
+// interrupted. The CA outranks the name: an earlier cluster may have had the same name.
 func (s subject) ours() bool {
 	switch {
 	case s.facts.CA != "" && s.opt.CAFingerprint != "":
@@ -75,7 +73,7 @@ func endpointName(c *inventory.Cluster) string {
 	return c.Spec.Endpoint.Host
 }
 
-// managed reports whether the balancer is ours to set up, not only to check.
+// managed reports whether ha-install sets up the load balancer.
 func managed(c *inventory.Cluster) bool {
 	return c.Spec.LoadBalancer.Mode != inventory.BalancerExternal
 }
@@ -112,8 +110,8 @@ func lookup(m map[string]any, path ...string) any {
 	return v
 }
 
-// minor is the Kubernetes minor release, 0 when the version makes no sense
-// (the inventory's validation has said so).
+// minor returns the Kubernetes minor version, or 0 for an invalid version, which
+// inventory validation reports.
 func minor(c *inventory.Cluster) int {
 	parts := strings.Split(strings.TrimPrefix(c.Spec.Kubernetes.Version, "v"), ".")
 	if len(parts) < 2 {

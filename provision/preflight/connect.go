@@ -9,8 +9,8 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// decideConnection says why a host could not be asked. What to do about it
-// stands apart from what was seen.
+// decideConnection turns a connection error into a finding, with the cause and the
+// fix in separate fields.
 func decideConnection(name string, err error) Finding {
 	f := Finding{Host: name, Check: CheckConnection, Severity: Error, Wanted: "a root shell over SSH"}
 	var (
@@ -67,7 +67,7 @@ func withoutHost(text, name string) string { return strings.TrimPrefix(text, nam
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// brief is an error in one line of a table, without the script that it may quote.
+// brief shortens an error to one table line and drops any script that it quotes.
 func brief(err error) string {
 	const longest = 200
 	if errors.Is(err, context.DeadlineExceeded) {

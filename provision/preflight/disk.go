@@ -15,8 +15,8 @@ type need struct {
 	inodes int64
 }
 
-// needs are what a host of the role must hold: images twice (content and
-// unpacked) in containerd, an etcd that has grown, logs on the root.
+// needs returns the space that a role requires: each image twice in containerd
+// (content and unpacked), etcd's growth, and logs on the root file system.
 func needs(c *inventory.Cluster, role inventory.Role) []need {
 	switch role {
 	case inventory.RoleControlPlane:
@@ -29,25 +29,23 @@ func needs(c *inventory.Cluster, role inventory.Role) []need {
 	}
 }
 
-// ExchangeMB is what must be free in each directory of a host that runs already:
-// whatever exchanges its column stages the new files beside the old ones.
+// ExchangeMB is the free space required in each directory of a running host.
+// Replacing its control plane components stages the new files beside the old ones.
 const ExchangeMB = 32
 
-// The kubelet evicts pods below 10 % free (nodefs.available) and 15 %
-// (imagefs.available), and deletes unused images above 85 % used: those that
-// were imported for the next step are unused.
+// The kubelet evicts pods below 10 % free (nodefs.available) and 15 % (imagefs.available). Above
+// 85 % used it deletes unused images, including those just imported for the next step.
 const imageFloorPercent = 15
 
-// load is what one file system has and what is wanted of it: three
-// directories on one disk need the sum.
+// load is a file system and the summed requirements of its directories.
 type load struct {
 	disk       Disk
 	paths      []string
 	mb, inodes int64
 }
 
-// loads groups the needs by file system. A host of this cluster has most of it
-// already. An error is a path that df said nothing of.
+// loads groups the requirements by file system. A host of this cluster needs less, because
+// most files are already there. A path missing from df's output is an error.
 func loads(s subject) ([]*load, error) {
 	var list []*load
 	at := map[string]*load{}
@@ -98,7 +96,7 @@ const inodesFloorPercent = 5
 func decideInodes(s subject) []verdict {
 	list, err := loads(s)
 	if err != nil {
-		return nil // Disk says it
+		return nil // the Disk check reports it
 	}
 	var out []verdict
 	for _, l := range list {

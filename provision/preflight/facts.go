@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Facts is what one host said of itself.
+// Facts describes one host, as facts.sh reports it.
 type Facts struct {
 	Kernel, Machine, Hostname string            // uname -s, -m, -n
 	OS                        map[string]string // os-release
@@ -24,7 +24,7 @@ type Facts struct {
 	Sysctls                   map[string]string
 	SysctlWritable            map[string]bool
 	Modules                   map[string]bool // loaded, built in or loadable
-	ModulesKnown              bool            // the kernel's own lists were there to look in
+	ModulesKnown              bool            // the kernel's module lists were readable
 	Disks                     []Disk
 	Addresses                 []Address
 	MACs                      map[string]string // by interface
@@ -42,7 +42,7 @@ type Facts struct {
 	Nameless                  bool          // the host cannot resolve its own name
 	Now                       time.Time     // the host's clock
 	ClockOffset               time.Duration // host minus operator
-	ClockError                time.Duration // the most that the offset can be off
+	ClockError                time.Duration // the uncertainty of ClockOffset
 }
 
 // Disk is the file system that holds, or would hold, Path.

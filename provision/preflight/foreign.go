@@ -41,7 +41,7 @@ func decideForeignFiles(s subject) []verdict {
 	case otherCA:
 		what = "files of a cluster with another CA (" + s.facts.CA[:12] + "): "
 	}
-	// A cluster that is only stopped looks the same as one that was given up.
+	// A stopped cluster looks the same as an abandoned one.
 	fix := "leave the host as it is while that cluster needs it. If that cluster is gone for good, reinstall the host or move these files aside"
 	if s.is(inventory.RoleLoadBalancer) && s.facts.Journal == "" {
 		return warn(what+listed(files, filesShown), "a balancer without a control plane", fix)
@@ -73,8 +73,8 @@ func (s subject) runsAnotherCluster() bool {
 	})
 }
 
-// checkBalancer refuses to take over an HAProxy or keepalived that serves anybody
-// else. A host that is not to balance matters only while it still does so for us.
+// checkBalancer refuses to take over an HAProxy or keepalived that serves anything else.
+// On a host that should not balance, it applies only while our keepalived is configured.
 func checkBalancer(ctx context.Context, balances bool, h hostfiles.Reader) []verdict {
 	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
 	defer cancel()
@@ -92,7 +92,7 @@ func checkBalancer(ctx context.Context, balances bool, h hostfiles.Reader) []ver
 	return out
 }
 
-// harmless is what packages ship, and what we moved aside ourselves.
+// harmless reports whether a package shipped the file or ha-install moved it aside.
 func harmless(file string) bool {
 	return strings.HasPrefix(path.Base(file), ".") || strings.Contains(file, ".ha-install-")
 }

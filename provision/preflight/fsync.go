@@ -14,9 +14,9 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// fsyncScript writes 100 times as etcd's WAL does and lets dd tell how long
-// each write took to reach the disk. It stops after 10 s: what is so slow needs
-// no more samples. $1 is etcd's data directory, which need not exist yet.
+// fsyncScript makes 100 synced writes like etcd's WAL, and dd times each. It stops
+// after 10 s, because a disk that slow needs no more samples. $1 is etcd's data
+// directory, which need not exist yet.
 const fsyncScript = `LC_ALL=C; export LC_ALL
 at=$1
 while [ -n "$at" ] && [ ! -d "$at" ]; do
@@ -63,9 +63,8 @@ func parseFsync(out []byte) (Fsync, error) {
 	return Fsync{Samples: n, Mean: sum / time.Duration(n), P99: times[(n*99+99)/100-1]}, nil
 }
 
-// Thresholds of etcd's own guide, and ours for refusing a bootstrap. Two
-// samples make the p99 of a hundred: a high one with a low mean is a
-// neighbour's burst, which a quiet disk's owner wants to hear of, no more.
+// fsyncWarn comes from etcd's guide; the limits for refusing a disk are ours. Two slow samples
+// in 100 set the p99. A high p99 with a low mean suggests a noisy neighbour, so it only warns.
 const (
 	fsyncWarn      = 10 * time.Millisecond
 	fsyncRefuse    = 100 * time.Millisecond
@@ -93,7 +92,7 @@ type Probe func(ctx context.Context, hostName string, cmd host.Command) ([]byte,
 // fsyncRuns is how often a bad result is measured; the best one counts.
 const fsyncRuns = 3
 
-// measureFsync measures etcd's disk, again while the result would refuse it.
+// measureFsync measures etcd's disk, and retries while the result fails the check.
 func measureFsync(ctx context.Context, probe Probe, c *inventory.Cluster, name string) []verdict {
 	var best Fsync
 	for i := range fsyncRuns {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The floor of a control plane host; kubeadm's constants of the same names.
+// Minimums for a control plane node, from kubeadm's constants of the same names.
 const (
 	controlPlaneNumCPU = 2
 	controlPlaneMem    = 1700 // MB
@@ -37,7 +37,7 @@ func (f Facts) distribution() string { return strings.TrimSpace(f.OS["ID"] + " "
 var goarch = map[string]string{"x86_64": "amd64", "aarch64": "arm64", "arm64": "arm64",
 	"ppc64le": "ppc64le", "s390x": "s390x", "riscv64": "riscv64"}
 
-// decideSoftware judges what a host has of its own, as no bundle brings anything.
+// decideSoftware reports on the preinstalled software when no bundle is used.
 func decideSoftware(lacks error) []verdict {
 	if lacks != nil {
 		return fail(brief(lacks), "software for the host's role and of the inventory's release",
@@ -85,8 +85,8 @@ func decideReadOnlyRoot(s subject) []verdict {
 	return ok("writable")
 }
 
-// The commands that steps on a host call; kubeadm itself insists on those of
-// nodes. perl speaks to HAProxy's admin socket.
+// The commands that steps run on a host. kubeadm itself requires toolsOfNodes.
+// perl talks to HAProxy's admin socket.
 var (
 	toolsEverywhere  = []string{"sh", "tar", "sha256sum", "stat", "env", "systemd-run", "systemctl"}
 	toolsOfNodes     = []string{"mount", "losetup", "cp"}
@@ -131,7 +131,7 @@ func decideSwap(s subject) []verdict {
 		"swapoff -a and remove it from /etc/fstab, or set spec.kubeadm.kubeletConfiguration.failSwapOn: false")
 }
 
-// decideModules wants what containerd's snapshotter and the pod network need.
+// decideModules checks the modules for containerd's snapshotter and the pod network.
 // flannel exits without bridge-nf-call-iptables; other networks may not care.
 func decideModules(s subject) []verdict {
 	const wanted = "loaded, built in or loadable"
@@ -151,7 +151,7 @@ func decideModules(s subject) []verdict {
 	if vxlan(s.cluster) && !has["vxlan"] {
 		const other = "set spec.network.cni.backend: host-gw when all nodes are on one layer-2 network, or "
 		v := fail("vxlan is missing", wanted, other+fix)
-		if !s.facts.ModulesKnown { // a container does not see its kernel's lists
+		if !s.facts.ModulesKnown { // a container cannot read the module lists
 			v = warn("vxlan is not to be seen", wanted, other+fix)
 		}
 		out = append(out, v...)
@@ -175,8 +175,8 @@ func decideIPForward(s subject) []verdict {
 	}
 }
 
-// decideConntrack foresees that kube-proxy exits: it raises nf_conntrack_max
-// at its start unless both of its settings are zero.
+// decideConntrack warns if kube-proxy would exit. It raises nf_conntrack_max at
+// startup unless both of its conntrack settings are zero.
 func decideConntrack(s subject) []verdict {
 	const key = "net/netfilter/nf_conntrack_max"
 	if s.facts.Sysctls[key] == "" || s.facts.SysctlWritable[key] {
@@ -229,8 +229,8 @@ func decideSELinux(s subject) []verdict {
 	return ok("not enforcing")
 }
 
-// timeFloor is when Kubernetes 1.33, the oldest that we install, came out: a
-// clock before it is wrong without asking any other.
+// timeFloor is the release date of Kubernetes 1.33, the oldest supported version.
+// A clock before it is certainly wrong.
 var timeFloor = time.Date(2025, time.April, 23, 0, 0, 0, 0, time.UTC)
 
 // timeCeiling is far enough to outlive this program and near enough to catch

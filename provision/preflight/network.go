@@ -26,8 +26,8 @@ func decideInternalAddress(s subject) []verdict {
 		"set internalAddress to one of them")
 }
 
-// decideVIPSubnet looks where keepalived would put the VIP: on a link whose
-// subnet does not hold it, nobody would find it there.
+// decideVIPSubnet checks that the VIP is in a subnet of keepalived's interface.
+// Otherwise clients cannot reach it.
 func decideVIPSubnet(s subject) []verdict {
 	v := vip(s.cluster)
 	if !s.cluster.Balances(s.host) || !v.IsValid() {
@@ -38,7 +38,7 @@ func decideVIPSubnet(s subject) []verdict {
 		name = s.facts.interfaceOf(internal(s.host))
 	}
 	if name == "" {
-		return nil // InternalAddress says it
+		return nil // the InternalAddress check reports it
 	}
 	var subnets []string
 	for _, a := range s.facts.Addresses {
@@ -65,7 +65,7 @@ func decideVIPSubnet(s subject) []verdict {
 		"choose a VIP from the balancers' subnet, or set loadBalancer.interface")
 }
 
-// routedPeers are the other balancers that a router is on the way to.
+// routedPeers returns the balancers that this host reaches only through a router.
 func routedPeers(s subject) []string {
 	var far []string
 	for _, peer := range s.cluster.Balancers() {
@@ -96,7 +96,7 @@ func decidePorts(s subject) []verdict {
 	return ok("free or our own: %s", strings.Trim(fmt.Sprint(wanted), "[]"))
 }
 
-// listener finds who stands in the way on a port.
+// listener finds a foreign process that listens on the port.
 func (s subject) listener(port int) (Listener, bool) {
 	for _, l := range s.facts.Listeners {
 		name, _, _ := strings.Cut(l.Process, " (pid ")

@@ -17,11 +17,10 @@ import (
 	"time"
 )
 
-// errTruncated is an answer without its last line.
+// errTruncated means that the output lacks its last line.
 var errTruncated = errors.New("the answer ends early")
 
-// parser fills Facts line by line; what needs two lines to make sense is kept
-// until finish.
+// parser fills Facts line by line. finish computes the facts that span several lines.
 type parser struct {
 	f          Facts
 	begin, end time.Time
@@ -60,8 +59,8 @@ func parseFacts(out []byte, sent, received time.Time) (Facts, error) {
 	return p.f, nil
 }
 
-// line takes one line. A value that only some systems lack or write otherwise
-// is left out rather than refused; the check that needs it says so.
+// line parses one line. It skips values that some systems omit or format
+// differently; the check that needs such a value reports it.
 func (p *parser) line(key, value string) (err error) {
 	f := &p.f
 	if name, ok := strings.CutPrefix(key, "sysctl_"); ok && key != "sysctl_writable" {
@@ -201,7 +200,7 @@ func (p *parser) finish(sent, received time.Time) {
 	if p.firewalls["firewalld"] {
 		f.Firewalls = append(f.Firewalls, "firewalld")
 	}
-	// ufw's unit is active on every Ubuntu; its own switch decides.
+	// ufw's unit is active on every Ubuntu, so its ENABLED setting decides.
 	if p.firewalls["ufw"] && p.ufwEnabled {
 		f.Firewalls = append(f.Firewalls, "ufw")
 	}
@@ -221,7 +220,7 @@ func parseClock(s string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, fmt.Errorf("no time of the form seconds.nanoseconds: %w", err)
 	}
-	// A date without %N prints it as it is: whole seconds will have to do.
+	// Some date commands print %N literally; then whole seconds will do.
 	nsec, _ := strconv.ParseInt(fraction, 10, 64)
 	if sec <= 0 || sec > math.MaxInt32*int64(4) {
 		return time.Time{}, fmt.Errorf("%d seconds is no date", sec)
@@ -229,8 +228,8 @@ func parseClock(s string) (time.Time, error) {
 	return time.Unix(sec, nsec), nil
 }
 
-// journalCluster reads the cluster's name from the base64 of our journal's
-// head; what cannot be read names no cluster.
+// journalCluster reads the cluster name from the base64-encoded journal header. It
+// returns "" if the header is unreadable.
 func journalCluster(encoded string) string {
 	data, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {

@@ -84,8 +84,8 @@ func appendInet6(list []Address, value string) []Address {
 	return append(list, Address{Interface: fields[5], Prefix: netip.PrefixFrom(a, int(length))})
 }
 
-// addressesOf finds the IPv4 addresses where there is no ip(8): fib_trie lists
-// the local ones, the routing table says which link and prefix each is of.
+// addressesOf finds the IPv4 addresses without ip(8). fib_trie lists the local
+// ones, and the routing table gives their interfaces and prefixes.
 func addressesOf(fib, route []string) []Address {
 	var list []Address
 	seen := map[netip.Addr]bool{}
@@ -104,7 +104,7 @@ func addressesOf(fib, route []string) []Address {
 	return list
 }
 
-// routed gives a local address the longest route that holds it.
+// routed takes a local address's interface and prefix from its longest matching route.
 func routed(a netip.Addr, route []string) Address {
 	best := Address{Prefix: netip.PrefixFrom(a, 32)}
 	if a.IsLoopback() {

@@ -44,7 +44,7 @@ func decideNameServers(s subject) []verdict {
 var policyModules = []string{"ip_set", "ip_set_hash_ip", "ip_set_hash_net", "xt_set", "xt_physdev", "xt_NFLOG", "xt_limit", "xt_multiport"}
 
 func decideNetworkPolicy(s subject) []verdict {
-	// A container does not see its kernel's lists.
+	// A container cannot read the module lists.
 	if !s.opt.NetworkPolicy || !s.facts.ModulesKnown {
 		return nil
 	}
@@ -56,8 +56,8 @@ func decideNetworkPolicy(s subject) []verdict {
 		"install the kernel's full module package, or set spec.network.cni.networkPolicy: ignore")
 }
 
-// PodObstacles lists what on a node is known to break pods, each with its
-// remedy. It is empty when the host does not answer.
+// PodObstacles lists the node settings that are known to break pods, each with its
+// fix. It is empty when the host does not answer.
 func PodObstacles(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) []string {
 	facts, err := ask(ctx, c, h, reader)
 	if err != nil {

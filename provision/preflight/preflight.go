@@ -1,6 +1,6 @@
-// Package preflight asks all hosts at once whether the cluster can be built on
-// them, and reports every problem in one table. It changes nothing, but for
-// the write probe of etcd's disk, which its caller must hand in.
+// Package preflight checks in parallel whether the hosts can run the cluster, and
+// reports all problems in one table. Its only write is the optional latency probe
+// of etcd's disk, which the caller supplies.
 package preflight
 
 import (
@@ -17,35 +17,35 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// Options say what preflight cannot see on the hosts.
+// Options holds the inputs that do not come from the hosts.
 type Options struct {
 	// ConnectErrors are the hosts that could not be reached, each with its
 	// reason; they are errors of the report.
 	ConnectErrors map[string]error
 	// Arch is the bundle's GOARCH; "" when any will do.
 	Arch string
-	// Debs says that the bundle installs Debian packages; Distributions are those
-	// that it has some for ("debian 12"), none when they are for any.
+	// Debs means that the bundle installs Debian packages. Distributions lists what
+	// they are built for ("debian 12"); empty means any.
 	Debs          bool
 	Distributions []string
-	// Software says why what a host has is not enough; nil where a bundle brings it.
+	// Software checks a host's preinstalled software; nil when a bundle is used.
 	Software func(context.Context, inventory.Host, host.Reader) error
 	// CAFingerprint is the Fingerprint of the cluster's CA, "" when there is
 	// none yet. A host that holds this CA belongs to the cluster.
 	CAFingerprint string
 	// Ours, when set, adds hosts that are known to belong to this cluster.
 	Ours func(hostName string) bool
-	// DiskProbe lets the latency of etcd's disk be measured; nil leaves it out.
+	// DiskProbe measures the latency of etcd's disk; nil skips that check.
 	DiskProbe Probe
-	// ListenAlways listens for the VRRP of others also on balancers that have the
-	// inventory's router ID in use already, which takes its time.
+	// ListenAlways listens for foreign VRRP adverts even on balancers that already use
+	// the inventory's router ID. Listening takes listenFor.
 	ListenAlways bool
-	// NetworkPolicy says that the nodes are to enforce NetworkPolicies.
+	// NetworkPolicy means that the nodes will enforce NetworkPolicies.
 	NetworkPolicy bool
 	// Balancers refuses an HAProxy or keepalived that serves anybody else, on the
 	// hosts where apply would rewrite or stop it.
 	Balancers bool
-	// Parallel bounds the hosts asked at a time; default 32.
+	// Parallel limits how many hosts are checked at once; default 32.
 	Parallel int
 }
 
@@ -59,8 +59,8 @@ const (
 //go:embed facts.sh
 var factsScript string
 
-// Run asks every host of the inventory and decides. Hosts without a Reader are
-// errors of the report, as is all else: Run itself does not fail.
+// Run checks every host in the inventory. It never fails: each problem, including
+// a host without a Reader, is a finding in the report.
 func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, opt Options) Report {
 	began := time.Now()
 	reachable := func(name string) bool { return hosts[name] != nil && opt.ConnectErrors[name] == nil }
@@ -80,7 +80,7 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 		}
 		return nil
 	})
-	_ = g.Wait() // all put their errors into what they return
+	_ = g.Wait() // the results carry the errors
 	if strangerAnswers(c, all, endpoint) {
 		// keepalived may just have taken the VIP: the facts are older than the answer.
 		all, findings = gather(ctx, c, hosts, &opt)
@@ -153,9 +153,8 @@ func ask(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader hos
 	return parseFacts(out, sent, time.Now())
 }
 
-// probeDisks measures the masters that are to become members. A running
-// member's disk is busy with the cluster, and another cluster's is not ours to
-// write on.
+// probeDisks measures the disks of masters that will join etcd. It skips existing members,
+// whose disks are busy, and hosts of other clusters, where it must not write.
 func probeDisks(ctx context.Context, all []subject, opt *Options) []Finding {
 	if opt.DiskProbe == nil {
 		return nil
@@ -186,8 +185,7 @@ func parallel(opt *Options) int {
 	return defaultParallel
 }
 
-// sortFindings puts the cluster's own first, then the hosts in the inventory's
-// order, each in the order of the checks.
+// sortFindings puts cluster-wide findings first, then sorts by inventory order and check order.
 func sortFindings(findings []Finding, c *inventory.Cluster) {
 	at := map[string]int{"": -1}
 	for i, h := range c.Spec.Hosts {

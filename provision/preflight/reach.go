@@ -21,12 +21,12 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// answer is what a TCP dial from a host met.
+// answer is the outcome of a TCP dial from a host.
 type answer int
 
 const (
 	connected  answer = iota
-	refused           // nobody listens, but packets go both ways
+	refused           // nothing listens, but packets pass both ways
 	silent            // nothing came back in time, or no route
 	prohibited        // the host's sshd does not let us dial
 )
@@ -37,13 +37,12 @@ type dial struct {
 	address  netip.AddrPort
 	answer   answer
 	err      error
-	// presented is a certificate that was shown at an external endpoint, where
-	// nobody has one of this cluster yet.
+	// presented is a certificate that an external endpoint served before this cluster had any.
 	presented *x509.Certificate
 }
 
-// The timeouts are also how long silence holds preflight up. Nobody answering
-// at the VIP is the usual case, and one who would is on the balancers' link.
+// An unanswered dial delays preflight by its timeout. endpointTimeout is shorter:
+// the VIP is usually free, and any holder would be on the balancers' link.
 const (
 	dialTimeout     = 2 * time.Second
 	endpointTimeout = time.Second
@@ -52,8 +51,8 @@ const (
 // dialsPerHost bounds the channels opened at a time over one connection.
 const dialsPerHost = 16
 
-// pairs are the connections that the cluster will make, as seen before anything
-// listens: a refusal proves the way there and back.
+// pairs lists the connections that the cluster will make. Nothing needs to listen
+// yet: a refused connection proves the route in both directions.
 func pairs(c *inventory.Cluster, connectedTo func(string) bool) []dial {
 	var out []dial
 	add := func(from, to inventory.Host, ports ...int) {
@@ -83,8 +82,8 @@ func pairs(c *inventory.Cluster, connectedTo func(string) bool) []dial {
 	return out
 }
 
-// endpointDials asks for the endpoint from one host of each role, and from all
-// of them where others than we see to the way there.
+// endpointDials dials the endpoint from one host per role, or from every host if
+// the load balancer is external.
 func endpointDials(c *inventory.Cluster, connectedTo func(string) bool) []dial {
 	v := vip(c)
 	if !v.IsValid() {
@@ -126,12 +125,12 @@ func dialAll(ctx context.Context, hosts map[string]host.Reader, dials []dial, ti
 	return done
 }
 
-// presentTries is how often a balancer that sends nearly nobody on is asked:
-// one stale backend among many is met once in so many connections.
+// presentTries is the number of handshakes per host. One stale backend among many
+// receives only some of the connections.
 const presentTries = 8
 
-// present makes TLS handshakes with an external balancer, before the cluster
-// has an API server, and returns the dials with the certificates that were shown.
+// present adds to the dials any certificate that an external balancer serves
+// before the cluster has an API server.
 func present(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, dials []dial) []dial {
 	var g errgroup.Group
 	for i, d := range dials {
@@ -142,12 +141,12 @@ func present(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Re
 			})
 		}
 	}
-	_ = g.Wait() // that nothing is shown is how it should be
+	_ = g.Wait() // finding no certificate is the expected result
 	return dials
 }
 
-// shown is the first certificate that a handshake was refused for, with an
-// empty set of CAs; nil when nobody has shown one.
+// shown returns the first certificate that the address serves, or nil. It trusts
+// no CA and takes the certificate from the verification error.
 func shown(ctx context.Context, from host.Reader, at netip.AddrPort, name string) *x509.Certificate {
 	for range presentTries {
 		ctx, cancel := context.WithTimeout(ctx, endpointTimeout)
@@ -185,8 +184,8 @@ func try(ctx context.Context, from host.Reader, to netip.AddrPort, timeout time.
 	return classify(err), err
 }
 
-// classify reads why a dial failed. OpenSSH's server answers a channel that it
-// could not connect with the system's error text, and forbids with a reason code.
+// classify tells why a dial failed. sshd reports a failed connect with the
+// system's error text, and forbidden forwarding with a reason code.
 func classify(err error) answer {
 	var open *ssh.OpenChannelError
 	switch {
@@ -246,9 +245,8 @@ func unreached(mine []dial) []verdict {
 	return out
 }
 
-// decideEndpoint judges who answers at the endpoint. Only a balancer of ours
-// that holds the VIP may: anybody else has the address already, and even a
-// refusal says so.
+// decideEndpoint checks that the VIP is free or held by this cluster. Any other
+// answer, even a refused connection, means that the address is taken.
 func decideEndpoint(c *inventory.Cluster, all []subject, dials []dial) []Finding {
 	v := vip(c)
 	if !v.IsValid() || len(dials) == 0 {
@@ -269,7 +267,7 @@ func decideEndpoint(c *inventory.Cluster, all []subject, dials []dial) []Finding
 		}
 	}
 	if unseenBalancer(c, all) {
-		return nil // it may be the one that answers; that it cannot be asked is an error already
+		return nil // it may hold the VIP, and it already has an error
 	}
 	for _, d := range dials {
 		switch d.answer {
@@ -284,8 +282,7 @@ func decideEndpoint(c *inventory.Cluster, all []subject, dials []dial) []Finding
 	return named("", CheckEndpoint, ok("nobody answers at %s yet", at))
 }
 
-// strangerAnswers reports whether somebody answers at a VIP that no host says
-// it has.
+// strangerAnswers reports whether the VIP answers although no host's facts list it.
 func strangerAnswers(c *inventory.Cluster, all []subject, dials []dial) bool {
 	v := vip(c)
 	if !v.IsValid() || !managed(c) || slices.ContainsFunc(all, func(s subject) bool { return s.facts.interfaceOf(v) != "" }) {
@@ -294,7 +291,7 @@ func strangerAnswers(c *inventory.Cluster, all []subject, dials []dial) bool {
 	return slices.ContainsFunc(dials, func(d dial) bool { return d.answer == connected || d.answer == refused })
 }
 
-// unseenBalancer reports whether a balancer of this cluster told no facts.
+// unseenBalancer reports whether the facts of any balancer are missing.
 func unseenBalancer(c *inventory.Cluster, all []subject) bool {
 	for _, h := range c.Balancers() {
 		if !slices.ContainsFunc(all, func(s subject) bool { return s.host.Name == h.Name }) {
@@ -304,8 +301,8 @@ func unseenBalancer(c *inventory.Cluster, all []subject) bool {
 	return false
 }
 
-// decideExternal only warns of silence: many balancers are silent until a
-// backend is up. One that is up already is not of this cluster.
+// decideExternal only warns if nothing answers: many balancers are silent until a
+// backend is up. A backend that is already up belongs to another cluster.
 func decideExternal(at string, dials []dial) []Finding {
 	var out []Finding
 	for _, d := range dials {

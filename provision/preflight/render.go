@@ -65,9 +65,8 @@ func (r row) cells() [4]string {
 	return [4]string{hosts, r.Check, result, r.Seen}
 }
 
-// writeTable pads the first three columns; what was seen comes last in its
-// line, and what is wanted and how to get there follow below it, so that no
-// line grows with the longest text of another.
+// writeTable pads the first three columns. Seen comes last, with Wanted and Fix on
+// lines below it, so one long text does not widen the other rows.
 func writeTable(b *strings.Builder, rows []row) {
 	head := [4]string{"HOST", "CHECK", "RESULT", "SEEN"}
 	var width [3]int

@@ -40,9 +40,9 @@ func (s *Severity) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Finding is one check's word on one host.
+// Finding is the result of one check on one host.
 type Finding struct {
-	Host     string   `json:"host"` // "" when it is of the cluster as a whole
+	Host     string   `json:"host"` // "" for a cluster-wide finding
 	Check    string   `json:"check"`
 	Severity Severity `json:"severity"`
 	Seen     string   `json:"seen,omitempty"`
@@ -117,8 +117,7 @@ func count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// demote turns the errors that the inventory ignores by name into warnings. A
-// host that cannot be asked stays an error: nothing can be done with it.
+// demote turns the errors named in ignore into warnings, except for unignorable checks.
 func demote(findings []Finding, ignore []string) {
 	for i, f := range findings {
 		if f.Severity != Error || slices.Contains(unignorable, f.Check) {

@@ -23,17 +23,16 @@ import (
 var vrrpScript string
 
 const (
-	// listenFor is longer than the pause between two adverts of what runs with
-	// its defaults, which is 1 s.
+	// listenFor exceeds VRRP's default advert interval of 1 s.
 	listenFor     = 1500 * time.Millisecond
 	listenTimeout = listenFor + 10*time.Second
 )
 
-// heard is what one balancer's link carries of VRRP.
+// heard is the VRRP traffic captured on one balancer's link.
 type heard struct {
 	host    string
 	adverts []advert
-	known   bool // not listened: its keepalived has the router ID already
+	known   bool // capture skipped: its keepalived already uses the router ID
 	err     error
 }
 
@@ -46,7 +45,7 @@ type advert struct {
 	addresses           []netip.Addr // the virtual ones
 }
 
-// listen hears who else speaks VRRP on the links of the balancers, all at once.
+// listen captures VRRP adverts on all balancers in parallel.
 func listen(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, opt *Options) []heard {
 	if !managed(c) {
 		return nil
@@ -100,15 +99,14 @@ func parseHeard(out []byte) (heard, error) {
 	return heard{}, fmt.Errorf("read what the link carries: %w", errTruncated)
 }
 
-// parseAdvert takes an IPv4 packet apart; false means that it is no VRRP
-// advertisement.
+// parseAdvert parses an IPv4 packet. It returns false unless it is a VRRP advert.
 func parseAdvert(p []byte) (advert, bool) {
 	const (
 		header   = 20
 		protocol = 112
-		kind     = 1 // the only one that there is
+		kind     = 1 // advertisement, the only packet type
 		fixed    = 8
-		password = 8 // what version 2 ends with
+		password = 8 // the trailer of version 2
 	)
 	if len(p) < header || p[0]>>4 != 4 || p[9] != protocol {
 		return advert{}, false
@@ -124,7 +122,7 @@ func parseAdvert(p []byte) (advert, bool) {
 		return advert{}, false
 	}
 	need := fixed + 4*int(v[3])
-	if a.version == 2 { // CARP, of the same number, is not as long as its count says
+	if a.version == 2 { // CARP shares the protocol number, but is shorter than this count implies
 		need += password
 	}
 	if len(v) >= need {
@@ -135,8 +133,8 @@ func parseAdvert(p []byte) (advert, bool) {
 	return a, true
 }
 
-// decideRouterID wants nobody but this cluster's hosts to announce its router
-// ID or its VIP where a balancer hears it.
+// decideRouterID checks that only this cluster's hosts announce its router ID or
+// VIP on the balancers' links.
 func decideRouterID(c *inventory.Cluster, all []subject, list []heard) []Finding {
 	var out []Finding
 	for _, h := range list {
@@ -150,7 +148,7 @@ func strangersIn(c *inventory.Cluster, all []subject, h heard) []verdict {
 	var missing *host.RunError
 	switch {
 	case errors.As(h.err, &missing) && missing.Code == 127:
-		return nil // no perl: Tools says it
+		return nil // no perl; the Tools check reports it
 	case h.err != nil:
 		return warn("the link cannot be listened to: "+brief(h.err), "to hear who else announces router ID "+strconv.Itoa(id),
 			"see to it that nobody does, or choose another loadBalancer.virtualRouterID")
@@ -188,11 +186,11 @@ func strangersIn(c *inventory.Cluster, all []subject, h heard) []verdict {
 	return ok("%s", seen)
 }
 
-// announcer names who has an address. Balancers may announce, and hosts that
-// were balancers until now or will be: both are of the inventory, and no worker.
+// announcer names the sender of an advert and reports whether it may announce. Any
+// inventory host but a worker may: it can be a current, former or future balancer.
 func announcer(c *inventory.Cluster, all []subject, source netip.Addr) (string, bool) {
 	may := func(h inventory.Host) bool { return h.Role != inventory.RoleWorker }
-	for _, s := range all { // multicast comes from whichever address is the interface's first
+	for _, s := range all { // multicast uses the interface's first address
 		if s.facts.has(source) {
 			return fmt.Sprintf("%s (%s)", s.host.Name, source), may(s.host)
 		}

@@ -1,7 +1,5 @@
-// Package probe writes a counter through a cluster's endpoint while something
-// breaks, and says afterwards what clients have suffered: which requests failed
-// and why, how long no write came through, and whether a write that the API had
-// acknowledged is gone.
+// Package probe writes a counter through a cluster's endpoint during a disruption. It reports
+// failed requests, the longest gap between writes, and any acknowledged writes that were lost.
 package probe
 
 import (
@@ -34,20 +32,17 @@ const (
 
 // Config says what to write, how often and where.
 type Config struct {
-	// REST is the endpoint under test, with credentials and, in Dial, the way
-	// there (nil: from this machine).
+	// REST is the endpoint under test, with credentials. A nil Dial connects from this machine.
 	REST      *rest.Config
 	Rate      int           // writes a second, and as many reads; default 20
 	Kind      Kind          // default NewConnection
 	Timeout   time.Duration // of one request, connecting included; default 1 s
 	Namespace string        // default "default"
 	Reads     bool          // read the newest acknowledged write, too
-	// Patient lets client-go try a request again within its Timeout where a
-	// server says Retry-After, as it does for all its users. Else that is a
-	// failure: the probe is here to see it.
+	// Patient lets client-go honour Retry-After within Timeout, as it normally does.
+	// Otherwise such a response counts as a failure.
 	Patient bool
-	// RemovePatience is how long the removal of what was written goes on while
-	// nothing of it goes; default 2 minutes.
+	// RemovePatience is how long cleanup may go without progress; default 2 minutes.
 	RemovePatience time.Duration
 }
 
@@ -61,17 +56,16 @@ type Probe struct {
 	run    string
 	cancel context.CancelFunc
 	loops  sync.WaitGroup
-	done   chan struct{} // closed when nothing is under way any more
+	done   chan struct{} // closed when all requests have finished
 
 	mu      sync.Mutex
 	record  record
 	changed chan struct{} // closed and replaced at every success
 }
 
-// Start begins to write and returns at once. Every write creates one numbered
-// ConfigMap at its own time, whether those before it have been answered or not,
-// as independent clients do: a probe that waits for an answer does not see what
-// an outage costs the others. The context bounds the whole probe.
+// Start starts writing in the background until ctx ends. Each write creates a
+// numbered ConfigMap on schedule, without waiting for earlier ones, as independent
+// clients would. Waiting would hide the cost of an outage.
 func Start(ctx context.Context, config Config) (*Probe, error) {
 	config = withDefaults(config)
 	client, err := newClient(config)
@@ -114,8 +108,8 @@ func withDefaults(c Config) Config {
 	return c
 }
 
-// loop sends one request at each tick and returns when all have been answered
-// or given up; no more than Rate times Timeout are under way at a time.
+// loop sends one request per tick, and waits for all of them before it returns. At
+// most Rate times Timeout are in flight.
 func (p *Probe) loop(ctx context.Context, request func(context.Context, int)) {
 	tick := time.NewTicker(time.Second / time.Duration(p.config.Rate))
 	defer tick.Stop()
@@ -127,7 +121,7 @@ func (p *Probe) loop(ctx context.Context, request func(context.Context, int)) {
 			return
 		case <-tick.C:
 		}
-		// Not a child of ctx: Stop must not make a failure of the last requests.
+		// Detached from ctx, so Stop does not fail the last requests.
 		underWay.Go(func() { request(context.WithoutCancel(ctx), n) })
 	}
 }
@@ -171,7 +165,7 @@ func (p *Probe) create(ctx context.Context, n int) (version uint64, err error) {
 	return version, nil
 }
 
-// once has client-go send a request once, unless the probe is patient.
+// once disables client-go's retries, unless Config.Patient is set.
 func (p *Probe) once(r *rest.Request) *rest.Request {
 	if p.config.Patient {
 		return r
@@ -214,8 +208,7 @@ func (p *Probe) lastFailure() error {
 	return errors.New("none")
 }
 
-// Abandon ends the requests, and leaves what was written where it is. After a
-// Stop it does nothing.
+// Abandon stops the probe without deleting its objects. After Stop it does nothing.
 func (p *Probe) Abandon() {
 	p.cancel()
 	<-p.done

@@ -10,8 +10,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// read asks for the newest acknowledged write, once. Without a resourceVersion
-// the API server answers from a quorum of etcd: it has to be there.
+// read gets the newest acknowledged write. Without a resourceVersion this is a
+// quorum read, so it must find the object.
 func (p *Probe) read(ctx context.Context, _ int) {
 	newest := p.newest()
 	if newest == 0 {

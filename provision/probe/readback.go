@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// readBack returns the numbers that the API holds, asking until it answers or
-// the context ends: whoever breaks things may stop the probe while the endpoint is coming back.
+// readBack returns the stored counter values. It retries until ctx ends, because
+// the endpoint may still be recovering.
 func (p *Probe) readBack(ctx context.Context) (map[int]bool, error) {
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()

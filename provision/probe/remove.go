@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// removers is how many requests remove objects at a time. An API server deletes
-	// a collection one object after the other (--delete-collection-workers), each of
-	// which waits for the disks of a quorum: several waits cost no more than one.
+	// removers is the number of parallel delete requests. An API server deletes a
+	// collection serially (--delete-collection-workers), and each delete waits for a
+	// quorum's disks. Parallel requests share that wait.
 	removers = 8
-	// removePage is how many objects one request removes. Many, since each looks through
-	// all that there are; one that is not done within removeCall has removed some.
+	// removePage is the number of objects per request. It is large because each
+	// request scans all objects. A request that exceeds removeCall still deletes some.
 	removePage = 500
 	removeCall = 30 * time.Second
 )
@@ -45,7 +45,7 @@ func (p *Probe) remove(ctx context.Context) error {
 	return nil
 }
 
-// removePart deletes one part, a page at a time, and tells whenever some of it is gone.
+// removePart deletes one part page by page, and calls progress whenever it shrinks.
 func (p *Probe) removePart(ctx context.Context, part int, progress func()) error {
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
@@ -55,14 +55,14 @@ func (p *Probe) removePart(ctx context.Context, part int, progress func()) error
 		if err == nil && first == "" {
 			return nil
 		}
-		if first != "" && first != before { // they go in the order of their names
+		if first != "" && first != before { // objects are deleted in name order
 			progress()
 			before = first
 		}
 		switch {
 		case err == nil && ctx.Err() == nil:
 			continue
-		case err != nil && (ctx.Err() == nil || last == nil): // a request that the deadline cut off says nothing
+		case err != nil && (ctx.Err() == nil || last == nil): // prefer an earlier error to the deadline's
 			last = err
 		}
 		select {
@@ -73,14 +73,14 @@ func (p *Probe) removePart(ctx context.Context, part int, progress func()) error
 	}
 }
 
-// removeSome deletes one page of a part, and names the first object that is left of
-// the part: also after a failure, since a request that was cut off has removed some.
+// removeSome deletes one page of a part and returns the first remaining object. It does so
+// even after a failure, because an interrupted request may have deleted some.
 func (p *Probe) removeSome(ctx context.Context, part int) (first string, err error) {
 	maps, mine := p.client.CoreV1().ConfigMaps(p.config.Namespace), runLabel+"="+p.run+","+partLabel+"="+strconv.Itoa(part)
 	call, cancel := context.WithTimeout(ctx, removeCall)
 	failed := maps.DeleteCollection(call, metav1.DeleteOptions{}, metav1.ListOptions{LabelSelector: mine, Limit: removePage})
 	cancel()
-	// Without a resourceVersion: what is gone is gone for a quorum.
+	// Without a resourceVersion, this is a quorum read.
 	call, cancel = context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	rest, err := maps.List(call, metav1.ListOptions{LabelSelector: mine, Limit: 1})

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// attempt is one write and what became of it.
+// attempt is one write and its outcome.
 type attempt struct {
 	number       int
 	began, ended time.Time
@@ -19,7 +19,7 @@ type attempt struct {
 type record struct {
 	started      time.Time
 	attempts     int
-	acknowledged []attempt // in the order in which they ended, but for races
+	acknowledged []attempt // roughly in order of completion
 	failures     []Failure
 	reads        Reads
 	readWorked   time.Time // when the last read that worked was answered
@@ -48,18 +48,17 @@ func (r *record) sample(s Sample) {
 	r.samples = append(r.samples, s)
 }
 
-// Reads are what became of the reads of the newest acknowledged write.
+// Reads summarizes the reads of the newest acknowledged write.
 type Reads struct {
 	Attempts int
 	Failures int
-	// LongestOutage is the longest time without an answer around reads that
-	// failed: from the sending of the first one, or the last answer if that came
-	// later, to the next answer, or to the end.
+	// LongestOutage is the longest run of failed reads. It starts when the first was sent, or at the
+	// last success if that is later. It ends at the next success or when the probe stops.
 	LongestOutage time.Duration
 	// Stale are the reads that did not find a write that was acknowledged
 	// before they were sent: 404, or another content.
 	Stale int
-	First error // of the failures
+	First error // the first failure
 }
 
 func (r *record) addRead(s Sample, err error, stale bool) {
@@ -137,11 +136,11 @@ type Report struct {
 	// Backwards are the acknowledged writes whose resourceVersion is not above
 	// that of one acknowledged before they were sent: the API went back in time.
 	Backwards []int
-	// Verified says that Lost was found out by reading everything back.
+	// Verified means that all writes were read back, so Lost is valid.
 	Verified bool
 	Reads    Reads
-	// Samples are the requests in the order in which they ended; Unsampled is
-	// how many more there were than are kept.
+	// Samples lists the requests in order of completion. Unsampled counts those
+	// dropped over the limit.
 	Samples   []Sample
 	Unsampled int
 }
@@ -206,8 +205,7 @@ func (r *Report) judge(acknowledged []attempt, present map[int]bool) {
 // mostTold bounds the failures in a report's text.
 const mostTold = 12
 
-// String is the report for a log: the numbers, then the first failures, and until when
-// there were others.
+// String formats the report for a log: the totals, the first failures and the time of the last.
 func (r Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "probe with %s: %d of %d writes acknowledged in %s, %d failed; longest gap %s (from %s), slowest write %s (at %s); ",

@@ -14,25 +14,25 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 )
 
-// Receiver takes copies of backups that other masters have made.
+// Receiver accepts backup copies from other masters.
 type Receiver struct {
 	Cluster     string
-	CASHA256    string   // of the cluster's CA set; "" where nobody can say
-	Directories []string // a copy may lie in these
-	Root        string   // before the directories; "" on a master
-	Spare       int64    // stays free beside a copy, in bytes
-	// Took is told of each copy that has been proved, for the retention.
+	CASHA256    string   // fingerprint of the cluster's CA set; "" if unknown
+	Directories []string // the allowed destinations
+	Root        string   // prefix for Directories; "" on a master
+	Spare       int64    // bytes that must remain free after a copy
+	// Took is called after each verified copy, to apply retention.
 	Took func(context.Context, backup.Store, backup.Entry) error
 }
 
-// most bounds a part: more than any database of etcd, whose own limit is 8 GiB.
+// most is a part's size limit in bytes, well above etcd's 8 GiB quota.
 const most = 64 << 30
 
-// lingers is how long a sender that was refused is listened to, so that it hears why.
+// lingers is how long a rejected sender's data is drained, so that it can read the reason.
 const lingers = 5 * time.Second
 
-// Serve takes one backup from a connection. cfg has the certificate of this master,
-// and in ClientCAs the only authority whose certificates may send.
+// Serve receives one backup from a connection. cfg holds this master's certificate
+// and, in ClientCAs, the only CA trusted for senders.
 func (r Receiver) Serve(ctx context.Context, raw net.Conn, cfg *tls.Config) error {
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
@@ -50,7 +50,7 @@ func (r Receiver) Serve(ctx context.Context, raw net.Conn, cfg *tls.Config) erro
 		if a.Err = err.Error(); end != done {
 			a.Kind = refused
 		}
-		a.Err = a.Err[:min(len(a.Err), mostAnswer/8)] // what JSON makes of it is longer
+		a.Err = a.Err[:min(len(a.Err), mostAnswer/8)] // allow for JSON escaping
 	}
 	l.patience(silence)
 	saying := l.say(a)
@@ -117,12 +117,12 @@ func (r Receiver) receive(ctx context.Context, l *line) (kind, error) {
 	return done, err
 }
 
-// abandoned is the age at which nobody is at work any more on what is hidden: another
-// machine may send into the same directory without a lock here.
+// abandoned is the age after which a hidden directory counts as abandoned. Another
+// machine may upload into the same store without taking the lock.
 const abandoned = 24 * time.Hour
 
-// may reads the manifest and says whether such a copy may lie there. The names of the
-// files, and of the directory, are made here of what it says; none is taken over.
+// may parses the manifest and checks that the copy is acceptable. The receiver
+// derives all file and directory names itself and trusts none from the sender.
 func (r Receiver) may(h hello) (backup.Manifest, error) {
 	m, err := backup.ParseManifest(h.Manifest)
 	switch {
@@ -146,7 +146,7 @@ func (r Receiver) may(h hello) (backup.Manifest, error) {
 	return m, nil
 }
 
-// proved wants what lies there to be the same, and whole.
+// proved checks that an existing copy is the same backup and is intact.
 func (r Receiver) proved(ctx context.Context, e backup.Entry, m backup.Manifest) error {
 	if e.Err == nil && e.Manifest.Digest != m.Digest {
 		return fmt.Errorf("%s: there is another backup; nothing was written over", e.Path)
@@ -165,7 +165,7 @@ func (l *line) take(ctx context.Context, d *backup.Draft, part string, size int6
 	return d.Take(ctx, part, &exactly{l: l, left: size})
 }
 
-// exactly reads so many bytes, and wants them to come without long pauses.
+// exactly reads a fixed number of bytes, with an idle timeout.
 type exactly struct {
 	l    *line
 	left int64

@@ -1,7 +1,7 @@
-// Package relay hands backups from one master to another, over TLS that both sides
-// prove themselves with by etcd's own CA: who can send may write to etcd anyhow. What
-// is received is one backup, bounded by its manifest, and appears when it is whole;
-// nothing can be read or removed this way.
+// Package relay copies backups between masters over mutual TLS. It trusts etcd's
+// CA, so any sender could already write to etcd. A connection carries one backup,
+// limited to the sizes in its manifest. The copy appears once it is verified. The
+// protocol cannot read or delete anything.
 package relay
 
 import (
@@ -21,25 +21,24 @@ import (
 )
 
 const (
-	// protocol is agreed on in the handshake, so that no other service of the same CA
-	// is taken for this one.
+	// protocol is the ALPN name. It tells this service from others that use the same CA.
 	protocol = "ha-install-backup/1"
 
 	mostHello  = 2 << 20 // a manifest, in base64
 	mostAnswer = 64 << 10
 
 	shakeHands = 15 * time.Second
-	silence    = time.Minute      // ends a transfer
-	proving    = 20 * time.Minute // is how long the other side may take to prove what it has
+	silence    = time.Minute      // aborts an idle transfer
+	proving    = 20 * time.Minute // for the receiver to verify a copy
 )
 
-// hello is what a sender begins with.
+// hello is the sender's first message.
 type hello struct {
 	Directory string `json:"directory"`
-	Manifest  []byte `json:"manifest"` // as it lies in its file
+	Manifest  []byte `json:"manifest"` // the file's raw bytes
 }
 
-// answer is what the receiver says, once to the hello, once at the end.
+// answer is the receiver's reply, once to the hello and once at the end.
 type answer struct {
 	Kind kind   `json:"kind"`
 	Err  string `json:"error,omitempty"`
@@ -48,13 +47,13 @@ type answer struct {
 type kind string
 
 const (
-	send    kind = "send"  // the parts, one after the other, as long as the manifest says
-	there   kind = "there" // it is whole there already
+	send    kind = "send"  // send the parts in order, with the manifest's sizes
+	there   kind = "there" // an intact copy already exists
 	done    kind = "done"
 	refused kind = "refused"
 )
 
-// line is a connection whose every step has a limit of time.
+// line is a connection with a deadline for each step.
 type line struct {
 	net.Conn
 	r *bufio.Reader
@@ -91,7 +90,7 @@ func (l *line) hear(most int, v any) error {
 	}
 }
 
-// shake makes TLS of a connection, and wants the protocol.
+// shake runs the TLS handshake and checks the negotiated protocol.
 func shake(ctx context.Context, c *tls.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, shakeHands)
 	defer cancel()
@@ -104,9 +103,9 @@ func shake(ctx context.Context, c *tls.Conn) error {
 	return nil
 }
 
-// Send sends a backup to the master at an address, into one of its directories; there
-// says that it was whole there already. The certificate of cfg is shown, and that of
-// the other side verified for the address.
+// Send copies a backup into a directory on the master at address. It returns true
+// if an intact copy already existed. It presents cfg's certificate and verifies
+// the peer's against the address.
 func Send(ctx context.Context, address string, cfg *tls.Config, directory string, e backup.Entry) (there bool, err error) {
 	manifest, err := os.ReadFile(filepath.Join(e.Path, backup.ManifestFile))
 	if err != nil {
@@ -144,7 +143,7 @@ func converse(l *line, h hello, e backup.Entry) (bool, error) {
 	if err := l.say(h); err != nil {
 		return false, err
 	}
-	l.patience(proving) // one that lies there already is proved first
+	l.patience(proving) // the receiver first verifies an existing copy
 	switch k, err := l.answered(); {
 	case err != nil:
 		return false, err
@@ -156,11 +155,11 @@ func converse(l *line, h hello, e backup.Entry) (bool, error) {
 	if sending := l.parts(e); sending != nil {
 		var network *net.OpError
 		if !errors.As(sending, &network) {
-			return false, sending // of the file here
+			return false, sending // a local file error
 		}
 		l.patience(shakeHands)
 		if _, err := l.answered(); isRefusal(err) {
-			return false, err // why it listens no longer
+			return false, err // the receiver's reason for closing
 		}
 		return false, sending
 	}
@@ -172,7 +171,7 @@ func converse(l *line, h hello, e backup.Entry) (bool, error) {
 	return false, err
 }
 
-// parts sends all but the manifest, which went ahead.
+// parts sends every part except the manifest, which was in the hello.
 func (l *line) parts(e backup.Entry) error {
 	for _, part := range e.Manifest.Parts() {
 		if part == backup.ManifestFile {
@@ -194,7 +193,7 @@ func (l *line) part(file string, size int64) error {
 	return l.pass(l, f, size)
 }
 
-// pass copies exactly so many bytes, in pieces of which none may take too long.
+// pass copies exactly size bytes, with a deadline for each chunk.
 func (l *line) pass(w io.Writer, r io.Reader, size int64) error {
 	const piece = 1 << 20
 	for left := size; left > 0; {
@@ -210,7 +209,7 @@ func (l *line) pass(w io.Writer, r io.Reader, size int64) error {
 	return nil
 }
 
-// refusal is why the other side did not take a backup, in its words.
+// refusal is the receiver's reason for rejecting a backup.
 type refusal struct{ why string }
 
 func (e *refusal) Error() string { return e.why }
@@ -220,7 +219,7 @@ func isRefusal(err error) bool {
 	return errors.As(err, &r)
 }
 
-// UntidyError means that the copy was made, and what it replaces could not be removed.
+// UntidyError means that the copy succeeded, but pruning older copies failed.
 type UntidyError struct{ Why string }
 
 func (e *UntidyError) Error() string { return "the copy was made; prune: " + e.Why }

@@ -7,13 +7,12 @@ import (
 	"strings"
 )
 
-// crossing is the first 3.5 whose members may meet a 3.6 one: older ones can
-// leave a learner in the store of 3.6 that has been promoted long ago (upstream's
-// upgrade notes of etcd 3.6).
+// crossing is the oldest 3.5 that may be upgraded to 3.6. After older ones, 3.6
+// can see a promoted member as a learner (see etcd's 3.6 upgrade notes).
 var crossing = Version{3, 5, 24}
 
-// ParseEtcd reads a version as etcd says it ("3.6.8") or as the tag of
-// kubeadm's image has it ("3.6.8-0": the build of the image, which is left out).
+// ParseEtcd parses an etcd version ("3.6.8") or kubeadm's image tag ("3.6.8-0").
+// It drops the image's build number.
 func ParseEtcd(text string) (Version, error) {
 	number, build, tagged := strings.Cut(text, "-")
 	v, err := Parse("v" + number)
@@ -23,13 +22,11 @@ func ParseEtcd(text string) (Version, error) {
 	return v, nil
 }
 
-// EtcdCrossing says what stands against etcd's members going to a version: by
-// name the version that each member runs, as etcd or the image's tag says it. A
-// member goes to the next minor at most, never to an older one, and from 3.5 to
-// 3.6 only when all that are still 3.5 have 3.5.24 or later; 3.6 beside them is
-// an upgrade that broke off. Patches of one minor may follow each other either
-// way: a newer Kubernetes may bring an older patch of etcd. A version that
-// cannot be read is a problem.
+// EtcdCrossing returns the problems with upgrading etcd to a version. members maps names
+// to versions or image tags; an invalid one is a problem. A member may advance one minor
+// at most and never return to an older one. Before 3.6, all 3.5 members need 3.5.24 or
+// later; members already on 3.6 mean an interrupted upgrade. Patch downgrades are allowed,
+// because a newer Kubernetes may ship an older etcd patch.
 func EtcdCrossing(members map[string]string, to string) []Problem {
 	target, err := ParseEtcd(to)
 	if err != nil {

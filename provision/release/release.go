@@ -1,7 +1,5 @@
-// Package release knows which versions may follow which: the steps that an
-// upgrade may take, the skew that upstream supports between API servers and
-// kubelets, and what etcd wants of its members before a minor. It only decides;
-// nothing here asks a host.
+// Package release holds the version rules for upgrades: allowed steps, the skew
+// between API servers and kubelets, and etcd's prerequisites. It does no I/O.
 package release
 
 import (
@@ -17,9 +15,8 @@ type Version struct{ Major, Minor, Patch int }
 // released is "v1.36.3". Numbers have no leading zero, as in semver.
 var released = regexp.MustCompile(`^v(0|[1-9][0-9]{0,5})\.(0|[1-9][0-9]{0,5})\.(0|[1-9][0-9]{0,5})$`)
 
-// Parse reads a version as Kubernetes writes it, "v1.36.3". Everything else is
-// an error, a pre-release ("v1.37.0-rc.1") and a build of somebody's own
-// ("v1.36.3+vendor.2") among it: nobody can say what may follow those.
+// Parse parses a Kubernetes release version, "v1.36.3". It rejects pre-releases ("v1.37.0-rc.1")
+// and vendor builds ("v1.36.3+vendor.2"), whose upgrade paths are unknown.
 func Parse(text string) (Version, error) {
 	match := released.FindStringSubmatch(text)
 	if match == nil {
@@ -54,7 +51,7 @@ func (v Version) behind(o Version) int {
 	return (o.Major-v.Major)*major + o.Minor - v.Minor
 }
 
-// Problem is why an upgrade may not begin, or not as it is meant.
+// Problem is a reason to refuse an upgrade.
 type Problem struct {
 	What string `json:"what"` // "cp-1: etcd 3.5.21"
 	Why  string `json:"why"`  // with the numbers

@@ -10,24 +10,21 @@ import (
 // oldestKubelet is how many minors a kubelet may be older than an API server.
 const oldestKubelet = 3
 
-// Skew says what stands against an upgrade of a cluster to a version, by
-// upstream's version skew policy and by one rule of our own. None is good.
+// Skew returns the problems with upgrading a cluster to a version. It applies
+// upstream's version skew policy and one rule of our own:
 //
-//   - Each API server may go to it: not back, and one minor at most. With that
-//     they are within one minor of each other before, during and after.
-//   - API servers have one version, or two of which one is the target: that is an
-//     upgrade to it that broke off, and is finished. Anything else is another
-//     upgrade that broke off, whose own end comes first (our rule).
-//   - A kubelet may be three minors older than the API servers will be; it may not
-//     be newer than the target, not by a patch either: it would have to go back.
-//   - A kubelet may not be of a newer minor than the oldest API server, unless it
-//     has the target's version and an API server has it already: an upgrade that
-//     broke off leaves a master's kubelet so, beside its own API server.
+//   - No API server downgrades or skips a minor. They thus stay within one minor
+//     of each other throughout.
+//   - The API servers run one version, or two if one is the target, which resumes
+//     an interrupted upgrade. Any other interrupted upgrade must finish first (our rule).
+//   - A kubelet may be three minors older than the target. It may not be newer,
+//     even by a patch, because it would have to downgrade.
+//   - A kubelet's minor may not exceed the oldest API server's, unless the kubelet
+//     and an API server already run the target, as after an interrupted upgrade.
 //
-// kubelets are those of the hosts (or Nodes) by name. Nothing of an empty list
-// or map is assumed: a host that was not seen has to be refused by the caller.
-// The kubeadm that writes the manifests has to be of the target's version too;
-// a bundle brings both, and found software is refused for another one before.
+// kubelets maps host or Node names to versions. Skew checks only what it is given:
+// the caller must reject unreachable hosts. kubeadm must also have the target
+// version. A bundle ensures that, and preinstalled software is checked earlier.
 func Skew(apiServers []Version, kubelets map[string]Version, to Version) []Problem {
 	have := distinct(apiServers)
 	problems := steps(have, to)
@@ -42,7 +39,7 @@ func Skew(apiServers []Version, kubelets map[string]Version, to Version) []Probl
 	return append(problems, kubeletSkew(have, kubelets, to)...)
 }
 
-// steps are the refusals of single steps.
+// steps returns a problem for each version that cannot upgrade directly to the target.
 func steps(have []Version, to Version) []Problem {
 	var problems []Problem
 	for _, from := range have {

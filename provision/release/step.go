@@ -14,8 +14,7 @@ const (
 // Step is an upgrade of one control plane.
 type Step struct{ From, To Version }
 
-// Kind tells the kind of the step. The error is a *Problem for one that must
-// not be made: back, or past a minor.
+// Kind classifies the step. It returns a *Problem for a downgrade or a skipped minor.
 func (s Step) Kind() (Kind, error) {
 	ahead := s.From.behind(s.To)
 	switch {

@@ -1,6 +1,5 @@
-// Package schedule decides which master makes a scheduled backup, and when: the
-// periods of a clock, turns that go round, one record in etcd, and a lease that
-// only one master can have.
+// Package schedule decides which master takes a scheduled backup, and when. Masters rotate by
+// period. etcd holds a record of the last backup and a lease that only one master can own.
 package schedule
 
 import (
@@ -9,50 +8,46 @@ import (
 	"time"
 )
 
-// Facts are what a master knows when it looks whether a backup is due.
+// Facts is what a master knows when it checks whether a backup is due.
 type Facts struct {
 	Now   time.Time
 	Every time.Duration
-	Grace time.Duration // that each master leaves the one before it
+	Grace time.Duration // how long each master waits for the previous one
 	Self  string
-	// Masters are the voters, those that are down too.
+	// Masters lists all voters, even if they are down.
 	Masters []string
 	Last    *Note       // what etcd has on record; nil for nothing yet
-	Own     []time.Time // when this master's own backups were begun, the newest first
-	// Recorded is when that one of them was begun that this master has put on record
-	// last; zero for none.
+	Own     []time.Time // start times of this master's backups, newest first
+	// Recorded is the start time of the last backup that this master recorded; zero if none.
 	Recorded time.Time
 }
 
-// Kind is what is to be done.
+// Kind is the action to take.
 type Kind string
 
 const (
 	Nothing Kind = "nothing" // the period has its backup
-	Wait    Kind = "wait"    // the turn is another's as yet
+	Wait    Kind = "wait"    // it is still another master's turn
 	Make    Kind = "make"
-	// Adopt is for a backup that this master has made, and could not put on
-	// record before it was stopped.
+	// Adopt records a backup that this master took but was stopped before recording.
 	Adopt Kind = "adopt"
 )
 
-// Decision is what is to be done, and why.
+// Decision is an action and its reason.
 type Decision struct {
 	Kind   Kind
-	Period time.Time // when the period of now began
+	Period time.Time // start of the current period
 	Why    string
 }
 
-// Decide says what a master is to do now. Periods are those of the clock, since
-// the beginning of time, so that all masters have the same. Each has a first
-// master, the next one the next master, and who comes after it waits for Grace,
-// and for Grace again for each one between them. The lease keeps two from making
-// one at once; the turns only keep them from trying.
+// Decide returns what a master should do now. Periods count from the zero time, so all masters
+// agree on them. The first master rotates each period, and each following master waits one more
+// Grace. The rotation only avoids contention; the lease prevents concurrent backups.
 func Decide(f Facts) Decision {
 	period := f.Now.UTC().Truncate(f.Every)
 	d := Decision{Period: period}
-	// A record of the far future is of a clock that was wrong: it must not end all
-	// backups. What is made instead is one in a period on each master at most.
+	// Ignore a record from the far future: a wrong clock must not stop all backups.
+	// Each master then takes at most one backup per period.
 	if l := f.Last; l != nil && !l.Period.Before(period) && !l.Period.After(period.Add(f.Every)) {
 		d.Kind, d.Why = Nothing, fmt.Sprintf("the period since %s has its backup, on %s", stamp(l.Period), l.Host)
 		return d
@@ -61,8 +56,8 @@ func Decide(f Facts) Decision {
 		if t.Before(period) || !t.Before(period.Add(f.Every)) {
 			continue
 		}
-		// Where the record gave way to one of a clock that is far off, each look would put
-		// it back, and read all of the backup before.
+		// A master with a wrong clock may overwrite the record. Without Recorded, every
+		// check would then reread the whole backup and record it again.
 		if l := f.Last; t.Equal(f.Recorded) || l != nil && l.Host == f.Self && l.Time.Equal(t) {
 			d.Kind, d.Why = Nothing, "it was made at "+stamp(t)+" and put on record"
 		} else {

@@ -15,61 +15,59 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Note is what is kept on record of the newest scheduled backup.
+// Note is the record of the newest scheduled backup.
 type Note struct {
-	// ClusterID is etcd's: a restored cluster has one of its own, beside the records
-	// of the one before.
+	// ClusterID is etcd's cluster ID. A restored cluster has a new ID but the old records.
 	ClusterID etcd.MemberID `json:"clusterID"`
 
-	Period   time.Time     `json:"period"` // when that began
-	Time     time.Time     `json:"time"`   // when the backup was begun
+	Period   time.Time     `json:"period"` // start of the period
+	Time     time.Time     `json:"time"`   // start of the backup
 	Took     units.Seconds `json:"tookSeconds"`
-	Host     string        `json:"host"` // where it lies
+	Host     string        `json:"host"` // stores the backup
 	Path     string        `json:"path"`
-	From     string        `json:"from"` // whose member gave it
+	From     string        `json:"from"` // the host whose member gave the snapshot
 	Revision int64         `json:"revision"`
 	Bytes    int64         `json:"bytes"`
 	SHA256   string        `json:"sha256"` // of the database
 	Keys     bool          `json:"keys"`   // the cluster's keys are in it, encrypted
-	// Copies are what became of it at the places of the inventory; none before all
-	// have ended.
+	// Copies has the result for each copy location; empty until all have finished.
 	Copies []Copy `json:"copies,omitempty"`
 }
 
-// Copy is what became of a backup at one place.
+// Copy is the result of copying a backup to one location.
 type Copy struct {
 	Place string `json:"place"`
-	Err   string `json:"error,omitempty"` // why it is not there
+	Err   string `json:"error,omitempty"` // why the copy failed
 }
 
-// Sent is what became of the copies of a master's own newest backup.
+// Sent holds the copy results for a master's newest backup.
 type Sent struct {
 	Backup string    `json:"backup"` // its name
 	Tried  time.Time `json:"time"`
 	Copies []Copy    `json:"copies"`
 }
 
-// At reports whether a backup of that name is at a place.
+// At reports whether the named backup was copied to a location.
 func (s *Sent) At(name, place string) bool {
 	return s != nil && s.Backup == name && slices.Contains(s.Copies, Copy{Place: place})
 }
 
-// State is what a master says of its last look, for those who ask when etcd does
-// not answer.
+// State is the result of a master's last schedule check. It is kept in a file, so
+// it is readable while etcd is down.
 type State struct {
-	Since   time.Time `json:"since"` // of the first look
+	Since   time.Time `json:"since"` // time of the first check
 	At      time.Time `json:"time"`
 	Outcome string    `json:"outcome"`         // a sentence
-	Err     string    `json:"error,omitempty"` // why the look, or the backup, failed
-	// Recorded is when the backup was begun that this master has put on record last.
+	Err     string    `json:"error,omitempty"` // why the check or the backup failed
+	// Recorded is the start time of the last backup that this master recorded.
 	Recorded time.Time `json:"recorded,omitzero"`
-	// Last is the newest backup on record, as of the last look that could see it.
+	// Last is the newest recorded backup, as of the last check that reached etcd.
 	Last *Note `json:"last,omitempty"`
-	// Sent is of this master's own newest backup; nil for none that was sent.
+	// Sent covers this master's newest backup; nil if none was sent.
 	Sent *Sent `json:"sent,omitempty"`
 }
 
-// ReadState reads the state of a master's last look; none is no error.
+// ReadState reads a state file. A missing file gives the zero State.
 func ReadState(file string) (State, error) {
 	var s State
 	data, err := os.ReadFile(file)
@@ -85,8 +83,7 @@ func ReadState(file string) (State, error) {
 	return s, nil
 }
 
-// Write puts the state in place of the last one, whole or not at all. It is on
-// one line, which is what asks for it reads.
+// Write replaces the state file atomically. Its readers expect a single line.
 func (s State) Write(file string) error {
 	data, err := json.Marshal(s)
 	if err != nil {
@@ -96,7 +93,7 @@ func (s State) Write(file string) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) // gone once it has its name
+	defer os.Remove(f.Name()) // does nothing after the rename
 	_, err = f.Write(append(data, '\n'))
 	if err == nil {
 		err = f.Sync()
@@ -107,7 +104,7 @@ func (s State) Write(file string) error {
 	return os.Rename(f.Name(), file)
 }
 
-// ReadConfig reads what the master was told.
+// ReadConfig reads and validates the master's backup configuration.
 func ReadConfig(file string) (templates.BackupConfig, error) {
 	var c templates.BackupConfig
 	data, err := os.ReadFile(file)

@@ -24,29 +24,29 @@ const (
 )
 
 const (
-	// turnTTL is how many seconds of silence end a turn.
+	// turnTTL is the lease's TTL in seconds.
 	turnTTL     = 15
 	callTimeout = 5 * time.Second
 )
 
-// ErrTaken means that another master has the turn, or has had it just now.
+// ErrTaken means that another master holds the lease or has just recorded a backup.
 var ErrTaken = errors.New("another master has the turn")
 
-// ErrLost means that the turn ended before the backup was whole: this process was
-// frozen, or cut off from etcd's majority.
+// ErrLost means that the lease expired before the backup finished. This process
+// was frozen or cut off from etcd's majority.
 var ErrLost = errors.New("the turn was lost: etcd has not heard of this master for too long")
 
-// Records are what etcd knows of scheduled backups, asked through one member.
+// Records accesses the schedule's keys in etcd through one member.
 type Records struct {
 	client   *clientv3.Client
 	endpoint string
 }
 
-// Open prepares to ask the member at an endpoint; nothing is sent yet.
+// Open creates a client for the member at endpoint. It sends no request.
 func Open(ctx context.Context, endpoint string, cfg *tls.Config) (*Records, error) {
 	c, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{endpoint}, TLS: cfg, Logger: zap.NewNop(),
-		Context:     context.WithoutCancel(ctx), // a turn is given back also by who was told to end
+		Context:     context.WithoutCancel(ctx), // the lease must be revoked even after cancellation
 		DialTimeout: etcd.DialTimeout, DialKeepAliveTime: callTimeout, DialKeepAliveTimeout: callTimeout,
 	})
 	if err != nil {
@@ -66,19 +66,19 @@ type Voter struct {
 	ClientURL string
 }
 
-// View is what was asked through quorum.
+// View is the result of a quorum read of the members and records.
 type View struct {
 	Self   Voter // the member that was asked
 	Voters []Voter
 	// Cluster is the ID of the cluster, which a restore changes.
 	Cluster etcd.MemberID
 	Last    *Note  // of this cluster; nil for none
-	Holder  string // who has the turn now; "" for nobody
-	// rev is when Last was written; a turn is taken on that.
+	Holder  string // the lease holder; "" if none
+	// rev is the ModRevision of Last. Take fails if it has changed.
 	rev int64
 }
 
-// Names are those of all voters.
+// Names returns the voters' names.
 func (v View) Names() []string {
 	var names []string
 	for _, m := range v.Voters {
@@ -87,7 +87,7 @@ func (v View) Names() []string {
 	return names
 }
 
-// Look asks for members and records, through quorum.
+// Look reads the members and records with quorum reads.
 func (r *Records) Look(ctx context.Context) (View, error) {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), callTimeout)
 	defer cancel()
@@ -115,8 +115,7 @@ func (r *Records) Look(ctx context.Context) (View, error) {
 	for _, kv := range got.Responses[0].GetResponseRange().Kvs {
 		v.rev = kv.ModRevision
 		var n Note
-		// What cannot be read is written anew, and what a restore has brought back: the
-		// backup that it names may lie on a host that is lost.
+		// Ignore a record that is unreadable or predates a restore. Its backup may be on a lost host.
 		if json.Unmarshal(kv.Value, &n) == nil && n.ClusterID == v.Cluster {
 			v.Last = &n
 		}
@@ -127,8 +126,7 @@ func (r *Records) Look(ctx context.Context) (View, error) {
 	return v, nil
 }
 
-// Amend puts what became of the copies of a backup on record, where that is the
-// newest one still.
+// Amend adds the copy results to a backup's record, if it is still the newest.
 func (r *Records) Amend(ctx context.Context, n Note) error {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), callTimeout)
 	defer cancel()
@@ -138,7 +136,7 @@ func (r *Records) Amend(ctx context.Context, n Note) error {
 	}
 	var seen Note
 	if err := json.Unmarshal(got.Kvs[0].Value, &seen); err != nil || seen.Host != n.Host || seen.Path != n.Path {
-		return nil // another one's, by now
+		return nil // a newer backup has replaced it
 	}
 	seen.Copies = n.Copies
 	value, err := json.Marshal(seen)
@@ -149,16 +147,16 @@ func (r *Records) Amend(ctx context.Context, n Note) error {
 	return err
 }
 
-// Turn is a master's turn to make a backup. It ends with the process, or when etcd
-// does not hear of it.
+// Turn is the lease to take a backup. It expires when the process dies or loses
+// contact with etcd.
 type Turn struct {
 	records *Records
 	session *concurrency.Session
-	rev     int64 // of the key that bears it
+	rev     int64 // CreateRevision of turnKey
 }
 
-// Take takes the turn, unless another has it or has put a backup on record since
-// the view was taken: ErrTaken. The context of the work ends with the turn.
+// Take acquires the lease. It returns ErrTaken if another master holds it or has
+// recorded a backup since v. The returned context ends with the lease.
 func (r *Records) Take(ctx context.Context, v View) (*Turn, context.Context, error) {
 	session, err := concurrency.NewSession(r.client, concurrency.WithTTL(turnTTL), concurrency.WithContext(ctx))
 	if err != nil {
@@ -190,15 +188,15 @@ func (r *Records) Take(ctx context.Context, v View) (*Turn, context.Context, err
 	return t, working, nil
 }
 
-// mine is what a request stands on as long as the turn is ours.
+// mine is a transaction condition that holds while this master owns the lease.
 func (t *Turn) mine() clientv3.Cmp {
 	return clientv3.Compare(clientv3.CreateRevision(turnKey), "=", t.rev)
 }
 
-// Held proves that the turn is still ours.
+// Held checks that this master still owns the lease.
 func (t *Turn) Held(ctx context.Context) error { return t.commit(ctx) }
 
-// Record puts a backup on record, and ends the turn with it.
+// Record records a backup and releases the turn in one transaction.
 func (t *Turn) Record(ctx context.Context, n Note) error {
 	value, err := json.Marshal(n)
 	if err != nil {
@@ -217,7 +215,7 @@ func (t *Turn) commit(ctx context.Context, ops ...clientv3.Op) error {
 	return err
 }
 
-// End gives the turn to others. Its lease would end by itself, later.
+// End revokes the lease, so other masters need not wait for it to expire.
 func (t *Turn) End(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()

@@ -1,5 +1,4 @@
-// Package units spells durations and amounts of data in one way, wherever the
-// program shows or encodes them.
+// Package units formats and encodes durations and byte counts consistently.
 package units
 
 import (
@@ -14,15 +13,14 @@ import (
 // fields end in "Seconds".
 type Seconds time.Duration
 
-// Duration is the same as a time.Duration.
+// Duration converts s to a time.Duration.
 func (s Seconds) Duration() time.Duration { return time.Duration(s) }
 
-// String reads as time.Duration's does.
+// String formats s like a time.Duration.
 func (s Seconds) String() string { return time.Duration(s).String() }
 
-// Number is the number of seconds, to the microsecond. It is the float nearest
-// to that decimal, which time.Duration.Seconds, a sum, need not be: 1.590396
-// would be written as 1.5903960000000001.
+// Number returns the seconds, rounded to the microsecond. It avoids time.Duration.Seconds,
+// whose float addition turns 1.590396 into 1.5903960000000001.
 func (s Seconds) Number() float64 {
 	return float64(time.Duration(s).Round(time.Microsecond).Microseconds()) / 1e6
 }
@@ -32,7 +30,7 @@ func (s Seconds) MarshalJSON() ([]byte, error) {
 	return strconv.AppendFloat(nil, s.Number(), 'f', -1, 64), nil
 }
 
-// Ratio rounds a part of something to four places, for JSON.
+// Ratio rounds a fraction to four decimal places, for JSON.
 func Ratio(part float64) float64 { return math.Round(part*1e4) / 1e4 }
 
 // UnmarshalJSON reads what MarshalJSON wrote.
@@ -45,7 +43,7 @@ func (s *Seconds) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// Bytes reads "312 MB": decimal multiples, as disks and networks are sold.
+// Bytes formats a size in decimal units: "312 MB".
 func Bytes(n int64) string {
 	const unit = 1000
 	if n < unit {
@@ -61,5 +59,5 @@ func Bytes(n int64) string {
 	return fmt.Sprintf("%.0f %cB", f, names[0])
 }
 
-// Rate reads "84 MB/s".
+// Rate formats a transfer rate: "84 MB/s".
 func Rate(bytesPerSecond float64) string { return Bytes(int64(bytesPerSecond)) + "/s" }

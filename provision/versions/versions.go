@@ -1,5 +1,5 @@
-// Package versions tells which versions of the software a host has, as its
-// programs and its static pods' manifests say, and which ones a bundle brings.
+// Package versions reads software versions from a host's programs and static pod
+// manifests, and from a bundle.
 package versions
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// The programs that are asked.
+// The programs to query, by role.
 var (
 	OfNodes     = []string{"kubelet", "kubeadm", "kubectl", "containerd", "runc"}
 	OfBalancers = []string{"haproxy", "keepalived"}
@@ -26,14 +26,14 @@ var (
 // Components are the static pods of a master.
 var Components = []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"}
 
-// Unreadable stands where there is something that does not say its version.
+// Unreadable is the version of software that is present but does not report one.
 const Unreadable = "?"
 
-// Set is what there is, each by its name. What is not there is not in it.
+// Set maps the names of the software that is present to its versions.
 type Set struct {
 	// Pods are the tags of static pods' images: "v1.36.3", "3.6.8-0".
 	Pods map[string]string `json:"pods,omitempty"`
-	// Programs are versions as each program writes its own: "v1.36.3", "1.1.5+ds1".
+	// Programs has versions as the programs print them: "v1.36.3", "1.1.5+ds1".
 	Programs map[string]string `json:"programs,omitempty"`
 }
 
@@ -45,9 +45,8 @@ func (s Set) Of(name string) string {
 	return s.Programs[name]
 }
 
-// Script asks the programs that are its arguments for their versions, those
-// that there are, and shows the manifests of static pods, in one round trip.
-// What they say is set off by "| ".
+// Script prints the version of each installed program in its arguments, then the
+// static pod manifests. It prefixes their lines with "| ".
 const Script = `LC_ALL=C
 export LC_ALL
 for name; do
@@ -70,8 +69,8 @@ done
 exit 0
 `
 
-// Ask asks a host. The error is that of the connection or the shell: a program
-// that fails is Unreadable.
+// Ask reads a host's versions in one round trip. It returns only connection and
+// shell errors; a program that fails is Unreadable.
 func Ask(ctx context.Context, h host.Reader, programs []string) (Set, error) {
 	out, err := h.Query(ctx, append([]string{"sh", "-c", Script, "ha-install-versions"}, programs...)...)
 	if err != nil {
@@ -110,7 +109,7 @@ func parse(out []byte) Set {
 // number is a word that is a version: "v2.4.2", "1.1.5+ds1", "2.6.12-1+deb12u4".
 var number = regexp.MustCompile(`^v?[0-9]+\.[0-9]+\.[0-9]+[0-9A-Za-z.+~-]*$`)
 
-// version is the first one that a program names.
+// version returns the first version in a program's output.
 func version(text string) string {
 	words := strings.Fields(text)
 	if i := slices.IndexFunc(words, number.MatchString); i >= 0 {
@@ -146,8 +145,8 @@ func reference(image string) (name, tag string) {
 	return name, tag
 }
 
-// Offered are the versions that a bundle brings of all that hosts are asked for.
-// Of a package for several distributions it names each version.
+// Offered returns a bundle's versions of the software that Ask reports. For a
+// package built for several distributions, it lists each version.
 func Offered(m bundle.Manifest) Set {
 	s := Set{Pods: map[string]string{}, Programs: map[string]string{}}
 	programs := slices.Concat(OfNodes, OfBalancers)

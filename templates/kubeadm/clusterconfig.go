@@ -18,18 +18,15 @@ import (
 )
 
 const (
-	// shutdownDelay is how long an API server that was told to stop goes on
-	// serving while its /readyz says no, before it sends its clients a GOAWAY:
-	// long enough for the balancer, whose check runs every second, to send new
-	// connections elsewhere. An external one has time for two checks, two
-	// seconds apart.
+	// shutdownDelay is how long a stopping API server keeps serving while /readyz fails,
+	// before it sends GOAWAY. The balancer's health check (haproxy.cfg.tmpl) must notice
+	// within this time. An external balancer has time for two checks, two seconds apart.
 	shutdownDelay = 5 * time.Second
-	// watchDrain is over how long it then ends its watches, a few at a time, so
-	// that their clients do not all come to the others at once. Without it the
-	// server waits for its watches to end by themselves, more than 60 s.
+	// watchDrain is the period over which the server then closes its watches, so that clients do not
+	// all reconnect at once. Without it, the server waits more than 60 s for them to end.
 	watchDrain = 4 * time.Second
-	// goawayChance has one request in a thousand close its HTTP/2 connection,
-	// so that long-lived clients spread again after a master was away.
+	// goawayChance closes the HTTP/2 connection of one request in a thousand, so
+	// long-lived clients rebalance after a master returns.
 	goawayChance = "0.001"
 	// etcdQuota is etcd's own recommended upper bound; its default of 2 GiB
 	// ends in a NOSPACE alarm.
@@ -104,9 +101,9 @@ func apiServer(c *inventory.Cluster) v1beta4.APIServer {
 	}
 }
 
-// certSANs are all the names under which a client may ask for any API server:
-// every master carries every master's names, so that a certificate stays right
-// when masters are replaced or reached through a tunnel.
+// certSANs returns every name that a client may use for any API server. Each
+// master has the names of all masters, so its certificate stays valid when masters
+// are replaced or reached through a tunnel.
 func certSANs(c *inventory.Cluster) []string {
 	sans := []string{c.Spec.Endpoint.Host}
 	if vip := c.Spec.LoadBalancer.VIP; vip != "" {
@@ -129,8 +126,8 @@ func kubeletConfiguration(c *inventory.Cluster) (map[string]any, error) {
 	doc := &kubeletv1beta1.KubeletConfiguration{
 		TypeMeta:           metav1.TypeMeta{APIVersion: kubeletv1beta1.SchemeGroupVersion.String(), Kind: "KubeletConfiguration"},
 		RotateCertificates: true,
-		// Pods get half of it, static pods the rest: etcd hands its leadership
-		// over and the API server announces that it leaves.
+		// Regular pods get half. Static pods get the rest, in which etcd moves leadership
+		// and the API server shuts down gracefully.
 		ShutdownGracePeriod:             metav1.Duration{Duration: 30 * time.Second},
 		ShutdownGracePeriodCriticalPods: metav1.Duration{Duration: 15 * time.Second},
 		ContainerLogMaxSize:             "50Mi",
@@ -149,10 +146,9 @@ func kubeProxyConfiguration(c *inventory.Cluster) (map[string]any, error) {
 	return mergeRaw("spec.kubeadm.kubeProxyConfiguration", doc, c.Spec.Kubeadm.KubeProxyConfiguration)
 }
 
-// ComparableConfiguration returns a ClusterConfiguration document, of the
-// cluster's ConfigMap or of ClusterConfiguration, in the one form in which two
-// that mean the same are equal: with kubeadm's defaults, arguments and names
-// sorted, and without the version, which is what an upgrade changes.
+// ComparableConfiguration normalizes a ClusterConfiguration document, so
+// equivalent documents have equal bytes. It applies kubeadm's defaults and sorts
+// arguments and SANs. It drops the version, which upgrades change.
 func ComparableConfiguration(document []byte) ([]byte, error) {
 	doc := &v1beta4.ClusterConfiguration{}
 	if err := yaml.UnmarshalStrict(document, doc); err != nil {

@@ -1,5 +1,5 @@
-// Package kubeadm makes the documents that kubeadm is given, in its own types, and
-// tells them from those that a cluster runs with. Like templates it is pure.
+// Package kubeadm generates kubeadm's configuration documents from kubeadm's own
+// types, and compares them with a running cluster's. Like templates, it is pure.
 package kubeadm
 
 import (
@@ -22,15 +22,15 @@ import (
 // making and that nothing uses: joins get their own, just in time.
 const bootstrapTokenTTL = time.Minute
 
-// firstAnswer is how long kubeadm init waits for the API server to answer at all, as
-// long as for its health afterwards. Its own minute counts from the start of the
-// kubelet, and was too short for a slow machine.
+// firstAnswer is how long kubeadm init waits for the API server's first response;
+// it equals kubeadm's health timeout. The default of one minute counts from the
+// kubelet's start and is too short for slow machines.
 const firstAnswer = 4 * time.Minute
 
-// InitTokenDescription marks that token.
+// InitTokenDescription marks the unused token that kubeadm init creates.
 const InitTokenDescription = "made by kubeadm init and not used"
 
-// Init says what differs between one `kubeadm init` (or one of its phases) and another.
+// Init holds the options for `kubeadm init` and its phases.
 type Init struct {
 	// EtcdExisting makes etcd refuse to start on an empty data directory. Set
 	// it once three voters exist, never at bootstrap.
@@ -172,8 +172,8 @@ func localAPIEndpoint(h inventory.Host) v1beta4.APIEndpoint {
 func nodeRegistration(c *inventory.Cluster, h inventory.Host) v1beta4.NodeRegistrationOptions {
 	policy := corev1.PullIfNotPresent
 	if c.Spec.Software.Source == inventory.SourceBundle || c.Spec.Software.Source == "" {
-		// The bundle has brought every image: a pull would mean that one is
-		// missing, and that has to be said, not waited for.
+		// The bundle supplies every image. A missing one should fail at once rather than
+		// wait for a pull.
 		policy = corev1.PullNever
 	}
 	return v1beta4.NodeRegistrationOptions{
@@ -187,8 +187,8 @@ func nodeRegistration(c *inventory.Cluster, h inventory.Host) v1beta4.NodeRegist
 	}
 }
 
-// taints are kubeadm's to choose when the host has none (a master gets the
-// control-plane taint); an empty list means none at all.
+// taints returns the host's taints. nil selects kubeadm's default (the
+// control-plane taint on a master); an empty list means none.
 func taints(h inventory.Host) []corev1.Taint {
 	if h.Taints == nil {
 		return nil

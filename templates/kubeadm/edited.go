@@ -23,14 +23,13 @@ const (
 // systemdResolv is what kubeadm gives kubelets where systemd-resolved runs.
 const systemdResolv = "/run/systemd/resolve/resolv.conf"
 
-// runtimeEndpoint is what a host's own file has otherwise than the ConfigMap: kubeadm
-// keeps it for each host beside the rest, and takes it from there.
+// runtimeEndpoint is a field that kubeadm stores per host, so a host's file may
+// differ from the ConfigMap.
 const runtimeEndpoint = "containerRuntimeEndpoint"
 
-// Edits are the fields of a component configuration as it runs in the cluster
-// that kubeadm would take back when it writes what it makes of the inventory:
-// "mode: ipvs, will be unset" each, sorted by their paths. Fields that the cluster
-// leaves at their zero value are none: there the inventory only has more.
+// Edits lists the fields of a running component configuration that kubeadm would revert
+// when it applies the inventory. Entries look like "mode: ipvs, will be unset" and are
+// sorted by path. Fields at their zero value in the cluster do not count.
 func Edits(c *inventory.Cluster, group string, running []byte) ([]string, error) {
 	documents, err := InitDocuments(c, c.ControlPlanes()[0], Init{EtcdExisting: true})
 	if err != nil {
@@ -39,7 +38,7 @@ func Edits(c *inventory.Cluster, group string, running []byte) ([]string, error)
 	return EditsSince(documents, group, running)
 }
 
-// EditsSince are Edits where kubeadm writes what it makes of documents that it was given.
+// EditsSince is like Edits, but compares with the given kubeadm documents.
 func EditsSince(documents []byte, group string, running []byte) ([]string, error) {
 	wanted, err := component(documents, group)
 	if err != nil {
@@ -49,7 +48,7 @@ func EditsSince(documents []byte, group string, running []byte) ([]string, error
 	return edits(is, will), err
 }
 
-// leavesOfBoth are those of a component as it runs and as it is wanted.
+// leavesOfBoth flattens the running and the wanted configuration.
 func leavesOfBoth(group string, running, wanted []byte) (is, will map[string]any, err error) {
 	if is, err = leavesOf(running); err != nil {
 		return nil, nil, fmt.Errorf("%s in the cluster: %w", group, err)
@@ -60,7 +59,7 @@ func leavesOfBoth(group string, running, wanted []byte) (is, will map[string]any
 	return is, will, nil
 }
 
-// edits compares what runs with what will.
+// edits compares the running values with the wanted ones.
 func edits(is, will map[string]any) []string {
 	var edits []string
 	for _, path := range slices.Sorted(maps.Keys(is)) {
@@ -77,9 +76,9 @@ func edits(is, will map[string]any) []string {
 	return edits
 }
 
-// Owed are all fields of a component configuration that the inventory wants
-// otherwise than it runs: Edits, "maxPods: will be set" for what it has more, and
-// "failSwapOn: false, will be unset" for what is another value than none.
+// Owed lists all differences between a running component configuration and the
+// inventory: the Edits, new fields ("maxPods: will be set"), and explicit false
+// values ("failSwapOn: false, will be unset").
 func Owed(c *inventory.Cluster, group string, running []byte) ([]string, error) {
 	wanted, err := stored(c, group)
 	if err != nil {
@@ -107,8 +106,8 @@ func Owed(c *inventory.Cluster, group string, running []byte) ([]string, error) 
 	return owed, err
 }
 
-// stored is the configuration of a component, or of the cluster for "", as kubeadm would
-// keep it: the second in its comparable form.
+// stored returns a component's configuration as kubeadm would store it. For group
+// "" it returns the normalized ClusterConfiguration.
 func stored(c *inventory.Cluster, group string) ([]byte, error) {
 	if group == "" {
 		document, err := ClusterConfiguration(c, true)
@@ -124,7 +123,7 @@ func stored(c *inventory.Cluster, group string) ([]byte, error) {
 	return component(documents, group)
 }
 
-// component is the configuration of one as kubeadm makes it of documents.
+// component returns the configuration that kubeadm derives from documents for a group.
 func component(documents []byte, group string) ([]byte, error) {
 	config, err := kubeadmconfig.BytesToInitConfiguration(documents, true)
 	if err != nil {
@@ -137,8 +136,8 @@ func component(documents []byte, group string) ([]byte, error) {
 	return document, nil
 }
 
-// leavesOf are the values of a document by their paths, "conntrack.min"; a list is
-// one value.
+// leavesOf flattens a document into values by path, such as "conntrack.min". A
+// list is one value.
 func leavesOf(document []byte) (map[string]any, error) {
 	var m map[string]any
 	if err := yaml.Unmarshal(document, &m); err != nil {
@@ -159,7 +158,7 @@ func leavesOf(document []byte) (map[string]any, error) {
 	return leaves, nil
 }
 
-// unset says that a value is what nobody has set.
+// unset reports whether v is empty or zero.
 func unset(v any) bool {
 	switch v := v.(type) {
 	case nil:

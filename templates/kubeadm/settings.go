@@ -12,8 +12,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// OwnNames are the names and addresses that the inventory wants in the certificates of
-// API servers, beside those that all have.
+// OwnNames returns the extra API server SANs that the inventory sets.
 func OwnNames(c *inventory.Cluster) []string {
 	apiServer, _ := c.Spec.Kubeadm.ClusterConfiguration["apiServer"].(map[string]any)
 	list, _ := apiServer["certSANs"].([]any)
@@ -24,15 +23,14 @@ func OwnNames(c *inventory.Cluster) []string {
 	return names
 }
 
-// ColumnSettings are what of documents for kubeadm, or of its ConfigMap, decides how the
-// static pods of a master run, in the form of ComparableConfiguration. Names in
-// certificates do not.
+// ColumnSettings extracts the settings of the control plane components from kubeadm's documents
+// or ConfigMap. It normalizes them like ComparableConfiguration and omits the SANs.
 func ColumnSettings(documents []byte) ([]byte, error) {
 	settings, _, err := columnSettings(documents)
 	return settings, err
 }
 
-// columnSettings are ColumnSettings, and the names in certificates.
+// columnSettings is like ColumnSettings, and also returns the SANs.
 func columnSettings(documents []byte) (settings []byte, names []string, err error) {
 	byKind, err := util.SplitConfigDocuments(documents)
 	if err != nil {
@@ -47,15 +45,15 @@ func columnSettings(documents []byte) (settings []byte, names []string, err erro
 		return nil, nil, err
 	}
 	names, doc.APIServer.CertSANs = doc.APIServer.CertSANs, nil
-	if etcd := doc.Etcd.Local; etcd != nil { // not there as long as the first member is alone
+	if etcd := doc.Etcd.Local; etcd != nil { // the flag is absent while the first member is alone
 		etcd.ExtraArgs = slices.DeleteFunc(etcd.ExtraArgs, func(arg v1beta4.Arg) bool { return arg.Name == "initial-cluster-state" })
 	}
 	settings, err = yaml.Marshal(doc)
 	return settings, names, err
 }
 
-// Made says whether the ClusterConfiguration that a cluster runs with is what kubeadm
-// made of documents, or less: a master that was taken out has no name in it any more.
+// Made reports whether the running ClusterConfiguration matches the documents. It
+// may have fewer SANs, because removing a master drops its names.
 func Made(documents, running []byte) (bool, error) {
 	of, given, err := columnSettings(documents)
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// Unmet are the fields that the inventory sets of its own, and that a document of the
-// cluster has otherwise than kubeadm would write it today: the path of each, below
-// path, in order. raw is one of the maps under spec.kubeadm, running what the
-// cluster keeps of its group ("" is ClusterConfiguration). Values are left out, as some are secrets.
+// Unmet lists the fields set in raw whose running value differs from what kubeadm
+// would write now. raw is a map under spec.kubeadm, and running is the cluster's
+// document for group ("" is ClusterConfiguration). It returns sorted paths below
+// path, without values, which may be secret.
 func Unmet(c *inventory.Cluster, path string, raw map[string]any, group string, running []byte) ([]string, error) {
 	wanted, err := stored(c, group)
 	if err != nil {
@@ -35,7 +35,7 @@ func Unmet(c *inventory.Cluster, path string, raw map[string]any, group string, 
 	return unmet(path, raw, want, is), nil
 }
 
-// unmet compares want with is, where raw has something to say.
+// unmet compares want with is, for the fields set in raw.
 func unmet(path string, raw, want, is any) (paths []string) {
 	switch raw := raw.(type) {
 	case map[string]any:
@@ -62,7 +62,7 @@ func unmet(path string, raw, want, is any) (paths []string) {
 	return []string{path}
 }
 
-// called is how an item of a list is known: by its name or itself, or else by its place.
+// called identifies a list item by its name, its scalar value, or else its index.
 func called(item any, i int) string {
 	switch item := item.(type) {
 	case map[string]any:

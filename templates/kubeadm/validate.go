@@ -36,8 +36,8 @@ var reserved = []struct {
 	{[]string{"etcd", "local", "dataDir"}, "it is always " + templates.EtcdDataDir},
 }
 
-// CheckFields returns what of the raw fields kubeadm's types do not have, as a
-// *multierror.Error, whatever else is wrong with the inventory.
+// CheckFields returns the raw fields that kubeadm's types lack, as a
+// *multierror.Error. It works even on an otherwise invalid inventory.
 func CheckFields(c *inventory.Cluster) error {
 	own := c.Spec.Kubeadm
 	return multierror.Append(nil, nonNil(
@@ -69,7 +69,7 @@ func Validate(c *inventory.Cluster) error {
 		return all
 	}
 	if masters := c.ControlPlanes(); len(masters) > 0 {
-		// What is shared would be refused in the same words for every master.
+		// One master is enough: the shared documents give the same errors for all.
 		all = multierror.Append(all, nonNil(validateInit(c, masters[0], Init{}))...)
 	}
 	for _, h := range c.Spec.Hosts {
