@@ -99,7 +99,7 @@ func checkBalancer(c *inventory.Cluster, h inventory.Host, b Balancer) error {
 	case c.Spec.LoadBalancer.Mode == inventory.BalancerExternal:
 		return fmt.Errorf("spec.loadBalancer.mode is %s: the balancer is the user's own", inventory.BalancerExternal)
 	case !c.Balances(h):
-		return fmt.Errorf("role is %s, and with spec.loadBalancer.mode %s that one does not balance", h.Role, c.Spec.LoadBalancer.Mode)
+		return fmt.Errorf("role is %s, and with spec.loadBalancer.mode %s that role does not balance", h.Role, c.Spec.LoadBalancer.Mode)
 	case c.Spec.LoadBalancer.VIP == "":
 		return errors.New("no VIP: spec.loadBalancer.vip is empty")
 	case net.ParseIP(c.Spec.LoadBalancer.VIP) == nil:

@@ -78,7 +78,7 @@ func (c *Contents) readBuckets(ctx context.Context, tx *bbolt.Tx) error {
 		}
 	}
 	if v := tx.Bucket(metaBucket).Get(consistentKey); len(v) != 8 {
-		return fmt.Errorf("%w: it does not say up to which entry of the log it is", errNoDatabase)
+		return fmt.Errorf("%w: it has no valid consistent_index", errNoDatabase)
 	}
 	if v := tx.Bucket(metaBucket).Get(compactedKey); len(v) >= recordLen {
 		c.Compacted = int64(binary.BigEndian.Uint64(v))
@@ -110,7 +110,7 @@ type revision struct{ main, sub int64 }
 func parseRecord(k []byte) (r revision, deleted bool, err error) {
 	deleted = len(k) == deletedLen
 	if len(k) != recordLen && !deleted || k[8] != '_' || deleted && k[recordLen] != 't' {
-		return r, false, fmt.Errorf("%w: %q is no revision", errNoDatabase, k)
+		return r, false, fmt.Errorf("%w: %q is not a revision", errNoDatabase, k)
 	}
 	return revision{int64(binary.BigEndian.Uint64(k)), int64(binary.BigEndian.Uint64(k[9:]))}, deleted, nil
 }
@@ -119,7 +119,7 @@ func parseRecord(k []byte) (r revision, deleted bool, err error) {
 // restore bumps the revision with such a record.
 func readRecord(r revision, value []byte) (kv mvccpb.KeyValue, err error) {
 	if err = kv.Unmarshal(value); value == nil { // bbolt mistook the record for a bucket
-		err = errors.New("it is none")
+		err = errors.New("it has no value")
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: the record of revision %d: %w", errNoDatabase, r.main, err)

@@ -51,7 +51,7 @@ func ReadManifest(r io.Reader, name string) (Manifest, []byte, error) {
 	}
 	m, err := decode(data)
 	if err == nil && Name(m.Time) != name {
-		err = fmt.Errorf("it is of %s: it was renamed", Name(m.Time))
+		err = fmt.Errorf("its original name is %s: it was renamed", Name(m.Time))
 	}
 	return m, data, err
 }
@@ -103,7 +103,7 @@ func (m Manifest) Check(ctx context.Context, part string, r io.Reader) error {
 }
 
 // ErrThere means that a backup of that name already exists.
-var ErrThere = errors.New("a backup of that name is there already")
+var ErrThere = errors.New("a backup of that name already exists")
 
 // Receive starts a draft for a backup from another machine, under the same name.
 // It removes what an interrupted transfer of that backup left behind.

@@ -60,7 +60,7 @@ func (s Store) Begin(at time.Time) (*Draft, error) {
 			return nil, err
 		}
 	}
-	return nil, fmt.Errorf("%s: a minute's names for a backup are all taken", s.dir)
+	return nil, fmt.Errorf("%s: all backup names for the next minute are taken", s.dir)
 }
 
 func (d *Draft) final() string { return filepath.Join(d.store.dir, Name(d.Time)) }
@@ -207,7 +207,7 @@ func sameBytes(ctx context.Context, file string, sent etcd.SnapshotInfo) error {
 	defer f.Close()
 	info, err := etcd.VerifySnapshot(interruptible{ctx, f})
 	if err == nil && info != sent {
-		err = errors.New("what was written is not what is read back")
+		err = errors.New("the data read back differs from the data written")
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)

@@ -38,7 +38,7 @@ func SealFor(recipients []string, recipientsFile, passphraseFile string) (Seal, 
 	var s Seal
 	for i, r := range recipients {
 		if err := s.add(strings.TrimSpace(r)); err != nil { // not quoted: it may be a secret key by mistake
-			return Seal{}, fmt.Errorf("recipient number %d is none (age1...): %w", i+1, err)
+			return Seal{}, fmt.Errorf("recipient number %d is not an age recipient (age1...): %w", i+1, err)
 		}
 	}
 	if recipientsFile != "" {
@@ -54,7 +54,7 @@ func SealFor(recipients []string, recipientsFile, passphraseFile string) (Seal, 
 		return s, nil
 	}
 	if !s.None() {
-		return Seal{}, errors.New("a passphrase cannot be combined with recipients: whoever knows it would have to be trusted as all of them")
+		return Seal{}, errors.New("a passphrase cannot be combined with recipients: age allows only one or the other")
 	}
 	phrases, err := readPassphrase(passphraseFile)
 	if err != nil {
@@ -95,7 +95,7 @@ func explainKeys(err error, text, otherHalf, mixedUp string) error {
 			return fmt.Errorf("%w: %s", err, mixedUp)
 		}
 	}
-	return fmt.Errorf("%w; want one whole key of age-keygen a line, without quotation marks or other text", err)
+	return fmt.Errorf("%w; want one complete age-keygen key per line, without quotation marks or other text", err)
 }
 
 // readPassphrase returns the passphrase of a file, then other readings that may

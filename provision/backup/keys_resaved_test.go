@@ -28,7 +28,7 @@ func TestResavedKeyFiles(t *testing.T) {
 			t.Errorf("recipient, %s: %v", form, err)
 		}
 	}
-	for text, want := range map[string]string{public: "a public key", "“" + secret + "”": "curly", secret[:40] + "\n" + secret[40:]: "one whole key"} {
+	for text, want := range map[string]string{public: "a public key", "“" + secret + "”": "curly", secret[:40] + "\n" + secret[40:]: "one complete age-keygen key"} {
 		if _, err := Openers(resaved.File(t, text), ""); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[20:30]) {
 			t.Errorf("got %v, want %s", err, want)
 		}

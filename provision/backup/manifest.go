@@ -113,7 +113,7 @@ func (m Manifest) encode() ([]byte, error) {
 }
 
 // errEdited means that a manifest is not as it was written.
-var errEdited = errors.New("it was changed after it was written: its own SHA-256 does not fit")
+var errEdited = errors.New("it was changed after it was written: its own SHA-256 does not match")
 
 // decode parses a manifest and checks its digest. It returns the parsed fields
 // even with errEdited.

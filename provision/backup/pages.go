@@ -105,7 +105,7 @@ func (t tree) check(first uint64) error {
 		w := next[len(next)-1]
 		next = next[:len(next)-1]
 		if met[w.to] || w.depth > mostDepth {
-			return fmt.Errorf("more than one way leads to page %d, or a very long one", w.to)
+			return fmt.Errorf("page %d is referenced twice or nested too deeply", w.to)
 		}
 		met[w.to] = true
 		p, err := t.page(w.to)
@@ -127,7 +127,7 @@ func (t tree) page(number uint64) (page, error) {
 	rest := t.file[number*t.pageSize:]
 	length := (1 + uint64(order.Uint32(rest[12:]))) * t.pageSize
 	if length > uint64(len(rest)) {
-		return nil, errors.New("goes on beyond the end of the file")
+		return nil, errors.New("extends beyond the end of the file")
 	}
 	return readPage(rest[:length])
 }
@@ -145,11 +145,11 @@ func number(b []byte) int { return int(order.Uint32(b)) }
 // readPage checks that all elements fit within the page.
 func readPage(p page) (page, error) {
 	if len(p) < headerLen || p.kind() != leafPage && (p.kind() != branchPage || p.count() == 0) { // bbolt follows the first element even of an empty branch
-		return nil, errors.New("neither a leaf nor a branch with something below")
+		return nil, errors.New("neither a leaf nor a non-empty branch")
 	}
 	room := len(p) - headerLen - p.count()*elementLen
 	if room < 0 {
-		return nil, errors.New("it has no room for its elements")
+		return nil, errors.New("too small for its elements")
 	}
 	for i := range p.count() {
 		e := p.element(i)
@@ -161,7 +161,7 @@ func readPage(p page) (page, error) {
 			return nil, fmt.Errorf("element %d goes beyond its end", i)
 		}
 		if room -= length; room < 0 { // each would be copied
-			return nil, errors.New("its elements lie over each other")
+			return nil, errors.New("its elements overlap")
 		}
 	}
 	return p, nil
@@ -190,9 +190,9 @@ func (p page) below(ways []way, here way) ([]way, error) {
 			continue
 		}
 		if small, err := readPage(bucket[bucketLen:]); err != nil {
-			return nil, fmt.Errorf("the bucket on it: %w", err)
+			return nil, fmt.Errorf("its inline bucket: %w", err)
 		} else if small.kind() != leafPage {
-			return nil, errors.New("the bucket on it is no leaf")
+			return nil, errors.New("its inline bucket is not a leaf")
 		}
 	}
 	return ways, nil

@@ -34,11 +34,11 @@ func Decide(all []Entry, cluster string, r Rule, now time.Time, whole func(Entry
 		f.Entry = e
 		switch young := r.Younger > 0 && now.Sub(e.Manifest.Time) < r.Younger; {
 		case e.Err != nil:
-			f.Why = "its manifest does not prove it to be ours: " + e.Err.Error()
+			f.Why = "its manifest is invalid: " + e.Err.Error()
 		case e.Manifest.Cluster != cluster:
-			f.Why = "it is of cluster " + e.Manifest.Cluster
+			f.Why = "it belongs to cluster " + e.Manifest.Cluster
 		case (kept == 0 || kept < r.Keep) && !whole(e):
-			f.Why = "it is damaged, and newer than what is kept"
+			f.Why = "it is damaged, and newer than the kept backups"
 		case kept < r.Keep:
 			kept++
 			f.Why = fmt.Sprintf("number %d of %d to keep", kept, r.Keep)
@@ -47,9 +47,9 @@ func Decide(all []Entry, cluster string, r Rule, now time.Time, whole func(Entry
 			f.Why = "it is younger than " + inDays(r.Younger)
 		case kept == 0:
 			kept++
-			f.Why = "it is the newest that is whole"
+			f.Why = "it is the newest intact backup"
 		default:
-			f.Why, f.Remove = "older than what is to be kept", true
+			f.Why, f.Remove = "older than the backups to keep", true
 		}
 	}
 	return fates

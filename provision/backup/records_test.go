@@ -39,7 +39,7 @@ func TestABucketAmongRecordsIsDamage(t *testing.T) {
 	page := data[bytes.Index(data, recordName(3))/pageSize*pageSize:]
 	order.PutUint32(page[headerLen+2*elementLen:], bucketElement)
 	file := written(t, data)
-	if _, _, err := Inspect(bg, file, nil); !errors.Is(err, errNoDatabase) || !strings.Contains(err.Error(), "revision 3: it is none") {
+	if _, _, err := Inspect(bg, file, nil); !errors.Is(err, errNoDatabase) || !strings.Contains(err.Error(), "revision 3: it has no value") {
 		t.Error(err)
 	}
 	if _, err := Records(file, func(string) bool { return true }); !errors.Is(err, errNoDatabase) {

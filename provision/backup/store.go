@@ -36,12 +36,12 @@ type SpaceError struct {
 }
 
 func (e *SpaceError) Error() string {
-	what := fmt.Sprintf("no room for a backup in %s", e.Dir)
+	what := fmt.Sprintf("not enough space for a backup in %s", e.Dir)
 	why := "the file system said: " + fmt.Sprint(e.Err)
 	if e.Err == nil {
 		why = fmt.Sprintf("it needs %d MB, %d MB are free", mega(e.Needed), mega(e.Free))
 	}
-	return what + "\nwhy: " + why + "; earlier backups are as they were\nrun: make room there (ha-install backup prune --dry-run --keep 7 INVENTORY shows what could go), or name another directory for backups"
+	return what + "\nwhy: " + why + "; earlier backups are unchanged\nrun: free some space there (ha-install backup prune --dry-run --keep 7 INVENTORY shows what it would remove), or name another directory for backups"
 }
 
 func (e *SpaceError) Unwrap() error { return e.Err }
@@ -121,7 +121,7 @@ func readAs(dir, name string) Entry {
 		e.Manifest, err = decode(data)
 	}
 	if err == nil && Name(e.Manifest.Time) != name {
-		err = fmt.Errorf("it is of %s: the directory was renamed", Name(e.Manifest.Time))
+		err = fmt.Errorf("its original name is %s: the directory was renamed", Name(e.Manifest.Time))
 	}
 	e.Err, e.Verified = err, e.Manifest.Time
 	var v verification
@@ -132,7 +132,7 @@ func readAs(dir, name string) Entry {
 }
 
 // errHeld means that another process has locked a directory.
-var errHeld = errors.New("another process is at work there")
+var errHeld = errors.New("locked by another process")
 
 // hold locks a directory until the file is closed or the process exits.
 func hold(dir string) (*os.File, error) {
@@ -234,7 +234,7 @@ type strangeError struct {
 }
 
 func (e *strangeError) Error() string {
-	return fmt.Sprintf("%s: %s in it is no file of a backup; it was left", e.dir, e.name)
+	return fmt.Sprintf("%s: not removed: %s is not a backup file", e.dir, e.name)
 }
 
 // removeOurs removes a backup directory, unless it holds foreign files. A missing

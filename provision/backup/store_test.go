@@ -127,7 +127,7 @@ func TestAFullDiskIsOurOwn(t *testing.T) {
 	if !errors.As(err, &space) || !errors.As(err, &local) || !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("%v", err)
 	}
-	for _, want := range []string{"no room for a backup in /backups/prod", "earlier backups are as they were", "run: make room"} {
+	for _, want := range []string{"not enough space for a backup in /backups/prod", "earlier backups are unchanged", "run: free some space"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q does not say %q", err, want)
 		}

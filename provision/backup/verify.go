@@ -62,7 +62,7 @@ type Report struct {
 type DamagedError struct{ Report Report }
 
 func (e *DamagedError) Error() string {
-	text := e.Report.Path + " is not whole"
+	text := e.Report.Path + " failed verification"
 	for _, d := range e.Report.Damage {
 		text += fmt.Sprintf("\n%s: %s", d.Kind, d.What)
 	}
@@ -104,7 +104,7 @@ func verifyAs(ctx context.Context, dir, name string, want Expected) (Report, err
 	began := time.Now()
 	switch {
 	case errors.Is(e.Err, fs.ErrNotExist):
-		r.damage(ManifestMissing, "there is no %s: what the snapshot is of, nobody says", ManifestFile)
+		r.damage(ManifestMissing, "there is no %s: the snapshot's origin is unknown", ManifestFile)
 	case e.Err != nil:
 		r.damage(ManifestEdited, "%s: %v", ManifestFile, e.Err)
 	}
@@ -132,9 +132,9 @@ func (r *Report) damage(kind DamageKind, format string, args ...any) {
 func (r *Report) check(ctx context.Context, dir string, m Manifest, want Expected) error {
 	if r.Manifest != nil {
 		if want.Cluster != "" && m.Cluster != want.Cluster {
-			r.damage(OtherCluster, "it is of cluster %s, not of %s", m.Cluster, want.Cluster)
+			r.damage(OtherCluster, "it belongs to cluster %s, not %s", m.Cluster, want.Cluster)
 		} else if want.CASHA256 != "" && m.CASHA256 != "" && m.CASHA256 != want.CASHA256 {
-			r.damage(OtherCluster, "it is of another cluster of the name %s: its CA set is %.12s, the hosts' is %.12s", m.Cluster, m.CASHA256, want.CASHA256)
+			r.damage(OtherCluster, "it belongs to another cluster named %s: its CA set is %.12s, the hosts' is %.12s", m.Cluster, m.CASHA256, want.CASHA256)
 		}
 	}
 	c, err := r.checkSnapshot(ctx, filepath.Join(dir, SnapshotFile), m)
@@ -175,11 +175,11 @@ func (r *Report) checkSnapshot(ctx context.Context, file string, m Manifest) (*C
 	case err != nil && wanted == 0:
 		r.damage(SnapshotAltered, "%s: %v", SnapshotFile, err)
 	case err != nil && info.Size > wanted:
-		r.damage(SnapshotAltered, "%s has %d bytes, %d are more than was sent", SnapshotFile, info.Size, info.Size-wanted)
+		r.damage(SnapshotAltered, "%s has %d bytes, %d more than expected", SnapshotFile, info.Size, info.Size-wanted)
 	case err != nil:
-		r.damage(SnapshotAltered, "%s has all its %d bytes, but not those that were sent: their SHA-256 is not the one at its end", SnapshotFile, wanted)
+		r.damage(SnapshotAltered, "%s has all its %d bytes, but they do not match the SHA-256 at its end", SnapshotFile, wanted)
 	case wanted != 0 && info.SHA256 != m.Snapshot.SHA256:
-		r.damage(SnapshotForeign, "%s is a whole snapshot, but not the one that the manifest is of: its SHA-256 is %.12s, not %.12s", SnapshotFile, info.SHA256, m.Snapshot.SHA256)
+		r.damage(SnapshotForeign, "%s is intact, but is not the snapshot in the manifest: its SHA-256 is %.12s, not %.12s", SnapshotFile, info.SHA256, m.Snapshot.SHA256)
 	default:
 		return r.inspect(ctx, file, m)
 	}
@@ -196,7 +196,7 @@ func (r *Report) inspect(ctx context.Context, file string, m Manifest) (*Content
 		r.damage(DatabaseDamaged, "%v", err)
 		return nil, nil
 	case m.Snapshot.Hash != nil && sum == nil:
-		r.damage(ContentsDiffer, "it does not hold revision %d, of which the voters' hash is known", m.Snapshot.Hash.Revision)
+		r.damage(ContentsDiffer, "it does not hold revision %d, which the voters hashed", m.Snapshot.Hash.Revision)
 	case sum != nil && *sum != m.Snapshot.Hash.Sum:
 		r.damage(ContentsDiffer, "the hash of its data at revision %d is %08x, all voters said %08x", m.Snapshot.Hash.Revision, *sum, m.Snapshot.Hash.Sum)
 	}

@@ -168,7 +168,7 @@ func fits(of, with string) error {
 		return fmt.Errorf("the bundle's version: %w", err)
 	}
 	if program.Major() == data.Major() && program.Minor() < data.Minor() {
-		return fmt.Errorf("the backup is of Kubernetes %s, the bundle of %s: an older API server may not know all that is in it\nrun: name a bundle of v%d.%d with --bundle", of, with, data.Major(), data.Minor())
+		return fmt.Errorf("the backup is from Kubernetes %s, but the bundle has %s: an older API server may not understand its data\nrun: name a bundle of v%d.%d with --bundle", of, with, data.Major(), data.Minor())
 	}
 	return nil
 }
@@ -250,7 +250,7 @@ func (d *drill) openKeys(context.Context) error {
 			why = "its keys were not opened; give --identity or --passphrase-file"
 		}
 		d.sealed = true
-		d.Tell("what is encrypted at rest (Secrets) cannot be read: " + why)
+		d.Tell("resources encrypted at rest (Secrets) cannot be read: " + why)
 		return nil
 	}
 	files, err := backup.OpenKeys(filepath.Join(d.Backup.Path, backup.KeysFile), d.Openers)

@@ -36,7 +36,7 @@ func program(ctx context.Context, b *bundle.Bundle, name, to string) (string, er
 			return item.Version, fromImage(dir, name, to)
 		}
 	}
-	return "", errors.New("it is not in there")
+	return "", errors.New("not found in the bundle")
 }
 
 // imageNamed says whether an item is the image REGISTRY/.../name:TAG.
@@ -149,5 +149,5 @@ func firstImage(index v1.ImageIndex) (v1.Image, error) {
 			return firstImage(inner)
 		}
 	}
-	return nil, errors.New("no image is in the archive")
+	return nil, errors.New("the archive has no image")
 }

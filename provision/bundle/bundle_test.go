@@ -272,8 +272,8 @@ func TestADamagedBundleIsRefused(t *testing.T) {
 			item(m)["kind"] = "package"
 			item(m)["package"] = map[string]any{"name": "runc", "version": "1", "distribution": "debian/12"}
 		}), `want one like "debian 12"`},
-		"the same item twice in the manifest":      {good(func(m map[string]any) { m["items"] = append(m["items"].([]any), item(m)) }), `path a is also that of "a"`},
-		"two items for one place":                  {archive(t, manifest(t, func(m map[string]any) { m["items"] = append(m["items"].([]any), with(item(m), "path", "b")) }), a, entry{name: "b", content: "x"}), "dest /usr/local/bin/a (worker) is also that of"},
+		"the same item twice in the manifest":      {good(func(m map[string]any) { m["items"] = append(m["items"].([]any), item(m)) }), `path a is also used by "a"`},
+		"two items for one place":                  {archive(t, manifest(t, func(m map[string]any) { m["items"] = append(m["items"].([]any), with(item(m), "path", "b")) }), a, entry{name: "b", content: "x"}), "dest /usr/local/bin/a (worker) is also used by"},
 		"an entry that the manifest does not have": {archive(t, manifest(t, nil), a, entry{name: "b", content: "x"}), "b: in the archive, but not in the manifest"},
 		"an entry that leaves the archive":         {archive(t, manifest(t, nil), a, entry{name: "../b", content: "x"}), "leaves the archive"},
 		"an entry twice":                           {archive(t, manifest(t, nil), a, a), "a: twice in the archive"},

@@ -75,7 +75,7 @@ func (m Manifest) validate() error {
 		}
 		for _, claim := range item.claims() {
 			if owner, taken := owners[claim]; taken {
-				bad("items[%d] %q: %s is also that of %q", i, item.Path, claim, owner)
+				bad("items[%d] %q: %s is also used by %q", i, item.Path, claim, owner)
 			}
 			owners[claim] = item.Path
 		}

@@ -137,7 +137,7 @@ func findCredentials(file string) (keys *credentials.Credentials, v credentials.
 		err = errors.New("they are not complete")
 	}
 	if err != nil {
-		err = fmt.Errorf("no credentials in %s: %w\nrun: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file of the form of ~/.aws/credentials in credentialsFile", source, err)
+		err = fmt.Errorf("no credentials in %s: %w\nrun: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file in the format of ~/.aws/credentials in credentialsFile", source, err)
 	}
 	return keys, v, source, err
 }
@@ -153,7 +153,7 @@ func BucketKeys(c inventory.BackupCopy, baseDir string) (keys []byte, source str
 		return nil, source, nil, fmt.Errorf("the credentials of %s are temporary (there is a session token)", source)
 	}
 	if strings.ContainsAny(v.AccessKeyID+v.SecretAccessKey, "\n\r") {
-		return nil, source, nil, fmt.Errorf("the credentials of %s are more than a line each", source)
+		return nil, source, nil, fmt.Errorf("the credentials of %s contain a line break", source)
 	}
 	if name := host.Absolute(c.CAFile, baseDir); name != "" {
 		if _, err = transportFor(true, name); err == nil {
@@ -249,7 +249,7 @@ func (b *bucket) explain(err error) error {
 	case minio.NoSuchKey:
 		return fmt.Errorf("%s: %w", said.Key, fs.ErrNotExist)
 	case minio.NoSuchBucket:
-		return fmt.Errorf("there is no bucket %s: %w\nrun: make it, or mend the URL", b.name, err)
+		return fmt.Errorf("there is no bucket %s: %w\nrun: create it, or fix the URL", b.name, err)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", minio.AccessDenied, "InvalidToken", "ExpiredToken":
 		return fmt.Errorf("the storage refuses the credentials of %s (%s): %w", b.source, said.Code, err)
 	}

@@ -66,7 +66,7 @@ func Open(ctx context.Context, c inventory.BackupCopy, baseDir string) (*Place, 
 			return nil, fmt.Errorf("%s: %w", c.To, err)
 		}
 	default:
-		return nil, fmt.Errorf("%s: %s:// wants an inventory, for its hosts", c.To, at.Scheme)
+		return nil, fmt.Errorf("%s: %s:// needs an inventory to find its hosts", c.To, at.Scheme)
 	}
 	return p, nil
 }
@@ -217,10 +217,10 @@ func (p *Place) Send(ctx context.Context, e backup.Entry) (there bool, err error
 	dir := path.Join(m.Cluster, filepath.Base(e.Path))
 	switch c, _, err := p.read(ctx, dir); {
 	case err == nil && c.Err == nil && c.Manifest.Digest != m.Digest:
-		return false, p.failed("send", fmt.Errorf("%s there is another backup; nothing was written over", dir))
+		return false, p.failed("send", fmt.Errorf("%s holds another backup; nothing was overwritten", dir))
 	case err == nil:
 		if err := c.Check(ctx); err != nil {
-			return true, fmt.Errorf("%w\nwhat lies there is damaged, and was left; remove %s there to have it sent again", p.failed("send", err), dir)
+			return true, fmt.Errorf("%w\nthe existing copy is damaged and was kept; remove %s there to have it sent again", p.failed("send", err), dir)
 		}
 		return true, nil
 	case !errors.Is(err, fs.ErrNotExist):
@@ -228,7 +228,7 @@ func (p *Place) Send(ctx context.Context, e backup.Entry) (there bool, err error
 	}
 	err = p.files.send(ctx, e.Path, dir, m.Parts(), func(part string, r io.Reader) error {
 		if err := m.Check(ctx, part, r); err != nil {
-			return fmt.Errorf("%s is not there what it is here, read back: %w", part, err)
+			return fmt.Errorf("%s differs from the original when read back: %w", part, err)
 		}
 		return nil
 	})
@@ -258,7 +258,7 @@ func (p *Place) Fetch(ctx context.Context, dir, directory string, want backup.Ex
 		err = c.Err
 	}
 	if is := path.Dir(dir); err == nil && c.Manifest.Cluster != is { // the cluster name becomes part of a local path
-		err = fmt.Errorf("its manifest is of cluster %q, and lies among those of %s", c.Manifest.Cluster, is)
+		err = fmt.Errorf("its manifest names cluster %q, but it is stored under %s", c.Manifest.Cluster, is)
 	}
 	if err != nil {
 		return backup.Report{}, p.failed("fetch "+dir, err)

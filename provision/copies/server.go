@@ -144,7 +144,7 @@ func (s *server) upload(ctx context.Context, from, draft, part string) (err erro
 	case err == nil || ctx.Err() != nil:
 		return err
 	case errors.Is(err, sftp.ErrSSHFxConnectionLost), errors.Is(err, io.EOF):
-		return fmt.Errorf("%s: the connection was lost on the way: %w", part, err)
+		return fmt.Errorf("%s: the connection was lost during the upload: %w", part, err)
 	}
 	if full := s.full(draft, max(size-sent.n, 1<<20)); full != nil { // SFTP itself only says "failure"
 		return full
@@ -179,7 +179,7 @@ func (s *server) clear(dir string) error {
 	}
 	for _, info := range found {
 		if !slices.Contains(backup.Files(), info.Name()) || !info.Mode().IsRegular() {
-			return fmt.Errorf("%s: %s in it is no file of a backup; it was left", s.at(dir), info.Name())
+			return fmt.Errorf("%s: not removed: %s is not a backup file", s.at(dir), info.Name())
 		}
 	}
 	for _, part := range backup.Files() {

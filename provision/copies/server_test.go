@@ -250,7 +250,7 @@ func TestSFTPDamage(t *testing.T) {
 	if err := found[0].Check(bg); !IsDamage(err) {
 		t.Errorf("read: %v", err)
 	}
-	if _, err := p.Send(bg, e); err == nil || !strings.Contains(err.Error(), "damaged, and was left") {
+	if _, err := p.Send(bg, e); err == nil || !strings.Contains(err.Error(), "damaged and was kept") {
 		t.Errorf("sent again: %v", err)
 	}
 	var damaged *backup.DamagedError
@@ -265,7 +265,7 @@ func TestSFTPRots(t *testing.T) {
 	s := sshd.New(t, sshd.Options{Rots: true})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	if _, err := p.Send(bg, made(t, t.TempDir(), aday, 0)); err == nil || !strings.Contains(err.Error(), "is not there what it is here, read back") {
+	if _, err := p.Send(bg, made(t, t.TempDir(), aday, 0)); err == nil || !strings.Contains(err.Error(), "differs from the original when read back") {
 		t.Errorf("%v", err)
 	}
 	if left, err := os.ReadDir(filepath.Join(dir, "prod")); err != nil || len(left) != 0 {

@@ -45,7 +45,7 @@ func (t Thresholds) Judge(r Result) Result {
 		}
 	}
 	if r.Recovered > t.Recovery {
-		bad("the cluster was whole %s after the repair, %s are allowed", tenths(r.Recovered), tenths(t.Recovery))
+		bad("the cluster recovered %s after the repair, %s are allowed", tenths(r.Recovered), tenths(t.Recovery))
 	}
 	if w := r.Workload; w != nil {
 		t.workload(*w, bad)
@@ -70,10 +70,10 @@ func (t Thresholds) client(c Client, bad func(string, ...any)) {
 		bad("%d ACKNOWLEDGED WRITES LOST (client with %s)", c.Lost, c.Kind)
 	}
 	if !c.Verified {
-		bad("what the client with %s has written could not be read back", c.Kind)
+		bad("the writes of the client with %s could not be read back", c.Kind)
 	}
 	if c.Stale > 0 {
-		bad("%d reads did not find what was acknowledged (client with %s)", c.Stale, c.Kind)
+		bad("%d reads did not find an acknowledged write (client with %s)", c.Stale, c.Kind)
 	}
 	if c.Backwards > 0 {
 		bad("the API went back in time at %d writes (client with %s)", c.Backwards, c.Kind)
@@ -99,7 +99,7 @@ func (t Thresholds) workload(w Workload, bad func(string, ...any)) {
 		}
 	}
 	pod("a new pod", w.Scheduled)
-	pod("a pod in a deleted one's place", w.Replaced)
+	pod("a replacement pod", w.Replaced)
 }
 
 // Conclude sets the report's verdict to the worst of its scenarios. A report does

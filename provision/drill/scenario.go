@@ -43,11 +43,11 @@ var scenarios = []Scenario{
 		Mitigates: "the other voters are a quorum and elect a leader; the API server without its etcd leaves the balancers"},
 	{Name: "scheduler", kind: kindComponent, process: "kube-scheduler", leads: Scheduler,
 		Fails:     "the scheduler that leads is killed and stays away",
-		Mitigates: "another scheduler takes the lease when it has run out; pods that run are not touched"},
+		Mitigates: "another scheduler takes the lease when it expires; running pods are not affected"},
 	// The kernel keeps 15 bytes of a process's name.
 	{Name: "controller-manager", kind: kindComponent, process: "kube-controller", leads: ControllerManager,
 		Fails:     "the controller-manager that leads is killed and stays away",
-		Mitigates: "another controller-manager takes the lease when it has run out; pods that run are not touched"},
+		Mitigates: "another controller-manager takes the lease when it expires; running pods are not affected"},
 	{Name: "master", kind: kindMaster, leads: Etcd,
 		Fails:     "the whole master that leads etcd is off",
 		Mitigates: "quorum of the other voters, health checks of the balancers, leases of scheduler and controller-manager"},
@@ -127,9 +127,9 @@ func (s Scenario) Choose(f Facts) Target {
 func (s Scenario) chooseBalancer(f Facts) Target {
 	switch {
 	case len(f.Balancers) == 0:
-		return Target{LeftOut: "no balancer of ours is in the inventory"}
+		return Target{LeftOut: "the inventory has no managed balancer"}
 	case len(f.Balancers) == 1:
-		return Target{LeftOut: "there is one balancer only, and nobody to take over"}
+		return Target{LeftOut: "there is only one balancer, so none can take over"}
 	case f.VIPHolder == "":
 		return Target{LeftOut: "no balancer holds the virtual IP"}
 	}

@@ -38,7 +38,7 @@ func Parse(out []byte, backend string) (View, error) {
 		seen++
 	}
 	if seen != 3 {
-		return View{}, fmt.Errorf("HAProxy: %d answers to three questions: %.80q", seen, out)
+		return View{}, fmt.Errorf("HAProxy: %d replies to three commands: %.80q", seen, out)
 	}
 	return v, nil
 }

@@ -87,5 +87,5 @@ func MayDrain(views map[string]View, server string) error {
 		return nil
 	}
 	slices.Sort(bad)
-	return fmt.Errorf("the others have to take the clients of %s: %s", server, strings.Join(bad, "; "))
+	return fmt.Errorf("the other servers must be up to take the clients of %s: %s", server, strings.Join(bad, "; "))
 }

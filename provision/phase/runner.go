@@ -230,7 +230,7 @@ func (r *Runner) undo(ctx context.Context, p *Phase, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoBudget)
 	defer cancel()
 	if err := p.Undo(ctx); err != nil {
-		return errors.Join(cause, fmt.Errorf("taking it back: %w", err))
+		return errors.Join(cause, fmt.Errorf("roll back: %w", err))
 	}
 	return cause
 }

@@ -155,7 +155,7 @@ func TestUndoOutlivesAnInterrupt(t *testing.T) {
 func TestUndoThatFailsIsSaidBesideItsCause(t *testing.T) {
 	undo := errors.New("no way back")
 	_, err := collect(t.Context(), &Runner{}, One((&script{do: errBoom, undo: undo}).phase("join", "")))
-	if !errors.Is(err, errBoom) || !errors.Is(err, undo) || !strings.Contains(err.Error(), "taking it back: no way back") {
+	if !errors.Is(err, errBoom) || !errors.Is(err, undo) || !strings.Contains(err.Error(), "roll back: no way back") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -121,7 +121,7 @@ func (r *Runner) listen() func() {
 		defer close(ended)
 		select {
 		case <-r.stop:
-			r.emit(Event{Kind: Stopping, Message: "what is under way is finished first, then the run stops; interrupt again to stop waiting for it"})
+			r.emit(Event{Kind: Stopping, Message: "finishing the running steps, then stopping; interrupt again to stop waiting for them"})
 		case <-over:
 		}
 	}()

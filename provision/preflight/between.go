@@ -75,15 +75,15 @@ func decideMachines(all []subject) []Finding {
 	for _, s := range all {
 		if id := s.facts.MachineID; id == "" || id == "uninitialized" {
 			out = append(out, named(s.host.Name, CheckMachineID,
-				fail("/etc/machine-id is empty", "an ID of its own", "systemd-machine-id-setup"))...)
+				fail("/etc/machine-id is empty", "a unique ID", "systemd-machine-id-setup"))...)
 		}
 	}
 	const fix = "rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup, then reboot"
 	for _, g := range groups(all, func(s subject) string { return strings.TrimSuffix(s.facts.MachineID, "uninitialized") }) {
 		for _, s := range g {
-			v := fail(s.facts.MachineID+", also on "+listed(others(g, s), 4), "an ID of its own", fix)
+			v := fail(s.facts.MachineID+", also on "+listed(others(g, s), 4), "a unique ID", fix)
 			if same := sameMachine(g, s); len(same) > 0 {
-				v = fail("the same machine as "+strings.Join(same, ", "), "a machine of its own",
+				v = fail("the same machine as "+strings.Join(same, ", "), "a separate machine",
 					"correct the addresses in the inventory: they lead to one machine")
 			}
 			out = append(out, named(s.host.Name, CheckMachineID, v)...)
@@ -116,7 +116,7 @@ func decideProducts(all []subject) []Finding {
 	for _, g := range groups(all, containers) {
 		for _, s := range g {
 			out = append(out, named(s.host.Name, CheckProductUUID, warn("a container on the same machine as "+listed(others(g, s), 4),
-				"a machine of its own", "fine for trying out: the machine's power-off takes them all"))...)
+				"a separate machine", "fine for testing, but they all fail when that machine does"))...)
 		}
 	}
 	machines := func(s subject) string {
@@ -125,7 +125,7 @@ func decideProducts(all []subject) []Finding {
 		}
 		return s.facts.ProductUUID
 	}
-	return append(out, duplicates(all, CheckProductUUID, "a product UUID of its own",
+	return append(out, duplicates(all, CheckProductUUID, "a unique product UUID",
 		"give the cloned machine a new UUID in its hypervisor", machines)...)
 }
 

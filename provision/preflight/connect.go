@@ -27,7 +27,7 @@ func decideConnection(name string, err error) Finding {
 		decideHostKey(&f, key)
 	case errors.As(err, &login):
 		f.Check, f.Seen = CheckLogin, withoutHost(login.Error(), name)
-		f.Fix = fmt.Sprintf("put one of the keys into ~%s/.ssh/authorized_keys on the host, or name another key or user in the inventory", login.User)
+		f.Fix = fmt.Sprintf("add one of the keys to ~%s/.ssh/authorized_keys on the host, or name another key or user in the inventory", login.User)
 	case errors.As(err, &sudo):
 		f.Check, f.Seen, f.Fix = CheckSudo, fmt.Sprintf("%s (user %s)", sudo.Reason, sudo.User), sudo.Remedy()
 		if sudo.Detail != "" {
@@ -55,9 +55,9 @@ func decideHostKey(f *Finding, key *host.HostKeyError) {
 		f.Wanted, f.Fix = "a key that is not revoked", "give the host a new key; this one is revoked: "+strings.Join(known, ", ")
 	case key.Changed():
 		f.Wanted = strings.Join(known, ", ")
-		f.Fix = "if the host was installed anew, compare the fingerprint on its console and put this in the place of the known key: " + key.Anew()
+		f.Fix = "if the host was reinstalled, verify the fingerprint on its console and replace the known key with: " + key.Anew()
 	default:
-		f.Wanted = "a key that is known"
+		f.Wanted = "a known host key"
 		f.Fix = "compare it with ssh-keygen -lf on the host's console, then add to known_hosts: " + key.Line
 	}
 }

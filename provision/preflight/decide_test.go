@@ -211,7 +211,7 @@ var hostRows = []hostRow{
 	}, "", ""},
 	{"a port that is taken names the process", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) {
 		f.Listeners = []Listener{{Port: 6443, Process: "nginx (pid 7)"}, {Port: 2379}}
-	}, "Ports error", "6443 by nginx (pid 7), 2379 by a process that is not known"},
+	}, "Ports error", "6443 by nginx (pid 7), 2379 by an unknown process"},
 	{"the ports of this cluster's own processes are fine", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) {
 		f.Listeners = []Listener{{Port: 6443, Process: "kube-apiserver (pid 7)"}, {Port: 10257, Process: "kube-controller (pid 8)"}}
 		f.Journal = "lab"

@@ -52,7 +52,7 @@ func loads(s subject) ([]*load, error) {
 	for _, n := range needs(s.cluster, s.host.Role) {
 		i := slices.IndexFunc(s.facts.Disks, func(d Disk) bool { return d.Path == n.path })
 		if i < 0 {
-			return nil, fmt.Errorf("df says nothing of %s", n.path)
+			return nil, fmt.Errorf("df did not report %s", n.path)
 		}
 		d := s.facts.Disks[i]
 		l := at[d.Mount]
@@ -82,7 +82,7 @@ func decideDisk(s subject) []verdict {
 		case l.disk.AvailMB < l.mb:
 			out = append(out, fail(seen, fmt.Sprintf("%d MB for %s", l.mb, strings.Join(l.paths, ", ")), fix)...)
 		case s.node() && l.disk.AvailMB*100 < l.disk.SizeMB*imageFloorPercent:
-			out = append(out, warn(seen, fmt.Sprintf("%d %% free: below, the kubelet evicts pods and deletes images", imageFloorPercent), fix)...)
+			out = append(out, warn(seen, fmt.Sprintf("%d %% free: with less, the kubelet evicts pods and deletes images", imageFloorPercent), fix)...)
 		default:
 			out = append(out, ok("%s", seen)...)
 		}
@@ -106,7 +106,7 @@ func decideInodes(s subject) []verdict {
 		case d.Inodes == 0: // no fixed number
 		case d.InodesFree < l.inodes:
 			out = append(out, fail(seen, fmt.Sprintf("%d for %s", l.inodes, strings.Join(l.paths, ", ")),
-				"remove small files, or make the file system anew")...)
+				"remove small files, or recreate the file system")...)
 		case s.node() && d.InodesFree*100 < d.Inodes*inodesFloorPercent:
 			out = append(out, warn(seen, fmt.Sprintf("%d %% free", inodesFloorPercent), "remove small files")...)
 		}

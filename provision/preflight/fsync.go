@@ -55,7 +55,7 @@ func parseFsync(out []byte) (Fsync, error) {
 		times, sum = append(times, t), sum+t
 	}
 	if len(times) == 0 {
-		return Fsync{}, errors.New("dd told no times: " + string(bytes.TrimSpace(firstLine(out))))
+		return Fsync{}, errors.New("dd printed no timings: " + string(bytes.TrimSpace(firstLine(out))))
 	}
 	slices.Sort(times)
 	n := len(times)
@@ -73,7 +73,7 @@ const (
 
 func decideFsync(f Fsync) []verdict {
 	seen := fmt.Sprintf("p99 %s, mean %s of %d synced writes", round(f.P99), round(f.Mean), f.Samples)
-	const fix = "put etcd's directory on a faster disk (SSD), alone"
+	const fix = "put etcd's directory on a faster, dedicated disk (SSD)"
 	switch {
 	case f.P99 > fsyncRefuse && f.Mean > fsyncBurstMean:
 		return fail(seen, "p99 below 100ms: etcd would lose its leader again and again", fix)

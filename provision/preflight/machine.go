@@ -40,7 +40,7 @@ var goarch = map[string]string{"x86_64": "amd64", "aarch64": "arm64", "arm64": "
 // decideSoftware reports on the preinstalled software when no bundle is used.
 func decideSoftware(lacks error) []verdict {
 	if lacks != nil {
-		return fail(brief(lacks), "software for the host's role and of the inventory's release",
+		return fail(brief(lacks), "software that matches the host's role and the inventory's version",
 			"install it, or use a bundle (spec.software.bundle)")
 	}
 	return ok("found installed")
@@ -79,7 +79,7 @@ func decideMemory(s subject) []verdict {
 
 func decideReadOnlyRoot(s subject) []verdict {
 	if ro := s.facts.ReadOnly; len(ro) > 0 {
-		return fail("read-only: "+strings.Join(ro, ", "), "file systems that can be written",
+		return fail("read-only: "+strings.Join(ro, ", "), "writable file systems",
 			"look for disk errors in dmesg; remount read-write, or use an image that allows it")
 	}
 	return ok("writable")
@@ -112,7 +112,7 @@ func decideTools(s subject) []verdict {
 	}
 	if len(missing) > 0 {
 		return fail("missing: "+strings.Join(missing, ", "), "these commands in root's PATH",
-			"install the packages that hold them")
+			"install the packages that provide them")
 	}
 	return ok("all there")
 }
@@ -152,7 +152,7 @@ func decideModules(s subject) []verdict {
 		const other = "set spec.network.cni.backend: host-gw when all nodes are on one layer-2 network, or "
 		v := fail("vxlan is missing", wanted, other+fix)
 		if !s.facts.ModulesKnown { // a container cannot read the module lists
-			v = warn("vxlan is not to be seen", wanted, other+fix)
+			v = warn("vxlan could not be detected", wanted, other+fix)
 		}
 		out = append(out, v...)
 	}
@@ -171,7 +171,7 @@ func decideIPForward(s subject) []verdict {
 		return ok("%s, can be set", s.facts.Sysctls[key])
 	default:
 		return fail(fmt.Sprintf("net.ipv4.ip_forward is %s and cannot be set", cmp.Or(s.facts.Sysctls[key], "missing")), "1",
-			"set it where the host is made (a container's manager), then try again")
+			"set it from outside the host (in the container manager), then try again")
 	}
 }
 

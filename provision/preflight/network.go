@@ -87,7 +87,7 @@ func decidePorts(s subject) []verdict {
 	var taken []string
 	for _, port := range wanted {
 		if l, found := s.listener(port); found {
-			taken = append(taken, fmt.Sprintf("%d by %s", port, cmp.Or(l.Process, "a process that is not known")))
+			taken = append(taken, fmt.Sprintf("%d by %s", port, cmp.Or(l.Process, "an unknown process")))
 		}
 	}
 	if len(taken) > 0 {

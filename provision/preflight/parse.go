@@ -18,7 +18,7 @@ import (
 )
 
 // errTruncated means that the output lacks its last line.
-var errTruncated = errors.New("the answer ends early")
+var errTruncated = errors.New("the output is truncated")
 
 // parser fills Facts line by line. finish computes the facts that span several lines.
 type parser struct {
@@ -218,12 +218,12 @@ func parseClock(s string) (time.Time, error) {
 	whole, fraction, _ := strings.Cut(s, ".")
 	sec, err := strconv.ParseInt(whole, 10, 64)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("no time of the form seconds.nanoseconds: %w", err)
+		return time.Time{}, fmt.Errorf("expected seconds.nanoseconds: %w", err)
 	}
 	// Some date commands print %N literally; then whole seconds will do.
 	nsec, _ := strconv.ParseInt(fraction, 10, 64)
 	if sec <= 0 || sec > math.MaxInt32*int64(4) {
-		return time.Time{}, fmt.Errorf("%d seconds is no date", sec)
+		return time.Time{}, fmt.Errorf("%d seconds is not a valid date", sec)
 	}
 	return time.Unix(sec, nsec), nil
 }

@@ -237,7 +237,7 @@ func TestDecideReach(t *testing.T) {
 
 func TestRender(t *testing.T) {
 	r := Report{Hosts: 6, Took: units.Seconds(1234 * time.Millisecond), Findings: []Finding{
-		{Host: "", Check: CheckEndpoint, Severity: Error, Seen: "something already answers at 10.0.0.10:6443", Wanted: "an address that is free", Fix: "choose another VIP, or stop what answers"},
+		{Host: "", Check: CheckEndpoint, Severity: Error, Seen: "something already answers at 10.0.0.10:6443", Wanted: "an unused address", Fix: "choose another VIP, or stop what answers"},
 		{Host: "lb-1", Check: CheckFirewall, Severity: Warning, Seen: "ufw is active", Wanted: "open: TCP 6443", Fix: "allow them"},
 		{Host: "lb-2", Check: CheckFirewall, Severity: Warning, Seen: "ufw is active", Wanted: "open: TCP 6443", Fix: "allow them"},
 		{Host: "cp-1", Check: CheckMemory, Severity: Error, Seen: "1024 MB", Wanted: "1700 MB or more on a master", Fix: "add memory"},

@@ -115,7 +115,7 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 		g.Go(func() error {
 			f, err := ask(ctx, c, h, reader)
 			if err != nil {
-				found[i] = named(h.Name, CheckFacts, fail(brief(err), "an answer from the host", "run the installer again; look at the host"))
+				found[i] = named(h.Name, CheckFacts, fail(brief(err), "an answer from the host", "check the host, then run the same command again"))
 				return nil
 			}
 			facts[i], found[i] = f, named(h.Name, CheckConnection, ok("a root shell over SSH"))

@@ -235,12 +235,12 @@ func unreached(mine []dial) []verdict {
 		address[d.to] = d.address.Addr()
 	}
 	if len(to) == 0 {
-		return ok("%s to other hosts", count(len(mine), "way"))
+		return ok("%s to other hosts", count(len(mine), "connection"))
 	}
 	var out []verdict
 	for _, name := range to {
 		out = append(out, fail(fmt.Sprintf("no answer from %s (%s) on TCP %s", name, address[name], strings.Join(ports[name], ", ")),
-			fmt.Sprintf("an answer within %s, a refusal too", dialTimeout), "look at routes, firewalls and security groups between the two")...)
+			fmt.Sprintf("a connection accepted or refused within %s", dialTimeout), "look at routes, firewalls and security groups between the two")...)
 	}
 	return out
 }
@@ -262,7 +262,7 @@ func decideEndpoint(c *inventory.Cluster, all []subject, dials []dial) []Finding
 		case s.ours():
 			return named("", CheckEndpoint, ok("%s is on %s", v, s.host.Name))
 		default:
-			return named(s.host.Name, CheckEndpoint, fail(fmt.Sprintf("the VIP %s is on %s already", v, name), "an address that is free",
+			return named(s.host.Name, CheckEndpoint, fail(fmt.Sprintf("the VIP %s is on %s already", v, name), "an unused address",
 				"stop what put it there, or choose another VIP"))
 		}
 	}
@@ -272,11 +272,11 @@ func decideEndpoint(c *inventory.Cluster, all []subject, dials []dial) []Finding
 	for _, d := range dials {
 		switch d.answer {
 		case connected:
-			return named("", CheckEndpoint, fail("something that is not ours answers at "+at, "an address that is free",
+			return named("", CheckEndpoint, fail("something that is not ours answers at "+at, "an unused address",
 				"choose another VIP, or stop what answers"))
 		case refused:
 			return named("", CheckEndpoint, fail(fmt.Sprintf("a machine that is not ours holds the VIP %s (it refused port %d)", v, endpointPort(c)),
-				"an address that is free", "choose another VIP, or take it from that machine"))
+				"an unused address", "choose another VIP, or take it from that machine"))
 		}
 	}
 	return named("", CheckEndpoint, ok("nobody answers at %s yet", at))
@@ -309,11 +309,11 @@ func decideExternal(at string, dials []dial) []Finding {
 		v := ok("%s answers", at)
 		if d.answer == refused || d.answer == silent {
 			v = warn("nothing answers at "+at, "a balancer that forwards to port 6443 of every master",
-				"let it listen before its backends are up, and check the way there from this host")
+				"let it listen before its backends are up, and check the route from this host")
 		}
 		if p := d.presented; p != nil {
 			v = fail(fmt.Sprintf("a backend answers at %s, with a certificate of %q issued by %q, before this cluster has an API server", at, p.Subject.CommonName, p.Issuer.CommonName),
-				"no backend yet", "take backends that are stale or of another cluster out of the balancer")
+				"no backend yet", "remove stale backends and those of other clusters from the balancer")
 		}
 		if d.answer != prohibited {
 			out = append(out, named(d.from, CheckEndpoint, v)...)

@@ -34,7 +34,7 @@ func (s Severity) MarshalText() ([]byte, error) { return []byte(s.String()), nil
 func (s *Severity) UnmarshalText(text []byte) error {
 	i := slices.Index(severityNames[:], string(text))
 	if i < 0 {
-		return fmt.Errorf("severity %q is none of %s", text, strings.Join(severityNames[:], ", "))
+		return fmt.Errorf("severity %q is not one of %s", text, strings.Join(severityNames[:], ", "))
 	}
 	*s = Severity(i)
 	return nil

@@ -89,14 +89,14 @@ func parseHeard(out []byte) (heard, error) {
 		default:
 			packet, err := hex.DecodeString(text)
 			if err != nil {
-				return heard{}, fmt.Errorf("read what the link carries: %w", err)
+				return heard{}, fmt.Errorf("parse the VRRP capture: %w", err)
 			}
 			if a, ok := parseAdvert(packet); ok {
 				got.adverts = append(got.adverts, a)
 			}
 		}
 	}
-	return heard{}, fmt.Errorf("read what the link carries: %w", errTruncated)
+	return heard{}, fmt.Errorf("parse the VRRP capture: %w", errTruncated)
 }
 
 // parseAdvert parses an IPv4 packet. It returns false unless it is a VRRP advert.
@@ -150,8 +150,8 @@ func strangersIn(c *inventory.Cluster, all []subject, h heard) []verdict {
 	case errors.As(h.err, &missing) && missing.Code == 127:
 		return nil // no perl; the Tools check reports it
 	case h.err != nil:
-		return warn("the link cannot be listened to: "+brief(h.err), "to hear who else announces router ID "+strconv.Itoa(id),
-			"see to it that nobody does, or choose another loadBalancer.virtualRouterID")
+		return warn("cannot capture VRRP traffic: "+brief(h.err), "no other host announcing router ID "+strconv.Itoa(id),
+			"check that by hand, or choose another loadBalancer.virtualRouterID")
 	case h.known:
 		return ok("%d, in use by this cluster", id)
 	}
@@ -171,8 +171,8 @@ func strangersIn(c *inventory.Cluster, all []subject, h heard) []verdict {
 			out = append(out, fail(what, v.String()+", the VIP, on this cluster's balancers alone",
 				"choose another VIP. Only if that host is a former balancer of this cluster, as root on it: systemctl disable --now keepalived")...)
 		case a.routerID == id:
-			out = append(out, fail(what, fmt.Sprintf("nobody else with ID %d on the link: by this number two virtual routers are told apart", id),
-				"another loadBalancer.virtualRouterID (1 to 255) in the inventory")...)
+			out = append(out, fail(what, fmt.Sprintf("no other virtual router with ID %d on the link", id),
+				"set another loadBalancer.virtualRouterID (1 to 255) in the inventory")...)
 		}
 	}
 	if len(out) > 0 {
@@ -209,7 +209,7 @@ func addressesIn(a advert) string {
 		list = append(list, address.String())
 	}
 	if len(list) == 0 {
-		return "no address of IPv4"
+		return "no IPv4 address"
 	}
 	return listed(list, 5)
 }

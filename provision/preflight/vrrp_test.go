@@ -90,7 +90,7 @@ func TestParseHeard(t *testing.T) {
 		{"silence", "end\n", "0 false"},
 		{"one packet, and one that is none", advert + "\nff\nend\n", "1 false"},
 		{"in use already", "known\nend\n", "0 true"},
-		{"cut off", advert + "\n", "the answer ends early"},
+		{"cut off", advert + "\n", "the output is truncated"},
 		{"prose", "perl: warning: Setting locale failed.\nend\n", "invalid byte"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -31,7 +31,7 @@ func (p *Probe) remove(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	patience := p.config.RemovePatience
-	stalled := time.AfterFunc(patience, func() { cancel(fmt.Errorf("nothing of it went for %s", patience)) })
+	stalled := time.AfterFunc(patience, func() { cancel(fmt.Errorf("no object was deleted for %s", patience)) })
 	defer stalled.Stop()
 	var parts errgroup.Group
 	for part := range removers {

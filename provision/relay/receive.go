@@ -129,18 +129,18 @@ func (r Receiver) may(h hello) (backup.Manifest, error) {
 	case err != nil:
 		return m, fmt.Errorf("its manifest: %w", err)
 	case !slices.Contains(r.Directories, h.Directory):
-		return m, fmt.Errorf("%q is no directory for copies here\nrun: ha-install backup schedule INVENTORY, so that all masters have the same", h.Directory)
+		return m, fmt.Errorf("%q is not a directory for copies on this master\nrun: ha-install backup schedule INVENTORY, so that all masters have the same configuration", h.Directory)
 	case m.Cluster != r.Cluster:
-		return m, fmt.Errorf("it is of cluster %q, this master is of %s", m.Cluster, r.Cluster)
+		return m, fmt.Errorf("it belongs to cluster %q, but this master belongs to %s", m.Cluster, r.Cluster)
 	case r.CASHA256 != "" && m.CASHA256 != r.CASHA256:
-		return m, errors.New("it is of another cluster of this name: the CA is another")
+		return m, errors.New("it belongs to another cluster with the same name: the CA differs")
 	}
 	if !backup.IsName(backup.Name(m.Time)) {
-		return m, fmt.Errorf("%s is no time of a backup", m.Time)
+		return m, fmt.Errorf("%s is not a valid backup time", m.Time)
 	}
 	for _, part := range m.Parts() {
 		if n := m.Size(part); part != backup.ManifestFile && (n <= 0 || n > most) {
-			return m, fmt.Errorf("%s of %d bytes: not possible", part, n)
+			return m, fmt.Errorf("%s has an invalid size of %d bytes", part, n)
 		}
 	}
 	return m, nil
@@ -149,14 +149,14 @@ func (r Receiver) may(h hello) (backup.Manifest, error) {
 // proved checks that an existing copy is the same backup and is intact.
 func (r Receiver) proved(ctx context.Context, e backup.Entry, m backup.Manifest) error {
 	if e.Err == nil && e.Manifest.Digest != m.Digest {
-		return fmt.Errorf("%s: there is another backup; nothing was written over", e.Path)
+		return fmt.Errorf("%s holds another backup; nothing was overwritten", e.Path)
 	}
 	report, err := backup.Verify(ctx, e.Path, backup.Expected{Cluster: r.Cluster, CASHA256: r.CASHA256})
 	if err == nil {
 		err = report.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nwhat lies there is damaged, and was left; remove %s there to have it sent again", err, e.Path)
+		return fmt.Errorf("%w\nthe existing copy is damaged and was kept; remove %s there to have it sent again", err, e.Path)
 	}
 	return nil
 }

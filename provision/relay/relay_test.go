@@ -189,14 +189,14 @@ func TestAMasterRefuses(t *testing.T) {
 		room int64
 		why  string
 	}{
-		"of another cluster":              {made(t, "test", "ours", aday), "", 0, `it is of cluster "test"`},
-		"of a cluster with other keys":    {made(t, "prod", "theirs", aday), "", 0, "the CA is another"},
-		"into a directory of its own":     {e, "/etc", 0, `"/etc" is no directory for copies here`},
-		"into a directory beside":         {e, "+/../x", 0, "is no directory for copies here"},
-		"damaged on the way":              {damaged, "", 0, "is not whole"},
+		"of another cluster":              {made(t, "test", "ours", aday), "", 0, `it belongs to cluster "test"`},
+		"of a cluster with other keys":    {made(t, "prod", "theirs", aday), "", 0, "the CA differs"},
+		"into a directory of its own":     {e, "/etc", 0, `"/etc" is not a directory for copies on this master`},
+		"into a directory beside":         {e, "+/../x", 0, "is not a directory for copies on this master"},
+		"damaged on the way":              {damaged, "", 0, "failed verification"},
 		"shorter than it says":            {short, "", 0, "EOF"},
 		"with a manifest that was edited": {edited, "", 0, "manifest"},
-		"without room":                    {e, "", 1 << 60, "no room"},
+		"without room":                    {e, "", 1 << 60, "not enough space"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := listen(t, a, func(r *Receiver) { r.Spare = row.room })
@@ -260,11 +260,11 @@ func TestNothingThereIsWrittenOver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := send(backup.Read(other)); err == nil || !strings.Contains(err.Error(), "nothing was written over") {
+	if err := send(backup.Read(other)); err == nil || !strings.Contains(err.Error(), "nothing was overwritten") {
 		t.Errorf("another backup of the name: %v", err)
 	}
 	alter(t, filepath.Join(m.dir, "prod", backup.Name(aday), backup.SnapshotFile))
-	if err := send(e); err == nil || !strings.Contains(err.Error(), "damaged, and was left") {
+	if err := send(e); err == nil || !strings.Contains(err.Error(), "damaged and was kept") {
 		t.Errorf("over a damaged one: %v", err)
 	}
 }
@@ -374,7 +374,7 @@ func TestSizesAreBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.may(hello{"/b", data}); err == nil || !strings.Contains(err.Error(), "not possible") {
+		if _, err := r.may(hello{"/b", data}); err == nil || !strings.Contains(err.Error(), "invalid size") {
 			t.Errorf("%d bytes: %v", bytes, err)
 		}
 	}

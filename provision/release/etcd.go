@@ -30,7 +30,7 @@ func ParseEtcd(text string) (Version, error) {
 func EtcdCrossing(members map[string]string, to string) []Problem {
 	target, err := ParseEtcd(to)
 	if err != nil {
-		return []Problem{{"etcd", err.Error(), "look into the bundle: `ha-install bundle inspect BUNDLE`"}}
+		return []Problem{{"etcd", err.Error(), "check the bundle: `ha-install bundle inspect BUNDLE`"}}
 	}
 	var problems []Problem
 	for _, name := range slices.Sorted(maps.Keys(members)) {
@@ -40,10 +40,10 @@ func EtcdCrossing(members map[string]string, to string) []Problem {
 		case err != nil:
 			problems = append(problems, Problem{name + ": etcd", err.Error(), "ask the members: `ha-install status INVENTORY`"})
 		case v.behind(target) < 0:
-			problems = append(problems, Problem{what, fmt.Sprintf("%s is an older minor, and etcd does not go back", plain(target)),
-				"take a Kubernetes whose bundle brings this minor of etcd or a newer one"})
+			problems = append(problems, Problem{what, fmt.Sprintf("%s is an older minor, and etcd cannot be downgraded", plain(target)),
+				"choose a Kubernetes version whose bundle has this minor of etcd or a newer one"})
 		case v.behind(target) > 1:
-			problems = append(problems, Problem{what, fmt.Sprintf("%s is more than one minor ahead, and etcd crosses one at a time", plain(target)),
+			problems = append(problems, Problem{what, fmt.Sprintf("%s is more than one minor ahead, and etcd upgrades one at a time", plain(target)),
 				fmt.Sprintf("upgrade to a Kubernetes that brings etcd %d.%d first", v.Major, v.Minor+1)})
 		case v.behind(target) == 1 && v.line() == crossing.line() && v.Compare(crossing) < 0:
 			problems = append(problems, Problem{what, fmt.Sprintf("every member needs %s or later before the first one gets %s", plain(crossing), plain(target)),

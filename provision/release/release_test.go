@@ -77,13 +77,13 @@ func TestKind(t *testing.T) {
 		{"the next minor", "v1.35.4", "v1.36.3", Minor, ""},
 		{"the next minor with a lower patch", "v1.35.9", "v1.36.0", Minor, ""},
 		{"over a hundred", "v1.99.0", "v1.100.0", Minor, ""},
-		{"a patch back", "v1.36.3", "v1.36.2", "", "cannot go back"},
-		{"a minor back", "v1.36.0", "v1.35.9", "", "cannot go back"},
+		{"a patch back", "v1.36.3", "v1.36.2", "", "cannot be downgraded"},
+		{"a minor back", "v1.36.0", "v1.35.9", "", "cannot be downgraded"},
 		{"two minors", "v1.34.1", "v1.36.3", "", "upgrade to a v1.35 first"},
 		{"many minors", "v1.9.0", "v1.36.3", "", "upgrade to a v1.10 first"},
 		{"another major", "v1.36.3", "v2.0.0", "", "one minor at a time"},
 		{"another major, numbers as if next", "v1.36.3", "v2.37.0", "", "one minor at a time"},
-		{"a major back", "v2.0.0", "v1.36.3", "", "cannot go back"},
+		{"a major back", "v2.0.0", "v1.36.3", "", "cannot be downgraded"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			kind, err := Step{must(t, row.from), must(t, row.to)}.Kind()

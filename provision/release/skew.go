@@ -32,7 +32,7 @@ func Skew(apiServers []Version, kubelets map[string]Version, to Version) []Probl
 	if len(older) > 1 {
 		problems = append(problems, Problem{
 			What: fmt.Sprintf("the API servers run %s", list(have)),
-			Why:  fmt.Sprintf("an upgrade to %s begins with one version on all masters, or goes on where an upgrade to %[1]s broke off", to),
+			Why:  fmt.Sprintf("an upgrade to %s needs one version on all masters, unless it resumes an interrupted upgrade to %[1]s", to),
 			Run:  fmt.Sprintf("finish the upgrade to %s first: `ha-install upgrade INVENTORY --to %[1]s`", older[len(older)-1]),
 		})
 	}
@@ -62,7 +62,7 @@ func kubeletSkew(have []Version, kubelets map[string]Version, to Version) []Prob
 		switch {
 		case v.Compare(to) > 0:
 			problems = append(problems, Problem{what,
-				fmt.Sprintf("it is newer than %s, and kubelets do not go back", to),
+				fmt.Sprintf("it is newer than %s, and kubelets cannot be downgraded", to),
 				fmt.Sprintf("name %s or newer in the inventory, or with --to", v)})
 		case v.behind(to) > oldestKubelet:
 			problems = append(problems, Problem{what,
@@ -70,8 +70,8 @@ func kubeletSkew(have []Version, kubelets map[string]Version, to Version) []Prob
 				fmt.Sprintf("upgrade it to %s at least first", Version{to.Major, to.Minor - oldestKubelet, 0}.line())})
 		case len(have) > 0 && have[0].behind(v) > 0 && !(v == to && slices.Contains(have, to)):
 			problems = append(problems, Problem{what,
-				fmt.Sprintf("it is of a newer minor than the API server with %s, which is not supported", have[0]),
-				fmt.Sprintf("take the Node out of the cluster until the API servers have %s", v.line())})
+				fmt.Sprintf("it has a newer minor than the API server with %s, which is not supported", have[0]),
+				fmt.Sprintf("remove the Node from the cluster until the API servers have %s", v.line())})
 		}
 	}
 	return problems

@@ -23,13 +23,13 @@ func (s Step) Kind() (Kind, error) {
 	case s.To.Compare(s.From) < 0:
 		return "", &Problem{
 			What: fmt.Sprintf("%s cannot follow %s", s.To, s.From),
-			Why:  "Kubernetes and etcd cannot go back: what the newer one has stored the older one may not read",
+			Why:  "Kubernetes and etcd cannot be downgraded: an older version may be unable to read the stored data",
 			Run:  fmt.Sprintf("name a version of %s or newer in the inventory, or with --to", s.From),
 		}
 	case ahead > 1:
 		return "", &Problem{
 			What: fmt.Sprintf("%s cannot follow %s", s.To, s.From),
-			Why:  "an upgrade goes one minor at a time, as upstream tests no other",
+			Why:  "an upgrade goes one minor at a time; upstream does not test skipping one",
 			Run:  fmt.Sprintf("upgrade to a %s first, with its bundle", Version{s.From.Major, s.From.Minor + 1, 0}.line()),
 		}
 	case ahead == 1:

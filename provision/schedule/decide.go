@@ -59,16 +59,16 @@ func Decide(f Facts) Decision {
 		// A master with a wrong clock may overwrite the record. Without Recorded, every
 		// check would then reread the whole backup and record it again.
 		if l := f.Last; t.Equal(f.Recorded) || l != nil && l.Host == f.Self && l.Time.Equal(t) {
-			d.Kind, d.Why = Nothing, "it was made at "+stamp(t)+" and put on record"
+			d.Kind, d.Why = Nothing, "it was made at "+stamp(t)+" and recorded"
 		} else {
-			d.Kind, d.Why = Adopt, "it was made at "+stamp(t)+" and is not on record"
+			d.Kind, d.Why = Adopt, "it was made at "+stamp(t)+" and is not recorded"
 		}
 		return d
 	}
 	masters := slices.Sorted(slices.Values(f.Masters))
 	self := slices.Index(masters, f.Self)
 	if self < 0 {
-		d.Kind, d.Why = Wait, f.Self+" is no voter"
+		d.Kind, d.Why = Wait, f.Self+" is not a voter"
 		return d
 	}
 	n := int64(len(masters))

@@ -41,11 +41,11 @@ func TestDecide(t *testing.T) {
 		{"one of a shorter schedule from before counts", "11:00:00", "cp-1", three, on("09:00:00"), nil, Nothing, "06:00:00", ""},
 		{"a clock that is a little behind finds the next period's", "05:59:59", "cp-2", three, on("06:00:00"), nil, Nothing, "00:00:00", ""},
 		{"a record of the far future ends nothing", "06:00:00", "cp-1", three, on("23:00:00"), nil, Make, "06:00:00", ""},
-		{"what was made and not put on record is found", "06:30:00", "cp-2", three, on("00:00:00"), []time.Time{at("06:10:00"), at("00:00:01")}, Adopt, "06:00:00", "it was made at 2026-11-23T06:10:00Z and is not on record"},
-		{"one on record is not put there again, be its period another", "06:30:00", "cp-2", three, made("00:00:00", "06:10:00"), []time.Time{at("06:10:00")}, Nothing, "06:00:00", "it was made at 2026-11-23T06:10:00Z and put on record"},
+		{"what was made and not put on record is found", "06:30:00", "cp-2", three, on("00:00:00"), []time.Time{at("06:10:00"), at("00:00:01")}, Adopt, "06:00:00", "it was made at 2026-11-23T06:10:00Z and is not recorded"},
+		{"one on record is not put there again, be its period another", "06:30:00", "cp-2", three, made("00:00:00", "06:10:00"), []time.Time{at("06:10:00")}, Nothing, "06:00:00", "it was made at 2026-11-23T06:10:00Z and recorded"},
 		{"what another master made at that time is not this one's", "06:30:00", "cp-3", three, made("00:00:00", "06:10:00"), []time.Time{at("06:10:00")}, Adopt, "06:00:00", ""},
 		{"one of the period before is not this one's", "06:00:00", "cp-1", three, on("00:00:00"), []time.Time{at("05:59:59")}, Make, "06:00:00", ""},
-		{"a learner waits", "06:00:00", "cp-4", three, nil, nil, Wait, "06:00:00", "cp-4 is no voter"},
+		{"a learner waits", "06:00:00", "cp-4", three, nil, nil, Wait, "06:00:00", "cp-4 is not a voter"},
 		{"a single master always has the turn", "06:00:00", "cp-2", []string{"cp-2"}, nil, nil, Make, "06:00:00", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -34,7 +34,7 @@ var ErrTaken = errors.New("another master has the turn")
 
 // ErrLost means that the lease expired before the backup finished. This process
 // was frozen or cut off from etcd's majority.
-var ErrLost = errors.New("the turn was lost: etcd has not heard of this master for too long")
+var ErrLost = errors.New("the turn was lost: etcd has not heard from this master for too long")
 
 // Records accesses the schedule's keys in etcd through one member.
 type Records struct {

@@ -22,7 +22,7 @@ func DiscoveryKubeconfig(c *inventory.Cluster, server string, caPEM []byte, toke
 		return nil, fmt.Errorf("discovery kubeconfig: server: %w", err)
 	}
 	if len(caPEM) == 0 || token == "" {
-		return nil, fmt.Errorf("discovery kubeconfig: the CA and the token are both needed: without the CA the server is not proven")
+		return nil, fmt.Errorf("discovery kubeconfig: the CA and the token are both needed: without the CA the server cannot be verified")
 	}
 	const user = "bootstrap" // kubeadm refuses a context without a user
 	name := c.Metadata.Name

@@ -98,7 +98,7 @@ func checkReserved(raw map[string]any) []error {
 	var errs []error
 	for _, r := range reserved {
 		if fields.Has(raw, r.path) {
-			errs = append(errs, fmt.Errorf("spec.kubeadm.clusterConfiguration.%s: not to be set here: %s", strings.Join(r.path, "."), r.use))
+			errs = append(errs, fmt.Errorf("spec.kubeadm.clusterConfiguration.%s: cannot be set here: %s", strings.Join(r.path, "."), r.use))
 		}
 	}
 	return errs
