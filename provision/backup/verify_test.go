@@ -88,7 +88,7 @@ func TestFault13VerifyNamesEveryDamage(t *testing.T) {
 		{"the manifest's cluster was edited", change(ManifestFile, func(b []byte) []byte { return bytes.Replace(b, []byte(`"prod"`), []byte(`"test"`), 1) }), Expected{Cluster: "test"}, "manifest-edited", ""},
 		{"the manifest was cut", change(ManifestFile, func(b []byte) []byte { return b[:len(b)/2] }), Expected{}, "manifest-edited", "cannot be read"},
 		{"the manifest's digest is gone", change(ManifestFile, func(b []byte) []byte { return bytes.Replace(b, []byte("manifestSHA256"), []byte("manifestSHA255"), 1) }), Expected{}, "manifest-edited", ""},
-		{"it is another cluster's", func(*testing.T, string) {}, Expected{Cluster: "test"}, "other-cluster", "of cluster prod, not of test"},
+		{"it is another cluster's", func(*testing.T, string) {}, Expected{Cluster: "test"}, "other-cluster", "to cluster prod, not test"},
 		{"it is another cluster's of the same name", func(*testing.T, string) {}, Expected{Cluster: "prod", CASHA256: strings.Repeat("0", 64)}, "other-cluster", "to another cluster named prod"},
 		{"the keys are gone", gone(KeysFile), Expected{}, "keys-missing", ""},
 		{"a bit of the keys is flipped", change(KeysFile, flip(300)), Expected{}, "keys-altered", ""},

@@ -357,7 +357,7 @@ func TestSFTPFetchTrustsNoManifest(t *testing.T) {
 	if err := os.Rename(filepath.Join(dir, "prod"), filepath.Join(dir, "test")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.Fetch(bg, "test/"+backup.Name(aday), here, backup.Expected{}); err == nil || !strings.Contains(err.Error(), `of cluster "prod"`) {
+	if _, err := p.Fetch(bg, "test/"+backup.Name(aday), here, backup.Expected{}); err == nil || !strings.Contains(err.Error(), `names cluster "prod"`) {
 		t.Errorf("among another cluster's: %v", err)
 	}
 	if left, err := os.ReadDir(here); err != nil || len(left) > 0 {

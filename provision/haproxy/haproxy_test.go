@@ -45,9 +45,9 @@ func TestParseRealOutput(t *testing.T) {
 func TestParseComplains(t *testing.T) {
 	whole := string(show(t))
 	for _, row := range []struct{ name, out, backend, want string }{
-		{"nothing", "", "kube-apiserver", "0 answers"},
+		{"nothing", "", "kube-apiserver", "0 replies"},
 		{"an order that it does not know", "Unknown command: 'show servers state'\n", "kube-apiserver", "cannot understand"},
-		{"cut off after the first answer", whole[:strings.Index(whole, "\n\n")], "kube-apiserver", "1 answers"},
+		{"cut off after the first answer", whole[:strings.Index(whole, "\n\n")], "kube-apiserver", "1 replies"},
 		{"another backend", whole, "web", `no backend "web"`},
 		{"a column is gone", strings.Replace(whole, ",check_status,", ",other,", 1), "kube-apiserver", "has no check_status"},
 		{"a state that is no number", strings.Replace(whole, "cp-2 127.0.0.1 2 8 ", "cp-2 127.0.0.1 2 x ", 1), "kube-apiserver", "the state of cp-2"},

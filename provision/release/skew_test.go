@@ -70,7 +70,7 @@ func TestSkew(t *testing.T) {
 		{"a kubelet of a newer patch than the target", "v1.36.1", "w-1=v1.36.4", "v1.36.3", []string{"the kubelet of w-1 is v1.36.4 | kubelets cannot be downgraded"}},
 		{"a kubelet of a newer minor than every API server", "v1.35.4 v1.35.4", "w-1=v1.36.3", "v1.36.3", []string{"the kubelet of w-1 is v1.36.3 | newer minor than the API server with v1.35.4"}},
 		{"a kubelet between the API servers and the target", "v1.36.3 v1.35.4", "w-1=v1.36.1", "v1.36.3", []string{"the kubelet of w-1 is v1.36.1 | newer minor"}},
-		{"each kubelet with its own problem, oldest first", "v1.35.4", "a=v1.37.0 b=v1.31.0", "v1.36.3", []string{"the kubelet of b is v1.31.0 | 5 minors older", "the kubelet of a is v1.37.0 | go back"}},
+		{"each kubelet with its own problem, oldest first", "v1.35.4", "a=v1.37.0 b=v1.31.0", "v1.36.3", []string{"the kubelet of b is v1.31.0 | 5 minors older", "the kubelet of a is v1.37.0 | cannot be downgraded"}},
 		{"nothing is known", "", "", "v1.36.3", nil},
 	} {
 		t.Run(row.name, func(t *testing.T) {
