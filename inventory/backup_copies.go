@@ -11,46 +11,45 @@ import (
 	"strings"
 )
 
-// BackupCopy is one place for copies of backups.
+// BackupCopy is one destination for copies of backups.
 type BackupCopy struct {
 	// To is sftp://user@host:port/dir, s3://bucket/prefix, or masters:///dir for a
 	// directory on every control plane host.
 	To string `json:"to"`
-	// SSH says how an SFTP server is reached, beside what its URL says; nothing of
-	// spec.ssh is taken over.
+	// SSH holds the SFTP settings that the URL lacks. It inherits nothing from spec.ssh.
 	SSH SSH `json:"ssh,omitempty"`
-	// Endpoint of the S3 storage; default Amazon's, of the region. http:// is for
-	// loopback addresses only.
+	// Endpoint is the URL of the S3 server; default: Amazon's for the region.
+	// Only loopback addresses may use http://.
 	Endpoint string `json:"endpoint,omitempty"`
-	Region   string `json:"region,omitempty"` // of the S3 storage; default us-east-1
-	// CredentialsFile holds the keys of the S3 storage as Amazon's tools write them
+	Region   string `json:"region,omitempty"` // the S3 region; default us-east-1
+	// CredentialsFile holds the S3 keys in the AWS CLI's format
 	// ([default], aws_access_key_id, aws_secret_access_key), relative to the inventory,
 	// or with ~/; default: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of the
 	// environment, then ~/.aws/credentials.
 	CredentialsFile string `json:"credentialsFile,omitempty"`
-	// CAFile has the certificates that the S3 storage's is verified by, relative to
+	// CAFile holds the CA certificates that verify the S3 server, relative to
 	// the inventory, or with ~/; default: the system's.
 	CAFile string `json:"caFile,omitempty"`
 }
 
-// CopyScheme is the kind of a place for copies.
+// CopyScheme is the URL scheme of a destination.
 type CopyScheme string
 
-// The kinds of places.
+// The supported schemes.
 const (
 	CopySFTP    CopyScheme = "sftp"
 	CopyS3      CopyScheme = "s3"
 	CopyMasters CopyScheme = "masters"
 )
 
-// CopyPlace is the URL of a place, taken apart.
+// CopyPlace is the parsed URL of a destination.
 type CopyPlace struct {
 	Scheme CopyScheme
 	User   string // sftp; may be ""
-	Host   string // sftp; of s3 the bucket
-	Port   int    // sftp; 0: ssh's own
-	// Dir is absolute and clean; of s3 the prefix, without a slash at either end,
-	// or "".
+	Host   string // the sftp server or the s3 bucket
+	Port   int    // sftp; 0 for ssh's default
+	// Dir is a clean absolute path. For s3 it is the prefix, which may be empty,
+	// without leading or trailing slashes.
 	Dir string
 }
 
@@ -61,7 +60,7 @@ const copyForms = "want sftp://user@host:port/dir, s3://bucket/prefix, or master
 
 var bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 
-// Place takes the URL apart; its error never repeats a password.
+// Place parses the URL. Its error never contains a password.
 func (c BackupCopy) Place() (CopyPlace, error) {
 	p, problem := c.place()
 	if problem != nil {
@@ -79,10 +78,10 @@ func (c BackupCopy) place() (CopyPlace, *copyProblem) {
 		return wrong("not a URL", copyForms)
 	}
 	if _, secret := u.User.Password(); secret {
-		return wrong("holds a password", "take it out: SFTP logs in with a key or an agent, S3 takes its keys from the environment or from credentialsFile")
+		return wrong("holds a password", "remove it: SFTP logs in with a key or an agent, S3 takes its keys from the environment or from credentialsFile")
 	}
 	if u.RawQuery != "" || u.Fragment != "" {
-		return wrong(quote(c.To)+" has more than a place in it", "take what is behind \"?\" or \"#\" out; endpoint and region are fields of their own")
+		return wrong(quote(c.To)+" has a query or fragment", "remove everything from \"?\" or \"#\" on; endpoint and region are separate fields")
 	}
 	p := CopyPlace{Scheme: CopyScheme(u.Scheme), User: u.User.Username(), Host: u.Hostname(), Dir: path.Clean("/" + u.Path)}
 	if port := u.Port(); port != "" {
@@ -102,15 +101,15 @@ func (c BackupCopy) place() (CopyPlace, *copyProblem) {
 		p.Dir = strings.Trim(p.Dir, "/")
 	case CopyMasters:
 		if u.Host != "" || u.User != nil || strings.Count(p.Dir, "/") < 2 {
-			return wrong(quote(c.To)+" is not a directory on the control plane hosts", "want masters:///dir with at least two names, such as masters:///var/backups/ha-install")
+			return wrong(quote(c.To)+" is not a directory on the control plane hosts", "want masters:///dir at least two levels deep, such as masters:///var/backups/ha-install")
 		}
 	default:
-		return wrong(quote(c.To)+" is of no known kind", copyForms)
+		return wrong(quote(c.To)+" has an unknown scheme", copyForms)
 	}
 	return p, nil
 }
 
-// problems is everything that is wrong with a place.
+// problems lists everything that is wrong with the destination.
 func (c BackupCopy) problems() []copyProblem {
 	p, wrong := c.place()
 	if wrong != nil {
@@ -119,7 +118,7 @@ func (c BackupCopy) problems() []copyProblem {
 	var all []copyProblem
 	only := func(scheme CopyScheme, field string, given bool) {
 		if given && p.Scheme != scheme {
-			all = append(all, copyProblem{field, fmt.Sprintf("is of no use for %s", p.Scheme), fmt.Sprintf("it belongs to %s://", scheme)})
+			all = append(all, copyProblem{field, fmt.Sprintf("does not apply to %s", p.Scheme), fmt.Sprintf("it belongs to %s://", scheme)})
 		}
 	}
 	only(CopyS3, "endpoint", c.Endpoint != "")
@@ -144,21 +143,21 @@ func endpointProblem(text string) string {
 		if ip, err := netip.ParseAddr(u.Hostname()); err == nil && ip.IsLoopback() || u.Hostname() == "localhost" {
 			return ""
 		}
-		return "http:// has nobody verified: backups would go to whoever answers"
+		return "http:// does not verify the server, so backups could be intercepted"
 	case u.Scheme != "https":
 		return quote(text) + " is not https://"
 	}
 	return ""
 }
 
-// ParseCopyTo reads a place from a command line: a URL as in the inventory; of
-// s3:// also with ?endpoint=...&region=... behind it.
+// ParseCopyTo parses a destination from the command line. It takes the inventory's
+// URLs; s3:// also accepts ?endpoint=...&region=... at the end.
 func ParseCopyTo(text string) (BackupCopy, error) {
 	bare, query, _ := strings.Cut(text, "?")
 	c := BackupCopy{To: bare}
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return c, errors.New("what is behind \"?\" cannot be read; want endpoint=URL and region=NAME")
+		return c, errors.New("invalid query after \"?\"; want endpoint=URL and region=NAME")
 	}
 	for name, v := range values {
 		switch {
@@ -167,7 +166,7 @@ func ParseCopyTo(text string) (BackupCopy, error) {
 		case name == "region" && len(v) == 1:
 			c.Region = v[0]
 		default:
-			return c, fmt.Errorf("%s behind \"?\": want endpoint and region, once each; keys never stand in a URL", quote(name))
+			return c, fmt.Errorf("%s in the query: want endpoint and region, once each; never put keys in a URL", quote(name))
 		}
 	}
 	for _, p := range c.problems() {
@@ -176,7 +175,7 @@ func ParseCopyTo(text string) (BackupCopy, error) {
 	return c, nil
 }
 
-// copies looks at where copies of backups go.
+// copies validates the destinations of backups.
 func (v *validator) copies() {
 	first := map[string]string{}
 	for i, c := range v.c.Spec.Backup.Copies {
@@ -201,10 +200,10 @@ func (v *validator) copies() {
 	}
 }
 
-// ownDir is where masters have what is ha-install's, their scheduled backups too.
+// ownDir holds ha-install's state on a master, including its scheduled backups.
 const ownDir = "/var/lib/ha-install/"
 
-// copiesByMasters looks at what masters could not reach by themselves.
+// copiesByMasters reports destinations that masters cannot use for scheduled backups.
 func (v *validator) copiesByMasters() {
 	for i, c := range v.c.Spec.Backup.Copies {
 		at := fmt.Sprintf("spec.backup.copies[%d]", i)
@@ -213,39 +212,39 @@ func (v *validator) copiesByMasters() {
 			continue
 		}
 		if place.Scheme == CopySFTP && len(c.SSH.IdentityFiles) == 0 {
-			v.err(at, "masters send scheduled backups there, and have no key for it: an agent, or what ~/.ssh has, is this machine's alone",
-				"write ssh: {identityFiles: [FILE]}, a key without a passphrase for this purpose alone; masters are given it")
+			v.err(at, "masters send scheduled backups there but have no key for it: they cannot use this machine's agent or ~/.ssh",
+				"write ssh: {identityFiles: [FILE]}, a dedicated key without a passphrase; it is copied to the masters")
 		}
 		if c.SSH.Bastion != nil && c.SSH.Bastion.Address != NoBastion {
-			v.err(at+".ssh.bastion", "masters send scheduled backups there, and pass through no bastion", "remove it, and give the server an address that masters reach")
+			v.err(at+".ssh.bastion", "masters send scheduled backups there and cannot use a bastion", "remove it, and give the server an address that masters reach")
 		}
 		if place.Scheme == CopyMasters && strings.HasPrefix(place.Dir+"/", ownDir) {
-			v.err(at+".to", ownDir+" is where masters keep their own", "want another directory, such as masters:///var/backups/ha-install")
+			v.err(at+".to", ownDir+" is reserved for ha-install's own files", "want another directory, such as masters:///var/backups/ha-install")
 		}
 		if place.Scheme == CopyMasters && len(v.c.ControlPlanes()) == 1 {
-			v.warn(at+".to", "there is one master alone: scheduled backups have no other to go to", "name a place elsewhere")
+			v.warn(at+".to", "with only one master, scheduled backups are not copied anywhere", "use an sftp:// or s3:// destination")
 		}
 		if strings.HasPrefix(c.Endpoint, "http://") {
-			v.warn(at+".endpoint", "masters send scheduled backups there, and on a master it is the master itself", "want https:// and an address that masters reach")
+			v.warn(at+".endpoint", "masters send scheduled backups there, but a loopback address points to the master itself", "want https:// and an address that masters reach")
 		}
 	}
 }
 
-// copySSH looks at how an SFTP server is reached.
+// copySSH validates the SSH settings of a destination.
 func (v *validator) copySSH(at string, s SSH, place CopyPlace) {
 	if place.Scheme != CopySFTP {
 		if v.given(at) {
-			v.err(at, fmt.Sprintf("is of no use for %s", place.Scheme), "it belongs to sftp://")
+			v.err(at, fmt.Sprintf("does not apply to %s", place.Scheme), "it belongs to sftp://")
 		}
 		return
 	}
 	for field, given := range map[string]bool{".user": s.User != "", ".port": v.given(at + ".port")} {
 		if given {
-			v.err(at+field, "stands in the URL", "write sftp://user@host:port/dir, and remove it here")
+			v.err(at+field, "belongs in the URL", "write sftp://user@host:port/dir, and remove it here")
 		}
 	}
 	if v.given(at + ".sudo") {
-		v.err(at+".sudo", "no command runs there", "remove it")
+		v.err(at+".sudo", "does not apply to SFTP", "remove it")
 	}
 	v.ssh(at, s, false)
 	v.reachable(strings.TrimSuffix(at, ".ssh")+".to", place.Host)

@@ -7,7 +7,7 @@ import (
 )
 
 // ControlPlanes lists the hosts with role control-plane, in the file's order;
-// the first is where a cluster begins.
+// the first one bootstraps a new cluster.
 func (c *Cluster) ControlPlanes() []Host { return c.withRole(RoleControlPlane) }
 
 // Workers lists the hosts with role worker, in the file's order.
@@ -37,9 +37,8 @@ func (c *Cluster) Balances(h Host) bool {
 	return h.Role == RoleLoadBalancer
 }
 
-// SoftwareRoles are the roles whose software h needs: its own, and
-// load-balancer beside it on a master that balances; none on a host that was to
-// balance and is not any more.
+// SoftwareRoles lists the roles whose software h needs. A master that runs the
+// balancer also needs load-balancer. A retired load-balancer host needs none.
 func (c *Cluster) SoftwareRoles(h Host) []Role {
 	var roles []Role
 	if h.Role != RoleLoadBalancer {
@@ -74,7 +73,7 @@ func (c *Cluster) HostByName(name string) (Host, bool) {
 	return Host{}, false
 }
 
-// IP is the host's internal address; invalid only for a Host that no Parse has seen.
+// IP returns the host's internal address. It is valid for every Host from Parse.
 func (h Host) IP() netip.Addr {
 	ip, err := netip.ParseAddr(h.InternalAddress)
 	if err != nil {
@@ -89,8 +88,8 @@ const NoBastion = "none"
 
 // EffectiveSSH is how h is reached: the defaults for all hosts, overridden
 // field by field with the host's own; a list or a bastion replaces the default
-// as a whole. Files are as they were written. User "", Port 0 and Sudo nil mean
-// that nobody said: ~/.ssh/config decides, else root, 22 and "unless root".
+// as a whole. Paths are not resolved. User "", Port 0 and Sudo nil mean unset:
+// ~/.ssh/config decides, else the defaults are root, 22 and "unless root".
 func (c *Cluster) EffectiveSSH(h Host) SSH {
 	s, own := c.Spec.SSH, h.SSH
 	override(&s.User, own.User)

@@ -7,23 +7,22 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Bounds on what aliases can blow a small file up to. An alias that contains
-// itself runs into the first.
+// Limits on alias expansion. A recursive alias hits maxDepth.
 const (
 	maxDepth = 64
 	maxNodes = 200_000
 )
 
-// decoder fills Go values from YAML nodes, strictly, and goes on after a fault.
+// decoder strictly decodes YAML nodes into Go values. It continues after an error.
 type decoder struct {
 	*source
 	nodes int
 	depth int
-	full  bool   // a bound was met, and said
+	full  bool   // a limit was reached and reported
 	cni   *entry // spec.cni, if it was written
 }
 
-// decode fills c; false means that there is nothing in it worth a look.
+// decode fills c and reports whether the result is worth validating.
 func decode(s *source, root *yaml.Node, c *Cluster) bool {
 	d := &decoder{source: s}
 	d.marks[""] = mark{line: root.Line, column: root.Column}
@@ -34,7 +33,7 @@ func decode(s *source, root *yaml.Node, c *Cluster) bool {
 	return root.Kind == yaml.MappingNode && !d.full
 }
 
-// enter counts a node in; false means that a bound is met and the node must be left alone.
+// enter counts a node. It returns false at a limit; the caller must then skip the node.
 func (d *decoder) enter(n *yaml.Node, path string) bool {
 	d.nodes++
 	d.depth++
@@ -43,7 +42,7 @@ func (d *decoder) enter(n *yaml.Node, path string) bool {
 	}
 	if d.depth > maxDepth || d.nodes > maxNodes {
 		d.full = true
-		d.at(n.Line, n.Column, "", "too deep or too large once aliases are written out",
+		d.at(n.Line, n.Column, "", "too deep or too large once aliases are expanded",
 			"does an alias (*name) contain itself?")
 	}
 	return !d.full
@@ -161,8 +160,8 @@ func (d *decoder) mapping(n *yaml.Node, v reflect.Value, path string) {
 	}
 }
 
-// note remembers where a field was written: a scalar where it stands, a
-// section or list where its key stands.
+// note records a field's position: that of the value for a scalar, that of the
+// key for a section or list.
 func (d *decoder) note(e entry, path string) {
 	m := mark{line: e.key.Line, column: e.key.Column}
 	target := resolve(e.value)

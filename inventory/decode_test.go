@@ -56,10 +56,10 @@ f:12:3: spec.ssh: duplicate key; remove one: the first is on line 11`,
 			want: `f:7:14: spec.kubernetes.version: "1.36" is not a release of Kubernetes; want a release with all three numbers, such as v1.36.3`,
 		},
 		{
-			name: "a truth value for text", old: "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
+			name: "a boolean for text", old: "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       labels: {gpu: true}
 `,
-			want: `f:13:21: spec.hosts[0].labels.gpu: want text, found the truth value true; quote it: "true"`,
+			want: `f:13:21: spec.hosts[0].labels.gpu: want text, found the boolean true; quote it: "true"`,
 		},
 		{name: "the word yes is text where text is wanted",
 			old: "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
@@ -128,7 +128,7 @@ f:12:3: spec.ssh: duplicate key; remove one: the first is on line 11`,
 			name: "an octal number", old: "  hosts:\n", with: `  ssh: {port: 0022}
   hosts:
 `,
-			want: `f:10:15: spec.ssh.port: 0022 is not a plain decimal number; a leading 0 means octal to some readers: write 22, or the octal value in decimal, or quote it when it is text`,
+			want: `f:10:15: spec.ssh.port: 0022 is not a plain decimal number; a leading 0 means octal to some YAML parsers: write 22, or the octal value in decimal, or quote it when it is text`,
 		},
 		{
 			name: "a hexadecimal number", old: "  hosts:\n", with: `  ssh: {port: 0x16}
@@ -155,19 +155,19 @@ f:12:3: spec.ssh: duplicate key; remove one: the first is on line 11`,
 			want: `f:10:15: spec.ssh.port: want a whole number, found the number 99999999999999999999`,
 		},
 		{
-			name: "the word yes for a truth value", old: "  hosts:\n", with: `  ssh: {agent: yes}
+			name: "the word yes for a boolean", old: "  hosts:\n", with: `  ssh: {agent: yes}
   hosts:
 `,
 			want: `f:10:16: spec.ssh.agent: want true or false, found the text "yes"; write true`,
 		},
 		{
-			name: "the word off for a truth value", old: "  hosts:\n", with: `  ssh: {agent: off}
+			name: "the word off for a boolean", old: "  hosts:\n", with: `  ssh: {agent: off}
   hosts:
 `,
 			want: `f:10:16: spec.ssh.agent: want true or false, found the text "off"; write false`,
 		},
 		{
-			name: "a number for a truth value", old: "  hosts:\n", with: `  ssh: {agent: 1}
+			name: "a number for a boolean", old: "  hosts:\n", with: `  ssh: {agent: 1}
   hosts:
 `,
 			want: `f:10:16: spec.ssh.agent: want true or false, found the number 1`,
@@ -241,7 +241,7 @@ f:10:28: spec.ssh.identityFiles[1]: an empty item; fill it in or remove the "-"`
 `},
 		{
 			name: "a value that is null and needed", old: "  name: lab", with: "  name:",
-			want: `f:4:3: metadata.name: missing; name the cluster; commands that destroy ask for it`,
+			want: `f:4:3: metadata.name: missing; name the cluster; commands that delete data ask for it`,
 		},
 		{name: "an anchor and its alias",
 			old: `      role: control-plane
@@ -296,7 +296,7 @@ f:10:28: spec.ssh.identityFiles[1]: an empty item; fill it in or remove the "-"`
     clusterConfiguration: {a: no}
   software:
 `,
-			want: `f:27:31: spec.kubeadm.clusterConfiguration.a: no is a truth value to some readers and text to others; write false, or "no" when it is text`,
+			want: `f:27:31: spec.kubeadm.clusterConfiguration.a: no is a boolean to some YAML parsers and text to others; write false, or "no" when it is text`,
 		},
 		{name: "raw: a quoted no is text", old: "  software:\n", with: `  kubeadm:
     clusterConfiguration: {a: 'no'}
@@ -307,14 +307,14 @@ f:10:28: spec.ssh.identityFiles[1]: an empty item; fill it in or remove the "-"`
     clusterConfiguration: {a: 0644}
   software:
 `,
-			want: `f:27:31: spec.kubeadm.clusterConfiguration.a: 0644 is not a plain decimal number; a leading 0 means octal to some readers: write 644, or the octal value in decimal, or quote it when it is text`,
+			want: `f:27:31: spec.kubeadm.clusterConfiguration.a: 0644 is not a plain decimal number; a leading 0 means octal to some YAML parsers: write 644, or the octal value in decimal, or quote it when it is text`,
 		},
 		{
 			name: "raw: a number that JSON has not", old: "  software:\n", with: `  kubeadm:
     clusterConfiguration: {a: .nan}
   software:
 `,
-			want: `f:27:31: spec.kubeadm.clusterConfiguration.a: .nan is not a number that JSON can carry; quote it when it is text`,
+			want: `f:27:31: spec.kubeadm.clusterConfiguration.a: .nan is not a number that JSON can represent; quote it when it is text`,
 		},
 		{
 			name: "raw: a duplicate key, deep inside",
@@ -344,7 +344,7 @@ f:27:56: spec.kubeadm.clusterConfiguration.b: 9223372036854775808 is out of rang
 			name: "raw: a key with dots", old: "  software:\n", with: `  containerd: {plugins: {io.containerd.cri: {x: on}}}
   software:
 `,
-			want: `f:26:49: spec.containerd.plugins["io.containerd.cri"].x: on is a truth value to some readers and text to others; write true, or "on" when it is text`,
+			want: `f:26:49: spec.containerd.plugins["io.containerd.cri"].x: on is a boolean to some YAML parsers and text to others; write true, or "on" when it is text`,
 		},
 	} {
 		r.run(t)

@@ -5,12 +5,12 @@ import (
 	"net/netip"
 )
 
-// What a field is when the inventory leaves it out.
+// Defaults of omitted fields.
 const (
 	DefaultPort = 6443
-	// DefaultMastersPort is the endpoint's where HAProxy shares hosts with the
-	// API servers, which have 6443 themselves: the port of kubeadm's own example
-	// of that layout, below the ports of NodePorts and of outgoing connections.
+	// DefaultMastersPort is the endpoint's port when HAProxy shares hosts with the
+	// API servers, which use 6443. kubeadm's example of that layout uses it too.
+	// It is below the NodePort and ephemeral port ranges.
 	DefaultMastersPort     = 8443
 	DefaultVirtualRouterID = 51
 	DefaultPodCIDR         = "10.244.0.0/16"
@@ -21,9 +21,9 @@ const (
 // roleMaster is the synonym of RoleControlPlane that users may write.
 const roleMaster Role = "master"
 
-// setDefaults fills what was left out, but nothing over a value that was
-// written wrongly. SSH's user, port and sudo stay unset: ~/.ssh/config, which
-// this package does not read, has a say in them.
+// setDefaults fills omitted fields and never overwrites an invalid value. The SSH
+// user, port and sudo stay unset: they depend on ~/.ssh/config, which this
+// package does not read.
 func setDefaults(s *source, c *Cluster) {
 	spec := &c.Spec
 	fill(s, "spec.loadBalancer.mode", &spec.LoadBalancer.Mode, BalancerDedicated)
@@ -61,8 +61,7 @@ func setDefaults(s *source, c *Cluster) {
 	}
 }
 
-// fill sets a field that the user left out; 0 and "" that were written stay,
-// to be refused.
+// fill sets an omitted field. An explicit 0 or "" stays, so validation rejects it.
 func fill[T any](s *source, path string, field *T, value T) {
 	if !s.given(path) {
 		*field = value

@@ -8,5 +8,5 @@ import (
 //go:embed example.yaml
 var example []byte
 
-// Example is a commented inventory to begin with: valid, and without a warning.
+// Example returns a commented starter inventory that validates without warnings.
 func Example() []byte { return slices.Clone(example) }

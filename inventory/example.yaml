@@ -1,7 +1,7 @@
 # An inventory of ha-install: three control plane hosts, two load balancers in
 # front of them and one worker.
 #
-#   ha-install validate    says everything that is wrong with this file
+#   ha-install validate    reports every error in this file
 #   ha-install apply       brings the cluster up, or finishes what is missing
 #   ha-install schema      prints the JSON Schema, for completion in editors
 #
@@ -10,14 +10,14 @@
 apiVersion: ha-install.io/v1alpha1
 kind: Cluster
 metadata:
-  name: example # commands that destroy ask for it
+  name: example # commands that delete data ask for it
 
 spec:
   kubernetes:
     version: v1.36.3 # 1.33 or later
 
-  # Where clients and kubelets find the API: an address that no host has of its
-  # own (keepalived moves it between the load balancers), or a DNS name.
+  # Where clients and kubelets find the API: an unused IP address
+  # (keepalived moves it between the load balancers), or a DNS name.
   endpoint:
     host: 192.0.2.10
     # port: 6443 # with loadBalancer.mode masters: 8443
@@ -32,7 +32,7 @@ spec:
     # virtualRouterID: 51   # one that no other VRRP on this network uses
 
   # How all hosts are reached; a host's own "ssh" overrides it field by field.
-  # What is left out is as ssh itself has it, ~/.ssh/config included. Host keys
+  # Omitted fields follow ssh's defaults and ~/.ssh/config. Host keys
   # are always verified.
   ssh:
     user: debian # not root: sudo without a password is used
@@ -75,14 +75,14 @@ spec:
       #   - key: example.com/gpu
       #     effect: NoSchedule
 
-  # Networks of the cluster's own: no host may have an address in them.
+  # The pod and service networks: no host may have an address in them.
   network:
     podCIDR: 10.244.0.0/16
     serviceCIDR: 10.96.0.0/12
     # dnsDomain: cluster.local
     cni:
       plugin: flannel # manifests: your own, applied in order; none: you add one later
-      # backend: vxlan   # flannel's; host-gw: plain routes, hosts on one layer 2 network
+      # backend: vxlan   # flannel only; host-gw: plain routes, hosts on one layer 2 network
       # networkPolicy: enforce # or ignore; new clusters enforce, running ones stay as they are
       # manifests: [cni/operator.yaml, cni/network.yaml]
 
@@ -92,18 +92,18 @@ spec:
     source: bundle
     bundle: ha-install-bundle-v1.36.3-amd64.tar
 
-  # Your own CA, laid out like /etc/kubernetes/pki; left out, it is made.
+  # Your own CA, laid out like /etc/kubernetes/pki; default: a new CA.
   # pki:
   #   directory: pki
 
-  # The masters back etcd up by themselves, one at a time (ha-install backup
-  # schedule). Copies are where each finished backup is sent besides, those of
+  # Scheduled etcd backups, by one master at a time (ha-install backup
+  # schedule). Each finished backup is also sent to all copies, after
   # "backup create" too; for a schedule the masters are given the keys named here.
   # Keys of S3 storage come from a file or the environment (AWS_ACCESS_KEY_ID, ...).
   # backup:
   #   schedule: 6h
   #   keep: 7             # on each master
-  #   recipients: [age1...] # who can open the cluster's keys in every backup
+  #   recipients: [age1...] # can decrypt the cluster's keys in every backup
   #   copies:
   #     - to: sftp://backup@nas.example.com:22/srv/backups
   #       ssh: {identityFiles: [backup-key]} # no agent and no bastion with a schedule
@@ -125,7 +125,7 @@ spec:
   # preflight:
   #   ignoreErrors: [Memory]
 
-  # Fields merged over what is generated, for all that has no field above.
+  # Fields merged over what is generated, for settings without a field above.
   # kubeadm:
   #   clusterConfiguration:
   #     apiServer:

@@ -38,8 +38,8 @@ func (i Issue) String() string {
 // Errors is everything that is wrong with one inventory, in the order of the file.
 type Errors struct {
 	Issues []Issue
-	// Read is what the file says, as far as it could be read: not valid, and good for nothing but
-	// to find more that is wrong with it. nil where Parse found nothing to read, or others err.
+	// Read is the partly decoded, invalid inventory. Use it only to find more errors.
+	// It is nil if Parse could decode nothing, and in errors from Join.
 	Read *Cluster
 }
 
@@ -52,8 +52,8 @@ func (e *Errors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Join sorts issues into an *Errors; nil when there are none. It is for those
-// who check a parsed Cluster further, see Cluster.Issue.
+// Join sorts issues into an *Errors, or returns nil if there are none. Callers
+// that validate a parsed Cluster further use it with Cluster.Issue.
 func Join(issues ...Issue) error {
 	if len(issues) == 0 {
 		return nil
@@ -61,8 +61,8 @@ func Join(issues ...Issue) error {
 	return &Errors{Issues: Sorted(issues)}
 }
 
-// Sorted orders issues as a reader meets them. An anchor used twice has the
-// same fault at the same place twice; it is told once, for the first use.
+// Sorted orders issues by position. It reports an error inside an anchor once,
+// however many aliases use the anchor.
 func Sorted(issues []Issue) []Issue {
 	out := slices.Clone(issues)
 	slices.SortStableFunc(out, func(a, b Issue) int {

@@ -14,10 +14,10 @@ type entry struct {
 	key, value *yaml.Node
 }
 
-// entries lists a mapping's keys in order, those that merge keys ("<<") bring
-// in last, and reports keys that are there twice or are no text.
+// entries lists a mapping's keys in order, with merged ("<<") keys last. It
+// reports duplicate keys and keys that are not strings.
 func (d *decoder) entries(n *yaml.Node, path string) []entry {
-	d.nodes += len(n.Content) / 2 // merged into many places, keys alone add up
+	d.nodes += len(n.Content) / 2 // keys count too: a mapping may be merged many times
 	first := map[string]*yaml.Node{}
 	var own, merged []entry
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -48,7 +48,7 @@ func (d *decoder) entries(n *yaml.Node, path string) []entry {
 	return own
 }
 
-// merge lists what a merge key brings in; of a list of mappings, the earlier wins.
+// merge lists the entries of a merge key. In a list of mappings, the earlier one wins.
 func (d *decoder) merge(n *yaml.Node, path string) []entry {
 	if !d.enter(n, path) {
 		return nil
@@ -110,7 +110,7 @@ func nearest(name string, names []string) string {
 	return best
 }
 
-// fold makes pod_cidr, pod-cidr and podCIDR one.
+// fold normalises a name, so that pod_cidr, pod-cidr and podCIDR are equal.
 func fold(name string) string {
 	return strings.NewReplacer("_", "", "-", "").Replace(strings.ToLower(name))
 }

@@ -5,5 +5,5 @@ type NetworkPolicy string
 
 const (
 	NetworkPolicyEnforce NetworkPolicy = "enforce" // a program on every node applies them
-	NetworkPolicyIgnore  NetworkPolicy = "ignore"  // they have no effect, as flannel knows none
+	NetworkPolicyIgnore  NetworkPolicy = "ignore"  // they have no effect, because flannel does not enforce them
 )

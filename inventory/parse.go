@@ -5,10 +5,9 @@ import (
 	"encoding/hex"
 )
 
-// Parse reads one inventory: strictly decoded, with defaults filled in, and
-// valid. The error is an *Errors with everything that is wrong, each with its
-// place; file is the name used there, and what relative paths are relative to.
-// Warnings are returned also when there are errors.
+// Parse strictly decodes an inventory, fills in defaults and validates it. The
+// error is an *Errors that lists every problem with its position in file.
+// Parse returns the warnings even when there are errors.
 func Parse(file string, data []byte) (*Cluster, []Issue, error) {
 	s := newSource(file)
 	sum := sha256.Sum256(data)
@@ -38,8 +37,8 @@ func Parse(file string, data []byte) (*Cluster, []Issue, error) {
 	return c, warnings, nil
 }
 
-// foreign reports a document of another kind, about whose content nothing
-// useful can be said.
+// foreign reports whether the document has another apiVersion or kind. If so,
+// it drops the issues about the content, which would be noise.
 func foreign(s *source, c *Cluster) bool {
 	wrong := false
 	expect := func(path, got, want string) {
@@ -48,7 +47,7 @@ func foreign(s *source, c *Cluster) bool {
 		case got == "":
 			s.issues = append(s.issues, s.issue(path, "missing", "write "+path+": "+want))
 		case got != want:
-			s.issues = append(s.issues, s.issue(path, quote(got)+" is not an inventory of this program", "want "+want))
+			s.issues = append(s.issues, s.issue(path, quote(got)+" is not an ha-install inventory", "want "+want))
 			wrong = true
 		}
 	}

@@ -28,7 +28,7 @@ func (d *decoder) wrong(n *yaml.Node, path, want, hint string) {
 	d.at(n.Line, n.Column, path, "want "+want+", found "+found(n), hint)
 }
 
-// found names what a node is.
+// found describes a node for an error message.
 func found(n *yaml.Node) string {
 	switch n.Kind {
 	case yaml.MappingNode:
@@ -42,14 +42,14 @@ func found(n *yaml.Node) string {
 	case "!!int", "!!float":
 		return "the number " + shown(n)
 	case "!!bool":
-		return "the truth value " + shown(n)
+		return "the boolean " + shown(n)
 	case "!!null":
 		return "nothing"
 	}
 	return "a value with the tag " + n.Tag
 }
 
-// shown is a scalar as it was written, cut to what fits a message.
+// shown returns a scalar's source text, truncated for a message.
 func shown(n *yaml.Node) string { return short(n.Value) }
 
 func short(s string) string {
@@ -112,12 +112,12 @@ func (d *decoder) number(n *yaml.Node, v reflect.Value, path string) {
 	v.SetInt(number)
 }
 
-// integer reads a whole number that has one meaning only.
+// integer decodes an integer and rejects ambiguous notations.
 func (d *decoder) integer(n *yaml.Node, path string) (int64, bool) {
 	if !decimal.MatchString(n.Value) {
 		hint := "write it in decimal, or quote it when it is text"
 		if octal := strings.TrimLeft(n.Value, "0"); decimal.MatchString(octal) {
-			hint = fmt.Sprintf("a leading 0 means octal to some readers: write %s, or the octal value in decimal, or quote it when it is text", octal)
+			hint = fmt.Sprintf("a leading 0 means octal to some YAML parsers: write %s, or the octal value in decimal, or quote it when it is text", octal)
 		}
 		d.at(n.Line, n.Column, path, shown(n)+" is not a plain decimal number", hint)
 		return 0, false
@@ -141,8 +141,8 @@ func (d *decoder) boolean(n *yaml.Node, v reflect.Value, path string) {
 	v.SetBool(strings.EqualFold(n.Value, "true"))
 }
 
-// ambiguous tells whether n is a word that YAML 1.1 reads as a truth value and
-// YAML 1.2 as text, and which value.
+// ambiguous reports whether YAML 1.1 reads n as a boolean while YAML 1.2 reads
+// a string. It also returns that boolean.
 func ambiguous(n *yaml.Node) (string, bool) {
 	switch strings.ToLower(n.Value) {
 	case "yes", "on", "y":
@@ -199,13 +199,13 @@ func (d *decoder) rawScalar(n *yaml.Node, path string) any {
 			return nil
 		}
 		if err != nil || math.IsInf(number, 0) || math.IsNaN(number) {
-			d.at(n.Line, n.Column, path, shown(n)+" is not a number that JSON can carry", "quote it when it is text")
+			d.at(n.Line, n.Column, path, shown(n)+" is not a number that JSON can represent", "quote it when it is text")
 			return nil
 		}
 		return number
 	case "!!str", "!!timestamp":
 		if answer, is := ambiguous(n); is && len(n.Value) > 1 && n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle|yaml.TaggedStyle) == 0 {
-			d.at(n.Line, n.Column, path, shown(n)+" is a truth value to some readers and text to others",
+			d.at(n.Line, n.Column, path, shown(n)+" is a boolean to some YAML parsers and text to others",
 				fmt.Sprintf("write %s, or %s when it is text", answer, quote(n.Value)))
 		}
 		return n.Value

@@ -1,16 +1,15 @@
 package inventory
 
-// Patterns of the schema; Parse's own checks say more.
+// Patterns for the schema. Parse checks more than they do.
 const (
-	patternLabel   = `^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`
-	patternHost    = `^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`
-	patternRelease = `^v?1\.(3[3-9]|[4-9][0-9]|[1-9][0-9]{2,})\.(0|[1-9][0-9]*)$`
-	patternCIDR    = `^[0-9a-fA-F.:]+/[0-9]{1,3}$`
-	patternName    = `^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$`
-	patternCheck   = `^[A-Za-z][A-Za-z0-9-]*$`
-	patternCopy    = `^(sftp://([^:@/]+@)?[^/@?#]+/[^?#]+|s3://[a-z0-9][a-z0-9.-]+[a-z0-9](/[^?#]*)?|masters:///[^/?#]+/[^?#]+)$`
-	patternKey     = `^(ssh|ecdsa|sk)-[^ ]+ [A-Za-z0-9+/=]+( .*)?$`
-	// of a schedule, and of a recipient of age
+	patternLabel     = `^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`
+	patternHost      = `^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`
+	patternRelease   = `^v?1\.(3[3-9]|[4-9][0-9]|[1-9][0-9]{2,})\.(0|[1-9][0-9]*)$`
+	patternCIDR      = `^[0-9a-fA-F.:]+/[0-9]{1,3}$`
+	patternName      = `^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$`
+	patternCheck     = `^[A-Za-z][A-Za-z0-9-]*$`
+	patternCopy      = `^(sftp://([^:@/]+@)?[^/@?#]+/[^?#]+|s3://[a-z0-9][a-z0-9.-]+[a-z0-9](/[^?#]*)?|masters:///[^/?#]+/[^?#]+)$`
+	patternKey       = `^(ssh|ecdsa|sk)-[^ ]+ [A-Za-z0-9+/=]+( .*)?$`
 	patternDuration  = `^([0-9]+(\.[0-9]+)?(h|m|s))+$`
 	patternRecipient = `^age1[0-9a-z]+$`
 )
@@ -22,7 +21,7 @@ var (
 	nonEmpty = object{"minLength": 1}
 )
 
-// rules are what Go's types do not say, by "Type.field" and by "Type".
+// rules holds the keywords that Go types cannot express, by "Type.field" or "Type".
 var rules = map[string]object{
 	"Cluster":                      {"patternProperties": object{"^x-": object{"description": "ignored; a place for YAML anchors"}}},
 	"Issuer.url":                   {"pattern": "^https://"},
@@ -78,7 +77,7 @@ var rules = map[string]object{
 	}},
 }
 
-// having is the condition that a property is there with one value.
+// having is the condition that a property is present and has the given value.
 func having(property string, value any) object {
 	return object{"properties": object{property: object{"const": value}}, "required": []string{property}}
 }

@@ -5,7 +5,7 @@ import "strings"
 // mark is where a value was written.
 type mark struct {
 	line, column int
-	null         bool // written, but with nothing in it
+	null         bool // present but empty
 }
 
 // source remembers where each value of a Cluster was written, and gathers
@@ -13,8 +13,8 @@ type mark struct {
 type source struct {
 	file   string
 	marks  map[string]mark
-	broken map[string]bool // paths that could not be decoded: nothing can be said about them or what is in them
-	told   map[string]bool // paths that already have an error: no second one follows from it
+	broken map[string]bool // paths that could not be decoded; validation skips them and their children
+	told   map[string]bool // paths that already have an error; they get no second one
 	issues []Issue
 }
 
@@ -22,21 +22,20 @@ func newSource(file string) *source {
 	return &source{file: file, marks: map[string]mark{}, broken: map[string]bool{}, told: map[string]bool{}}
 }
 
-// at adds an error at a place, and says that path could not be decoded.
+// at adds an error at a position and marks path as undecodable.
 func (s *source) at(line, column int, path, message, hint string) {
 	s.broken[path] = true
 	s.add(line, column, path, message, hint)
 }
 
-// add adds an error at a place.
+// add adds an error at a position.
 func (s *source) add(line, column int, path, message, hint string) {
 	s.issues = append(s.issues, Issue{
 		File: s.file, Line: line, Column: column, Path: path, Message: message, Hint: hint,
 	})
 }
 
-// issue makes an Issue at the place where path was written, or where the
-// nearest thing around it was.
+// issue returns an Issue at the position of path, or of its nearest parent in the file.
 func (s *source) issue(path, message, hint string) Issue {
 	m := s.locate(path)
 	return Issue{
@@ -55,8 +54,7 @@ func (s *source) locate(path string) mark {
 	}
 }
 
-// spoilt says that there is an error at path, or that what it is in could not
-// be decoded.
+// spoilt reports whether path has an error, or a parent that could not be decoded.
 func (s *source) spoilt(path string) bool {
 	if s.told[path] {
 		return true
@@ -98,9 +96,9 @@ func child(path, key string) string {
 	return path + "." + key
 }
 
-// Issue makes an error about the value at path ("spec.kubeadm.clusterConfiguration"),
-// at the place in the file where it was written; of a value that was not
-// written, at the nearest thing around it. Gather them and give them to Join.
+// Issue returns an error about the value at path ("spec.kubeadm.clusterConfiguration").
+// It has the position of that value or, if the value is omitted, of its nearest
+// parent. Pass the collected issues to Join.
 func (c *Cluster) Issue(path, message, hint string) Issue {
 	if c.source == nil {
 		return Issue{Path: path, Message: message, Hint: hint}

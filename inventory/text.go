@@ -12,8 +12,8 @@ import (
 // maxSize bounds what is parsed; a thousand hosts with labels need a tenth of it.
 const maxSize = 1 << 20
 
-// document returns the root node of the one YAML document in data, or nil
-// after having said why there is none.
+// document returns the root node of the only YAML document in data. If there is
+// none, it reports why and returns nil.
 func document(s *source, data []byte) *yaml.Node {
 	if len(data) > maxSize {
 		s.at(1, 1, "", fmt.Sprintf("the file has %d bytes", len(data)),

@@ -80,7 +80,7 @@ apiVersion`,
 			want: `f:1:1: a: unknown field; known here: apiVersion, kind, metadata, spec
 f:1:1: apiVersion: missing; write apiVersion: ha-install.io/v1alpha1
 f:1:1: kind: missing; write kind: Cluster
-f:1:1: metadata.name: missing; name the cluster; commands that destroy ask for it
+f:1:1: metadata.name: missing; name the cluster; commands that delete data ask for it
 f:1:1: spec.kubernetes.version: missing; want a release such as v1.36.3
 f:1:1: spec.hosts: no hosts; list the machines: name, address, role
 f:1:1: spec.endpoint.host: missing; want the virtual IP address, or the DNS name of the balancer
@@ -119,11 +119,11 @@ metadata:
 kind: Cluster
 metadata:
   nom: lab`,
-			want: `f:1:13: apiVersion: "ha-install.io/v1" is not an inventory of this program; want ha-install.io/v1alpha1`,
+			want: `f:1:13: apiVersion: "ha-install.io/v1" is not an ha-install inventory; want ha-install.io/v1alpha1`,
 		},
 		{
 			name: "another kind", old: "kind: Cluster", with: "kind: ClusterConfiguration",
-			want: `f:2:7: kind: "ClusterConfiguration" is not an inventory of this program; want Cluster`,
+			want: `f:2:7: kind: "ClusterConfiguration" is not an ha-install inventory; want Cluster`,
 		},
 		{
 			name: "no kind", old: "kind: Cluster\n",
@@ -133,7 +133,7 @@ metadata:
 			name: "an alias that contains itself", old: "  software:\n", with: `  containerd: &a {b: *a}
   software:
 `,
-			want: `f:26:22: too deep or too large once aliases are written out; does an alias (*name) contain itself?`,
+			want: `f:26:22: too deep or too large once aliases are expanded; does an alias (*name) contain itself?`,
 		},
 		{
 			name: "merge keys that multiply",
@@ -143,7 +143,7 @@ metadata:
     c: &c {<<: [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b,*b]}
   software:
 `,
-			want: `f:28:167: too deep or too large once aliases are written out; does an alias (*name) contain itself?`,
+			want: `f:28:167: too deep or too large once aliases are expanded; does an alias (*name) contain itself?`,
 		},
 		{
 			name: "aliases that multiply",
@@ -156,7 +156,7 @@ metadata:
     f: &f [*e,*e,*e,*e,*e,*e,*e,*e,*e,*e]
   software:
 `,
-			want: `f:28:21: too deep or too large once aliases are written out; does an alias (*name) contain itself?`,
+			want: `f:28:21: too deep or too large once aliases are expanded; does an alias (*name) contain itself?`,
 		},
 	} {
 		r.run(t)

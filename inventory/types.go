@@ -30,7 +30,7 @@ type Metadata struct {
 	Name string `json:"name"` // a DNS label; destructive commands ask for it
 }
 
-// Spec is the wanted state of the cluster.
+// Spec is the desired state of the cluster.
 type Spec struct {
 	Kubernetes   Kubernetes   `json:"kubernetes"`
 	Endpoint     Endpoint     `json:"endpoint"`
@@ -58,10 +58,10 @@ type Kubernetes struct {
 // Endpoint is the address that clients and kubelets use for the API.
 type Endpoint struct {
 	Host string `json:"host"`           // the virtual IP address, or a DNS name
-	Port int    `json:"port,omitempty"` // of the API; default 6443, and 8443 where loadBalancer.mode is masters
+	Port int    `json:"port,omitempty"` // the API port; default 6443, and 8443 where loadBalancer.mode is masters
 }
 
-// BalancerMode says who runs the balancer in front of the API servers.
+// BalancerMode says where the balancer in front of the API servers runs.
 type BalancerMode string
 
 const (
@@ -70,16 +70,16 @@ const (
 	BalancerExternal  BalancerMode = "external"  // the user's own; only checked
 )
 
-// LoadBalancer configures what stands behind the endpoint.
+// LoadBalancer configures the balancer that serves the endpoint.
 type LoadBalancer struct {
-	Mode BalancerMode `json:"mode,omitempty"` // who runs it; default dedicated
+	Mode BalancerMode `json:"mode,omitempty"` // where the balancer runs; default dedicated
 	// VIP is the address that keepalived moves; default: endpoint.host when
 	// that is an IP address. Needed when endpoint.host is a DNS name.
 	VIP string `json:"vip,omitempty"`
 	// Interface carries the VIP on the balancer hosts; default: the one that
 	// holds the host's internal address, found on the host.
 	Interface       string `json:"interface,omitempty"`
-	VirtualRouterID int    `json:"virtualRouterID,omitempty"` // VRRP's, 1-255, one that no other VRRP on the network uses; default 51
+	VirtualRouterID int    `json:"virtualRouterID,omitempty"` // the VRRP router ID, 1-255, unique on the network; default 51
 }
 
 // SSH says how hosts are reached. Host.SSH overrides it field by field.
@@ -88,13 +88,12 @@ type SSH struct {
 	Port          int      `json:"port,omitempty"`          // default: what ~/.ssh/config says, else 22
 	IdentityFiles []string `json:"identityFiles,omitempty"` // private keys: paths relative to the inventory, or with ~/
 	Agent         *bool    `json:"agent,omitempty"`         // use $SSH_AUTH_SOCK; default true
-	// Bastion is a jump host on the way; on a host, address: none means that
-	// this one is reached directly although the others are not.
+	// Bastion is a jump host. Set address: none on a host to reach that host directly.
 	Bastion *Bastion `json:"bastion,omitempty"`
 	// KnownHosts are files in ssh's known_hosts format, relative to the inventory,
 	// or with ~/; default ~/.ssh/known_hosts.
 	KnownHosts []string `json:"knownHosts,omitempty"`
-	// HostKeys pins keys ("ssh-ed25519 AAAA..."); when set, known_hosts is not asked. Per host only.
+	// HostKeys pins keys ("ssh-ed25519 AAAA..."); when set, known_hosts is ignored. Per host only.
 	HostKeys []string `json:"hostKeys,omitempty"`
 	Sudo     *bool    `json:"sudo,omitempty"` // become root through sudo; default: true unless the user is root
 }
@@ -105,7 +104,7 @@ type Bastion struct {
 	Port          int      `json:"port,omitempty"`          // default: what ~/.ssh/config says, else 22
 	User          string   `json:"user,omitempty"`          // default: what ~/.ssh/config says, else root
 	IdentityFiles []string `json:"identityFiles,omitempty"` // private keys; default: what ~/.ssh/config says
-	HostKeys      []string `json:"hostKeys,omitempty"`      // pins keys ("ssh-ed25519 AAAA..."); when set, known_hosts is not asked
+	HostKeys      []string `json:"hostKeys,omitempty"`      // pins keys ("ssh-ed25519 AAAA..."); when set, known_hosts is ignored
 }
 
 // Role is what a host does in the cluster.
@@ -125,7 +124,7 @@ type Host struct {
 	Role            Role              `json:"role"`
 	Labels          map[string]string `json:"labels,omitempty"` // labels of the Node
 	// Taints of the Node. Left out, a control plane host has the usual
-	// NoSchedule taint; an empty list leaves it free for all pods.
+	// NoSchedule taint; an empty list lets all pods run there.
 	Taints []Taint `json:"taints,omitempty"`
 	// SSH overrides, field by field, how the hosts are reached.
 	SSH SSH `json:"ssh,omitempty"`
@@ -134,19 +133,19 @@ type Host struct {
 // Taint has the fields of core/v1 Taint that a user sets.
 type Taint struct {
 	Key    string `json:"key"`             // [DNS name/]name, such as example.com/gpu
-	Value  string `json:"value,omitempty"` // of the taint; may be empty
-	Effect string `json:"effect"`          // what it does: NoSchedule, PreferNoSchedule, NoExecute
+	Value  string `json:"value,omitempty"` // the taint's value; may be empty
+	Effect string `json:"effect"`          // one of NoSchedule, PreferNoSchedule, NoExecute
 }
 
 // Network holds the cluster's own networks.
 type Network struct {
 	PodCIDR     string `json:"podCIDR,omitempty"`     // addresses of pods; default 10.244.0.0/16
 	ServiceCIDR string `json:"serviceCIDR,omitempty"` // addresses of Services; default 10.96.0.0/12
-	DNSDomain   string `json:"dnsDomain,omitempty"`   // where Services have their names; default cluster.local
+	DNSDomain   string `json:"dnsDomain,omitempty"`   // the DNS domain of Services; default cluster.local
 	CNI         CNI    `json:"cni,omitempty"`
 }
 
-// CNIPlugin names who provides the pod network.
+// CNIPlugin names the provider of the pod network.
 type CNIPlugin string
 
 const (
@@ -165,7 +164,7 @@ const (
 
 // CNI says which pod network is installed.
 type CNI struct {
-	Plugin    CNIPlugin  `json:"plugin,omitempty"`    // who provides it; default flannel
+	Plugin    CNIPlugin  `json:"plugin,omitempty"`    // the pod network's provider; default flannel
 	Backend   CNIBackend `json:"backend,omitempty"`   // how the embedded flannel carries packets; default vxlan
 	Manifests []string   `json:"manifests,omitempty"` // files to apply, in order; paths relative to the inventory
 	// NetworkPolicy says whether NetworkPolicies have an effect; with the embedded flannel only.
@@ -182,7 +181,7 @@ const (
 
 // Software says where binaries and images come from.
 type Software struct {
-	Source SoftwareSource `json:"source,omitempty"` // where it is; default bundle
+	Source SoftwareSource `json:"source,omitempty"` // where the software comes from; default bundle
 	Bundle string         `json:"bundle,omitempty"` // the file; a path relative to the inventory
 }
 

@@ -42,7 +42,7 @@ func validate(s *source, c *Cluster) {
 	v.raw()
 }
 
-// err reports an error at path, once; none about what could not be decoded.
+// err reports at most one error per path, and none for an undecodable value.
 func (v *validator) err(path, message, hint string) {
 	if v.spoilt(path) {
 		return
@@ -57,7 +57,7 @@ func (v *validator) warn(path, message, hint string) {
 	v.issues = append(v.issues, issue)
 }
 
-// required reports a missing value, and says whether there is one to look at.
+// required reports a missing value. It returns true if there is a value to validate.
 func (v *validator) required(path, value, hint string) bool {
 	if value == "" {
 		v.err(path, "missing", hint)
@@ -65,7 +65,7 @@ func (v *validator) required(path, value, hint string) bool {
 	return value != "" && !v.spoilt(path)
 }
 
-// oneOf reports a value that is not among those wanted.
+// oneOf reports a value that is not in want.
 func oneOf[T ~string](v *validator, path string, value T, want ...T) {
 	if slices.Contains(want, value) {
 		return
@@ -81,19 +81,19 @@ func oneOf[T ~string](v *validator, path string, value T, want ...T) {
 	v.err(path, quote(string(value))+" is not known", hint)
 }
 
-// line names where a path was written, for a message about another one.
+// line formats a path with its line number, for a message about another field.
 func (v *validator) line(path string) string {
 	return fmt.Sprintf("%s (line %d)", path, v.locate(path).line)
 }
 
 func (v *validator) metadata() {
 	name := v.c.Metadata.Name
-	if v.required("metadata.name", name, "name the cluster; commands that destroy ask for it") {
+	if v.required("metadata.name", name, "name the cluster; commands that delete data ask for it") {
 		v.label("metadata.name", name)
 	}
 }
 
-// label reports what is no DNS label.
+// label reports an invalid DNS label.
 func (v *validator) label(path, name string) {
 	if len(validation.IsDNS1123Label(name)) > 0 {
 		v.err(path, quote(name)+" is not a DNS label",
@@ -123,12 +123,12 @@ func (v *validator) kubernetes() {
 	case minor < oldestMinor:
 		v.err(path, version+" is too old", fmt.Sprintf("want v1.%d.0 or later", oldestMinor))
 	case minor > testedMinor:
-		v.warn(path, fmt.Sprintf("%s is newer than what this program was tested with (v1.%d)", version, testedMinor),
+		v.warn(path, fmt.Sprintf("%s is newer than the latest tested release (v1.%d)", version, testedMinor),
 			"look for a newer ha-install")
 	}
 }
 
-// counts looks at how many hosts there are of each role.
+// counts validates the number of hosts in each role.
 func (v *validator) counts() {
 	for i := range v.c.Spec.Hosts {
 		if v.spoilt(fmt.Sprintf("spec.hosts[%d].role", i)) {
@@ -143,9 +143,9 @@ func (v *validator) counts() {
 	case n == 0:
 		v.err(path, "no control plane host", "give three hosts the role control-plane")
 	case n == 1:
-		v.warn(path, "ONE control plane host: for trying out only, nothing survives its loss", "want 3, 5 or 7")
+		v.warn(path, "ONE control plane host: for testing only, nothing survives its loss", "want 3, 5 or 7")
 	case n == 2:
-		v.warn(path, "TWO control plane hosts: for trying out only, worse than one: the loss of either stops the cluster",
+		v.warn(path, "TWO control plane hosts: for testing only, worse than one: the loss of either stops the cluster",
 			"want 3, 5 or 7")
 	case n > 7:
 		v.err(path, fmt.Sprintf("%d control plane hosts: every write waits for %d of them", n, n/2+1),
@@ -178,13 +178,13 @@ func (v *validator) balancerCount(n int) {
 			if v.c.Spec.LoadBalancer.Mode == BalancerExternal {
 				v.err(at, what, "remove the host, or set mode: dedicated")
 			} else {
-				v.warn(at, what+": it does not balance any more, and what did is taken off it", "remove the host after the next apply")
+				v.warn(at, what+": it no longer balances, and apply removes the balancer from it", "remove the host after the next apply")
 			}
 		}
 	}
 }
 
-// usable says why ip cannot be the address of a machine for others; "" when it can.
+// usable says why other machines cannot reach a host at ip, or "" if they can.
 func usable(ip netip.Addr) string {
 	switch {
 	case ip.Zone() != "":

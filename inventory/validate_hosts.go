@@ -32,8 +32,8 @@ func (v *validator) hosts() {
 	})
 }
 
-// reachedAt is what must differ between hosts: with one address forwarded to
-// many (Vagrant, NAT), the port does.
+// reachedAt returns the host's SSH destination, which must be unique. Hosts may
+// share an address if their ports differ (Vagrant, NAT).
 func (v *validator) reachedAt(h Host) string {
 	if h.Address == "" {
 		return ""
@@ -50,7 +50,7 @@ func (v *validator) reachedAt(h Host) string {
 	return key
 }
 
-// unique reports hosts that share what each must have for itself.
+// unique reports hosts that have the same value in a field.
 func (v *validator) unique(field string, of func(Host) string) {
 	first := map[string]string{}
 	for i, h := range v.c.Spec.Hosts {
@@ -63,7 +63,7 @@ func (v *validator) unique(field string, of func(Host) string) {
 		case !taken:
 			first[value] = path
 		case field == "internalAddress" && !v.given(path) && v.spoilt(fmt.Sprintf("spec.hosts[%d].address", i)):
-			// It is the address, and that has been reported.
+			// It defaults to the address, which already has an error.
 		default:
 			v.err(path, "the same as "+v.line(earlier), "every host needs its own")
 		}
@@ -84,7 +84,7 @@ func (v *validator) host(path string, h Host) {
 	if h.Role == RoleLoadBalancer {
 		for _, field := range []string{".labels", ".taints"} {
 			if v.given(path + field) {
-				v.err(path+field, "a load-balancer host is no Node of the cluster", "remove it")
+				v.err(path+field, "a load-balancer host is not a Node", "remove it")
 			}
 		}
 	}
@@ -111,7 +111,7 @@ func (v *validator) internal(path string, h Host) {
 	}
 }
 
-// machineIP reports what is no IP address that other machines can use.
+// machineIP requires an IP address that other machines can reach.
 func (v *validator) machineIP(path, text string) {
 	ip, err := netip.ParseAddr(text)
 	if err != nil {
@@ -125,8 +125,7 @@ func (v *validator) machineIP(path, text string) {
 
 var allDigits = regexp.MustCompile(`^[0-9.]+$`)
 
-// reachable reports what is neither an IP address nor a DNS name; loopback is
-// allowed, for ports that are forwarded.
+// reachable requires an IP address or a DNS name. It allows loopback, for forwarded ports.
 func (v *validator) reachable(path, text string) {
 	if ip, err := netip.ParseAddr(text); err == nil {
 		if why := usable(ip); why != "" && !ip.IsLoopback() {
@@ -137,7 +136,7 @@ func (v *validator) reachable(path, text string) {
 	v.dnsName(path, text)
 }
 
-// dnsName reports what is no DNS name, with a guess at what else it is.
+// dnsName reports an invalid DNS name and guesses the mistake.
 func (v *validator) dnsName(path, text string) {
 	lower := strings.ToLower(text)
 	if len(validation.IsDNS1123Subdomain(lower)) == 0 && !allDigits.MatchString(text) {
@@ -167,11 +166,11 @@ func (v *validator) labels(path string, labels map[string]string) {
 		at := child(path, key)
 		switch problems := validation.IsQualifiedName(key); {
 		case len(problems) > 0:
-			v.err(at, quote(key)+" is not a label's key", "want [DNS name/]name, such as example.com/rack: at most 63 of letters, digits, \"-\", \"_\", \".\" after the \"/\"")
+			v.err(at, quote(key)+" is not a valid label key", "want [DNS name/]name, such as example.com/rack: at most 63 of letters, digits, \"-\", \"_\", \".\" after the \"/\"")
 		case slices.Contains(ownedLabels, key):
 			v.err(at, key+" is set by Kubernetes itself", "remove it")
 		case len(validation.IsValidLabelValue(value)) > 0:
-			v.err(at, quote(value)+" is not a label's value", "want at most 63 of letters, digits, \"-\", \"_\", \".\", beginning and ending with a letter or digit")
+			v.err(at, quote(value)+" is not a valid label value", "want at most 63 of letters, digits, \"-\", \"_\", \".\", beginning and ending with a letter or digit")
 		}
 	}
 }
@@ -185,10 +184,10 @@ func (v *validator) taints(path string, taints []Taint) {
 		}
 		if v.required(at+".key", taint.Key, "want a key such as example.com/gpu") &&
 			len(validation.IsQualifiedName(taint.Key)) > 0 {
-			v.err(at+".key", quote(taint.Key)+" is not a taint's key", "want [DNS name/]name, such as example.com/gpu")
+			v.err(at+".key", quote(taint.Key)+" is not a valid taint key", "want [DNS name/]name, such as example.com/gpu")
 		}
 		if len(validation.IsValidLabelValue(taint.Value)) > 0 {
-			v.err(at+".value", quote(taint.Value)+" is not a taint's value", "want at most 63 of letters, digits, \"-\", \"_\", \".\"")
+			v.err(at+".value", quote(taint.Value)+" is not a valid taint value", "want at most 63 of letters, digits, \"-\", \"_\", \".\"")
 		}
 		const effects = "want one of NoSchedule, PreferNoSchedule, NoExecute"
 		if v.required(at+".effect", taint.Effect, effects) {

@@ -156,22 +156,22 @@ func TestHosts(t *testing.T) {
       labels: {a: b}
       taints: []
 `,
-			want: `f:23:7: spec.hosts[3].labels: a load-balancer host is no Node of the cluster; remove it
-f:24:7: spec.hosts[3].taints: a load-balancer host is no Node of the cluster; remove it`,
+			want: `f:23:7: spec.hosts[3].labels: a load-balancer host is not a Node; remove it
+f:24:7: spec.hosts[3].taints: a load-balancer host is not a Node; remove it`,
 		},
 		{
 			name: "a label's key that is none",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       labels: {a/b/c: x}
 `,
-			want: `f:13:23: spec.hosts[0].labels["a/b/c"]: "a/b/c" is not a label's key; want [DNS name/]name, such as example.com/rack: at most 63 of letters, digits, "-", "_", "." after the "/"`,
+			want: `f:13:23: spec.hosts[0].labels["a/b/c"]: "a/b/c" is not a valid label key; want [DNS name/]name, such as example.com/rack: at most 63 of letters, digits, "-", "_", "." after the "/"`,
 		},
 		{
 			name: "a label's value that is none",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       labels: {a: "x y"}
 `,
-			want: `f:13:19: spec.hosts[0].labels.a: "x y" is not a label's value; want at most 63 of letters, digits, "-", "_", ".", beginning and ending with a letter or digit`,
+			want: `f:13:19: spec.hosts[0].labels.a: "x y" is not a valid label value; want at most 63 of letters, digits, "-", "_", ".", beginning and ending with a letter or digit`,
 		},
 		{
 			name: "a label that the kubelet sets",
@@ -193,8 +193,8 @@ f:13:16: spec.hosts[0].taints[0].effect: missing; want one of NoSchedule, Prefer
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       taints: [{key: a b, value: c d, effect: NoExecute}]
 `,
-			want: `f:13:22: spec.hosts[0].taints[0].key: "a b" is not a taint's key; want [DNS name/]name, such as example.com/gpu
-f:13:34: spec.hosts[0].taints[0].value: "c d" is not a taint's value; want at most 63 of letters, digits, "-", "_", "."`,
+			want: `f:13:22: spec.hosts[0].taints[0].key: "a b" is not a valid taint key; want [DNS name/]name, such as example.com/gpu
+f:13:34: spec.hosts[0].taints[0].value: "c d" is not a valid taint value; want at most 63 of letters, digits, "-", "_", "."`,
 		},
 		{
 			name: "a taint's effect that is none",
@@ -217,19 +217,19 @@ f:13:34: spec.hosts[0].taints[0].value: "c d" is not a taint's value; want at mo
 			name: "a user that is none", old: "  hosts:\n", with: `  ssh: {user: a@b}
   hosts:
 `,
-			want: `f:10:15: spec.ssh.user: "a@b" is not a user's name; want a name such as debian`,
+			want: `f:10:15: spec.ssh.user: "a@b" is not a valid user name; want a name such as debian`,
 		},
 		{
 			name: "a user in quotes of a word processor", old: "  hosts:\n", with: `  ssh: {user: “debian”}
   hosts:
 `,
-			want: `f:10:15: spec.ssh.user: "“debian”" is not a user's name: it contains a curly quotation mark (U+201C); want a name such as debian`,
+			want: `f:10:15: spec.ssh.user: "“debian”" is not a valid user name: it contains a curly quotation mark (U+201C); want a name such as debian`,
 		},
 		{
 			name: "a user that looks like an option", old: "  hosts:\n", with: `  ssh: {user: -oProxyCommand=x}
   hosts:
 `,
-			want: `f:10:15: spec.ssh.user: "-oProxyCommand=x" is not a user's name; want a name such as debian`,
+			want: `f:10:15: spec.ssh.user: "-oProxyCommand=x" is not a valid user name; want a name such as debian`,
 		},
 		{
 			name: "port 0", old: "  hosts:\n", with: `  ssh: {port: 0}
@@ -247,7 +247,7 @@ f:13:34: spec.hosts[0].taints[0].value: "c d" is not a taint's value; want at mo
 			name: "host keys for all hosts", old: "  hosts:\n", with: `  ssh: {hostKeys: [x]}
   hosts:
 `,
-			want: `f:10:9: spec.ssh.hostKeys: keys for all hosts at once: each host has its own; move them to the hosts (spec.hosts[].ssh.hostKeys), or list files in knownHosts`,
+			want: `f:10:9: spec.ssh.hostKeys: host keys cannot be shared by all hosts; move them to the hosts (spec.hosts[].ssh.hostKeys), or list files in knownHosts`,
 		},
 		{
 			name: "no host keys", old: "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
@@ -285,7 +285,7 @@ f:13:34: spec.hosts[0].taints[0].value: "c d" is not a taint's value; want at mo
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       ssh: {hostKeys: ["-----BEGIN OPENSSH PRIVATE KEY----- secret"]}
 `,
-			want: `f:13:24: spec.hosts[0].ssh.hostKeys[0]: a private key; want the host's public key; the private one has no place here`,
+			want: `f:13:24: spec.hosts[0].ssh.hostKeys[0]: a private key; want the host's public key; keep the private key out of this file`,
 		},
 		{
 			name: "an empty file name", old: "  hosts:\n", with: `  ssh: {identityFiles: [""], knownHosts: [""]}
@@ -307,7 +307,7 @@ f:10:43: spec.ssh.knownHosts[0]: an empty item; fill it in or remove it`,
 `,
 			want: `f:10:28: spec.ssh.bastion.address: "a b" is neither an IP address nor a DNS name; want one such as 192.0.2.11 or cp-1.example.com
 f:10:39: spec.ssh.bastion.port: 0 is not a port; want 1 to 65535
-f:10:48: spec.ssh.bastion.user: "a b" is not a user's name; want a name such as debian
+f:10:48: spec.ssh.bastion.user: "a b" is not a valid user name; want a name such as debian
 f:10:71: spec.ssh.bastion.identityFiles[0]: an empty item; fill it in or remove it
 f:10:87: spec.ssh.bastion.hostKeys[0]: not an SSH public key; want what ssh-keyscan prints after the host's name, such as: ssh-ed25519 AAAA...`,
 		},

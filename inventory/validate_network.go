@@ -21,7 +21,7 @@ func (v *validator) endpoint() {
 	case err == nil:
 		v.machineIP(path, host)
 	case lower == "localhost":
-		v.err(path, "every host would ask itself", "want the virtual IP address, or the DNS name of the balancer")
+		v.err(path, "every host would connect to itself", "want the virtual IP address, or the DNS name of the balancer")
 	default:
 		v.dnsName(path, host)
 	}
@@ -32,10 +32,10 @@ func (v *validator) endpoint() {
 		at := v.line(fmt.Sprintf("spec.hosts[%d]", i))
 		switch h.Role {
 		case RoleControlPlane, RoleWorker:
-			v.err(path, fmt.Sprintf("the address of one %s host, %s: clients would be lost with it", h.Role, at),
+			v.err(path, fmt.Sprintf("the address of one %s host, %s: clients lose the API if that host fails", h.Role, at),
 				"want the address of the balancer: a free one that keepalived can move, or a DNS name")
 		case RoleLoadBalancer:
-			v.err(path, fmt.Sprintf("the own address of a load-balancer host, %s: clients would be lost with it", at),
+			v.err(path, fmt.Sprintf("already the address of a load-balancer host, %s: clients lose the API if that host fails", at),
 				"want a free address of the same network, for keepalived to move")
 		}
 	}
@@ -70,7 +70,7 @@ func (v *validator) loadBalancer() {
 	}
 	const maxInterface = 15 // IFNAMSIZ without its NUL
 	if len(lb.Interface) > maxInterface || strings.ContainsAny(lb.Interface, " /:") {
-		v.err(path+".interface", quote(lb.Interface)+" is not an interface's name", "want a name such as eth0")
+		v.err(path+".interface", quote(lb.Interface)+" is not a valid interface name", "want a name such as eth0")
 	}
 	if (lb.Mode == BalancerDedicated || lb.Mode == BalancerMasters) && !v.spoilt("spec.endpoint.host") {
 		v.vip(path+".vip", lb.VIP)
@@ -82,7 +82,7 @@ func (v *validator) loadBalancer() {
 
 // onMasters are the ports that a master's own components listen on.
 var onMasters = map[int]string{
-	2378: "what takes copies of backups", 6443: "the API server", 2379: "etcd", 2380: "etcd", 2381: "etcd", 10248: "the kubelet", 10249: "kube-proxy",
+	2378: "the backup receiver", 6443: "the API server", 2379: "etcd", 2380: "etcd", 2381: "etcd", 10248: "the kubelet", 10249: "kube-proxy",
 	10250: "the kubelet", 10256: "kube-proxy", 10257: "the controller-manager", 10259: "the scheduler",
 }
 
@@ -91,8 +91,8 @@ var onMasters = map[int]string{
 func (v *validator) besideAPIServer() {
 	port := v.c.Spec.Endpoint.Port
 	if who, taken := onMasters[port]; taken {
-		v.err("spec.endpoint.port", fmt.Sprintf("%d is where %s of each master listens itself, and %s is masters: HAProxy on the same host needs another port",
-			port, who, v.line("spec.loadBalancer.mode")), fmt.Sprintf("remove it for %d, or take another one", DefaultMastersPort))
+		v.err("spec.endpoint.port", fmt.Sprintf("%d is where %s listens on each master, and %s is masters: HAProxy on the same host needs another port",
+			port, who, v.line("spec.loadBalancer.mode")), fmt.Sprintf("remove it to use %d, or choose another port", DefaultMastersPort))
 	}
 }
 
@@ -102,7 +102,7 @@ func (v *validator) vip(path, vip string) {
 		return
 	}
 	if !v.given(path) {
-		return // the endpoint itself, already looked at
+		return // it defaults to the endpoint, which is already validated
 	}
 	v.machineIP(path, vip)
 	ip, err := netip.ParseAddr(vip)
@@ -115,7 +115,7 @@ func (v *validator) vip(path, vip string) {
 	}
 	for i, h := range v.c.Spec.Hosts {
 		if isHost(h, vip, ip) {
-			v.err(path, "the own address of "+v.line(fmt.Sprintf("spec.hosts[%d]", i)),
+			v.err(path, "already the address of "+v.line(fmt.Sprintf("spec.hosts[%d]", i)),
 				"want a free address of the balancers' network")
 		}
 	}
@@ -151,7 +151,7 @@ func (v *validator) network() {
 	v.cni(path+".cni", n.CNI)
 }
 
-// cidr reports what is no network in CIDR form.
+// cidr parses a network in CIDR form and reports an invalid one.
 func (v *validator) cidr(path, text, example string) (netip.Prefix, bool) {
 	prefix, err := netip.ParsePrefix(text)
 	switch {
@@ -171,11 +171,11 @@ func (v *validator) cidr(path, text, example string) (netip.Prefix, bool) {
 	return prefix, false
 }
 
-// podSize holds kubeadm's bounds: a node gets a /24 (IPv6: /64) out of the pod
+// podSize checks kubeadm's limits: a node gets a /24 (IPv6: /64) out of the pod
 // network unless kubeadm is told otherwise, and at most 2^16 of them are tracked.
 func (v *validator) podSize(path string, pods netip.Prefix) {
 	if v.c.Spec.Kubeadm.ClusterConfiguration["controllerManager"] != nil {
-		return // node-cidr-mask-size may be there; kubeadm's own validation knows
+		return // node-cidr-mask-size may be there; kubeadm validates that
 	}
 	node := 24
 	if pods.Addr().Is6() {
@@ -192,7 +192,7 @@ func (v *validator) podSize(path string, pods netip.Prefix) {
 	}
 }
 
-// serviceSize holds kubeadm's bounds: 10 addresses at least, 2^20 at most.
+// serviceSize checks kubeadm's limits: 10 addresses at least, 2^20 at most.
 func (v *validator) serviceSize(path string, services netip.Prefix) {
 	full := services.Addr().BitLen()
 	largest, smallest := full-20, full-4
@@ -205,8 +205,8 @@ func (v *validator) serviceSize(path string, services netip.Prefix) {
 	}
 }
 
-// inside reports addresses of machines that lie in the cluster's own networks,
-// and of another IP family.
+// inside reports host addresses inside the pod or service network, or in
+// another IP family.
 func (v *validator) inside() {
 	type address struct{ path, text string }
 	addresses := []address{{"spec.endpoint.host", v.c.Spec.Endpoint.Host}}
@@ -240,12 +240,12 @@ func (v *validator) within(path string, ip netip.Addr, what, cidr, field string)
 			origin = "the default of " + field
 		}
 		v.err(path, fmt.Sprintf("%s is inside the %s network %s, %s", ip, what, cidr, origin),
-			"want the cluster's own networks where no machine is")
+			"choose pod and service networks that contain no host")
 	}
 }
 
-// families reports internal addresses of another IP family than the pod network. Hosts with
-// IPv6 alone are not supported yet, which is said elsewhere.
+// families reports IPv4 nodes with an IPv6 pod network. A separate check
+// rejects IPv6-only hosts.
 func (v *validator) families() {
 	pods, err := netip.ParsePrefix(v.c.Spec.Network.PodCIDR)
 	if err != nil || v.spoilt("spec.network.podCIDR") {
@@ -269,13 +269,13 @@ func (v *validator) cni(path string, cni CNI) {
 	case cni.Plugin == CNIFlannel:
 		oneOf(v, path+".backend", cni.Backend, CNIBackendVXLAN, CNIBackendHostGW)
 	case v.given(path + ".backend"):
-		v.err(path+".backend", "a backend is flannel's, and plugin is "+string(cni.Plugin), "set plugin: flannel, or remove it")
+		v.err(path+".backend", "only flannel has a backend, and plugin is "+string(cni.Plugin), "set plugin: flannel, or remove it")
 	}
 	if v.given(path + ".networkPolicy") {
 		oneOf(v, path+".networkPolicy", cni.NetworkPolicy, NetworkPolicyEnforce, NetworkPolicyIgnore)
 	}
 	if cni.NetworkPolicy == NetworkPolicyEnforce && cni.Plugin != CNIFlannel {
-		v.err(path+".networkPolicy", "ha-install enforces policies only beside flannel, and plugin is "+string(cni.Plugin), "remove it, and let your pod network enforce them")
+		v.err(path+".networkPolicy", "ha-install enforces policies only with flannel, and plugin is "+string(cni.Plugin), "remove it, and let your pod network enforce them")
 	}
 	v.filled(path+".manifests", cni.Manifests)
 	if cni.Plugin == CNIManifests && len(cni.Manifests) == 0 {

@@ -39,7 +39,7 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 		},
 		{
 			name: "an endpoint that is a control plane host", old: "host: 192.0.2.10", with: "host: 192.0.2.13",
-			want: `f:9:11: spec.endpoint.host: the address of one control-plane host, spec.hosts[2] (line 17): clients would be lost with it; want the address of the balancer: a free one that keepalived can move, or a DNS name`,
+			want: `f:9:11: spec.endpoint.host: the address of one control-plane host, spec.hosts[2] (line 17): clients lose the API if that host fails; want the address of the balancer: a free one that keepalived can move, or a DNS name`,
 		},
 		{
 			name: "an endpoint that is a control plane host's internal address",
@@ -53,7 +53,7 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
       address: 192.0.2.11
       internalAddress: 10.0.0.1
 `,
-			want: `f:9:11: spec.endpoint.host: the address of one control-plane host, spec.hosts[0] (line 11): clients would be lost with it; want the address of the balancer: a free one that keepalived can move, or a DNS name`,
+			want: `f:9:11: spec.endpoint.host: the address of one control-plane host, spec.hosts[0] (line 11): clients lose the API if that host fails; want the address of the balancer: a free one that keepalived can move, or a DNS name`,
 		},
 		{
 			name: "an endpoint that is a control plane host's name",
@@ -66,7 +66,7 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
     - name: cp-1
       address: cp-1.example.com
       internalAddress: 192.0.2.11`,
-			want: `f:9:11: spec.endpoint.host: the address of one control-plane host, spec.hosts[0] (line 12): clients would be lost with it; want the address of the balancer: a free one that keepalived can move, or a DNS name`,
+			want: `f:9:11: spec.endpoint.host: the address of one control-plane host, spec.hosts[0] (line 12): clients lose the API if that host fails; want the address of the balancer: a free one that keepalived can move, or a DNS name`,
 		},
 		{
 			name: "an endpoint that is a worker",
@@ -76,11 +76,11 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
   hosts:
     - {name: w, address: 192.0.2.31, role: worker}
 `,
-			want: `f:9:11: spec.endpoint.host: the address of one worker host, spec.hosts[0] (line 11): clients would be lost with it; want the address of the balancer: a free one that keepalived can move, or a DNS name`,
+			want: `f:9:11: spec.endpoint.host: the address of one worker host, spec.hosts[0] (line 11): clients lose the API if that host fails; want the address of the balancer: a free one that keepalived can move, or a DNS name`,
 		},
 		{
 			name: "an endpoint that is a load-balancer host", old: "host: 192.0.2.10", with: "host: 192.0.2.21",
-			want: `f:9:11: spec.endpoint.host: the own address of a load-balancer host, spec.hosts[3] (line 20): clients would be lost with it; want a free address of the same network, for keepalived to move`,
+			want: `f:9:11: spec.endpoint.host: already the address of a load-balancer host, spec.hosts[3] (line 20): clients lose the API if that host fails; want a free address of the same network, for keepalived to move`,
 		},
 		{
 			name: "an endpoint by name without a VIP", old: "host: 192.0.2.10", with: "host: k8s.example.com",
@@ -93,7 +93,7 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 		},
 		{
 			name: "a VIP that is a host", old: "host: 192.0.2.10", with: "host: k8s.example.com\n  loadBalancer: {vip: 192.0.2.22}",
-			want: `f:10:23: spec.loadBalancer.vip: the own address of spec.hosts[4] (line 24); want a free address of the balancers' network`,
+			want: `f:10:23: spec.loadBalancer.vip: already the address of spec.hosts[4] (line 24); want a free address of the balancers' network`,
 		},
 		{
 			name: "a VIP that is not the endpoint", old: "  hosts:\n", with: `  loadBalancer: {vip: 192.0.2.9}
@@ -107,21 +107,21 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 		{
 			name: "a VIP inside the service network",
 			old:  "host: 192.0.2.10", with: "host: k8s.example.com\n  loadBalancer: {vip: 10.96.0.10}",
-			want: `f:10:23: spec.loadBalancer.vip: 10.96.0.10 is inside the service network 10.96.0.0/12, the default of spec.network.serviceCIDR; want the cluster's own networks where no machine is`,
+			want: `f:10:23: spec.loadBalancer.vip: 10.96.0.10 is inside the service network 10.96.0.0/12, the default of spec.network.serviceCIDR; choose pod and service networks that contain no host`,
 		},
 		{
 			name: "an endpoint inside the pod network", old: "host: 192.0.2.10", with: "host: 10.244.0.10",
-			want: `f:9:11: spec.endpoint.host: 10.244.0.10 is inside the pod network 10.244.0.0/16, the default of spec.network.podCIDR; want the cluster's own networks where no machine is`,
+			want: `f:9:11: spec.endpoint.host: 10.244.0.10 is inside the pod network 10.244.0.0/16, the default of spec.network.podCIDR; choose pod and service networks that contain no host`,
 		},
 		{
 			name: "the API servers' own port, with the balancer beside them",
 			old:  "    host: 192.0.2.10\n" + hostsOfBase, with: "    host: 192.0.2.10\n    port: 6443\n  loadBalancer: {mode: masters}\n" + mastersOfBase,
-			want: `f:10:11: spec.endpoint.port: 6443 is where the API server of each master listens itself, and spec.loadBalancer.mode (line 11) is masters: HAProxy on the same host needs another port; remove it for 8443, or take another one`,
+			want: `f:10:11: spec.endpoint.port: 6443 is where the API server listens on each master, and spec.loadBalancer.mode (line 11) is masters: HAProxy on the same host needs another port; remove it for 8443, or take another one`,
 		},
 		{
 			name: "the kubelet's port, with the balancer beside it",
 			old:  "    host: 192.0.2.10\n" + hostsOfBase, with: "    host: 192.0.2.10\n    port: 10250\n  loadBalancer: {mode: masters}\n" + mastersOfBase,
-			want: `f:10:11: spec.endpoint.port: 10250 is where the kubelet of each master listens itself, and spec.loadBalancer.mode (line 11) is masters: HAProxy on the same host needs another port; remove it for 8443, or take another one`,
+			want: `f:10:11: spec.endpoint.port: 10250 is where the kubelet listens on each master, and spec.loadBalancer.mode (line 11) is masters: HAProxy on the same host needs another port; remove it for 8443, or take another one`,
 		},
 		{
 			name: "a balancer on the masters", old: hostsOfBase,
@@ -148,7 +148,7 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 			name: "an interface that is none", old: "  hosts:\n", with: `  loadBalancer: {interface: eth0 eth1}
   hosts:
 `,
-			want: `f:10:29: spec.loadBalancer.interface: "eth0 eth1" is not an interface's name; want a name such as eth0`,
+			want: `f:10:29: spec.loadBalancer.interface: "eth0 eth1" is not a valid interface name; want a name such as eth0`,
 		},
 		{
 			name: "a network that is none", old: "  software:\n", with: `  network: {podCIDR: 10.244.0.0}
@@ -245,23 +245,23 @@ f:17:7: spec.hosts[2].internalAddress: 192.0.2.13 and the pod network 2001:db8:1
 			name: "a host inside the pod network", old: "  software:\n", with: `  network: {podCIDR: 192.0.0.0/16}
   software:
 `,
-			want: `f:9:11: spec.endpoint.host: 192.0.2.10 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); want the cluster's own networks where no machine is
-f:12:16: spec.hosts[0].address: 192.0.2.11 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); want the cluster's own networks where no machine is
-f:15:16: spec.hosts[1].address: 192.0.2.12 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); want the cluster's own networks where no machine is
-f:18:16: spec.hosts[2].address: 192.0.2.13 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); want the cluster's own networks where no machine is
-f:21:16: spec.hosts[3].address: 192.0.2.21 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); want the cluster's own networks where no machine is
-f:24:16: spec.hosts[4].address: 192.0.2.22 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); want the cluster's own networks where no machine is`,
+			want: `f:9:11: spec.endpoint.host: 192.0.2.10 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); choose pod and service networks that contain no host
+f:12:16: spec.hosts[0].address: 192.0.2.11 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); choose pod and service networks that contain no host
+f:15:16: spec.hosts[1].address: 192.0.2.12 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); choose pod and service networks that contain no host
+f:18:16: spec.hosts[2].address: 192.0.2.13 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); choose pod and service networks that contain no host
+f:21:16: spec.hosts[3].address: 192.0.2.21 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); choose pod and service networks that contain no host
+f:24:16: spec.hosts[4].address: 192.0.2.22 is inside the pod network 192.0.0.0/16, spec.network.podCIDR (line 26); choose pod and service networks that contain no host`,
 		},
 		{
 			name: "a host inside the default service network", old: "address: 192.0.2.11", with: "address: 10.100.0.1",
-			want: `f:12:16: spec.hosts[0].address: 10.100.0.1 is inside the service network 10.96.0.0/12, the default of spec.network.serviceCIDR; want the cluster's own networks where no machine is`,
+			want: `f:12:16: spec.hosts[0].address: 10.100.0.1 is inside the service network 10.96.0.0/12, the default of spec.network.serviceCIDR; choose pod and service networks that contain no host`,
 		},
 		{
 			name: "an internal address inside the pod network",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       internalAddress: 10.244.3.4
 `,
-			want: `f:13:24: spec.hosts[0].internalAddress: 10.244.3.4 is inside the pod network 10.244.0.0/16, the default of spec.network.podCIDR; want the cluster's own networks where no machine is`,
+			want: `f:13:24: spec.hosts[0].internalAddress: 10.244.3.4 is inside the pod network 10.244.0.0/16, the default of spec.network.podCIDR; choose pod and service networks that contain no host`,
 		},
 		{
 			name: "a domain that is none", old: "  software:\n", with: `  network: {dnsDomain: Cluster.Local}
@@ -303,7 +303,7 @@ f:24:16: spec.hosts[4].address: 192.0.2.22 is inside the pod network 192.0.0.0/1
 			name: "a backend of no flannel", old: "  software:\n", with: `  network: {cni: {plugin: none, backend: vxlan}}
   software:
 `,
-			want: `f:26:42: spec.network.cni.backend: a backend is flannel's, and plugin is none; set plugin: flannel, or remove it`,
+			want: `f:26:42: spec.network.cni.backend: only flannel has a backend, and plugin is none; set plugin: flannel, or remove it`,
 		},
 	} {
 		r.run(t)

@@ -9,7 +9,7 @@ import (
 
 func (v *validator) software() {
 	if v.given("spec.pki.directory") && v.c.Spec.PKI.Directory == "" {
-		v.err("spec.pki.directory", "an empty path", "want the directory of the CA files, or remove it to have them made")
+		v.err("spec.pki.directory", "an empty path", "want the directory of the CA files, or remove it to generate them")
 	}
 	const path = "spec.software"
 	s := v.c.Spec.Software
@@ -33,7 +33,7 @@ func (v *validator) preflight() {
 		switch {
 		case v.spoilt(path):
 		case strings.EqualFold(name, "all"):
-			v.err(path, "\"all\" would also hide what destroys clusters: files of another cluster, full disks, wrong clocks",
+			v.err(path, "\"all\" would also hide fatal problems: files of another cluster, full disks, wrong clocks",
 				"name the checks, as preflight prints them")
 		case !checkName.MatchString(name):
 			v.err(path, quote(name)+" is not the name of a check", "want a name as preflight prints it, such as SystemVerification")
@@ -45,11 +45,11 @@ func (v *validator) preflight() {
 	}
 }
 
-// owned maps raw fields that are generated to where they are set instead.
+// owned lists raw fields that ha-install generates, each with a hint on what to set instead.
 type owned []struct{ path, instead string }
 
 const (
-	notYours = "remove it: it is always set to the one version that is written"
+	notYours = "remove it: the installer writes only one version"
 	byPath   = "remove it: the installer works with kubeadm's own directories"
 )
 
@@ -91,30 +91,30 @@ const (
 	// With these a member that lost its data could serve an empty cluster of its own; the
 	// installer sets them after the last join.
 	ofMembership = "remove it: it decides whether a member may start a cluster of its own"
-	whereEtcdIs  = "remove it: the installer and the other members reach etcd where kubeadm has it listen"
+	whereEtcdIs  = "remove it: the installer and the other members expect etcd at kubeadm's default addresses"
 )
 
-// ownedArgs are arguments that would contradict the rest, by the component in
-// ClusterConfiguration, and where they are set instead.
+// ownedArgs lists the extraArgs that would conflict with generated settings, by
+// ClusterConfiguration component, each with a hint.
 var ownedArgs = []struct {
 	component string
 	instead   map[string]string
 }{
 	{"apiServer", map[string]string{
 		"secure-port": "remove it: balancers and kubelets reach every API server at 6443", "advertise-address": "set internalAddress of the host",
-		"etcd-servers": "remove it: each API server asks the etcd beside it", "service-cluster-ip-range": "set spec.network.serviceCIDR",
+		"etcd-servers": "remove it: each API server uses its local etcd member", "service-cluster-ip-range": "set spec.network.serviceCIDR",
 	}},
 	{"controllerManager", map[string]string{"cluster-cidr": "set spec.network.podCIDR", "service-cluster-ip-range": "set spec.network.serviceCIDR"}},
 	{"scheduler", nil},
 	{"etcd.local", map[string]string{
 		"initial-cluster": ofMembership, "initial-cluster-state": ofMembership, "initial-cluster-token": ofMembership, "force-new-cluster": ofMembership,
-		"name": "remove it: members are told apart by it", "data-dir": byPath,
+		"name": "remove it: it identifies each member", "data-dir": byPath,
 		"listen-client-urls": whereEtcdIs, "listen-peer-urls": whereEtcdIs, "advertise-client-urls": whereEtcdIs, "initial-advertise-peer-urls": whereEtcdIs,
 	}},
 }
 
-// raw reports fields that the installer owns. All else is for kubeadm's own
-// validation of the merged documents.
+// raw reports fields that the installer owns. kubeadm validates the rest in the
+// merged documents.
 func (v *validator) raw() {
 	k := v.c.Spec.Kubeadm
 	v.owns("spec.kubeadm.clusterConfiguration", k.ClusterConfiguration, ownedCluster)
@@ -130,11 +130,11 @@ func (v *validator) raw() {
 	}
 }
 
-// proxyModes are those of kube-proxy on Linux; "" is its own choice.
+// proxyModes are kube-proxy's modes on Linux; "" selects its default.
 var proxyModes = []string{"", "iptables", "ipvs", "nftables"}
 
-// arguments reports those of a component that the installer owns, and names that are
-// written as on a command line: kubeadm puts the dashes before them.
+// arguments reports extraArgs that the installer owns. It also reports names with
+// leading dashes, because kubeadm adds those.
 func (v *validator) arguments(path string, raw map[string]any, dotted string, instead map[string]string) {
 	at, value := lookup(raw, path, dotted)
 	args, _ := value.([]any)
@@ -158,7 +158,7 @@ func (v *validator) owns(path string, raw map[string]any, fields owned) {
 	}
 }
 
-// lookup is what is at a dotted path in raw fields, and the whole path; "" when it is not there.
+// lookup returns the full path and value of a dotted path in raw. The path is "" if it is absent.
 func lookup(raw map[string]any, path, dotted string) (at string, value any) {
 	first, rest, more := strings.Cut(dotted, ".")
 	value, there := raw[first]
@@ -176,8 +176,8 @@ func lookup(raw map[string]any, path, dotted string) (at string, value any) {
 // Arg is one item of a component's extraArgs.
 type Arg struct{ Name, Value string }
 
-// ExtraArgs returns what the inventory gives a component of ClusterConfiguration
-// ("apiServer", "etcd.local"), in its order. What is not text is "".
+// ExtraArgs returns the extraArgs of a ClusterConfiguration component ("apiServer",
+// "etcd.local"), in order. Names and values that are not strings become "".
 func (k Kubeadm) ExtraArgs(component string) []Arg {
 	_, value := lookup(k.ClusterConfiguration, "", component+".extraArgs")
 	items, _ := value.([]any)

@@ -67,8 +67,8 @@ f:27:75: spec.kubeadm.clusterConfiguration.etcd.local.dataDir: dataDir is set by
     clusterConfiguration: {apiVersion: kubeadm.k8s.io/v1beta4, kind: ClusterConfiguration}
   software:
 `,
-			want: `f:27:40: spec.kubeadm.clusterConfiguration.apiVersion: apiVersion is set by the installer; remove it: it is always set to the one version that is written
-f:27:70: spec.kubeadm.clusterConfiguration.kind: kind is set by the installer; remove it: it is always set to the one version that is written`,
+			want: `f:27:40: spec.kubeadm.clusterConfiguration.apiVersion: apiVersion is set by the installer; remove it: the installer writes only one version
+f:27:70: spec.kubeadm.clusterConfiguration.kind: kind is set by the installer; remove it: the installer writes only one version`,
 		},
 		{
 			name: "etcd's initial cluster",
@@ -90,7 +90,7 @@ f:27:70: spec.kubeadm.clusterConfiguration.kind: kind is set by the installer; r
 			want: `f:28:38: spec.kubeadm.clusterConfiguration.apiServer.extraArgs[0].name: secure-port is set by the installer; remove it: balancers and kubelets reach every API server at 6443
 f:28:74: spec.kubeadm.clusterConfiguration.apiServer.extraArgs[1].name: "--v" has dashes before it; write v
 f:29:46: spec.kubeadm.clusterConfiguration.controllerManager.extraArgs[0].name: cluster-cidr is set by the installer; set spec.network.podCIDR
-f:30:41: spec.kubeadm.clusterConfiguration.etcd.local.extraArgs[0].name: listen-client-urls is set by the installer; remove it: the installer and the other members reach etcd where kubeadm has it listen`,
+f:30:41: spec.kubeadm.clusterConfiguration.etcd.local.extraArgs[0].name: listen-client-urls is set by the installer; remove it: the installer and the other members expect etcd at kubeadm's default addresses`,
 		},
 		{
 			name: "other sockets", old: "  hosts:\n", with: `  kubeadm: {kubeletConfiguration: {containerRuntimeEndpoint: "unix:///run/crio.sock"}}

@@ -7,14 +7,14 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// ssh looks at how hosts are reached; common says that it is for all of them.
+// ssh validates SSH settings. common is true for the defaults of all hosts.
 func (v *validator) ssh(path string, s SSH, common bool) {
 	v.user(path+".user", s.User)
 	v.port(path+".port", s.Port)
 	v.filled(path+".identityFiles", s.IdentityFiles)
 	v.filled(path+".knownHosts", s.KnownHosts)
 	if common && v.given(path+".hostKeys") {
-		v.err(path+".hostKeys", "keys for all hosts at once: each host has its own",
+		v.err(path+".hostKeys", "host keys cannot be shared by all hosts",
 			"move them to the hosts (spec.hosts[].ssh.hostKeys), or list files in knownHosts")
 	} else {
 		v.hostKeys(path+".hostKeys", s.HostKeys)
@@ -37,11 +37,11 @@ func (v *validator) ssh(path string, s SSH, common bool) {
 
 func (v *validator) user(path, user string) {
 	if strings.HasPrefix(user, "-") || strings.ContainsAny(user, " \t@:/\\'\"‘’“”") {
-		v.err(path, quote(user)+" is not a user's name", "want a name such as debian")
+		v.err(path, quote(user)+" is not a valid user name", "want a name such as debian")
 	}
 }
 
-// port reports a port that was given and is none.
+// port reports an explicit port that is out of range.
 func (v *validator) port(path string, port int) {
 	if v.given(path) && (port < 1 || port > 65535) {
 		v.err(path, fmt.Sprintf("%d is not a port", port), "want 1 to 65535")
@@ -57,7 +57,7 @@ func (v *validator) filled(path string, list []string) {
 	}
 }
 
-// hostKeys never repeats what was written: it may be a private key.
+// hostKeys validates pinned keys. It never quotes one: it may be a private key.
 func (v *validator) hostKeys(path string, keys []string) {
 	if keys != nil && len(keys) == 0 && v.given(path) {
 		v.err(path, "an empty list pins no key", "list the host's keys, or remove it to use known_hosts")
@@ -68,7 +68,7 @@ func (v *validator) hostKeys(path string, keys []string) {
 		_, _, options, _, err := ssh.ParseAuthorizedKey([]byte(line))
 		switch {
 		case strings.Contains(line, "PRIVATE KEY"):
-			v.err(at, "a private key", "want the host's public key; the private one has no place here")
+			v.err(at, "a private key", "want the host's public key; keep the private key out of this file")
 		case strings.HasPrefix(line, "SHA256:"), strings.HasPrefix(line, "MD5:"):
 			v.err(at, "a fingerprint, not a key", want)
 		case err != nil:

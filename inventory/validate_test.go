@@ -9,7 +9,7 @@ func TestCluster(t *testing.T) {
 			name: "no metadata", old: `metadata:
   name: lab
 `,
-			want: `f:1:1: metadata.name: missing; name the cluster; commands that destroy ask for it`,
+			want: `f:1:1: metadata.name: missing; name the cluster; commands that delete data ask for it`,
 		},
 		{
 			name: "a name that is no DNS label", old: "name: lab", with: "name: Lab.example",
@@ -51,7 +51,7 @@ func TestCluster(t *testing.T) {
 		{name: "the oldest version", old: "v1.36.3", with: "v1.33.0"},
 		{
 			name: "a version newer than this program", old: "v1.36.3", with: "v1.37.0",
-			want: `f:7:14: warning: spec.kubernetes.version: v1.37.0 is newer than what this program was tested with (v1.36); look for a newer ha-install`,
+			want: `f:7:14: warning: spec.kubernetes.version: v1.37.0 is newer than the latest tested release (v1.36); look for a newer ha-install`,
 		},
 		{
 			name: "no hosts", old: hostsOfBase, with: "  hosts: []\n",
@@ -63,11 +63,11 @@ func TestCluster(t *testing.T) {
 		},
 		{
 			name: "one control plane host", old: hostsOfBase, with: hostsWith(1),
-			want: `f:10:3: warning: spec.hosts: ONE control plane host: for trying out only, nothing survives its loss; want 3, 5 or 7`,
+			want: `f:10:3: warning: spec.hosts: ONE control plane host: for testing only, nothing survives its loss; want 3, 5 or 7`,
 		},
 		{
 			name: "two control plane hosts", old: hostsOfBase, with: hostsWith(2),
-			want: `f:10:3: warning: spec.hosts: TWO control plane hosts: for trying out only, worse than one: the loss of either stops the cluster; want 3, 5 or 7`,
+			want: `f:10:3: warning: spec.hosts: TWO control plane hosts: for testing only, worse than one: the loss of either stops the cluster; want 3, 5 or 7`,
 		},
 		{
 			name: "four control plane hosts", old: hostsOfBase, with: hostsWith(4),
@@ -116,8 +116,8 @@ f:26:13: spec.hosts[4].role: a load-balancer host, but spec.loadBalancer.mode (l
 			name: "load-balancer hosts where the masters balance", old: "  hosts:\n", with: `  loadBalancer: {mode: masters}
   hosts:
 `,
-			want: `f:23:13: warning: spec.hosts[3].role: a load-balancer host, but spec.loadBalancer.mode (line 10) is masters: it does not balance any more, and what did is taken off it; remove the host after the next apply
-f:26:13: warning: spec.hosts[4].role: a load-balancer host, but spec.loadBalancer.mode (line 10) is masters: it does not balance any more, and what did is taken off it; remove the host after the next apply`,
+			want: `f:23:13: warning: spec.hosts[3].role: a load-balancer host, but spec.loadBalancer.mode (line 10) is masters: it no longer balances, and apply removes the balancer from it; remove the host after the next apply
+f:26:13: warning: spec.hosts[4].role: a load-balancer host, but spec.loadBalancer.mode (line 10) is masters: it no longer balances, and apply removes the balancer from it; remove the host after the next apply`,
 		},
 		{
 			name: "an unknown balancer mode", old: "  hosts:\n", with: `  loadBalancer: {mode: externl}
@@ -161,13 +161,13 @@ f:10:85: spec.loadBalancer.virtualRouterID: an external balancer is not set up, 
 			name: "an empty PKI directory", old: "  hosts:\n", with: `  pki: {directory: ""}
   hosts:
 `,
-			want: `f:10:20: spec.pki.directory: an empty path; want the directory of the CA files, or remove it to have them made`,
+			want: `f:10:20: spec.pki.directory: an empty path; want the directory of the CA files, or remove it to generate them`,
 		},
 		{
 			name: "all errors ignored", old: "  hosts:\n", with: `  preflight: {ignoreErrors: [All]}
   hosts:
 `,
-			want: `f:10:30: spec.preflight.ignoreErrors[0]: "all" would also hide what destroys clusters: files of another cluster, full disks, wrong clocks; name the checks, as preflight prints them`,
+			want: `f:10:30: spec.preflight.ignoreErrors[0]: "all" would also hide fatal problems: files of another cluster, full disks, wrong clocks; name the checks, as preflight prints them`,
 		},
 		{
 			name: "an ignored error that is no name", old: "  hosts:\n", with: `  preflight: {ignoreErrors: ["Memory=1", ""]}

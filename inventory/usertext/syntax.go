@@ -20,12 +20,12 @@ func syntaxFault(err error, text []byte) *Fault {
 	}
 	place := load.Mark
 	if strings.Contains(load.Message, "end of stream") || strings.Contains(load.Message, "expected ':'") {
-		place = load.ContextMark // the start of what has no end
+		place = load.ContextMark // where the unterminated item starts
 	}
 	f := &Fault{Line: max(place.Line, 1), Column: max(place.Column, 1), Message: "not YAML: " + load.Message}
 	lines := strings.Split(string(text), "\n")
 	at := min(f.Line, len(lines)) - 1
-	// The parser often stumbles one line after the slip.
+	// The parser often fails one line after the mistake.
 	for _, i := range []int{at, previous(lines, at)} {
 		if slip := slipIn(lines[i]); slip != nil {
 			slip.Line, slip.Message = i+1, "not YAML: "+slip.Message

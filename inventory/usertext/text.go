@@ -1,5 +1,5 @@
 // Package usertext reads text as editors, Windows and copy-and-paste leave it.
-// It undoes what has one meaning and names the cause of the rest. Lines keep
+// It repairs unambiguous damage and names the cause of the rest. Lines keep
 // their numbers. Errors never quote a line, which may hold a secret.
 package usertext
 
@@ -82,7 +82,7 @@ func transcode(data []byte) (string, error) {
 	return strings.TrimLeft(string(utf16.Decode(units)), byteOrderMark), nil
 }
 
-// utf16Order knows UTF-16 by its mark, or by two ASCII characters. It is nil for other data.
+// utf16Order detects UTF-16 by a byte order mark or two ASCII characters. It returns nil for other data.
 func utf16Order(data []byte) binary.ByteOrder {
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		ascii := func(at int) bool { u := order.Uint16(data[at:]); return u > 0 && u < utf8.RuneSelf }

@@ -1,6 +1,6 @@
-// Package pki makes, checks and uses the CA set of a cluster: the eight files
-// under /etc/kubernetes/pki that every master shares and from which kubeadm
-// makes each host's own certificates.
+// Package pki creates, validates and signs with a cluster's CA set. The set is the
+// eight files under /etc/kubernetes/pki that all masters share. kubeadm issues
+// each host's certificates from it.
 package pki
 
 import (
@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"strings"
 	"time"
 
 	"k8s.io/client-go/util/keyutil"
@@ -40,12 +41,12 @@ var Names = []string{CACert, CAKey, EtcdCACert, EtcdCAKey, FrontProxyCACert, Fro
 
 const (
 	caLifetime = 10 * 365 * 24 * time.Hour // kubeadm's CACertificateValidityPeriod
-	// backdate forgives a host whose clock is behind the one that signed.
+	// backdate allows for a host whose clock is behind the signer's.
 	backdate = 5 * time.Minute
 	keyBits  = 2048 // kubeadm's default, RSA-2048
 )
 
-// CASet is a complete and checked set. Its keys never show in what it prints.
+// CASet is a complete, validated set. Printing it never reveals its keys.
 type CASet struct {
 	files      map[string][]byte
 	ca         authority
@@ -68,22 +69,24 @@ func New(now time.Time) (*CASet, error) {
 		{"front-proxy-ca", FrontProxyCACert, FrontProxyCAKey},
 	} {
 		if err := newAuthority(files, ca.cn, ca.cert, ca.key, now); err != nil {
-			return nil, fmt.Errorf("make CA %s: %w", ca.cn, err)
+			return nil, fmt.Errorf("generate CA %s: %w", ca.cn, err)
 		}
 	}
 	key, err := rsa.GenerateKey(rand.Reader, keyBits)
 	if err != nil {
-		return nil, fmt.Errorf("make service account key: %w", err)
+		return nil, fmt.Errorf("generate service account key: %w", err)
 	}
 	public, err := x509.MarshalPKIXPublicKey(key.Public())
 	if err != nil {
-		return nil, fmt.Errorf("make service account key: %w", err)
+		return nil, fmt.Errorf("generate service account key: %w", err)
 	}
 	files[SAKey] = rsaKeyPEM(key)
 	files[SAPub] = pem.EncodeToMemory(&pem.Block{Type: keyutil.PublicKeyBlockType, Bytes: public})
 	return check(files, now)
 }
 
+// newAuthority adds a self-signed CA to files. client-go's NewSelfSignedCACert does not
+// fit: it computes the expiry from the system clock instead of now.
 func newAuthority(files map[string][]byte, cn, certName, keyName string, now time.Time) error {
 	key, err := rsa.GenerateKey(rand.Reader, keyBits)
 	if err != nil {
@@ -143,7 +146,7 @@ func (s *CASet) Files() []templates.File {
 	return list
 }
 
-func private(name string) bool { return name != SAPub && name[len(name)-len(".key"):] == ".key" }
+func private(name string) bool { return strings.HasSuffix(name, ".key") }
 
 // CAPEM is the cluster CA's certificate file.
 func (s *CASet) CAPEM() []byte { return bytes.Clone(s.files[CACert]) }
@@ -151,14 +154,14 @@ func (s *CASet) CAPEM() []byte { return bytes.Clone(s.files[CACert]) }
 // EtcdCAPEM is the certificate file of etcd's CA.
 func (s *CASet) EtcdCAPEM() []byte { return bytes.Clone(s.files[EtcdCACert]) }
 
-// Fingerprint tells one set from another: SHA-256, lower-case hex, over the
-// public keys of the three CAs and of the service accounts. It gives nothing away.
+// Fingerprint identifies the set and is not secret. It is the SHA-256, in lower-case
+// hex, of the public keys of the three CAs and of the service accounts.
 func (s CASet) Fingerprint() string {
 	sum := sha256.New()
 	for _, a := range []authority{s.ca, s.etcd, s.frontProxy} {
 		sum.Write(a.cert.RawSubjectPublicKeyInfo)
 	}
-	// The PEM may be written in more than one way; the key is what counts.
+	// Hash the key, not the file: one key has many PEM encodings.
 	block, _ := pem.Decode(s.files[SAPub])
 	sum.Write(block.Bytes)
 	return hex.EncodeToString(sum.Sum(nil))
@@ -167,5 +170,5 @@ func (s CASet) Fingerprint() string {
 // String names the set without its keys.
 func (s CASet) String() string { return "CA set " + s.Fingerprint()[:16] }
 
-// Format keeps every verb, %#v too, from walking into the keys.
+// Format hides the keys from every verb, including %#v.
 func (s CASet) Format(f fmt.State, _ rune) { fmt.Fprint(f, s.String()) }

@@ -23,13 +23,12 @@ type MissingError struct {
 	Missing []string // of Names, in that order
 }
 
-// None reports whether there was not a single file: a host without a set, as
-// opposed to one with a broken one.
+// None reports whether all files are missing: the set is absent, not broken.
 func (e *MissingError) None() bool { return len(e.Missing) == len(Names) }
 
 func (e *MissingError) Error() string {
 	if e.None() {
-		return "no CA set: none of its eight files is there"
+		return "no CA set: all eight files are missing"
 	}
 	return fmt.Sprintf("incomplete CA set: missing %s (all eight files or none)", strings.Join(e.Missing, ", "))
 }
@@ -39,7 +38,7 @@ func (e *MissingError) Is(target error) bool { return target == fs.ErrNotExist }
 
 // Load reads the eight files by their names relative to the pki directory and
 // checks that they are one usable set. Missing files are a *MissingError;
-// whatever else is wrong with those that are there is reported beside it.
+// the error also lists any problems in the remaining files.
 func Load(read func(name string) ([]byte, error), now time.Time) (*CASet, error) {
 	files := map[string][]byte{}
 	missing := &MissingError{}
@@ -69,7 +68,7 @@ func Load(read func(name string) ([]byte, error), now time.Time) (*CASet, error)
 	}
 }
 
-// check checks the files that are there; that all are is for the caller to see.
+// check validates the given files. The caller checks that none is missing.
 func check(files map[string][]byte, now time.Time) (*CASet, error) {
 	set := &CASet{files: files}
 	var all *multierror.Error
@@ -156,7 +155,7 @@ func checkAuthority(c *x509.Certificate, now time.Time) error {
 	case c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0:
 		return errors.New("it may not sign certificates: key usage lacks certSign")
 	case now.Before(c.NotBefore):
-		return fmt.Errorf("it is valid only from %s on", c.NotBefore.UTC().Format(time.RFC3339))
+		return fmt.Errorf("it is valid only from %s", c.NotBefore.UTC().Format(time.RFC3339))
 	case left <= 0:
 		return fmt.Errorf("it expired at %s", c.NotAfter.UTC().Format(time.RFC3339))
 	case left < inventory.CertificateLifetimeFloor:
@@ -165,19 +164,19 @@ func checkAuthority(c *x509.Certificate, now time.Time) error {
 	return nil
 }
 
-// checkAlone wants nothing but a root in the file of the cluster's CA: the
-// controller-manager signs kubelets' certificates only with a file of one
-// certificate (caProvider.setCA), and OpenSSL, with it HAProxy's check of the
-// API servers, verifies only up to a root.
+// checkAlone requires exactly one root certificate in the cluster CA's file. The
+// controller manager signs kubelet certificates only if the file has one
+// certificate (caProvider.setCA). HAProxy checks the API servers with OpenSSL,
+// which needs a chain that ends in a root.
 func checkAlone(file []byte) error {
 	certs, err := cert.ParseCertsPEM(file)
 	switch {
 	case err != nil:
 		return err
 	case len(certs) > 1:
-		return fmt.Errorf("it holds %d certificates: the controller-manager signs with a file of exactly one; give a self-signed CA", len(certs))
+		return fmt.Errorf("it holds %d certificates, but the controller manager needs exactly one; use a self-signed CA", len(certs))
 	case certs[0].CheckSignatureFrom(certs[0]) != nil:
-		return fmt.Errorf("it was issued by %q: HAProxy verifies the API servers only up to a root; give a self-signed CA", certs[0].Issuer.String())
+		return fmt.Errorf("it is an intermediate CA, issued by %q, but HAProxy needs a root to verify the API servers; use a self-signed CA", certs[0].Issuer.String())
 	}
 	return nil
 }
@@ -197,13 +196,13 @@ func checkServiceAccount(files map[string][]byte) error {
 		return fmt.Errorf("%s: no public key in PEM", SAPub)
 	}
 	if !samePublic(public, key.Public()) {
-		return fmt.Errorf("%s is not the public half of %s", SAPub, SAKey)
+		return fmt.Errorf("%s is not the public key of %s", SAPub, SAKey)
 	}
 	return nil
 }
 
-// checkDistinct refuses CAs that share a key: whoever has a certificate of the
-// cluster could read etcd, or name himself anybody through the front proxy.
+// checkDistinct rejects CAs that share a key. Any client certificate of the
+// cluster could then read etcd, or impersonate any user through the front proxy.
 func checkDistinct(s *CASet) []error {
 	var errs []error
 	if samePublic(s.ca.cert.PublicKey, s.etcd.cert.PublicKey) {

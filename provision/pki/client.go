@@ -18,8 +18,8 @@ import (
 
 // ClientCertificate signs a certificate for a client of the API server: the
 // user cn in the groups orgs, valid for ttl but never longer than the CA. The
-// key is new, in no file, and an elliptic one as kubelets make it for themselves:
-// an RSA key takes a machine that waits for its certificate a thousand times longer.
+// key is new and stays in memory. It is ECDSA, like a kubelet's own key, because
+// generating an RSA key takes a thousand times longer.
 func (s *CASet) ClientCertificate(now time.Time, cn string, orgs []string, ttl time.Duration) (cert, key []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -72,7 +72,7 @@ func Kubeconfig(server, name string, ca, cert, key []byte) ([]byte, error) {
 func NewEncryptionKey() ([templates.EncryptionKeySize]byte, error) {
 	var key [templates.EncryptionKeySize]byte
 	if _, err := rand.Read(key[:]); err != nil {
-		return key, fmt.Errorf("make encryption key: %w", err)
+		return key, fmt.Errorf("generate encryption key: %w", err)
 	}
 	return key, nil
 }

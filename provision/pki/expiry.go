@@ -20,9 +20,8 @@ type Certificate struct {
 }
 
 // Expiry lists the certificates in the files, soonest first. A file is PEM
-// (keys beside the certificates are passed over) or a kubeconfig, whose client
-// certificates count. Files without any are named in the error; the rows of
-// the others are returned with it.
+// (keys are skipped) or a kubeconfig with client certificates. The error names
+// files without a certificate; the other files' rows are still returned.
 func Expiry(files map[string][]byte) ([]Certificate, error) {
 	var rows []Certificate
 	var all *multierror.Error

@@ -99,7 +99,7 @@ func TestLoadRefusesBrokenSets(t *testing.T) {
 		{name: "a certificate cut in half", change: map[string][]byte{CACert: good[CACert][:300]}, want: []string{"ca.crt: no certificate in PEM"}},
 		{name: "a key cut in half", change: map[string][]byte{CAKey: good[CAKey][:300]}, want: []string{"ca.key: no unencrypted private key"}},
 		{name: "an empty key", change: map[string][]byte{SAKey: {}}, want: []string{"sa.key: no unencrypted private key"}},
-		{name: "a service account pair of two halves", change: map[string][]byte{SAPub: other[SAPub]}, want: []string{"sa.pub is not the public half of sa.key"}},
+		{name: "a service account pair of two halves", change: map[string][]byte{SAPub: other[SAPub]}, want: []string{"sa.pub is not the public key of sa.key"}},
 		{name: "a certificate as public key", change: map[string][]byte{SAPub: good[CACert]}, want: []string{"sa.pub: no public key"}},
 		{name: "one file is missing", change: map[string][]byte{FrontProxyCAKey: nil}, want: []string{"incomplete", "missing front-proxy-ca.key"}},
 		{name: "two are missing", change: map[string][]byte{CAKey: nil, SAPub: nil}, want: []string{"missing ca.key, sa.pub"}},
@@ -110,7 +110,7 @@ func TestLoadRefusesBrokenSets(t *testing.T) {
 		{name: "all of it has expired", now: today.Add(caLifetime), want: []string{"ca.crt: it expired at 2036", "etcd/ca.crt: it expired", "front-proxy-ca.crt: it expired"}},
 		{name: "it ends in 29 days", now: today.Add(caLifetime - 29*24*time.Hour), want: []string{"it expires at 2036", "want at least 30 days"}},
 		{name: "it begins tomorrow", now: today.Add(-24 * time.Hour), want: []string{"valid only from 2026-11-22"}},
-		{name: "two things are wrong", change: map[string][]byte{CAKey: other[CAKey], SAPub: other[SAPub]}, want: []string{"ca.key is not its key", "not the public half"}},
+		{name: "two things are wrong", change: map[string][]byte{CAKey: other[CAKey], SAPub: other[SAPub]}, want: []string{"ca.key is not its key", "not the public key"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestLoadWantsARootAlone(t *testing.T) {
 		file []byte
 		want string
 	}{
-		"a CA between, alone":           {certPEM(der), `it was issued by "CN=kubernetes"`},
+		"a CA between, alone":           {certPEM(der), `it is an intermediate CA, issued by "CN=kubernetes"`},
 		"with its root behind it":       {append(certPEM(der), certPEM(root.cert.Raw)...), "it holds 2 certificates"},
 		"a root with another behind it": {append(certPEM(between.ca.cert.Raw), certPEM(root.cert.Raw)...), "it holds 2 certificates"},
 	} {
