@@ -1,7 +1,6 @@
 package inventory
 
 import (
-	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,11 +8,6 @@ import (
 
 	"filippo.io/age"
 )
-
-// backupSource is a part of where the schema's descriptions come from.
-//
-//go:embed backup.go
-var backupSource string
 
 // Backup configures scheduled etcd backups and where copies go.
 type Backup struct {

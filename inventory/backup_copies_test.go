@@ -40,7 +40,7 @@ f:31:14: spec.backup.copies[3].to: "s3://B_ucket/x" does not begin with a bucket
 f:32:39: spec.backup.copies[4].endpoint: http:// does not verify the server, so backups could be intercepted; want one such as https://s3.example.com
 f:32:64: spec.backup.copies[4].ssh: does not apply to s3; it belongs to sftp://
 f:33:14: spec.backup.copies[5].to: holds a password; remove it: SFTP logs in with a key or an agent, S3 takes its keys from the environment or from credentialsFile
-f:34:14: spec.backup.copies[6].to: "s3://bucket/x?endpoint=https://a" has a query or fragment; take what is behind "?" or "#" out; endpoint and region are fields of their own
+f:34:14: spec.backup.copies[6].to: "s3://bucket/x?endpoint=https://a" has a query or fragment; remove everything from "?" or "#" on; endpoint and region are separate fields
 f:35:14: spec.backup.copies[7].to: "masters://cp-1/x/y" is not a directory on the control plane hosts; want masters:///dir at least two levels deep, such as masters:///var/backups/ha-install
 f:36:14: spec.backup.copies[8].to: "masters:///x" is not a directory on the control plane hosts; want masters:///dir at least two levels deep, such as masters:///var/backups/ha-install
 f:37:50: spec.backup.copies[9].endpoint: does not apply to sftp; it belongs to s3://

@@ -18,7 +18,7 @@ func TestBackup(t *testing.T) {
 		{name: "no duration", with: with("schedule: daily, recipients: [" + aRecipient + "]"),
 			want: `f:26:22: spec.backup.schedule: "daily" is not a duration; want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds`},
 		{name: "too short, and nothing kept", with: with("schedule: 30s, keep: 0, recipients: [" + aRecipient + "]"),
-			want: `f:26:22: spec.backup.schedule: 30s is not possible; want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds
+			want: `f:26:22: spec.backup.schedule: 30s is not a supported interval; want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds
 f:26:33: spec.backup.keep: 0 backups; want 1 or more`},
 		{name: "kept without a schedule", with: with("keep: 3"), want: `f:26:18: spec.backup.keep: has no effect without a schedule; set spec.backup.schedule, too`},
 		{name: "recipients that are none", with: with("schedule: 6h, recipients: [AGE-SECRET-KEY-1ABC, age1x]"),

@@ -27,7 +27,7 @@ func examples(t *testing.T) map[string][]byte {
 func TestExamplesAreValid(t *testing.T) {
 	want := map[string]string{
 		"single-trial.yaml": "single-trial.yaml:16:3: warning: spec.hosts: ONE control plane host: " +
-			"for testing only, nothing survives its loss; want 3, 5 or 7",
+			"for trying out only, nothing survives its loss; want 3, 5 or 7",
 	}
 	for name, data := range examples(t) {
 		_, warnings, err := Parse(name, data)

@@ -143,9 +143,9 @@ func (v *validator) counts() {
 	case n == 0:
 		v.err(path, "no control plane host", "give three hosts the role control-plane")
 	case n == 1:
-		v.warn(path, "ONE control plane host: for testing only, nothing survives its loss", "want 3, 5 or 7")
+		v.warn(path, "ONE control plane host: for trying out only, nothing survives its loss", "want 3, 5 or 7")
 	case n == 2:
-		v.warn(path, "TWO control plane hosts: for testing only, worse than one: the loss of either stops the cluster",
+		v.warn(path, "TWO control plane hosts: for trying out only, worse than one: the loss of either stops the cluster",
 			"want 3, 5 or 7")
 	case n > 7:
 		v.err(path, fmt.Sprintf("%d control plane hosts: every write waits for %d of them", n, n/2+1),

@@ -116,12 +116,12 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 		{
 			name: "the API servers' own port, with the balancer beside them",
 			old:  "    host: 192.0.2.10\n" + hostsOfBase, with: "    host: 192.0.2.10\n    port: 6443\n  loadBalancer: {mode: masters}\n" + mastersOfBase,
-			want: `f:10:11: spec.endpoint.port: 6443 is where the API server listens on each master, and spec.loadBalancer.mode (line 11) is masters: HAProxy on the same host needs another port; remove it for 8443, or take another one`,
+			want: `f:10:11: spec.endpoint.port: 6443 is where the API server listens on each master, and spec.loadBalancer.mode (line 11) is masters: HAProxy on the same host needs another port; remove it to use 8443, or choose another port`,
 		},
 		{
 			name: "the kubelet's port, with the balancer beside it",
 			old:  "    host: 192.0.2.10\n" + hostsOfBase, with: "    host: 192.0.2.10\n    port: 10250\n  loadBalancer: {mode: masters}\n" + mastersOfBase,
-			want: `f:10:11: spec.endpoint.port: 10250 is where the kubelet listens on each master, and spec.loadBalancer.mode (line 11) is masters: HAProxy on the same host needs another port; remove it for 8443, or take another one`,
+			want: `f:10:11: spec.endpoint.port: 10250 is where the kubelet listens on each master, and spec.loadBalancer.mode (line 11) is masters: HAProxy on the same host needs another port; remove it to use 8443, or choose another port`,
 		},
 		{
 			name: "a balancer on the masters", old: hostsOfBase,

@@ -63,11 +63,11 @@ func TestCluster(t *testing.T) {
 		},
 		{
 			name: "one control plane host", old: hostsOfBase, with: hostsWith(1),
-			want: `f:10:3: warning: spec.hosts: ONE control plane host: for testing only, nothing survives its loss; want 3, 5 or 7`,
+			want: `f:10:3: warning: spec.hosts: ONE control plane host: for trying out only, nothing survives its loss; want 3, 5 or 7`,
 		},
 		{
 			name: "two control plane hosts", old: hostsOfBase, with: hostsWith(2),
-			want: `f:10:3: warning: spec.hosts: TWO control plane hosts: for testing only, worse than one: the loss of either stops the cluster; want 3, 5 or 7`,
+			want: `f:10:3: warning: spec.hosts: TWO control plane hosts: for trying out only, worse than one: the loss of either stops the cluster; want 3, 5 or 7`,
 		},
 		{
 			name: "four control plane hosts", old: hostsOfBase, with: hostsWith(4),
