@@ -16,13 +16,13 @@ import (
 	tea "charm.land/bubbletea/v2"
 	"github.com/creack/pty"
 	"github.com/google/go-cmp/cmp"
-	"github.com/hinshun/vt10x"
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/test/viewers"
 )
 
 // The live view is tried in a process of its own, with a real terminal: this
@@ -129,7 +129,7 @@ type screen struct {
 	cmd  *exec.Cmd
 	ptm  *os.File
 	tty  *os.File
-	vt   vt10x.Terminal
+	vt   *viewers.Terminal
 	mu   sync.Mutex
 	raw  []byte
 	gone chan struct{}
@@ -142,7 +142,7 @@ func show(t *testing.T, what string, cols, rows int, env ...string) *screen {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &screen{t: t, ptm: ptm, tty: tty, vt: vt10x.New(vt10x.WithSize(cols, rows)), gone: make(chan struct{})}
+	s := &screen{t: t, ptm: ptm, tty: tty, vt: viewers.NewTerminal(t, cols, rows), gone: make(chan struct{})}
 	t.Cleanup(func() { ptm.Close(); tty.Close() })
 	if err := pty.Setsize(ptm, &pty.Winsize{Cols: uint16(cols), Rows: uint16(rows)}); err != nil {
 		t.Fatal(err)
@@ -165,7 +165,7 @@ func show(t *testing.T, what string, cols, rows int, env ...string) *screen {
 			n, err := ptm.Read(buf)
 			s.mu.Lock()
 			s.raw = append(s.raw, buf[:n]...)
-			_, _ = s.vt.Write(buf[:n])
+			s.vt.Feed(buf[:n])
 			s.mu.Unlock()
 			if err != nil {
 				return

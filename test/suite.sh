@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
-# Runs go test on what needs the lab. A log is read from its end, and there
-# stands what the hosts had to say: so what went wrong is said once more, the
-# first lines of each innermost test that failed.
+# Runs the tests that need the lab. Host logs fill the end of the output, so
+# this repeats the first lines of each innermost failed test after them.
 set -uo pipefail
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-# The clients share their cores with the hosts, and wake up as seldom: see lab/box/customize.sh.
+# The clients share their cores with the hosts, so they get the same timer slack: see lab/box/customize.sh.
 echo 2000000 >/proc/self/timerslack_ns
 GOGC=400 chrt --batch 0 go test -tags e2e -count=1 -p 1 -v "$@" 2>&1 | tee "$log" && exit
 echo "== what went wrong, once more"

@@ -1,23 +1,17 @@
-// Package browser looks at the reports of runs in a real browser, Debian's
-// chromium without a window and without a network.
+// Package browser checks HTML reports in headless Chromium, without a network.
 package browser
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"strings"
-	"sync"
 
-	"github.com/chromedp/cdproto/cdp"
-	"github.com/chromedp/cdproto/emulation"
-	"github.com/chromedp/cdproto/log"
-	"github.com/chromedp/cdproto/network"
-	"github.com/chromedp/cdproto/runtime"
-	"github.com/chromedp/chromedp"
+	"github.com/ha-install/ha-install/test/viewers"
 )
 
-// View is how a page is looked at.
+// View holds the browser's settings.
 type View struct {
 	Width int  // of the window, in CSS pixels
 	Dark  bool // what the user prefers
@@ -102,73 +96,30 @@ const look = `(() => {
 	};
 })()`
 
-// Look opens a local file and returns what is seen, and a picture of it.
-// Everything that folds is unfolded.
+// Look opens a local file, expands all its sections, and returns the rendered
+// content and a PNG screenshot.
 func Look(ctx context.Context, file string, v View) (Seen, []byte, error) {
-	var seen Seen
 	file, err := filepath.Abs(file)
 	if err != nil {
-		return seen, nil, err
+		return Seen{}, nil, err
 	}
-	ctx, stop := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.NoSandbox, // tests run as root
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND"),
-		chromedp.ProxyServer("127.0.0.1:9"))...) // discard
-	defer stop()
-	page := "file://" + file
-	var mu sync.Mutex
-	ctx, cancel := chromedp.NewContext(ctx, chromedp.WithListener(func(event any) {
-		mu.Lock()
-		defer mu.Unlock()
-		seen.take(page, event)
-	}))
-	defer cancel()
-	prefers := "light"
-	if v.Dark {
-		prefers = "dark"
-	}
-	err = chromedp.Do(ctx,
-		enable(network.Enable, network.EnableParams{}), enable(log.Enable, cdp.Empty{}), enable(runtime.Enable, cdp.Empty{}),
-		chromedp.EmulateViewport(int64(v.Width), 900),
-		enable(emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: prefers}}}),
-		chromedp.Navigate(page))
+	request, err := json.Marshal(map[string]any{"File": file, "Script": look, "Width": v.Width, "Dark": v.Dark})
 	if err != nil {
-		return seen, nil, fmt.Errorf("open %s: %w", file, err)
+		return Seen{}, nil, err
 	}
-	drawn, err := chromedp.Run(ctx, chromedp.Evaluate[Seen](look))
+	cmd := viewers.Command(ctx, "chromium")
+	var stderr bytes.Buffer
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(request), &stderr
+	out, err := cmd.Output()
 	if err != nil {
-		return seen, nil, fmt.Errorf("look at %s: %w", file, err)
+		return Seen{}, nil, fmt.Errorf("chromium: %w: %s", err, &stderr)
 	}
-	picture, err := chromedp.Run(ctx, chromedp.FullScreenshot(100))
-	if err != nil {
-		return seen, nil, fmt.Errorf("picture of %s: %w", file, err)
+	var page struct {
+		Value                Seen
+		Picture              []byte
+		Requests, Complaints []string
 	}
-	mu.Lock()
-	defer mu.Unlock()
-	drawn.Requests, drawn.Complaints = seen.Requests, seen.Complaints
-	return drawn, picture, nil
-}
-
-// take notes what a page should not do.
-func (s *Seen) take(page string, event any) {
-	switch e := event.(type) {
-	case *network.EventRequestWillBeSent:
-		if url := e.Request.URL; url != page && !strings.HasPrefix(url, "data:") {
-			s.Requests = append(s.Requests, url)
-		}
-	case *runtime.EventConsoleAPICalled:
-		s.Complaints = append(s.Complaints, "console."+string(e.Type))
-	case *runtime.EventExceptionThrown:
-		s.Complaints = append(s.Complaints, e.ExceptionDetails.Text)
-	case *log.EventEntryAdded:
-		s.Complaints = append(s.Complaints, string(e.Entry.Level)+": "+e.Entry.Text)
-	}
-}
-
-// enable is a command of the browser's protocol without an answer.
-func enable[P, R any](command cdp.Command[P, R], params P) chromedp.Action[chromedp.Void] {
-	return chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
-		_, err := cdp.Call(ctx, t, command, params)
-		return err
-	})
+	err = json.Unmarshal(out, &page)
+	page.Value.Requests, page.Value.Complaints = page.Requests, page.Complaints
+	return page.Value, page.Picture, err
 }

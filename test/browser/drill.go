@@ -6,7 +6,7 @@ import (
 	"github.com/ha-install/ha-install/provision/drill"
 )
 
-// CompareDrill returns what the page of a drill shows otherwise than its JSON.
+// CompareDrill lists the differences between a drill's page and its JSON.
 func CompareDrill(seen Seen, r drill.Report) []string {
 	var bad []string
 	say := func(format string, args ...any) { bad = append(bad, fmt.Sprintf(format, args...)) }

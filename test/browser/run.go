@@ -45,7 +45,7 @@ func ReadRun(r io.Reader) (Run, error) {
 	return run, lines.Err()
 }
 
-// Compare returns what a report shows otherwise than the run was.
+// Compare lists the differences between a report and its run.
 func Compare(seen Seen, run Run) []string {
 	var bad []string
 	say := func(format string, args ...any) { bad = append(bad, fmt.Sprintf(format, args...)) }
