@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// verbs are all commands that do something, by what is typed after the
-// program's name; those that only systemd calls are hidden.
+// verbs returns the runnable commands by name, such as "backup create".
+// It skips the hidden ones, which only systemd calls.
 func verbs(c *cobra.Command) map[string]*cobra.Command {
 	all := map[string]*cobra.Command{}
 	for _, sub := range c.Commands() {
@@ -95,7 +95,7 @@ func TestTheManualNamesCommandsAndFlagsThatExist(t *testing.T) {
 		}
 		for _, code := range quoted.FindAllString(string(text), -1) {
 			if strings.HasPrefix(code, "`--") && !flags[option.FindString(code)] {
-				t.Errorf("%s: %s is no flag of any verb", file, code)
+				t.Errorf("%s: %s is not a flag of any verb", file, code)
 			}
 		}
 	}

@@ -34,6 +34,11 @@ func (f failover) lost() int {
 
 // failover pulls the plug of etcd's leader in the cluster that stands, and boots
 // it again when clients write steadily; the next reset takes both away.
+//
+// With new connections, the gap is about one etcd election on either side; only the
+// number of failed writes differs. The long-lived client is connected to the master
+// that dies. It waits until the balancer cuts it or client-go gives up. That takes
+// 45 s of silence or 100 unanswered requests: 5 s at 20 writes a second.
 func (b *bench) failover(ctx context.Context, name string) (f failover, err error) {
 	s, err := b.awaitWhole(ctx)
 	if err != nil {

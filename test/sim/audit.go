@@ -35,7 +35,7 @@ func (w *World) accuse(format string, v ...any) {
 	w.audits.broken = append(w.audits.broken, fmt.Sprintf(format, v...))
 }
 
-// inspect holds the world against the invariants of quorum.md.
+// inspect checks the invariants that must hold after every change.
 func (w *World) inspect(act string) {
 	learners := 0
 	for _, m := range w.etcd.members {
