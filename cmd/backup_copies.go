@@ -133,7 +133,7 @@ for copies that do not have it; where it is, it is read and compared.
 			}
 		})
 		if output == "json" {
-			err = errors.Join(writeJSON(c.OutOrStdout(), map[string]any{"backup": e.Path, "copies": made}), err)
+			err = errors.Join(writeJSON(c.OutOrStdout(), copyOutput{Backup: e.Path, Copies: made}), err)
 		}
 		return err
 	}
@@ -199,7 +199,7 @@ backups. A copy that is not whole never appears; the next place is asked.
 			return err
 		}
 		if output == "json" {
-			return writeJSON(c.OutOrStdout(), map[string]any{"backup": r})
+			return writeJSON(c.OutOrStdout(), fetchOutput{Backup: r})
 		}
 		renderVerified(c.OutOrStdout(), []backup.Report{r})
 		return nil

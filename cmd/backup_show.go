@@ -50,10 +50,7 @@ they have, too; without, nobody is.`,
 			rows = append(rows, rowOf(e, time.Now()))
 		}
 		if output == "json" {
-			all := map[string]any{"directory": f.where, "backups": rows}
-			if kept != nil {
-				all["copies"] = kept
-			}
+			all := listOutput{Directory: f.where, Backups: rows, Copies: kept}
 			return errors.Join(writeJSON(c.OutOrStdout(), all), unheard(kept))
 		}
 		return errors.Join(renderBackups(c.OutOrStdout(), f.where, rows), renderKept(c.OutOrStdout(), kept), unheard(kept))
@@ -178,7 +175,7 @@ The exit code is 15 when a backup is not whole.`,
 		if err != nil {
 			return err
 		}
-		told := map[string]any{"backups": reports}
+		result := verifyOutput{Backups: reports}
 		if output != "json" {
 			renderVerified(c.OutOrStdout(), reports)
 		}
@@ -190,10 +187,10 @@ The exit code is 15 when a backup is not whole.`,
 			if err != nil {
 				return err
 			}
-			told["boot"] = r
+			result.Boot = &r
 		}
 		if output == "json" {
-			if err := writeJSON(c.OutOrStdout(), told); err != nil {
+			if err := writeJSON(c.OutOrStdout(), result); err != nil {
 				return err
 			}
 		}
@@ -319,7 +316,7 @@ before it counts as whole, and stays.`,
 		copied, failed := pruneCopies(c, cluster, base, elsewhere, rule, dry)
 		err = errors.Join(err, failed)
 		if output == "json" {
-			return errors.Join(err, writeJSON(c.OutOrStdout(), map[string]any{"directory": store.Dir(), "dryRun": dry, "backups": rows, "copies": copied}))
+			return errors.Join(err, writeJSON(c.OutOrStdout(), pruneOutput{Directory: store.Dir(), DryRun: dry, Backups: rows, Copies: copied}))
 		}
 		return errors.Join(err, renderPruned(c.OutOrStdout(), store.Dir(), rows), renderPrunedCopies(c.OutOrStdout(), copied))
 	}

@@ -40,7 +40,7 @@ connections died. The next apply goes on from what is there.`,
 			return err
 		}
 		if output == "json" {
-			return writeJSON(c.OutOrStdout(), map[string]any{"operations": append([]provision.Past{}, all...)})
+			return writeJSON(c.OutOrStdout(), historyOutput{Operations: append([]provision.Past{}, all...)})
 		}
 		return renderHistory(c.OutOrStdout(), all)
 	}
@@ -145,4 +145,9 @@ func renderOperation(out io.Writer, p provision.Past, verbose bool) {
 	if p.Error != "" {
 		fmt.Fprintf(out, "\nended with exit code %d: %s\n", p.ExitCode, indent(p.Error))
 	}
+}
+
+// historyOutput is the output of `history -o json`.
+type historyOutput struct {
+	Operations []provision.Past `json:"operations"`
 }

@@ -1,0 +1,270 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"encoding"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/drill"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/golden"
+)
+
+// TestPublicSurface pins what scripts and stored files depend on. A new line in
+// the golden file is a feature; a changed or missing line breaks users. The file
+// holds no Go names and no prose, so refactoring and rewording leave it alone.
+func TestPublicSurface(t *testing.T) {
+	root := newRoot()
+	strictHelp(root)
+	lines := append(verbSurface(root), "", fmt.Sprintf("exit %3d success", exitOK))
+	var exits []string
+	for name, err := range publicErrors {
+		exits = append(exits, fmt.Sprintf("exit %3d %s", exitCode(err), name))
+	}
+	slices.Sort(exits)
+	lines = append(lines, exits...)
+	for _, name := range slices.Sorted(maps.Keys(publicDocuments)) {
+		fields := fieldSurface(t, "  ", reflect.TypeOf(publicDocuments[name]))
+		slices.Sort(fields)
+		lines = append(append(lines, "", name), fields...)
+	}
+	golden.Check(t, "surface.txt", []byte(strings.Join(lines, "\n")+"\n"))
+}
+
+// publicErrors has one error of each kind that selects an exit code.
+var publicErrors = map[string]error{
+	"other":              errors.New("other"),
+	"no-backup":          errNoBackup,
+	"pending-changes":    errChanges,
+	"declined":           errDeclined,
+	"inventory":          &inventory.Errors{},
+	"rendered-config":    &invalidError{},
+	"conflict":           &provision.ConflictError{},
+	"preflight":          &preflight.Failure{},
+	"external-balancer":  &provision.BalancerError{},
+	"hosts-unreachable":  &provision.UnreachableError{},
+	"ssh-dial":           &host.UnreachableError{},
+	"ssh-host-key":       &host.HostKeyError{},
+	"ssh-login":          &host.AuthError{},
+	"ssh-lost":           host.ErrConnectionLost,
+	"sudo":               &host.SudoError{},
+	"kubeadm":            &kube.StepError{},
+	"kubelet":            &kube.KubeletError{},
+	"remote-command":     &host.RunError{},
+	"rebooted":           &host.RebootError{},
+	"step-lost":          &host.StepLostError{},
+	"host-disk-full":     &host.NoSpaceError{},
+	"locked":             &provision.LockedError{},
+	"fenced":             &host.FencedError{},
+	"stale-plan":         &provision.MovedError{},
+	"host-alive":         &provision.AliveError{},
+	"no-leader":          &provision.UnledError{},
+	"refused-pass":       &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Pass}},
+	"refused-degraded":   &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Degraded}},
+	"refused-no-quorum":  &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.NoQuorum}},
+	"refused-split":      &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Split}},
+	"refused-unknown":    &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Unknown}},
+	"status-degraded":    statusError(etcd.Degraded),
+	"status-no-quorum":   statusError(etcd.NoQuorum),
+	"status-split":       statusError(etcd.Split),
+	"status-unknown":     statusError(etcd.Unknown),
+	"drill-degraded":     &provision.NotWholeError{State: etcd.Degraded},
+	"drill-no-quorum":    &provision.NotWholeError{State: etcd.NoQuorum},
+	"drill-failed":       errDrill,
+	"verify-damaged":     errDamaged,
+	"restore-damaged":    &backup.DamagedError{},
+	"drain":              &kube.DrainError{},
+	"certificate-expiry": errExpiry,
+	"copy-upload":        &provision.CopiesError{},
+	"copy-list-or-prune": errCopies,
+	"usage":              &usageError{},
+	"canceled":           context.Canceled,
+	"stopped":            &phase.StoppedError{},
+}
+
+// publicDocuments has one value of each JSON document that is printed or stored.
+var publicDocuments = map[string]any{
+	"output backup copy":                    copyOutput{},
+	"output backup fetch":                   fetchOutput{},
+	"output backup list":                    listOutput{},
+	"output backup prune":                   pruneOutput{},
+	"output backup verify":                  verifyOutput{},
+	"output certs check":                    provision.Certificates{},
+	"output drill":                          drill.Report{},
+	"output etcd members, etcd alarms list": provision.EtcdMembers{},
+	"output history":                        historyOutput{},
+	"output history show":                   provision.Past{},
+	"output preflight":                      preflight.Report{},
+	"output status":                         provision.Status{},
+	"output validate":                       validation{},
+	"output versions":                       provision.Versions{},
+
+	"event":                phase.Event{},
+	"event run":            runHead{},
+	"event summary":        runSummary{},
+	"event data.backup":    provision.Backed{},
+	"event data.copy":      provision.Copied{},
+	"event data.decision":  etcd.Decision{},
+	"event data.drill":     drill.Result{},
+	"event data.preflight": preflight.Report{},
+	"event data.quorum":    etcd.Verdict{},
+
+	"stored backup-manifest":                        backup.Manifest{},
+	"stored bundle-manifest, output bundle inspect": bundle.Manifest{},
+	"stored inventory":                              inventory.Cluster{},
+	"stored journal":                                provision.Entry{},
+	"stored lock":                                   host.Holder{},
+	"stored plan, output plan":                      provision.Plan{},
+	"stored schedule-config":                        templates.BackupConfig{},
+	"stored schedule-record":                        schedule.Note{},
+	"stored schedule-state":                         schedule.State{},
+}
+
+// verbSurface lists c and its subcommands with their flags. It probes which
+// argument counts, up to three, each one accepts.
+func verbSurface(c *cobra.Command) []string {
+	var counts []int
+	for n := range 4 {
+		if c.ValidateArgs(slices.Repeat([]string{"x"}, n)) == nil {
+			counts = append(counts, n)
+		}
+	}
+	lines := []string{fmt.Sprintf("verb %s%s args=%v aliases=%v hidden=%t", c.CommandPath(), strings.TrimPrefix(c.Use, c.Name()), counts, c.Aliases, c.Hidden)}
+	c.InitDefaultVersionFlag()
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		line := "  --" + f.Name
+		if f.Shorthand != "" {
+			line += " -" + f.Shorthand
+		}
+		line += fmt.Sprintf(" %s default=%q", f.Value.Type(), f.DefValue)
+		if complete, ok := c.GetFlagCompletionFunc(f.Name); ok {
+			if values, _ := complete(c, nil, ""); len(values) > 0 {
+				line += fmt.Sprintf(" values=%v", values)
+			}
+		}
+		for _, rule := range []string{"mutually_exclusive", "one_required"} {
+			if groups := f.Annotations["cobra_annotation_"+rule]; groups != nil {
+				line += fmt.Sprintf(" %s=%q", rule, groups)
+			}
+		}
+		lines = append(lines, line)
+	})
+	for _, sub := range c.Commands() {
+		lines = append(lines, verbSurface(sub)...)
+	}
+	return lines
+}
+
+// fieldSurface lists the JSON paths of a struct's fields. "?" marks a field that
+// may be omitted.
+func fieldSurface(t *testing.T, path string, typ reflect.Type) (lines []string) {
+	if typ.Kind() == reflect.Pointer {
+		typ = typ.Elem()
+	}
+	for i := range typ.NumField() {
+		f := typ.Field(i)
+		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		child := path + "." + cmp.Or(name, f.Name)
+		if strings.Contains(options, "omit") {
+			child += "?"
+		}
+		switch {
+		case name == "-", !f.IsExported() && !f.Anonymous:
+		case f.Anonymous && name == "":
+			lines = append(lines, fieldSurface(t, path, f.Type)...)
+		case strings.Contains(options, "string"):
+			lines = append(lines, child+" string")
+		default:
+			lines = append(lines, valueSurface(t, child, f.Type)...)
+		}
+	}
+	return lines
+}
+
+// valueSurface lists the JSON kind of every leaf at or below path.
+func valueSurface(t *testing.T, path string, typ reflect.Type) []string {
+	if strings.Count(path, ".") > 12 {
+		t.Fatalf("%s: the type is recursive", path)
+	}
+	zero := reflect.New(typ).Interface()
+	switch zero.(type) {
+	case *time.Time:
+		return []string{path + " timestamp"}
+	case *[]byte:
+		return []string{path + " base64"}
+	case json.Marshaler, encoding.TextMarshaler: // its encoding decides, below
+	default:
+		switch typ.Kind() {
+		case reflect.Pointer:
+			return valueSurface(t, path, typ.Elem())
+		case reflect.Struct:
+			return fieldSurface(t, path, typ)
+		case reflect.Slice, reflect.Array:
+			return valueSurface(t, path+"[]", typ.Elem())
+		case reflect.Map:
+			return valueSurface(t, path+".*", typ.Elem())
+		case reflect.String:
+			return []string{path + " string" + enumValues(t, typ)}
+		}
+	}
+	data, err := json.Marshal(zero)
+	if err != nil {
+		t.Fatalf("%s: %v", path, err)
+	}
+	kinds := map[byte]string{'"': "string", 'f': "boolean", '0': "number", 'n': "any", '{': "object", '[': "array"}
+	return []string{path + " " + kinds[data[0]]}
+}
+
+// enumValues lists the constants of a string type. Reflection cannot see
+// constants, so it reads the source of the type's package.
+func enumValues(t *testing.T, typ reflect.Type) string {
+	dir, ours := strings.CutPrefix(typ.PkgPath(), "github.com/ha-install/ha-install/")
+	if !ours {
+		return ""
+	}
+	files, err := filepath.Glob(filepath.Join("..", dir, "*.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	constant := regexp.MustCompile(` ` + typ.Name() + ` +=( "[^"]*")`)
+	var values []string
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range constant.FindAllSubmatch(source, -1) {
+			values = append(values, string(match[1]))
+		}
+	}
+	slices.Sort(values)
+	return strings.Join(values, "")
+}
