@@ -84,7 +84,7 @@ func folded(n ast.Node) string {
 	return "%s"
 }
 
-// mentions name a verb and tell nobody to run it.
+// mentions are texts that name a verb without advising to run it.
 var mentions = strings.NewReplacer("removed by ha-install remove (", "", "asked for by ha-install ", "", "ha-install version %s", "",
 	"all phases of ha-install ", "", "all that ha-install ", "")
 

@@ -16,25 +16,25 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// errDeclined: the operator looked at the plan and did not agree to it.
-var errDeclined = errors.New("not agreed to; nothing was changed")
+// errDeclined means that the operator did not answer yes.
+var errDeclined = errors.New("not confirmed; nothing was changed")
 
-// agreement is how a workflow comes by the plan that it may carry out.
+// agreement decides how the operator approves a workflow's plan.
 type agreement struct {
-	file     string // a plan that was agreed to earlier
-	yes      bool   // agreed to whatever it is
-	terminal bool   // there is somebody to ask
+	file     string // a saved plan, approved earlier
+	yes      bool   // approve any plan
+	terminal bool   // a prompt is possible
 	verbose  bool
-	// make is the plan of the workflow.
+	// make builds the workflow's plan.
 	make func(*cobra.Command, *provision.Site) (provision.Plan, error)
 }
 
-// carryOut has the operator agree to the plan, does it, and reports. A refusal to
-// agree is no run, and has no report.
+// carryOut gets the plan approved, runs it and reports the result. A declined plan
+// produces no report.
 func (a agreement) carryOut(c *cobra.Command, site *provision.Site, flags runFlags, report *reporter, do func(*provision.Plan, *phase.Runner) error) error {
 	a.terminal, a.verbose = onTerminal(c), flags.verbose
 	shown := c.OutOrStdout()
-	if flags.output == "json" || !isTerminal(shown) { // a log has its own; who is asked has to see it
+	if flags.output == "json" || !isTerminal(shown) { // the operator must see the plan when stdout is redirected
 		shown = c.ErrOrStderr()
 	}
 	run := &phase.Runner{Events: report.event, Stop: stopIn(c.Context())}
@@ -51,8 +51,8 @@ func (a agreement) carryOut(c *cobra.Command, site *provision.Site, flags runFla
 	return report.end(c, err, run.Tally)
 }
 
-// plan is what was agreed to; nil means anything. Without a terminal nobody is
-// asked: a pipeline must not hang.
+// plan returns the approved plan, or nil if any plan is approved. It never prompts
+// without a terminal, so that a pipeline cannot hang.
 func (a agreement) plan(c *cobra.Command, site *provision.Site, shown io.Writer) (*provision.Plan, error) {
 	if a.file != "" {
 		return readPlan(a.file)
@@ -71,18 +71,18 @@ func (a agreement) plan(c *cobra.Command, site *provision.Site, shown io.Writer)
 	return ask(c, plan)
 }
 
-// awaitSteps waits for steps that a killed run has left under way, and says so.
+// awaitSteps waits for remote steps that a killed run left running, and reports them.
 func awaitSteps(c *cobra.Command, site *provision.Site) error {
 	return provision.AwaitSteps(c.Context(), site, func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) })
 }
 
-// ask has the operator agree to a plan that was shown; where nothing is to do,
-// the run proves that.
+// ask prompts for approval of a plan that was just shown. An empty plan needs none:
+// the run only verifies it.
 func ask(c *cobra.Command, plan provision.Plan) (*provision.Plan, error) {
 	if plan.Nothing() {
 		return &plan, nil
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "\nApply this plan? Type yes to go on: ")
+	fmt.Fprintf(c.ErrOrStderr(), "\nApply this plan? Type yes to continue: ")
 	answer, err := readLine(c.Context(), c.InOrStdin())
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func readPlan(file string) (*provision.Plan, error) {
 	return &plan, nil
 }
 
-// readLine reads what is typed; an interrupt ends it.
+// readLine reads one line, unless ctx ends first.
 func readLine(ctx context.Context, in io.Reader) (string, error) {
 	return heeding(ctx, func() (string, error) {
 		line, err := bufio.NewReader(in).ReadString('\n')
@@ -116,7 +116,7 @@ func readLine(ctx context.Context, in io.Reader) (string, error) {
 	})
 }
 
-// readName reads a name that has to be typed; flag is what stands for it without a terminal.
+// readName reads a typed confirmation. flag is its non-interactive alternative.
 func readName(c *cobra.Command, flag string) (string, error) {
 	line, err := readLine(c.Context(), c.InOrStdin())
 	if errors.Is(err, errDeclined) {
@@ -126,8 +126,8 @@ func readName(c *cobra.Command, flag string) (string, error) {
 	return line, err
 }
 
-// heeding is what read returns, or an interrupt: a read cannot be called off, and
-// outlives it.
+// heeding returns the result of read, or ctx's error if ctx ends first. A read
+// cannot be canceled, so its goroutine may outlive the call.
 func heeding[T any](ctx context.Context, read func() (T, error)) (T, error) {
 	type result struct {
 		value T
@@ -147,8 +147,8 @@ func heeding[T any](ctx context.Context, read func() (T, error)) (T, error) {
 	}
 }
 
-// onTerminal says whether somebody sits there to read and to answer: what is asked goes to
-// standard error, also where the output is piped into a log.
+// onTerminal reports whether a prompt is possible. Prompts use standard error, so
+// standard output may be redirected.
 func onTerminal(c *cobra.Command) bool {
 	return isTerminal(c.InOrStdin()) && isTerminal(c.ErrOrStderr())
 }

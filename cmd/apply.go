@@ -14,17 +14,17 @@ func newApply() *cobra.Command {
 	var agreed agreement
 	c := inventoryArg(&cobra.Command{
 		Use:   "apply INVENTORY",
-		Short: "Bring the hosts to what the inventory says",
-		Long: `apply brings up the cluster that the inventory describes: from bare hosts, from
-where a broken run stopped, or from a running cluster with masters or workers
-added to the inventory. On a finished cluster it changes nothing.
+		Short: "Install the cluster, or update it to match the inventory",
+		Long: `apply builds the cluster that the inventory describes. It installs on bare hosts,
+resumes an interrupted run, or adds new masters and workers to a running cluster.
+If the cluster already matches the inventory, it changes nothing.
 
-Every change of membership is made one master at a time; quorum is proven
-before and after each, and its table is shown.
+etcd membership changes one master at a time. apply checks quorum before and
+after each change, and prints the quorum table.
 
-On a terminal the plan is shown and has to be agreed to; --yes agrees ahead.
-Without a terminal nobody is asked. --plan FILE carries out a plan that
-"ha-install plan --out FILE" has kept, and refuses when anything has moved since.
+On a terminal, apply shows the plan and asks for confirmation; --yes skips that.
+Without a terminal it does not ask. --plan FILE runs a plan saved by
+"ha-install plan --out FILE", and refuses if anything has changed since.
 
 ` + interruptHelp + `
 
@@ -34,9 +34,9 @@ Without a terminal nobody is asked. --plan FILE carries out a plan that
   ha-install apply --plan plan.json inventory.yaml`,
 	})
 	flags.add(c)
-	c.Flags().BoolVar(&agreed.yes, "yes", false, "do not ask on a terminal either")
-	c.Flags().StringVar(&agreed.file, "plan", "", "carry out this plan, and nothing if it does not hold any more")
-	_ = c.MarkFlagFilename("plan", "json") // the flag was just made
+	c.Flags().BoolVar(&agreed.yes, "yes", false, "do not ask for confirmation")
+	c.Flags().StringVar(&agreed.file, "plan", "", "run this saved plan; refuse if it is out of date")
+	_ = c.MarkFlagFilename("plan", "json") // cannot fail: the flag exists
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cluster, base, err := loadToApply(c, args[0])

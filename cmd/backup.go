@@ -15,42 +15,42 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// errDamaged is the end of a verification that found damage.
-var errDamaged = errors.New("a backup is not whole")
+// errDamaged means that verification found damage.
+var errDamaged = errors.New("a backup is damaged")
 
-// errNoBackup means that there is nothing to look at.
+// errNoBackup means that no matching backup exists.
 var errNoBackup = errors.New("there is no backup")
 
-const backupHelp = `A backup is a snapshot of etcd with what it takes to use it, in a directory of
-its own on this machine: DIR/CLUSTER/2026-11-23T04-05-06Z, which appears under
-that name only when all in it is whole.
+const backupHelp = `A backup is an etcd snapshot plus the files needed to restore it. It is stored on
+this machine in DIR/CLUSTER/2026-11-23T04-05-06Z. The directory gets that name
+only when the backup is complete.
 
   snapshot.db     the database as etcd sends it, with its SHA-256
   manifest.json   cluster, revision, members, versions, the CA's fingerprint,
-                  whether there was quorum, and the sums of the other files
-  keys.tar.age    the CA set and the key of the encryption at rest, encrypted
+                  whether etcd had quorum, and checksums of the other files
+  keys.tar.age    the CA set and the encryption-at-rest key, encrypted
 
-DIR is "backups" beside the inventory, unless --directory names another one.`
+DIR is --directory, by default "backups" beside the inventory.`
 
 func newBackup() *cobra.Command {
-	c := &cobra.Command{Use: "backup", Short: "Take backups of etcd and the cluster's keys, and prove that they are whole", Long: backupHelp}
+	c := &cobra.Command{Use: "backup", Short: "Create, verify and manage backups of etcd and the cluster's keys", Long: backupHelp}
 	c.AddCommand(newBackupCreate(), newBackupList(), newBackupVerify(), newBackupPrune(), newBackupCopy(), newBackupFetch(), newBackupSchedule(), newBackupTurn(), newBackupReceive())
 	group(c)
 	return c
 }
 
-// directoryFlag adds the flag for where backups lie.
+// directoryFlag adds --directory.
 func directoryFlag(c *cobra.Command, into *string) {
 	c.Flags().StringVar(into, "directory", "", `directory of the backups (default "backups" beside the inventory)`)
-	_ = c.MarkFlagDirname("directory") // the flag was just made
+	_ = c.MarkFlagDirname("directory") // cannot fail: the flag exists
 }
 
-// backupsOf is where an inventory's backups lie.
+// backupsOf returns directory, or by default "backups" under base.
 func backupsOf(base, directory string) string {
 	return cmp.Or(directory, filepath.Join(base, "backups"))
 }
 
-// sealFlags say who can open the keys.
+// sealFlags choose how a backup's keys are encrypted.
 type sealFlags struct {
 	recipients     []string
 	recipientsFile string
@@ -58,15 +58,15 @@ type sealFlags struct {
 }
 
 func (f *sealFlags) add(c *cobra.Command) {
-	c.Flags().StringArrayVar(&f.recipients, "recipient", nil, "encrypt the keys for this age recipient (age1...), not for those in spec.backup.recipients; may be given several times")
-	c.Flags().StringVar(&f.recipientsFile, "recipients-file", "", "encrypt the keys for the age recipients in this file, one a line")
+	c.Flags().StringArrayVar(&f.recipients, "recipient", nil, "encrypt the keys for this age recipient (age1...) instead of spec.backup.recipients; repeatable")
+	c.Flags().StringVar(&f.recipientsFile, "recipients-file", "", "encrypt the keys for the age recipients in this file, one per line")
 	c.Flags().StringVar(&f.passphraseFile, "passphrase-file", "", "encrypt the keys with the passphrase in the first line of this file")
 	c.MarkFlagsMutuallyExclusive("passphrase-file", "recipient")
 	c.MarkFlagsMutuallyExclusive("passphrase-file", "recipients-file")
 }
 
-// seal is found out before any host is touched. Without a flag it is for those whom the
-// inventory names.
+// seal resolves the flags without contacting a host. It defaults to the inventory's
+// recipients.
 func (f *sealFlags) seal(cluster *inventory.Cluster) (backup.Seal, error) {
 	recipients := f.recipients
 	if len(recipients) == 0 && f.recipientsFile == "" && f.passphraseFile == "" {
@@ -79,19 +79,19 @@ func (f *sealFlags) seal(cluster *inventory.Cluster) (backup.Seal, error) {
 	return s, nil
 }
 
-// snapshotFlags are those of verbs that take a backup before their first change.
+// snapshotFlags configure the backup that a verb takes before its first change.
 type snapshotFlags struct {
 	directory string
 	who       sealFlags
 }
 
 func (f *snapshotFlags) add(c *cobra.Command) {
-	c.Flags().StringVar(&f.directory, "backup-directory", "", `where the snapshot from before goes (default "backups" beside the inventory)`)
-	_ = c.MarkFlagDirname("backup-directory") // the flag was just made
+	c.Flags().StringVar(&f.directory, "backup-directory", "", `directory for the backup taken before the change (default "backups" beside the inventory)`)
+	_ = c.MarkFlagDirname("backup-directory") // cannot fail: the flag exists
 	f.who.add(c)
 }
 
-// options are found out before any host is touched.
+// options resolves the flags without contacting a host.
 func (f *snapshotFlags) options(cluster *inventory.Cluster, base string) (o provision.BackupOptions, err error) {
 	o.Directory = backupsOf(base, f.directory)
 	o.Seal, err = f.who.seal(cluster)
@@ -106,22 +106,22 @@ func newBackupCreate() *cobra.Command {
 	c := inventoryArg(&cobra.Command{
 		Use:   "create INVENTORY",
 		Short: "Take a backup; no host is changed",
-		Long: `create takes a snapshot from a healthy follower, or from the leader when no
-follower is healthy, through the host's own SSH connection, and proves it before
-it is called a backup: its SHA-256, read back from this machine's disk, is the
-one that etcd sent; its database is opened and read to the end; and the hash of
-its data is the one that the running members tell. When a member dies on the
-way, another one is asked.
+		Long: `create takes a snapshot over SSH from a healthy follower, or from the leader if
+no follower is healthy. If the member fails meanwhile, create tries another.
+It then verifies the snapshot:
 
-Without quorum it works as well, from the most advanced member that answers. Such
-a backup is labelled: the writes that were acknowledged last may be missing.
+  - the SHA-256 of the file on disk matches the one that etcd sent
+  - the database opens and can be read to the end
+  - the hash of its data matches the hash that the running members report
 
-The CA set and the key of the encryption at rest are put beside it only
-encrypted (age), for the recipients in spec.backup.recipients, or for others or with
-a passphrase where flags say so. Without any of these they are left out, and the
-command says what that means.
+Without quorum, create uses the most up-to-date member that answers. It labels
+such a backup, because the last acknowledged writes may be missing.
 
-No lock is taken, and nothing is written on any host but copies that are asked for.
+The CA set and the encryption-at-rest key are encrypted with age, for
+spec.backup.recipients or for the recipients or passphrase given by flags. If
+there are none, create omits the keys and warns you.
+
+create takes no lock. It writes nothing on the hosts except requested copies.
 
 ` + copiesHelp + `
 
@@ -163,8 +163,7 @@ No lock is taken, and nothing is written on any host but copies that are asked f
 	return c
 }
 
-// inventoryOrBackups lets a verb take an inventory, or a directory in which
-// backups lie.
+// inventoryOrBackups makes c accept an inventory or a directory of backups.
 func inventoryOrBackups(c *cobra.Command) *cobra.Command {
 	c.Args = usage(cobra.ExactArgs(1))
 	c.ValidArgsFunction = func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
@@ -173,7 +172,7 @@ func inventoryOrBackups(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// found are the backups that a command is about.
+// found holds the backups that a command works on.
 type found struct {
 	where   string
 	all     []backup.Entry
@@ -181,11 +180,11 @@ type found struct {
 	base    string
 }
 
-// findBackups takes an inventory, or a directory in which backups lie.
+// findBackups lists the backups of arg, which is an inventory or a directory.
 func findBackups(c *cobra.Command, arg, directory string) (found, error) {
 	if info, err := os.Stat(arg); err == nil && info.IsDir() {
 		if directory != "" {
-			return found{}, &usageError{fmt.Errorf("%s is a directory already; --directory goes with an inventory", arg)}
+			return found{}, &usageError{fmt.Errorf("%s is a directory already; use --directory only with an inventory", arg)}
 		}
 		all, err := backup.Find(arg)
 		return found{where: arg, all: all}, err
@@ -199,7 +198,7 @@ func findBackups(c *cobra.Command, arg, directory string) (found, error) {
 	return found{where: store.Dir(), all: all, cluster: cluster, base: base}, err
 }
 
-// none is an error where nothing was found.
+// none returns errNoBackup if there are no backups.
 func (f found) none() error {
 	if len(f.all) > 0 {
 		return nil

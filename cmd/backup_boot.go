@@ -13,16 +13,15 @@ import (
 	"github.com/ha-install/ha-install/provision/boot"
 )
 
-const bootHelp = `With --boot the newest of them is restored as well, here and not on any host: into
-a scratch directory, where etcd and kube-apiserver of a bundle are started on it,
-on loopback and with keys of their own. When /readyz says so, all objects are
-counted, by kind (--namespaces: and by namespace), and everything is stopped and
-removed again. Nothing of it outlives this command, also when that is killed.
-Secrets are read with the key of the encryption at rest, which --identity or
---passphrase-file opens. The bundle is the inventory's, unless --bundle names one
-of the backup's release or of a newer one.`
+const bootHelp = `--boot also test-restores the newest backup on this machine. It starts the bundle's
+etcd and kube-apiserver in a temporary directory, on loopback, with temporary keys.
+Once /readyz passes, it counts all objects by kind, and with --namespaces by
+namespace. It then stops and removes everything, even if this command is killed.
+Reading Secrets needs the encryption-at-rest key: pass --identity or
+--passphrase-file. --bundle overrides the inventory's bundle; it must be of the
+backup's release or newer.`
 
-// bootFlags are those of a restore drill on this machine.
+// bootFlags configure a test restore on this machine.
 type bootFlags struct {
 	on         bool
 	bundle     string
@@ -30,9 +29,9 @@ type bootFlags struct {
 }
 
 func (f *bootFlags) add(c *cobra.Command) {
-	c.Flags().BoolVar(&f.on, "boot", false, "restore the newest in a scratch directory, start etcd and an API server on it here, and count the objects")
-	c.Flags().StringVar(&f.bundle, "bundle", "", "with --boot: the bundle with their programs (default: the inventory's)")
-	_ = c.MarkFlagFilename("bundle") // the flag was just made
+	c.Flags().BoolVar(&f.on, "boot", false, "test-restore the newest backup into a local etcd and API server, and count the objects")
+	c.Flags().StringVar(&f.bundle, "bundle", "", "with --boot: the bundle that provides etcd and kube-apiserver (default: the inventory's)")
+	_ = c.MarkFlagFilename("bundle") // cannot fail: the flag exists
 	c.Flags().BoolVar(&f.namespaces, "namespaces", false, "with --boot: count by namespace, too")
 }
 
@@ -40,20 +39,20 @@ func (f *bootFlags) add(c *cobra.Command) {
 func (f *bootFlags) from(cluster *inventory.Cluster, base string) (string, error) {
 	switch {
 	case !f.on && (f.bundle != "" || f.namespaces):
-		return "", &usageError{errors.New("--bundle and --namespaces go with --boot")}
+		return "", &usageError{errors.New("--bundle and --namespaces require --boot")}
 	case !f.on:
 		return "", nil
 	case f.bundle != "":
 		return f.bundle, nil
 	case cluster == nil || cluster.Spec.Software.Bundle == "":
-		return "", &usageError{errors.New("--boot wants a bundle with etcd and kube-apiserver; name it with --bundle")}
+		return "", &usageError{errors.New("--boot needs a bundle with etcd and kube-apiserver; name it with --bundle")}
 	case filepath.IsAbs(cluster.Spec.Software.Bundle):
 		return cluster.Spec.Software.Bundle, nil
 	}
 	return filepath.Join(base, cluster.Spec.Software.Bundle), nil
 }
 
-// boots does it, and tells on standard error how far it is.
+// boots runs the test restore and prints its progress to standard error.
 func (f *bootFlags) boots(c *cobra.Command, e backup.Entry, bundle string, openers []agelib.Identity) (boot.Result, error) {
 	r, err := boot.Boot(c.Context(), boot.Options{Backup: e, Bundle: bundle, Openers: openers, Tell: func(text string) {
 		fmt.Fprintln(c.ErrOrStderr(), text)

@@ -19,43 +19,43 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// errCopies is the end of what did not go well at a place for copies.
-var errCopies = errors.New("a place for copies")
+// errCopies marks a failure at a copy location. Its text starts the message.
+var errCopies = errors.New("a copy location")
 
-const copiesHelp = `A finished backup is copied to the places of spec.backup.copies in the inventory
-and of --copy-to, to all at once:
+const copiesHelp = `A finished backup is copied in parallel to every location in spec.backup.copies
+and --copy-to:
 
-  sftp://user@host:port/dir   a machine that is reached as ssh reaches it; its host
-                              key is verified
-  s3://bucket/prefix          S3-compatible storage; ?endpoint=https://...&region=...
-                              where it is not in the inventory. Keys come from the
+  sftp://user@host:port/dir   an SSH server, reached as ssh would reach it; its
+                              host key is verified
+  s3://bucket/prefix          S3-compatible storage; add ?endpoint=https://...&region=...
+                              unless the inventory sets them. Keys come from the
                               environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY)
                               or from a file, never from arguments
-  masters:///dir              a directory on every control plane host, over the
-                              connections that there are
+  masters:///dir              a directory on every control plane node, over the
+                              existing SSH connections
 
-A copy is read back before it counts. One that fails is told at the end, with exit
-code 18 and what to run; the backup here stays as it is.`
+Each copy is verified by reading it back. A failed copy is reported at the end,
+with exit code 18 and the command to retry. The local backup is kept.`
 
-// copyFlags say where copies are, beside the inventory.
+// copyFlags extend or disable the inventory's copy locations.
 type copyFlags struct {
 	to   []string
 	none bool
 	ask  bool
 }
 
-// add adds the flags of what uses all places by itself.
+// add adds the flags of a verb that uses all copy locations by default.
 func (f *copyFlags) add(c *cobra.Command) {
 	f.addTo(c)
-	c.Flags().BoolVar(&f.none, "no-copies", false, "leave the places of the inventory alone")
+	c.Flags().BoolVar(&f.none, "no-copies", false, "skip the inventory's copy locations")
 	c.MarkFlagsMutuallyExclusive("no-copies", "copy-to")
 }
 
 func (f *copyFlags) addTo(c *cobra.Command) {
-	c.Flags().StringArrayVar(&f.to, "copy-to", nil, "a place for copies beside those of the inventory (sftp://..., s3://..., masters:///dir); may be given several times")
+	c.Flags().StringArrayVar(&f.to, "copy-to", nil, "an additional copy location (sftp://..., s3://..., masters:///dir); repeatable")
 }
 
-// of are all places: the inventory's, then the command line's.
+// of returns all copy locations: the inventory's, then the command line's.
 func (f *copyFlags) of(cluster *inventory.Cluster) (provision.CopyOptions, error) {
 	var o provision.CopyOptions
 	if f.none {
@@ -72,7 +72,8 @@ func (f *copyFlags) of(cluster *inventory.Cluster) (provision.CopyOptions, error
 	return o, nil
 }
 
-// copySite connects to hosts where copies are on them, and to none otherwise.
+// copySite connects to the hosts only if they store copies. The returned function
+// closes the connections.
 func copySite(ctx context.Context, cluster *inventory.Cluster, base string, o provision.CopyOptions) (*provision.Site, func()) {
 	if !o.OnMasters() {
 		return &provision.Site{Cluster: cluster, BaseDir: base}, func() {}
@@ -86,9 +87,9 @@ func newBackupCopy() *cobra.Command {
 	var places copyFlags
 	c := &cobra.Command{
 		Use:   "copy INVENTORY [NAME]",
-		Short: "Send a backup to the places for copies that do not have it yet",
-		Long: `copy verifies a backup, the newest or the named one, and sends it to the places
-for copies that do not have it; where it is, it is read and compared.
+		Short: "Copy a backup to the locations that do not have it yet",
+		Long: `copy verifies the named backup, by default the newest, and uploads it to each copy
+location that lacks it. It reads existing copies and compares them with the backup.
 
 ` + copiesHelp,
 		Example: `  ha-install backup copy inventory.yaml
@@ -113,7 +114,7 @@ for copies that do not have it; where it is, it is read and compared.
 		}
 		o, err := places.of(f.cluster)
 		if err == nil && len(o.To) == 0 {
-			err = &usageError{errors.New("there is no place for copies: list some in spec.backup.copies, or give --copy-to")}
+			err = &usageError{errors.New("no copy location is configured; set spec.backup.copies or pass --copy-to")}
 		}
 		if err != nil {
 			return err
@@ -160,7 +161,7 @@ func (f found) named(name []string) (backup.Entry, error) {
 			return e, nil
 		}
 	}
-	return backup.Entry{}, fmt.Errorf("%w of the name %s in %s; `ha-install backup list INVENTORY` shows those that there are", errNoBackup, name[0], f.where)
+	return backup.Entry{}, fmt.Errorf("%w named %s in %s; `ha-install backup list INVENTORY` lists the backups", errNoBackup, name[0], f.where)
 }
 
 func newBackupFetch() *cobra.Command {
@@ -168,13 +169,13 @@ func newBackupFetch() *cobra.Command {
 	var places copyFlags
 	c := &cobra.Command{
 		Use:   "fetch INVENTORY NAME|URL",
-		Short: "Bring a copy of a backup to this machine, and verify it",
-		Long: `fetch looks for a copy of that name at the places of spec.backup.copies and of
---copy-to, one after the other, or takes it from its own URL (place/CLUSTER/NAME),
-and makes all checks of "backup verify" before it appears in the directory of
-backups. A copy that is not whole never appears; the next place is asked.
+		Short: "Download a copy of a backup and verify it",
+		Long: `fetch downloads a copy by its URL (LOCATION/CLUSTER/NAME) or by its name. For a
+name, it tries each location in spec.backup.copies and --copy-to in turn. The copy
+appears in the backup directory only after it passes all checks of "backup verify".
+If it is damaged, fetch tries the next location.
 
-"restore --from URL" does the same first.`,
+"restore --from URL" fetches the same way.`,
 		Example: `  ha-install backup fetch inventory.yaml 2026-11-23T04-26-01Z
   ha-install backup fetch inventory.yaml sftp://backup@nas/srv/backups/prod/2026-11-23T04-26-01Z`,
 		Args:              usage(cobra.ExactArgs(2)),
@@ -183,8 +184,8 @@ backups. A copy that is not whole never appears; the next place is asked.
 	outputFlag(c, &output, "text", "json")
 	directoryFlag(c, &directory)
 	places.addTo(c)
-	c.Flags().StringVar(&identity, "identity", "", "file with age identities (AGE-SECRET-KEY-1...) that open the keys, to check them, too")
-	c.Flags().StringVar(&phrase, "passphrase-file", "", "file whose first line is the passphrase that opens the keys, to check them, too")
+	c.Flags().StringVar(&identity, "identity", "", "decrypt and check the keys with the age identities (AGE-SECRET-KEY-1...) in this file")
+	c.Flags().StringVar(&phrase, "passphrase-file", "", "decrypt and check the keys with the passphrase in the first line of this file")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		openers, err := backup.Openers(identity, phrase)
 		if err != nil {
@@ -207,7 +208,7 @@ backups. A copy that is not whole never appears; the next place is asked.
 	return c
 }
 
-// fetch brings a copy by its name or URL.
+// fetch downloads a copy by its name or URL.
 func (f *copyFlags) fetch(c *cobra.Command, cluster *inventory.Cluster, base, from, directory string, want backup.Expected) (backup.Report, error) {
 	want.Cluster = cluster.Metadata.Name
 	o, err := f.of(cluster)
@@ -220,21 +221,21 @@ func (f *copyFlags) fetch(c *cobra.Command, cluster *inventory.Cluster, base, fr
 		}
 	}
 	if !backup.IsName(from) {
-		return backup.Report{}, &usageError{fmt.Errorf("%s is not a backup's name, such as 2026-11-23T04-26-01Z", from)}
+		return backup.Report{}, &usageError{fmt.Errorf("invalid backup name %s: expected a name such as 2026-11-23T04-26-01Z", from)}
 	}
 	site, end := copySite(c.Context(), cluster, base, o)
 	defer end()
 	return provision.FetchBackup(c.Context(), site, o, from, directory, want)
 }
 
-// placeOf takes a copy's own URL apart; the place is the inventory's where that
-// has it, with all that it says about it.
+// placeOf splits a copy's URL into location and backup name. A known location keeps
+// its settings, unless the URL has a query.
 func placeOf(known []inventory.BackupCopy, from, cluster string) (to []inventory.BackupCopy, name string, err error) {
 	bare, query, _ := strings.Cut(from, "?")
 	name = path.Base(bare)
 	at, ok := strings.CutSuffix(strings.TrimSuffix(bare, "/"), "/"+cluster+"/"+name)
 	if !ok || !backup.IsName(name) {
-		return nil, "", fmt.Errorf("not the URL of a copy of %s; want PLACE/%s/NAME, such as s3://bucket/prefix/%s/2026-11-23T04-26-01Z", cluster, cluster, cluster)
+		return nil, "", fmt.Errorf("invalid backup URL: expected LOCATION/%s/NAME, for example s3://bucket/prefix/%s/2026-11-23T04-26-01Z", cluster, cluster)
 	}
 	if query == "" {
 		for _, k := range known {
@@ -249,20 +250,20 @@ func placeOf(known []inventory.BackupCopy, from, cluster string) (to []inventory
 	return []inventory.BackupCopy{c}, name, err
 }
 
-// keptRow is what `list --copies -o json` tells of one place.
+// keptRow is one location in `list --copies -o json`.
 type keptRow struct {
 	Place   string      `json:"place"`
 	Err     string      `json:"error,omitempty"`
 	Backups []backupRow `json:"backups"`
 }
 
-// list asks the places; nil when nobody wants that.
+// list returns the copies at each location; nil without --copies or --copy-to.
 func (f *copyFlags) list(c *cobra.Command, of found) ([]keptRow, error) {
 	if !f.ask && len(f.to) == 0 {
 		return nil, nil
 	}
 	if of.cluster == nil {
-		return nil, &usageError{errors.New("--copies and --copy-to go with an inventory, not with a directory")}
+		return nil, &usageError{errors.New("--copies and --copy-to require an inventory, not a directory")}
 	}
 	o, err := f.of(of.cluster)
 	if err != nil {
@@ -284,12 +285,12 @@ func (f *copyFlags) list(c *cobra.Command, of found) ([]keptRow, error) {
 	return rows, nil
 }
 
-// unheard is an error where a place did not answer.
+// unheard joins the errors of the locations that could not be listed.
 func unheard(rows []keptRow) error {
 	var failed error
 	for _, r := range rows {
 		if r.Err != "" {
-			failed = errors.Join(failed, fmt.Errorf("%w was not heard: %s", errCopies, r.Err))
+			failed = errors.Join(failed, fmt.Errorf("%w could not be listed: %s", errCopies, r.Err))
 		}
 	}
 	return failed
@@ -321,18 +322,18 @@ func renderCopies(out io.Writer, rows []backupRow) error {
 			continue
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", path.Base(r.Path), age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
-			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "sealed", "none"))
+			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"))
 	}
 	return w.Flush()
 }
 
-// prunedCopyRow is what became of one copy.
+// prunedCopyRow is the result of pruning for one copy.
 type prunedCopyRow struct {
 	Place string `json:"place"`
 	prunedRow
 }
 
-// pruneCopies holds the copies of all places against the rule.
+// pruneCopies applies the retention rule at every copy location.
 func pruneCopies(c *cobra.Command, cluster *inventory.Cluster, base string, o provision.CopyOptions, rule backup.Rule, dry bool) ([]prunedCopyRow, error) {
 	site, end := copySite(c.Context(), cluster, base, o)
 	defer end()
@@ -364,7 +365,7 @@ func renderPrunedCopies(out io.Writer, rows []prunedCopyRow) error {
 		return nil
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "\nCOPY\tFATE\tWHY\tAT")
+	fmt.Fprintln(w, "\nCOPY\tRESULT\tWHY\tLOCATION")
 	for _, r := range rows {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", path.Base(r.Path), r.Fate, r.Why, r.Place)
 	}

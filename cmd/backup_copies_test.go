@@ -16,7 +16,7 @@ import (
 	"bytes"
 )
 
-// copyTo is an inventory with one place for copies behind SFTP, and its URL.
+// copyTo writes an inventory with one SFTP copy location, and returns its path and the URL.
 func copyTo(t *testing.T, s *sshd.Server, dir string) (file, url string) {
 	t.Helper()
 	url = fmt.Sprintf("sftp://backup@%s:%d%s", s.Host(), s.Port(), dir)
@@ -51,13 +51,13 @@ func TestBackupCopiesGoAndComeBack(t *testing.T) {
 	if err := os.RemoveAll(filepath.Dir(newer)); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, errOut := run(t, "", "backup", "fetch", file, filepath.Base(newer)); code != 0 || !strings.HasPrefix(out, "whole    "+newer) {
+	if code, out, errOut := run(t, "", "backup", "fetch", file, filepath.Base(newer)); code != 0 || !strings.HasPrefix(out, "intact   "+newer) {
 		t.Errorf("by name: exit %d\n%s%s", code, out, errOut)
 	}
-	if code, out, errOut := run(t, "", "backup", "fetch", file, url+"/prod/"+filepath.Base(older)); code != 0 || !strings.HasPrefix(out, "whole    "+older) {
+	if code, out, errOut := run(t, "", "backup", "fetch", file, url+"/prod/"+filepath.Base(older)); code != 0 || !strings.HasPrefix(out, "intact   "+older) {
 		t.Errorf("by URL: exit %d\n%s%s", code, out, errOut)
 	}
-	if code, _, errOut := run(t, "", "backup", "fetch", file, url+"/test/"+filepath.Base(older)); code != exitUsage || !strings.Contains(errOut, "not the URL of a copy of prod") {
+	if code, _, errOut := run(t, "", "backup", "fetch", file, url+"/test/"+filepath.Base(older)); code != exitUsage || !strings.Contains(errOut, "invalid backup URL: expected LOCATION/prod/NAME") {
 		t.Errorf("another cluster's: exit %d\n%s", code, errOut)
 	}
 
@@ -87,8 +87,8 @@ func TestBackupCopiesGoAndComeBack(t *testing.T) {
 	}
 }
 
-// TestBackupCopyFails: one place of two is gone. The other has its copy, and the
-// exit code says that not all is well.
+// TestBackupCopyFails: one of two locations is down. The other gets its copy, and
+// the exit code reports the failure.
 func TestBackupCopyFails(t *testing.T) {
 	s, gone := sshd.New(t, sshd.Options{}), sshd.New(t, sshd.Options{})
 	there := t.TempDir()

@@ -17,50 +17,47 @@ func newBackupSchedule() *cobra.Command {
 	var off bool
 	c := inventoryArg(&cobra.Command{
 		Use:   "schedule INVENTORY",
-		Short: "Have the masters back etcd up by themselves, one at a time, or end that",
-		Long: `schedule puts this program and a systemd timer on every master, as the inventory
-has it:
+		Short: "Turn scheduled etcd backups on the masters on or off",
+		Long: `schedule installs this program and a systemd timer on every master, as configured
+in the inventory:
 
   spec:
     backup:
-      schedule: 6h             # the time between backups, from 1m to 744h
-      keep: 7                  # whole ones that each master keeps
-      recipients: [age1...]    # who can open the cluster's keys in them
+      schedule: 6h             # the interval between backups, from 1m to 744h
+      keep: 7                  # intact backups that each master keeps
+      recipients: [age1...]    # who can decrypt the cluster's keys in them
 
-Time is parted into periods of that length, the same for all. In each one master
-makes one backup, the next master in the next period; when it is down or fails,
-the one after it follows. Who makes it holds a lease in etcd, asked at its own
-member with its own certificate, and puts the backup on record there when it is
-whole. Without quorum none is made.
+The masters take turns: one master takes one backup per interval. If it is down or
+fails, the next one takes over. That master holds an etcd lease, using its own
+member and certificate, and records the finished backup in etcd. No backup is
+taken without quorum.
 
-The backup is made and proved as by "ha-install backup create", of the master's
-own member unless that leads, and lies on the master in
-/var/lib/ha-install/backups, for root alone. What is beyond the number to keep
-is removed, never the newest that is whole: before the next one is made where the
-disk has no room for it. Those of a cluster that had the name before stay. After
-a restore the next one is made soon. Without recipients a backup has no keys; a
-passphrase is not possible, as it would lie on the masters.
+The backup is taken and verified as by "ha-install backup create", from the local
+member unless that is the leader. It is stored in /var/lib/ha-install/backups,
+readable only by root. Backups beyond "keep" are deleted, ahead of the new backup
+if the disk is too full for it. The newest intact backup is always kept, and so
+are backups of an earlier cluster with the same name. A restore is soon followed
+by a new backup. Without recipients, backups contain no keys. A passphrase is not
+supported, because it would be stored on the masters.
 
-Each backup is then sent to the places of spec.backup.copies, to all at once, and
-read back; there, too, so many are kept, of those that masters have made. Masters
-are given the keys for that (--plan says which), as files for root alone:
+Each backup is copied in parallel to spec.backup.copies and read back. "keep" also
+applies to the scheduled backups there. The masters get the credentials they need
+as root-only files, which --plan lists:
 
-  sftp://...       the key of ssh.identityFiles, without a passphrase, and the
-                   server's host keys that are known here; no agent, no bastion
+  sftp://...       the key in ssh.identityFiles, without a passphrase, and the
+                   server's known host keys; no agent, no bastion
   s3://...         the two keys that "backup create" would use here, and the CA
-  masters:///dir   nothing: masters send to each other with etcd's certificates,
-                   to port 2378 of the internal addresses, where systemd listens
+  masters:///dir   none: masters use etcd's certificates to send to each other,
+                   on port 2378 of the internal addresses, where systemd listens
 
-A copy that fails is told by "ha-install status" and tried again later; the backup
-stays as it is.
+A failed copy is retried later, and the backup is kept.
 
-"ha-install status" shows how old the newest one is and where it lies, and warns
-when it is older than twice the time between two, or when a timer is missing.
+"ha-install status" shows the newest backup's age, location and failed copies. It
+warns if that backup is older than two intervals, or if a timer is missing.
 
-A second run changes nothing, and brings keys that have changed here. --off takes
-timers, program and keys away; backups and copies stay.
-apply does the same as this verb wherever the inventory has spec.backup.schedule,
-so that a new master gets the timer, too.
+A second run only updates credentials that have changed. --off removes the timers,
+program and credentials, and keeps backups and copies. If the inventory sets
+spec.backup.schedule, apply also installs the timers, so a new master gets one.
 
 ` + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install backup schedule --plan inventory.yaml
@@ -68,26 +65,26 @@ so that a new master gets the timer, too.
   ha-install backup schedule --off inventory.yaml`,
 	})
 	f.add(c)
-	c.Flags().BoolVar(&off, "off", false, "take the timers and the program off the masters; backups stay")
+	c.Flags().BoolVar(&off, "off", false, "remove the timers and the program from the masters; keep the backups")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if off {
-			return f.do(c, args, provision.UnscheduleBackups(), "no master makes backups by itself")
+			return f.do(c, args, provision.UnscheduleBackups(), "scheduled backups are already off")
 		}
-		return f.do(c, args, provision.ScheduleBackups(), "every master has the timer already, as the inventory has it")
+		return f.do(c, args, provision.ScheduleBackups(), "the backup timer on every master already matches the inventory")
 	}
 	return c
 }
 
-// newBackupReceive is what a connection of another master starts on a master.
+// newBackupReceive is the verb that systemd starts when another master connects.
 func newBackupReceive() *cobra.Command {
 	var config string
 	c := &cobra.Command{
 		Use:    "receive",
-		Short:  "On a master: take a copy of another master's backup from the connection on stdin",
+		Short:  "On a master: receive another master's backup from the socket on stdin",
 		Hidden: true,
 		Args:   usage(cobra.NoArgs),
 	}
-	c.Flags().StringVar(&config, "config", provision.TurnConfig, "what backup schedule has written")
+	c.Flags().StringVar(&config, "config", provision.TurnConfig, "configuration file written by backup schedule")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		turn, err := provision.LoadTurn(config, Version)
 		if err != nil {
@@ -95,9 +92,9 @@ func newBackupReceive() *cobra.Command {
 		}
 		conn, err := net.FileConn(os.Stdin)
 		if err != nil {
-			return fmt.Errorf("stdin is no connection: %w", err)
+			return fmt.Errorf("stdin is not a socket: %w", err)
 		}
-		os.Stdin.Close() // conn has its own
+		os.Stdin.Close() // conn holds a duplicate of the descriptor
 		return turn.Receive(c.Context(), conn)
 	}
 	return c
@@ -109,12 +106,12 @@ func newBackupTurn() *cobra.Command {
 	var check bool
 	c := &cobra.Command{
 		Use:    "turn",
-		Short:  "On a master: make the backup that is due, if the turn is this master's",
+		Short:  "On a master: take the backup that is due, if it is this master's turn",
 		Hidden: true,
 		Args:   usage(cobra.NoArgs),
 	}
-	c.Flags().StringVar(&config, "config", provision.TurnConfig, "what backup schedule has written")
-	c.Flags().BoolVar(&check, "check", false, "only prove that a turn could be taken")
+	c.Flags().StringVar(&config, "config", provision.TurnConfig, "configuration file written by backup schedule")
+	c.Flags().BoolVar(&check, "check", false, "only check that this master could take a backup")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		turn, err := provision.LoadTurn(config, Version)
 		if err != nil {
@@ -129,7 +126,7 @@ func newBackupTurn() *cobra.Command {
 			}
 		}}
 		outcome, err := turn.Take(c.Context(), run)
-		// A timer asks all the time: its log has what was done alone.
+		// The timer fires often, so log only the runs that took a backup.
 		if made := strings.HasPrefix(outcome, "made "); made || outcome != "" && onTerminal(c) {
 			fmt.Fprintln(c.OutOrStdout(), outcome)
 		}

@@ -77,7 +77,7 @@ func TestReceiveTakesItsConnectionFromStdin(t *testing.T) {
 	}
 	stdin := os.Stdin
 	defer func() { os.Stdin = stdin }()
-	for want, in := range map[string]*os.File{"etcd/ca.crt": socket, "stdin is no connection": file} {
+	for want, in := range map[string]*os.File{"etcd/ca.crt": socket, "stdin is not a socket": file} {
 		os.Stdin = in
 		if code, _, errOut := run(t, "", "backup", "receive", "--config", config); code != exitOther || !strings.Contains(errOut, want) {
 			t.Errorf("exit %d, %s, want %q", code, errOut, want)

@@ -22,12 +22,12 @@ func newBackupList() *cobra.Command {
 	c := inventoryOrBackups(&cobra.Command{
 		Use:   "list INVENTORY|DIRECTORY",
 		Short: "List the backups on this machine, and their copies elsewhere",
-		Long: `list shows the backups of the inventory's cluster, or those in a directory, the
-newest first. VERIFIED is when all of a backup was last found whole: when it was
-taken, or by "backup verify".
+		Long: `list shows the backups of the inventory's cluster, or those in a directory, newest
+first. VERIFIED is when the backup last passed all checks, in "backup create" or
+"backup verify".
 
-With --copies the places of spec.backup.copies and of --copy-to are asked what
-they have, too; without, nobody is.`,
+With --copies or --copy-to it also lists the copies at those locations and at
+spec.backup.copies. Otherwise it makes no connection.`,
 		Example: `  ha-install backup list inventory.yaml
   ha-install backup list --copies inventory.yaml
   ha-install backup list -o json /srv/backups`,
@@ -35,7 +35,7 @@ they have, too; without, nobody is.`,
 	outputFlag(c, &output, "text", "json")
 	directoryFlag(c, &directory)
 	places.addTo(c)
-	c.Flags().BoolVar(&places.ask, "copies", false, "ask the places for copies, too")
+	c.Flags().BoolVar(&places.ask, "copies", false, "also list the copies at each copy location")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		f, err := findBackups(c, args[0], directory)
 		if err != nil {
@@ -58,7 +58,7 @@ they have, too; without, nobody is.`,
 	return c
 }
 
-// backupRow is one backup as `list -o json` tells it.
+// backupRow is one backup in `list -o json`.
 type backupRow struct {
 	Path     string        `json:"path"`
 	Cluster  string        `json:"cluster,omitempty"`
@@ -68,10 +68,10 @@ type backupRow struct {
 	Revision int64         `json:"revision"`
 	Keys     int64         `json:"keys"`
 	Quorum   bool          `json:"quorum"`
-	// Secrets says that the CA set and the encryption key are in it.
+	// Secrets is true if the backup includes the CA set and the encryption key.
 	Secrets  bool      `json:"secrets"`
 	Verified time.Time `json:"verified,omitzero"`
-	Err      string    `json:"error,omitempty"` // why the manifest is not to be trusted
+	Err      string    `json:"error,omitempty"` // why the manifest is invalid
 }
 
 func rowOf(e backup.Entry, now time.Time) backupRow {
@@ -98,7 +98,7 @@ func renderBackups(out io.Writer, where string, rows []backupRow) error {
 			continue
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", filepath.Base(r.Path), r.Cluster, age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
-			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "sealed", "none"), r.Verified.Local().Format(time.DateTime))
+			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), r.Verified.Local().Format(time.DateTime))
 	}
 	return w.Flush()
 }
@@ -116,24 +116,26 @@ func newBackupVerify() *cobra.Command {
 	var boots bootFlags
 	c := inventoryOrBackups(&cobra.Command{
 		Use:   "verify INVENTORY|DIRECTORY",
-		Short: "Prove that backups are whole",
-		Long: `verify makes all checks of "create" again on what lies on this machine, and names
-every damage: a manifest that is missing or was edited, a snapshot that is empty,
-truncated, altered (down to one bit) or another one, a database that cannot be
-read or holds something else than the manifest says, keys that are missing or
-altered, a backup of another cluster.
+		Short: "Check that backups are intact",
+		Long: `verify repeats all checks of "create" on local backups. It reports:
 
-With an inventory it takes the newest backup, or --all, and asks the masters for
-their CA's fingerprint, as far as they answer; --offline asks nobody. With a
-directory (a backup, or what has some in it) it takes all of them, and no host.
+  - a missing or edited manifest
+  - a snapshot that is empty, truncated, swapped or altered by even one bit
+  - a database that is unreadable or does not match the manifest
+  - missing or altered keys
+  - a backup of another cluster
 
-With --identity or --passphrase-file the keys are decrypted, in memory, and
-checked: one complete CA set, of this cluster, and the key of the encryption at
-rest. Without, only their sum is compared.
+Given an inventory, it checks the newest backup, or all with --all. It compares the
+CA fingerprint with that of the reachable masters, unless you pass --offline. Given
+a backup or a directory of backups, it checks them all and contacts no host.
+
+--identity or --passphrase-file decrypts the keys in memory. They must hold this
+cluster's complete CA set and the encryption-at-rest key. Without these flags,
+verify only compares their checksum.
 
 ` + bootHelp + `
 
-The exit code is 15 when a backup is not whole.`,
+The exit code is 15 if a backup is damaged.`,
 		Example: `  ha-install backup verify inventory.yaml
   ha-install backup verify --boot --identity key.txt inventory.yaml
   ha-install backup verify --identity key.txt /srv/backups/prod/2026-11-23T04-05-06Z`,
@@ -141,9 +143,9 @@ The exit code is 15 when a backup is not whole.`,
 	outputFlag(c, &output, "text", "json")
 	directoryFlag(c, &directory)
 	c.Flags().BoolVar(&all, "all", false, "verify all backups of the inventory's cluster, not only the newest")
-	c.Flags().BoolVar(&offline, "offline", false, "ask no host of the inventory")
-	c.Flags().StringVar(&identity, "identity", "", "file with age identities (AGE-SECRET-KEY-1...) that open the keys")
-	c.Flags().StringVar(&phrase, "passphrase-file", "", "file whose first line is the passphrase that opens the keys")
+	c.Flags().BoolVar(&offline, "offline", false, "do not contact any host")
+	c.Flags().StringVar(&identity, "identity", "", "decrypt and check the keys with the age identities (AGE-SECRET-KEY-1...) in this file")
+	c.Flags().StringVar(&phrase, "passphrase-file", "", "decrypt and check the keys with the passphrase in the first line of this file")
 	boots.add(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		openers, err := backup.Openers(identity, phrase)
@@ -209,14 +211,14 @@ func blank(out io.Writer) error {
 	return err
 }
 
-// fingerprint asks the masters for that of their CA set; empty, and a warning,
-// when none says.
+// fingerprint asks the masters for their CA fingerprint. If none answers, it warns
+// and returns "".
 func fingerprint(c *cobra.Command, f found) string {
 	site := provision.ConnectSoon(c.Context(), f.cluster, f.base, provision.SSH)
 	defer site.Close()
 	sum := provision.CAFingerprint(c.Context(), site)
 	if sum == "" {
-		fmt.Fprintln(c.ErrOrStderr(), "warning: no master told its CA's fingerprint: whether the backup is of this very cluster is known by its name only")
+		fmt.Fprintln(c.ErrOrStderr(), "warning: no master reported its CA fingerprint; only the cluster name ties the backup to this cluster")
 	}
 	return sum
 }
@@ -236,7 +238,7 @@ func verifyAll(ctx context.Context, all []backup.Entry, want backup.Expected) ([
 func renderVerified(out io.Writer, reports []backup.Report) {
 	for _, r := range reports {
 		if r.Whole {
-			fmt.Fprintf(out, "whole    %s  %s\n", r.Path, proven(r))
+			fmt.Fprintf(out, "intact   %s  %s\n", r.Path, proven(r))
 			continue
 		}
 		fmt.Fprintf(out, "DAMAGED  %s\n", r.Path)
@@ -246,20 +248,20 @@ func renderVerified(out io.Writer, reports []backup.Report) {
 	}
 }
 
-// proven says what was found whole.
+// proven describes what was verified in an intact backup.
 func proven(r backup.Report) string {
 	s := r.Manifest.Snapshot
 	text := fmt.Sprintf("%s, revision %d, %d keys", units.Bytes(s.Bytes), s.Revision, s.Keys)
 	if s.Hash != nil {
-		text += ", as the members had it"
+		text += ", hash matched the members"
 	}
 	switch {
 	case r.Manifest.Keys == nil:
 		text += "; holds no secrets"
 	case r.Opened:
-		text += "; secrets opened, of this CA"
+		text += "; secrets decrypted, CA matches"
 	default:
-		text += "; secrets sealed, not opened"
+		text += "; secrets encrypted, not decrypted"
 	}
 	return fmt.Sprintf("%s (%s)", text, short(r.Took))
 }
@@ -271,27 +273,25 @@ func newBackupPrune() *cobra.Command {
 	var places copyFlags
 	c := inventoryArg(&cobra.Command{
 		Use:   "prune INVENTORY",
-		Short: "Delete old backups of the cluster, never the last that is whole",
-		Long: `prune deletes the backups of the inventory's cluster that neither --keep nor
---keep-days keeps, and says of each what becomes of it and why.
+		Short: "Delete old backups, but never the newest intact one",
+		Long: `prune deletes the cluster's backups that neither --keep nor --keep-days retains.
+It prints the result and the reason for each backup.
 
-A backup counts as kept only when it is verified, now, to be whole; a damaged one
-goes only when it is older than those that are kept. The newest whole one stays
-whatever the flags say, and with none that is whole all stay. Only a directory
-whose manifest proves it to be a backup of this cluster, with nothing else in it,
-is deleted.
+A backup counts as kept only if it passes verification now. A damaged backup is
+deleted only if it is older than the kept ones. The newest intact backup is always
+kept; if none is intact, nothing is deleted. prune deletes a directory only if its
+manifest names this cluster and it holds no other files.
 
-The copies at each place of spec.backup.copies and of --copy-to are held against
-the same rule, each place for itself: of each, the newest copy is read to its end
-before it counts as whole, and stays.`,
+The same rule applies separately at each location in spec.backup.copies and
+--copy-to. There, prune verifies the newest copy by reading all of it, and keeps it.`,
 		Example: `  ha-install backup prune --keep 7 --keep-days 30 inventory.yaml
   ha-install backup prune --keep 3 --dry-run inventory.yaml`,
 	})
 	outputFlag(c, &output, "text", "json")
 	directoryFlag(c, &directory)
-	c.Flags().IntVar(&keep, "keep", 0, "keep this many of the newest")
-	c.Flags().IntVar(&days, "keep-days", 0, "keep those that are younger than so many days")
-	c.Flags().BoolVar(&dry, "dry-run", false, "only say what would be deleted")
+	c.Flags().IntVar(&keep, "keep", 0, "keep this many of the newest backups")
+	c.Flags().IntVar(&days, "keep-days", 0, "keep backups younger than this many days")
+	c.Flags().BoolVar(&dry, "dry-run", false, "only show what would be deleted")
 	c.MarkFlagsOneRequired("keep", "keep-days")
 	places.add(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -323,15 +323,14 @@ before it counts as whole, and stays.`,
 	return c
 }
 
-// prunedRow is what became of one backup.
+// prunedRow is the result of pruning for one backup.
 type prunedRow struct {
 	Path string `json:"path"`
 	Fate string `json:"fate"` // "kept", "deleted" or "would be deleted"; "left" when deleting failed
 	Why  string `json:"why"`
 }
 
-// prune deletes what is to go, the oldest first, so that one that breaks off
-// has kept the newer ones.
+// prune deletes oldest first, so that an interrupted run leaves the newer backups.
 func prune(store backup.Store, fates []backup.Fate, dry bool) ([]prunedRow, error) {
 	rows := make([]prunedRow, len(fates))
 	var failed error
@@ -359,7 +358,7 @@ func renderPruned(out io.Writer, where string, rows []prunedRow) error {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "BACKUP\tFATE\tWHY")
+	fmt.Fprintln(w, "BACKUP\tRESULT\tWHY")
 	for _, r := range rows {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", filepath.Base(r.Path), r.Fate, r.Why)
 	}

@@ -63,8 +63,7 @@ func putBackup(t *testing.T, inventoryFile string, at time.Time, recipients stri
 	return path
 }
 
-// recipientFiles are a file of recipients and one of the identity that opens
-// what is for them.
+// recipientFiles writes an age recipients file and the matching identity file.
 func recipientFiles(t *testing.T) (recipients, identity string) {
 	t.Helper()
 	id, err := agelib.GenerateX25519Identity()
@@ -81,8 +80,8 @@ func recipientFiles(t *testing.T) (recipients, identity string) {
 	return recipients, identity
 }
 
-// TestWhoCanOpenTheKeys: those whom the inventory names, in the backups of all verbs,
-// unless a flag names others.
+// TestWhoCanOpenTheKeys: every verb encrypts for the inventory's recipients, unless
+// a flag names others.
 func TestWhoCanOpenTheKeys(t *testing.T) {
 	recipient := func() string {
 		id, err := agelib.GenerateX25519Identity()
@@ -177,13 +176,13 @@ func TestBackupVerifySaysItsResultByExitCode(t *testing.T) {
 	good := putBackup(t, file, time.Now(), recipients)
 	for _, args := range [][]string{{good}, {"--offline", file}, {"--identity", identity, good}, {"--identity", identity, "--offline", "--all", file}} {
 		code, out, errOut := run(t, "", append([]string{"backup", "verify"}, args...)...)
-		opened := strings.Contains(out, "secrets opened, of this CA")
-		if code != 0 || !strings.HasPrefix(out, "whole    "+good) || opened != (args[0] == "--identity") {
+		opened := strings.Contains(out, "secrets decrypted, CA matches")
+		if code != 0 || !strings.HasPrefix(out, "intact   "+good) || opened != (args[0] == "--identity") {
 			t.Errorf("%q: exit %d\n%s%s", args, code, out, errOut)
 		}
 	}
-	// The hosts of this inventory do not answer: that is said, and no damage.
-	if code, out, errOut := run(t, "", "backup", "verify", file); code != 0 || !strings.Contains(errOut, "no master told its CA's fingerprint") {
+	// Unreachable hosts cause a warning, not a damaged verdict.
+	if code, out, errOut := run(t, "", "backup", "verify", file); code != 0 || !strings.Contains(errOut, "no master reported its CA fingerprint") {
 		t.Errorf("exit %d\n%s%s", code, out, errOut)
 	}
 	other := writeInventory(t, func(s string) string { return strings.Replace(s, "name: prod", "name: test", 1) })
@@ -274,7 +273,7 @@ func TestBackupCommandLines(t *testing.T) {
 			t.Errorf("%s: exit %d, want %d: %s", tt.name, code, tt.code, errOut)
 		}
 	}
-	// One that came to nothing leaves nothing.
+	// A failed backup leaves no files.
 	if left, err := filepath.Glob(filepath.Join(filepath.Dir(file), "backups", "prod", "*")); err != nil || len(left) > 0 {
 		t.Errorf("%v, %v", left, err)
 	}

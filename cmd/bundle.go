@@ -13,7 +13,7 @@ import (
 )
 
 func newBundle() *cobra.Command {
-	c := &cobra.Command{Use: "bundle", Short: "Look into the file that brings the software"}
+	c := &cobra.Command{Use: "bundle", Short: "Inspect and verify software bundles"}
 	c.AddCommand(newBundleInspect(), newBundleVerify())
 	group(c)
 	return c
@@ -72,7 +72,7 @@ func newBundleVerify() *cobra.Command {
 			}); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "%s: all %d items have the sums that its manifest says\n", args[0], n)
+			fmt.Fprintf(c.OutOrStdout(), "%s: all %d items match the checksums in the manifest\n", args[0], n)
 			return nil
 		},
 	}
@@ -86,7 +86,7 @@ func openBundle(file string) (*bundle.Bundle, error) {
 	return b, nil
 }
 
-// packagesFor says which distributions a bundle has packages for, after a comma.
+// packagesFor returns ", packages for DISTRIBUTIONS", or "" if the bundle has none.
 func packagesFor(m bundle.Manifest) string {
 	has := m.Distributions()
 	if len(has) == 0 {

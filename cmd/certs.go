@@ -15,15 +15,14 @@ import (
 	"github.com/ha-install/ha-install/provision/certs"
 )
 
-// errExpiry is the end of a look at certificates that found one that has expired,
-// or soon will.
+// errExpiry means that certs check found an expired or expiring certificate.
 var errExpiry = errors.New("a certificate has expired, or is about to")
 
-// defaultWithin is how soon a certificate may expire to be called due.
+// defaultWithin is the default of --within: a certificate that expires sooner is due.
 const defaultWithin = 30 * 24 * time.Hour
 
 func newCerts() *cobra.Command {
-	c := &cobra.Command{Use: "certs", Short: "Look at the certificates of all hosts, and renew them"}
+	c := &cobra.Command{Use: "certs", Short: "Check and renew the certificates of all hosts"}
 	c.AddCommand(newCertsCheck(), newCertsRenew())
 	group(c)
 	return c
@@ -34,23 +33,22 @@ func newCertsCheck() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check INVENTORY",
 		Short: "Show every certificate of every host, and whether processes use it; nothing is changed",
-		Long: `check asks all hosts at once, over their own SSH connections, which certificates
-lie in their files, those inside kubeconfigs too, and makes a TLS handshake with
-every process that serves one: etcd for clients (2379) and members (2380), API
-servers (6443), kubelets (10250). It needs neither the API nor etcd, and works
-with hosts off and with certificates that have expired.
+		Long: `check reads the certificate files and kubeconfigs of all hosts in parallel, over
+SSH. It also makes a TLS handshake with every process that serves a certificate:
+etcd (2379, 2380), API servers (6443) and kubelets (10250). It needs neither the
+API nor etcd, and works with hosts down and with expired certificates.
 
-A process that began before a file was written that it reads is named: it has to
-be restarted to be sure that it uses what is in it.
+check lists each process that started before its certificate file was written.
+Restart that process to be sure that it uses the new file.
 
-The exit code is 17 when a certificate has expired or expires within the time of
---within, 5 when none has and a host could not be asked.
+The exit code is 17 if a certificate has expired or is due (see --within).
+Otherwise it is 5 if a host is unreachable.
 
 ` + certsHelp,
 		Example: `  ha-install certs check inventory.yaml
   ha-install certs check --within 60d -o json inventory.yaml`,
 	}
-	c.Flags().Var(&within, "within", "how soon a certificate may expire to be called due: 30d, 12h")
+	c.Flags().Var(&within, "within", "report a certificate as due if it expires within this time: 30d, 12h")
 	take := func(ctx context.Context, site *provision.Site) provision.Certificates {
 		return provision.TakeCertificates(ctx, site, time.Duration(within))
 	}
@@ -66,14 +64,14 @@ The exit code is 17 when a certificate has expired or expires within the time of
 }
 
 // certsHelp is the contract of -o json.
-const certsHelp = `With -o json it is one object, schema 1; a later schema may change what a field
-means, a new field alone does not raise it.
-  state    of the worst certificate: ok, due (it expires within the time), expired
-  hosts    ssh is "ok" or why nothing is known; certificates are in the order of
-           files: file, subject, names, issuer, serial (hexadecimal), ca, notBefore,
-           notAfter, state, changed (the file's time), renewal (kubeadm's name for
-           it), process (what reads it), served (address, serial, notAfter, same:
-           it is the file's, error), restart (why the process has to be restarted)`
+const certsHelp = `-o json prints one object with schema 1. The schema number rises only if a field
+changes its meaning, not for new fields.
+  state    of the worst certificate: ok, due (see --within), expired
+  hosts    ssh is "ok" or the connection error; certificates are ordered by file:
+           file, subject, names, issuer, serial (hexadecimal), ca, notBefore,
+           notAfter, state, changed (modification time), renewal (kubeadm's name
+           for it), process (its reader), served (address, serial, notAfter, error,
+           same: it matches the file), restart (why the process needs a restart)`
 
 // days is a duration that also understands days: "30d".
 type days time.Duration
@@ -96,7 +94,7 @@ func (d *days) Type() string { return "duration" }
 
 func (d *days) String() string { return spanOf(time.Duration(*d)) }
 
-// spanOf is a time in days where it is as long as that.
+// spanOf formats d in days if it is exactly one day, or two days or more.
 func spanOf(d time.Duration) string {
 	if d >= 48*time.Hour || d >= 24*time.Hour && d%(24*time.Hour) == 0 {
 		return fmt.Sprintf("%dd", int(d.Hours()/24))
@@ -137,7 +135,7 @@ func renderCerts(out io.Writer, all provision.Certificates) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	renderList(out, "not asked", silent)
+	renderList(out, "not checked", silent)
 	renderList(out, "problems", problems)
 	renderList(out, "restart needed", restarts)
 	_, err := fmt.Fprintf(out, "\n%d certificates on %d of %d hosts: %d expired, %d expire within %s\n", total, len(all.Hosts)-len(silent), len(all.Hosts), expired, due, spanOf(all.Within.Duration()))
@@ -147,7 +145,7 @@ func renderCerts(out io.Writer, all provision.Certificates) error {
 // shortFile leaves out the directory that nearly all files are in.
 func shortFile(file string) string { return strings.TrimPrefix(file, "/etc/kubernetes/") }
 
-// someNames are the first of a certificate's names, and how many more it has.
+// someNames shortens a list of names to the first few and a count of the rest.
 func someNames(names []string) string {
 	const shown = 2
 	if len(names) <= shown+1 {
@@ -169,7 +167,7 @@ func expires(c certs.Certificate, now time.Time) string {
 	return "in " + spanOf(left)
 }
 
-// inUse says whether the process that serves a file's certificate shows it.
+// inUse is the table cell that shows whether the process serves the file's certificate.
 func inUse(c certs.Certificate) string {
 	switch {
 	case c.Served == nil && c.Restart != "":

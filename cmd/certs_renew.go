@@ -11,43 +11,42 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-const renewHelp = `renew makes the certificates anew that expire within the time of --within (with
---all every one), with the CA set that every master holds: those that kubeadm made
-for API servers, etcd, their clients and in kubeconfigs, and the client
-certificates of kubelets. Every process that reads one is started anew, and has to
-show it, or to have begun after it was written, before the next master has its
-turn. A process that has not read what lies in its files is restarted, too, also
-where nothing is due. The CA set is not renewed.
+const renewHelp = `renew reissues the certificates that are due (see --within), or all with --all. It
+covers kubeadm's certificates for API servers, etcd, their clients and kubeconfigs,
+and the kubelets' client certificates. It signs them with the CA set on each master,
+and does not renew the CA set itself.
 
-Each master leaves as in every planned restart: leadership handed on, no client
-sent to it, quorum proven before and after. The old files are kept on each master
-in /var/lib/ha-install/before.
+renew restarts every process that reads a renewed certificate. The process must serve
+the new one, or have started after it was written, before renew moves to the next
+master. A process that has not loaded its current files is restarted even if nothing
+is due.
 
-It works without the API and without quorum: where certificates have expired, all
-masters get their files first, which restarts nothing, and which is all that etcd's
-members need to find each other again; members that do not are started anew, as
-there is no quorum that could be lost. Then the masters are restarted one at a time
-under the gate, those first that serve nobody.
+For each restart, renew moves etcd leadership and clients away from the master, and
+checks quorum before and after. It keeps the old files in /var/lib/ha-install/before.
 
-It needs every host. What is lost is named with --lost, which is your word that it is
-off and stays off; a master or balancer that any host sees on any port is refused. The others
-have to hold quorum without it, two of three masters say. Their etcd is not started
-anew then, as no vote is to spare; it reads its new files all the same. At the end it
-is said what remains to be done about the lost.
+renew works without the API and without quorum. If certificates have expired, it first
+writes the new files on all masters, which lets etcd members reconnect without a
+restart. It restarts members that do not reconnect, since there is no quorum to lose.
+It then restarts the masters one at a time, starting with those that are not serving.
 
-Where too few masters are left for a quorum, or a restore is half done, files that have
-expired are made anew, and that is all: its error names the command that brings the
-cluster back with them. It is the same with one or two masters, where a restart would
-be an outage.
+renew needs every host. Use --lost to confirm that a host is off and will stay off.
+renew refuses if any host reaches a lost master or balancer on any port. The other
+masters must have quorum, for example two of three. With no vote to spare, etcd is
+not restarted; it loads the new files anyway. At the end, renew prints what to do
+about the lost hosts.
 
-Any failure stops before the next master. The same command goes on from there, and
-changes nothing when all is done.`
+If too few masters remain for quorum, or a restore was interrupted, renew only
+reissues the expired files. Its error names the command that recovers the cluster.
+The same applies with one or two masters, where a restart would be an outage.
 
-// renewFlags are the renewal's own.
+A failure stops the run before the next master. Run the same command again to
+resume; after a finished run it changes nothing.`
+
+// renewFlags are the flags of certs renew.
 type renewFlags struct {
 	run    runFlags
 	agreed agreement
-	only   bool // the plan
+	only   bool // --plan
 	within days
 	all    bool
 	lost   []string
@@ -57,7 +56,7 @@ func newCertsRenew() *cobra.Command {
 	flags := renewFlags{within: days(defaultWithin)}
 	c := inventoryArg(&cobra.Command{
 		Use:   "renew INVENTORY",
-		Short: "Renew certificates that expire, or have, one master at a time",
+		Short: "Renew expiring or expired certificates, one master at a time",
 		Long:  renewHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install certs renew --plan inventory.yaml
   ha-install certs renew inventory.yaml
@@ -65,12 +64,12 @@ func newCertsRenew() *cobra.Command {
   ha-install certs renew --within 90d --yes inventory.yaml`,
 	})
 	flags.run.add(c)
-	c.Flags().Var(&flags.within, "within", "renew what expires within this time: 30d, 12h")
+	c.Flags().Var(&flags.within, "within", "renew certificates that expire within this time: 30d, 12h")
 	c.Flags().BoolVar(&flags.all, "all", false, "renew every certificate, whenever it expires")
 	c.MarkFlagsMutuallyExclusive("within", "all")
-	lostFlag(c, &flags.lost, "hosts that cannot be reached: your word that they are off and stay off", inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer)
-	c.Flags().BoolVar(&flags.only, "plan", false, "only say what would be done; nothing is changed")
-	c.Flags().BoolVar(&flags.agreed.yes, "yes", false, "do not ask on a terminal either")
+	lostFlag(c, &flags.lost, "unreachable hosts that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer)
+	c.Flags().BoolVar(&flags.only, "plan", false, "only show the plan; change nothing")
+	c.Flags().BoolVar(&flags.agreed.yes, "yes", false, "do not ask for confirmation")
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	c.RunE = func(c *cobra.Command, args []string) error { return flags.renew(c, args) }
 	return c
@@ -91,7 +90,7 @@ func (f *renewFlags) renew(c *cobra.Command, args []string) error {
 			return provision.RenewWorkflow(o).Plan(c.Context(), site, tell)
 		})
 	}
-	report, err := f.run.begin(c, cluster, "nothing to renew: no certificate expires within "+f.within.String()+", and every process uses what lies in its files")
+	report, err := f.run.begin(c, cluster, "nothing to renew: no certificate expires within "+f.within.String()+", and every process uses its current files")
 	if err != nil {
 		return err
 	}

@@ -19,11 +19,11 @@ func connect(c *cobra.Command, cluster *inventory.Cluster, base string) *provisi
 	return provision.Connect(c.Context(), cluster, base, aloud(c.ErrOrStderr(), provision.SSH))
 }
 
-// lateDial is how long a host may take to be connected to without a word.
+// lateDial is how long a dial may take before it is reported.
 const lateDial = 3 * time.Second
 
-// aloud names the hosts that are waited for: one that is off takes its time, and
-// nothing else is on the screen by then.
+// aloud wraps dial to report slow connections. Otherwise the screen stays empty
+// until a dead host times out.
 func aloud(out io.Writer, dial provision.Dial) provision.Dial {
 	var mu sync.Mutex
 	return func(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (host.Host, error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// debugTo has every remote command of the verb c shown on standard error.
+// debugTo logs every remote command of the verb c to out.
 func debugTo(c *cobra.Command, out io.Writer) {
 	var mu sync.Mutex
 	c.SetContext(host.WithTracer(c.Context(), func(t host.Trace) {
@@ -22,12 +22,12 @@ func debugTo(c *cobra.Command, out io.Writer) {
 	}))
 }
 
-// debugLine is a remote command with its host, its time, how it ended and how
-// many bytes went in and out. What they were is never shown.
+// debugLine formats a remote command with its host, duration, exit code and byte
+// counts. It never shows the command's input or output.
 func debugLine(t host.Trace) string {
 	end := fmt.Sprintf("exit %d", t.Code)
 	if t.Err != nil {
-		end = "no end"
+		end = "no exit"
 	}
 	line := fmt.Sprintf("%s  debug    %-8s %8s  %-7s  in %-7s out %-7s  %s", t.Began.Local().Format("15:04:05.000"), t.Host,
 		t.Took.Round(time.Millisecond), end, units.Bytes(t.In), units.Bytes(t.Out), host.Brief(t.Argv))

@@ -21,7 +21,7 @@ func TestDebugLinesShowSizesAndNoContent(t *testing.T) {
 		{"one that fails", host.Trace{Host: "lb-1", Argv: []string{"dpkg", "--install", "/a b"}, Took: 3 * time.Second, Code: 2, In: 9_036_624},
 			"14:00:01.000  debug    lb-1           3s  exit 2   in 9.0 MB  out 0 B      dpkg --install '/a b'"},
 		{"one that was lost", host.Trace{Host: "cp-1", Argv: []string{"true"}, Code: -1, Err: errors.New("connection lost\nmore")},
-			"14:00:01.000  debug    cp-1           0s  no end   in 0 B     out 0 B      true: connection lost"},
+			"14:00:01.000  debug    cp-1           0s  no exit  in 0 B     out 0 B      true: connection lost"},
 		{"a script goes by its name", host.Trace{Host: "cp-1", Argv: []string{"sh", "-c", "set -eu\necho secret", "commit", "/etc/kubernetes/pki/ca.key", sum, "0600", "secret"}},
 			"14:00:01.000  debug    cp-1           0s  exit 0   in 0 B     out 0 B      script: commit /etc/kubernetes/pki/ca.key <sha256> 0600 secret"},
 	}

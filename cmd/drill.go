@@ -22,60 +22,59 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// errDrill is the end of a drill in which a scenario did not pass.
+// errDrill means that a drill scenario failed.
 var errDrill = errors.New("a scenario of the drill did not pass")
 
-const drillHelp = `drill answers what happens when a master fails, by experiment on your own
-cluster: it makes one failure at a time, measures what clients of the endpoint
-see of it, repairs it, and goes on only when the cluster is whole again.
+const drillHelp = `drill tests failover on your running cluster. It injects one failure at a time,
+measures the effect on clients of the endpoint, and repairs it. It continues only
+when the cluster is healthy again.
 
-Scenarios, in their order:
-  apiserver            the API server beside etcd's leader is killed and stays away
-  etcd                 etcd's leader is killed and stays away
-  scheduler            the scheduler that leads, likewise
-  controller-manager   the controller-manager that leads, likewise
-  master               the whole master that leads etcd is off
-  partition            the master that leads etcd is cut off from the others
-  balancer             the balancer that holds the virtual IP is off
+Scenarios, in order:
+  apiserver            kill the API server on the etcd leader's host and keep it down
+  etcd                 kill the etcd leader and keep it down
+  scheduler            the same for the leading scheduler
+  controller-manager   the same for the leading controller-manager
+  master               turn off the master that leads etcd
+  partition            cut the master that leads etcd off from the others
+  balancer             turn off the balancer that holds the virtual IP
 
-Before each, all voters must be healthy and losing one must be affordable; it is
-refused otherwise. A failure is one transient unit on its host and lies in
-memory: it ends with us, also if this program or its machine is killed, after
-three minutes at the latest, and with a reboot. A master that is off is one whose
-containers are killed and whose packets are dropped, or with the two hooks one
-whose power your own commands take and give back: they get its name as their only
-argument. Nobody gives it back if the program is killed in between.
+drill refuses a scenario unless all voters are healthy and the cluster can lose one.
+Each failure is a transient, in-memory systemd unit. It ends with the drill, even
+if this program or its machine is killed; also on reboot, and after three minutes
+at most. To turn a master off, drill kills its containers and drops its packets.
+With the two power hooks, your programs cut and restore real power instead; their
+only argument is the host name. If drill is killed in between, the host stays off.
 
-Two clients write a counter and read it, 20 times a second each, one with a new
-connection for every request and one with a long-lived one; at the end all that
-was acknowledged is read back. Lost acknowledged writes fail any drill. Meanwhile a
-pod on another host is asked 10 times a second, a new pod is made and one of a
-Deployment deleted, right after the failure; they run the image for probes of the
-bundle. What the drill makes lies in the namespace ha-install-drill and is removed.
+Two clients each write and read a counter 20 times a second. One opens a connection
+per request; the other keeps one open. At the end, drill reads back all acknowledged
+writes, and fails if any is lost. It also sends 10 requests a second to a pod on
+another host. Right after the failure it creates a pod and deletes a Deployment's
+pod. These pods run the bundle's probe image. All drill objects are in the namespace
+ha-install-drill and are removed afterwards.
 
-The exit code is 14 when a scenario did not pass.
+The exit code is 14 if a scenario fails.
 
-With -o json it is one object, schema 1; a later schema may change what a field
-means, a new field alone does not raise it. Durations are numbers of seconds
-from the failure, unless their names say otherwise, and end in "Seconds".
-  verdict     PASS, FAIL, or LEFT OUT when nothing could be played
-  thresholds  what a scenario was allowed to cost
+-o json prints one object with schema 1. The schema number rises only if a field
+changes its meaning, not for new fields.
+Duration fields end in "Seconds" and count from the failure unless noted.
+  verdict     PASS, FAIL, or LEFT OUT if no scenario could run
+  thresholds  the limits that each scenario had to meet
   scenarios   each with verdict, reasons, host and why it was chosen;
-              downSeconds how long the failure lasted, movedSeconds when the
-              last request failed before the repair, recoveredSeconds from the
-              repair until the cluster was whole; takeovers (what, from, to,
-              afterSeconds); clients with their requests, failures, gaps, lost
-              writes, and a timeline in steps of 0.25 s; workload with the
-              requests to a pod, and until pods ran
-  error       why the drill ended before its end
+              downSeconds: how long the failure lasted; movedSeconds: the last
+              failed request before the repair; recoveredSeconds: from the repair
+              until the cluster was healthy; takeovers (what, from, to,
+              afterSeconds); clients: requests, failures, gaps, lost writes, and
+              a timeline in steps of 0.25 s; workload: requests to a pod, and
+              pod start times
+  error       why the drill ended early
 `
 
-// drillFlags are the drill's own.
+// drillFlags are the flags of drill.
 type drillFlags struct {
 	output    string
 	confirm   string
 	scenarios []string
-	report    string // where the page goes; "" for none
+	report    string // path of the HTML report; "" for none
 	off, on   string
 	limits    drill.Thresholds
 	verbose   bool
@@ -86,7 +85,7 @@ func newDrill() *cobra.Command {
 	flags := drillFlags{limits: drill.Defaults()}
 	c := inventoryArg(&cobra.Command{
 		Use:   "drill INVENTORY",
-		Short: "Make a running cluster's parts fail, one at a time, and measure what clients see",
+		Short: "Inject failures into a running cluster and measure what clients see",
 		Long:  drillHelp + "\n" + interruptHelp,
 		Example: `  ha-install drill inventory.yaml
   ha-install drill --scenario master,balancer --max-write-gap 3s --confirm prod inventory.yaml`,
@@ -99,27 +98,27 @@ func newDrill() *cobra.Command {
 func (f *drillFlags) add(c *cobra.Command) {
 	outputFlag(c, &f.output, "text", "json")
 	flags := c.Flags()
-	flags.StringVar(&f.report, "report", "", "write the outcome with charts to this file, as one HTML page")
-	flags.StringVar(&f.confirm, "confirm", "", "the cluster's name, instead of typing it")
-	flags.StringSliceVar(&f.scenarios, "scenario", nil, "only these: "+strings.Join(drill.Names(), ", "))
-	_ = c.RegisterFlagCompletionFunc("scenario", cobra.FixedCompletions(drill.Names(), cobra.ShellCompDirectiveNoFileComp)) // the flag was just made
-	flags.StringVar(&f.off, "power-off-hook", "", "a program that takes the power of the host in its argument")
-	flags.StringVar(&f.on, "power-on-hook", "", "a program that gives it back, and ends when the host boots")
+	flags.StringVar(&f.report, "report", "", "write an HTML report with charts to this file")
+	flags.StringVar(&f.confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
+	flags.StringSliceVar(&f.scenarios, "scenario", nil, "run only these scenarios: "+strings.Join(drill.Names(), ", "))
+	_ = c.RegisterFlagCompletionFunc("scenario", cobra.FixedCompletions(drill.Names(), cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
+	flags.StringVar(&f.off, "power-off-hook", "", "program that powers off the host named in its argument")
+	flags.StringVar(&f.on, "power-on-hook", "", "program that powers the host on and exits when it boots")
 	seconds := func(into *units.Seconds, name, usage string) {
 		flags.DurationVar((*time.Duration)(into), name, into.Duration(), usage)
 	}
 	seconds(&f.limits.WriteGap, "max-write-gap", "the longest time without an acknowledged write")
-	seconds(&f.limits.Takeover, "max-takeover", "the longest time until another one leads")
-	seconds(&f.limits.Pod, "max-pod", "the longest time until a new pod runs, or one in the place of a deleted one")
-	seconds(&f.limits.Recovery, "max-recovery", "the longest time from the repair until the cluster is whole")
-	flags.IntVar(&f.limits.FailedWrites, "max-failed-writes", f.limits.FailedWrites, "failed writes of each client; -1 for any number")
-	flags.BoolVarP(&f.verbose, "verbose", "v", false, "show more of what is done")
-	flags.BoolVar(&f.debug, "debug", false, "show every remote command on standard error, with its time and bytes, never its content")
+	seconds(&f.limits.Takeover, "max-takeover", "the longest time until a new leader takes over")
+	seconds(&f.limits.Pod, "max-pod", "the longest time until a new or replacement pod runs")
+	seconds(&f.limits.Recovery, "max-recovery", "the longest time from the repair until the cluster is healthy")
+	flags.IntVar(&f.limits.FailedWrites, "max-failed-writes", f.limits.FailedWrites, "the most failed writes per client; -1 for no limit")
+	flags.BoolVarP(&f.verbose, "verbose", "v", false, "show more detail")
+	flags.BoolVar(&f.debug, "debug", false, "log every remote command to standard error, with duration and byte counts but no data")
 }
 
 func (f *drillFlags) run(c *cobra.Command, args []string) error {
-	if c.Flags().Changed("scenario") && len(f.scenarios) == 0 { // an empty variable, say: not all of them
-		return &usageError{fmt.Errorf("%s: --scenario names none; there are %s", c.CommandPath(), strings.Join(drill.Names(), ", "))}
+	if c.Flags().Changed("scenario") && len(f.scenarios) == 0 { // an empty shell variable must not select all
+		return &usageError{fmt.Errorf("%s: --scenario is empty; choose from %s", c.CommandPath(), strings.Join(drill.Names(), ", "))}
 	}
 	for i, name := range f.scenarios {
 		f.scenarios[i] = strings.ToLower(strings.TrimSpace(name))
@@ -130,7 +129,7 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	}
 	options := provision.DrillOptions{Scenarios: scenarios, Thresholds: f.limits}
 	if (f.off == "") != (f.on == "") {
-		return &usageError{errors.New("--power-off-hook and --power-on-hook go together: what is taken has to be given back")}
+		return &usageError{errors.New("--power-off-hook and --power-on-hook must be used together")}
 	}
 	if f.off != "" {
 		if options.PowerOff, err = hook(f.off); err == nil {
@@ -147,7 +146,7 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := confirmName(c, cluster.Metadata.Name, f.confirm, "makes parts of the running cluster fail, one at a time"); err != nil {
+	if err := confirmName(c, cluster.Metadata.Name, f.confirm, "injects failures into the running cluster, one at a time"); err != nil {
 		return err
 	}
 	report, err := f.play(c, cluster, base, args, options)
@@ -201,12 +200,12 @@ func (f *drillFlags) save(r drill.Report) error {
 		err = writeFile(f.report, page.Bytes())
 	}
 	if err != nil {
-		return fmt.Errorf("the drill is over, its --report was not written: %w", err)
+		return fmt.Errorf("the drill ended, but --report was not written: %w", err)
 	}
 	return nil
 }
 
-// hook is a program of the operator's that gets a host's name.
+// hook checks an operator's program and returns a function that runs it with a host name.
 func hook(program string) (func(context.Context, string) error, error) {
 	path, err := exec.LookPath(program)
 	if err == nil {

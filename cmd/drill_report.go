@@ -24,7 +24,7 @@ var drillTemplate = template.Must(template.New("drill").Funcs(template.FuncMap{
 	"cells":    drillRow, "pods": drillPods, "notes": drillNotes,
 }).Parse(drillHTML))
 
-// drillPage writes a drill as one page that needs nothing else.
+// drillPage writes a drill report as a self-contained HTML page.
 func drillPage(out io.Writer, r drill.Report) error {
 	page := struct {
 		drill.Report
@@ -39,31 +39,31 @@ func drillPage(out io.Writer, r drill.Report) error {
 	return drillTemplate.Execute(out, page)
 }
 
-// The chart of a scenario, in units of its own.
+// Chart dimensions, in SVG user units.
 const (
 	chartWidth  = 1000.0
-	chartTop    = 40.0 // above it the marks have their words
+	chartTop    = 40.0 // space for the labels of the marks
 	markHeight  = 11.0
 	chartHeight = 130.0
-	// failureWidth is what the word takes where letters are largest, on a narrow
-	// screen.
+	// failureWidth is the width of the "failure" label on a narrow screen, where the
+	// font is largest.
 	failureWidth = 80.0
 	failHeight   = 14.0 // of the row of failures of each client
 	leastTop     = 100 * time.Millisecond
 )
 
-// drillChart is what is drawn of one scenario; empty where nothing was played.
+// drillChart is the chart of one scenario; empty if the scenario did not run.
 type drillChart struct {
 	drill.Result
 	Width, Height, Top, Bottom float64
 	Lines                      []chartLine
 	Marks                      []chartMark
 	Ticks                      []chartMark
-	Rows                       []chartMark // of latencies
+	Rows                       []chartMark // latency grid lines
 	DownLeft, DownWidth        float64
 }
 
-// chartLine is a client: the slowest request of each moment, and its failures.
+// chartLine plots one client: its slowest request per bucket, and its failures.
 type chartLine struct {
 	Kind     string
 	Class    string
@@ -71,12 +71,12 @@ type chartLine struct {
 	Failures []chartMark
 }
 
-// chartMark is something at a place.
+// chartMark is a labelled position on a chart.
 type chartMark struct {
 	X, Y, Width float64
 	Text        string
 	Class       string
-	// Late marks have their word on the left.
+	// Late puts the label to the left of the mark.
 	Late bool
 }
 
@@ -107,7 +107,7 @@ func chartOf(s drill.Result) drillChart {
 		m := &c.Marks[i]
 		m.Y, m.Late = 10+float64(i%3)*markHeight, m.X > chartWidth*0.75
 	}
-	c.Marks[0].Late = c.DownLeft > failureWidth // leaves room for who takes over at once
+	c.Marks[0].Late = c.DownLeft > failureWidth // leaves space for the label of an immediate takeover
 	for at := units.Seconds(0); at < last; at += units.Seconds(10 * time.Second) {
 		c.Ticks = append(c.Ticks, chartMark{X: x(at), Text: fmt.Sprintf("%.0f s", at.Duration().Seconds()), Late: x(at) > chartWidth*0.95})
 	}

@@ -11,11 +11,10 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// drillHead names what drillRow says.
-var drillHead = []string{"scenario", "host", "failed writes", "failed reads", "write gap", "moved", "taken over", "new pod", "pod replaced", "workload", "failed lookups", "whole again", "lost", "verdict"}
+// drillHead holds the column titles of drillRow.
+var drillHead = []string{"scenario", "host", "failed writes", "failed reads", "write gap", "moved", "taken over", "new pod", "pod replaced", "workload", "failed lookups", "recovered", "lost", "verdict"}
 
-// renderDrill shows what a drill has shown: a row for each scenario, then what
-// mitigated it, then the verdict.
+// renderDrill prints a row for each scenario, then the details of each, then the verdict.
 func renderDrill(out io.Writer, r drill.Report) error {
 	fmt.Fprintln(out)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -27,11 +26,11 @@ func renderDrill(out io.Writer, r drill.Report) error {
 		return err
 	}
 	fmt.Fprintln(out, `
-(failures and gaps: of the client with new connections / of the long-lived one;
- moved: when the last request failed before the repair; taken over: etcd, leases;
+(failures and gaps: client with new connections / long-lived client;
+ moved: last failed request before the repair; taken over: etcd and lease leaders;
  workload: failed requests to a running pod on another host;
- failed lookups: of a cluster name, on all other nodes; over 1 s is failed;
- whole again: counted from the repair; lost: acknowledged writes)`)
+ failed lookups: cluster DNS on all other nodes, where over 1 s counts as failed;
+ recovered: time from the repair until healthy; lost: acknowledged writes)`)
 	for _, s := range r.Scenarios {
 		fmt.Fprintf(out, "\n%s: %s", s.Scenario, s.Fails)
 		if s.Host != "" {
@@ -80,7 +79,7 @@ func drillRow(s drill.Result) []string {
 		drillTime(s.Recovered), fmt.Sprint(s.Lost()), string(s.Verdict)}
 }
 
-// podTime is one of the times of a workload.
+// podTime formats one of a workload's pod start times.
 func podTime(w *drill.Workload, of func(*drill.Workload) *units.Seconds) string {
 	if w == nil {
 		return "-"
@@ -91,7 +90,7 @@ func podTime(w *drill.Workload, of func(*drill.Workload) *units.Seconds) string 
 	return "no"
 }
 
-// workloadCell is the effect on a pod that runs.
+// workloadCell counts the failed requests to the running pod.
 func workloadCell(w *drill.Workload) string {
 	switch {
 	case w == nil:
@@ -125,7 +124,7 @@ func drillNotes(s drill.Result) []string {
 	return lines
 }
 
-// drillPods are sentences about pods; none where none was watched.
+// drillPods describes the effect on pods; nil if no workload was measured.
 func drillPods(w *drill.Workload) []string {
 	if w == nil {
 		return nil
@@ -138,16 +137,16 @@ func drillPods(w *drill.Workload) []string {
 	}
 	return []string{
 		fmt.Sprintf("%d of %d requests to a running pod failed", w.Failed, w.Requests),
-		pod("a new pod", w.Scheduled), pod("a pod in the place of a deleted one", w.Replaced),
+		pod("a new pod", w.Scheduled), pod("a replacement pod", w.Replaced),
 	}
 }
 
 func takeover(t drill.Takeover) string {
 	if t.To == "" {
-		return fmt.Sprintf("%s: nobody took over from %s", t.What, t.From)
+		return fmt.Sprintf("%s: no host took over from %s", t.What, t.From)
 	}
 	return fmt.Sprintf("%s: %s took over from %s after %s", t.What, t.To, t.From, drillTime(t.After))
 }
 
-// drillTime reads "0.31 s": below a minute hundredths count.
+// drillTime formats s as "0.31 s".
 func drillTime(s units.Seconds) string { return fmt.Sprintf("%.2f s", s.Duration().Seconds()) }

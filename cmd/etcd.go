@@ -17,8 +17,8 @@ import (
 )
 
 func newEtcd() *cobra.Command {
-	c := &cobra.Command{Use: "etcd", Short: "Look at etcd's members, and take care of them"}
-	alarms := &cobra.Command{Use: "alarms", Short: "Look at etcd's alarms, and take them back with their cause"}
+	c := &cobra.Command{Use: "etcd", Short: "Inspect and maintain etcd"}
+	alarms := &cobra.Command{Use: "alarms", Short: "List and clear etcd alarms"}
 	alarms.AddCommand(newEtcdAlarmsList(), newEtcdAlarmsDisarm())
 	group(alarms)
 	c.AddCommand(newEtcdMembers(), newEtcdDefragment(), alarms, newEtcdMoveLeader())
@@ -27,23 +27,23 @@ func newEtcd() *cobra.Command {
 }
 
 // membersHelp is the contract of -o json.
-const membersHelp = `The exit code is the verdict on quorum, as that of "ha-install status".
+const membersHelp = `The exit code is the quorum verdict, as for "ha-install status".
 
-With -o json it is one object, schema 1; a later schema may change what a field
-means, a new field alone does not raise it.
-  state, reasons, numbers  the verdict on quorum
-  members  id (hexadecimal), name, host ("" for one that is on no host of the
-           inventory), peerURL, role, leader, state, version; dbSize, dbInUse and
-           dbQuota in bytes; behind: entries of the raft log that it has not applied
+-o json prints one object with schema 1. The schema number rises only if a field
+changes its meaning, not for new fields.
+  state, reasons, numbers  the quorum verdict
+  members  id (hexadecimal), name, host ("" if not in the inventory), peerURL,
+           role, leader, state, version; dbSize, dbInUse and dbQuota in bytes;
+           behind: raft log entries not yet applied
   alarms   member, host, kind, remedy`
 
 func newEtcdMembers() *cobra.Command {
 	return lookAtMembers(&cobra.Command{
 		Use:   "members INVENTORY",
 		Short: "Show etcd's members: votes, versions, databases, alarms; nothing is changed",
-		Long: `members asks every master over its own SSH connection, so that neither the API
-nor quorum is needed. Members are told by their peer URLs: one that is on no host
-of the inventory is a ghost, a host without a member is named, too.
+		Long: `members queries every master over SSH, so it needs neither the API nor quorum. It
+matches members to hosts by peer URL. A member that matches no host is shown as a
+ghost. Masters without a member are listed too.
 
 ` + membersHelp,
 		Example: `  ha-install etcd members inventory.yaml
@@ -55,12 +55,12 @@ func newEtcdAlarmsList() *cobra.Command {
 	return lookAtMembers(&cobra.Command{
 		Use:     "list INVENTORY",
 		Short:   "Show which member has raised which alarm, and the remedy; nothing is changed",
-		Long:    "list asks every master over its own SSH connection.\n\n" + membersHelp,
+		Long:    "list queries every master over SSH.\n\n" + membersHelp,
 		Example: "  ha-install etcd alarms list inventory.yaml",
 	}, renderAlarms)
 }
 
-// lookAtMembers makes a verb that shows members, or a part of what they say.
+// lookAtMembers makes c a read-only verb that renders the state of etcd's members.
 func lookAtMembers(c *cobra.Command, render func(io.Writer, provision.EtcdMembers) error) *cobra.Command {
 	return looking(c, provision.LookAtMembers, render, func(all provision.EtcdMembers) error { return statusError(all.State) })
 }
@@ -86,7 +86,7 @@ func renderMembers(out io.Writer, all provision.EtcdMembers) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	renderList(out, "not as it should be", why)
+	renderList(out, "problems", why)
 	_, err := fmt.Fprintf(out, "\n%s   %s  leader %s  (%s)\n", all.Quorum, all.State, cmp.Or(all.Leader, "-"), all.Took)
 	return err
 }
@@ -132,22 +132,22 @@ func dbBytes(n int64) string {
 	return units.Bytes(n)
 }
 
-// choreFlags are those of a verb that changes something about etcd.
+// choreFlags are the flags of an etcd maintenance verb.
 type choreFlags struct {
 	run    runFlags
 	agreed agreement
-	only   bool // the plan
+	only   bool // --plan
 }
 
 func (f *choreFlags) add(c *cobra.Command) {
 	f.run.add(c)
-	c.Flags().BoolVar(&f.only, "plan", false, "only say what would be done; nothing is changed")
-	c.Flags().BoolVar(&f.agreed.yes, "yes", false, "do not ask on a terminal either")
+	c.Flags().BoolVar(&f.only, "plan", false, "only show the plan; change nothing")
+	c.Flags().BoolVar(&f.agreed.yes, "yes", false, "do not ask for confirmation")
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 }
 
-// do plans the chore, has it agreed to, and does it; none is what it means that
-// nothing was changed.
+// do plans the task, gets it approved and runs it. none is the message for a run
+// that changes nothing.
 func (f *choreFlags) do(c *cobra.Command, args []string, chore provision.Workflow, none string) error {
 	cluster, base, err := load(c, args[0])
 	if err != nil {
@@ -180,18 +180,18 @@ func newEtcdDefragment() *cobra.Command {
 	var all bool
 	c := inventoryArg(&cobra.Command{
 		Use:   "defragment INVENTORY",
-		Short: "Give the room that is free in etcd's databases back, one member at a time",
-		Long: `defragment has each member write its database anew, without the room that deleted
-and compacted records have left in it. A member answers nobody meanwhile, and so
-does the API server beside it: who is connected to it waits. So one has its turn
-after the other, what leads etcd last, and leadership is handed on before; the
-others have to hold quorum and to be whole, no balancer sends the master new
-clients, and the next one has its turn when all of that is as it was.
+		Short: "Reclaim free space in etcd's databases, one member at a time",
+		Long: `defragment rewrites each member's database to free the space left by deleted and
+compacted records. Meanwhile the member and its API server do not answer, and their
+clients wait. So defragment handles one member at a time. The leader goes last,
+after leadership has moved. The other members must be healthy and have quorum. The
+balancers send the master no new clients, and the next member starts only when
+this one is back in service.
 
-A member is left as it is where less than a fifth of its database, or less than
-8 MiB, would be given back; --all takes every one.
+A member is skipped if it would free less than a fifth of its database, or less
+than 8 MiB. --all skips none.
 
-Any failure stops where it is met. The same command goes on from there.
+A failure stops the run. Run the same command again to resume.
 
 ` + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install etcd defragment --plan inventory.yaml
@@ -199,7 +199,7 @@ Any failure stops where it is met. The same command goes on from there.
   ha-install etcd defragment --all --yes inventory.yaml`,
 	})
 	f.add(c)
-	c.Flags().BoolVar(&all, "all", false, "every member, however little would be given back")
+	c.Flags().BoolVar(&all, "all", false, "defragment every member, however little space it frees")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return f.do(c, args, provision.Defragment(all), "nothing to defragment: no database would become much smaller (--all does it anyway)")
 	}
@@ -210,25 +210,23 @@ func newEtcdAlarmsDisarm() *cobra.Command {
 	var f choreFlags
 	c := inventoryArg(&cobra.Command{
 		Use:   "disarm INVENTORY",
-		Short: "Make room in etcd's databases, and take NOSPACE alarms back",
-		Long: `disarm takes back the NOSPACE alarms that etcd's members raise when their database
-reaches its quota; until then the cluster takes no write but deletions. In this
-order, each step under its gate:
+		Short: "Free space in etcd's databases and clear NOSPACE alarms",
+		Long: `disarm clears the NOSPACE alarm that a member raises when its database reaches the
+quota. During the alarm, the cluster rejects all writes except deletions. Each step
+is verified before the next:
 
-  1. old revisions are compacted, which frees room inside the databases;
-  2. each member is defragmented, one at a time and the leader last, as by
-     "ha-install etcd defragment", which makes the databases smaller;
-  3. the alarms are taken back, when every database is below 95 % of its quota;
-  4. all members have to vote, to take a write and to hold the same data.
+  1. Compact old revisions, which frees space inside the databases.
+  2. Shrink the databases as "ha-install etcd defragment" does, the leader last.
+  3. Clear the alarms, if every database is below 95 % of its quota.
+  4. Check that all members vote, accept a write and hold the same data.
 
-Where a database is still as full after 2, nothing is taken back: the next write
-would raise the alarm again. What fills it has to be deleted first, which works
-meanwhile, or its quota raised.
+If a database is still too full after step 2, the alarm stays: the next write would
+raise it again. First delete what fills it, or raise the quota.
 
-A CORRUPT alarm is refused: that member's data differ from the others'.
+disarm refuses a CORRUPT alarm: that member's data differs from the others'.
 
-Any failure stops where it is met. The same command goes on from there, and does
-nothing when no alarm is raised.
+A failure stops the run. Run the same command again to resume.
+Without an alarm, disarm does nothing.
 
 ` + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install etcd alarms disarm --plan inventory.yaml
@@ -245,10 +243,10 @@ func newEtcdMoveLeader() *cobra.Command {
 	var f choreFlags
 	c := hostArg(&cobra.Command{
 		Use:   "move-leader INVENTORY [HOST]",
-		Short: "Hand etcd's leadership to another member",
-		Long: `move-leader hands etcd's leadership to the member on HOST, or to the healthy
-follower with the fastest disk. Quorum is proven before and after. It changes
-nothing where HOST leads already.
+		Short: "Move etcd leadership to another member",
+		Long: `move-leader moves etcd leadership to the member on HOST, by default to the healthy
+follower with the fastest disk. It checks quorum before and after. If HOST is
+already the leader, it changes nothing.
 
 ` + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install etcd move-leader inventory.yaml
@@ -261,7 +259,7 @@ nothing where HOST leads already.
 		if len(args) > 1 {
 			to = args[1]
 		}
-		return f.do(c, args, provision.MoveLeader(to), "leadership is where it should be")
+		return f.do(c, args, provision.MoveLeader(to), "leadership does not need to move")
 	}
 	return c
 }

@@ -10,34 +10,34 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// The contract of `-o json` of the verbs that change hosts: one JSON object a
-// line. The first is a runHead, then come phase.Events as they happen, the last
-// is a runSummary; without that, the run was killed. A schema may get new kinds
-// and new fields; what is there keeps its name and meaning.
+// eventSchema versions the `-o json` stream of the verbs that change hosts. Each
+// line is one object: a runHead, then phase.Events, then a runSummary unless the run
+// was killed. A schema may gain kinds and fields; existing ones keep their names and
+// meanings.
 const eventSchema = 1
 
-const eventHelp = `With -o json, one JSON object a line:
+const eventHelp = `-o json prints one JSON object per line. The kinds are:
 
   run        first: schema (1), command, cluster, version, time, hosts
-  workflow   the phases to come, in stages; those of a parallel stage run at once
-  started    a phase began; phase and, unless it is of the whole cluster, host
+  workflow   the planned phases, in stages; a parallel stage runs its phases at once
+  started    a phase started; has phase, and host unless it is cluster-wide
   waiting    message completes "waiting for ..."
-  output     message is a line of a long command
+  output     message is an output line of a long command
   progress   transfer: doneBytes, totalBytes, bytesPerSecond
   notice     message is for the operator; data has the same for programs:
              quorum and decision, or preflight, or backup
-  undoing    the phase takes back what it began; message is the cause
-  finished   the phase changed something, and its gate passed
-  skipped    all was as it should be, and its gate passed
+  undoing    the phase is rolling back; message is the cause
+  finished   the phase changed something, and its check passed
+  skipped    the phase had nothing to change, and its check passed
   failed     message is the error
-  stopping   the operator asked for a stop at the next safe point
-  stopped    the phase was stopped there; message says in which part
+  stopping   the operator requested a stop at the next safe point
+  stopped    the phase stopped there; message says in which part
   summary    last: result (ok, failed, interrupted), exitCode, error, changed,
              unchanged, elapsedSeconds, phases with their times
 
-Each has time and kind, those of phases elapsedSeconds since the phase started.
-All durations are numbers of seconds. A stream without a summary was cut off.
-New kinds and fields may come within a schema: skip what you do not know.`
+Every object has time and kind. Phase events have elapsedSeconds since the phase
+started. All durations are in seconds. A stream without a summary was cut off.
+A schema may gain kinds and fields: ignore those you do not know.`
 
 // runHead is the first line of a run.
 type runHead struct {
@@ -46,7 +46,7 @@ type runHead struct {
 	Time       time.Time `json:"time"`
 	Command    string    `json:"command"` // the verb
 	Cluster    string    `json:"cluster"`
-	Kubernetes string    `json:"kubernetesVersion"` // that the inventory wants
+	Kubernetes string    `json:"kubernetesVersion"` // from the inventory
 	Version    string    `json:"version"`           // of this program
 	Hosts      []runHost `json:"hosts"`
 }
@@ -84,10 +84,10 @@ type runSummary struct {
 	Changed   int            `json:"changed"`
 	Unchanged int            `json:"unchanged"`
 	Elapsed   units.Seconds  `json:"elapsedSeconds"`
-	Phases    []phaseSummary `json:"phases"` // in the order in which they began
+	Phases    []phaseSummary `json:"phases"` // in start order
 }
 
-// phaseSummary is a phase over all its hosts.
+// phaseSummary totals one phase across all hosts.
 type phaseSummary struct {
 	Phase   string        `json:"phase"`
 	Runs    int           `json:"runs"`
@@ -141,12 +141,12 @@ func summarize(phases []phaseSummary, e phase.Event) []phaseSummary {
 	return phases
 }
 
-// jsonLines shows a run to programs.
+// jsonLines prints a run as JSON lines.
 type jsonLines struct{ enc *json.Encoder }
 
 func newJSONLines(out io.Writer) *jsonLines { return &jsonLines{json.NewEncoder(out)} }
 
-// A closed pipe must not stop a run half way: what the encoder says is dropped.
+// Write errors are ignored: a closed pipe must not abort a run.
 func (j *jsonLines) begin(h runHead)     { _ = j.enc.Encode(h) }
 func (j *jsonLines) event(e phase.Event) { _ = j.enc.Encode(e) }
 func (j *jsonLines) end(s runSummary)    { _ = j.enc.Encode(s) }

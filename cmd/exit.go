@@ -41,46 +41,46 @@ const (
 
 const exitCodeHelp = `Exit codes:
   0    done, or nothing to do
-  1    another error
-  2    plan: there is something to do; apply: it was not agreed to
-  3    the inventory, or what would be made of it, is not valid, or contradicts the running cluster
-  4    preflight found errors and nothing was changed, or an external balancer is not fit and no host has joined through it
-  5    a host cannot be reached, or is not who it should be
-  6    a command on a host (kubeadm, ...) ended with an error
-  7    another operation holds the cluster; nothing was changed
-  8    another operation has taken the cluster over; this one stopped
-  9    apply --plan, or a plan that was agreed to: it does not hold any more; nothing was changed
-  10   the cluster has quorum, but can lose no voter or is not well otherwise (DEGRADED), or a step was refused for it
+  1    any other error
+  2    plan: there are changes; apply: the plan was declined
+  3    the inventory or its generated configuration is invalid, or conflicts with the running cluster
+  4    preflight failed and nothing was changed, or an external balancer failed its checks before any host joined through it
+  5    a host is unreachable, or its host key, login or sudo check failed
+  6    a command on a host (kubeadm, ...) failed
+  7    another operation holds the cluster lock; nothing was changed
+  8    another operation took over the lock; this one stopped
+  9    the saved or confirmed plan is out of date; nothing was changed
+  10   the cluster has quorum but cannot lose a voter or has other problems (DEGRADED), or a step was refused as unsafe
   11   no quorum
-  12   the members disagree about what the cluster is (SPLIT)
-  13   quorum could not be proven (UNKNOWN)
-  14   drill: a scenario did not pass
-  15   backup verify, restore: a backup is not whole
-  16   upgrade, remove: the pods of a node could not be moved away
-  17   certs check: a certificate has expired, or expires within the time asked for
-  18   backup: a copy at another place was not made, read or pruned; what lies here is whole
-  64   the command line is wrong
+  12   the etcd members disagree about the cluster (SPLIT)
+  13   quorum could not be verified (UNKNOWN)
+  14   drill: a scenario failed
+  15   backup verify, restore: a backup is damaged
+  16   upgrade, remove: a node could not be drained
+  17   certs check: a certificate has expired or is due (see --within)
+  18   backup: a remote copy could not be written, read or pruned; the local backup is intact
+  64   invalid command line
   130  interrupted, or stopped at a safe point`
 
-const interruptHelp = `The first interrupt (Ctrl-C, SIGTERM) stops at the next safe point: the change
-that is under way is finished, and it is said where the run stands. The second
-one stops waiting; commands that are under way on hosts go on there. The third
-one ends the program at once. The same command goes on from whatever is there.`
+const interruptHelp = `The first interrupt (Ctrl-C, SIGTERM) finishes the current change, stops at the
+next safe point and reports how far the run got. The second stops waiting; commands
+already running on hosts continue. The third exits immediately. Run the same
+command again to resume.`
 
-// errChanges is the end of a plan in which there is something to do.
+// errChanges means that a plan has changes.
 var errChanges = errors.New("there is something to do")
 
-// usageError is a command line that cannot be understood.
+// usageError is an invalid command line.
 type usageError struct{ error }
 
 func (e *usageError) Unwrap() error { return e.error }
 
-// invalidError is an inventory whose results kubeadm would refuse.
+// invalidError is an inventory that is missing, invalid, or rejected by kubeadm.
 type invalidError struct{ error }
 
 func (e *invalidError) Unwrap() error { return e.error }
 
-// saidError is an error that was already shown in full, in its own form.
+// saidError wraps an error that the verb has already printed. It only sets the exit code.
 type saidError struct{ error }
 
 func (e *saidError) Unwrap() error { return e.error }
@@ -98,7 +98,7 @@ func codeOf(ctx context.Context, err error) int {
 	return exitCode(err)
 }
 
-// interrupted says that err is only what the end of ctx has caused.
+// interrupted reports whether canceling ctx caused err.
 func interrupted(ctx context.Context, err error) bool {
 	return errors.Is(err, context.Canceled) && ctx.Err() != nil
 }
@@ -174,7 +174,7 @@ func exitCode(err error) int {
 	}
 }
 
-// connection says that a host was lost, or is not who it should be.
+// connection reports whether err is an SSH connection, host key, login or sudo error.
 func connection(err error) bool {
 	var (
 		unreachable *host.UnreachableError
@@ -185,7 +185,7 @@ func connection(err error) bool {
 	return errors.As(err, &unreachable) || errors.As(err, &key) || errors.As(err, &auth) || errors.As(err, &sudo) || errors.Is(err, host.ErrConnectionLost)
 }
 
-// onHost says that something on a host failed.
+// onHost reports whether err is a failure on a host.
 func onHost(err error) bool {
 	var (
 		run    *host.RunError

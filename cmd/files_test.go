@@ -26,7 +26,7 @@ func writeCA(t *testing.T, dir string) {
 	}
 }
 
-// oneCA makes RSA keys, which takes its time.
+// oneCA is shared, because generating RSA keys is slow.
 var oneCA = sync.OnceValues(func() (*pki.CASet, error) { return pki.New(time.Now()) })
 
 func putFile(t *testing.T, path, content string) {
@@ -101,7 +101,7 @@ func TestFilesThatTheInventoryNames(t *testing.T) {
 	}
 }
 
-// TestFilesAreLookedAtBesideOtherErrors: nobody has to come again for them.
+// TestFilesAreLookedAtBesideOtherErrors: one run reports both field and file errors.
 func TestFilesAreLookedAtBesideOtherErrors(t *testing.T) {
 	file := writeInventory(t, func(s string) string {
 		return strings.Replace(withFiles(s), "version: v1.36.3", "version: v1.2.3", 1)

@@ -18,12 +18,11 @@ func newHistory() *cobra.Command {
 	c := inventoryArg(&cobra.Command{
 		Use:   "history INVENTORY",
 		Short: "List past operations: when, who, what, and how each ended",
-		Long: `history lists what was done to the cluster, the newest first, as the journals on
-the masters tell it; those that do not answer are left out. Each master keeps
-the last 50 operations in ` + host.JournalDir + `.
+		Long: `history lists past operations, newest first, from the journals of the reachable
+masters. Each master keeps the last 50 operations in ` + host.JournalDir + `.
 
-An operation that "broke off" has no end: its program, its machine or its
-connections died. The next apply goes on from what is there.`,
+An operation that "broke off" never recorded a result: its process, machine or
+connections died. The next apply resumes from the current state.`,
 		Example: `  ha-install history inventory.yaml
   ha-install history show inventory.yaml          # the newest one
   ha-install history show inventory.yaml 20261122t171500z-3f9a2c`,
@@ -88,7 +87,7 @@ func newHistoryShow() *cobra.Command {
 	return c
 }
 
-// whichOperation is the one that is named, or the newest.
+// whichOperation returns the given operation ID, or else the newest.
 func whichOperation(ctx context.Context, site *provision.Site, named []string) (string, error) {
 	if len(named) > 0 {
 		return named[0], nil
@@ -116,7 +115,7 @@ func renderHistory(out io.Writer, all []provision.Past) error {
 	return w.Flush()
 }
 
-// outcome is how an operation ended, and where if it did not come to its end.
+// outcome is an operation's result and, if it did not finish, the phase it reached.
 func outcome(p provision.Past) string {
 	text := string(p.Result)
 	if at := p.Where(); at != "" && p.Result != provision.ResultDone {
@@ -125,13 +124,13 @@ func outcome(p provision.Past) string {
 	return text
 }
 
-// renderOperation shows an operation as its run was shown.
+// renderOperation prints a past operation and replays its events.
 func renderOperation(out io.Writer, p provision.Past, verbose bool) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, row := range [][2]string{
 		{"operation", p.ID}, {"command", dash(p.Command)}, {"by", dash(p.Operator)}, {"cluster", dash(p.Cluster)},
 		{"program", dash(p.Version)}, {"inventory", dash(p.Inventory)}, {"began", p.Began.Local().Format(time.DateTime)},
-		{"took", short(p.Took)}, {"result", outcome(p)}, {"changed", fmt.Sprintf("%d steps, %d found all as it should be", p.Changed, p.Unchanged)},
+		{"took", short(p.Took)}, {"result", outcome(p)}, {"changed", fmt.Sprintf("%d steps, %d already up to date", p.Changed, p.Unchanged)},
 	} {
 		fmt.Fprintf(w, "%s\t%s\n", row[0], row[1])
 	}

@@ -6,22 +6,20 @@ import (
 	"sync"
 )
 
-// interrupts turns the operator's signals into wishes: the first one asks a
-// run to stop at its next safe point, the second one ends all waiting. Where
-// nothing is being changed, the first one ends at once.
+// interrupts handles signals. The first asks a run to stop at its next safe point;
+// the second cancels the context. If no run is changing hosts, the first cancels it.
 type interrupts struct {
 	stop   chan struct{} // closed by the first signal
 	cancel context.CancelFunc
 
 	mu      sync.Mutex
-	running bool // a run is under way that knows safe points
+	running bool // a run with safe points is in progress
 }
 
 type interruptsKey struct{}
 
-// Interruptible is a context in which Execute heeds the signals. release is
-// called when the next signal is to have its usual effect again, which is to
-// end the process.
+// Interruptible returns a context that lets Execute react to signals. It calls
+// release when the next signal should kill the process as usual.
 func Interruptible(ctx context.Context, signals <-chan os.Signal, release func()) context.Context {
 	ctx, cancel := context.WithCancel(ctx)
 	i := &interrupts{stop: make(chan struct{}), cancel: cancel}
@@ -36,7 +34,7 @@ func Interruptible(ctx context.Context, signals <-chan os.Signal, release func()
 	return context.WithValue(ctx, interruptsKey{}, i)
 }
 
-// ask closes stop and says whether there is a run that will heed it.
+// ask closes stop and reports whether a run is watching it.
 func (i *interrupts) ask() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -44,8 +42,8 @@ func (i *interrupts) ask() bool {
 	return i.running
 }
 
-// stopIn is a Runner.Stop: from when it is asked on, the first signal is only
-// a wish. nil when the context heeds no signals.
+// stopIn returns a Runner.Stop, or nil if ctx is not from Interruptible. Once the
+// runner has called it, the first signal no longer cancels ctx.
 func stopIn(ctx context.Context) func() <-chan struct{} {
 	i, ok := ctx.Value(interruptsKey{}).(*interrupts)
 	if !ok {

@@ -12,7 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// TestNoQuestionHoldsAnInterruptUp: what is typed cannot be called off, and nobody waits for it.
+// TestNoQuestionHoldsAnInterruptUp: an interrupt ends every prompt, although its
+// read still blocks.
 func TestNoQuestionHoldsAnInterruptUp(t *testing.T) {
 	silence, typist := io.Pipe()
 	defer typist.Close()

@@ -26,7 +26,7 @@ func readInventory(c *cobra.Command, file string) ([]byte, error) {
 		return os.ReadFile(file)
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		if !slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(file)) { // a host's name, say
+		if !slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(file)) { // probably a host name
 			return nil, &invalidError{fmt.Errorf("%w; want an inventory here: %s", err, c.UseLine())}
 		}
 		return nil, &invalidError{fmt.Errorf("%w; `ha-install init %s` writes one to start from", err, file)}
@@ -34,8 +34,8 @@ func readInventory(c *cobra.Command, file string) ([]byte, error) {
 	return data, err
 }
 
-// parse reads an inventory. Where it is not valid, the error has what its raw fields
-// lack as well: nobody wants to be told of one fault after the other.
+// parse reads an inventory. If it is invalid, parse also checks its raw fields, so
+// that the user sees all errors at once.
 func parse(file string, data []byte) (*inventory.Cluster, []inventory.Issue, error) {
 	cluster, warnings, err := inventory.Parse(file, data)
 	if wrong := (*inventory.Errors)(nil); errors.As(err, &wrong) && wrong.Read != nil {
@@ -44,8 +44,8 @@ func parse(file string, data []byte) (*inventory.Cluster, []inventory.Issue, err
 	return cluster, warnings, err
 }
 
-// filesOf is what is wrong with the files that an inventory names which has errors itself:
-// who mends these need not come again. absent and wrong are as provision.Site.Files has them.
+// filesOf checks the files that an invalid inventory refers to, so that the user
+// sees all errors at once. absent and wrong list the missing and the invalid files.
 func filesOf(err error, file string) (absent, wrong []inventory.Issue) {
 	bad := (*inventory.Errors)(nil)
 	if !errors.As(err, &bad) || bad.Read == nil {
@@ -53,7 +53,7 @@ func filesOf(err error, file string) (absent, wrong []inventory.Issue) {
 	}
 	base, err := filepath.Abs(filepath.Dir(file))
 	if err != nil {
-		return nil, nil // who has mended the others will hear of it
+		return nil, nil // reported once the other errors are fixed
 	}
 	told := func(i inventory.Issue) bool {
 		return slices.ContainsFunc(bad.Issues, func(o inventory.Issue) bool { return o.Path == i.Path })
@@ -87,11 +87,11 @@ func newValidate() *cobra.Command {
 	var output string
 	c := inventoryArg(&cobra.Command{
 		Use:   "validate INVENTORY",
-		Short: "Check an inventory and all that would be made of it; no host is touched",
-		Long: `validate says everything that is wrong with an inventory, each with its line:
-its own fields, what kubeadm would say of the documents made of it, and the
-files that it names (bundle, CA files, manifests, login keys). A file that is
-not on this machine is a warning here, and an error for apply.`,
+		Short: "Check an inventory and its generated configuration, without contacting hosts",
+		Long: `validate reports every error in an inventory, with its line number. It checks the
+fields, the generated kubeadm configuration, and the referenced files (bundle, CA
+files, manifests, SSH keys). A file missing on this machine is a warning here, and
+an error for apply.`,
 	})
 	outputFlag(c, &output, "text", "json")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -132,12 +132,11 @@ not on this machine is a warning here, and an error for apply.`,
 // validation is what `validate -o json` prints.
 type validation struct {
 	Valid  bool              `json:"valid"`
-	Issues []inventory.Issue `json:"issues"`          // in the order of the file, warnings among them
-	Error  string            `json:"error,omitempty"` // what has no place in the file
+	Issues []inventory.Issue `json:"issues"`          // in file order, including warnings
+	Error  string            `json:"error,omitempty"` // errors without a position in the file
 }
 
-// check finds everything that is wrong with an inventory; the error is all of
-// it that is no warning.
+// check validates an inventory. The error joins all issues except warnings.
 func check(file string, data []byte) (*inventory.Cluster, validation, error) {
 	v := validation{Issues: []inventory.Issue{}}
 	cluster, warnings, err := parse(file, data)
@@ -160,7 +159,8 @@ func check(file string, data []byte) (*inventory.Cluster, validation, error) {
 	return cluster, v, err
 }
 
-// warn takes up files that may lie with who will apply.
+// warn records issues as warnings. A missing file, for example, may exist on the
+// machine that runs apply.
 func (v *validation) warn(absent []inventory.Issue) {
 	for _, issue := range absent {
 		issue.Warning = true
@@ -168,7 +168,7 @@ func (v *validation) warn(absent []inventory.Issue) {
 	}
 }
 
-// add takes errors up and returns them as one, what has a place in the file first.
+// add records errs and returns them joined, those with a file position first.
 func (v *validation) add(errs ...error) error {
 	var issues []inventory.Issue
 	var others []error
@@ -193,7 +193,7 @@ func (v *validation) add(errs ...error) error {
 func newSchema() *cobra.Command {
 	return &cobra.Command{
 		Use:   "schema",
-		Short: "Print the JSON Schema of the inventory, from which editors complete",
+		Short: "Print the inventory's JSON Schema, for editor completion",
 		Args:  usage(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
 			schema, err := inventory.Schema()

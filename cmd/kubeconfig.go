@@ -58,8 +58,8 @@ file are kept. "--file -" prints it instead.`,
 	return c
 }
 
-// mergeKubeconfig adds config's entries to the file and makes its context the
-// current one. The file is replaced as a whole, so that no reader sees half.
+// mergeKubeconfig adds config's entries to the file and makes its context current.
+// It replaces the file atomically.
 func mergeKubeconfig(file string, config *clientcmdapi.Config) error {
 	existing, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -117,11 +117,11 @@ func decodeKubeconfig(data []byte) (*clientcmdapi.Config, error) {
 // writeFile replaces a local file atomically, mode 0600.
 func writeFile(file string, data []byte) error { return writeAnd(file, data, os.Rename) }
 
-// writeNewFile makes a local file, whole or not at all, mode 0600. One that is
-// there is an error.
+// writeNewFile creates a local file atomically, mode 0600. It fails if the file exists.
 func writeNewFile(file string, data []byte) error { return writeAnd(file, data, os.Link) }
 
-// writeAnd writes a file beside the one that is meant and has put give it its name.
+// writeAnd writes data to a temporary file beside file, then calls put to move it
+// into place.
 func writeAnd(file string, data []byte, put func(from, to string) error) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
-// A certificate cannot be taken back: what it is worth to a thief ends with it.
+// A certificate cannot be revoked, so only a short lifetime limits the harm of theft.
 const (
 	defaultUserTTL = 12 * time.Hour
 	mostUserTTL    = 7 * 24 * time.Hour
@@ -28,21 +28,19 @@ func newKubeconfigUser() *cobra.Command {
 	ttl := days(defaultUserTTL)
 	c := &cobra.Command{
 		Use:   "user NAME INVENTORY",
-		Short: "Write a kubeconfig for a user, with a certificate that lives for hours",
-		Long: `user has the cluster sign a client certificate for a user, in the groups given,
-and writes it as a kubeconfig, mode 0600. What the user may do is for the
-cluster's role bindings to say: no right is given here. A certificate cannot be
-taken back: let it be short.
+		Short: "Write a kubeconfig with a short-lived certificate for a user",
+		Long: `user issues a client certificate for a user and the given groups, and writes it as
+a kubeconfig, mode 0600. It grants no permissions; role bindings do that. A
+certificate cannot be revoked, so keep --ttl short.
 
-The request goes through the certificates API with the administrator's
-credentials of a master, so that the CA's key stays on the masters and the audit
-log has who asked; it is deleted when it is signed. The user's key is made on this
-machine and is in the file alone. Before that is written, the endpoint has to know
-the user by it. A file that is there already is only written over when that is
-agreed to.
+The request goes through the certificates API with a master's admin credentials.
+The CA key therefore stays on the masters, and the audit log records the request.
+The request is deleted once signed. The private key is generated on this machine
+and stored only in the file. The file is written after the endpoint has accepted
+the certificate. An existing file is overwritten only if you confirm.
 
-Names that begin with "system:" or "kubeadm:" are the cluster's own and refused:
-the administrator's kubeconfig is what "ha-install kubeconfig" writes.`,
+Names that start with "system:" or "kubeadm:" are reserved and refused. For the
+administrator's kubeconfig, use "ha-install kubeconfig".`,
 		Example: `  ha-install kubeconfig user jane --group developers --ttl 8h inventory.yaml
   ha-install kubeconfig user ci --file - inventory.yaml`,
 		Args: usage(cobra.ExactArgs(2)),
@@ -53,10 +51,10 @@ the administrator's kubeconfig is what "ha-install kubeconfig" writes.`,
 			return []string{"yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
 		},
 	}
-	c.Flags().StringArrayVar(&groups, "group", nil, "a group of the user; may be given several times")
-	c.Flags().Var(&ttl, "ttl", "how long the certificate is good for, 10m to 7d")
+	c.Flags().StringArrayVar(&groups, "group", nil, "a group of the user; repeatable")
+	c.Flags().Var(&ttl, "ttl", "certificate lifetime, 10m to 7d")
 	c.Flags().StringVarP(&file, "file", "f", "", `file to write; "-" for standard output (default CLUSTER-NAME.kubeconfig)`)
-	c.Flags().BoolVar(&overwrite, "overwrite", false, "write over a file that is there already, without asking")
+	c.Flags().BoolVar(&overwrite, "overwrite", false, "overwrite an existing file without asking")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		user := args[0]
 		if err := checkUser(user, groups, time.Duration(ttl)); err != nil {
@@ -101,8 +99,8 @@ the administrator's kubeconfig is what "ha-install kubeconfig" writes.`,
 	return c
 }
 
-// mayOverwrite asks on a terminal whether a file that is there may be written over;
-// without one it may not. false, without an error: there is none.
+// mayOverwrite asks whether to overwrite an existing file, and refuses without a
+// terminal. It returns false and no error if the file does not exist.
 func mayOverwrite(c *cobra.Command, file string) (bool, error) {
 	_, err := os.Lstat(file)
 	switch {
@@ -111,9 +109,9 @@ func mayOverwrite(c *cobra.Command, file string) (bool, error) {
 	case err != nil:
 		return false, err
 	case !onTerminal(c):
-		return false, &usageError{fmt.Errorf("%s is there already; name another one with --file, or agree to its loss with --overwrite", file)}
+		return false, &usageError{fmt.Errorf("%s already exists; name another file with --file, or pass --overwrite", file)}
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "%s is there already. Type yes to write over it: ", file)
+	fmt.Fprintf(c.ErrOrStderr(), "%s already exists. Type yes to overwrite it: ", file)
 	answer, err := readLine(c.Context(), c.InOrStdin())
 	if err == nil && answer != "yes" {
 		err = errDeclined
@@ -128,7 +126,7 @@ func checkUser(user string, groups []string, ttl time.Duration) error {
 			return fmt.Errorf("a user and a group need a name")
 		}
 		if strings.HasPrefix(name, "system:") || strings.HasPrefix(name, "kubeadm:") {
-			return fmt.Errorf("%s is a name of the cluster's own; the administrator's kubeconfig is what `ha-install kubeconfig INVENTORY` writes", name)
+			return fmt.Errorf("%s is reserved for the cluster; for the administrator's kubeconfig, run `ha-install kubeconfig INVENTORY`", name)
 		}
 	}
 	if ttl < kube.MinUserTTL || ttl > mostUserTTL {

@@ -20,9 +20,9 @@ func TestCheckUser(t *testing.T) {
 		"a user in two groups":       {"jane", []string{"developers", "oncall"}, time.Hour, ""},
 		"an e-mail address":          {"jane@example.com", nil, defaultUserTTL, ""},
 		"no name":                    {"", nil, time.Hour, "need a name"},
-		"a component":                {"system:kube-scheduler", nil, time.Hour, "the cluster's own"},
-		"the administrators":         {"jane", []string{"system:masters"}, time.Hour, "the cluster's own"},
-		"kubeadm's administrators":   {"jane", []string{"kubeadm:cluster-admins"}, time.Hour, "the cluster's own"},
+		"a component":                {"system:kube-scheduler", nil, time.Hour, "reserved for the cluster"},
+		"the administrators":         {"jane", []string{"system:masters"}, time.Hour, "reserved for the cluster"},
+		"kubeadm's administrators":   {"jane", []string{"kubeadm:cluster-admins"}, time.Hour, "reserved for the cluster"},
 		"shorter than the API signs": {"jane", nil, 9 * time.Minute, "--ttl 9m0s: want 10m0s to 7d"},
 		"longer than a week":         {"jane", nil, 8 * 24 * time.Hour, "--ttl 8d"},
 	} {
@@ -51,13 +51,13 @@ func TestKubeconfigUserWritesOverNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	args := []string{"kubeconfig", "user", "jane", "--file", file, inventory}
-	if code, _, errOut := run(t, "", args...); code != exitUsage || !strings.Contains(errOut, "is there already") {
+	if code, _, errOut := run(t, "", args...); code != exitUsage || !strings.Contains(errOut, "already exists") {
 		t.Errorf("exit code %d, %s", code, errOut)
 	}
 	if code, _, errOut := run(t, "", append(args, "--overwrite")...); code != exitUnreachable {
 		t.Errorf("--overwrite: exit code %d, %s", code, errOut)
 	}
-	// It may also come while the cluster signs.
+	// The file may also appear while the certificate is being signed.
 	if err := writeNewFile(file, []byte("new")); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("a file that is there was no obstacle: %v", err)
 	}

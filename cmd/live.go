@@ -15,10 +15,9 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// live shows a run on a terminal: what has ended scrolls up as plain lines,
-// what is under way stays below and moves. It reads no input, sets no mode of
-// the terminal and leaves signals alone, so that nothing has to be restored,
-// however the program ends.
+// live shows a run on a terminal. Finished phases scroll up as plain lines, and
+// running phases update in place below them. It reads no input, sets no terminal
+// mode and handles no signals, so no exit path has anything to restore.
 type live struct {
 	out   *os.File
 	plain *plain
@@ -43,7 +42,7 @@ func (l *live) event(e phase.Event) {
 		l.plain.print(line)
 		return
 	}
-	l.prog.Send(liveEvent{e, line}) // does nothing when prog has broken down
+	l.prog.Send(liveEvent{e, line}) // a no-op if prog has failed
 }
 
 func (l *live) start() {
@@ -52,7 +51,7 @@ func (l *live) start() {
 	l.gone = make(chan struct{})
 	go func() {
 		defer close(l.gone)
-		_, _ = l.prog.Run() // a view that breaks down must not stop the run
+		_, _ = l.prog.Run() // a failed view must not stop the run
 	}()
 }
 
@@ -65,9 +64,8 @@ func (l *live) end(s runSummary) {
 	l.plain.end(s)
 }
 
-// watched notes that something was drawn. Before the first time, the library
-// takes the whole screen for its own, and what is scrolled up would push away
-// what the terminal showed before.
+// watched records the first write to the terminal. Until then Bubble Tea assumes
+// that it owns the whole screen, and printing a line would push earlier output away.
 type watched struct {
 	*os.File
 	drawn *atomic.Bool
@@ -94,7 +92,7 @@ type (
 	liveEnd     struct{}
 )
 
-// liveRow is a phase that is under way on a host.
+// liveRow is a phase that is running on a host.
 type liveRow struct {
 	phase, host string
 	since       time.Time
@@ -102,7 +100,7 @@ type liveRow struct {
 	detail      string // what it waits for, or the last line of its command
 }
 
-// liveModel is what the view is made of.
+// liveModel is the Bubble Tea model of the live view.
 type liveModel struct {
 	head          runHead
 	color         bool
@@ -111,12 +109,12 @@ type liveModel struct {
 	began, now    time.Time
 	frame         int
 	rows          []*liveRow
-	toCome        []phase.Target // not begun yet
+	toCome        []phase.Target // not started yet
 	total, ended  int
 	stopping      bool
 	drawn         atomic.Bool
 	lines         []string // to be scrolled up
-	printing      bool     // some are on their way
+	printing      bool     // a batch of lines is being printed
 	over          bool
 }
 
@@ -133,8 +131,8 @@ func tick() tea.Cmd { return tea.Tick(liveFrame, func(t time.Time) tea.Msg { ret
 // Init starts the clock.
 func (m *liveModel) Init() tea.Cmd { return tick() }
 
-// Update takes in what has happened. Lines are scrolled up batch after batch:
-// commands that are under way at the same time have no order.
+// Update handles one message. It prints one batch of lines at a time, because
+// concurrent Bubble Tea commands are not ordered.
 func (m *liveModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case tea.WindowSizeMsg:
@@ -157,8 +155,8 @@ func (m *liveModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	return m, m.scroll()
 }
 
-// scroll prints what fits above the view at once: more would scroll the view
-// itself away.
+// scroll prints as many pending lines as fit above the view. More would scroll the
+// view itself away.
 func (m *liveModel) scroll() tea.Cmd {
 	switch {
 	case m.printing || !m.drawn.Load():
@@ -174,7 +172,7 @@ func (m *liveModel) scroll() tea.Cmd {
 	return nil
 }
 
-// wrapped breaks what is wider than the terminal: the library counts rows.
+// wrapped wraps text to the terminal's width, because Bubble Tea counts rows.
 func (m *liveModel) wrapped(text string) []string {
 	if m.width > 1 {
 		text = ansi.Hardwrap(text, m.width-1, true)
@@ -224,11 +222,11 @@ func (r *liveRow) take(e phase.Event) {
 			r.sent = nil
 		}
 	case phase.Undoing:
-		r.detail, r.sent = "taking it back after: "+firstLine(e.Message), nil
+		r.detail, r.sent = "rolling back after: "+firstLine(e.Message), nil
 	}
 }
 
-// View is the part that moves. The cursor stays visible at its end.
+// View renders the part that updates in place. The cursor stays visible at its end.
 func (m *liveModel) View() tea.View {
 	content := m.content()
 	v := tea.NewView(content)
@@ -237,14 +235,14 @@ func (m *liveModel) View() tea.View {
 	return v
 }
 
-// content is a headline and a row for each phase that is under way, as many
-// as fit on the screen. It ends in an empty line, where the cursor rests.
+// content renders a headline and as many running phases as fit. It ends with an
+// empty line for the cursor.
 func (m *liveModel) content() string {
 	if m.over || m.width == 0 || m.total == 0 {
 		return ""
 	}
 	rows, more := m.rows, ""
-	switch room := m.height - 3; { // headline, cursor, and a line of what went before
+	switch room := m.height - 3; { // headline, cursor, and one line of earlier output
 	case room < 1:
 		rows = nil
 	case len(rows) > room:
@@ -306,5 +304,5 @@ func (m *liveModel) row(r *liveRow, hosts int, first bool) string {
 		fmt.Sprintf("  %s of %s, %s", units.Bytes(r.sent.Done), units.Bytes(r.sent.Total), units.Rate(r.sent.Rate))
 }
 
-// elapsedText counts seconds only: what moves faster cannot be read.
+// elapsedText shows whole seconds: fractions change too fast to read.
 func elapsedText(d time.Duration) string { return max(d, 0).Truncate(time.Second).String() }

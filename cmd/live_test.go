@@ -25,8 +25,8 @@ import (
 	"github.com/ha-install/ha-install/test/viewers"
 )
 
-// The live view is tried in a process of its own, with a real terminal: this
-// test's own binary, told by the variable which run to show.
+// The live view is tested in a child process on a real terminal. The child is this
+// test binary; showVariable selects the run that it shows.
 const showVariable = "HA_INSTALL_TEST_SHOW"
 
 func TestMain(m *testing.M) {
@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 // target is one phase of a workflow.
 func target(name, host string) phase.Target { return phase.Target{Phase: name, Host: host} }
 
-// beginning is a run up to where three things are under way.
+// beginning is the first part of a run; it leaves three phases running.
 func beginning() []phase.Event {
 	workflow := phase.Event{Time: at(0), Kind: phase.Workflow, Stages: []phase.Planned{
 		{Phases: []phase.Target{target("preflight", "")}},
@@ -184,7 +184,7 @@ func (s *screen) settings() unix.Termios {
 	return *t
 }
 
-// text is the screen without what is blank at the ends.
+// text is the screen without trailing blanks.
 func (s *screen) text() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -344,8 +344,8 @@ func TestLiveContentFitsTheScreen(t *testing.T) {
 func TestLiveIsRefusedWhereItCannotBe(t *testing.T) {
 	file := writeInventory(t, nil)
 	for want, args := range map[string][]string{
-		"standard output is no terminal":              {"apply", "--progress", "live", file},
-		"exclude each other":                          {"apply", "--progress", "live", "-o", "json", file},
+		"standard output is not a terminal":           {"apply", "--progress", "live", file},
+		"cannot be used together":                     {"apply", "--progress", "live", "-o", "json", file},
 		"--progress fast: want auto or live or plain": {"apply", "--progress", "fast", file},
 	} {
 		if code, _, errOut := run(t, "", args...); code != exitUsage || !strings.Contains(errOut, want) {

@@ -10,9 +10,8 @@ import (
 	"github.com/ha-install/ha-install/provision"
 )
 
-// looking makes a verb that asks the hosts of an inventory for something, shows it
-// as text or JSON, and ends as it deserves. Nothing is changed, and hosts that do
-// not answer soon are done without.
+// looking makes c a read-only verb: take queries the hosts, render prints the result
+// unless -o json is set, and verdict sets the exit code. Slow hosts are skipped.
 func looking[T any](c *cobra.Command, take func(context.Context, *provision.Site) T, render func(io.Writer, T) error, verdict func(T) error) *cobra.Command {
 	var output string
 	inventoryArg(c)
@@ -37,7 +36,7 @@ func looking[T any](c *cobra.Command, take func(context.Context, *provision.Site
 	return c
 }
 
-// connectToLook connects to all hosts that answer soon, for reading only.
+// connectToLook loads an inventory and connects to the hosts that answer quickly.
 func connectToLook(c *cobra.Command, file string) (*provision.Site, error) {
 	cluster, base, err := load(c, file)
 	if err != nil {

@@ -13,12 +13,11 @@ import (
 	"github.com/ha-install/ha-install/provision/preflight"
 )
 
-// whatNext says what the operator can do about an error that does not say so
-// itself; "" where there is nothing to add.
+// whatNext returns advice for an error that carries none itself, or "".
 func whatNext(err error) string {
 	var (
-		quorum      *etcd.QuorumError // has its own
-		bad         *inventory.Errors // so has this
+		quorum      *etcd.QuorumError // carries its own advice
+		bad         *inventory.Errors // carries its own advice
 		failure     *preflight.Failure
 		key         *host.HostKeyError
 		sudo        *host.SudoError
@@ -27,16 +26,16 @@ func whatNext(err error) string {
 		space       *host.NoSpaceError
 		step        *kube.StepError
 		phased      *phase.Error
-		full        *backup.SpaceError // has its own too
+		full        *backup.SpaceError // carries its own advice
 		alive       *provision.AliveError
-		copies      *provision.CopiesError // so has this
+		copies      *provision.CopiesError // carries its own advice
 		away        *provision.UnreachableError
 	)
 	switch {
 	case errors.As(err, &quorum), errors.As(err, &bad), errors.As(err, &key), errors.As(err, &sudo), errors.As(err, &full), errors.As(err, &alive), errors.As(err, &copies):
 		return ""
 	case errors.As(err, &failure):
-		return "mend what is named, or list it in spec.preflight.ignoreErrors, then run the same command again; nothing was changed"
+		return "fix the errors or list them in spec.preflight.ignoreErrors, then run the same command again; nothing was changed"
 	case errors.As(err, &auth):
 		return "name a key that the host accepts in spec.ssh.identityFiles, or load it into the SSH agent"
 	case errors.Is(err, host.ErrPenalized):
@@ -44,13 +43,13 @@ func whatNext(err error) string {
 	case errors.As(err, &away) && away.Run != "":
 		return away.Run
 	case errors.As(err, &unreachable):
-		return "see that the host is up, and look at its address, port, bastion and firewall; `ha-install preflight INVENTORY` asks all hosts and changes nothing"
+		return "check that the host is up, and check its address, port, bastion and firewall; `ha-install preflight INVENTORY` tests all hosts and changes nothing"
 	case errors.As(err, &space):
-		return "make room there, then run the same command again: it goes on from what is there"
+		return "free disk space on the host, then run the same command again to resume"
 	case errors.As(err, &step):
-		return "the command's output is kept on the host, in /var/lib/ha-install/steps; when the cause is gone run the same command again: it goes on from what is there"
+		return "read the command's output in /var/lib/ha-install/steps on the host; fix the cause, then run the same command again to resume"
 	case errors.As(err, &phased), onHost(err), connection(err):
-		return "when the cause is gone run the same command again: it looks at what is there and goes on"
+		return "fix the cause, then run the same command again to resume"
 	}
 	return ""
 }

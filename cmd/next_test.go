@@ -29,7 +29,7 @@ func TestErrorsSayWhatNext(t *testing.T) {
 		{"no key was accepted", &provision.UnreachableError{Err: &host.AuthError{}}, "identityFiles"},
 		{"a penalty is no death", &provision.UnreachableError{Err: &host.UnreachableError{Err: host.ErrPenalized}, Run: "replace it"}, "PerSourcePenaltyExemptList"},
 		{"a host that does not answer", &provision.UnreachableError{Err: &host.UnreachableError{Err: errors.New("x")}}, "firewall"},
-		{"a full disk", in(&host.NoSpaceError{}), "make room"},
+		{"a full disk", in(&host.NoSpaceError{}), "free disk space"},
 		{"kubeadm", in(&kube.StepError{}), "/var/lib/ha-install/steps"},
 		{"a gate that did not pass", in(errors.New("boom")), "run the same command again"},
 		{"a command on a host", in(&host.RunError{}), "run the same command again"},
@@ -43,7 +43,7 @@ func TestErrorsSayWhatNext(t *testing.T) {
 		}
 	}
 	file := writeInventory(t, nil)
-	if _, _, errOut := run(t, "", "apply", file); !strings.Contains(errOut, "\n  next: see that the host is up") {
+	if _, _, errOut := run(t, "", "apply", file); !strings.Contains(errOut, "\n  next: check that the host is up") {
 		t.Errorf("what is printed lacks it:\n%s", errOut)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision"
 )
 
-// operation says who runs what, for other operators and the journal.
+// operation describes this run for the cluster lock and the journal.
 func operation(c *cobra.Command, cluster *inventory.Cluster, args []string) provision.Operation {
 	return provision.Operation{
 		Command:  strings.Join(append([]string{c.CommandPath()}, args...), " "),
@@ -30,7 +30,7 @@ func connectToChange(c *cobra.Command, cluster *inventory.Cluster, base string, 
 	return site, nil
 }
 
-// operator is "user@machine", as far as the machine says.
+// operator returns "user@machine", with a placeholder for an unknown part.
 func operator() string {
 	name, machine := "somebody", "somewhere"
 	if u, err := user.Current(); err == nil {

@@ -15,24 +15,24 @@ func newPlan() *cobra.Command {
 	var verbose bool
 	c := inventoryArg(&cobra.Command{
 		Use:   "plan INVENTORY",
-		Short: "Say what apply would do; nothing is changed",
-		Long: `plan asks all hosts what apply would do, by the same list of steps: files with
-their differences, packages, binaries and images, changes of membership with
-the quorum before and after each, restarts in their order, and what cannot be
-known before an earlier step has run. Secrets are never shown.
+		Short: "Show what apply would do; nothing is changed",
+		Long: `plan checks each step of apply against the hosts and shows what would change: file
+diffs, packages, binaries, images, restarts in order, and etcd membership with the
+quorum before and after. It marks steps that depend on an earlier step's result.
+It never shows secrets.
 
-Hosts, etcd and the API refuse every change while a plan is made.
+All access to hosts, etcd and the API is read-only during a plan.
 
-It ends with 0 when there is nothing to do, with 2 when there is, and with what
-apply would end with when that would be refused.`,
+The exit code is 0 without changes and 2 with changes. If apply would refuse, plan
+exits with the same code as apply.`,
 		Example: `  ha-install plan inventory.yaml
   ha-install plan --out plan.json inventory.yaml
   ha-install apply --plan plan.json inventory.yaml`,
 	})
 	outputFlag(c, &output, "text", "json")
-	c.Flags().StringVar(&out, "out", "", "also keep the plan in this file, for apply --plan")
-	_ = c.MarkFlagFilename("out", "json") // the flag was just made
-	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "show the content of new files, and the steps that are done, too")
+	c.Flags().StringVar(&out, "out", "", "also save the plan to this file, for apply --plan")
+	_ = c.MarkFlagFilename("out", "json") // cannot fail: the flag exists
+	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show the content of new files, and completed steps")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cluster, base, err := loadToApply(c, args[0])
 		if err != nil {
@@ -53,8 +53,8 @@ apply would end with when that would be refused.`,
 	return c
 }
 
-// planOnly connects, has a verb's plan made, told as it is found, and shows it.
-// What an earlier run has left under way is waited for before.
+// planOnly connects, waits for steps that an earlier run left running, then builds
+// and shows a verb's plan. Text output includes notices as they arrive.
 func planOnly(c *cobra.Command, cluster *inventory.Cluster, base string, run runFlags, make func(*provision.Site, func(string)) (provision.Plan, error)) error {
 	site := connect(c, cluster, base)
 	defer site.Close()
@@ -72,7 +72,7 @@ func planOnly(c *cobra.Command, cluster *inventory.Cluster, base string, run run
 	return showPlan(c, plan, run.output, run.verbose)
 }
 
-// showPlan shows a plan; its end says whether there is something to do.
+// showPlan prints a plan, and returns errChanges if it has changes.
 func showPlan(c *cobra.Command, plan provision.Plan, output string, verbose bool) error {
 	if output == "json" {
 		if err := json.NewEncoder(c.OutOrStdout()).Encode(plan); err != nil {

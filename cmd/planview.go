@@ -12,13 +12,13 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// planGroup are the steps of one stage that say the same on several hosts.
+// planGroup is a step that is identical on several hosts within one stage.
 type planGroup struct {
 	phase.PlannedStep
 	hosts []string
 }
 
-// renderPlan shows a plan to people: what is done already only when verbose.
+// renderPlan prints a plan as text. Completed steps appear only if verbose is set.
 func renderPlan(w io.Writer, p provision.Plan, verbose bool) {
 	if p.Nothing() {
 		fmt.Fprintf(w, "nothing to do for cluster %s\n", p.Cluster)
@@ -59,8 +59,8 @@ func grouped(steps []phase.PlannedStep) []planGroup {
 	return groups
 }
 
-// sameStep says whether two steps differ in nothing but their host. Those that
-// run one after the other keep their own lines, unless there is nothing to say.
+// sameStep reports whether two steps differ only in their host. Sequential steps are
+// not merged, unless they are already done.
 func sameStep(a, b phase.PlannedStep) bool {
 	if a.Phase != b.Phase || a.Stage != b.Stage || a.State != b.State || a.Host == "" || b.Host == "" {
 		return false
@@ -74,7 +74,7 @@ func sameStep(a, b phase.PlannedStep) bool {
 }
 
 func renderGroup(w io.Writer, g planGroup, verbose bool) {
-	word := map[phase.State]string{phase.ToChange: "", phase.NotKnown: "  not known yet: it waits for " + strings.Join(g.WaitsFor, ", "), phase.AlreadyDone: "  done", phase.Proof: "  only looks"}[g.State]
+	word := map[phase.State]string{phase.ToChange: "", phase.NotKnown: "  not known yet: it waits for " + strings.Join(g.WaitsFor, ", "), phase.AlreadyDone: "  done", phase.Proof: "  check only"}[g.State]
 	fmt.Fprintf(w, "\n%s%s\n", strings.TrimRight(g.Phase+"  "+strings.Join(g.hosts, ", "), " "), word)
 	if g.State == phase.NotKnown && len(g.Changes) > 0 {
 		fmt.Fprintln(w, "  at most:")
@@ -123,7 +123,7 @@ func renderRestarts(w io.Writer, steps []phase.PlannedStep) {
 			if c.Kind == "restart" || c.Kind == "reload" && s.Phase == "balancer" {
 				at := ""
 				if s.Parallel {
-					at = "  (at the same time as others of this step)"
+					at = "  (in parallel with other hosts)"
 				}
 				lines = append(lines, fmt.Sprintf("  %-8s %s on %s%s", c.Kind, c.Name, s.Host, at))
 			}

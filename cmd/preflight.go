@@ -13,11 +13,11 @@ func newPreflight() *cobra.Command {
 	var output string
 	c := inventoryArg(&cobra.Command{
 		Use:   "preflight INVENTORY",
-		Short: "Ask all hosts whether the cluster can be built on them; nothing is changed",
-		Long: `preflight asks all hosts at once and shows every problem in one table.
+		Short: "Check that all hosts meet the requirements; nothing is changed",
+		Long: `preflight checks all hosts in parallel and shows every problem in one table.
 
-How fast etcd's disk is shows only when something is written to it: apply does
-that, before it changes anything else.`,
+It does not measure etcd's disk speed, which requires writing to the disk. apply
+measures that before it changes anything else.`,
 	})
 	outputFlag(c, &output, "text", "json")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -29,8 +29,8 @@ that, before it changes anything else.`,
 		defer site.Close()
 		site.ReadOnly()
 		software, err := provision.OpenBundle(site)
-		if err != nil { // the hosts can be asked all the same
-			fmt.Fprintln(c.ErrOrStderr(), "warning: what the bundle asks of the hosts is not checked:", err)
+		if err != nil { // the other checks still work
+			fmt.Fprintln(c.ErrOrStderr(), "warning: skipping the bundle's host requirements:", err)
 		}
 		if software != nil {
 			defer software.Close()

@@ -13,36 +13,35 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-const recoverHelp = `recover brings a cluster back that lost its quorum: two of three masters are gone
-for good, or etcd's data are, on some masters or on all. It looks at every master
-that can be reached, says what it sees, and takes the way that loses least:
+const recoverHelp = `recover repairs a cluster that has lost quorum: two of three masters are permanently
+lost, or some or all masters have lost their etcd data. It inspects every reachable
+master, reports their state, and chooses the way that loses the least data:
 
-  bring-back  enough masters have their data: they are started. Nothing is lost
-  survivor    a snapshot of the most advanced member becomes a cluster of its own
-              on the masters that are left. What had reached it is not lost
-  backup      nobody has data any more, or the backup has more of the same cluster:
-              the one that is whole and of the highest revision
+  bring-back  enough masters still have their data: start them. Nothing is lost
+  survivor    rebuild etcd on the remaining masters from the most up-to-date
+              member. Every write that reached that member is kept
+  backup      restore the intact backup with the highest revision, if no master
+              has data or a backup of the same cluster is more recent
 
-A cluster that has its quorum is never made anew. A restore that was begun and has not
-started the new cluster is given up by --way bring-back, and without it where quorum
-holds: what it has stopped runs again.
+recover never rebuilds a cluster that has quorum. If a restore was interrupted before
+it started the new cluster, --way bring-back abandons it and restarts what it stopped.
+This also happens without the flag if the cluster has quorum.
 
-The last two are done as "restore" does: everything is checked before anything
-stops, old data are moved aside, never deleted, and no member of the cluster
-before can join. A master that can be reached and does not take part (a file of its
-own is missing, say) has its control plane stopped before. What cannot be reached
-cannot be stopped: --lost names it, which is your word that it is off and stays off,
-and it is refused where any host sees it on any of its ports. The balancers leave
-out the masters that are gone. Bare masters (set up anew) join at the end, as by
-apply, also in a later run.
+survivor and backup work like "restore". All checks run before anything stops. Old
+data is moved aside, never deleted, and old members cannot join the new cluster. If a
+reachable master cannot take part (for example, a file is missing), recover first
+stops its control plane. It cannot stop an unreachable host: use --lost to confirm that
+the host is off and will stay off. recover refuses if any host reaches it on any port.
+Lost masters are removed from the balancers. Reinstalled masters join at the end, as
+in apply, or in a later run.
 
-Members that come back later cannot merge. They may serve what they had among
-themselves; no balancer sends clients there. The same command sees them, moves
-their data aside, takes the cluster off their hosts, and has them join.
+Old members that come back cannot merge with the new cluster. They may serve their old
+data among themselves, but no balancer sends clients to them. Run recover again: it
+moves their data aside, resets their hosts and joins them.
 
 --plan changes nothing. If masters are only off, power them on instead.`
 
-// lostFlag names hosts of the roles that nothing can be done with any more.
+// lostFlag adds --lost, which completes to the hosts with the given roles.
 func lostFlag(c *cobra.Command, lost *[]string, usage string, roles ...inventory.Role) {
 	c.Flags().StringSliceVar(lost, "lost", nil, usage)
 	_ = c.RegisterFlagCompletionFunc("lost", func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -50,10 +49,10 @@ func lostFlag(c *cobra.Command, lost *[]string, usage string, roles ...inventory
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return hostNames(args[0], roles), cobra.ShellCompDirectiveNoFileComp
-	}) // the flag was just made
+	}) // cannot fail: the flag exists
 }
 
-// ways are what --way takes.
+// ways are the values of --way.
 var ways = []provision.RecoverWay{provision.WayBringBack, provision.WaySurvivor, provision.WayBackup}
 
 func newRecover() *cobra.Command {
@@ -62,7 +61,7 @@ func newRecover() *cobra.Command {
 	var lost []string
 	c := inventoryArg(&cobra.Command{
 		Use:   "recover INVENTORY",
-		Short: "Bring a cluster back that lost its quorum, losing the least",
+		Short: "Recover a cluster that has lost quorum, with the least data loss",
 		Long:  recoverHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install recover --plan inventory.yaml
   ha-install recover inventory.yaml
@@ -73,9 +72,9 @@ func newRecover() *cobra.Command {
 	for _, w := range ways {
 		names = append(names, string(w))
 	}
-	c.Flags().StringVar(&way, "way", "", "instead of the way that loses least: "+strings.Join(names, ", "))
-	_ = c.RegisterFlagCompletionFunc("way", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // the flag was just made
-	lostFlag(c, &lost, "masters and balancers that cannot be reached: your word that they are off and stay off", inventory.RoleControlPlane, inventory.RoleLoadBalancer)
+	c.Flags().StringVar(&way, "way", "", "override the automatic choice: "+strings.Join(names, ", "))
+	_ = c.RegisterFlagCompletionFunc("way", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
+	lostFlag(c, &lost, "unreachable masters and balancers that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleLoadBalancer)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		way = strings.ToLower(way)
 		if way != "" && !slices.Contains(names, way) {
@@ -89,7 +88,7 @@ func newRecover() *cobra.Command {
 		if o.Backup, o.Expected, err = flags.backup(cluster, base); err != nil {
 			return err
 		}
-		return flags.remake(c, cluster, base, args, "makes etcd anew on the masters that are left, or takes the cluster before off masters that came back",
+		return flags.remake(c, cluster, base, args, "rebuilds etcd on the remaining masters, or removes the old cluster from masters that came back",
 			func(site *provision.Site, tell func(string)) (provision.Plan, error) {
 				site.Operator = &net.Dialer{}
 				plan, chosen, err := provision.PlanRecover(c.Context(), site, o, tell)

@@ -17,35 +17,33 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-const removeHelp = `remove takes a master or worker that is alive out of the cluster and leaves the
-host bare. The host is still in the inventory when it begins; when it has ended,
-its lines are to be deleted: an apply that still has them joins the host again.
+const removeHelp = `remove removes a running master or worker from the cluster and resets the host. Keep
+the host in the inventory until remove finishes. Then delete it there, or the next
+apply joins it again.
 
-Before anything is changed it is proven that the others hold quorum without the
-host, and what the cluster could lose then is shown. A cluster that could lose no
-master any more is refused unless --force is given; one that would lose its
-quorum always. For a master a verified snapshot of etcd is taken to this machine
-(see "ha-install backup").
+remove first checks that the others have quorum without the host, and shows how many
+more masters the cluster could lose. If that is none, it refuses without --force. It
+always refuses to break quorum. Before removing a master, it saves a verified etcd
+snapshot on this machine (see "ha-install backup").
 
-Then the pods leave the host, as their disruption budgets allow, the balancers
-forget it, its API server sends its clients to the others, etcd's leadership is
-handed on and its member removed by its ID. Only after that anything on the host
-is stopped: it is cleaned as by reset, its keys and data are moved aside and never
-deleted, and its Node is deleted.
+It then drains the node, respecting disruption budgets, and removes the host from the
+balancers. It moves API clients and etcd leadership away, and removes the member by
+its ID. Only then does it reset the host and delete its Node. Keys and data are moved
+aside, never deleted.
 
-With --dead it takes out masters and workers that are dead, all that are at once,
-where no other host comes in their place tonight: five masters of which two are
-dead can lose none, the three that are left can lose one. They are proven dead as
-by "ha-install replace", which is for masters that another host comes for, and
-never asked anything: nobody may see them for two minutes. Each member is removed
-by its ID, with the numbers before and after. They must not be powered on again as
-they are. A dead balancer is only taken out of the inventory.
+--dead removes dead masters and workers that have no replacement. Name all of them in
+one command. Five masters with two dead cannot lose another; the remaining three can
+lose one. As in "ha-install replace", the hosts must stay unreachable from everywhere
+for two minutes, and nothing runs on them. Each member is removed by its ID, with the
+quorum shown before and after. Do not power these hosts on again in their old state.
+To remove a dead balancer, delete it from the inventory.
 
-A master that answers, and has lost its data, is a case for "ha-install replace".
+Use "ha-install replace" if you have a replacement host, or if a master is reachable
+but has lost its data.
 
-Any failure stops where it is met. The same command goes on from there.`
+A failure stops the run. Run the same command again to resume.`
 
-// removeFlags are the removal's own.
+// removeFlags are the flags of remove.
 type removeFlags struct {
 	run      runFlags
 	confirm  string
@@ -59,7 +57,7 @@ func newRemove() *cobra.Command {
 	var f removeFlags
 	c := hostArg(&cobra.Command{
 		Use:   "remove INVENTORY HOST...",
-		Short: "Take a master or worker out of the cluster, after its name is typed",
+		Short: "Remove a master or worker from the cluster",
 		Long:  removeHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install remove --plan inventory.yaml cp-4
   ha-install remove inventory.yaml cp-4
@@ -71,22 +69,22 @@ func newRemove() *cobra.Command {
 		case f.dead:
 			return usage(cobra.MinimumNArgs(2))(c, args)
 		case len(args) > 2:
-			return &usageError{errors.New("hosts that live are taken out one at a time; those that are dead go together, with --dead")}
+			return &usageError{errors.New("remove running hosts one at a time; only --dead accepts several hosts")}
 		}
 		return usage(cobra.ExactArgs(2))(c, args)
 	}
 	f.run.add(c)
 	flags := c.Flags()
-	flags.BoolVar(&f.only, "plan", false, "only say what would be done; nothing is changed")
-	flags.BoolVar(&f.dead, "dead", false, "the hosts are dead, and nobody comes in their place")
-	flags.StringVar(&f.confirm, "confirm", "", "the host's name, instead of typing it; several with commas between")
+	flags.BoolVar(&f.only, "plan", false, "only show the plan; change nothing")
+	flags.BoolVar(&f.dead, "dead", false, "the hosts are dead and have no replacement")
+	flags.StringVar(&f.confirm, "confirm", "", "confirm with the host's name instead of typing it; separate several with commas")
 	c.MarkFlagsMutuallyExclusive("confirm", "plan")
 	f.snapshot.add(c)
-	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", provision.DefaultDrainTimeout, "how long the pods of the host may take to leave it")
-	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also let pods go that nobody will bring back elsewhere")
-	flags.BoolVar(&f.options.Force, "force", false, "accept a cluster that can lose no master afterwards")
-	for _, ofTheLiving := range []string{"drain-timeout", "delete-unmanaged-pods", "force"} {
-		c.MarkFlagsMutuallyExclusive("dead", ofTheLiving)
+	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", provision.DefaultDrainTimeout, "how long to wait for the node to drain")
+	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
+	flags.BoolVar(&f.options.Force, "force", false, "remove even if the cluster cannot lose another master afterwards")
+	for _, liveOnly := range []string{"drain-timeout", "delete-unmanaged-pods", "force"} {
+		c.MarkFlagsMutuallyExclusive("dead", liveOnly)
 	}
 	c.RunE = func(c *cobra.Command, args []string) error { return f.remove(c, args) }
 	return c
@@ -113,8 +111,8 @@ func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 	plan := func(site *provision.Site, tell func(string)) (provision.Plan, error) {
 		return provision.RemoveWorkflow(f.options).Plan(c.Context(), site, tell)
 	}
-	verb := hostVerb{run: f.run, names: args[1:], what: "takes " + args[1] + " out of the cluster", confirm: f.confirm, plan: plan,
-		none: args[1] + " is no part of the cluster: there is nothing to take out"}
+	verb := hostVerb{run: f.run, names: args[1:], what: "removes " + args[1] + " from the cluster", confirm: f.confirm, plan: plan,
+		none: args[1] + " is not part of the cluster: nothing to remove"}
 	if f.only {
 		return planOnly(c, cluster, base, f.run, plan)
 	}
@@ -123,7 +121,7 @@ func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 	})
 }
 
-// removeDead is a replacement to which nobody comes.
+// removeDead runs a replacement without new hosts.
 func (f *removeFlags) removeDead(c *cobra.Command, args []string, cluster *inventory.Cluster, base string) error {
 	dead := args[1:]
 	target, options, err := provision.RemoveDeadTarget(cluster, dead)
@@ -136,18 +134,18 @@ func (f *removeFlags) removeDead(c *cobra.Command, args []string, cluster *inven
 	return verb.ofTheLost(c, args, target, base, options, f.only)
 }
 
-// hostVerb is a verb that works on a host, or on several, whose names have to be typed.
+// hostVerb is a verb that the operator confirms by typing the names of its hosts.
 type hostVerb struct {
 	run     runFlags
 	names   []string
-	what    string // "takes cp-4 out of the cluster"
-	none    string // what it means that nothing was changed
-	confirm string // the name, where it was given by a flag
+	what    string // "removes cp-4 from the cluster"
+	none    string // the message for a run that changes nothing
+	confirm string // the value of --confirm
 	plan    func(site *provision.Site, tell func(string)) (provision.Plan, error)
 }
 
-// carryOut does it, after the host's name was typed or given. On a terminal the
-// plan is shown before.
+// carryOut calls do once the host names are confirmed. On a terminal it shows the
+// plan before the prompt.
 func (v hostVerb) carryOut(c *cobra.Command, args []string, cluster *inventory.Cluster, base string, do func(*provision.Site, *provision.Plan, *phase.Runner) error) error {
 	if v.confirm == "" && !onTerminal(c) {
 		if err := v.confirmed(c); err != nil {
@@ -182,8 +180,7 @@ func (v hostVerb) carryOut(c *cobra.Command, args []string, cluster *inventory.C
 	return report.end(c, do(site, agreed, run), run.Tally)
 }
 
-// agreed shows the plan on the terminal and has the name typed, unless there is
-// nothing to do.
+// agreed shows the plan and, unless it is empty, prompts for the host names.
 func (v hostVerb) agreed(c *cobra.Command, site *provision.Site) (provision.Plan, error) {
 	if err := awaitSteps(c, site); err != nil {
 		return provision.Plan{}, err
@@ -203,26 +200,26 @@ func (v hostVerb) agreed(c *cobra.Command, site *provision.Site) (provision.Plan
 	return plan, v.confirmed(c)
 }
 
-// name is what has to be typed.
+// name is the text that the operator must type.
 func (v hostVerb) name() string { return strings.Join(v.names, ",") }
 
-// named says whether the names of all the hosts were given, in whatever order.
+// named reports whether given lists exactly the verb's hosts, in any order.
 func (v hostVerb) named(given string) bool {
 	return sameNames(strings.FieldsFunc(given, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }), v.names)
 }
 
-// sameNames says whether two lists have the same names in them.
+// sameNames reports whether a and b hold the same names, in any order.
 func sameNames(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// confirmed has the hosts' names typed.
+// confirmed prompts for the host names.
 func (v hostVerb) confirmed(c *cobra.Command) error {
 	whose := "host's name"
 	if len(v.names) > 1 {
 		whose = "hosts' names"
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "This %s. Type the %s (%s) to go on: ", v.what, whose, v.name())
+	fmt.Fprintf(c.ErrOrStderr(), "This %s. Type the %s (%s) to continue: ", v.what, whose, v.name())
 	typed, err := readName(c, "--confirm "+v.name())
 	if err != nil {
 		return err
@@ -240,9 +237,8 @@ func (v hostVerb) wrongName(given string) error {
 	return &usageError{fmt.Errorf("%q is not the name of the host, %q; nothing was changed", given, v.name())}
 }
 
-// hostArg is inventoryArg for a verb that takes the name of one of its hosts
-// after the inventory; names of the given roles are completed. A verb that takes
-// several says so in its Args.
+// hostArg makes c accept an inventory and a host name, and completes the hosts with
+// the given roles. A verb that takes several hosts overrides c.Args.
 func hostArg(c *cobra.Command, roles ...inventory.Role) *cobra.Command {
 	c.Args = usage(cobra.ExactArgs(2))
 	c.ValidArgsFunction = func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -257,8 +253,8 @@ func hostArg(c *cobra.Command, roles ...inventory.Role) *cobra.Command {
 	return c
 }
 
-// hostNames are the names of an inventory's hosts of the roles, for completion:
-// none where it cannot be read.
+// hostNames lists the hosts with the given roles, for completion; nil if the
+// inventory cannot be read.
 func hostNames(file string, roles []inventory.Role) []string {
 	data, err := os.ReadFile(file)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// TestRemoveAsksForTheHostsName: nothing is connected to before it was given.
+// TestRemoveAsksForTheHostsName: remove connects to no host before the name is confirmed.
 func TestRemoveAsksForTheHostsName(t *testing.T) {
 	file := writeInventory(t, nil)
 	rows := []struct {
@@ -24,7 +24,7 @@ func TestRemoveAsksForTheHostsName(t *testing.T) {
 		{"the cluster's name typed", "prod\n", []string{"remove", file, "cp-3"}, `"prod" is not the name of the host, "cp-3"`},
 		{"another host's name given", "", []string{"remove", "--confirm", "cp-2", file, "cp-3"}, `"cp-2" is not the name of the host`},
 		{"no time to drain", "", []string{"remove", "--confirm", "cp-3", "--drain-timeout", "0s", file, "cp-3"}, "--drain-timeout 0s"},
-		{"two that live", "", []string{"remove", file, "cp-2", "cp-3"}, "one at a time; those that are dead go together, with --dead"},
+		{"two that live", "", []string{"remove", file, "cp-2", "cp-3"}, "one at a time; only --dead accepts several hosts"},
 		{"two that are dead, one typed", "cp-2\n", []string{"remove", "--dead", file, "cp-2", "cp-3"}, `"cp-2" are not the names of the hosts, "cp-2,cp-3"`},
 		{"two that are dead, nothing typed", "", []string{"remove", "--dead", file, "cp-2", "cp-3"}, "--confirm cp-2,cp-3"},
 		{"what the dead have no use for", "", []string{"remove", "--dead", "--force", file, "cp-3"}, "none of the others can be"},
@@ -42,7 +42,7 @@ func TestRemoveAsksForTheHostsName(t *testing.T) {
 	for _, typed := range []string{"cp-3 cp-2\n", "cp-2, cp-3\n"} {
 		code, _, errOut := run(t, typed, "remove", "--dead", file, "cp-2", "cp-3")
 		for _, want := range []string{
-			"takes cp-2, which is off and stays off, and cp-3, which is off and stays off, out of the cluster. Type the hosts' names (cp-2,cp-3) to go on: ",
+			"removes cp-2, which is off and stays off, and cp-3, which is off and stays off, from the cluster. Type the hosts' names (cp-2,cp-3) to continue: ",
 			"name all dead hosts at once, cp-2 cp-3 cp-1: ",
 		} {
 			if code != exitUnreachable || !strings.Contains(errOut, want) {
@@ -76,12 +76,12 @@ func TestReplaceIsToldWhoComes(t *testing.T) {
 
 func TestWhatIsReplaced(t *testing.T) {
 	rows := []struct{ lost, with, want string }{
-		{"cp-2", "cp-2", "replaces cp-2 by itself, which has lost its data"},
-		{"cp-2", "cp-4", "replaces cp-2, which is off and stays off, by cp-4"},
-		{"cp-4 cp-5", "cp-6 cp-7", "replaces cp-4, which is off and stays off, and cp-5, which is off and stays off, by cp-6 and cp-7"},
-		{"cp-4 cp-5", "cp-4 cp-6", "replaces cp-4 by itself, which has lost its data, and replaces cp-5, which is off and stays off, by cp-6"},
-		{"cp-4 cp-5", "cp-4", "replaces cp-4 by itself, which has lost its data, and takes cp-5, which is off and stays off, out of the cluster"},
-		{"cp-4", "", "takes cp-4, which is off and stays off, out of the cluster"},
+		{"cp-2", "cp-2", "rejoins cp-2, which has lost its data"},
+		{"cp-2", "cp-4", "replaces cp-2, which is off and stays off, with cp-4"},
+		{"cp-4 cp-5", "cp-6 cp-7", "replaces cp-4, which is off and stays off, and cp-5, which is off and stays off, with cp-6 and cp-7"},
+		{"cp-4 cp-5", "cp-4 cp-6", "rejoins cp-4, which has lost its data, and replaces cp-5, which is off and stays off, with cp-6"},
+		{"cp-4 cp-5", "cp-4", "rejoins cp-4, which has lost its data, and removes cp-5, which is off and stays off, from the cluster"},
+		{"cp-4", "", "removes cp-4, which is off and stays off, from the cluster"},
 	}
 	for _, row := range rows {
 		if got := replacing(strings.Fields(row.lost), strings.Fields(row.with)); got != row.want {

@@ -29,7 +29,7 @@ func event(second int, kind phase.EventKind, name, host, message string) phase.E
 	return phase.Event{Time: at(second), Kind: kind, Phase: name, Host: host, Message: message, Elapsed: units.Seconds(time.Duration(second) * 100 * time.Millisecond)}
 }
 
-// sentBytes makes the event that of a phase which sent much.
+// sentBytes adds a large transfer to the event.
 func sentBytes(e phase.Event) phase.Event {
 	e.Transfer = &phase.Transfer{Done: 312_000_000, Total: 312_000_000, Rate: 84.2e6}
 	return e

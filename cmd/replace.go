@@ -13,38 +13,36 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-const replaceHelp = `replace puts a host in the place of a master that is lost for good, be it the
-first one, the one that held the virtual IP or the one that led etcd.
+const replaceHelp = `replace replaces a permanently lost master. That may be any master, including the
+first one, the holder of the virtual IP or the etcd leader.
 
-With --with NEWHOST it is another host, which is in the inventory as one more
-master beside the lost one. The lost one has to be dead, and is never asked
-anything: for two minutes its ports are tried from this machine and from every
-host of the cluster, and etcd and its Node's lease are watched. Who is seen by
-anybody, slow or hanging as it may be, is not dead, and nothing is changed; a
-port that refuses is an answer too. Typing the host's name says that it stays
-off. Afterwards delete its lines from the inventory.
+With --with NEWHOST, another host replaces it. List both as masters in the inventory.
+The lost master must be dead, and nothing runs on it. For two minutes, replace probes
+its ports from this machine and every host, and watches etcd and its Node's lease.
+Any sign of life, even a slow answer or a refused connection, stops replace before it
+changes anything. By typing the host's name you confirm that it will stay off.
+Afterwards, delete it from the inventory.
 
-Without --with it is a host under the same name and addresses: installed anew, or
-one whose etcd data are gone. What is left of the cluster on it is moved aside,
-never deleted, before its member is removed. A host that was installed anew shows
-another SSH host key, which has to be put into the inventory first.
+Without --with, the host keeps its name and addresses: it was reinstalled, or lost its
+etcd data. Its remaining cluster files are moved aside, never deleted, before its
+member is removed. A reinstalled host has a new SSH host key; put that in the
+inventory first.
 
-Several masters that are lost at the same time are named together, as the others
-of them would be missed: --with names all that come, new hosts as well as lost
-ones that come back under their own names. All members that are lost are removed,
-one at a time, before the first host joins, for etcd adds none while a voter is
-away. Where fewer hosts come than were lost, or none, the cluster gets smaller;
-with none it is "ha-install remove --dead".
+If several masters are lost, name them all in one command. --with then lists every host
+that joins, whether new or returning under its own name. replace removes all lost
+members, one at a time, before the first join: etcd adds no member while a voter is
+down. With fewer new hosts than lost ones, the cluster shrinks. With none, use
+"ha-install remove --dead".
 
-In every case quorum of the others is proven, a verified snapshot of etcd is taken
-to this machine (see "ha-install backup"), the lost member is removed by its ID,
-its Node is deleted, and then the host joins by all phases of apply: the balancers
-learn of it and forget the lost one, a learner is added, and promoted when it has
-caught up. Without quorum nothing is changed: that is a recovery.
+replace always checks quorum and saves a verified etcd snapshot on this machine (see
+"ha-install backup"). It removes the lost member by its ID and deletes its Node. The
+new host then joins as in apply: the balancers are updated, and a learner is added and
+promoted once it has caught up. Without quorum, replace changes nothing; use
+"ha-install recover".
 
-Any failure stops where it is met. The same command goes on from there.`
+A failure stops the run. Run the same command again to resume.`
 
-// replaceFlags are the replacement's own.
+// replaceFlags are the flags of replace.
 type replaceFlags struct {
 	run      runFlags
 	confirm  string
@@ -57,7 +55,7 @@ func newReplace() *cobra.Command {
 	var f replaceFlags
 	c := hostArg(&cobra.Command{
 		Use:   "replace INVENTORY HOST...",
-		Short: "Put a host in the place of a master that is lost, after its name is typed",
+		Short: "Replace a lost master with a new or reinstalled host",
 		Long:  replaceHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install replace --plan --with cp-4 inventory.yaml cp-2
   ha-install replace --with cp-4 inventory.yaml cp-2
@@ -67,15 +65,15 @@ func newReplace() *cobra.Command {
 	c.Args = usage(cobra.MinimumNArgs(2))
 	f.run.add(c)
 	flags := c.Flags()
-	flags.StringSliceVar(&f.with, "with", nil, "the `HOST` that comes in its place, or several with commas between; without it the same one, installed anew or without its data")
+	flags.StringSliceVar(&f.with, "with", nil, "the replacement `HOST`; separate several with commas (default: the same host, reinstalled or without its data)")
 	_ = c.RegisterFlagCompletionFunc("with", func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) == 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return hostNames(args[0], []inventory.Role{inventory.RoleControlPlane}), cobra.ShellCompDirectiveNoFileComp
-	}) // the flag was just made
-	flags.BoolVar(&f.only, "plan", false, "only say what would be done; nothing is changed")
-	flags.StringVar(&f.confirm, "confirm", "", "the lost host's name, instead of typing it; several with commas between")
+	}) // cannot fail: the flag exists
+	flags.BoolVar(&f.only, "plan", false, "only show the plan; change nothing")
+	flags.StringVar(&f.confirm, "confirm", "", "confirm with the lost host's name instead of typing it; separate several with commas")
 	c.MarkFlagsMutuallyExclusive("confirm", "plan")
 	f.snapshot.add(c)
 	c.RunE = func(c *cobra.Command, args []string) error { return f.replace(c, args) }
@@ -85,7 +83,7 @@ func newReplace() *cobra.Command {
 func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	lost := args[1:]
 	if sameNames(f.with, lost) {
-		return &usageError{errors.New("--with names the lost host itself; leave it out where that one comes back under its name")}
+		return &usageError{errors.New("--with names the lost host itself; leave it out if the host returns under the same name")}
 	}
 	cluster, base, err := loadToApply(c, args[0])
 	if err != nil {
@@ -99,16 +97,16 @@ func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 		return err
 	}
 	verb := hostVerb{run: f.run, names: lost, what: replacing(lost, options.With), confirm: f.confirm,
-		none: "nothing to replace: " + strings.Join(options.With, ", ") + " is in the place of " + strings.Join(lost, ", ")}
+		none: "nothing to replace: " + strings.Join(options.With, ", ") + " already replaced " + strings.Join(lost, ", ")}
 	return verb.ofTheLost(c, args, target, base, options, f.only)
 }
 
-// replacing says what is confirmed: who is lost, how, and who comes.
+// replacing describes a replacement for the confirmation prompt.
 func replacing(lost, with []string) string {
 	var back, dead, others []string
 	for _, name := range lost {
 		if slices.Contains(with, name) {
-			back = append(back, "replaces "+name+" by itself, which has lost its data")
+			back = append(back, "rejoins "+name+", which has lost its data")
 		} else {
 			dead = append(dead, name+", which is off and stays off,")
 		}
@@ -120,14 +118,14 @@ func replacing(lost, with []string) string {
 	}
 	switch gone := strings.Join(dead, " and "); {
 	case len(dead) > 0 && len(others) > 0:
-		back = append(back, "replaces "+gone+" by "+strings.Join(others, " and "))
+		back = append(back, "replaces "+gone+" with "+strings.Join(others, " and "))
 	case len(dead) > 0:
-		back = append(back, "takes "+gone+" out of the cluster")
+		back = append(back, "removes "+gone+" from the cluster")
 	}
 	return strings.Join(back, ", and ")
 }
 
-// ofTheLost carries out what is done about hosts that are lost.
+// ofTheLost replaces or removes lost hosts, or only shows the plan.
 func (v hostVerb) ofTheLost(c *cobra.Command, args []string, target *inventory.Cluster, base string, options provision.ReplaceOptions, only bool) error {
 	v.plan = func(site *provision.Site, tell func(string)) (provision.Plan, error) {
 		site.Operator = &net.Dialer{}

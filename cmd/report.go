@@ -17,21 +17,21 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// runFlags are what all verbs have in common that work on hosts for longer.
+// runFlags are the output flags shared by all long-running verbs.
 type runFlags struct {
 	output   string
 	progress string
-	report   string // where the timeline goes; "" for none
+	report   string // path of the HTML timeline; "" for none
 	verbose  bool
 	debug    bool
 }
 
 func (f *runFlags) add(c *cobra.Command) {
 	outputFlag(c, &f.output, "text", "json")
-	choiceFlag(c, &f.progress, "progress", "", "on a terminal a live view, elsewhere plain lines", progressAuto, progressLive, progressPlain)
-	c.Flags().StringVar(&f.report, "report", "", "write a timeline of the run to this file, as one HTML page")
+	choiceFlag(c, &f.progress, "progress", "", "progress display (auto is live on a terminal)", progressAuto, progressLive, progressPlain)
+	c.Flags().StringVar(&f.report, "report", "", "write an HTML timeline of the run to this file")
 	c.Flags().BoolVarP(&f.verbose, "verbose", "v", false, "show the output of long commands too (kubeadm)")
-	c.Flags().BoolVar(&f.debug, "debug", false, "show every remote command on standard error, with its time and bytes, never its content")
+	c.Flags().BoolVar(&f.debug, "debug", false, "log every remote command to standard error, with duration and byte counts but no data")
 }
 
 // viewer shows a run in one form. Its methods are called one at a time.
@@ -41,7 +41,7 @@ type viewer interface {
 	end(runSummary)
 }
 
-// reporter shows a run as it goes and sums it up.
+// reporter shows a run's progress and summary.
 type reporter struct {
 	view   viewer
 	now    func() time.Time
@@ -51,8 +51,8 @@ type reporter struct {
 	record recordedRun // for the timeline
 }
 
-// begin shows the head of a run of the verb c. none is what it means that
-// nothing was changed.
+// begin starts reporting a run of the verb c. none is the message for a run that
+// changes nothing.
 func (f *runFlags) begin(c *cobra.Command, cluster *inventory.Cluster, none string) (*reporter, error) {
 	out := c.OutOrStdout()
 	tty, err := f.terminal(out)
@@ -81,8 +81,7 @@ func (f *runFlags) begin(c *cobra.Command, cluster *inventory.Cluster, none stri
 	return r, nil
 }
 
-// goAhead starts the clock anew: how long a plan was thought over is no part
-// of the run.
+// goAhead restarts the clock, so that time spent at the prompt does not count.
 func (r *reporter) goAhead() {
 	r.began = r.now()
 	r.record.Head.Time = r.began.UTC()
@@ -99,8 +98,8 @@ func (r *reporter) event(e phase.Event) {
 	}
 }
 
-// end shows how the run ended, with err or without, and writes its timeline.
-// It returns err, and what went wrong with the timeline.
+// end prints the summary and writes the timeline. It returns err, joined with any
+// error from writing.
 func (r *reporter) end(c *cobra.Command, err error, tally func() phase.Tally) error {
 	now, t := r.now(), tally()
 	s := runSummary{
@@ -121,7 +120,7 @@ func (r *reporter) end(c *cobra.Command, err error, tally func() phase.Tally) er
 	return err
 }
 
-// refuse is end for a run that began nothing.
+// refuse ends a run that failed before its first phase.
 func (r *reporter) refuse(c *cobra.Command, err error) error {
 	return r.end(c, err, func() phase.Tally { return phase.Tally{} })
 }
@@ -136,13 +135,12 @@ func (r *reporter) save() error {
 		err = writeFile(r.file, page.Bytes())
 	}
 	if err != nil {
-		return fmt.Errorf("the run is over, its --report was not written: %w", err)
+		return fmt.Errorf("the run ended, but --report was not written: %w", err)
 	}
 	return nil
 }
 
-// writable tries whether a file could be written: a run must not find out at
-// its end.
+// writable checks up front that file can be written, so that a run does not fail at its end.
 func writable(file string) error {
 	if file == "" {
 		return nil
@@ -162,8 +160,8 @@ type plain struct {
 	out   io.Writer
 	color bool
 	lines bool              // show the output of long commands
-	none  string            // what it means that nothing was changed
-	waits map[string]string // what each phase last said that it waits for
+	none  string            // the message for a run that changes nothing
+	waits map[string]string // the last waiting message of each phase
 }
 
 func (p *plain) begin(runHead) { p.waits = map[string]string{} }
@@ -178,7 +176,7 @@ func (p *plain) print(line string) {
 	}
 }
 
-// line is what is shown of an event; "" for nothing.
+// line formats an event; "" if the event is not shown.
 func (p *plain) line(e phase.Event) string {
 	who := e.Phase
 	if e.Host != "" {
@@ -197,7 +195,7 @@ func (p *plain) line(e phase.Event) string {
 	case phase.Failed:
 		return row(red, "FAILED", short(e.Elapsed)+sent(e.Transfer))
 	case phase.Waiting:
-		// What passes by at once is not worth a line.
+		// Short waits are not worth a line.
 		if e.Elapsed.Duration() > patience && p.waits[who] != e.Message {
 			p.waits[who] = e.Message
 			return row(yellow, "...", "waiting for "+firstLine(e.Message))
@@ -226,8 +224,7 @@ func sent(t *phase.Transfer) string {
 	return fmt.Sprintf("  %s, %s", units.Bytes(t.Done), units.Rate(t.Rate))
 }
 
-// end says what was done and where the time went; why a run failed is said on
-// standard error.
+// end prints the phase times of a successful run. The caller prints errors.
 func (p *plain) end(s runSummary) {
 	if s.Result != resultOK {
 		return
@@ -242,7 +239,7 @@ func (p *plain) end(s runSummary) {
 			fmt.Fprintf(p.out, "%-14s %-6d %s\n", of.Phase, of.Runs, short(of.Elapsed))
 		}
 	}
-	fmt.Fprintf(p.out, "\ndone: %d steps changed something, %d found all as it should be (%s)\n", s.Changed, s.Unchanged, short(s.Elapsed))
+	fmt.Fprintf(p.out, "\ndone: %d steps changed something, %d already up to date (%s)\n", s.Changed, s.Unchanged, short(s.Elapsed))
 }
 
 // patience is how long a phase runs before its waiting is shown.

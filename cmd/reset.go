@@ -16,22 +16,21 @@ func newReset() *cobra.Command {
 	var options provision.ResetOptions
 	c := inventoryArg(&cobra.Command{
 		Use:   "reset INVENTORY",
-		Short: "Take the cluster off its hosts, after its name is typed",
-		Long: `reset stops the cluster and takes it off all hosts of the inventory. etcd's data
-and /etc/kubernetes are moved aside on each host, never deleted. Afterwards
-apply works again.
+		Short: "Remove the cluster from all its hosts",
+		Long: `reset stops the cluster and removes it from all hosts in the inventory, after you
+type its name. etcd's data and /etc/kubernetes are moved aside on each host, never
+deleted. Afterwards you can run apply again.
 
-Before anything is stopped a verified snapshot of etcd is taken to this machine (see
-"ha-install backup"). A cluster of which no member gives one any more is taken down
-without, and it is said so. Where a backup fails for another reason, a full disk here
-say, nothing is taken down, unless --no-backup is given.
+reset first saves a verified etcd snapshot on this machine (see "ha-install backup").
+If no member can provide one, reset says so and continues. If the backup fails for
+another reason, such as a full local disk, reset stops. --no-backup skips the backup.
 
 ` + interruptHelp,
 	})
 	flags.add(c)
-	c.Flags().StringVar(&confirm, "confirm", "", "the cluster's name, instead of typing it")
+	c.Flags().StringVar(&confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
 	snapshot.add(c)
-	c.Flags().BoolVar(&options.NoBackup, "no-backup", false, "take the cluster down without a snapshot from before")
+	c.Flags().BoolVar(&options.NoBackup, "no-backup", false, "do not take a backup first")
 	c.MarkFlagsMutuallyExclusive("no-backup", "backup-directory")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cluster, base, err := load(c, args[0])
@@ -41,10 +40,10 @@ say, nothing is taken down, unless --no-backup is given.
 		if options.Backup, err = snapshot.options(cluster, base); err != nil {
 			return err
 		}
-		if err := confirmName(c, cluster.Metadata.Name, confirm, "takes the cluster off all its hosts"); err != nil {
+		if err := confirmName(c, cluster.Metadata.Name, confirm, "removes the cluster from all its hosts"); err != nil {
 			return err
 		}
-		report, err := flags.begin(c, cluster, "nothing was taken down: no host of the inventory bears the marker of cluster "+cluster.Metadata.Name)
+		report, err := flags.begin(c, cluster, "nothing was taken down: no host in the inventory is marked as part of cluster "+cluster.Metadata.Name)
 		if err != nil {
 			return err
 		}
@@ -59,10 +58,10 @@ say, nothing is taken down, unless --no-backup is given.
 	return c
 }
 
-// confirmName has the cluster's name given, by flag or by hand.
+// confirmName checks that given is the cluster's name, and prompts if given is empty.
 func confirmName(c *cobra.Command, name, given, what string) error {
 	if given == "" {
-		fmt.Fprintf(c.ErrOrStderr(), "This %s. Type the cluster's name (%s) to go on: ", what, name)
+		fmt.Fprintf(c.ErrOrStderr(), "This %s. Type the cluster's name (%s) to continue: ", what, name)
 		var err error
 		if given, err = readName(c, "--confirm NAME"); err != nil {
 			return err

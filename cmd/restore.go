@@ -15,40 +15,39 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-const restoreHelp = `restore takes a cluster back to what it was in a backup: on the same masters or,
-where all masters of the inventory are bare, on them. All that was written since is
-lost: it says how much, and asks for the cluster's name.
+const restoreHelp = `restore rolls the cluster back to a backup. It works on the same masters, or on new
+hosts if all masters in the inventory are bare. Every write since the backup is lost.
+restore shows how much that is, and asks for the cluster's name.
 
-On the same masters, before anything stops: the backup is proved, all of it (as "backup verify" does);
-its cluster, CA, members and versions are held against the inventory and the
-hosts; every master has to be reachable, whole, and to have room; a backup of
-what is there now is taken where a member can give one; the snapshot is sent to
-all masters, and the new members' data are made of it beside those of now.
+On the same masters, before it stops anything, restore:
 
-Then kubelet, API server, controllers and etcd are stopped on all masters; the
-old data are moved aside, never deleted; and all masters start etcd from the same
-snapshot, as a cluster of its own that no member of the one before can join, with
-revisions above all that were ever seen. API servers follow when all members vote
-and hold the same data, controllers after them, and the kubelets of the workers
-are restarted. A Deployment is made, scaled and deleted at the end, and the
-cluster is verified as after apply.
+  1. verifies the backup, as "backup verify" does
+  2. compares its cluster, CA, members and versions with the inventory and hosts
+  3. checks that every master is reachable, intact and has enough free space
+  4. backs up the current state, if a member can provide a snapshot
+  5. uploads the snapshot and builds the new data beside the old on all masters
 
-On bare hosts, which may have other names, addresses and another endpoint: the
-backup's keys have to be opened (--identity or --passphrase-file), for the hosts get
-its CA and the key of its Secrets; its networks are held against the inventory's, and
-no master of before may still serve. Then everything is done as by apply, but that
-the first master's etcd starts with the backup's data, as a cluster of its own. The
-Nodes of the backup are taken out of the API before anything joins, so that their
-pods are made anew on the new hosts. What pods kept on the disks of lost hosts is in
-no backup.
+It then stops the kubelet, API server, controllers and etcd on all masters. Old data
+is moved aside, never deleted. All masters start etcd from the snapshot as a new
+cluster, which old members cannot join. Its revisions start above all earlier ones.
+API servers start once all members vote and hold the same data. Controllers follow,
+and the workers' kubelets restart. Finally, restore creates, scales and deletes a
+Deployment, and verifies the cluster as apply does.
 
-A run that breaks off anywhere is finished by the same command; until then every
-other verb refuses.`
+New hosts may have different names, addresses and endpoint. They need the backup's CA
+and encryption key, so pass --identity or --passphrase-file. The backup's networks must
+match the inventory, and no old master may still be serving. restore then installs as
+apply does, but starts the first etcd member from the backup, as a new cluster. It
+deletes the old Nodes before any host joins, so their pods are recreated on the new
+hosts. A backup does not include data that pods stored on the lost hosts' disks.
 
-// remakeFlags are those of the verbs that make etcd anew.
+If a restore is interrupted, run the same command again to finish it. Until then,
+other verbs refuse to run.`
+
+// remakeFlags are shared by restore and recover, the verbs that rebuild etcd.
 type remakeFlags struct {
 	run      runFlags
-	only     bool   // the plan
+	only     bool   // --plan
 	confirm  string // the cluster's name
 	backups  string // the directory
 	who      sealFlags
@@ -57,13 +56,13 @@ type remakeFlags struct {
 
 func (f *remakeFlags) add(c *cobra.Command) {
 	f.run.add(c)
-	c.Flags().BoolVar(&f.only, "plan", false, "only say what would be done and lost; nothing is changed")
-	c.Flags().StringVar(&f.confirm, "confirm", "", "the cluster's name, instead of typing it")
+	c.Flags().BoolVar(&f.only, "plan", false, "only show the plan and what would be lost; change nothing")
+	c.Flags().StringVar(&f.confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
 	c.MarkFlagsMutuallyExclusive("plan", "confirm")
-	c.Flags().StringVar(&f.backups, "backup-directory", "", `where backups lie, and what is there now is put (default "backups" beside the inventory)`)
-	_ = c.MarkFlagDirname("backup-directory") // the flag was just made
-	c.Flags().StringVar(&f.identity, "identity", "", "a file with the age identity that opens the backup's keys: to check them, and needed on bare hosts")
-	_ = c.MarkFlagFilename("identity") // the flag was just made
+	c.Flags().StringVar(&f.backups, "backup-directory", "", `directory to read backups from and to back up the current state to (default "backups" beside the inventory)`)
+	_ = c.MarkFlagDirname("backup-directory") // cannot fail: the flag exists
+	c.Flags().StringVar(&f.identity, "identity", "", "age identity file to decrypt and check the backup's keys; needed on bare hosts")
+	_ = c.MarkFlagFilename("identity") // cannot fail: the flag exists
 	f.who.add(c)
 }
 
@@ -74,7 +73,7 @@ func newRestore() *cobra.Command {
 	var places copyFlags
 	c := inventoryArg(&cobra.Command{
 		Use:   "restore INVENTORY --from BACKUP",
-		Short: "Take etcd back to a backup, on the same masters or on bare ones",
+		Short: "Restore the cluster from a backup, on the same masters or new hosts",
 		Long:  restoreHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install restore --plan --from 2026-11-23T04-26-01Z inventory.yaml
   ha-install restore --from backups/prod/2026-11-23T04-26-01Z inventory.yaml
@@ -82,12 +81,12 @@ func newRestore() *cobra.Command {
   ha-install restore --from 2026-11-23T04-26-01Z --identity key.txt new-hosts.yaml`,
 	})
 	flags.add(c)
-	c.Flags().StringVar(&from, "from", "", "the backup: its directory, its name among those of the cluster, or the URL of a copy, which is fetched and verified first")
-	_ = c.MarkFlagDirname("from") // the flag was just made
-	c.Flags().BoolVar(&again, "again", false, "although this backup was restored already")
+	c.Flags().StringVar(&from, "from", "", "the backup's directory or name, or the URL of a copy to fetch and verify first")
+	_ = c.MarkFlagDirname("from") // cannot fail: the flag exists
+	c.Flags().BoolVar(&again, "again", false, "restore even if this backup was already restored")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if from == "" {
-			return &usageError{errors.New("--from is missing: the backup to restore; `ha-install backup list INVENTORY` shows those that there are")}
+			return &usageError{errors.New("--from is missing: name the backup to restore; `ha-install backup list INVENTORY` lists the backups")}
 		}
 		cluster, base, err := load(c, args[0])
 		if err != nil {
@@ -108,7 +107,7 @@ func newRestore() *cobra.Command {
 			}
 			o.From = r.Path
 		}
-		return flags.remake(c, cluster, base, args, "throws away what was written to the cluster since the backup",
+		return flags.remake(c, cluster, base, args, "discards everything written to the cluster since the backup",
 			func(site *provision.Site, tell func(string)) (provision.Plan, error) {
 				return provision.RestoreWorkflow(o).Plan(c.Context(), site, tell)
 			},
@@ -119,7 +118,8 @@ func newRestore() *cobra.Command {
 	return c
 }
 
-// backup is where a backup of now goes, and what one is held against.
+// backup returns the options for backing up the current state and for verifying an
+// existing backup.
 func (f *remakeFlags) backup(cluster *inventory.Cluster, base string) (o provision.BackupOptions, want backup.Expected, err error) {
 	if o.Seal, err = f.who.seal(cluster); err != nil {
 		return o, want, err
@@ -131,9 +131,8 @@ func (f *remakeFlags) backup(cluster *inventory.Cluster, base string) (o provisi
 	return o, want, err
 }
 
-// chosen is the directory of the backup that --from names. There is no word for
-// the newest: a restore takes a backup of what is there itself, and the run that
-// goes on would take that one.
+// chosen resolves --from to a backup directory. There is no alias for the newest
+// backup: a restore takes one itself, and a resumed run would pick that.
 func chosen(directory, cluster, from string) string {
 	named := filepath.Join(backup.In(directory, cluster).Dir(), from)
 	if filepath.Base(from) == from && isDir(named) && !isDir(from) {
@@ -147,8 +146,7 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// remake shows what would be done and lost, has the cluster's name given, and
-// does it.
+// remake shows what would be done and lost, confirms the cluster's name, and calls do.
 func (f *remakeFlags) remake(c *cobra.Command, cluster *inventory.Cluster, base string, args []string, what string,
 	plan func(*provision.Site, func(string)) (provision.Plan, error), do func(*provision.Site, *phase.Runner) error) error {
 	if f.confirm != "" {

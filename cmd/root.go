@@ -1,5 +1,5 @@
-// Package cmd is the command line: one file for each verb, and rendering. It
-// is the only place that knows cobra and the terminal.
+// Package cmd is the command line, with one file for each verb. Only cmd and its
+// subpackages use cobra and the terminal.
 package cmd
 
 import (
@@ -25,7 +25,7 @@ var Version = "development"
 
 // Execute runs one command line and returns the exit code.
 func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	klog.SetOutput(io.Discard) // client-go's own log is no part of ours
+	klog.SetOutput(io.Discard) // keep client-go's log out of the output
 	klog.LogToStderr(false)
 	root := newRoot()
 	root.SetArgs(args)
@@ -39,7 +39,7 @@ func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Wr
 	}
 	var said *saidError
 	if interrupted(ctx, err) {
-		fmt.Fprintf(errOut, "ha-install: interrupted: %s\n  a command that is under way on a host goes on to its end there\n  run the same command again: it looks at what is there and goes on\n", indent(err.Error()))
+		fmt.Fprintf(errOut, "ha-install: interrupted: %s\n  commands already running on hosts will finish there\n  run the same command again to resume\n", indent(err.Error()))
 		return exitInterrupted
 	}
 	var bad *inventory.Errors
@@ -59,8 +59,8 @@ func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Wr
 	return exitCode(err)
 }
 
-// again is the command line that goes on from where this one was stopped. A
-// plan that was carried out in part does not hold any more.
+// again returns the command line that resumes a stopped run. It drops --plan FILE,
+// because a partly applied plan is out of date.
 func again(args []string) string {
 	kept := []string{"ha-install"}
 	for i := 0; i < len(args); i++ {
@@ -78,9 +78,9 @@ func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "ha-install",
 		Short: "Install a highly available Kubernetes control plane on your own machines",
-		Long: `ha-install turns bare Linux hosts into a Kubernetes control plane with stacked
-etcd behind a load balancer that survives its own death, over SSH, and proves
-quorum before and after every change.
+		Long: `ha-install installs and operates highly available Kubernetes on bare Linux hosts,
+over SSH. It sets up stacked etcd and a redundant load balancer, and checks quorum
+before and after every change.
 
 ` + exitCodeHelp,
 		Version:       Version,
@@ -92,7 +92,7 @@ quorum before and after every change.
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return &usageError{fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
 	})
-	// cobra asks for contradictions right after this, and says them as any error.
+	// Check flag groups before cobra does, so that a conflict is a usage error.
 	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
 		if err := c.ValidateFlagGroups(); err != nil {
 			return &usageError{fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
@@ -118,8 +118,8 @@ func newVersion() *cobra.Command {
 	}
 }
 
-// strictHelp has cobra's own verbs refuse what they do not know, as all others do.
-// They write to where root does now.
+// strictHelp makes cobra's help and completion verbs reject unknown arguments. Call
+// it after root.SetOut: they capture the writer.
 func strictHelp(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
@@ -146,8 +146,8 @@ func strictHelp(root *cobra.Command) {
 	}
 }
 
-// group makes a command that only has others under it: alone it shows its
-// help, and a verb that it does not know is a wrong command line.
+// group makes c a parent of other verbs. Alone it prints its help; an unknown verb
+// is a usage error.
 func group(c *cobra.Command) {
 	c.Args = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -162,7 +162,7 @@ func group(c *cobra.Command) {
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 }
 
-// usage makes what is wrong with the number of arguments a wrong command line.
+// usage turns the errors of check into usage errors.
 func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if err := check(c, args); err != nil {
@@ -172,10 +172,10 @@ func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// indent lets the later lines of an error stand out from the next message.
+// indent indents every line after the first.
 func indent(s string) string { return strings.ReplaceAll(strings.TrimRight(s, "\n"), "\n", "\n  ") }
 
-// inventoryArg is the one argument of most verbs.
+// inventoryArg makes c accept exactly one inventory file.
 func inventoryArg(c *cobra.Command) *cobra.Command {
 	c.Args = func(c *cobra.Command, args []string) error {
 		if len(args) != 1 {
@@ -189,8 +189,9 @@ func inventoryArg(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// load reads and validates an inventory and everything that would be made of
-// it; no host is touched. Warnings go to standard error.
+// load reads an inventory and validates it and its generated configuration, without
+// contacting a host. It also returns the inventory's directory. Warnings go to
+// standard error.
 func load(c *cobra.Command, file string) (*inventory.Cluster, string, error) {
 	site, err := loadSite(c, file, nil, false)
 	if err != nil {
@@ -199,13 +200,12 @@ func load(c *cobra.Command, file string) (*inventory.Cluster, string, error) {
 	return site.Cluster, site.BaseDir, nil
 }
 
-// loadToApply is load for what makes use of the files that the inventory
-// names: what is wrong with them is found before any host is touched.
+// loadToApply is like load, but also checks the files that the inventory refers to.
 func loadToApply(c *cobra.Command, file string) (*inventory.Cluster, string, error) {
 	return loadChanged(c, file, nil)
 }
 
-// loadChanged is loadToApply of an inventory that is changed before it is checked.
+// loadChanged is like loadToApply, but first applies change to the parsed inventory.
 func loadChanged(c *cobra.Command, file string, change func(*inventory.Cluster) error) (*inventory.Cluster, string, error) {
 	site, err := loadSite(c, file, change, true)
 	if err != nil {
@@ -221,8 +221,8 @@ func loadChanged(c *cobra.Command, file string, change func(*inventory.Cluster) 
 	return site.Cluster, site.BaseDir, nil
 }
 
-// loadSite reads an inventory. Where that has errors, those of its files are among them if
-// they are wanted.
+// loadSite reads and validates an inventory. If files is set, the error for an
+// invalid inventory also covers the files that it refers to.
 func loadSite(c *cobra.Command, file string, change func(*inventory.Cluster) error, files bool) (*provision.Site, error) {
 	data, err := readInventory(c, file)
 	if err != nil {
@@ -268,7 +268,7 @@ func outputFlag(c *cobra.Command, into *string, formats ...string) {
 // choiceFlag adds a flag with the given values, the first being the default.
 func choiceFlag(c *cobra.Command, into *string, name, short, usage string, values ...string) {
 	c.Flags().StringVarP(into, name, short, values[0], usage+": "+strings.Join(values, " or "))
-	_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flag was just made
+	_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
 	spelt := "--" + name
 	if short != "" {
 		spelt = "-" + short

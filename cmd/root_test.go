@@ -86,7 +86,7 @@ func TestWrongCommandLines(t *testing.T) {
 		{"completion for an unknown shell", []string{"completion", "tcsh"}, `unknown command "tcsh"`},
 		{"completion for a shell and something", []string{"completion", "bash", "x"}, `unknown command "x"`},
 		{"version of hosts", []string{"version", good}, "ha-install versions INVENTORY"},
-		{"a drill of no scenario", []string{"drill", "--scenario", "", good}, "--scenario names none; there are apiserver"},
+		{"a drill of no scenario", []string{"drill", "--scenario", "", good}, "--scenario is empty; choose from apiserver"},
 		{"an unknown flag", []string{"apply", "--force", good}, "unknown flag: --force"},
 		{"an unknown flag of the root", []string{"--frob"}, "unknown flag: --frob"},
 		{"no inventory", []string{"apply"}, "ha-install apply takes one inventory file, got 0 arguments"},
@@ -193,7 +193,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// Nobody wants to be told of one fault after the other.
+// One run must report all errors.
 func TestEveryKindOfFaultIsToldAtOnce(t *testing.T) {
 	file := writeInventory(t, func(s string) string {
 		return strings.Replace(s, "v1.36.3", "v1.36.x", 1) + `  loadBalancer: {vip: "2001:db8::10"}

@@ -24,23 +24,21 @@ func newStatus() *cobra.Command {
 	var interval, timeout time.Duration
 	c := inventoryArg(&cobra.Command{
 		Use:   "status INVENTORY",
-		Short: "Show where the cluster stands: votes, control planes, balancers, certificates",
-		Long: `status asks every host over its own SSH connection, so that neither an API
-server, nor the balancer, nor the pod network is needed to see the truth. It
-answers within five seconds, also with dead hosts; --timeout gives slow ones more.
-Its exit code is the verdict.
+		Short: "Show cluster health: quorum, control plane, balancers, certificates",
+		Long: `status queries every host over SSH, so it works without an API server, a balancer
+or the pod network. It answers within five seconds, even with dead hosts. Raise
+--timeout for slow hosts. The exit code is the verdict.
 
-With --watch it keeps the connections open and asks again and again, brings
-back hosts that come back, and says what changed; the exit code is the last
-verdict. On a terminal it shows the last round in place; in a pipe each round
-is a block, with -o json a line.
+--watch repeats the check over open connections, reconnects to hosts that return,
+and reports changes. The exit code is the last verdict. On a terminal the output
+refreshes in place. In a pipe each round is a block, or a line with -o json.
 
 ` + statusHelp,
 	})
 	outputFlag(c, &output, "text", "json")
-	c.Flags().BoolVarP(&watch, "watch", "w", false, "ask again and again, until interrupted")
+	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")
 	c.Flags().DurationVar(&interval, "interval", 2*time.Second, "with --watch: time from the end of a round to the next")
-	c.Flags().DurationVar(&timeout, "timeout", provision.StatusBudget, "how long hosts may take in all; more where they or the way to them are slow")
+	c.Flags().DurationVar(&timeout, "timeout", provision.StatusBudget, "total time to wait for hosts; raise it for slow hosts or networks")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if timeout < time.Second {
 			return &usageError{fmt.Errorf("--timeout %s: want a second or more", timeout)}
@@ -49,7 +47,7 @@ is a block, with -o json a line.
 			return &usageError{fmt.Errorf("--interval %s: want more than 0", interval)}
 		}
 		if !watch && c.Flags().Changed("interval") {
-			return &usageError{errors.New("--interval goes with --watch: without it hosts are asked once")}
+			return &usageError{errors.New("--interval requires --watch")}
 		}
 		cluster, base, err := load(c, args[0])
 		if err != nil {
@@ -72,27 +70,26 @@ is a block, with -o json a line.
 }
 
 // statusHelp is the contract of -o json.
-const statusHelp = `With -o json it is one object, schema 1; a later schema may change what a field
-means, a new field alone does not raise it. Durations are numbers of seconds
-and their names end in "Seconds".
-  state        of everything; PASS with problems beside it is DEGRADED
-  tookSeconds  connecting included
-  quorum       the verdict on etcd: state, reasons, numbers, leader, term,
-               alarms, and members, each with the inputs that it was judged by
-  operations   what would become of each operation on members now: allowed or
-               refused, why, and the numbers after it
-  endpoint     which masters answer there, from every master and from here
+const statusHelp = `-o json prints one object with schema 1. The schema number rises only if a field
+changes its meaning, not for new fields.
+Durations are in seconds, and their names end in "Seconds".
+  state        the overall verdict; DEGRADED if quorum passes but there are problems
+  tookSeconds  includes connecting
+  quorum       the etcd verdict: state, reasons, numbers, leader, term, alarms,
+               and members, each with the observations behind its state
+  operations   whether each member operation is allowed now, why, and the quorum
+               numbers after it
+  endpoint     which masters answer there, from every master and this machine
   hosts        SSH, components, boot, clock, disks, certificates; "ok" is good;
-               of a balancer its backend: each API server's state and since when
-  dns          for each node: its DNS pod, the time of a lookup, and the other
-               nodes whose pods it reached
-  scheduledBackups  how often, which masters have the timer, the newest and its age
-  problems     what is wrong, a sentence each; warnings: what wants attention
+               a balancer has backend: each API server's state and its duration
+  dns          for each node: its DNS pod, the lookup time, and the other nodes
+               whose pods it reached
+  scheduledBackups  the interval, masters with a timer, the newest backup and its age
+  problems     one sentence per problem; warnings: what needs attention
   thresholds   those that were crossed, with value and limits
-  changes      since the round before, with --watch`
+  changes      since the previous round, with --watch`
 
-// statusError is nil for PASS, else the verdict as an exit code: it is shown
-// already.
+// statusError turns a printed verdict into an error that sets the exit code; nil for PASS.
 func statusError(s etcd.State) error {
 	if s == etcd.Pass {
 		return nil
@@ -141,7 +138,7 @@ func renderStatus(out io.Writer, st provision.Status) error {
 	return err
 }
 
-// newestBackup tells the scheduled backup that is on record.
+// newestBackup describes the last recorded scheduled backup.
 func newestBackup(b *provision.ScheduledBackups) string {
 	if b.Newest == nil {
 		return "none yet"
@@ -261,7 +258,7 @@ func renderBackends(out io.Writer, st provision.Status) error {
 	return w.Flush()
 }
 
-// mark is a table cell: why it is not ok stands below the table.
+// mark shortens a health result to a table cell. The details appear below the table.
 func mark(s string) string {
 	switch {
 	case s == "ok":
@@ -275,8 +272,8 @@ func mark(s string) string {
 	}
 }
 
-// leads is how a component is, by its own word or else by its pod's state,
-// with a star on the leader's.
+// leads is a component's table cell: its health, or else its pod's state. A star
+// marks the leader.
 func leads(st provision.Status, component, health string, h provision.HostStatus) string {
 	cell := mark(health)
 	if health == "" {
@@ -302,7 +299,7 @@ func firstWords(s string) string {
 	return dash(head)
 }
 
-// uptime reads "3d4h", "12m", "40s".
+// uptime formats the time since a host booted.
 func uptime(h provision.HostStatus) string {
 	if h.Uptime == 0 {
 		return "-"
@@ -310,7 +307,7 @@ func uptime(h provision.HostStatus) string {
 	return age(h.Uptime.Duration())
 }
 
-// age reads as uptime does.
+// age formats d as "3d4h", "12m" or "40s".
 func age(d time.Duration) string {
 	switch {
 	case d >= 24*time.Hour:
@@ -324,8 +321,7 @@ func age(d time.Duration) string {
 	}
 }
 
-// clock is the offset of a host's clock, where it is more than the round trip
-// leaves open.
+// clock is a host's clock offset, or "ok" if that is within the measurement error.
 func clock(h provision.HostStatus) string {
 	switch {
 	case h.Clock == nil:
@@ -337,7 +333,7 @@ func clock(h provision.HostStatus) string {
 	}
 }
 
-// fullest is the fill of the fullest file system that was asked about.
+// fullest formats the usage of the fullest file system that was checked.
 func fullest(h provision.HostStatus) string {
 	cell, most := "-", -1.0
 	for _, d := range h.Disks {

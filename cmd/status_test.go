@@ -95,8 +95,7 @@ func TestStatusAsJSON(t *testing.T) {
 	}
 }
 
-// TestEveryVerdictHasItsExitCode goes the way of the program from a verdict to
-// the code that a script sees.
+// TestEveryVerdictHasItsExitCode follows each verdict to the code that a script sees.
 func TestEveryVerdictHasItsExitCode(t *testing.T) {
 	for state, want := range map[etcd.State]int{etcd.Pass: 0, etcd.Degraded: 10, etcd.NoQuorum: 11, etcd.Split: 12, etcd.Unknown: 13} {
 		got := 0
@@ -145,7 +144,7 @@ func TestWatchAsJSONIsALineARound(t *testing.T) {
 	}
 }
 
-// threeRounds are a whole cluster, one that has lost a scheduler, and the same.
+// threeRounds are a healthy cluster, then two rounds with a scheduler down.
 func threeRounds() []provision.Status {
 	rounds := []provision.Status{statusOfThree(), statusOfThree(), statusOfThree()}
 	for i := range rounds[1:] {

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/term"
 )
 
-// signs are the characters that a terminal can show.
+// signs are the glyphs of the live view.
 type signs struct {
 	spinner          []string
 	full, empty, cut string
@@ -20,7 +20,7 @@ var (
 	asciiSigns = signs{spinner: strings.Split(`-\|/`, ""), full: "#", empty: ".", cut: "~"}
 )
 
-// utf8Locale says whether the locale is one of UTF-8, as POSIX looks it up.
+// utf8Locale reports whether the locale uses UTF-8, by POSIX precedence.
 func utf8Locale() bool {
 	for _, name := range []string{"LC_ALL", "LC_CTYPE", "LANG"} {
 		if v := strings.ToLower(os.Getenv(name)); v != "" {
@@ -30,7 +30,7 @@ func utf8Locale() bool {
 	return false
 }
 
-// Colours by their ANSI number: what they look like is the terminal's choice.
+// ANSI SGR codes. The terminal's theme picks the actual colours.
 const (
 	dim    = "2"
 	red    = "31"
@@ -53,18 +53,17 @@ const (
 	progressPlain = "plain"
 )
 
-// terminal is the file behind out that the live view may draw on; nil when the
-// run is to be shown as plain lines.
+// terminal returns the terminal for the live view, or nil if the view is not to be used.
 func (f *runFlags) terminal(out io.Writer) (*os.File, error) {
 	file, _ := out.(*os.File)
 	able := file != nil && term.IsTerminal(int(file.Fd())) && os.Getenv("TERM") != "" && os.Getenv("TERM") != "dumb"
 	switch {
 	case f.progress == progressLive && f.output == "json":
-		return nil, &usageError{errors.New("--progress live and -o json exclude each other")}
+		return nil, &usageError{errors.New("--progress live and -o json cannot be used together")}
 	case f.progress == progressLive && f.debug:
-		return nil, &usageError{errors.New("--progress live and --debug exclude each other")}
+		return nil, &usageError{errors.New("--progress live and --debug cannot be used together")}
 	case f.progress == progressLive && !able:
-		return nil, &usageError{errors.New("--progress live: standard output is no terminal that can move its cursor; use --progress plain")}
+		return nil, &usageError{errors.New("--progress live: standard output is not a terminal with cursor control; use --progress plain")}
 	case f.progress == progressPlain || f.debug || f.output == "json" || !able:
 		return nil, nil
 	}

@@ -27,15 +27,15 @@ var timelineTemplate = template.Must(template.New("timeline").Funcs(template.Fun
 	"date":  func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 }).Parse(timelinePage))
 
-// recordedRun is everything that a run has shown.
+// recordedRun holds a run's events for the timeline.
 type recordedRun struct {
 	Head    runHead
 	Events  []phase.Event
 	Summary runSummary
 }
 
-// timeline renders a run as one HTML file that needs nothing else: no script,
-// no font, no picture, no request. It is a pure function of the run.
+// timeline renders a run as a self-contained HTML page, without scripts or external
+// resources. The output depends only on run.
 func timeline(w io.Writer, run recordedRun) error {
 	var page bytes.Buffer
 	if err := timelineTemplate.Execute(&page, newTimelinePage(run)); err != nil {
@@ -52,7 +52,7 @@ type timelineView struct {
 	Span         units.Seconds
 	Ticks        []timelineTick
 	Lanes        []timelineLane
-	Steps        []*timelineStep // as they began
+	Steps        []*timelineStep // in start order
 	Failures     []*timelineStep
 	Gates        []timelineGate
 	Notes        []timelineNote
@@ -68,7 +68,7 @@ type timelinePhase struct {
 type timelineTick struct {
 	Left  float64 // per cent
 	Label string
-	Odd   bool // left out where there is little room
+	Odd   bool // hidden on narrow screens
 }
 
 // timelineLane is a host, or the cluster as a whole.
@@ -81,21 +81,21 @@ type timelineLane struct {
 type timelineStep struct {
 	Phase, Host, Lane string
 	State             string // "finished", "skipped", "failed", "stopped"
-	Word              string // the same for people
+	Word              string // the label for State
 	Began             time.Time
 	At, Took          units.Seconds // At is since the run began
 	Left, Width       float64       // per cent
 	Sent              *phase.Transfer
 	Message           string
 	Waited            string   // what it waited for last
-	Lines             []string // the last ones of its command
+	Lines             []string // the last output lines of its command
 
 	ended bool
 }
 
-// Title is what a bar says when it is pointed at.
+// Title is the bar's tooltip.
 func (s *timelineStep) Title() string {
-	t := fmt.Sprintf("%s: %s, %s, %s, from %s on", s.Lane, s.Phase, s.Word, short(s.Took), short(s.At))
+	t := fmt.Sprintf("%s: %s, %s, %s, started at %s", s.Lane, s.Phase, s.Word, short(s.Took), short(s.At))
 	if s.Sent != nil {
 		t += ", " + strings.TrimSpace(sent(s.Sent))
 	}
@@ -105,16 +105,16 @@ func (s *timelineStep) Title() string {
 	return t
 }
 
-// Seconds is how long it took, for programs.
+// Seconds is the step's duration, for the data-seconds attribute.
 func (s *timelineStep) Seconds() float64 { return s.Took.Duration().Seconds() }
 
-// Wide says that the bar has room for its name.
+// Wide reports whether the phase name fits in the bar.
 func (s *timelineStep) Wide() bool { return s.Width >= 1+0.7*float64(len(s.Phase)) }
 
-// Tight says that it has none on a narrow screen.
+// Tight reports whether the name must be hidden on a narrow screen.
 func (s *timelineStep) Tight() bool { return s.Width < 3+2.1*float64(len(s.Phase)) }
 
-// timelineGate is a proof of quorum.
+// timelineGate is one quorum check.
 type timelineGate struct {
 	At       units.Seconds
 	Who      string
@@ -189,9 +189,9 @@ func (v *timelineView) take(e phase.Event) {
 	case phase.Notice:
 		v.notice(e)
 	case phase.Stopping:
-		v.Notes = append(v.Notes, timelineNote{v.at(e.Time), v.Head.Command, "stop asked for: " + e.Message})
+		v.Notes = append(v.Notes, timelineNote{v.at(e.Time), v.Head.Command, "stop requested: " + e.Message})
 	case phase.Undoing:
-		v.Notes = append(v.Notes, timelineNote{v.at(e.Time), who(e), "taken back after: " + e.Message})
+		v.Notes = append(v.Notes, timelineNote{v.at(e.Time), who(e), "rolled back after: " + e.Message})
 	case phase.Waiting:
 		if s != nil && e.Elapsed.Duration() > patience {
 			s.Waited = e.Message
@@ -221,7 +221,7 @@ func (v *timelineView) running(e phase.Event) *timelineStep {
 }
 
 var stepWords = map[phase.EventKind]string{
-	phase.Finished: "changed", phase.Skipped: "already so", phase.Failed: "failed", phase.Stopped: "stopped",
+	phase.Finished: "changed", phase.Skipped: "unchanged", phase.Failed: "failed", phase.Stopped: "stopped",
 }
 
 func (v *timelineView) close(s *timelineStep, e phase.Event) {
@@ -243,7 +243,7 @@ func who(e phase.Event) string {
 	return e.Host + ": " + e.Phase
 }
 
-// notice is a quorum table where the event has its numbers, else its text.
+// notice adds a quorum table if the event has quorum data, or else a note.
 func (v *timelineView) notice(e phase.Event) {
 	g := timelineGate{At: v.at(e.Time), Who: who(e)}
 	if decode(e.Data["quorum"], &g.Verdict) {
@@ -257,8 +257,7 @@ func (v *timelineView) notice(e phase.Event) {
 	v.Notes = append(v.Notes, timelineNote{v.at(e.Time), who(e), strings.TrimRight(e.Message, "\n")})
 }
 
-// decode reads a value of an event's data, be it as it was made or as it came
-// back from JSON.
+// decode converts event data, which is either the original value or decoded JSON.
 func decode(value, into any) bool {
 	if value == nil {
 		return false
@@ -267,7 +266,7 @@ func decode(value, into any) bool {
 	return err == nil && json.Unmarshal(data, into) == nil
 }
 
-// ticks divide the axis into round pieces, eight at most.
+// ticks divides the time axis into about eight round intervals.
 func (v *timelineView) ticks() {
 	step := time.Second
 	for _, round := range []time.Duration{1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600} {
@@ -284,7 +283,7 @@ func (v *timelineView) ticks() {
 	}
 }
 
-// Class is the verdict's style.
+// Class is the verdict's CSS class.
 func (g timelineGate) Class() string {
 	if g.Verdict.State.HasQuorum() {
 		return string(g.Verdict.State)

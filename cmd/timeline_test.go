@@ -76,7 +76,7 @@ func TestTimelineOfARecordedRun(t *testing.T) {
 	}
 }
 
-// hostile is a run that failed, and whose every text tries to get out.
+// hostile is a failed run with HTML markup in every text.
 func hostile() recordedRun {
 	const bad = `<script src="https://example.org/x.js">alert(1)</script><img src=//example.org/p.png>" style="x`
 	v := etcd.Verdict{Title: "init " + bad, State: etcd.NoQuorum, Reasons: []string{bad}, LeaderName: bad, Version: bad, Members: []etcd.Member{{Name: bad, Role: etcd.Voter, State: etcd.MemberDead, Why: bad}}}

@@ -13,34 +13,37 @@ import (
 	"github.com/ha-install/ha-install/provision/release"
 )
 
-const upgradeHelp = `upgrade takes a running cluster to the version that the inventory names
-(spec.kubernetes.version, spec.software.bundle), or that --to and --bundle name:
-one patch or one minor further, one master at a time, its workers after. What has
-changed under spec.kubeadm comes with it, also where the version stays.
+const upgradeHelp = `upgrade moves a running cluster to the inventory's version (spec.kubernetes.version,
+spec.software.bundle), or to --to and --bundle. It makes one patch or minor upgrade,
+one master at a time, and then upgrades the workers. It also applies changes under
+spec.kubeadm, even if the version stays the same.
 
-Before anything is changed: the version steps that are supported, all masters
-whole, no disruption budget that would hold a Node up, no use of an API that
-goes away, kubeadm-config as the inventory has it. Then the new binaries are
-sent and the images imported on every host, beside what runs; a verified
-snapshot of etcd is taken to this machine (see "ha-install backup"), and each
-master keeps a copy of its /etc/kubernetes.
+Before any change, upgrade checks that:
 
-Each master leaves the balancers and hands etcd's leadership on, its clients are
-sent to the others, and everything that it runs is exchanged at once; the next
-one has its turn when quorum, versions and health are proven and it is back
-behind the balancers. Where the minor version changes its Node is drained first;
-what pods keep in emptyDir volumes is deleted with them, as in every drain.
-What leads etcd goes last.
+  - the version step is supported and all masters are healthy
+  - no disruption budget would block a drain
+  - no client uses an API that the new version removes
+  - kubeadm-config matches the inventory
 
-Any failure stops before the next host. The same command goes on from there.`
+It then stages the new binaries and images on every host, and saves a verified etcd
+snapshot on this machine (see "ha-install backup"). Each master keeps a copy of its
+/etc/kubernetes.
 
-// upgradeFlags are the upgrade's own.
+Each master leaves the balancers, and its clients and etcd leadership move to the
+others. All its components are then upgraded together. The next master starts once
+this one passes the quorum, version and health checks and is back in the balancers.
+The etcd leader goes last. A minor upgrade drains each node first; like any drain,
+that deletes data in emptyDir volumes.
+
+A failure stops the run before the next host. Run the same command again to resume.`
+
+// upgradeFlags are the flags of upgrade.
 type upgradeFlags struct {
 	run           runFlags
 	agreed        agreement
 	to, bundle    string
-	before, after string // programs of the operator's
-	only          bool   // the plan
+	before, after string // hook programs
+	only          bool   // --plan
 	snapshot      snapshotFlags
 	options       provision.UpgradeOptions
 }
@@ -49,7 +52,7 @@ func newUpgrade() *cobra.Command {
 	var flags upgradeFlags
 	c := inventoryArg(&cobra.Command{
 		Use:   "upgrade INVENTORY",
-		Short: "Take a running cluster to another version, one master at a time",
+		Short: "Upgrade a running cluster, one master at a time",
 		Long:  upgradeHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
 		Example: `  ha-install upgrade --plan inventory.yaml
   ha-install upgrade inventory.yaml
@@ -63,20 +66,20 @@ func newUpgrade() *cobra.Command {
 func (f *upgradeFlags) add(c *cobra.Command) {
 	f.run.add(c)
 	flags := c.Flags()
-	flags.StringVar(&f.to, "to", "", "the version to reach, instead of the inventory's: v1.36.3")
+	flags.StringVar(&f.to, "to", "", "the target version, instead of the inventory's: v1.36.3")
 	flags.StringVar(&f.bundle, "bundle", "", "the bundle of that version, instead of the inventory's")
-	_ = c.MarkFlagFilename("bundle", "tar") // the flag was just made
-	flags.BoolVar(&f.only, "plan", false, "only say what would be done; nothing is changed")
-	flags.BoolVar(&f.agreed.yes, "yes", false, "do not ask on a terminal either")
+	_ = c.MarkFlagFilename("bundle", "tar") // cannot fail: the flag exists
+	flags.BoolVar(&f.only, "plan", false, "only show the plan; change nothing")
+	flags.BoolVar(&f.agreed.yes, "yes", false, "do not ask for confirmation")
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	f.snapshot.add(c)
-	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", provision.DefaultDrainTimeout, "how long the pods of a Node may take to leave it")
-	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also let pods go that nobody will bring back elsewhere")
-	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory win over what the cluster's ConfigMaps hold: kubeadm-config, kubelet-config, kube-proxy")
-	flags.BoolVar(&f.options.AcceptRemoved, "accept-removed-apis", false, "go on although clients ask for what the version does not serve any more")
+	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", provision.DefaultDrainTimeout, "how long to wait for each node to drain")
+	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
+	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory override the ConfigMaps kubeadm-config, kubelet-config and kube-proxy")
+	flags.BoolVar(&f.options.AcceptRemoved, "accept-removed-apis", false, "upgrade even if clients use APIs that the new version removes")
 	flags.IntVar(&f.options.WorkersAtOnce, "workers-at-once", 1, "how many workers are upgraded at a time")
-	flags.StringVar(&f.before, "before-host", "", "a program that is called with a host's name before the host is changed")
-	flags.StringVar(&f.after, "after-host", "", "a program that is called with a host's name when it is back")
+	flags.StringVar(&f.before, "before-host", "", "program to run with each host's name before the host is upgraded")
+	flags.StringVar(&f.after, "after-host", "", "program to run with each host's name once the host is back in service")
 }
 
 func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
@@ -117,12 +120,12 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 		return err
 	}
 	if f.run.output == "text" && f.to != "" {
-		fmt.Fprintf(c.OutOrStdout(), "\nset spec.kubernetes.version: %s (and spec.software.bundle) in %s: it still has the version before\n", f.to, args[0])
+		fmt.Fprintf(c.OutOrStdout(), "\nset spec.kubernetes.version: %s (and spec.software.bundle) in %s: it still has the old version\n", f.to, args[0])
 	}
 	return nil
 }
 
-// check is what is wrong with the flags by themselves.
+// check validates the flags and resolves the hooks.
 func (f *upgradeFlags) check() (err error) {
 	if f.to != "" {
 		f.to = inventory.CanonicalVersion(f.to)
@@ -149,7 +152,7 @@ func (f *upgradeFlags) check() (err error) {
 	return nil
 }
 
-// target has the inventory want what the flags name.
+// target overrides the inventory with --to and --bundle.
 func (f *upgradeFlags) target(cluster *inventory.Cluster) error {
 	if f.to != "" {
 		cluster.Spec.Kubernetes.Version = f.to

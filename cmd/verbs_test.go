@@ -92,7 +92,7 @@ func TestHostsOutOfReach(t *testing.T) {
 
 func TestPreflightOfHostsOutOfReachIsATable(t *testing.T) {
 	code, out, errOut := run(t, "", "preflight", writeInventory(t, func(s string) string { return strings.Replace(s, "bundle.tar", "elsewhere.tar", 1) }))
-	if code != exitPreflight || !strings.Contains(out, "cp-3") || !strings.HasPrefix(errOut, "warning: what the bundle asks") {
+	if code != exitPreflight || !strings.Contains(out, "cp-3") || !strings.HasPrefix(errOut, "warning: skipping the bundle's host requirements") {
 		t.Errorf("exit code %d\n%s%s", code, out, errOut)
 	}
 }
@@ -116,7 +116,7 @@ func TestResetWantsTheNameFirst(t *testing.T) {
 		code        int
 		want        string
 	}{
-		{"the name is typed", "prod\n", nil, exitUnreachable, "Type the cluster's name (prod) to go on: "},
+		{"the name is typed", "prod\n", nil, exitUnreachable, "Type the cluster's name (prod) to continue: "},
 		{"with blanks around", "  prod \n", nil, exitUnreachable, ""},
 		{"another name is typed", "staging\n", nil, exitUsage, `"staging" is not the name of the cluster, "prod"; nothing was changed`},
 		{"yes is no name", "yes\n", nil, exitUsage, `"yes" is not the name`},

@@ -17,12 +17,11 @@ import (
 func newVersions() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "versions INVENTORY",
-		Short: "Show what is on every host beside what the bundle brings; nothing is changed",
-		Long: `versions asks all hosts at once for the versions of their static pods (as their
-manifests say), of their programs, and of the kubelet that runs (as its Node
-says), and shows them above those that the inventory's bundle brings. The last
-line says whether an upgrade is due, or one broke off. A host that cannot be
-reached is named there, and the exit code is 5.
+		Short: "Compare the versions on every host with the bundle; nothing is changed",
+		Long: `versions shows each host's versions above the bundle's. It covers static pods (from
+their manifests), installed programs, and the running kubelet (from its Node). The
+last line says whether an upgrade is due or was interrupted. If a host is
+unreachable, that line names it and the exit code is 5.
 
 ` + versionsHelp,
 	}
@@ -36,17 +35,17 @@ reached is named there, and the exit code is 5.
 }
 
 // versionsHelp is the contract of -o json.
-const versionsHelp = `With -o json it is one object, schema 1; a later schema may change what a field
-means, a new field alone does not raise it.
-  state    none: no control plane is there; current: nothing to upgrade; due: what is
-           offered may follow; mixed: an upgrade to it broke off; refused: it may not
-           follow, see problems; unknown: not all that matters was seen
-  summary  the last line; next is the verb that goes on: upgrade or apply
-  offer    kubernetes is the version that the inventory wants; pods and programs are
-           the bundle's versions by name
-  hosts    ssh is "ok" or why nothing is known; pods are the tags of static pods'
-           images, programs what each says of itself, "?" when it does not; node is
-           the kubelet that runs`
+const versionsHelp = `-o json prints one object with schema 1. The schema number rises only if a field
+changes its meaning, not for new fields.
+  state    none: no control plane; current: nothing to upgrade; due: an upgrade is
+           possible; mixed: an upgrade was interrupted; refused: the upgrade is not
+           allowed, see problems; unknown: some versions could not be read
+  summary  the last line; next is the verb to run: upgrade or apply
+  offer    kubernetes is the inventory's version; pods and programs are the
+           bundle's versions by name
+  hosts    ssh is "ok" or the connection error; pods are the static pods' image
+           tags; programs are their reported versions, or "?"; node is the version
+           of the running kubelet`
 
 func renderVersions(out io.Writer, v provision.Versions, file string) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -82,9 +81,9 @@ func renderVersions(out io.Writer, v provision.Versions, file string) error {
 			silent = append(silent, h.SSH)
 		}
 	}
-	renderList(out, "not asked", silent)
+	renderList(out, "not checked", silent)
 	if v.Offer.Err != "" {
-		fmt.Fprintf(out, "\nthe bundle is left out: %s\n", indent(v.Offer.Err))
+		fmt.Fprintf(out, "\nthe bundle is not shown: %s\n", indent(v.Offer.Err))
 	}
 	next := ""
 	if v.Next != "" {

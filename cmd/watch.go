@@ -14,7 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 )
 
-// statusView shows statuses: one, or round after round.
+// statusView prints one status, or every round of --watch.
 type statusView struct {
 	out     io.Writer
 	json    bool
@@ -22,8 +22,7 @@ type statusView struct {
 	inPlace bool
 	size    func() (width, height int)
 	before  *provision.Status
-	// recent are the last changes, newest last: on a terminal those of one
-	// round would be gone with the next.
+	// recent holds the latest changes, newest last, so that they survive a redraw.
 	recent []string
 	rounds int
 }
@@ -43,14 +42,13 @@ func newStatusView(out io.Writer, json, watch bool) *statusView {
 	return v
 }
 
-// watchStatus takes a status, shows it, waits, and begins again, until ctx
-// ends; the error is the last verdict. Hosts that are not connected are dialled
-// in the background meanwhile.
+// watchStatus shows the status repeatedly until ctx ends, and returns the last
+// verdict as an error. It redials disconnected hosts in the background.
 func watchStatus(ctx context.Context, site *provision.Site, view *statusView, interval time.Duration) error {
 	last := etcd.Unknown
 	for {
 		st := provision.TakeStatus(ctx, site)
-		if ctx.Err() != nil { // a round that was cut short says nothing
+		if ctx.Err() != nil { // discard the interrupted round
 			return statusError(last)
 		}
 		if err := view.show(st); err != nil {
@@ -129,11 +127,11 @@ const (
 	clearBelow = "\x1b[J"
 )
 
-// frame writes a round over the one before. What does not fit is left out, from
-// the middle: the verdict at the top and the changes at the bottom are seen.
+// frame redraws the screen. It drops lines from the middle, so that the verdict at
+// the top and the changes at the bottom stay visible.
 func (v *statusView) frame(text string, st provision.Status) error {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	tail := []string{fmt.Sprintf("%s  round %d  Ctrl-C ends", st.At.Local().Format(time.DateTime), v.rounds)}
+	tail := []string{fmt.Sprintf("%s  round %d  Ctrl-C to quit", st.At.Local().Format(time.DateTime), v.rounds)}
 	if len(v.recent) > 0 {
 		tail = append(append([]string{"changes:"}, v.recent...), tail...)
 	}
@@ -151,7 +149,7 @@ func (v *statusView) frame(text string, st provision.Status) error {
 	return err
 }
 
-// fit cuts lines to the width and drops what is too many above the tail. The
+// fit truncates lines to the terminal's width and drops excess lines above tail. The
 // last row stays free for the cursor.
 func fit(lines, tail []string, size func() (int, int)) []string {
 	width, height := size()
