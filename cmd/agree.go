@@ -121,7 +121,7 @@ func readName(c *cobra.Command, flag string) (string, error) {
 	line, err := readLine(c.Context(), c.InOrStdin())
 	if errors.Is(err, errDeclined) {
 		fmt.Fprintln(c.ErrOrStderr())
-		return "", &usageError{errors.New("no name was typed; without a terminal use " + flag)}
+		return "", &usageError{Err: errors.New("no name was typed; without a terminal use " + flag)}
 	}
 	return line, err
 }

@@ -32,6 +32,7 @@ only when the backup is complete.
 
 DIR is --directory, by default "backups" beside the inventory.`
 
+// newBackup returns the backup command with all its verbs.
 func newBackup() *cobra.Command {
 	c := &cobra.Command{Use: "backup", Short: "Create, verify and manage backups of etcd and the cluster's keys", Long: backupHelp}
 	c.AddCommand(newBackupCreate(), newBackupList(), newBackupVerify(), newBackupPrune(), newBackupCopy(), newBackupFetch(), newBackupSchedule(), newBackupTurn(), newBackupReceive())
@@ -74,7 +75,7 @@ func (f *sealFlags) seal(cluster *inventory.Cluster) (backup.Seal, error) {
 	}
 	s, err := backup.SealFor(recipients, f.recipientsFile, f.passphraseFile)
 	if err != nil {
-		return s, &usageError{fmt.Errorf("%w; nothing was backed up", err)}
+		return s, &usageError{Err: fmt.Errorf("%w; nothing was backed up", err)}
 	}
 	return s, nil
 }
@@ -184,7 +185,7 @@ type found struct {
 func findBackups(c *cobra.Command, arg, directory string) (found, error) {
 	if info, err := os.Stat(arg); err == nil && info.IsDir() {
 		if directory != "" {
-			return found{}, &usageError{fmt.Errorf("%s is a directory already; use --directory only with an inventory", arg)}
+			return found{}, &usageError{Err: fmt.Errorf("%s is a directory already; use --directory only with an inventory", arg)}
 		}
 		all, err := backup.Find(arg)
 		return found{where: arg, all: all}, err

@@ -39,13 +39,13 @@ func (f *bootFlags) add(c *cobra.Command) {
 func (f *bootFlags) from(cluster *inventory.Cluster, base string) (string, error) {
 	switch {
 	case !f.on && (f.bundle != "" || f.namespaces):
-		return "", &usageError{errors.New("--bundle and --namespaces require --boot")}
+		return "", &usageError{Err: errors.New("--bundle and --namespaces require --boot")}
 	case !f.on:
 		return "", nil
 	case f.bundle != "":
 		return f.bundle, nil
 	case cluster == nil || cluster.Spec.Software.Bundle == "":
-		return "", &usageError{errors.New("--boot needs a bundle with etcd and kube-apiserver; name it with --bundle")}
+		return "", &usageError{Err: errors.New("--boot needs a bundle with etcd and kube-apiserver; name it with --bundle")}
 	case filepath.IsAbs(cluster.Spec.Software.Bundle):
 		return cluster.Spec.Software.Bundle, nil
 	}

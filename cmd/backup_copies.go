@@ -65,7 +65,7 @@ func (f *copyFlags) of(cluster *inventory.Cluster) (provision.CopyOptions, error
 	for _, text := range f.to {
 		c, err := inventory.ParseCopyTo(text)
 		if err != nil {
-			return o, &usageError{fmt.Errorf("--copy-to: %w; nothing was done", err)}
+			return o, &usageError{Err: fmt.Errorf("--copy-to: %w; nothing was done", err)}
 		}
 		o.To = append(o.To, c)
 	}
@@ -106,7 +106,7 @@ location that lacks it. It reads existing copies and compares them with the back
 			return err
 		}
 		if f.cluster == nil {
-			return &usageError{fmt.Errorf("%s is a directory, want an inventory", args[0])}
+			return &usageError{Err: fmt.Errorf("%s is a directory, want an inventory", args[0])}
 		}
 		e, err := f.named(args[1:])
 		if err != nil {
@@ -114,7 +114,7 @@ location that lacks it. It reads existing copies and compares them with the back
 		}
 		o, err := places.of(f.cluster)
 		if err == nil && len(o.To) == 0 {
-			err = &usageError{errors.New("no copy location is configured; set spec.backup.copies or pass --copy-to")}
+			err = &usageError{Err: errors.New("no copy location is configured; set spec.backup.copies or pass --copy-to")}
 		}
 		if err != nil {
 			return err
@@ -189,7 +189,7 @@ If it is damaged, fetch tries the next location.
 	c.RunE = func(c *cobra.Command, args []string) error {
 		openers, err := backup.Openers(identity, phrase)
 		if err != nil {
-			return &usageError{err}
+			return &usageError{Err: err}
 		}
 		cluster, base, err := load(c, args[0])
 		if err != nil {
@@ -217,11 +217,11 @@ func (f *copyFlags) fetch(c *cobra.Command, cluster *inventory.Cluster, base, fr
 	}
 	if strings.Contains(from, "://") {
 		if o.To, from, err = placeOf(o.To, from, cluster.Metadata.Name); err != nil {
-			return backup.Report{}, &usageError{err}
+			return backup.Report{}, &usageError{Err: err}
 		}
 	}
 	if !backup.IsName(from) {
-		return backup.Report{}, &usageError{fmt.Errorf("invalid backup name %s: expected a name such as 2026-11-23T04-26-01Z", from)}
+		return backup.Report{}, &usageError{Err: fmt.Errorf("invalid backup name %s: expected a name such as 2026-11-23T04-26-01Z", from)}
 	}
 	site, end := copySite(c.Context(), cluster, base, o)
 	defer end()
@@ -263,7 +263,7 @@ func (f *copyFlags) list(c *cobra.Command, of found) ([]keptRow, error) {
 		return nil, nil
 	}
 	if of.cluster == nil {
-		return nil, &usageError{errors.New("--copies and --copy-to require an inventory, not a directory")}
+		return nil, &usageError{Err: errors.New("--copies and --copy-to require an inventory, not a directory")}
 	}
 	o, err := f.of(of.cluster)
 	if err != nil {

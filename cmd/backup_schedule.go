@@ -86,7 +86,7 @@ func newBackupReceive() *cobra.Command {
 	}
 	c.Flags().StringVar(&config, "config", provision.TurnConfig, "configuration file written by backup schedule")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		turn, err := provision.LoadTurn(config, Version)
+		turn, err := provision.LoadTurn(config, c.Root().Version)
 		if err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func newBackupTurn() *cobra.Command {
 	c.Flags().StringVar(&config, "config", provision.TurnConfig, "configuration file written by backup schedule")
 	c.Flags().BoolVar(&check, "check", false, "only check that this master could take a backup")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		turn, err := provision.LoadTurn(config, Version)
+		turn, err := provision.LoadTurn(config, c.Root().Version)
 		if err != nil {
 			return err
 		}

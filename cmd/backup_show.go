@@ -150,7 +150,7 @@ The exit code is 15 if a backup is damaged.`,
 	c.RunE = func(c *cobra.Command, args []string) error {
 		openers, err := backup.Openers(identity, phrase)
 		if err != nil {
-			return &usageError{err}
+			return &usageError{Err: err}
 		}
 		f, err := findBackups(c, args[0], directory)
 		if err == nil {
@@ -198,7 +198,7 @@ The exit code is 15 if a backup is damaged.`,
 		}
 		for _, r := range reports {
 			if !r.Whole {
-				return &saidError{errDamaged}
+				return &saidError{Err: errDamaged}
 			}
 		}
 		return nil
@@ -296,7 +296,7 @@ The same rule applies separately at each location in spec.backup.copies and
 	places.add(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if keep < 0 || days < 0 || keep+days == 0 {
-			return &usageError{errors.New("--keep and --keep-days: want a number above 0; nothing was deleted")}
+			return &usageError{Err: errors.New("--keep and --keep-days: want a number above 0; nothing was deleted")}
 		}
 		cluster, base, err := load(c, args[0])
 		if err != nil {

@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,9 +30,7 @@ func newBundleInspect() *cobra.Command {
 		defer b.Close()
 		m := b.Manifest()
 		if output == "json" {
-			enc := json.NewEncoder(c.OutOrStdout())
-			enc.SetIndent("", "  ")
-			return enc.Encode(m)
+			return writeJSON(c.OutOrStdout(), m)
 		}
 		fmt.Fprintf(c.OutOrStdout(), "Kubernetes %s for linux/%s, %d items%s\n\n", m.KubernetesVersion, m.Arch, len(m.Items), packagesFor(m))
 		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 0, 2, ' ', 0)

@@ -55,9 +55,9 @@ Otherwise it is 5 if a host is unreachable.
 	return looking(c, take, renderCerts, func(all provision.Certificates) error {
 		switch {
 		case all.State != certs.Good:
-			return &saidError{errExpiry}
+			return &saidError{Err: errExpiry}
 		case all.Err() != nil:
-			return &saidError{all.Err()}
+			return &saidError{Err: all.Err()}
 		}
 		return nil
 	})
@@ -102,6 +102,7 @@ func spanOf(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
+// renderCerts prints the table of certs check.
 func renderCerts(out io.Writer, all provision.Certificates) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "HOST\tFILE\tSUBJECT\tNAMES\tISSUER\tEXPIRES\tSERIAL\tIN USE")

@@ -118,29 +118,29 @@ func (f *drillFlags) add(c *cobra.Command) {
 
 func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	if c.Flags().Changed("scenario") && len(f.scenarios) == 0 { // an empty shell variable must not select all
-		return &usageError{fmt.Errorf("%s: --scenario is empty; choose from %s", c.CommandPath(), strings.Join(drill.Names(), ", "))}
+		return &usageError{Err: fmt.Errorf("%s: --scenario is empty; choose from %s", c.CommandPath(), strings.Join(drill.Names(), ", "))}
 	}
 	for i, name := range f.scenarios {
 		f.scenarios[i] = strings.ToLower(strings.TrimSpace(name))
 	}
 	scenarios, err := drill.Select(f.scenarios)
 	if err != nil {
-		return &usageError{err}
+		return &usageError{Err: err}
 	}
 	options := provision.DrillOptions{Scenarios: scenarios, Thresholds: f.limits}
 	if (f.off == "") != (f.on == "") {
-		return &usageError{errors.New("--power-off-hook and --power-on-hook must be used together")}
+		return &usageError{Err: errors.New("--power-off-hook and --power-on-hook must be used together")}
 	}
 	if f.off != "" {
 		if options.PowerOff, err = hook(f.off); err == nil {
 			options.PowerOn, err = hook(f.on)
 		}
 		if err != nil {
-			return &usageError{err}
+			return &usageError{Err: err}
 		}
 	}
 	if err := writable(f.report); err != nil {
-		return &usageError{fmt.Errorf("--report: %w; nothing was changed", err)}
+		return &usageError{Err: fmt.Errorf("--report: %w; nothing was changed", err)}
 	}
 	cluster, base, err := load(c, args[0])
 	if err != nil {
@@ -151,12 +151,12 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	}
 	report, err := f.play(c, cluster, base, args, options)
 	if len(report.Scenarios) > 0 || err == nil {
-		if shown := errors.Join(f.show(c.OutOrStdout(), report), f.save(report)); shown != nil {
+		if shown := errors.Join(showDrill(c.OutOrStdout(), report, f.output), f.save(report)); shown != nil {
 			return errors.Join(err, shown)
 		}
 	}
 	if err == nil && report.Verdict == drill.Fail {
-		return &saidError{errDrill}
+		return &saidError{Err: errDrill}
 	}
 	return err
 }
@@ -170,19 +170,18 @@ func (f *drillFlags) play(c *cobra.Command, cluster *inventory.Cluster, base str
 	if f.output == "json" {
 		out = c.ErrOrStderr()
 	}
-	view := &plain{out: out, lines: f.verbose}
-	view.begin(headOf(c.Name(), cluster, time.Now()))
 	site, err := connectToChange(c, cluster, base, args)
 	if err != nil {
 		return drill.Report{}, err
 	}
 	defer site.Close()
 	site.Operator = &net.Dialer{}
-	return provision.Drill(c.Context(), site, o, &phase.Runner{Events: view.event, Stop: stopIn(c.Context())})
+	return provision.Drill(c.Context(), site, o, &phase.Runner{Events: plainEvents(out, f.verbose), Stop: stopIn(c.Context())})
 }
 
-func (f *drillFlags) show(out io.Writer, r drill.Report) error {
-	if f.output == "json" {
+// showDrill prints a report in the output format "text" or "json".
+func showDrill(out io.Writer, r drill.Report, output string) error {
+	if output == "json" {
 		enc := json.NewEncoder(out)
 		enc.SetIndent("", " ")
 		return enc.Encode(r)
@@ -195,7 +194,7 @@ func (f *drillFlags) save(r drill.Report) error {
 		return nil
 	}
 	var page bytes.Buffer
-	err := drillPage(&page, r)
+	err := drillPage(&page, r, Version)
 	if err == nil {
 		err = writeFile(f.report, page.Bytes())
 	}

@@ -25,14 +25,14 @@ var drillTemplate = template.Must(template.New("drill").Funcs(template.FuncMap{
 }).Parse(drillHTML))
 
 // drillPage writes a drill report as a self-contained HTML page.
-func drillPage(out io.Writer, r drill.Report) error {
+func drillPage(out io.Writer, r drill.Report, version string) error {
 	page := struct {
 		drill.Report
 		Head    []string
 		Took    units.Seconds
 		Version string
 		Charts  []drillChart
-	}{Report: r, Head: drillHead, Took: units.Seconds(r.Ended.Sub(r.Began)), Version: Version}
+	}{Report: r, Head: drillHead, Took: units.Seconds(r.Ended.Sub(r.Began)), Version: version}
 	for _, s := range r.Scenarios {
 		page.Charts = append(page.Charts, chartOf(s))
 	}

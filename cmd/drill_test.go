@@ -65,7 +65,7 @@ func TestDrillTable(t *testing.T) {
 
 func TestDrillPage(t *testing.T) {
 	var out bytes.Buffer
-	if err := drillPage(&out, drilled()); err != nil {
+	if err := drillPage(&out, drilled(), "development"); err != nil {
 		t.Fatal(err)
 	}
 	golden.Check(t, "drill.html", out.Bytes())
@@ -81,8 +81,7 @@ func TestDrillPage(t *testing.T) {
 
 func TestDrillJSON(t *testing.T) {
 	var out bytes.Buffer
-	f := drillFlags{output: "json"}
-	if err := f.show(&out, drilled()); err != nil {
+	if err := showDrill(&out, drilled(), "json"); err != nil {
 		t.Fatal(err)
 	}
 	golden.Check(t, "drill.json", out.Bytes())
@@ -111,7 +110,7 @@ func TestDrillOfWhatIsNot(t *testing.T) {
 }
 
 func TestDrillThatDidNotPassHasItsExitCode(t *testing.T) {
-	if code := exitCode(&saidError{errDrill}); code != exitDrill {
+	if code := exitCode(&saidError{Err: errDrill}); code != exitDrill {
 		t.Errorf("exit %d", code)
 	}
 	if code := exitCode(&provision.NotWholeError{State: etcd.Degraded}); code != exitDegraded {

@@ -65,6 +65,7 @@ func lookAtMembers(c *cobra.Command, render func(io.Writer, provision.EtcdMember
 	return looking(c, provision.LookAtMembers, render, func(all provision.EtcdMembers) error { return statusError(all.State) })
 }
 
+// renderMembers prints the table of etcd members.
 func renderMembers(out io.Writer, all provision.EtcdMembers) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "HOST\tMEMBER\tID\tPEER URL\tROLE\tSTATE\tVERSION\tDB\tIN USE\tQUOTA\tBEHIND\tALARMS")
@@ -91,6 +92,7 @@ func renderMembers(out io.Writer, all provision.EtcdMembers) error {
 	return err
 }
 
+// renderAlarms prints each etcd alarm with its remedy.
 func renderAlarms(out io.Writer, all provision.EtcdMembers) error {
 	if len(all.Alarms) == 0 {
 		said := "no alarm is raised"

@@ -16,6 +16,7 @@ import (
 // meanings.
 const eventSchema = 1
 
+// eventHelp documents the stream in the help of each verb that prints it.
 const eventHelp = `-o json prints one JSON object per line. The kinds are:
 
   run        first: schema (1), command, cluster, version, time, hosts
@@ -56,10 +57,10 @@ type runHost struct {
 	Role inventory.Role `json:"role"`
 }
 
-func headOf(command string, c *inventory.Cluster, now time.Time) runHead {
+func headOf(command, version string, c *inventory.Cluster, now time.Time) runHead {
 	h := runHead{
 		Kind: "run", Schema: eventSchema, Time: now.UTC(), Command: command,
-		Cluster: c.Metadata.Name, Kubernetes: c.Spec.Kubernetes.Version, Version: Version,
+		Cluster: c.Metadata.Name, Kubernetes: c.Spec.Kubernetes.Version, Version: version,
 	}
 	for _, of := range c.Spec.Hosts {
 		h.Hosts = append(h.Hosts, runHost{Name: of.Name, Role: of.Role})

@@ -39,6 +39,7 @@ const (
 	exitInterrupted = 130
 )
 
+// exitCodeHelp lists the exit codes for the help.
 const exitCodeHelp = `Exit codes:
   0    done, or nothing to do
   1    any other error
@@ -62,6 +63,7 @@ const exitCodeHelp = `Exit codes:
   64   invalid command line
   130  interrupted, or stopped at a safe point`
 
+// interruptHelp explains signals in the help of each verb that changes hosts.
 const interruptHelp = `The first interrupt (Ctrl-C, SIGTERM) finishes the current change, stops at the
 next safe point and reports how far the run got. The second stops waiting; commands
 already running on hosts continue. The third exits immediately. Run the same
@@ -71,19 +73,22 @@ command again to resume.`
 var errChanges = errors.New("there is something to do")
 
 // usageError is an invalid command line.
-type usageError struct{ error }
+type usageError struct{ Err error }
 
-func (e *usageError) Unwrap() error { return e.error }
+func (e *usageError) Error() string { return e.Err.Error() }
+func (e *usageError) Unwrap() error { return e.Err }
 
 // invalidError is an inventory that is missing, invalid, or rejected by kubeadm.
-type invalidError struct{ error }
+type invalidError struct{ Err error }
 
-func (e *invalidError) Unwrap() error { return e.error }
+func (e *invalidError) Error() string { return e.Err.Error() }
+func (e *invalidError) Unwrap() error { return e.Err }
 
 // saidError wraps an error that the verb has already printed. It only sets the exit code.
-type saidError struct{ error }
+type saidError struct{ Err error }
 
-func (e *saidError) Unwrap() error { return e.error }
+func (e *saidError) Error() string { return e.Err.Error() }
+func (e *saidError) Unwrap() error { return e.Err }
 
 // verdictError carries a verdict to the exit code.
 type verdictError struct{ state etcd.State }
@@ -103,6 +108,7 @@ func interrupted(ctx context.Context, err error) bool {
 	return errors.Is(err, context.Canceled) && ctx.Err() != nil
 }
 
+// exitCode maps a non-nil error to its exit code. The first matching case wins.
 func exitCode(err error) int {
 	var (
 		usage       *usageError

@@ -102,6 +102,7 @@ func whichOperation(ctx context.Context, site *provision.Site, named []string) (
 	return all[0].ID, nil
 }
 
+// renderHistory prints one row for each past operation.
 func renderHistory(out io.Writer, all []provision.Past) error {
 	if len(all) == 0 {
 		fmt.Fprintln(out, "no operation is on record")
@@ -136,10 +137,9 @@ func renderOperation(out io.Writer, p provision.Past, verbose bool) {
 	}
 	w.Flush()
 	fmt.Fprintln(out)
-	shown := &plain{out: out, lines: verbose}
-	shown.begin(runHead{})
+	replay := plainEvents(out, verbose)
 	for _, e := range p.Entries {
-		shown.event(e.Event)
+		replay(e.Event)
 	}
 	if p.Error != "" {
 		fmt.Fprintf(out, "\nended with exit code %d: %s\n", p.ExitCode, indent(p.Error))

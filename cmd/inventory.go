@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -27,9 +26,9 @@ func readInventory(c *cobra.Command, file string) ([]byte, error) {
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		if !slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(file)) { // probably a host name
-			return nil, &invalidError{fmt.Errorf("%w; want an inventory here: %s", err, c.UseLine())}
+			return nil, &invalidError{Err: fmt.Errorf("%w; want an inventory here: %s", err, c.UseLine())}
 		}
-		return nil, &invalidError{fmt.Errorf("%w; `ha-install init %s` writes one to start from", err, file)}
+		return nil, &invalidError{Err: fmt.Errorf("%w; `ha-install init %s` writes one to start from", err, file)}
 	}
 	return data, err
 }
@@ -104,13 +103,11 @@ an error for apply.`,
 			v = validation{Issues: []inventory.Issue{}, Error: err.Error()}
 		}
 		if output == "json" {
-			enc := json.NewEncoder(c.OutOrStdout())
-			enc.SetIndent("", "  ")
-			if encoding := enc.Encode(v); encoding != nil {
+			if encoding := writeJSON(c.OutOrStdout(), v); encoding != nil {
 				return encoding
 			}
 			if err != nil {
-				return &saidError{err}
+				return &saidError{Err: err}
 			}
 			return nil
 		}
@@ -187,7 +184,7 @@ func (v *validation) add(errs ...error) error {
 	if v.Valid {
 		return nil
 	}
-	return &invalidError{errors.Join(append([]error{inventory.Join(issues...)}, others...)...)}
+	return &invalidError{Err: errors.Join(append([]error{inventory.Join(issues...)}, others...)...)}
 }
 
 func newSchema() *cobra.Command {

@@ -58,7 +58,7 @@ administrator's kubeconfig, use "ha-install kubeconfig".`,
 	c.RunE = func(c *cobra.Command, args []string) error {
 		user := args[0]
 		if err := checkUser(user, groups, time.Duration(ttl)); err != nil {
-			return &usageError{err}
+			return &usageError{Err: err}
 		}
 		cluster, base, err := load(c, args[1])
 		if err != nil {
@@ -109,7 +109,7 @@ func mayOverwrite(c *cobra.Command, file string) (bool, error) {
 	case err != nil:
 		return false, err
 	case !onTerminal(c):
-		return false, &usageError{fmt.Errorf("%s already exists; name another file with --file, or pass --overwrite", file)}
+		return false, &usageError{Err: fmt.Errorf("%s already exists; name another file with --file, or pass --overwrite", file)}
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "%s already exists. Type yes to overwrite it: ", file)
 	answer, err := readLine(c.Context(), c.InOrStdin())

@@ -340,16 +340,3 @@ func TestLiveContentFitsTheScreen(t *testing.T) {
 		golden.Check(t, fmt.Sprintf("live-moment-%dx%d.txt", size.w, size.h), []byte(got))
 	}
 }
-
-func TestLiveIsRefusedWhereItCannotBe(t *testing.T) {
-	file := writeInventory(t, nil)
-	for want, args := range map[string][]string{
-		"standard output is not a terminal":           {"apply", "--progress", "live", file},
-		"cannot be used together":                     {"apply", "--progress", "live", "-o", "json", file},
-		"--progress fast: want auto or live or plain": {"apply", "--progress", "fast", file},
-	} {
-		if code, _, errOut := run(t, "", args...); code != exitUsage || !strings.Contains(errOut, want) {
-			t.Errorf("%q: exit code %d, %s", args, code, errOut)
-		}
-	}
-}

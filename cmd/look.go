@@ -45,6 +45,7 @@ func connectToLook(c *cobra.Command, file string) (*provision.Site, error) {
 	return provision.ConnectSoon(c.Context(), cluster, base, provision.SSH), nil
 }
 
+// writeJSON prints v as indented JSON.
 func writeJSON(out io.Writer, v any) error {
 	enc := json.NewEncoder(out)
 	enc.SetIndent("", "  ")

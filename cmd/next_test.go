@@ -34,7 +34,7 @@ func TestErrorsSayWhatNext(t *testing.T) {
 		{"a gate that did not pass", in(errors.New("boom")), "run the same command again"},
 		{"a command on a host", in(&host.RunError{}), "run the same command again"},
 		{"a lost connection", host.ErrConnectionLost, "run the same command again"},
-		{"a wrong command line", &usageError{errors.New("x")}, ""},
+		{"a wrong command line", &usageError{Err: errors.New("x")}, ""},
 		{"anything else", errors.New("x"), ""},
 	}
 	for _, row := range rows {

@@ -15,7 +15,7 @@ import (
 func operation(c *cobra.Command, cluster *inventory.Cluster, args []string) provision.Operation {
 	return provision.Operation{
 		Command:  strings.Join(append([]string{c.CommandPath()}, args...), " "),
-		Operator: operator(), Version: Version, InventorySHA256: cluster.SHA256(),
+		Operator: operator(), Version: c.Root().Version, InventorySHA256: cluster.SHA256(),
 		ExitCode: func(err error) int { return codeOf(c.Context(), err) },
 	}
 }

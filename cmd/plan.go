@@ -82,7 +82,7 @@ func showPlan(c *cobra.Command, plan provision.Plan, output string, verbose bool
 		renderPlan(c.OutOrStdout(), plan, verbose)
 	}
 	if !plan.Nothing() {
-		return &saidError{errChanges}
+		return &saidError{Err: errChanges}
 	}
 	return nil
 }

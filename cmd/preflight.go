@@ -44,7 +44,7 @@ measures that before it changes anything else.`,
 			return err
 		}
 		if err := report.Err(); err != nil {
-			return &saidError{err}
+			return &saidError{Err: err}
 		}
 		return nil
 	}

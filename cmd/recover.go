@@ -78,7 +78,7 @@ func newRecover() *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		way = strings.ToLower(way)
 		if way != "" && !slices.Contains(names, way) {
-			return &usageError{fmt.Errorf("--way %q: want one of %s", way, strings.Join(names, ", "))}
+			return &usageError{Err: fmt.Errorf("--way %q: want one of %s", way, strings.Join(names, ", "))}
 		}
 		cluster, base, err := load(c, args[0])
 		if err != nil {

@@ -69,7 +69,7 @@ func newRemove() *cobra.Command {
 		case f.dead:
 			return usage(cobra.MinimumNArgs(2))(c, args)
 		case len(args) > 2:
-			return &usageError{errors.New("remove running hosts one at a time; only --dead accepts several hosts")}
+			return &usageError{Err: errors.New("remove running hosts one at a time; only --dead accepts several hosts")}
 		}
 		return usage(cobra.ExactArgs(2))(c, args)
 	}
@@ -92,7 +92,7 @@ func newRemove() *cobra.Command {
 
 func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 	if f.options.DrainTimeout < time.Second {
-		return &usageError{fmt.Errorf("--drain-timeout %s: want a second or more", f.options.DrainTimeout)}
+		return &usageError{Err: fmt.Errorf("--drain-timeout %s: want a second or more", f.options.DrainTimeout)}
 	}
 	cluster, base, err := load(c, args[0])
 	if err != nil {
@@ -232,9 +232,9 @@ func (v hostVerb) confirmed(c *cobra.Command) error {
 
 func (v hostVerb) wrongName(given string) error {
 	if len(v.names) > 1 {
-		return &usageError{fmt.Errorf("%q are not the names of the hosts, %q; nothing was changed", given, v.name())}
+		return &usageError{Err: fmt.Errorf("%q are not the names of the hosts, %q; nothing was changed", given, v.name())}
 	}
-	return &usageError{fmt.Errorf("%q is not the name of the host, %q; nothing was changed", given, v.name())}
+	return &usageError{Err: fmt.Errorf("%q is not the name of the host, %q; nothing was changed", given, v.name())}
 }
 
 // hostArg makes c accept an inventory and a host name, and completes the hosts with

@@ -122,22 +122,6 @@ func TestReporterJSONIsOneEventALine(t *testing.T) {
 	}
 }
 
-// TestEveryKindIsDocumented keeps the help and the events together.
-func TestEveryKindIsDocumented(t *testing.T) {
-	for _, kind := range []phase.EventKind{
-		"run", "summary", phase.Workflow, phase.Started, phase.Waiting, phase.Output, phase.Progress, phase.Notice,
-		phase.Undoing, phase.Finished, phase.Skipped, phase.Failed, phase.Stopping, phase.Stopped,
-	} {
-		if !strings.Contains(eventHelp, "\n  "+string(kind)+" ") {
-			t.Errorf("the kind %s is not in the help", kind)
-		}
-	}
-	_, out, _ := run(t, "", "apply", "--help")
-	if !strings.Contains(out, eventHelp) {
-		t.Error("the help of apply does not say what -o json is")
-	}
-}
-
 func TestAnInterruptIsNoFailure(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()

@@ -83,7 +83,7 @@ func newReplace() *cobra.Command {
 func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	lost := args[1:]
 	if sameNames(f.with, lost) {
-		return &usageError{errors.New("--with names the lost host itself; leave it out if the host returns under the same name")}
+		return &usageError{Err: errors.New("--with names the lost host itself; leave it out if the host returns under the same name")}
 	}
 	cluster, base, err := loadToApply(c, args[0])
 	if err != nil {

@@ -63,7 +63,7 @@ func (f *runFlags) begin(c *cobra.Command, cluster *inventory.Cluster, none stri
 		debugTo(c, c.ErrOrStderr())
 	}
 	if err := writable(f.report); err != nil {
-		return nil, &usageError{fmt.Errorf("--report: %w; nothing was changed", err)}
+		return nil, &usageError{Err: fmt.Errorf("--report: %w; nothing was changed", err)}
 	}
 	r := &reporter{now: time.Now, began: time.Now(), file: f.report}
 	text := &plain{out: out, lines: f.verbose, none: none}
@@ -76,7 +76,7 @@ func (f *runFlags) begin(c *cobra.Command, cluster *inventory.Cluster, none stri
 	default:
 		r.view = text
 	}
-	r.record.Head = headOf(c.Name(), cluster, r.began)
+	r.record.Head = headOf(c.Name(), c.Root().Version, cluster, r.began)
 	r.view.begin(r.record.Head)
 	return r, nil
 }
@@ -164,6 +164,13 @@ type plain struct {
 	waits map[string]string // the last waiting message of each phase
 }
 
+// plainEvents returns an event handler that prints plain lines, without a summary.
+func plainEvents(out io.Writer, verbose bool) func(phase.Event) {
+	p := &plain{out: out, lines: verbose}
+	p.begin(runHead{})
+	return p.event
+}
+
 func (p *plain) begin(runHead) { p.waits = map[string]string{} }
 
 func (p *plain) event(e phase.Event) {
@@ -245,13 +252,16 @@ func (p *plain) end(s runSummary) {
 // patience is how long a phase runs before its waiting is shown.
 const patience = 2 * time.Second
 
+// firstLine returns s up to its first newline.
 func firstLine(s string) string {
 	line, _, _ := strings.Cut(s, "\n")
 	return line
 }
 
+// short formats d, rounded to 100 ms.
 func short(d units.Seconds) string { return d.Duration().Round(100 * time.Millisecond).String() }
 
+// indentBlock indents every line by four spaces and ends with one newline.
 func indentBlock(s string) string {
 	return "    " + strings.ReplaceAll(strings.TrimRight(s, "\n"), "\n", "\n    ") + "\n"
 }

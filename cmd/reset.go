@@ -68,7 +68,7 @@ func confirmName(c *cobra.Command, name, given, what string) error {
 		}
 	}
 	if given != name {
-		return &usageError{fmt.Errorf("%q is not the name of the cluster, %q; nothing was changed", given, name)}
+		return &usageError{Err: fmt.Errorf("%q is not the name of the cluster, %q; nothing was changed", given, name)}
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func newRestore() *cobra.Command {
 	c.Flags().BoolVar(&again, "again", false, "restore even if this backup was already restored")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if from == "" {
-			return &usageError{errors.New("--from is missing: name the backup to restore; `ha-install backup list INVENTORY` lists the backups")}
+			return &usageError{Err: errors.New("--from is missing: name the backup to restore; `ha-install backup list INVENTORY` lists the backups")}
 		}
 		cluster, base, err := load(c, args[0])
 		if err != nil {
@@ -97,7 +97,7 @@ func newRestore() *cobra.Command {
 			return err
 		}
 		if o.Openers, err = backup.Openers(flags.identity, flags.who.passphraseFile); err != nil {
-			return &usageError{err}
+			return &usageError{Err: err}
 		}
 		o.From = chosen(o.Backup.Directory, cluster.Metadata.Name, from)
 		if strings.Contains(from, "://") {
@@ -126,7 +126,7 @@ func (f *remakeFlags) backup(cluster *inventory.Cluster, base string) (o provisi
 	}
 	o.Directory = backupsOf(base, f.backups)
 	if want.Openers, err = backup.Openers(f.identity, ""); err != nil {
-		err = &usageError{err}
+		err = &usageError{Err: err}
 	}
 	return o, want, err
 }

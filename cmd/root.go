@@ -90,12 +90,12 @@ before and after every change.
 		SuggestionsMinimumDistance: 2,
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return &usageError{fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
+		return &usageError{Err: fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
 	})
 	// Check flag groups before cobra does, so that a conflict is a usage error.
 	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
 		if err := c.ValidateFlagGroups(); err != nil {
-			return &usageError{fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
+			return &usageError{Err: fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
 		}
 		return nil
 	}
@@ -110,7 +110,7 @@ func newVersion() *cobra.Command {
 		Short: "Print the version of ha-install itself",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return &usageError{errors.New("version takes no argument; `ha-install versions INVENTORY` shows what is on the hosts")}
+				return &usageError{Err: errors.New("version takes no argument; `ha-install versions INVENTORY` shows what is on the hosts")}
 			}
 			return nil
 		},
@@ -157,7 +157,7 @@ func group(c *cobra.Command) {
 		if near := c.SuggestionsFor(args[0]); len(near) > 0 {
 			hint = "did you mean " + strings.Join(near, " or ") + "?"
 		}
-		return &usageError{fmt.Errorf("unknown command %q for %q; %s", args[0], c.CommandPath(), hint)}
+		return &usageError{Err: fmt.Errorf("unknown command %q for %q; %s", args[0], c.CommandPath(), hint)}
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 }
@@ -166,7 +166,7 @@ func group(c *cobra.Command) {
 func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if err := check(c, args); err != nil {
-			return &usageError{fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
+			return &usageError{Err: fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
 		}
 		return nil
 	}
@@ -179,7 +179,7 @@ func indent(s string) string { return strings.ReplaceAll(strings.TrimRight(s, "\
 func inventoryArg(c *cobra.Command) *cobra.Command {
 	c.Args = func(c *cobra.Command, args []string) error {
 		if len(args) != 1 {
-			return &usageError{fmt.Errorf("%s takes one inventory file, got %d arguments; see %q", c.CommandPath(), len(args), c.CommandPath()+" --help")}
+			return &usageError{Err: fmt.Errorf("%s takes one inventory file, got %d arguments; see %q", c.CommandPath(), len(args), c.CommandPath()+" --help")}
 		}
 		return nil
 	}
@@ -216,7 +216,7 @@ func loadChanged(c *cobra.Command, file string, change func(*inventory.Cluster) 
 	}
 	absent, wrong := site.Files()
 	if err := inventory.Join(append(absent, wrong...)...); err != nil {
-		return nil, "", &invalidError{err}
+		return nil, "", &invalidError{Err: err}
 	}
 	return site.Cluster, site.BaseDir, nil
 }
@@ -255,7 +255,7 @@ func loadSite(c *cobra.Command, file string, change func(*inventory.Cluster) err
 		}
 	}
 	if err := site.Render(); err != nil {
-		return nil, &invalidError{err}
+		return nil, &invalidError{Err: err}
 	}
 	return site, nil
 }
@@ -277,7 +277,7 @@ func choiceFlag(c *cobra.Command, into *string, name, short, usage string, value
 	c.PreRunE = func(c *cobra.Command, args []string) error {
 		*into = strings.ToLower(*into)
 		if !slices.Contains(values, *into) {
-			return &usageError{fmt.Errorf("%s %s: want %s", spelt, *into, strings.Join(values, " or "))}
+			return &usageError{Err: fmt.Errorf("%s %s: want %s", spelt, *into, strings.Join(values, " or "))}
 		}
 		if previous != nil {
 			return previous(c, args)

@@ -31,12 +31,12 @@ func TestExitCodes(t *testing.T) {
 		want int
 	}{
 		{"any error", errors.New("x"), 1},
-		{"a wrong command line", &usageError{errors.New("x")}, 64},
+		{"a wrong command line", &usageError{Err: errors.New("x")}, 64},
 		{"an interrupt", context.Canceled, 130},
 		{"a bad inventory", &inventory.Errors{}, 3},
-		{"an inventory that kubeadm would refuse", &invalidError{errors.New("x")}, 3},
+		{"an inventory that kubeadm would refuse", &invalidError{Err: errors.New("x")}, 3},
 		{"preflight's errors", &preflight.Failure{}, 4},
-		{"preflight's errors that were shown", &saidError{&preflight.Failure{}}, 4},
+		{"preflight's errors that were shown", &saidError{Err: &preflight.Failure{}}, 4},
 		{"a host out of reach", &provision.UnreachableError{Err: errors.New("x")}, 5},
 		{"a command on a host", step, 6},
 		{"a refusal while degraded", refusal(etcd.Degraded), 10},
@@ -44,8 +44,8 @@ func TestExitCodes(t *testing.T) {
 		{"a refusal without quorum", refusal(etcd.NoQuorum), 11},
 		{"a refusal of a split cluster", refusal(etcd.Split), 12},
 		{"a refusal when nothing is proven", refusal(etcd.Unknown), 13},
-		{"a verdict that was shown", &saidError{&verdictError{etcd.NoQuorum}}, 11},
-		{"a degraded verdict", &verdictError{etcd.Degraded}, 10},
+		{"a verdict that was shown", &saidError{Err: &verdictError{state: etcd.NoQuorum}}, 11},
+		{"a degraded verdict", &verdictError{state: etcd.Degraded}, 10},
 		{"a master that is not dead", &provision.AliveError{Host: "cp-2"}, 10},
 		{"a node that is not empty", &kube.DrainError{Node: "w-1"}, 16},
 	}

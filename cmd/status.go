@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -41,13 +42,13 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 	c.Flags().DurationVar(&timeout, "timeout", provision.StatusBudget, "total time to wait for hosts; raise it for slow hosts or networks")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if timeout < time.Second {
-			return &usageError{fmt.Errorf("--timeout %s: want a second or more", timeout)}
+			return &usageError{Err: fmt.Errorf("--timeout %s: want a second or more", timeout)}
 		}
 		if interval <= 0 {
-			return &usageError{fmt.Errorf("--interval %s: want more than 0", interval)}
+			return &usageError{Err: fmt.Errorf("--interval %s: want more than 0", interval)}
 		}
 		if !watch && c.Flags().Changed("interval") {
-			return &usageError{errors.New("--interval requires --watch")}
+			return &usageError{Err: errors.New("--interval requires --watch")}
 		}
 		cluster, base, err := load(c, args[0])
 		if err != nil {
@@ -67,6 +68,30 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 		return statusError(st.State)
 	}
 	return c
+}
+
+// watchStatus shows the status repeatedly until ctx ends, and returns the last
+// verdict as an error. It redials disconnected hosts in the background.
+func watchStatus(ctx context.Context, site *provision.Site, view *statusView, interval time.Duration) error {
+	last := etcd.Unknown
+	for {
+		st := provision.TakeStatus(ctx, site)
+		if ctx.Err() != nil { // discard the interrupted round
+			return statusError(last)
+		}
+		if err := view.show(st); err != nil {
+			return err
+		}
+		last = st.State
+		pause := time.NewTimer(interval)
+		select {
+		case <-ctx.Done():
+			pause.Stop()
+			return statusError(last)
+		case <-pause.C:
+		}
+		site.Redial(ctx)
+	}
 }
 
 // statusHelp is the contract of -o json.
@@ -94,7 +119,7 @@ func statusError(s etcd.State) error {
 	if s == etcd.Pass {
 		return nil
 	}
-	return &saidError{&verdictError{s}}
+	return &saidError{Err: &verdictError{state: s}}
 }
 
 func writeStatusJSON(out io.Writer, st provision.Status, oneLine bool) error {
@@ -287,6 +312,7 @@ func leads(st provision.Status, component, health string, h provision.HostStatus
 	return cell
 }
 
+// dash returns s, or "-" for an empty table cell.
 func dash(s string) string {
 	if s == "" {
 		return "-"

@@ -59,11 +59,11 @@ func (f *runFlags) terminal(out io.Writer) (*os.File, error) {
 	able := file != nil && term.IsTerminal(int(file.Fd())) && os.Getenv("TERM") != "" && os.Getenv("TERM") != "dumb"
 	switch {
 	case f.progress == progressLive && f.output == "json":
-		return nil, &usageError{errors.New("--progress live and -o json cannot be used together")}
+		return nil, &usageError{Err: errors.New("--progress live and -o json cannot be used together")}
 	case f.progress == progressLive && f.debug:
-		return nil, &usageError{errors.New("--progress live and --debug cannot be used together")}
+		return nil, &usageError{Err: errors.New("--progress live and --debug cannot be used together")}
 	case f.progress == progressLive && !able:
-		return nil, &usageError{errors.New("--progress live: standard output is not a terminal with cursor control; use --progress plain")}
+		return nil, &usageError{Err: errors.New("--progress live: standard output is not a terminal with cursor control; use --progress plain")}
 	case f.progress == progressPlain || f.debug || f.output == "json" || !able:
 		return nil, nil
 	}

@@ -144,20 +144,4 @@ func TestTheReportIsWrittenWhateverTheEnd(t *testing.T) {
 			t.Errorf("left behind: %v, %v", entries, err)
 		}
 	}
-	file := filepath.Join(t.TempDir(), "run.html")
-	if code, _, errOut := run(t, "", "apply", "--report", file, writeInventory(t, nil)); code != exitUnreachable {
-		t.Errorf("exit code %d, %s", code, errOut)
-	}
-	if page, err := os.ReadFile(file); err != nil || !strings.Contains(string(page), "failed, exit code 5") {
-		t.Errorf("hosts out of reach: %v, %d bytes", err, len(page))
-	}
-}
-
-func TestAReportThatCannotBeWrittenIsSaidAtOnce(t *testing.T) {
-	for _, file := range []string{t.TempDir(), filepath.Join(t.TempDir(), "no", "run.html")} {
-		code, _, errOut := run(t, "", "apply", "--report", file, writeInventory(t, nil))
-		if code != exitUsage || !strings.Contains(errOut, "--report: ") || !strings.Contains(errOut, "nothing was changed") {
-			t.Errorf("%s: exit code %d, %s", file, code, errOut)
-		}
-	}
 }

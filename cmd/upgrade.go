@@ -84,7 +84,7 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 
 func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	if err := f.check(); err != nil {
-		return &usageError{err}
+		return &usageError{Err: err}
 	}
 	cluster, base, err := loadChanged(c, args[0], f.target)
 	if err != nil {

@@ -28,7 +28,7 @@ unreachable, that line names it and the exit code is 5.
 	render := func(out io.Writer, v provision.Versions) error { return renderVersions(out, v, c.Flags().Arg(0)) }
 	return looking(c, provision.TakeVersions, render, func(v provision.Versions) error {
 		if err := v.Err(); err != nil {
-			return &saidError{err}
+			return &saidError{Err: err}
 		}
 		return nil
 	})
@@ -47,6 +47,7 @@ changes its meaning, not for new fields.
            tags; programs are their reported versions, or "?"; node is the version
            of the running kubelet`
 
+// renderVersions prints the version tables. file is the inventory for the suggested command.
 func renderVersions(out io.Writer, v provision.Versions, file string) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	columns := append(append([]string{}, versions.Components...), versions.OfNodes...)

@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"os"
@@ -11,7 +10,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/ha-install/ha-install/provision"
-	"github.com/ha-install/ha-install/provision/etcd"
 )
 
 // statusView prints one status, or every round of --watch.
@@ -27,6 +25,7 @@ type statusView struct {
 	rounds int
 }
 
+// newStatusView returns a view that redraws in place when it watches on a terminal.
 func newStatusView(out io.Writer, json, watch bool) *statusView {
 	v := &statusView{out: out, json: json, watch: watch}
 	if f, ok := out.(*os.File); ok && watch && !json && term.IsTerminal(int(f.Fd())) {
@@ -40,30 +39,6 @@ func newStatusView(out io.Writer, json, watch bool) *statusView {
 		}
 	}
 	return v
-}
-
-// watchStatus shows the status repeatedly until ctx ends, and returns the last
-// verdict as an error. It redials disconnected hosts in the background.
-func watchStatus(ctx context.Context, site *provision.Site, view *statusView, interval time.Duration) error {
-	last := etcd.Unknown
-	for {
-		st := provision.TakeStatus(ctx, site)
-		if ctx.Err() != nil { // discard the interrupted round
-			return statusError(last)
-		}
-		if err := view.show(st); err != nil {
-			return err
-		}
-		last = st.State
-		pause := time.NewTimer(interval)
-		select {
-		case <-ctx.Done():
-			pause.Stop()
-			return statusError(last)
-		case <-pause.C:
-		}
-		site.Redial(ctx)
-	}
 }
 
 // show writes one round.
