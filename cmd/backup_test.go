@@ -258,11 +258,11 @@ func TestBackupCommandLines(t *testing.T) {
 		says string
 	}{
 		{"two kinds of seal", []string{"create", "--recipients-file", recipients, "--passphrase-file", recipients, file}, exitUsage, "passphrase-file"},
-		{"a recipient that is none", []string{"create", "--recipient", "age1nobody", file}, exitUsage, "recipient number 1 is none (age1...)"},
+		{"a recipient that is none", []string{"create", "--recipient", "age1nobody", file}, exitUsage, "recipient number 1 is not an age recipient (age1...)"},
 		{"a passphrase on the command line", []string{"create", "--passphrase", "secret", file}, exitUsage, "unknown flag: --passphrase"},
 		{"an empty passphrase", []string{"create", "--passphrase-file", empty, file}, exitUsage, "is empty; nothing was backed up"},
 		{"no inventory", []string{"create"}, exitUsage, "takes one inventory file"},
-		{"hosts that do not answer", []string{"create", file}, exitUnknown, "snapshot: refused: no voter answers that could give one"},
+		{"hosts that do not answer", []string{"create", file}, exitUnknown, "snapshot: refused: no voter can provide a snapshot"},
 		{"nothing to keep", []string{"prune", file}, exitUsage, "keep"},
 		{"a negative number", []string{"prune", "--keep", "-1", file}, exitUsage, "nothing was deleted"},
 		{"a directory and a directory", []string{"list", "--directory", "x", t.TempDir()}, exitUsage, "is a directory already"},

@@ -49,11 +49,12 @@ func TestDataPathSaysEarlyWhatItWaitsForAndWhy(t *testing.T) {
 			t.Fatal(err)
 		}
 		var events []phase.Event
-		err = Apply(ctx, site, &phase.Runner{Events: func(e phase.Event) {
+		err = ApplyWorkflow().Run(ctx, site, nil, &phase.Runner{Events: func(e phase.Event) {
 			if e.Phase == "data-path" {
 				events = append(events, e)
 			}
 		}})
+
 		for want, limit := range map[string]time.Duration{"0 pods on": 5 * time.Second, "likely cause: w-1: firewalld is active": 30 * time.Second} {
 			if !slices.ContainsFunc(events, func(e phase.Event) bool {
 				return strings.Contains(e.Message, want) && e.Time.Sub(events[0].Time) <= limit

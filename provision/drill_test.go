@@ -69,7 +69,7 @@ func TestDrillEndsBeforeItsNamespace(t *testing.T) {
 		for range 2 {
 			told := false
 			run := &phase.Runner{Events: func(e phase.Event) {
-				told = told || e.Kind == phase.Notice && strings.Contains(e.Message, drillNamespace) && strings.Contains(e.Message, "is going away")
+				told = told || e.Kind == phase.Notice && strings.Contains(e.Message, drillNamespace) && strings.Contains(e.Message, "is still terminating")
 			}}
 			if r, err := drillAll(t.Context(), w, c, dirs[0], run, drill.Names()[0]); err != nil || r.Verdict != drill.Pass || !told {
 				t.Errorf("%v: %s, told %t", err, r.Verdict, told)

@@ -193,7 +193,7 @@ func TestStatusConcludes(t *testing.T) {
 		{"a problem does not make NO QUORUM better", func(st *Status) { st.Quorum.State, st.Hosts[2].Scheduler = etcd.NoQuorum, "refused" }, etcd.NoQuorum, "cp-3: scheduler: refused", "", 0},
 		{"an alarm shows its remedy", func(st *Status) {
 			st.Quorum.State, st.Quorum.Alarms = etcd.Degraded, []etcd.Alarm{{Member: 0xabc, Kind: "NOSPACE"}}
-		}, etcd.Degraded, "etcd: NOSPACE alarm of member abc: run ha-install etcd alarms disarm INVENTORY, which makes room first", "", 0},
+		}, etcd.Degraded, "etcd: NOSPACE alarm of member abc: run ha-install etcd alarms disarm INVENTORY, which frees space first", "", 0},
 		{"data that are gone are a problem", func(st *Status) {
 			st.Hosts[1].EtcdDataGone = true
 			st.Quorum.State, st.Quorum.Members = etcd.Degraded, []etcd.Member{{Host: "cp-1"}, {Host: "cp-2"}}

@@ -51,7 +51,7 @@ func backups(t *testing.T) {
 		t.Errorf("%+v; etcd's leader is %s", m, leader.Quorum.Leader)
 	}
 	verify := []string{"backup", "verify", "--identity", identity, "--directory", dir, path}
-	if r := ha(t, verify...); r.code != 0 || !strings.Contains(r.stdout, "secrets opened, of this CA") {
+	if r := ha(t, verify...); r.code != 0 || !strings.Contains(r.stdout, "secrets decrypted, CA matches") {
 		t.Errorf("exit %d\n%s", r.code, r.tail())
 	}
 
@@ -85,7 +85,7 @@ func backups(t *testing.T) {
 				t.Error(err)
 			}
 		}()
-		ha(t, "backup", "create", "--directory", small, path).want(t, 1, "no room for a backup in "+small, "earlier backups are as they were")
+		ha(t, "backup", "create", "--directory", small, path).want(t, 1, "not enough space for a backup in "+small, "earlier backups are unchanged")
 		if left, err := filepath.Glob(filepath.Join(small, clusterName, "*")); err != nil || len(left) > 0 {
 			t.Errorf("left behind: %v, %v", left, err)
 		}

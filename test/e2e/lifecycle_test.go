@@ -45,7 +45,7 @@ func reset(t *testing.T) {
 	r := ha(t, "reset", "--confirm", clusterName, "-o", "json", path)
 	r.want(t, 0)
 	made := backedUp(t, r)
-	if v := ha(t, "backup", "verify", "--identity", identity, made.Path); v.code != 0 || !strings.Contains(v.stdout, "secrets opened, of this CA") || !made.Manifest.Quorum {
+	if v := ha(t, "backup", "verify", "--identity", identity, made.Path); v.code != 0 || !strings.Contains(v.stdout, "secrets decrypted, CA matches") || !made.Manifest.Quorum {
 		t.Errorf("the backup from before: exit %d, %+v\n%s", v.code, made.Manifest, v.tail())
 	}
 	wantSame(t, "the process of containerd", running, onEach(t, allHosts, containerd))

@@ -319,7 +319,7 @@ func copiedToOthers(t *testing.T, path string, b scheduledBackup, identity strin
 			t.Errorf("%s of %s: %+v", name, b.Host, at)
 		}
 	}
-	if r := ha(t, "backup", "fetch", "--directory", t.TempDir(), "--identity", identity, path, name); r.code != 0 || !strings.Contains(r.stdout, "secrets opened, of this CA") {
+	if r := ha(t, "backup", "fetch", "--directory", t.TempDir(), "--identity", identity, path, name); r.code != 0 || !strings.Contains(r.stdout, "secrets decrypted, CA matches") {
 		t.Errorf("exit %d\n%s", r.code, r.tail())
 	}
 	st, r := statusOf(t, path)
@@ -355,7 +355,7 @@ func verifyScheduled(t *testing.T, b scheduledBackup, identity string) {
 			t.Fatal(err)
 		}
 	}
-	if r := ha(t, "backup", "verify", "--identity", identity, dir); r.code != 0 || !strings.Contains(r.stdout, "secrets opened, of this CA") {
+	if r := ha(t, "backup", "verify", "--identity", identity, dir); r.code != 0 || !strings.Contains(r.stdout, "secrets decrypted, CA matches") {
 		t.Errorf("exit %d\n%s", r.code, r.tail())
 	}
 	var m backup.Manifest

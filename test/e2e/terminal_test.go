@@ -121,7 +121,7 @@ func (x *terminal) end(t *testing.T, code int) {
 // askedOnTerminal has an operator at a terminal asked: the plan is shown, no
 // is no, yes is done, and Ctrl-C stops at the next safe point.
 func askedOnTerminal(t *testing.T) {
-	const label, question = "ha-install.io/e2e-asked", "Type yes to go on: "
+	const label, question = "ha-install.io/e2e-asked", "Type yes to continue: "
 	path := withLabel(t, label)
 	labelled := func() bool {
 		return strings.Contains(kubectl(t, "get", "node", "w-1", "-o", "jsonpath={.metadata.labels}"), label)

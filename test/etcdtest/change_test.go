@@ -238,7 +238,7 @@ func TestTwoOfFiveLost(t *testing.T) {
 		noneYet()
 		id := ids[dead[i]]
 		op := etcd.Operation{Kind: etcd.OpRemoveDead, ID: id, Fenced: true}
-		if d := etcd.Project(m.Look(bg, etcd.Options{}), op); d.Allowed || !strings.Contains(d.Reason, "2m0s are wanted") || d.After.String() != after {
+		if d := etcd.Project(m.Look(bg, etcd.Options{}), op); d.Allowed || !strings.Contains(d.Reason, "the minimum is 2m0s") || d.After.String() != after {
 			t.Errorf("before it is proven dead: allowed %t, %s; after %s", d.Allowed, d.Reason, d.After)
 		}
 		op.Kind = etcd.OpRemoveLive // nobody waits for two minutes here; the arithmetic is the same

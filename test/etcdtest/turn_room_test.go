@@ -40,7 +40,7 @@ func TestAFullDiskMakesRoomForTheNext(t *testing.T) {
 	m := c.Connect()
 	c.Ready(m)
 	c.history(t, false)
-	const full, went = "no room for a backup in", "the disk was full, so 1 of the older backups had to be removed first"
+	const full, went = "not enough space for a backup in", "the disk was full, so 1 of the older backups had to be removed first"
 	for _, row := range []struct {
 		name    string
 		keep    int
