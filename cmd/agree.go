@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // errDeclined means that the operator did not answer yes.
@@ -26,12 +26,12 @@ type agreement struct {
 	terminal bool   // a prompt is possible
 	verbose  bool
 	// make builds the workflow's plan.
-	make func(*cobra.Command, *provision.Site) (provision.Plan, error)
+	make func(*cobra.Command, *session.Session) (session.Plan, error)
 }
 
 // carryOut gets the plan approved, runs it and reports the result. A declined plan
 // produces no report.
-func (a agreement) carryOut(c *cobra.Command, site *provision.Site, flags runFlags, report *reporter, do func(*provision.Plan, *phase.Runner) error) error {
+func (a agreement) carryOut(c *cobra.Command, site *session.Session, flags runFlags, report *reporter, do func(*session.Plan, *phase.Runner) error) error {
 	a.terminal, a.verbose = onTerminal(c), flags.verbose
 	shown := c.OutOrStdout()
 	if flags.output == "json" || !isTerminal(shown) { // the operator must see the plan when stdout is redirected
@@ -53,7 +53,7 @@ func (a agreement) carryOut(c *cobra.Command, site *provision.Site, flags runFla
 
 // plan returns the approved plan, or nil if any plan is approved. It never prompts
 // without a terminal, so that a pipeline cannot hang.
-func (a agreement) plan(c *cobra.Command, site *provision.Site, shown io.Writer) (*provision.Plan, error) {
+func (a agreement) plan(c *cobra.Command, site *session.Session, shown io.Writer) (*session.Plan, error) {
 	if a.file != "" {
 		return readPlan(a.file)
 	}
@@ -72,13 +72,13 @@ func (a agreement) plan(c *cobra.Command, site *provision.Site, shown io.Writer)
 }
 
 // awaitSteps waits for remote steps that a killed run left running, and reports them.
-func awaitSteps(c *cobra.Command, site *provision.Site) error {
-	return provision.AwaitSteps(c.Context(), site, func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) })
+func awaitSteps(c *cobra.Command, site *session.Session) error {
+	return session.AwaitSteps(c.Context(), site, func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) })
 }
 
 // ask prompts for approval of a plan that was just shown. An empty plan needs none:
 // the run only verifies it.
-func ask(c *cobra.Command, plan provision.Plan) (*provision.Plan, error) {
+func ask(c *cobra.Command, plan session.Plan) (*session.Plan, error) {
 	if plan.Nothing() {
 		return &plan, nil
 	}
@@ -93,12 +93,12 @@ func ask(c *cobra.Command, plan provision.Plan) (*provision.Plan, error) {
 	return &plan, nil
 }
 
-func readPlan(file string) (*provision.Plan, error) {
+func readPlan(file string) (*session.Plan, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := provision.ReadPlan(data)
+	plan, err := session.ReadPlan(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}

@@ -5,8 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 func newApply() *cobra.Command {
@@ -52,11 +53,11 @@ Without a terminal it does not ask. --plan FILE runs a plan saved by
 			return report.refuse(c, err)
 		}
 		defer site.Close()
-		agreed.make = func(c *cobra.Command, site *provision.Site) (provision.Plan, error) {
-			return provision.ApplyWorkflow().Plan(c.Context(), site, nil)
+		agreed.make = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
+			return apply.Workflow().Plan(c.Context(), site, nil)
 		}
-		err = agreed.carryOut(c, site, flags, report, func(plan *provision.Plan, run *phase.Runner) error {
-			return provision.ApplyWorkflow().Run(c.Context(), site, plan, run)
+		err = agreed.carryOut(c, site, flags, report, func(plan *session.Plan, run *phase.Runner) error {
+			return apply.Workflow().Run(c.Context(), site, plan, run)
 		})
 		if err != nil {
 			return err

@@ -10,9 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 // errDamaged means that verification found damage.
@@ -93,7 +94,7 @@ func (f *snapshotFlags) add(c *cobra.Command) {
 }
 
 // options resolves the flags without contacting a host.
-func (f *snapshotFlags) options(cluster *inventory.Cluster, base string) (o provision.BackupOptions, err error) {
+func (f *snapshotFlags) options(cluster *inventory.Cluster, base string) (o snapshot.Options, err error) {
 	o.Directory = backupsOf(base, f.directory)
 	o.Seal, err = f.who.seal(cluster)
 	return o, err
@@ -154,11 +155,11 @@ create takes no lock. It writes nothing on the hosts except requested copies.
 		if err != nil {
 			return err
 		}
-		site := provision.ConnectSoon(c.Context(), cluster, base, provision.SSH)
+		site := session.ConnectAsync(c.Context(), cluster, base, session.SSH)
 		defer site.Close()
 		site.Operation = operation(c, cluster, args)
 		run := &phase.Runner{Events: report.event}
-		_, err = provision.Backup(c.Context(), site, provision.BackupOptions{Directory: backupsOf(base, directory), Seal: seal, Copies: copies}, run)
+		_, err = snapshot.Take(c.Context(), site, snapshot.Options{Directory: backupsOf(base, directory), Seal: seal, Copies: copies}, run)
 		return report.end(c, err, run.Tally)
 	}
 	return c

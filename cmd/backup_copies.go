@@ -14,8 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -56,8 +57,8 @@ func (f *copyFlags) addTo(c *cobra.Command) {
 }
 
 // of returns all copy locations: the inventory's, then the command line's.
-func (f *copyFlags) of(cluster *inventory.Cluster) (provision.CopyOptions, error) {
-	var o provision.CopyOptions
+func (f *copyFlags) of(cluster *inventory.Cluster) (snapshot.CopyOptions, error) {
+	var o snapshot.CopyOptions
 	if f.none {
 		return o, nil
 	}
@@ -74,11 +75,11 @@ func (f *copyFlags) of(cluster *inventory.Cluster) (provision.CopyOptions, error
 
 // copySite connects to the hosts only if they store copies. The returned function
 // closes the connections.
-func copySite(ctx context.Context, cluster *inventory.Cluster, base string, o provision.CopyOptions) (*provision.Site, func()) {
+func copySite(ctx context.Context, cluster *inventory.Cluster, base string, o snapshot.CopyOptions) (*session.Session, func()) {
 	if !o.OnMasters() {
-		return &provision.Site{Cluster: cluster, BaseDir: base}, func() {}
+		return &session.Session{Cluster: cluster, BaseDir: base}, func() {}
 	}
-	site := provision.ConnectSoon(ctx, cluster, base, provision.SSH)
+	site := session.ConnectAsync(ctx, cluster, base, session.SSH)
 	return site, func() { site.Close() }
 }
 
@@ -128,7 +129,7 @@ location that lacks it. It reads existing copies and compares them with the back
 		}
 		site, end := copySite(c.Context(), f.cluster, f.base, o)
 		defer end()
-		made, err := provision.CopyBackup(c.Context(), site, e.Path, o, func(made provision.Copied) {
+		made, err := snapshot.CopyBackup(c.Context(), site, e.Path, o, func(made snapshot.CopyResult) {
 			if output != "json" && made.Err == "" {
 				fmt.Fprintln(c.OutOrStdout(), made)
 			}
@@ -225,7 +226,7 @@ func (f *copyFlags) fetch(c *cobra.Command, cluster *inventory.Cluster, base, fr
 	}
 	site, end := copySite(c.Context(), cluster, base, o)
 	defer end()
-	return provision.FetchBackup(c.Context(), site, o, from, directory, want)
+	return snapshot.FetchBackup(c.Context(), site, o, from, directory, want)
 }
 
 // placeOf splits a copy's URL into location and backup name. A known location keeps
@@ -272,7 +273,7 @@ func (f *copyFlags) list(c *cobra.Command, of found) ([]keptRow, error) {
 	site, end := copySite(c.Context(), of.cluster, of.base, o)
 	defer end()
 	rows := []keptRow{}
-	for _, k := range provision.ListCopies(c.Context(), site, o) {
+	for _, k := range snapshot.ListCopies(c.Context(), site, o) {
 		row := keptRow{Place: k.Place, Backups: []backupRow{}}
 		if k.Err != nil {
 			row.Err = k.Err.Error()
@@ -334,12 +335,12 @@ type prunedCopyRow struct {
 }
 
 // pruneCopies applies the retention rule at every copy location.
-func pruneCopies(c *cobra.Command, cluster *inventory.Cluster, base string, o provision.CopyOptions, rule backup.Rule, dry bool) ([]prunedCopyRow, error) {
+func pruneCopies(c *cobra.Command, cluster *inventory.Cluster, base string, o snapshot.CopyOptions, rule backup.Rule, dry bool) ([]prunedCopyRow, error) {
 	site, end := copySite(c.Context(), cluster, base, o)
 	defer end()
 	rows := []prunedCopyRow{}
 	var failed error
-	for _, p := range provision.PruneCopies(c.Context(), site, o, rule, time.Now(), dry) {
+	for _, p := range snapshot.PruneCopies(c.Context(), site, o, rule, time.Now(), dry) {
 		if p.Err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%w was not pruned: %w", errCopies, p.Err))
 		}

@@ -1,9 +1,9 @@
 package cmd
 
 import (
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
+	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 // listOutput is the output of `backup list -o json`.
@@ -29,8 +29,8 @@ type pruneOutput struct {
 
 // copyOutput is the output of `backup copy -o json`.
 type copyOutput struct {
-	Backup string             `json:"backup"`
-	Copies []provision.Copied `json:"copies"`
+	Backup string                `json:"backup"`
+	Copies []snapshot.CopyResult `json:"copies"`
 }
 
 // fetchOutput is the output of `backup fetch -o json`.

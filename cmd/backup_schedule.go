@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -68,9 +68,9 @@ spec.backup.schedule, apply also installs the timers, so a new master gets one.
 	c.Flags().BoolVar(&off, "off", false, "remove the timers and the program from the masters; keep the backups")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if off {
-			return f.do(c, args, provision.UnscheduleBackups(), "scheduled backups are already off")
+			return f.do(c, args, autobackup.Uninstall(), "scheduled backups are already off")
 		}
-		return f.do(c, args, provision.ScheduleBackups(), "the backup timer on every master already matches the inventory")
+		return f.do(c, args, autobackup.Install(), "the backup timer on every master already matches the inventory")
 	}
 	return c
 }
@@ -84,9 +84,9 @@ func newBackupReceive() *cobra.Command {
 		Hidden: true,
 		Args:   usage(cobra.NoArgs),
 	}
-	c.Flags().StringVar(&config, "config", provision.TurnConfig, "configuration file written by backup schedule")
+	c.Flags().StringVar(&config, "config", autobackup.ScheduledRunConfig, "configuration file written by backup schedule")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		turn, err := provision.LoadTurn(config, c.Root().Version)
+		turn, err := autobackup.LoadScheduledRun(config, c.Root().Version)
 		if err != nil {
 			return err
 		}
@@ -110,10 +110,10 @@ func newBackupTurn() *cobra.Command {
 		Hidden: true,
 		Args:   usage(cobra.NoArgs),
 	}
-	c.Flags().StringVar(&config, "config", provision.TurnConfig, "configuration file written by backup schedule")
+	c.Flags().StringVar(&config, "config", autobackup.ScheduledRunConfig, "configuration file written by backup schedule")
 	c.Flags().BoolVar(&check, "check", false, "only check that this master could take a backup")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		turn, err := provision.LoadTurn(config, c.Root().Version)
+		turn, err := autobackup.LoadScheduledRun(config, c.Root().Version)
 		if err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func newBackupTurn() *cobra.Command {
 				fmt.Fprintln(c.OutOrStdout(), e.Message)
 			}
 		}}
-		outcome, err := turn.Take(c.Context(), run)
+		outcome, err := turn.Run(c.Context(), run)
 		// The timer fires often, so log only the runs that took a backup.
 		if made := strings.HasPrefix(outcome, "made "); made || outcome != "" && onTerminal(c) {
 			fmt.Fprintln(c.OutOrStdout(), outcome)

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -86,19 +86,19 @@ func TestReceiveTakesItsConnectionFromStdin(t *testing.T) {
 }
 
 func TestStatusShowsTheNewestScheduledBackup(t *testing.T) {
-	every := provision.ScheduledBackups{Every: units.Seconds(6 * time.Hour), Masters: []string{"cp-1", "cp-2"}}
+	every := status.ScheduledBackups{Every: units.Seconds(6 * time.Hour), Masters: []string{"cp-1", "cp-2"}}
 	none, some, copied := every, every, every
 	some.Newest, some.Age = &schedule.Note{Host: "cp-2", Path: "/b/lab/2026-11-23T06-00-00Z", Revision: 44}, units.Seconds(125*time.Minute)
 	with := *some.Newest
 	with.Copies = []schedule.Copy{{Place: "s3://b/p"}, {Place: "masters:///b/c on cp-3", Err: "no route"}}
 	copied.Newest, copied.Age = &with, some.Age
-	for want, b := range map[string]*provision.ScheduledBackups{
+	for want, b := range map[string]*status.ScheduledBackups{
 		", revision 44\n  copied to s3://b/p\n  NOT at masters:///b/c on cp-3\n":                                        &copied,
 		"\nbackups every 6h0m0s by cp-1, cp-2: none yet\n":                                                              &none,
 		"\nbackups every 6h0m0s by cp-1, cp-2: the newest is 2h5m old, cp-2:/b/lab/2026-11-23T06-00-00Z, revision 44\n": &some,
 	} {
 		var out bytes.Buffer
-		if err := renderStatus(&out, provision.Status{Backups: b}); err != nil || !strings.Contains(out.String(), want) {
+		if err := renderStatus(&out, status.Status{Backups: b}); err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%v: want %q in\n%s", err, want, out.String())
 		}
 	}

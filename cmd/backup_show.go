@@ -11,8 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -214,9 +215,9 @@ func blank(out io.Writer) error {
 // fingerprint asks the masters for their CA fingerprint. If none answers, it warns
 // and returns "".
 func fingerprint(c *cobra.Command, f found) string {
-	site := provision.ConnectSoon(c.Context(), f.cluster, f.base, provision.SSH)
+	site := session.ConnectAsync(c.Context(), f.cluster, f.base, session.SSH)
 	defer site.Close()
-	sum := provision.CAFingerprint(c.Context(), site)
+	sum := snapshot.CAFingerprint(c.Context(), site)
 	if sum == "" {
 		fmt.Fprintln(c.ErrOrStderr(), "warning: no master reported its CA fingerprint; only the cluster name ties the backup to this cluster")
 	}

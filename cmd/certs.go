@@ -11,8 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
 )
 
 // errExpiry means that certs check found an expired or expiring certificate.
@@ -49,10 +50,10 @@ Otherwise it is 5 if a host is unreachable.
   ha-install certs check --within 60d -o json inventory.yaml`,
 	}
 	c.Flags().Var(&within, "within", "report a certificate as due if it expires within this time: 30d, 12h")
-	take := func(ctx context.Context, site *provision.Site) provision.Certificates {
-		return provision.TakeCertificates(ctx, site, time.Duration(within))
+	take := func(ctx context.Context, site *session.Session) status.Certificates {
+		return status.CollectCertificates(ctx, site, time.Duration(within))
 	}
-	return looking(c, take, renderCerts, func(all provision.Certificates) error {
+	return looking(c, take, renderCerts, func(all status.Certificates) error {
 		switch {
 		case all.State != certs.Good:
 			return &saidError{Err: errExpiry}
@@ -103,7 +104,7 @@ func spanOf(d time.Duration) string {
 }
 
 // renderCerts prints the table of certs check.
-func renderCerts(out io.Writer, all provision.Certificates) error {
+func renderCerts(out io.Writer, all status.Certificates) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "HOST\tFILE\tSUBJECT\tNAMES\tISSUER\tEXPIRES\tSERIAL\tIN USE")
 	var restarts, problems, silent []string

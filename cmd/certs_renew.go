@@ -7,8 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/renew"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 const renewHelp = `renew reissues the certificates that are due (see --within), or all with --all. It
@@ -80,14 +81,14 @@ func (f *renewFlags) renew(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	o := provision.RenewOptions{Within: time.Duration(f.within), All: f.all}
-	if cluster, o.Lost, err = provision.RenewTarget(cluster, f.lost); err != nil {
+	o := renew.Options{Within: time.Duration(f.within), All: f.all}
+	if cluster, o.Lost, err = renew.Target(cluster, f.lost); err != nil {
 		return err
 	}
 	if f.only {
-		return planOnly(c, cluster, base, f.run, func(site *provision.Site, tell func(string)) (provision.Plan, error) {
+		return planOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
 			site.Operator = &net.Dialer{}
-			return provision.RenewWorkflow(o).Plan(c.Context(), site, tell)
+			return renew.Workflow(o).Plan(c.Context(), site, tell)
 		})
 	}
 	report, err := f.run.begin(c, cluster, "nothing to renew: no certificate expires within "+f.within.String()+", and every process uses its current files")
@@ -100,10 +101,10 @@ func (f *renewFlags) renew(c *cobra.Command, args []string) error {
 	}
 	defer site.Close()
 	site.Operator = &net.Dialer{}
-	f.agreed.make = func(c *cobra.Command, site *provision.Site) (provision.Plan, error) {
-		return provision.RenewWorkflow(o).Plan(c.Context(), site, nil)
+	f.agreed.make = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
+		return renew.Workflow(o).Plan(c.Context(), site, nil)
 	}
-	return f.agreed.carryOut(c, site, f.run, report, func(plan *provision.Plan, run *phase.Runner) error {
-		return provision.RenewWorkflow(o).Run(c.Context(), site, plan, run)
+	return f.agreed.carryOut(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
+		return renew.Workflow(o).Run(c.Context(), site, plan, run)
 	})
 }

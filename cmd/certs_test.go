@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/test/golden"
 )
@@ -32,7 +32,7 @@ func TestRenderCerts(t *testing.T) {
 	scheduler.Process, scheduler.Restart = certs.Scheduler, "kube-scheduler runs since 2026-11-22T00:00:00Z, before the file was written"
 	early := one("admin.conf", "O=kubeadm:cluster-admins,CN=kubernetes-admin", "2d", 364*day, certs.Expired)
 	early.NotBefore = now.Add(time.Hour)
-	all := provision.Certificates{At: now, Within: units.Seconds(30 * day), State: certs.Expired, Hosts: []provision.HostCertificates{
+	all := status.Certificates{At: now, Within: units.Seconds(30 * day), State: certs.Expired, Hosts: []status.HostCertificates{
 		{Name: "cp-1", Role: inventory.RoleControlPlane, SSH: "ok", Certificates: []certs.Certificate{server, old, silent, scheduler, early}, Problems: []string{"/etc/kubernetes/super-admin.conf: no certificate in it"}},
 		{Name: "cp-2", Role: inventory.RoleControlPlane, SSH: "cp-2: dial 198.51.100.22:22: no SSH connection within 1.3s"},
 	}}

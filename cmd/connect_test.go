@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
@@ -23,7 +23,7 @@ func TestHostsThatAreWaitedForAreNamed(t *testing.T) {
 			}
 			return nil, errors.New("off")
 		}
-		provision.Connect(t.Context(), clusters.Prod(), "", aloud(&out, dial)).Close()
+		session.Connect(t.Context(), clusters.Prod(), "", aloud(&out, dial)).Close()
 		if want := "cp-2: no SSH connection yet, waiting\n"; out.String() != want {
 			t.Errorf("it said %q, want %q", out.String(), want)
 		}

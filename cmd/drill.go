@@ -16,7 +16,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/usertext"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
@@ -127,7 +126,7 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{Err: err}
 	}
-	options := provision.DrillOptions{Scenarios: scenarios, Thresholds: f.limits}
+	options := drill.Options{Scenarios: scenarios, Thresholds: f.limits}
 	if (f.off == "") != (f.on == "") {
 		return &usageError{Err: errors.New("--power-off-hook and --power-on-hook must be used together")}
 	}
@@ -162,7 +161,7 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 }
 
 // play runs the drill. With JSON the progress goes to standard error.
-func (f *drillFlags) play(c *cobra.Command, cluster *inventory.Cluster, base string, args []string, o provision.DrillOptions) (drill.Report, error) {
+func (f *drillFlags) play(c *cobra.Command, cluster *inventory.Cluster, base string, args []string, o drill.Options) (drill.Report, error) {
 	if f.debug {
 		debugTo(c, c.ErrOrStderr())
 	}
@@ -176,7 +175,7 @@ func (f *drillFlags) play(c *cobra.Command, cluster *inventory.Cluster, base str
 	}
 	defer site.Close()
 	site.Operator = &net.Dialer{}
-	return provision.Drill(c.Context(), site, o, &phase.Runner{Events: plainEvents(out, f.verbose), Stop: stopIn(c.Context())})
+	return drill.Run(c.Context(), site, o, &phase.Runner{Events: plainEvents(out, f.verbose), Stop: stopIn(c.Context())})
 }
 
 // showDrill prints a report in the output format "text" or "json".

@@ -10,9 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/maintain"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -61,12 +63,12 @@ func newEtcdAlarmsList() *cobra.Command {
 }
 
 // lookAtMembers makes c a read-only verb that renders the state of etcd's members.
-func lookAtMembers(c *cobra.Command, render func(io.Writer, provision.EtcdMembers) error) *cobra.Command {
-	return looking(c, provision.LookAtMembers, render, func(all provision.EtcdMembers) error { return statusError(all.State) })
+func lookAtMembers(c *cobra.Command, render func(io.Writer, status.EtcdMembers) error) *cobra.Command {
+	return looking(c, status.ListEtcdMembers, render, func(all status.EtcdMembers) error { return statusError(all.State) })
 }
 
 // renderMembers prints the table of etcd members.
-func renderMembers(out io.Writer, all provision.EtcdMembers) error {
+func renderMembers(out io.Writer, all status.EtcdMembers) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "HOST\tMEMBER\tID\tPEER URL\tROLE\tSTATE\tVERSION\tDB\tIN USE\tQUOTA\tBEHIND\tALARMS")
 	var why []string
@@ -93,7 +95,7 @@ func renderMembers(out io.Writer, all provision.EtcdMembers) error {
 }
 
 // renderAlarms prints each etcd alarm with its remedy.
-func renderAlarms(out io.Writer, all provision.EtcdMembers) error {
+func renderAlarms(out io.Writer, all status.EtcdMembers) error {
 	if len(all.Alarms) == 0 {
 		said := "no alarm is raised"
 		if !all.State.HasQuorum() {
@@ -105,7 +107,7 @@ func renderAlarms(out io.Writer, all provision.EtcdMembers) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ALARM\tHOST\tMEMBER\tDB\tIN USE\tQUOTA\tWHAT TO DO")
 	for _, a := range all.Alarms {
-		var of provision.EtcdMember
+		var of status.EtcdMember
 		for _, m := range all.Members {
 			if m.ID == a.Member {
 				of = m
@@ -150,13 +152,13 @@ func (f *choreFlags) add(c *cobra.Command) {
 
 // do plans the task, gets it approved and runs it. none is the message for a run
 // that changes nothing.
-func (f *choreFlags) do(c *cobra.Command, args []string, chore provision.Workflow, none string) error {
+func (f *choreFlags) do(c *cobra.Command, args []string, chore session.Workflow, none string) error {
 	cluster, base, err := load(c, args[0])
 	if err != nil {
 		return err
 	}
 	if f.only {
-		return planOnly(c, cluster, base, f.run, func(site *provision.Site, tell func(string)) (provision.Plan, error) {
+		return planOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
 			return chore.Plan(c.Context(), site, tell)
 		})
 	}
@@ -169,10 +171,10 @@ func (f *choreFlags) do(c *cobra.Command, args []string, chore provision.Workflo
 		return report.refuse(c, err)
 	}
 	defer site.Close()
-	f.agreed.make = func(c *cobra.Command, site *provision.Site) (provision.Plan, error) {
+	f.agreed.make = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
 		return chore.Plan(c.Context(), site, nil)
 	}
-	return f.agreed.carryOut(c, site, f.run, report, func(plan *provision.Plan, run *phase.Runner) error {
+	return f.agreed.carryOut(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
 		return chore.Run(c.Context(), site, plan, run)
 	})
 }
@@ -203,7 +205,7 @@ A failure stops the run. Run the same command again to resume.
 	f.add(c)
 	c.Flags().BoolVar(&all, "all", false, "defragment every member, however little space it frees")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return f.do(c, args, provision.Defragment(all), "nothing to defragment: no database would become much smaller (--all does it anyway)")
+		return f.do(c, args, maintain.Defragment(all), "nothing to defragment: no database would become much smaller (--all does it anyway)")
 	}
 	return c
 }
@@ -236,7 +238,7 @@ Without an alarm, disarm does nothing.
 	})
 	f.add(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return f.do(c, args, provision.DisarmAlarms(), "no alarm is raised")
+		return f.do(c, args, maintain.DisarmAlarms(), "no alarm is raised")
 	}
 	return c
 }
@@ -261,7 +263,7 @@ already the leader, it changes nothing.
 		if len(args) > 1 {
 			to = args[1]
 		}
-		return f.do(c, args, provision.MoveLeader(to), "leadership does not need to move")
+		return f.do(c, args, maintain.MoveLeader(to), "leadership does not need to move")
 	}
 	return c
 }

@@ -5,13 +5,18 @@ import (
 	"errors"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 // The exit codes; scripts rely on them.
@@ -76,18 +81,21 @@ var errChanges = errors.New("there is something to do")
 type usageError struct{ Err error }
 
 func (e *usageError) Error() string { return e.Err.Error() }
+
 func (e *usageError) Unwrap() error { return e.Err }
 
 // invalidError is an inventory that is missing, invalid, or rejected by kubeadm.
 type invalidError struct{ Err error }
 
 func (e *invalidError) Error() string { return e.Err.Error() }
+
 func (e *invalidError) Unwrap() error { return e.Err }
 
 // saidError wraps an error that the verb has already printed. It only sets the exit code.
 type saidError struct{ Err error }
 
 func (e *saidError) Error() string { return e.Err.Error() }
+
 func (e *saidError) Unwrap() error { return e.Err }
 
 // verdictError carries a verdict to the exit code.
@@ -114,23 +122,23 @@ func exitCode(err error) int {
 		usage       *usageError
 		bad         *inventory.Errors
 		invalid     *invalidError
-		failure     *preflight.Failure
-		unreachable *provision.UnreachableError
+		failed      *preflight.Failure
+		unreachable *session.UnreachableError
 		step        *kube.StepError
 		quorum      *etcd.QuorumError
-		conflict    *provision.ConflictError
+		conflict    *failure.ConflictError
 		verdict     *verdictError
-		locked      *provision.LockedError
+		locked      *session.LockedError
 		fenced      *host.FencedError
-		unled       *provision.UnledError
-		moved       *provision.MovedError
+		unled       *gate.NoLeaderError
+		moved       *session.StalePlanError
 		stopped     *phase.StoppedError
-		notWhole    *provision.NotWholeError
-		balancer    *provision.BalancerError
+		notWhole    *gate.UnhealthyError
+		balancer    *endpoint.BalancerError
 		drain       *kube.DrainError
-		alive       *provision.AliveError
+		alive       *liveness.AliveError
 		damaged     *backup.DamagedError
-		copies      *provision.CopiesError
+		copies      *snapshot.CopiesError
 	)
 	switch {
 	case errors.As(err, &usage):
@@ -145,7 +153,7 @@ func exitCode(err error) int {
 		return exitFenced
 	case errors.As(err, &bad), errors.As(err, &invalid), errors.As(err, &conflict):
 		return exitInvalid
-	case errors.As(err, &failure), errors.As(err, &balancer):
+	case errors.As(err, &failed), errors.As(err, &balancer):
 		return exitPreflight
 	case errors.As(err, &drain):
 		return exitDrain

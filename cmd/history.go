@@ -9,8 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/history"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 func newHistory() *cobra.Command {
@@ -34,12 +35,12 @@ connections died. The next apply resumes from the current state.`,
 			return err
 		}
 		defer site.Close()
-		all, err := provision.History(c.Context(), site)
+		all, err := history.List(c.Context(), site)
 		if err != nil {
 			return err
 		}
 		if output == "json" {
-			return writeJSON(c.OutOrStdout(), historyOutput{Operations: append([]provision.Past{}, all...)})
+			return writeJSON(c.OutOrStdout(), historyOutput{Operations: append([]history.Operation{}, all...)})
 		}
 		return renderHistory(c.OutOrStdout(), all)
 	}
@@ -74,7 +75,7 @@ func newHistoryShow() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p, err := provision.HistoryOf(c.Context(), site, id)
+		p, err := history.Show(c.Context(), site, id)
 		if err != nil {
 			return err
 		}
@@ -88,22 +89,22 @@ func newHistoryShow() *cobra.Command {
 }
 
 // whichOperation returns the given operation ID, or else the newest.
-func whichOperation(ctx context.Context, site *provision.Site, named []string) (string, error) {
+func whichOperation(ctx context.Context, site *session.Session, named []string) (string, error) {
 	if len(named) > 0 {
 		return named[0], nil
 	}
-	all, err := provision.History(ctx, site)
+	all, err := history.List(ctx, site)
 	if err != nil {
 		return "", err
 	}
 	if len(all) == 0 {
-		return "", provision.ErrNoOperation
+		return "", history.ErrNoOperation
 	}
 	return all[0].ID, nil
 }
 
 // renderHistory prints one row for each past operation.
-func renderHistory(out io.Writer, all []provision.Past) error {
+func renderHistory(out io.Writer, all []history.Operation) error {
 	if len(all) == 0 {
 		fmt.Fprintln(out, "no operation is on record")
 		return nil
@@ -117,16 +118,16 @@ func renderHistory(out io.Writer, all []provision.Past) error {
 }
 
 // outcome is an operation's result and, if it did not finish, the phase it reached.
-func outcome(p provision.Past) string {
+func outcome(p history.Operation) string {
 	text := string(p.Result)
-	if at := p.Where(); at != "" && p.Result != provision.ResultDone {
+	if at := p.Where(); at != "" && p.Result != session.ResultDone {
 		text += " at " + at
 	}
 	return text
 }
 
 // renderOperation prints a past operation and replays its events.
-func renderOperation(out io.Writer, p provision.Past, verbose bool) {
+func renderOperation(out io.Writer, p history.Operation, verbose bool) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, row := range [][2]string{
 		{"operation", p.ID}, {"command", dash(p.Command)}, {"by", dash(p.Operator)}, {"cluster", dash(p.Cluster)},
@@ -148,5 +149,5 @@ func renderOperation(out io.Writer, p provision.Past, verbose bool) {
 
 // historyOutput is the output of `history -o json`.
 type historyOutput struct {
-	Operations []provision.Past `json:"operations"`
+	Operations []history.Operation `json:"operations"`
 }

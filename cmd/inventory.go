@@ -12,8 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // readInventory reads the file, or standard input for "-".
@@ -38,7 +40,7 @@ func readInventory(c *cobra.Command, file string) ([]byte, error) {
 func parse(file string, data []byte) (*inventory.Cluster, []inventory.Issue, error) {
 	cluster, warnings, err := inventory.Parse(file, data)
 	if wrong := (*inventory.Errors)(nil); errors.As(err, &wrong) && wrong.Read != nil {
-		err = phase.Join(err, (&provision.Site{Cluster: wrong.Read}).Fields())
+		err = phase.Join(err, inputs.ValidateFields((&session.Session{Cluster: wrong.Read})))
 	}
 	return cluster, warnings, err
 }
@@ -57,7 +59,7 @@ func filesOf(err error, file string) (absent, wrong []inventory.Issue) {
 	told := func(i inventory.Issue) bool {
 		return slices.ContainsFunc(bad.Issues, func(o inventory.Issue) bool { return o.Path == i.Path })
 	}
-	absent, wrong = (&provision.Site{Cluster: bad.Read, BaseDir: base}).Files()
+	absent, wrong = inputs.CheckFiles((&session.Session{Cluster: bad.Read, BaseDir: base}))
 	return slices.DeleteFunc(absent, told), slices.DeleteFunc(wrong, told)
 }
 
@@ -147,12 +149,12 @@ func check(file string, data []byte) (*inventory.Cluster, validation, error) {
 	if err != nil {
 		return nil, v, v.add(err)
 	}
-	site := provision.Site{Cluster: cluster, BaseDir: base}
-	absent, wrong := site.Files()
+	site := &session.Session{Cluster: cluster, BaseDir: base}
+	absent, wrong := inputs.CheckFiles(site)
 	v.warn(absent)
-	v.warn(site.ManifestWarnings())
-	v.warn(site.Warnings())
-	err = v.add(site.Render(), inventory.Join(wrong...))
+	v.warn(inputs.ManifestWarnings(site))
+	v.warn(inputs.Warnings(site))
+	err = v.add(inputs.ValidateRendered(site), inventory.Join(wrong...))
 	return cluster, v, err
 }
 
@@ -169,7 +171,7 @@ func (v *validation) warn(absent []inventory.Issue) {
 func (v *validation) add(errs ...error) error {
 	var issues []inventory.Issue
 	var others []error
-	for _, err := range provision.Flat(errs...) {
+	for _, err := range failure.Flatten(errs...) {
 		if bad := (*inventory.Errors)(nil); errors.As(err, &bad) {
 			issues = append(issues, bad.Issues...)
 		} else {

@@ -12,7 +12,7 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/ha-install/ha-install/inventory/usertext"
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/kubeconfig"
 )
 
 func newKubeconfig() *cobra.Command {
@@ -33,8 +33,8 @@ file are kept. "--file -" prints it instead.`,
 		}
 		site := connect(c, cluster, base)
 		defer site.Close()
-		site.ReadOnly()
-		config, err := provision.Kubeconfig(c.Context(), site)
+		site.SetReadOnly()
+		config, err := kubeconfig.Admin(c.Context(), site)
 		if err != nil {
 			return err
 		}

@@ -11,8 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubeconfig"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // A certificate cannot be revoked, so only a short lifetime limits the harm of theft.
@@ -72,9 +73,9 @@ administrator's kubeconfig, use "ha-install kubeconfig".`,
 				return err
 			}
 		}
-		site := provision.ConnectSoon(c.Context(), cluster, base, provision.SSH)
+		site := session.ConnectAsync(c.Context(), cluster, base, session.SSH)
 		defer site.Close()
-		issued, err := provision.UserKubeconfig(c.Context(), site, user, groups, time.Duration(ttl))
+		issued, err := kubeconfig.ForUser(c.Context(), site, user, groups, time.Duration(ttl))
 		if err != nil {
 			return err
 		}

@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // looking makes c a read-only verb: take queries the hosts, render prints the result
 // unless -o json is set, and verdict sets the exit code. Slow hosts are skipped.
-func looking[T any](c *cobra.Command, take func(context.Context, *provision.Site) T, render func(io.Writer, T) error, verdict func(T) error) *cobra.Command {
+func looking[T any](c *cobra.Command, take func(context.Context, *session.Session) T, render func(io.Writer, T) error, verdict func(T) error) *cobra.Command {
 	var output string
 	inventoryArg(c)
 	outputFlag(c, &output, "text", "json")
@@ -37,12 +37,12 @@ func looking[T any](c *cobra.Command, take func(context.Context, *provision.Site
 }
 
 // connectToLook loads an inventory and connects to the hosts that answer quickly.
-func connectToLook(c *cobra.Command, file string) (*provision.Site, error) {
+func connectToLook(c *cobra.Command, file string) (*session.Session, error) {
 	cluster, base, err := load(c, file)
 	if err != nil {
 		return nil, err
 	}
-	return provision.ConnectSoon(c.Context(), cluster, base, provision.SSH), nil
+	return session.ConnectAsync(c.Context(), cluster, base, session.SSH), nil
 }
 
 // writeJSON prints v as indented JSON.

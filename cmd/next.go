@@ -4,13 +4,15 @@ import (
 	"errors"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 // whatNext returns advice for an error that carries none itself, or "".
@@ -27,9 +29,9 @@ func whatNext(err error) string {
 		step        *kube.StepError
 		phased      *phase.Error
 		full        *backup.SpaceError // carries its own advice
-		alive       *provision.AliveError
-		copies      *provision.CopiesError // carries its own advice
-		away        *provision.UnreachableError
+		alive       *liveness.AliveError
+		copies      *snapshot.CopiesError // carries its own advice
+		away        *session.UnreachableError
 	)
 	switch {
 	case errors.As(err, &quorum), errors.As(err, &bad), errors.As(err, &key), errors.As(err, &sudo), errors.As(err, &full), errors.As(err, &alive), errors.As(err, &copies):

@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 func TestErrorsSayWhatNext(t *testing.T) {
@@ -23,12 +24,12 @@ func TestErrorsSayWhatNext(t *testing.T) {
 		want string
 	}{
 		{"a refusal says it itself", in(&etcd.QuorumError{}), ""},
-		{"a master that lives does, too", in(&provision.AliveError{}), ""},
-		{"a host key does, too", &provision.UnreachableError{Err: &host.HostKeyError{}}, ""},
+		{"a master that lives does, too", in(&liveness.AliveError{}), ""},
+		{"a host key does, too", &session.UnreachableError{Err: &host.HostKeyError{}}, ""},
 		{"what preflight found", in(&preflight.Failure{}), "ignoreErrors"},
-		{"no key was accepted", &provision.UnreachableError{Err: &host.AuthError{}}, "identityFiles"},
-		{"a penalty is no death", &provision.UnreachableError{Err: &host.UnreachableError{Err: host.ErrPenalized}, Run: "replace it"}, "PerSourcePenaltyExemptList"},
-		{"a host that does not answer", &provision.UnreachableError{Err: &host.UnreachableError{Err: errors.New("x")}}, "firewall"},
+		{"no key was accepted", &session.UnreachableError{Err: &host.AuthError{}}, "identityFiles"},
+		{"a penalty is no death", &session.UnreachableError{Err: &host.UnreachableError{Err: host.ErrPenalized}, Run: "replace it"}, "PerSourcePenaltyExemptList"},
+		{"a host that does not answer", &session.UnreachableError{Err: &host.UnreachableError{Err: errors.New("x")}}, "firewall"},
 		{"a full disk", in(&host.NoSpaceError{}), "free disk space"},
 		{"kubeadm", in(&kube.StepError{}), "/var/lib/ha-install/steps"},
 		{"a gate that did not pass", in(errors.New("boom")), "run the same command again"},

@@ -8,12 +8,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // operation describes this run for the cluster lock and the journal.
-func operation(c *cobra.Command, cluster *inventory.Cluster, args []string) provision.Operation {
-	return provision.Operation{
+func operation(c *cobra.Command, cluster *inventory.Cluster, args []string) session.Operation {
+	return session.Operation{
 		Command:  strings.Join(append([]string{c.CommandPath()}, args...), " "),
 		Operator: operator(), Version: c.Root().Version, InventorySHA256: cluster.SHA256(),
 		ExitCode: func(err error) int { return codeOf(c.Context(), err) },
@@ -21,8 +21,8 @@ func operation(c *cobra.Command, cluster *inventory.Cluster, args []string) prov
 }
 
 // connectToChange connects to the hosts for a verb that changes them.
-func connectToChange(c *cobra.Command, cluster *inventory.Cluster, base string, args []string) (*provision.Site, error) {
-	site, err := provision.ConnectToChange(c.Context(), cluster, base, aloud(c.ErrOrStderr(), provision.SSH))
+func connectToChange(c *cobra.Command, cluster *inventory.Cluster, base string, args []string) (*session.Session, error) {
+	site, err := session.ConnectToChange(c.Context(), cluster, base, aloud(c.ErrOrStderr(), session.SSH))
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/apply"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 func newPlan() *cobra.Command {
@@ -38,8 +39,8 @@ exits with the same code as apply.`,
 		if err != nil {
 			return err
 		}
-		return planOnly(c, cluster, base, runFlags{output: output, verbose: verbose}, func(site *provision.Site, tell func(string)) (provision.Plan, error) {
-			plan, err := provision.ApplyWorkflow().Plan(c.Context(), site, tell)
+		return planOnly(c, cluster, base, runFlags{output: output, verbose: verbose}, func(site *session.Session, tell func(string)) (session.Plan, error) {
+			plan, err := apply.Workflow().Plan(c.Context(), site, tell)
 			if err != nil || out == "" {
 				return plan, err
 			}
@@ -55,7 +56,7 @@ exits with the same code as apply.`,
 
 // planOnly connects, waits for steps that an earlier run left running, then builds
 // and shows a verb's plan. Text output includes notices as they arrive.
-func planOnly(c *cobra.Command, cluster *inventory.Cluster, base string, run runFlags, make func(*provision.Site, func(string)) (provision.Plan, error)) error {
+func planOnly(c *cobra.Command, cluster *inventory.Cluster, base string, run runFlags, make func(*session.Session, func(string)) (session.Plan, error)) error {
 	site := connect(c, cluster, base)
 	defer site.Close()
 	if err := awaitSteps(c, site); err != nil {
@@ -73,7 +74,7 @@ func planOnly(c *cobra.Command, cluster *inventory.Cluster, base string, run run
 }
 
 // showPlan prints a plan, and returns errChanges if it has changes.
-func showPlan(c *cobra.Command, plan provision.Plan, output string, verbose bool) error {
+func showPlan(c *cobra.Command, plan session.Plan, output string, verbose bool) error {
 	if output == "json" {
 		if err := json.NewEncoder(c.OutOrStdout()).Encode(plan); err != nil {
 			return err

@@ -11,16 +11,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/golden"
 )
 
 // examplePlan has one of everything that a plan can show.
-func examplePlan() provision.Plan {
+func examplePlan() session.Plan {
 	figures := []phase.Figure{{Name: "voters", Before: 3, After: 4}, {Name: "quorum", Before: 2, After: 3}, {Name: "healthy", Before: 3, After: 4}, {Name: "can lose", Before: 1, After: 1}}
 	binary := []phase.Change{{Kind: "package", Name: "runc", Text: "1.1.5", New: true, Bytes: 3 << 20}, {Kind: "binary", Name: "/usr/local/bin/kubelet", Text: "v1.36.3", New: true, Bytes: 58 << 20}}
-	return provision.Plan{Cluster: "prod", Plan: phase.Plan{Steps: []phase.PlannedStep{
+	return session.Plan{Cluster: "prod", Plan: phase.Plan{Steps: []phase.PlannedStep{
 		{Phase: "preflight", State: phase.Proof, Stage: 1},
 		{Phase: "claim", Host: "cp-1", State: phase.AlreadyDone, Stage: 2, Parallel: true},
 		{Phase: "claim", Host: "cp-4", State: phase.ToChange, Stage: 2, Parallel: true, Changes: []phase.Change{
@@ -113,7 +113,7 @@ func TestAskIsForChangesOnly(t *testing.T) {
 	nothing.Steps = nothing.Steps[:2]
 	rows := []struct {
 		name   string
-		plan   provision.Plan
+		plan   session.Plan
 		answer string
 		err    error
 		asked  bool

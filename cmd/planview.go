@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -19,7 +19,7 @@ type planGroup struct {
 }
 
 // renderPlan prints a plan as text. Completed steps appear only if verbose is set.
-func renderPlan(w io.Writer, p provision.Plan, verbose bool) {
+func renderPlan(w io.Writer, p session.Plan, verbose bool) {
 	if p.Nothing() {
 		fmt.Fprintf(w, "nothing to do for cluster %s\n", p.Cluster)
 		if !verbose {

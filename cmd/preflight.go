@@ -6,7 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/node"
 )
 
 func newPreflight() *cobra.Command {
@@ -27,15 +28,15 @@ measures that before it changes anything else.`,
 		}
 		site := connect(c, cluster, base)
 		defer site.Close()
-		site.ReadOnly()
-		software, err := provision.OpenBundle(site)
+		site.SetReadOnly()
+		software, err := inputs.OpenBundle(site)
 		if err != nil { // the other checks still work
 			fmt.Fprintln(c.ErrOrStderr(), "warning: skipping the bundle's host requirements:", err)
 		}
 		if software != nil {
 			defer software.Close()
 		}
-		report := provision.Preflight(c.Context(), site, software)
+		report := node.PreflightReport(c.Context(), site, software)
 		if output == "json" {
 			if err := json.NewEncoder(c.OutOrStdout()).Encode(report); err != nil {
 				return err

@@ -9,8 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 const recoverHelp = `recover repairs a cluster that has lost quorum: two of three masters are permanently
@@ -53,7 +54,7 @@ func lostFlag(c *cobra.Command, lost *[]string, usage string, roles ...inventory
 }
 
 // ways are the values of --way.
-var ways = []provision.RecoverWay{provision.WayBringBack, provision.WaySurvivor, provision.WayBackup}
+var ways = []recovery.Way{recovery.WayBringBack, recovery.WaySurvivor, recovery.WayBackup}
 
 func newRecover() *cobra.Command {
 	var flags remakeFlags
@@ -84,19 +85,19 @@ func newRecover() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		o := provision.RecoverOptions{Way: provision.RecoverWay(way), Lost: lost}
+		o := recovery.Options{Way: recovery.Way(way), Lost: lost}
 		if o.Backup, o.Expected, err = flags.backup(cluster, base); err != nil {
 			return err
 		}
 		return flags.remake(c, cluster, base, args, "rebuilds etcd on the remaining masters, or removes the old cluster from masters that came back",
-			func(site *provision.Site, tell func(string)) (provision.Plan, error) {
+			func(site *session.Session, tell func(string)) (session.Plan, error) {
 				site.Operator = &net.Dialer{}
-				plan, chosen, err := provision.PlanRecover(c.Context(), site, o, tell)
+				plan, chosen, err := recovery.Plan(c.Context(), site, o, tell)
 				o.Agreed = &chosen
 				return plan, err
 			},
-			func(site *provision.Site, run *phase.Runner) error {
-				return provision.RecoverWorkflow(o).Run(c.Context(), site, nil, run)
+			func(site *session.Session, run *phase.Runner) error {
+				return recovery.Workflow(o).Run(c.Context(), site, nil, run)
 			})
 	}
 	return c

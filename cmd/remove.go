@@ -13,8 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/members"
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 const removeHelp = `remove removes a running master or worker from the cluster and resets the host. Keep
@@ -50,7 +52,7 @@ type removeFlags struct {
 	only     bool
 	snapshot snapshotFlags
 	dead     bool
-	options  provision.RemoveOptions
+	options  members.RemoveOptions
 }
 
 func newRemove() *cobra.Command {
@@ -80,7 +82,7 @@ func newRemove() *cobra.Command {
 	flags.StringVar(&f.confirm, "confirm", "", "confirm with the host's name instead of typing it; separate several with commas")
 	c.MarkFlagsMutuallyExclusive("confirm", "plan")
 	f.snapshot.add(c)
-	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", provision.DefaultDrainTimeout, "how long to wait for the node to drain")
+	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", node.DefaultDrainTimeout, "how long to wait for the node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	flags.BoolVar(&f.options.Force, "force", false, "remove even if the cluster cannot lose another master afterwards")
 	for _, liveOnly := range []string{"drain-timeout", "delete-unmanaged-pods", "force"} {
@@ -104,27 +106,27 @@ func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 	if f.dead {
 		return f.removeDead(c, args, cluster, base)
 	}
-	if err := provision.Removable(cluster, args[1]); err != nil {
+	if err := members.Removable(cluster, args[1]); err != nil {
 		return err
 	}
 	f.options.Host = args[1]
-	plan := func(site *provision.Site, tell func(string)) (provision.Plan, error) {
-		return provision.RemoveWorkflow(f.options).Plan(c.Context(), site, tell)
+	plan := func(site *session.Session, tell func(string)) (session.Plan, error) {
+		return members.Remove(f.options).Plan(c.Context(), site, tell)
 	}
 	verb := hostVerb{run: f.run, names: args[1:], what: "removes " + args[1] + " from the cluster", confirm: f.confirm, plan: plan,
 		none: args[1] + " is not part of the cluster: nothing to remove"}
 	if f.only {
 		return planOnly(c, cluster, base, f.run, plan)
 	}
-	return verb.carryOut(c, args, cluster, base, func(site *provision.Site, plan *provision.Plan, run *phase.Runner) error {
-		return provision.RemoveWorkflow(f.options).Run(c.Context(), site, plan, run)
+	return verb.carryOut(c, args, cluster, base, func(site *session.Session, plan *session.Plan, run *phase.Runner) error {
+		return members.Remove(f.options).Run(c.Context(), site, plan, run)
 	})
 }
 
 // removeDead runs a replacement without new hosts.
 func (f *removeFlags) removeDead(c *cobra.Command, args []string, cluster *inventory.Cluster, base string) error {
 	dead := args[1:]
-	target, options, err := provision.RemoveDeadTarget(cluster, dead)
+	target, options, err := members.RemoveDeadTarget(cluster, dead)
 	if err != nil {
 		return err
 	}
@@ -141,12 +143,12 @@ type hostVerb struct {
 	what    string // "removes cp-4 from the cluster"
 	none    string // the message for a run that changes nothing
 	confirm string // the value of --confirm
-	plan    func(site *provision.Site, tell func(string)) (provision.Plan, error)
+	plan    func(site *session.Session, tell func(string)) (session.Plan, error)
 }
 
 // carryOut calls do once the host names are confirmed. On a terminal it shows the
 // plan before the prompt.
-func (v hostVerb) carryOut(c *cobra.Command, args []string, cluster *inventory.Cluster, base string, do func(*provision.Site, *provision.Plan, *phase.Runner) error) error {
+func (v hostVerb) carryOut(c *cobra.Command, args []string, cluster *inventory.Cluster, base string, do func(*session.Session, *session.Plan, *phase.Runner) error) error {
 	if v.confirm == "" && !onTerminal(c) {
 		if err := v.confirmed(c); err != nil {
 			return err
@@ -164,7 +166,7 @@ func (v hostVerb) carryOut(c *cobra.Command, args []string, cluster *inventory.C
 	}
 	defer site.Close()
 	run := &phase.Runner{Events: report.event, Stop: stopIn(c.Context())}
-	var agreed *provision.Plan
+	var agreed *session.Plan
 	if v.confirm == "" && onTerminal(c) {
 		plan, err := v.agreed(c, site)
 		var usage *usageError
@@ -181,9 +183,9 @@ func (v hostVerb) carryOut(c *cobra.Command, args []string, cluster *inventory.C
 }
 
 // agreed shows the plan and, unless it is empty, prompts for the host names.
-func (v hostVerb) agreed(c *cobra.Command, site *provision.Site) (provision.Plan, error) {
+func (v hostVerb) agreed(c *cobra.Command, site *session.Session) (session.Plan, error) {
 	if err := awaitSteps(c, site); err != nil {
-		return provision.Plan{}, err
+		return session.Plan{}, err
 	}
 	plan, err := v.plan(site, nil)
 	if err != nil {

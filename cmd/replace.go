@@ -9,8 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 const replaceHelp = `replace replaces a permanently lost master. That may be any master, including the
@@ -89,7 +90,7 @@ func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	target, options, err := provision.ReplaceTarget(cluster, lost, f.with)
+	target, options, err := members.ReplaceTarget(cluster, lost, f.with)
 	if err != nil {
 		return err
 	}
@@ -126,16 +127,16 @@ func replacing(lost, with []string) string {
 }
 
 // ofTheLost replaces or removes lost hosts, or only shows the plan.
-func (v hostVerb) ofTheLost(c *cobra.Command, args []string, target *inventory.Cluster, base string, options provision.ReplaceOptions, only bool) error {
-	v.plan = func(site *provision.Site, tell func(string)) (provision.Plan, error) {
+func (v hostVerb) ofTheLost(c *cobra.Command, args []string, target *inventory.Cluster, base string, options members.ReplaceOptions, only bool) error {
+	v.plan = func(site *session.Session, tell func(string)) (session.Plan, error) {
 		site.Operator = &net.Dialer{}
-		return provision.ReplaceWorkflow(options).Plan(c.Context(), site, tell)
+		return members.Replace(options).Plan(c.Context(), site, tell)
 	}
 	if only {
 		return planOnly(c, target, base, v.run, v.plan)
 	}
-	return v.carryOut(c, args, target, base, func(site *provision.Site, plan *provision.Plan, run *phase.Runner) error {
+	return v.carryOut(c, args, target, base, func(site *session.Session, plan *session.Plan, run *phase.Runner) error {
 		site.Operator = &net.Dialer{}
-		return provision.ReplaceWorkflow(options).Run(c.Context(), site, plan, run)
+		return members.Replace(options).Run(c.Context(), site, plan, run)
 	})
 }

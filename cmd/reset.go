@@ -5,15 +5,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/reset"
 )
 
 func newReset() *cobra.Command {
 	var flags runFlags
 	var confirm string
 	var snapshot snapshotFlags
-	var options provision.ResetOptions
+	var options reset.Options
 	c := inventoryArg(&cobra.Command{
 		Use:   "reset INVENTORY",
 		Short: "Remove the cluster from all its hosts",
@@ -53,7 +53,7 @@ another reason, such as a full local disk, reset stops. --no-backup skips the ba
 		}
 		defer site.Close()
 		run := &phase.Runner{Events: report.event, Stop: stopIn(c.Context())}
-		return report.end(c, provision.ResetWorkflow(options).Run(c.Context(), site, nil, run), run.Tally)
+		return report.end(c, reset.Workflow(options).Run(c.Context(), site, nil, run), run.Tally)
 	}
 	return c
 }

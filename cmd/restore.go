@@ -10,9 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/restore"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 const restoreHelp = `restore rolls the cluster back to a backup. It works on the same masters, or on new
@@ -92,7 +94,7 @@ func newRestore() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		o := provision.RestoreOptions{Again: again}
+		o := restore.Options{Again: again}
 		if o.Backup, o.Expected, err = flags.backup(cluster, base); err != nil {
 			return err
 		}
@@ -108,11 +110,11 @@ func newRestore() *cobra.Command {
 			o.From = r.Path
 		}
 		return flags.remake(c, cluster, base, args, "discards everything written to the cluster since the backup",
-			func(site *provision.Site, tell func(string)) (provision.Plan, error) {
-				return provision.RestoreWorkflow(o).Plan(c.Context(), site, tell)
+			func(site *session.Session, tell func(string)) (session.Plan, error) {
+				return restore.Workflow(o).Plan(c.Context(), site, tell)
 			},
-			func(site *provision.Site, run *phase.Runner) error {
-				return provision.RestoreWorkflow(o).Run(c.Context(), site, nil, run)
+			func(site *session.Session, run *phase.Runner) error {
+				return restore.Workflow(o).Run(c.Context(), site, nil, run)
 			})
 	}
 	return c
@@ -120,7 +122,7 @@ func newRestore() *cobra.Command {
 
 // backup returns the options for backing up the current state and for verifying an
 // existing backup.
-func (f *remakeFlags) backup(cluster *inventory.Cluster, base string) (o provision.BackupOptions, want backup.Expected, err error) {
+func (f *remakeFlags) backup(cluster *inventory.Cluster, base string) (o snapshot.Options, want backup.Expected, err error) {
 	if o.Seal, err = f.who.seal(cluster); err != nil {
 		return o, want, err
 	}
@@ -148,7 +150,7 @@ func isDir(path string) bool {
 
 // remake shows what would be done and lost, confirms the cluster's name, and calls do.
 func (f *remakeFlags) remake(c *cobra.Command, cluster *inventory.Cluster, base string, args []string, what string,
-	plan func(*provision.Site, func(string)) (provision.Plan, error), do func(*provision.Site, *phase.Runner) error) error {
+	plan func(*session.Session, func(string)) (session.Plan, error), do func(*session.Session, *phase.Runner) error) error {
 	if f.confirm != "" {
 		if err := confirmName(c, cluster.Metadata.Name, f.confirm, what); err != nil {
 			return err

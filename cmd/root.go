@@ -15,9 +15,10 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // Version is set by the build.
@@ -211,10 +212,10 @@ func loadChanged(c *cobra.Command, file string, change func(*inventory.Cluster) 
 	if err != nil {
 		return nil, "", err
 	}
-	for _, w := range site.Warnings() {
+	for _, w := range inputs.Warnings(site) {
 		fmt.Fprintln(c.ErrOrStderr(), w)
 	}
-	absent, wrong := site.Files()
+	absent, wrong := inputs.CheckFiles(site)
 	if err := inventory.Join(append(absent, wrong...)...); err != nil {
 		return nil, "", &invalidError{Err: err}
 	}
@@ -223,7 +224,7 @@ func loadChanged(c *cobra.Command, file string, change func(*inventory.Cluster) 
 
 // loadSite reads and validates an inventory. If files is set, the error for an
 // invalid inventory also covers the files that it refers to.
-func loadSite(c *cobra.Command, file string, change func(*inventory.Cluster) error, files bool) (*provision.Site, error) {
+func loadSite(c *cobra.Command, file string, change func(*inventory.Cluster) error, files bool) (*session.Session, error) {
 	data, err := readInventory(c, file)
 	if err != nil {
 		return nil, err
@@ -248,13 +249,13 @@ func loadSite(c *cobra.Command, file string, change func(*inventory.Cluster) err
 			return nil, err
 		}
 	}
-	site := &provision.Site{Cluster: cluster, BaseDir: base}
+	site := &session.Session{Cluster: cluster, BaseDir: base}
 	if files {
-		for _, w := range site.ManifestWarnings() {
+		for _, w := range inputs.ManifestWarnings(site) {
 			fmt.Fprintln(c.ErrOrStderr(), w)
 		}
 	}
-	if err := site.Render(); err != nil {
+	if err := inputs.ValidateRendered(site); err != nil {
 		return nil, &invalidError{Err: err}
 	}
 	return site, nil

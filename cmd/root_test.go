@@ -14,11 +14,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/golden"
 )
 
@@ -37,7 +38,7 @@ func TestExitCodes(t *testing.T) {
 		{"an inventory that kubeadm would refuse", &invalidError{Err: errors.New("x")}, 3},
 		{"preflight's errors", &preflight.Failure{}, 4},
 		{"preflight's errors that were shown", &saidError{Err: &preflight.Failure{}}, 4},
-		{"a host out of reach", &provision.UnreachableError{Err: errors.New("x")}, 5},
+		{"a host out of reach", &session.UnreachableError{Err: errors.New("x")}, 5},
 		{"a command on a host", step, 6},
 		{"a refusal while degraded", refusal(etcd.Degraded), 10},
 		{"a refusal although all are healthy", refusal(etcd.Pass), 10},
@@ -46,7 +47,7 @@ func TestExitCodes(t *testing.T) {
 		{"a refusal when nothing is proven", refusal(etcd.Unknown), 13},
 		{"a verdict that was shown", &saidError{Err: &verdictError{state: etcd.NoQuorum}}, 11},
 		{"a degraded verdict", &verdictError{state: etcd.Degraded}, 10},
-		{"a master that is not dead", &provision.AliveError{Host: "cp-2"}, 10},
+		{"a master that is not dead", &liveness.AliveError{Host: "cp-2"}, 10},
 		{"a node that is not empty", &kube.DrainError{Node: "w-1"}, 16},
 	}
 	for _, row := range rows {

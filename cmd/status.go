@@ -14,9 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
 )
 
 func newStatus() *cobra.Command {
@@ -39,7 +40,7 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 	outputFlag(c, &output, "text", "json")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")
 	c.Flags().DurationVar(&interval, "interval", 2*time.Second, "with --watch: time from the end of a round to the next")
-	c.Flags().DurationVar(&timeout, "timeout", provision.StatusBudget, "total time to wait for hosts; raise it for slow hosts or networks")
+	c.Flags().DurationVar(&timeout, "timeout", session.StatusBudget, "total time to wait for hosts; raise it for slow hosts or networks")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if timeout < time.Second {
 			return &usageError{Err: fmt.Errorf("--timeout %s: want a second or more", timeout)}
@@ -54,14 +55,14 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 		if err != nil {
 			return err
 		}
-		site := provision.ConnectWithin(c.Context(), cluster, base, provision.SSH, timeout)
+		site := session.ConnectWithin(c.Context(), cluster, base, session.SSH, timeout)
 		site.Operator = &net.Dialer{}
 		defer site.Close()
 		view := newStatusView(c.OutOrStdout(), output == "json", watch)
 		if watch {
 			return watchStatus(c.Context(), site, view, interval)
 		}
-		st := provision.TakeStatus(c.Context(), site)
+		st := status.Collect(c.Context(), site)
 		if err := view.show(st); err != nil {
 			return err
 		}
@@ -72,10 +73,10 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 
 // watchStatus shows the status repeatedly until ctx ends, and returns the last
 // verdict as an error. It redials disconnected hosts in the background.
-func watchStatus(ctx context.Context, site *provision.Site, view *statusView, interval time.Duration) error {
+func watchStatus(ctx context.Context, site *session.Session, view *statusView, interval time.Duration) error {
 	last := etcd.Unknown
 	for {
-		st := provision.TakeStatus(ctx, site)
+		st := status.Collect(ctx, site)
 		if ctx.Err() != nil { // discard the interrupted round
 			return statusError(last)
 		}
@@ -122,7 +123,7 @@ func statusError(s etcd.State) error {
 	return &saidError{Err: &verdictError{state: s}}
 }
 
-func writeStatusJSON(out io.Writer, st provision.Status, oneLine bool) error {
+func writeStatusJSON(out io.Writer, st status.Status, oneLine bool) error {
 	enc := json.NewEncoder(out)
 	if !oneLine {
 		enc.SetIndent("", "  ")
@@ -130,7 +131,7 @@ func writeStatusJSON(out io.Writer, st provision.Status, oneLine bool) error {
 	return enc.Encode(st)
 }
 
-func renderStatus(out io.Writer, st provision.Status) error {
+func renderStatus(out io.Writer, st status.Status) error {
 	if err := etcd.Render(out, st.Quorum, nil); err != nil {
 		return err
 	}
@@ -164,7 +165,7 @@ func renderStatus(out io.Writer, st provision.Status) error {
 }
 
 // newestBackup describes the last recorded scheduled backup.
-func newestBackup(b *provision.ScheduledBackups) string {
+func newestBackup(b *status.ScheduledBackups) string {
 	if b.Newest == nil {
 		return "none yet"
 	}
@@ -180,7 +181,7 @@ func newestBackup(b *provision.ScheduledBackups) string {
 }
 
 // vantages names the hosts from which the endpoint was reached.
-func vantages(e provision.Endpoint) string {
+func vantages(e status.Endpoint) string {
 	var names []string
 	for _, v := range e.From {
 		if len(v.Backends) > 0 {
@@ -194,7 +195,7 @@ func vantages(e provision.Endpoint) string {
 }
 
 // beyondQuorum are the warnings that the quorum table does not show itself.
-func beyondQuorum(st provision.Status) []string {
+func beyondQuorum(st status.Status) []string {
 	shown := map[string]bool{}
 	for _, w := range st.Quorum.Warnings {
 		shown[w] = true
@@ -217,7 +218,7 @@ func renderList(out io.Writer, head string, lines []string) {
 	}
 }
 
-func renderHosts(out io.Writer, st provision.Status) error {
+func renderHosts(out io.Writer, st status.Status) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "HOST\tROLE\tSSH\tAPISERVER\tCONTROLLER\tSCHEDULER\tKUBELET\tNODE\tVERSION\tUP\tCLOCK\tDISK\tFIRST EXPIRY")
 	for _, h := range st.Hosts {
@@ -231,7 +232,7 @@ func renderHosts(out io.Writer, st provision.Status) error {
 	return w.Flush()
 }
 
-func renderBalancers(out io.Writer, st provision.Status) error {
+func renderBalancers(out io.Writer, st status.Status) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	head := "\nBALANCER\tSSH\tHAPROXY\tKEEPALIVED\tVIP\tUP\tCLOCK\tDISK\n"
 	for _, h := range st.Hosts {
@@ -252,7 +253,7 @@ func renderBalancers(out io.Writer, st provision.Status) error {
 }
 
 // renderBackends has a row for each API server and a column for each HAProxy.
-func renderBackends(out io.Writer, st provision.Status) error {
+func renderBackends(out io.Writer, st status.Status) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	head, rows := "\nBACKEND", map[string]string{}
 	for _, h := range st.Hosts {
@@ -299,7 +300,7 @@ func mark(s string) string {
 
 // leads is a component's table cell: its health, or else its pod's state. A star
 // marks the leader.
-func leads(st provision.Status, component, health string, h provision.HostStatus) string {
+func leads(st status.Status, component, health string, h status.HostStatus) string {
 	cell := mark(health)
 	if health == "" {
 		cell = dash(h.Pods[component])
@@ -326,7 +327,7 @@ func firstWords(s string) string {
 }
 
 // uptime formats the time since a host booted.
-func uptime(h provision.HostStatus) string {
+func uptime(h status.HostStatus) string {
 	if h.Uptime == 0 {
 		return "-"
 	}
@@ -348,7 +349,7 @@ func age(d time.Duration) string {
 }
 
 // clock is a host's clock offset, or "ok" if that is within the measurement error.
-func clock(h provision.HostStatus) string {
+func clock(h status.HostStatus) string {
 	switch {
 	case h.Clock == nil:
 		return "-"
@@ -360,7 +361,7 @@ func clock(h provision.HostStatus) string {
 }
 
 // fullest formats the usage of the fullest file system that was checked.
-func fullest(h provision.HostStatus) string {
+func fullest(h status.HostStatus) string {
 	cell, most := "-", -1.0
 	for _, d := range h.Disks {
 		if d.Used > most {
@@ -370,7 +371,7 @@ func fullest(h provision.HostStatus) string {
 	return cell
 }
 
-func expiry(st provision.Status, h provision.HostStatus) string {
+func expiry(st status.Status, h status.HostStatus) string {
 	if h.Expires == nil {
 		return "-"
 	}

@@ -8,39 +8,39 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/test/golden"
 )
 
 var statusTime = time.Date(2026, 11, 22, 14, 0, 0, 0, time.Local)
 
-func statusOfThree() provision.Status {
+func statusOfThree() status.Status {
 	pods := map[string]string{"etcd": "ready", "kube-apiserver": "ready", "kube-controller-manager": "ready", "kube-scheduler": "ready"}
-	expires := &provision.Expiry{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: statusTime.Add(364*24*time.Hour + time.Hour)}
-	st := provision.Status{
-		Schema: provision.StatusSchema, Cluster: "prod", At: statusTime, Took: units.Seconds(412 * time.Millisecond), State: etcd.Pass,
+	expires := &status.Expiry{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: statusTime.Add(364*24*time.Hour + time.Hour)}
+	st := status.Status{
+		Schema: status.Schema, Cluster: "prod", At: statusTime, Took: units.Seconds(412 * time.Millisecond), State: etcd.Pass,
 		Quorum: etcd.Verdict{
 			State: etcd.Pass, ClusterID: 0x14bfbf98aabbccdd, LeaderID: memberID(0), LeaderName: "cp-1", Term: 7, Version: "3.6.8", Proven: true,
 			Numbers: etcd.Numbers{Voters: 3, Quorum: 2, Healthy: 3, CanLose: 1},
 		},
-		Endpoint: provision.Endpoint{Address: "198.51.100.100:6443", Backends: []string{"cp-1", "cp-2", "cp-3"}, Via: "cp-1"},
-		Leaders:  []provision.LeaderName{{Component: "kube-controller-manager", Node: "cp-2"}, {Component: "kube-scheduler", Node: "cp-1"}},
+		Endpoint: status.Endpoint{Address: "198.51.100.100:6443", Backends: []string{"cp-1", "cp-2", "cp-3"}, Via: "cp-1"},
+		Leaders:  []status.LeaderName{{Component: "kube-controller-manager", Node: "cp-2"}, {Component: "kube-scheduler", Node: "cp-1"}},
 	}
 	for i, name := range []string{"lb-1", "lb-2"} {
-		st.Hosts = append(st.Hosts, provision.HostStatus{Name: name, Role: inventory.RoleLoadBalancer, Balances: true, SSH: "ok", HoldsVIP: i == 0, Units: map[string]string{"haproxy": "ok", "keepalived": "ok"}, Backend: &haproxy.View{Version: "2.6.12", Servers: []haproxy.Server{
+		st.Hosts = append(st.Hosts, status.HostStatus{Name: name, Role: inventory.RoleLoadBalancer, Balances: true, SSH: "ok", HoldsVIP: i == 0, Units: map[string]string{"haproxy": "ok", "keepalived": "ok"}, Backend: &haproxy.View{Version: "2.6.12", Servers: []haproxy.Server{
 			{Name: "cp-1", State: haproxy.Up, Well: true, For: units.Seconds(76 * time.Hour)}, {Name: "cp-2", State: haproxy.Up, Well: true, For: units.Seconds(75 * time.Hour)}, {Name: "cp-3", State: haproxy.Up, Well: true, For: units.Seconds(90 * time.Second)}}}})
 	}
 	for i, name := range []string{"cp-1", "cp-2", "cp-3"} {
 		st.Quorum.Members = append(st.Quorum.Members, etcd.Member{ID: memberID(i), Name: name, Role: etcd.Voter, State: etcd.MemberHealthy, Healthy: true, Leader: i == 0})
-		st.Hosts = append(st.Hosts, provision.HostStatus{Name: name, Role: inventory.RoleControlPlane, SSH: "ok", APIServer: "ok", ControllerManager: "ok", Scheduler: "ok", Kubelet: "ok", Node: "Ready", Version: "v1.36.3", Pods: pods, Expires: expires,
-			Uptime: units.Seconds(76 * time.Hour), Clock: &provision.Clock{Within: units.Seconds(20 * time.Millisecond)}, Disks: []provision.Disk{{Path: "/", Used: 0.41}, {Path: "/var/lib/etcd", Used: 0.07}}})
+		st.Hosts = append(st.Hosts, status.HostStatus{Name: name, Role: inventory.RoleControlPlane, SSH: "ok", APIServer: "ok", ControllerManager: "ok", Scheduler: "ok", Kubelet: "ok", Node: "Ready", Version: "v1.36.3", Pods: pods, Expires: expires,
+			Uptime: units.Seconds(76 * time.Hour), Clock: &status.Clock{Within: units.Seconds(20 * time.Millisecond)}, Disks: []status.Disk{{Path: "/", Used: 0.41}, {Path: "/var/lib/etcd", Used: 0.07}}})
 	}
-	st.Hosts = append(st.Hosts, provision.HostStatus{Name: "w-1", Role: inventory.RoleWorker, SSH: "ok", Kubelet: "ok", Node: "Ready", Version: "v1.36.3"})
-	st.Conclude()
+	st.Hosts = append(st.Hosts, status.HostStatus{Name: "w-1", Role: inventory.RoleWorker, SSH: "ok", Kubelet: "ok", Node: "Ready", Version: "v1.36.3"})
+	st.Evaluate()
 	return st
 }
 
@@ -53,14 +53,14 @@ func TestRenderStatus(t *testing.T) {
 	sick.Hosts[0].Backend.Servers[2] = haproxy.Server{Name: "cp-3", State: haproxy.Down, For: units.Seconds(3 * time.Second), Check: "L4TOUT"}
 	sick.Hosts[1].Backend, sick.Hosts[1].BackendErr = nil, "no such file"
 	sick.Hosts[1].Units = map[string]string{"haproxy": "not active", "keepalived": "ok"}
-	sick.Hosts[4] = provision.HostStatus{Name: "cp-3", Role: inventory.RoleControlPlane, SSH: "cp-3: dial 198.51.100.23:22: connection timed out", Node: "not ready: Kubelet stopped posting node status", Version: "v1.36.3",
+	sick.Hosts[4] = status.HostStatus{Name: "cp-3", Role: inventory.RoleControlPlane, SSH: "cp-3: dial 198.51.100.23:22: connection timed out", Node: "not ready: Kubelet stopped posting node status", Version: "v1.36.3",
 		Pods: map[string]string{"kube-controller-manager": "not ready", "kube-scheduler": "not ready"}}
 	sick.Hosts[5].Kubelet = "kubelet: 500 Internal Server Error: PLEG is not healthy"
-	sick.Endpoint = provision.Endpoint{Address: "198.51.100.100:6443", Via: "cp-1", Err: "connection refused"}
+	sick.Endpoint = status.Endpoint{Address: "198.51.100.100:6443", Via: "cp-1", Err: "connection refused"}
 	sick.Leaders, sick.LeaderErr = nil, "no API server is ready: 2 errors occurred:\n\t* x\n\t* y"
-	sick.Running = []provision.Running{{Holder: host.Holder{Operation: "20261122-135837-1a2b", Command: "ha-install apply prod.yaml", Operator: "ops@laptop", PID: 4711}, Hosts: []string{"cp-1", "cp-2"}, Age: units.Seconds(83 * time.Second)}}
-	sick.Conclude()
-	for file, st := range map[string]provision.Status{"status.txt": statusOfThree(), "status-sick.txt": sick} {
+	sick.Running = []status.Running{{Holder: host.Holder{Operation: "20261122-135837-1a2b", Command: "ha-install apply prod.yaml", Operator: "ops@laptop", PID: 4711}, Hosts: []string{"cp-1", "cp-2"}, Age: units.Seconds(83 * time.Second)}}
+	sick.Evaluate()
+	for file, st := range map[string]status.Status{"status.txt": statusOfThree(), "status-sick.txt": sick} {
 		var out bytes.Buffer
 		if err := renderStatus(&out, st); err != nil {
 			t.Fatal(err)
@@ -133,7 +133,7 @@ func TestWatchAsJSONIsALineARound(t *testing.T) {
 	}
 	var changes []int
 	for _, l := range lines {
-		var st provision.Status
+		var st status.Status
 		if err := json.Unmarshal([]byte(l), &st); err != nil {
 			t.Fatal(err)
 		}
@@ -145,14 +145,14 @@ func TestWatchAsJSONIsALineARound(t *testing.T) {
 }
 
 // threeRounds are a healthy cluster, then two rounds with a scheduler down.
-func threeRounds() []provision.Status {
-	rounds := []provision.Status{statusOfThree(), statusOfThree(), statusOfThree()}
+func threeRounds() []status.Status {
+	rounds := []status.Status{statusOfThree(), statusOfThree(), statusOfThree()}
 	for i := range rounds[1:] {
 		st := &rounds[i+1]
 		st.At = st.At.Add(time.Duration(i+1) * 2 * time.Second)
 		st.Hosts[3].Scheduler = "connection refused"
 		st.Leaders[1].Node = "cp-3"
-		st.Conclude()
+		st.Evaluate()
 	}
 	return rounds
 }

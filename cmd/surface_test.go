@@ -21,16 +21,23 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/drill"
+	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/history"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/golden"
 )
@@ -64,10 +71,10 @@ var publicErrors = map[string]error{
 	"declined":           errDeclined,
 	"inventory":          &inventory.Errors{},
 	"rendered-config":    &invalidError{},
-	"conflict":           &provision.ConflictError{},
+	"conflict":           &failure.ConflictError{},
 	"preflight":          &preflight.Failure{},
-	"external-balancer":  &provision.BalancerError{},
-	"hosts-unreachable":  &provision.UnreachableError{},
+	"external-balancer":  &endpoint.BalancerError{},
+	"hosts-unreachable":  &session.UnreachableError{},
 	"ssh-dial":           &host.UnreachableError{},
 	"ssh-host-key":       &host.HostKeyError{},
 	"ssh-login":          &host.AuthError{},
@@ -79,11 +86,11 @@ var publicErrors = map[string]error{
 	"rebooted":           &host.RebootError{},
 	"step-lost":          &host.StepLostError{},
 	"host-disk-full":     &host.NoSpaceError{},
-	"locked":             &provision.LockedError{},
+	"locked":             &session.LockedError{},
 	"fenced":             &host.FencedError{},
-	"stale-plan":         &provision.MovedError{},
-	"host-alive":         &provision.AliveError{},
-	"no-leader":          &provision.UnledError{},
+	"stale-plan":         &session.StalePlanError{},
+	"host-alive":         &liveness.AliveError{},
+	"no-leader":          &gate.NoLeaderError{},
 	"refused-pass":       &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Pass}},
 	"refused-degraded":   &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Degraded}},
 	"refused-no-quorum":  &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.NoQuorum}},
@@ -93,14 +100,14 @@ var publicErrors = map[string]error{
 	"status-no-quorum":   statusError(etcd.NoQuorum),
 	"status-split":       statusError(etcd.Split),
 	"status-unknown":     statusError(etcd.Unknown),
-	"drill-degraded":     &provision.NotWholeError{State: etcd.Degraded},
-	"drill-no-quorum":    &provision.NotWholeError{State: etcd.NoQuorum},
+	"drill-degraded":     &gate.UnhealthyError{State: etcd.Degraded},
+	"drill-no-quorum":    &gate.UnhealthyError{State: etcd.NoQuorum},
 	"drill-failed":       errDrill,
 	"verify-damaged":     errDamaged,
 	"restore-damaged":    &backup.DamagedError{},
 	"drain":              &kube.DrainError{},
 	"certificate-expiry": errExpiry,
-	"copy-upload":        &provision.CopiesError{},
+	"copy-upload":        &snapshot.CopiesError{},
 	"copy-list-or-prune": errCopies,
 	"usage":              &usageError{},
 	"canceled":           context.Canceled,
@@ -114,21 +121,21 @@ var publicDocuments = map[string]any{
 	"output backup list":                    listOutput{},
 	"output backup prune":                   pruneOutput{},
 	"output backup verify":                  verifyOutput{},
-	"output certs check":                    provision.Certificates{},
+	"output certs check":                    status.Certificates{},
 	"output drill":                          drill.Report{},
-	"output etcd members, etcd alarms list": provision.EtcdMembers{},
+	"output etcd members, etcd alarms list": status.EtcdMembers{},
 	"output history":                        historyOutput{},
-	"output history show":                   provision.Past{},
+	"output history show":                   history.Operation{},
 	"output preflight":                      preflight.Report{},
-	"output status":                         provision.Status{},
+	"output status":                         status.Status{},
 	"output validate":                       validation{},
-	"output versions":                       provision.Versions{},
+	"output versions":                       status.Versions{},
 
 	"event":                phase.Event{},
 	"event run":            runHead{},
 	"event summary":        runSummary{},
-	"event data.backup":    provision.Backed{},
-	"event data.copy":      provision.Copied{},
+	"event data.backup":    snapshot.Result{},
+	"event data.copy":      snapshot.CopyResult{},
 	"event data.decision":  etcd.Decision{},
 	"event data.drill":     drill.Result{},
 	"event data.preflight": preflight.Report{},
@@ -137,9 +144,9 @@ var publicDocuments = map[string]any{
 	"stored backup-manifest":                        backup.Manifest{},
 	"stored bundle-manifest, output bundle inspect": bundle.Manifest{},
 	"stored inventory":                              inventory.Cluster{},
-	"stored journal":                                provision.Entry{},
+	"stored journal":                                session.Entry{},
 	"stored lock":                                   host.Holder{},
-	"stored plan, output plan":                      provision.Plan{},
+	"stored plan, output plan":                      session.Plan{},
 	"stored schedule-config":                        templates.BackupConfig{},
 	"stored schedule-record":                        schedule.Note{},
 	"stored schedule-state":                         schedule.State{},

@@ -8,9 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/upgrade"
 )
 
 const upgradeHelp = `upgrade moves a running cluster to the inventory's version (spec.kubernetes.version,
@@ -45,7 +47,7 @@ type upgradeFlags struct {
 	before, after string // hook programs
 	only          bool   // --plan
 	snapshot      snapshotFlags
-	options       provision.UpgradeOptions
+	options       upgrade.Options
 }
 
 func newUpgrade() *cobra.Command {
@@ -73,7 +75,7 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 	flags.BoolVar(&f.agreed.yes, "yes", false, "do not ask for confirmation")
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	f.snapshot.add(c)
-	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", provision.DefaultDrainTimeout, "how long to wait for each node to drain")
+	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", node.DefaultDrainTimeout, "how long to wait for each node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory override the ConfigMaps kubeadm-config, kubelet-config and kube-proxy")
 	flags.BoolVar(&f.options.AcceptRemoved, "accept-removed-apis", false, "upgrade even if clients use APIs that the new version removes")
@@ -94,11 +96,11 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 		return err
 	}
 	if f.only {
-		return planOnly(c, cluster, base, f.run, func(site *provision.Site, tell func(string)) (provision.Plan, error) {
+		return planOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
 			if err := site.RequireAll(); err != nil {
-				return provision.Plan{}, err
+				return session.Plan{}, err
 			}
-			return provision.UpgradeWorkflow(f.options).Plan(c.Context(), site, tell)
+			return upgrade.Workflow(f.options).Plan(c.Context(), site, tell)
 		})
 	}
 	report, err := f.run.begin(c, cluster, "nothing to upgrade: everything runs "+cluster.Spec.Kubernetes.Version)
@@ -110,11 +112,11 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 		return report.refuse(c, err)
 	}
 	defer site.Close()
-	f.agreed.make = func(c *cobra.Command, site *provision.Site) (provision.Plan, error) {
-		return provision.UpgradeWorkflow(f.options).Plan(c.Context(), site, nil)
+	f.agreed.make = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
+		return upgrade.Workflow(f.options).Plan(c.Context(), site, nil)
 	}
-	err = f.agreed.carryOut(c, site, f.run, report, func(plan *provision.Plan, run *phase.Runner) error {
-		return provision.UpgradeWorkflow(f.options).Run(c.Context(), site, plan, run)
+	err = f.agreed.carryOut(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
+		return upgrade.Workflow(f.options).Run(c.Context(), site, plan, run)
 	})
 	if err != nil {
 		return err

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/versions"
 )
 
@@ -25,8 +25,8 @@ unreachable, that line names it and the exit code is 5.
 
 ` + versionsHelp,
 	}
-	render := func(out io.Writer, v provision.Versions) error { return renderVersions(out, v, c.Flags().Arg(0)) }
-	return looking(c, provision.TakeVersions, render, func(v provision.Versions) error {
+	render := func(out io.Writer, v status.Versions) error { return renderVersions(out, v, c.Flags().Arg(0)) }
+	return looking(c, status.CollectVersions, render, func(v status.Versions) error {
 		if err := v.Err(); err != nil {
 			return &saidError{Err: err}
 		}
@@ -48,7 +48,7 @@ changes its meaning, not for new fields.
            of the running kubelet`
 
 // renderVersions prints the version tables. file is the inventory for the suggested command.
-func renderVersions(out io.Writer, v provision.Versions, file string) error {
+func renderVersions(out io.Writer, v status.Versions, file string) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	columns := append(append([]string{}, versions.Components...), versions.OfNodes...)
 	fmt.Fprintln(w, "HOST\tROLE\tSSH\tAPISERVER\tCONTROLLER\tSCHEDULER\tETCD\tNODE\tKUBELET\tKUBEADM\tKUBECTL\tCONTAINERD\tRUNC")
@@ -94,7 +94,7 @@ func renderVersions(out io.Writer, v provision.Versions, file string) error {
 	return err
 }
 
-func renderBalancerVersions(out io.Writer, v provision.Versions) error {
+func renderBalancerVersions(out io.Writer, v status.Versions) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	row := func(name, ssh string, s versions.Set) {
 		fmt.Fprintln(w, strings.Join([]string{name, ssh, dash(s.Of("haproxy")), dash(s.Of("keepalived"))}, "\t"))

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/status"
 )
 
 // statusView prints one status, or every round of --watch.
@@ -19,7 +19,7 @@ type statusView struct {
 	watch   bool
 	inPlace bool
 	size    func() (width, height int)
-	before  *provision.Status
+	before  *status.Status
 	// recent holds the latest changes, newest last, so that they survive a redraw.
 	recent []string
 	rounds int
@@ -42,7 +42,7 @@ func newStatusView(out io.Writer, json, watch bool) *statusView {
 }
 
 // show writes one round.
-func (v *statusView) show(st provision.Status) error {
+func (v *statusView) show(st status.Status) error {
 	if v.before != nil {
 		st.Changes = st.Since(*v.before)
 	}
@@ -72,7 +72,7 @@ func (v *statusView) show(st provision.Status) error {
 	return err
 }
 
-func changesText(changes []provision.Change) string {
+func changesText(changes []status.Change) string {
 	if len(changes) == 0 {
 		return "no change since the last round\n"
 	}
@@ -86,7 +86,7 @@ func changesText(changes []provision.Change) string {
 // keepChanges is how many changes a terminal shows.
 const keepChanges = 8
 
-func (v *statusView) remember(st provision.Status) {
+func (v *statusView) remember(st status.Status) {
 	for _, c := range st.Changes {
 		v.recent = append(v.recent, st.At.Local().Format(time.TimeOnly)+"  "+c.String())
 	}
@@ -104,7 +104,7 @@ const (
 
 // frame redraws the screen. It drops lines from the middle, so that the verdict at
 // the top and the changes at the bottom stay visible.
-func (v *statusView) frame(text string, st provision.Status) error {
+func (v *statusView) frame(text string, st status.Status) error {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	tail := []string{fmt.Sprintf("%s  round %d  Ctrl-C to quit", st.At.Local().Format(time.DateTime), v.rounds)}
 	if len(v.recent) > 0 {

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/fidelity"
 )
 
@@ -34,7 +34,7 @@ func sceneOn(t *testing.T, path, name string) *fidelity.Scene {
 		if !ok {
 			t.Fatalf("no host %s", name)
 		}
-		h, err := provision.SSH(t.Context(), c, ih, filepath.Dir(path))
+		h, err := session.SSH(t.Context(), c, ih, filepath.Dir(path))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -239,7 +239,7 @@ func TestTheTurnEndsBeforeCopies(t *testing.T) {
 	ctx, cancel := context.WithCancel(bg)
 	ended := make(chan error, 1)
 	go func() {
-		_, err := turn.Take(ctx, &phase.Runner{})
+		_, err := turn.Run(ctx, &phase.Runner{})
 		ended <- err
 	}()
 	conn, err := l.Accept()

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision"
+	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/schedule"
@@ -26,13 +26,13 @@ type turns struct {
 	c     *Cluster
 	now   time.Time
 	every time.Duration
-	of    map[string]provision.Turn
+	of    map[string]autobackup.ScheduledRun
 }
 
 func scheduleOf(t *testing.T, c *Cluster) *turns {
 	t.Helper()
 	every := time.Hour
-	s := &turns{t: t, c: c, now: time.Now().UTC().Truncate(every), every: every, of: map[string]provision.Turn{}}
+	s := &turns{t: t, c: c, now: time.Now().UTC().Truncate(every), every: every, of: map[string]autobackup.ScheduledRun{}}
 	key, err := x509.MarshalECPrivateKey(c.pki.clientCert.PrivateKey.(*ecdsa.PrivateKey))
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func scheduleOf(t *testing.T, c *Cluster) *turns {
 		}
 		writePEM(t, filepath.Join(dir, "healthcheck-client.crt"), "CERTIFICATE", c.pki.clientCert.Certificate[0])
 		writePEM(t, filepath.Join(dir, "healthcheck-client.key"), "EC PRIVATE KEY", key)
-		s.of[m.Name] = provision.Turn{
+		s.of[m.Name] = autobackup.ScheduledRun{
 			Config: templates.BackupConfig{Cluster: "prod", Every: every, Keep: 2, Directory: filepath.Join(root, "backups")},
 			State:  filepath.Join(root, "state.json"), Root: root, Endpoint: m.ClientURL, Now: func() time.Time { return s.now },
 		}
@@ -64,7 +64,7 @@ func scheduleOf(t *testing.T, c *Cluster) *turns {
 func (s *turns) take(name string) (string, error) {
 	ctx, cancel := context.WithTimeout(bg, 40*time.Second)
 	defer cancel()
-	return s.of[name].Take(ctx, &phase.Runner{})
+	return s.of[name].Run(ctx, &phase.Runner{})
 }
 
 // all has all masters look at once, as timers that were started together do.

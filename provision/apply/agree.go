@@ -1,0 +1,143 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// checkExistingCluster checks an established cluster before any change. It must be healthy, its members
+// must be on inventory hosts, and its immutable settings must match the inventory.
+func checkExistingCluster(k *node.Kit) phase.Phase {
+	p := phase.Phase{Name: "agree", Gate: []phase.Check{
+		gate.QuorumWhileJoining(k.Session, "before any change"),
+		mastersStillMembers(k),
+		{Name: "the cluster's settings", Run: func(ctx context.Context) error {
+			client, err := k.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			if err := refuseRenamedNodes(ctx, k, client); err != nil {
+				return err
+			}
+			cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
+			if err != nil {
+				return err
+			}
+			wanted, err := kubeadm.ClusterConfiguration(k.Cluster, true)
+			if err != nil {
+				return phase.Final(err)
+			}
+			if err := node.RequireImmutableSettings([]byte(cm.Data[layout.KubeadmConfigKey]), wanted); err != nil {
+				return phase.Final(err)
+			}
+			return reportUnappliedSettings(ctx, k.Session, client)
+		}},
+	}}
+	if _, bare := k.SplitByInService(k.Cluster.Nodes()); len(bare) > 0 {
+		p.Gate = append(p.Gate, gate.LeadersBeforeJoin(k.Session))
+		if k.ExternalBalancer() {
+			p.Gate = append(p.Gate, endpoint.ExternalBalancerWorks(k.Session))
+		}
+	}
+	return p
+}
+
+// mastersStillMembers rejects a master that was removed while powered off and came back
+// uncleaned. Its static pods would wait for an etcd that is no longer a member.
+func mastersStillMembers(k *node.Kit) phase.Check {
+	return phase.Check{Name: "etcd's member list", Run: func(ctx context.Context) error {
+		v := k.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+		if !v.State.HasQuorum() {
+			return fmt.Errorf("%s: %s", v.State, strings.Join(v.Reasons, "; "))
+		}
+		for _, ih := range k.Cluster.ControlPlanes() {
+			if m, listed := v.Find(0, layout.PeerURL(ih)); k.Facts[ih.Name].Marker.Established && (!listed || m.Role == etcd.NoRole) {
+				return phase.Final(&failure.ConflictError{What: ih.Name + " was part of the cluster, but is no longer an etcd member", Why: "it was never cleaned: it was off during its removal, or the removal was interrupted",
+					Run: "ha-install remove INVENTORY " + ih.Name + ", which cleans it and moves its data aside; then the same command again, which joins it"})
+			}
+		}
+		return nil
+	}}
+}
+
+// refuseRenamedNodes rejects a running node that has a new name in the inventory. apply would
+// mistake such a worker for a failed join, and reset it undrained.
+func refuseRenamedNodes(ctx context.Context, k *node.Kit, client *kube.Client) error {
+	nodes, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return err
+	}
+	running, _ := k.SplitByInService(k.Cluster.Nodes())
+	for _, ih := range running {
+		if slices.ContainsFunc(nodes.Items, func(n corev1.Node) bool { return n.Name == ih.Name }) {
+			continue
+		}
+		address := corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ih.IP().String()}
+		for _, n := range nodes.Items {
+			// A restore may bring back the dead Node of an earlier host with this address.
+			if (ih.HasHostname(n.Name) || kube.NodeState(&n) == "Ready") && slices.Contains(n.Status.Addresses, address) {
+				return phase.Final(&failure.ConflictError{
+					What: fmt.Sprintf("%s is in the cluster as %s", ih.Name, n.Name),
+					Why:  "Kubernetes cannot rename a Node",
+					Run:  fmt.Sprintf("write name: %s again; to rename it, then run ha-install remove INVENTORY %[1]s, change the name, and apply", n.Name),
+				})
+			}
+		}
+	}
+	return nil
+}
+
+// reportUnappliedSettings reports the inventory's kubeadm fields that the cluster lacks. This is not
+// an error, because replacing a master may be urgent.
+func reportUnappliedSettings(ctx context.Context, s *session.Session, client kubernetes.Interface) error {
+	own := s.Cluster.Spec.Kubeadm
+	var unmet []string
+	for _, m := range []struct {
+		node.ComponentConfig
+		path string
+		raw  map[string]any
+	}{
+		{node.ComponentConfig{ConfigMap: layout.KubeadmConfigMap, Key: layout.KubeadmConfigKey, Group: ""}, "spec.kubeadm.clusterConfiguration", own.ClusterConfiguration},
+		{node.KubeletConfigMap, "spec.kubeadm.kubeletConfiguration", own.KubeletConfiguration},
+		{node.KubeProxyConfigMap, "spec.kubeadm.kubeProxyConfiguration", own.KubeProxyConfiguration},
+	} {
+		if len(m.raw) == 0 {
+			continue
+		}
+		cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{})
+		if apierrors.IsNotFound(err) { // a cluster may do without kube-proxy
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		paths, err := kubeadm.Unmet(s.Cluster, m.path, m.raw, m.Group, []byte(cm.Data[m.Key]))
+		if err != nil {
+			phase.Tell(ctx, "settings of the inventory cannot be compared with the cluster's: "+err.Error())
+		}
+		unmet = append(unmet, paths...)
+	}
+	if len(unmet) > 0 {
+		phase.Tell(ctx, "the cluster runs without these settings of the inventory, and apply does not change them on existing nodes:\n  "+
+			strings.Join(unmet, "\n  ")+"\nha-install upgrade INVENTORY applies them, even without a version change, one master at a time")
+	}
+	return nil
+}

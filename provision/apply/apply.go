@@ -1,0 +1,133 @@
+package apply
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/autobackup"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// Workflow converges the hosts on the inventory. It installs and verifies a cluster,
+// finishes an interrupted run, or changes nothing. Every host must be reachable.
+func Workflow() session.Workflow {
+	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+		k, err := node.Open(s)
+		if err != nil {
+			return session.Job{}, err
+		}
+		return session.Job{
+			Begin:  k.FindStartingPoint,
+			Stages: func() []phase.Stage { return Stages(k, Hooks{}) },
+			Inputs: k.PlanInputs,
+		}, autobackup.CheckCredentials(ctx, s)
+	}}
+}
+
+// Hooks are the steps that a restore to new hosts adds to an install.
+type Hooks struct {
+	AfterMarking, BeforeInit, BeforeJoin, Last []phase.Stage
+	// WrapInit, if set, adapts the phase that runs kubeadm init.
+	WrapInit func(phase.Phase) phase.Phase
+}
+
+// Stages lists the steps from whatever the survey found to a verified cluster.
+func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
+	return slices.Concat(
+		checkAndMark(k),
+		hooks.AfterMarking,
+		prepareHosts(k),
+		balancer.Stages(k),
+		firstMaster(k, hooks),
+		hooks.BeforeJoin,
+		otherMasters(k),
+		workersAndPods(k),
+		autobackup.Stages(k), // before the last check: broken pods must not prevent backups
+		[]phase.Stage{phase.One(podnetwork.VerifyPods(k.Session))},
+		hooks.Last,
+	)
+}
+
+func checkAndMark(k *node.Kit) []phase.Stage {
+	stages := []phase.Stage{phase.One(node.Preflight(k))}
+	if k.Established {
+		stages = append(stages, phase.One(checkExistingCluster(k)))
+	}
+	return append(stages, k.AtOnce(k.Cluster.Spec.Hosts, node.MarkOwned))
+}
+
+func prepareHosts(k *node.Kit) []phase.Stage {
+	c := k.Cluster
+	running, bare := k.SplitByInService(c.Nodes())
+	return []phase.Stage{
+		phase.Together(k.AtOnce(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
+		phase.AtOnce(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
+		k.InTurn(running, reconfigureNode),
+		k.AtOnce(c.Nodes(), node.Images),
+		k.AtOnce(c.ControlPlanes(), node.PushSecrets),
+		k.AtOnce(c.ControlPlanes(), node.MarkCAFingerprint),
+		k.AtOnce(append(c.Workers(), inventory.DedicatedBalancers(c.Spec.Hosts)...), node.MarkCAFingerprint),
+	}
+}
+
+// firstMaster creates the cluster if there is none. The other masters get their
+// certificates meanwhile.
+func firstMaster(k *node.Kit, hooks Hooks) []phase.Stage {
+	prepareOthers := k.AtOnce(k.JoiningMasters(), controlplane.Prepare)
+	if k.Established {
+		return []phase.Stage{prepareOthers}
+	}
+	first := controlplane.Init(k)
+	if hooks.WrapInit != nil {
+		first = hooks.WrapInit(first)
+	}
+	stages := append(slices.Clone(hooks.BeforeInit), phase.Together(phase.One(first), prepareOthers))
+	if newCluster(k) {
+		stages = append(stages, phase.One(podnetwork.ReconcilePolicy(k, true)))
+	}
+	stages = append(stages, phase.One(node.MarkEstablished(k, k.First)))
+	if k.ExternalBalancer() {
+		stages = append(stages, phase.One(endpoint.VerifyExternalBalancer(k.Session)))
+	}
+	return stages
+}
+
+func otherMasters(k *node.Kit) []phase.Stage {
+	masters := k.Cluster.ControlPlanes()
+	stages := []phase.Stage{
+		phase.One(podnetwork.InstallPlugin(k)), // early: pods without a network back off for 10 s or more
+		k.InTurn(k.JoiningMasters(), controlplane.Join),
+		k.AtOnce(masters, node.MarkEstablished),
+	}
+	if k.Established { // an interrupted run may have left a master drained
+		stages = append(stages, phase.One(balancer.ReadmitAll(k.Session)))
+	}
+	if len(masters) >= controlplane.MinMastersToHarden {
+		stages = append(stages, phase.One(controlplane.StoreClusterStateExisting(k.Session)), controlplane.HardenAllEtcd(k, masters))
+	}
+	return stages
+}
+
+func workersAndPods(k *node.Kit) []phase.Stage {
+	stages := []phase.Stage{
+		k.AtOnce(k.Cluster.Workers(), node.JoinWorker),
+		k.AtOnce(k.Cluster.Nodes(), node.Labels),
+		phase.One(node.DeleteLeftoverTokens(k.Session)),
+		phase.One(verifyAndReportUnlisted(k)),
+		phase.One(podnetwork.RollOutDNS(k.Session)), // after verify: every node has its pod network
+	}
+	if !newCluster(k) {
+		stages = append(stages, phase.One(podnetwork.ReconcilePolicy(k, false)))
+	}
+	return append(stages, phase.One(podnetwork.VerifyDataPath(k)))
+}
+
+// newCluster reports whether the run creates an empty cluster.
+func newCluster(k *node.Kit) bool { return !k.Established && k.BackupSecrets == nil }

@@ -1,0 +1,381 @@
+package apply_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/test/casets"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// scaleOut adds two masters and a worker to three masters.
+func scaleOut(t *testing.T) scenario.Workflow {
+	t.Helper()
+	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	five := scenario.FiveMasters(three)
+	return scenario.Applying("apply from 3 to 5 masters", five, scenario.Finished(t, three, five), dirs)
+}
+
+// changesOfMembers are the faults before and after each change of members.
+func changesOfMembers(trace []sim.Call, victims []string, faults ...sim.Fault) []sim.Cut {
+	var cuts []sim.Cut
+	promoted := false
+	for _, c := range trace {
+		if !c.Writes || !strings.HasPrefix(c.Name, "etcd ") || promoted {
+			continue // the second join is as the first
+		}
+		promoted = c.Name == "etcd promote"
+		for _, fault := range faults {
+			for _, when := range []sim.When{sim.Before, sim.After} {
+				for _, victim := range victims {
+					cuts = append(cuts, sim.Cut{Host: c.Host, Name: c.Name, Nth: c.Nth, When: when, Fault: fault, Victim: victim})
+				}
+			}
+		}
+	}
+	return cuts
+}
+
+// TestFault6NoBalancerIsLeft while a cluster grows: quorum is seen all the same, over SSH,
+// and nobody joins. HAProxy that was only stopped is started again before anybody does.
+func TestFault6NoBalancerIsLeft(t *testing.T) {
+	t.Parallel()
+	f := scaleOut(t)
+	stop := func(w *sim.World) {
+		w.Host("lb-1").Units["haproxy.service"].Active, w.Host("lb-2").Units["haproxy.service"].Active = false, false
+	}
+	for _, row := range []struct {
+		name string
+		lose func(*sim.World)
+		want []string // in the reason; none: all join
+	}{
+		{"HAProxy is stopped on both", stop, nil},
+		{"HAProxy ends on both before the first join", func(w *sim.World) {
+			w.Watch(func(m sim.Moment) {
+				if m.Host == "cp-4" && strings.Contains(m.Name, controlplane.StepPrepare) {
+					stop(w)
+				}
+			})
+		}, []string{"cp-4 does not reach the API", "lb-1: haproxy is not active", "lb-2: haproxy is not active"}},
+		{"both hosts are off", func(w *sim.World) { w.Destroy("lb-1"); w.Destroy("lb-2") }, []string{"lb-1", "lb-2"}},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := f.World(t, f.Start)
+				w.MayEnd = true // the VIP, by the test's doing
+				before := w.Votes()
+				row.lose(w)
+				err := f.Run(t.Context(), w, true, nil)
+				if len(row.want) == 0 {
+					if text := scenario.Unfinished(w, f.Cluster); err != nil || text != "" {
+						t.Errorf("error %v; %s", err, text)
+					}
+					return
+				}
+				for _, text := range row.want {
+					if err == nil || !strings.Contains(err.Error(), text) {
+						t.Errorf("error %v, want %q", err, text)
+					}
+				}
+				if votes := w.Votes(); !slices.Equal(votes, before) || len(w.Broken()) > 0 {
+					t.Errorf("members %q, %q", votes, w.Broken())
+				}
+				site := session.ConnectAsync(w.Begin(t.Context(), nil), clusters.Prod(), "", w.Dial)
+				defer site.Close()
+				if st := status.Collect(t.Context(), site); st.Quorum.State != etcd.Pass || st.State != etcd.Degraded || !strings.Contains(strings.Join(st.Problems, "\n"), "lb-2: ") {
+					t.Errorf("%s, quorum %s, problems %q", st.State, st.Quorum.State, st.Problems)
+				}
+			})
+		})
+	}
+}
+
+// TestFault7LeaderCutOffAroundEachChangeOfMembers: nothing is done to the
+// minority, and the run goes on when there is a stable term again.
+func TestFault7LeaderCutOffAroundEachChangeOfMembers(t *testing.T) {
+	t.Parallel()
+	scaleOut(t).StruckAt(t, func(trace []sim.Call) []sim.Cut {
+		return changesOfMembers(trace, []string{"", "cp-2"}, sim.Isolates)
+	})
+}
+
+// TestFault21LeaderDiesInEachChangeOfMembers, its request done or not: the
+// list decides.
+func TestFault21LeaderDiesInEachChangeOfMembers(t *testing.T) {
+	t.Parallel()
+	f := scaleOut(t)
+	f.StruckAt(t, func(trace []sim.Call) []sim.Cut {
+		return changesOfMembers(trace, []string{""}, sim.EtcdDies, sim.Reboots)
+	})
+}
+
+// TestFault21LeaderDiesInTheRemovalOfALearner that a broken join has left.
+func TestFault21LeaderDiesInTheRemovalOfALearner(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	var begun *sim.State
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, c)
+		w.Slow = true
+		w.Watch(func(m sim.Moment) {
+			if m.Name == "etcd add https://198.51.100.23:2380" {
+				begun = m.Keep()
+			}
+		})
+		scenario.Running(t, w, c, dirs[0])
+	})
+	scenario.Applying("apply after a join that added a learner", c, begun, dirs).StruckAt(t, func(trace []sim.Call) []sim.Cut {
+		return slices.DeleteFunc(changesOfMembers(trace, []string{""}, sim.EtcdDies, sim.Reboots), func(c sim.Cut) bool { return c.Name != "etcd remove" })
+	})
+}
+
+// TestFault8HostRebootsInItsJoin at every act of the join, and before and
+// after it gets its vote: the join is finished or taken back.
+func TestFault8HostRebootsInItsJoin(t *testing.T) {
+	t.Parallel()
+	f := scaleOut(t)
+	f.StruckAt(t, func(trace []sim.Call) []sim.Cut {
+		cuts := changesOfMembers(trace, []string{"cp-4"}, sim.Reboots)
+		for _, c := range trace {
+			if c.Host == "cp-4" && strings.Contains(c.Name, " of column-") {
+				cuts = append(cuts, sim.Cut{Host: c.Host, Name: c.Name, Nth: c.Nth, When: sim.After, Fault: sim.Reboots})
+			}
+		}
+		return cuts
+	})
+}
+
+// TestFault2ConnectionDropsInTheJoin: the step goes on, its result is read,
+// and nothing of it is done twice. The first run succeeds.
+func TestFault2ConnectionDropsInTheJoin(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	for _, act := range []string{
+		"act 1 of column-start-1", "act 2 of column-start-1", "act 1 of column-settle-1", "act 4 of column-settle-1", "act 5 of column-settle-1", "act 1 of column-finish-1",
+	} {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := scenario.NewWorld(t, c)
+			w.Slow = true
+			cut := sim.Cut{Host: "cp-2", Name: act, Nth: 1, When: sim.After, Fault: sim.Loses}
+			if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], &cut, nil); err != nil || !w.Struck() {
+				t.Errorf("%s: struck %t, %v", cut, w.Struck(), err)
+			}
+			for p := range w.Host("cp-2").Files {
+				if strings.Contains(p, "column-start-2") || strings.Contains(p, "column-settle-2") || strings.Contains(p, "column-finish-2") {
+					t.Errorf("%s: %s: a step was run twice", cut, p)
+				}
+			}
+			if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+				t.Errorf("%s: %q", cut, bad)
+			}
+		})
+	}
+}
+
+// TestFault9GhostVoter is refused with the member's ID and what to run.
+func TestFault9GhostVoter(t *testing.T) {
+	t.Parallel()
+	f := scaleOut(t)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := f.World(t, f.Start)
+		w.AddGhost("198.51.100.99")
+		before := w.Votes()
+		began := time.Now()
+		err := f.Run(t.Context(), w, true, nil)
+		if err == nil || !strings.Contains(err.Error(), "ghost voter") || !strings.Contains(err.Error(), "dead000000000001") || !strings.Contains(err.Error(), "member remove") {
+			t.Errorf("error %v", err)
+		}
+		if took := time.Since(began); took > time.Minute {
+			t.Errorf("it took %s to say so", took)
+		}
+		if votes := w.Votes(); !slices.Equal(votes, before) || len(w.Broken()) > 0 {
+			t.Errorf("members %q, %q", votes, w.Broken())
+		}
+	})
+}
+
+// TestFault22 is a learner that never catches up, and a kubelet that never
+// starts it: the learner is removed, the host cleaned, earlier voters kept; and
+// when the host is mended, the same command finishes.
+func TestFault22PromoteTimesOut(t *testing.T) {
+	t.Parallel()
+	neverJoins(t, func(h *sim.Host, broken bool) { h.Behind = broken })
+}
+
+func TestFault22KubeletNeverStarts(t *testing.T) {
+	t.Parallel()
+	neverJoins(t, func(h *sim.Host, broken bool) { h.Mute = broken })
+}
+
+func neverJoins(t *testing.T, set func(h *sim.Host, broken bool)) {
+	t.Helper()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, c)
+		w.Slow = true
+		h := w.Host("cp-3")
+		set(h, true)
+		began := time.Now()
+		_, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], nil, nil)
+		if err == nil || !strings.HasPrefix(err.Error(), "cp-3: join: ") {
+			t.Errorf("error %v", err)
+		}
+		t.Logf("given up after %s: %v", time.Since(began).Round(time.Second), err)
+		if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter", "cp-2 voter"}) {
+			t.Errorf("members %q", votes)
+		}
+		for p := range h.Files {
+			if strings.HasPrefix(p, kube.EtcdDir+"/") || strings.HasPrefix(p, kube.ManifestDir) {
+				t.Errorf("the host still has %s", p)
+			}
+		}
+		if scenario.FingerprintOn(h) == "" {
+			t.Errorf("the host has no CA set any more")
+		}
+		if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
+			t.Errorf("%q", bad)
+		}
+		set(h, false)
+		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[1], nil, nil); err != nil {
+			t.Errorf("mended: %v", err)
+		}
+		if bad := scenario.Unfinished(w, c); bad != "" {
+			t.Error(bad)
+		}
+	})
+}
+
+// TestFault33PushOfTheCACutHalfWay after each of its files: what is there is
+// whole, and the next run puts the rest.
+func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	f := preparing("apply up to kubeadm init", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
+	f.About = func(c sim.Call) bool { return strings.HasPrefix(c.Name, "upload "+kube.PKIDir) }
+	_, want, points := f.Undisturbed(t)
+	if len(points) < 3*8 {
+		t.Fatalf("only %d points", len(points))
+	}
+	whole := map[string]bool{}
+	sets, err := casets.Pair()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range sets[0].Files() {
+		whole[string(file.Content)] = true
+	}
+	for i := range scenario.FewUnless(len(points)) {
+		p := points[i*len(points)/scenario.FewUnless(len(points))]
+		fakeclock.Run(t, func(t *testing.T) {
+			w := f.World(t, p.State)
+			for _, ih := range c.ControlPlanes() {
+				for _, name := range pki.Names {
+					if file, ok := w.Host(ih.Name).Files[kube.PKIDir+"/"+name]; ok && !whole[string(file.Content)] {
+						t.Errorf("%s: %s: %s is a part of a file", p.Story, ih.Name, name)
+					}
+				}
+			}
+		})
+		f.Killed(t, p, want)
+	}
+}
+
+// TestFault35DiskTurnsReadOnly at any write: the run stops, soon, and says
+// which host it was; when the disk is mended, the next one finishes.
+func TestFault35DiskTurnsReadOnly(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	f := scenario.Applying("apply on bare hosts", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
+	trace, _, _ := f.Undisturbed(t)
+	var cuts []sim.Cut
+	for _, c := range trace {
+		if c.Writes && c.Name != "lock" && c.Name != "raise" && !strings.HasPrefix(c.Name, "etcd ") && !strings.Contains(c.Name, "/api") {
+			cuts = append(cuts, sim.Cut{Host: c.Host, Name: c.Name, Nth: c.Nth, Fault: sim.Breaks})
+		}
+	}
+	for _, cut := range scenario.Sample(cuts, 4*scenario.Tries()) {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := f.World(t, f.Start)
+			calls, began := 0, time.Time{}
+			w.Watch(func(m sim.Moment) {
+				if w.Host(cut.Host).ReadOnly && m.Host == cut.Host {
+					t.Errorf("%s: %s wrote all the same", cut, m.Name)
+				}
+			})
+			began = time.Now()
+			err := f.Run(t.Context(), w, false, &cut)
+			if err == nil || !w.Struck() || !strings.Contains(err.Error(), cut.Host) {
+				t.Errorf("%s: struck %t, error %v", cut, w.Struck(), err)
+			}
+			for _, c := range w.Trace() {
+				if c.Host == cut.Host && c.Name == cut.Name {
+					calls++
+				}
+			}
+			if took := time.Since(began); calls > cut.Nth+1 || took > 10*time.Minute {
+				t.Errorf("%s: tried %d times, for %s", cut, calls, took)
+			}
+		})
+	}
+	t.Logf("%d of %d writes tried", min(len(cuts), 4*scenario.Tries()), len(cuts))
+}
+
+// TestResetAfterAKilledApply takes back what an apply has begun, wherever it
+// was killed; then apply makes a cluster.
+func TestResetAfterAKilledApply(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	_, _, points := scenario.Applying("apply on bare hosts", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs).Undisturbed(t)
+	every := max(1, len(points)/(5*scenario.Tries()))
+	tried := 0
+	for i := every / 2; i < len(points); i += every {
+		tried++
+		fakeclock.Run(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), scenario.RunBudget)
+			defer cancel()
+			f := scenario.Resetting("reset", c, points[i].State, dirs)
+			w := f.World(t, points[i].State)
+			if err := f.Run(ctx, w, false, nil); err != nil {
+				t.Errorf("%s: reset: %v", points[i].Story, err)
+			}
+			if bad := strings.Join(append(w.Lost(), stillThere(w, c)...), "; "); bad != "" {
+				t.Errorf("%s: after reset: %s", points[i].Story, bad)
+			}
+			if err := f.Then(ctx, w); err != nil {
+				t.Errorf("%s: %v", points[i].Story, err)
+			}
+		})
+	}
+	t.Logf("reset after apply: killed at %d of %d points", tried, len(points))
+}
+
+// stillThere is what a reset must not leave.
+func stillThere(w *sim.World, c *inventory.Cluster) []string {
+	var bad []string
+	for _, ih := range c.Spec.Hosts {
+		h := w.Host(ih.Name)
+		for p := range h.Files {
+			for _, gone := range []string{kube.ManifestDir, kube.PKIDir, kube.EtcdDir + "/", "/var/lib/kubelet/", layout.MarkerFile} {
+				if strings.HasPrefix(p, gone) && !strings.Contains(p, ".ha-install-") {
+					bad = append(bad, fmt.Sprintf("%s still has %s", ih.Name, p))
+				}
+			}
+		}
+	}
+	return bad
+}

@@ -1,0 +1,142 @@
+package apply_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// TestOtherSettingsAfterARunThatBrokeOff: nothing of the old ones may be left in
+// certificates and kubeconfigs, and a cluster that has begun is not mixed with it.
+func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	corrected := *c
+	corrected.Spec.Network.DNSDomain = "corp.example" // a name in each API server's certificate
+	leaves := []string{kube.AdminConf, kube.KubeletConf, kube.PKIDir + "/apiserver.crt", kube.PKIDir + "/apiserver.key"}
+	rows := []struct {
+		name    string
+		killed  sim.Cut
+		remade  []string // hosts
+		refused string
+	}{
+		{"before any master was prepared", sim.Cut{Host: "cp-1", Name: "upload " + layout.MarkerFile}, nil, ""},
+		{"when the first master had its certificates, and no etcd", sim.Cut{Host: "cp-1", Name: "act 3 of kubeadm-init-1"}, []string{"cp-1", "cp-2", "cp-3"}, ""},
+		{"when the first master had an etcd", sim.Cut{Host: "cp-1", Name: "act 4 of kubeadm-init-1"}, nil, "spec.network.dnsDomain: the cluster has cluster.local, the inventory wants corp.example"},
+	}
+	for _, row := range rows {
+		t.Run(row.name, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := scenario.NewWorld(t, c)
+				w.Slow = true
+				cut := row.killed
+				cut.Nth, cut.When, cut.Fault = 1, sim.After, sim.Reboots // else kubeadm goes on by itself
+				if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], &cut, nil); err == nil || !w.Struck() {
+					t.Fatalf("it was not killed: %v", err)
+				}
+				w.Back()
+				if len(row.remade) > 0 { // and killed between a certificate and its key
+					cut := sim.Cut{Host: "cp-2", Name: "move aside " + kube.PKIDir + "/apiserver.crt", Nth: 1, When: sim.After, Fault: sim.Dies}
+					if _, err := scenario.ApplyAll(t.Context(), w, &corrected, dirs[0], &cut, nil); err == nil || !w.Struck() {
+						t.Fatalf("it was not killed again: %v", err)
+					}
+					w.Back()
+				}
+				_, err := scenario.ApplyAll(t.Context(), w, &corrected, dirs[0], nil, nil)
+				if row.refused != "" {
+					var conflict *failure.ConflictError
+					if !errors.As(err, &conflict) || !strings.Contains(err.Error(), row.refused) || !strings.Contains(conflict.Run, "ha-install reset") {
+						t.Fatalf("%v, want %q", err, row.refused)
+					}
+					before := w.Keep()
+					if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], nil, nil); err != nil {
+						t.Errorf("with the settings of before: %v", err)
+					}
+					w = before.World(t, c) // and the other way that is named
+					w.MayEnd = true
+					if err := scenario.ResetAll(t.Context(), w, &corrected, nil); err != nil {
+						t.Fatalf("reset with the new settings: %v", err)
+					}
+					if _, err := scenario.ApplyAll(t.Context(), w, &corrected, dirs[0], nil, nil); err != nil {
+						t.Errorf("after a reset: %v", err)
+					}
+					return
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, name := range row.remade {
+					for _, leaf := range leaves {
+						if !strings.Contains(strings.Join(w.Host(name).Aside, "\n"), leaf) {
+							t.Errorf("%s: %s is of the run before; moved aside: %q", name, leaf, w.Host(name).Aside)
+						}
+					}
+				}
+				if bad := w.Broken(); len(bad) > 0 {
+					t.Errorf("%q", bad)
+				}
+			})
+		})
+	}
+}
+
+// TestAWorkerKeepsWhatItRunsWith when the inventory wants a master there: it has no etcd,
+// and a kubelet.
+func TestAWorkerKeepsWhatItRunsWith(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, c, c)
+	master := scenario.WithoutCA(c)
+	master.Spec.Hosts = slices.Clone(c.Spec.Hosts)
+	i := slices.IndexFunc(master.Spec.Hosts, func(h inventory.Host) bool { return h.Name == "w-1" })
+	master.Spec.Hosts[i].Role = inventory.RoleControlPlane
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		site := session.Connect(w.Begin(t.Context(), nil), master, dirs[1], w.Dial)
+		defer site.Close()
+		a, err := node.Open(site)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if old, err := controlplane.StaleKubeadmFiles(t.Context(), a, master.Spec.Hosts[i], controlplane.JoinerConfig); err != nil || len(old) > 0 {
+			t.Errorf("%v, would be moved aside: %q", err, old)
+		}
+	})
+}
+
+// TestOtherSettingsAfterARestoreThatBrokeOff: a backup's data lie on the first of the bare
+// hosts before kubeadm has made anything there.
+func TestOtherSettingsAfterARestoreThatBrokeOff(t *testing.T) {
+	t.Parallel()
+	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
+	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
+	start := lost.Onto(t, c)
+	corrected := *c
+	corrected.Spec.Endpoint.Host = "198.51.100.101" // no host answers there: only what is made is looked at
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		cut := sim.Cut{Host: "cp-1", Name: "act 3 of kubeadm-init-1", Nth: 1, When: sim.After, Fault: sim.Reboots}
+		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, &cut, nil); err == nil || !w.Struck() {
+			t.Fatalf("it was not broken off: %v", err)
+		}
+		w.Back()
+		_, err := scenario.RestoreAll(t.Context(), w, &corrected, dirs[0], lost.Options, nil, nil)
+		if aside := w.Host("cp-1").Aside; !slices.Contains(aside, kube.PKIDir+"/apiserver.crt") || !slices.Contains(aside, kube.PKIDir+"/apiserver.key") {
+			t.Errorf("cp-1 keeps the certificate of the endpoint before; moved aside: %q (%v)", aside, err)
+		}
+	})
+}

@@ -1,0 +1,227 @@
+package apply_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/casets"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// preparing is apply up to kubeadm init.
+func preparing(name string, c *inventory.Cluster, start *sim.State, dirs [2]string) scenario.Workflow {
+	return scenario.Workflow{
+		Name: name, Cluster: c, Start: start,
+		Run: func(ctx context.Context, w *sim.World, again bool, cut *sim.Cut) error {
+			with, dir := scenario.Given(w, c, dirs, again)
+			_, err := scenario.Prepare(ctx, w, with, dir, cut)
+			return err
+		},
+		Wrong: func(w *sim.World) string { return strings.Join(scenario.UnequalSecrets(w, c), "; ") },
+		Then: func(ctx context.Context, w *sim.World) error {
+			with, dir := scenario.Given(w, c, dirs, true)
+			tally, err := scenario.Prepare(ctx, w, with, dir, nil)
+			if err != nil || tally.Changed > 0 {
+				return fmt.Errorf("the third run changed %d phases, error %w", tally.Changed, err)
+			}
+			return nil
+		},
+	}
+}
+
+func TestPreparingBareHostsStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	preparing("apply on bare hosts, up to kubeadm init", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs).Everywhere(t)
+}
+
+func TestPreparingWhereAMasterHasDataStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) { withMember(t, w, c, dirs) })
+	f := preparing("apply where one of three masters has data already, up to kubeadm init", scenario.WithoutCA(c), start, dirs)
+	f.About = func(c sim.Call) bool {
+		return strings.Contains(c.Name, "/etc/kubernetes") || strings.Contains(c.Name, "cluster.json")
+	}
+	f.Everywhere(t)
+}
+
+func TestApplyFromInitOnStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := scenario.Dressed(t), scenario.BaseDirs(t)
+	start := scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
+		if _, err := scenario.Prepare(t.Context(), w, c, dirs[0], nil); err != nil {
+			t.Fatal(err)
+		}
+	})
+	f := scenario.Applying("apply from kubeadm init on", c, start, dirs)
+	f.About = scenario.NotTheLock
+	f.Everywhere(t)
+}
+
+func TestApplyOnAFinishedClusterStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	f := scenario.Applying("apply on a finished cluster", c, scenario.Finished(t, c, c), dirs)
+	f.Everywhere(t)
+}
+
+func TestScaleOutStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	five := scenario.FiveMasters(three)
+	f := scenario.Applying("apply from 3 to 5 masters and another worker", five, scenario.Finished(t, three, five), dirs)
+	f.About = func(c sim.Call) bool { // cp-5 joins as cp-4 does
+		return c.Host == "cp-4" || c.Host == "w-2" || strings.HasPrefix(c.Name, "etcd ") || strings.Contains(c.Name, "/api")
+	}
+	f.Everywhere(t)
+}
+
+// TestChangedInventoryStoppedAnywhere changes the files of hosts that run:
+// every daemon must read what is new, whatever was cut.
+func TestChangedInventoryStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	before, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	c := scenario.Dressed(t)
+	c.Spec.LoadBalancer.VirtualRouterID = 77 // keepalived's
+	c.Spec.Containerd = map[string]any{"debug": map[string]any{"level": "info"}}
+	f := scenario.Applying("apply of a changed inventory", c, scenario.Finished(t, before, c), dirs)
+	f.About = scenario.NotTheLock
+	f.Wrong = func(w *sim.World) string {
+		if text := w.Snapshot(nil); strings.Contains(text, "old configuration") || !strings.Contains(text, `"site":"east"`) {
+			return "not everything that runs has what is new:\n" + text
+		}
+		return scenario.Unfinished(w, c)
+	}
+	f.Everywhere(t)
+}
+
+// TestHalfJoinedStoppedAnywhere begins where an earlier run broke off in the
+// middle of a join, and is stopped again.
+func TestHalfJoinedStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	var starts []scenario.Point
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, c)
+		w.Slow = true
+		w.Watch(func(m sim.Moment) {
+			if m.Host == "cp-2" && strings.Contains(m.Name, "column-start") || m.Name == "etcd add https://198.51.100.22:2380" {
+				starts = append(starts, scenario.Point{Story: m.Name, State: m.Keep()})
+			}
+		})
+		scenario.Running(t, w, c, dirs[0])
+	})
+	starts = slices.DeleteFunc(starts, func(p scenario.Point) bool { return p.State.Steps() > 0 }) // these go on by themselves, as in a run that was killed
+	for _, step := range []string{controlplane.StepStart, controlplane.StepSettle} {
+		for act := range map[string]int{controlplane.StepStart: 2, controlplane.StepSettle: 6}[step] { // the host lost its power after this one
+			name := fmt.Sprintf("act %d of %s-1", act+1, step)
+			starts = append(starts, scenario.Point{Story: "a reboot after " + name, State: rebooted(t, c, dirs, name)})
+		}
+	}
+	for i, p := range starts {
+		alike := slices.IndexFunc(starts[:i], func(o scenario.Point) bool { return o.State.Differs(p.State, scenario.SameKind) == "" })
+		if alike >= 0 { // a join that was taken back leaves the same, wherever it broke off
+			t.Logf("%s: a run finds nothing else than after %s", p.Story, starts[alike].Story)
+			continue
+		}
+		f := scenario.Applying("apply after a join that broke off at "+p.Story, c, p.State, dirs)
+		f.About = ofTheJoin
+		t.Run(p.Story, f.Everywhere)
+	}
+}
+
+// TestStatesDiffer by what is on no disk as well, and not by what earlier runs noted.
+func TestStatesDiffer(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	start := scenario.Finished(t, c, c)
+	after := func(f func(t *testing.T, w *sim.World)) string {
+		var state *sim.State
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			f(t, w)
+			state = w.Keep()
+		})
+		return start.Differs(state, scenario.SameKind)
+	}
+	for what, f := range map[string]func(t *testing.T, w *sim.World){
+		"an API server that ended": func(_ *testing.T, w *sim.World) { w.Host("cp-2").EndAPI() },
+		"pods older than a key": func(_ *testing.T, w *sim.World) {
+			w.Host("cp-2").Put(kube.PKIDir+"/apiserver.key", 0o600, "another key")
+		},
+		"a file": func(_ *testing.T, w *sim.World) { w.Host("w-1").Put("/etc/motd", 0o644, "") },
+	} {
+		if after(f) == "" {
+			t.Errorf("%s makes no difference", what)
+		}
+	}
+	noted := func(_ *testing.T, w *sim.World) { w.Host("cp-1").Journals["an operation"] = []string{"{}"} }
+	if text := after(noted); text != "" {
+		t.Errorf("what an operation noted makes a difference:\n%s", text)
+	}
+}
+
+// ofTheJoin are the calls that take a broken join up or back.
+func ofTheJoin(c sim.Call) bool {
+	return c.Writes && (c.Host == "cp-2" && scenario.NotTheLock(c) || strings.HasPrefix(c.Name, "etcd "))
+}
+
+// rebooted is what a run leaves whose operator gave up when the host that was
+// to join lost its power in the middle.
+func rebooted(t *testing.T, c *inventory.Cluster, dirs [2]string, act string) *sim.State {
+	return scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
+		cut := sim.Cut{Host: "cp-2", Name: act, Nth: 1, When: sim.After, Fault: sim.Reboots}
+		if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], &cut, nil); err == nil {
+			t.Errorf("a reboot in the join was not noticed")
+		}
+		w.Back()
+	})
+}
+
+func TestResetStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	scenario.Resetting("reset", c, scenario.Finished(t, c, c), dirs).Everywhere(t)
+}
+
+// TestManyKillsInARow kills run after run, each at any point of the work that
+// is left, until one comes through.
+func TestManyKillsInARow(t *testing.T) {
+	t.Parallel()
+	walks, kills := 2*scenario.Tries(), 5
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	f := scenario.Applying("apply on bare hosts", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
+	for walk := range walks {
+		f.Walk(t, rand.New(rand.NewPCG(*scenario.SeedFlag, uint64(walk))), kills)
+	}
+	t.Logf("%d runs were killed", walks*kills)
+}
+
+// withMember makes cp-2 the one master of a running cluster.
+func withMember(t *testing.T, w *sim.World, _ *inventory.Cluster, _ [2]string) {
+	sets, err := casets.Pair()
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := w.Host("cp-2")
+	h.Put(layout.MarkerFile, 0o644, `{"cluster":"prod"}`)
+	h.Put(layout.EtcdMemberDir+"/snap/db", 0o600, "all there is")
+	h.Put(layout.EtcdManifest, 0o600, "a pod")
+	for _, f := range (&node.Secrets{CA: sets[0], Encryption: templates.EncryptionConfig([32]byte{1})}).Files() {
+		h.Put(f.Path, f.Mode, string(f.Content))
+	}
+}

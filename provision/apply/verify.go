@@ -1,0 +1,46 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// verifyAndReportUnlisted verifies the cluster and reports the Nodes that were left alone.
+func verifyAndReportUnlisted(k *node.Kit) phase.Phase {
+	p := controlplane.Verify(k)
+	p.Gate = append(p.Gate, reportUnlistedNodes(k.Session))
+	return p
+}
+
+// reportUnlistedNodes reports Nodes that are not in the inventory. They may be managed elsewhere,
+// but an operator who only deleted a host's entry expects it to be gone.
+func reportUnlistedNodes(s *session.Session) phase.Check {
+	return phase.Check{Name: "the list of Nodes", Run: func(ctx context.Context) error {
+		client, err := s.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+		if err != nil {
+			return err
+		}
+		var others []string
+		for _, n := range list.Items {
+			if _, ours := s.Cluster.HostByName(n.Name); !ours {
+				others = append(others, n.Name)
+			}
+		}
+		if len(others) > 0 {
+			phase.Tell(ctx, fmt.Sprintf("left alone, as the inventory does not have them: %s\n  to remove one from the cluster, put it back in the inventory, then run ha-install remove INVENTORY %s", strings.Join(others, ", "), others[0]))
+		}
+		return nil
+	}}
+}

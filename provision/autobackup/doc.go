@@ -1,0 +1,3 @@
+// Package autobackup installs the backup timer on the masters, and has the job that
+// the timer runs there. Package schedule decides which master takes each backup.
+package autobackup

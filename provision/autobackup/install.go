@@ -1,0 +1,281 @@
+package autobackup
+
+import (
+	"context"
+	"debug/elf"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// Install sets up the inventory's backup schedule on the masters.
+func Install() session.Workflow {
+	return node.OnRunningCluster("backup schedule", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+		if k.Cluster.Spec.Backup.Schedule == "" {
+			return nil, &failure.ConflictError{
+				What: "the inventory does not say how often to take backups", Why: "spec.backup.schedule is not set",
+				Run: "set it, for example to 6h, then run the same command again; --off removes the timers",
+			}
+		}
+		return Stages(k), CheckCredentials(ctx, k.Session)
+	})
+}
+
+// Uninstall removes the schedule and keeps existing backups.
+func Uninstall() session.Workflow {
+	return node.OnRunningCluster("backup schedule --off", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+		if k.Cluster.Spec.Backup.Schedule != "" {
+			phase.Tell(ctx, "the inventory still has spec.backup.schedule: the next apply sets the timers up again")
+		}
+		return []phase.Stage{k.AtOnce(k.Cluster.ControlPlanes(), removeBackupTimer)}, nil
+	})
+}
+
+// Stages sets up scheduled backups on every master, if the inventory has a schedule.
+// The binary is large and the masters are serving, so it goes to one at a time.
+func Stages(k *node.Kit) []phase.Stage {
+	if k.Cluster.Spec.Backup.Schedule == "" {
+		return nil
+	}
+	return []phase.Stage{k.InTurn(k.Cluster.ControlPlanes(), installBackupTimer)}
+}
+
+// installBackupTimer installs this program and its timer on a master.
+func installBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
+	var checks []phase.Check
+	for _, unit := range scheduleUnits(k.Session) {
+		checks = append(checks, gate.UnitActive(k.Session, ih, unit))
+	}
+	return phase.Phase{
+		Name: "schedule", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			h, files, err := scheduleFiles(ctx, k.Session, ih)
+			if err != nil {
+				return false, err
+			}
+			owed, err := hostfiles.Pending(ctx, h, "schedule", files)
+			if err != nil || len(owed) > 0 {
+				return false, err
+			}
+			if stale, err := staleCopyFiles(ctx, h, files); err != nil || len(stale) > 0 {
+				return false, err
+			}
+			for _, unit := range scheduleUnits(k.Session) {
+				if up, err := system.UnitActive(ctx, h, unit); err != nil || !up {
+					return false, err
+				}
+			}
+			return true, nil
+		},
+		Do: func(ctx context.Context) error {
+			h, files, err := scheduleFiles(ctx, k.Session, ih)
+			if err != nil {
+				return err
+			}
+			stale, err := staleCopyFiles(ctx, h, files)
+			if err != nil {
+				return err
+			}
+			changed, err := hostfiles.MarkPending(ctx, h, "schedule", files, stale...)
+			if err != nil {
+				return err
+			}
+			for _, f := range files {
+				for _, path := range changed {
+					if path == f.Path {
+						phase.Expect(ctx, f.Size)
+					}
+				}
+			}
+			if err := hostfiles.Put(ctx, h, files); err != nil {
+				return err
+			}
+			if _, err := h.Query(ctx, scheduleCheckCommand()...); err != nil {
+				return fmt.Errorf("the uploaded program cannot run scheduled backups on this host: %w", err)
+			}
+			if err := removeStaleScheduleFiles(ctx, h, changed, files); err != nil {
+				return err
+			}
+			commands := [][]string{{"systemctl", "daemon-reload"}}
+			for _, unit := range scheduleUnits(k.Session) {
+				commands = append(commands, []string{"systemctl", "enable", unit}, []string{"systemctl", "restart", unit})
+			}
+			return hostfiles.Activate(ctx, h, "schedule", commands...)
+		},
+		Gate: checks,
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			h, files, err := scheduleFiles(ctx, k.Session, ih)
+			if err != nil {
+				return nil, err
+			}
+			differ, err := hostfiles.Differing(ctx, h, files[:1])
+			if err != nil {
+				return nil, err
+			}
+			explained, err := node.ExplainFiles(ctx, k, h, files[1:])
+			if err != nil {
+				return nil, err
+			}
+			keys, err := CopyCredentials(ctx, k.Session)
+			if err != nil {
+				return nil, err
+			}
+			explainCopyCredentials(k.Session, explained, keys)
+			stale, err := staleCopyFiles(ctx, h, files)
+			for _, path := range stale {
+				explained = append(explained, phase.Change{Kind: phase.ChangeClean, Name: path, Text: "removed: its place is no more among the copies"})
+			}
+			if len(differ) > 0 {
+				explained = append([]phase.Change{{Kind: phase.ChangeBinary, Name: templates.BackupProgram, Text: "this program", Bytes: files[0].Size}}, explained...)
+			}
+			for _, unit := range scheduleUnits(k.Session) {
+				explained = append(explained, phase.Change{Kind: phase.ChangeStart, Name: unit})
+			}
+			return explained, err
+		},
+	}
+}
+
+// scheduleUnits returns a master's units: the timer and, if needed, the socket for copies.
+func scheduleUnits(s *session.Session) []string {
+	if s.Cluster.Spec.Backup.BetweenMasters() {
+		return []string{templates.BackupTimer, templates.ReceiveSocket}
+	}
+	return []string{templates.BackupTimer}
+}
+
+// removeStaleScheduleFiles removes the changed paths that are no longer among files.
+func removeStaleScheduleFiles(ctx context.Context, h host.Host, changed []string, files []host.File) error {
+	var stale []string
+	for _, path := range changed {
+		if !slices.ContainsFunc(files, func(f host.File) bool { return f.Path == path }) {
+			stale = append(stale, path)
+		}
+	}
+	if len(stale) == 0 {
+		return nil
+	}
+	if slices.Contains(stale, templates.ReceiveUnits()[0]) {
+		if err := node.DisableReceiveSocket(ctx, h); err != nil {
+			return err
+		}
+	}
+	return system.RunAll(ctx, h, append([]string{"rm", "-f"}, stale...))
+}
+
+// scheduleCheckCommand returns the command that tests whether a master can run scheduled backups.
+func scheduleCheckCommand() []string {
+	return []string{templates.BackupProgram, "backup", "turn", "--check", "--config", templates.BackupConfigPath}
+}
+
+// scheduleFiles returns the files that a master needs, the binary first.
+func scheduleFiles(ctx context.Context, s *session.Session, ih inventory.Host) (host.Host, []host.File, error) {
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return nil, nil, err
+	}
+	binary, err := program(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	keys, err := CopyCredentials(ctx, s)
+	if err != nil {
+		return nil, nil, err
+	}
+	rendered, err := templates.BackupFiles(s.Cluster, ih, keys)
+	return h, append([]host.File{binary}, hostfiles.FromTemplates(rendered)...), err
+}
+
+// ExecutablePath returns the path of this binary. Tests substitute a smaller one.
+var ExecutablePath = os.Executable
+
+// program returns this binary as a file to upload to masters.
+func program(ctx context.Context) (host.File, error) {
+	file, err := ExecutablePath()
+	if err != nil {
+		return host.File{}, err
+	}
+	f, err := hashedProgram()
+	f.Open = func() (io.ReadCloser, error) {
+		r, err := os.Open(file)
+		if err != nil {
+			return nil, err
+		}
+		return phase.Count(ctx, r), nil
+	}
+	return f, err
+}
+
+// hashedProgram checks and hashes this binary, once for all masters.
+var hashedProgram = sync.OnceValues(func() (host.File, error) {
+	f := host.File{Path: templates.BackupProgram, Mode: 0o755}
+	file, err := ExecutablePath()
+	if err == nil {
+		err = RequireStaticLinuxBinary(file)
+	}
+	if err == nil {
+		f.Sum, f.Size, err = hostfiles.SumLocal(file)
+	}
+	return f, err
+})
+
+// RequireStaticLinuxBinary rejects a binary that is dynamically linked or not built for Linux.
+func RequireStaticLinuxBinary(file string) error {
+	refuse := func(why string) error {
+		return &failure.ConflictError{What: file + " cannot be put on the masters", Why: why, Run: "the same command with a Linux binary of ha-install from `make build`"}
+	}
+	f, err := elf.Open(file)
+	var format *elf.FormatError
+	if errors.As(err, &format) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return refuse("it is not a Linux executable")
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for _, p := range f.Progs {
+		if p.Type == elf.PT_INTERP {
+			return refuse("it is dynamically linked")
+		}
+	}
+	return nil
+}
+
+// removeBackupTimer removes the timer from a master.
+func removeBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "unschedule", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return false, err
+			}
+			there, err := node.HasBackupSchedule(ctx, h)
+			return !there, err
+		},
+		Do: func(ctx context.Context) error {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			return node.RemoveBackupSchedule(ctx, h)
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeClean, Name: templates.BackupTimer, Text: "stopped, disabled and removed, with the program that it runs and the keys of copies; backups stay in " + templates.BackupDir}}, nil
+		},
+	}
+}

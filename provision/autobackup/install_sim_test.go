@@ -1,0 +1,218 @@
+package autobackup_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/autobackup"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// unscheduled says what masters lack of scheduled backups, "" for nothing.
+func unscheduled(w *sim.World, c *inventory.Cluster) string {
+	var bad []string
+	site := &session.Session{Cluster: c}
+	keys, err := autobackup.CopyCredentials(context.Background(), site)
+	if err != nil {
+		return err.Error()
+	}
+	for _, ih := range c.ControlPlanes() {
+		h := w.Host(ih.Name)
+		want, err := templates.BackupFiles(c, ih, keys)
+		if err != nil {
+			return err.Error()
+		}
+		wanted := map[string]bool{}
+		for _, f := range want {
+			wanted[f.Path] = true
+			if at := h.Files[f.Path]; string(at.Content) != string(f.Content) || at.Mode.Perm() != f.Mode.Perm() {
+				bad = append(bad, ih.Name+": "+f.Path+" is not as wanted")
+			}
+		}
+		for path := range h.Files {
+			if ofCopies(path) && !wanted[path] {
+				bad = append(bad, ih.Name+": "+path+" is left")
+			}
+		}
+		socket := h.Units[templates.ReceiveSocket]
+		if up := socket != nil && socket.Active && socket.Enabled; up != c.Spec.Backup.BetweenMasters() {
+			bad = append(bad, fmt.Sprintf("%s: the socket is %+v", ih.Name, socket))
+		} else if up && !strings.Contains(socket.Runs, templates.ReceiveSocket) {
+			bad = append(bad, ih.Name+": the socket was not told of its files")
+		}
+		if string(h.Files[templates.BackupProgram].Content) != string(scenario.ElfHead()) {
+			bad = append(bad, ih.Name+" does not have the program")
+		}
+		u := h.Units[templates.BackupTimer]
+		if u == nil || !u.Active || !u.Enabled || !strings.Contains(u.Runs, templates.BackupConfigPath) {
+			bad = append(bad, fmt.Sprintf("%s: the timer is %+v", ih.Name, u))
+		}
+		if _, owed := h.Files[hostfiles.PendingFile("schedule")]; owed {
+			bad = append(bad, ih.Name+": something is owed")
+		}
+	}
+	return strings.Join(bad, "; ")
+}
+
+// ofCopies says whether a file is there for the sake of copies.
+func ofCopies(path string) bool {
+	return strings.HasPrefix(path, templates.BackupCopyDir+"/") || slices.Contains(templates.ReceiveUnits(), path)
+}
+
+// stillScheduled says what is left of scheduled backups on hosts, "" for nothing.
+func stillScheduled(w *sim.World, c *inventory.Cluster) string {
+	var bad []string
+	for _, ih := range c.ControlPlanes() {
+		h := w.Host(ih.Name)
+		for p := range h.Files {
+			if p == templates.BackupConfigPath || p == templates.BackupStatePath || p == templates.BackupProgram || ofCopies(p) || slices.Contains(templates.BackupUnits(), p) {
+				bad = append(bad, ih.Name+" still has "+p)
+			}
+		}
+		for _, unit := range []string{templates.BackupTimer, templates.ReceiveSocket} {
+			if u := h.Units[unit]; u != nil && (u.Active || u.Enabled) {
+				bad = append(bad, ih.Name+": "+unit+" is left")
+			}
+		}
+		if kept := string(h.Files[templates.BackupDir+"/prod/one/snapshot.db"].Content); kept != "a backup" {
+			bad = append(bad, ih.Name+" has lost a backup")
+		}
+	}
+	return strings.Join(bad, "; ")
+}
+
+func TestScheduleStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h")
+	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	f := scenario.Maintaining("backup schedule", c, start, autobackup.Install(), func(w *sim.World) string { return unscheduled(w, c) })
+	f.Then = func(ctx context.Context, w *sim.World) error {
+		tally, _, err := scenario.RunWorkflow(ctx, w, c, autobackup.Install(), nil)
+		if err != nil || tally.Changed > 0 {
+			return fmt.Errorf("the next run changed %d, error %w", tally.Changed, err)
+		}
+		return nil
+	}
+	f.Everywhere(t)
+}
+
+func TestChangedScheduleStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	start := scenario.WithSchedule(t, scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h"))
+	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "2m")
+	scenario.Maintaining("backup schedule, changed", c, start, autobackup.Install(), func(w *sim.World) string { return unscheduled(w, c) }).Everywhere(t)
+}
+
+func TestScheduleOffStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h")
+	f := scenario.Maintaining("backup schedule --off", c, scenario.WithSchedule(t, c), autobackup.Uninstall(), func(w *sim.World) string { return stillScheduled(w, c) })
+	f.Everywhere(t)
+}
+
+func TestResetTakesTheScheduleAndLeavesBackups(t *testing.T) {
+	t.Parallel()
+	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h")
+	start := scenario.WithSchedule(t, c)
+	f := scenario.Workflow{
+		Name: "reset of masters that make backups", Cluster: c, Start: start,
+		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
+			w.MayEnd = true
+			return scenario.ResetAll(ctx, w, c, cut)
+		},
+		Wrong: func(w *sim.World) string { return scenario.AfterReset(w, c) + stillScheduled(w, c) },
+		About: func(c sim.Call) bool { return strings.Contains(c.Name, "backup") },
+	}
+	f.Everywhere(t)
+}
+
+func TestApplyBringsTheScheduleToNewMasters(t *testing.T) {
+	t.Parallel()
+	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	five := scenario.FiveMasters(scenario.BackedUpEvery(three, "6h"))
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, five)
+		w.Slow = true
+		scenario.Running(t, w, scenario.BackedUpEvery(three, "6h"), dirs[0])
+		if bad := unscheduled(w, scenario.BackedUpEvery(three, "6h")); bad != "" {
+			t.Fatal(bad)
+		}
+		scenario.Running(t, w, five, dirs[0])
+		if bad := unscheduled(w, five); bad != "" {
+			t.Error(bad)
+		}
+		if tally, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(five), dirs[0], nil, nil); err != nil || tally.Changed > 0 {
+			t.Errorf("another apply changed %d, error %v", tally.Changed, err)
+		}
+	})
+}
+
+func TestSchedulePlanAndRefusals(t *testing.T) {
+	t.Parallel()
+	plain := scenario.WithoutCA(clusters.Prod())
+	c := scenario.BackedUpEvery(plain, "6h")
+	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		var conflict *failure.ConflictError
+		if _, _, err := scenario.RunWorkflow(t.Context(), w, plain, autobackup.Install(), nil); !errors.As(err, &conflict) || !strings.Contains(conflict.Why, "spec.backup.schedule") {
+			t.Errorf("without a schedule: %v", err)
+		}
+		ctx := w.Begin(t.Context(), nil)
+		site := session.Connect(ctx, c, "", w.Dial)
+		defer site.Close()
+		p, err := autobackup.Install().Plan(ctx, site, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var seen []string
+		for _, s := range p.Steps {
+			for _, change := range s.Changes {
+				seen = append(seen, s.Host+" "+change.Kind+" "+change.Name)
+			}
+		}
+		for _, want := range []string{"cp-1 binary " + templates.BackupProgram, "cp-2 file " + templates.BackupConfigPath, "cp-3 start " + templates.BackupTimer} {
+			if !slices.Contains(seen, want) {
+				t.Errorf("the plan lacks %q: %q", want, seen)
+			}
+		}
+	})
+}
+
+func TestOnlyAProgramThatRunsAnywhereIsSent(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	linked := append(scenario.ElfHead(), make([]byte, 56)...)
+	linked[32], linked[56], linked[64] = 64, 1, 3 // one entry after the head: the interpreter
+	for name, row := range map[string]struct {
+		content []byte
+		why     string
+	}{
+		"good":   {scenario.ElfHead(), ""},
+		"script": {[]byte("#!/bin/sh\n"), "not a Linux executable"},
+		"linked": {linked, "dynamically linked"},
+	} {
+		file := filepath.Join(dir, name)
+		if err := os.WriteFile(file, row.content, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		err := autobackup.RequireStaticLinuxBinary(file)
+		if (err == nil) != (row.why == "") || err != nil && !strings.Contains(err.Error(), row.why) {
+			t.Errorf("%s: %v, want %q", name, err, row.why)
+		}
+	}
+}

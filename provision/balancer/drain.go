@@ -1,0 +1,223 @@
+package balancer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// APIServerBackend is the HAProxy backend of the API servers, the same on every balancer.
+var APIServerBackend = haproxy.Backend{Socket: templates.HAProxySocket, Name: templates.HAProxyBackend}
+
+const (
+	// DrainExpiry is when a balancer cancels a drain by itself. It outlasts a restart and its
+	// gate. Early expiry is harmless, because health checks still apply.
+	DrainExpiry = gate.RestartTimeout + 5*time.Minute
+	// otherBackendsTimeout limits the wait for the other masters to be up on all balancers. It covers
+	// two health checks of a server that just came back, plus a margin.
+	otherBackendsTimeout = 30 * time.Second
+	// stableReadyChecks is how many consecutive readiness checks a restarted API server must pass.
+	stableReadyChecks = 2
+)
+
+// Drain drains a master on every balancer, once all other masters are up there.
+// Masters named in lost need not be up.
+func Drain(ctx context.Context, s *session.Session, ih inventory.Host, lost ...string) error {
+	waiting, cancel := context.WithTimeout(ctx, otherBackendsTimeout)
+	defer cancel()
+	var last error
+	err := phase.Wait(waiting, phase.Check{Name: "the balancers to have all other masters", Run: func(ctx context.Context) error {
+		views, err := BackendViews(ctx, s)
+		for at, v := range views {
+			views[at] = v.Without(lost...)
+		}
+		if err == nil {
+			err = haproxy.MayDrain(views, ih.Name)
+		}
+		if err == nil || last == nil || ctx.Err() == nil { // keep the real cause if the deadline cut this attempt short
+			last = err
+		}
+		return last
+	}})
+	if err != nil {
+		return fmt.Errorf("did not drain %s: %w\nrun: ha-install status INVENTORY shows what each balancer sees; bring back what is down there, and run the same command again", ih.Name, err)
+	}
+	return s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		return APIServerBackend.Drain(ctx, h, ih.Name, DrainExpiry)
+	})
+}
+
+// Enable ends a master's drain on all balancers. Traffic returns once health checks pass.
+func Enable(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	return s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		return APIServerBackend.Enable(ctx, h, ih.Name)
+	})
+}
+
+// BackendViews returns HAProxy's view of the API server backend, by balancer name.
+func BackendViews(ctx context.Context, s *session.Session) (map[string]haproxy.View, error) {
+	var mu sync.Mutex
+	views := map[string]haproxy.View{}
+	err := s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		v, err := APIServerBackend.Look(ctx, h)
+		if err == nil {
+			mu.Lock()
+			views[ih.Name] = v
+			mu.Unlock()
+		}
+		return err
+	})
+	return views, err
+}
+
+// drainedMasters returns the masters that are administratively out of rotation on any balancer.
+func drainedMasters(ctx context.Context, s *session.Session, masters []inventory.Host) ([]inventory.Host, error) {
+	views, err := BackendViews(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Clone(masters), func(ih inventory.Host) bool {
+		for _, v := range views {
+			if server, _ := v.Server(ih.Name); server.Out() {
+				return false
+			}
+		}
+		return true
+	}), nil
+}
+
+// Readmit returns a master to the balancers once its API server, queried directly, stays ready.
+func Readmit(k *node.Kit, ih inventory.Host) phase.Phase {
+	p := ReadmitMasters(k.Session, []inventory.Host{ih})
+	p.Host = ih.Name
+	p.Gate, p.GateTimeout = []phase.Check{BackendUp(k.Session, ih)}, gate.RestartTimeout
+	p.After = []string{"init", "balancer", "join", "readmit", "harden-etcd", "upgrade", "renew", "defragment"} // a balancer that is not installed yet has no drains
+	p.Foresee = func(_ context.Context, pending []string) (phase.State, []phase.Change, error) {
+		leaves := slices.ContainsFunc(pending, func(id string) bool {
+			return id == ih.Name+": harden-etcd" || id == ih.Name+": upgrade" || id == ih.Name+": renew" || id == ih.Name+": defragment"
+		})
+		if k.Established && leaves && len(k.Cluster.Balancers()) > 0 {
+			return phase.ToChange, []phase.Change{explainReadmit(k.Session, ih)}, nil
+		}
+		return phase.AlreadyDone, nil, nil
+	}
+	return p
+}
+
+// ReadmitAll returns to the balancers every master that an interrupted run left drained.
+func ReadmitAll(s *session.Session) phase.Phase {
+	p := ReadmitMasters(s, s.Cluster.ControlPlanes())
+	p.After = []string{"balancer", "join"}
+	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) {
+		return phase.AlreadyDone, nil, nil
+	}
+	return p
+}
+
+func ReadmitMasters(s *session.Session, masters []inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "readmit",
+		Done: func(ctx context.Context) (bool, error) {
+			out, err := drainedMasters(ctx, s, masters)
+			return len(out) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			out, err := drainedMasters(ctx, s, masters)
+			if err != nil {
+				return err
+			}
+			for _, ih := range out {
+				if err := awaitStableAPIServer(ctx, s, ih); err != nil {
+					return err
+				}
+				if err := Enable(ctx, s, ih); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			out, err := drainedMasters(ctx, s, masters)
+			var changes []phase.Change
+			for _, ih := range out {
+				changes = append(changes, explainReadmit(s, ih))
+			}
+			return changes, err
+		},
+	}
+}
+
+// balancerNames returns the balancers' names, separated by commas.
+func balancerNames(s *session.Session) string {
+	return strings.Join(inventory.HostNames(s.Cluster.Balancers()), ", ")
+}
+
+func explainReadmit(s *session.Session, ih inventory.Host) phase.Change {
+	return phase.Change{Kind: phase.ChangeRun, Name: "HAProxy of " + balancerNames(s), Text: "sends clients to " + ih.Name + " again, when its API server is ready"}
+}
+
+// awaitStableAPIServer waits for a master's API server to be ready several times in a row, because
+// readiness can flap after a start.
+func awaitStableAPIServer(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	ctx, cancel := context.WithTimeout(ctx, gate.RestartTimeout)
+	defer cancel()
+	ready, times := gate.APIReady(s, ih), 0
+	return phase.Wait(ctx, phase.Check{Name: ready.Name, Run: func(ctx context.Context) error {
+		if err := ready.Run(ctx); err != nil {
+			times = 0
+			return err
+		}
+		if times++; times < stableReadyChecks {
+			return errors.New("it has only just become ready")
+		}
+		return nil
+	}})
+}
+
+// BackendUp checks that the master is up on every balancer.
+func BackendUp(s *session.Session, ih inventory.Host) phase.Check {
+	return phase.Check{Name: "the balancers to serve " + ih.Name, Run: func(ctx context.Context) error {
+		views, err := BackendViews(ctx, s)
+		if err != nil {
+			return err
+		}
+		for _, name := range slices.Sorted(maps.Keys(views)) {
+			if server, _ := views[name].Server(ih.Name); server.State != haproxy.Up {
+				return fmt.Errorf("on %s it is %s", name, server)
+			}
+		}
+		return nil
+	}}
+}
+
+// ExplainDrain is the plan's line for a drained master, or none without balancers of ours.
+func ExplainDrain(s *session.Session, ih inventory.Host) []phase.Change {
+	if len(s.Cluster.Balancers()) == 0 {
+		return nil
+	}
+	return []phase.Change{{Kind: phase.ChangeRun, Name: "HAProxy of " + balancerNames(s), Text: "sends nobody new to " + ih.Name + " until it is ready again"}}
+}
+
+// ReenableIfReady re-enables a master in the balancers after a failed upgrade, if its API
+// server is ready.
+func ReenableIfReady(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	if gate.APIReady(s, ih).Run(ctx) != nil {
+		phase.Tell(ctx, ih.Name+": its API server is not ready; the balancers send it no clients until the next run")
+		return nil
+	}
+	return Enable(ctx, s, ih)
+}

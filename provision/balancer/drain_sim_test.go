@@ -1,0 +1,203 @@
+package balancer_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// drained is a world whose first balancer sends nobody new to cp-2.
+func drained(t *testing.T, w *sim.World, c *inventory.Cluster) {
+	t.Helper()
+	ih, _ := c.HostByName("lb-1")
+	h, err := w.Dial(t.Context(), c, ih, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.Close()
+	if err := balancer.APIServerBackend.Drain(t.Context(), h, "cp-2", balancer.DrainExpiry); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestApplyReadmitsWhatAnEarlierRunLeftOut(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		drained(t, w, c)
+		soften(w, "cp-1") // would have a second one drained
+		tally, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[1], nil, nil)
+		if err != nil || tally.Changed != 3 { // readmit, harden, readmit
+			t.Errorf("%d phases changed something, error %v", tally.Changed, err)
+		}
+		if out := append(w.Drained(), w.Broken()...); len(out) > 0 {
+			t.Errorf("%q", out)
+		}
+	})
+}
+
+func TestStatusSaysWhatIsDrained(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	start := scenario.Finished(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		drained(t, w, c)
+		problems := func() string {
+			site := session.ConnectAsync(w.Begin(context.Background(), nil), c, "", w.Dial)
+			defer site.Close()
+			return strings.Join(status.Collect(context.Background(), site).Problems, "\n")
+		}
+		if said := problems(); !strings.Contains(said, "lb-1: backend cp-2 is DRAINED") || strings.Contains(said, "lb-2") {
+			t.Errorf("problems:\n%s", said)
+		}
+		time.Sleep(balancer.DrainExpiry)
+		if said := problems(); said != "" {
+			t.Errorf("after %s:\n%s", balancer.DrainExpiry, said)
+		}
+	})
+}
+
+// TestNobodyLeavesWhileAnotherIsDown: a master's API server is not taken out
+// while those of the others do not all serve.
+func TestNobodyLeavesWhileAnotherIsDown(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	start := scenario.Finished(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		delete(w.Host("cp-2").Files, "/etc/kubernetes/manifests/kube-apiserver.yaml")
+		site := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
+		defer site.Close()
+		cp1, _ := c.HostByName("cp-1")
+		err := controlplane.TakeOut(t.Context(), site, cp1)
+		if err == nil || !strings.Contains(err.Error(), "on lb-1, cp-2 is DOWN") || !strings.Contains(err.Error(), "run: ha-install status") {
+			t.Errorf("error %v", err)
+		}
+		if out := w.Drained(); len(out) > 0 {
+			t.Errorf("drained: %q", out)
+		}
+	})
+}
+
+// TestTheLeaderHandsOnBeforeItLeaves and comes back where it left.
+func TestTheLeaderHandsOnBeforeItLeaves(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	start := scenario.Finished(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		site := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
+		defer site.Close()
+		leader := leaderOf(t, site)
+		ih, _ := c.HostByName(leader)
+		if err := controlplane.TakeOut(t.Context(), site, ih); err != nil {
+			t.Fatal(err)
+		}
+		if now := leaderOf(t, site); now == leader || now == "" {
+			t.Errorf("%s left, %q leads now", leader, now)
+		}
+		if out := w.Drained(); !slices.Equal(out, []string{"lb-1 " + leader, "lb-2 " + leader}) {
+			t.Errorf("drained: %q", out)
+		}
+		if err := balancer.Enable(t.Context(), site, ih); err != nil || len(w.Drained()) > 0 {
+			t.Errorf("%v, drained: %q", err, w.Drained())
+		}
+		views, err := balancer.BackendViews(t.Context(), site)
+		if server, _ := views["lb-2"].Server(leader); err != nil || server.State != haproxy.Up {
+			t.Errorf("%v, %+v", err, server)
+		}
+	})
+}
+
+// TestNoAPIServerWritesWhileEtcdHasNoLeader: all are held for a hand-over and go
+// on after it; when one is late, all are asked again; a host that cannot be told or
+// is always late costs its own courtesy and no more.
+func TestNoAPIServerWritesWhileEtcdHasNoLeader(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	start := scenario.Finished(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		slow := 0 // so many lines reach cp-2 late
+		handOn := func(exposed int) {
+			t.Helper()
+			site := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
+			defer site.Close()
+			leader := leaderOf(t, site)
+			ih, _ := c.HostByName(leader)
+			before := w.Exposed
+			if err := controlplane.MoveLeadershipFrom(t.Context(), site, ih); err != nil {
+				t.Fatal(err)
+			}
+			if now := leaderOf(t, site); now == leader || w.Exposed-before != exposed {
+				t.Errorf("%s handed on to %s, with writes that may be lost %d times, want %d", leader, now, w.Exposed-before, exposed)
+			}
+			if held := w.Held(); len(held) > 0 && slow == 0 {
+				t.Errorf("still held: %q", held)
+			}
+		}
+		handOn(0)
+		w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
+			if h == w.Host("cp-2") {
+				in = behind{in, &slow}
+			}
+			return h.Hold(args[1], in, out)
+		})
+		slow = 1
+		handOn(0)
+		slow = 100
+		handOn(1)
+		time.Sleep(time.Minute) // cp-2 hears of it all
+		w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
+			if h == w.Host("cp-2") {
+				return errors.New("it does not answer")
+			}
+			return h.Hold(args[1], in, out)
+		})
+		handOn(1)
+	})
+}
+
+// behind reads so many times later than a hand-over waits.
+type behind struct {
+	io.Reader
+	times *int
+}
+
+func (l behind) Read(p []byte) (int, error) {
+	n, err := l.Reader.Read(p)
+	if *l.times > 0 && err == nil {
+		*l.times--
+		time.Sleep(controlplane.PauseAckTimeout + controlplane.MaxAPIPause)
+	}
+	return n, err
+}
+
+func leaderOf(t *testing.T, s *session.Session) string {
+	t.Helper()
+	site := status.Collect(t.Context(), s)
+	return site.Quorum.LeaderName
+}

@@ -1,0 +1,111 @@
+package balancer
+
+import (
+	"context"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// Stages sets up the balancers. If they replace other hosts, the VIP is handed over.
+// The old holder learns of the new hosts, they start as its VRRP peers, and only then
+// does it release the VIP, announcing that at once.
+func Stages(k *node.Kit) []phase.Stage {
+	stages, balancers := changeRouterID(k, NewcomersLast(k.Cluster.Balancers(), k.Facts))
+	left := node.RetiringBalancers(k.Cluster, k.Facts)
+	if len(left) == 0 {
+		return append(stages, k.InTurn(balancers, Configure))
+	}
+	return append(stages,
+		k.InTurn(left, addVRRPPeers),
+		k.InTurn(balancers, Configure),
+		k.InTurn(left, retireReplacedBalancer),
+		k.InTurn(balancers, dropVRRPPeers),
+	)
+}
+
+// addVRRPPeers makes a retiring balancer advertise the VIP to its successors. Otherwise
+// they would take the VIP while it still holds it.
+func addVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
+	wanted := func(ctx context.Context) (host.Host, []host.File, error) {
+		h, b, err := Settings(ctx, k, ih, node.RetiringBalancers(k.Cluster, k.Facts))
+		if err != nil {
+			return nil, nil, err
+		}
+		f, err := templates.KeepalivedFile(k.Cluster, ih, b)
+		return h, hostfiles.FromTemplates([]templates.File{f}), err
+	}
+	return phase.Phase{
+		Name: "introduce", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			h, files, err := wanted(ctx)
+			if err != nil {
+				return false, err
+			}
+			if up, err := system.UnitActive(ctx, h, "keepalived"); err != nil || !up {
+				return !up, err // it announces nothing
+			}
+			owed, err := hostfiles.Pending(ctx, h, "introduce", files)
+			return len(owed) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			h, files, err := wanted(ctx)
+			if err != nil {
+				return err
+			}
+			if _, err := hostfiles.MarkPending(ctx, h, "introduce", files); err != nil {
+				return err
+			}
+			if err := validateKeepalived(ctx, h, files); err != nil {
+				return err
+			}
+			if err := hostfiles.Put(ctx, h, files); err != nil {
+				return err
+			}
+			return hostfiles.Activate(ctx, h, "introduce", []string{"systemctl", "reload-or-restart", "keepalived.service"})
+		},
+		Gate: []phase.Check{OneVIPHolder(k)},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			h, files, err := wanted(ctx)
+			if err != nil {
+				return nil, err
+			}
+			explained, err := node.ExplainFiles(ctx, k, h, files)
+			return append(explained, phase.Change{Kind: phase.ChangeReload, Name: "keepalived"}), err
+		},
+	}
+}
+
+// retireReplacedBalancer stops the balancer on a host that others have replaced.
+func retireReplacedBalancer(k *node.Kit, ih inventory.Host) phase.Phase {
+	needs, checks := []phase.Check{OneVIPHolder(k)}, []phase.Check{OneVIPHolder(k)}
+	if k.Established {
+		for _, master := range k.Cluster.ControlPlanes() {
+			if k.Facts[master.Name].Marker.Established {
+				checks = append(checks, gate.EndpointReachableFrom(k.Session, master))
+			}
+		}
+	}
+	p := Retire(k.Session, ih, checks...)
+	p.Needs = needs
+	return p
+}
+
+// dropVRRPPeers removes the retired hosts from a balancer's VRRP peers.
+func dropVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
+	p := configureWithPeers(k, "forget", ih, nil)
+	p.After = []string{"balancer"}
+	p.Gate = append(p.Gate, OneVIPHolder(k))
+	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) {
+		return phase.ToChange, []phase.Change{
+			{Kind: phase.ChangeFile, Name: templates.KeepalivedPath, Text: "without the hosts that balance no more"}, {Kind: phase.ChangeReload, Name: "keepalived"},
+		}, nil
+	}
+	return p
+}

@@ -1,0 +1,79 @@
+package balancer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// changeRouterID stops keepalived on the other hosts, so the VIP holder changes its router ID
+// first. Peers with different IDs ignore each other, and both would hold the VIP. It also
+// returns the order in which to configure the balancers, which restarts them.
+func changeRouterID(k *node.Kit, balancers []inventory.Host) ([]phase.Stage, []inventory.Host) {
+	all := node.KeepalivedHosts(k.Cluster, k.Facts)
+	if len(node.WithStaleRouterID(k.Cluster, k.Facts, all)) == 0 {
+		return nil, balancers
+	}
+	keeper := all[0]
+	ordered := slices.Clone(balancers)
+	if i := slices.IndexFunc(ordered, func(h inventory.Host) bool { return h.Name == keeper.Name }); i > 0 {
+		ordered = slices.Insert(slices.Delete(ordered, i, i+1), 0, keeper)
+	}
+	silence := func(ih inventory.Host) phase.Phase { return suspendKeepalived(k.Session, ih, keeper) }
+	return []phase.Stage{phase.InTurn(node.WithStaleRouterID(k.Cluster, k.Facts, all[1:]), silence)}, ordered
+}
+
+// suspendKeepalived stops keepalived on a host until it is reconfigured.
+func suspendKeepalived(s *session.Session, ih, keeper inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "silence", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			h, err := s.Host(ih.Name)
+			if err != nil {
+				return false, err
+			}
+			up, err := system.UnitActive(ctx, h, "keepalived")
+			return !up, err
+		},
+		Needs: []phase.Check{vipNotMovedTo(s, ih, keeper)},
+		Do: func(ctx context.Context) error {
+			h, err := s.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			// Disabled, too: it must not announce the old ID again when the host reboots.
+			return system.RunAll(ctx, h, []string{"systemctl", "disable", "--now", "keepalived.service"})
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeRun, Name: "keepalived of " + ih.Name, Text: "stops, until " + keeper.Name + ", which holds the VIP, has the new router ID"}}, nil
+		},
+	}
+}
+
+// vipNotMovedTo checks that the VIP has not moved to a host whose keepalived is about to
+// stop.
+func vipNotMovedTo(s *session.Session, ih, keeper inventory.Host) phase.Check {
+	vip := s.Cluster.Spec.LoadBalancer.VIP
+	return phase.Check{Name: vip + " to stay on " + keeper.Name, Run: func(ctx context.Context) error {
+		var held [2]bool
+		for i, name := range []string{ih.Name, keeper.Name} {
+			h, err := s.Host(name)
+			if err != nil {
+				return err
+			}
+			if held[i], err = system.HoldsAddress(ctx, h, vip); err != nil {
+				return err
+			}
+		}
+		if held[0] && !held[1] {
+			return fmt.Errorf("it has moved to %s; run the same command again", ih.Name)
+		}
+		return nil
+	}}
+}

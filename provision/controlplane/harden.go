@@ -1,0 +1,298 @@
+package controlplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// MinMastersToHarden is the fewest masters that allow an etcd restart without an outage. Smaller
+// clusters are for evaluation only.
+const MinMastersToHarden = 3
+
+const (
+	clusterFlag = "--initial-cluster="
+	StateFlag   = "--initial-cluster-state="
+	StateExists = "existing"
+)
+
+// StoreClusterStateExisting stores initial-cluster-state=existing in kubeadm's ConfigMap. Otherwise
+// an upgrade would write a manifest that lets etcd bootstrap an empty cluster after losing
+// its data directory.
+func StoreClusterStateExisting(s *session.Session) phase.Phase {
+	return phase.Phase{
+		Name: "etcd-state",
+		Done: func(ctx context.Context) (bool, error) {
+			_, _, changed, err := configWithExistingState(ctx, s)
+			return !changed, err
+		},
+		Do: func(ctx context.Context) error {
+			client, cm, _, err := configWithExistingState(ctx, s)
+			if err != nil {
+				return err
+			}
+			_, err = client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Update(ctx, cm, metav1.UpdateOptions{})
+			return err
+		},
+		After:   []string{"init"},
+		Explain: func(context.Context) ([]phase.Change, error) { return explainClusterState(), nil },
+		// kubeadm init never writes it.
+		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
+			return phase.ToChange, explainClusterState(), nil
+		},
+	}
+}
+
+// configWithExistingState returns kubeadm's ConfigMap with the flag set, and whether
+// that changed it.
+func configWithExistingState(ctx context.Context, s *session.Session) (*kube.Client, *corev1.ConfigMap, bool, error) {
+	client, err := s.AnyAPI(ctx)
+	if err != nil {
+		return nil, nil, false, err
+	}
+	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
+	if err != nil {
+		return nil, nil, false, err
+	}
+	document, changed, err := withExistingState([]byte(cm.Data[layout.KubeadmConfigKey]))
+	if err != nil {
+		return nil, nil, false, fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
+	}
+	cm.Data[layout.KubeadmConfigKey] = string(document)
+	return client, cm, changed, nil
+}
+
+// withExistingState sets initial-cluster-state in a v1beta4
+// ClusterConfiguration and leaves every other field, known to us or not, alone.
+func withExistingState(document []byte) ([]byte, bool, error) {
+	var config map[string]any
+	if err := yaml.Unmarshal(document, &config); err != nil {
+		return nil, false, err
+	}
+	local := submap(submap(config, "etcd"), "local")
+	args, _ := local["extraArgs"].([]any)
+	for _, arg := range args {
+		if m, ok := arg.(map[string]any); ok && m["name"] == "initial-cluster-state" {
+			if m["value"] == StateExists {
+				return document, false, nil
+			}
+			m["value"] = StateExists
+			out, err := yaml.Marshal(config)
+			return out, true, err
+		}
+	}
+	local["extraArgs"] = append(args, map[string]any{"name": "initial-cluster-state", "value": StateExists})
+	out, err := yaml.Marshal(config)
+	return out, true, err
+}
+
+func submap(m map[string]any, key string) map[string]any {
+	sub, ok := m[key].(map[string]any)
+	if !ok {
+		sub = map[string]any{}
+		m[key] = sub
+	}
+	return sub
+}
+
+// HardenAllEtcd hardens one master at a time. Each is back in the balancers before the next
+// is drained.
+func HardenAllEtcd(k *node.Kit, masters []inventory.Host) phase.Stage {
+	var s phase.Stage
+	for _, ih := range masters {
+		s.Phases = append(s.Phases, hardenEtcd(k, ih), balancer.Readmit(k, ih))
+	}
+	return s
+}
+
+// hardenEtcd makes a master's etcd refuse to start on an empty data directory. Joined masters
+// already do. The first master's etcd needs one restart, behind the quorum gate.
+func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "harden-etcd", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return false, err
+			}
+			manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
+			if err != nil {
+				return false, err
+			}
+			_, changed, err := HardenedManifest(manifest)
+			return !changed, err
+		},
+		Needs: []phase.Check{gate.Quorum(k.Session, "harden "+ih.Name)},
+		Do: func(ctx context.Context) error {
+			// A new cluster has no clients yet, so it needs no graceful shutdown.
+			goes := "now"
+			if k.Established {
+				goes = "leave"
+				if err := TakeOut(ctx, k.Session, ih); err != nil {
+					return err
+				}
+			}
+			if _, err := gate.Allow(ctx, k.Session, gate.MemberRestart(ih), etcd.PreGateBudget); err != nil {
+				return err
+			}
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
+			if err != nil {
+				return err
+			}
+			changed, _, err := HardenedManifest(manifest)
+			if err != nil {
+				return err
+			}
+			return StartKubeletAfterFailure(ctx, h, replaceEtcdManifest(ctx, h, ih, changed, goes))
+		},
+		Undo:        func(ctx context.Context) error { return balancer.Enable(ctx, k.Session, ih) },
+		Gate:        []phase.Check{EtcdRunsHardened(k.Session, ih), gate.Quorum(k.Session, "harden "+ih.Name), gate.ComponentsRunning(k.Session, ih)},
+		GateTimeout: gate.RestartTimeout,
+		After:       []string{"init", "join"},
+		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainHarden(ctx, k, ih) },
+		Foresee:     func(context.Context, []string) (phase.State, []phase.Change, error) { return predictHarden(k, ih) },
+	}
+}
+
+// HardenedManifest rewrites a manifest so that etcd refuses to start on an empty data directory,
+// and reports whether it changed.
+func HardenedManifest(manifest []byte) ([]byte, bool, error) {
+	var pod corev1.Pod
+	if err := yaml.UnmarshalStrict(manifest, &pod); err != nil {
+		return nil, false, fmt.Errorf("%s: %w", layout.EtcdManifest, err)
+	}
+	if len(pod.Spec.Containers) != 1 {
+		return nil, false, fmt.Errorf("%s: %d containers, want one", layout.EtcdManifest, len(pod.Spec.Containers))
+	}
+	command := &pod.Spec.Containers[0].Command
+	to := hardenedCommand(*command)
+	if slices.Equal(*command, to) {
+		return manifest, false, nil
+	}
+	*command = to
+	out, err := yaml.Marshal(pod)
+	return out, true, err
+}
+
+// hardenedCommand sets the two flags that etcd reads when it has no data. State "existing"
+// keeps it from bootstrapping a cluster. An initial cluster without peers keeps it from
+// fetching its old ID and voting with an empty log.
+func hardenedCommand(command []string) []string {
+	var out []string
+	for _, arg := range command {
+		if members, ok := strings.CutPrefix(arg, clusterFlag); ok {
+			arg = clusterFlag + ownClusterEntry(command, members)
+		}
+		if !strings.HasPrefix(arg, StateFlag) || arg == StateFlag+StateExists {
+			out = append(out, arg)
+		}
+	}
+	if !slices.Contains(out, StateFlag+StateExists) {
+		out = append(out, StateFlag+StateExists)
+	}
+	return out
+}
+
+// ownClusterEntry reduces an initial cluster, "cp-1=https://198.51.100.21:2380,...", to the entry
+// for the command's --name. A list without that entry is returned unchanged: it also keeps
+// etcd from starting on an empty directory.
+func ownClusterEntry(command []string, members string) string {
+	for _, arg := range command {
+		name, ok := strings.CutPrefix(arg, "--name=")
+		for m := range strings.SplitSeq(members, ",") {
+			if ok && strings.HasPrefix(m, name+"=") {
+				return m
+			}
+		}
+	}
+	return members
+}
+
+// SwapEtcdManifestScript changes the manifest of etcd while the kubelet is stopped: a
+// running kubelet takes over 40 s to act on it, one that starts acts at once.
+//
+// It first stops all four static pods, so the kubelet starts etcd and the API server
+// together, in 4 s. Each would cause trouble if left running. The old etcd would stay
+// until the kubelet reaches the API server, and the new one would crash once on its port
+// (18 s). An API server that outlives its etcd reports ready while some etcd clients still
+// back off, and fails writes for seconds. A controller manager or scheduler that outlives
+// its API server stays leader but sees no new pod for 10 s.
+//
+// If $6 is "leave", the API server shuts down gracefully: it reports not ready, keeps
+// serving briefly, sends its clients elsewhere and exits. It is killed after 30 s, as the
+// kubelet would do. "now" kills it at once.
+//
+// If kubectl is installed, the mirror pods are deleted through the endpoint. Otherwise the
+// kubelet deletes them itself, which can block it for 34 s.
+//
+//	$1 the new manifest   $2 where it belongs   $3 the node's name
+//	$4 $5 arguments that tell this host's etcd and API server from others
+const SwapEtcdManifestScript = `set -eu
+node=$3 etcd=$4 api=$5
+case $6 in
+leave) grace=150 ;;
+*) grace=1 ;;
+esac
+` + StopComponentsScript + `mv -f -- "$1" "$2"
+`
+
+// replaceEtcdManifest installs a new etcd manifest in one detached step, so that the
+// kubelet is never left stopped. goes is "leave" to shut the API server down gracefully,
+// or "now" to kill it.
+func replaceEtcdManifest(ctx context.Context, h host.Host, ih inventory.Host, content []byte, goes string) error {
+	staged := path.Join(layout.StateDir, "manifests", path.Base(layout.EtcdManifest))
+	if _, err := h.Upload(ctx, host.File{Path: staged, Mode: 0o600, Content: content}); err != nil {
+		return err
+	}
+	return kube.RunStep(ctx, h, "manifest-etcd", nil, "sh", "-c", SwapEtcdManifestScript, "sh", staged, layout.EtcdManifest, ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), goes)
+}
+
+// EtcdRunsHardened waits until the etcd process, not just its manifest, has the flags that
+// keep it from starting on an empty data directory.
+func EtcdRunsHardened(s *session.Session, ih inventory.Host) phase.Check {
+	return phase.Check{Name: "etcd on " + ih.Name + " to run with its new manifest", Run: func(ctx context.Context) error {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			return err
+		}
+		// pgrep is not on every minimal host; /proc is.
+		out, err := h.Query(ctx, "sh", "-c", EtcdCommandScript)
+		if err != nil {
+			return err
+		}
+		for line := range strings.Lines(string(out)) {
+			if command := strings.Fields(line); slices.Equal(command, hardenedCommand(command)) {
+				return nil
+			}
+		}
+		return errors.New("etcd is not running with the new flags: " + strings.TrimSpace(string(out)))
+	}}
+}
+
+const EtcdCommandScript = `for p in /proc/[0-9]*; do
+	[ "$(cat "$p/comm" 2>/dev/null)" = etcd ] && tr '\0' ' ' <"$p/cmdline" && echo
+done
+exit 0
+`

@@ -1,0 +1,131 @@
+package controlplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// Init runs kubeadm init on the first master. kubeadm reuses existing certificates,
+// kubeconfigs and a running etcd. An interrupted init is therefore rerun, ignoring the
+// preflight errors about its own files and ports.
+func Init(k *node.Kit) phase.Phase {
+	ih := k.First
+	return phase.Phase{
+		Name: "init", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) { return initFinished(ctx, k) },
+		Do: func(ctx context.Context) error {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			if k.InitStarted {
+				if err := requireNoOtherEtcd(ctx, k.Session, ih); err != nil {
+					return err
+				}
+			}
+			if err := moveStaleKubeadmFiles(ctx, k, ih, kubeadm.Init{}); err != nil {
+				return err
+			}
+			documents, err := k.Documents(ih, kubeadm.Init{})
+			if err != nil {
+				return err
+			}
+			if _, err := h.Upload(ctx, host.File{Path: kube.InitConfig, Mode: 0o600, Content: documents}); err != nil {
+				return err
+			}
+			args := []string{"--config", kube.InitConfig, "--skip-token-print", "--skip-certificate-key-print"}
+			// Read again: an earlier attempt in this run may have started etcd.
+			facts, err := node.ReadHostFacts(ctx, h)
+			if err != nil {
+				return err
+			}
+			// etcd's directory may be a mount point, which is not empty even without a member.
+			ignores := append([]string{"DirAvailable--var-lib-etcd"}, k.Cluster.Spec.Preflight.IgnoreErrors...)
+			if facts.Etcd {
+				ignores = append(ignores, resumeIgnores()...)
+			}
+			args = append(args, "--ignore-preflight-errors", strings.Join(ignores, ","))
+			return endpoint.WithBalancerFaults(ctx, k.Session, kube.Kubeadm(ctx, h, "init", phase.Sayer(ctx), args...))
+		},
+		Gate:        []phase.Check{gate.QuorumWhileJoining(k.Session, "init "+ih.Name, k.First), gate.ComponentsRunning(k.Session, ih)},
+		GateTimeout: gate.JoinTimeout,
+		ForAll:      true,
+		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainInit(ctx, k) },
+	}
+}
+
+// resumeIgnores lists the kubeadm preflight errors that an interrupted init causes.
+func resumeIgnores() []string {
+	ignores := []string{"Port-6443", "Port-10259", "Port-10257", "Port-10250", "Port-2379", "Port-2380"}
+	for _, component := range kube.Components {
+		ignores = append(ignores, "FileAvailable--etc-kubernetes-manifests-"+component+".yaml")
+	}
+	return ignores
+}
+
+// initFinished reports whether kubeadm init has finished on any master. It checks for the
+// addons, which kubeadm creates last.
+func initFinished(ctx context.Context, k *node.Kit) (bool, error) {
+	if !k.InitStarted {
+		return false, nil
+	}
+	client, err := k.AnyAPI(ctx)
+	if err != nil {
+		return false, checkInitResumable(ctx, k, err)
+	}
+	for _, name := range []string{"kubeadm-config", "kubelet-config", "kube-proxy", "coredns"} {
+		_, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, name, metav1.GetOptions{})
+		if apierrors.IsNotFound(err) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// checkInitResumable returns nil if the API is down because init was interrupted. It returns
+// an error for an existing cluster that is down, which must not be initialised again.
+func checkInitResumable(ctx context.Context, k *node.Kit, cause error) error {
+	if err := requireNoOtherEtcd(ctx, k.Session, k.First); err != nil {
+		return errors.Join(err, cause)
+	}
+	return nil
+}
+
+// requireNoOtherEtcd fails if any master other than ih has an etcd manifest or etcd data.
+func requireNoOtherEtcd(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	var others []inventory.Host
+	for _, m := range s.Cluster.ControlPlanes() {
+		if m.Name != ih.Name {
+			others = append(others, m)
+		}
+	}
+	return s.Each(ctx, others, func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir)
+		if err != nil {
+			return err
+		}
+		if len(seen) > 0 {
+			return fmt.Errorf("it has etcd data, and no API server of the cluster answers: this is a cluster that is down, not a new one; run `ha-install status INVENTORY`")
+		}
+		return nil
+	})
+}

@@ -1,0 +1,198 @@
+package controlplane
+
+import (
+	"context"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// Join adds a master. Masters join one at a time, with a quorum check before and after.
+func Join(k *node.Kit, ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "join", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			found, err := gatherJoinFacts(ctx, k.Session, ih)
+			return err == nil && found.action() == joinNothing, err
+		},
+		Needs: []phase.Check{gate.EndpointReachableFrom(k.Session, ih)},
+		Do: func(ctx context.Context) error {
+			if err := awaitJoinSteps(ctx, k.Session, ih); err != nil {
+				return err
+			}
+			found, err := gatherJoinFacts(ctx, k.Session, ih)
+			if err != nil {
+				return err
+			}
+			switch found.action() {
+			case joinRefuse:
+				return found.refusal(ih.Name)
+			case joinFresh:
+				err = addMember(ctx, k, ih)
+			case joinRollBack:
+				phase.Tell(ctx, ih.Name+": an earlier join was interrupted before its etcd started; rolling it back")
+				err = restartJoin(ctx, k, ih, found)
+			case joinPromote:
+				phase.Tell(ctx, ih.Name+": an earlier join was interrupted before promotion; resuming it")
+				err = promoteLearner(ctx, k, ih, found.member.ID)
+			}
+			if err != nil {
+				return err
+			}
+			return finishJoin(ctx, k, ih)
+		},
+		Undo: func(ctx context.Context) error {
+			if err := awaitJoinSteps(ctx, k.Session, ih); err != nil {
+				return err
+			}
+			found, err := gatherJoinFacts(ctx, k.Session, ih)
+			if err != nil || found.voter() || found.action() == joinFresh {
+				return err
+			}
+			return rollBackJoin(ctx, k, ih, found)
+		},
+		Gate:        []phase.Check{gate.QuorumWhileJoining(k.Session, "join "+ih.Name, ih), gate.ComponentsRunning(k.Session, ih)},
+		GateTimeout: gate.JoinTimeout,
+		After:       []string{"init"},
+		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainJoin(ctx, k, ih) },
+		Foresee:     func(context.Context, []string) (phase.State, []phase.Change, error) { return predictJoin(k, ih) },
+	}
+}
+
+// joinFacts is the observed state of a joining master.
+type joinFacts struct {
+	member   *etcd.Member // the member with the host's peer URL; nil if there is none
+	data     bool         // there is an etcd data directory
+	manifest bool         // there is an etcd manifest
+	node     bool         // its Node exists and is marked as control plane
+	verdict  etcd.Verdict
+}
+
+type joinAction int
+
+const (
+	joinFresh    joinAction = iota // no member, data or manifest
+	joinNothing                    // already joined
+	joinRollBack                   // leftovers, or a learner that never started: remove, clean, join
+	joinPromote                    // a running learner: wait for it and promote it
+	joinFinish                     // it votes, but the rest of the join is missing
+	joinRefuse                     // it votes and has lost its data: only a replacement helps
+)
+
+// action decides what the join has to do.
+func (f joinFacts) action() joinAction {
+	switch {
+	case f.member == nil && !f.data && !f.manifest:
+		return joinFresh
+	case f.member == nil:
+		return joinRollBack
+	case !f.voter() && f.data && f.manifest && !f.member.Unnamed:
+		return joinPromote
+	case !f.voter():
+		return joinRollBack
+	case !f.data:
+		return joinRefuse
+	case !f.node:
+		return joinFinish
+	default:
+		return joinNothing
+	}
+}
+
+func (f joinFacts) voter() bool { return f.member != nil && f.member.Role == etcd.Voter }
+
+func (f joinFacts) refusal(name string) error {
+	return fmt.Errorf("%s is voter %s of the cluster, but its data directory %s is gone; starting it would rejoin an empty member under its old ID\n  remove the member by its ID first, then apply again", name, f.member.ID, layout.EtcdMemberDir)
+}
+
+func gatherJoinFacts(ctx context.Context, s *session.Session, ih inventory.Host) (joinFacts, error) {
+	var f joinFacts
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return f, err
+	}
+	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir)
+	if err != nil {
+		return f, err
+	}
+	_, f.manifest = seen[layout.EtcdManifest]
+	_, f.data = seen[layout.EtcdMemberDir]
+	verdict, err := s.AwaitVerdict(ctx, etcd.Want{What: "look at " + ih.Name, Learners: etcd.AnyLearners}, etcd.PreGateBudget)
+	if err != nil {
+		return f, err
+	}
+	f.verdict = verdict
+	if m, ok := verdict.Find(0, layout.PeerURL(ih)); ok && m.ID != 0 {
+		f.member = &m
+	}
+	f.node, err = ListedAsMaster(ctx, s, ih)
+	return f, err
+}
+
+// ListedAsMaster reports whether the host's Node is marked as control plane. It retries on
+// any API server, because one whose etcd has lost its leader does not answer.
+func ListedAsMaster(ctx context.Context, s *session.Session, ih inventory.Host) (is bool, err error) {
+	ask := func(ctx context.Context) error {
+		client, err := s.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		node, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+		is = err == nil && kube.IsControlPlane(node)
+		if apierrors.IsNotFound(err) {
+			return nil
+		}
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, etcd.PreGateBudget)
+	defer cancel()
+	err = phase.Wait(ctx, phase.Check{Name: "the API to report on node " + ih.Name, Run: ask})
+	return is, err
+}
+
+// restartJoin rolls back an interrupted join and starts over.
+func restartJoin(ctx context.Context, k *node.Kit, ih inventory.Host, found joinFacts) error {
+	if err := rollBackJoin(ctx, k, ih, found); err != nil {
+		return err
+	}
+	if err := generateCredentials(ctx, k, ih); err != nil {
+		return err
+	}
+	return addMember(ctx, k, ih)
+}
+
+// rollBackJoin rolls back a join. It removes the learner by ID, cleans the host, and
+// reinstalls the node files and secrets. etcd's directory is moved aside, never deleted.
+func rollBackJoin(ctx context.Context, k *node.Kit, ih inventory.Host, found joinFacts) error {
+	if found.member != nil {
+		removing, cancel := context.WithTimeout(ctx, etcd.PreGateBudget)
+		defer cancel()
+		if err := k.Etcd.Remove(removing, found.member.ID); err != nil {
+			return fmt.Errorf("removing learner %s: %w", found.member.ID, err)
+		}
+	}
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	if err := node.Clean(ctx, h); err != nil {
+		return err
+	}
+	files, err := templates.HostFiles(k.Cluster, ih)
+	if err != nil {
+		return err
+	}
+	return hostfiles.Put(ctx, h, append(hostfiles.FromTemplates(files), k.Secrets.Files()...))
+}

@@ -1,0 +1,77 @@
+package controlplane
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// kubeadmGeneratedFiles lists the files that kubeadm generates before it starts any component.
+var kubeadmGeneratedFiles = func() []string {
+	paths := append([]string{kube.SuperAdminConf}, layout.MasterCredentials...)
+	for _, p := range layout.MasterCredentials {
+		if certificate, is := strings.CutSuffix(p, ".crt"); is {
+			paths = append(paths, certificate+".key")
+		}
+	}
+	return paths
+}()
+
+// StaleKubeadmFiles lists the files that kubeadm generated from a different configuration. It
+// returns none once etcd or the kubelet has started on the host, as they are then in use.
+func StaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o kubeadm.Init) ([]string, error) {
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	inUse := []string{layout.EtcdManifest, kube.KubeletConfig}
+	if k.BackupSecrets == nil { // a restore writes the data first, so it does not mean that etcd started
+		inUse = append(inUse, layout.EtcdMemberDir)
+	}
+	seen, err := h.Stat(ctx, slices.Concat(inUse, kubeadmGeneratedFiles)...)
+	there := func(path string) bool { _, ok := seen[path]; return ok }
+	if err != nil || len(seen) == 0 || slices.ContainsFunc(inUse, there) {
+		return nil, err
+	}
+	documents, err := k.Documents(ih, o)
+	if err != nil {
+		return nil, err
+	}
+	of, err := h.ReadFile(ctx, kube.InitConfig)
+	if err == nil && bytes.Equal(of, documents) {
+		return nil, nil
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Clone(kubeadmGeneratedFiles), func(path string) bool { return !there(path) }), nil
+}
+
+// moveStaleKubeadmFiles moves stale certificates and kubeconfigs aside, or kubeadm would reuse them.
+func moveStaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o kubeadm.Init) error {
+	old, err := StaleKubeadmFiles(ctx, k, ih, o)
+	if err != nil || len(old) == 0 {
+		return err
+	}
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	phase.Tell(ctx, ih.Name+": regenerating certificates and kubeconfigs that an earlier run created with other settings")
+	for _, path := range old {
+		if _, err := h.MoveAside(ctx, path); err != nil {
+			return err
+		}
+	}
+	return nil
+}

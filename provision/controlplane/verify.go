@@ -1,0 +1,37 @@
+package controlplane
+
+import (
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+const verifyTimeout = 5 * time.Minute
+
+// Verify checks the finished cluster: voters, data, control plane components, leaders,
+// backends and nodes. It changes nothing.
+func Verify(k *node.Kit) phase.Phase { return VerifyWith(k, gate.AllMastersVote(k.Session)) }
+
+// VerifyWith verifies the cluster with a custom check of etcd's members.
+func VerifyWith(k *node.Kit, votes phase.Check) phase.Phase {
+	checks := []phase.Check{votes}
+	for _, ih := range k.Cluster.ControlPlanes() {
+		checks = append(checks, gate.ComponentsHealthy(k.Session, ih))
+	}
+	checks = append(checks, gate.LeadersElected(k.Session))
+	if len(k.Cluster.Balancers()) > 0 { // first: connections hang if two hosts hold the VIP
+		checks = append(checks, balancer.OneVIPHolder(k))
+	}
+	checks = append(checks, gate.AllBackendsReachable(k.Session))
+	for _, ih := range k.Cluster.Nodes() {
+		checks = append(checks, gate.NodeReady(k.Session, ih))
+	}
+	if k.Cluster.Spec.Network.CNI.Plugin == inventory.CNIFlannel {
+		checks = append(checks, gate.PodNetworkReady(k.Session))
+	}
+	return phase.Phase{Name: "verify", Gate: checks, GateTimeout: verifyTimeout}
+}

@@ -1,0 +1,286 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+const (
+	// minFaultDuration is the minimum duration of a failure, so that slow health checks see it twice.
+	minFaultDuration = 15 * time.Second
+	// maxFaultDuration limits the wait for a failover.
+	maxFaultDuration = 60 * time.Second
+	// repairBudget limits a repair, which ignores interrupts.
+	repairBudget = 90 * time.Second
+	// powerBudget allows for a host to boot.
+	powerBudget = 10 * time.Minute
+)
+
+// runScenario injects one failure, observes it, and repairs it. It never returns before the
+// repair has succeeded or failed.
+func (d *drillRun) runScenario(ctx context.Context, sc Scenario) error {
+	r := Result{Scenario: sc.Name, Fails: sc.Fails, Mitigates: sc.Mitigates}
+	facts, err := d.facts(ctx)
+	if err != nil {
+		return err
+	}
+	target := sc.Choose(facts)
+	if target.LeftOut != "" {
+		r.Verdict, r.Reasons = LeftOut, []string{target.LeftOut}
+		d.addResult(ctx, r)
+		return nil
+	}
+	victim, _ := d.Cluster.HostByName(target.Host)
+	r.Host, r.Why = target.Host, target.Why
+	if target.Votes {
+		op := gate.MemberRestart(victim)
+		if _, err := gate.Allow(ctx, d.Session, op, etcd.PreGateBudget); err != nil {
+			return err
+		}
+	}
+	config, via, err := d.endpointConfig(ctx, victim.Name)
+	if err != nil {
+		return err
+	}
+	phase.Say(ctx, fmt.Sprintf("%s: %s; %s; clients reach the endpoint from %s", victim.Name, sc.Fails, target.Why, via))
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	names, err := d.startLookups(ctx, victim)
+	if err != nil {
+		return fmt.Errorf("before injecting the failure: %w", err)
+	}
+	load, err := d.startWorkload(ctx, victim)
+	if err != nil {
+		return fmt.Errorf("before injecting the failure: %w", err)
+	}
+	c, err := d.startClients(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer c.abandon()
+	if err := c.await(ctx); err != nil {
+		return fmt.Errorf("before injecting the failure: %w", err)
+	}
+	return d.measure(ctx, observedFault{sc, victim, target, c, load, names}, r)
+}
+
+// observedFault is one injected failure and its observers.
+type observedFault struct {
+	scenario Scenario
+	victim   inventory.Host
+	target   Target
+	clients  clients
+	load     *workload // nil when no pods are watched
+	lookups  lookups
+}
+
+// measure injects the failure, repairs it, and records what the observers saw.
+func (d *drillRun) measure(ctx context.Context, s observedFault, r Result) error {
+	r.Failed = time.Now().UTC()
+	failed := time.Now()
+	repair, err := d.inject(ctx, s.scenario, s.victim)
+	if err != nil {
+		return err
+	}
+	phase.Say(ctx, s.victim.Name+" has failed; measuring the effect")
+	r.Takeovers, err = d.watch(ctx, s, failed)
+	r.Down = units.Seconds(time.Since(failed))
+	repaired := time.Now()
+	if err = errors.Join(err, repair(ctx)); err != nil {
+		return err
+	}
+	repairs := time.Now()
+	waiting, cancel := context.WithTimeout(ctx, drillRecoveryTimeout)
+	defer cancel()
+	err = phase.Wait(waiting, d.clusterHealthy())
+	r.Recovered = units.Seconds(time.Since(repairs))
+	reports, reading := s.clients.reports(ctx)
+	for _, report := range reports {
+		r.Clients = append(r.Clients, clientResult(report, failed))
+	}
+	r.Moved = failoverTime(reports, failed, repaired)
+	var ending error
+	r.Lookups, ending = s.lookups.end(context.WithoutCancel(ctx))
+	reading = errors.Join(reading, ending)
+	if s.load != nil {
+		r.Workload, ending = s.load.end(ctx)
+		reading = errors.Join(reading, ending)
+	}
+	d.addResult(ctx, r)
+	return errors.Join(err, reading)
+}
+
+// addResult compares a result with the thresholds and reports it.
+func (d *drillRun) addResult(ctx context.Context, r Result) {
+	r = d.options.Thresholds.Judge(r)
+	d.report.Scenarios = append(d.report.Scenarios, r)
+	text := fmt.Sprintf("%s: %s", r.Scenario, r.Verdict)
+	if len(r.Reasons) > 0 {
+		text += ": " + strings.Join(r.Reasons, "; ")
+	}
+	phase.TellData(ctx, text, phase.Data{"drill": r})
+}
+
+// lostInjectionError means that an injected failure ended before the drill repaired it.
+type lostInjectionError struct{ host string }
+
+func (e *lostInjectionError) Error() string {
+	return e.host + ": the failure had ended before it was repaired: the connection to the host was lost, or somebody else repaired it; nothing was measured"
+}
+
+// inject injects the failure on victim. The returned repair runs even after an interrupt.
+func (d *drillRun) inject(ctx context.Context, sc Scenario, victim inventory.Host) (repair func(context.Context) error, err error) {
+	if sc.HostIsOff() && d.options.PowerOff != nil {
+		return d.powerOff(ctx, victim)
+	}
+	h, err := d.Host(victim.Name)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := h.Run(ctx, host.Command{Argv: StartCommand(host.LockDir, sc.Arguments(d.injectionTarget(ctx, victim))...)}); err != nil {
+		// The injection may have started even though the reply was lost.
+		return nil, errors.Join(fmt.Errorf("could not inject %s: %w", sc.Name, err), ignoreLost(d.endInjection(ctx, h)))
+	}
+	return func(ctx context.Context) error { return d.endInjection(ctx, h) }, nil
+}
+
+// endInjection ends the injection on a host.
+func (d *drillRun) endInjection(ctx context.Context, h host.Host) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), repairBudget)
+	defer cancel()
+	out, err := h.Run(ctx, host.Command{Argv: EndCommand()})
+	if err != nil {
+		return fmt.Errorf("repairing: %w\n  the host repairs itself within %s", err, MostTime)
+	}
+	if strings.TrimSpace(string(out)) != Held {
+		return &lostInjectionError{h.Name()}
+	}
+	return nil
+}
+
+func ignoreLost(err error) error {
+	var lost *lostInjectionError
+	if errors.As(err, &lost) {
+		return nil
+	}
+	return err
+}
+
+// powerOff runs the operator's power-off command and returns a function that powers on again.
+func (d *drillRun) powerOff(ctx context.Context, victim inventory.Host) (func(context.Context) error, error) {
+	on := func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), powerBudget)
+		defer cancel()
+		return d.options.PowerOn(ctx, victim.Name)
+	}
+	if err := d.options.PowerOff(ctx, victim.Name); err != nil {
+		return nil, errors.Join(err, on(ctx))
+	}
+	return on, nil
+}
+
+// watch waits, up to maxFaultDuration, until the victim's leader roles have failed over and pods
+// run again. It fails only if ctx ends.
+func (d *drillRun) watch(ctx context.Context, s observedFault, failed time.Time) ([]Takeover, error) {
+	watching, enough := context.WithTimeout(ctx, maxFaultDuration)
+	defer enough()
+	seen := make([]Takeover, len(s.target.Leads))
+	var all sync.WaitGroup
+	if s.load != nil {
+		all.Go(func() { s.load.measureScheduling(watching, failed) })
+	}
+	for i, what := range s.target.Leads {
+		seen[i] = Takeover{What: what, From: s.victim.Name}
+		all.Go(func() {
+			if to := d.awaitNewLeader(watching, what, s.victim); to != "" {
+				seen[i].To, seen[i].After = to, units.Seconds(time.Since(failed))
+			}
+		})
+	}
+	all.Go(func() {
+		select {
+		case <-watching.Done():
+		case <-time.After(minFaultDuration):
+		}
+	})
+	all.Wait()
+	return seen, ctx.Err()
+}
+
+const (
+	etcdPoll  = 50 * time.Millisecond
+	leasePoll = 250 * time.Millisecond
+	// leaderQueryTimeout limits one query, so that an unresponsive host does not block the others.
+	leaderQueryTimeout = time.Second
+)
+
+// awaitNewLeader polls the remaining masters until one reports a leader other than the victim.
+// It returns "" if ctx ends first.
+func (d *drillRun) awaitNewLeader(ctx context.Context, what string, victim inventory.Host) string {
+	named := make(chan string, len(d.Cluster.ControlPlanes()))
+	asking, enough := context.WithCancel(ctx)
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer enough()
+	for _, ih := range d.Cluster.ControlPlanes() {
+		if ih.Name == victim.Name {
+			continue
+		}
+		all.Go(func() {
+			for asking.Err() == nil {
+				if to := d.leaderSeenBy(asking, what, ih); to != "" && to != victim.Name {
+					named <- to
+					return
+				}
+				pause := etcdPoll
+				if what != Etcd {
+					pause = leasePoll
+				}
+				select {
+				case <-asking.Done():
+				case <-time.After(pause):
+				}
+			}
+		})
+	}
+	select {
+	case to := <-named:
+		return to
+	case <-ctx.Done():
+		return ""
+	}
+}
+
+// leaderSeenBy returns the leader according to one master, or "" if it does not answer.
+func (d *drillRun) leaderSeenBy(ctx context.Context, what string, by inventory.Host) string {
+	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)
+	defer cancel()
+	if what == Etcd {
+		st, err := d.Etcd.Ask(ctx, by.Name)
+		if err != nil {
+			return ""
+		}
+		return d.names[st.Leader]
+	}
+	client, err := d.API(ctx, by)
+	if err != nil {
+		return ""
+	}
+	holder, err := client.LeaseHolder(ctx, what)
+	if err != nil {
+		return ""
+	}
+	holder, _ = d.MasterByHostname(ctx, holder)
+	return holder
+}

@@ -1,0 +1,156 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/liveness"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// Options configure a drill.
+type Options struct {
+	Scenarios  []Scenario
+	Thresholds Thresholds
+	// PowerOff and PowerOn are the operator's power controls; set both or neither. Without
+	// them, a power loss is simulated by stopping services and cutting the network.
+	PowerOff, PowerOn func(ctx context.Context, host string) error
+	Rate              int // writes per second per client; 0 uses probe.Config's default
+}
+
+// drillRecoveryTimeout limits the recovery after a failure. It is long because a kubelet that lost
+// all its containers backs off between restarts.
+const drillRecoveryTimeout = 6 * time.Minute
+
+// Run injects failures into a running cluster, one at a time. For each it measures the
+// effect on clients, repairs it, and waits for a healthy cluster. It returns the
+// measurements even on error. Every host must be reachable.
+func Run(ctx context.Context, s *session.Session, o Options, run *phase.Runner) (Report, error) {
+	d := &drillRun{Session: s, options: o, report: Report{
+		Schema: Schema, Cluster: s.Cluster.Metadata.Name, Began: time.Now().UTC(), Thresholds: o.Thresholds,
+	}}
+	w := session.Workflow{Verb: "drill", Open: func(context.Context, *session.Session) (session.Job, error) {
+		return session.Job{Then: d.run}, s.RequireAll()
+	}}
+	err := w.Run(ctx, s, nil, run)
+	d.report.Ended = time.Now().UTC()
+	if err != nil {
+		d.report.Error = err.Error()
+	}
+	d.report.Conclude()
+	return d.report, err
+}
+
+// drillRun is one run of a drill.
+type drillRun struct {
+	*session.Session
+	options Options
+	report  Report
+	names   map[etcd.MemberID]string // host names by member ID
+	image   string                   // image of the test pods; "" if there is none
+	// namespace holds the drill's objects; "" until it is created.
+	namespace string
+}
+
+func (d *drillRun) run(ctx context.Context, run *phase.Runner) (err error) {
+	defer func() { err = errors.Join(err, d.deleteNamespace(ctx, run)) }()
+	return run.Run(ctx, []phase.Stage{
+		phase.One(d.ready()),
+		phase.One(d.createNamespace()),
+		phase.InTurn(d.options.Scenarios, d.scenario),
+	})
+}
+
+// ready requires a healthy cluster before the first failure.
+func (d *drillRun) ready() phase.Phase {
+	return phase.Phase{Name: "ready", Gate: []phase.Check{gate.Quorum(d.Session, "drill"), d.clusterHealthy()}}
+}
+
+// clusterHealthy checks that the cluster status has no problems.
+func (d *drillRun) clusterHealthy() phase.Check {
+	return phase.Check{Name: "a cluster without problems", Run: func(ctx context.Context) error {
+		st := status.Collect(ctx, d.Session)
+		if st.State == etcd.Pass {
+			return nil
+		}
+		problems := st.Problems
+		if len(problems) == 0 {
+			problems = st.Quorum.Reasons
+		}
+		return &gate.UnhealthyError{State: st.State, Problems: problems}
+	}}
+}
+
+// scenario checks quorum, runs one failure scenario, and waits for full recovery.
+func (d *drillRun) scenario(sc Scenario) phase.Phase {
+	return phase.Phase{
+		Name:        "drill-" + sc.Name,
+		Needs:       []phase.Check{gate.Quorum(d.Session, "drill "+sc.Name)},
+		Do:          func(ctx context.Context) error { return d.runScenario(ctx, sc) },
+		Gate:        []phase.Check{d.clusterHealthy(), gate.Quorum(d.Session, "after drill "+sc.Name)},
+		GateTimeout: drillRecoveryTimeout,
+	}
+}
+
+// facts gathers the current leaders and the VIP holder.
+func (d *drillRun) facts(ctx context.Context) (Facts, error) {
+	f := Facts{Leaders: map[string]string{}}
+	for _, ih := range d.Cluster.ControlPlanes() {
+		f.Masters = append(f.Masters, ih.Name)
+	}
+	v, err := d.Etcd.Gate(ctx, etcd.Want{What: "drill", AllHealthy: true}, etcd.PreGateBudget)
+	if err != nil {
+		return f, err
+	}
+	f.Leaders[Etcd] = v.LeaderName
+	d.names = map[etcd.MemberID]string{}
+	for _, m := range v.Members {
+		d.names[m.ID] = m.Name
+	}
+	client, err := d.AnyAPI(ctx)
+	if err != nil {
+		return f, err
+	}
+	for _, component := range []string{Scheduler, ControllerManager} {
+		holder, err := client.LeaseHolder(ctx, component)
+		if err != nil {
+			return f, err
+		}
+		f.Leaders[component], _ = d.MasterByHostname(ctx, holder)
+	}
+	for _, ih := range d.Cluster.Balancers() {
+		h, err := d.Host(ih.Name)
+		if err != nil {
+			return f, err
+		}
+		f.Balancers = append(f.Balancers, ih.Name)
+		if vip := d.Cluster.Spec.LoadBalancer.VIP; vip != "" {
+			if _, err := system.InterfaceOf(ctx, h, vip); err == nil {
+				f.VIPHolder = ih.Name
+			}
+		}
+	}
+	return f, nil
+}
+
+// injectionTarget returns the addresses and SSH port that fault injection on victim needs.
+func (d *drillRun) injectionTarget(ctx context.Context, victim inventory.Host) Place {
+	p := Place{VIP: d.Cluster.Spec.LoadBalancer.VIP, SSHPort: liveness.SSHEndpointOf(ctx, d.Session, victim).Port}
+	for _, ih := range d.Cluster.Spec.Hosts {
+		if ih.Name == victim.Name {
+			continue
+		}
+		p.Others = append(p.Others, ih.IP().String())
+		if ih.Role == inventory.RoleControlPlane {
+			p.Masters = append(p.Masters, ih.IP().String())
+		}
+	}
+	return p
+}

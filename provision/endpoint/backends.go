@@ -1,0 +1,159 @@
+package endpoint
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// handshakeTimeout bounds one TLS handshake with the endpoint.
+const handshakeTimeout = 5 * time.Second
+
+// ServedFingerprint makes a TLS handshake with address, verified against the CA, and
+// returns the SHA-256 of the certificate served: each API server has its own,
+// so it tells which backend answered.
+func ServedFingerprint(ctx context.Context, d kube.Dialer, address string, ca *x509.CertPool) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	name, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return "", err
+	}
+	certificate, err := Handshake(ctx, d, address, &tls.Config{RootCAs: ca, ServerName: name, MinVersion: tls.VersionTLS12})
+	if err != nil {
+		return "", err
+	}
+	return fingerprint(certificate.Raw), nil
+}
+
+// Handshake makes one TLS handshake and returns the peer's certificate.
+func Handshake(ctx context.Context, d kube.Dialer, address string, config *tls.Config) (*x509.Certificate, error) {
+	raw, err := d.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	conn := tls.Client(raw, config)
+	defer conn.Close()
+	if err := conn.HandshakeContext(ctx); err != nil {
+		return nil, err
+	}
+	return conn.ConnectionState().PeerCertificates[0], nil
+}
+
+func fingerprint(der []byte) string {
+	digest := sha256.Sum256(der)
+	return hex.EncodeToString(digest[:])
+}
+
+// ClusterCA reads the cluster's CA certificate from the first master that has it.
+func ClusterCA(ctx context.Context, s *session.Session) (*x509.CertPool, error) {
+	var seen []error
+	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			return nil, err
+		}
+		data, err := h.ReadFile(ctx, path.Join(kube.PKIDir, "ca.crt"))
+		if err != nil {
+			seen = append(seen, err)
+			continue
+		}
+		pool := x509.NewCertPool()
+		if !pool.AppendCertsFromPEM(data) {
+			return nil, fmt.Errorf("%s: %s/ca.crt holds no certificate", ih.Name, kube.PKIDir)
+		}
+		return pool, nil
+	}
+	return nil, fmt.Errorf("no master has the cluster's CA: %w", errors.Join(seen...))
+}
+
+// servingCertificates maps the fingerprint of each master's serving
+// certificate to the master's name; a master that has none yet is left out.
+func servingCertificates(ctx context.Context, s *session.Session) (map[string]string, error) {
+	names := map[string]string{}
+	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			return nil, err
+		}
+		data, err := h.ReadFile(ctx, path.Join(kube.PKIDir, "apiserver.crt"))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", ih.Name, err)
+		}
+		block, _ := pem.Decode(data)
+		if block == nil {
+			return nil, fmt.Errorf("%s: %s/apiserver.crt holds no certificate", ih.Name, kube.PKIDir)
+		}
+		names[fingerprint(block.Bytes)] = ih.Name
+	}
+	return names, nil
+}
+
+// answeringBackends opens up to tries connections from h to the endpoint, and returns the
+// masters that answered. It stops once all have.
+func answeringBackends(ctx context.Context, s *session.Session, h host.Reader, tries int) ([]string, error) {
+	ca, err := ClusterCA(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	byPrint, err := servingCertificates(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	answered := map[string]bool{}
+	for range tries {
+		print, err := ServedFingerprint(ctx, h, s.Endpoint(), ca)
+		if err != nil {
+			return nil, err
+		}
+		name, known := byPrint[print]
+		if !known {
+			return nil, fmt.Errorf("a backend that is not a master in the inventory answers at %s: certificate %s", s.Endpoint(), print)
+		}
+		if answered[name] = true; len(answered) == len(byPrint) {
+			break
+		}
+	}
+	return slices.Sorted(maps.Keys(answered)), nil
+}
+
+// CheckAllBackendsAnswer checks that ih reaches every master through the endpoint. This detects a
+// balancer that cannot route a backend's connection back to that backend (hairpin).
+func CheckAllBackendsAnswer(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	masters := s.Cluster.ControlPlanes()
+	seen, err := answeringBackends(ctx, s, h, 8*len(masters))
+	if err != nil {
+		return fmt.Errorf("%s: endpoint %s: %w", ih.Name, s.Endpoint(), err)
+	}
+	if len(seen) < len(masters) {
+		return fmt.Errorf("%s: at the endpoint %s only %s answered, wanted all %d masters", ih.Name, s.Endpoint(), strings.Join(seen, ", "), len(masters))
+	}
+	return nil
+}
+
+// ServedCertificateTimeout bounds the handshake with one process.
+const ServedCertificateTimeout = 3 * time.Second

@@ -1,0 +1,78 @@
+package etcddata
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// Source is the snapshot from which the new members are built.
+type Source struct {
+	Dir, File string // on this machine
+	Sum       string // SHA-256 of the whole file, in hex
+	Size      int64  // of the whole file, in bytes
+	Manifest  backup.Manifest
+}
+
+// VerifiedSource verifies a whole backup and returns its snapshot, without touching a host. A
+// damaged backup yields a *backup.DamagedError.
+func VerifiedSource(ctx context.Context, dir string, want backup.Expected, cluster string) (Source, error) {
+	want.Cluster = cluster
+	r, err := backup.Verify(ctx, dir, want)
+	if err == nil {
+		err = r.Err()
+	}
+	if err != nil {
+		return Source{}, err
+	}
+	s := Source{Dir: r.Path, File: filepath.Join(r.Path, backup.SnapshotFile), Manifest: *r.Manifest}
+	s.Sum, s.Size, err = hostfiles.SumLocal(s.File)
+	return s, err
+}
+
+// hostPath returns the snapshot's path on a master during the restore.
+func (s Source) hostPath() string { return state.SnapshotPath(s.Sum) }
+
+// revisionBumpStep is the revision bump that upstream advises. Watches from before the restore
+// must find their revision compacted. Otherwise they would wait for future revisions and
+// mistake new ones for ones they know.
+const revisionBumpStep = 1_000_000_000
+
+// RevisionBump returns the bump that lifts a snapshot's revision above every revision seen.
+func RevisionBump(snapshot, seen int64) int64 {
+	return (max(seen-snapshot, 0)/revisionBumpStep + 1) * revisionBumpStep
+}
+
+// LossOf compares the members' revision with a snapshot's. Without quorum the count is
+// unknown, because the remaining members may lag.
+func LossOf(m backup.Manifest, now etcd.Verdict, at time.Time) state.Loss {
+	l := state.Loss{From: m.Time, To: at, Revisions: -1}
+	if revision, cluster := NewestRevision(now); revision > 0 && cluster == m.ClusterID && now.State.HasQuorum() {
+		l.Revisions = max(revision-m.Snapshot.Revision, 0)
+	}
+	return l
+}
+
+// NewestRevision returns the highest revision that a member reports, and that member's
+// cluster ID; 0 if none answers.
+func NewestRevision(v etcd.Verdict) (revision int64, cluster etcd.MemberID) {
+	for _, m := range v.Members {
+		if m.Inputs == nil || m.Inputs.Last == nil {
+			continue
+		}
+		if s := m.Inputs.Last; s.Revision > revision {
+			revision, cluster = s.Revision, s.ClusterID
+		}
+	}
+	return revision, cluster
+}
+
+// SourceOfNote returns the snapshot of an interrupted recovery.
+func SourceOfNote(n state.RestoreNote) Source {
+	return Source{Dir: n.From, File: filepath.Join(n.From, backup.SnapshotFile), Sum: n.SHA256, Size: n.Bytes, Manifest: n.Manifest}
+}

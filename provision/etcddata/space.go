@@ -1,0 +1,135 @@
+package etcddata
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// Defragmenting is worth the pause if it frees at least minFreedBytes and minFreedRatio of the
+// database. Near the quota, minFreedBytes is enough.
+const (
+	minFreedRatio = 0.2
+	minFreedBytes = 8 << 20
+)
+
+func WorthDefragmenting(s etcd.Status) bool {
+	free := s.DBSize - s.DBInUse
+	return free >= minFreedBytes && (float64(free) >= minFreedRatio*float64(s.DBSize) || s.Fullness() >= etcd.QuotaWarn)
+}
+
+// BelowQuota reports whether a database is far enough below its quota for the next write.
+// etcd before 3.6 reports no quota, so it passes and that write decides.
+func BelowQuota(s etcd.Status) bool { return s.Fullness() < etcd.QuotaRefuse }
+
+// Verdict returns etcd's current state without writing to it.
+func Verdict(ctx context.Context, s *session.Session) etcd.Verdict {
+	return s.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+}
+
+// LeaderLast returns the masters with the etcd leader last, so that leadership moves once.
+func LeaderLast(s *session.Session, v etcd.Verdict) []inventory.Host {
+	masters := s.Cluster.ControlPlanes()
+	leads := func(h inventory.Host) int {
+		if m, _ := v.Find(0, layout.PeerURL(h)); m.Leader {
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(masters, func(a, b inventory.Host) int { return cmp.Compare(leads(a), leads(b)) })
+	return masters
+}
+
+// NoSpaceAlarms returns the active NOSPACE alarms, or an error if they cannot be determined. Other
+// kinds are never disarmed; the gates fail on them.
+func NoSpaceAlarms(ctx context.Context, s *session.Session) ([]etcd.Alarm, error) {
+	v := Verdict(ctx, s)
+	if len(v.Alarms) == 0 && !v.State.HasQuorum() {
+		return nil, &gate.UnhealthyError{State: v.State, Problems: v.Reasons}
+	}
+	return slices.DeleteFunc(slices.Clone(v.Alarms), func(a etcd.Alarm) bool { return a.Kind != etcd.KindNoSpace }), nil
+}
+
+// Statuses returns each member's status, in inventory order.
+func Statuses(ctx context.Context, sess *session.Session) ([]etcd.Status, error) {
+	var all []etcd.Status
+	for _, ih := range sess.Cluster.ControlPlanes() {
+		s, err := sess.Etcd.Ask(ctx, ih.Name)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, s)
+	}
+	return all, nil
+}
+
+// CompactAll compacts etcd up to its latest revision.
+func CompactAll(ctx context.Context, sess *session.Session) error {
+	all, err := Statuses(ctx, sess)
+	if err != nil {
+		return err
+	}
+	revision := int64(0)
+	for _, s := range all {
+		revision = max(revision, s.Revision)
+	}
+	return sess.Etcd.Compact(ctx, revision)
+}
+
+// DisarmAll disarms all NOSPACE alarms.
+func DisarmAll(ctx context.Context, s *session.Session) error {
+	alarms, err := NoSpaceAlarms(ctx, s)
+	for _, alarm := range alarms {
+		if err == nil {
+			err = s.Etcd.Disarm(ctx, alarm)
+		}
+	}
+	return err
+}
+
+const (
+	// compactionQuietPeriod is how long the bytes in use must stay constant on every member.
+	compactionQuietPeriod = 2 * time.Second
+	// compactionSettleTimeout bounds the wait for that.
+	compactionSettleTimeout = time.Minute
+)
+
+// awaitStableSize waits until the bytes in use stop changing. Restored members compact at
+// startup and do not report when they finish.
+func awaitStableSize(ctx context.Context, sess *session.Session) error {
+	waiting, cancel := context.WithTimeout(ctx, compactionSettleTimeout)
+	defer cancel()
+	var last []int64
+	since := time.Now()
+	err := phase.Wait(waiting, phase.Check{Name: "all members to have compacted", Run: func(ctx context.Context) error {
+		all, err := Statuses(ctx, sess)
+		if err != nil {
+			return err
+		}
+		var now []int64
+		for _, s := range all {
+			now = append(now, s.DBInUse)
+		}
+		if !slices.Equal(now, last) {
+			last, since = now, time.Now()
+		}
+		if time.Since(since) < compactionQuietPeriod {
+			return fmt.Errorf("bytes in use: %d, unchanged for %s", now, time.Since(since).Round(time.Second))
+		}
+		return nil
+	}})
+	if err != nil && ctx.Err() == nil { // defragmentation frees less; the result is checked later
+		phase.Tell(ctx, err.Error())
+		err = nil
+	}
+	return err
+}

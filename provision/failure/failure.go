@@ -1,0 +1,38 @@
+package failure
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/go-multierror"
+)
+
+// ConflictError reports that the inventory conflicts with the cluster on the hosts.
+type ConflictError struct{ What, Why, Run string }
+
+// OnHost prefixes err with the host's name, unless it already starts with it.
+func OnHost(name string, err error) error {
+	if err == nil || strings.HasPrefix(err.Error(), name+": ") {
+		return err
+	}
+	return fmt.Errorf("%s: %w", name, err)
+}
+
+// Flatten flattens nested multierrors and drops nil errors.
+func Flatten(errs ...error) []error {
+	var out []error
+	for _, err := range errs {
+		var all *multierror.Error
+		if errors.As(err, &all) {
+			out = append(out, Flatten(all.Errors...)...)
+		} else if err != nil {
+			out = append(out, err)
+		}
+	}
+	return out
+}
+
+func (e *ConflictError) Error() string {
+	return e.What + "\nwhy: " + e.Why + "\nrun: " + e.Run
+}

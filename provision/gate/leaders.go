@@ -1,0 +1,71 @@
+package gate
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// LeadersElected checks that each component has a leader on one of the masters.
+func LeadersElected(s *session.Session) phase.Check { return LeadersRenewedWithin(s, kube.LeaseStale) }
+
+// LeadersRenewedWithin checks for live leaders, since a dead one still holds its lease. Each must have
+// renewed within the given time or, in case of clock skew, between two polls.
+func LeadersRenewedWithin(s *session.Session, within time.Duration) phase.Check {
+	renewed := map[string]time.Time{} // renewal times at the first poll
+	return phase.Check{Name: "controller-manager and scheduler to have leaders", Run: func(ctx context.Context) error {
+		client, err := s.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		leaders, err := client.Elected(ctx)
+		if err != nil {
+			return err
+		}
+		for _, l := range leaders {
+			if _, ok := s.MasterByHostname(ctx, l.Node); !ok {
+				return fmt.Errorf("%s is led by %s, which matches no master's name or hostname", l.Component, l.Node)
+			}
+			first, looked := renewed[l.Component]
+			if !looked {
+				renewed[l.Component] = l.Renewed
+			}
+			if age := l.Age.Duration(); age > within && (!looked || l.Renewed.Equal(first)) {
+				return fmt.Errorf("%s: last leader %s has not renewed for %s, by the clock of this machine", l.Component, l.Node, age.Round(time.Second))
+			}
+		}
+		clear(renewed) // the next use starts afresh
+		return nil
+	}}
+}
+
+// leaderTakeoverTimeout is how long a component may take to replace a dead leader. The lease lasts 15 s.
+const leaderTakeoverTimeout = 25 * time.Second
+
+// LeadersBeforeJoin blocks joins while all controller-managers or all schedulers are down,
+// because nothing would approve the new Nodes.
+func LeadersBeforeJoin(s *session.Session) phase.Check {
+	led := LeadersElected(s)
+	return phase.Check{Name: led.Name, Run: func(ctx context.Context) error {
+		waiting, cancel := context.WithTimeout(ctx, leaderTakeoverTimeout)
+		defer cancel()
+		if err := phase.Wait(waiting, led); err != nil {
+			return phase.Final(&NoLeaderError{err})
+		}
+		return nil
+	}}
+}
+
+// NoLeaderError reports that every controller-manager or every scheduler is down.
+type NoLeaderError struct{ Err error }
+
+func (e *NoLeaderError) Error() string {
+	return "no host can join: a component of the control plane runs on no master\nwhy: " + e.Err.Error() +
+		"\nrun: ha-install status INVENTORY, which shows the component on each master"
+}
+
+func (e *NoLeaderError) Unwrap() error { return e.Err }

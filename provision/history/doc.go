@@ -1,0 +1,2 @@
+// Package history reads past operations from the journals on the masters.
+package history

@@ -1,0 +1,123 @@
+package inputs
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// CheckFiles checks the local files that the inventory names: bundle, CA files, manifests, SSH
+// keys and known hosts. wrong lists unusable files. absent lists missing ones, which may
+// exist on the machine that runs apply. Each issue points to its inventory field. Files
+// contacts no host.
+func CheckFiles(s *session.Session) (absent, wrong []inventory.Issue) {
+	f := &fileCheck{site: s}
+	f.bundle()
+	f.ca()
+	f.manifests()
+	f.ssh("spec.ssh", s.Cluster.Spec.SSH)
+	for i, h := range s.Cluster.Spec.Hosts {
+		f.ssh(fmt.Sprintf("spec.hosts[%d].ssh", i), h.SSH)
+	}
+	return f.absent, f.wrong
+}
+
+type fileCheck struct {
+	site          *session.Session
+	absent, wrong []inventory.Issue
+}
+
+// add records a problem with the file that field names.
+func (f *fileCheck) add(field string, err error, hint string) {
+	issue := f.site.Cluster.Issue(field, err.Error(), hint)
+	if errors.Is(err, fs.ErrNotExist) {
+		f.absent = append(f.absent, issue)
+	} else {
+		f.wrong = append(f.wrong, issue)
+	}
+}
+
+func (f *fileCheck) bundle() {
+	b, err := OpenBundle(f.site)
+	if err != nil {
+		f.add("spec.software.bundle", err, "want the path of a bundle; a relative one starts at the inventory's directory")
+	}
+	if b != nil {
+		b.Close()
+	}
+}
+
+func (f *fileCheck) ca() {
+	const field = "spec.pki.directory"
+	dir := f.site.Cluster.Spec.PKI.Directory
+	if dir == "" {
+		return
+	}
+	_, err := LoadProvidedCA(f.site)
+	for _, err := range failure.Flatten(err) {
+		var missing *pki.MissingError
+		switch {
+		case !errors.As(err, &missing):
+			f.add(field, fmt.Errorf("%s: %w", dir, err), "")
+		case missing.None():
+			f.add(field, fmt.Errorf("%s: %w", dir, err), "want the eight files of "+kube.PKIDir+"; once the cluster is installed, the masters have them and you can remove this field")
+		default: // a partial CA set is wrong, not absent
+			f.add(field, fmt.Errorf("%s: %s", dir, missing), "")
+		}
+	}
+}
+
+func (f *fileCheck) manifests() {
+	cni := f.site.Cluster.Spec.Network.CNI
+	if cni.Plugin != inventory.CNIManifests {
+		return
+	}
+	for i, name := range cni.Manifests {
+		if _, err := readCNIManifest(f.site, name); err != nil { // manifests ship with the inventory, so a missing one is wrong
+			f.wrong = append(f.wrong, f.site.Cluster.Issue(fmt.Sprintf("spec.network.cni.manifests[%d]", i), err.Error(),
+				"want a file of Kubernetes objects in YAML; a relative path starts at the inventory's directory"))
+		}
+	}
+}
+
+func (f *fileCheck) ssh(at string, ssh inventory.SSH) {
+	for i, name := range ssh.KnownHosts {
+		if _, err := host.KnownHosts(f.site.Path(name)); err != nil {
+			f.add(fmt.Sprintf("%s.knownHosts[%d]", at, i), err, "")
+		}
+	}
+	f.keys(at+".identityFiles", ssh.IdentityFiles)
+	if ssh.Bastion != nil {
+		f.keys(at+".bastion.identityFiles", ssh.Bastion.IdentityFiles)
+	}
+}
+
+// keys checks identity files. A .pub file is enough, since an agent may hold the private key.
+func (f *fileCheck) keys(field string, files []string) {
+	for i, name := range files {
+		file := f.site.Path(name)
+		if _, err := os.Stat(file + ".pub"); err == nil {
+			continue
+		}
+		if _, err := os.ReadFile(file); err != nil {
+			f.add(fmt.Sprintf("%s[%d]", field, i), err, "want a private key; a relative path starts at the inventory's directory")
+		}
+	}
+}
+
+// LoadProvidedCA loads the CA set of spec.pki.directory.
+func LoadProvidedCA(s *session.Session) (*pki.CASet, error) {
+	dir := s.Path(s.Cluster.Spec.PKI.Directory)
+	return pki.Load(func(name string) ([]byte, error) { return usertext.ReadFile(path.Join(dir, name), usertext.PEM) }, time.Now())
+}

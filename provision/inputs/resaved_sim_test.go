@@ -1,0 +1,54 @@
+package inputs_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/resaved"
+	"github.com/ha-install/ha-install/test/scenario"
+)
+
+func TestResavedCAFiles(t *testing.T) {
+	t.Parallel()
+	site := &session.Session{Cluster: clusters.Prod(), BaseDir: scenario.BaseDirs(t)[0]}
+	want, err := inputs.LoadProvidedCA(site)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for form := range resaved.Pasted("") {
+		for _, f := range want.Files() {
+			name := filepath.Join(site.BaseDir, "pki", strings.TrimPrefix(f.Path, kube.PKIDir))
+			if err := os.WriteFile(name, []byte(resaved.Pasted(string(f.Content))[form]), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, err := inputs.LoadProvidedCA(site); err != nil || got.Fingerprint() != want.Fingerprint() {
+			t.Errorf("%s: %v", form, err)
+		}
+	}
+}
+
+func TestResavedPlan(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	plan, err := scenario.PlanOf(t.Context(), t, scenario.NewWorld(t, c), c, scenario.BaseDirs(t)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, err := json.MarshalIndent(plan, "", "  ")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for form, text := range resaved.Saved(string(data) + "\n") {
+		if got, err := session.ReadPlan([]byte(text)); err != nil || got.Digest != plan.Digest {
+			t.Errorf("%s: %v", form, err)
+		}
+	}
+}

@@ -1,0 +1,3 @@
+// Package kubeconfig fetches the administrator's kubeconfig and issues kubeconfigs
+// for users.
+package kubeconfig

@@ -1,0 +1,25 @@
+package layout
+
+import (
+	"net"
+
+	"github.com/ha-install/ha-install/inventory"
+)
+
+// APIPort is where every API server listens on its own host.
+const APIPort = "6443"
+
+// KubeletPort is where every kubelet answers its API server.
+const KubeletPort = "10250"
+
+// PeerURL returns a master's etcd peer URL, which identifies its member.
+func PeerURL(ih inventory.Host) string {
+	return "https://" + net.JoinHostPort(ih.IP().String(), "2380")
+}
+
+// EtcdArgument and APIArgument identify a master's own processes.
+func EtcdArgument(ih inventory.Host) string {
+	return "--advertise-client-urls=https://" + net.JoinHostPort(ih.IP().String(), "2379")
+}
+
+func APIArgument(ih inventory.Host) string { return "--advertise-address=" + ih.IP().String() }

@@ -1,0 +1,49 @@
+package layout
+
+import "github.com/ha-install/ha-install/provision/kube"
+
+// Where ha-install keeps its state on a host.
+const (
+	StateDir   = "/var/lib/ha-install"
+	MarkerFile = StateDir + "/cluster.json"
+)
+
+// RestoreFile holds the restore note on every master being restored.
+const RestoreFile = StateDir + "/restore.json"
+
+// RestoreDir holds the snapshot on each master during a restore.
+const RestoreDir = StateDir + "/restore"
+
+const PreUpgradeRoot = StateDir + "/before"
+
+// UpgradeMarkerFile exists while a node's components are being replaced.
+const UpgradeMarkerFile = StateDir + "/owed/upgrade"
+
+// SettingsFile holds the kubeadm documents from which a master's static pods were last
+// written. A master created by kubeadm init has none until its first upgrade;
+// kubeadm-config describes its pods instead.
+const SettingsFile = kube.ConfigDir + "/settings.yaml"
+
+// ParkedManifestDir holds the static pod manifests while the pods must not run. It is next
+// to the kubelet's manifest directory, so moves are atomic.
+const ParkedManifestDir = "/etc/kubernetes/ha-install-restore"
+
+const (
+	EtcdManifest  = kube.ManifestDir + "/etcd.yaml"
+	EtcdMemberDir = kube.EtcdDir + "/member"
+
+	APIServerManifest = kube.ManifestDir + "/kube-apiserver.yaml"
+)
+
+// MasterCredentials lists the files that PrepareMasterScript generates.
+var MasterCredentials = []string{
+	kube.AdminConf, kube.KubeletConf, "/etc/kubernetes/controller-manager.conf", "/etc/kubernetes/scheduler.conf",
+	kube.PKIDir + "/apiserver.crt", kube.PKIDir + "/apiserver-kubelet-client.crt", kube.PKIDir + "/apiserver-etcd-client.crt",
+	kube.PKIDir + "/front-proxy-client.crt", kube.PKIDir + "/etcd/server.crt", kube.PKIDir + "/etcd/peer.crt",
+	kube.PKIDir + "/etcd/healthcheck-client.crt",
+}
+
+const (
+	KubeadmConfigMap = "kubeadm-config"
+	KubeadmConfigKey = "ClusterConfiguration"
+)

@@ -1,0 +1,3 @@
+// Package liveness looks for signs of life from a host that the operator has
+// declared lost.
+package liveness

@@ -1,0 +1,154 @@
+package maintain
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+// healthyDespiteNoSpace is the gate condition under NOSPACE alarms: all members healthy, but writes may fail.
+var healthyDespiteNoSpace = etcd.Want{AllHealthy: true, NoSpace: true}
+
+// DisarmAlarms clears NOSPACE alarms and their cause. It compacts old revisions, then
+// defragments each member to release the space. If that freed enough, it disarms the
+// alarms and verifies a write. In any other order the next write would raise them again.
+func DisarmAlarms() session.Workflow {
+	w := node.OnRunningCluster("etcd alarms disarm", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+		v := etcddata.Verdict(ctx, k.Session)
+		if err := requireNoAlarms("disarm", v, etcd.KindCorrupt); err != nil {
+			return nil, err
+		}
+		stages := []phase.Stage{phase.One(balancer.ReadmitAll(k.Session)), phase.One(compact(k.Session))}
+		for _, ih := range etcddata.LeaderLast(k.Session, v) {
+			stages = append(stages, phase.Stage{Phases: []phase.Phase{defragmentUnderAlarm(k.Session, ih), balancer.Readmit(k, ih)}})
+		}
+		return append(stages, phase.One(disarm(k.Session)), phase.One(verifyVoters(k.Session))), nil
+	})
+	// A restored cluster may fill up before its restore finishes. The gates require that
+	// all members vote in one cluster.
+	w.DuringRestore = true
+	return w
+}
+
+// requireNoAlarms returns an *etcd.QuorumError if an alarm of one of the given kinds is active.
+func requireNoAlarms(what string, v etcd.Verdict, kinds ...string) error {
+	for _, alarm := range v.Alarms {
+		if !slices.Contains(kinds, alarm.Kind) {
+			continue
+		}
+		m, _ := v.Find(alarm.Member, "")
+		refused := &etcd.QuorumError{What: what, Verdict: v, Reason: fmt.Sprintf("%s (member %s) has raised a %s alarm", cmp.Or(m.Name, "an unknown host"), alarm.Member, alarm.Kind)}
+		switch alarm.Kind {
+		case etcd.KindNoSpace:
+			refused.Reason += ": old revisions have to be compacted first, and members cannot be verified while writes fail"
+			refused.Run = "ha-install etcd alarms disarm INVENTORY, which does all of it in order"
+		default:
+			refused.Reason += ": its data differs from the other members'; neither defragmenting nor disarming fixes that"
+			refused.Run = "stop its etcd, then ha-install replace INVENTORY " + cmp.Or(m.Host, "HOST")
+		}
+		return refused
+	}
+	return nil
+}
+
+func noAlarm(ctx context.Context, s *session.Session) (bool, error) {
+	alarms, err := etcddata.NoSpaceAlarms(ctx, s)
+	return len(alarms) == 0, err
+}
+
+// quorumDespiteAlarms is the quorum gate for use while etcd rejects writes.
+func quorumDespiteAlarms(s *session.Session, title string) phase.Check {
+	return gate.QuorumWith(s, etcd.Want{What: title, AllHealthy: true, NoSpace: true})
+}
+
+func compact(s *session.Session) phase.Phase {
+	return phase.Phase{
+		Name: "compact", Done: func(ctx context.Context) (bool, error) { return noAlarm(ctx, s) },
+		Needs:       []phase.Check{quorumDespiteAlarms(s, "before revisions are compacted")},
+		Do:          func(ctx context.Context) error { return etcddata.CompactAll(ctx, s) },
+		Gate:        []phase.Check{quorumDespiteAlarms(s, "revisions are compacted")},
+		GateTimeout: gate.RestartTimeout,
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's old revisions", Text: "compacted: what keys were before is forgotten; clients that watch from an older revision begin anew"}}, nil
+		},
+	}
+}
+
+// defragmentUnderAlarm defragments one member under a NOSPACE alarm. Nodes and leaders cannot renew
+// their leases then, so its gates check neither.
+func defragmentUnderAlarm(sess *session.Session, ih inventory.Host) phase.Phase {
+	explain := func(ctx context.Context) ([]phase.Change, error) {
+		return explainDefragment(ctx, sess, ih, etcd.Options{NoSpace: true})
+	}
+	return phase.Phase{
+		Name: "defragment", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			if none, err := noAlarm(ctx, sess); none || err != nil {
+				return none, err
+			}
+			s, err := sess.Etcd.Ask(ctx, ih.Name) // an earlier run may have defragmented it
+			return err == nil && etcddata.BelowQuota(s) && !etcddata.WorthDefragmenting(s), err
+		},
+		Needs:       []phase.Check{gate.OtherMastersHealthyDuring(sess, defragmentOperation(ih), healthyDespiteNoSpace, func(ih inventory.Host) phase.Check { return gate.APIReady(sess, ih) })},
+		Do:          func(ctx context.Context) error { return drainAndDefragment(ctx, sess, ih, healthyDespiteNoSpace) },
+		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, sess, ih) },
+		Gate:        []phase.Check{quorumDespiteAlarms(sess, "defragment "+ih.Name), gate.APIReady(sess, ih)},
+		GateTimeout: gate.RestartTimeout,
+		After:       []string{"compact"}, // compaction frees the space that this releases
+		Explain:     explain,
+		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
+			changes, err := explain(ctx)
+			return phase.ToChange, changes, err
+		},
+	}
+}
+
+func disarm(s *session.Session) phase.Phase {
+	return phase.Phase{
+		Name: "disarm", Done: func(ctx context.Context) (bool, error) { return noAlarm(ctx, s) },
+		Needs: []phase.Check{quorumDespiteAlarms(s, "before alarms are disarmed"), allBelowQuota(s)},
+		Do:    func(ctx context.Context) error { return etcddata.DisarmAll(ctx, s) },
+		Gate: []phase.Check{{Name: "the alarms to be gone", Run: func(ctx context.Context) error {
+			alarms, err := etcddata.NoSpaceAlarms(ctx, s)
+			if err == nil && len(alarms) > 0 {
+				err = fmt.Errorf("member %s has a %s alarm", alarms[0].Member, alarms[0].Kind)
+			}
+			return err
+		}}},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's alarms", Text: "taken back, if there is room in every database then"}}, nil
+		},
+	}
+}
+
+// allBelowQuota checks that every database has free space.
+func allBelowQuota(sess *session.Session) phase.Check {
+	return phase.Check{Name: "free space in every database", Run: func(ctx context.Context) error {
+		all, err := etcddata.Statuses(ctx, sess)
+		if err != nil {
+			return err
+		}
+		for i, s := range all {
+			if etcddata.BelowQuota(s) {
+				continue
+			}
+			return phase.Final(&etcd.QuorumError{
+				What: "disarm", Verdict: etcddata.Verdict(ctx, sess),
+				Reason: fmt.Sprintf("the database of %s still has %s of a quota of %s after compaction and defragmentation; the next write would raise the alarm again", sess.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
+				Run:    "delete objects that are not needed (deleting works while the alarm is raised), or raise quota-backend-bytes of etcd in its manifest on each master, and in the inventory too, since an upgrade or restore regenerates the manifest; then the same command again",
+			})
+		}
+		return nil
+	}}
+}

@@ -1,0 +1,72 @@
+package maintain
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// MoveLeader moves etcd leadership to the named master or, if to is "", to the healthy
+// follower with the fastest disk.
+func MoveLeader(to string) session.Workflow {
+	return node.OnRunningCluster("etcd move-leader", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+		v := k.Etcd.Look(ctx, etcd.Options{ReadOnly: true, Disk: true})
+		target, err := successor(k.Session, v, to)
+		if err != nil {
+			return nil, err
+		}
+		return []phase.Stage{phase.One(moveLeaderPhase(k.Session, cmp.Or(v.LeaderName, "nobody"), target))}, nil
+	})
+}
+
+// successor picks the new leader.
+func successor(s *session.Session, v etcd.Verdict, to string) (etcd.Member, error) {
+	if to == "" {
+		m, ok := v.Successor()
+		if !ok {
+			return m, &gate.UnhealthyError{State: v.State, Problems: append([]string{"no healthy follower can take over etcd leadership"}, v.Reasons...)}
+		}
+		return m, nil
+	}
+	ih, ok := s.Cluster.HostByName(to)
+	if !ok || ih.Role != inventory.RoleControlPlane {
+		return etcd.Member{}, &failure.ConflictError{What: to + " is not a master in the inventory" + s.Cluster.SuggestHost(to), Why: "etcd members run only on masters", Run: "ha-install etcd members INVENTORY, which lists them"}
+	}
+	m, _ := v.Find(0, layout.PeerURL(ih))
+	if m.Role != etcd.Voter || !m.Healthy {
+		return m, &gate.UnhealthyError{State: v.State, Problems: []string{fmt.Sprintf("%s cannot lead: it is %s %s", to, m.State, m.Why)}}
+	}
+	return m, nil
+}
+
+func moveLeaderPhase(s *session.Session, from string, to etcd.Member) phase.Phase {
+	leads := func(ctx context.Context) error {
+		v := etcddata.Verdict(ctx, s)
+		if m, _ := v.Find(to.ID, ""); v.LeaderID != to.ID || !m.Healthy { // the others may still report a dead member as leader
+			return fmt.Errorf("%s leads, expected %s", cmp.Or(v.LeaderName, "nobody"), to.Name)
+		}
+		return nil
+	}
+	quorum := func(title string) phase.Check { return gate.QuorumWith(s, etcd.Want{What: title}) }
+	return phase.Phase{
+		Name:  "move-leader",
+		Done:  func(ctx context.Context) (bool, error) { return leads(ctx) == nil, nil },
+		Needs: []phase.Check{quorum("before leadership moves to " + to.Name)},
+		Do:    func(ctx context.Context) error { return controlplane.MoveLeadershipTo(ctx, s, to.ID) },
+		Gate:  []phase.Check{quorum(to.Name + " leads"), {Name: to.Name + " to lead etcd", Run: leads}},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's leadership", Text: "from " + from + " to " + to.Name}}, nil
+		},
+	}
+}

@@ -1,0 +1,358 @@
+package maintain_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/maintain"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// bloated is a finished cluster whose databases are mostly free room.
+func bloated(w *sim.World) { w.Bloat(100*scenario.Mega, 20*scenario.Mega, 20*scenario.Mega, 0) }
+
+func TestDefragmentStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Aged(t, clusters.Prod(), bloated)
+	scenario.Maintaining("etcd defragment", c, start, maintain.Defragment(false), func(w *sim.World) string { return scenario.Largest(w, 20*scenario.Mega) }).Everywhere(t)
+}
+
+func TestDisarmStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Aged(t, clusters.Prod(), scenario.Full)
+	scenario.Maintaining("etcd alarms disarm", c, start, maintain.DisarmAlarms(), scenario.WithoutAlarms).Everywhere(t)
+}
+
+func TestMoveLeaderStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	to := ""
+	fakeclock.Run(t, func(t *testing.T) {
+		if w := start.World(t, c); w.Leader() != "cp-3" {
+			to = "cp-3"
+		} else {
+			to = "cp-2"
+		}
+	})
+	f := scenario.Maintaining("etcd move-leader", c, start, maintain.MoveLeader(to), func(w *sim.World) string {
+		if now := w.Leader(); now != to {
+			return now + " leads"
+		}
+		return ""
+	})
+	f.Everywhere(t)
+}
+
+func TestDefragmentTellsSizesAndLeavesWhatIsNotWorthIt(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	plain := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	for name, row := range map[string]struct {
+		bloat   func(*sim.World)
+		all     bool
+		changed int
+		said    []string
+	}{
+		"much is free":                           {bloated, false, 6, []string{"cp-1: the database had 105 MB, it has 21 MB", "cp-2: the database had", "cp-3: the database had"}},
+		"next to nothing":                        {func(*sim.World) {}, false, 0, []string{"cp-1: the database has 1.0 MB, of which 524 kB are free: left as it is (--all does it anyway)"}},
+		"all are asked for":                      {func(*sim.World) {}, true, 6, []string{"cp-3: the database had 1.0 MB, it has 524 kB"}},
+		"much, but few of all":                   {func(w *sim.World) { w.Bloat(1000*scenario.Mega, 900*scenario.Mega, 900*scenario.Mega, 0) }, false, 0, []string{"left as it is"}},
+		"a tenth, and it is nearly at its quota": {func(w *sim.World) { w.Bloat(95*scenario.Mega, 84*scenario.Mega, 84*scenario.Mega, 100*scenario.Mega) }, false, 6, nil},
+		"nearly at its quota":                    {func(w *sim.World) { w.Bloat(99*scenario.Mega, 20*scenario.Mega, 20*scenario.Mega, 100*scenario.Mega) }, false, 6, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := plain.World(t, c)
+				row.bloat(w)
+				tally, said, err := scenario.RunWorkflow(t.Context(), w, c, maintain.Defragment(row.all), nil)
+				if err != nil || tally.Changed != row.changed {
+					t.Errorf("changed %d, error %v", tally.Changed, err)
+				}
+				for _, want := range row.said {
+					if !strings.Contains(said, want) {
+						t.Errorf("%q is not in:\n%s", want, said)
+					}
+				}
+				if bad := append(w.Broken(), w.Drained()...); len(bad) > 0 {
+					t.Errorf("%q", bad)
+				}
+			})
+		})
+	}
+}
+
+func TestDisarmRefusesWhereNoRoomWasMade(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) {
+		w.Bloat(33*scenario.Mega, 32*scenario.Mega, 31*scenario.Mega, 32*scenario.Mega, "cp-2")
+	})
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		var refused *etcd.QuorumError
+		_, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.DisarmAlarms(), nil)
+		if !errors.As(err, &refused) || !strings.Contains(refused.Reason, "still has 33 MB of a quota of 34 MB") || !strings.Contains(refused.Run, "delete") {
+			t.Errorf("error %v", err)
+		}
+		if bad := append(w.Broken(), w.Drained()...); w.Alarms() != 1 || len(bad) > 0 {
+			t.Errorf("%d alarms, %q", w.Alarms(), bad)
+		}
+		// Somebody has deleted what nobody needs: the same command goes on.
+		w.Bloat(33*scenario.Mega, 31*scenario.Mega, 3*scenario.Mega, 32*scenario.Mega, "cp-2")
+		tally, said, err := scenario.RunWorkflow(t.Context(), w, c, maintain.DisarmAlarms(), nil)
+		if err != nil || w.Alarms() != 0 || !strings.Contains(said, "cp-2: the database had 35 MB, it has 3.1 MB") {
+			t.Errorf("changed %d, %d alarms, error %v\n%s", tally.Changed, w.Alarms(), err, said)
+		}
+	})
+}
+
+// TestDisarmGoesOnWhereItBrokeOff wants who had its turn to have no second one: each
+// makes clients wait.
+func TestDisarmGoesOnWhereItBrokeOff(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Aged(t, clusters.Prod(), scenario.Full)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		last := w.Leader() // has its turn when all others have had theirs
+		_, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.DisarmAlarms(), &sim.Cut{Host: last, Name: "etcd defragment", Nth: 1, When: sim.Before, Fault: sim.Fails})
+		if err == nil || w.Alarms() != 2 || len(w.Drained()) > 0 {
+			t.Errorf("%d alarms, drained %q, error %v", w.Alarms(), w.Drained(), err)
+		}
+		_, _, err = scenario.RunWorkflow(t.Context(), w, c, maintain.DisarmAlarms(), nil)
+		if text := scenario.WithoutAlarms(w); err != nil || text != "" || len(w.Broken()) > 0 {
+			t.Errorf("%s, %q, error %v", text, w.Broken(), err)
+		}
+		turns := map[string]int{}
+		for _, call := range w.Trace() {
+			if call.Name == "etcd defragment" {
+				turns[call.Host]++
+			}
+		}
+		if want := map[string]int{last: 1}; !maps.Equal(turns, want) {
+			t.Errorf("the second run had turns of %v, want %v", turns, want)
+		}
+	})
+}
+
+func TestAlarmsThatAreNotForThisVerb(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Aged(t, clusters.Prod(), scenario.Full)
+	for name, row := range map[string]struct {
+		chore   session.Workflow
+		corrupt string
+		want    []string
+	}{
+		"defragment under NOSPACE":      {maintain.Defragment(false), "", []string{"cp-1 (member", "a NOSPACE alarm", "ha-install etcd alarms disarm"}},
+		"defragment all under NOSPACE":  {maintain.Defragment(true), "", []string{"ha-install etcd alarms disarm"}},
+		"disarm where one has diverged": {maintain.DisarmAlarms(), "cp-2", []string{"cp-2 (member", "a CORRUPT alarm", "ha-install replace INVENTORY cp-2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				if row.corrupt != "" {
+					w.Corrupt(row.corrupt)
+				}
+				before := w.Databases()
+				_, _, err := scenario.RunWorkflow(t.Context(), w, c, row.chore, nil)
+				for _, want := range row.want {
+					if err == nil || !strings.Contains(err.Error(), want) {
+						t.Errorf("%q is not in: %v", want, err)
+					}
+				}
+				if bad := append(w.Broken(), w.Drained()...); !maps.Equal(w.Databases(), before) || w.Alarms() != 2 || len(bad) > 0 {
+					t.Errorf("%v, %d alarms, %q", w.Databases(), w.Alarms(), bad)
+				}
+			})
+		})
+	}
+}
+
+func TestChoresRefuseWhereQuorumWouldBeLost(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Aged(t, clusters.Prod(), bloated)
+	for name, what := range map[string]session.Workflow{"defragment": maintain.Defragment(false), "move-leader": maintain.MoveLeader("cp-3")} {
+		t.Run(name, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				w.Slow = true
+				for _, host := range []string{"cp-2", "cp-3"} {
+					w.Host(host).Mute = true
+				}
+				before := w.Databases()
+				var quorum *etcd.QuorumError
+				var whole *gate.UnhealthyError
+				_, _, err := scenario.RunWorkflow(t.Context(), w, c, what, nil)
+				if !errors.As(err, &quorum) && !errors.As(err, &whole) {
+					t.Errorf("error %v", err)
+				}
+				if now := w.Databases(); fmt.Sprint(now) != fmt.Sprint(before) || len(w.Broken()) > 0 || len(w.Drained()) > 0 {
+					t.Errorf("%v, %q, %q", now, w.Broken(), w.Drained())
+				}
+			})
+		})
+	}
+}
+
+func TestMoveLeaderChoosesAndRefuses(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		before := w.Leader()
+		if _, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.MoveLeader(""), nil); err != nil || w.Leader() == before || w.Leader() == "" {
+			t.Errorf("%s led, %s leads, error %v", before, w.Leader(), err)
+		}
+		now := w.Leader()
+		if tally, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.MoveLeader(now), nil); err != nil || tally.Changed != 0 {
+			t.Errorf("to who leads already: changed %d, error %v", tally.Changed, err)
+		}
+		for host, want := range map[string]string{"w-1": "w-1 is not a master in the inventory", "nobody": "nobody is not a master"} {
+			var conflict *failure.ConflictError
+			if _, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.MoveLeader(host), nil); !errors.As(err, &conflict) || !strings.Contains(conflict.What, want) {
+				t.Errorf("to %s: error %v", host, err)
+			}
+		}
+	})
+}
+
+func TestChoresArePlanned(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	plain := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	for name, row := range map[string]struct {
+		chore session.Workflow
+		bloat func(*sim.World)
+		want  []string // all that would change
+	}{
+		"defragment":                {maintain.Defragment(false), bloated, []string{"cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit"}},
+		"nothing to defragment":     {maintain.Defragment(false), func(*sim.World) {}, nil},
+		"disarm":                    {maintain.DisarmAlarms(), scenario.Full, []string{"compact", "cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit", "disarm"}},
+		"no alarm to be taken back": {maintain.DisarmAlarms(), bloated, nil},
+		"move-leader":               {maintain.MoveLeader(""), bloated, []string{"move-leader"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := plain.World(t, c)
+				row.bloat(w)
+				plan, err := scenario.PlanBy(t.Context(), t, w, c, "", func(ctx context.Context, site *session.Session) (session.Plan, error) {
+					return row.chore.Plan(ctx, site, nil)
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got := scenario.InState(plan, phase.ToChange); !slices.Equal(got, row.want) {
+					t.Errorf("%q, want %q", got, row.want)
+				}
+			})
+		})
+	}
+}
+
+func TestMembersAreToldWithTheirDatabasesAndAlarms(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) {
+		w.Bloat(33*scenario.Mega, 20*scenario.Mega, 20*scenario.Mega, 32*scenario.Mega, "cp-3")
+	})
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		site := session.Connect(t.Context(), c, "", w.Dial)
+		defer site.Close()
+		all := status.ListEtcdMembers(t.Context(), site)
+		if all.State != etcd.Degraded || len(all.Members) != 3 || len(all.Alarms) != 1 || all.Alarms[0].Host != "cp-3" || !strings.Contains(all.Alarms[0].Remedy, "etcd alarms disarm") {
+			t.Errorf("%+v", all)
+		}
+		for i, m := range all.Members {
+			if m.Host != fmt.Sprintf("cp-%d", i+1) || m.DBSize != 33*scenario.Mega || m.DBInUse != 20*scenario.Mega || m.DBQuota != 32*scenario.Mega || m.Behind != 0 || (len(m.Alarms) == 1) != (m.Host == "cp-3") {
+				t.Errorf("%+v", m)
+			}
+		}
+	})
+}
+
+func TestMoveLeaderIsRefusedWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	for name, to := range map[string]string{"to one that is not there": "cp-3", "to any": "", "to the one that is left": "cp-1"} {
+		t.Run(name, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				w.Slow = true
+				for _, host := range []string{"cp-2", "cp-3"} {
+					w.Host(host).Mute = true
+				}
+				var quorum *etcd.QuorumError
+				var whole *gate.UnhealthyError
+				if _, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.MoveLeader(to), nil); !errors.As(err, &quorum) && !errors.As(err, &whole) {
+					t.Errorf("error %v", err)
+				}
+				for _, call := range w.Trace() {
+					if call.Name == "etcd move leader" {
+						t.Errorf("%s was asked to move leadership", call.Host)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestMoveLeaderIsPlanned(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		for to, want := range map[string]string{"": "move-leader", w.Leader(): ""} {
+			plan, err := scenario.PlanBy(t.Context(), t, w, c, "", func(ctx context.Context, site *session.Session) (session.Plan, error) {
+				return maintain.MoveLeader(to).Plan(ctx, site, nil)
+			})
+			if got := strings.Join(scenario.InState(plan, phase.ToChange), " "); err != nil || got != want {
+				t.Errorf("to %q: %q, error %v", to, got, err)
+			}
+		}
+	})
+}
+
+func TestMembersAreToldAlsoOfAHostThatIsAway(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Destroy("cp-2")
+		site := session.Connect(t.Context(), c, "", w.Dial)
+		defer site.Close()
+		all := status.ListEtcdMembers(t.Context(), site)
+		if all.State != etcd.Degraded || len(all.Members) != 3 || all.Leader == "" || all.Quorum.Healthy != 2 || len(all.Alarms) != 0 {
+			t.Errorf("%+v", all)
+		}
+		for i, m := range all.Members {
+			there := m.Host != "cp-2"
+			if m.Host != fmt.Sprintf("cp-%d", i+1) || m.Role != etcd.Voter || m.Healthy != there || (m.DBSize > m.DBInUse && m.DBInUse > 0 && m.DBQuota > 0 && m.Version != "") != there || (m.Why == "") != there {
+				t.Errorf("%+v", m)
+			}
+		}
+	})
+}

@@ -1,0 +1,33 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/test/clusters"
+)
+
+// TestReplaceSaysThatTheKeyIsNew: what was installed anew has another host key.
+func TestReplaceSaysThatTheKeyIsNew(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	_, o, err := ReplaceTarget(c, []string{"cp-2"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	changed := &host.HostKeyError{Host: "cp-2", Address: "198.51.100.22:22", Type: "ssh-ed25519", Fingerprint: "SHA256:new", Known: []host.KnownKey{{Type: "ssh-ed25519", Fingerprint: "SHA256:old", Where: "known_hosts:3"}}}
+	site := session.Connect(t.Context(), c, "", func(context.Context, *inventory.Cluster, inventory.Host, string) (host.Host, error) {
+		return nil, changed
+	})
+	defer site.Close()
+	var conflict *failure.ConflictError
+	if err := o.requireHosts(site); !errors.As(err, &conflict) || !strings.Contains(err.Error(), "hostKeys of cp-2") || !strings.Contains(err.Error(), "SHA256:new") {
+		t.Errorf("error %v", err)
+	}
+}

@@ -1,0 +1,67 @@
+package members
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// RemoveDeadTarget is ReplaceTarget for dead masters and workers that have no replacement.
+func RemoveDeadTarget(c *inventory.Cluster, dead []string) (*inventory.Cluster, ReplaceOptions, error) {
+	var o ReplaceOptions
+	less := c
+	for _, name := range dead {
+		if _, err := FindRemovable(less, name); err != nil {
+			return nil, o, err
+		}
+		less = inventory.WithoutHost(less, name)
+	}
+	o.Lost = inventory.NotIn(less, c.Spec.Hosts) // in the inventory's order, as ReplaceTarget has them
+	return less, o, nil
+}
+
+// ready shows, before any change, the fault tolerance without the dead hosts. Removing
+// them never lowers it.
+func (r *replacement) ready() phase.Phase {
+	return phase.Phase{Name: "ready", GateTimeout: gate.RestartTimeout, Gate: []phase.Check{{Name: "the others to hold quorum without " + r.lostNames(), Run: func(ctx context.Context) error {
+		v, err := r.remaining.Etcd.Gate(ctx, etcd.Want{What: "before any change", Learners: etcd.AnyLearners, Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
+		if err != nil {
+			return phase.Final(err)
+		}
+		gate.ReportVerdict(ctx, v, "before any change", nil)
+		if all := etcd.ProjectInTurn(v, r.operations()...); len(all) > 0 {
+			phase.Tell(ctx, describeQuorumAfter(r.lostNames(), all[len(all)-1].After))
+		}
+		return nil
+	}}, balancer.Unshared(r.remaining.Session, r.remaining.Cluster.Balancers())}}
+}
+
+// describeQuorumAfter describes quorum after the dead hosts are removed.
+func describeQuorumAfter(names string, after etcd.Numbers) string {
+	text := fmt.Sprintf("without %s: %s", names, after)
+	if after.CanLose <= 0 {
+		text += "\nwarning: the cluster can lose no master, now or afterwards: add another one to the inventory as soon as you can, and run ha-install apply INVENTORY"
+	}
+	return text
+}
+
+// reconfigureRemaining updates the remaining hosts after a removal. In a replacement, apply does
+// this.
+func (r *replacement) reconfigureRemaining() []phase.Stage {
+	before := *r.target.Cluster
+	before.Spec.Hosts = append(before.Spec.Hosts[:len(before.Spec.Hosts):len(before.Spec.Hosts)], r.Lost...)
+	return []phase.Stage{
+		phase.One(node.EnsureSecrets(r.remaining)),
+		r.remaining.InTurn(balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.target.Facts), balancer.Configure),
+		phase.One(pruneCertSANsPhase(r.remaining, &before)),
+		phase.One(r.recordEnd()),
+		phase.One(controlplane.Verify(r.remaining)),
+	}
+}

@@ -1,0 +1,291 @@
+package members
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// removeCordonOwner identifies a cordon set by remove.
+const removeCordonOwner = "remove"
+
+// ready verifies before any change that the cluster can run without the host. It shows the
+// quorum numbers before and after.
+func (r *removal) ready() phase.Phase {
+	p := phase.Phase{Name: "ready", GateTimeout: gate.RestartTimeout}
+	if r.leaving.Role == inventory.RoleControlPlane {
+		balancers := r.remaining.Cluster.Balancers()
+		if r.owned && r.current.Cluster.Balances(r.leaving) {
+			balancers = append(balancers, r.leaving)
+		}
+		p.Gate = append(p.Gate, balancer.Unshared(r.current.Session, balancers))
+	}
+	if r.member.ID == 0 {
+		p.Gate = append(p.Gate, gate.QuorumWith(r.remaining.Session, etcd.Want{What: "before any change", Learners: etcd.AnyLearners}))
+		return p
+	}
+	p.Gate = append(p.Gate, phase.Check{Name: "the other masters to hold quorum without " + r.Host, Run: func(ctx context.Context) error {
+		op := r.operation()
+		v, err := gate.Allow(ctx, r.current.Session, op, etcd.PreGateBudget)
+		if err != nil {
+			return phase.Final(err)
+		}
+		return phase.Final(requireFaultTolerance(v, etcd.Project(v, op), r.Force))
+	}})
+	if r.current.Cluster.Balances(r.leaving) {
+		for _, ih := range r.remaining.Cluster.Balancers() { // one of them takes the VIP
+			p.Gate = append(p.Gate, gate.UnitActive(r.remaining.Session, ih, "keepalived"))
+		}
+	}
+	for _, ih := range r.remaining.Cluster.ControlPlanes() {
+		if len(r.remaining.Cluster.Balancers()) > 0 {
+			p.Gate = append(p.Gate, balancer.BackendUp(r.remaining.Session, ih))
+		}
+	}
+	return p
+}
+
+// operation returns the removal of the host's member. An unresponsive member counts as
+// live too: we control its host, so it cannot come back.
+func (r *removal) operation() etcd.Operation {
+	op := etcd.Operation{Kind: etcd.OpRemoveLive, Host: r.Host, ID: r.member.ID, PeerURL: layout.PeerURL(r.leaving), Force: r.Force}
+	if r.member.Role == etcd.Learner {
+		op.Kind = etcd.OpRemoveLearner
+	}
+	return op
+}
+
+// requireFaultTolerance refuses, unless forced, a removal that drops fault tolerance to zero.
+func requireFaultTolerance(v etcd.Verdict, d etcd.Decision, force bool) error {
+	if d.Before.CanLose <= 0 || d.After.CanLose > 0 || force {
+		return nil
+	}
+	d.Overrulable = true
+	return &etcd.QuorumError{What: d.Op.String(), Verdict: v, Decision: &d,
+		Reason: fmt.Sprintf("the cluster can lose %d now, and none afterwards", d.Before.CanLose),
+		Run:    "join another master first: add it to the inventory and run ha-install apply INVENTORY; or use --force if this host will rejoin right away"}
+}
+
+// snapshot takes a backup before the member is removed.
+func (r *removal) snapshot() phase.Phase {
+	return phase.Phase{
+		Name: "backup",
+		Done: func(context.Context) (bool, error) { return r.member.ID == 0, nil },
+		Do: func(ctx context.Context) error {
+			_, err := snapshot.TakeInPhase(ctx, r.current.Session, r.Backup)
+			return err
+		},
+		Explain: func(context.Context) ([]phase.Change, error) { return snapshot.Explain(r.Backup), nil },
+	}
+}
+
+// drain evicts the host's pods, respecting disruption budgets. A stopped kubelet cannot
+// terminate pods, so those are deleted with the Node.
+func (r *removal) drain() phase.Phase {
+	p := node.Drain(r.remaining.Session, r.Host, removeCordonOwner, kube.DrainOptions{Timeout: r.DrainTimeout, Force: r.DeleteUnmanaged})
+	p.Done = func(ctx context.Context) (bool, error) {
+		if !r.node {
+			return true, nil
+		}
+		h, err := r.current.Host(r.Host)
+		if err != nil {
+			return false, err
+		}
+		up, err := system.UnitActive(ctx, h, "kubelet")
+		return !up, err
+	}
+	return p
+}
+
+// removeMember removes the etcd member by ID while it still runs. Stopping it first would
+// cost a vote.
+func (r *removal) removeMember() phase.Phase {
+	return phase.Phase{
+		Name: "remove-member", Host: r.Host,
+		Done: func(context.Context) (bool, error) { return r.member.ID == 0, nil },
+		Do: func(ctx context.Context) error {
+			if err := controlplane.MoveLeadershipFrom(ctx, r.current.Session, r.leaving); err != nil {
+				return err
+			}
+			h, err := r.current.Host(r.Host)
+			if err != nil {
+				return err
+			}
+			if err := kube.RunStep(ctx, h, controlplane.StepGracefulShutdown, phase.Sayer(ctx), "sh", "-c", controlplane.GracefulShutdownScript, "sh", "--advertise-address="+r.leaving.IP().String()); err != nil {
+				return err
+			}
+			if _, err := gate.Allow(ctx, r.current.Session, r.operation(), etcd.PreGateBudget); err != nil {
+				return err
+			}
+			_, err = r.current.Etcd.Do(ctx, r.operation(), etcd.Want{Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
+			return err
+		},
+		Gate:        []phase.Check{gate.QuorumWhileJoining(r.remaining.Session, "without "+r.Host)},
+		GateTimeout: gate.RestartTimeout,
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			d := etcd.Project(r.current.Etcd.Look(ctx, etcd.Options{ReadOnly: true}), r.operation())
+			return []phase.Change{{Kind: phase.ChangeMembership, Name: r.Host, Text: "member " + r.member.ID.String() + " is removed by its ID, before anything on the host is stopped", Figures: gate.QuorumFigures(d.Before, d.After)}}, nil
+		},
+	}
+}
+
+// clean removes all cluster state from the host. It moves keys and data aside.
+func (r *removal) clean() phase.Phase {
+	p := node.Reset(r.current, r.leaving)
+	p.Name = "clean"
+	p.Done = func(context.Context) (bool, error) { return !r.owned, nil }
+	p.Explain = func(context.Context) ([]phase.Change, error) {
+		return []phase.Change{{Kind: phase.ChangeClean, Name: r.Host, Text: "kubelet and containers are stopped; /etc/kubernetes and etcd's data are moved aside, never deleted"}}, nil
+	}
+	return p
+}
+
+// deleteNode deletes the Node once nothing on the host can register it again.
+func (r *removal) deleteNode() phase.Phase {
+	return node.Delete(r.remaining, r.Host, func() bool { return r.node })
+}
+
+// pruneCertSANs removes the host's names from kubeadm's ConfigMap, so future certificates
+// omit them.
+func (r *removal) pruneCertSANs() phase.Phase {
+	return pruneCertSANsPhase(r.remaining, r.current.Cluster)
+}
+
+// pruneCertSANsPhase returns a phase that removes from kubeadm's ConfigMap the SANs that before
+// has and a's inventory lacks.
+func pruneCertSANsPhase(a *node.Kit, before *inventory.Cluster) phase.Phase {
+	wanted := func(ctx context.Context) (*kube.Client, *corev1.ConfigMap, bool, error) {
+		client, err := a.AnyAPI(ctx)
+		if err != nil {
+			return nil, nil, false, err
+		}
+		cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
+		if err != nil {
+			return nil, nil, false, err
+		}
+		gone, err := removedSANs(before, a.Cluster)
+		if err != nil {
+			return nil, nil, false, err
+		}
+		document, changed, err := withoutSANs([]byte(cm.Data[layout.KubeadmConfigKey]), gone)
+		if err != nil {
+			return nil, nil, false, fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
+		}
+		cm.Data[layout.KubeadmConfigKey] = string(document)
+		return client, cm, changed, nil
+	}
+	return phase.Phase{
+		Name: "kubeadm-config",
+		Done: func(ctx context.Context) (bool, error) {
+			_, _, changed, err := wanted(ctx)
+			return !changed, err
+		},
+		Do: func(ctx context.Context) error {
+			client, cm, _, err := wanted(ctx)
+			if err != nil {
+				return err
+			}
+			_, err = client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Update(ctx, cm, metav1.UpdateOptions{})
+			return err
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeObject, Name: "ConfigMap kube-system/" + layout.KubeadmConfigMap, Text: "apiServer.certSANs: without the names of the host"}}, nil
+		},
+	}
+}
+
+// removedSANs returns the certificate SANs that before has and after lacks.
+func removedSANs(before, after *inventory.Cluster) ([]string, error) {
+	var names [2][]string
+	for i, c := range []*inventory.Cluster{before, after} {
+		document, err := kubeadm.ClusterConfiguration(c, true)
+		if err != nil {
+			return nil, err
+		}
+		var config struct {
+			APIServer struct{ CertSANs []string }
+		}
+		if err := yaml.Unmarshal(document, &config); err != nil {
+			return nil, err
+		}
+		names[i] = config.APIServer.CertSANs
+	}
+	return slices.DeleteFunc(names[0], func(name string) bool { return slices.Contains(names[1], name) }), nil
+}
+
+// withoutSANs removes names from a ClusterConfiguration's certSANs. It preserves all
+// other fields, including unknown ones.
+func withoutSANs(document []byte, gone []string) ([]byte, bool, error) {
+	var config map[string]any
+	if err := yaml.Unmarshal(document, &config); err != nil {
+		return nil, false, err
+	}
+	server, _ := config["apiServer"].(map[string]any)
+	sans, _ := server["certSANs"].([]any)
+	left := slices.DeleteFunc(slices.Clone(sans), func(san any) bool {
+		name, ok := san.(string)
+		return ok && slices.Contains(gone, name)
+	})
+	if len(left) == len(sans) {
+		return document, false, nil
+	}
+	server["certSANs"] = left
+	out, err := yaml.Marshal(config)
+	return out, true, err
+}
+
+// markRemoved marks the host as removed. It can then join any cluster, and an apply that still
+// lists it reports the rejoin. This comes last, so an interrupted removal reruns in full.
+func (r *removal) markRemoved() phase.Phase {
+	return phase.Phase{
+		Name: "release", Host: r.Host,
+		Done: func(context.Context) (bool, error) { return !r.owned, nil },
+		Do: func(ctx context.Context) error {
+			h, err := r.current.Host(r.Host)
+			if err != nil {
+				return err
+			}
+			if err := system.RunAll(ctx, h, []string{"rm", "-rf", layout.StateDir + "/kubeadm", layout.StateDir + "/manifests", layout.StateDir + "/owed", layout.RestoreFile, layout.RestoreDir}); err != nil {
+				return err
+			}
+			note, err := json.Marshal(state.Marker{Removed: fmt.Sprintf("from cluster %s, %s by %s", r.current.Cluster.Metadata.Name, time.Now().UTC().Format(time.RFC3339), r.current.Operation.Operator)})
+			if err != nil {
+				return err
+			}
+			if _, err = h.Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: note}); err != nil {
+				return err
+			}
+			phase.Tell(ctx, stillListedWarning(r.Host))
+			return nil
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeFile, Name: layout.MarkerFile, Text: "says that the host was taken out"}}, nil
+		},
+	}
+}
+
+// stillListedWarning reminds the operator to update the inventory.
+func stillListedWarning(name string) string {
+	return name + " is out of the cluster but still in the inventory: delete its lines there, or the next ha-install apply INVENTORY joins it again"
+}

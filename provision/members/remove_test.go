@@ -1,0 +1,44 @@
+package members
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/test/clusters"
+)
+
+func TestRemoveOfTheLastMaster(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	one := inventory.WithoutHost(inventory.WithoutHost(c, "cp-2"), "cp-3")
+	var conflict *failure.ConflictError
+	if _, err := FindRemovable(one, "cp-1"); !errors.As(err, &conflict) || !strings.Contains(err.Error(), "last master") {
+		t.Errorf("error %v", err)
+	}
+}
+
+// TestSpareAfter: a removal that leaves no spare vote is the operator's decision.
+func TestSpareAfter(t *testing.T) {
+	t.Parallel()
+	rows := []struct {
+		says                  string
+		before, after         int
+		force, wantsToBeAsked bool
+	}{
+		{"5 of 5 become 4: one can be lost still", 2, 1, false, false},
+		{"4 become 3", 1, 1, false, false},
+		{"3 become 2: none can be lost any more", 1, 0, false, true},
+		{"3 become 2, and that is accepted", 1, 0, true, false},
+		{"2 become 1: none could be lost before", 0, 0, false, false},
+	}
+	for _, row := range rows {
+		d := etcd.Decision{Before: etcd.Numbers{CanLose: row.before}, After: etcd.Numbers{CanLose: row.after}}
+		if err := requireFaultTolerance(etcd.Verdict{}, d, row.force); (err != nil) != row.wantsToBeAsked {
+			t.Errorf("%s: %v", row.says, err)
+		}
+	}
+}

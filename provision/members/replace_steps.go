@@ -1,0 +1,250 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+)
+
+// NoteReplacing is the key that records the last replacement, such as "cp-2 with cp-4".
+// NoteEnded is appended when it finishes. It tells a resumed run that state on the new
+// host comes from the join, not from a master that was never lost.
+const (
+	NoteReplacing = "replacing"
+	NoteEnded     = ", ended"
+	noteMember    = ", member "
+)
+
+// note returns the text that identifies this replacement.
+func (o ReplaceOptions) note() string {
+	return strings.Join(inventory.HostNames(o.Lost), " ") + " with " + cmp.Or(strings.Join(o.With, " "), "nobody")
+}
+
+// parseNote reports whether a note describes this replacement, and returns its member IDs.
+func (o ReplaceOptions) parseNote(noted string) (bool, map[string]etcd.MemberID) {
+	noted = strings.TrimSuffix(noted, NoteEnded)
+	whose, ids, _ := strings.Cut(noted, noteMember)
+	members := map[string]etcd.MemberID{}
+	for i, id := range strings.Fields(ids) {
+		if n, err := strconv.ParseUint(id, 16, 64); err == nil && i < len(o.Lost) {
+			members[o.Lost[i].Name] = etcd.MemberID(n)
+		}
+	}
+	return whose == o.note(), members
+}
+
+// membersRemoved reports whether no member is left to remove.
+func (r *replacement) membersRemoved(context.Context) (bool, error) {
+	return len(r.operations()) == 0, nil
+}
+
+// nothingLeft reports whether the lost hosts had no member and no Node when this run
+// started.
+func (r *replacement) nothingLeft() bool {
+	return !slices.ContainsFunc(r.lost, func(l *lostHost) bool { return l.member.ID != 0 || l.node })
+}
+
+// snapshot takes a backup before the first change.
+func (r *replacement) snapshot() phase.Phase {
+	return phase.Phase{
+		Name: "backup",
+		Done: r.membersRemoved,
+		Do: func(ctx context.Context) error {
+			_, err := snapshot.TakeInPhase(ctx, r.remaining.Session, r.Backup)
+			return err
+		},
+		Explain: func(context.Context) ([]phase.Change, error) { return snapshot.Explain(r.Backup), nil },
+	}
+}
+
+// recordStart records the replacement in the cluster.
+func (r *replacement) recordStart() phase.Phase {
+	return r.notePhase("begin", func(context.Context) (bool, error) { return r.nothingLeft(), nil }, func() string {
+		var ids []string
+		for _, l := range r.lost {
+			ids = append(ids, l.member.ID.String())
+		}
+		return r.note() + noteMember + strings.Join(ids, " ")
+	})
+}
+
+// recordEnd marks the replacement finished and tells the operator what is left to do.
+func (r *replacement) recordEnd() phase.Phase {
+	p := r.notePhase("end", func(ctx context.Context) (bool, error) {
+		if !r.nothingLeft() {
+			return false, nil
+		}
+		client, err := r.remaining.AnyAPI(ctx)
+		if err != nil {
+			return false, err
+		}
+		noted, err := client.Noted(ctx, NoteReplacing)
+		begun, _ := r.parseNote(noted)
+		return !begun || strings.HasSuffix(noted, NoteEnded), err
+	}, func() string { return r.note() + NoteEnded })
+	write := p.Do
+	p.Do = func(ctx context.Context) error {
+		if err := write(ctx); err != nil {
+			return err
+		}
+		for _, l := range r.lost {
+			if !l.sameName {
+				phase.Tell(ctx, l.Name+" is out of the cluster but still in the inventory: delete its lines there. It must not be powered on again as it is: its balancer or kubelet would come back")
+			}
+		}
+		return nil
+	}
+	return p
+}
+
+func (r *replacement) notePhase(name string, done func(context.Context) (bool, error), text func() string) phase.Phase {
+	return phase.Phase{
+		Name: name, Done: done,
+		Do: func(ctx context.Context) error {
+			client, err := r.remaining.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			return client.Note(ctx, NoteReplacing, text())
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeObject, Name: "ConfigMap kube-system/ha-install", Text: "notes what is under way"}}, nil
+		},
+	}
+}
+
+// fence cleans a master that returned without its etcd data, before its member is removed.
+// Otherwise etcd could start there as an empty member under the old ID.
+func (r *replacement) fence(l *lostHost) phase.Phase {
+	reset, balancer := node.Reset(r.target, l.Host), balancer.Reset(r.target, l.Host)
+	return phase.Phase{
+		Name: "fence", Host: l.Name,
+		Done:  func(context.Context) (bool, error) { return l.fenced, nil },
+		Needs: []phase.Check{r.removalAllowed(l)},
+		Do: func(ctx context.Context) error {
+			if r.target.Cluster.Balances(l.Host) {
+				if err := balancer.Do(ctx); err != nil {
+					return err
+				}
+			}
+			if err := reset.Do(ctx); err != nil {
+				return err
+			}
+			return node.Unmark(r.target, l.Host).Do(ctx) // the marker goes last, so an interrupted run repeats everything
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeClean, Name: l.Name, Text: "kubelet and containers are stopped; /etc/kubernetes is moved aside, never deleted"}}, nil
+		},
+	}
+}
+
+// operation returns the removal of a lost member. It must be proven dead, unless we
+// control its host and it has no data to return with.
+func (l *lostHost) operation() etcd.Operation {
+	op := etcd.Operation{Kind: etcd.OpRemoveDead, Host: l.Name, ID: l.member.ID, PeerURL: layout.PeerURL(l.Host), Fenced: true}
+	switch {
+	case l.member.Role == etcd.Learner:
+		op.Kind = etcd.OpRemoveLearner
+	case l.sameName:
+		op.Kind = etcd.OpRemoveLive
+	}
+	return op
+}
+
+// operations returns all member removals, in order.
+func (r *replacement) operations() []etcd.Operation {
+	var ops []etcd.Operation
+	for _, l := range r.lost {
+		if l.member.ID != 0 {
+			ops = append(ops, l.operation())
+		}
+	}
+	return ops
+}
+
+// removalAllowed requires the others to hold quorum without a lost member.
+func (r *replacement) removalAllowed(l *lostHost) phase.Check {
+	return phase.Check{Name: "the other masters to hold quorum without " + l.Name, Run: func(ctx context.Context) error {
+		if l.member.ID == 0 {
+			return nil
+		}
+		_, err := gate.Allow(ctx, r.remaining.Session, l.operation(), etcd.PreGateBudget)
+		return phase.Final(err)
+	}}
+}
+
+// removeLost removes a lost etcd member by ID.
+func (r *replacement) removeLost(l *lostHost) phase.Phase {
+	title := "without " + l.Name
+	checks := gate.QuorumWhileJoining(r.remaining.Session, title)
+	if l != r.lost[len(r.lost)-1] { // other lost members are still listed
+		checks = gate.QuorumWith(r.remaining.Session, etcd.Want{What: title, Learners: etcd.AnyLearners})
+	}
+	return phase.Phase{
+		Name: "remove-member", Host: l.Name,
+		Done:  func(context.Context) (bool, error) { return l.member.ID == 0, nil },
+		Needs: r.stillDead(l),
+		Do: func(ctx context.Context) error {
+			op := l.operation()
+			v, err := r.remaining.Etcd.Do(ctx, op, etcd.Want{Watch: gate.ReportWaiting(ctx)}, etcd.MinDead+etcd.PreGateBudget)
+			if err != nil {
+				if now := r.remaining.Etcd.Look(ctx, etcd.Options{ReadOnly: true}); ctx.Err() == nil && !now.State.HasQuorum() {
+					return r.noQuorumError(now, err) // another master was lost meanwhile
+				}
+				return err
+			}
+			d := etcd.Project(v, op)
+			gate.ReportVerdict(ctx, v, op.String(), &d)
+			return nil
+		},
+		Gate:        []phase.Check{checks},
+		GateTimeout: gate.RestartTimeout,
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			ops := r.operations()
+			all := etcd.ProjectInTurn(r.remaining.Etcd.Look(ctx, etcd.Options{ReadOnly: true}), ops...)
+			d := all[slices.IndexFunc(ops, func(op etcd.Operation) bool { return op.ID == l.member.ID })]
+			return []phase.Change{{Kind: phase.ChangeMembership, Name: l.Name, Text: "member " + l.member.ID.String() + " is removed by its ID", Figures: gate.QuorumFigures(d.Before, d.After)}}, nil
+		},
+	}
+}
+
+// deleteNode deletes a lost host's Node.
+func (r *replacement) deleteNode(l *lostHost) phase.Phase {
+	p := node.Delete(r.remaining, l.Name, func() bool { return l.node })
+	p.Needs = r.stillDead(l)
+	return p
+}
+
+// plannedJoin summarises the apply phases that follow the removal as one plan step.
+func (r *replacement) plannedJoin(name string) phase.Phase {
+	return phase.Phase{
+		Name: "join", Host: name,
+		Done: func(ctx context.Context) (bool, error) {
+			if done, err := r.membersRemoved(ctx); !done || err != nil {
+				return false, err
+			}
+			ih, _ := r.target.Cluster.HostByName(name)
+			m, there := r.target.Etcd.Look(ctx, etcd.Options{ReadOnly: true}).Find(0, layout.PeerURL(ih))
+			return there && m.Healthy && m.Role == etcd.Voter, nil
+		},
+		Do: func(context.Context) error { return session.ErrReadOnly },
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{
+				{Kind: phase.ChangeMembership, Name: name, New: true, Text: "joins by all phases of ha-install apply: software, certificates, balancers, a learner that is promoted when it has caught up"},
+				{Kind: phase.ChangeStart, Name: "kubelet", Text: "with etcd, the API server and the other static pods of " + name},
+			}, nil
+		},
+	}
+}

@@ -1,0 +1,68 @@
+package node
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/test/clusters"
+)
+
+func TestSameBalancers(t *testing.T) {
+	dedicated, masters, still := clusters.Prod(), clusters.BalancedOnMasters(clusters.Prod()), clusters.Prod()
+	still.Spec.LoadBalancer.Mode = inventory.BalancerMasters // the old balancers are listed still
+	external := clusters.BalancedOnMasters(clusters.Prod())
+	external.Spec.LoadBalancer = inventory.LoadBalancer{Mode: inventory.BalancerExternal}
+	up := state.Marker{Cluster: "prod", Established: true}
+	of := func(m state.Marker, balance string, names ...string) map[string]HostFacts {
+		facts := map[string]HostFacts{}
+		for _, name := range names {
+			facts[name] = HostFacts{Marker: m, Balances: strings.HasPrefix(name, balance)}
+		}
+		return facts
+	}
+	all := []string{"lb-1", "lb-2", "cp-1", "cp-2", "cp-3"}
+	rows := []struct {
+		name  string
+		c     *inventory.Cluster
+		facts map[string]HostFacts
+		want  string // "" is agreement
+	}{
+		{"hosts of their own balance, as they did", dedicated, of(up, "lb-", all...), ""},
+		{"the masters balance, as they did", masters, of(up, "cp-", all...), ""},
+		{"a master that joins does not balance yet", masters, of(up, "cp-1", all...), ""},
+		{"both balancer hosts were set up anew", dedicated, of(up, "none", all...), ""},
+		{"bare hosts", masters, nil, ""},
+		{"a run that broke off before any balancer", masters, of(state.Marker{Cluster: "prod"}, "none", all...), ""},
+		{"the masters balance, and hand over to other hosts", dedicated, of(up, "cp-", all...), ""},
+		{"other hosts balance, and hand over to the masters", still, of(up, "lb-", all...), ""},
+		{"a keepalived that was there before us is no balancer of ours", external, of(state.Marker{}, "cp-", all...), ""},
+		{"other hosts balance and are not listed, and the masters are to", masters, of(up, "lb-", "cp-1", "cp-2", "cp-3"), "no host of the inventory has keepalived"},
+		{"the masters balance, and an external one is to", external, of(up, "cp-", all...), "cp-1, cp-2, cp-3 balance"},
+		{"an external balancer, as it was", external, of(up, "none", all...), ""},
+	}
+	for _, row := range rows {
+		b := StartingPoint{}
+		for _, f := range row.facts {
+			b.Established = b.Established || f.Marker.Established
+		}
+		err := checkBalancerChange(row.c, row.facts, b)
+		switch {
+		case row.want == "" && err != nil:
+			t.Errorf("%s: %v", row.name, err)
+		case row.want != "" && (err == nil || !strings.Contains(err.Error(), row.want)):
+			t.Errorf("%s: %v, wanted %q", row.name, err, row.want)
+		}
+	}
+}
+
+func TestWhoHoldsTheVIPLeavesLast(t *testing.T) {
+	c := clusters.Prod()
+	c.Spec.LoadBalancer.Mode = inventory.BalancerMasters
+	ours := state.Marker{Cluster: "prod"}
+	facts := map[string]HostFacts{"lb-1": {Marker: ours, Balances: true, HoldsVIP: true}, "lb-2": {Marker: ours, Balances: true}, "cp-1": {Marker: ours, Balances: true}}
+	if got := strings.Join(inventory.HostNames(RetiringBalancers(c, facts)), " "); got != "lb-2 lb-1" {
+		t.Errorf("leaving: %s, wanted lb-2 lb-1", got)
+	}
+}

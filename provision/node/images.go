@@ -1,0 +1,161 @@
+package node
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+// Images imports the container images of the bundle that the host's containerd
+// does not have under the same name with the same digest.
+func Images(k *Kit, ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "images", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			missing, err := MissingImages(ctx, k, ih)
+			return len(missing) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			missing, err := MissingImages(ctx, k, ih)
+			if err != nil {
+				return err
+			}
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			phase.Expect(ctx, TotalItemSize(missing))
+			for _, item := range missing {
+				began := time.Now()
+				if err := importImage(ctx, k, h, item); err != nil {
+					return fmt.Errorf("importing %s: %w", strings.Join(item.Images, ", "), err)
+				}
+				phase.Say(ctx, fmt.Sprintf("imported %s (%s, %s)", strings.Join(item.Images, ", "), units.Bytes(item.Size), time.Since(began).Round(100*time.Millisecond)))
+			}
+			return nil
+		},
+		After: []string{"software", "configure"},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			missing, err := MissingImages(ctx, k, ih)
+			return explainImages(missing), err
+		},
+		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
+			return predictImages(ctx, k, ih)
+		},
+	}
+}
+
+// importImage streams an archive into containerd and verifies its checksum on the way.
+// --sync-fs, which needs --local, flushes the unpacked files. Without it, a power loss
+// within 30 s leaves an image of empty files that no later run would detect.
+func importImage(ctx context.Context, k *Kit, h host.Host, item bundle.Item) error {
+	archive := phase.Count(ctx, k.Bundle.Reader(item))
+	defer archive.Close()
+	digest := sha256.New()
+	_, err := h.Run(ctx, host.Command{
+		Argv:  []string{"ctr", "-n", "k8s.io", "images", "import", "--local", "--sync-fs", "-"},
+		Stdin: io.TeeReader(archive, digest),
+	})
+	if err != nil {
+		return err
+	}
+	if _, err := io.Copy(digest, archive); err != nil { // what ctr did not need to read
+		return err
+	}
+	if got := hex.EncodeToString(digest.Sum(nil)); got != item.SHA256 {
+		remove := append([]string{"ctr", "-n", "k8s.io", "images", "rm"}, item.Images...)
+		return errors.Join(fmt.Errorf("%s in the bundle is damaged: SHA-256 %s, its manifest says %s; see `ha-install bundle verify BUNDLE`", item.Path, got, item.SHA256),
+			system.RunAll(ctx, h, remove))
+	}
+	return nil
+}
+
+func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Item, error) {
+	if k.Bundle == nil {
+		return nil, nil
+	}
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	out, err := h.Query(ctx, "ctr", "-n", "k8s.io", "images", "ls")
+	if err != nil {
+		return nil, err
+	}
+	have := map[string]string{} // reference -> digest
+	for line := range strings.Lines(string(out)) {
+		if f := strings.Fields(line); len(f) > 2 {
+			have[f[0]] = f[2]
+		}
+	}
+	var missing []bundle.Item
+	for _, item := range k.Bundle.For(k.Cluster.SoftwareRoles(ih)...) {
+		if item.Kind != bundle.KindImage {
+			continue
+		}
+		for _, ref := range item.Images {
+			if have[ref] == "" || item.Digests[ref] != "" && have[ref] != item.Digests[ref] {
+				missing = append(missing, item)
+				break
+			}
+		}
+	}
+	return missing, nil
+}
+
+func explainImages(items []bundle.Item) []phase.Change {
+	var explained []phase.Change
+	for _, item := range items {
+		explained = append(explained, phase.Change{Kind: phase.ChangeImage, Name: strings.Join(item.Images, ", "), New: true, Bytes: item.Size})
+	}
+	return explained
+}
+
+// containerdState exists once containerd has run. A stopped containerd may then have
+// images that cannot be listed.
+const containerdState = "/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db"
+
+// predictImages predicts the images to import. It is exact if containerd runs or has never run.
+func predictImages(ctx context.Context, k *Kit, ih inventory.Host) (phase.State, []phase.Change, error) {
+	if k.Bundle == nil {
+		return phase.AlreadyDone, nil, nil
+	}
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return phase.NotKnown, nil, err
+	}
+	if missing, err := MissingImages(ctx, k, ih); err == nil {
+		if len(missing) == 0 {
+			return phase.AlreadyDone, nil, nil
+		}
+		return phase.ToChange, explainImages(missing), nil
+	}
+	var all []bundle.Item
+	for _, item := range k.Bundle.For(k.Cluster.SoftwareRoles(ih)...) {
+		if item.Kind == bundle.KindImage {
+			all = append(all, item)
+		}
+	}
+	seen, err := h.Stat(ctx, containerdState)
+	switch {
+	case err != nil:
+		return phase.NotKnown, nil, err
+	case len(all) == 0:
+		return phase.AlreadyDone, nil, nil
+	case len(seen) > 0:
+		return phase.NotKnown, explainImages(all), nil
+	}
+	return phase.ToChange, explainImages(all), nil
+}

@@ -1,0 +1,141 @@
+package node
+
+import (
+	"context"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// Kit holds what hosts are made from: the software, the secrets, and what a survey
+// found. Steps that install or change a host take it; those that only talk to the
+// cluster take the session.
+type Kit struct {
+	*session.Session
+	Bundle  *bundle.Bundle // nil when the software is preinstalled, or not needed
+	Secrets *Secrets       // filled by the phase "secrets"
+	// BackupSecrets is set while a backup is restored to new hosts, which must get its keys.
+	BackupSecrets *Secrets
+	Facts         map[string]HostFacts // by host
+	renderCache   sync.Map             // cache of kubeadm documents and network manifests
+	StartingPoint
+	prediction
+}
+
+// Open returns a kit with the inventory's bundle. Every host must be reachable.
+func Open(s *session.Session) (*Kit, error) {
+	if err := s.RequireAll(); err != nil {
+		return nil, err
+	}
+	b, err := inputs.OpenBundle(s)
+	if b != nil {
+		s.Defer(func() { _ = b.Close() }) // it was only read
+	}
+	return &Kit{Session: s, Bundle: b}, err
+}
+
+// AtOnce is a stage that runs a step on all of hosts in parallel.
+func (k *Kit) AtOnce(hosts []inventory.Host, step func(*Kit, inventory.Host) phase.Phase) phase.Stage {
+	return phase.AtOnce(hosts, func(ih inventory.Host) phase.Phase { return step(k, ih) })
+}
+
+// InTurn is a stage that runs a step on one host at a time.
+func (k *Kit) InTurn(hosts []inventory.Host, step func(*Kit, inventory.Host) phase.Phase) phase.Stage {
+	return phase.InTurn(hosts, func(ih inventory.Host) phase.Phase { return step(k, ih) })
+}
+
+// SplitByInService separates nodes in service, which must be changed one at a time, from new ones.
+func (k *Kit) SplitByInService(nodes []inventory.Host) (running, bare []inventory.Host) {
+	for _, h := range nodes {
+		f := k.Facts[h.Name]
+		// A master that was only prepared has its kubeconfigs and no kubelet yet.
+		if f.Marker.Established || h.Role == inventory.RoleWorker && f.Node {
+			running = append(running, h)
+		} else {
+			bare = append(bare, h)
+		}
+	}
+	return running, bare
+}
+
+// JoiningMasters returns the masters that get a join phase: all except the one that runs kubeadm
+// init, or all once the cluster is established.
+func (k *Kit) JoiningMasters() []inventory.Host {
+	var joiners []inventory.Host
+	for _, h := range k.Cluster.ControlPlanes() {
+		if k.Established || h.Name != k.First.Name {
+			joiners = append(joiners, h)
+		}
+	}
+	return joiners
+}
+
+// Documents returns a master's `kubeadm init` configuration. Every step needs it, so it is
+// cached for the run.
+func (k *Kit) Documents(ih inventory.Host, o kubeadm.Init) ([]byte, error) {
+	type use struct {
+		host string
+		of   kubeadm.Init
+	}
+	once, _ := k.renderCache.LoadOrStore(use{ih.Name, o}, sync.OnceValues(func() ([]byte, error) {
+		return kubeadm.InitDocuments(k.Cluster, ih, o)
+	}))
+	return once.(func() ([]byte, error))()
+}
+
+// NetworkManifests returns the objects of the pod network, built once per run.
+func (k *Kit) NetworkManifests() ([]*unstructured.Unstructured, error) {
+	once, _ := k.renderCache.LoadOrStore("network", sync.OnceValues(func() ([]*unstructured.Unstructured, error) { return inputs.NetworkManifests(k.Session) }))
+	return once.(func() ([]*unstructured.Unstructured, error))()
+}
+
+func (k *Kit) ProbeImage() string {
+	if k.Bundle == nil {
+		return ""
+	}
+	image, _ := k.Bundle.Probe()
+	return image
+}
+
+// PlanInputs returns what a saved plan depends on besides the inventory. The names are
+// part of the plan's format.
+func (k *Kit) PlanInputs() (values map[string]any, err error) {
+	values = map[string]any{}
+	if k.Bundle != nil {
+		values["the bundle"] = k.Bundle.Manifest()
+	}
+	if k.Cluster.Spec.Network.CNI.Plugin == inventory.CNIManifests {
+		if values["the manifests of the pod network"], err = k.NetworkManifests(); err != nil {
+			return nil, err
+		}
+	}
+	return values, nil
+}
+
+// OnRunningCluster returns a workflow that needs every host and a running cluster, but
+// no bundle. decide returns its stages.
+func OnRunningCluster(verb string, decide func(context.Context, *Kit) ([]phase.Stage, error)) session.Workflow {
+	return session.Workflow{Verb: verb, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+		k := &Kit{Session: s}
+		var stages []phase.Stage
+		begin := func(ctx context.Context) (err error) {
+			if err := k.FindStartingPoint(ctx); err != nil {
+				return err
+			}
+			if !k.Established {
+				return &failure.ConflictError{What: "there is no running cluster on the hosts of the inventory", Why: "no master is marked as part of it", Run: "ha-install apply INVENTORY, which creates it"}
+			}
+			stages, err = decide(ctx, k)
+			return err
+		}
+		return session.Job{Begin: begin, Stages: func() []phase.Stage { return stages }, Inputs: k.PlanInputs}, s.RequireAll()
+	}}
+}

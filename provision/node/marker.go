@@ -1,0 +1,91 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// MarkOwned writes the cluster name to a host's ownership marker.
+func MarkOwned(k *Kit, ih inventory.Host) phase.Phase {
+	return updateMarker(k, "claim", ih, func() state.Marker { return state.Marker{Cluster: k.Cluster.Metadata.Name} })
+}
+
+// MarkCAFingerprint writes the CA fingerprint to a host's ownership marker.
+func MarkCAFingerprint(k *Kit, ih inventory.Host) phase.Phase {
+	return updateMarker(k, "enrol", ih, func() state.Marker {
+		return state.Marker{Cluster: k.Cluster.Metadata.Name, CASHA256: k.Secrets.CA.Fingerprint()}
+	})
+}
+
+// MarkEstablished records that a master has been part of a working cluster.
+func MarkEstablished(k *Kit, ih inventory.Host) phase.Phase {
+	return updateMarker(k, "establish", ih, func() state.Marker {
+		return state.Marker{Cluster: k.Cluster.Metadata.Name, CASHA256: k.Secrets.CA.Fingerprint(), Established: true}
+	})
+}
+
+// updateMarker updates a host's ownership marker. It never clears CASHA256 or Established.
+func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Marker) phase.Phase {
+	removed := ""
+	wanted := func(ctx context.Context) (host.Host, state.Marker, bool, error) {
+		h, err := k.Host(ih.Name)
+		if err != nil {
+			return nil, state.Marker{}, false, err
+		}
+		seen, err := state.ReadMarker(ctx, h)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, state.Marker{}, false, err
+		}
+		if planned, ok := k.plannedMarker(ih.Name); ok {
+			seen = planned
+		}
+		m := known()
+		if seen.Cluster != "" && seen.Cluster != m.Cluster {
+			return nil, state.Marker{}, false, fmt.Errorf("the host belongs to cluster %s (%s)", seen.Cluster, layout.MarkerFile)
+		}
+		if m.CASHA256 == "" {
+			m.CASHA256 = seen.CASHA256
+		}
+		m.Established = m.Established || seen.Established
+		removed = seen.Removed
+		return h, m, m == seen, nil
+	}
+	return phase.Phase{
+		Name: name, Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			_, _, same, err := wanted(ctx)
+			return same, err
+		},
+		Do: func(ctx context.Context) error {
+			h, m, _, err := wanted(ctx)
+			if err != nil {
+				return err
+			}
+			if removed != "" {
+				phase.Tell(ctx, ih.Name+" was removed by ha-install remove ("+removed+"); it is in the inventory, so it joins again")
+			}
+			content, err := json.Marshal(m)
+			if err != nil {
+				return err
+			}
+			_, err = h.Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content})
+			return err
+		},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			h, m, _, err := wanted(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return explainMarker(ctx, k, h, m)
+		},
+	}
+}

@@ -1,0 +1,55 @@
+package node
+
+import (
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// prediction is the state that a plan predicts between its steps. A real run leaves it empty.
+type prediction struct {
+	fmu            sync.Mutex
+	plannedMarkers map[string]state.Marker // predicted ownership markers, by host
+	etcd           *etcd.Verdict           // after the joins planned so far
+}
+
+// plannedMarker returns the ownership marker that an earlier plan step will write.
+func (k *Kit) plannedMarker(host string) (state.Marker, bool) {
+	k.fmu.Lock()
+	defer k.fmu.Unlock()
+	m, ok := k.plannedMarkers[host]
+	return m, ok
+}
+
+// PlannedEtcd is etcd after the joins planned so far; nil before the first.
+func (k *Kit) PlannedEtcd() *etcd.Verdict {
+	k.fmu.Lock()
+	defer k.fmu.Unlock()
+	return k.prediction.etcd
+}
+
+// PredictNewMember predicts one more join on top of those planned so far. seen is etcd's current
+// state, or nil if it does not run yet.
+func (k *Kit) PredictNewMember(ih inventory.Host, seen *etcd.Verdict) phase.Change {
+	k.fmu.Lock()
+	defer k.fmu.Unlock()
+	if k.prediction.etcd == nil {
+		if seen == nil {
+			seen = &etcd.Verdict{}
+		}
+		k.prediction.etcd = seen
+	}
+	before := *k.prediction.etcd
+	after := etcd.Grown(before, etcdHost(ih))
+	k.prediction.etcd = &after
+	return phase.Change{Kind: phase.ChangeMembership, Name: ih.Name, New: true, Text: "added as a learner, promoted to voter when it has caught up", Figures: gate.QuorumFigures(before.Numbers, after.Numbers)}
+}
+
+func etcdHost(ih inventory.Host) etcd.Host {
+	return etcd.Host{Name: ih.Name, PeerURL: layout.PeerURL(ih)}
+}

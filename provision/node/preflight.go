@@ -1,0 +1,98 @@
+package node
+
+import (
+	"context"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/netpolicy"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// PreflightReport checks, read-only, that all hosts can run the cluster. software may be nil.
+func PreflightReport(ctx context.Context, s *session.Session, software *bundle.Bundle) preflight.Report {
+	return RunPreflight(ctx, s, software, false, preflight.Options{ListenAlways: true, Balancers: true})
+}
+
+// RunPreflight completes options from the session and the bundle, and runs the checks. Its
+// only write is a short probe of etcd's disk, if probeDisks is set.
+func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bundle, probeDisks bool, options preflight.Options) preflight.Report {
+	readers := map[string]host.Reader{}
+	for _, ih := range s.Cluster.Spec.Hosts {
+		if h, err := s.Host(ih.Name); err == nil {
+			readers[ih.Name] = h
+		}
+	}
+	options.ConnectErrors, options.CAFingerprint = s.Down(), runningCAFingerprint(ctx, s)
+	if software != nil {
+		options.Arch = software.Manifest().Arch
+		options.Debs = slices.ContainsFunc(software.Manifest().Items, func(i bundle.Item) bool { return i.Kind == bundle.KindPackage })
+		options.Distributions = software.Manifest().Distributions()
+	}
+	if s.Cluster.Spec.Software.Source == inventory.SourceInstalled {
+		options.Software = func(ctx context.Context, ih inventory.Host, r host.Reader) error {
+			return checkInstalledSoftware(ctx, s, ih, r)
+		}
+	}
+	cni := s.Cluster.Spec.Network.CNI
+	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{New: options.CAFingerprint == "", Image: netpolicy.Image(cni, software)}) == netpolicy.Install
+	if probeDisks {
+		options.DiskProbe = func(ctx context.Context, name string, cmd host.Command) ([]byte, error) {
+			h, err := s.Host(name)
+			if err != nil {
+				return nil, err
+			}
+			return h.Run(ctx, cmd)
+		}
+	}
+	return preflight.Run(ctx, s.Cluster, readers, options)
+}
+
+// runningCAFingerprint returns the CA fingerprint of the running cluster, or "" if there is none. It
+// distinguishes this cluster's hosts from those of an earlier one with the same name.
+func runningCAFingerprint(ctx context.Context, s *session.Session) string {
+	for _, ih := range s.Cluster.ControlPlanes() {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			continue
+		}
+		if seen, err := h.Stat(ctx, layout.EtcdMemberDir); err != nil || len(seen) == 0 {
+			continue
+		}
+		if m, err := state.ReadMarker(ctx, h); err != nil || m.Cluster != s.Cluster.Metadata.Name {
+			continue
+		}
+		if pem, err := h.ReadFile(ctx, path.Join(kube.PKIDir, pki.CACert)); err == nil {
+			return preflight.Fingerprint(pem)
+		}
+	}
+	return ""
+}
+
+// Preflight is the first phase. It reports the findings of all hosts before any change.
+func Preflight(k *Kit) phase.Phase { return PreflightWith(k, preflight.Options{Balancers: true}) }
+
+func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
+	return phase.Phase{
+		Name: "preflight",
+		Gate: []phase.Check{{Name: "preflight", Run: func(ctx context.Context) error {
+			report := RunPreflight(ctx, k.Session, k.Bundle, !k.Planning(), options)
+			var table strings.Builder
+			if err := report.Render(&table); err != nil {
+				return phase.Final(err)
+			}
+			phase.TellData(ctx, table.String(), phase.Data{"preflight": report})
+			return phase.Final(report.Err())
+		}}},
+	}
+}

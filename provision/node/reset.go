@@ -1,0 +1,101 @@
+package node
+
+import (
+	"context"
+	"path"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
+)
+
+func Reset(k *Kit, ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "reset", Host: ih.Name,
+		Do: func(ctx context.Context) error {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			if err := RemoveBackupSchedule(ctx, h); err != nil {
+				return err
+			}
+			if err := Clean(ctx, h); err != nil {
+				return err
+			}
+			// The next cluster may have another pod network: the runtime takes
+			// the first file that it finds, and nodes would be Ready without one.
+			if err := hostfiles.MoveEntriesAside(ctx, h, templates.CNIConfigDir); err != nil {
+				return err
+			}
+			// Files saved by an upgrade belong to this cluster; the next must not reuse them.
+			if err := hostfiles.MoveAside(ctx, h, layout.PreUpgradeRoot); err != nil {
+				return err
+			}
+			return system.StopUnits(ctx, h, []string{"systemctl", "disable"}, "kubelet.service")
+		},
+	}
+}
+
+// Unmark removes the ownership marker and related state, but keeps step records. It runs
+// last, so an interrupted reset can be repeated.
+func Unmark(k *Kit, ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "disown", Host: ih.Name,
+		Do: func(ctx context.Context) error {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			_, err = h.Run(ctx, host.Command{Argv: []string{"rm", "-rf", layout.MarkerFile, layout.StateDir + "/kubeadm", layout.StateDir + "/manifests", layout.StateDir + "/owed", layout.RestoreFile, layout.RestoreDir}})
+			return err
+		},
+	}
+}
+
+// HasBackupSchedule reports whether a host has any file of the backup schedule. The
+// configuration file is removed last.
+func HasBackupSchedule(ctx context.Context, h host.Reader) (bool, error) {
+	seen, err := h.Stat(ctx, append(scheduleUnitFiles(), templates.BackupConfigPath)...)
+	return len(seen) > 0, err
+}
+
+func scheduleUnitFiles() []string {
+	return slices.Concat(templates.BackupUnits(), templates.ReceiveUnits())
+}
+
+// RemoveBackupSchedule removes the backup schedule from a host, if present. It aborts a running
+// backup and keeps complete ones.
+func RemoveBackupSchedule(ctx context.Context, h host.Host) error {
+	if there, err := HasBackupSchedule(ctx, h); err != nil || !there {
+		return err
+	}
+	// An interrupted run may have removed units that systemd still has loaded.
+	if err := system.RunAll(ctx, h, []string{"systemctl", "daemon-reload"}); err != nil {
+		return err
+	}
+	if err := system.StopUnits(ctx, h, []string{"systemctl", "disable", "--now"}, templates.BackupTimer); err != nil {
+		return err
+	}
+	if err := system.StopUnits(ctx, h, []string{"systemctl", "stop"}, templates.BackupService); err != nil {
+		return err
+	}
+	if err := DisableReceiveSocket(ctx, h); err != nil {
+		return err
+	}
+	return system.RunAll(ctx, h,
+		append([]string{"rm", "-f"}, scheduleUnitFiles()...),
+		[]string{"systemctl", "daemon-reload"},
+		[]string{"rm", "-rf", path.Dir(templates.BackupProgram), templates.BackupCopyDir, templates.BackupStatePath, hostfiles.PendingFile("schedule")},
+		[]string{"rm", "-f", templates.BackupConfigPath})
+}
+
+// DisableReceiveSocket stops and disables the socket for copies. The caller removes its unit files.
+func DisableReceiveSocket(ctx context.Context, h host.Host) error {
+	return system.StopUnits(ctx, h, []string{"systemctl", "disable", "--now"}, templates.ReceiveSocket)
+}

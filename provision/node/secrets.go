@@ -1,0 +1,202 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// Secrets are shared by all masters: the CA set and the key for encryption at rest. This
+// process or the user creates them once. They are written only to the masters' disks.
+type Secrets struct {
+	CA         *pki.CASet
+	Encryption []byte // the EncryptionConfiguration document
+	// generated is set if this run generated the CA set. A plan hides such content, because the
+	// next run would generate a different one.
+	generated bool
+}
+
+func (s *Secrets) Files() []host.File {
+	files := hostfiles.FromTemplates(s.CA.Files())
+	return append(files, hostfiles.FromTemplates([]templates.File{templates.EncryptionFile(s.Encryption)})...)
+}
+
+// EnsureSecrets takes the CA set from a master of this cluster, or else from the
+// inventory's directory, or else generates it.
+func EnsureSecrets(k *Kit) phase.Phase {
+	return phase.Phase{
+		Name:  "secrets",
+		Local: true,
+		Done: func(ctx context.Context) (bool, error) {
+			found, err := findSecrets(ctx, k)
+			k.Secrets = found
+			return found != nil, err
+		},
+		Do: func(ctx context.Context) error {
+			if k.InitStarted {
+				return fmt.Errorf("a master has etcd data, but no master has the cluster's CA set: restore %s on one of them first", kube.PKIDir)
+			}
+			ca, err := givenOrNewCA(k.Session)
+			if err != nil {
+				return err
+			}
+			key, err := pki.NewEncryptionKey()
+			if err != nil {
+				return err
+			}
+			k.Secrets = &Secrets{CA: ca, Encryption: templates.EncryptionConfig(key), generated: k.Cluster.Spec.PKI.Directory == ""}
+			return nil
+		},
+		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainSecrets(ctx, k) },
+	}
+}
+
+func givenOrNewCA(s *session.Session) (*pki.CASet, error) {
+	if s.Cluster.Spec.PKI.Directory == "" {
+		return pki.New(time.Now())
+	}
+	return inputs.LoadProvidedCA(s)
+}
+
+// findSecrets reads the CA set from the masters marked as this cluster's. It returns
+// nil, nil if none has a complete set yet.
+func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
+	var found *Secrets
+	var at string
+	for _, ih := range k.Cluster.ControlPlanes() {
+		h, err := k.Host(ih.Name)
+		if err != nil {
+			return nil, err
+		}
+		s, err := ReadSecrets(ctx, h, k.Cluster.Metadata.Name)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, state.ErrNotOurs) {
+			continue
+		}
+		if err != nil {
+			return nil, failure.OnHost(ih.Name, err)
+		}
+		if found != nil {
+			if err := RequireSameSecrets(at, ih.Name, found, s); err != nil {
+				return nil, err
+			}
+		}
+		if found == nil {
+			found, at = s, ih.Name
+		}
+	}
+	if k.BackupSecrets != nil { // generate nothing: only the backup's own keys can decrypt its data
+		if found != nil {
+			if err := RequireSameSecrets("the backup", at, k.BackupSecrets, found); err != nil {
+				return nil, err
+			}
+		}
+		return k.BackupSecrets, nil
+	}
+	return found, checkGivenCA(ctx, k, found)
+}
+
+// RequireSameSecrets refuses to choose between different secrets. Overwriting either would make
+// some data unreadable.
+func RequireSameSecrets(one, other string, a, b *Secrets) error {
+	switch {
+	case a.CA.Fingerprint() != b.CA.Fingerprint():
+		return &failure.ConflictError{
+			What: fmt.Sprintf("%s and %s have different CA sets", one, other),
+			Why:  "one of them belongs to another cluster, or its keys were changed by hand",
+			Run:  "put the cluster's own files into " + kube.PKIDir + " on both, then apply again",
+		}
+	case !bytes.Equal(a.Encryption, b.Encryption):
+		return &failure.ConflictError{
+			What: fmt.Sprintf("%s and %s encrypt Secrets with different keys", one, other),
+			Why:  "neither can read what the other writes, and apply overwrites neither",
+			Run:  "make " + templates.EncryptionConfigPath + " identical on all masters, keeping every key: a Secret is unreadable without its key. Then apply again",
+		}
+	}
+	return nil
+}
+
+// checkGivenCA rejects a CA set in the inventory that differs from the one in use. apply
+// does not replace a cluster's CA.
+func checkGivenCA(ctx context.Context, k *Kit, found *Secrets) error {
+	if found == nil || k.Cluster.Spec.PKI.Directory == "" {
+		return nil
+	}
+	given, err := inputs.LoadProvidedCA(k.Session)
+	if err != nil {
+		return err
+	}
+	switch {
+	case given.Fingerprint() == found.CA.Fingerprint():
+		return nil
+	case !k.Established: // interrupted install: the set already on the masters wins
+		phase.Tell(ctx, "the masters hold a different CA set from "+k.Cluster.Spec.PKI.Directory+", from an earlier run; it is kept")
+		return nil
+	default:
+		return &failure.ConflictError{
+			What: "the CA set in " + k.Cluster.Spec.PKI.Directory + " is not the cluster's",
+			Why:  fmt.Sprintf("the masters have %.12s, spec.pki.directory has %.12s", found.CA.Fingerprint(), given.Fingerprint()),
+			Run:  "remove spec.pki.directory from the inventory, or supply the cluster's own files",
+		}
+	}
+}
+
+func ReadSecrets(ctx context.Context, h state.FileReader, cluster string) (*Secrets, error) {
+	m, err := state.ReadMarker(ctx, h)
+	if err != nil {
+		return nil, err
+	}
+	if m.Cluster != cluster {
+		return nil, state.ErrNotOurs
+	}
+	ca, err := pki.Load(func(name string) ([]byte, error) { return h.ReadFile(ctx, path.Join(kube.PKIDir, name)) }, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	encryption, err := h.ReadFile(ctx, templates.EncryptionConfigPath)
+	return &Secrets{CA: ca, Encryption: encryption}, err
+}
+
+// PushSecrets puts the CA set and the encryption key on a master.
+func PushSecrets(k *Kit, ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "certificates", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return false, err
+			}
+			differ, err := hostfiles.Differing(ctx, h, k.Secrets.Files())
+			return len(differ) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			return hostfiles.Put(ctx, h, k.Secrets.Files())
+		},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return nil, err
+			}
+			return ExplainFiles(ctx, k, h, k.Secrets.Files())
+		},
+	}
+}

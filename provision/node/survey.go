@@ -1,0 +1,227 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// HostFacts is what a host's disk says about the cluster, read before
+// anything is decided.
+type HostFacts struct {
+	Marker  state.Marker
+	Etcd    bool   // an etcd manifest or data directory
+	Node    bool   // a kubelet was configured: the host is, or was, a Node
+	version string // of the API server's manifest; "" for none
+	// versionErr is the error from parsing that manifest.
+	versionErr error
+	// UpgradeInterrupted is set if an upgrade of this host started and did not finish.
+	UpgradeInterrupted bool
+	// Balances is set if keepalived is configured, so the host holds the VIP or can take it.
+	Balances bool
+	RouterID int // the VRRP router ID in that configuration
+	// foreignVRRP is set if ha-install did not write that configuration.
+	foreignVRRP bool
+	// HoldsVIP is read only when the set of balancers or the router ID changes.
+	HoldsVIP bool
+}
+
+// StartingPoint is where a run of apply starts from.
+type StartingPoint struct {
+	// Established is set if the cluster has been up. Every master then joins it or has joined.
+	Established bool
+	// First is the master that bootstraps the cluster; unused once it is established.
+	First inventory.Host
+	// InitStarted is set if kubeadm init has started on first.
+	InitStarted bool
+}
+
+// FindStartingPoint reads all hosts and decides where to begin.
+func (k *Kit) FindStartingPoint(ctx context.Context) error {
+	if err := k.Survey(ctx); err != nil {
+		return err
+	}
+	if err := requireSameVersion(k.Cluster, k.Facts); err != nil {
+		return err
+	}
+	return checkInitSettingsUnchanged(ctx, k)
+}
+
+// Survey reads every host and stores the facts and the starting point in the kit.
+func (k *Kit) Survey(ctx context.Context) (err error) {
+	if k.Facts, err = gatherHostFacts(ctx, k.Session); err != nil {
+		return err
+	}
+	k.StartingPoint, err = decideStartingPoint(k.Cluster, k.Facts)
+	return err
+}
+
+func gatherHostFacts(ctx context.Context, s *session.Session) (map[string]HostFacts, error) {
+	var mu sync.Mutex
+	facts := map[string]HostFacts{}
+	err := s.Each(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		f, err := ReadHostFacts(ctx, h)
+		if f.foreignVRRP && !s.Cluster.Balances(ih) { // for example an ingress's keepalived: leave it alone
+			f.Balances = false
+		}
+		if err == nil && f.Balances && !s.Cluster.Balances(ih) && s.Cluster.Spec.LoadBalancer.VIP != "" {
+			f.HoldsVIP, err = system.HoldsAddress(ctx, h, s.Cluster.Spec.LoadBalancer.VIP)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		facts[ih.Name] = f
+		return err
+	})
+	if all := KeepalivedHosts(s.Cluster, facts); err == nil && len(WithStaleRouterID(s.Cluster, facts, all)) > 0 {
+		err = s.Each(ctx, all, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+			held, err := system.HoldsAddress(ctx, h, s.Cluster.Spec.LoadBalancer.VIP)
+			mu.Lock()
+			defer mu.Unlock()
+			f := facts[ih.Name]
+			f.HoldsVIP = held
+			facts[ih.Name] = f
+			return err
+		})
+	}
+	return facts, err
+}
+
+func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
+	var f HostFacts
+	var err error
+	if f.Marker, err = state.ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return f, err
+	}
+	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kube.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile)
+	if err != nil {
+		return f, err
+	}
+	_, manifest := seen[layout.EtcdManifest]
+	_, data := seen[layout.EtcdMemberDir]
+	_, f.Node = seen[kube.KubeletConfig]
+	_, f.UpgradeInterrupted = seen[layout.UpgradeMarkerFile]
+	_, f.Balances = seen[templates.KeepalivedPath]
+	f.Etcd = manifest || data
+	if f.Balances {
+		config, err := h.ReadFile(ctx, templates.KeepalivedPath)
+		if err != nil {
+			return f, err
+		}
+		f.RouterID, f.foreignVRRP = parseRouterID(config), !hostfiles.HasHeader(config)
+	}
+	if _, ok := seen[layout.APIServerManifest]; ok {
+		pod, err := h.ReadFile(ctx, layout.APIServerManifest)
+		if err != nil {
+			return f, err
+		}
+		f.version, f.versionErr = state.ImageVersion(layout.APIServerManifest, pod)
+	}
+	return f, nil
+}
+
+// decideStartingPoint rejects an inventory that contradicts its hosts, and finds the master
+// that has the cluster or will bootstrap it.
+func decideStartingPoint(c *inventory.Cluster, facts map[string]HostFacts) (StartingPoint, error) {
+	b := StartingPoint{First: c.ControlPlanes()[0]}
+	if err := requireOneCA(c, facts); err != nil {
+		return b, err
+	}
+	for _, h := range c.ControlPlanes() {
+		f := facts[h.Name]
+		b.Established = b.Established || f.Marker.Established
+		if f.Etcd && !b.InitStarted {
+			b.First, b.InitStarted = h, true
+		}
+	}
+	if err := checkBalancerChange(c, facts, b); err != nil {
+		return b, err
+	}
+	return b, requireNoOrphans(c, facts, b)
+}
+
+// requireSameVersion rejects a version change, and a cluster whose upgrade was interrupted.
+func requireSameVersion(c *inventory.Cluster, facts map[string]HostFacts) error {
+	for _, h := range c.Nodes() {
+		if facts[h.Name].UpgradeInterrupted {
+			return &failure.ConflictError{
+				What: "an upgrade of " + h.Name + " was interrupted",
+				Why:  "its components may have mixed versions or be down",
+				Run:  "ha-install upgrade INVENTORY, with the inventory of that upgrade: it resumes with " + h.Name,
+			}
+		}
+	}
+	for _, h := range c.ControlPlanes() {
+		if err := facts[h.Name].versionErr; err != nil {
+			return failure.OnHost(h.Name, err)
+		}
+		if v := facts[h.Name].version; v != "" && v != c.Spec.Kubernetes.Version {
+			return &failure.ConflictError{
+				What: fmt.Sprintf("%s runs Kubernetes %s, the inventory wants %s", h.Name, v, c.Spec.Kubernetes.Version),
+				Why:  "apply does not change the version of a running cluster: an upgrade must follow a specific order",
+				Run:  "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to keep the running version",
+			}
+		}
+	}
+	return nil
+}
+
+// requireOneCA rejects hosts that are marked with the same cluster name but different CAs.
+func requireOneCA(c *inventory.Cluster, facts map[string]HostFacts) error {
+	sum, at := "", ""
+	for _, h := range c.Spec.Hosts {
+		m := facts[h.Name].Marker
+		if m.Cluster != c.Metadata.Name || m.CASHA256 == "" {
+			continue
+		}
+		if sum != "" && m.CASHA256 != sum {
+			return &failure.ConflictError{
+				What: fmt.Sprintf("%s and %s belong to two different clusters named %s", at, h.Name, c.Metadata.Name),
+				Why:  fmt.Sprintf("their CA sets are %.12s and %.12s", sum, m.CASHA256),
+				Run:  "check the hosts' addresses, and list only hosts of one cluster in the inventory",
+			}
+		}
+		sum, at = m.CASHA256, h.Name
+	}
+	return nil
+}
+
+// requireNoOrphans refuses to create a cluster if workers or balancers already belong to one
+// whose masters are not in the inventory.
+func requireNoOrphans(c *inventory.Cluster, facts map[string]HostFacts, b StartingPoint) error {
+	if b.Established || b.InitStarted {
+		return nil
+	}
+	for _, h := range c.ControlPlanes() {
+		if facts[h.Name].Marker.CASHA256 != "" {
+			return nil // a run was interrupted before init
+		}
+	}
+	var orphans []string
+	for _, h := range c.Spec.Hosts {
+		if f := facts[h.Name]; f.Marker.Cluster == c.Metadata.Name && (f.Marker.CASHA256 != "" || f.Node) {
+			orphans = append(orphans, h.Name)
+		}
+	}
+	if len(orphans) == 0 {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: fmt.Sprintf("%s belong to a cluster %s already, but no master of the inventory does", strings.Join(orphans, ", "), c.Metadata.Name),
+		Why:  "making a new cluster would take their balancers and workers away from the running one",
+		Run:  "put the cluster's masters into the inventory, as in its old inventory, or use other hosts. If that cluster is gone for good, reinstall these hosts",
+	}
+}

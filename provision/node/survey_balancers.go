@@ -1,0 +1,92 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+)
+
+var routerIDLine = regexp.MustCompile(`(?m)^\s*virtual_router_id (\d+)$`)
+
+// parseRouterID returns the virtual router ID in a keepalived configuration, or 0.
+func parseRouterID(config []byte) int {
+	m := routerIDLine.FindSubmatch(config)
+	if m == nil {
+		return 0
+	}
+	id, err := strconv.Atoi(string(m[1]))
+	if err != nil {
+		return 0
+	}
+	return id
+}
+
+// KeepalivedHosts returns this cluster's hosts that have keepalived configured. The first
+// should keep the VIP: a current holder, preferably one with the inventory's router ID.
+func KeepalivedHosts(c *inventory.Cluster, facts map[string]HostFacts) []inventory.Host {
+	all := slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool {
+		f := facts[h.Name]
+		return !f.Balances || f.Marker.Cluster != c.Metadata.Name
+	})
+	rank := func(h inventory.Host) int {
+		switch f := facts[h.Name]; {
+		case !f.HoldsVIP:
+			return 2
+		case f.RouterID != c.Spec.LoadBalancer.VirtualRouterID:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(all, func(a, b inventory.Host) int { return cmp.Compare(rank(a), rank(b)) })
+	return all
+}
+
+// WithStaleRouterID returns the hosts whose router ID differs from the inventory's.
+func WithStaleRouterID(c *inventory.Cluster, facts map[string]HostFacts, hosts []inventory.Host) []inventory.Host {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool {
+		return facts[h.Name].RouterID == c.Spec.LoadBalancer.VirtualRouterID
+	})
+}
+
+// RetiringBalancers returns the hosts that run a balancer but no longer should, the VIP holder last.
+func RetiringBalancers(c *inventory.Cluster, facts map[string]HostFacts) []inventory.Host {
+	var left, holders []inventory.Host
+	for _, h := range c.Spec.Hosts {
+		switch f := facts[h.Name]; {
+		case !f.Balances || f.Marker.Cluster != c.Metadata.Name || c.Balances(h):
+		case f.HoldsVIP:
+			holders = append(holders, h)
+		default:
+			left = append(left, h)
+		}
+	}
+	return append(left, holders...)
+}
+
+// checkBalancerChange rejects a balancer change that apply cannot make. apply must reach the
+// current VIP holder, because no other host may take the VIP meanwhile.
+func checkBalancerChange(c *inventory.Cluster, facts map[string]HostFacts, b StartingPoint) error {
+	held := false // by one of the inventory's balancers
+	for _, h := range c.Balancers() {
+		held = held || facts[h.Name].Balances
+	}
+	left := RetiringBalancers(c, facts)
+	refusal := &failure.ConflictError{What: fmt.Sprintf("the inventory wants spec.loadBalancer.mode %s, the cluster has another one", c.Spec.LoadBalancer.Mode)}
+	switch {
+	case c.Spec.LoadBalancer.Mode == inventory.BalancerExternal && len(left) > 0:
+		refusal.Why = fmt.Sprintf("%s run HAProxy and keepalived and would keep the endpoint's address", strings.Join(inventory.HostNames(left), ", "))
+		refusal.Run = "set spec.loadBalancer back to the value that the cluster was created with"
+		return refusal
+	case b.Established && c.Spec.LoadBalancer.Mode == inventory.BalancerMasters && !held && len(left) == 0:
+		refusal.Why = "no host of the inventory has keepalived: the holder of " + c.Spec.LoadBalancer.VIP + " is elsewhere and would keep it"
+		refusal.Run = "leave the hosts with role load-balancer in the inventory until apply has removed their balancers"
+		return refusal
+	}
+	return nil
+}

@@ -1,0 +1,195 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// joinTokenTTL bounds one join. The token is deleted after the join, so the TTL matters
+// only if the installer dies.
+const joinTokenTTL = 20 * time.Minute
+
+// JoinWorker joins a worker; workers may join all at once.
+func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "join", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return false, err
+			}
+			seen, err := h.Stat(ctx, kube.KubeletConf)
+			if err != nil || len(seen) == 0 {
+				return false, err
+			}
+			client, err := k.AnyAPI(ctx)
+			if err != nil {
+				return false, err
+			}
+			_, err = client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+			if apierrors.IsNotFound(err) {
+				return false, nil
+			}
+			return err == nil, err
+		},
+		Needs: []phase.Check{gate.EndpointReachableFrom(k.Session, ih)},
+		Do: func(ctx context.Context) error {
+			h, err := k.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			// The leftovers of an interrupted join hold no cluster data on a worker.
+			if seen, err := h.Stat(ctx, kube.KubeletConf, kube.BootstrapKubeletConf); err != nil {
+				return err
+			} else if running, err := kube.StepRunning(ctx, h, "kubeadm-join"); err != nil {
+				return err
+			} else if len(seen) > 0 && !running {
+				if err := Clean(ctx, h); err != nil {
+					return err
+				}
+			}
+			return kubeadmJoin(ctx, k, ih)
+		},
+		Gate:        []phase.Check{gate.KubeletHealthy(k.Session, ih), gate.NodeRegistered(k.Session, ih)},
+		GateTimeout: gate.JoinTimeout,
+		After:       []string{"init"},
+		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainJoinWorker(ctx, k.Session, ih) },
+		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
+			changes, err := explainJoinWorker(ctx, k.Session, ih)
+			return phase.ToChange, changes, err
+		},
+	}
+}
+
+func kubeadmJoin(ctx context.Context, k *Kit, ih inventory.Host) error {
+	if _, given := k.Cluster.Spec.Kubeadm.KubeletConfiguration["resolvConf"]; !given {
+		client, err := k.AnyAPI(ctx)
+		if err == nil {
+			err = client.ForgetResolver(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return withJoinToken(ctx, k, ih, func(h host.Host) error {
+		return kube.Kubeadm(ctx, h, "join", phase.Sayer(ctx), "--config", kube.JoinConfig)
+	})
+}
+
+// withJoinToken uploads the join documents with a token for this join only. It deletes the
+// token and its file afterwards, even if do fails.
+func withJoinToken(ctx context.Context, k *Kit, ih inventory.Host, do func(host.Host) error) (err error) {
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	client, err := k.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	token, err := client.CreateToken(ctx, joinTokenTTL)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second)
+		defer cancel()
+		_, removal := h.Run(ctx, host.Command{Argv: []string{"rm", "-f", kube.DiscoveryFile}})
+		err = errors.Join(err, client.DeleteToken(ctx, token), removal)
+	}()
+	documents, err := kubeadm.JoinDocuments(k.Cluster, ih, kubeadm.Join{DiscoveryFile: kube.DiscoveryFile})
+	if err != nil {
+		return err
+	}
+	discovery, err := kubeadm.DiscoveryKubeconfig(k.Cluster, k.Endpoint(), k.Secrets.CA.CAPEM(), token)
+	if err != nil {
+		return err
+	}
+	err = hostfiles.Put(ctx, h, []host.File{
+		{Path: kube.JoinConfig, Mode: 0o600, Content: documents},
+		{Path: kube.DiscoveryFile, Mode: 0o600, Content: discovery, Secret: true},
+	})
+	if err != nil {
+		return err
+	}
+	return do(h)
+}
+
+// DeleteLeftoverTokens deletes what interrupted joins left behind: bootstrap tokens in the
+// cluster and discovery files on workers.
+func DeleteLeftoverTokens(s *session.Session) phase.Phase {
+	return phase.Phase{
+		Name: "tokens",
+		Done: func(ctx context.Context) (bool, error) {
+			client, err := s.AnyAPI(ctx)
+			if err != nil {
+				return false, err
+			}
+			if n, err := client.CountTokens(ctx, kubeadm.InitTokenDescription); err != nil || n > 0 {
+				return false, err
+			}
+			var left atomic.Bool
+			err = s.Each(ctx, s.Cluster.Workers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+				seen, err := h.Stat(ctx, kube.DiscoveryFile)
+				if len(seen) > 0 {
+					left.Store(true)
+				}
+				return err
+			})
+			return !left.Load(), err
+		},
+		Do: func(ctx context.Context) error {
+			client, err := s.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			if err := client.DeleteTokens(ctx, kubeadm.InitTokenDescription); err != nil {
+				return err
+			}
+			return s.Each(ctx, s.Cluster.Workers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+				return system.RunAll(ctx, h, []string{"rm", "-f", kube.DiscoveryFile})
+			})
+		},
+		After:   []string{"init", "kubeadm-config"},
+		Explain: func(context.Context) ([]phase.Change, error) { return explainTokens(), nil },
+		// kubeadm always creates a token, whatever its configuration says.
+		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
+			return phase.ToChange, explainTokens(), nil
+		},
+	}
+}
+
+func explainJoinWorker(ctx context.Context, s *session.Session, ih inventory.Host) ([]phase.Change, error) {
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	seen, err := h.Stat(ctx, kube.KubeletConf, kube.BootstrapKubeletConf)
+	if err != nil {
+		return nil, err
+	}
+	var explained []phase.Change
+	if len(seen) > 0 {
+		explained = append(explained, phase.Change{Kind: phase.ChangeClean, Name: ih.Name, Text: "what an earlier join left; keys are moved aside"})
+	}
+	return append(explained, phase.Change{Kind: phase.ChangeRun, Name: "kubeadm join", Text: "with a token that is deleted afterwards"}, phase.Change{Kind: phase.ChangeStart, Name: "kubelet"}), nil
+}
+
+func explainTokens() []phase.Change {
+	return []phase.Change{{Kind: phase.ChangeObject, Name: "bootstrap tokens", Text: "those of ended joins are deleted"}}
+}

@@ -1,0 +1,35 @@
+package phase
+
+import (
+	"context"
+	"time"
+)
+
+// Sayer returns a function that reports command output under ctx's phase.
+func Sayer(ctx context.Context) func(string) {
+	return func(line string) { Say(ctx, line) }
+}
+
+func Teller(ctx context.Context) func(string) {
+	return func(text string) { Tell(ctx, text) }
+}
+
+// Announce returns a phase that only prints a message.
+func Announce(name, text string, data Data) Phase {
+	return Phase{Name: name, Gate: []Check{{Name: name, Run: func(ctx context.Context) error {
+		TellData(ctx, text, data)
+		return nil
+	}}}}
+}
+
+// Pause waits; false when ctx ended first.
+func Pause(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-t.C:
+		return true
+	}
+}

@@ -1,0 +1,30 @@
+package phase
+
+import "context"
+
+// The kinds of change in a plan.
+const (
+	ChangeFile        = "file"
+	ChangePackage     = "package"
+	ChangeBinary      = "binary"
+	ChangeImage       = "image"
+	ChangeSecret      = "secret"
+	ChangeCertificate = "certificate"
+	ChangeMembership  = "membership"
+	ChangeStart       = "start"
+	ChangeRestart     = "restart"
+	ChangeReload      = "reload"
+	ChangeRun         = "run"
+	ChangeObject      = "object"
+	ChangeClean       = "clean"
+)
+
+// Reasons why a plan hides a file's content.
+const (
+	WithheldSecret    = "secret"
+	WithheldGenerated = "drawn by the run itself"
+)
+
+func Explains(c Change) func(context.Context) ([]Change, error) {
+	return func(context.Context) ([]Change, error) { return []Change{c}, nil }
+}

@@ -1,0 +1,95 @@
+package podnetwork
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+const (
+	podsPoll = 500 * time.Millisecond
+	// diagnoseEvery is longer than healthy pods take to start.
+	diagnoseEvery = 20 * time.Second
+)
+
+func awaitPods(ctx context.Context, s *session.Session, what string, check func(context.Context) error) error {
+	return phase.Wait(ctx, withLikelyCauses(s, phase.Check{Name: what, Every: podsPoll, Run: check}))
+}
+
+// withLikelyCauses adds a diagnosis of the nodes to a pod check that keeps failing. It
+// also emits a notice, because a wait shows only an error's first line.
+func withLikelyCauses(s *session.Session, c phase.Check) phase.Check {
+	run := c.Run
+	var due time.Time
+	var causes, told string
+	c.Run = func(ctx context.Context) error {
+		err := run(ctx)
+		switch {
+		case err == nil:
+			return nil
+		case due.IsZero():
+			due = time.Now().Add(diagnoseEvery)
+		case time.Now().After(due):
+			found := likelyCauses(ctx, s)
+			if ctx.Err() != nil {
+				break
+			}
+			causes, due = strings.Join(append([]string{""}, found...), "\n  likely cause: "), time.Now().Add(diagnoseEvery)
+			if text := err.Error() + causes; text != told && strings.Contains(text, "\n") {
+				told = text
+				phase.Tell(ctx, "still waiting for "+c.Name+": "+text)
+			}
+		}
+		return fmt.Errorf("%w%s", err, causes)
+	}
+	return c
+}
+
+// likelyCauses inspects the nodes and CoreDNS, skipping whatever is unreachable.
+func likelyCauses(ctx context.Context, s *session.Session) []string {
+	var mu sync.Mutex
+	var causes []string
+	_ = s.Each(ctx, s.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		found := preflight.PodObstacles(ctx, s.Cluster, ih, h)
+		mu.Lock()
+		defer mu.Unlock()
+		causes = append(causes, found...)
+		return nil
+	})
+	slices.Sort(causes)
+	client, err := s.AnyAPI(ctx)
+	if err != nil {
+		return causes
+	}
+	if servers, _ := clusterdns.Find(ctx, client); servers != nil {
+		causes = append(causes, dnsCauses(SurveyDNS(ctx, s, servers), s.Cluster.Spec.Network.CNI)...)
+	}
+	return causes
+}
+
+func dnsCauses(r *clusterdns.Report, cni inventory.CNI) []string {
+	packets := "the pod network's packets"
+	if cni.Plugin == inventory.CNIFlannel && cni.Backend != inventory.CNIBackendHostGW {
+		packets = "UDP port 8472 or forwarded packets"
+	}
+	var causes []string
+	for _, n := range r.Nodes {
+		if strings.Contains(n.PodErr, "plugin/loop") {
+			causes = append(causes, fmt.Sprintf("%s: CoreDNS forwards to itself in a loop; fix the node's name servers, then run: kubectl -n kube-system delete pod %s", n.Name, n.Pod))
+		}
+		if cut := n.Unreached(); len(cut) > 0 {
+			causes = append(causes, fmt.Sprintf("something drops %s between %s and %s", packets, n.Name, strings.Join(cut, ", ")))
+		}
+	}
+	return causes
+}

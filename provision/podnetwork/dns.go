@@ -1,0 +1,130 @@
+package podnetwork
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+const dnsRolloutTimeout = 2 * time.Minute
+
+var scaleDownDNS = phase.Change{Kind: phase.ChangeObject, Name: "Deployment kube-system/" + kube.CoreDNS, Text: "scaled to 0 once every node has its own CoreDNS"}
+
+// dnsStep moves lookups to the DaemonSet's current pods without losing one.
+type dnsStep struct {
+	site    *session.Session
+	objects phase.Phase
+}
+
+// RollOutDNS gives every node its own CoreDNS pod.
+func RollOutDNS(s *session.Session) phase.Phase {
+	d := dnsStep{s, applyObjects(s, "dns", clusterdns.Objects)}
+	return phase.Phase{Name: "dns", Done: d.done, Do: d.do, After: []string{"init", kube.CoreDNS}, Explain: d.explain, Foresee: d.predict}
+}
+
+// DNSBeforeDrains keeps drains from evicting the only DNS pods that a cluster has.
+func DNSBeforeDrains(s *session.Session) phase.Phase {
+	p := RollOutDNS(s)
+	p.Name, p.After = "local-dns", nil
+	return p
+}
+
+func (d dnsStep) done(ctx context.Context) (bool, error) {
+	if done, err := d.objects.Done(ctx); !done || err != nil {
+		return false, err
+	}
+	due, err := d.scaleDownDue(ctx)
+	return !due, err
+}
+
+func (d dnsStep) scaleDownDue(ctx context.Context) (bool, error) {
+	client, err := d.site.AnyAPI(ctx)
+	if err != nil {
+		return false, err
+	}
+	if waiting, err := userNetworkMissing(ctx, d.site, client); waiting || err != nil {
+		return false, err
+	}
+	return clusterdns.Redundant(ctx, client)
+}
+
+func (d dnsStep) do(ctx context.Context) error {
+	if err := d.objects.Do(ctx); err != nil {
+		return err
+	}
+	client, err := d.site.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	if waiting, err := userNetworkMissing(ctx, d.site, client); waiting || err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, dnsRolloutTimeout)
+	defer cancel()
+	err = awaitPods(limited, d.site, "CoreDNS on every node", d.advanceRollout)
+	if err != nil && ctx.Err() == nil {
+		// A later phase may fix the node, such as an upgrade that sets resolvConf. verify-pods has
+		// the final say.
+		phase.Tell(ctx, "continuing with the running DNS pods: "+err.Error())
+		return nil
+	}
+	return err
+}
+
+// advanceRollout takes one step of the rollout. It fails until the rollout is complete.
+func (d dnsStep) advanceRollout(ctx context.Context) error {
+	client, err := d.site.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	pending := client.DaemonsReady(ctx, clusterdns.DaemonSet, inventory.HostNames(d.site.Cluster.Nodes()))
+	if pending == nil {
+		pending = clusterdns.ScaleDown(ctx, client)
+	}
+	leaving, err := clusterdns.Leaving(ctx, client)
+	if len(leaving) > 0 {
+		err = d.site.Each(ctx, d.site.Cluster.Nodes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+			return expireFlows(ctx, h, leaving)
+		})
+	}
+	if pending != nil {
+		return pending
+	}
+	return err
+}
+
+func expireFlows(ctx context.Context, h host.Host, podIPs []string) error {
+	found, err := h.Run(ctx, host.Command{Argv: clusterdns.ExpireFlowsCommand(podIPs...)})
+	if err != nil {
+		return fmt.Errorf("expiring DNS flows: %w", err)
+	}
+	if strings.TrimSpace(string(found)) != "0" {
+		return errors.New("lookups still go to the old pods")
+	}
+	return nil
+}
+
+func (d dnsStep) explain(ctx context.Context) ([]phase.Change, error) {
+	changes, err := d.objects.Explain(ctx)
+	if err != nil {
+		return nil, err
+	}
+	due, err := d.scaleDownDue(ctx)
+	if due {
+		changes = append(changes, scaleDownDNS)
+	}
+	return changes, err
+}
+
+func (dnsStep) predict(context.Context, []string) (phase.State, []phase.Change, error) {
+	return phase.ToChange, explainObjects([]string{"DaemonSet kube-system/" + clusterdns.DaemonSet, "Service kube-system/" + clusterdns.Service}), nil
+}

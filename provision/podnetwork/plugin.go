@@ -1,0 +1,79 @@
+package podnetwork
+
+import (
+	"context"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// InstallPlugin applies the pod network: the embedded flannel, or the user's manifests.
+func InstallPlugin(k *node.Kit) phase.Phase {
+	p := applyObjects(k.Session, "network", func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error) { return k.NetworkManifests() })
+	p.After = []string{"init"}
+	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) { return predictNetwork(k) }
+	return p
+}
+
+// applyObjects returns a phase that applies objects server-side, unless they already match.
+func applyObjects(s *session.Session, name string, wanted func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error)) phase.Phase {
+	read := func(ctx context.Context) (*kube.Client, []*unstructured.Unstructured, error) {
+		client, err := s.AnyAPI(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		objects, err := wanted(ctx, client)
+		return client, objects, err
+	}
+	return phase.Phase{
+		Name: name,
+		Done: func(ctx context.Context) (bool, error) {
+			client, objects, err := read(ctx)
+			if err != nil {
+				return false, err
+			}
+			differ, err := client.Differ(ctx, objects)
+			return !differ, err
+		},
+		Do: func(ctx context.Context) error {
+			client, objects, err := read(ctx)
+			if err != nil {
+				return err
+			}
+			_, err = client.Apply(ctx, objects)
+			return err
+		},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			client, objects, err := read(ctx)
+			if err != nil {
+				return nil, err
+			}
+			differing, err := client.Differing(ctx, objects)
+			return explainObjects(differing), err
+		},
+	}
+}
+
+func predictNetwork(k *node.Kit) (phase.State, []phase.Change, error) {
+	objects, err := k.NetworkManifests()
+	if err != nil || len(objects) == 0 {
+		return phase.AlreadyDone, nil, err
+	}
+	var names []string
+	for _, o := range objects {
+		names = append(names, kube.ObjectName(o))
+	}
+	return phase.ToChange, explainObjects(names), nil
+}
+
+func explainObjects(names []string) []phase.Change {
+	var explained []phase.Change
+	for _, name := range names {
+		explained = append(explained, phase.Change{Kind: phase.ChangeObject, Name: name, Text: "applied"})
+	}
+	return explained
+}

@@ -1,0 +1,108 @@
+package podnetwork
+
+import (
+	"context"
+	"fmt"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/netpolicy"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// policyStep installs, updates or removes the firewall that enforces NetworkPolicies.
+type policyStep struct {
+	site  *session.Session
+	state netpolicy.State
+}
+
+// ReconcilePolicy must run before a new cluster is marked as established. A
+// resumed run could not tell it from an old cluster afterwards.
+func ReconcilePolicy(k *node.Kit, newCluster bool) phase.Phase {
+	p := policyStep{k.Session, netpolicy.State{New: newCluster, Image: netpolicy.Image(k.Cluster.Spec.Network.CNI, k.Bundle)}}
+	return phase.Phase{Name: "network-policy", Done: p.done, Do: p.do, After: []string{"init"}, Explain: p.explain, Foresee: p.predict}
+}
+
+func (p policyStep) decide(ctx context.Context) (*kube.Client, netpolicy.Action, error) {
+	client, err := p.site.AnyAPI(ctx)
+	if err == nil {
+		p.state.Installed, err = netpolicy.Installed(ctx, client)
+	}
+	return client, netpolicy.Decide(p.site.Cluster.Spec.Network.CNI, p.state), err
+}
+
+func (p policyStep) install() phase.Phase {
+	return applyObjects(p.site, "network-policy", func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error) {
+		return netpolicy.Objects(p.site.Cluster, p.state.Image)
+	})
+}
+
+func (p policyStep) done(ctx context.Context) (bool, error) {
+	client, action, err := p.decide(ctx)
+	switch {
+	case err != nil:
+		return false, err
+	case action == netpolicy.Install:
+		return p.install().Done(ctx)
+	case action == netpolicy.Ask:
+		return true, warnUnenforcedPolicies(ctx, client)
+	}
+	return action == netpolicy.Leave, nil
+}
+
+func (p policyStep) do(ctx context.Context) error {
+	client, action, err := p.decide(ctx)
+	if err != nil {
+		return err
+	}
+	if action == netpolicy.Install {
+		return p.install().Do(ctx)
+	}
+	nodes := p.site.Cluster.Nodes()
+	return netpolicy.Uninstall(ctx, client, inventory.HostNames(nodes), func(ctx context.Context) error {
+		return p.site.Each(ctx, nodes, func(ctx context.Context, _ inventory.Host, h host.Host) error {
+			return system.RunAll(ctx, h, netpolicy.FlushCommand())
+		})
+	})
+}
+
+func (p policyStep) explain(ctx context.Context) ([]phase.Change, error) {
+	_, action, err := p.decide(ctx)
+	return explainPolicy(action), err
+}
+
+func (p policyStep) predict(context.Context, []string) (phase.State, []phase.Change, error) {
+	switch {
+	case !p.state.New: // a backup decides what is installed
+		return phase.NotKnown, nil, nil
+	case netpolicy.Decide(p.site.Cluster.Spec.Network.CNI, p.state) == netpolicy.Install:
+		return phase.ToChange, explainPolicy(netpolicy.Install), nil
+	}
+	return phase.AlreadyDone, nil, nil
+}
+
+func explainPolicy(action netpolicy.Action) []phase.Change {
+	text := "applied: it enforces NetworkPolicies"
+	if action == netpolicy.Remove {
+		text = "removed with its rules: NetworkPolicies have no effect afterwards"
+	}
+	return []phase.Change{{Kind: phase.ChangeObject, Name: "DaemonSet kube-system/" + netpolicy.Name, Text: text}}
+}
+
+func warnUnenforcedPolicies(ctx context.Context, client *kube.Client) error {
+	policies, err := client.NetworkingV1().NetworkPolicies(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return err
+	}
+	phase.Tell(ctx, fmt.Sprintf(`this cluster does not enforce NetworkPolicies; it has %d
+  review them: kubectl get networkpolicies --all-namespaces
+  then set spec.network.cni.networkPolicy to enforce or ignore`, len(policies.Items)))
+	return nil
+}

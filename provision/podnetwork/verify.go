@@ -1,0 +1,86 @@
+package podnetwork
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/netpolicy"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+const (
+	// surveyTimeout outlasts one lost SYN, which is sent again after a second.
+	surveyTimeout     = 2 * time.Second
+	verifyPodsTimeout = 3 * time.Minute
+)
+
+// VerifyPods proves on every run that names resolve on each node, that nodes
+// reach each other's pods, and that the firewall runs. It changes nothing.
+func VerifyPods(s *session.Session) phase.Phase {
+	check := withLikelyCauses(s, phase.Check{Name: "DNS and the pod network on every node", Every: podsPoll, Run: func(ctx context.Context) error { return podsWork(ctx, s) }})
+	return phase.Phase{Name: "verify-pods", Gate: []phase.Check{check}, GateTimeout: verifyPodsTimeout}
+}
+
+func podsWork(ctx context.Context, s *session.Session) error {
+	client, err := s.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	if waiting, err := userNetworkMissing(ctx, s, client); waiting || err != nil {
+		return err // the data-path phase tells the user what to do
+	}
+	for _, name := range []string{clusterdns.DaemonSet, netpolicy.Name} {
+		if err := client.DaemonsReady(ctx, name, inventory.HostNames(s.Cluster.Nodes())); err != nil {
+			return err
+		}
+	}
+	servers, err := clusterdns.Find(ctx, client)
+	if servers == nil {
+		return err
+	}
+	if problems := SurveyDNS(ctx, s, servers).Problems(); len(problems) > 0 {
+		return errors.Join(ctx.Err(), errors.New(strings.Join(problems, "; ")))
+	}
+	return nil
+}
+
+// userNetworkMissing reports whether pods cannot start until the user installs a pod network.
+func userNetworkMissing(ctx context.Context, s *session.Session, client *kube.Client) (bool, error) {
+	if s.Cluster.Spec.Network.CNI.Plugin != inventory.CNINone {
+		return false, nil
+	}
+	waiting, err := client.NodesWithoutNetwork(ctx)
+	return len(waiting) > 0, err
+}
+
+// SurveyDNS tests DNS from every node.
+func SurveyDNS(ctx context.Context, s *session.Session, servers *clusterdns.Servers) *clusterdns.Report {
+	var hosts []clusterdns.Host
+	for _, ih := range s.Cluster.Nodes() {
+		hosts = append(hosts, clusterdns.Host{Name: ih.Name, Dialer: hostDialer{s, ih.Name}})
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(surveyTimeout))
+	defer cancel()
+	return servers.Survey(ctx, hosts, clusterdns.Name(s.Cluster.Spec.Network.DNSDomain))
+}
+
+// hostDialer finds its host when it dials, so a host that is still connecting delays no other.
+type hostDialer struct {
+	site *session.Session
+	name string
+}
+
+func (t hostDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	h, err := t.site.Host(t.name)
+	if err != nil {
+		return nil, err
+	}
+	return h.DialContext(ctx, network, address)
+}

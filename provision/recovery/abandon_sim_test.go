@@ -1,0 +1,277 @@
+package recovery_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/restore"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// wellAgain recovers, and wants the cluster to be as it was before anything was begun to
+// make it anew, and to be worked with.
+func wellAgain(t *testing.T, w *sim.World, c *inventory.Cluster, dir string, o recovery.Options) {
+	t.Helper()
+	if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, w.Dial, o, nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	if bad := append(w.Broken(), asBefore(w, c)); strings.Join(bad, "") != "" {
+		t.Errorf("%q", bad)
+	}
+	if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, w.Dial, recovery.Options{}, nil, nil); err != nil || tally.Changed > 0 {
+		t.Errorf("a second recovery changed %d, error %v", tally.Changed, err)
+	}
+	if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dir, nil, nil); err != nil {
+		t.Errorf("apply after it: %v", err)
+	}
+}
+
+// stopsSurvivor has a recovery killed that has stopped cp-1, which alone was left; then
+// the others are found.
+func stopsSurvivor(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) {
+	t.Helper()
+	cut := sim.Cut{Host: "cp-1", Name: "step restore-stop-1", Nth: 1, When: sim.After, Fault: sim.Dies}
+	if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, &cut, nil); err == nil || !w.Struck() {
+		t.Fatalf("it was not killed: %v", err)
+	}
+	w.Back()
+	found(w, "cp-2", "cp-3")
+}
+
+// TestWhatIsWrittenNowIsNotThrownAway: something was begun to make the cluster anew, and
+// the one before it has its quorum when recover looks.
+func TestWhatIsWrittenNowIsNotThrownAway(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	started := func(w *sim.World, names ...string) {
+		for _, name := range names {
+			if err := w.Host(name).TakeBack(layout.ParkedManifestDir, ""); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for _, row := range []struct {
+		says  string
+		begin func(t *testing.T, w *sim.World)
+	}{
+		{"a recovery has stopped the survivor, and the others get power again", func(t *testing.T, w *sim.World) {
+			scenario.Lost(w, "cp-2", "cp-3")
+			stopsSurvivor(t, w, c, dirs[0])
+		}},
+		{"a restore has stopped all, and two run again", func(t *testing.T, w *sim.World) {
+			scenario.KilledAt(t, w, c, dirs[0], from, "exchange")
+			started(w, "cp-1", "cp-2")
+		}},
+		{"a restore has given all new data, and two run again with theirs", func(t *testing.T, w *sim.World) {
+			scenario.KilledAt(t, w, c, dirs[0], from, "start-etcd")
+			for _, name := range []string{"cp-1", "cp-2"} {
+				h := w.Host(name)
+				h.Rename(layout.EtcdMemberDir, "/root/new")
+				token := strings.Fields(strings.SplitN(string(h.RestoreFacts()), "\nkept ", 2)[1])[0]
+				if err := h.TakeBack(layout.ParkedManifestDir, token); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}},
+		{"a restore has stopped one", func(t *testing.T, w *sim.World) {
+			scenario.KilledAt(t, w, c, dirs[0], from, "exchange")
+			started(w, "cp-2", "cp-3")
+		}},
+		{"a restore has stopped nothing", func(t *testing.T, w *sim.World) {
+			scenario.KilledAt(t, w, c, dirs[0], from, "unpack")
+		}},
+	} {
+		for _, way := range []recovery.Way{recovery.WayNone, recovery.WayBringBack} {
+			t.Run(row.says+", --way "+string(way), func(t *testing.T) {
+				fakeclock.Run(t, func(t *testing.T) {
+					w := start.World(t, c)
+					w.Slow = true
+					row.begin(t, w)
+					wellAgain(t, w, c, dirs[0], recovery.Options{Way: way})
+				})
+			})
+		}
+	}
+}
+
+// TestARestoreThatIsNotWantedIsGivenUp wherever it was killed, as long as no new member
+// has started.
+func TestARestoreThatIsNotWantedIsGivenUp(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	for _, at := range []string{"push", "unpack", "stop", "exchange", "start-etcd"} {
+		t.Run(at, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				scenario.KilledAt(t, w, c, dirs[0], from, at)
+				wellAgain(t, w, c, dirs[0], recovery.Options{Way: recovery.WayBringBack})
+				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil || scenario.NotRestored(w, c) != "" {
+					t.Errorf("a restore after it: %v, %s", err, scenario.NotRestored(w, c))
+				}
+			})
+		})
+	}
+	t.Run("too late", func(t *testing.T) {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			scenario.KilledAt(t, w, c, dirs[0], from, "start-api")
+			tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{Way: recovery.WayBringBack}, nil, nil)
+			if err == nil || !strings.Contains(err.Error(), "can no longer be rolled back") || tally.Changed > 0 {
+				t.Errorf("changed %d, error %v", tally.Changed, err)
+			}
+		})
+	})
+}
+
+// TestAMasterComesBackFromARestoreThatWasGivenUp: it was lost between its old data and
+// the new ones, or with these.
+func TestAMasterComesBackFromARestoreThatWasGivenUp(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	for _, last := range []string{"move aside " + layout.EtcdMemberDir, "sh ..."} {
+		for _, kept := range []bool{true, false} {
+			t.Run(last, func(t *testing.T) {
+				fakeclock.Run(t, func(t *testing.T) {
+					w := start.World(t, c)
+					scenario.KilledAt(t, w, c, dirs[0], from, "exchange")
+					h := w.Host("cp-3")
+					var token string
+					for p := range h.Files {
+						if rest, ok := strings.CutPrefix(p, "/var/lib/etcd/restore-"); ok {
+							token, _, _ = strings.Cut(rest, "/")
+						}
+					}
+					if kept {
+						h.MarkKept(token)
+					}
+					h.Rename(layout.EtcdMemberDir, layout.EtcdMemberDir+".ha-install-before")
+					if last == "sh ..." {
+						if err := h.ExchangeData(token); err != nil {
+							t.Fatal(err)
+						}
+					}
+					scenario.Lost(w, "cp-3")
+					if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{}, nil, nil); err != nil {
+						t.Fatal(err)
+					}
+					found(w, "cp-3")
+					if kept {
+						wellAgain(t, w, c, dirs[0], recovery.Options{})
+						return
+					}
+					var said []string
+					if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
+						t.Fatal(err)
+					}
+					if text := strings.Join(said, "\n"); !strings.Contains(text, "ha-install replace INVENTORY cp-3") || len(w.Foreign()) > 0 {
+						t.Errorf("foreign %q; said:\n%s", w.Foreign(), text)
+					}
+					if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-3", "", nil); err != nil {
+						t.Fatalf("replace: %v", err)
+					}
+					if bad := append(w.Broken(), scenario.Joined(w, c)); strings.Join(bad, "") != "" {
+						t.Errorf("%q", bad)
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestGivingUpStoppedAnywhere kills what gives a restore up that has moved data aside.
+func TestGivingUpStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	var state *sim.State
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		scenario.KilledAt(t, w, c, dirs[0], from, "start-etcd")
+		w.Begin(t.Context(), nil)
+		state = w.Keep()
+	})
+	f := scenario.Workflow{
+		Name: "recover that gives up a restore which is not wanted", Cluster: c, Start: state,
+		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
+			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{Way: recovery.WayBringBack}, cut, nil)
+			return err
+		},
+		Wrong: func(w *sim.World) string { return asBefore(w, c) },
+		About: scenario.NotTheLock,
+	}
+	f.Everywhere(t)
+}
+
+// TestWhatIsGivenUpStaysSo also where nobody votes when the next run looks: clients may
+// have written since.
+func TestWhatIsGivenUpStaysSo(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		scenario.KilledAt(t, w, c, dirs[0], from, "start-etcd")
+		scenario.Lost(w, "cp-3")
+		ctx, kill := context.WithCancel(t.Context())
+		defer kill()
+		_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{Way: recovery.WayBringBack}, nil, func(e phase.Event) {
+			if e.Kind == phase.Started && e.Phase == "quorum" {
+				kill()
+			}
+		})
+		if !errors.Is(err, context.Canceled) {
+			t.Fatalf("it was not killed: %v", err)
+		}
+		for _, name := range []string{"cp-1", "cp-2"} {
+			w.Host(name).Units["kubelet.service"].Active = false
+		}
+		found(w, "cp-3")
+		wellAgain(t, w, c, dirs[0], recovery.Options{})
+	})
+}
+
+// TestGivingARecoveryUpStoppedAnywhere kills what gives a recovery up whose lost masters
+// are back: the balancers know them again.
+func TestGivingARecoveryUpStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := twoLost(t, c, dirs[0])
+	var state *sim.State
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		stopsSurvivor(t, w, c, dirs[0])
+		w.Begin(t.Context(), nil)
+		state = w.Keep()
+	})
+	f := scenario.Workflow{
+		Name: "recover that gives up a recovery whose lost masters are back", Cluster: c, Start: state,
+		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
+			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, cut, nil)
+			return err
+		},
+		Wrong: func(w *sim.World) string {
+			wrong := asBefore(w, c)
+			for _, lb := range []string{"lb-1", "lb-2"} {
+				if config := string(w.Host(lb).Files["/etc/haproxy/haproxy.cfg"].Content); !strings.Contains(config, "server cp-2") {
+					wrong += "; " + lb + " sends nobody to cp-2"
+				}
+			}
+			return wrong
+		},
+		About: scenario.NotTheLock,
+	}
+	f.Everywhere(t)
+}

@@ -1,0 +1,77 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ha-install/ha-install/provision/apply"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// joinBareMasters runs the apply stages to join bare masters, and reports the masters still missing.
+func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) error {
+	if without := rc.facts.excluded; rc.way == WayFinish && len(without) > 0 {
+		return run.Run(ctx, node.ReportMissing(without, "They are members of the new cluster but do not vote.\n"+offlineMemberAdvice(without[0])))
+	}
+	var away, unfit, empty []string
+	bare := false
+	for _, m := range rc.facts.masters {
+		switch {
+		case m.unreachable:
+			away = append(away, m.name)
+		case m.bare, m.returned:
+			bare = true
+		case m.missingFile != "":
+			unfit = append(unfit, m.name)
+		case !rc.way.rebuilds() && !m.oldDataAside && (!m.data || m.abandonedData):
+			empty = append(empty, m.name)
+		}
+	}
+	if bare {
+		if err := rc.requireBalancers(); err != nil {
+			return err
+		}
+		a, err := node.Open(rc.Session)
+		if err != nil {
+			return err
+		}
+		if err := a.FindStartingPoint(ctx); err != nil {
+			return err
+		}
+		if err := run.Run(ctx, apply.Stages(a, apply.Hooks{})); err != nil {
+			return err
+		}
+	}
+	if len(empty) > 0 {
+		if err := run.Run(ctx, node.ReportMissing(empty, "They are members, but their data is gone: ha-install replace INVENTORY "+empty[0])); err != nil {
+			return err
+		}
+	}
+	gone := append(away, unfit...)
+	switch {
+	case len(gone) == 0:
+		return nil
+	case !rc.way.rebuilds() && (rc.note == nil || !rc.note.Done):
+		return run.Run(ctx, node.ReportMissing(gone, "The cluster is unchanged, and they are still members.\n"+offlineMemberAdvice(gone[0])))
+	}
+	return run.Run(ctx, node.ReportMissing(gone, fmt.Sprintf("The cluster has %d of %d masters. Reinstall the missing hosts, then join them with ha-install apply INVENTORY.\nA host that returns with its old data cannot rejoin: ha-install recover INVENTORY moves that data aside and joins it",
+		len(rc.facts.masters)-len(gone), len(rc.facts.masters))))
+}
+
+// offlineMemberAdvice says what to run for masters that are members but do not vote.
+func offlineMemberAdvice(name string) string {
+	return "If a host is only off: power it on, then ha-install recover INVENTORY. If it is lost: ha-install replace INVENTORY " + name
+}
+
+// requireBalancers requires all balancers to be reachable. An absent one would not learn of
+// new masters. Its peers would drop it, and both sides would hold the VIP.
+func (rc *recovery) requireBalancers() error {
+	for _, ih := range rc.fullInventory.Balancers() {
+		if _, here := rc.Cluster.HostByName(ih.Name); !here {
+			return errors.New("the balancer " + ih.Name + " cannot be reached: masters cannot join without it\nrun: bring it back, then ha-install apply INVENTORY")
+		}
+	}
+	return nil
+}

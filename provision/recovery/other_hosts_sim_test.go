@@ -1,0 +1,106 @@
+package recovery_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+)
+
+// TestRecoverHeedsNoNoteOfAnotherCluster: the survivor was once part of another
+// cluster, which had been restored.
+func TestRecoverHeedsNoNoteOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		note, err := json.Marshal(state.RestoreNote{
+			Token: "other-0011223344556677", Verb: "restore", Manifest: backup.Manifest{Cluster: "other"}, Cluster: "cp-3=https://198.51.100.23:2380",
+			Before: 7, After: 8, Done: true, Began: time.Now().Add(-1000 * time.Hour),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.Host("cp-1").Put(layout.RestoreFile, 0o600, string(note))
+		scenario.Lost(w, "cp-2", "cp-3")
+		var said []string
+		_, err = scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, func(e phase.Event) { said = append(said, e.Message) })
+		if text := strings.Join(said, "\n"); err != nil || !strings.Contains(text, "way      survivor") {
+			t.Errorf("%v\n%s", err, text)
+		}
+	})
+}
+
+// TestRecoverEndsTheBalancerOfAFencedMaster: it is here and not whole, and would send
+// clients to all that it knew.
+func TestRecoverEndsTheBalancerOfAFencedMaster(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)
+	start := scenario.Finished(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		scenario.Lost(w, "cp-3")
+		delete(w.Host("cp-2").Files, "/etc/kubernetes/scheduler.conf")
+		w.Host("cp-2").Mute = true
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{Lost: []string{"cp-3"}}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"cp-1", "cp-2"} {
+			h := w.Host(name)
+			if config := string(h.Files["/etc/haproxy/haproxy.cfg"].Content); h.Units["haproxy.service"].Active && strings.Contains(config, "server cp-3") {
+				t.Errorf("%s still sends clients to cp-3, which is left out", name)
+			}
+		}
+	})
+}
+
+// TestBalancersThatComeBackDoNotGetTheVIP: they have the old configuration, and may see
+// API servers of the old cluster. Those that are left are ahead of them, also while they
+// see no API server; with all in one cluster nobody is.
+func TestBalancersThatComeBackDoNotGetTheVIP(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)
+	start := twoLost(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		priority := func(name string) (n int) {
+			_, after, _ := strings.Cut(string(w.Host(name).Files[templates.KeepalivedPath].Content), "\n    priority ")
+			if _, err := fmt.Sscan(after, &n); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			return n
+		}
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		const withoutBackend = -50
+		if left, back := priority("cp-1"), priority("cp-2"); left+withoutBackend <= back {
+			t.Errorf("cp-1 has priority %d, cp-2 would come back with %d", left, back)
+		}
+		found(w, "cp-2", "cp-3")
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if one, two, three := priority("cp-1"), priority("cp-2"), priority("cp-3"); one != two || two != three {
+			t.Errorf("priorities %d, %d, %d", one, two, three)
+		}
+		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+			t.Errorf("%q", bad)
+		}
+	})
+}

@@ -1,0 +1,303 @@
+package recovery_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// found gives it back.
+func found(w *sim.World, names ...string) {
+	for _, name := range names {
+		w.Host(name).Down, w.Host(name).Mute = false, false
+	}
+}
+
+// twoLost is a cluster of which one master is left.
+func twoLost(t *testing.T, c *inventory.Cluster, dir string) *sim.State {
+	t.Helper()
+	return scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
+		scenario.Running(t, w, c, dir)
+		scenario.Lost(w, "cp-2", "cp-3")
+	})
+}
+
+func TestRecoverFromASurvivorStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	f := scenario.Workflow{
+		Name: "recover from one master of three", Cluster: c, Start: twoLost(t, c, dirs[0]),
+		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
+			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, cut, nil)
+			return err
+		},
+		Wrong: scenario.OnlyOne,
+		About: scenario.NotTheLock,
+	}
+	f.Everywhere(t)
+}
+
+// TestThreeVotersAfterALostQuorum goes all the way: two of three lost, the one
+// that is left makes a cluster of its own, the others come back as they were,
+// and cannot merge; they are cleaned, and join.
+func TestThreeVotersAfterALostQuorum(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := twoLost(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		scenario.Planned(t, w, c, dirs[0], scenario.OnlyMasters(w, "cp-1"), "way      survivor")
+		var said []string
+		say := func(e phase.Event) { said = append(said, e.Message) }
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, say); err != nil {
+			t.Fatal(err)
+		}
+		text := strings.Join(said, "\n")
+		for _, want := range []string{"cp-2     cannot be reached", "way      survivor", "power them on instead", "missing: cp-2, cp-3"} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%q is not said:\n%s", want, text)
+			}
+		}
+		if bad := scenario.OnlyOne(w); bad != "" {
+			t.Error(bad)
+		}
+		if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, nil); err != nil || tally.Changed > 0 {
+			t.Errorf("a second recovery changed %d, error %v", tally.Changed, err)
+		}
+
+		found(w, "cp-2", "cp-3")
+		if votes := w.Votes(); len(votes) != 1 {
+			t.Errorf("those that came back are members: %q", votes)
+		}
+		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil); err == nil {
+			t.Error("apply goes on where members of two clusters run")
+		}
+		scenario.Planned(t, w, c, dirs[0], w.Dial, "way      clean: cp-2, cp-3 came back")
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+			t.Errorf("%q", bad)
+		}
+		if aside := w.Host("cp-2").Aside; !slices.Contains(aside, "/var/lib/etcd") {
+			t.Errorf("cp-2's data were not moved aside: %q", aside)
+		}
+	})
+}
+
+func TestRecoverWhereDataAreLost(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	store := from[:strings.LastIndex(from, "/prod/")]
+	for _, test := range []struct {
+		says string
+		lost []string
+		way  string
+	}{
+		{"of two masters", []string{"cp-1", "cp-3"}, "way      survivor"},
+		{"of all masters", []string{"cp-1", "cp-2", "cp-3"}, "way      backup"},
+	} {
+		t.Run(test.says, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				w.Slow, w.MayEnd = true, true
+				for _, name := range test.lost {
+					w.LoseData(name)
+				}
+				var said []string
+				o := recovery.Options{Backup: snapshot.Options{Directory: t.TempDir()}}
+				if strings.HasSuffix(test.way, "backup") {
+					o.Backup.Directory = store
+				}
+				if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, o, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
+					t.Fatal(err)
+				}
+				if text := strings.Join(said, "\n"); !strings.Contains(text, test.way) {
+					t.Errorf("%q is not said:\n%s", test.way, text)
+				}
+				if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
+					t.Errorf("%q", bad)
+				}
+			})
+		})
+	}
+}
+
+func TestMembersThatOnlyStoppedAreBroughtBack(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow, w.MayEnd = true, true
+		for _, name := range []string{"cp-1", "cp-2", "cp-3"} {
+			w.Host(name).Units["kubelet.service"].Active = false
+		}
+		before := w.Votes()
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if token, _ := w.Restored(); token != "" || !slices.Equal(w.Votes(), before) {
+			t.Errorf("the cluster was made anew (%q), members %q", token, w.Votes())
+		}
+		if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil || tally.Changed > 0 {
+			t.Errorf("a second recovery changed %d, error %v", tally.Changed, err)
+		}
+		var conflict *failure.ConflictError
+		w.Host("cp-1").Units["kubelet.service"].Active, w.Host("cp-2").Units["kubelet.service"].Active = false, false
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{Way: recovery.WayBackup}, nil, nil); !errors.As(err, &conflict) {
+			t.Errorf("from a backup that is not there: %v", err)
+		}
+	})
+}
+
+// TestRecoverWantsTheOperatorsWord has etcd made anew only when somebody has
+// said of all that cannot be reached that it is off, and nobody sees it.
+func TestRecoverWantsTheOperatorsWord(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := twoLost(t, c, dirs[0])
+	for _, test := range []struct {
+		says string
+		o    recovery.Options
+		meet func(*sim.World)
+		want string
+	}{
+		{says: "no word", want: "--lost cp-2,cp-3"},
+		{says: "a word about one of two", o: recovery.Options{Lost: []string{"cp-2"}}, want: "cp-3 cannot be reached, and may still run"},
+		{says: "a word about one that answers", o: recovery.Options{Lost: []string{"cp-1", "cp-2", "cp-3"}}, want: "cp-1 is not lost"},
+		{says: "a word about a host that is not there", o: recovery.Options{Lost: []string{"cp-2", "cp-3", "cp-9"}}, want: "no master or balancer cp-9"},
+		{says: "a lost one is seen by the others", o: scenario.Cp1Left, meet: func(w *sim.World) { w.Host("cp-2").Down = false }, want: "cp-2 is not dead"},
+		{says: "another way was agreed to", o: recovery.Options{Lost: scenario.Cp1Left.Lost, Agreed: new(recovery.Way)}, want: `the way was "", it is "survivor"`},
+	} {
+		t.Run(test.says, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				w.Slow = true
+				if test.meet != nil {
+					test.meet(w)
+				}
+				tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), test.o, nil, nil)
+				if err == nil || !strings.Contains(err.Error(), test.want) || tally.Changed > 0 {
+					t.Errorf("%d changed, error %v, want %q", tally.Changed, err, test.want)
+				}
+				if note := w.Host("cp-1").Files[layout.RestoreFile]; note.Content != nil {
+					t.Errorf("a refused recovery left %s", note.Content)
+				}
+			})
+		})
+	}
+}
+
+// TestOldMembersThatCanBeReachedAreFenced: a master that does not take part is
+// stopped before another cluster runs beside what it has, and joins later.
+func TestOldMembersThatCanBeReachedAreFenced(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		scenario.Lost(w, "cp-3")
+		delete(w.Host("cp-2").Files, "/etc/kubernetes/scheduler.conf")
+		w.Host("cp-2").Mute = true
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{Lost: []string{"cp-3"}}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if bad := scenario.OnlyOne(w); bad != "" {
+			t.Error(bad)
+		}
+		left := w.Host("cp-2")
+		if _, manifest := left.Files["/etc/kubernetes/manifests/etcd.yaml"]; manifest || left.Units["kubelet.service"].Active {
+			t.Errorf("cp-2 may run its old etcd: manifest %v, kubelet %v", manifest, left.Units["kubelet.service"])
+		}
+		found(w, "cp-2", "cp-3")
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+			t.Errorf("%q", bad)
+		}
+	})
+}
+
+// TestARecoveryIsGivenUpWhenTheLostComeBack: nothing was stopped yet, and to
+// finish it would lose what is written to the cluster that has its quorum again.
+func TestARecoveryIsGivenUpWhenTheLostComeBack(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := twoLost(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		ctx, kill := context.WithCancel(t.Context())
+		defer kill()
+		_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, func(e phase.Event) {
+			if e.Kind == phase.Started && e.Phase == "stop" {
+				kill()
+			}
+		})
+		if note := string(w.Host("cp-1").Files[layout.RestoreFile].Content); !errors.Is(err, context.Canceled) || !strings.Contains(note, `"lost":["cp-2","cp-3"]`) {
+			t.Fatalf("it was not stopped behind its note: %v, %s", err, note)
+		}
+		found(w, "cp-2", "cp-3")
+		before := w.Votes()
+		if config := string(w.Host("lb-1").Files["/etc/haproxy/haproxy.cfg"].Content); strings.Contains(config, "server cp-2") {
+			t.Error("clients are sent to a master that is lost while the recovery is broken off")
+		}
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, scenario.Cp1Left, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if config := string(w.Host("lb-1").Files["/etc/haproxy/haproxy.cfg"].Content); !strings.Contains(config, "server cp-2") {
+			t.Error("clients are still sent to one master only")
+		}
+		if token, _ := w.Restored(); token != "" || !slices.Equal(w.Votes(), before) || len(before) != 3 {
+			t.Errorf("the cluster was made anew (%q), members %q", token, w.Votes())
+		}
+		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil); err != nil {
+			t.Errorf("apply after it: %v", err)
+		}
+	})
+}
+
+// TestTheSurvivorIsAsleep: its data give what they hold only when its etcd runs.
+func TestTheSurvivorIsAsleep(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := twoLost(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		w.Host("cp-1").Units["kubelet.service"].Active = false
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if bad := scenario.OnlyOne(w); bad != "" {
+			t.Error(bad)
+		}
+		// Of the new cluster's own the etcd is stopped, and the old ones are back.
+		w.Host("cp-1").Units["kubelet.service"].Active = false
+		found(w, "cp-2", "cp-3")
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+			t.Errorf("%q", bad)
+		}
+	})
+}

@@ -1,0 +1,136 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// oldClusterHasQuorum reports whether the cluster from before the interrupted run has quorum, so its
+// writes count. A participant that votes with its old data proves that no new member
+// started: all participants swap their data before the first one starts. If only
+// non-participants vote, no participant may have started.
+func (rc *recovery) oldClusterHasQuorum() bool {
+	others := false
+	for _, m := range rc.verdict.Members {
+		seen, here := rc.seen[m.Host]
+		if !here || m.Inputs == nil || !m.Inputs.Linearizable.OK() || !seen.Data || seen.StaleEtcd || rc.note.CreatedDataOn(seen) {
+			continue
+		}
+		ih, _ := rc.fullInventory.HostByName(m.Host)
+		if rc.note.Includes(ih) {
+			return true
+		}
+		others = true
+	}
+	return others && !rc.newMemberStarted()
+}
+
+// newMemberStarted reports whether a new member may have run.
+func (rc *recovery) newMemberStarted() bool {
+	for _, m := range rc.seen {
+		if rc.note.CreatedDataOn(m) && m.Manifest["etcd"] {
+			return true
+		}
+	}
+	return false
+}
+
+// abandonedNote returns a master's note of an abandoned restore, or nil. With all, an interrupted
+// restore counts as abandoned too.
+func (rc *recovery) abandonedNote(name string, all bool) *state.RestoreNote {
+	m := rc.seen[name]
+	if m.Abandoned == nil && all && m.Note != nil && !m.Note.Done {
+		return m.Note
+	}
+	return m.Abandoned
+}
+
+// abandonIfQuorate rolls back an interrupted run that rebuilt nothing, once quorum is back. It also
+// rolls back its leftovers on returning masters.
+func (rc *recovery) abandonIfQuorate() []phase.Stage {
+	if !rc.facts.quorum {
+		return nil
+	}
+	stages := rc.rollBack(rc.note != nil && !rc.note.Done && !rc.facts.interrupted)
+	if len(stages) == 0 {
+		return nil
+	}
+	return append(stages, phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{gate.QuorumWith(rc.Session, etcd.Want{What: "after the rollback", NoSpace: true})}, GateTimeout: gate.RestartTimeout}))
+}
+
+// rollBack rolls back the masters of an abandoned restore and, with all, of an interrupted
+// one. It marks all notes abandoned before it starts anything: once clients can write, no
+// later run may resume that restore.
+func (rc *recovery) rollBack(all bool) []phase.Stage {
+	var noted, back, balancers []inventory.Host
+	for _, ih := range rc.Cluster.ControlPlanes() {
+		m, n := rc.seen[ih.Name], rc.abandonedNote(ih.Name, all)
+		if n == nil {
+			continue
+		}
+		if !n.Abandoned {
+			noted = append(noted, ih)
+		}
+		stopped := !m.Kubelet || slices.ContainsFunc(kube.Components, func(c string) bool { return !m.Manifest[c] })
+		if n.CreatedDataOn(m) || stopped && n.HasOldData(m) {
+			back = append(back, ih)
+		}
+	}
+	if len(noted)+len(back) == 0 {
+		return nil
+	}
+	if all && rc.note.Verb == "recover" { // a restore excludes no master from the balancers
+		balancers = rc.Cluster.Balancers()
+	}
+	out := &etcddata.Rebuild{Kit: rc.Kit}
+	return []phase.Stage{phase.InTurn(balancers, func(ih inventory.Host) phase.Phase {
+		p := backends{rc.Kit, rc.fullInventory}.dropLostBackends(ih)
+		p.Name = "let-in"
+		p.Explain = func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeReload, Name: "haproxy", Text: "sends clients to all masters that are here again"}}, nil
+		}
+		return p
+	}), phase.AtOnce(noted, func(ih inventory.Host) phase.Phase {
+		return rc.dropNote(ih, true, "what was begun is given up: it has started nothing new")
+	}), phase.AtOnce(back, func(ih inventory.Host) phase.Phase {
+		return out.RollBackMaster(ih, *rc.abandonedNote(ih.Name, all), rc.seen[ih.Name])
+	})}
+}
+
+// dropNote withdraws a master from the restore in its note. forAll marks the restore
+// abandoned for every master, including those that return later with the same note.
+func (rc *recovery) dropNote(ih inventory.Host, forAll bool, why string) phase.Phase {
+	return phase.Phase{
+		Name: "give-up", Host: ih.Name,
+		Do: func(ctx context.Context) error {
+			h, err := rc.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			n := *cmp.Or(rc.seen[ih.Name].Abandoned, rc.seen[ih.Name].Note)
+			unpacked := kube.EtcdDir + "/restore-" + n.Token // a copy of the snapshot
+			if err := system.RunAll(ctx, h, []string{"rm", "-rf", layout.RestoreDir, unpacked, unpacked + ".part"}); err != nil {
+				return err
+			}
+			if !forAll {
+				return system.RunAll(ctx, h, []string{"rm", "-f", layout.RestoreFile})
+			}
+			n.Abandoned = true
+			return state.WriteRestoreNote(ctx, h, n)
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeClean, Name: layout.RestoreFile, Text: why}}, nil
+		},
+	}
+}

@@ -1,0 +1,164 @@
+package recovery_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/restore"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// stopsOne is the cluster that a restore leaves which is killed when cp-1 is stopped,
+// and of which cp-3 is lost since.
+func stopsOne(t *testing.T, start *sim.State, c *inventory.Cluster, dir, from, last string) *sim.State {
+	t.Helper()
+	var state *sim.State
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		cut := sim.Cut{Host: "cp-1", Name: last, Nth: 1, When: sim.After, Fault: sim.Dies}
+		if _, err := scenario.RestoreAll(t.Context(), w, c, dir, restore.Options{From: from}, &cut, nil); err == nil || !w.Struck() {
+			t.Fatalf("it was not killed: %v", err)
+		}
+		w.Back()
+		for _, ih := range c.ControlPlanes()[1:] { // those whose turn had not come
+			if h := w.Host(ih.Name); strings.Contains(last, "stop") && !h.Units["kubelet.service"].Active {
+				if err := h.TakeBack(layout.ParkedManifestDir, ""); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		scenario.Lost(w, "cp-3")
+		scenario.Succeeded(w, "cp-3", "cp-2")
+		w.Begin(t.Context(), nil)
+		state = w.Keep()
+	})
+	return state
+}
+
+// asBefore says what is not as it was before a restore that was given up.
+func asBefore(w *sim.World, c *inventory.Cluster, lost ...string) string {
+	var wrong []string
+	if token, _ := w.Restored(); token != "" {
+		wrong = append(wrong, "the cluster was made anew")
+	}
+	if votes := w.Votes(); len(votes) != len(c.ControlPlanes()) {
+		wrong = append(wrong, "members "+strings.Join(votes, ", "))
+	}
+	for _, ih := range c.ControlPlanes() {
+		h := w.Host(ih.Name)
+		if slices.Contains(lost, ih.Name) {
+			continue
+		}
+		for _, component := range []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+			if _, there := h.Files["/etc/kubernetes/manifests/"+component+".yaml"]; !there {
+				wrong = append(wrong, ih.Name+" has no "+component)
+			}
+		}
+		if stand := h.EtcdStand(); stand == "runs with other data" { // none runs on a host that reboots in the last moment
+			wrong = append(wrong, ih.Name+": its etcd "+stand)
+		}
+	}
+	return strings.Join(wrong, "; ")
+}
+
+// TestARestoreThatCannotGoOnIsGivenUp: nobody has new data yet, and a master that takes
+// part is lost. What was stopped runs again, also on a master that comes back, and
+// nothing refuses any more.
+func TestARestoreThatCannotGoOnIsGivenUp(t *testing.T) {
+	t.Parallel()
+	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	for _, row := range []struct {
+		says, last string
+		c          *inventory.Cluster
+	}{
+		{"three masters, one stopped", "step restore-stop-1", three},
+		{"five masters, one stopped", "step restore-stop-1", scenario.FiveMasters(three)},
+		{"three masters, none stopped", "step restore-unpack-1", three},
+	} {
+		t.Run(row.says, func(t *testing.T) {
+			c := row.c
+			made, from := scenario.BackedUpCluster(t, c, dirs[0])
+			start := stopsOne(t, made, c, dirs[0], from, row.last)
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				w.Slow = true
+				rest := scenario.Without(w, "cp-3")
+				if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], rest, recovery.Options{}, nil, nil); err != nil {
+					t.Fatal(err)
+				}
+				if bad := append(w.Broken(), asBefore(w, c, "cp-3")); strings.Join(bad, "") != "" {
+					t.Errorf("%q", bad)
+				}
+				if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], rest, recovery.Options{}, nil, nil); err != nil || tally.Changed > 0 {
+					t.Errorf("a second recovery changed %d, error %v", tally.Changed, err)
+				}
+				found(w, "cp-3") // with its note
+				if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
+					t.Fatal(err)
+				}
+				if bad := append(w.Broken(), asBefore(w, c)); strings.Join(bad, "") != "" {
+					t.Errorf("with cp-3: %q", bad)
+				}
+				if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil); err != nil {
+					t.Errorf("apply after it: %v", err)
+				}
+				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil || scenario.NotRestored(w, c) != "" {
+					t.Errorf("a restore after it: %v, %s", err, scenario.NotRestored(w, c))
+				}
+			})
+			f := scenario.Workflow{
+				Name: "recover that gives a restore up: " + row.says, Cluster: c, Start: start,
+				Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
+					_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.Without(w, "cp-3"), recovery.Options{}, cut, nil)
+					return err
+				},
+				Wrong: func(w *sim.World) string { return asBefore(w, c, "cp-3") },
+				// What the killed restore was stopping goes on by itself, also on cp-3.
+				About: func(c sim.Call) bool { return scenario.NotTheLock(c) && !strings.Contains(c.Name, "restore-stop") },
+			}
+			if row.last == "step restore-stop-1" && c == three {
+				f.Everywhere(t)
+			}
+		})
+	}
+}
+
+// TestANoteOfBeforeIsNotGoneOnWith: a master was away while etcd was made anew without
+// it, and bears the note of a restore that was half done before.
+func TestANoteOfBeforeIsNotGoneOnWith(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		scenario.KilledAt(t, w, c, dirs[0], from, "exchange")
+		scenario.Lost(w, "cp-3")
+		o := recovery.Options{Way: recovery.WayBackup, Lost: []string{"cp-3"}, Backup: snapshot.Options{Directory: from[:strings.LastIndex(from, "/prod/")]}}
+		time.Sleep(time.Minute)
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), o, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		token, _ := w.Restored()
+		found(w, "cp-3")
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if now, _ := w.Restored(); now != token {
+			t.Errorf("what was written since is lost: the cluster is of restore %s, it was of %s", now, token)
+		}
+		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+			t.Errorf("%q", bad)
+		}
+	})
+}

@@ -1,0 +1,164 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// lastNote returns the newest restore note. Unfinished notes take precedence.
+func (rc *recovery) lastNote() *state.RestoreNote {
+	var last *state.RestoreNote
+	for _, name := range slices.Sorted(maps.Keys(rc.seen)) {
+		n := rc.seen[name].Note
+		if n == nil || n.Manifest.Cluster != rc.Cluster.Metadata.Name || last != nil && (!last.Done && n.Done || last.Done == n.Done && !n.Began.After(last.Began)) {
+			continue
+		}
+		last = n
+	}
+	return last
+}
+
+// gather collects the facts about each master.
+func (rc *recovery) gather() recoverFacts {
+	answers, listed := map[string]*etcd.Status{}, map[string]bool{}
+	anew := rc.note != nil && rc.note.Done
+	// After a rebuild only the new cluster counts: old members may have their own quorum.
+	f := recoverFacts{quorum: rc.verdict.State.HasQuorum() && (!anew || rc.verdict.ClusterID == rc.note.After)}
+	f.full = rc.full && (!anew || rc.verdict.ClusterID == rc.note.After)
+	for _, m := range rc.verdict.Members {
+		if m.Inputs == nil || m.Inputs.Last == nil {
+			continue
+		}
+		s := m.Inputs.Last
+		if m.Host != "" {
+			answers[m.Host] = s
+		}
+		if anew && s.ClusterID == rc.note.After {
+			for _, l := range m.Inputs.Local {
+				for _, url := range l.PeerURLs {
+					listed[url] = true
+				}
+			}
+			f.quorum = f.quorum || m.Inputs.Linearizable.OK()
+		}
+	}
+	for _, ih := range rc.fullInventory.ControlPlanes() {
+		m, here := rc.seen[ih.Name]
+		s := recoveryMaster{name: ih.Name, unreachable: !here}
+		status := answers[ih.Name]
+		if here {
+			s.bare = !m.Marker.Established && !m.Data
+			s.missingFile, s.data = m.MissingFile, m.Data
+			of := anew && status != nil && status.ClusterID != rc.note.After
+			s.returned = anew && m.Data && (of || len(listed) > 0 && !listed[layout.PeerURL(ih)])
+		}
+		if status != nil {
+			s.answers, s.revision, s.cluster = true, status.Revision, status.ClusterID
+		} else if i := slices.IndexFunc(rc.offline, func(d offlineSnapshot) bool { return d.host == ih.Name }); i >= 0 {
+			s.readOffline, s.revision, s.cluster = true, rc.offline[i].revision, rc.offline[i].cluster
+		}
+		f.masters = append(f.masters, s)
+	}
+	if rc.note != nil && !rc.note.Done {
+		if f.oldQuorum = rc.oldClusterHasQuorum(); !f.oldQuorum && rc.canFinish() {
+			rc.assessInterrupted(&f)
+		}
+	}
+	for i, m := range f.masters {
+		if n := rc.abandonedNote(m.name, f.oldQuorum || f.canRollBack); n != nil {
+			seen := rc.seen[m.name]
+			f.masters[i].abandonedData = n.CreatedDataOn(seen)
+			f.masters[i].oldDataAside = (!seen.Data || n.CreatedDataOn(seen)) && n.OldDataToken(seen) != ""
+		}
+	}
+	return f
+}
+
+// assessInterrupted decides whether an interrupted run can resume, without which masters, and whether
+// it can be rolled back.
+func (rc *recovery) assessInterrupted(f *recoverFacts) {
+	f.snapshot = rc.note.From
+	forgot, served := rc.note.LostNewData(rc.fullInventory, rc.seen)
+	var gone, stuck []string
+	serves, begun := f.quorum || f.full, false
+	for _, ih := range rc.fullInventory.ControlPlanes() {
+		m, here := rc.seen[ih.Name]
+		switch {
+		case !rc.note.Includes(ih):
+		case !here:
+			stuck = append(stuck, ih.Name)
+			gone = append(gone, ih.Name)
+		case m.Bare(), served && slices.Contains(forgot, ih.Name):
+			gone = append(gone, ih.Name)
+		default:
+			serves = serves && m.CheckRestored(rc.note.Token) == nil
+			begun = begun || rc.note.CreatedDataOn(m)
+		}
+	}
+	if served && !serves && !f.quorum {
+		return // The new cluster served and then lost quorum, so it is the one to recover.
+	}
+	f.interrupted, f.stuck = true, stuck
+	if serves {
+		f.excluded = gone
+	}
+	f.canRollBack = !served && !rc.newMemberStarted()
+	f.preferRollBack = f.canRollBack && (!begun || len(gone) > 0)
+}
+
+// isFull reports whether etcd has quorum but rejects writes because a database is at its
+// quota.
+func (rc *recovery) isFull(ctx context.Context) bool {
+	if !slices.ContainsFunc(rc.verdict.Alarms, func(a etcd.Alarm) bool { return a.Kind == etcd.KindNoSpace }) {
+		return false
+	}
+	return rc.Etcd.Judge(ctx, etcd.Options{ReadOnly: true, NoSpace: true}).State.HasQuorum()
+}
+
+// bestBackup selects the intact backup with the highest revision. Each restore raises
+// revisions above all earlier ones. A newer backup may hold less, if its member was
+// lagging.
+func (rc *recovery) bestBackup(ctx context.Context) error {
+	all, err := backup.In(rc.Backup.Directory, rc.Cluster.Metadata.Name).List()
+	if err != nil {
+		return err
+	}
+	slices.SortStableFunc(all, func(a, b backup.Entry) int {
+		return cmp.Compare(b.Manifest.Snapshot.Revision, a.Manifest.Snapshot.Revision)
+	})
+	want := rc.Expected
+	want.Cluster, want.CASHA256 = rc.Cluster.Metadata.Name, snapshot.CAFingerprint(ctx, rc.Session)
+	for _, e := range all {
+		if e.Err != nil {
+			continue
+		}
+		r, err := backup.Verify(ctx, e.Path, want)
+		if err != nil {
+			return err
+		}
+		if r.Whole {
+			rc.best = *r.Manifest
+			rc.facts.backup, rc.facts.backupRevision, rc.facts.backupCluster = e.Path, rc.best.Snapshot.Revision, rc.best.ClusterID
+			return nil
+		}
+	}
+	return nil
+}
+
+// reusableMasters returns the masters whose data and files the recovery can reuse. The others
+// are removed or rejoin from scratch.
+func (rc *recovery) reusableMasters() []inventory.Host {
+	return slices.DeleteFunc(rc.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
+		i := slices.IndexFunc(rc.facts.masters, func(m recoveryMaster) bool { return m.name == ih.Name })
+		return i < 0 || !rc.facts.masters[i].intact()
+	})
+}

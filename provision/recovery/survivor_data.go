@@ -1,0 +1,327 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// An etcd that has had no quorum since it started answers no client. This happens when
+// only one master returns after a power cut. To read its data, we start a copy as an
+// isolated single-member cluster.
+
+const (
+	// OfflineDir holds the copy and its snapshot, on the same disk as the data.
+	OfflineDir          = kube.EtcdDir + "/survivor"
+	offlineSnapshotFile = OfflineDir + "/snapshot.db"
+	offlineStatusFile   = OfflineDir + "/status.json"
+)
+
+// OfflineSnapshotScript snapshots a copy of a host's etcd data, and only reads the original. It
+// stops etcd first and leaves it stopped on success, because later writes would be lost.
+//
+// The copy runs the binary of the running etcd, which otherwise exists only in its image.
+// It listens on sockets in a root-only directory, so no API server or member can reach it.
+// Its quota is off, or replaying the log could raise an alarm in the snapshot.
+//
+// etcd persists a commit index with the next entry. After a power cut, the last
+// acknowledged writes look uncommitted and would be dropped. So the script marks the
+// copy's whole log committed, which may also apply unacknowledged writes. If that fails,
+// it uses the copy unchanged.
+//
+//	$1 $2 arguments that identify this host's etcd and API server  $3 commitWALScript
+const OfflineSnapshotScript = `set -eu
+umask 077
+mkdir -p /var/lib/etcd/survivor
+cd /var/lib/etcd/survivor
+rm -rf -- data client.sock:0 peer.sock:0 snapshot.db snapshot.db.part status.json
+command -v etcdctl >/dev/null || { echo "there is no etcdctl: install that of the etcd which runs here, in the PATH" >&2; exit 1; }
+need=$((2 * $(du -sk ../member | cut -f 1) + ` + offlineSlackKiB + `))
+free=$(df -k --output=avail . | tail -n 1)
+if [ "$free" -lt "$need" ]; then echo "/var/lib/etcd has $free KiB free, a copy of its data and their snapshot need $need: make room" >&2; exit 1; fi
+` + controlplane.StopProcessFunctions + `for p in $(processes etcd "$1"); do
+	cp -- "/proc/$p/exe" program.part
+	mv -f -- program.part program
+done
+if [ ! -x program ]; then echo "no etcd runs here whose program could read the data: see why its kubelet does not start it (journalctl -u kubelet)" >&2; exit 1; fi
+trap 'systemctl start kubelet.service' EXIT
+systemctl stop kubelet.service
+ends kube-apiserver "$2" KILL 25
+ends etcd "$1" TERM 50
+ends etcd "$1" KILL 25
+if [ -n "$(processes etcd "$1")" ]; then echo "its etcd does not end" >&2; exit 1; fi
+ask() { etcdctl --endpoints unix://client.sock:0 "$@"; }
+given() {
+	most=$(($(date +%s) + 600))
+	while [ -e "/proc/$copy/exe" ] && [ "$(date +%s)" -lt "$most" ]; do
+		if ask --command-timeout 2s get nothing >/dev/null 2>&1; then
+			ask endpoint status -w json >status.json && ask --command-timeout 30m snapshot save snapshot.db >>log 2>&1
+			return
+		fi
+		sleep 0.1
+	done
+	return 1
+}
+tries() {
+	rm -rf -- data client.sock:0 peer.sock:0
+	mkdir data
+	cp -a --reflink=auto -- ../member data/member
+	if [ "$1" = whole ] && ! perl -e "$whole" data/member/wal; then return 1; fi
+	./program --name survivor --data-dir data --force-new-cluster --quota-backend-bytes=-1 --log-level warn \
+		--listen-client-urls unix://client.sock:0 --advertise-client-urls unix://client.sock:0 \
+		--listen-peer-urls unix://peer.sock:0 --initial-advertise-peer-urls unix://peer.sock:0 \
+		--initial-cluster survivor=unix://peer.sock:0 >log 2>&1 &
+	copy=$!
+	if given; then return; fi
+	kill -s KILL "$copy" 2>/dev/null || true
+	wait "$copy" || true
+	tail -n 6 log >&2
+	return 1
+}
+whole=$3
+if ! tries whole; then
+	echo "what its log does not mark as committed is left out, for that reason"
+	if ! tries marked; then
+		rm -rf -- data
+		echo "etcd does not open a copy of the data" >&2
+		exit 1
+	fi
+fi
+kill -s TERM "$copy"
+wait "$copy" || true
+rm -rf -- data
+sync -f .
+trap - EXIT
+`
+
+// offlineSlackKiB is the extra free space required, in KiB: etcd allocates its log in 64 MB
+// files.
+const offlineSlackKiB = "196608"
+
+// offlineSnapshot describes a snapshot taken from a copy of a host's etcd data.
+type offlineSnapshot struct {
+	host     string
+	revision int64
+	cluster  etcd.MemberID
+	member   etcd.MemberID
+	version  string
+	size     int64 // of the snapshot's file
+}
+
+// parseOfflineStatus parses the copy's `etcdctl endpoint status`.
+func parseOfflineStatus(host string, text []byte) (offlineSnapshot, error) {
+	var all []struct {
+		Status struct {
+			Header struct {
+				Cluster  uint64 `json:"cluster_id"`
+				Member   uint64 `json:"member_id"`
+				Revision int64  `json:"revision"`
+			} `json:"header"`
+			Version string `json:"version"`
+		}
+	}
+	if err := json.Unmarshal(text, &all); err != nil {
+		return offlineSnapshot{}, fmt.Errorf("%s: %w", offlineStatusFile, err)
+	}
+	if len(all) != 1 || all[0].Status.Header.Revision < 1 || all[0].Status.Header.Cluster == 0 {
+		return offlineSnapshot{}, fmt.Errorf("%s: found no revision: %.200s", offlineStatusFile, text)
+	}
+	s := all[0].Status
+	return offlineSnapshot{host: host, revision: s.Header.Revision, cluster: etcd.MemberID(s.Header.Cluster), member: etcd.MemberID(s.Header.Member), version: s.Version}, nil
+}
+
+// unresponsive returns the masters that have data but whose etcd does not answer.
+func (rc *recovery) unresponsive() []inventory.Host {
+	var all []inventory.Host
+	for i, ih := range rc.fullInventory.ControlPlanes() {
+		if m := rc.facts.masters[i]; slices.Contains(rc.facts.survivors(), m.name) && !m.answers {
+			all = append(all, ih)
+		}
+	}
+	return all
+}
+
+// takeOfflineSnapshots snapshots every unresponsive survivor to find the most advanced one. A failure
+// on one does not rule out the others.
+func (rc *recovery) takeOfflineSnapshots() []phase.Stage {
+	if len(rc.unresponsive()) == 0 {
+		return nil
+	}
+	return []phase.Stage{phase.AtOnce(rc.unresponsive(), func(ih inventory.Host) phase.Phase {
+		return phase.Phase{
+			Name: "read-data", Host: ih.Name,
+			Do: func(ctx context.Context) error {
+				d, err := rc.takeOfflineSnapshot(ctx, ih)
+				if ctx.Err() != nil {
+					return ctx.Err()
+				}
+				rc.mu.Lock()
+				defer rc.mu.Unlock()
+				if err != nil {
+					rc.offlineErrs = append(rc.offlineErrs, failure.OnHost(ih.Name, err))
+					phase.Tell(ctx, fmt.Sprintf("%s: its data cannot be read: %v", ih.Name, err))
+					return nil
+				}
+				rc.offline = append(rc.offline, d)
+				return nil
+			},
+			Explain: func(context.Context) ([]phase.Change, error) {
+				return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd", Text: "ended; a copy of its data, which stay as they are, is started alone for a snapshot"}}, nil
+			},
+		}
+	})}
+}
+
+func (rc *recovery) takeOfflineSnapshot(ctx context.Context, ih inventory.Host) (offlineSnapshot, error) {
+	h, err := rc.Host(ih.Name)
+	if err != nil {
+		return offlineSnapshot{}, err
+	}
+	if err := kube.RunStep(ctx, h, "recover-read", phase.Sayer(ctx), "sh", "-c", OfflineSnapshotScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih), commitWALScript); err != nil {
+		return offlineSnapshot{}, err
+	}
+	text, err := h.ReadFile(ctx, offlineStatusFile)
+	if err != nil {
+		return offlineSnapshot{}, err
+	}
+	d, err := parseOfflineStatus(ih.Name, text)
+	if err != nil {
+		return offlineSnapshot{}, err
+	}
+	there, err := h.Stat(ctx, offlineSnapshotFile)
+	d.size = there[offlineSnapshotFile].Size
+	return d, err
+}
+
+// bestOfflineSnapshot returns the offline snapshot with the highest revision, or nil if a responding
+// member is at least as advanced.
+func (rc *recovery) bestOfflineSnapshot() *offlineSnapshot {
+	if len(rc.offline) == 0 {
+		return nil
+	}
+	most := slices.MaxFunc(rc.offline, func(a, b offlineSnapshot) int { return cmp.Compare(a.revision, b.revision) })
+	for _, m := range rc.facts.masters {
+		if m.answers && !m.returned && m.revision >= most.revision {
+			return nil
+		}
+	}
+	return &most
+}
+
+// backupFromOffline turns an offline snapshot on a host into a backup.
+func (rc *recovery) backupFromOffline(ctx context.Context, d offlineSnapshot) (snapshot.Result, error) {
+	b := snapshot.NewClusterJob(rc.Session, rc.Backup.BeforeRepair())
+	defer b.Close()
+	b.SnapshotSource = func(ctx context.Context) error { return rc.fetchOfflineSnapshot(ctx, b, d) }
+	for _, step := range b.Steps() {
+		if err := step.Do(ctx); err != nil {
+			return snapshot.Result{}, err
+		}
+	}
+	return b.Result, nil
+}
+
+// fetchOfflineSnapshot downloads the snapshot into the backup's draft, which verifies it.
+func (rc *recovery) fetchOfflineSnapshot(ctx context.Context, b *snapshot.Job, d offlineSnapshot) error {
+	if err := b.CheckFreeSpace(d.size); err != nil {
+		return err
+	}
+	h, err := rc.Host(d.host)
+	if err != nil {
+		return err
+	}
+	r, w := io.Pipe()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_, err := h.Run(ctx, host.Command{Argv: []string{"sh", "-c", FetchScript, "sh", offlineSnapshotFile}, Stdout: w})
+		w.CloseWithError(err) // nil means EOF
+	}()
+	phase.Expect(ctx, d.size)
+	counted := phase.Count(ctx, r)
+	b.Manifest.Snapshot, err = b.Draft.WriteSnapshot(ctx, counted, nil)
+	counted.Close()
+	<-ended
+	if err != nil {
+		return failure.OnHost(d.host, err)
+	}
+	b.Manifest.ClusterID, b.Manifest.Member, b.Manifest.EtcdVersion, b.Manifest.From = d.cluster, d.member, d.version, d.host
+	b.Manifest.Verdict, b.Manifest.Members = rc.verdict.State, snapshot.ListMembers(rc.verdict)
+	phase.Tell(ctx, fmt.Sprintf("warning: etcd on %s did not answer, so the snapshot comes from a copy of its data. The last acknowledged writes may be missing; the backup records this", d.host))
+	return nil
+}
+
+// FetchScript sends a file.
+const FetchScript = `exec cat -- "$1"`
+
+// removeOfflineSnapshots deletes the offline snapshots after the download: the restore needs the space.
+func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
+	if len(rc.unresponsive()) == 0 {
+		return nil
+	}
+	return []phase.Stage{phase.AtOnce(rc.unresponsive(), func(ih inventory.Host) phase.Phase {
+		return phase.Phase{
+			Name: "forget-read", Host: ih.Name,
+			Do: func(ctx context.Context) error {
+				h, err := rc.Host(ih.Name)
+				if err != nil {
+					return err
+				}
+				return system.RunAll(ctx, h, []string{"rm", "-rf", OfflineDir})
+			},
+			Explain: func(context.Context) ([]phase.Change, error) {
+				return []phase.Change{{Kind: phase.ChangeClean, Name: OfflineDir, Text: "the copy's snapshot, which is here by then"}}, nil
+			},
+		}
+	})}
+}
+
+// etcdAnswersAlone waits until a host's etcd answers. For WaySurvivor it gives up early: an etcd
+// that runs but stays silent is waiting for quorum.
+func (rc *recovery) etcdAnswersAlone(ih inventory.Host) phase.Check {
+	serves := gate.EtcdServes(rc.Session, ih)
+	var since time.Time
+	return phase.Check{Name: serves.Name, Run: func(ctx context.Context) error {
+		err := serves.Run(ctx)
+		if err == nil || rc.way != WaySurvivor {
+			return err
+		}
+		h, failed := rc.Host(ih.Name)
+		if failed != nil {
+			return failed
+		}
+		f, failed := state.ProbeRestoreFacts(ctx, ih, h)
+		switch {
+		case failed != nil:
+			return failed
+		case !f.Runs["etcd"]:
+			since = time.Time{}
+		case since.IsZero():
+			since = time.Now()
+		case time.Since(since) > aloneBudget:
+			return phase.Final(errors.New("it runs but does not answer: it has had no quorum since it started"))
+		}
+		return err
+	}}
+}
+
+// aloneBudget is how long an etcd that needs no peers may take to answer.
+const aloneBudget = 10 * time.Second

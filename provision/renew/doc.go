@@ -1,0 +1,2 @@
+// Package renew is the workflow that renews certificates, including expired ones.
+package renew

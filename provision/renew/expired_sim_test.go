@@ -1,0 +1,76 @@
+package renew_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/renew"
+	"github.com/ha-install/ha-install/provision/restore"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+)
+
+// TestExpiredCertificatesAreRenewedBeforeARecovery, and before a restore: neither
+// changes anything, as it would not come to its end.
+func TestExpiredCertificatesAreRenewedBeforeARecovery(t *testing.T) {
+	t.Parallel()
+	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, clusters.Prod(), dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow, w.MayEnd = true, true
+		scenario.Late(w)
+		refused := func(what string, err error) {
+			var conflict *failure.ConflictError
+			if !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "ha-install certs renew INVENTORY") || !strings.Contains(conflict.What, "cp-1, cp-2, cp-3") {
+				t.Errorf("%s: %v", what, err)
+			}
+		}
+		for _, way := range []recovery.Way{recovery.WayNone, recovery.WayBringBack, recovery.WaySurvivor, recovery.WayBackup} {
+			tally, err := scenario.RecoverAll(t.Context(), w, c, dirs[0], w.Dial, recovery.Options{Way: way}, nil, nil)
+			if refused("recover "+string(way), err); tally.Changed > 0 {
+				t.Errorf("recover %s changed %d", way, tally.Changed)
+			}
+		}
+		tally, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil)
+		if refused("restore", err); tally.Changed > 0 {
+			t.Errorf("restore changed %d", tally.Changed)
+		}
+		if _, err := scenario.RenewAll(t.Context(), w, c, renew.Options{Within: scenario.Month}, nil); err != nil {
+			t.Fatal(err)
+		}
+		if tally, err := scenario.RecoverAll(t.Context(), w, c, dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil || tally.Changed > 0 {
+			t.Errorf("recover after the renewal changed %d, error %v", tally.Changed, err)
+		}
+	})
+}
+
+// TestRenewWhereTooFewAreLeft makes the files anew that a recovery has to have, and
+// names it.
+func TestRenewWhereTooFewAreLeft(t *testing.T) {
+	t.Parallel()
+	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
+	start := scenario.Aged(t, clusters.Prod(), lateWithout("cp-2", "cp-3"))
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow, w.MayEnd = true, true
+		var conflict *failure.ConflictError
+		if _, err := scenario.RecoverAll(t.Context(), w, c, dirs[0], w.Dial, scenario.Cp1Left, nil, nil); !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "certs renew INVENTORY, with --lost cp-2,cp-3") {
+			t.Errorf("recover before it: %v", err)
+		}
+		for range 2 { // the second time there is nothing to renew
+			var quorum *etcd.QuorumError
+			if _, err := renewWithout(t.Context(), w, c, scenario.Cp1Left.Lost, nil, nil); !errors.As(err, &quorum) || !strings.Contains(quorum.Run, "ha-install recover --lost cp-2,cp-3") {
+				t.Errorf("error %v", err)
+			}
+		}
+		if _, err := scenario.RecoverAll(t.Context(), w, c, dirs[0], w.Dial, scenario.Cp1Left, nil, nil); err != nil || scenario.OnlyOne(w) != "" {
+			t.Errorf("recover after it: %v; %s", err, scenario.OnlyOne(w))
+		}
+	})
+}

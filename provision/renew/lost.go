@@ -1,0 +1,177 @@
+package renew
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// Target returns the cluster without the lost hosts, and those hosts. Connect the
+// Site for Renew to that cluster. Lost hosts are only probed to confirm that they are off.
+func Target(c *inventory.Cluster, lost []string) (*inventory.Cluster, []inventory.Host, error) {
+	less := c
+	for _, name := range lost {
+		if _, there := c.HostByName(name); !there {
+			return nil, nil, &failure.ConflictError{What: "the inventory has no host " + name + c.SuggestHost(name), Why: "--lost names hosts that cannot be reached and stay off", Run: "the same command without " + name + " in --lost"}
+		}
+		less = inventory.WithoutHost(less, name)
+	}
+	if len(less.ControlPlanes()) == 0 {
+		return nil, nil, &failure.ConflictError{What: "no master is left", Why: "certificates are signed with the CA set that masters hold",
+			Run: "power a master on; if all are permanently lost, restore to new hosts: ha-install restore NEW_INVENTORY --from BACKUP"}
+	}
+	return less, inventory.NotIn(less, c.Spec.Hosts), nil
+}
+
+// requireHosts requires every host of the session. Its error says how to skip lost ones.
+func (o Options) requireHosts(s *session.Session) error {
+	err := s.RequireAll()
+	var away *session.UnreachableError
+	if errors.As(err, &away) {
+		names := slices.Concat(inventory.HostNames(o.Lost), slices.Sorted(maps.Keys(s.Down())))
+		away.Run = "power on hosts that are only off; to skip lost hosts: the same command with --lost " + strings.Join(names, ",")
+	}
+	return err
+}
+
+// filesOnlyRenewal describes a renewal that stops after renewing the files.
+type filesOnlyRenewal struct {
+	why                error  // for the operator
+	refusal            error  // returned if nothing has expired; defaults to why
+	next               string // the command that brings the cluster back
+	restoreInterrupted bool   // the cause is an interrupted restore
+}
+
+// decideFilesOnly decides whether the run must stop after renewing the files. If so, and nothing
+// has expired, new files would not help and it refuses at once.
+func (r *renewal) decideFilesOnly(ctx context.Context, v etcd.Verdict) error {
+	seen, err := r.ReadRestoreNotes(ctx)
+	if err != nil {
+		return err
+	}
+	if err := state.RejectAbandonedRestore(r.Cluster, seen); err != nil {
+		return err
+	}
+	left := len(r.Cluster.ControlPlanes())
+	all := left + len(r.missing)
+	n, on := state.UnfinishedRestore(seen)
+	switch {
+	case n != nil:
+		r.filesOnly = &filesOnlyRenewal{why: state.UnfinishedRestoreError(*n, strings.Join(on, ", ")), next: n.ResumeCommand(), restoreInterrupted: true}
+	case left < all/2+1:
+		next := "ha-install recover --lost " + strings.Join(inventory.HostNames(notWorkers(r.Lost)), ",") + " INVENTORY, which makes the cluster anew of what is left"
+		r.filesOnly = &filesOnlyRenewal{next: next, why: &etcd.QuorumError{What: renewVerb, Verdict: v, Run: next,
+			Reason: fmt.Sprintf("%d of %d masters are left, %d are a quorum", left, all, all/2+1)}}
+	case all < controlplane.MinMastersToHarden:
+		next := "run the command again that has asked for new certificates; else restart the static pods of each master: move /etc/kubernetes/manifests away, and back when they have ended"
+		r.filesOnly = &filesOnlyRenewal{next: next, refusal: tooFewToRenew(all), why: &failure.ConflictError{
+			What: "the certificates are new, but some processes have not loaded them",
+			Why:  fmt.Sprintf("with only %d of three masters a restart causes an outage, so you must start it yourself", all),
+			Run:  next,
+		}}
+	default:
+		return nil
+	}
+	lapsed := r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return n.anyExpired })
+	if len(lapsed) == 0 || n != nil && n.NewHosts {
+		return cmp.Or(r.filesOnly.refusal, r.filesOnly.why)
+	}
+	return nil
+}
+
+// tooFewToRenew refuses a renewal that would cause an outage.
+func tooFewToRenew(masters int) error {
+	return &failure.ConflictError{
+		What: fmt.Sprintf("a renewal without an outage needs three masters or more, the cluster has %d", masters),
+		Why:  "while one master is restarted the others have to hold quorum and answer",
+		Run:  "add masters to the inventory and run ha-install apply INVENTORY first; or `kubeadm certs renew all` on the master, and restart its static pods",
+	}
+}
+
+func notWorkers(hosts []inventory.Host) []inventory.Host {
+	return slices.DeleteFunc(slices.Clone(hosts), func(ih inventory.Host) bool { return ih.Role == inventory.RoleWorker })
+}
+
+// stopWithAdvice stops the run with an error that says how to bring the cluster back.
+func (r *renewal) stopWithAdvice() phase.Phase {
+	return phase.Phase{
+		Name: "next",
+		Do: func(ctx context.Context) error {
+			phase.Tell(ctx, "the certificates are new; the cluster is not back yet")
+			return r.filesOnly.why
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeRun, Name: "another command", Text: "this one ends here, with new certificates; then " + r.filesOnly.next}}, nil
+		},
+	}
+}
+
+// votersHealthy requires every master that is not lost to be a healthy voter.
+func (r *renewal) votersHealthy(title string, hash bool) phase.Check {
+	return gate.QuorumWith(r.Session, etcd.Want{What: title, AllHealthy: true, Hash: hash, Missing: r.missing}, r.Cluster.ControlPlanes()...)
+}
+
+// othersServe requires the other remaining masters to serve while one API server is down.
+// That master's etcd keeps running.
+func (r *renewal) othersServe(ih inventory.Host) phase.Check {
+	return phase.Check{Name: "the masters other than " + ih.Name + " to serve", Run: func(ctx context.Context) error {
+		if err := r.votersHealthy("before "+ih.Name, false).Run(ctx); err != nil {
+			return err
+		}
+		for _, other := range r.Cluster.ControlPlanes() {
+			if other.Name == ih.Name {
+				continue
+			}
+			if err := phase.Wait(ctx, gate.ComponentsRunning(r.Session, other)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}}
+}
+
+// leaveLiveBalancers stops new connections to a master. It does not wait for lost hosts.
+func (r *renewal) leaveLiveBalancers(ctx context.Context, ih inventory.Host) error {
+	return balancer.Drain(ctx, r.Session, ih, inventory.HostNames(r.Lost)...)
+}
+
+// reportLost reports what remains to be done about the lost hosts.
+func (r *renewal) reportLost() []phase.Stage {
+	if len(r.Lost) == 0 {
+		return nil
+	}
+	var nodes, balancers []string
+	for _, ih := range r.Lost {
+		if ih.Role == inventory.RoleLoadBalancer {
+			balancers = append(balancers, ih.Name)
+		} else {
+			nodes = append(nodes, ih.Name)
+		}
+	}
+	text := "A host that comes back has its old certificates: run ha-install certs renew INVENTORY again"
+	if len(r.missing) > 0 {
+		text += ", which also restarts etcd on the others"
+	}
+	if len(nodes) > 0 {
+		text += ". For permanently lost hosts: ha-install remove --dead INVENTORY " + strings.Join(nodes, " ") + ", or ha-install replace --with NEWHOST INVENTORY HOST if you have a new master"
+	}
+	if len(balancers) > 0 {
+		text += ". If a balancer is permanently lost (" + strings.Join(balancers, ", ") + "), remove it from the inventory, then ha-install apply INVENTORY"
+	}
+	return node.ReportMissing(inventory.HostNames(r.Lost), text)
+}

@@ -1,0 +1,343 @@
+package renew
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// How a master's certificates are renewed; the fifth argument of RenewScript.
+const (
+	RenewFiles    = "files" // nothing is restarted
+	renewNow      = "now"   // restart at once: the API server has no clients
+	renewGraceful = "leave" // shut the API server down gracefully
+)
+
+// RenewScript has kubeadm renew certificates with the CA set on disk, which needs no API.
+// It then restarts the four static pods. kubeadm overwrites files in place, so the script
+// checks free space first.
+//
+//	$1 kubeadm's configuration   $2 the node's name
+//	$3 $4 arguments that identify this host's etcd and API server; an empty $3
+//	leaves etcd running
+//	$5 mode   $6... kubeadm's names of the certificates
+const RenewScript = `set -eu
+config=$1 node=$2 etcd=$3 api=$4 how=$5
+shift 5
+` + controlplane.FreeSpaceFunction + `room /etc/kubernetes
+for name; do kubeadm certs renew "$name" --config "$config"; done
+case $how in
+files) exit 0 ;;
+leave) grace=150 ;;
+*) grace=0 ;;
+esac
+` + controlplane.StopComponentsScript
+
+// RenewKubeletScript installs new kubelet certificates, keeps the old ones and restarts the
+// kubelet. $1 is the client certificate and key, or empty. $2 is the kubelet's directory
+// and $3 the timestamp for file names. $4 is "restart", or "try-restart" if a stopped
+// kubelet must stay stopped. $5 names the serving certificate for the kubelet to
+// regenerate, or is empty.
+const RenewKubeletScript = `set -eu
+umask 077
+mkdir -p -- "$2"
+if [ -n "$1" ]; then
+	mv -f -- "$1" "$2/kubelet-client-$3.pem"
+	ln -sfn -- "$2/kubelet-client-$3.pem" "$2/kubelet-client-current.pem.ha-install"
+	mv -fT -- "$2/kubelet-client-current.pem.ha-install" "$2/kubelet-client-current.pem"
+fi
+if [ -n "$5" ]; then
+	for f in "$2/$5.key" "$2/$5.crt"; do [ ! -e "$f" ] || mv -f -- "$f" "$f.$3"; done
+fi
+systemctl "$4" kubelet.service
+`
+
+// Names of the steps under which their output is kept on the host.
+const (
+	stepRenew   = "column-renew"
+	stepKubelet = "kubelet-renew"
+)
+
+// StagedKubelet is the upload path of a kubelet's new certificate.
+const StagedKubelet = layout.StateDir + "/kubelet-client.pem"
+
+// kubeletLifetime matches the validity of kubelet certificates that the controller-manager
+// signs.
+const kubeletLifetime = 365 * 24 * time.Hour
+
+// backUpFiles copies a master's keys and kubeconfigs before they are renewed.
+func (r *renewal) backUpFiles(ih inventory.Host) phase.Phase {
+	kept := path.Join(layout.PreUpgradeRoot, "certs-"+r.hosts[ih.Name].serial)
+	return phase.Phase{
+		Name: "keep", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			h, err := r.Host(ih.Name)
+			if err != nil {
+				return false, err
+			}
+			seen, err := h.Stat(ctx, kept)
+			return len(seen) > 0, err
+		},
+		Do: func(ctx context.Context) error {
+			h, err := r.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", "/etc/kubernetes", kept})
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeFile, Name: kept, New: true, Withheld: phase.WithheldSecret, Text: "a copy of /etc/kubernetes of " + ih.Name}}, nil
+		},
+	}
+}
+
+// renewExpiredFiles renews the files of a master on which some have expired, and
+// restarts nothing.
+func (r *renewal) renewExpiredFiles(ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "certificates", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			due, _, err := r.outstanding(ctx, ih)
+			return len(due) == 0, err
+		},
+		Do:      func(ctx context.Context) error { return r.renewControlPlane(ctx, ih, RenewFiles, "") },
+		Explain: func(context.Context) ([]phase.Change, error) { return explainRenewed(r.hosts[ih.Name]), nil },
+	}
+}
+
+// renewControlPlane renews the certificates due on a master. member identifies the etcd process
+// to restart with the other components; "" leaves it running.
+func (r *renewal) renewControlPlane(ctx context.Context, ih inventory.Host, how, member string) error {
+	due, _, err := r.outstanding(ctx, ih)
+	if err != nil {
+		return err
+	}
+	args := append([]string{ih.Name, member, layout.APIArgument(ih), how}, due...)
+	h, err := r.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	err = controlplane.RunKubeadmStep(ctx, r.Kit, ih, stepRenew, RenewScript, kubeadm.Init{EtcdExisting: true}, args...)
+	if how != RenewFiles {
+		err = controlplane.StartKubeletAfterFailure(ctx, h, err)
+	}
+	if err != nil {
+		return err
+	}
+	r.markRenewed("certificates", ih)
+	r.Session.ForgetClients(ih.Name)
+	return nil
+}
+
+// renewKubelet signs a kubelet's client certificate. The kubelet cannot request one with an
+// expired certificate or without the API.
+func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
+	due, restart, gate := r.hosts[ih.Name].kubelet, "restart", []phase.Check{gate.KubeletHealthy(r.Session, ih)}
+	if r.filesOnly != nil && r.filesOnly.restoreInterrupted { // the restore has stopped kubelets, or is about to
+		restart, gate = "try-restart", nil
+	}
+	return phase.Phase{
+		Name: "kubelet", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			if r.isRenewed("kubelet", ih) {
+				return true, nil
+			}
+			all, _, err := status.ReadCertificates(ctx, r.Session, ih, r.Within)
+			return len(r.selectDue(all).kubelet) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			h, err := r.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			now, client, server := time.Now(), "", ""
+			if slices.Contains(due, certs.KubeletClient) {
+				client = StagedKubelet
+				cert, key, err := r.Secrets.CA.ClientCertificate(now, "system:node:"+ih.Name, []string{"system:nodes"}, kubeletLifetime)
+				if err != nil {
+					return err
+				}
+				if _, err := h.Upload(ctx, host.File{Path: client, Mode: 0o600, Content: append(cert, key...)}); err != nil {
+					return err
+				}
+			}
+			if slices.Contains(due, certs.KubeletServer) {
+				server = strings.TrimSuffix(path.Base(certs.KubeletServer), ".crt")
+			}
+			if err := kube.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), "sh", "-c", RenewKubeletScript, "sh", client, certs.KubeletDir, now.UTC().Format("2006-01-02-15-04-05"), restart, server); err != nil {
+				return err
+			}
+			r.markRenewed("kubelet", ih)
+			return nil
+		},
+		Gate: gate,
+		Explain: func(context.Context) ([]phase.Change, error) {
+			var changes []phase.Change
+			for _, file := range due {
+				text := "renewed, signed with the cluster's CA"
+				if file == certs.KubeletServer {
+					text = "moved aside: the kubelet makes itself another"
+				}
+				changes = append(changes, phase.Change{Kind: phase.ChangeCertificate, Name: file, Text: text, Withheld: phase.WithheldSecret})
+			}
+			return append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet"}), nil
+		},
+	}
+}
+
+// reviveBudget is how long etcd's members may take to find each other with their
+// new certificates: they try several times a second.
+const reviveBudget = 20 * time.Second
+
+// regainQuorum verifies quorum after certificates expired. It restarts members that do not
+// reconnect, which is safe without quorum. Once quorum is back, it skips the members that
+// quorum depends on.
+func (r *renewal) regainQuorum() phase.Phase {
+	// A full database is no reason to restart members; later gates report it.
+	look := etcd.Options{ReadOnly: true, NoSpace: true}
+	quorate := func(ctx context.Context) error {
+		if v := r.Etcd.Look(ctx, look); !v.State.HasQuorum() {
+			return fmt.Errorf("etcd: %s", v.State)
+		}
+		return nil
+	}
+	found := func(ctx context.Context) (bool, error) {
+		waiting, cancel := context.WithTimeout(ctx, reviveBudget)
+		defer cancel()
+		return phase.Wait(waiting, phase.Check{Name: "etcd's members to find each other", Run: quorate}) == nil, ctx.Err()
+	}
+	return phase.Phase{
+		Name: "revive",
+		Done: func(ctx context.Context) (bool, error) {
+			if r.Planning() { // a plan does not wait
+				return quorate(ctx) == nil, nil
+			}
+			return found(ctx)
+		},
+		Do: func(ctx context.Context) error {
+			for _, ih := range r.Cluster.ControlPlanes() {
+				v := r.Etcd.Look(ctx, look)
+				if v.State == etcd.Split {
+					return r.votersHealthy("revive", false).Run(ctx) // it refuses, and says what to do
+				}
+				if v.State.HasQuorum() && !etcd.Project(v, gate.MemberRestart(ih)).Allowed {
+					continue
+				}
+				if err := r.renewControlPlane(ctx, ih, renewNow, layout.EtcdArgument(ih)); err != nil {
+					return err
+				}
+				if _, err := found(ctx); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+		Gate:        []phase.Check{{Name: "quorum", Run: quorate}},
+		GateTimeout: gate.RestartTimeout,
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeRestart, Name: "etcd", Text: "on all masters, one after the other, unless its members find each other with their new certificates by themselves: there is no quorum now that could be lost"}}, nil
+		},
+	}
+}
+
+// renewMaster renews a master's due certificates and restarts the components that use old ones.
+func (r *renewal) renewMaster(ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "renew", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			due, stale, err := r.outstanding(ctx, ih)
+			return len(due) == 0 && stale == "", err
+		},
+		Do:          func(ctx context.Context) error { return r.restart(ctx, ih) },
+		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, r.Session, ih) },
+		Gate:        []phase.Check{r.votersHealthy("renew "+ih.Name, false), gate.ComponentsRunning(r.Session, ih), r.certificatesInUse(ih)},
+		GateTimeout: gate.RestartTimeout,
+		Explain:     func(ctx context.Context) ([]phase.Change, error) { return r.explainMaster(ctx, ih) },
+	}
+}
+
+// restart renews and restarts a master. If its API server is ready, it first leaves the
+// balancers. Otherwise it has no clients to lose.
+func (r *renewal) restart(ctx context.Context, ih inventory.Host) error {
+	carry, leave, member := gate.OtherMastersHealthy(r.Session, ih), func(ctx context.Context, ih inventory.Host) error { return controlplane.TakeOut(ctx, r.Session, ih) }, layout.EtcdArgument(ih)
+	if len(r.missing) > 0 {
+		carry, leave, member = r.othersServe(ih), r.leaveLiveBalancers, ""
+	}
+	how := renewNow
+	if gate.APIReady(r.Session, ih).Run(ctx) == nil {
+		how = renewGraceful
+		needs, cancel := context.WithTimeout(ctx, phase.DefaultGateTimeout)
+		err := carry.Run(needs)
+		cancel()
+		if err == nil {
+			err = leave(ctx, ih)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if member != "" {
+		if _, err := gate.Allow(ctx, r.Session, gate.MemberRestart(ih), etcd.PreGateBudget); err != nil {
+			return err
+		}
+	}
+	return r.renewControlPlane(ctx, ih, how, member)
+}
+
+// certificatesInUse requires every process on a master to serve or have loaded the certificates on
+// disk.
+func (r *renewal) certificatesInUse(ih inventory.Host) phase.Check {
+	return phase.Check{Name: ih.Name + " to use its new certificates", Run: func(ctx context.Context) error {
+		due, stale, err := r.outstanding(ctx, ih)
+		switch {
+		case err != nil:
+			return err
+		case len(due) > 0:
+			return fmt.Errorf("%s: not renewed: %q", ih.Name, due)
+		case stale != "":
+			return errors.New(ih.Name + ": " + stale)
+		}
+		return nil
+	}}
+}
+
+func (r *renewal) explainMaster(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
+	n := r.hosts[ih.Name]
+	var changes []phase.Change
+	if !n.expired { // otherwise an earlier phase lists them
+		changes = explainRenewed(n)
+	}
+	if n.serves {
+		changes = append(changes, balancer.ExplainDrain(r.Session, ih)...)
+	}
+	d := etcd.Project(r.Etcd.Look(ctx, etcd.Options{ReadOnly: true}), gate.MemberRestart(ih))
+	for _, component := range kube.Components {
+		c := phase.Change{Kind: phase.ChangeRestart, Name: component}
+		if component == certs.Etcd {
+			if len(r.missing) > 0 {
+				continue
+			}
+			c.Text, c.Figures = "one member; the others hold quorum meanwhile", gate.QuorumFigures(d.Before, d.After)
+		}
+		changes = append(changes, c)
+	}
+	return changes, nil
+}

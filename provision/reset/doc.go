@@ -1,0 +1,2 @@
+// Package reset is the workflow that removes a cluster from its hosts.
+package reset

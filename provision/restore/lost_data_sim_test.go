@@ -1,0 +1,144 @@
+package restore_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/restore"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// losesData is the cluster whose restore was killed when a phase began, and of which
+// masters have lost their data since.
+func losesData(t *testing.T, w *sim.World, c *inventory.Cluster, dir, from, at string, names ...string) (token string) {
+	t.Helper()
+	scenario.KilledAt(t, w, c, dir, from, at)
+	token, _ = w.Restored()
+	for _, name := range names {
+		w.LoseData(name)
+		scenario.Succeeded(w, name, "cp-1")
+	}
+	return token
+}
+
+// TestAMasterLosesItsDataBeforeARestoreIsFinished: its member has voted. It must not
+// come back under its old ID with what the snapshot has.
+func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	for _, at := range []string{"quorum", "start-api"} {
+		t.Run("nobody was served, "+at, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				before := losesData(t, w, c, dirs[0], from, at, "cp-3")
+				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil {
+					t.Fatal(err)
+				}
+				if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
+					t.Errorf("%q", bad)
+				}
+				if now, _ := w.Restored(); now == before {
+					t.Error("the members are those that one had lost its data of")
+				}
+			})
+		})
+	}
+	for _, at := range []string{"start-controllers", "finish"} {
+		t.Run("clients may have written, "+at, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				token := losesData(t, w, c, dirs[0], from, at, "cp-3")
+				var conflict *failure.ConflictError
+				tally, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil)
+				if !errors.As(err, &conflict) || !strings.HasPrefix(conflict.What, "cp-3 has lost its new data") || !strings.Contains(conflict.Run, "ha-install recover INVENTORY") || tally.Changed > 0 {
+					t.Fatalf("restore: changed %d, error %v", tally.Changed, err)
+				}
+				var said []string
+				if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
+					t.Fatalf("recover: %v", err)
+				}
+				if bad := append(w.Broken(), scenario.DoneOnTwo(w, token)); strings.Join(bad, "") != "" {
+					t.Errorf("%q", bad)
+				}
+				if text := strings.Join(said, "\n"); !strings.Contains(text, "ha-install replace INVENTORY cp-3") {
+					t.Errorf("how to go on is not said:\n%s", text)
+				}
+				if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-3", "", nil); err != nil {
+					t.Fatalf("replace: %v", err)
+				}
+				if bad := append(w.Broken(), scenario.Joined(w, c)); strings.Join(bad, "") != "" {
+					t.Errorf("%q", bad)
+				}
+			})
+		})
+	}
+	t.Run("two of three, and clients may have written", func(t *testing.T) {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			before := losesData(t, w, c, dirs[0], from, "try-controllers", "cp-2", "cp-3")
+			if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err == nil || !strings.Contains(err.Error(), "cp-2, cp-3 has lost") {
+				t.Errorf("restore: %v", err)
+			}
+			var said []string
+			if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
+				t.Fatalf("recover: %v", err)
+			}
+			if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
+				t.Errorf("%q", bad)
+			}
+			if now, _ := w.Restored(); now == before || !strings.Contains(strings.Join(said, "\n"), "way      survivor: cp-1 has its data") {
+				t.Errorf("the cluster is of restore %s:\n%s", now, strings.Join(said, "\n"))
+			}
+		})
+	})
+}
+
+// TestGoingOnWithoutLostDataStoppedAnywhere kills both ways on.
+func TestGoingOnWithoutLostDataStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	left := func(at string) (state *sim.State, token string) {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			token = losesData(t, w, c, dirs[0], from, at, "cp-3")
+			w.Begin(t.Context(), nil)
+			state = w.Keep()
+		})
+		return state, token
+	}
+	quiet, _ := left("start-api")
+	anew := restoring("restore of which one new member has lost its data", c, quiet, dirs[0], from)
+	anew.About = scenario.NotTheLock
+	anew.Everywhere(t)
+
+	serving, token := left("start-controllers")
+	without := scenario.Workflow{
+		Name: "recover that finishes a restore without a master that has lost its data", Cluster: c, Start: serving,
+		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
+			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, cut, nil)
+			return err
+		},
+		Wrong: func(w *sim.World) string {
+			wrong := scenario.DoneOnTwo(w, token)
+			if _, noted := w.Host("cp-3").Files[layout.RestoreFile]; noted || slices.Contains(w.Foreign(), "cp-3") {
+				wrong += "; cp-3 takes part still"
+			}
+			return wrong
+		},
+		About: scenario.NotTheLock,
+	}
+	without.Everywhere(t)
+}

@@ -1,0 +1,198 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// newHostsRestore restores a lost cluster from a backup to bare hosts. It is an apply whose
+// first member starts with the backup's data and whose masters get the backup's keys. The
+// rest of apply adapts the cluster to the new addresses and endpoint.
+type newHostsRestore struct {
+	*InPlace
+	oldCluster snapshotCluster
+	// atQuota means that the first member rejects writes until space is freed in its database.
+	// kubeadm init would time out on it.
+	atQuota bool
+}
+
+// probeNewHosts probes all masters and reports whether this is a restore to new hosts.
+func probeNewHosts(ctx context.Context, s *session.Session) (bool, error) {
+	if err := s.RequireMasters(); err != nil {
+		return false, err
+	}
+	seen, err := s.ReadMasters(ctx)
+	if err != nil {
+		return false, err
+	}
+	return targetsNewHosts(s.Cluster, seen)
+}
+
+// prepareNewHostsRestore verifies the backup, decrypts its keys and compares both with the
+// inventory. It changes no host. The caller calls close.
+func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) (r *newHostsRestore, err error) {
+	a, err := node.Open(s)
+	if err != nil {
+		return nil, err
+	}
+	o.Expected.Openers, o.Expected.CASHA256 = o.Openers, snapshot.CAFingerprint(ctx, s)
+	r = &newHostsRestore{InPlace: &InPlace{Rebuild: &etcddata.Rebuild{Kit: a}, Options: o, Verb: "restore", FullCluster: s.Cluster}}
+	if r.Source, err = etcddata.VerifiedSource(ctx, o.From, o.Expected, s.Cluster.Metadata.Name); err != nil {
+		return nil, err
+	}
+	m := r.Source.Manifest
+	if m.Keys == nil || len(o.Openers) == 0 {
+		return nil, missingKeysError(m)
+	}
+	set, encryption, err := backup.ReadKeys(filepath.Join(r.Source.Dir, backup.KeysFile), o.Openers, m.CASHA256, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	r.BackupSecrets = &node.Secrets{CA: set, Encryption: encryption}
+	if r.oldCluster, err = ReadSnapshotCluster(r.Source.File); err != nil {
+		return nil, err
+	}
+	if r.atQuota, err = SnapshotFillsQuota(s.Cluster, r.Source); err != nil {
+		return nil, err
+	}
+	var given *pki.CASet
+	if s.Cluster.Spec.PKI.Directory != "" {
+		if given, err = inputs.LoadProvidedCA(s); err != nil {
+			return nil, err
+		}
+	}
+	return r, validateNewHostsRestore(s.Cluster, m, r.oldCluster, set, given)
+}
+
+// missingKeysError refuses a backup whose keys are missing or cannot be decrypted.
+func missingKeysError(m backup.Manifest) error {
+	e := &failure.ConflictError{
+		What: "all masters of the inventory are bare, and the backup's keys are not available",
+		Why:  "new hosts need the cluster's CA and the encryption key for its Secrets: no host has them",
+		Run:  "the same command with a way to decrypt " + backup.KeysFile + ": --identity FILE, or --passphrase-file FILE",
+	}
+	if m.Keys == nil {
+		e.Why += ", and this backup was made without them"
+		e.Run = "use a backup that has keys (ha-install backup list INVENTORY); if there is none, ha-install apply INVENTORY creates a new cluster"
+	}
+	return e
+}
+
+// begin probes the hosts under the lock and checks all prerequisites before any change.
+func (r *newHostsRestore) begin(ctx context.Context) (err error) {
+	if r.Seen, err = r.ReadMasters(ctx); err != nil {
+		return err
+	}
+	if bare, err := targetsNewHosts(r.Cluster, r.Seen); err != nil || !bare {
+		return cmp.Or(err, error(&session.StalePlanError{Differ: []string{"the masters are no longer bare"}}))
+	}
+	if err := r.FindStartingPoint(ctx); err != nil {
+		return err
+	}
+	if err := r.resumeOrCreateNote(); err != nil {
+		return err
+	}
+	if err := r.requireOldClusterOff(ctx); err != nil {
+		return err
+	}
+	first := r.Seen[r.seed().Name]
+	if r.HasNewData(r.seed()) {
+		return nil
+	}
+	all := checkRestoreSpace(r.seed().Name, r.Source, first, r.Note.Token)
+	if tool, err := release.ParseEtcd(bundledEtcdutl(r.Bundle)); err == nil && first.Etcdutl == "" {
+		all = append(all, checkBackupVersions("the bundle", r.Source, state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: tool.String()[1:]}})...)
+	}
+	return phase.Join(all...)
+}
+
+// resumeOrCreateNote loads the note of an interrupted run, or creates a new one.
+func (r *newHostsRestore) resumeOrCreateNote() error {
+	for _, ih := range r.Cluster.ControlPlanes() {
+		n := r.Seen[ih.Name].Note
+		if n == nil || n.Done {
+			continue
+		}
+		if n.SHA256 != r.Source.Sum {
+			return &failure.ConflictError{
+				What: "a restore of another backup to these hosts was interrupted",
+				Why:  fmt.Sprintf("%s started it at %s from %s, according to %s on %s", n.By, n.Began.UTC().Format(time.DateTime+"Z"), n.From, layout.RestoreFile, ih.Name),
+				Run:  n.ResumeCommand() + "; to start over with this backup: ha-install reset INVENTORY, then the same command",
+			}
+		}
+		// The seed's note is the most complete.
+		if !r.Resumed || ih.Name+"="+layout.PeerURL(ih) == n.Cluster {
+			r.Note, r.Resumed = *n, true
+		}
+	}
+	if !r.Resumed {
+		r.Note = r.newNote(nil, r.First.Name+"="+layout.PeerURL(r.First))
+		r.Note.NewHosts = true
+		return nil
+	}
+	if r.seed().Name == "" {
+		return &failure.ConflictError{
+			What: "the inventory has no master " + r.Note.Cluster,
+			Why:  "an interrupted restore to these hosts uses it as the first etcd member",
+			Run: "put it back into the inventory under this name and address. If the host is lost: make sure that it stays off, run ha-install reset INVENTORY " +
+				"without it to clean the other hosts, then the same command to start over",
+		}
+	}
+	if !r.Established {
+		r.First = r.seed()
+	}
+	return nil
+}
+
+// seed is the master whose etcd starts with the backup's data.
+func (r *newHostsRestore) seed() inventory.Host {
+	for _, ih := range r.Cluster.ControlPlanes() {
+		if ih.Name+"="+layout.PeerURL(ih) == r.Note.Cluster {
+			return ih
+		}
+	}
+	return inventory.Host{}
+}
+
+// summary describes the restore for the operator to approve.
+func (r *newHostsRestore) summary() string {
+	m := r.Source.Manifest
+	var b strings.Builder
+	fmt.Fprintf(&b, "backup   %s: revision %d, %d keys, of %s", r.Source.Dir, m.Snapshot.Revision, m.Snapshot.Keys, m.Time.UTC().Format(time.DateTime+"Z"))
+	if !m.Quorum {
+		b.WriteString("; taken WITHOUT QUORUM: the last acknowledged writes may be missing")
+	}
+	fmt.Fprintf(&b, "\nonto     %s, which are bare: %s starts etcd with the backup's data, the others join it", strings.Join(inventory.HostNames(r.Cluster.ControlPlanes()), ", "), r.seed().Name)
+	if r.Resumed {
+		fmt.Fprintf(&b, "\nresumes  the run that %s started at %s", r.Note.By, r.Note.Began.Format(time.DateTime+"Z"))
+	}
+	fmt.Fprintf(&b, "\nlost     %s", r.Note.Loss)
+	fmt.Fprintf(&b, "\nnodes    %s from the backup will be deleted, and the new hosts register themselves; backups do not include pod data on local disks", strings.Join(slices.Sorted(maps.Keys(r.oldCluster.Nodes)), ", "))
+	if old := oldMemberAddresses(r.Cluster, m); len(old) > 0 {
+		fmt.Fprintf(&b, "\nwarning  the old masters (%s) have to stay off: they would serve a cluster with the same CA", strings.Join(old, ", "))
+	}
+	if old := addressesNotIn(r.Cluster, r.oldCluster.kubelets); len(old) > 0 {
+		fmt.Fprintf(&b, "\nwarning  all old hosts must be off (%s): their pods would keep running outside the API, or stop and lose their local data", strings.Join(old, ", "))
+	}
+	return b.String()
+}

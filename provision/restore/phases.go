@@ -1,0 +1,125 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/snapshot"
+)
+
+// backupCurrentData backs up the current data. If no member can provide a snapshot, the
+// directories kept on the masters are the only copy.
+func (r *InPlace) backupCurrentData() phase.Phase {
+	return phase.Phase{
+		Name: "backup",
+		// The state that an interrupted run left is not worth a backup.
+		Done: func(ctx context.Context) (bool, error) {
+			if !r.Resumed && !r.SourceIsCurrent && !snapshot.Possible(r.etcdBefore) {
+				phase.Tell(ctx, "no member can give a snapshot of the current data: the directories kept on the masters are the only copy")
+			}
+			return r.Resumed || r.SourceIsCurrent || !snapshot.Possible(r.etcdBefore), nil
+		},
+		Do: func(ctx context.Context) error {
+			_, err := snapshot.TakeInPhase(ctx, r.Session, r.Backup.BeforeRepair())
+			if err != nil && !r.etcdBefore.State.HasQuorum() {
+				phase.Tell(ctx, fmt.Sprintf("no backup of the current data; the directories kept on the masters are the only copy: %v", err))
+				return ctx.Err()
+			}
+			return err
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeRun, Name: "backup", Text: "of what is there now, to " + r.Backup.Directory}}, nil
+		},
+	}
+}
+
+// verifyRestored runs apply's final checks. If a master was lost since the restore started,
+// it checks only the remaining hosts.
+func (r *InPlace) verifyRestored() phase.Phase {
+	p := controlplane.Verify(r.Kit)
+	if r.PartialResume == nil {
+		return p
+	}
+	p.Gate = []phase.Check{gate.QuorumWith(r.Session, r.WantedHealth())}
+	for _, ih := range r.Cluster.ControlPlanes() {
+		p.Gate = append(p.Gate, gate.ComponentsHealthy(r.Session, ih), balancer.BackendUp(r.Session, ih))
+	}
+	p.Gate = append(p.Gate, gate.LeadersElected(r.Session))
+	for _, ih := range r.Cluster.Nodes() {
+		p.Gate = append(p.Gate, gate.NodeReady(r.Session, ih))
+	}
+	return p
+}
+
+// tryControllers creates, scales and deletes a Deployment, because controllers may still
+// hold state from before the restore.
+func (r *InPlace) tryControllers() phase.Phase {
+	return phase.Phase{
+		Name: "try-controllers",
+		Do: func(ctx context.Context) error {
+			client, err := r.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			image := r.ProbeImage()
+			if r.Bundle == nil {
+				if b, _ := inputs.OpenBundle(r.Session); b != nil { // a restore must work without it
+					image, _ = b.Probe()
+					b.Close()
+				}
+			}
+			if image == "" {
+				phase.Tell(ctx, "the test pods were only scheduled, not started: no bundle with a probe image is available")
+			}
+			return client.TryControllers(ctx, image, inventory.HostNames(r.Cluster.Nodes()), phase.Sayer(ctx), phase.Teller(ctx))
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeObject, Name: "a Deployment in a namespace of its own", Text: "made, scaled and deleted again"}}, nil
+		},
+	}
+}
+
+// report prints the result, including the data loss.
+func (r *InPlace) report() phase.Phase {
+	return phase.Phase{Name: "report", Gate: []phase.Check{{Name: "the report", Run: func(ctx context.Context) error {
+		n := r.Note
+		var b strings.Builder
+		fmt.Fprintf(&b, "restored  %s\nlost      %s\netcd      cluster %s, previously %s; revisions continue above %d", r.Source.Dir, n.Loss, n.After, clusterIDOrUnknown(n.Before), r.Source.Manifest.Snapshot.Revision+n.Bump)
+		fmt.Fprintf(&b, "\nkept      on each master: %s.ha-install-*; delete it when you no longer need it", layout.EtcdMemberDir)
+		for _, name := range r.Skipped {
+			if ih, _ := r.FullCluster.HostByName(name); ih.Role != inventory.RoleWorker {
+				continue
+			}
+			fmt.Fprintf(&b, "\naway      %s: restart its kubelet when it is back", name)
+		}
+		b.WriteString("\nnext      ha-install apply INVENTORY, which applies the inventory to Nodes that are missing from the backup")
+		phase.TellData(ctx, b.String(), phase.Data{"restore": n})
+		return nil
+	}}}}
+}
+
+func clusterIDOrUnknown(id etcd.MemberID) string {
+	if id == 0 {
+		return "not known"
+	}
+	return id.String()
+}
+
+// alreadyRestored is the only phase of a run that has nothing to do.
+func (r *InPlace) alreadyRestored() phase.Phase {
+	return phase.Phase{Name: "report", Gate: []phase.Check{{Name: "the report", Run: func(ctx context.Context) error {
+		n := r.restored
+		phase.TellData(ctx, fmt.Sprintf("%s was restored at %s, by %s; nothing was changed\nto restore it again and lose all later writes, use --again", r.Source.Dir, n.Began.Format(time.DateTime+"Z"), n.By), phase.Data{"restore": *n})
+		return nil
+	}}}}
+}

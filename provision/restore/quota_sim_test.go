@@ -1,0 +1,146 @@
+package restore_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/maintain"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/restore"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// fullAndBackedUp is a cluster that takes no write, of which so much is needed, and a
+// backup of it.
+func fullAndBackedUp(t *testing.T, c *inventory.Cluster, dir string, kept int64, alarmed ...string) (*sim.State, string) {
+	t.Helper()
+	start, from := scenario.BackedUpCluster(t, c, dir)
+	var state *sim.State
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Bloat(33*scenario.Mega, 33*scenario.Mega, kept, 32*scenario.Mega, alarmed...)
+		state = w.Keep()
+	})
+	return state, from
+}
+
+func TestRestoreOfAFullDatabaseStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	restoreOfAFullDatabase(t).Everywhere(t)
+}
+
+// TestALeaderIsCutOffBeforeItsFullDatabaseIsWrittenAnew: it is defragmented when it is
+// back, not while its vote is missing.
+func TestALeaderIsCutOffBeforeItsFullDatabaseIsWrittenAnew(t *testing.T) {
+	t.Parallel()
+	restoreOfAFullDatabase(t).StruckAt(t, func(trace []sim.Call) []sim.Cut {
+		return slices.DeleteFunc(scenario.FaultsOf(trace)[sim.Isolates], func(c sim.Cut) bool { return c.Name != "etcd move leader" })
+	})
+}
+
+func restoreOfAFullDatabase(t *testing.T) scenario.Workflow {
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := fullAndBackedUp(t, c, dirs[0], 5*scenario.Mega, "cp-1", "cp-3")
+	f := restoring("restore of a full database", scenario.WithQuota(c, 32*scenario.Mega), start, dirs[0], from)
+	f.About = func(c sim.Call) bool { return scenario.NotTheLock(c) && !strings.Contains(c.Name, "/api") }
+	restored := f.Wrong
+	f.Wrong = func(w *sim.World) string { return strings.TrimSpace(restored(w) + " " + scenario.WithoutAlarms(w)) }
+	return f
+}
+
+// TestRestoreOfWhatIsTooLargeForTheQuota: compacted and defragmented it has no room
+// still; a larger quota in the inventory gives it some, and the same command goes on.
+func TestRestoreOfWhatIsTooLargeForTheQuota(t *testing.T) {
+	t.Parallel()
+	for says, alarmed := range map[string][]string{"with an alarm": {"cp-2"}, "without one": nil} {
+		t.Run(says, func(t *testing.T) {
+			c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+			start, from := fullAndBackedUp(t, c, dirs[0], 33*scenario.Mega, alarmed...)
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				w.Slow = true
+				small := scenario.WithQuota(c, 32*scenario.Mega)
+				for range 2 {
+					_, err := scenario.RestoreAll(t.Context(), w, small, dirs[0], restore.Options{From: from}, nil, nil)
+					var refused *etcd.QuorumError
+					if !errors.As(err, &refused) || !strings.Contains(refused.Reason, "still has 35 MB of 34 MB") || !strings.Contains(refused.Run, "raise quota-backend-bytes in the inventory") {
+						t.Fatalf("error %v", err)
+					}
+				}
+				if _, err := scenario.RestoreAll(t.Context(), w, scenario.WithQuota(c, 64*scenario.Mega), dirs[0], restore.Options{From: from}, nil, nil); err != nil {
+					t.Fatalf("with a larger quota: %v", err)
+				}
+				if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" || w.Alarms() != 0 {
+					t.Errorf("%q, %d alarms", bad, w.Alarms())
+				}
+			})
+		})
+	}
+}
+
+// TestAQuotaThatWasRaisedByHandIsSaidToBeLost before anybody agrees.
+func TestAQuotaThatWasRaisedByHandIsSaidToBeLost(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Bloat(scenario.Mega, scenario.Mega, scenario.Mega, 16<<30)
+		site := session.Connect(w.Begin(t.Context(), nil), c, dirs[0], w.Dial)
+		defer site.Close()
+		var told string
+		if _, err := restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Plan(t.Context(), site, func(text string) { told = text }); err != nil {
+			t.Fatal(err)
+		}
+		if want := "etcd of cp-2 runs with a quota of 17 GB; it will have 8.6 GB"; !strings.Contains(told, want) {
+			t.Errorf("%q is not in:\n%s", want, told)
+		}
+		scenario.Lost(w, "cp-2", "cp-3")
+		scenario.Planned(t, w, c, dirs[0], scenario.OnlyMasters(w, "cp-1"), "etcd of cp-1 runs with a quota of 17 GB")
+	})
+}
+
+// TestARestoreThatFillsUpWhileItServes is half done, and its cluster serves: the chore
+// that takes the alarm back is not refused then.
+func TestARestoreThatFillsUpWhileItServes(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		ctx, kill := context.WithCancel(t.Context())
+		defer kill()
+		small := scenario.WithQuota(c, 32*scenario.Mega)
+		_, err := scenario.RestoreAll(ctx, w, small, dirs[0], restore.Options{From: from}, nil, func(e phase.Event) {
+			if e.Kind == phase.Started && e.Phase == "try-controllers" {
+				kill()
+			}
+		})
+		if !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		w.Bloat(33*scenario.Mega, 33*scenario.Mega, 32*scenario.Mega, 32*scenario.Mega, "cp-1", "cp-2") // and more than may stay
+		_, err = scenario.RestoreAll(t.Context(), w, small, dirs[0], restore.Options{From: from}, nil, nil)
+		var refused *etcd.QuorumError
+		if !errors.As(err, &refused) || !strings.Contains(refused.Run, "delete unneeded objects") || !strings.Contains(refused.Run, "ha-install etcd alarms disarm") {
+			t.Fatalf("error %v", err)
+		}
+		w.Bloat(33*scenario.Mega, 31*scenario.Mega, 3*scenario.Mega, 32*scenario.Mega, "cp-2") // some were deleted
+		if _, _, err := scenario.RunWorkflow(t.Context(), w, scenario.WithoutCA(small), maintain.DisarmAlarms(), nil); err != nil || w.Alarms() != 0 {
+			t.Fatalf("%d alarms, error %v", w.Alarms(), err)
+		}
+		if _, err := scenario.RestoreAll(t.Context(), w, small, dirs[0], restore.Options{From: from}, nil, nil); err != nil || scenario.NotRestored(w, c) != "" {
+			t.Errorf("%v, %s", err, scenario.NotRestored(w, c))
+		}
+	})
+}

@@ -1,0 +1,98 @@
+package restore
+
+import (
+	"fmt"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+// checkRestorable rejects a restore that could not finish, before anything stops. It joins
+// one *ConflictError per problem.
+func checkRestorable(c *inventory.Cluster, source etcddata.Source, seen map[string]state.Master, token string) error {
+	var all []error
+	refuse := func(what, why, run string) { all = append(all, &failure.ConflictError{What: what, Why: why, Run: run}) }
+	for _, ih := range c.ControlPlanes() {
+		m := seen[ih.Name]
+		switch {
+		case m.Marker.Cluster != c.Metadata.Name || m.Marker.CASHA256 == "":
+			refuse(fmt.Sprintf("%s is not a master of cluster %s", ih.Name, c.Metadata.Name), "it has no ownership marker of the cluster; a restore rebuilds etcd but does not install masters",
+				"ha-install status INVENTORY, which shows where the cluster is; a bare master joins with ha-install apply INVENTORY once the others are restored (ha-install recover INVENTORY works without it)")
+			continue
+		case source.Manifest.CASHA256 != "" && m.Marker.CASHA256 != source.Manifest.CASHA256:
+			refuse(fmt.Sprintf("the backup is not from the cluster that %s belongs to", ih.Name), fmt.Sprintf("its CA set is %.12s, the host's is %.12s", source.Manifest.CASHA256, m.Marker.CASHA256),
+				"ha-install backup list INVENTORY, and choose a backup of this cluster")
+		case m.MissingFile != "":
+			refuse(fmt.Sprintf("%s is incomplete: it has no %s", ih.Name, m.MissingFile), "etcd and the API server could not be started there after they were stopped elsewhere",
+				"copy the file from another master or from the backup's keys, or remove the host with ha-install recover INVENTORY")
+		}
+		for component, tag := range m.Tags {
+			if component != "etcd" && tag != c.Spec.Kubernetes.Version {
+				refuse(fmt.Sprintf("%s runs %s %s, the inventory wants %s", ih.Name, component, tag, c.Spec.Kubernetes.Version), "a restore writes manifests of the inventory's version",
+					"set spec.kubernetes.version to the running version; upgrade before or after the restore")
+				break
+			}
+		}
+		all = append(all, checkBackupVersions(ih.Name, source, m)...)
+		all = append(all, checkRestoreSpace(ih.Name, source, m, token)...)
+	}
+	return phase.Join(all...)
+}
+
+// checkBackupVersions checks that a master's etcdutl, etcd and API server can read the backup.
+func checkBackupVersions(name string, source etcddata.Source, m state.Master) []error {
+	var all []error
+	refuse := func(what, why, run string) { all = append(all, &failure.ConflictError{What: what, Why: why, Run: run}) }
+	tool, err := release.ParseEtcd(m.Etcdutl)
+	if err != nil {
+		refuse(name+" has no etcdutl", "etcdutl builds the new member's data from the snapshot; the bundle includes it, but preinstalled software may not",
+			"install etcdutl in the host's PATH, in the etcd version that the cluster runs")
+		return all
+	}
+	if tag := m.Tags["etcd"]; tag != "" {
+		// A mirror may use its own tags, which reveal no version.
+		if runs, err := release.ParseEtcd(tag); err == nil && (runs.Major != tool.Major || runs.Minor != tool.Minor) {
+			refuse(fmt.Sprintf("%s has etcdutl %s and runs etcd %s", name, m.Etcdutl, tag), "one minor version of etcd may not read the data of another",
+				"install the etcdutl that matches the running etcd")
+		}
+	}
+	then, err := release.ParseEtcd(source.Manifest.EtcdVersion)
+	if err != nil || then.Major != tool.Major || tool.Minor < then.Minor || tool.Minor > then.Minor+1 {
+		refuse(fmt.Sprintf("the backup is from etcd %s, %s has %s", source.Manifest.EtcdVersion, name, m.Etcdutl), "etcd reads only data from its own minor version and the previous one",
+			"use a backup from a closer version, or install the backup's version")
+	}
+	if tag := m.Tags["kube-apiserver"]; tag != "" && source.Manifest.KubernetesVersion != "" {
+		is, err1 := release.Parse(tag)
+		was, err2 := release.Parse(source.Manifest.KubernetesVersion)
+		if err1 != nil || err2 != nil || is.Major != was.Major || is.Minor < was.Minor || is.Minor > was.Minor+1 {
+			refuse(fmt.Sprintf("the backup is from Kubernetes %s, %s runs %s", source.Manifest.KubernetesVersion, name, tag), "an API server reads only data from its own minor version and the previous one",
+				"use a backup from a closer version, or install the backup's version")
+		}
+	}
+	return all
+}
+
+// restoreSlack is the space needed beyond the snapshot and its unpacked copy, in bytes.
+// etcd allocates its log 64 MB at a time.
+const restoreSlack = 192 << 20
+
+// checkRestoreSpace checks that a master has free space for the snapshot, unless it is unpacked.
+func checkRestoreSpace(name string, source etcddata.Source, m state.Master, token string) []error {
+	if m.Token == token || m.Unpacked == token {
+		return nil
+	}
+	if need := 2*source.Size + restoreSlack; m.EtcdFree < need || m.StateFree < source.Size+restoreSlack {
+		return []error{&failure.ConflictError{
+			What: name + " has too little free space for the snapshot",
+			Why:  fmt.Sprintf("%s are free for etcd's data and %s under %s; %s are needed, because the current data is kept", units.Bytes(m.EtcdFree), units.Bytes(m.StateFree), layout.StateDir, units.Bytes(need)),
+			Run:  "free up space on " + name + "; earlier restores kept their old data in " + layout.EtcdMemberDir + ".ha-install-*",
+		}}
+	}
+	return nil
+}

@@ -1,0 +1,138 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"path"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// API returns a client for a host's API server, using the host's admin kubeconfig.
+func (s *Session) API(ctx context.Context, ih inventory.Host) (*kube.Client, error) {
+	s.mu.Lock()
+	cached := s.apis[ih.Name]
+	s.mu.Unlock()
+	if cached != nil {
+		return cached, nil
+	}
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	kubeconfig, err := h.ReadFile(ctx, kube.AdminConf)
+	if err != nil {
+		return nil, failure.OnHost(ih.Name, err)
+	}
+	client, err := kube.NewClient(h, net.JoinHostPort(ih.IP().String(), layout.APIPort), kubeconfig, s.checkMayChange)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", ih.Name, err)
+	}
+	s.mu.Lock()
+	s.apis[ih.Name] = client
+	s.mu.Unlock()
+	return client, nil
+}
+
+// AnyAPI returns a client for the first API server that is ready.
+func (s *Session) AnyAPI(ctx context.Context) (*kube.Client, error) {
+	var seen []error
+	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
+		client, err := s.API(ctx, ih)
+		if err == nil {
+			err = client.ReadyLately(ctx)
+		}
+		if err == nil {
+			return client, nil
+		}
+		seen = append(seen, err)
+	}
+	if len(seen) == 0 {
+		return nil, errors.New("no control plane host is reachable")
+	}
+	return nil, fmt.Errorf("no API server is ready: %w", phase.Join(seen...))
+}
+
+// Endpoint is the address that clients use for the API, "host:port".
+func (s *Session) Endpoint() string { return s.Cluster.Spec.Endpoint.Address() }
+
+// ExternalBalancer reports whether the user provides the balancer.
+func (s *Session) ExternalBalancer() bool {
+	return s.Cluster.Spec.LoadBalancer.Mode == inventory.BalancerExternal
+}
+
+// ForgetClients drops the cached etcd and API clients of a host with new certificates.
+func (s *Session) ForgetClients(name string) {
+	s.Etcd.Forget(name)
+	s.mu.Lock()
+	delete(s.apis, name)
+	s.mu.Unlock()
+}
+
+// newEtcdClient returns an etcd client that reaches each member through its host's SSH connection.
+func (s *Session) newEtcdClient() *etcd.Members { return s.etcdClientFor(s.Cluster) }
+
+// etcdClientFor returns an etcd client for all masters of c, including those outside the
+// session. Their members would otherwise appear to match no inventory host.
+func (s *Session) etcdClientFor(c *inventory.Cluster) *etcd.Members {
+	var targets []etcd.Target
+	for _, ih := range c.ControlPlanes() {
+		targets = append(targets, etcd.Target{
+			Name: ih.Name, PeerURL: layout.PeerURL(ih), ClientURL: "https://127.0.0.1:2379",
+			Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+				h, err := s.Host(ih.Name)
+				if err != nil {
+					return nil, err
+				}
+				return h.DialContext(ctx, network, address)
+			},
+			TLS: func(ctx context.Context) (*tls.Config, error) { return s.EtcdTLS(ctx, ih) },
+		})
+	}
+	return etcd.NewMembers(targets, s.checkMayChange)
+}
+
+// EtcdTLS reads the host's own health check certificate, which kubeadm makes
+// for this use.
+func (s *Session) EtcdTLS(ctx context.Context, ih inventory.Host) (*tls.Config, error) {
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := EtcdClientTLS(ctx, h)
+	return cfg, failure.OnHost(ih.Name, err)
+}
+
+func EtcdClientTLS(ctx context.Context, h state.FileReader) (*tls.Config, error) {
+	var pem [3][]byte
+	var errs [3]error
+	var reads sync.WaitGroup
+	for i, name := range []string{"etcd/ca.crt", "etcd/healthcheck-client.crt", "etcd/healthcheck-client.key"} {
+		reads.Go(func() { pem[i], errs[i] = h.ReadFile(ctx, path.Join(kube.PKIDir, name)) })
+	}
+	reads.Wait()
+	if err := cmp.Or(errs[0], errs[1], errs[2]); err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(pem[1], pem[2])
+	if err != nil {
+		return nil, fmt.Errorf("etcd's health check certificate: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem[0]) {
+		return nil, fmt.Errorf("%s/etcd/ca.crt holds no certificate", kube.PKIDir)
+	}
+	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}, nil
+}

@@ -1,0 +1,81 @@
+package session
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+)
+
+// How long the other dials wait for the first master to report its lock holder: before and
+// after its SSH banner. A dead master must not delay its own replacement.
+const (
+	headStart         = 500 * time.Millisecond
+	lockHolderWait    = 5 * time.Second
+	lockHolderTimeout = 10 * time.Second
+)
+
+// ConnectToChange is Connect for a workflow that changes the cluster. It asks the first
+// master before it dials the others, so a held lock returns *LockedError after one login.
+// This is only an early check: the workflow must still take the lock.
+func ConnectToChange(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) (*Session, error) {
+	s := newSession(c, baseDir)
+	s.Etcd = s.newEtcdClient()
+	first := lockOrder(c)[0]
+	greeted, holder := make(chan struct{}), make(chan *host.BusyError, 1)
+	greets := sync.OnceFunc(func() { close(greeted) })
+	others, refuse := context.WithCancel(ctx)
+	defer refuse()
+	go func() {
+		s.dialHosts(host.WhenGreeted(ctx, greets), []inventory.Host{first}, dial)
+		busy := s.lockHolder(ctx, first)
+		if busy != nil {
+			refuse() // the other connections are no longer needed
+		}
+		holder <- busy
+	}()
+	busy, known := awaitLockHolder(holder, greeted)
+	if busy == nil {
+		s.dialHosts(others, inventory.WithoutHost(c, first.Name).Spec.Hosts, dial)
+	}
+	if !known {
+		busy = <-holder
+	}
+	if busy != nil {
+		_ = s.Close() // nothing was done
+		return nil, s.lockError(busy)
+	}
+	return s, nil
+}
+
+// awaitLockHolder waits for the first master to report its lock holder. known is false on timeout.
+func awaitLockHolder(holder <-chan *host.BusyError, greeted <-chan struct{}) (busy *host.BusyError, known bool) {
+	patience := time.NewTimer(headStart)
+	defer patience.Stop()
+	for {
+		select {
+		case busy = <-holder:
+			return busy, true
+		case <-greeted:
+			patience.Reset(lockHolderWait)
+			greeted = nil
+		case <-patience.C:
+			return nil, false
+		}
+	}
+}
+
+// lockHolder returns the holder of a host's lock. It returns nil if the lock is free or the
+// query fails; the workflow checks again when it takes the lock.
+func (s *Session) lockHolder(ctx context.Context, ih inventory.Host) *host.BusyError {
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lockHolderTimeout)
+	defer cancel()
+	busy, _ := h.Holder(ctx)
+	return busy
+}

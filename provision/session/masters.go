@@ -1,0 +1,65 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"strings"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// ReadMasters inspects all masters in parallel.
+func (s *Session) ReadMasters(ctx context.Context) (map[string]state.Master, error) {
+	var mu sync.Mutex
+	seen := map[string]state.Master{}
+	err := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		m, err := state.ReadMaster(ctx, ih, h)
+		mu.Lock()
+		defer mu.Unlock()
+		seen[ih.Name] = m
+		return err
+	})
+	state.DropSuperseded(seen)
+	return seen, err
+}
+
+// ReadRestoreNotes reads only the notes and ownership markers of the connected masters.
+func (s *Session) ReadRestoreNotes(ctx context.Context) (map[string]state.Master, error) {
+	var mu sync.Mutex
+	seen := map[string]state.Master{}
+	err := s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) (err error) {
+		var m state.Master
+		if m.Note, err = state.ReadRestoreNote(ctx, h); err != nil {
+			return err
+		}
+		if m.Marker, err = state.ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		seen[ih.Name] = m
+		return nil
+	})
+	state.DropSuperseded(seen)
+	return seen, err
+}
+
+// requireNoUnfinishedRestore fails while a restore is unfinished.
+func (s *Session) requireNoUnfinishedRestore(ctx context.Context) error {
+	seen, err := s.ReadRestoreNotes(ctx)
+	if err != nil {
+		return err
+	}
+	if err := state.RejectAbandonedRestore(s.Cluster, seen); err != nil {
+		return err
+	}
+	n, on := state.UnfinishedRestore(seen)
+	if n == nil {
+		return nil
+	}
+	return state.UnfinishedRestoreError(*n, strings.Join(on, ", "))
+}

@@ -1,0 +1,43 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// cachedVerdict is a cached verdict with quorum, and the operation's change count when it was requested.
+type cachedVerdict struct {
+	verdict etcd.Verdict
+	changes int64
+}
+
+// VerdictTTL is how long phases that change nothing may reuse a cached verdict.
+const VerdictTTL = time.Second
+
+// AwaitVerdict polls etcd until want holds. A phase that changed nothing reuses a recent
+// verdict, unless a change has started since. This spares a converged cluster many
+// identical checks.
+func (s *Session) AwaitVerdict(ctx context.Context, want etcd.Want, budget time.Duration) (etcd.Verdict, error) {
+	if s.lock == nil || want.Hash || want.NoSpace { // no change counter, or not the kind of check that is cached
+		return s.Etcd.Gate(ctx, want, budget)
+	}
+	changes := s.lock.changes.Load()
+	s.mu.Lock()
+	last := s.proof
+	s.mu.Unlock()
+	now, at := time.Now(), last.verdict.At
+	age := max(now.Sub(at), now.Round(0).Sub(at.Round(0))) // this machine may have slept, see host.Lock
+	if phase.Idle(ctx) && last.changes == changes && age < VerdictTTL {
+		want.Seen = &last.verdict
+	}
+	v, err := s.Etcd.Gate(ctx, want, budget)
+	if err == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.proof = cachedVerdict{v, changes}
+	}
+	return v, err
+}

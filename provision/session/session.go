@@ -1,0 +1,207 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// Session is the inventory and the connections to its hosts.
+type Session struct {
+	Cluster *inventory.Cluster
+	BaseDir string // what relative paths in the inventory are relative to
+	// Operation describes this run to other operators and in the journal.
+	Operation Operation
+	// Operator dials from the local machine. If nil, status does not probe the endpoint from here.
+	Operator kube.Dialer
+
+	hosts map[string]host.Host
+	down  map[string]error // unreachable hosts
+	Etcd  *etcd.Members
+	lock  *clusterLock // held by the running operation; nil for a read-only one
+	// readOnly forbids all changes, even temporary ones.
+	readOnly bool
+
+	mu         sync.Mutex
+	proof      cachedVerdict           // the latest proof of quorum
+	cleanups   []func()                // see Defer
+	apis       map[string]*kube.Client // by host name
+	byHostname map[string]string       // masters by their OS hostname, filled on demand
+
+	// State for connecting in the background, during which mu guards all maps.
+	dial         Dial
+	began        time.Time
+	timeoutScale float64                  // scales the status timeouts; 0 means 1
+	pending      map[string]chan struct{} // hosts being waited for; closed when the wait ends
+	dialling     map[string]bool
+	greeted      map[string]bool // hosts whose sshd sent its banner
+	closed       bool
+}
+
+func newSession(c *inventory.Cluster, baseDir string) *Session {
+	return &Session{
+		Cluster: c, BaseDir: baseDir,
+		hosts: map[string]host.Host{}, down: map[string]error{}, apis: map[string]*kube.Client{}, byHostname: map[string]string{}, dialling: map[string]bool{}, greeted: map[string]bool{},
+	}
+}
+
+// Dial makes the connection to one host of the inventory.
+type Dial func(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (host.Host, error)
+
+// SSH is the Dial that the program uses.
+func SSH(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (host.Host, error) {
+	config, err := host.ConfigFor(ctx, c, h, baseDir)
+	if err != nil {
+		return nil, err
+	}
+	return host.Dial(ctx, config)
+}
+
+// Connect connects to all hosts in parallel. Unreachable hosts are recorded, not an
+// error: each workflow decides which hosts it needs (see RequireAll). The caller must
+// close the session.
+func Connect(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) *Session {
+	s := newSession(c, baseDir)
+	s.dialHosts(ctx, c.Spec.Hosts, dial)
+	s.Etcd = s.newEtcdClient()
+	return s
+}
+
+// dialHosts dials the hosts in parallel and records the results.
+func (s *Session) dialHosts(ctx context.Context, hosts []inventory.Host, dial Dial) {
+	var all sync.WaitGroup
+	for _, h := range hosts {
+		all.Go(func() {
+			conn, err := dial(ctx, s.Cluster, h, s.BaseDir)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if err != nil {
+				s.down[h.Name] = err
+				return
+			}
+			s.hosts[h.Name] = conn
+		})
+	}
+	all.Wait()
+}
+
+// Close ends all connections.
+func (s *Session) Close() error {
+	s.cleanUp()
+	err := s.Etcd.Close()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	for _, h := range s.hosts {
+		err = errors.Join(err, h.Close())
+	}
+	return err
+}
+
+// SetReadOnly blocks all changes to hosts, etcd and the API through this session.
+func (s *Session) SetReadOnly() {
+	for name, h := range s.hosts {
+		s.hosts[name] = host.ReadOnly(h)
+	}
+	s.Etcd.ReadOnly()
+	s.readOnly = true
+}
+
+// Planning reports whether the session rejects changes. A plan does not wait or retry.
+func (s *Session) Planning() bool { return s.readOnly }
+
+// Defer calls release when the current workflow ends, or else when the session closes.
+func (s *Session) Defer(release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cleanups = append(s.cleanups, release)
+}
+
+func (s *Session) cleanUp() {
+	s.mu.Lock()
+	all := s.cleanups
+	s.cleanups = nil
+	s.mu.Unlock()
+	for _, release := range slices.Backward(all) {
+		release()
+	}
+}
+
+// Down returns the errors of unreachable hosts, by host name.
+func (s *Session) Down() map[string]error { return s.down }
+
+// Host returns the connection to a host of the inventory.
+func (s *Session) Host(name string) (host.Host, error) {
+	s.mu.Lock()
+	waiting := s.pending[name]
+	s.mu.Unlock()
+	if waiting != nil {
+		<-waiting // bounded by the connection deadline
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if h, ok := s.hosts[name]; ok {
+		return h, nil
+	}
+	if err := s.down[name]; err != nil {
+		return nil, err
+	}
+	return nil, fmt.Errorf("%s: not in the inventory", name)
+}
+
+// Connected returns the hosts that are connected, in the inventory's order.
+func (s *Session) Connected(hosts []inventory.Host) []inventory.Host {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var up []inventory.Host
+	for _, h := range hosts {
+		if s.hosts[h.Name] != nil {
+			up = append(up, h)
+		}
+	}
+	return up
+}
+
+// Each runs f on the given hosts at once and returns every error, in the
+// order of the hosts' names.
+func (s *Session) Each(ctx context.Context, hosts []inventory.Host, f func(context.Context, inventory.Host, host.Host) error) error {
+	failed := map[string]error{}
+	var mu sync.Mutex
+	var group errgroup.Group
+	for _, ih := range hosts {
+		group.Go(func() error {
+			h, err := s.Host(ih.Name)
+			if err == nil {
+				err = f(ctx, ih, h)
+			}
+			if err != nil {
+				mu.Lock()
+				failed[ih.Name] = err
+				mu.Unlock()
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // errors are gathered above, each with its host
+	var all []error
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
+		all = append(all, failure.OnHost(name, failed[name]))
+	}
+	return phase.Join(all...)
+}
+
+// Path resolves a path relative to the inventory's directory.
+func (s *Session) Path(name string) string { return host.Absolute(name, s.BaseDir) }

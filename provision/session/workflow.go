@@ -1,0 +1,136 @@
+package session
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// Workflow is a verb that changes a cluster. Run and Plan open the same job and walk
+// the same stages.
+type Workflow struct {
+	// Verb names the operation in the lock and the journal.
+	Verb string
+	// DuringRestore lets the workflow run while a restore is unfinished.
+	DuringRestore bool
+	// Open checks what needs no lock, such as which hosts answer, and returns the job.
+	// It releases what it opens through the session's Defer.
+	Open func(context.Context, *Session) (Job, error)
+}
+
+// Job is one run or one plan of a workflow. Every field is optional.
+type Job struct {
+	// Hosts are the hosts to lock; nil means all hosts of the session.
+	Hosts *Session
+	// Begin reads the cluster and decides what to do. A run holds the lock by then.
+	Begin func(context.Context) error
+	// Stages returns the steps that follow from Begin.
+	Stages func() []phase.Stage
+
+	// Then runs the steps that can only be decided after Stages, and Preview returns
+	// what a plan shows in their place.
+	Then    func(context.Context, *phase.Runner) error
+	Preview func(context.Context) ([]phase.Stage, error)
+
+	// Inputs returns what a saved plan depends on besides the inventory, by name.
+	Inputs func() (map[string]any, error)
+	// Summary describes a repair and the data it loses. A plan shows it instead of
+	// evaluating gates, which a broken cluster would fail.
+	Summary func() string
+}
+
+// Run takes the lock, waits for the steps of an interrupted run, and runs the workflow.
+// If approved is not nil and the current plan differs, Run returns a *StalePlanError before
+// it changes anything.
+func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phase.Runner) error {
+	defer s.cleanUp()
+	job, err := w.Open(ctx, s)
+	if err != nil {
+		return err
+	}
+	locked := cmp.Or(job.Hosts, s)
+	return locked.WithLock(ctx, w.Verb, run, func(ctx context.Context) error {
+		if !w.DuringRestore {
+			if err := locked.requireNoUnfinishedRestore(ctx); err != nil {
+				return err
+			}
+		}
+		if err := locked.awaitEarlierSteps(ctx, run); err != nil {
+			return err
+		}
+		stages, err := job.decide(ctx)
+		if err != nil {
+			return err
+		}
+		if err := w.checkApproved(ctx, s, approved); err != nil {
+			return err
+		}
+		if job.Stages != nil {
+			err = run.Run(ctx, stages)
+		}
+		if err != nil || job.Then == nil {
+			return err
+		}
+		return job.Then(ctx, run)
+	})
+}
+
+// Plan returns what Run would do, or the error it would stop at. Hosts, etcd and the API
+// reject every change meanwhile. tell receives notices for the operator; it may be nil.
+func (w Workflow) Plan(ctx context.Context, s *Session, tell func(string)) (Plan, error) {
+	return w.planWith(ctx, s, phase.Planner{Tell: tell})
+}
+
+func (w Workflow) checkApproved(ctx context.Context, s *Session, approved *Plan) error {
+	if approved == nil {
+		return nil
+	}
+	now, err := w.planWith(ctx, s, phase.Planner{SkipGates: true})
+	if err != nil {
+		return err
+	}
+	return approved.CheckUnchanged(now)
+}
+
+func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planner) (Plan, error) {
+	view := s.Only(func(inventory.Host) bool { return true })
+	defer view.cleanUp()
+	view.lock = nil // a plan counts no changes and reuses no proof of quorum
+	view.SetReadOnly()
+	job, err := w.Open(ctx, view)
+	if err != nil {
+		return Plan{}, err
+	}
+	stages, err := job.decide(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	if job.Summary != nil {
+		if planner.Tell != nil {
+			planner.Tell(job.Summary())
+		}
+		planner = phase.Planner{SkipGates: true}
+	}
+	if job.Preview != nil {
+		rest, err := job.Preview(ctx)
+		if err != nil {
+			return Plan{}, err
+		}
+		stages = append(stages, rest...)
+	}
+	return newPlan(ctx, cmp.Or(job.Hosts, view).Cluster, job.Inputs, planner, stages)
+}
+
+func (j Job) decide(ctx context.Context) ([]phase.Stage, error) {
+	if j.Begin != nil {
+		if err := j.Begin(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if j.Stages == nil {
+		return nil, nil
+	}
+	return j.Stages(), nil
+}

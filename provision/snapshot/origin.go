@@ -1,0 +1,97 @@
+package snapshot
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// Source supplies the parts of a backup that are not in etcd, either over SSH or from the
+// local master.
+type Source interface {
+	// CommonSecrets reads the secrets from every reachable master. They must match.
+	CommonSecrets(ctx context.Context) (*node.Secrets, error)
+	// CAFingerprint returns the CA set's fingerprint, or "" if unknown.
+	CAFingerprint(ctx context.Context) string
+	// RunningVersion returns the API server version of the given master, falling back to the
+	// others, or "" if unknown.
+	RunningVersion(ctx context.Context, on string) string
+}
+
+// overSSH reads from the masters of a session.
+type overSSH struct{ *session.Session }
+
+func (s overSSH) CAFingerprint(ctx context.Context) string { return CAFingerprint(ctx, s.Session) }
+
+// CAFingerprint returns the CA set's fingerprint, which distinguishes clusters with the
+// same name. It uses the first master with this cluster's ownership marker, and returns ""
+// if there is none.
+func CAFingerprint(ctx context.Context, s *session.Session) string {
+	for _, ih := range s.Cluster.ControlPlanes() {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			continue
+		}
+		if m, err := state.ReadMarker(ctx, h); err == nil && m.Cluster == s.Cluster.Metadata.Name && m.CASHA256 != "" {
+			return m.CASHA256
+		}
+	}
+	return ""
+}
+
+func (s overSSH) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
+	var mu sync.Mutex
+	found := map[string]*node.Secrets{}
+	failed := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		seen, err := node.ReadSecrets(ctx, h, s.Cluster.Metadata.Name)
+		if err == nil {
+			mu.Lock()
+			found[ih.Name] = seen
+			mu.Unlock()
+		}
+		return err
+	})
+	names := slices.Sorted(maps.Keys(found))
+	if len(names) == 0 {
+		return nil, fmt.Errorf("cannot read the cluster's CA set from any master:\n%w", failed)
+	}
+	for _, name := range names[1:] {
+		if err := node.RequireSameSecrets(names[0], name, found[names[0]], found[name]); err != nil {
+			return nil, err
+		}
+	}
+	return found[names[0]], nil
+}
+
+// RunningVersion reads the version from an API server's static pod manifest.
+func (s overSSH) RunningVersion(ctx context.Context, on string) string {
+	masters := s.Cluster.ControlPlanes()
+	for _, first := range []bool{true, false} {
+		for _, ih := range masters {
+			if (ih.Name == on) != first {
+				continue
+			}
+			h, err := s.Host(ih.Name)
+			if err != nil {
+				continue
+			}
+			pod, err := h.ReadFile(ctx, layout.APIServerManifest)
+			if err != nil {
+				continue
+			}
+			if v, err := state.ImageVersion(layout.APIServerManifest, pod); err == nil {
+				return v
+			}
+		}
+	}
+	return ""
+}

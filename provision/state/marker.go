@@ -1,0 +1,46 @@
+package state
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/ha-install/ha-install/provision/layout"
+)
+
+var ErrNotOurs = errors.New("not a host of this cluster")
+
+// Marker is the ownership marker: it records which cluster a host belongs to. Cluster is
+// written before any other change, so that an interrupted run's leftovers are never
+// mistaken for another cluster's. Other fields are added as they become true.
+type Marker struct {
+	Cluster string `json:"cluster"`
+	// CASHA256 is the CA set's fingerprint. It distinguishes clusters with the same name.
+	CASHA256 string `json:"caSHA256,omitempty"`
+	// Established records that the cluster has run with this host in it. From then on an
+	// unreachable API means an outage, never a cluster to initialise.
+	Established bool `json:"established,omitempty"`
+	// Removed records when and by whom the host was removed from its former cluster.
+	Removed string `json:"removed,omitempty"`
+	// TakenDown records that a reset started on this master: when, by whom, and where its
+	// backup is. Apply clears it.
+	TakenDown string `json:"takenDown,omitempty"`
+}
+
+// FileReader reads a master's files, over a connection or on the master itself.
+type FileReader interface {
+	ReadFile(ctx context.Context, path string) ([]byte, error)
+}
+
+func ReadMarker(ctx context.Context, h FileReader) (Marker, error) {
+	var m Marker
+	data, err := h.ReadFile(ctx, layout.MarkerFile)
+	if err != nil {
+		return m, err
+	}
+	if err := json.Unmarshal(data, &m); err != nil {
+		return m, fmt.Errorf("%s: %w", layout.MarkerFile, err)
+	}
+	return m, nil
+}

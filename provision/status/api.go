@@ -1,0 +1,264 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/netpolicy"
+	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// apiState is what the API knows of the cluster.
+type apiState struct {
+	nodes     []corev1.Node
+	pods      map[string]map[string]string
+	leaders   []kube.Leader
+	leaderErr error
+	firewalls map[string]*corev1.Pod // by node
+	dns       *clusterdns.Servers
+	dnsErr    error
+}
+
+// queryAPIState asks the first ready API server, and the next one when that fails.
+func queryAPIState(ctx context.Context, ready <-chan *kube.Client) apiState {
+	last := errors.New("no API server is ready")
+	for client := range ready {
+		a, err := queryAPIServer(ctx, client)
+		if err == nil {
+			return a
+		}
+		last = err
+	}
+	return apiState{leaderErr: last}
+}
+
+func queryAPIServer(ctx context.Context, client *kube.Client) (apiState, error) {
+	var a apiState
+	var nodesErr, podsErr, firewallsErr error
+	var wg sync.WaitGroup
+	wg.Go(func() { a.leaders, a.leaderErr = client.Leaders(ctx) })
+	wg.Go(func() { a.dns, a.dnsErr = clusterdns.Find(ctx, client) })
+	wg.Go(func() { a.firewalls, firewallsErr = client.PodsByNode(ctx, netpolicy.Labels()) })
+	wg.Go(func() { a.pods, podsErr = client.StaticPods(ctx) })
+	wg.Go(func() {
+		var list *corev1.NodeList
+		if list, nodesErr = client.CoreV1().Nodes().List(ctx, metav1.ListOptions{}); nodesErr == nil {
+			a.nodes = list.Items
+		}
+	})
+	wg.Wait()
+	return a, errors.Join(nodesErr, podsErr, firewallsErr)
+}
+
+// dnsStatus surveys the DNS servers that the API has named.
+func dnsStatus(ctx context.Context, s *session.Session, a apiState) *clusterdns.Report {
+	switch {
+	case a.dnsErr != nil:
+		return &clusterdns.Report{Err: statusText(a.dnsErr)}
+	case a.dns == nil:
+		return nil
+	}
+	return podnetwork.SurveyDNS(ctx, s, a.dns)
+}
+
+func (a apiState) fill(st *Status, plugin inventory.CNIPlugin) {
+	if a.leaderErr != nil {
+		st.LeaderErr = statusText(a.leaderErr)
+	}
+	for _, l := range a.leaders {
+		st.Leaders = append(st.Leaders, LeaderName{l.Component, l.Node})
+	}
+	for i := range st.Hosts {
+		h := &st.Hosts[i]
+		for _, n := range a.nodes {
+			if n.Name == h.Name {
+				h.Node, h.Version = kube.NodeState(&n), n.Status.NodeInfo.KubeletVersion
+				if plugin == inventory.CNINone && kube.LacksNetwork(&n) {
+					h.Node = "not ready: it lacks a pod network, which you must install: spec.network.cni.plugin is none"
+				}
+				h.Pods = maps.Clone(a.pods[n.Name])
+			}
+		}
+		if h.SSH != OK || h.Node != "Ready" { // report the node's problem, not its effect on pods
+			if st.DNS != nil {
+				st.DNS.Omit(h.Name)
+			}
+		} else if p := a.firewalls[h.Name]; p != nil {
+			h.NetworkPolicy = cmp.Or(kube.PodTrouble(p), OK)
+		}
+	}
+}
+
+// masterProbes collects the masters' probe results as they arrive.
+type masterProbes struct {
+	mu      sync.Mutex
+	masters sync.WaitGroup
+	wanted  map[string]bool
+	seen    map[string]*hostProbe
+}
+
+func newMasterProbes(c *inventory.Cluster) *masterProbes {
+	g := &masterProbes{wanted: map[string]bool{}, seen: map[string]*hostProbe{}}
+	for _, ih := range c.ControlPlanes() {
+		g.wanted[ih.Name] = true
+		g.masters.Add(1)
+	}
+	return g
+}
+
+// put records a host's result, or nil if the probe failed. Call it once per host.
+func (g *masterProbes) put(name string, seen *hostProbe) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.wanted[name] {
+		g.seen[name] = seen
+		g.masters.Done()
+	}
+}
+
+const (
+	statusHandshakeTimeout = 1200 * time.Millisecond
+	operatorBudget         = 1500 * time.Millisecond
+)
+
+// endpointStatus probes the endpoint in parallel from every master and the local machine.
+func endpointStatus(ctx context.Context, s *session.Session, g *masterProbes) Endpoint {
+	g.masters.Wait()
+	e := Endpoint{Address: s.Endpoint()}
+	asker, err := newBackendProber(s.Cluster, e.Address, g.seen)
+	if err != nil {
+		e.Err = err.Error()
+		return e
+	}
+	masters := s.Cluster.ControlPlanes()
+	seen := make([]*EndpointView, len(masters))
+	var wg sync.WaitGroup
+	for i, ih := range masters {
+		h, err := s.Host(ih.Name)
+		if err != nil || g.seen[ih.Name] == nil {
+			continue
+		}
+		wg.Go(func() { seen[i] = asker.probeFrom(ctx, ih.Name, h) })
+	}
+	if s.Operator != nil {
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(operatorBudget))
+			defer cancel()
+			e.Operator = asker.probeFrom(ctx, "operator", s.Operator)
+		})
+	}
+	wg.Wait()
+	e.gather(seen)
+	return e
+}
+
+// gather merges the results from all hosts.
+func (e *Endpoint) gather(seen []*EndpointView) {
+	all := map[string]bool{}
+	for _, v := range seen {
+		if v == nil {
+			continue
+		}
+		e.From = append(e.From, *v)
+		for _, name := range v.Backends {
+			all[name] = true
+		}
+		if len(v.Backends) > 0 && e.Via == "" {
+			e.Via = v.Host
+		}
+	}
+	if e.Backends = slices.Sorted(maps.Keys(all)); len(e.Backends) > 0 {
+		return
+	}
+	e.Err = "no master to ask from"
+	if len(e.From) > 0 {
+		e.Via, e.Err = e.From[0].Host, e.From[0].Err
+	}
+}
+
+// backendProber identifies the endpoint's backends by their serving certificates.
+type backendProber struct {
+	address       string
+	ca            *x509.CertPool
+	byFingerprint map[string]string // master names by certificate fingerprint
+	unseen        int               // masters whose certificate is not known
+}
+
+func newBackendProber(c *inventory.Cluster, address string, seen map[string]*hostProbe) (*backendProber, error) {
+	a := &backendProber{address: address, byFingerprint: map[string]string{}}
+	for _, ih := range c.ControlPlanes() {
+		g := seen[ih.Name]
+		if g == nil {
+			a.unseen++
+			continue
+		}
+		if ca := g.pem[path.Join(kube.PKIDir, "ca.crt")]; a.ca == nil && len(ca) > 0 {
+			a.ca = x509.NewCertPool()
+			a.ca.AppendCertsFromPEM(ca)
+		}
+		print, err := g.apiServerFingerprint()
+		if err != nil {
+			a.unseen++
+			continue
+		}
+		a.byFingerprint[print] = ih.Name
+	}
+	if a.ca == nil {
+		return nil, errors.New("no master has the cluster's CA")
+	}
+	return a, nil
+}
+
+// probeFrom connects repeatedly until every master has answered.
+func (a *backendProber) probeFrom(ctx context.Context, name string, d kube.Dialer) *EndpointView {
+	v := &EndpointView{Host: name}
+	answered := map[string]bool{}
+	failures, masters := 0, len(a.byFingerprint)+a.unseen
+	for i := range 4 * masters {
+		// Hosts that probe in lockstep would keep reaching the same backend of a round robin.
+		if i >= masters && !endpoint.Stagger(ctx) {
+			break
+		}
+		one, cancel := context.WithTimeout(ctx, statusHandshakeTimeout)
+		print, err := endpoint.ServedFingerprint(one, d, a.address, a.ca)
+		cancel()
+		if err != nil {
+			// A single failure may be a backend that the balancer is about to drop.
+			v.Err = endpoint.Describe(err)
+			if failures++; failures > 1 || ctx.Err() != nil {
+				break
+			}
+			continue
+		}
+		backend, known := a.byFingerprint[print]
+		if !known && a.unseen == 0 {
+			v.Err = fmt.Sprintf("a backend that is not a master in the inventory answers there: certificate %s", print)
+			break
+		}
+		if known {
+			answered[backend] = true
+		}
+		if len(answered) == len(a.byFingerprint) {
+			v.Err = ""
+			break
+		}
+	}
+	v.Backends = slices.Sorted(maps.Keys(answered))
+	return v
+}

@@ -1,0 +1,38 @@
+package status
+
+import (
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/haproxy"
+)
+
+// checkBackend reports a balancer's servers that are drained, down, missing or not in the inventory.
+func (c *evaluation) checkBackend(h HostStatus) {
+	if h.BackendErr != "" && h.Units["haproxy"] == OK {
+		c.problem("%s: cannot read haproxy's backend states: %s", h.Name, h.BackendErr)
+	}
+	if h.Backend == nil {
+		return
+	}
+	for _, server := range h.Backend.Servers {
+		switch {
+		case !c.isMaster(server.Name):
+			c.problem("%s: backend %s is not a master in the inventory, and is %s; `ha-install apply INVENTORY` removes it", h.Name, server.Name, server)
+		case server.Out():
+			c.problem("%s: backend %s is %s: it gets no new connections; unless a restart is in progress, `ha-install apply INVENTORY` re-enables it; a drain also expires after %s", h.Name, server.Name, server, balancer.DrainExpiry)
+		case server.State != haproxy.Up:
+			c.problem("%s: backend %s is %s; if its API server is healthy, `ha-install preflight INVENTORY` checks the network between them", h.Name, server.Name, server)
+		}
+	}
+	for _, master := range c.st.Hosts {
+		if _, there := h.Backend.Server(master.Name); !there && master.Role == inventory.RoleControlPlane {
+			c.problem("%s: backend %s is not configured; `ha-install apply INVENTORY` adds it", h.Name, master.Name)
+		}
+	}
+}
+
+func (c *evaluation) isMaster(name string) bool {
+	return slices.ContainsFunc(c.st.Hosts, func(h HostStatus) bool { return h.Name == name && h.Role == inventory.RoleControlPlane })
+}

@@ -1,0 +1,260 @@
+package status
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+// certsBudget limits reading the certificates of connected hosts.
+const certsBudget = 10 * time.Second
+
+// CertificatesSchema is the JSON schema version of Certificates. It increases when a field
+// is removed or changes meaning, but not for new fields.
+const CertificatesSchema = 1
+
+// Certificates is the certificate report for all hosts.
+type Certificates struct {
+	Schema  int           `json:"schema"`
+	Cluster string        `json:"cluster"`
+	At      time.Time     `json:"at"` // expiry is judged by this machine's clock
+	Took    units.Seconds `json:"tookSeconds"`
+	Within  units.Seconds `json:"withinSeconds"`
+	// State is the worst state of any certificate, on disk or being served.
+	State certs.State        `json:"state"`
+	Hosts []HostCertificates `json:"hosts"`
+
+	down []error
+}
+
+// HostCertificates is the certificate report for one host.
+type HostCertificates struct {
+	Name         string              `json:"name"`
+	Role         inventory.Role      `json:"role"`
+	SSH          string              `json:"ssh"` // "ok", or why the host could not be queried
+	Certificates []certs.Certificate `json:"certificates"`
+	Problems     []string            `json:"problems,omitempty"` // files that cannot be read
+}
+
+// Err returns an *UnreachableError if any host could not be queried.
+func (c Certificates) Err() error {
+	if err := phase.Join(c.down...); err != nil {
+		return &session.UnreachableError{Err: err}
+	}
+	return nil
+}
+
+// CollectCertificates queries all hosts in parallel, with one command per host and one
+// handshake per port. It is read-only and needs neither the API nor etcd. Certificates
+// that expire within the given time are due. Unreachable hosts are recorded in the report.
+func CollectCertificates(ctx context.Context, s *session.Session, within time.Duration) Certificates {
+	began := s.RoundStart()
+	c := Certificates{Schema: CertificatesSchema, Cluster: s.Cluster.Metadata.Name, At: time.Now().UTC(), Within: units.Seconds(within),
+		State: certs.Good, Hosts: make([]HostCertificates, len(s.Cluster.Spec.Hosts))}
+	ctx, cancel := context.WithDeadline(ctx, began.Add(certsBudget))
+	defer cancel()
+	down := make([]error, len(c.Hosts))
+	var wg sync.WaitGroup
+	for i, ih := range s.Cluster.Spec.Hosts {
+		wg.Go(func() {
+			c.Hosts[i] = HostCertificates{Name: ih.Name, Role: ih.Role, SSH: OK, Certificates: []certs.Certificate{}}
+			all, bad, err := ReadCertificates(ctx, s, ih, within)
+			if down[i] = failure.OnHost(ih.Name, err); err != nil {
+				c.Hosts[i].SSH = statusText(down[i])
+				return
+			}
+			c.Hosts[i].Certificates = append(c.Hosts[i].Certificates, all...)
+			for _, err := range bad {
+				c.Hosts[i].Problems = append(c.Hosts[i].Problems, err.Error())
+			}
+		})
+	}
+	wg.Wait()
+	c.down = session.MergeBastionErrors(down)
+	c.conclude()
+	c.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
+	return c
+}
+
+func (c *Certificates) conclude() {
+	var all []certs.Certificate
+	for _, h := range c.Hosts {
+		all = append(all, h.Certificates...)
+	}
+	c.State = certs.Worst(all, c.At)
+}
+
+// ReadCertificates returns the certificates that a host stores and serves. bad has an
+// error for each file without a certificate.
+func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host, within time.Duration) (all []certs.Certificate, bad []error, err error) {
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return nil, nil, err
+	}
+	files := certs.On(ih.Role == inventory.RoleControlPlane, ih.Role == inventory.RoleWorker, s.Cluster.Balances(ih))
+	seen, err := queryCertificates(ctx, h, ih, files)
+	if err != nil {
+		return nil, nil, err
+	}
+	all, bad = certs.List(files, seen, time.Now(), within)
+	roots := x509.NewCertPool()
+	for _, found := range seen.Files {
+		roots.AppendCertsFromPEM(found.PEM) // trusted only for handshakes with this same host
+	}
+	var wg sync.WaitGroup
+	for _, f := range files {
+		i := slices.IndexFunc(all, func(c certs.Certificate) bool { return c.File == f.Path })
+		if f.Port == "" || i < 0 {
+			continue
+		}
+		wg.Go(func() {
+			address := net.JoinHostPort(ih.IP().String(), f.Port)
+			shown, err := servedCertificate(ctx, h, address, all[i], roots)
+			all[i].Serves(address, shown, err)
+		})
+	}
+	wg.Wait()
+	return all, bad, nil
+}
+
+// servedCertificate returns the certificate served at address, or nil. It leaves the validity period
+// to the caller, and returns other verification errors along with the certificate.
+func servedCertificate(ctx context.Context, h host.Reader, address string, expected certs.Certificate, roots *x509.CertPool) (*x509.Certificate, error) {
+	ctx, cancel := context.WithTimeout(ctx, endpoint.ServedCertificateTimeout)
+	defer cancel()
+	name, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains(expected.Names, name) && len(expected.Names) > 0 {
+		name = expected.Names[0] // a kubelet's certificate has only the Node name
+	}
+	shown, err := endpoint.Handshake(ctx, h, address, &tls.Config{RootCAs: roots, ServerName: name, MinVersion: tls.VersionTLS12})
+	var refused *tls.CertificateVerificationError
+	if !errors.As(err, &refused) || len(refused.UnverifiedCertificates) == 0 {
+		return shown, err
+	}
+	chain, between := refused.UnverifiedCertificates, x509.NewCertPool()
+	for _, c := range chain[1:] {
+		between.AddCert(c)
+	}
+	// Verify at a time when it was valid, to find errors other than expiry.
+	_, err = chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, DNSName: name, CurrentTime: chain[0].NotAfter.Add(-time.Second)})
+	return chain[0], err
+}
+
+// CertificatesScript prints, in one round trip, the certificates in files, their
+// modification times, and the start times of the processes that read them. Its arguments
+// are "file=PATH" (PEM or kubeconfig) and "process=LABEL NAME ARGUMENT". Private keys
+// never leave the host.
+const CertificatesScript = `LC_ALL=C
+export LC_ALL
+` + kube.ProcessFunction + `started() { shift 19; echo $((booted + $1 / ticks)); }
+booted=$(sed -n -e 's/^btime //p' /proc/stat)
+ticks=$(getconf CLK_TCK 2>/dev/null) || ticks=100
+for arg; do
+	value=${arg#*=}
+	case $arg in
+	file=*)
+		[ -e "$value" ] || continue
+		echo "file=$(stat -L -c %Y -- "$value") $value"
+		sed -n -e '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p' -- "$value"
+		sed -n -e 's/^ *client-certificate-data: *//p' -- "$value" | base64 -d
+		;;
+	process=*)
+		label=${value%% *} rest=${value#* }
+		for pid in $(processes "${rest%% *}" "${rest#* }"); do
+			stat=$(cat "/proc/$pid/stat" 2>/dev/null) || continue
+			echo "process=$(started ${stat##*) }) $label"
+		done
+		;;
+	esac
+done
+`
+
+// processArguments identifies, by name and one argument, the processes that load
+// certificates at startup.
+func processArguments(ih inventory.Host) []string {
+	return []string{
+		"process=" + certs.Etcd + " etcd " + layout.EtcdArgument(ih),
+		"process=" + certs.APIServer + " kube-apiserver " + layout.APIArgument(ih),
+		"process=" + certs.ControllerManager + " kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf",
+		"process=" + certs.Scheduler + " kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf",
+	}
+}
+
+func queryCertificates(ctx context.Context, h host.Reader, ih inventory.Host, files []certs.File) (certs.Seen, error) {
+	if len(files) == 0 {
+		return certs.Seen{}, nil
+	}
+	argv := []string{"sh", "-c", CertificatesScript, "ha-install-certificates"}
+	for _, f := range files {
+		argv = append(argv, "file="+f.Path)
+	}
+	if ih.Role == inventory.RoleControlPlane {
+		argv = append(argv, processArguments(ih)...)
+	}
+	out, err := h.Query(ctx, argv...)
+	if err != nil {
+		return certs.Seen{}, err
+	}
+	return parseCertificates(out)
+}
+
+// parseCertificates reads what the script printed.
+func parseCertificates(out []byte) (certs.Seen, error) {
+	seen := certs.Seen{Files: map[string]certs.Found{}, Began: map[string]time.Time{}}
+	at := ""
+	for line := range bytes.Lines(out) {
+		text := strings.TrimSpace(string(line))
+		file, isFile := strings.CutPrefix(text, "file=")
+		process, isProcess := strings.CutPrefix(text, "process=")
+		if !isFile && !isProcess {
+			if at != "" {
+				found := seen.Files[at]
+				found.PEM = append(found.PEM, line...)
+				seen.Files[at] = found
+			}
+			continue
+		}
+		value := file
+		if isProcess {
+			value = process
+		}
+		stamp, name, _ := strings.Cut(value, " ")
+		seconds, err := strconv.ParseInt(stamp, 10, 64)
+		if err != nil || name == "" {
+			return seen, fmt.Errorf("unexpected host output %.80q: no time and name", text)
+		}
+		when := time.Unix(seconds, 0)
+		if isFile {
+			at = name
+			seen.Files[at] = certs.Found{Changed: when}
+			continue
+		}
+		if before, known := seen.Began[name]; !known || when.Before(before) {
+			seen.Began[name] = when
+		}
+	}
+	return seen, nil
+}

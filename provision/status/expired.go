@@ -1,0 +1,79 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// essentialCertificates lists the certificates that a master needs for etcd peering, for etcd and the API
+// server to serve and connect, and for the kubelet to start.
+var essentialCertificates = []string{
+	kube.PKIDir + "/etcd/server.crt", kube.PKIDir + "/etcd/peer.crt", kube.PKIDir + "/etcd/healthcheck-client.crt",
+	kube.PKIDir + "/apiserver.crt", kube.PKIDir + "/apiserver-etcd-client.crt", kube.AdminConf, certs.KubeletClient,
+}
+
+// expiredCertificates lists a master's expired essential certificates, earliest first.
+type expiredCertificates struct {
+	host  string
+	files []Expiry
+}
+
+// RequireValidCertificates fails if an essential certificate has expired on any of the masters, since their
+// components would not start. Call it before any change, and before checking quorum:
+// expired certificates look like lost quorum. away lists the unreachable hosts.
+func RequireValidCertificates(ctx context.Context, s *session.Session, masters, away []inventory.Host) error {
+	var mu sync.Mutex
+	var expired []expiredCertificates
+	err := s.Each(ctx, masters, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		g, err := probeHost(ctx, h, ih.Role)
+		if err != nil {
+			return err
+		}
+		gone := slices.DeleteFunc(g.certificates, func(e Expiry) bool {
+			return !slices.Contains(essentialCertificates, e.File) || time.Now().Before(e.NotAfter)
+		})
+		mu.Lock()
+		defer mu.Unlock()
+		if len(gone) > 0 {
+			expired = append(expired, expiredCertificates{ih.Name, gone})
+		}
+		return nil
+	})
+	if err != nil || len(expired) == 0 {
+		return err
+	}
+	slices.SortFunc(expired, func(a, b expiredCertificates) int { return strings.Compare(a.host, b.host) })
+	return expiredCertificatesError(expired, away)
+}
+
+// expiredCertificatesError builds the error that lists expired certificates and how to renew them.
+func expiredCertificatesError(expired []expiredCertificates, away []inventory.Host) error {
+	var names, why []string
+	for _, e := range expired {
+		text := fmt.Sprintf("%s: %s since %s", e.host, e.files[0].File, e.files[0].NotAfter.UTC().Format(time.DateTime+"Z"))
+		if more := len(e.files) - 1; more > 0 {
+			text += fmt.Sprintf(", and %d more", more)
+		}
+		names, why = append(names, e.host), append(why, text)
+	}
+	run := "ha-install certs renew INVENTORY"
+	if len(away) > 0 {
+		run += ", with --lost " + strings.Join(inventory.HostNames(away), ",") + " if they stay unreachable"
+	}
+	return &failure.ConflictError{
+		What: "certificates have expired on " + strings.Join(names, ", ") + "; nothing was changed",
+		Why:  strings.Join(append(why, "without them etcd and the API do not come up, whatever else is wrong"), "\n     "),
+		Run:  run + ". It needs neither the API nor quorum, and may be the only fix needed; if not, the same command again",
+	}
+}

@@ -1,0 +1,242 @@
+package status
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/pem"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+// HostProbeScript gathers a host's status data in one round trip. Its arguments are
+// "disk=DIRECTORY", "etcd=MANIFEST" and "cert=FILE" (PEM or kubeconfig), without spaces.
+// Private keys never leave the host. One process handles all arguments of a kind, because
+// process startup dominates on a busy host. The two timestamps bracket the script's run
+// time.
+const HostProbeScript = `LC_ALL=C
+export LC_ALL
+echo "clock_begin=$(date +%s.%N)"
+cat /proc/sys/kernel/random/boot_id /proc/1/stat | { read -r boot && read -r init && echo "boot=$boot" && echo "init=$init"; }
+read -r up rest </proc/uptime && echo "uptime=$up"
+certs=
+disks=
+for arg; do
+	path=${arg#*=}
+	[ -e "$path" ] || continue
+	case $arg in
+	disk=*)
+		disks="$disks $path"
+		;;
+	etcd=*) # without its data it makes the directory, but no log
+		for log in /var/lib/etcd/member/wal/*.wal; do
+			[ -e "$log" ] || echo "etcd=empty"
+			break
+		done
+		;;
+	cert=*)
+		certs="$certs $path"
+		;;
+	esac
+done
+df -k --output=size,avail,file $disks | while read -r total free path; do
+	[ "$path" = File ] || echo "disk=$total $free $path"
+done
+[ -z "$certs" ] || awk 'FNR == 1 { print "cert=" FILENAME }
+/^-----BEGIN CERTIFICATE-----/ { on = 1 }
+on { print }
+/^-----END CERTIFICATE-----/ { on = 0 }
+$1 == "client-certificate-data:" { print "data=" $2 }' $certs
+echo "clock_end=$(date +%s.%N)"
+`
+
+// hostProbe is the result of probing a host's clock, disks and certificates.
+type hostProbe struct {
+	bootID            string
+	uptime            time.Duration
+	offset            time.Duration // host clock minus local clock
+	offsetUncertainty time.Duration // uncertainty of offset, from the round trip
+	etcdEmpty         bool          // the host has an etcd manifest but no data
+	disks             []Disk
+	certificates      []Expiry          // soonest first
+	pem               map[string][]byte // by file
+}
+
+// Disk is the usage of the file system that holds Path.
+type Disk struct {
+	Path       string  `json:"path"`
+	TotalBytes int64   `json:"totalBytes"`
+	FreeBytes  int64   `json:"freeBytes"` // available to non-root users
+	Used       float64 `json:"usedRatio"`
+}
+
+// Expiry records when a certificate on a host expires.
+type Expiry struct {
+	File     string    `json:"file"`
+	Subject  string    `json:"subject"`
+	NotAfter time.Time `json:"notAfter"`
+}
+
+// expiryFiles lists the certificates whose expiry breaks the cluster.
+var expiryFiles = []string{
+	"/etc/kubernetes/pki/ca.crt", "/etc/kubernetes/pki/apiserver.crt", "/etc/kubernetes/pki/apiserver-kubelet-client.crt",
+	"/etc/kubernetes/pki/apiserver-etcd-client.crt", "/etc/kubernetes/pki/front-proxy-ca.crt", "/etc/kubernetes/pki/front-proxy-client.crt",
+	"/etc/kubernetes/pki/etcd/ca.crt", "/etc/kubernetes/pki/etcd/server.crt", "/etc/kubernetes/pki/etcd/peer.crt",
+	"/etc/kubernetes/pki/etcd/healthcheck-client.crt",
+	"/etc/kubernetes/admin.conf", "/etc/kubernetes/super-admin.conf", "/etc/kubernetes/controller-manager.conf", "/etc/kubernetes/scheduler.conf",
+	"/var/lib/kubelet/pki/kubelet-client-current.pem",
+}
+
+// probeHost probes a host.
+func probeHost(ctx context.Context, h host.Reader, role inventory.Role) (hostProbe, error) {
+	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance", "disk=/"}
+	switch role {
+	case inventory.RoleControlPlane:
+		argv = append(argv, "disk="+kube.EtcdDir, "etcd="+layout.EtcdManifest)
+		for _, file := range expiryFiles {
+			argv = append(argv, "cert="+file)
+		}
+	case inventory.RoleWorker:
+		argv = append(argv, "cert="+expiryFiles[len(expiryFiles)-1])
+	}
+	sent := time.Now()
+	out, err := h.Query(ctx, argv...)
+	if err != nil {
+		return hostProbe{}, err
+	}
+	return parseHostProbe(out, sent, time.Now())
+}
+
+// parseHostProbe parses the script's output. sent and received are local times.
+func parseHostProbe(out []byte, sent, received time.Time) (hostProbe, error) {
+	g := hostProbe{pem: map[string][]byte{}}
+	var begin, end time.Time
+	var began time.Duration
+	var file string
+	for line := range bytes.Lines(out) {
+		text := strings.TrimSpace(string(line))
+		key, value, found := strings.Cut(text, "=")
+		var err error
+		switch {
+		case !found || !hostProbeKeys[key]: // a PEM line, which may end in "="
+			g.pem[file] = append(g.pem[file], line...)
+		case key == "clock_begin":
+			begin, err = parseStamp(value)
+		case key == "clock_end":
+			end, err = parseStamp(value)
+		case key == "boot":
+			g.bootID = value
+		case key == "init":
+			began, err = initStartTime(value)
+		case key == "uptime":
+			g.uptime, err = time.ParseDuration(value + "s")
+		case key == "cert":
+			file = value
+		case key == "data":
+			var certificate []byte
+			certificate, err = base64.StdEncoding.DecodeString(value)
+			g.pem[file] = append(g.pem[file], certificate...)
+		case key == "etcd":
+			g.etcdEmpty = true
+		case key == "disk":
+			err = g.parseDisk(value)
+		}
+		if err != nil {
+			return g, fmt.Errorf("unexpected host output %.80q: %w", text, err)
+		}
+	}
+	if begin.IsZero() || end.IsZero() {
+		return g, fmt.Errorf("the host's output has no timestamps")
+	}
+	// NTP's offset calculation from four timestamps.
+	g.offset = (begin.Sub(sent) + end.Sub(received)) / 2
+	g.offsetUncertainty = max((received.Sub(sent)-end.Sub(begin))/2, 0)
+	// Container hosts share the kernel's boot ID and uptime, so the start time of init
+	// distinguishes their boots.
+	g.bootID += "." + strconv.FormatInt(int64(began/procTick), 10)
+	g.uptime -= began
+	delete(g.pem, "")
+	rows, _ := pki.Expiry(g.pem) // other checks report a file without a certificate
+	for _, c := range rows {
+		g.certificates = append(g.certificates, Expiry{c.File, c.Subject, c.NotAfter})
+	}
+	return g, nil
+}
+
+var hostProbeKeys = map[string]bool{"init": true, "clock_begin": true, "clock_end": true, "boot": true, "uptime": true, "cert": true, "data": true, "disk": true, "etcd": true}
+
+// procTick is the unit of times in /proc (USER_HZ).
+const procTick = 10 * time.Millisecond
+
+// initStartTime parses /proc/1/stat for the start time of init, relative to kernel boot.
+func initStartTime(stat string) (time.Duration, error) {
+	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]) // starts at field 3, the state
+	if len(fields) < 20 {
+		return 0, fmt.Errorf("%d fields", len(fields))
+	}
+	ticks, err := strconv.ParseInt(fields[19], 10, 64)
+	return time.Duration(ticks) * procTick, err
+}
+
+func parseStamp(s string) (time.Time, error) {
+	f, err := strconv.ParseFloat(strings.TrimSuffix(s, ".%N"), 64) // some date programs print %N literally
+	if err != nil {
+		return time.Time{}, err
+	}
+	return time.UnixMicro(int64(f * 1e6)), nil
+}
+
+// parseDisk reads "TOTAL FREE PATH", in KiB.
+func (g *hostProbe) parseDisk(s string) error {
+	f := strings.SplitN(s, " ", 3)
+	if len(f) != 3 {
+		return fmt.Errorf("want three fields")
+	}
+	total, err := strconv.ParseInt(f[0], 10, 64)
+	if err != nil {
+		return err
+	}
+	free, err := strconv.ParseInt(f[1], 10, 64)
+	if err != nil {
+		return err
+	}
+	d := Disk{Path: f[2], TotalBytes: total << 10, FreeBytes: free << 10}
+	if total > 0 {
+		d.Used = units.Ratio(float64(total-free) / float64(total))
+	}
+	g.disks = append(g.disks, d)
+	return nil
+}
+
+// certificate returns the first certificate in file.
+func (g hostProbe) certificate(file string) (*x509.Certificate, error) {
+	block, _ := pem.Decode(g.pem[file])
+	if block == nil {
+		return nil, fmt.Errorf("%s holds no certificate", file)
+	}
+	return x509.ParseCertificate(block.Bytes)
+}
+
+// apiServerFingerprint is the fingerprint of the certificate that the master's API server
+// serves.
+func (g hostProbe) apiServerFingerprint() (string, error) {
+	c, err := g.certificate(path.Join(kube.PKIDir, "apiserver.crt"))
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.Sum256(c.Raw)
+	return hex.EncodeToString(sum[:]), nil
+}

@@ -1,0 +1,265 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// Host thresholds. Package etcd has the thresholds for etcd.
+const (
+	certificateWarn   = 30 * 24 * time.Hour
+	certificateRefuse = 24 * time.Hour // does not block a renewal
+	clockWarn         = 500 * time.Millisecond
+	clockRefuse       = 60 * time.Second // blocks a join
+	diskWarn          = 0.85
+	diskRefuse        = 0.95
+)
+
+// Evaluate derives State, Operations, Problems, Warnings and Thresholds from the observed
+// facts. It is deterministic.
+func (st *Status) Evaluate() {
+	c := evaluation{st: st, problems: []string{}, warnings: append([]string{}, st.Quorum.Warnings...), crossed: append([]etcd.Crossing{}, st.Quorum.Crossed...)}
+	masters := 0
+	for _, h := range st.Hosts {
+		c.host(h)
+		if h.Role == inventory.RoleControlPlane {
+			masters++
+		}
+	}
+	for _, m := range st.Quorum.Members {
+		if m.Ghost {
+			c.problem("etcd member %s (%s) is on no host of the inventory", m.ID, m.Name)
+		}
+		if !m.Healthy && slices.ContainsFunc(st.Hosts, func(h HostStatus) bool { return h.Name == m.Host && h.EtcdDataGone }) {
+			c.problem("%s: its etcd data is missing from %s: put it back, or run ha-install replace INVENTORY %s", m.Host, kube.EtcdDir, m.Host)
+		}
+	}
+	for _, a := range st.Quorum.Alarms {
+		c.problem("etcd: %s alarm of member %s%s", a.Kind, a.Member, etcd.AlarmRemedy(a.Kind))
+	}
+	c.clocks()
+	c.endpoint(masters)
+	if st.DNS != nil {
+		c.problems, c.warnings = append(c.problems, st.DNS.Problems()...), append(c.warnings, st.DNS.Warnings()...)
+	}
+	c.backups()
+	c.restore()
+	if st.LeaderErr != "" {
+		c.problem("leaders: %s", st.LeaderErr)
+	}
+	st.Problems, st.Warnings, st.Thresholds = c.problems, c.warnings, c.crossed
+	st.Operations = c.operations()
+	if st.State = st.Quorum.State; st.State == etcd.Pass && len(st.Problems) > 0 {
+		st.State = etcd.Degraded
+	}
+}
+
+// evaluation collects the results of Conclude.
+type evaluation struct {
+	st       *Status
+	problems []string
+	warnings []string
+	crossed  []etcd.Crossing
+}
+
+func (c *evaluation) problem(format string, args ...any) {
+	c.problems = append(c.problems, fmt.Sprintf(format, args...))
+}
+
+// addCrossing records a crossed threshold: as a problem if it blocks operations, else as a
+// warning.
+func (c *evaluation) addCrossing(x etcd.Crossing) {
+	c.crossed = append(c.crossed, x)
+	if x.Refuses {
+		c.problems = append(c.problems, x.Text)
+	} else {
+		c.warnings = append(c.warnings, x.Text)
+	}
+}
+
+func (c *evaluation) host(h HostStatus) {
+	if h.SSH != OK {
+		if strings.HasPrefix(h.SSH, h.Name+": ") {
+			c.problem("%s", h.SSH)
+		} else {
+			c.problem("%s: %s", h.Name, h.SSH)
+		}
+		return
+	}
+	for _, part := range []struct{ name, state, good string }{
+		{"apiserver", h.APIServer, OK}, {"controller-manager", h.ControllerManager, OK}, {"scheduler", h.Scheduler, OK},
+		{"kubelet", h.Kubelet, OK}, {"node", h.Node, "Ready"}, {"network policy pod", h.NetworkPolicy, OK},
+	} {
+		if part.state != "" && part.state != part.good {
+			c.problem("%s: %s: %s", h.Name, part.name, part.state)
+		}
+	}
+	for _, component := range slices.Sorted(maps.Keys(h.Pods)) {
+		if state := h.Pods[component]; !kube.PodWell(state) {
+			c.problem("%s: %s: %s", h.Name, component, state)
+		}
+	}
+	for _, unit := range slices.Sorted(maps.Keys(h.Units)) {
+		if h.Units[unit] != OK {
+			c.problem("%s: %s: %s", h.Name, unit, h.Units[unit])
+		}
+	}
+	c.checkBackend(h)
+	c.certificates(h)
+	for _, d := range h.Disks {
+		if d.Used >= diskWarn {
+			c.addCrossing(etcd.Crossing{
+				Subject: h.Name, What: "disk " + d.Path, Value: d.Used, Unit: "ratio", Warn: diskWarn, Refuse: diskRefuse, Refuses: d.Used >= diskRefuse,
+				Text: fmt.Sprintf("%s: the file system of %s is %.0f %% full", h.Name, d.Path, d.Used*100),
+			})
+		}
+	}
+}
+
+const renewRemedy = ": run ha-install certs renew INVENTORY"
+
+// renewable reports whether a certificate can be renewed. CA certificates cannot.
+func renewable(file string) bool { return !strings.HasSuffix(file, "ca.crt") }
+
+// certificates warns once per host about certificates that expire soon.
+func (c *evaluation) certificates(h HostStatus) {
+	var soon []string
+	for _, e := range h.Certificates {
+		if e.NotAfter.Sub(c.st.At) < certificateWarn {
+			soon = append(soon, path.Base(e.File))
+		}
+	}
+	first := h.Expires
+	if first == nil || first.NotAfter.Sub(c.st.At) >= certificateWarn {
+		return
+	}
+	left := first.NotAfter.Sub(c.st.At)
+	x := etcd.Crossing{
+		Subject: h.Name, What: "certificate " + first.File, Value: left.Seconds(), Unit: "seconds",
+		Warn: certificateWarn.Seconds(), Refuse: certificateRefuse.Seconds(), Refuses: left < certificateRefuse,
+		Text: fmt.Sprintf("%s: certificate %s expires at %s", h.Name, first.File, first.NotAfter.UTC().Format(time.DateTime)),
+	}
+	if left <= 0 {
+		x.Text = fmt.Sprintf("%s: certificate %s expired at %s", h.Name, first.File, first.NotAfter.UTC().Format(time.DateTime))
+	}
+	if len(soon) > 1 {
+		x.Text += fmt.Sprintf(" (%d within 30 days: %s)", len(soon), strings.Join(soon, ", "))
+	}
+	if renewable(first.File) {
+		x.Text += renewRemedy
+	}
+	c.addCrossing(x)
+}
+
+// clocks compares the hosts' clocks with this machine's. If the hosts agree with each
+// other, it blames this machine.
+func (c *evaluation) clocks() {
+	var low, high, sure time.Duration
+	seen, off := 0, 0
+	for _, h := range c.st.Hosts {
+		if h.Clock == nil {
+			continue
+		}
+		o := h.Clock.Offset.Duration()
+		if seen == 0 {
+			low, high = o, o
+		}
+		low, high, sure = min(low, o), max(high, o), max(sure, h.Clock.minOffset())
+		if seen++; h.Clock.minOffset() > clockWarn {
+			off++
+		}
+	}
+	if off == 0 {
+		return
+	}
+	if off == seen && seen > 1 && high-low < clockWarn {
+		c.addCrossing(clockCrossing("operator", sure, false, fmt.Sprintf("the hosts' clocks agree with each other and are %+.3f s from this machine's: set this machine's clock", low.Seconds())))
+		return
+	}
+	for _, h := range c.st.Hosts {
+		if h.Clock != nil && h.Clock.minOffset() > clockWarn {
+			c.addCrossing(clockCrossing(h.Name, h.Clock.minOffset(), h.Clock.minOffset() > clockRefuse, fmt.Sprintf("%s: its clock is %s from this machine's", h.Name, h.Clock)))
+		}
+	}
+}
+
+func clockCrossing(who string, off time.Duration, refuses bool, text string) etcd.Crossing {
+	return etcd.Crossing{Subject: who, What: "clock offset", Value: off.Seconds(), Unit: "seconds",
+		Warn: clockWarn.Seconds(), Refuse: clockRefuse.Seconds(), Refuses: refuses, Text: text}
+}
+
+// restore reports an interrupted restore or recovery, which blocks other commands.
+func (c *evaluation) restore() {
+	seen := map[string]state.Master{}
+	for _, h := range c.st.Hosts {
+		if h.note != nil {
+			seen[h.Name] = state.Master{Note: h.note}
+		}
+	}
+	state.DropSuperseded(seen)
+	if n, on := state.UnfinishedRestore(seen); n != nil {
+		c.problem("a %s is unfinished, started by %s at %s (%s): it blocks all other changes to the cluster; run %s",
+			n.Verb, n.By, n.Began.UTC().Format(time.DateTime+"Z"), strings.Join(on, ", "), n.ResumeCommand())
+	}
+}
+
+func (c *evaluation) endpoint(masters int) {
+	e := c.st.Endpoint
+	if e.Err != "" {
+		c.problem("endpoint %s: %s", e.Address, e.Err)
+	} else if n := len(e.Backends); n < masters {
+		c.problem("endpoint %s: %d of %d masters answer there: %s", e.Address, n, masters, strings.Join(e.Backends, ", "))
+	}
+	for _, v := range e.From {
+		switch {
+		case e.Err != "": // reported above
+		case v.Err != "":
+			c.problem("endpoint %s from %s: %s", e.Address, v.Host, v.Err)
+		case len(v.Backends) < len(e.Backends):
+			c.warnings = append(c.warnings, fmt.Sprintf("endpoint %s from %s: only %s answered", e.Address, v.Host, strings.Join(v.Backends, ", ")))
+		}
+	}
+	if o := e.Operator; o != nil && o.Err != "" && len(o.Backends) == 0 {
+		c.warnings = append(c.warnings, fmt.Sprintf("endpoint %s from this machine: %s", e.Address, o.Err))
+	}
+	var holders []string
+	for _, h := range c.st.Hosts {
+		if h.HoldsVIP {
+			holders = append(holders, h.Name)
+		}
+	}
+	if len(holders) > 1 {
+		c.problem("%s", balancer.SplitVIPMessage(holders))
+	}
+}
+
+// operations returns which etcd operations are allowed. A certificate about to expire
+// blocks all of them except snapshots and the removal of dead members.
+func (c *evaluation) operations() []etcd.Decision {
+	decisions := etcd.Projections(c.st.Quorum)
+	for _, x := range c.crossed {
+		if !x.Refuses || !strings.HasPrefix(x.What, "certificate ") {
+			continue
+		}
+		for i := range decisions {
+			d := &decisions[i]
+			if d.Allowed && d.Op.Kind != etcd.OpSnapshot && d.Op.Kind != etcd.OpRemoveDead {
+				d.Allowed, d.Reason = false, strings.TrimSuffix(x.Text, renewRemedy)
+				if d.Run = "replace the CA set manually first"; renewable(x.What) {
+					d.Run = "renew the certificates first: ha-install certs renew INVENTORY"
+				}
+			}
+		}
+	}
+	return decisions
+}

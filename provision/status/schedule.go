@@ -1,0 +1,157 @@
+package status
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// ScheduleStatusScript prints a master's backup schedule status, or nothing if it has no
+// schedule. $1 is the configuration, $2 the state, $3 the timer, $4 its service.
+const ScheduleStatusScript = `[ -e "$1" ] || exit 0
+echo "config=$(tr -d '\n' <"$1")"
+[ ! -e "$2" ] || echo "state=$(tr -d '\n' <"$2")"
+echo "timer=$(systemctl show --property ActiveState --value "$3")"
+echo "result=$(systemctl show --property Result --value "$4")"
+`
+
+// ScheduleStatus is one master's backup schedule status.
+type ScheduleStatus struct {
+	Timer  string `json:"timer"`  // systemd's ActiveState: "active"
+	Result string `json:"result"` // of the service's last run: "success"
+	schedule.State
+	config templates.BackupConfig
+}
+
+// ScheduledBackups summarizes the scheduled backups of all masters.
+type ScheduledBackups struct {
+	Every   units.Seconds `json:"everySeconds"`
+	Masters []string      `json:"masters"` // that have the timer
+	// Newest is the latest recorded backup, or nil. It is stored on the master that it names
+	// and at each copy location without an error.
+	Newest *schedule.Note `json:"newest,omitempty"`
+	Age    units.Seconds  `json:"ageSeconds,omitempty"` // of Newest
+}
+
+// readScheduleStatus returns nil if the host has no backup schedule.
+func readScheduleStatus(ctx context.Context, h host.Reader) (*ScheduleStatus, error) {
+	out, err := h.Query(ctx, "sh", "-c", ScheduleStatusScript, "ha-install-schedule",
+		templates.BackupConfigPath, templates.BackupStatePath, templates.BackupTimer, templates.BackupService)
+	if err != nil || len(bytes.TrimSpace(out)) == 0 {
+		return nil, err
+	}
+	var s ScheduleStatus
+	for line := range strings.Lines(string(out)) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		switch key {
+		case "config":
+			err = json.Unmarshal([]byte(value), &s.config)
+		case "state":
+			err = json.Unmarshal([]byte(value), &s.State)
+		case "timer":
+			s.Timer = value
+		case "result":
+			s.Result = value
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the host's answer %.80q: %w", line, err)
+		}
+	}
+	return &s, nil
+}
+
+// A master's timer is overdue after this many ticks plus this margin.
+const (
+	overdueTicks  = 4
+	overdueMargin = 2 * time.Minute
+)
+
+// backups summarizes the masters' scheduled backups and warns of problems.
+func (c *evaluation) backups() {
+	st := c.st
+	var all ScheduledBackups
+	var since time.Time
+	var without []string
+	for _, h := range st.Hosts {
+		if h.Role != inventory.RoleControlPlane || h.SSH != OK {
+			continue
+		}
+		s := h.Schedule
+		if s == nil {
+			without = append(without, h.Name)
+			continue
+		}
+		all.Masters = append(all.Masters, h.Name)
+		all.Every = units.Seconds(s.config.Every)
+		if s.Last != nil && (all.Newest == nil || s.Last.Period.After(all.Newest.Period)) {
+			all.Newest = s.Last
+		}
+		if since.IsZero() || !s.Since.IsZero() && s.Since.Before(since) {
+			since = s.Since
+		}
+		c.warnSchedule(h.Name, s)
+		c.warnFailedCopies(h.Name, s)
+	}
+	switch {
+	case len(all.Masters) == 0 && st.backupInterval > 0 && len(without) > 0:
+		c.warn("the inventory schedules a backup every %s, but no master has the timer for it: run ha-install backup schedule INVENTORY", st.backupInterval)
+	case len(all.Masters) > 0 && len(without) > 0:
+		c.warn("%s: no timer for scheduled backups, which %s have: run ha-install backup schedule INVENTORY", strings.Join(without, ", "), strings.Join(all.Masters, ", "))
+	}
+	if st.Backups = nil; len(all.Masters) == 0 {
+		return
+	}
+	st.Backups = &all
+	limit := 2 * all.Every.Duration()
+	if all.Newest == nil {
+		if !since.IsZero() && st.At.Sub(since) > limit {
+			c.warn("no scheduled backup was made since %s, although one is due every %s: journalctl -u %s on a master says why", since.UTC().Format(time.DateTime), all.Every.Duration(), templates.BackupService)
+		}
+		return
+	}
+	all.Age = units.Seconds(st.At.Sub(all.Newest.Time).Round(time.Second))
+	if all.Age.Duration() > limit {
+		c.warn("the newest scheduled backup is %s old, and one is due every %s: journalctl -u %s on a master says why", all.Age.Duration(), all.Every.Duration(), templates.BackupService)
+	}
+}
+
+func (c *evaluation) warn(format string, args ...any) {
+	c.warnings = append(c.warnings, fmt.Sprintf(format, args...))
+}
+
+// warnFailedCopies warns of locations that lack a master's newest backup. The failed attempt may
+// predate the last run.
+func (c *evaluation) warnFailedCopies(name string, s *ScheduleStatus) {
+	if s.Sent == nil || s.Err != "" {
+		return // the error already covers all locations
+	}
+	for _, at := range s.Sent.Copies {
+		if at.Err != "" {
+			c.warn("%s: its backup %s is not at %s: %s", name, s.Sent.Backup, at.Place, strings.TrimPrefix(at.Err, at.Place+": "))
+		}
+	}
+}
+
+// warnSchedule warns if a master's timer is inactive or overdue, or its last run failed.
+func (c *evaluation) warnSchedule(name string, s *ScheduleStatus) {
+	silent := overdueTicks*s.config.Tick() + overdueMargin
+	switch {
+	case s.Timer != "active":
+		c.warn("%s: the timer of scheduled backups is %s: run ha-install backup schedule INVENTORY", name, s.Timer)
+	case s.Err != "":
+		c.warn("%s: scheduled backups: %s", name, s.Err)
+	case s.Result != "" && s.Result != "success":
+		c.warn("%s: the service of scheduled backups ended with %s: journalctl -u %s there says why", name, s.Result, templates.BackupService)
+	case !s.At.IsZero() && c.st.At.Sub(s.At) > silent && c.st.At.Sub(s.At) > s.config.Every:
+		c.warn("%s: the backup timer has not run since %s", name, s.At.UTC().Format(time.DateTime))
+	}
+}

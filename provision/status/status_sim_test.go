@@ -1,0 +1,143 @@
+package status_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+)
+
+// TestFault29AStaleBackendIsNamed: a balancer still has a host among its servers that is
+// no master any more, and apply takes it out.
+func TestFault29AStaleBackendIsNamed(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	w := scenario.NewWorld(t, scenario.FiveMasters(c))
+	scenario.Running(t, w, c, dirs[0])
+	lb := w.Host("lb-2")
+	stale := lb.Files[templates.HAProxyConfigPath]
+	stale.Content = append(slices.Clone(stale.Content), "    server cp-4 198.51.100.40:6443\n"...)
+	lb.Files[templates.HAProxyConfigPath] = stale
+	problems := func() string {
+		site := session.ConnectAsync(w.Begin(t.Context(), nil), c, "", w.Dial)
+		defer site.Close()
+		return strings.Join(status.Collect(t.Context(), site).Problems, "\n")
+	}
+	if said := problems(); !strings.HasPrefix(said, "lb-2: backend cp-4 is not a master in the inventory, and is DOWN for ") || strings.Contains(said, "\n") {
+		t.Errorf("problems:\n%s", said)
+	}
+	scenario.Running(t, w, scenario.WithoutCA(c), dirs[1])
+	if said := problems(); said != "" {
+		t.Errorf("after apply:\n%s", said)
+	}
+}
+
+// TestALongWayToAHostIsNoFault: who logs in for a second is not told that SSH is down.
+func TestALongWayToAHostIsNoFault(t *testing.T) {
+	t.Parallel()
+	fakeclock.Run(t, func(t *testing.T) {
+		c := clusters.Prod()
+		w := scenario.NewWorld(t, c)
+		scenario.Running(t, w, c, scenario.BaseDirs(t)[0])
+		ctx, cancel := context.WithCancel(w.Begin(context.Background(), nil))
+		defer cancel()
+		after := map[string]time.Duration{"cp-1": 100 * time.Millisecond}
+		for _, name := range []string{"lb-1", "lb-2", "cp-2", "cp-3", "w-1"} {
+			after[name] = 1100 * time.Millisecond
+		}
+		site := session.ConnectAsync(ctx, c, "", scenario.SlowDial(w, after))
+		defer site.Close()
+		st := status.Collect(ctx, site)
+		for _, m := range st.Quorum.Members {
+			if m.Via != "" || m.Why != "" {
+				t.Errorf("%s is seen through %q: %s", m.Name, m.Via, m.Why)
+			}
+		}
+		if st.State != etcd.Pass {
+			t.Errorf("%s: %v", st.State, st.Problems)
+		}
+	})
+}
+
+// mute is a host that takes connections and answers nothing.
+type mute struct {
+	host.Host
+	closed <-chan struct{}
+}
+
+func (m mute) Query(ctx context.Context, _ ...string) ([]byte, error) { return nil, m.silence(ctx) }
+
+func (m mute) ReadFile(ctx context.Context, _ string) ([]byte, error) { return nil, m.silence(ctx) }
+
+func (m mute) Holder(ctx context.Context) (*host.BusyError, error) { return nil, m.silence(ctx) }
+
+func (m mute) DialContext(ctx context.Context, _, _ string) (net.Conn, error) {
+	return nil, m.silence(ctx)
+}
+
+func (m mute) silence(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return fmt.Errorf("%s: %w", m.Name(), ctx.Err())
+	case <-m.closed:
+		return fmt.Errorf("%s: %w", m.Name(), net.ErrClosed)
+	}
+}
+
+func TestStatusAnswersInTime(t *testing.T) {
+	t.Parallel()
+	const promise = 5 * time.Second
+	never := func(ctx context.Context, name string) (host.Host, error) {
+		<-ctx.Done()
+		return nil, fmt.Errorf("%s: %w", name, ctx.Err())
+	}
+	fakeclock.Run(t, func(t *testing.T) {
+		c := clusters.Prod()
+		w := scenario.NewWorld(t, c)
+		scenario.Running(t, w, c, scenario.BaseDirs(t)[0])
+		for _, row := range []struct {
+			name        string
+			off, silent []string
+			state       etcd.State
+		}{
+			{"all are well", nil, nil, etcd.Pass},
+			{"a master is off", []string{"cp-2"}, nil, etcd.Degraded},
+			{"a master hangs", nil, []string{"cp-2"}, etcd.Degraded},
+			{"one is off, one hangs: their votes are heard through others", []string{"cp-1"}, []string{"cp-3", "lb-1"}, etcd.Degraded},
+			{"everything hangs", nil, []string{"lb-1", "lb-2", "cp-1", "cp-2", "cp-3", "w-1"}, etcd.Unknown},
+		} {
+			ctx, cancel := context.WithCancel(w.Begin(context.Background(), nil))
+			closed := ctx.Done()
+			began := time.Now()
+			site := session.ConnectAsync(ctx, c, "", func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
+				if slices.Contains(row.off, ih.Name) {
+					return never(ctx, ih.Name)
+				}
+				h, err := w.Dial(ctx, c, ih, dir)
+				if slices.Contains(row.silent, ih.Name) {
+					h = mute{h, closed}
+				}
+				return h, err
+			})
+			st := status.Collect(ctx, site)
+			if took := time.Since(began); took > promise || st.State != row.state {
+				t.Errorf("%s: %s after %s; want %s within %s", row.name, st.State, took, row.state, promise)
+			}
+			cancel()
+			site.Close()
+		}
+	})
+}

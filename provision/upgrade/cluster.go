@@ -1,0 +1,201 @@
+package upgrade
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// UploadConfigScript uploads the cluster's ConfigMaps and the RBAC rules for joining nodes, as
+// `kubeadm upgrade` would. kubeadm-config comes last, because it marks the step as done.
+// A later phase deletes the token that this creates.
+const UploadConfigScript = `set -eu
+` + controlplane.SaveDocumentsFunction + `kubeadm init phase upload-config kubelet --config "$1"
+kubeadm init phase bootstrap-token --config "$1" --skip-token-print
+kubeadm init phase upload-config kubeadm --config "$1"
+keep "$1" ` + appliedConfigFile + `
+`
+
+// AddonScript upgrades one of kubeadm's addons to match the installed kubeadm.
+const AddonScript = `set -eu
+` + controlplane.SaveDocumentsFunction + `kubeadm init phase addon "$2" --config "$1"
+keep "$1" ` + appliedConfigDir + `/"$2".yaml
+`
+
+const (
+	stepConfig = "cluster-config"
+	stepAddon  = "cluster-addon"
+)
+
+// uploadConfig writes the new version to the cluster's ConfigMaps. Joining hosts read them, so
+// it runs only after all masters are upgraded.
+func (u *Upgrade) uploadConfig() phase.Phase {
+	return phase.Phase{
+		Name: "kubeadm-config",
+		Done: func(ctx context.Context) (bool, error) {
+			running, wanted, err := u.clusterConfigs(ctx)
+			if err != nil {
+				return false, err
+			}
+			if running.version != u.Cluster.Spec.Kubernetes.Version || running.comparable != wanted {
+				return false, nil
+			}
+			owed, err := u.pendingFields(ctx, node.KubeletConfigMap)
+			return len(owed) == 0, err
+		},
+		Do: func(ctx context.Context) error { return u.runOnFirstMaster(ctx, stepConfig, UploadConfigScript) },
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			running, wanted, err := u.clusterConfigs(ctx)
+			if err != nil {
+				return nil, err
+			}
+			c := phase.Change{Kind: phase.ChangeObject, Name: "ConfigMaps kube-system/kubeadm-config and kubelet-config",
+				Text: "kubernetesVersion: " + versionChange(running.version, u.Cluster.Spec.Kubernetes.Version)}
+			if running.comparable != wanted {
+				c.Diff = inventoryDiff(running.comparable, wanted)
+			}
+			owed, err := u.pendingFields(ctx, node.KubeletConfigMap)
+			if len(owed) > 0 {
+				c.Text += "; for kubelets: " + strings.Join(owed, "; ")
+			}
+			return []phase.Change{c}, err
+		},
+	}
+}
+
+// addon upgrades one of kubeadm's addons, after all API servers. It assumes that a
+// missing addon was removed on purpose.
+func (u *Upgrade) addon(name string) phase.Phase {
+	return phase.Phase{
+		Name: name,
+		Done: func(ctx context.Context) (bool, error) {
+			client, err := u.AnyAPI(ctx)
+			if err != nil {
+				return false, err
+			}
+			is, err := client.Addon(ctx, name)
+			if apierrors.IsNotFound(err) {
+				return true, nil
+			}
+			if err != nil {
+				return false, err
+			}
+			if name == kube.KubeProxy {
+				if owed, err := u.pendingFields(ctx, node.KubeProxyConfigMap); len(owed) > 0 || err != nil {
+					return false, err
+				}
+				if stale, err := client.StaleProxies(ctx); stale || err != nil {
+					return false, err
+				}
+			}
+			tag, err := u.addonTag(name)
+			if err != nil || tag != "" {
+				return strings.HasSuffix(is.Image, ":"+tag), err
+			}
+			running, _, err := u.clusterConfigs(ctx) // kubeadm-config is written after the addons
+			return running.version == u.Cluster.Spec.Kubernetes.Version, err
+		},
+		Do: func(ctx context.Context) error {
+			client, err := u.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			was, err := client.Addon(ctx, name)
+			if err != nil {
+				return err
+			}
+			if err := u.runOnFirstMaster(ctx, stepAddon, AddonScript, name); err != nil || name != kube.KubeProxy {
+				return err
+			}
+			is, err := client.Addon(ctx, name)
+			if err != nil || is.Generation != was.Generation {
+				return err
+			}
+			return client.RestartProxies(ctx) // a ConfigMap change alone does not roll the DaemonSet
+		},
+		Gate: []phase.Check{{Name: name + " to roll out", Run: func(ctx context.Context) error {
+			client, err := u.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			is, err := client.Addon(ctx, name)
+			switch {
+			case apierrors.IsNotFound(err):
+				return nil
+			case err == nil && is.Waiting != "":
+				return errors.New(is.Waiting)
+			}
+			return err
+		}}},
+		GateTimeout: gate.RestartTimeout,
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeObject, Name: name, Text: "of kubeadm " + u.Cluster.Spec.Kubernetes.Version}}, nil
+		},
+	}
+}
+
+// addonTag returns an addon's image tag for the target version. CoreDNS has its own
+// versions, so its tag is "" unless the inventory or the bundle names one.
+func (u *Upgrade) addonTag(name string) (string, error) {
+	if name == kube.KubeProxy {
+		return u.Cluster.Spec.Kubernetes.Version, nil
+	}
+	document, err := kubeadm.ClusterConfiguration(u.Cluster, true)
+	if err != nil {
+		return "", err
+	}
+	var wanted map[string]any
+	err = yaml.Unmarshal(document, &wanted)
+	return cmp.Or(node.SettingAt(wanted, "dns.imageTag"), u.imageTag(name)), err
+}
+
+// runOnFirstMaster runs a kubeadm script on the first master.
+func (u *Upgrade) runOnFirstMaster(ctx context.Context, step, script string, args ...string) error {
+	return controlplane.RunKubeadmStep(ctx, u.Kit, u.Cluster.ControlPlanes()[0], step, script, kubeadm.Init{EtcdExisting: true}, args...)
+}
+
+// storedConfig is what kubeadm-config holds.
+type storedConfig struct{ document, version, comparable string }
+
+// clusterConfigs returns the cluster's ClusterConfiguration and, in comparable form, the inventory's.
+func (u *Upgrade) clusterConfigs(ctx context.Context) (running storedConfig, wanted string, err error) {
+	client, err := u.AnyAPI(ctx)
+	if err != nil {
+		return running, "", err
+	}
+	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
+	if err != nil {
+		return running, "", err
+	}
+	running.document = cm.Data[layout.KubeadmConfigKey]
+	is, err := kubeadm.ComparableConfiguration([]byte(running.document))
+	if err != nil {
+		return running, "", fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
+	}
+	for line := range strings.Lines(running.document) {
+		if v, ok := strings.CutPrefix(line, "kubernetesVersion: "); ok {
+			running.version = strings.TrimSpace(v)
+		}
+	}
+	running.comparable = string(is)
+	document, err := kubeadm.ClusterConfiguration(u.Cluster, true)
+	if err != nil {
+		return running, "", err
+	}
+	want, err := kubeadm.ComparableConfiguration(document)
+	return running, string(want), err
+}

@@ -1,0 +1,3 @@
+// Package upgrade is the workflow that takes a running cluster to another version or
+// other settings, one master at a time.
+package upgrade

@@ -1,0 +1,237 @@
+package upgrade_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/upgrade"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// TestUpgradeWhereAnImageDoesNotStart: the first master stays upgraded, the
+// third is not touched, and the next run goes on when the cause is gone.
+func TestUpgradeWhereAnImageDoesNotStart(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		w.Host("cp-2").DoesNotStart = clusters.WantedVersion
+		var touched []string
+		o := upgrade.Options{Backup: scenario.BackupsIn(w), Before: func(_ context.Context, host string) error { touched = append(touched, host); return nil }}
+		err := scenario.UpgradeWith(t.Context(), w, scenario.WithoutCA(c), dirs[0], o)
+		if err == nil || !strings.Contains(err.Error(), "cp-2") || len(touched) == 0 || touched[len(touched)-1] != "cp-2" {
+			t.Fatalf("touched %q, error %v", touched, err)
+		}
+		for _, ih := range c.Nodes() {
+			want := clusters.OlderVersion
+			if slices.Contains(touched, ih.Name) {
+				want = clusters.WantedVersion
+			}
+			if _, kubelet := w.Host(ih.Name).Runs(); kubelet != want {
+				t.Errorf("%s has kubelet %s, want %s", ih.Name, kubelet, want)
+			}
+		}
+		if out := w.Drained(); len(out) == 0 {
+			t.Errorf("a balancer sends clients to cp-2, whose API server does not start")
+		}
+		before, broken := len(touched), len(w.Broken())
+		if err := scenario.UpgradeWith(t.Context(), w, scenario.WithoutCA(c), dirs[0], o); err == nil || len(touched) == before || touched[before] != "cp-2" || len(touched) > before+1 {
+			t.Errorf("the cause is still there: touched %q, error %v", touched[before:], err)
+		}
+		w.Host("cp-2").DoesNotStart = ""
+		if broken > 0 {
+			t.Errorf("%q", w.Broken())
+		}
+		scenario.ComesThrough(t, w, c, dirs[0])
+	})
+}
+
+// TestUpgradeGoesOnWhereOnlyAKubeletIsNew: a master lost its power between its
+// binaries and its manifests.
+func TestUpgradeGoesOnWhereOnlyAKubeletIsNew(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		n := w.API.Get("nodes", "", "cp-3")
+		n["status"].(map[string]any)["nodeInfo"].(map[string]any)["kubeletVersion"] = clusters.WantedVersion
+		w.API.Set("nodes", "", "cp-3", n)
+		scenario.ComesThrough(t, w, c, dirs[0])
+	})
+}
+
+// TestUpgradeWhoseScriptIsKilled with all that it runs, at each act, so that
+// nothing starts the kubelet again: the next run knows that it is its own to mend.
+func TestUpgradeWhoseScriptIsKilled(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	f := upgrading("upgrade", c, scenario.Finished(t, scenario.OfOlder(c), c), dirs)
+	f.About = scenario.NotTheLock
+	trace, want, _ := f.Undisturbed(t)
+	tried := 0
+	for _, cut := range scenario.FaultsOf(trace)[sim.Slays] {
+		if cut.Host == "cp-2" && strings.Contains(cut.Name, upgrade.StepUpgrade) || cut.Host == "w-1" && strings.Contains(cut.Name, upgrade.StepWorker) {
+			f.CutAt(t, cut, want)
+			tried++
+		}
+	}
+	if tried < 20 {
+		t.Errorf("%d acts were tried", tried)
+	}
+}
+
+// TestUpgradeAfterADiskWasFull: a manifest that was cut to nothing stops neither
+// the run nor its plan; apply refuses to go on with what it cannot read.
+func TestUpgradeAfterADiskWasFull(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		for _, of := range []string{"kube-apiserver", "kube-scheduler"} {
+			w.Host("cp-3").Put(kube.ManifestDir+"/"+of+".yaml", 0o600, "")
+		}
+		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(scenario.OfOlder(c)), dirs[0], nil, nil); err == nil || !strings.Contains(err.Error(), "cp-3: "+layout.APIServerManifest) {
+			t.Errorf("apply: %v", err)
+		}
+		scenario.ComesThrough(t, w, c, dirs[0])
+	})
+}
+
+// TestApplyLeavesABrokenOffUpgradeAlone: it would build on two versions.
+func TestApplyLeavesABrokenOffUpgradeAlone(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, c, c)
+	for _, name := range []string{"cp-2", "w-1"} {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			w.Host(name).Put(layout.UpgradeMarkerFile, 0o600, "")
+			before := w.Snapshot(nil)
+			_, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil)
+			var conflict *failure.ConflictError
+			if !errors.As(err, &conflict) || !strings.Contains(conflict.What, name) || !strings.Contains(conflict.Run, "ha-install upgrade") {
+				t.Errorf("%v", err)
+			}
+			if after := w.Snapshot(nil); after != before {
+				t.Errorf("something was changed before it was refused:\n%s", cmp.Diff(strings.Split(before, "\n"), strings.Split(after, "\n")))
+			}
+		})
+	}
+}
+
+// TestUpgradeStopsBeforeTheNextMaster when something has changed for the worse
+// while the first one was upgraded.
+func TestUpgradeStopsBeforeTheNextMaster(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	for _, row := range []struct {
+		name  string
+		spoil func(w *sim.World, host string)
+		want  string
+	}{
+		{"a component has died", func(w *sim.World, host string) {
+			pod := w.API.Get("pods", "kube-system", "kube-scheduler-"+host)
+			pod["status"] = map[string]any{"containerStatuses": []any{map[string]any{"state": map[string]any{"waiting": map[string]any{"reason": "CrashLoopBackOff"}}}}}
+			w.API.Set("pods", "kube-system", "kube-scheduler-"+host, pod)
+		}, "kube-scheduler (CrashLoopBackOff)"},
+		{"images are gone", func(w *sim.World, host string) { clear(w.Host(host).Images) }, "but they are gone"},
+	} {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			w.Slow = true
+			first := ""
+			o := upgrade.Options{Backup: scenario.BackupsIn(w), After: func(_ context.Context, host string) error {
+				first = host
+				for _, ih := range c.ControlPlanes() {
+					if ih.Name != host {
+						row.spoil(w, ih.Name)
+					}
+				}
+				return nil
+			}}
+			err := scenario.UpgradeWith(t.Context(), w, scenario.WithoutCA(c), dirs[0], o)
+			if err == nil || !strings.Contains(err.Error(), row.want) {
+				t.Errorf("%s: error %v", row.name, err)
+			}
+			for _, ih := range c.ControlPlanes() {
+				want := clusters.OlderVersion
+				if ih.Name == first {
+					want = clusters.WantedVersion
+				}
+				if _, kubelet := w.Host(ih.Name).Runs(); kubelet != want {
+					t.Errorf("%s: %s has kubelet %s, want %s", row.name, ih.Name, kubelet, want)
+				}
+			}
+		})
+	}
+}
+
+// TestWholeMaster spoils one thing after the other, and wants the gate between
+// two masters to see it.
+func TestWholeMaster(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	have, older := scenario.Finished(t, c, c), scenario.Finished(t, scenario.OfOlder(c), c)
+	const node, scheduler = "cp-2", "kube-scheduler"
+	rows := []struct {
+		name  string
+		start *sim.State
+		spoil func(w *sim.World)
+		want  []string // the checks that fail
+	}{
+		{"all is well", have, func(*sim.World) {}, nil},
+		{"the old version runs", older, func(*sim.World) {}, []string{node + " to run " + clusters.WantedVersion, "the kubelet of " + node + " to report " + clusters.WantedVersion}},
+		{"nobody leads", have, func(w *sim.World) {
+			w.API.Set("leases", "kube-system", scheduler, map[string]any{"spec": map[string]any{"holderIdentity": "cp-1_x", "renewTime": "2020-01-01T00:00:00.000000Z"}})
+		}, []string{"controller-manager and scheduler to have leaders"}},
+		{"a component is down", have, func(w *sim.World) { w.API.Remove("pods", "kube-system", scheduler+"-"+node) },
+			[]string{"the control plane of " + node, node + " to run " + clusters.WantedVersion}},
+		{"its Node is not ready", have, func(w *sim.World) {
+			n := w.API.Get("nodes", "", node)
+			n["status"].(map[string]any)["conditions"] = []any{map[string]any{"type": "Ready", "status": "False", "message": "sick"}}
+			w.API.Set("nodes", "", node, n)
+		}, []string{"node " + node + " to be ready"}},
+	}
+	for _, row := range rows {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := row.start.World(t, c)
+			w.Slow = true
+			row.spoil(w)
+			site := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)
+			defer site.Close()
+			u, err := upgrade.NewUpgrade(site, upgrade.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ih, _ := c.HostByName(node)
+			var failed []string
+			for _, check := range u.MasterGate(ih) {
+				if check.Run(t.Context()) != nil {
+					failed = append(failed, check.Name)
+				}
+			}
+			if d := cmp.Diff(row.want, failed); d != "" {
+				t.Errorf("%s: (-want +got):\n%s", row.name, d)
+			}
+		})
+	}
+}

@@ -1,0 +1,359 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// Masters are upgraded as they are joined, with the new kubeadm's init phases. `kubeadm
+// upgrade` replaces manifests one by one under a running kubelet, which takes over 40 s
+// to act on each. It also restarts etcd under a running API server, and on an error
+// rolls back to what it assumes is the old etcd. We write the same manifests while the
+// kubelet is stopped, so it starts all four new pods at once.
+
+// UpgradeMasterScript replaces everything that a master runs. It checks free space first:
+// kubeadm overwrites certificates and manifests in place, and a full disk leaves them
+// empty. Nothing stops until the new certificates and binaries are ready. The API server
+// certificate is reissued, because a renewal keeps the old names. From then on a marker
+// file shows that the upgrade is in progress. A killed script can leave a disk that
+// looks untouched or finished, with a kubelet that nothing restarts.
+//
+//	$1 kubeadm's configuration   $2 the staging directory
+//	$3 the node's name           $4 $5 arguments that identify this host's etcd and API server
+//	$6 "restart" to restart the container runtime   $7 the mode for unpin
+const UpgradeMasterScript = `set -eu
+kubeadm=kubeadm
+for f in "$2"/usr/local/bin/kubeadm "$2"/usr/bin/kubeadm; do
+	if [ -x "$f" ]; then kubeadm=$f; fi
+done
+` + controlplane.SaveDocumentsFunction + unpinFunction + stagedFunctions + `named=/run/ha-install-names
+rm -rf -- "$named"
+mkdir -m 0700 -- "$named"
+trap 'forget "$2"; rm -rf -- "$named"' EXIT
+beside "$2"
+` + controlplane.FreeSpaceFunction + `room /etc/kubernetes
+room /var/lib/kubelet
+"$kubeadm" certs renew all --config "$1"
+cp -- ` + kube.PKIDir + `/ca.crt ` + kube.PKIDir + `/ca.key "$named"
+sed "s|^certificatesDir: .*|certificatesDir: $named|" "$1" >"$named/config.yaml"
+"$kubeadm" init phase certs apiserver --config "$named/config.yaml"
+` + markUpgradeScript + `for f in apiserver.crt apiserver.key; do
+	cp -- "$named/$f" ` + kube.PKIDir + `/$f.ha-install
+	sync -- ` + kube.PKIDir + `/$f.ha-install
+done
+for f in apiserver.crt apiserver.key; do mv -f -- ` + kube.PKIDir + `/$f.ha-install ` + kube.PKIDir + `/$f; done
+rm -rf -- "$named"
+node=$3 etcd=$4 api=$5 grace=150
+` + controlplane.StopComponentsScript + `settle "$2"
+systemctl daemon-reload
+if [ "$6" = restart ]; then systemctl restart containerd.service; fi
+unpin "$1" "$7"
+kubeadm init phase etcd local --config "$1"
+kubeadm init phase control-plane all --config "$1"
+kubeadm init phase kubelet-start --config "$1"
+keep "$1" ` + layout.SettingsFile + `
+rm -f -- ` + layout.UpgradeMarkerFile + `
+`
+
+// stagedFunctions defines shell functions that take the staging directory. beside links
+// each file next to its destination, settle renames it into place, and forget removes
+// leftovers. Across file systems, beside copies and syncs file by file. Otherwise the
+// renames would flush everything at once and stall other writers such as etcd: 8 s for
+// 240 MB at 30 MB/s.
+const stagedFunctions = `waiting() {
+	[ ! -d "$1" ] || (cd "$1" && find . -type f) | while read -r f; do
+		[ "$1/$f" -ef "/$f" ] || printf '%s\n' "$f"
+	done
+}
+beside() {
+	waiting "$1" | while read -r f; do
+		ln -f -- "$1/$f" "/$f.ha-install" 2>/dev/null && continue
+		cp -p -- "$1/$f" "/$f.ha-install"
+		sync -- "/$f.ha-install"
+	done
+}
+settle() { waiting "$1" | while read -r f; do mv -f -- "/$f.ha-install" "/$f"; done; }
+forget() { waiting "$1" | while read -r f; do rm -f -- "/$f.ha-install"; done; }
+`
+
+// markUpgradeScript creates that file.
+const markUpgradeScript = `mkdir -p -m 0700 -- "$(dirname ` + layout.UpgradeMarkerFile + `)"
+: > ` + layout.UpgradeMarkerFile + `
+sync -- ` + layout.UpgradeMarkerFile + `
+`
+
+// StepUpgrade names the step; the host keeps its output under this name.
+const StepUpgrade = "column-upgrade"
+
+// upgradeMaster replaces the certificates, manifests and binaries of a master's control plane
+// and kubelet. The other masters keep quorum and serve clients meanwhile.
+func (u *Upgrade) upgradeMaster(ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "upgrade", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			if due, err := u.needsUpgrade(ctx, ih); due || err != nil {
+				return false, err
+			}
+			return u.comesUp(ctx, ih), nil
+		},
+		Needs: []phase.Check{u.imagesPresent(ih), gate.OtherMastersHealthy(u.Session, ih)},
+		Do: func(ctx context.Context) error {
+			if err := controlplane.TakeOut(ctx, u.Session, ih); err != nil {
+				return err
+			}
+			if _, err := gate.Allow(ctx, u.Session, gate.MemberRestart(ih), etcd.PreGateBudget); err != nil {
+				return err
+			}
+			return u.replaceComponents(ctx, ih)
+		},
+		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, u.Session, ih) },
+		Gate:        u.MasterGate(ih),
+		GateTimeout: gate.RestartTimeout,
+		After:       []string{"stage"},
+		Explain:     func(ctx context.Context) ([]phase.Change, error) { return u.explainMaster(ctx, ih) },
+		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
+			if due, err := u.needsUpgrade(ctx, ih); !due || err != nil {
+				return phase.AlreadyDone, nil, err
+			}
+			changes, err := u.explainMaster(ctx, ih)
+			return phase.ToChange, changes, err
+		},
+	}
+}
+
+// MasterGate returns the checks that a master must pass before the next one starts. They
+// include an external balancer, which may take longer than ours to re-enable it.
+func (u *Upgrade) MasterGate(ih inventory.Host) []phase.Check {
+	to := u.Cluster.Spec.Kubernetes.Version
+	gate := []phase.Check{controlplane.EtcdRunsHardened(u.Session, ih), gate.Quorum(u.Session, "upgrade "+ih.Name), gate.ComponentsRunning(u.Session, ih), u.runsVersion(ih, to), gate.LeadersRenewedWithin(u.Session, leaseRenewalWindow),
+		u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)}
+	if u.ExternalBalancer() {
+		gate = append(gate, endpoint.ExternalBalancerWorks(u.Session))
+	}
+	return gate
+}
+
+// needsUpgrade reports whether a node needs the upgrade. The first answer is cached, so it stays
+// true after this run upgrades the node.
+func (u *Upgrade) needsUpgrade(ctx context.Context, ih inventory.Host) (bool, error) {
+	u.mu.Lock()
+	due, known := u.dueCache[ih.Name]
+	u.mu.Unlock()
+	if known {
+		return due, nil
+	}
+	arrived, err := u.upToDate(ctx, ih)
+	if err != nil {
+		return false, err
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.dueCache[ih.Name] = !arrived
+	return !arrived, nil
+}
+
+// upToDate reports whether a node has nothing left to upgrade.
+func (u *Upgrade) upToDate(ctx context.Context, ih inventory.Host) (bool, error) {
+	if !u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version) {
+		return false, nil
+	}
+	others, err := u.binariesToReplace(ctx, ih)
+	if err != nil || len(others) > 0 {
+		return false, err
+	}
+	h, files, err := node.Files(u.Session, ih)
+	if err != nil {
+		return false, err
+	}
+	if ih.Role == inventory.RoleControlPlane {
+		manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
+		if err != nil {
+			return false, err
+		}
+		if _, changed, err := controlplane.HardenedManifest(manifest); err != nil || changed { // written by an older ha-install
+			return false, err
+		}
+	}
+	if owed, err := hostfiles.Pending(ctx, h, "configure", files); err != nil || len(owed) > 0 {
+		return false, err
+	}
+	owed, err := u.pendingSettings(ctx, ih)
+	return len(owed) == 0, err
+}
+
+// startupGrace is how long to wait for components that an earlier run has just started.
+const startupGrace = time.Minute
+
+// comesUp reports whether a master runs or comes up by itself. If not, it is upgraded
+// again: the cause may be gone, and a kubelet backs off for five minutes after repeated
+// failures.
+func (u *Upgrade) comesUp(ctx context.Context, ih inventory.Host) bool {
+	if u.nodes[ih.Name].controlPlaneErr == nil {
+		return true
+	}
+	if u.Planning() { // a plan does not wait
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, startupGrace)
+	defer cancel()
+	return phase.Wait(ctx, gate.ComponentsRunning(u.Session, ih)) == nil
+}
+
+// replaceComponents runs the upgrade script. The master must already be disabled in the balancers.
+func (u *Upgrade) replaceComponents(ctx context.Context, ih inventory.Host) error {
+	runtime, err := u.reconfigureRuntime(ctx, ih)
+	if err != nil {
+		return err
+	}
+	return controlplane.RunKubeadmStep(ctx, u.Kit, ih, StepUpgrade, UpgradeMasterScript, kubeadm.Init{EtcdExisting: true}, u.stageDir(), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), runtime, u.unpinMode(ih))
+}
+
+// runtimeBinaries require a containerd restart when they change.
+var runtimeBinaries = []string{"containerd", "containerd-shim-runc-v2", "runc"}
+
+// reconfigureRuntime updates the node's configuration files. It returns "restart" if the
+// script must restart containerd for new binaries, otherwise "keep".
+func (u *Upgrade) reconfigureRuntime(ctx context.Context, ih inventory.Host) (string, error) {
+	h, err := u.Host(ih.Name)
+	if err != nil {
+		return "", err
+	}
+	if err := hostfiles.KeepCopy(ctx, h, kube.KubeletConfig); err != nil {
+		return "", err
+	}
+	p := node.Configure(u.Kit, ih)
+	done, err := p.Done(ctx)
+	if err == nil && !done {
+		err = p.Do(ctx)
+	}
+	if err != nil {
+		return "", err
+	}
+	others, err := u.binariesToReplace(ctx, ih)
+	for _, item := range others {
+		if slices.Contains(runtimeBinaries, path.Base(item.Dest)) {
+			return "restart", err
+		}
+	}
+	return "keep", err
+}
+
+// imagesPresent checks that a host still has the images just before its upgrade. A kubelet
+// that is low on disk space deletes unused images.
+func (u *Upgrade) imagesPresent(ih inventory.Host) phase.Check {
+	return phase.Check{Name: "the images on " + ih.Name, Run: func(ctx context.Context) error {
+		missing, err := node.MissingImages(ctx, u.Kit, ih)
+		if err != nil || len(missing) == 0 {
+			return err
+		}
+		var names []string
+		for _, item := range missing {
+			names = append(names, item.Images...)
+		}
+		return phase.Final(&failure.ConflictError{
+			What: fmt.Sprintf("%s had %s when this run began, but they are gone", ih.Name, strings.Join(names, ", ")),
+			Why:  "a kubelet deletes unused images when its disk is more than 85 % full; an operator may also have deleted them",
+			Run:  "see `df -h /var/lib/containerd` on " + ih.Name + ", then run the same command again: it imports them once more",
+		})
+	}}
+}
+
+// leaseRenewalWindow is a generous bound for a live leader to renew its lease. It renews every
+// 2 s, and the lease lasts 15 s. Without a leader, a drain evicts pods that Services
+// still route to.
+const leaseRenewalWindow = 6 * time.Second
+
+// runsVersion checks the version that a master's API server reports and the images of its pods.
+// A manifest alone does not prove what runs.
+func (u *Upgrade) runsVersion(ih inventory.Host, to string) phase.Check {
+	return phase.Check{Name: ih.Name + " to run " + to, Run: func(ctx context.Context) error {
+		client, err := u.API(ctx, ih)
+		if err != nil {
+			return err
+		}
+		said, err := client.Discovery().ServerVersion()
+		if err != nil {
+			return err
+		}
+		if said.GitVersion != to {
+			return fmt.Errorf("its API server reports version %s", said.GitVersion)
+		}
+		h, err := u.Host(ih.Name)
+		if err != nil {
+			return err
+		}
+		wanted, err := state.ManifestTags(ctx, h)
+		if err != nil {
+			return err
+		}
+		return client.ColumnIs(ctx, ih.Name, wanted)
+	}}
+}
+
+func (u *Upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
+	to := u.Cluster.Spec.Kubernetes.Version
+	seen := u.nodes[ih.Name]
+	others, err := u.binariesToReplace(ctx, ih)
+	if err != nil {
+		return nil, err
+	}
+	explained, err := node.ExplainConfigure(ctx, u.Kit, ih)
+	if err != nil {
+		return nil, err
+	}
+	changes := []phase.Change{{Kind: phase.ChangeCertificate, Name: "all but the CA set's", Text: "renewed", Withheld: phase.WithheldSecret}}
+	changes = append(changes, balancer.ExplainDrain(u.Session, ih)...)
+	for _, item := range others {
+		changes = append(changes, phase.Change{Kind: phase.ChangeBinary, Name: item.Dest, Text: item.Version})
+	}
+	changes = append(changes, explained...)
+	if seen.atVersion(to) {
+		owed, err := u.pendingSettings(ctx, ih)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, owed...)
+	}
+	v := etcd.Verdict{}
+	if planned := u.PlannedEtcd(); planned != nil {
+		v = *planned
+	} else {
+		v = u.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+	}
+	d := etcd.Project(v, gate.MemberRestart(ih))
+	for _, component := range kube.Components {
+		c := phase.Change{Kind: phase.ChangeRestart, Name: component, Text: versionChange(seen.manifests[component], to)}
+		if component == "etcd" {
+			c.Text, c.Figures = "one member; the others hold quorum meanwhile", gate.QuorumFigures(d.Before, d.After)
+		}
+		changes = append(changes, c)
+	}
+	return append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: versionChange(seen.kubelet, to)}), nil
+}
+
+// versionChange formats a version change, or the single version if it is unchanged.
+func versionChange(is, to string) string {
+	if is == to {
+		return to
+	}
+	return is + " -> " + to
+}

@@ -1,0 +1,320 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// ready checks, before any change, that the cluster can be upgraded. Only a master whose
+// upgrade was interrupted may be down.
+func (u *Upgrade) ready() phase.Phase {
+	checks := []phase.Check{u.immutableSettingsMatch(), u.configAgrees(), u.componentsAgree(), u.dnsUpgradable(), u.noRemovedAPIsInUse(), u.noUnmanagedPods(), u.budgetsAllow()}
+	if u.nodes[u.order[0].Name].partlyUpgraded(u.Cluster.Spec.Kubernetes.Version) {
+		checks = append(checks, gate.OtherMastersHealthy(u.Session, u.order[0]))
+	} else {
+		checks = append(checks, gate.QuorumWith(u.Session, etcd.Want{What: "before any change", Voters: len(u.order), AllHealthy: true, Hash: true}), gate.OtherMastersHealthy(u.Session, u.order[0]), gate.ComponentsRunning(u.Session, u.order[0]), gate.LeadersElected(u.Session))
+	}
+	return phase.Phase{Name: "ready", Gate: checks, GateTimeout: gate.RestartTimeout}
+}
+
+// noRemovedAPIsInUse rejects a version that removes APIs that clients still use. Each API
+// server counts only its own requests since it started.
+func (u *Upgrade) noRemovedAPIsInUse() phase.Check {
+	return phase.Check{Name: "clients to use no removed API", Run: func(ctx context.Context) error {
+		to, err := release.Parse(u.Cluster.Spec.Kubernetes.Version)
+		if err != nil {
+			return phase.Final(err)
+		}
+		gone, later := map[string]bool{}, map[string]bool{}
+		for _, ih := range u.Cluster.ControlPlanes() {
+			if u.nodes[ih.Name].controlPlaneErr != nil {
+				continue
+			}
+			client, err := u.API(ctx, ih)
+			if err != nil {
+				return err
+			}
+			used, err := client.DeprecatedUse(ctx)
+			if err != nil {
+				return err
+			}
+			for _, d := range used {
+				if d.Gone(to.Major, to.Minor) {
+					gone[d.String()] = true
+				} else {
+					later[d.String()] = true
+				}
+			}
+		}
+		if len(later) > 0 {
+			phase.Tell(ctx, "deprecated, but still served in "+to.String()+": clients ask for "+strings.Join(slices.Sorted(maps.Keys(later)), ", "))
+		}
+		if len(gone) == 0 || u.AcceptRemoved {
+			return nil
+		}
+		return phase.Final(&failure.ConflictError{
+			What: fmt.Sprintf("%s does not serve APIs that clients have used since the API servers started: %s", to, strings.Join(slices.Sorted(maps.Keys(gone)), ", ")),
+			Why:  "those clients would fail as soon as the first master is upgraded; the audit log identifies them (annotation k8s.io/deprecated)",
+			Run:  "update the clients; or ha-install upgrade --accept-removed-apis INVENTORY if they do not matter",
+		})
+	}}
+}
+
+// nodesToDrain returns the Nodes that will be drained.
+func (u *Upgrade) nodesToDrain() []string {
+	var names []string
+	for _, ih := range u.Cluster.Nodes() {
+		if u.needsDrain(ih) {
+			names = append(names, ih.Name)
+		}
+	}
+	return names
+}
+
+// noUnmanagedPods fails early if a Node to be drained runs pods that no controller would recreate.
+func (u *Upgrade) noUnmanagedPods() phase.Check {
+	return phase.Check{Name: "pods on the Nodes to drain to have controllers", Run: func(ctx context.Context) error {
+		drained := u.nodesToDrain()
+		if u.DeleteUnmanaged || len(drained) == 0 {
+			return nil
+		}
+		client, err := u.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		var refused []error
+		for _, node := range drained {
+			pods, err := client.Lost(ctx, node)
+			if err != nil {
+				return err
+			}
+			if len(pods) > 0 {
+				refused = append(refused, &kube.DrainError{Node: node, Pods: pods})
+			}
+		}
+		return phase.Final(phase.Join(refused...))
+	}}
+}
+
+// disruptionBudgetWait is how long to wait for a budget that allows no eviction now. A pod may
+// be starting.
+const disruptionBudgetWait = 30 * time.Second
+
+// budgetsAllow fails early if a disruption budget would block a drain.
+func (u *Upgrade) budgetsAllow() phase.Check {
+	return phase.Check{Name: "disruption budgets to let Nodes be drained", Run: func(ctx context.Context) error {
+		drained := u.nodesToDrain()
+		if len(drained) == 0 {
+			return nil
+		}
+		client, err := u.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		waiting, cancel := context.WithTimeout(ctx, disruptionBudgetWait)
+		defer cancel()
+		var closed []kube.Budget
+		err = phase.Wait(waiting, phase.Check{Name: "disruption budgets", Run: func(ctx context.Context) error {
+			closed, err = client.Budgets(ctx, drained)
+			switch {
+			case err != nil:
+				return err
+			case slices.ContainsFunc(closed, func(b kube.Budget) bool { return b.Never }):
+				return phase.Final(errDisruptionBudget)
+			case len(closed) > 0:
+				return errDisruptionBudget
+			}
+			return nil
+		}})
+		if len(closed) > 0 {
+			return phase.Final(blockedDrainError(closed))
+		}
+		return err
+	}}
+}
+
+var errDisruptionBudget = errors.New("a disruption budget allows no eviction")
+
+// blockedDrainError names the budgets and the pods whose eviction they block.
+func blockedDrainError(closed []kube.Budget) error {
+	var why []string
+	for _, b := range closed {
+		line := fmt.Sprintf("%s/%s: %d of %d pods healthy, %d required", b.Namespace, b.Name, b.Healthy, b.Expected, b.Desired)
+		if b.Never {
+			line += "; as written, it never allows an eviction"
+		}
+		why = append(why, line+": "+strings.Join(b.Pods, ", "))
+	}
+	return &failure.ConflictError{
+		What: "PodDisruptionBudgets would keep Nodes from being drained",
+		Why:  strings.Join(why, "\n     "),
+		Run:  "add replicas to the workloads, or relax the budgets by one pod, then run the same command again",
+	}
+}
+
+// immutableSettingsMatch rejects changes to settings that a running cluster cannot change.
+func (u *Upgrade) immutableSettingsMatch() phase.Check {
+	return phase.Check{Name: "the cluster's settings", Run: func(ctx context.Context) error {
+		running, _, err := u.clusterConfigs(ctx)
+		if err != nil {
+			return err
+		}
+		wanted, err := kubeadm.ClusterConfiguration(u.Cluster, true)
+		if err != nil {
+			return phase.Final(err)
+		}
+		return phase.Final(node.RequireImmutableSettings([]byte(running.document), wanted))
+	}}
+}
+
+// configAgrees refuses to overwrite manual edits of kubeadm-config without consent.
+// Settings added or changed in the inventory are only reported.
+func (u *Upgrade) configAgrees() phase.Check {
+	return phase.Check{Name: "kubeadm-config to agree with the inventory", Run: func(ctx context.Context) error {
+		running, wanted, err := u.clusterConfigs(ctx)
+		if err != nil {
+			return err
+		}
+		d := inventoryDiff(running.comparable, wanted)
+		edited := false
+		if diffRemovesLines(d) && !u.AcceptConfig {
+			ours, err := u.writtenByUs(ctx, func(documents []byte) (bool, error) { return kubeadm.Made(documents, []byte(running.document)) })
+			if err != nil {
+				return err
+			}
+			edited = !ours
+		}
+		switch {
+		case d == "":
+		case edited:
+			return phase.Final(&failure.ConflictError{
+				What: "kubeadm-config in the cluster has settings that the inventory lacks",
+				Why:  "the upgrade would remove them:\n" + d,
+				Run:  "copy the settings to keep into spec.kubeadm.clusterConfiguration; or ha-install upgrade --accept-config INVENTORY to overwrite them",
+			})
+		default:
+			phase.Tell(ctx, "kubeadm-config will be updated from the inventory:\n"+d)
+		}
+		return nil
+	}}
+}
+
+// componentsAgree refuses to overwrite manual edits of the kubelet and kube-proxy
+// ConfigMaps without consent. It checks only those that this run will write.
+func (u *Upgrade) componentsAgree() phase.Check {
+	maps := []struct {
+		node.ComponentConfig
+		written func(context.Context) (bool, error)
+	}{
+		{node.KubeletConfigMap, u.uploadConfig().Done},
+		{node.KubeProxyConfigMap, u.addon(kube.KubeProxy).Done},
+	}
+	return phase.Check{Name: "settings of kubelets and kube-proxy to agree with the inventory", Run: func(ctx context.Context) error {
+		client, err := u.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		var edits []string
+		for _, m := range maps {
+			if written, err := m.written(ctx); written || err != nil {
+				if err != nil {
+					return err
+				}
+				continue
+			}
+			cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{})
+			if apierrors.IsNotFound(err) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			running := []byte(cm.Data[m.Key])
+			of, err := kubeadm.Edits(u.Cluster, m.Group, running)
+			if err != nil {
+				return phase.Final(err)
+			}
+			if len(of) == 0 {
+				continue
+			}
+			ours, err := u.writtenByUs(ctx, func(documents []byte) (bool, error) {
+				since, err := kubeadm.EditsSince(documents, m.Group, running)
+				return len(since) == 0, err
+			})
+			if err != nil {
+				return err
+			}
+			if ours {
+				continue
+			}
+			for _, edit := range of {
+				edits = append(edits, m.ConfigMap+": "+edit)
+			}
+		}
+		switch {
+		case len(edits) == 0:
+			return nil
+		case u.AcceptConfig:
+			phase.Tell(ctx, "settings in the cluster's ConfigMaps will be updated from the inventory:\n"+strings.Join(edits, "\n"))
+			return nil
+		}
+		return phase.Final(&failure.ConflictError{
+			What: "ConfigMaps in the cluster have settings that the inventory lacks",
+			Why:  "the upgrade would revert them:\n     " + strings.Join(edits, "\n     "),
+			Run:  "copy the settings to keep into spec.kubeadm.kubeletConfiguration or kubeProxyConfiguration; or ha-install upgrade --accept-config INVENTORY to overwrite them",
+		})
+	}}
+}
+
+// diffRemovesLines reports whether a unified diff removes any line.
+func diffRemovesLines(diff string) bool {
+	return slices.ContainsFunc(strings.Split(diff, "\n"), func(line string) bool {
+		return strings.HasPrefix(line, "-") && !strings.HasPrefix(line, "---")
+	})
+}
+
+// preflightPhase of an upgrade accepts any balancer configuration: it writes none.
+func (u *Upgrade) preflightPhase() phase.Phase { return node.PreflightWith(u.Kit, preflight.Options{}) }
+
+// dnsUpgradable fails early if kubeadm could not upgrade CoreDNS or would discard a user's edit.
+func (u *Upgrade) dnsUpgradable() phase.Check {
+	return phase.Check{Name: "CoreDNS to be upgradable", Run: func(ctx context.Context) error {
+		if done, err := u.addon(kube.CoreDNS).Done(ctx); done || err != nil {
+			return err
+		}
+		client, err := u.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		installed, err := clusterdns.ReadInstalled(ctx, client)
+		if apierrors.IsNotFound(err) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if o := installed.Obstacle(u.imageTag(kube.CoreDNS)); o != nil {
+			return phase.Final(&failure.ConflictError{What: o.What, Why: o.Why, Run: o.Run})
+		}
+		return nil
+	}}
+}

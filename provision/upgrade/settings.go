@@ -1,0 +1,210 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/aymanbagabas/go-udiff"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	certutil "k8s.io/client-go/util/cert"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// A kubelet checkpoints its CPU and memory manager policies and, with a static policy,
+// its resources. It does not start if its settings contradict the checkpoint.
+var (
+	managerPolicyFields = []string{"cpuManagerPolicy", "memoryManagerPolicy"}
+	reservationFields   = []string{"cpuManagerPolicyOptions", "kubeReserved", "systemReserved", "reservedSystemCPUs", "reservedMemory", "evictionHard"}
+)
+
+// InvalidatesCheckpoints reports whether the inventory invalidates a kubelet's checkpoints, or may have
+// done so in an interrupted upgrade.
+func (u *Upgrade) InvalidatesCheckpoints(ctx context.Context, h host.Reader, broken bool) (bool, error) {
+	config, err := h.ReadFile(ctx, kube.KubeletConfig)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	static := strings.Contains(strings.ToLower(string(config)), "managerpolicy: static")
+	fields, err := kubeadm.Owed(u.Cluster, kubeadm.KubeletGroup, config)
+	return static && broken || slices.ContainsFunc(fields, func(field string) bool {
+		field = field[:strings.IndexAny(field, ".:")]
+		return slices.Contains(managerPolicyFields, field) || static && slices.Contains(reservationFields, field)
+	}), err
+}
+
+// unpinMode returns the second argument of the shell function unpin for a host.
+func (u *Upgrade) unpinMode(ih inventory.Host) string {
+	if u.nodes[ih.Name].staleCheckpoints {
+		return "all"
+	}
+	return "others"
+}
+
+// unpinFunction defines the shell function unpin CONFIGURATION MODE, for a stopped
+// kubelet. Mode "all" moves all checkpoints aside; "others" moves those whose policy
+// differs from the configuration's.
+const unpinFunction = `unpin() {
+	for of in cpu:none memory:None; do
+		manager=${of%:*}
+		noted=/var/lib/kubelet/${manager}_manager_state
+		[ -e "$noted" ] || continue
+		policy=$(sed -n "s/^${manager}ManagerPolicy: *//p" "$1")
+		[ "$2" = others ] && grep -q "\"policyName\":\"${policy:-${of#*:}}\"" "$noted" || mv -f -- "$noted" "$noted.ha-install-old"
+	done
+}
+`
+
+// pendingSettings returns the inventory settings that a node at the target version still
+// lacks: for its kubelet and, on a master, its static pods.
+func (u *Upgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
+	h, err := u.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	kubelet, err := h.ReadFile(ctx, kube.KubeletConfig)
+	if err != nil {
+		return nil, err
+	}
+	fields, err := kubeadm.Owed(u.Cluster, kubeadm.KubeletGroup, kubelet)
+	if err != nil {
+		return nil, failure.OnHost(ih.Name, fmt.Errorf("%s: %w", kube.KubeletConfig, err))
+	}
+	var owed []phase.Change
+	if len(fields) > 0 {
+		owed = append(owed, phase.Change{Kind: phase.ChangeFile, Name: kube.KubeletConfig, Text: strings.Join(fields, "; ")})
+	}
+	if ih.Role != inventory.RoleControlPlane {
+		return owed, nil
+	}
+	unnamed, err := missingSANs(ctx, h, kubeadm.OwnNames(u.Cluster))
+	if err != nil {
+		return nil, failure.OnHost(ih.Name, err)
+	}
+	if len(unnamed) > 0 {
+		owed = append(owed, phase.Change{Kind: phase.ChangeCertificate, Name: APIServerCertPath, Text: "also for " + strings.Join(unnamed, ", ")})
+	}
+	is, err := u.staticPodSettings(ctx, h)
+	if err != nil {
+		return nil, failure.OnHost(ih.Name, err)
+	}
+	document, err := kubeadm.ClusterConfiguration(u.Cluster, true)
+	if err != nil {
+		return nil, err
+	}
+	wanted, err := kubeadm.ColumnSettings(document)
+	if err != nil {
+		return nil, err
+	}
+	if d := inventoryDiff(string(is), string(wanted)); d != "" {
+		owed = append(owed, phase.Change{Kind: phase.ChangeFile, Name: kube.ManifestDir, Diff: d})
+	}
+	return owed, nil
+}
+
+const APIServerCertPath = kube.PKIDir + "/apiserver.crt"
+
+// missingSANs returns the names that a master's API server certificate does not cover.
+func missingSANs(ctx context.Context, h host.Reader, names []string) ([]string, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	data, err := h.ReadFile(ctx, APIServerCertPath)
+	if err != nil {
+		return nil, err
+	}
+	all, err := certutil.ParseCertsPEM(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", APIServerCertPath, err)
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return all[0].VerifyHostname(name) == nil }), nil
+}
+
+// staticPodSettings returns the settings with which a master's static pods run.
+func (u *Upgrade) staticPodSettings(ctx context.Context, h host.Reader) ([]byte, error) {
+	documents, err := h.ReadFile(ctx, layout.SettingsFile)
+	if err == nil {
+		settings, err := kubeadm.ColumnSettings(documents)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", layout.SettingsFile, err)
+		}
+		return settings, nil
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	running, _, err := u.clusterConfigs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return kubeadm.ColumnSettings([]byte(running.document))
+}
+
+// The kubeadm documents from which the cluster's ConfigMaps were last written, on the
+// master that wrote them: one file for kubeadm and the kubelets, and one per addon.
+const (
+	appliedConfigDir  = kube.ConfigDir + "/stored"
+	appliedConfigFile = appliedConfigDir + "/cluster.yaml"
+)
+
+// writtenByUs reports whether a ConfigMap matches, according to made, documents that we gave
+// kubeadm. If so, it has no manual edits and the inventory may change it. The documents
+// of the original ConfigMaps are on every master that joined.
+func (u *Upgrade) writtenByUs(ctx context.Context, made func(documents []byte) (bool, error)) (bool, error) {
+	for _, ih := range u.Cluster.ControlPlanes() {
+		h, err := u.Host(ih.Name)
+		if err != nil {
+			return false, err
+		}
+		for _, path := range []string{appliedConfigFile, appliedConfigDir + "/" + kube.KubeProxy + ".yaml", layout.SettingsFile, kube.InitConfig} {
+			documents, err := h.ReadFile(ctx, path)
+			if errors.Is(err, fs.ErrNotExist) {
+				continue
+			}
+			if err != nil {
+				return false, err
+			}
+			// Documents that no longer parse, such as those of a removed API, prove nothing.
+			if ours, err := made(documents); err == nil && ours {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// pendingFields returns the fields of a ConfigMap that differ from the inventory.
+func (u *Upgrade) pendingFields(ctx context.Context, of node.ComponentConfig) ([]string, error) {
+	client, err := u.AnyAPI(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, of.ConfigMap, metav1.GetOptions{})
+	if err != nil {
+		return nil, err
+	}
+	owed, err := kubeadm.Owed(u.Cluster, of.Group, []byte(cm.Data[of.Key]))
+	if err != nil {
+		return nil, fmt.Errorf("ConfigMap %s: %w", of.ConfigMap, err)
+	}
+	return owed, nil
+}
+
+// inventoryDiff is a unified diff of two texts, "" when they are equal.
+func inventoryDiff(is, wanted string) string {
+	return udiff.Unified("the cluster", "the inventory", is, wanted)
+}

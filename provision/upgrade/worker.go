@@ -1,0 +1,161 @@
+package upgrade
+
+import (
+	"context"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// upgradeCordonOwner marks the upgrade's own cordons, so that it lifts no others.
+const upgradeCordonOwner = "upgrade"
+
+// drain evicts a Node's pods before its kubelet changes minor version, or CPU or memory
+// manager policy. The kubelet supports neither with running pods. Disruption budgets are
+// respected.
+func (u *Upgrade) drain(ih inventory.Host) phase.Phase {
+	p := node.Drain(u.Session, ih.Name, upgradeCordonOwner, kube.DrainOptions{Timeout: u.DrainTimeout, Force: u.DeleteUnmanaged})
+	p.Done = func(context.Context) (bool, error) { return !u.needsDrain(ih), nil }
+	p.Needs = []phase.Check{u.imagesPresent(ih)}
+	return p
+}
+
+// uncordon lets a Node take pods again, when it is ready.
+func (u *Upgrade) uncordon(ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "uncordon", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			client, err := u.AnyAPI(ctx)
+			if err != nil {
+				return false, err
+			}
+			by, _, err := client.Cordoned(ctx, ih.Name)
+			return by != upgradeCordonOwner, err
+		},
+		Needs: []phase.Check{gate.NodeReady(u.Session, ih)},
+		Do: func(ctx context.Context) error {
+			client, err := u.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			_, err = client.Uncordon(ctx, ih.Name, upgradeCordonOwner)
+			return err
+		},
+		Gate:        []phase.Check{gate.NodeReady(u.Session, ih), u.kubeletAtVersion(ih, u.Cluster.Spec.Kubernetes.Version)},
+		GateTimeout: gate.RestartTimeout,
+		After:       []string{"drain"},
+		Explain:     func(context.Context) ([]phase.Change, error) { return u.explainUncordon(ih), nil },
+		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
+			return phase.ToChange, u.explainUncordon(ih), nil
+		},
+	}
+}
+
+func (u *Upgrade) explainUncordon(ih inventory.Host) []phase.Change {
+	return []phase.Change{{Kind: phase.ChangeObject, Name: "Node " + ih.Name, Text: "takes pods again, when it is ready"}}
+}
+
+// kubeletAtVersion checks that a Node reports kubelet version to.
+func (u *Upgrade) kubeletAtVersion(ih inventory.Host, to string) phase.Check {
+	return phase.Check{Name: "the kubelet of " + ih.Name + " to report " + to, Run: func(ctx context.Context) error {
+		client, err := u.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		return client.KubeletIs(ctx, ih.Name, to)
+	}}
+}
+
+// UpgradeWorkerScript upgrades a worker under the same marker file as a master. kubeadm updates
+// the configuration; the script deletes kubeadm's redundant backup, replaces the
+// binaries and restarts the kubelet. If kubeadm fails, everything is rolled back: a
+// marker on an unchanged worker must not block replacing a dead master. Arguments: the
+// staging directory, "restart" to restart the container runtime, preflight errors to
+// ignore, and the mode for unpin.
+const UpgradeWorkerScript = `set -eu
+` + unpinFunction + `kubeadm=kubeadm
+for f in "$1"/usr/local/bin/kubeadm "$1"/usr/bin/kubeadm; do
+	if [ -x "$f" ]; then kubeadm=$f; fi
+done
+` + stagedFunctions + `trap 'forget "$1"' EXIT
+beside "$1"
+` + controlplane.FreeSpaceFunction + `room /var/lib/kubelet
+[ ! -e ` + layout.UpgradeMarkerFile + ` ] || begun=yes
+cp -p -- ` + kube.KubeletConfig + ` ` + kube.KubeletConfig + `.ha-install
+` + markUpgradeScript + `"$kubeadm" upgrade node --ignore-preflight-errors "$3" || {
+	mv -f -- ` + kube.KubeletConfig + `.ha-install ` + kube.KubeletConfig + `
+	[ -n "${begun-}" ] || rm -f -- ` + layout.UpgradeMarkerFile + `
+	exit 1
+}
+rm -f -- ` + kube.KubeletConfig + `.ha-install
+rm -rf -- /etc/kubernetes/tmp/kubeadm-kubelet-config*
+rmdir --ignore-fail-on-non-empty -- /etc/kubernetes/tmp || true
+trap 'systemctl start kubelet.service' EXIT
+systemctl stop kubelet.service
+unpin ` + kube.KubeletConfig + ` "$4"
+settle "$1"
+systemctl daemon-reload
+if [ "$2" = restart ]; then systemctl restart containerd.service; fi
+systemctl start kubelet.service
+rm -f -- ` + layout.UpgradeMarkerFile + `
+`
+
+const StepWorker = "worker-upgrade"
+
+// upgradeWorker upgrades a worker's kubelet. For a new minor version, the Node is already drained.
+func (u *Upgrade) upgradeWorker(ih inventory.Host) phase.Phase {
+	to := u.Cluster.Spec.Kubernetes.Version
+	explain := func(ctx context.Context) ([]phase.Change, error) {
+		others, err := u.binariesToReplace(ctx, ih)
+		if err != nil {
+			return nil, err
+		}
+		explained, err := node.ExplainConfigure(ctx, u.Kit, ih)
+		for _, item := range others {
+			explained = append(explained, phase.Change{Kind: phase.ChangeBinary, Name: item.Dest, Text: item.Version})
+		}
+		if err == nil && u.nodes[ih.Name].atVersion(to) {
+			var owed []phase.Change
+			owed, err = u.pendingSettings(ctx, ih)
+			explained = append(explained, owed...)
+		}
+		return append(explained, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: versionChange(u.nodes[ih.Name].kubelet, to)}), err
+	}
+	return phase.Phase{
+		Name: "upgrade", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			due, err := u.needsUpgrade(ctx, ih)
+			return !due, err
+		},
+		Needs: []phase.Check{u.imagesPresent(ih), gate.EndpointReachableFrom(u.Session, ih)},
+		Do: func(ctx context.Context) error {
+			h, err := u.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			runtime, err := u.reconfigureRuntime(ctx, ih)
+			if err != nil {
+				return err
+			}
+			return kube.RunStep(ctx, h, StepWorker, phase.Sayer(ctx), "sh", "-c", UpgradeWorkerScript, "sh", u.stageDir(), runtime,
+				strings.Join(u.Cluster.Spec.Preflight.IgnoreErrors, ","), u.unpinMode(ih))
+		},
+		Gate:        []phase.Check{gate.KubeletHealthy(u.Session, ih), u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)},
+		GateTimeout: gate.RestartTimeout,
+		After:       []string{"stage", "kubeadm-config"},
+		Explain:     explain,
+		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
+			if due, err := u.needsUpgrade(ctx, ih); !due || err != nil {
+				return phase.AlreadyDone, nil, err
+			}
+			changes, err := explain(ctx)
+			return phase.ToChange, changes, err
+		},
+	}
+}

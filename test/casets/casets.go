@@ -1,0 +1,69 @@
+package casets
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"math/big"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// Pair are made once: keys take long to draw.
+var Pair = sync.OnceValues(func() ([2]*pki.CASet, error) {
+	var sets [2]*pki.CASet
+	for i := range sets {
+		var err error
+		if sets[i], err = quickCASet(time.Now()); err != nil {
+			return sets, err
+		}
+	}
+	return sets, nil
+})
+
+// quickCASet is a user's, with elliptic keys: simulated hosts have thousands of
+// certificates signed, and with RSA, as the CAs of ours have it, a tenth of the
+// tests' time went into that.
+func quickCASet(now time.Time) (*pki.CASet, error) {
+	set, err := pki.New(now)
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{}
+	for _, f := range set.Files() {
+		files[strings.TrimPrefix(f.Path, templates.PKIDir+"/")] = f.Content
+	}
+	for _, ca := range [][2]string{{pki.CACert, pki.CAKey}, {pki.EtcdCACert, pki.EtcdCAKey}, {pki.FrontProxyCACert, pki.FrontProxyCAKey}} {
+		if files[ca[0]], files[ca[1]], err = ellipticCA(ca[0], now); err != nil {
+			return nil, err
+		}
+	}
+	return pki.Load(func(name string) ([]byte, error) { return files[name], nil }, now)
+}
+
+func ellipticCA(name string, now time.Time) (cert, key []byte, err error) {
+	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, nil, err
+	}
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true,
+		NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(10, 0, 0),
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
+	if err != nil {
+		return nil, nil, err
+	}
+	secret, err := x509.MarshalECPrivateKey(private)
+	if err != nil {
+		return nil, nil, err
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: secret}), nil
+}

@@ -1,0 +1,2 @@
+// Package casets makes CA sets for tests, once and quickly.
+package casets

@@ -1,0 +1,68 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"filippo.io/age"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// BackUp is `ha-install backup create`.
+func BackUp(ctx context.Context, w *sim.World, c *inventory.Cluster, o snapshot.Options, cut *sim.Cut, say func(phase.Event)) (snapshot.Result, error) {
+	ctx = w.Begin(ctx, cut)
+	site := session.ConnectAsync(ctx, c, "", w.Dial)
+	defer site.Close()
+	return snapshot.Take(ctx, site, o, &phase.Runner{Events: say})
+}
+
+// Sealed is a Seal for a new identity, which is in the file.
+func Sealed(t *testing.T) (backup.Seal, string) {
+	t.Helper()
+	id, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "identity")
+	if err := os.WriteFile(file, []byte(id.String()+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	seal, err := backup.SealFor([]string{id.Recipient().String()}, "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return seal, file
+}
+
+// Stored says what is wrong with a directory of backups, "" for nothing: n
+// whole ones are wanted and nothing beside them.
+func Stored(ctx context.Context, dir string, n int, identity string) string {
+	all, err := backup.In(dir, "prod").List()
+	if err != nil || len(all) != n {
+		return fmt.Sprintf("%d backups, want %d: %v", len(all), n, err)
+	}
+	openers, err := backup.Openers(identity, "")
+	if err != nil {
+		return err.Error()
+	}
+	for _, e := range all {
+		r, err := backup.Verify(ctx, e.Path, backup.Expected{Cluster: "prod", Openers: openers})
+		if err != nil || !r.Whole || !r.Opened {
+			return fmt.Sprintf("%+v: %v", r, err)
+		}
+	}
+	names, err := os.ReadDir(filepath.Join(dir, "prod"))
+	if err != nil || len(names) != n {
+		return fmt.Sprintf("%v beside the backups: %v", names, err)
+	}
+	return ""
+}
