@@ -79,7 +79,7 @@ func awaitSteps(c *cobra.Command, site *session.Session) error {
 // ask prompts for approval of a plan that was just shown. An empty plan needs none:
 // the run only verifies it.
 func ask(c *cobra.Command, plan session.Plan) (*session.Plan, error) {
-	if plan.Nothing() {
+	if plan.NoChanges() {
 		return &plan, nil
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "\nApply this plan? Type yes to continue: ")

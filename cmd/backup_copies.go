@@ -188,7 +188,7 @@ If it is damaged, fetch tries the next location.
 	c.Flags().StringVar(&identity, "identity", "", "decrypt and check the keys with the age identities (AGE-SECRET-KEY-1...) in this file")
 	c.Flags().StringVar(&phrase, "passphrase-file", "", "decrypt and check the keys with the passphrase in the first line of this file")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		openers, err := backup.Openers(identity, phrase)
+		openers, err := backup.LoadIdentities(identity, phrase)
 		if err != nil {
 			return &usageError{Err: err}
 		}

@@ -88,7 +88,7 @@ func TestReceiveTakesItsConnectionFromStdin(t *testing.T) {
 func TestStatusShowsTheNewestScheduledBackup(t *testing.T) {
 	every := status.ScheduledBackups{Every: units.Seconds(6 * time.Hour), Masters: []string{"cp-1", "cp-2"}}
 	none, some, copied := every, every, every
-	some.Newest, some.Age = &schedule.Note{Host: "cp-2", Path: "/b/lab/2026-11-23T06-00-00Z", Revision: 44}, units.Seconds(125*time.Minute)
+	some.Newest, some.Age = &schedule.BackupRecord{Host: "cp-2", Path: "/b/lab/2026-11-23T06-00-00Z", Revision: 44}, units.Seconds(125*time.Minute)
 	with := *some.Newest
 	with.Copies = []schedule.Copy{{Place: "s3://b/p"}, {Place: "masters:///b/c on cp-3", Err: "no route"}}
 	copied.Newest, copied.Age = &with, some.Age

@@ -149,7 +149,7 @@ The exit code is 15 if a backup is damaged.`,
 	c.Flags().StringVar(&phrase, "passphrase-file", "", "decrypt and check the keys with the passphrase in the first line of this file")
 	boots.add(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		openers, err := backup.Openers(identity, phrase)
+		openers, err := backup.LoadIdentities(identity, phrase)
 		if err != nil {
 			return &usageError{Err: err}
 		}
@@ -305,7 +305,7 @@ The same rule applies separately at each location in spec.backup.copies and
 		}
 		store := backup.In(backupsOf(base, directory), cluster.Metadata.Name)
 		rule := backup.Rule{Keep: keep, Younger: time.Duration(days) * 24 * time.Hour}
-		fates, err := store.Fates(c.Context(), cluster.Metadata.Name, rule, time.Now())
+		fates, err := store.PlanPrune(c.Context(), cluster.Metadata.Name, rule, time.Now())
 		if err != nil {
 			return err
 		}
@@ -332,7 +332,7 @@ type prunedRow struct {
 }
 
 // prune deletes oldest first, so that an interrupted run leaves the newer backups.
-func prune(store backup.Store, fates []backup.Fate, dry bool) ([]prunedRow, error) {
+func prune(store backup.Store, fates []backup.PruneDecision, dry bool) ([]prunedRow, error) {
 	rows := make([]prunedRow, len(fates))
 	var failed error
 	for i := len(fates) - 1; i >= 0; i-- {

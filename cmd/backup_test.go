@@ -18,9 +18,9 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/golden"
@@ -40,7 +40,7 @@ func putBackup(t *testing.T, inventoryFile string, at time.Time, recipients stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := backup.Manifest{Cluster: "prod", From: "cp-2", Quorum: true, Verdict: etcd.Pass, Snapshot: s}
+	m := backup.Manifest{Cluster: "prod", From: "cp-2", Quorum: true, Verdict: quorum.Pass, Snapshot: s}
 	if recipients != "" {
 		set, err := pki.New(time.Now())
 		if err != nil {

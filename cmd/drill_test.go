@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/drill"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/test/golden"
 )
@@ -113,7 +113,7 @@ func TestDrillThatDidNotPassHasItsExitCode(t *testing.T) {
 	if code := exitCode(&saidError{Err: errDrill}); code != exitDrill {
 		t.Errorf("exit %d", code)
 	}
-	if code := exitCode(&gate.UnhealthyError{State: etcd.Degraded}); code != exitDegraded {
+	if code := exitCode(&gate.UnhealthyError{State: quorum.Degraded}); code != exitDegraded {
 		t.Errorf("on a cluster that is not whole: exit %d", code)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/maintain"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/units"
@@ -122,7 +122,7 @@ func renderAlarms(out io.Writer, all status.EtcdMembers) error {
 	return err
 }
 
-func hexID(id etcd.MemberID) string {
+func hexID(id quorum.MemberID) string {
 	if id == 0 {
 		return "-"
 	}

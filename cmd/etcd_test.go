@@ -4,15 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status"
 )
 
 func someMembers() status.EtcdMembers {
-	return status.EtcdMembers{State: etcd.Degraded, Leader: "cp-1", Quorum: etcd.Numbers{Voters: 3, Quorum: 2, Healthy: 2}, Members: []status.EtcdMember{
-		{ID: 0xabc, Name: "cp-1", Host: "cp-1", PeerURL: "https://198.51.100.21:2380", Role: etcd.Voter, Leader: true, State: etcd.MemberHealthy, Version: "3.6.8", DBSize: 38_000_000, DBInUse: 12_000_000, DBQuota: 8 << 30},
-		{ID: 0xdef, Name: "cp-2", Host: "cp-2", PeerURL: "https://198.51.100.22:2380", Role: etcd.Voter, State: etcd.MemberAlarm, Version: "3.6.8", DBSize: 9 << 30, Behind: 7, Alarms: []string{"NOSPACE"}, Why: "NOSPACE alarm"},
-		{Name: "cp-3", Host: "cp-3", PeerURL: "https://198.51.100.23:2380", State: etcd.MemberAbsent, Why: "not in the member list"},
+	return status.EtcdMembers{State: quorum.Degraded, Leader: "cp-1", Quorum: quorum.Numbers{Voters: 3, Quorum: 2, Healthy: 2}, Members: []status.EtcdMember{
+		{ID: 0xabc, Name: "cp-1", Host: "cp-1", PeerURL: "https://198.51.100.21:2380", Role: quorum.Voter, Leader: true, State: quorum.MemberHealthy, Version: "3.6.8", DBSize: 38_000_000, DBInUse: 12_000_000, DBQuota: 8 << 30},
+		{ID: 0xdef, Name: "cp-2", Host: "cp-2", PeerURL: "https://198.51.100.22:2380", Role: quorum.Voter, State: quorum.MemberAlarm, Version: "3.6.8", DBSize: 9 << 30, Behind: 7, Alarms: []string{"NOSPACE"}, Why: "NOSPACE alarm"},
+		{Name: "cp-3", Host: "cp-3", PeerURL: "https://198.51.100.23:2380", State: quorum.MemberAbsent, Why: "not in the member list"},
 	}, Alarms: []status.EtcdAlarm{{Member: 0xdef, Host: "cp-2", Kind: "NOSPACE", Remedy: "make room"}}}
 }
 
@@ -37,13 +37,13 @@ func TestRenderMembers(t *testing.T) {
 
 func TestRenderAlarms(t *testing.T) {
 	all := someMembers()
-	unknown := status.EtcdMembers{State: etcd.Unknown}
+	unknown := status.EtcdMembers{State: quorum.Unknown}
 	for name, row := range map[string]struct {
 		all  status.EtcdMembers
 		want string
 	}{
 		"one":       {all, "NOSPACE cp-2 def 9.7 GB - - make room"},
-		"none":      {status.EtcdMembers{State: etcd.Pass}, "no alarm is raised (PASS)"},
+		"none":      {status.EtcdMembers{State: quorum.Pass}, "no alarm is raised (PASS)"},
 		"not known": {unknown, "no alarm is known (UNKNOWN)"},
 	} {
 		var out strings.Builder

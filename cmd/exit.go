@@ -7,14 +7,15 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/endpoint"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
@@ -99,7 +100,7 @@ func (e *saidError) Error() string { return e.Err.Error() }
 func (e *saidError) Unwrap() error { return e.Err }
 
 // verdictError carries a verdict to the exit code.
-type verdictError struct{ state etcd.State }
+type verdictError struct{ state quorum.State }
 
 func (e *verdictError) Error() string { return "verdict: " + string(e.state) }
 
@@ -124,8 +125,8 @@ func exitCode(err error) int {
 		invalid     *invalidError
 		failed      *preflight.Failure
 		unreachable *session.UnreachableError
-		step        *kube.StepError
-		quorum      *etcd.QuorumError
+		step        *kubehost.StepError
+		quorum      *quorum.Error
 		conflict    *failure.ConflictError
 		verdict     *verdictError
 		locked      *session.LockedError
@@ -206,18 +207,18 @@ func onHost(err error) bool {
 		reboot *host.RebootError
 		lost   *host.StepLostError
 		space  *host.NoSpaceError
-		dead   *kube.KubeletError
+		dead   *kubehost.KubeletError
 	)
 	return errors.As(err, &run) || errors.As(err, &reboot) || errors.As(err, &lost) || errors.As(err, &space) || errors.As(err, &dead)
 }
 
-func verdictCode(s etcd.State) int {
+func verdictCode(s quorum.State) int {
 	switch s {
-	case etcd.NoQuorum:
+	case quorum.NoQuorum:
 		return exitNoQuorum
-	case etcd.Split:
+	case quorum.Split:
 		return exitSplit
-	case etcd.Unknown:
+	case quorum.Unknown:
 		return exitUnknown
 	default: // PASS too: a step was refused although all are healthy
 		return exitDegraded

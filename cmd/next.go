@@ -5,12 +5,12 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
@@ -18,7 +18,7 @@ import (
 // whatNext returns advice for an error that carries none itself, or "".
 func whatNext(err error) string {
 	var (
-		quorum      *etcd.QuorumError // carries its own advice
+		quorum      *quorum.Error     // carries its own advice
 		bad         *inventory.Errors // carries its own advice
 		failure     *preflight.Failure
 		key         *host.HostKeyError
@@ -26,7 +26,7 @@ func whatNext(err error) string {
 		auth        *host.AuthError
 		unreachable *host.UnreachableError
 		space       *host.NoSpaceError
-		step        *kube.StepError
+		step        *kubehost.StepError
 		phased      *phase.Error
 		full        *backup.SpaceError // carries its own advice
 		alive       *liveness.AliveError

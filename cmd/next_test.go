@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -23,7 +23,7 @@ func TestErrorsSayWhatNext(t *testing.T) {
 		err  error
 		want string
 	}{
-		{"a refusal says it itself", in(&etcd.QuorumError{}), ""},
+		{"a refusal says it itself", in(&quorum.Error{}), ""},
 		{"a master that lives does, too", in(&liveness.AliveError{}), ""},
 		{"a host key does, too", &session.UnreachableError{Err: &host.HostKeyError{}}, ""},
 		{"what preflight found", in(&preflight.Failure{}), "ignoreErrors"},
@@ -31,7 +31,7 @@ func TestErrorsSayWhatNext(t *testing.T) {
 		{"a penalty is no death", &session.UnreachableError{Err: &host.UnreachableError{Err: host.ErrPenalized}, Run: "replace it"}, "PerSourcePenaltyExemptList"},
 		{"a host that does not answer", &session.UnreachableError{Err: &host.UnreachableError{Err: errors.New("x")}}, "firewall"},
 		{"a full disk", in(&host.NoSpaceError{}), "free disk space"},
-		{"kubeadm", in(&kube.StepError{}), "/var/lib/ha-install/steps"},
+		{"kubeadm", in(&kubehost.StepError{}), "/var/lib/ha-install/steps"},
 		{"a gate that did not pass", in(errors.New("boom")), "run the same command again"},
 		{"a command on a host", in(&host.RunError{}), "run the same command again"},
 		{"a lost connection", host.ErrConnectionLost, "run the same command again"},

@@ -82,7 +82,7 @@ func showPlan(c *cobra.Command, plan session.Plan, output string, verbose bool) 
 	} else {
 		renderPlan(c.OutOrStdout(), plan, verbose)
 	}
-	if !plan.Nothing() {
+	if !plan.NoChanges() {
 		return &saidError{Err: errChanges}
 	}
 	return nil

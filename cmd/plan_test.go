@@ -21,7 +21,7 @@ func examplePlan() session.Plan {
 	figures := []phase.Figure{{Name: "voters", Before: 3, After: 4}, {Name: "quorum", Before: 2, After: 3}, {Name: "healthy", Before: 3, After: 4}, {Name: "can lose", Before: 1, After: 1}}
 	binary := []phase.Change{{Kind: "package", Name: "runc", Text: "1.1.5", New: true, Bytes: 3 << 20}, {Kind: "binary", Name: "/usr/local/bin/kubelet", Text: "v1.36.3", New: true, Bytes: 58 << 20}}
 	return session.Plan{Cluster: "prod", Plan: phase.Plan{Steps: []phase.PlannedStep{
-		{Phase: "preflight", State: phase.Proof, Stage: 1},
+		{Phase: "preflight", State: phase.GateOnly, Stage: 1},
 		{Phase: "claim", Host: "cp-1", State: phase.AlreadyDone, Stage: 2, Parallel: true},
 		{Phase: "claim", Host: "cp-4", State: phase.ToChange, Stage: 2, Parallel: true, Changes: []phase.Change{
 			{Kind: "file", Name: "/var/lib/ha-install/cluster.json", Mode: "0644", New: true, Bytes: 18, Diff: "--- /dev/null\n+++ /var/lib/ha-install/cluster.json\n@@ -0,0 +1 @@\n+{\"cluster\":\"prod\"}\n"}}},

@@ -20,7 +20,7 @@ type planGroup struct {
 
 // renderPlan prints a plan as text. Completed steps appear only if verbose is set.
 func renderPlan(w io.Writer, p session.Plan, verbose bool) {
-	if p.Nothing() {
+	if p.NoChanges() {
 		fmt.Fprintf(w, "nothing to do for cluster %s\n", p.Cluster)
 		if !verbose {
 			return
@@ -74,7 +74,7 @@ func sameStep(a, b phase.PlannedStep) bool {
 }
 
 func renderGroup(w io.Writer, g planGroup, verbose bool) {
-	word := map[phase.State]string{phase.ToChange: "", phase.NotKnown: "  not known yet: it waits for " + strings.Join(g.WaitsFor, ", "), phase.AlreadyDone: "  done", phase.Proof: "  check only"}[g.State]
+	word := map[phase.State]string{phase.ToChange: "", phase.NotKnown: "  not known yet: it waits for " + strings.Join(g.WaitsFor, ", "), phase.AlreadyDone: "  done", phase.GateOnly: "  check only"}[g.State]
 	fmt.Fprintf(w, "\n%s%s\n", strings.TrimRight(g.Phase+"  "+strings.Join(g.hosts, ", "), " "), word)
 	if g.State == phase.NotKnown && len(g.Changes) > 0 {
 		fmt.Fprintln(w, "  at most:")

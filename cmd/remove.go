@@ -196,7 +196,7 @@ func (v hostVerb) agreed(c *cobra.Command, site *session.Session) (session.Plan,
 		shown = c.ErrOrStderr()
 	}
 	renderPlan(shown, plan, v.run.verbose)
-	if plan.Nothing() {
+	if plan.NoChanges() {
 		return plan, nil
 	}
 	return plan, v.confirmed(c)

@@ -98,7 +98,7 @@ func newRestore() *cobra.Command {
 		if o.Backup, o.Expected, err = flags.backup(cluster, base); err != nil {
 			return err
 		}
-		if o.Openers, err = backup.Openers(flags.identity, flags.who.passphraseFile); err != nil {
+		if o.Openers, err = backup.LoadIdentities(flags.identity, flags.who.passphraseFile); err != nil {
 			return &usageError{Err: err}
 		}
 		o.From = chosen(o.Backup.Directory, cluster.Metadata.Name, from)
@@ -127,7 +127,7 @@ func (f *remakeFlags) backup(cluster *inventory.Cluster, base string) (o snapsho
 		return o, want, err
 	}
 	o.Directory = backupsOf(base, f.backups)
-	if want.Openers, err = backup.Openers(f.identity, ""); err != nil {
+	if want.Openers, err = backup.LoadIdentities(f.identity, ""); err != nil {
 		err = &usageError{Err: err}
 	}
 	return o, want, err
@@ -170,7 +170,7 @@ func (f *remakeFlags) remake(c *cobra.Command, cluster *inventory.Cluster, base 
 	if f.only {
 		return showPlan(c, p, f.run.output, f.run.verbose)
 	}
-	if !p.Nothing() {
+	if !p.NoChanges() {
 		if err := confirmName(c, cluster.Metadata.Name, f.confirm, what); err != nil {
 			return err
 		}

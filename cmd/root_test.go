@@ -14,18 +14,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/golden"
 )
 
 func TestExitCodes(t *testing.T) {
-	refusal := func(s etcd.State) error { return &etcd.QuorumError{What: "join cp-2", Verdict: etcd.Verdict{State: s}} }
-	step := &kube.StepError{Host: "cp-1", Name: "kubeadm-init", Code: 1}
+	refusal := func(s quorum.State) error { return &quorum.Error{What: "join cp-2", Verdict: quorum.Verdict{State: s}} }
+	step := &kubehost.StepError{Host: "cp-1", Name: "kubeadm-init", Code: 1}
 	rows := []struct {
 		name string
 		err  error
@@ -40,13 +41,13 @@ func TestExitCodes(t *testing.T) {
 		{"preflight's errors that were shown", &saidError{Err: &preflight.Failure{}}, 4},
 		{"a host out of reach", &session.UnreachableError{Err: errors.New("x")}, 5},
 		{"a command on a host", step, 6},
-		{"a refusal while degraded", refusal(etcd.Degraded), 10},
-		{"a refusal although all are healthy", refusal(etcd.Pass), 10},
-		{"a refusal without quorum", refusal(etcd.NoQuorum), 11},
-		{"a refusal of a split cluster", refusal(etcd.Split), 12},
-		{"a refusal when nothing is proven", refusal(etcd.Unknown), 13},
-		{"a verdict that was shown", &saidError{Err: &verdictError{state: etcd.NoQuorum}}, 11},
-		{"a degraded verdict", &verdictError{state: etcd.Degraded}, 10},
+		{"a refusal while degraded", refusal(quorum.Degraded), 10},
+		{"a refusal although all are healthy", refusal(quorum.Pass), 10},
+		{"a refusal without quorum", refusal(quorum.NoQuorum), 11},
+		{"a refusal of a split cluster", refusal(quorum.Split), 12},
+		{"a refusal when nothing is proven", refusal(quorum.Unknown), 13},
+		{"a verdict that was shown", &saidError{Err: &verdictError{state: quorum.NoQuorum}}, 11},
+		{"a degraded verdict", &verdictError{state: quorum.Degraded}, 10},
 		{"a master that is not dead", &liveness.AliveError{Host: "cp-2"}, 10},
 		{"a node that is not empty", &kube.DrainError{Node: "w-1"}, 16},
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 )
@@ -74,7 +74,7 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 // watchStatus shows the status repeatedly until ctx ends, and returns the last
 // verdict as an error. It redials disconnected hosts in the background.
 func watchStatus(ctx context.Context, site *session.Session, view *statusView, interval time.Duration) error {
-	last := etcd.Unknown
+	last := quorum.Unknown
 	for {
 		st := status.Collect(ctx, site)
 		if ctx.Err() != nil { // discard the interrupted round
@@ -116,8 +116,8 @@ Durations are in seconds, and their names end in "Seconds".
   changes      since the previous round, with --watch`
 
 // statusError turns a printed verdict into an error that sets the exit code; nil for PASS.
-func statusError(s etcd.State) error {
-	if s == etcd.Pass {
+func statusError(s quorum.State) error {
+	if s == quorum.Pass {
 		return nil
 	}
 	return &saidError{Err: &verdictError{state: s}}
@@ -132,11 +132,11 @@ func writeStatusJSON(out io.Writer, st status.Status, oneLine bool) error {
 }
 
 func renderStatus(out io.Writer, st status.Status) error {
-	if err := etcd.Render(out, st.Quorum, nil); err != nil {
+	if err := quorum.Render(out, st.Quorum, nil); err != nil {
 		return err
 	}
 	fmt.Fprintln(out)
-	if err := etcd.RenderProjections(out, st.Operations); err != nil {
+	if err := quorum.RenderProjections(out, st.Operations); err != nil {
 		return err
 	}
 	fmt.Fprintln(out)

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/test/golden"
@@ -22,10 +22,10 @@ func statusOfThree() status.Status {
 	pods := map[string]string{"etcd": "ready", "kube-apiserver": "ready", "kube-controller-manager": "ready", "kube-scheduler": "ready"}
 	expires := &status.Expiry{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: statusTime.Add(364*24*time.Hour + time.Hour)}
 	st := status.Status{
-		Schema: status.Schema, Cluster: "prod", At: statusTime, Took: units.Seconds(412 * time.Millisecond), State: etcd.Pass,
-		Quorum: etcd.Verdict{
-			State: etcd.Pass, ClusterID: 0x14bfbf98aabbccdd, LeaderID: memberID(0), LeaderName: "cp-1", Term: 7, Version: "3.6.8", Proven: true,
-			Numbers: etcd.Numbers{Voters: 3, Quorum: 2, Healthy: 3, CanLose: 1},
+		Schema: status.Schema, Cluster: "prod", At: statusTime, Took: units.Seconds(412 * time.Millisecond), State: quorum.Pass,
+		Quorum: quorum.Verdict{
+			State: quorum.Pass, ClusterID: 0x14bfbf98aabbccdd, LeaderID: memberID(0), LeaderName: "cp-1", Term: 7, Version: "3.6.8", Proven: true,
+			Numbers: quorum.Numbers{Voters: 3, Quorum: 2, Healthy: 3, CanLose: 1},
 		},
 		Endpoint: status.Endpoint{Address: "198.51.100.100:6443", Backends: []string{"cp-1", "cp-2", "cp-3"}, Via: "cp-1"},
 		Leaders:  []status.LeaderName{{Component: "kube-controller-manager", Node: "cp-2"}, {Component: "kube-scheduler", Node: "cp-1"}},
@@ -35,7 +35,7 @@ func statusOfThree() status.Status {
 			{Name: "cp-1", State: haproxy.Up, Well: true, For: units.Seconds(76 * time.Hour)}, {Name: "cp-2", State: haproxy.Up, Well: true, For: units.Seconds(75 * time.Hour)}, {Name: "cp-3", State: haproxy.Up, Well: true, For: units.Seconds(90 * time.Second)}}}})
 	}
 	for i, name := range []string{"cp-1", "cp-2", "cp-3"} {
-		st.Quorum.Members = append(st.Quorum.Members, etcd.Member{ID: memberID(i), Name: name, Role: etcd.Voter, State: etcd.MemberHealthy, Healthy: true, Leader: i == 0})
+		st.Quorum.Members = append(st.Quorum.Members, quorum.Member{ID: memberID(i), Name: name, Role: quorum.Voter, State: quorum.MemberHealthy, Healthy: true, Leader: i == 0})
 		st.Hosts = append(st.Hosts, status.HostStatus{Name: name, Role: inventory.RoleControlPlane, SSH: "ok", APIServer: "ok", ControllerManager: "ok", Scheduler: "ok", Kubelet: "ok", Node: "Ready", Version: "v1.36.3", Pods: pods, Expires: expires,
 			Uptime: units.Seconds(76 * time.Hour), Clock: &status.Clock{Within: units.Seconds(20 * time.Millisecond)}, Disks: []status.Disk{{Path: "/", Used: 0.41}, {Path: "/var/lib/etcd", Used: 0.07}}})
 	}
@@ -46,9 +46,9 @@ func statusOfThree() status.Status {
 
 func TestRenderStatus(t *testing.T) {
 	sick := statusOfThree()
-	sick.State = etcd.Degraded
-	sick.Quorum.State, sick.Quorum.Numbers = etcd.Degraded, etcd.Numbers{Voters: 3, Quorum: 2, Healthy: 2}
-	sick.Quorum.Members[2].State, sick.Quorum.Members[2].Healthy = etcd.MemberDead, false
+	sick.State = quorum.Degraded
+	sick.Quorum.State, sick.Quorum.Numbers = quorum.Degraded, quorum.Numbers{Voters: 3, Quorum: 2, Healthy: 2}
+	sick.Quorum.Members[2].State, sick.Quorum.Members[2].Healthy = quorum.MemberDead, false
 	sick.Hosts[0].Backend.Servers[1].State, sick.Hosts[0].Backend.Servers[1].For = haproxy.Drained, units.Seconds(40*time.Second)
 	sick.Hosts[0].Backend.Servers[2] = haproxy.Server{Name: "cp-3", State: haproxy.Down, For: units.Seconds(3 * time.Second), Check: "L4TOUT"}
 	sick.Hosts[1].Backend, sick.Hosts[1].BackendErr = nil, "no such file"
@@ -69,7 +69,7 @@ func TestRenderStatus(t *testing.T) {
 	}
 }
 
-func memberID(i int) etcd.MemberID { return 0x1331223d9f0c5a11 + etcd.MemberID(i)<<56 }
+func memberID(i int) quorum.MemberID { return 0x1331223d9f0c5a11 + quorum.MemberID(i)<<56 }
 
 func TestStatusAsJSON(t *testing.T) {
 	var out bytes.Buffer
@@ -97,7 +97,7 @@ func TestStatusAsJSON(t *testing.T) {
 
 // TestEveryVerdictHasItsExitCode follows each verdict to the code that a script sees.
 func TestEveryVerdictHasItsExitCode(t *testing.T) {
-	for state, want := range map[etcd.State]int{etcd.Pass: 0, etcd.Degraded: 10, etcd.NoQuorum: 11, etcd.Split: 12, etcd.Unknown: 13} {
+	for state, want := range map[quorum.State]int{quorum.Pass: 0, quorum.Degraded: 10, quorum.NoQuorum: 11, quorum.Split: 12, quorum.Unknown: 13} {
 		got := 0
 		if err := statusError(state); err != nil {
 			got = exitCode(err)

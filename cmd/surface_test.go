@@ -25,15 +25,16 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/endpoint"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/history"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -80,8 +81,8 @@ var publicErrors = map[string]error{
 	"ssh-login":          &host.AuthError{},
 	"ssh-lost":           host.ErrConnectionLost,
 	"sudo":               &host.SudoError{},
-	"kubeadm":            &kube.StepError{},
-	"kubelet":            &kube.KubeletError{},
+	"kubeadm":            &kubehost.StepError{},
+	"kubelet":            &kubehost.KubeletError{},
 	"remote-command":     &host.RunError{},
 	"rebooted":           &host.RebootError{},
 	"step-lost":          &host.StepLostError{},
@@ -91,17 +92,17 @@ var publicErrors = map[string]error{
 	"stale-plan":         &session.StalePlanError{},
 	"host-alive":         &liveness.AliveError{},
 	"no-leader":          &gate.NoLeaderError{},
-	"refused-pass":       &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Pass}},
-	"refused-degraded":   &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Degraded}},
-	"refused-no-quorum":  &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.NoQuorum}},
-	"refused-split":      &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Split}},
-	"refused-unknown":    &etcd.QuorumError{Verdict: etcd.Verdict{State: etcd.Unknown}},
-	"status-degraded":    statusError(etcd.Degraded),
-	"status-no-quorum":   statusError(etcd.NoQuorum),
-	"status-split":       statusError(etcd.Split),
-	"status-unknown":     statusError(etcd.Unknown),
-	"drill-degraded":     &gate.UnhealthyError{State: etcd.Degraded},
-	"drill-no-quorum":    &gate.UnhealthyError{State: etcd.NoQuorum},
+	"refused-pass":       &quorum.Error{Verdict: quorum.Verdict{State: quorum.Pass}},
+	"refused-degraded":   &quorum.Error{Verdict: quorum.Verdict{State: quorum.Degraded}},
+	"refused-no-quorum":  &quorum.Error{Verdict: quorum.Verdict{State: quorum.NoQuorum}},
+	"refused-split":      &quorum.Error{Verdict: quorum.Verdict{State: quorum.Split}},
+	"refused-unknown":    &quorum.Error{Verdict: quorum.Verdict{State: quorum.Unknown}},
+	"status-degraded":    statusError(quorum.Degraded),
+	"status-no-quorum":   statusError(quorum.NoQuorum),
+	"status-split":       statusError(quorum.Split),
+	"status-unknown":     statusError(quorum.Unknown),
+	"drill-degraded":     &gate.UnhealthyError{State: quorum.Degraded},
+	"drill-no-quorum":    &gate.UnhealthyError{State: quorum.NoQuorum},
 	"drill-failed":       errDrill,
 	"verify-damaged":     errDamaged,
 	"restore-damaged":    &backup.DamagedError{},
@@ -136,10 +137,10 @@ var publicDocuments = map[string]any{
 	"event summary":        runSummary{},
 	"event data.backup":    snapshot.Result{},
 	"event data.copy":      snapshot.CopyResult{},
-	"event data.decision":  etcd.Decision{},
+	"event data.decision":  quorum.Decision{},
 	"event data.drill":     drill.Result{},
 	"event data.preflight": preflight.Report{},
-	"event data.quorum":    etcd.Verdict{},
+	"event data.quorum":    quorum.Verdict{},
 
 	"stored backup-manifest":                        backup.Manifest{},
 	"stored bundle-manifest, output bundle inspect": bundle.Manifest{},
@@ -148,7 +149,7 @@ var publicDocuments = map[string]any{
 	"stored lock":                                   host.Holder{},
 	"stored plan, output plan":                      session.Plan{},
 	"stored schedule-config":                        templates.BackupConfig{},
-	"stored schedule-record":                        schedule.Note{},
+	"stored schedule-record":                        schedule.BackupRecord{},
 	"stored schedule-state":                         schedule.State{},
 }
 

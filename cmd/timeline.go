@@ -3,7 +3,7 @@ package cmd
 import (
 	"bytes"
 	"cmp"
-	_ "embed" // for the page
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"html/template"
@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -118,8 +118,8 @@ func (s *timelineStep) Tight() bool { return s.Width < 3+2.1*float64(len(s.Phase
 type timelineGate struct {
 	At       units.Seconds
 	Who      string
-	Verdict  etcd.Verdict
-	Decision *etcd.Decision
+	Verdict  quorum.Verdict
+	Decision *quorum.Decision
 }
 
 // timelineNote is anything else that the operator should read.
@@ -247,7 +247,7 @@ func who(e phase.Event) string {
 func (v *timelineView) notice(e phase.Event) {
 	g := timelineGate{At: v.at(e.Time), Who: who(e)}
 	if decode(e.Data["quorum"], &g.Verdict) {
-		var d etcd.Decision
+		var d quorum.Decision
 		if decode(e.Data["decision"], &d) {
 			g.Decision = &d
 		}
@@ -312,6 +312,6 @@ func (g timelineGate) Rows() []timelineMember {
 }
 
 type timelineMember struct {
-	etcd.Member
+	quorum.Member
 	Raft, DB, Latency string
 }

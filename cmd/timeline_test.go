@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/test/golden"
 )
@@ -79,7 +79,7 @@ func TestTimelineOfARecordedRun(t *testing.T) {
 // hostile is a failed run with HTML markup in every text.
 func hostile() recordedRun {
 	const bad = `<script src="https://example.org/x.js">alert(1)</script><img src=//example.org/p.png>" style="x`
-	v := etcd.Verdict{Title: "init " + bad, State: etcd.NoQuorum, Reasons: []string{bad}, LeaderName: bad, Version: bad, Members: []etcd.Member{{Name: bad, Role: etcd.Voter, State: etcd.MemberDead, Why: bad}}}
+	v := quorum.Verdict{Title: "init " + bad, State: quorum.NoQuorum, Reasons: []string{bad}, LeaderName: bad, Version: bad, Members: []quorum.Member{{Name: bad, Role: quorum.Voter, State: quorum.MemberDead, Why: bad}}}
 	events := []phase.Event{
 		event(0, phase.Started, "claim", "cp-1", ""), event(1, phase.Skipped, "claim", "cp-1", ""),
 		event(1, phase.Started, bad, bad, ""),

@@ -42,7 +42,7 @@ func (b Backup) Every() time.Duration {
 // BetweenMasters reports whether masters send scheduled backups to each other.
 func (b Backup) BetweenMasters() bool {
 	return b.Schedule != "" && slices.ContainsFunc(b.Copies, func(c BackupCopy) bool {
-		at, err := c.Place()
+		at, err := c.Destination()
 		return err == nil && at.Scheme == CopyMasters
 	})
 }
@@ -72,7 +72,7 @@ func (v *validator) backup() {
 		}
 	}
 	if b.Schedule != "" {
-		v.copiesByMasters()
+		v.scheduledCopies()
 	}
 	if b.Schedule != "" && len(b.Recipients) == 0 {
 		v.warn("spec.backup", "scheduled backups will hold no keys: neither the CA set nor the encryption-at-rest key", "list age recipients in spec.backup.recipients")

@@ -42,8 +42,8 @@ const (
 	CopyMasters CopyScheme = "masters"
 )
 
-// CopyPlace is the parsed URL of a destination.
-type CopyPlace struct {
+// CopyDestination is the parsed URL of a destination.
+type CopyDestination struct {
 	Scheme CopyScheme
 	User   string // sftp; may be ""
 	Host   string // the sftp server or the s3 bucket
@@ -60,18 +60,18 @@ const copyForms = "want sftp://user@host:port/dir, s3://bucket/prefix, or master
 
 var bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 
-// Place parses the URL. Its error never contains a password.
-func (c BackupCopy) Place() (CopyPlace, error) {
-	p, problem := c.place()
+// Destination parses the URL. Its error never contains a password.
+func (c BackupCopy) Destination() (CopyDestination, error) {
+	p, problem := c.destination()
 	if problem != nil {
 		return p, errors.New(problem.message + "; " + problem.hint)
 	}
 	return p, nil
 }
 
-func (c BackupCopy) place() (CopyPlace, *copyProblem) {
-	wrong := func(message, hint string) (CopyPlace, *copyProblem) {
-		return CopyPlace{}, &copyProblem{"to", message, hint}
+func (c BackupCopy) destination() (CopyDestination, *copyProblem) {
+	wrong := func(message, hint string) (CopyDestination, *copyProblem) {
+		return CopyDestination{}, &copyProblem{"to", message, hint}
 	}
 	u, err := url.Parse(c.To)
 	if err != nil || u.Opaque != "" { // not quoted: it may hold a password
@@ -83,7 +83,7 @@ func (c BackupCopy) place() (CopyPlace, *copyProblem) {
 	if u.RawQuery != "" || u.Fragment != "" {
 		return wrong(quote(c.To)+" has a query or fragment", "remove everything from \"?\" or \"#\" on; endpoint and region are separate fields")
 	}
-	p := CopyPlace{Scheme: CopyScheme(u.Scheme), User: u.User.Username(), Host: u.Hostname(), Dir: path.Clean("/" + u.Path)}
+	p := CopyDestination{Scheme: CopyScheme(u.Scheme), User: u.User.Username(), Host: u.Hostname(), Dir: path.Clean("/" + u.Path)}
 	if port := u.Port(); port != "" {
 		if p.Port, err = strconv.Atoi(port); err != nil || p.Port < 1 || p.Port > 65535 {
 			return wrong(port+" is not a port", "want 1 to 65535")
@@ -111,7 +111,7 @@ func (c BackupCopy) place() (CopyPlace, *copyProblem) {
 
 // problems lists everything that is wrong with the destination.
 func (c BackupCopy) problems() []copyProblem {
-	p, wrong := c.place()
+	p, wrong := c.destination()
 	if wrong != nil {
 		return []copyProblem{*wrong}
 	}
@@ -180,13 +180,13 @@ func (v *validator) copies() {
 	first := map[string]string{}
 	for i, c := range v.c.Spec.Backup.Copies {
 		at := fmt.Sprintf("spec.backup.copies[%d]", i)
-		if v.spoilt(at) || !v.required(at+".to", c.To, copyForms) {
+		if v.hasError(at) || !v.required(at+".to", c.To, copyForms) {
 			continue
 		}
 		for _, p := range c.problems() {
 			v.err(at+"."+p.field, p.message, p.hint)
 		}
-		place, wrong := c.place()
+		place, wrong := c.destination()
 		if wrong != nil {
 			continue
 		}
@@ -200,15 +200,15 @@ func (v *validator) copies() {
 	}
 }
 
-// ownDir holds ha-install's state on a master, including its scheduled backups.
-const ownDir = "/var/lib/ha-install/"
+// stateDir holds ha-install's state on a master, including its scheduled backups.
+const stateDir = "/var/lib/ha-install/"
 
-// copiesByMasters reports destinations that masters cannot use for scheduled backups.
-func (v *validator) copiesByMasters() {
+// scheduledCopies reports destinations that masters cannot use for scheduled backups.
+func (v *validator) scheduledCopies() {
 	for i, c := range v.c.Spec.Backup.Copies {
 		at := fmt.Sprintf("spec.backup.copies[%d]", i)
-		place, wrong := c.place()
-		if wrong != nil || v.spoilt(at) {
+		place, wrong := c.destination()
+		if wrong != nil || v.hasError(at) {
 			continue
 		}
 		if place.Scheme == CopySFTP && len(c.SSH.IdentityFiles) == 0 {
@@ -218,8 +218,8 @@ func (v *validator) copiesByMasters() {
 		if c.SSH.Bastion != nil && c.SSH.Bastion.Address != NoBastion {
 			v.err(at+".ssh.bastion", "masters send scheduled backups there and cannot use a bastion", "remove it, and give the server an address that masters reach")
 		}
-		if place.Scheme == CopyMasters && strings.HasPrefix(place.Dir+"/", ownDir) {
-			v.err(at+".to", ownDir+" is reserved for ha-install's own files", "want another directory, such as masters:///var/backups/ha-install")
+		if place.Scheme == CopyMasters && strings.HasPrefix(place.Dir+"/", stateDir) {
+			v.err(at+".to", stateDir+" is reserved for ha-install's own files", "want another directory, such as masters:///var/backups/ha-install")
 		}
 		if place.Scheme == CopyMasters && len(v.c.ControlPlanes()) == 1 {
 			v.warn(at+".to", "with only one master, scheduled backups are not copied anywhere", "use an sftp:// or s3:// destination")
@@ -231,7 +231,7 @@ func (v *validator) copiesByMasters() {
 }
 
 // copySSH validates the SSH settings of a destination.
-func (v *validator) copySSH(at string, s SSH, place CopyPlace) {
+func (v *validator) copySSH(at string, s SSH, place CopyDestination) {
 	if place.Scheme != CopySFTP {
 		if v.given(at) {
 			v.err(at, fmt.Sprintf("does not apply to %s", place.Scheme), "it belongs to sftp://")

@@ -83,8 +83,8 @@ func TestParseCopyTo(t *testing.T) {
 	if err != nil || c.To != "s3://bucket/x" || c.Endpoint != "https://s3.example.com" || c.Region != "eu-1" {
 		t.Errorf("%+v, %v", c, err)
 	}
-	p, err := c.Place()
-	if err != nil || p != (CopyPlace{Scheme: CopyS3, Host: "bucket", Dir: "x"}) {
+	p, err := c.Destination()
+	if err != nil || p != (CopyDestination{Scheme: CopyS3, Host: "bucket", Dir: "x"}) {
 		t.Errorf("%+v, %v", p, err)
 	}
 	for _, bad := range []string{"x", "sftp://u:hunter2@h/d", "s3://b-b/x?secret=hunter2", "s3://bbb?endpoint=http://h", "sftp://h/d?region=x", "sftp://u:hunter2@[/d", "sftp://h:0/d", "s3://bucket?region=%zz"} {

@@ -16,10 +16,10 @@ const (
 // decoder strictly decodes YAML nodes into Go values. It continues after an error.
 type decoder struct {
 	*source
-	nodes int
-	depth int
-	full  bool   // a limit was reached and reported
-	cni   *entry // spec.cni, if it was written
+	nodes     int
+	depth     int
+	overLimit bool   // a limit was reached and reported
+	cni       *entry // spec.cni, if it was written
 }
 
 // decode fills c and reports whether the result is worth validating.
@@ -30,22 +30,22 @@ func decode(s *source, root *yaml.Node, c *Cluster) bool {
 	if d.cni != nil {
 		d.shortCNI(*d.cni, &c.Spec.Network.CNI)
 	}
-	return root.Kind == yaml.MappingNode && !d.full
+	return root.Kind == yaml.MappingNode && !d.overLimit
 }
 
 // enter counts a node. It returns false at a limit; the caller must then skip the node.
 func (d *decoder) enter(n *yaml.Node, path string) bool {
 	d.nodes++
 	d.depth++
-	if d.full {
+	if d.overLimit {
 		return false
 	}
 	if d.depth > maxDepth || d.nodes > maxNodes {
-		d.full = true
-		d.at(n.Line, n.Column, "", "too deep or too large once aliases are expanded",
+		d.overLimit = true
+		d.decodeError(n.Line, n.Column, "", "too deep or too large once aliases are expanded",
 			"does an alias (*name) contain itself?")
 	}
-	return !d.full
+	return !d.overLimit
 }
 
 func (d *decoder) leave() { d.depth-- }
@@ -64,7 +64,7 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, path string) {
 	case reflect.Pointer:
 		p := reflect.New(v.Type().Elem())
 		d.value(n, p.Elem(), path)
-		if !d.spoilt(path) {
+		if !d.hasError(path) {
 			v.Set(p)
 		}
 	case reflect.Struct:
@@ -94,7 +94,7 @@ func resolve(n *yaml.Node) *yaml.Node {
 
 func (d *decoder) object(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.MappingNode {
-		d.wrong(n, path, "a section with "+some(fieldNames(v.Type())), "")
+		d.wrongType(n, path, "a section with "+firstNames(fieldNames(v.Type())), "")
 		return
 	}
 	fields := fieldsOf(v.Type())
@@ -104,7 +104,7 @@ func (d *decoder) object(n *yaml.Node, v reflect.Value, path string) {
 		at := child(path, e.name)
 		switch index, known := fields[e.name]; {
 		case known:
-			d.note(e, at)
+			d.recordPosition(e, at)
 			d.value(e.value, v.Field(index), at)
 		case path == "" && extension(e.name): // checked where an alias uses it
 		case at == "spec.cni":
@@ -119,9 +119,9 @@ func (d *decoder) list(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.SequenceNode {
 		hint := ""
 		if n.Kind == yaml.ScalarNode {
-			hint = "for one item: [" + shown(n) + "]"
+			hint = "for one item: [" + scalarText(n) + "]"
 		}
-		d.wrong(n, path, "a list", hint)
+		d.wrongType(n, path, "a list", hint)
 		return
 	}
 	// Not nil even when empty: "taints: []" says "none", no taints says "the default".
@@ -131,7 +131,7 @@ func (d *decoder) list(n *yaml.Node, v reflect.Value, path string) {
 		d.marks[at] = mark{line: item.Line, column: item.Column}
 		element := reflect.New(v.Type().Elem()).Elem()
 		if resolve(item).ShortTag() == "!!null" {
-			d.at(item.Line, item.Column, at, "an empty item", "fill it in or remove the \"-\"")
+			d.decodeError(item.Line, item.Column, at, "an empty item", "fill it in or remove the \"-\"")
 		}
 		d.value(item, element, at)
 		v.Set(reflect.Append(v, element))
@@ -141,13 +141,13 @@ func (d *decoder) list(n *yaml.Node, v reflect.Value, path string) {
 // mapping decodes map[string]string and map[string]any.
 func (d *decoder) mapping(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.MappingNode {
-		d.wrong(n, path, "a section of keys and values", "")
+		d.wrongType(n, path, "a section of keys and values", "")
 		return
 	}
 	v.Set(reflect.MakeMap(v.Type()))
 	for _, e := range d.entries(n, path) {
 		at := child(path, e.name)
-		d.note(e, at)
+		d.recordPosition(e, at)
 		element := reflect.New(v.Type().Elem()).Elem()
 		if element.Kind() == reflect.Interface {
 			if raw := d.raw(e.value, at); raw != nil {
@@ -160,9 +160,9 @@ func (d *decoder) mapping(n *yaml.Node, v reflect.Value, path string) {
 	}
 }
 
-// note records a field's position: that of the value for a scalar, that of the
+// recordPosition records a field's position: that of the value for a scalar, that of the
 // key for a section or list.
-func (d *decoder) note(e entry, path string) {
+func (d *decoder) recordPosition(e entry, path string) {
 	m := mark{line: e.key.Line, column: e.key.Column}
 	target := resolve(e.value)
 	switch {

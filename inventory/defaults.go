@@ -55,7 +55,7 @@ func setDefaults(s *source, c *Cluster) {
 		if h.Role == roleMaster {
 			h.Role = RoleControlPlane
 		}
-		if ip, err := netip.ParseAddr(h.Address); err == nil && usable(ip) == "" {
+		if ip, err := netip.ParseAddr(h.Address); err == nil && whyUnusable(ip) == "" {
 			fill(s, fmt.Sprintf("spec.hosts[%d].internalAddress", i), &h.InternalAddress, h.Address)
 		}
 	}

@@ -24,7 +24,7 @@ func (d *decoder) entries(n *yaml.Node, path string) []entry {
 		key, value := n.Content[i], n.Content[i+1]
 		target := resolve(key)
 		if target.Kind != yaml.ScalarNode || target.ShortTag() != "!!str" && target.ShortTag() != "!!merge" {
-			d.add(key.Line, key.Column, path, "want text as a key, found "+found(target), "quote it")
+			d.add(key.Line, key.Column, path, "want text as a key, found "+describeNode(target), "quote it")
 			continue
 		}
 		if at, twice := first[target.Value]; twice {
@@ -65,7 +65,7 @@ func (d *decoder) merge(n *yaml.Node, path string) []entry {
 		}
 		return all
 	}
-	d.at(n.Line, n.Column, child(path, "<<"), "want a section to merge in, found "+found(target), "write <<: *name")
+	d.decodeError(n.Line, n.Column, child(path, "<<"), "want a section to merge in, found "+describeNode(target), "write <<: *name")
 	return nil
 }
 
@@ -91,8 +91,8 @@ func fieldNames(t reflect.Type) []string {
 	return names
 }
 
-// some names a few fields, for a message.
-func some(names []string) string {
+// firstNames names a few fields, for a message.
+func firstNames(names []string) string {
 	if len(names) > 3 {
 		return strings.Join(names[:3], ", ") + ", ..."
 	}
@@ -103,7 +103,7 @@ func some(names []string) string {
 func nearest(name string, names []string) string {
 	best, limit := "", max(len(name)/3, 1)
 	for _, candidate := range names {
-		if distance := edits(fold(name), fold(candidate)); distance <= limit {
+		if distance := editDistance(fold(name), fold(candidate)); distance <= limit {
 			best, limit = candidate, distance-1
 		}
 	}
@@ -115,9 +115,9 @@ func fold(name string) string {
 	return strings.NewReplacer("_", "", "-", "").Replace(strings.ToLower(name))
 }
 
-// edits counts the insertions, deletions, changes and swaps of neighbours
+// editDistance counts the insertions, deletions, changes and swaps of neighbours
 // between two names of sensible length.
-func edits(a, b string) int {
+func editDistance(a, b string) int {
 	const tooLong = 64
 	if len(a) > tooLong || len(b) > tooLong {
 		return tooLong

@@ -18,11 +18,11 @@ func (d *decoder) shortCNI(e entry, into *CNI) {
 	switch {
 	case resolve(e.value).ShortTag() == "!!null":
 	case d.given(path):
-		d.at(e.key.Line, e.key.Column, "spec.cni",
+		d.decodeError(e.key.Line, e.key.Column, "spec.cni",
 			fmt.Sprintf("another name for %s, which is given too (line %d)", path, d.locate(path).line),
 			"move these fields there and remove spec.cni")
 	default:
-		d.note(e, path)
+		d.recordPosition(e, path)
 		d.value(e.value, reflect.ValueOf(into).Elem(), path)
 	}
 }
@@ -45,7 +45,7 @@ func (d *decoder) unknown(e entry, path string, names []string, all []entry) {
 	case near != "":
 		hint = "did you mean " + near + "?"
 	}
-	d.at(e.key.Line, e.key.Column, child(path, e.name), "unknown field", hint)
+	d.decodeError(e.key.Line, e.key.Column, child(path, e.name), "unknown field", hint)
 }
 
 // placesOf lists the fields of that name that are closest to the section.

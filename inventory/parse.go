@@ -13,7 +13,7 @@ func Parse(file string, data []byte) (*Cluster, []Issue, error) {
 	sum := sha256.Sum256(data)
 	c := &Cluster{source: s, sum: hex.EncodeToString(sum[:])}
 	root := document(s, data)
-	if root != nil && decode(s, root, c) && !foreign(s, c) {
+	if root != nil && decode(s, root, c) && !isOtherKind(s, c) {
 		setDefaults(s, c)
 		validate(s, c)
 	} else {
@@ -37,13 +37,13 @@ func Parse(file string, data []byte) (*Cluster, []Issue, error) {
 	return c, warnings, nil
 }
 
-// foreign reports whether the document has another apiVersion or kind. If so,
+// isOtherKind reports whether the document has another apiVersion or kind. If so,
 // it drops the issues about the content, which would be noise.
-func foreign(s *source, c *Cluster) bool {
+func isOtherKind(s *source, c *Cluster) bool {
 	wrong := false
 	expect := func(path, got, want string) {
 		switch {
-		case s.spoilt(path):
+		case s.hasError(path):
 		case got == "":
 			s.issues = append(s.issues, s.issue(path, "missing", "write "+path+": "+want))
 		case got != want:

@@ -17,19 +17,19 @@ var decimal = regexp.MustCompile(`^-?(0|[1-9][0-9]*)$`)
 
 var tightColon = regexp.MustCompile(`^[A-Za-z]+:[^ /]`)
 
-// wrong reports a value of the wrong type.
-func (d *decoder) wrong(n *yaml.Node, path, want, hint string) {
+// wrongType reports a value of the wrong type.
+func (d *decoder) wrongType(n *yaml.Node, path, want, hint string) {
 	switch {
 	case n.Kind == yaml.ScalarNode && strings.HasPrefix(want, "a section") && tightColon.MatchString(n.Value):
 		hint = `write "key: value", with a space after the colon`
 	case n.Kind == yaml.MappingNode && len(n.Content) > 0 && n.Content[0].Kind == yaml.MappingNode:
 		hint = "{{ }} is a template placeholder: render the template first"
 	}
-	d.at(n.Line, n.Column, path, "want "+want+", found "+found(n), hint)
+	d.decodeError(n.Line, n.Column, path, "want "+want+", found "+describeNode(n), hint)
 }
 
-// found describes a node for an error message.
-func found(n *yaml.Node) string {
+// describeNode describes a node for an error message.
+func describeNode(n *yaml.Node) string {
 	switch n.Kind {
 	case yaml.MappingNode:
 		return "a section"
@@ -40,17 +40,17 @@ func found(n *yaml.Node) string {
 	case "!!str", "!!timestamp":
 		return "the text " + quote(n.Value)
 	case "!!int", "!!float":
-		return "the number " + shown(n)
+		return "the number " + scalarText(n)
 	case "!!bool":
-		return "the boolean " + shown(n)
+		return "the boolean " + scalarText(n)
 	case "!!null":
 		return "nothing"
 	}
 	return "a value with the tag " + n.Tag
 }
 
-// shown returns a scalar's source text, truncated for a message.
-func shown(n *yaml.Node) string { return short(n.Value) }
+// scalarText returns a scalar's source text, truncated for a message.
+func scalarText(n *yaml.Node) string { return short(n.Value) }
 
 func short(s string) string {
 	const enough = 60
@@ -64,7 +64,7 @@ func quote(s string) string { return strconv.Quote(short(s)) }
 
 func (d *decoder) text(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.ScalarNode {
-		d.wrong(n, path, "text", "")
+		d.wrongType(n, path, "text", "")
 		return
 	}
 	switch n.ShortTag() {
@@ -73,19 +73,19 @@ func (d *decoder) text(n *yaml.Node, v reflect.Value, path string) {
 		if spellings[withoutIndexes(path)] != nil {
 			break // quoting 1.36 or true would not change what validation says
 		}
-		d.wrong(n, path, "text", "quote it: "+quote(n.Value))
+		d.wrongType(n, path, "text", "quote it: "+quote(n.Value))
 		return
 	default:
-		d.wrong(n, path, "text", "remove the tag")
+		d.wrongType(n, path, "text", "remove the tag")
 		return
 	}
 	switch {
 	case v.Type() == reflect.TypeFor[Lines]():
 	case strings.ContainsAny(n.Value, "\n\r\t"):
-		d.at(n.Line, n.Column, path, "the text contains a line break or a tab", "write it on one line")
+		d.decodeError(n.Line, n.Column, path, "the text contains a line break or a tab", "write it on one line")
 		return
 	case strings.TrimSpace(n.Value) != n.Value:
-		d.at(n.Line, n.Column, path, "the text begins or ends with a space", "write "+quote(strings.TrimSpace(n.Value)))
+		d.decodeError(n.Line, n.Column, path, "the text begins or ends with a space", "write "+quote(strings.TrimSpace(n.Value)))
 		return
 	}
 	text := n.Value
@@ -99,14 +99,14 @@ func (d *decoder) number(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!int" {
 		hint := ""
 		if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str" && decimal.MatchString(n.Value) {
-			hint = "write it without quotation marks: " + shown(n)
+			hint = "write it without quotation marks: " + scalarText(n)
 		}
-		d.wrong(n, path, "a whole number", hint)
+		d.wrongType(n, path, "a whole number", hint)
 		return
 	}
 	number, ok := d.integer(n, path)
 	if ok && (number > math.MaxInt32 || number < math.MinInt32) {
-		d.at(n.Line, n.Column, path, shown(n)+" is out of range", "")
+		d.decodeError(n.Line, n.Column, path, scalarText(n)+" is out of range", "")
 		return
 	}
 	v.SetInt(number)
@@ -119,12 +119,12 @@ func (d *decoder) integer(n *yaml.Node, path string) (int64, bool) {
 		if octal := strings.TrimLeft(n.Value, "0"); decimal.MatchString(octal) {
 			hint = fmt.Sprintf("a leading 0 means octal to some YAML parsers: write %s, or the octal value in decimal, or quote it when it is text", octal)
 		}
-		d.at(n.Line, n.Column, path, shown(n)+" is not a plain decimal number", hint)
+		d.decodeError(n.Line, n.Column, path, scalarText(n)+" is not a plain decimal number", hint)
 		return 0, false
 	}
 	number, err := strconv.ParseInt(n.Value, 10, 64)
 	if err != nil {
-		d.at(n.Line, n.Column, path, shown(n)+" is out of range", "quote it when it is text")
+		d.decodeError(n.Line, n.Column, path, scalarText(n)+" is out of range", "quote it when it is text")
 	}
 	return number, err == nil
 }
@@ -135,7 +135,7 @@ func (d *decoder) boolean(n *yaml.Node, v reflect.Value, path string) {
 		if answer, is := ambiguous(n); is {
 			hint = "write " + answer
 		}
-		d.wrong(n, path, "true or false", hint)
+		d.wrongType(n, path, "true or false", hint)
 		return
 	}
 	v.SetBool(strings.EqualFold(n.Value, "true"))
@@ -167,7 +167,7 @@ func (d *decoder) raw(n *yaml.Node, path string) any {
 		out := map[string]any{}
 		for _, e := range d.entries(n, path) {
 			at := child(path, e.name)
-			d.note(e, at)
+			d.recordPosition(e, at)
 			out[e.name] = d.raw(e.value, at)
 		}
 		return out
@@ -195,21 +195,21 @@ func (d *decoder) rawScalar(n *yaml.Node, path string) any {
 	case "!!float":
 		number, err := strconv.ParseFloat(n.Value, 64)
 		if decimal.MatchString(n.Value) { // too large for YAML's integers: digits would be lost
-			d.at(n.Line, n.Column, path, shown(n)+" is out of range", "quote it when it is text")
+			d.decodeError(n.Line, n.Column, path, scalarText(n)+" is out of range", "quote it when it is text")
 			return nil
 		}
 		if err != nil || math.IsInf(number, 0) || math.IsNaN(number) {
-			d.at(n.Line, n.Column, path, shown(n)+" is not a number that JSON can represent", "quote it when it is text")
+			d.decodeError(n.Line, n.Column, path, scalarText(n)+" is not a number that JSON can represent", "quote it when it is text")
 			return nil
 		}
 		return number
 	case "!!str", "!!timestamp":
 		if answer, is := ambiguous(n); is && len(n.Value) > 1 && n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle|yaml.TaggedStyle) == 0 {
-			d.at(n.Line, n.Column, path, shown(n)+" is a boolean to some YAML parsers and text to others",
+			d.decodeError(n.Line, n.Column, path, scalarText(n)+" is a boolean to some YAML parsers and text to others",
 				fmt.Sprintf("write %s, or %s when it is text", answer, quote(n.Value)))
 		}
 		return n.Value
 	}
-	d.wrong(n, path, "a plain value", "remove the tag")
+	d.wrongType(n, path, "a plain value", "remove the tag")
 	return nil
 }

@@ -11,19 +11,19 @@ type mark struct {
 // source remembers where each value of a Cluster was written, and gathers
 // issues; it outlives decoding so that later checks report lines too.
 type source struct {
-	file   string
-	marks  map[string]mark
-	broken map[string]bool // paths that could not be decoded; validation skips them and their children
-	told   map[string]bool // paths that already have an error; they get no second one
-	issues []Issue
+	file     string
+	marks    map[string]mark
+	broken   map[string]bool // paths that could not be decoded; validation skips them and their children
+	reported map[string]bool // paths that already have an error; they get no second one
+	issues   []Issue
 }
 
 func newSource(file string) *source {
-	return &source{file: file, marks: map[string]mark{}, broken: map[string]bool{}, told: map[string]bool{}}
+	return &source{file: file, marks: map[string]mark{}, broken: map[string]bool{}, reported: map[string]bool{}}
 }
 
-// at adds an error at a position and marks path as undecodable.
-func (s *source) at(line, column int, path, message, hint string) {
+// decodeError adds an error at a position and marks path as undecodable.
+func (s *source) decodeError(line, column int, path, message, hint string) {
 	s.broken[path] = true
 	s.add(line, column, path, message, hint)
 }
@@ -54,9 +54,9 @@ func (s *source) locate(path string) mark {
 	}
 }
 
-// spoilt reports whether path has an error, or a parent that could not be decoded.
-func (s *source) spoilt(path string) bool {
-	if s.told[path] {
+// hasError reports whether path has an error, or a parent that could not be decoded.
+func (s *source) hasError(path string) bool {
+	if s.reported[path] {
 		return true
 	}
 	for ; path != ""; path = parent(path) {

@@ -16,7 +16,7 @@ const maxSize = 1 << 20
 // none, it reports why and returns nil.
 func document(s *source, data []byte) *yaml.Node {
 	if len(data) > maxSize {
-		s.at(1, 1, "", fmt.Sprintf("the file has %d bytes", len(data)),
+		s.decodeError(1, 1, "", fmt.Sprintf("the file has %d bytes", len(data)),
 			fmt.Sprintf("an inventory is at most %d bytes: is it the right file?", maxSize))
 		return nil
 	}
@@ -30,16 +30,16 @@ func document(s *source, data []byte) *yaml.Node {
 		faults = append(faults, f)
 	}
 	for _, f := range faults {
-		s.at(f.Line, f.Column, "", f.Message, f.Hint)
+		s.decodeError(f.Line, f.Column, "", f.Message, f.Hint)
 	}
 	switch {
 	case len(faults) > 0: // the structure is not what the user sees, so other errors would mislead
 		return nil
 	case len(docs) == 0:
-		s.at(1, 1, "", "the file is empty", "write one with: ha-install init")
+		s.decodeError(1, 1, "", "the file is empty", "write one with: ha-install init")
 		return nil
 	case len(docs) > 1:
-		s.at(docs[1].Line, docs[1].Column, "", "a second document",
+		s.decodeError(docs[1].Line, docs[1].Column, "", "a second document",
 			"one file is one cluster: remove it and the \"---\" before it")
 	}
 	return docs[0]

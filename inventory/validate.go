@@ -34,7 +34,7 @@ func validate(s *source, c *Cluster) {
 	v.loadBalancer()
 	v.ssh("spec.ssh", c.Spec.SSH, true)
 	v.network()
-	v.inside()
+	v.addressOverlaps()
 	v.software()
 	v.preflight()
 	v.copies()
@@ -44,10 +44,10 @@ func validate(s *source, c *Cluster) {
 
 // err reports at most one error per path, and none for an undecodable value.
 func (v *validator) err(path, message, hint string) {
-	if v.spoilt(path) {
+	if v.hasError(path) {
 		return
 	}
-	v.told[path] = true
+	v.reported[path] = true
 	v.issues = append(v.issues, v.issue(path, message, hint))
 }
 
@@ -62,7 +62,7 @@ func (v *validator) required(path, value, hint string) bool {
 	if value == "" {
 		v.err(path, "missing", hint)
 	}
-	return value != "" && !v.spoilt(path)
+	return value != "" && !v.hasError(path)
 }
 
 // oneOf reports a value that is not in want.
@@ -131,11 +131,11 @@ func (v *validator) kubernetes() {
 // counts validates the number of hosts in each role.
 func (v *validator) counts() {
 	for i := range v.c.Spec.Hosts {
-		if v.spoilt(fmt.Sprintf("spec.hosts[%d].role", i)) {
+		if v.hasError(fmt.Sprintf("spec.hosts[%d].role", i)) {
 			return
 		}
 	}
-	if v.spoilt("spec.hosts") {
+	if v.hasError("spec.hosts") {
 		return
 	}
 	const path = "spec.hosts"
@@ -184,8 +184,8 @@ func (v *validator) balancerCount(n int) {
 	}
 }
 
-// usable says why other machines cannot reach a host at ip, or "" if they can.
-func usable(ip netip.Addr) string {
+// whyUnusable says why other machines cannot reach a host at ip, or "" if they can.
+func whyUnusable(ip netip.Addr) string {
 	switch {
 	case ip.Zone() != "":
 		return "has a zone"

@@ -17,13 +17,13 @@ func (v *validator) hosts() {
 	}
 	for i, h := range v.c.Spec.Hosts {
 		path := fmt.Sprintf("spec.hosts[%d]", i)
-		if v.spoilt(path) {
+		if v.hasError(path) {
 			continue
 		}
 		v.host(path, h)
 	}
 	v.unique("name", func(h Host) string { return h.Name })
-	v.unique("address", v.reachedAt)
+	v.unique("address", v.sshDestination)
 	v.unique("internalAddress", func(h Host) string {
 		if ip := h.IP(); ip.IsValid() {
 			return ip.String()
@@ -32,9 +32,9 @@ func (v *validator) hosts() {
 	})
 }
 
-// reachedAt returns the host's SSH destination, which must be unique. Hosts may
+// sshDestination returns the host's SSH destination, which must be unique. Hosts may
 // share an address if their ports differ (Vagrant, NAT).
-func (v *validator) reachedAt(h Host) string {
+func (v *validator) sshDestination(h Host) string {
 	if h.Address == "" {
 		return ""
 	}
@@ -55,14 +55,14 @@ func (v *validator) unique(field string, of func(Host) string) {
 	first := map[string]string{}
 	for i, h := range v.c.Spec.Hosts {
 		path, value := fmt.Sprintf("spec.hosts[%d].%s", i, field), of(h)
-		if value == "" || v.spoilt(path) {
+		if value == "" || v.hasError(path) {
 			continue
 		}
 		earlier, taken := first[value]
 		switch {
 		case !taken:
 			first[value] = path
-		case field == "internalAddress" && !v.given(path) && v.spoilt(fmt.Sprintf("spec.hosts[%d].address", i)):
+		case field == "internalAddress" && !v.given(path) && v.hasError(fmt.Sprintf("spec.hosts[%d].address", i)):
 			// It defaults to the address, which already has an error.
 		default:
 			v.err(path, "the same as "+v.line(earlier), "every host needs its own")
@@ -97,11 +97,11 @@ func (v *validator) internal(path string, h Host) {
 	at := path + ".internalAddress"
 	if h.InternalAddress == "" {
 		switch ip, err := netip.ParseAddr(h.Address); {
-		case h.Address == "" || v.spoilt(path+".address"):
+		case h.Address == "" || v.hasError(path+".address"):
 		case err != nil:
 			v.err(at, "missing, and the address is a DNS name", "want the IP address that the cluster uses for this host")
 		default:
-			v.err(at, fmt.Sprintf("missing, and the address %s %s", ip, usable(ip)),
+			v.err(at, fmt.Sprintf("missing, and the address %s %s", ip, whyUnusable(ip)),
 				"want the IP address that the cluster uses for this host")
 		}
 		return
@@ -118,7 +118,7 @@ func (v *validator) machineIP(path, text string) {
 		v.err(path, quote(text)+" is not an IP address", "want one such as 192.0.2.11")
 		return
 	}
-	if why := usable(ip); why != "" {
+	if why := whyUnusable(ip); why != "" {
 		v.err(path, text+" "+why, "want an address that the other hosts can reach")
 	}
 }
@@ -128,7 +128,7 @@ var allDigits = regexp.MustCompile(`^[0-9.]+$`)
 // reachable requires an IP address or a DNS name. It allows loopback, for forwarded ports.
 func (v *validator) reachable(path, text string) {
 	if ip, err := netip.ParseAddr(text); err == nil {
-		if why := usable(ip); why != "" && !ip.IsLoopback() {
+		if why := whyUnusable(ip); why != "" && !ip.IsLoopback() {
 			v.err(path, text+" "+why, "want an address that this machine can reach")
 		}
 		return
@@ -179,7 +179,7 @@ func (v *validator) taints(path string, taints []Taint) {
 	first := map[string]string{}
 	for i, taint := range taints {
 		at := fmt.Sprintf("%s[%d]", path, i)
-		if v.spoilt(at) {
+		if v.hasError(at) {
 			continue
 		}
 		if v.required(at+".key", taint.Key, "want a key such as example.com/gpu") &&

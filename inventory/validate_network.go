@@ -72,25 +72,25 @@ func (v *validator) loadBalancer() {
 	if len(lb.Interface) > maxInterface || strings.ContainsAny(lb.Interface, " /:") {
 		v.err(path+".interface", quote(lb.Interface)+" is not a valid interface name", "want a name such as eth0")
 	}
-	if (lb.Mode == BalancerDedicated || lb.Mode == BalancerMasters) && !v.spoilt("spec.endpoint.host") {
+	if (lb.Mode == BalancerDedicated || lb.Mode == BalancerMasters) && !v.hasError("spec.endpoint.host") {
 		v.vip(path+".vip", lb.VIP)
 	}
 	if lb.Mode == BalancerMasters {
-		v.besideAPIServer()
+		v.masterPortConflict()
 	}
 }
 
-// onMasters are the ports that a master's own components listen on.
-var onMasters = map[int]string{
+// masterPorts are the ports that a master's own components listen on.
+var masterPorts = map[int]string{
 	2378: "the backup receiver", 6443: "the API server", 2379: "etcd", 2380: "etcd", 2381: "etcd", 10248: "the kubelet", 10249: "kube-proxy",
 	10250: "the kubelet", 10256: "kube-proxy", 10257: "the controller-manager", 10259: "the scheduler",
 }
 
-// besideAPIServer reports a port on which HAProxy and a component of the same
+// masterPortConflict reports a port on which HAProxy and a component of the same
 // host would both listen.
-func (v *validator) besideAPIServer() {
+func (v *validator) masterPortConflict() {
 	port := v.c.Spec.Endpoint.Port
-	if who, taken := onMasters[port]; taken {
+	if who, taken := masterPorts[port]; taken {
 		v.err("spec.endpoint.port", fmt.Sprintf("%d is where %s listens on each master, and %s is masters: HAProxy on the same host needs another port",
 			port, who, v.line("spec.loadBalancer.mode")), fmt.Sprintf("remove it to use %d, or choose another port", DefaultMastersPort))
 	}
@@ -155,7 +155,7 @@ func (v *validator) network() {
 func (v *validator) cidr(path, text, example string) (netip.Prefix, bool) {
 	prefix, err := netip.ParsePrefix(text)
 	switch {
-	case v.spoilt(path):
+	case v.hasError(path):
 		return prefix, false
 	case strings.Contains(text, ","):
 		v.err(path, "more than one network", "want one: dual stack is not supported")
@@ -205,9 +205,9 @@ func (v *validator) serviceSize(path string, services netip.Prefix) {
 	}
 }
 
-// inside reports host addresses inside the pod or service network, or in
+// addressOverlaps reports host addresses inside the pod or service network, or in
 // another IP family.
-func (v *validator) inside() {
+func (v *validator) addressOverlaps() {
 	type address struct{ path, text string }
 	addresses := []address{{"spec.endpoint.host", v.c.Spec.Endpoint.Host}}
 	if v.given("spec.loadBalancer.vip") {
@@ -234,7 +234,7 @@ func (v *validator) inside() {
 
 func (v *validator) within(path string, ip netip.Addr, what, cidr, field string) {
 	network, err := netip.ParsePrefix(cidr)
-	if err == nil && !v.spoilt(field) && network.Contains(ip) {
+	if err == nil && !v.hasError(field) && network.Contains(ip) {
 		origin := v.line(field)
 		if !v.given(field) {
 			origin = "the default of " + field
@@ -248,7 +248,7 @@ func (v *validator) within(path string, ip netip.Addr, what, cidr, field string)
 // rejects IPv6-only hosts.
 func (v *validator) families() {
 	pods, err := netip.ParsePrefix(v.c.Spec.Network.PodCIDR)
-	if err != nil || v.spoilt("spec.network.podCIDR") {
+	if err != nil || v.hasError("spec.network.podCIDR") {
 		return
 	}
 	for i, h := range v.c.Spec.Hosts {
@@ -262,7 +262,7 @@ func (v *validator) families() {
 
 func (v *validator) cni(path string, cni CNI) {
 	oneOf(v, path+".plugin", cni.Plugin, CNIFlannel, CNIManifests, CNINone)
-	if v.spoilt(path + ".plugin") {
+	if v.hasError(path + ".plugin") {
 		return
 	}
 	switch {
@@ -277,7 +277,7 @@ func (v *validator) cni(path string, cni CNI) {
 	if cni.NetworkPolicy == NetworkPolicyEnforce && cni.Plugin != CNIFlannel {
 		v.err(path+".networkPolicy", "ha-install enforces policies only with flannel, and plugin is "+string(cni.Plugin), "remove it, and let your pod network enforce them")
 	}
-	v.filled(path+".manifests", cni.Manifests)
+	v.noEmptyItems(path+".manifests", cni.Manifests)
 	if cni.Plugin == CNIManifests && len(cni.Manifests) == 0 {
 		v.err(path+".manifests", "missing, and plugin is manifests", "list the files to apply, in order")
 	}

@@ -15,7 +15,7 @@ func (v *validator) software() {
 	s := v.c.Spec.Software
 	oneOf(v, path+".source", s.Source, SourceBundle, SourceInstalled)
 	switch {
-	case v.spoilt(path + ".source"):
+	case v.hasError(path + ".source"):
 	case s.Source == SourceBundle:
 		v.required(path+".bundle", s.Bundle, "want the path of the bundle, or source: installed when the hosts have the software")
 	case v.given(path + ".bundle"):
@@ -31,7 +31,7 @@ func (v *validator) preflight() {
 		path := fmt.Sprintf("spec.preflight.ignoreErrors[%d]", i)
 		earlier, twice := first[strings.ToLower(name)]
 		switch {
-		case v.spoilt(path):
+		case v.hasError(path):
 		case strings.EqualFold(name, "all"):
 			v.err(path, "\"all\" would also hide fatal problems: files of another cluster, full disks, wrong clocks",
 				"name the checks, as preflight prints them")
@@ -49,49 +49,49 @@ func (v *validator) preflight() {
 type owned []struct{ path, instead string }
 
 const (
-	notYours = "remove it: the installer writes only one version"
-	byPath   = "remove it: the installer works with kubeadm's own directories"
+	hintFixedVersion = "remove it: the installer writes only one version"
+	hintFixedPath    = "remove it: the installer works with kubeadm's own directories"
 )
 
 var (
 	ownedCluster = owned{
-		{"apiVersion", notYours},
-		{"kind", notYours},
+		{"apiVersion", hintFixedVersion},
+		{"kind", hintFixedVersion},
 		{"kubernetesVersion", "set spec.kubernetes.version"},
 		{"clusterName", "set metadata.name"},
 		{"controlPlaneEndpoint", "set spec.endpoint.host and spec.endpoint.port"},
-		{"certificatesDir", byPath},
+		{"certificatesDir", hintFixedPath},
 		{"caCertificateValidityPeriod", "bring your own CA with spec.pki.directory"},
 		{"networking.podSubnet", "set spec.network.podCIDR"},
 		{"networking.serviceSubnet", "set spec.network.serviceCIDR"},
 		{"networking.dnsDomain", "set spec.network.dnsDomain"},
 		{"etcd.external", "remove it: etcd runs on the control plane hosts"},
-		{"etcd.local.dataDir", byPath},
+		{"etcd.local.dataDir", hintFixedPath},
 	}
 	ownedKubelet = owned{
-		{"apiVersion", notYours},
-		{"kind", notYours},
+		{"apiVersion", hintFixedVersion},
+		{"kind", hintFixedVersion},
 		{"clusterDomain", "set spec.network.dnsDomain"},
-		{"staticPodPath", byPath},
-		{"containerRuntimeEndpoint", bySocket},
+		{"staticPodPath", hintFixedPath},
+		{"containerRuntimeEndpoint", hintFixedSocket},
 	}
 	ownedProxy = owned{
-		{"apiVersion", notYours},
-		{"kind", notYours},
+		{"apiVersion", hintFixedVersion},
+		{"kind", hintFixedVersion},
 		{"clusterCIDR", "set spec.network.podCIDR"},
 	}
 	ownedContainerd = owned{
 		{"version", "remove it: the generated configuration is always version 3"},
-		{"grpc.address", bySocket},
+		{"grpc.address", hintFixedSocket},
 	}
 )
 
 const (
-	bySocket = "remove it: kubelets, kubeadm and the installer use containerd's own socket"
+	hintFixedSocket = "remove it: kubelets, kubeadm and the installer use containerd's own socket"
 	// With these a member that lost its data could serve an empty cluster of its own; the
 	// installer sets them after the last join.
-	ofMembership = "remove it: it decides whether a member may start a cluster of its own"
-	whereEtcdIs  = "remove it: the installer and the other members expect etcd at kubeadm's default addresses"
+	hintMembership = "remove it: it decides whether a member may start a cluster of its own"
+	hintEtcdURLs   = "remove it: the installer and the other members expect etcd at kubeadm's default addresses"
 )
 
 // ownedArgs lists the extraArgs that would conflict with generated settings, by
@@ -107,9 +107,9 @@ var ownedArgs = []struct {
 	{"controllerManager", map[string]string{"cluster-cidr": "set spec.network.podCIDR", "service-cluster-ip-range": "set spec.network.serviceCIDR"}},
 	{"scheduler", nil},
 	{"etcd.local", map[string]string{
-		"initial-cluster": ofMembership, "initial-cluster-state": ofMembership, "initial-cluster-token": ofMembership, "force-new-cluster": ofMembership,
-		"name": "remove it: it identifies each member", "data-dir": byPath,
-		"listen-client-urls": whereEtcdIs, "listen-peer-urls": whereEtcdIs, "advertise-client-urls": whereEtcdIs, "initial-advertise-peer-urls": whereEtcdIs,
+		"initial-cluster": hintMembership, "initial-cluster-state": hintMembership, "initial-cluster-token": hintMembership, "force-new-cluster": hintMembership,
+		"name": "remove it: it identifies each member", "data-dir": hintFixedPath,
+		"listen-client-urls": hintEtcdURLs, "listen-peer-urls": hintEtcdURLs, "advertise-client-urls": hintEtcdURLs, "initial-advertise-peer-urls": hintEtcdURLs,
 	}},
 }
 
@@ -117,10 +117,10 @@ var ownedArgs = []struct {
 // merged documents.
 func (v *validator) raw() {
 	k := v.c.Spec.Kubeadm
-	v.owns("spec.kubeadm.clusterConfiguration", k.ClusterConfiguration, ownedCluster)
-	v.owns("spec.kubeadm.kubeletConfiguration", k.KubeletConfiguration, ownedKubelet)
-	v.owns("spec.kubeadm.kubeProxyConfiguration", k.KubeProxyConfiguration, ownedProxy)
-	v.owns("spec.containerd", v.c.Spec.Containerd, ownedContainerd)
+	v.ownedFields("spec.kubeadm.clusterConfiguration", k.ClusterConfiguration, ownedCluster)
+	v.ownedFields("spec.kubeadm.kubeletConfiguration", k.KubeletConfiguration, ownedKubelet)
+	v.ownedFields("spec.kubeadm.kubeProxyConfiguration", k.KubeProxyConfiguration, ownedProxy)
+	v.ownedFields("spec.containerd", v.c.Spec.Containerd, ownedContainerd)
 
 	for _, of := range ownedArgs {
 		v.arguments("spec.kubeadm.clusterConfiguration", k.ClusterConfiguration, of.component+".extraArgs", of.instead)
@@ -150,7 +150,7 @@ func (v *validator) arguments(path string, raw map[string]any, dotted string, in
 	}
 }
 
-func (v *validator) owns(path string, raw map[string]any, fields owned) {
+func (v *validator) ownedFields(path string, raw map[string]any, fields owned) {
 	for _, field := range fields {
 		if here, _ := lookup(raw, path, field.path); here != "" {
 			v.err(here, field.path[strings.LastIndex(field.path, ".")+1:]+" is set by the installer", field.instead)

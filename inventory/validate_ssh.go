@@ -11,8 +11,8 @@ import (
 func (v *validator) ssh(path string, s SSH, common bool) {
 	v.user(path+".user", s.User)
 	v.port(path+".port", s.Port)
-	v.filled(path+".identityFiles", s.IdentityFiles)
-	v.filled(path+".knownHosts", s.KnownHosts)
+	v.noEmptyItems(path+".identityFiles", s.IdentityFiles)
+	v.noEmptyItems(path+".knownHosts", s.KnownHosts)
 	if common && v.given(path+".hostKeys") {
 		v.err(path+".hostKeys", "host keys cannot be shared by all hosts",
 			"move them to the hosts (spec.hosts[].ssh.hostKeys), or list files in knownHosts")
@@ -31,7 +31,7 @@ func (v *validator) ssh(path string, s SSH, common bool) {
 	}
 	v.user(at+".user", s.Bastion.User)
 	v.port(at+".port", s.Bastion.Port)
-	v.filled(at+".identityFiles", s.Bastion.IdentityFiles)
+	v.noEmptyItems(at+".identityFiles", s.Bastion.IdentityFiles)
 	v.hostKeys(at+".hostKeys", s.Bastion.HostKeys)
 }
 
@@ -48,8 +48,8 @@ func (v *validator) port(path string, port int) {
 	}
 }
 
-// filled reports empty strings in a list.
-func (v *validator) filled(path string, list []string) {
+// noEmptyItems reports empty strings in a list.
+func (v *validator) noEmptyItems(path string, list []string) {
 	for i, item := range list {
 		if item == "" {
 			v.err(fmt.Sprintf("%s[%d]", path, i), "an empty item", "fill it in or remove it")

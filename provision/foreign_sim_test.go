@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -118,7 +118,7 @@ func TestOtherPeoplesFilesSurviveAClustersLife(t *testing.T) {
 		edit("cp-2", templates.AuditPolicyPath)
 		scenario.Running(t, w, scenario.OfOlder(c), dirs[0])
 
-		edit("w-1", templates.ContainerdConfigPath, kube.KubeletConfig, "/var/lib/kubelet/seccomp/audit.json")
+		edit("w-1", templates.ContainerdConfigPath, kubehost.KubeletConfig, "/var/lib/kubelet/seccomp/audit.json")
 		appendTo(lb, templates.HAProxyConfigPath, shopFrontend) // no obstacle to an upgrade
 		if _, err := scenario.UpgradeAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil); err != nil {
 			t.Fatal(err)

@@ -40,8 +40,8 @@ type CopyServer struct {
 }
 
 // Place parses the URL.
-func (c ScheduledCopy) Place() (inventory.CopyPlace, error) {
-	return inventory.BackupCopy{To: c.To}.Place()
+func (c ScheduledCopy) Place() (inventory.CopyDestination, error) {
+	return inventory.BackupCopy{To: c.To}.Destination()
 }
 
 // CopyKeys holds the access details for a copy location, as resolved on the operator's machine.
@@ -96,7 +96,7 @@ func scheduledCopies(b inventory.Backup, keys []CopyKeys) ([]ScheduledCopy, []Fi
 			files = append(files, f)
 			return f.Path
 		}
-		at, err := c.Place()
+		at, err := c.Destination()
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", c.To, err)
 		}

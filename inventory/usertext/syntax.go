@@ -27,7 +27,7 @@ func syntaxFault(err error, text []byte) *Fault {
 	at := min(f.Line, len(lines)) - 1
 	// The parser often fails one line after the mistake.
 	for _, i := range []int{at, previous(lines, at)} {
-		if slip := slipIn(lines[i]); slip != nil {
+		if slip := mistakeIn(lines[i]); slip != nil {
 			slip.Line, slip.Message = i+1, "not YAML: "+slip.Message
 			return slip
 		}
@@ -49,8 +49,8 @@ func previous(lines []string, at int) int {
 	return at
 }
 
-// slips are lines that explain a syntax error near them.
-var slips = []struct {
+// commonMistakes are lines that explain a syntax error near them.
+var commonMistakes = []struct {
 	line          *regexp.Regexp
 	message, hint string
 }{
@@ -68,13 +68,13 @@ var slips = []struct {
 // layout matches a line up to its value's first character, or up to a comment.
 var layout = regexp.MustCompile(`^[^:#"']*(: *.?)?`)
 
-func slipIn(line string) *Fault {
+func mistakeIn(line string) *Fault {
 	for i, r := range layout.FindString(line) {
 		if name := lookalike(r); name != "" {
 			return faultAt([]byte(line), i, name, retype)
 		}
 	}
-	for _, slip := range slips {
+	for _, slip := range commonMistakes {
 		if slip.line.MatchString(line) {
 			return faultAt([]byte(line), len(line)-len(strings.TrimLeft(line, " ")), slip.message, slip.hint)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -64,12 +65,12 @@ func checkExistingCluster(k *node.Kit) phase.Phase {
 // uncleaned. Its static pods would wait for an etcd that is no longer a member.
 func mastersStillMembers(k *node.Kit) phase.Check {
 	return phase.Check{Name: "etcd's member list", Run: func(ctx context.Context) error {
-		v := k.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+		v := k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 		if !v.State.HasQuorum() {
 			return fmt.Errorf("%s: %s", v.State, strings.Join(v.Reasons, "; "))
 		}
 		for _, ih := range k.Cluster.ControlPlanes() {
-			if m, listed := v.Find(0, layout.PeerURL(ih)); k.Facts[ih.Name].Marker.Established && (!listed || m.Role == etcd.NoRole) {
+			if m, listed := v.Find(0, layout.PeerURL(ih)); k.Facts[ih.Name].Marker.Established && (!listed || m.Role == quorum.NoRole) {
 				return phase.Final(&failure.ConflictError{What: ih.Name + " was part of the cluster, but is no longer an etcd member", Why: "it was never cleaned: it was off during its removal, or the removal was interrupted",
 					Run: "ha-install remove INVENTORY " + ih.Name + ", which cleans it and moves its data aside; then the same command again, which joins it"})
 			}

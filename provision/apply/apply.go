@@ -68,7 +68,7 @@ func prepareHosts(k *node.Kit) []phase.Stage {
 	running, bare := k.SplitByInService(c.Nodes())
 	return []phase.Stage{
 		phase.Together(k.AtOnce(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
-		phase.AtOnce(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
+		phase.InParallel(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
 		k.InTurn(running, reconfigureNode),
 		k.AtOnce(c.Nodes(), node.Images),
 		k.AtOnce(c.ControlPlanes(), node.PushSecrets),

@@ -10,10 +10,10 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/test/casets"
@@ -97,7 +97,7 @@ func TestFault6NoBalancerIsLeft(t *testing.T) {
 				}
 				site := session.ConnectAsync(w.Begin(t.Context(), nil), clusters.Prod(), "", w.Dial)
 				defer site.Close()
-				if st := status.Collect(t.Context(), site); st.Quorum.State != etcd.Pass || st.State != etcd.Degraded || !strings.Contains(strings.Join(st.Problems, "\n"), "lb-2: ") {
+				if st := status.Collect(t.Context(), site); st.Quorum.State != quorum.Pass || st.State != quorum.Degraded || !strings.Contains(strings.Join(st.Problems, "\n"), "lb-2: ") {
 					t.Errorf("%s, quorum %s, problems %q", st.State, st.Quorum.State, st.Problems)
 				}
 			})
@@ -240,7 +240,7 @@ func neverJoins(t *testing.T, set func(h *sim.Host, broken bool)) {
 			t.Errorf("members %q", votes)
 		}
 		for p := range h.Files {
-			if strings.HasPrefix(p, kube.EtcdDir+"/") || strings.HasPrefix(p, kube.ManifestDir) {
+			if strings.HasPrefix(p, kubehost.EtcdDir+"/") || strings.HasPrefix(p, kubehost.ManifestDir) {
 				t.Errorf("the host still has %s", p)
 			}
 		}
@@ -266,7 +266,7 @@ func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	f := preparing("apply up to kubeadm init", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
-	f.About = func(c sim.Call) bool { return strings.HasPrefix(c.Name, "upload "+kube.PKIDir) }
+	f.About = func(c sim.Call) bool { return strings.HasPrefix(c.Name, "upload "+kubehost.PKIDir) }
 	_, want, points := f.Undisturbed(t)
 	if len(points) < 3*8 {
 		t.Fatalf("only %d points", len(points))
@@ -285,7 +285,7 @@ func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
 			w := f.World(t, p.State)
 			for _, ih := range c.ControlPlanes() {
 				for _, name := range pki.Names {
-					if file, ok := w.Host(ih.Name).Files[kube.PKIDir+"/"+name]; ok && !whole[string(file.Content)] {
+					if file, ok := w.Host(ih.Name).Files[kubehost.PKIDir+"/"+name]; ok && !whole[string(file.Content)] {
 						t.Errorf("%s: %s: %s is a part of a file", p.Story, ih.Name, name)
 					}
 				}
@@ -370,7 +370,7 @@ func stillThere(w *sim.World, c *inventory.Cluster) []string {
 	for _, ih := range c.Spec.Hosts {
 		h := w.Host(ih.Name)
 		for p := range h.Files {
-			for _, gone := range []string{kube.ManifestDir, kube.PKIDir, kube.EtcdDir + "/", "/var/lib/kubelet/", layout.MarkerFile} {
+			for _, gone := range []string{kubehost.ManifestDir, kubehost.PKIDir, kubehost.EtcdDir + "/", "/var/lib/kubelet/", layout.MarkerFile} {
 				if strings.HasPrefix(p, gone) && !strings.Contains(p, ".ha-install-") {
 					bad = append(bad, fmt.Sprintf("%s still has %s", ih.Name, p))
 				}

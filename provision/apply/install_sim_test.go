@@ -13,14 +13,14 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/haproxy"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/test/clusters"
@@ -147,14 +147,14 @@ func TestJoinThatFailsTakesItsLearnerBack(t *testing.T) {
 	w := scenario.NewWorld(t, c)
 	w.Host("cp-2").StepFails = controlplane.StepStart + "-1"
 	_, err := scenario.ApplyAll(context.Background(), w, c, dirs[0], nil, nil)
-	var step *kube.StepError
+	var step *kubehost.StepError
 	if !errors.As(err, &step) || step.Host != "cp-2" || !slices.Equal(step.Tail, []string{"it broke"}) {
 		t.Errorf("error %v", err)
 	}
 	if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter"}) {
 		t.Errorf("members %q: a learner is left", votes)
 	}
-	if !slices.Contains(w.Host("cp-2").Aside, kube.EtcdDir) {
+	if !slices.Contains(w.Host("cp-2").Aside, kubehost.EtcdDir) {
 		t.Errorf("moved aside on cp-2: %q", w.Host("cp-2").Aside)
 	}
 	scenario.Running(t, w, scenario.WithoutCA(c), dirs[1])
@@ -173,7 +173,7 @@ func TestKubeletThatNeverStartsCostsOnlyItsOwnJoin(t *testing.T) {
 	w := scenario.NewWorld(t, c)
 	w.Host("cp-3").KubeletDies = 7
 	_, err := scenario.ApplyAll(context.Background(), w, c, dirs[0], nil, nil)
-	var dead *kube.KubeletError
+	var dead *kubehost.KubeletError
 	if !errors.As(err, &dead) || dead.Host != "cp-3" || dead.Deaths != 7 {
 		t.Errorf("error %v", err)
 	}
@@ -332,7 +332,7 @@ func TestStatusOfARunningCluster(t *testing.T) {
 		return status.Collect(context.Background(), site)
 	}
 	st := take()
-	if st.Quorum.State != etcd.Pass || st.State != etcd.Pass || len(st.Endpoint.Backends) != 3 || len(st.Problems) != 0 {
+	if st.Quorum.State != quorum.Pass || st.State != quorum.Pass || len(st.Endpoint.Backends) != 3 || len(st.Problems) != 0 {
 		t.Errorf("%s, backends %q, problems %q, warnings %q", st.Quorum.State, st.Endpoint.Backends, st.Problems, st.Warnings)
 	}
 	wantFacts(t, st)
@@ -353,7 +353,7 @@ func TestStatusOfARunningCluster(t *testing.T) {
 			t.Errorf("no problem says %q:\n%s", want, bad)
 		}
 	}
-	if warned := strings.Join(st.Warnings, "\n"); st.State != etcd.Degraded || !strings.Contains(warned, "cp-1: its clock is +3.") {
+	if warned := strings.Join(st.Warnings, "\n"); st.State != quorum.Degraded || !strings.Contains(warned, "cp-1: its clock is +3.") {
 		t.Errorf("%s, warnings:\n%s", st.State, warned)
 	}
 	changes := fmt.Sprint(st.Since(before))

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/session"
@@ -26,7 +26,7 @@ func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	corrected := *c
 	corrected.Spec.Network.DNSDomain = "corp.example" // a name in each API server's certificate
-	leaves := []string{kube.AdminConf, kube.KubeletConf, kube.PKIDir + "/apiserver.crt", kube.PKIDir + "/apiserver.key"}
+	leaves := []string{kubehost.AdminConf, kubehost.KubeletConf, kubehost.PKIDir + "/apiserver.crt", kubehost.PKIDir + "/apiserver.key"}
 	rows := []struct {
 		name    string
 		killed  sim.Cut
@@ -49,7 +49,7 @@ func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
 				}
 				w.Back()
 				if len(row.remade) > 0 { // and killed between a certificate and its key
-					cut := sim.Cut{Host: "cp-2", Name: "move aside " + kube.PKIDir + "/apiserver.crt", Nth: 1, When: sim.After, Fault: sim.Dies}
+					cut := sim.Cut{Host: "cp-2", Name: "move aside " + kubehost.PKIDir + "/apiserver.crt", Nth: 1, When: sim.After, Fault: sim.Dies}
 					if _, err := scenario.ApplyAll(t.Context(), w, &corrected, dirs[0], &cut, nil); err == nil || !w.Struck() {
 						t.Fatalf("it was not killed again: %v", err)
 					}
@@ -135,7 +135,7 @@ func TestOtherSettingsAfterARestoreThatBrokeOff(t *testing.T) {
 		}
 		w.Back()
 		_, err := scenario.RestoreAll(t.Context(), w, &corrected, dirs[0], lost.Options, nil, nil)
-		if aside := w.Host("cp-1").Aside; !slices.Contains(aside, kube.PKIDir+"/apiserver.crt") || !slices.Contains(aside, kube.PKIDir+"/apiserver.key") {
+		if aside := w.Host("cp-1").Aside; !slices.Contains(aside, kubehost.PKIDir+"/apiserver.crt") || !slices.Contains(aside, kubehost.PKIDir+"/apiserver.key") {
 			t.Errorf("cp-1 keeps the certificate of the endpoint before; moved aside: %q (%v)", aside, err)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/templates"
@@ -161,7 +161,7 @@ func TestStatesDiffer(t *testing.T) {
 	for what, f := range map[string]func(t *testing.T, w *sim.World){
 		"an API server that ended": func(_ *testing.T, w *sim.World) { w.Host("cp-2").EndAPI() },
 		"pods older than a key": func(_ *testing.T, w *sim.World) {
-			w.Host("cp-2").Put(kube.PKIDir+"/apiserver.key", 0o600, "another key")
+			w.Host("cp-2").Put(kubehost.PKIDir+"/apiserver.key", 0o600, "another key")
 		},
 		"a file": func(_ *testing.T, w *sim.World) { w.Host("w-1").Put("/etc/motd", 0o644, "") },
 	} {

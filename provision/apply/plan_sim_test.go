@@ -41,7 +41,7 @@ func TestPlanOfBareHostsIsWhatApplyDoes(t *testing.T) {
 		t.Errorf("projections (-want +got):\n%s", diff)
 	}
 	again, err := scenario.PlanOf(t.Context(), t, w, c, dirs[0])
-	if err != nil || !again.Nothing() {
+	if err != nil || !again.NoChanges() {
 		t.Errorf("after an apply: %v, to do: %q", err, scenario.InState(again, phase.ToChange, phase.NotKnown))
 	}
 }

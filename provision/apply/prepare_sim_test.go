@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
@@ -60,7 +60,7 @@ func TestPrepareRefuses(t *testing.T) {
 			w.Host("w-1").Put(layout.MarkerFile, 0o644, `{"cluster":"other"}`)
 		}, "belongs to the cluster other"},
 		{"files of a cluster that nobody claims", func(w *sim.World) {
-			w.Host("cp-3").Put(kube.AdminConf, 0o600, "kubeconfig")
+			w.Host("cp-3").Put(kubehost.AdminConf, 0o600, "kubeconfig")
 		}, "/etc/kubernetes/admin.conf"},
 		{"etcd data that nobody claims", func(w *sim.World) {
 			w.Host("cp-1").Put(layout.EtcdMemberDir+"/snap/db", 0o600, "data")

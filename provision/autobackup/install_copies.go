@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/sshconn"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -23,7 +24,7 @@ func CopyCredentials(ctx context.Context, s *session.Session) ([]templates.CopyK
 	b := s.Cluster.Spec.Backup
 	keys := make([]templates.CopyKeys, len(b.Copies))
 	for i, c := range b.Copies {
-		at, err := c.Place()
+		at, err := c.Destination()
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c.To, err)
 		}
@@ -37,7 +38,7 @@ func CopyCredentials(ctx context.Context, s *session.Session) ([]templates.CopyK
 			if err != nil {
 				return nil, err
 			}
-			p, err := host.Carry(config)
+			p, err := sshconn.ExportCredentials(config)
 			if err != nil {
 				return nil, refused(err, fmt.Sprintf("name a key without a passphrase in spec.backup.copies[%d].ssh.identityFiles, and log in there once with ssh, so that its host key is known; then the same command again", i))
 			}

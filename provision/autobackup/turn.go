@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -109,7 +110,7 @@ func (t ScheduledRun) Check(ctx context.Context) error {
 		return err
 	}
 	defer records.Close()
-	if _, err := records.Look(ctx); err != nil {
+	if _, err := records.ReadView(ctx); err != nil {
 		return err
 	}
 	return t.checkCopies(ctx)
@@ -139,7 +140,7 @@ func (t ScheduledRun) backupIfDue(ctx context.Context, run *phase.Runner, s *sch
 		return "", err
 	}
 	defer records.Close()
-	view, err := records.Look(ctx)
+	view, err := records.ReadView(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -187,7 +188,7 @@ func (t ScheduledRun) backupIfDue(ctx context.Context, run *phase.Runner, s *sch
 // localBackups returns this master's complete backups of this cluster, newest first. The cluster
 // ID excludes backups from before a restore. The CA set excludes those from before a
 // reset, since the ID derives from a master's address and may repeat.
-func (t ScheduledRun) localBackups(ctx context.Context, cluster etcd.MemberID) ([]backup.Entry, error) {
+func (t ScheduledRun) localBackups(ctx context.Context, cluster quorum.MemberID) ([]backup.Entry, error) {
 	all, err := backup.In(t.Config.Directory, t.Config.Cluster).List()
 	ca := t.master().CAFingerprint(ctx)
 	var own []backup.Entry
@@ -208,14 +209,14 @@ func backupTimes(entries []backup.Entry) []time.Time {
 }
 
 // takeOrAdopt takes the period's backup, or adopts one that was taken but not recorded.
-func (t ScheduledRun) takeOrAdopt(ctx context.Context, run *phase.Runner, d schedule.Decision, view schedule.View, turn *schedule.Turn, cfg *tls.Config, own []backup.Entry) (schedule.Note, snapshot.Result, error) {
+func (t ScheduledRun) takeOrAdopt(ctx context.Context, run *phase.Runner, d schedule.Decision, view schedule.View, turn *schedule.Turn, cfg *tls.Config, own []backup.Entry) (schedule.BackupRecord, snapshot.Result, error) {
 	for _, e := range own {
 		if d.Kind != schedule.Adopt || e.Manifest.Time.Before(d.Period) {
 			break
 		}
 		r, err := backup.Verify(ctx, e.Path, backup.Expected{Cluster: t.Config.Cluster, CASHA256: t.master().CAFingerprint(ctx)})
 		if err != nil {
-			return schedule.Note{}, snapshot.Result{}, err
+			return schedule.BackupRecord{}, snapshot.Result{}, err
 		}
 		if r.Whole {
 			made := snapshot.Result{Path: e.Path, Manifest: e.Manifest}
@@ -224,7 +225,7 @@ func (t ScheduledRun) takeOrAdopt(ctx context.Context, run *phase.Runner, d sche
 	}
 	seal, err := backup.SealFor(t.Config.Recipients, "", "")
 	if err != nil {
-		return schedule.Note{}, snapshot.Result{}, err
+		return schedule.BackupRecord{}, snapshot.Result{}, err
 	}
 	members := etcd.NewMembers(t.targets(view, cfg), nil)
 	defer members.Close()
@@ -251,9 +252,9 @@ func (t ScheduledRun) targets(view schedule.View, cfg *tls.Config) []etcd.Target
 	return targets
 }
 
-func scheduleNoteOf(b snapshot.Result, d schedule.Decision, view schedule.View) schedule.Note {
+func scheduleNoteOf(b snapshot.Result, d schedule.Decision, view schedule.View) schedule.BackupRecord {
 	m := b.Manifest
-	return schedule.Note{ClusterID: view.Cluster, Period: d.Period, Time: m.Time, Took: m.Took, Host: view.Self.Name, Path: b.Path, From: m.From,
+	return schedule.BackupRecord{ClusterID: view.Cluster, Period: d.Period, Time: m.Time, Took: m.Took, Host: view.Self.Name, Path: b.Path, From: m.From,
 		Revision: m.Snapshot.Revision, Bytes: m.Snapshot.Bytes, SHA256: m.Snapshot.SHA256, Keys: m.Keys != nil}
 }
 

@@ -18,13 +18,13 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/copies"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/relay"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/sshconn"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -70,7 +70,7 @@ func (t ScheduledRun) copy(ctx context.Context, view schedule.View, cfg *tls.Con
 	if s.Last != nil && s.Last.Path == dir && s.Last.Host == view.Self.Name {
 		s.Last.Copies = s.Sent.Copies
 	}
-	recording := records.Amend(ctx, schedule.Note{Host: view.Self.Name, Path: dir, Copies: s.Sent.Copies})
+	recording := records.Amend(ctx, schedule.BackupRecord{Host: view.Self.Name, Path: dir, Copies: s.Sent.Copies})
 	if failed != nil {
 		failed.Run = "nothing: the copy is retried automatically; ha-install status INVENTORY shows the result"
 		return errors.Join(append(c.pruneErrs, failed, recording)...)
@@ -153,9 +153,9 @@ func openFromMaster(ctx context.Context, to templates.ScheduledCopy) (*copies.Pl
 	if s == nil {
 		return copies.Open(ctx, c, "/")
 	}
-	config := host.Config{Name: to.To, Address: s.Address, Port: s.Port, User: s.User, IdentitiesOnly: true, KnownHosts: []string{s.KnownHosts}}
+	config := sshconn.Config{Name: to.To, Address: s.Address, Port: s.Port, User: s.User, IdentitiesOnly: true, KnownHosts: []string{s.KnownHosts}}
 	for _, file := range s.IdentityFiles {
-		config.IdentityFiles = append(config.IdentityFiles, host.Identity{Path: file, Required: true})
+		config.IdentityFiles = append(config.IdentityFiles, sshconn.Identity{Path: file, Required: true})
 	}
 	return copies.OnServer(ctx, c, config)
 }
@@ -193,7 +193,7 @@ func (c *scheduledCopier) toMaster(ctx context.Context, v schedule.Voter, name, 
 		return false, fmt.Errorf("%s: %w", name, err)
 	}
 	there, err := relay.Send(ctx, address, c.cfg, dir, e)
-	var untidy *relay.UntidyError
+	var untidy *relay.PruneError
 	if errors.As(err, &untidy) {
 		c.recordPruneError(name, errors.New(untidy.Why))
 		err = nil
@@ -240,7 +240,7 @@ func (t ScheduledRun) receiverTLS(ctx context.Context) (*tls.Config, error) {
 	}
 	var pem [2][]byte
 	for i, name := range []string{"etcd/server.crt", "etcd/server.key"} {
-		if pem[i], err = t.master().ReadFile(ctx, path.Join(kube.PKIDir, name)); err != nil {
+		if pem[i], err = t.master().ReadFile(ctx, path.Join(kubehost.PKIDir, name)); err != nil {
 			return nil, err
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // takeFreeingSpace takes the backup. If the disk is full, it prunes early and tries once more.
 // Pruning normally follows a new backup, so a full disk would otherwise stay full. freed
 // is a suffix for the run's outcome.
-func (t ScheduledRun) takeFreeingSpace(ctx context.Context, run *phase.Runner, d schedule.Decision, view schedule.View, turn *schedule.Turn, cfg *tls.Config, own []backup.Entry) (note schedule.Note, made snapshot.Result, freed string, err error) {
+func (t ScheduledRun) takeFreeingSpace(ctx context.Context, run *phase.Runner, d schedule.Decision, view schedule.View, turn *schedule.Turn, cfg *tls.Config, own []backup.Entry) (note schedule.BackupRecord, made snapshot.Result, freed string, err error) {
 	note, made, err = t.takeOrAdopt(ctx, run, d, view, turn, cfg, own)
 	var full *backup.SpaceError
 	if !errors.As(err, &full) {

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // Contents summarizes a snapshot's database.
@@ -21,8 +21,8 @@ type Contents struct {
 	Keys     int64 `json:"keys"`     // that exist at that revision
 	Records  int64 `json:"records"`  // of all revisions that it holds
 	// Compacted is the revision below which it holds no history.
-	Compacted int64           `json:"compacted"`
-	Members   []etcd.MemberID `json:"members"` // from the members bucket, sorted
+	Compacted int64             `json:"compacted"`
+	Members   []quorum.MemberID `json:"members"` // from the members bucket, sorted
 }
 
 // The buckets and keys of etcd's database that are read here
@@ -43,8 +43,8 @@ const (
 	deletedLen = recordLen + 1
 )
 
-// errNoDatabase means that a snapshot arrived intact, but etcd could not start from it.
-var errNoDatabase = errors.New("its database is damaged")
+// errDatabaseDamaged means that a snapshot arrived intact, but etcd could not start from it.
+var errDatabaseDamaged = errors.New("its database is damaged")
 
 // Inspect opens a snapshot's database read-only, without starting etcd. It checks
 // that every bucket and record is readable and that revisions are in order. It
@@ -53,7 +53,7 @@ var errNoDatabase = errors.New("its database is damaged")
 //
 // If at is set, sum is the HashKV at that revision, or nil if the database no
 // longer has that history.
-func Inspect(ctx context.Context, file string, at *etcd.Hash) (c Contents, sum *uint32, err error) {
+func Inspect(ctx context.Context, file string, at *quorum.Hash) (c Contents, sum *uint32, err error) {
 	err = view(file, func(tx *bbolt.Tx) error {
 		if err := c.readBuckets(ctx, tx); err != nil {
 			return err
@@ -74,19 +74,19 @@ func Inspect(ctx context.Context, file string, at *etcd.Hash) (c Contents, sum *
 func (c *Contents) readBuckets(ctx context.Context, tx *bbolt.Tx) error {
 	for _, name := range [][]byte{keyBucket, metaBucket, memberBucket} {
 		if tx.Bucket(name) == nil {
-			return fmt.Errorf("%w: it has no bucket %q", errNoDatabase, name)
+			return fmt.Errorf("%w: it has no bucket %q", errDatabaseDamaged, name)
 		}
 	}
 	if v := tx.Bucket(metaBucket).Get(consistentKey); len(v) != 8 {
-		return fmt.Errorf("%w: it has no valid consistent_index", errNoDatabase)
+		return fmt.Errorf("%w: it has no valid consistent_index", errDatabaseDamaged)
 	}
 	if v := tx.Bucket(metaBucket).Get(compactedKey); len(v) >= recordLen {
 		c.Compacted = int64(binary.BigEndian.Uint64(v))
 	}
 	err := tx.Bucket(memberBucket).ForEach(func(k, _ []byte) error {
-		var id etcd.MemberID
+		var id quorum.MemberID
 		if err := id.UnmarshalText(k); err != nil {
-			return fmt.Errorf("%w: its member list: %w", errNoDatabase, err)
+			return fmt.Errorf("%w: its member list: %w", errDatabaseDamaged, err)
 		}
 		c.Members = append(c.Members, id)
 		return nil
@@ -110,7 +110,7 @@ type revision struct{ main, sub int64 }
 func parseRecord(k []byte) (r revision, deleted bool, err error) {
 	deleted = len(k) == deletedLen
 	if len(k) != recordLen && !deleted || k[8] != '_' || deleted && k[recordLen] != 't' {
-		return r, false, fmt.Errorf("%w: %q is not a revision", errNoDatabase, k)
+		return r, false, fmt.Errorf("%w: %q is not a revision", errDatabaseDamaged, k)
 	}
 	return revision{int64(binary.BigEndian.Uint64(k)), int64(binary.BigEndian.Uint64(k[9:]))}, deleted, nil
 }
@@ -122,7 +122,7 @@ func readRecord(r revision, value []byte) (kv mvccpb.KeyValue, err error) {
 		err = errors.New("it has no value")
 	}
 	if err != nil {
-		err = fmt.Errorf("%w: the record of revision %d: %w", errNoDatabase, r.main, err)
+		err = fmt.Errorf("%w: the record of revision %d: %w", errDatabaseDamaged, r.main, err)
 	}
 	return kv, err
 }
@@ -138,7 +138,7 @@ type state struct {
 type newest map[string]state
 
 // readKeys reads every record of every key.
-func (c *Contents) readKeys(ctx context.Context, tx *bbolt.Tx, at *etcd.Hash) (newest, error) {
+func (c *Contents) readKeys(ctx context.Context, tx *bbolt.Tx, at *quorum.Hash) (newest, error) {
 	keys := newest{}
 	var last revision
 	err := tx.Bucket(keyBucket).ForEach(func(k, v []byte) error {
@@ -150,7 +150,7 @@ func (c *Contents) readKeys(ctx context.Context, tx *bbolt.Tx, at *etcd.Hash) (n
 			return ctx.Err()
 		}
 		if r.main < last.main || r.main == last.main && r.sub <= last.sub && c.Records > 1 {
-			return fmt.Errorf("%w: revision %d after %d", errNoDatabase, r.main, last.main)
+			return fmt.Errorf("%w: revision %d after %d", errDatabaseDamaged, r.main, last.main)
 		}
 		last = r
 		kv, err := readRecord(r, v)
@@ -171,7 +171,7 @@ func (c *Contents) readKeys(ctx context.Context, tx *bbolt.Tx, at *etcd.Hash) (n
 		}
 	}
 	if err == nil && c.Records == 0 {
-		err = fmt.Errorf("%w: it holds no keys", errNoDatabase)
+		err = fmt.Errorf("%w: it holds no keys", errDatabaseDamaged)
 	}
 	return keys, err
 }
@@ -179,7 +179,7 @@ func (c *Contents) readKeys(ctx context.Context, tx *bbolt.Tx, at *etcd.Hash) (n
 // hashAt computes etcd's HashKV: a CRC over all records up to a revision. Up to
 // the compaction revision, only each live key's newest record counts. Members with
 // the same data have the same hash.
-func hashAt(ctx context.Context, tx *bbolt.Tx, keys newest, at etcd.Hash) (*uint32, error) {
+func hashAt(ctx context.Context, tx *bbolt.Tx, keys newest, at quorum.Hash) (*uint32, error) {
 	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	_, _ = sum.Write(keyBucket) // never fails
 	kept := map[revision]bool{}

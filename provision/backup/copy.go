@@ -16,8 +16,8 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 )
 
-// mostManifest is the size limit, in bytes, for a remote manifest.
-const mostManifest = 1 << 20
+// maxManifestBytes is the size limit, in bytes, for a remote manifest.
+const maxManifestBytes = 1 << 20
 
 // IsName reports whether a directory of that name can be a backup.
 func IsName(name string) bool {
@@ -45,7 +45,7 @@ func (m Manifest) Bytes() int64 {
 // ReadManifest reads the manifest of a backup of that name, and returns its
 // bytes, too.
 func ReadManifest(r io.Reader, name string) (Manifest, []byte, error) {
-	data, err := io.ReadAll(io.LimitReader(r, mostManifest))
+	data, err := io.ReadAll(io.LimitReader(r, maxManifestBytes))
 	if err != nil {
 		return Manifest{}, nil, err
 	}
@@ -69,8 +69,8 @@ func (m Manifest) Size(part string) int64 {
 
 // ParseManifest parses a manifest from another machine.
 func ParseManifest(data []byte) (Manifest, error) {
-	if len(data) > mostManifest {
-		return Manifest{}, fmt.Errorf("it has %d bytes, want %d at most", len(data), mostManifest)
+	if len(data) > maxManifestBytes {
+		return Manifest{}, fmt.Errorf("it has %d bytes, want %d at most", len(data), maxManifestBytes)
 	}
 	return decode(data)
 }
@@ -102,8 +102,8 @@ func (m Manifest) Check(ctx context.Context, part string, r io.Reader) error {
 	}
 }
 
-// ErrThere means that a backup of that name already exists.
-var ErrThere = errors.New("a backup of that name already exists")
+// ErrExists means that a backup of that name already exists.
+var ErrExists = errors.New("a backup of that name already exists")
 
 // Receive starts a draft for a backup from another machine, under the same name.
 // It removes what an interrupted transfer of that backup left behind.
@@ -113,10 +113,10 @@ func (s Store) Receive(m Manifest) (*Draft, error) {
 	}
 	d := &Draft{Time: m.Time, store: s, dir: filepath.Join(s.dir, "."+Name(m.Time)+partSuffix)}
 	if _, err := os.Lstat(d.final()); err == nil {
-		return nil, fmt.Errorf("%s: %w", d.final(), ErrThere)
+		return nil, fmt.Errorf("%s: %w", d.final(), ErrExists)
 	}
-	if left, err := hold(d.dir); err == nil {
-		err = removeOurs(d.dir)
+	if left, err := lockDir(d.dir); err == nil {
+		err = removeBackupDir(d.dir)
 		left.Close()
 		if err != nil {
 			return nil, err
@@ -124,10 +124,10 @@ func (s Store) Receive(m Manifest) (*Draft, error) {
 	}
 	err := os.Mkdir(d.dir, 0o700)
 	if errors.Is(err, fs.ErrExist) {
-		return nil, fmt.Errorf("%s: %w", d.dir, errHeld)
+		return nil, fmt.Errorf("%s: %w", d.dir, errLocked)
 	}
 	if err == nil {
-		d.lock, err = hold(d.dir)
+		d.lock, err = lockDir(d.dir)
 	}
 	if err != nil {
 		return nil, localError(s.dir, err)
@@ -135,8 +135,8 @@ func (s Store) Receive(m Manifest) (*Draft, error) {
 	return d, nil
 }
 
-// Take writes one part of the draft from r.
-func (d *Draft) Take(ctx context.Context, part string, r io.Reader) error {
+// WritePart writes one part of the draft from r.
+func (d *Draft) WritePart(ctx context.Context, part string, r io.Reader) error {
 	f, err := d.Create(part)
 	if err != nil {
 		return err
@@ -151,9 +151,9 @@ func (d *Draft) Take(ctx context.Context, part string, r io.Reader) error {
 	return f.Keep()
 }
 
-// TakeBytes is like Take for data in memory.
-func (d *Draft) TakeBytes(ctx context.Context, part string, data []byte) error {
-	return d.Take(ctx, part, bytes.NewReader(data))
+// WritePartBytes is like Take for data in memory.
+func (d *Draft) WritePartBytes(ctx context.Context, part string, data []byte) error {
+	return d.WritePart(ctx, part, bytes.NewReader(data))
 }
 
 // Accept verifies the received draft like Verify, and gives it its final name if it is intact.

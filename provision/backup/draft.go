@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // Draft is a backup in progress. Until Commit it is in a hidden, locked directory.
@@ -53,10 +54,10 @@ func (s Store) Begin(at time.Time) (*Draft, error) {
 		if err != nil {
 			return nil, localError(s.dir, err)
 		}
-		if d.lock, err = hold(d.dir); err == nil {
+		if d.lock, err = lockDir(d.dir); err == nil {
 			return d, nil
 		}
-		if !errors.Is(err, errHeld) {
+		if !errors.Is(err, errLocked) {
 			return nil, err
 		}
 	}
@@ -150,7 +151,7 @@ func (d *Draft) Commit(m Manifest) (string, error) {
 // Close removes the draft; after Commit it only releases the lock.
 func (d *Draft) Close() error {
 	defer d.lock.Close()
-	return removeOurs(d.dir)
+	return removeBackupDir(d.dir)
 }
 
 func syncDir(dir string) error {
@@ -165,7 +166,7 @@ func syncDir(dir string) error {
 // verifies the checksum, syncs, reads the file back and runs Inspect. If agreed is
 // set, the data must also match this hash from the voters. A *LocalError comes
 // from this machine; any other error comes from the source.
-func (d *Draft) WriteSnapshot(ctx context.Context, r io.Reader, agreed *etcd.Hash) (Snapshot, error) {
+func (d *Draft) WriteSnapshot(ctx context.Context, r io.Reader, agreed *quorum.Hash) (Snapshot, error) {
 	f, err := d.Create(SnapshotFile)
 	if err != nil {
 		return Snapshot{}, err

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/snapdb"
 )
@@ -59,7 +59,7 @@ func made(t testing.TB, dir string, at time.Time, s Seal) Entry {
 		t.Fatal(err)
 	}
 	set, files := keyFiles(t)
-	m := Manifest{Cluster: "prod", CASHA256: set.Fingerprint(), Snapshot: snapshot, Quorum: true, Verdict: etcd.Pass}
+	m := Manifest{Cluster: "prod", CASHA256: set.Fingerprint(), Snapshot: snapshot, Quorum: true, Verdict: quorum.Pass}
 	if !s.None() {
 		k, err := d.WriteKeys(files, s)
 		if err != nil {

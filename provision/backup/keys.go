@@ -120,9 +120,9 @@ func readPassphrase(file string) ([]string, error) {
 	return slices.DeleteFunc(phrases, func(p string) bool { return p == "" }), err
 }
 
-// Openers loads the identities that decrypt key archives, from an age identity
+// LoadIdentities loads the identities that decrypt key archives, from an age identity
 // file and a passphrase file. Empty file names are ignored.
-func Openers(identityFile, passphraseFile string) ([]age.Identity, error) {
+func LoadIdentities(identityFile, passphraseFile string) ([]age.Identity, error) {
 	var all []age.Identity
 	if identityFile != "" {
 		text, err := usertext.ReadFile(identityFile, usertext.Lines)
@@ -203,8 +203,8 @@ func seal(w io.Writer, files []templates.File, s Seal, at time.Time) error {
 // workFactor is age's default scrypt cost: 256 MB of memory for about a second.
 const workFactor = 18
 
-// mostKeys bounds what is unpacked into memory.
-const mostKeys = 4 << 20
+// maxKeysBytes bounds what is unpacked into memory.
+const maxKeysBytes = 4 << 20
 
 // OpenKeys decrypts a key archive and returns its files by host path.
 func OpenKeys(file string, by []age.Identity) (map[string][]byte, error) {
@@ -218,7 +218,7 @@ func OpenKeys(file string, by []age.Identity) (map[string][]byte, error) {
 		return nil, err
 	}
 	files := map[string][]byte{}
-	archive, room := tar.NewReader(io.LimitReader(plain, mostKeys)), int64(mostKeys)
+	archive, room := tar.NewReader(io.LimitReader(plain, maxKeysBytes)), int64(maxKeysBytes)
 	for {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -228,7 +228,7 @@ func OpenKeys(file string, by []age.Identity) (map[string][]byte, error) {
 			return nil, err
 		}
 		if room -= h.Size; room < 0 { // a sparse file expands beyond its size in the archive
-			return nil, fmt.Errorf("it holds more than %d MB of keys", mostKeys>>20)
+			return nil, fmt.Errorf("it holds more than %d MB of keys", maxKeysBytes>>20)
 		}
 		content, err := io.ReadAll(archive)
 		if err != nil {

@@ -19,7 +19,7 @@ func TestResavedKeyFiles(t *testing.T) {
 	}
 	secret, public := id.String(), id.Recipient().String()
 	for form, text := range resaved.Pasted("# a key\n" + secret + "\n") {
-		if got, err := Openers(resaved.File(t, text), ""); err != nil || len(got) != 1 || fmt.Sprint(got[0]) != secret {
+		if got, err := LoadIdentities(resaved.File(t, text), ""); err != nil || len(got) != 1 || fmt.Sprint(got[0]) != secret {
 			t.Errorf("identity, %s: %v", form, err)
 		}
 	}
@@ -29,7 +29,7 @@ func TestResavedKeyFiles(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{public: "a public key", "“" + secret + "”": "curly", secret[:40] + "\n" + secret[40:]: "one complete age-keygen key"} {
-		if _, err := Openers(resaved.File(t, text), ""); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[20:30]) {
+		if _, err := LoadIdentities(resaved.File(t, text), ""); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[20:30]) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
@@ -42,7 +42,7 @@ func TestResavedPassphraseOpensOldAndNewBackups(t *testing.T) {
 		if got, err := readPassphrase(file); err != nil || got[0] != phrase {
 			t.Errorf("%s seals with %q, %v", form, got, err)
 		}
-		openers, err := Openers("", file)
+		openers, err := LoadIdentities("", file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -33,10 +33,10 @@ const (
 
 // Manifest describes a backup's origin and expected contents.
 type Manifest struct {
-	APIVersion string        `json:"apiVersion"`
-	Kind       string        `json:"kind"`
-	Cluster    string        `json:"cluster"`
-	ClusterID  etcd.MemberID `json:"clusterID"`
+	APIVersion string          `json:"apiVersion"`
+	Kind       string          `json:"kind"`
+	Cluster    string          `json:"cluster"`
+	ClusterID  quorum.MemberID `json:"clusterID"`
 	// CASHA256 is pki.CASet.Fingerprint, which tells clusters of the same name apart.
 	// Empty if no master reported it.
 	CASHA256 string        `json:"caSHA256"`
@@ -47,14 +47,14 @@ type Manifest struct {
 	// these backups only.
 	Scheduled bool `json:"scheduled,omitempty"`
 
-	From   string        `json:"from"` // the host whose member gave the snapshot
-	Member etcd.MemberID `json:"member"`
-	Leader bool          `json:"leader"`
+	From   string          `json:"from"` // the host whose member gave the snapshot
+	Member quorum.MemberID `json:"member"`
+	Leader bool            `json:"leader"`
 	// Quorum says that quorum was proven when the snapshot was taken. Without
 	// it the latest acknowledged writes may be missing.
-	Quorum  bool       `json:"quorum"`
-	Verdict etcd.State `json:"verdict"`
-	Members []Member   `json:"members"`
+	Quorum  bool         `json:"quorum"`
+	Verdict quorum.State `json:"verdict"`
+	Members []Member     `json:"members"`
 
 	EtcdVersion       string `json:"etcdVersion"`
 	KubernetesVersion string `json:"kubernetesVersion,omitempty"` // empty if no master reported it
@@ -67,11 +67,11 @@ type Manifest struct {
 
 // Member is an entry of etcd's member list when the snapshot was taken.
 type Member struct {
-	ID      etcd.MemberID    `json:"id"`
-	Name    string           `json:"name"`
-	PeerURL string           `json:"peerURL"`
-	Role    etcd.Role        `json:"role"`
-	State   etcd.MemberState `json:"state"`
+	ID      quorum.MemberID    `json:"id"`
+	Name    string             `json:"name"`
+	PeerURL string             `json:"peerURL"`
+	Role    quorum.Role        `json:"role"`
+	State   quorum.MemberState `json:"state"`
 }
 
 // Snapshot describes the verified database.
@@ -81,7 +81,7 @@ type Snapshot struct {
 	Contents `json:"contents"`
 	// Hash is the HashKV that all voters agreed on before the snapshot, and that the snapshot
 	// matched. It is nil if the voters were unavailable or etcd compacted in between.
-	Hash *etcd.Hash `json:"hash,omitempty"`
+	Hash *quorum.Hash `json:"hash,omitempty"`
 }
 
 // Keys is the archive with the keys of the cluster.

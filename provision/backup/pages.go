@@ -18,12 +18,12 @@ func view(file string, read func(*bbolt.Tx) error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: %v", errNoDatabase, r)
+			err = fmt.Errorf("%w: %v", errDatabaseDamaged, r)
 		}
 	}()
 	db, err := bbolt.Open(file, 0o400, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {
-		return fmt.Errorf("%w: %w", errNoDatabase, err)
+		return fmt.Errorf("%w: %w", errDatabaseDamaged, err)
 	}
 	defer db.Close()
 	mapped, err := mapFile(file)
@@ -34,7 +34,7 @@ func view(file string, read func(*bbolt.Tx) error) (err error) {
 	return db.View(func(tx *bbolt.Tx) error {
 		t := tree{mapped, uint64(db.Info().PageSize)}
 		if err := t.check(uint64(tx.Cursor().Bucket().Root())); err != nil {
-			return fmt.Errorf("%w: %w", errNoDatabase, err)
+			return fmt.Errorf("%w: %w", errDatabaseDamaged, err)
 		}
 		return read(tx)
 	})
@@ -81,16 +81,16 @@ type tree struct {
 	pageSize uint64
 }
 
-// way is a reference from a parent to a page.
-type way struct {
+// pageRef is a reference from a parent to a page.
+type pageRef struct {
 	to    uint64
 	names bool // the subtree holds buckets, not keys
 	depth int
 }
 
-// mostDepth limits bbolt's recursion. Real trees are far shallower, because a
+// maxDepth limits bbolt's recursion. Real trees are far shallower, because a
 // branch has dozens of children.
-const mostDepth = 64
+const maxDepth = 64
 
 // check verifies two things that bbolt assumes, starting at the root page.
 //
@@ -101,16 +101,16 @@ const mostDepth = 64
 // where an out-of-bounds pointer makes the Go runtime abort.
 func (t tree) check(first uint64) error {
 	met := map[uint64]bool{}
-	for next := []way{{to: first, names: true}}; len(next) > 0; {
+	for next := []pageRef{{to: first, names: true}}; len(next) > 0; {
 		w := next[len(next)-1]
 		next = next[:len(next)-1]
-		if met[w.to] || w.depth > mostDepth {
+		if met[w.to] || w.depth > maxDepth {
 			return fmt.Errorf("page %d is referenced twice or nested too deeply", w.to)
 		}
 		met[w.to] = true
 		p, err := t.page(w.to)
 		if err == nil {
-			next, err = p.below(next, w)
+			next, err = p.appendChildren(next, w)
 		}
 		if err != nil {
 			return fmt.Errorf("page %d: %w", w.to, err)
@@ -135,8 +135,10 @@ func (t tree) page(number uint64) (page, error) {
 // page is a tree page or the embedded page of an inline bucket.
 type page []byte
 
-func (p page) kind() uint16         { return order.Uint16(p[8:]) }
-func (p page) count() int           { return int(order.Uint16(p[10:])) }
+func (p page) kind() uint16 { return order.Uint16(p[8:]) }
+
+func (p page) count() int { return int(order.Uint16(p[10:])) }
+
 func (p page) element(i int) []byte { return p[headerLen+i*elementLen:] }
 
 // number decodes a 4-byte integer.
@@ -167,15 +169,15 @@ func readPage(p page) (page, error) {
 	return p, nil
 }
 
-// below appends the references to the page's children. here is the reference to the page.
-func (p page) below(ways []way, here way) ([]way, error) {
+// appendChildren appends the references to the page's children. here is the reference to the page.
+func (p page) appendChildren(ways []pageRef, here pageRef) ([]pageRef, error) {
 	if p.kind() == leafPage && !here.names {
 		return ways, nil
 	}
 	for i := range p.count() {
 		e := p.element(i)
 		if p.kind() == branchPage {
-			ways = append(ways, way{order.Uint64(e[8:]), here.names, here.depth + 1})
+			ways = append(ways, pageRef{order.Uint64(e[8:]), here.names, here.depth + 1})
 			continue
 		}
 		if order.Uint32(e)&bucketElement == 0 {
@@ -186,7 +188,7 @@ func (p page) below(ways []way, here way) ([]way, error) {
 			return nil, fmt.Errorf("element %d is too short for a bucket", i)
 		}
 		if first := order.Uint64(bucket); first != 0 {
-			ways = append(ways, way{to: first})
+			ways = append(ways, pageRef{to: first})
 			continue
 		}
 		if small, err := readPage(bucket[bucketLen:]); err != nil {

@@ -75,7 +75,7 @@ func TestPagesThatLeadNowhere(t *testing.T) {
 	} {
 		bad := bytes.Clone(good)
 		damage(branch(t, bad))
-		if err := inspect(t, written(t, bad)); !errors.Is(err, errNoDatabase) {
+		if err := inspect(t, written(t, bad)); !errors.Is(err, errDatabaseDamaged) {
 			t.Errorf("a page that leads %s: %v", name, err)
 		}
 	}
@@ -98,10 +98,10 @@ func TestAWayWithoutAnEnd(t *testing.T) {
 		order.PutUint16(leaf[8:], leafPage)
 		return tree{append(file, leaf...), size}
 	}
-	if err := chain(mostDepth).check(0); err != nil {
+	if err := chain(maxDepth).check(0); err != nil {
 		t.Error(err)
 	}
-	if err := chain(mostDepth + 1).check(0); err == nil {
+	if err := chain(maxDepth + 1).check(0); err == nil {
 		t.Error("a way that is longer than any is followed")
 	}
 }

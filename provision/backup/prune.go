@@ -15,8 +15,8 @@ type Rule struct {
 	Younger time.Duration // 0 keeps none by age
 }
 
-// Fate says whether to remove a backup, and why.
-type Fate struct {
+// PruneDecision says whether to remove a backup, and why.
+type PruneDecision struct {
 	Entry
 	Remove bool
 	Why    string
@@ -26,8 +26,8 @@ type Fate struct {
 // needed, to learn whether a backup is intact. A damaged backup does not count as
 // kept, and is removed only if it is older than the kept ones. The newest intact
 // backup is always kept. If none is intact, all are kept.
-func Decide(all []Entry, cluster string, r Rule, now time.Time, whole func(Entry) bool) []Fate {
-	fates := make([]Fate, len(all))
+func Decide(all []Entry, cluster string, r Rule, now time.Time, whole func(Entry) bool) []PruneDecision {
+	fates := make([]PruneDecision, len(all))
 	kept := 0 // intact ones
 	for i, e := range all {
 		f := &fates[i]
@@ -63,8 +63,8 @@ func inDays(d time.Duration) string {
 	return d.String()
 }
 
-// Fates runs Decide on the store's backups. It removes nothing.
-func (s Store) Fates(ctx context.Context, cluster string, r Rule, now time.Time) ([]Fate, error) {
+// PlanPrune runs Decide on the store's backups. It removes nothing.
+func (s Store) PlanPrune(ctx context.Context, cluster string, r Rule, now time.Time) ([]PruneDecision, error) {
 	all, err := s.List()
 	if err != nil {
 		return nil, err
@@ -83,17 +83,17 @@ func (s Store) Remove(e Entry) error {
 	if e.Err != nil {
 		return fmt.Errorf("%s: not removed: %w", e.Path, e.Err)
 	}
-	lock, err := hold(e.Path)
+	lock, err := lockDir(e.Path)
 	if err != nil {
 		return fmt.Errorf("%s: not removed: %w", e.Path, err)
 	}
 	defer lock.Close()
-	if err := onlyOurs(e.Path); err != nil {
+	if err := checkNoForeignFiles(e.Path); err != nil {
 		return err
 	}
 	hidden := filepath.Join(s.dir, "."+filepath.Base(e.Path)+partSuffix)
 	if err := os.Rename(e.Path, hidden); err != nil {
 		return err
 	}
-	return removeOurs(hidden)
+	return removeBackupDir(hidden)
 }

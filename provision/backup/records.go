@@ -14,7 +14,7 @@ func Records(file string, wanted func(key string) bool) (map[string][]byte, erro
 	return values, view(file, func(tx *bbolt.Tx) error {
 		keys := tx.Bucket(keyBucket)
 		if keys == nil {
-			return fmt.Errorf("%w: it has no bucket %q", errNoDatabase, keyBucket)
+			return fmt.Errorf("%w: it has no bucket %q", errDatabaseDamaged, keyBucket)
 		}
 		return keys.ForEach(func(k, v []byte) error { // in the order of revisions
 			r, deleted, err := parseRecord(k)
@@ -36,9 +36,9 @@ func Records(file string, wanted func(key string) bool) (map[string][]byte, erro
 	})
 }
 
-// Full reports whether a snapshot has a NOSPACE alarm. A cluster restored from it
+// HasNoSpaceAlarm reports whether a snapshot has a NOSPACE alarm. A cluster restored from it
 // rejects writes until the alarm is disarmed. Run Verify first.
-func Full(file string) (full bool, err error) {
+func HasNoSpaceAlarm(file string) (full bool, err error) {
 	err = view(file, func(tx *bbolt.Tx) error {
 		alarms := tx.Bucket(alarmBucket)
 		if alarms == nil { // none was ever raised
@@ -47,7 +47,7 @@ func Full(file string) (full bool, err error) {
 		return alarms.ForEach(func(k, _ []byte) error {
 			var a pb.AlarmMember
 			if err := a.Unmarshal(k); err != nil {
-				return fmt.Errorf("%w: an alarm: %w", errNoDatabase, err)
+				return fmt.Errorf("%w: an alarm: %w", errDatabaseDamaged, err)
 			}
 			full = full || a.Alarm == pb.AlarmType_NOSPACE
 			return nil

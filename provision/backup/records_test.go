@@ -39,10 +39,10 @@ func TestABucketAmongRecordsIsDamage(t *testing.T) {
 	page := data[bytes.Index(data, recordName(3))/pageSize*pageSize:]
 	order.PutUint32(page[headerLen+2*elementLen:], bucketElement)
 	file := written(t, data)
-	if _, _, err := Inspect(bg, file, nil); !errors.Is(err, errNoDatabase) || !strings.Contains(err.Error(), "revision 3: it has no value") {
+	if _, _, err := Inspect(bg, file, nil); !errors.Is(err, errDatabaseDamaged) || !strings.Contains(err.Error(), "revision 3: it has no value") {
 		t.Error(err)
 	}
-	if _, err := Records(file, func(string) bool { return true }); !errors.Is(err, errNoDatabase) {
+	if _, err := Records(file, func(string) bool { return true }); !errors.Is(err, errDatabaseDamaged) {
 		t.Error(err)
 	}
 }

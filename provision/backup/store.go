@@ -52,6 +52,7 @@ func mega(n int64) int64 { return (n + 1e6 - 1) / 1e6 }
 type LocalError struct{ Err error } // a *SpaceError or the system's error
 
 func (e *LocalError) Error() string { return e.Err.Error() }
+
 func (e *LocalError) Unwrap() error { return e.Err }
 
 // localError wraps err in a *LocalError, with a *SpaceError inside if the disk is full.
@@ -66,8 +67,8 @@ func localError(dir string, err error) error {
 	return &LocalError{err}
 }
 
-// Room returns a wrapped *SpaceError if fewer than needed bytes are free.
-func (s Store) Room(needed int64) error {
+// CheckSpace returns a wrapped *SpaceError if fewer than needed bytes are free.
+func (s Store) CheckSpace(needed int64) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return localError(s.dir, err)
 	}
@@ -131,14 +132,14 @@ func readAs(dir, name string) Entry {
 	return e
 }
 
-// errHeld means that another process has locked a directory.
-var errHeld = errors.New("locked by another process")
+// errLocked means that another process has locked a directory.
+var errLocked = errors.New("locked by another process")
 
-// hold locks a directory until the file is closed or the process exits.
-func hold(dir string) (*os.File, error) {
+// lockDir locks a directory until the file is closed or the process exits.
+func lockDir(dir string) (*os.File, error) {
 	f, err := os.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errHeld // another process locked and removed it
+		return nil, errLocked // another process locked and removed it
 	}
 	if err != nil {
 		return nil, err
@@ -146,7 +147,7 @@ func hold(dir string) (*os.File, error) {
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, errHeld
+			return nil, errLocked
 		}
 		return nil, &fs.PathError{Op: "lock", Path: dir, Err: err}
 	}
@@ -154,7 +155,7 @@ func hold(dir string) (*os.File, error) {
 	var now, locked syscall.Stat_t
 	if syscall.Stat(dir, &now) != nil || syscall.Fstat(int(f.Fd()), &locked) != nil || now.Ino != locked.Ino {
 		f.Close()
-		return nil, errHeld
+		return nil, errLocked
 	}
 	return f, nil
 }
@@ -204,17 +205,17 @@ func (s Store) sweep(may func(fs.DirEntry) bool) (Swept, error) {
 			continue
 		}
 		dir := filepath.Join(s.dir, d.Name())
-		lock, err := hold(dir)
-		if errors.Is(err, errHeld) {
+		lock, err := lockDir(dir)
+		if errors.Is(err, errLocked) {
 			w.Held = append(w.Held, dir)
 			continue
 		}
 		if err != nil {
 			return w, err
 		}
-		err = removeOurs(dir)
+		err = removeBackupDir(dir)
 		lock.Close()
-		var strange *strangeError
+		var strange *foreignFileError
 		switch {
 		case errors.As(err, &strange):
 			w.Strange = append(w.Strange, dir)
@@ -227,27 +228,27 @@ func (s Store) sweep(may func(fs.DirEntry) bool) (Swept, error) {
 	return w, nil
 }
 
-// strangeError means that a backup directory holds a foreign file.
-type strangeError struct {
+// foreignFileError means that a backup directory holds a foreign file.
+type foreignFileError struct {
 	dir  string
 	name string
 }
 
-func (e *strangeError) Error() string {
+func (e *foreignFileError) Error() string {
 	return fmt.Sprintf("%s: not removed: %s is not a backup file", e.dir, e.name)
 }
 
-// removeOurs removes a backup directory, unless it holds foreign files. A missing
+// removeBackupDir removes a backup directory, unless it holds foreign files. A missing
 // directory is not an error.
-func removeOurs(dir string) error {
-	err := onlyOurs(dir)
+func removeBackupDir(dir string) error {
+	err := checkNoForeignFiles(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	for _, name := range ours {
+	for _, name := range backupFiles {
 		for _, name := range []string{name, name + partSuffix} {
 			if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
@@ -257,21 +258,21 @@ func removeOurs(dir string) error {
 	return os.Remove(dir)
 }
 
-var ours = []string{ManifestFile, SnapshotFile, KeysFile, verifiedFile}
+var backupFiles = []string{ManifestFile, SnapshotFile, KeysFile, verifiedFile}
 
 // Files lists the files that a backup may hold. The manifest comes first: once it
 // is removed, the rest no longer counts as a backup.
-func Files() []string { return slices.Clone(ours) }
+func Files() []string { return slices.Clone(backupFiles) }
 
-// onlyOurs returns a *strangeError if dir holds a foreign file.
-func onlyOurs(dir string) error {
+// checkNoForeignFiles returns a *foreignFileError if dir holds a foreign file.
+func checkNoForeignFiles(dir string) error {
 	names, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, d := range names {
-		if !slices.Contains(ours, strings.TrimSuffix(d.Name(), partSuffix)) || !d.Type().IsRegular() {
-			return &strangeError{dir, d.Name()}
+		if !slices.Contains(backupFiles, strings.TrimSuffix(d.Name(), partSuffix)) || !d.Type().IsRegular() {
+			return &foreignFileError{dir, d.Name()}
 		}
 	}
 	return nil

@@ -136,10 +136,10 @@ func TestAFullDiskIsOurOwn(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	s := In(t.TempDir(), "prod")
-	if err := s.Room(1); err != nil {
+	if err := s.CheckSpace(1); err != nil {
 		t.Error(err)
 	}
-	if err := s.Room(1 << 60); !errors.As(err, &space) || space.Free <= 0 || space.Needed != 1<<60 {
+	if err := s.CheckSpace(1 << 60); !errors.As(err, &space) || space.Free <= 0 || space.Needed != 1<<60 {
 		t.Errorf("%v", err)
 	}
 	// /dev/full takes no byte: what is written there is told from what is read.

@@ -118,7 +118,7 @@ func verifyAs(ctx context.Context, dir, name string, want Expected) (Report, err
 	r.Whole = len(r.Damage) == 0
 	r.Took = units.Seconds(time.Since(began))
 	if r.Whole {
-		note(dir, verification{r.At, m.Digest})
+		recordVerification(dir, verification{r.At, m.Digest})
 	}
 	return r, nil
 }
@@ -260,8 +260,8 @@ func sumOf(file string) (size int64, sum string, err error) {
 	return size, hex.EncodeToString(h.Sum(nil)), err
 }
 
-// note records a successful verification. Only listings use it, so write errors are ignored.
-func note(dir string, v verification) {
+// recordVerification records a successful verification. Only listings use it, so write errors are ignored.
+func recordVerification(dir string, v verification) {
 	data, err := json.Marshal(v)
 	if err != nil {
 		return

@@ -12,7 +12,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/test/snapdb"
 )
 
@@ -169,14 +169,14 @@ func TestASnapshotIsHeldAgainstTheVotersHash(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name string
-		hash etcd.Hash
+		hash quorum.Hash
 		says string // "" for none
 		kept bool   // in the manifest
 	}{
-		{"the same", etcd.Hash{Revision: 50, CompactRevision: -1, Sum: snapdb.HashKV(50)}, "", true},
-		{"of an earlier revision", etcd.Hash{Revision: 40, CompactRevision: -1, Sum: snapdb.HashKV(40)}, "", true},
-		{"another one", etcd.Hash{Revision: 50, CompactRevision: -1, Sum: snapdb.HashKV(49)}, "all voters said", false},
-		{"of a later revision, which cannot be compared", etcd.Hash{Revision: 60, CompactRevision: -1, Sum: 1}, "", false},
+		{"the same", quorum.Hash{Revision: 50, CompactRevision: -1, Sum: snapdb.HashKV(50)}, "", true},
+		{"of an earlier revision", quorum.Hash{Revision: 40, CompactRevision: -1, Sum: snapdb.HashKV(40)}, "", true},
+		{"another one", quorum.Hash{Revision: 50, CompactRevision: -1, Sum: snapdb.HashKV(49)}, "all voters said", false},
+		{"of a later revision, which cannot be compared", quorum.Hash{Revision: 60, CompactRevision: -1, Sum: 1}, "", false},
 	} {
 		d, err := In(t.TempDir(), "prod").Begin(t0)
 		if err != nil {
@@ -200,11 +200,11 @@ func TestKeysOpenOnlyForTheirs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	knows, err := Openers("", passphrase(t, "correct horse"))
+	knows, err := LoadIdentities("", passphrase(t, "correct horse"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	guesses, err := Openers("", passphrase(t, "wrong horse\r\n"))
+	guesses, err := LoadIdentities("", passphrase(t, "wrong horse\r\n"))
 	if err != nil {
 		t.Fatal(err)
 	}

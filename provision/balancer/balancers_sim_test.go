@@ -154,7 +154,7 @@ func TestPlanOfASwitchOfBalancers(t *testing.T) {
 			start := scenario.Finished(t, row.from, row.to)
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, row.to)
-				if plan := scenario.ComparePlan(t.Context(), t, name, w, row.to, dirs[0]); plan.Nothing() {
+				if plan := scenario.ComparePlan(t.Context(), t, name, w, row.to, dirs[0]); plan.NoChanges() {
 					t.Error("the plan says that there is nothing to do")
 				}
 			})

@@ -73,7 +73,7 @@ func BackendViews(ctx context.Context, s *session.Session) (map[string]haproxy.V
 	var mu sync.Mutex
 	views := map[string]haproxy.View{}
 	err := s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		v, err := APIServerBackend.Look(ctx, h)
+		v, err := APIServerBackend.ReadState(ctx, h)
 		if err == nil {
 			mu.Lock()
 			views[ih.Name] = v
@@ -92,7 +92,7 @@ func drainedMasters(ctx context.Context, s *session.Session, masters []inventory
 	}
 	return slices.DeleteFunc(slices.Clone(masters), func(ih inventory.Host) bool {
 		for _, v := range views {
-			if server, _ := v.Server(ih.Name); server.Out() {
+			if server, _ := v.Server(ih.Name); server.AdminDisabled() {
 				return false
 			}
 		}

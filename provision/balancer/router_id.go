@@ -26,7 +26,7 @@ func changeRouterID(k *node.Kit, balancers []inventory.Host) ([]phase.Stage, []i
 		ordered = slices.Insert(slices.Delete(ordered, i, i+1), 0, keeper)
 	}
 	silence := func(ih inventory.Host) phase.Phase { return suspendKeepalived(k.Session, ih, keeper) }
-	return []phase.Stage{phase.InTurn(node.WithStaleRouterID(k.Cluster, k.Facts, all[1:]), silence)}, ordered
+	return []phase.Stage{phase.InSequence(node.WithStaleRouterID(k.Cluster, k.Facts, all[1:]), silence)}, ordered
 }
 
 // suspendKeepalived stops keepalived on a host until it is reconfigured.

@@ -136,12 +136,12 @@ func (d *drill) unpack(ctx context.Context) error {
 	if m.Arch != runtime.GOARCH || runtime.GOOS != "linux" {
 		return fmt.Errorf("bundle %s is for linux on %s; this machine is %s on %s", d.Bundle, m.Arch, runtime.GOOS, runtime.GOARCH)
 	}
-	if err := fits(d.Backup.Manifest.KubernetesVersion, m.KubernetesVersion); err != nil {
+	if err := checkVersionSkew(d.Backup.Manifest.KubernetesVersion, m.KubernetesVersion); err != nil {
 		return err
 	}
 	d.Tell(fmt.Sprintf("unpacking etcd and kube-apiserver %s of %s", m.KubernetesVersion, filepath.Base(d.Bundle)))
 	for _, name := range []string{"etcdutl", "etcd", "kube-apiserver"} {
-		version, err := program(ctx, b, name, d.dir.at(name))
+		version, err := extractProgram(ctx, b, name, d.dir.at(name))
 		if err != nil {
 			return fmt.Errorf("bundle %s: %s: %w", d.Bundle, name, err)
 		}
@@ -153,9 +153,9 @@ func (d *drill) unpack(ctx context.Context) error {
 	return err
 }
 
-// fits rejects an API server of an older minor than the backup, which may not
+// checkVersionSkew rejects an API server of an older minor than the backup, which may not
 // understand all the data. A newer one can read it.
-func fits(of, with string) error {
+func checkVersionSkew(of, with string) error {
 	if of == "" {
 		return nil // the backup does not say
 	}
@@ -314,7 +314,7 @@ func (d *drill) count(ctx context.Context) error {
 	d.Tell("counting objects")
 	config := &rest.Config{Host: "https://" + d.keys.api, QPS: 200, Burst: 400, Timeout: time.Minute, WarningHandler: rest.NoWarnings{},
 		TLSClientConfig: rest.TLSClientConfig{CAData: d.keys.caPEM, CertData: d.keys.certPEM, KeyData: d.keys.keyPEM}}
-	c := &counting{since: d.began, sealed: d.sealed}
+	c := &objectCounter{since: d.began, sealed: d.sealed}
 	if err := c.all(ctx, config); err != nil {
 		select {
 		case <-d.api.ended:

@@ -23,8 +23,8 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -115,7 +115,7 @@ func taken(t *testing.T, d *drill, encryption []byte, id *age.X25519Identity) ba
 		t.Fatal(err)
 	}
 	defer draft.Close()
-	m := backup.Manifest{Cluster: "prod", Quorum: true, Verdict: etcd.Pass, KubernetesVersion: d.result.Kubernetes}
+	m := backup.Manifest{Cluster: "prod", Quorum: true, Verdict: quorum.Pass, KubernetesVersion: d.result.Kubernetes}
 	if m.Snapshot, err = draft.WriteSnapshot(t.Context(), stream.Snapshot, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -30,8 +30,8 @@ type Kind struct {
 	Namespaces map[string]int64 `json:"namespaces,omitempty"`
 }
 
-// counting gathers what an API server serves.
-type counting struct {
+// objectCounter gathers what an API server serves.
+type objectCounter struct {
 	since   time.Time // newer objects come from this API server, not the backup
 	sealed  bool
 	kinds   []Kind
@@ -43,7 +43,7 @@ type counting struct {
 const page = 500
 
 // all counts every kind that can be listed.
-func (c *counting) all(ctx context.Context, config *rest.Config) error {
+func (c *objectCounter) all(ctx context.Context, config *rest.Config) error {
 	c.kinds, c.unread = []Kind{}, []Unread{}
 	found, err := discovery.NewDiscoveryClientForConfig(config)
 	if err != nil {
@@ -99,7 +99,7 @@ func named(group, resource string) string {
 }
 
 // kind counts one resource, page by page.
-func (c *counting) kind(ctx context.Context, client metadata.Getter, group string, r metav1.APIResource) error {
+func (c *objectCounter) kind(ctx context.Context, client metadata.Getter, group string, r metav1.APIResource) error {
 	k := Kind{Resource: named(group, r.Name), Kind: r.Kind}
 	if r.Namespaced {
 		k.Namespaces = map[string]int64{}
@@ -144,7 +144,7 @@ func answered(err error) bool {
 	return errors.As(err, &status)
 }
 
-func (c *counting) why(err error) string {
+func (c *objectCounter) why(err error) string {
 	text := firstLine(err.Error())
 	if c.sealed {
 		return "encrypted at rest, and the key was not opened: " + text

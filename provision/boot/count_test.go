@@ -77,7 +77,7 @@ func TestCounting(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(body)
 	}))
 	defer server.Close()
-	c := &counting{since: began, sealed: true}
+	c := &objectCounter{since: began, sealed: true}
 	if err := c.all(context.Background(), &rest.Config{Host: server.URL}); err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestCounting(t *testing.T) {
 		t.Errorf("%+v", c.unread)
 	}
 	server.Close()
-	if err := (&counting{since: began}).all(context.Background(), &rest.Config{Host: server.URL}); err == nil {
+	if err := (&objectCounter{since: began}).all(context.Background(), &rest.Config{Host: server.URL}); err == nil {
 		t.Error("an API server that is gone was counted")
 	}
 }
@@ -104,7 +104,7 @@ func TestFits(t *testing.T) {
 		{"older", "v1.36.3", "v1.35.4", false},
 		{"the backup does not say", "", "v1.35.4", true},
 	} {
-		if err := fits(of.data, of.program); (err == nil) != of.ok {
+		if err := checkVersionSkew(of.data, of.program); (err == nil) != of.ok {
 			t.Errorf("%s: %v", of.name, err)
 		}
 	}

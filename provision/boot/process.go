@@ -66,12 +66,12 @@ func (p *process) wait(ctx context.Context) error {
 	}
 }
 
-// patience is the time between SIGTERM and SIGKILL.
-const patience = 5 * time.Second
+// stopTimeout is the time between SIGTERM and SIGKILL.
+const stopTimeout = 5 * time.Second
 
 func (p *process) stop() {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM) // it may have ended
-	t := time.NewTimer(patience)
+	t := time.NewTimer(stopTimeout)
 	defer t.Stop()
 	select {
 	case <-p.ended:
@@ -86,8 +86,8 @@ func (p *process) failed(err error) error {
 	return &Error{Component: p.name, Err: err, Log: lastLines(p.log, 12)}
 }
 
-// longest is the most bytes shown of a log line.
-const longest = 400
+// maxLineBytes is the most bytes shown of a log line.
+const maxLineBytes = 400
 
 // lastLines returns the last n lines of a file, truncating long ones.
 func lastLines(file string, n int) string {
@@ -98,8 +98,8 @@ func lastLines(file string, n int) string {
 	lines := strings.Split(strings.TrimSpace(string(data)), "\n")
 	lines = lines[max(0, len(lines)-n):]
 	for i, line := range lines {
-		if len(line) > longest {
-			line = line[:longest] + "..."
+		if len(line) > maxLineBytes {
+			line = line[:maxLineBytes] + "..."
 		}
 		lines[i] = "  " + line
 	}

@@ -20,17 +20,17 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 )
 
-// program extracts the named executable from the bundle, either a binary or a file
+// extractProgram extracts the named executable from the bundle, either a binary or a file
 // in the image of that name. It returns the item's version.
-func program(ctx context.Context, b *bundle.Bundle, name, to string) (string, error) {
+func extractProgram(ctx context.Context, b *bundle.Bundle, name, to string) (string, error) {
 	for _, item := range b.Manifest().Items {
 		switch {
 		case item.Kind == bundle.KindBinary && path.Base(item.Path) == name:
-			return item.Version, whole(ctx, b, item, func(r io.Reader) error { return writeProgram(to, r) })
+			return item.Version, readVerified(ctx, b, item, func(r io.Reader) error { return writeProgram(to, r) })
 		case item.Kind == bundle.KindImage && imageNamed(item, name):
 			dir := to + ".image"
 			defer os.RemoveAll(dir)
-			if err := whole(ctx, b, item, func(r io.Reader) error { return untar(r, dir) }); err != nil {
+			if err := readVerified(ctx, b, item, func(r io.Reader) error { return untar(r, dir) }); err != nil {
 				return "", err
 			}
 			return item.Version, fromImage(dir, name, to)
@@ -49,8 +49,8 @@ func imageNamed(item bundle.Item, name string) bool {
 	return false
 }
 
-// whole passes an item to read, then verifies its checksum.
-func whole(ctx context.Context, b *bundle.Bundle, item bundle.Item, read func(io.Reader) error) error {
+// readVerified passes an item to read, then verifies its checksum.
+func readVerified(ctx context.Context, b *bundle.Bundle, item bundle.Item, read func(io.Reader) error) error {
 	r := b.Reader(item)
 	defer r.Close()
 	h := sha256.New()

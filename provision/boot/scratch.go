@@ -38,7 +38,7 @@ func newScratch(in string) (*scratch, error) {
 		return nil, err
 	}
 	for _, dir := range left {
-		removeLeft(dir)
+		removeAbandoned(dir)
 	}
 	path, err := os.MkdirTemp(in, scratchPrefix) // 0700
 	if err != nil {
@@ -55,8 +55,8 @@ func newScratch(in string) (*scratch, error) {
 	return s, nil
 }
 
-// removeLeft removes a scratch directory if this user owns it and it is unlocked.
-func removeLeft(dir string) {
+// removeAbandoned removes a scratch directory if this user owns it and it is unlocked.
+func removeAbandoned(dir string) {
 	var st syscall.Stat_t
 	if syscall.Lstat(dir, &st) != nil || st.Mode&syscall.S_IFMT != syscall.S_IFDIR || int(st.Uid) != os.Getuid() {
 		return
@@ -86,12 +86,12 @@ type keys struct {
 	etcd, api              string // addresses
 }
 
-const keysLive = 24 * time.Hour
+const certValidity = 24 * time.Hour
 
 func newKeys(dir string, now time.Time) (*keys, error) {
 	k := &keys{ca: filepath.Join(dir, "ca.crt"), cert: filepath.Join(dir, "tls.crt"), key: filepath.Join(dir, "tls.key")}
 	authority := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "boot-ca"}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(keysLive),
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "boot-ca"}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(certValidity),
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature, IsCA: true, BasicConstraintsValid: true,
 	}
 	leaf := &x509.Certificate{

@@ -73,7 +73,7 @@ func (m Manifest) validate() error {
 		for _, problem := range item.problems() {
 			bad("items[%d] %q: %s", i, item.Path, problem)
 		}
-		for _, claim := range item.claims() {
+		for _, claim := range item.uniqueKeys() {
 			if owner, taken := owners[claim]; taken {
 				bad("items[%d] %q: %s is also used by %q", i, item.Path, claim, owner)
 			}
@@ -83,8 +83,8 @@ func (m Manifest) validate() error {
 	return errs.ErrorOrNil()
 }
 
-// claims returns the values that must be unique across items.
-func (i Item) claims() []string {
+// uniqueKeys returns the values that must be unique across items.
+func (i Item) uniqueKeys() []string {
 	claims := []string{"path " + i.Path}
 	for _, image := range i.Images {
 		claims = append(claims, "image "+image)

@@ -94,7 +94,7 @@ func List(files []File, seen Seen, now time.Time, within time.Duration) ([]Certi
 			c.File, c.Changed, c.State = f.Path, found.Changed.UTC(), stateOf(p, now, within)
 			if i == 0 { // what follows is its chain
 				c.Renewal, c.Process = f.Renewal, f.Process
-				c.Restart = older(f, found, seen)
+				c.Restart = restartReason(f, found, seen)
 			}
 			all = append(all, c)
 		}
@@ -123,8 +123,8 @@ func stateOf(p *x509.Certificate, now time.Time, within time.Duration) State {
 	return Good
 }
 
-// older returns a reason to restart if the process started before its file was written.
-func older(f File, found Found, seen Seen) string {
+// restartReason returns a reason to restart if the process started before its file was written.
+func restartReason(f File, found Found, seen Seen) string {
 	began, runs := seen.Began[f.Process]
 	if !runs || found.Changed.Sub(began) <= slack {
 		return ""
@@ -132,9 +132,9 @@ func older(f File, found Found, seen Seen) string {
 	return fmt.Sprintf("%s runs since %s, before the file was written", f.Process, began.UTC().Format(time.RFC3339))
 }
 
-// Serves records a handshake with the certificate's process. shown is nil if the
+// RecordServed records a handshake with the certificate's process. shown is nil if the
 // process presented no certificate.
-func (c *Certificate) Serves(address string, shown *x509.Certificate, wrong error) {
+func (c *Certificate) RecordServed(address string, shown *x509.Certificate, wrong error) {
 	c.Served = &Served{Address: address}
 	if wrong != nil {
 		c.Served.Err = wrong.Error()

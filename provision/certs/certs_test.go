@@ -51,7 +51,7 @@ func TestListSaysWhatACertificateIs(t *testing.T) {
 		confDir + "/admin.conf":          {PEM: []byte("nothing")},
 		"/etc/kubernetes/of-nobody.conf": {PEM: text},
 	}, Began: map[string]time.Time{Etcd: today.Add(time.Minute)}}
-	all, bad := List(On(true, false, false), seen, today, 24*time.Hour)
+	all, bad := List(FilesFor(true, false, false), seen, today, 24*time.Hour)
 	if len(bad) != 1 || !strings.Contains(bad[0].Error(), "admin.conf") {
 		t.Errorf("unreadable: %v", bad)
 	}
@@ -118,17 +118,17 @@ func TestWhatIsServedIsComparedWithTheFile(t *testing.T) {
 		return all[0]
 	}
 	same := list()
-	same.Serves("198.51.100.21:2379", own, nil)
+	same.RecordServed("198.51.100.21:2379", own, nil)
 	if !same.Served.Same || same.Restart != "" || same.Served.Serial != "1" || Worst([]Certificate{same}, today) != Good {
 		t.Errorf("its own: %+v", same)
 	}
 	old := list()
-	old.Serves("198.51.100.21:2379", other, nil)
+	old.RecordServed("198.51.100.21:2379", other, nil)
 	if old.Served.Same || !strings.Contains(old.Restart, "shows the certificate 2") || Worst([]Certificate{same, old}, today) != Expired {
 		t.Errorf("another one, which has expired: %+v", old)
 	}
 	silent := list()
-	silent.Serves("198.51.100.21:2379", nil, errors.New("connection refused"))
+	silent.RecordServed("198.51.100.21:2379", nil, errors.New("connection refused"))
 	if silent.Served.Serial != "" || silent.Restart != "" || silent.Served.Err != "connection refused" {
 		t.Errorf("none: %+v", silent)
 	}
@@ -139,9 +139,9 @@ func TestWhereCertificatesLie(t *testing.T) {
 		files     []File
 		has, none string
 	}{
-		"a worker has no leaf of kubeadm's": {On(false, true, false), KubeletClient, leaves[0].Path},
-		"a balancer has its CA alone":       {On(false, false, true), "/etc/haproxy/kubernetes-ca.crt", KubeletClient},
-		"a master that balances":            {On(true, false, true), "/etc/haproxy/kubernetes-ca.crt", ""},
+		"a worker has no leaf of kubeadm's": {FilesFor(false, true, false), KubeletClient, leaves[0].Path},
+		"a balancer has its CA alone":       {FilesFor(false, false, true), "/etc/haproxy/kubernetes-ca.crt", KubeletClient},
+		"a master that balances":            {FilesFor(true, false, true), "/etc/haproxy/kubernetes-ca.crt", ""},
 	} {
 		has := func(p string) bool { return slices.ContainsFunc(row.files, func(f File) bool { return f.Path == p }) }
 		if !has(row.has) || row.none != "" && has(row.none) {

@@ -69,8 +69,8 @@ func conf(name, process string) File {
 	return File{Path: path.Join(confDir, name+".conf"), Renewal: name + ".conf", Process: process}
 }
 
-// On returns the files that a host with these roles may have.
-func On(master, worker, balances bool) []File {
+// FilesFor returns the files that a host with these roles may have.
+func FilesFor(master, worker, balances bool) []File {
 	var files []File
 	switch {
 	case master:

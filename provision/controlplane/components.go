@@ -14,10 +14,11 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -67,7 +68,7 @@ kubeadm init phase etcd local --config "$1"
 
 // kubeletRotationScript switches the kubelet to its rotating client certificate, if needed. kubeadm
 // then restarts the kubelet.
-const kubeletRotationScript = `if grep -q client-certificate-data: ` + kube.KubeletConf + `; then
+const kubeletRotationScript = `if grep -q client-certificate-data: ` + kubehost.KubeletConf + `; then
 	kubeadm init phase kubelet-finalize enable-client-cert-rotation --config "$1"
 fi
 `
@@ -118,7 +119,7 @@ func generateCredentials(ctx context.Context, k *node.Kit, ih inventory.Host) er
 	if err := moveStaleKubeadmFiles(ctx, k, ih, JoinerConfig); err != nil {
 		return err
 	}
-	return runKubeadmStepAt(ctx, k, ih, kube.InitConfig, StepPrepare, PrepareMasterScript, JoinerConfig)
+	return runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, StepPrepare, PrepareMasterScript, JoinerConfig)
 }
 
 // awaitJoinSteps waits for detached join steps that a killed run left running on the host.
@@ -128,7 +129,7 @@ func awaitJoinSteps(ctx context.Context, s *session.Session, ih inventory.Host) 
 		return err
 	}
 	for _, step := range []string{StepPrepare, StepStart, StepSettle, StepFinish} {
-		if err := kube.AwaitStep(ctx, h, step, phase.Sayer(ctx)); err != nil {
+		if err := kubehost.AwaitStep(ctx, h, step, phase.Sayer(ctx)); err != nil {
 			return err
 		}
 	}
@@ -137,7 +138,7 @@ func awaitJoinSteps(ctx context.Context, s *session.Session, ih inventory.Host) 
 
 // startLearner starts the kubelet and etcd for the first time. members is etcd's member
 // list, with or without the new member.
-func startLearner(ctx context.Context, k *node.Kit, ih inventory.Host, members []etcd.Member) error {
+func startLearner(ctx context.Context, k *node.Kit, ih inventory.Host, members []quorum.Member) error {
 	return RunKubeadmStep(ctx, k, ih, StepStart, StartLearnerScript, kubeadm.Init{EtcdExisting: true, InitialCluster: initialCluster(ih, members)})
 }
 
@@ -178,7 +179,7 @@ func finishJoin(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 // RunKubeadmStep runs a script on a master as a detached step. $1 is the path of the kubeadm
 // configuration, and args follow.
 func RunKubeadmStep(ctx context.Context, k *node.Kit, ih inventory.Host, step, script string, o kubeadm.Init, args ...string) error {
-	return runKubeadmStepAt(ctx, k, ih, kube.ConfigDir+"/"+step+".yaml", step, script, o, args...)
+	return runKubeadmStepAt(ctx, k, ih, kubehost.ConfigDir+"/"+step+".yaml", step, script, o, args...)
 }
 
 // runKubeadmStepAt is RunKubeadmStep with an explicit path for the configuration.
@@ -194,15 +195,15 @@ func runKubeadmStepAt(ctx context.Context, k *node.Kit, ih inventory.Host, confi
 	if _, err := h.Upload(ctx, host.File{Path: config, Mode: 0o600, Content: documents}); err != nil {
 		return err
 	}
-	return kube.RunStep(ctx, h, step, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
+	return kubehost.RunStep(ctx, h, step, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
 }
 
 // initialCluster builds etcd's --initial-cluster value from all voters and the new member.
-func initialCluster(ih inventory.Host, members []etcd.Member) string {
+func initialCluster(ih inventory.Host, members []quorum.Member) string {
 	own := layout.PeerURL(ih)
 	var parts []string
 	for _, m := range members {
-		if m.ID != 0 && m.PeerURL != own && m.Role == etcd.Voter {
+		if m.ID != 0 && m.PeerURL != own && m.Role == quorum.Voter {
 			parts = append(parts, m.Name+"="+m.PeerURL)
 		}
 	}
@@ -216,7 +217,7 @@ const promoteBudget = 3 * time.Minute
 // addMember adds the host as a learner, starts its control plane components, and promotes
 // it once it has caught up.
 func addMember(ctx context.Context, k *node.Kit, ih inventory.Host) error {
-	op := etcd.Operation{Kind: etcd.OpAddLearner, Host: ih.Name, PeerURL: layout.PeerURL(ih), HostEmpty: true}
+	op := quorum.Operation{Kind: quorum.OpAddLearner, Host: ih.Name, PeerURL: layout.PeerURL(ih), HostEmpty: true}
 	verdict, err := gate.Allow(ctx, k.Session, op, etcd.PreGateBudget)
 	if err != nil {
 		return err
@@ -254,9 +255,9 @@ func awaitKubelet(ctx context.Context, s *session.Session, ih inventory.Host) er
 		if connecting != nil {
 			return connecting
 		}
-		deaths, counting := kube.KubeletDeaths(ctx, h)
+		deaths, counting := kubehost.KubeletRestarts(ctx, h)
 		if counting == nil && deaths >= maxKubeletRestarts {
-			return phase.Final(&kube.KubeletError{Host: ih.Name, Deaths: deaths})
+			return phase.Final(&kubehost.KubeletError{Host: ih.Name, Deaths: deaths})
 		}
 		return errors.Join(err, counting)
 	}})
@@ -267,7 +268,7 @@ func awaitKubelet(ctx context.Context, s *session.Session, ih inventory.Host) er
 // vote, and the leader resends what it lacks, even mid-snapshot. It is also faster: if
 // etcd's first snapshot already contains its own publish request, it waits 7 s for a reply
 // that it has missed (publishV3 in etcd's server.go).
-func installFinalManifests(ctx context.Context, k *node.Kit, ih inventory.Host, id etcd.MemberID) error {
+func installFinalManifests(ctx context.Context, k *node.Kit, ih inventory.Host, id quorum.MemberID) error {
 	if err := k.Etcd.AwaitName(ctx, id); err != nil {
 		return err
 	}
@@ -286,7 +287,7 @@ func installFinalManifests(ctx context.Context, k *node.Kit, ih inventory.Host, 
 }
 
 // promoteLearner makes the learner a voter once it has caught up and a fresh quorum check passes.
-func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id etcd.MemberID) error {
+func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id quorum.MemberID) error {
 	phase.Say(ctx, fmt.Sprintf("learner %s gets its vote when it has caught up", id))
 	if err := awaitKubelet(ctx, k.Session, ih); err != nil {
 		return err
@@ -299,7 +300,7 @@ func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id etcd
 	if err := phase.Wait(starting, gate.EtcdServes(k.Session, ih)); err != nil {
 		return err
 	}
-	if _, err := gate.Allow(ctx, k.Session, etcd.Operation{Kind: etcd.OpPromote, Host: ih.Name, ID: id}, promoteBudget); err != nil {
+	if _, err := gate.Allow(ctx, k.Session, quorum.Operation{Kind: quorum.OpPromote, Host: ih.Name, ID: id}, promoteBudget); err != nil {
 		return err
 	}
 	promoting, cancel := context.WithTimeout(ctx, promoteBudget)

@@ -10,8 +10,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 var actionNames = map[joinAction]string{
@@ -19,9 +19,9 @@ var actionNames = map[joinAction]string{
 }
 
 func TestJoinAction(t *testing.T) {
-	voter := &etcd.Member{ID: 1, Role: etcd.Voter}
-	learner := &etcd.Member{ID: 2, Role: etcd.Learner}
-	unstarted := &etcd.Member{ID: 3, Role: etcd.Learner, Unnamed: true}
+	voter := &quorum.Member{ID: 1, Role: quorum.Voter}
+	learner := &quorum.Member{ID: 2, Role: quorum.Learner}
+	unstarted := &quorum.Member{ID: 3, Role: quorum.Learner, Unnamed: true}
 	rows := []struct {
 		name string
 		f    joinFacts
@@ -50,9 +50,9 @@ func TestJoinAction(t *testing.T) {
 
 // TestJoinActionNeverHurts walks all that can be seen of a host.
 func TestJoinActionNeverHurts(t *testing.T) {
-	members := map[string]*etcd.Member{
-		"no member": nil, "a voter": {ID: 1, Role: etcd.Voter}, "an unnamed voter": {ID: 1, Role: etcd.Voter, Unnamed: true},
-		"a learner": {ID: 1, Role: etcd.Learner}, "an unnamed learner": {ID: 1, Role: etcd.Learner, Unnamed: true},
+	members := map[string]*quorum.Member{
+		"no member": nil, "a voter": {ID: 1, Role: quorum.Voter}, "an unnamed voter": {ID: 1, Role: quorum.Voter, Unnamed: true},
+		"a learner": {ID: 1, Role: quorum.Learner}, "an unnamed learner": {ID: 1, Role: quorum.Learner, Unnamed: true},
 	}
 	n := 0
 	for name, member := range members {
@@ -80,7 +80,7 @@ func TestJoinActionNeverHurts(t *testing.T) {
 }
 
 func TestRefusalNamesTheMember(t *testing.T) {
-	text := joinFacts{member: &etcd.Member{ID: 0xa5d4976c00112233, Role: etcd.Voter}}.refusal("cp-3").Error()
+	text := joinFacts{member: &quorum.Member{ID: 0xa5d4976c00112233, Role: quorum.Voter}}.refusal("cp-3").Error()
 	for _, part := range []string{"cp-3", "a5d4976c00112233", layout.EtcdMemberDir, "remove the member by its ID"} {
 		if !strings.Contains(text, part) {
 			t.Errorf("%q is not in %q", part, text)
@@ -90,20 +90,20 @@ func TestRefusalNamesTheMember(t *testing.T) {
 
 func TestInitialCluster(t *testing.T) {
 	ih := inventory.Host{Name: "cp-3", Address: "198.51.100.23", InternalAddress: "198.51.100.23"}
-	member := func(id etcd.MemberID, name string, last int, role etcd.Role) etcd.Member {
-		return etcd.Member{ID: id, Name: name, PeerURL: fmt.Sprintf("https://198.51.100.%d:2380", last), Role: role}
+	member := func(id quorum.MemberID, name string, last int, role quorum.Role) quorum.Member {
+		return quorum.Member{ID: id, Name: name, PeerURL: fmt.Sprintf("https://198.51.100.%d:2380", last), Role: role}
 	}
-	one, two := member(1, "cp-1", 21, etcd.Voter), member(2, "cp-2", 22, etcd.Voter)
+	one, two := member(1, "cp-1", 21, quorum.Voter), member(2, "cp-2", 22, quorum.Voter)
 	own := "cp-3=https://198.51.100.23:2380"
 	both := "cp-1=https://198.51.100.21:2380,cp-2=https://198.51.100.22:2380," + own
 	for _, row := range []struct {
 		name    string
-		members []etcd.Member
+		members []quorum.Member
 		want    string
 	}{
-		{"the voters and the newcomer", []etcd.Member{one, two}, both},
-		{"the newcomer is listed already, without a name", []etcd.Member{one, two, member(3, "", 23, etcd.Learner)}, both},
-		{"a host without a member is left out", []etcd.Member{one, two, member(0, "cp-9", 29, etcd.NoRole)}, both},
+		{"the voters and the newcomer", []quorum.Member{one, two}, both},
+		{"the newcomer is listed already, without a name", []quorum.Member{one, two, member(3, "", 23, quorum.Learner)}, both},
+		{"a host without a member is left out", []quorum.Member{one, two, member(0, "cp-9", 29, quorum.NoRole)}, both},
 	} {
 		if got := initialCluster(ih, row.members); got != row.want {
 			t.Errorf("%s: %q, wanted %q", row.name, got, row.want)

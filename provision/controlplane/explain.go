@@ -9,10 +9,11 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -39,7 +40,7 @@ func explainInit(ctx context.Context, k *node.Kit) ([]phase.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	explained, err := node.ExplainFiles(ctx, k, h, []host.File{{Path: kube.InitConfig, Mode: 0o600, Content: documents}})
+	explained, err := node.ExplainFiles(ctx, k, h, []host.File{{Path: kubehost.InitConfig, Mode: 0o600, Content: documents}})
 	if err != nil {
 		return nil, err
 	}
@@ -83,13 +84,13 @@ func explainJoin(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.C
 	case joinFinish:
 		return []phase.Change{{Kind: phase.ChangeRun, Name: "kubeadm", Text: "it votes already; its Node is marked as control plane"}}, nil
 	case joinFresh:
-		op := etcd.Operation{Kind: etcd.OpAddLearner, Host: ih.Name, PeerURL: layout.PeerURL(ih), HostEmpty: true}
+		op := quorum.Operation{Kind: quorum.OpAddLearner, Host: ih.Name, PeerURL: layout.PeerURL(ih), HostEmpty: true}
 		v := found.verdict
 		if planned := k.PlannedEtcd(); planned != nil { // an earlier planned join resolves any learner that blocks this one now
 			v = *planned
 		}
-		if d := etcd.Project(v, op); !d.Allowed && d.Definite {
-			return nil, &etcd.QuorumError{What: op.String(), Reason: d.Reason, Run: d.Run, Verdict: v, Decision: &d}
+		if d := quorum.Project(v, op); !d.Allowed && d.Definite {
+			return nil, &quorum.Error{What: op.String(), Reason: d.Reason, Run: d.Run, Verdict: v, Decision: &d}
 		}
 	}
 	member := k.PredictNewMember(ih, &found.verdict)
@@ -118,8 +119,8 @@ func explainClusterState() []phase.Change {
 }
 
 // hardenChange returns the plan entries for restarting one member with a hardened manifest.
-func hardenChange(k *node.Kit, ih inventory.Host, v etcd.Verdict, diff phase.Change) []phase.Change {
-	d := etcd.Project(v, gate.MemberRestart(ih))
+func hardenChange(k *node.Kit, ih inventory.Host, v quorum.Verdict, diff phase.Change) []phase.Change {
+	d := quorum.Project(v, gate.MemberRestart(ih))
 	changes := []phase.Change{diff}
 	if k.Established {
 		changes = append(changes, balancer.ExplainDrain(k.Session, ih)...)
@@ -148,7 +149,7 @@ func explainHarden(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase
 	}
 	planned := k.PlannedEtcd()
 	if planned == nil {
-		v := k.Etcd.Look(ctx, etcd.Options{})
+		v := k.Etcd.Probe(ctx, etcd.Options{})
 		planned = &v
 	}
 	return hardenChange(k, ih, *planned, node.ExplainFile(k, host.File{Path: layout.EtcdManifest, Mode: 0o600, Content: changed}, manifest, true)), nil
@@ -160,11 +161,11 @@ func predictHarden(k *node.Kit, ih inventory.Host) (phase.State, []phase.Change,
 	if k.Established || ih.Name != k.First.Name {
 		return phase.AlreadyDone, nil, nil
 	}
-	v := etcd.Verdict{}
+	v := quorum.Verdict{}
 	if planned := k.PlannedEtcd(); planned != nil {
 		v = *planned
 	}
-	v.State = etcd.Pass // the preceding gate ensures this
+	v.State = quorum.Pass // the preceding gate ensures this
 	return phase.ToChange, hardenChange(k, ih, v, phase.Change{Kind: phase.ChangeFile, Name: layout.EtcdManifest, Text: StateFlag + StateExists}), nil
 }
 

@@ -14,7 +14,7 @@ func TestAnExchangeAsksForTheRoomThatPreflightAskedFor(t *testing.T) {
 	for _, row := range []struct {
 		mb   int
 		fits bool
-	}{{preflight.ExchangeMB, true}, {preflight.ExchangeMB - 1, false}} {
+	}{{preflight.StagingMB, true}, {preflight.StagingMB - 1, false}} {
 		df := `df() { printf 'Filesystem\n/dev/x 0 0 ` + strconv.Itoa(row.mb<<10) + ` 0%% /\n'; }` + "\n"
 		out, err := exec.Command("sh", "-c", df+FreeSpaceFunction+"room /etc/kubernetes").CombinedOutput()
 		if (err == nil) != row.fits {

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -266,7 +267,7 @@ func replaceEtcdManifest(ctx context.Context, h host.Host, ih inventory.Host, co
 	if _, err := h.Upload(ctx, host.File{Path: staged, Mode: 0o600, Content: content}); err != nil {
 		return err
 	}
-	return kube.RunStep(ctx, h, "manifest-etcd", nil, "sh", "-c", SwapEtcdManifestScript, "sh", staged, layout.EtcdManifest, ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), goes)
+	return kubehost.RunStep(ctx, h, "manifest-etcd", nil, "sh", "-c", SwapEtcdManifestScript, "sh", staged, layout.EtcdManifest, ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), goes)
 }
 
 // EtcdRunsHardened waits until the etcd process, not just its manifest, has the flags that

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -46,10 +47,10 @@ func Init(k *node.Kit) phase.Phase {
 			if err != nil {
 				return err
 			}
-			if _, err := h.Upload(ctx, host.File{Path: kube.InitConfig, Mode: 0o600, Content: documents}); err != nil {
+			if _, err := h.Upload(ctx, host.File{Path: kubehost.InitConfig, Mode: 0o600, Content: documents}); err != nil {
 				return err
 			}
-			args := []string{"--config", kube.InitConfig, "--skip-token-print", "--skip-certificate-key-print"}
+			args := []string{"--config", kubehost.InitConfig, "--skip-token-print", "--skip-certificate-key-print"}
 			// Read again: an earlier attempt in this run may have started etcd.
 			facts, err := node.ReadHostFacts(ctx, h)
 			if err != nil {
@@ -61,7 +62,7 @@ func Init(k *node.Kit) phase.Phase {
 				ignores = append(ignores, resumeIgnores()...)
 			}
 			args = append(args, "--ignore-preflight-errors", strings.Join(ignores, ","))
-			return endpoint.WithBalancerFaults(ctx, k.Session, kube.Kubeadm(ctx, h, "init", phase.Sayer(ctx), args...))
+			return endpoint.WithBalancerFaults(ctx, k.Session, kubehost.Kubeadm(ctx, h, "init", phase.Sayer(ctx), args...))
 		},
 		Gate:        []phase.Check{gate.QuorumWhileJoining(k.Session, "init "+ih.Name, k.First), gate.ComponentsRunning(k.Session, ih)},
 		GateTimeout: gate.JoinTimeout,

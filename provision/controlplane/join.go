@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -73,11 +74,11 @@ func Join(k *node.Kit, ih inventory.Host) phase.Phase {
 
 // joinFacts is the observed state of a joining master.
 type joinFacts struct {
-	member   *etcd.Member // the member with the host's peer URL; nil if there is none
-	data     bool         // there is an etcd data directory
-	manifest bool         // there is an etcd manifest
-	node     bool         // its Node exists and is marked as control plane
-	verdict  etcd.Verdict
+	member   *quorum.Member // the member with the host's peer URL; nil if there is none
+	data     bool           // there is an etcd data directory
+	manifest bool           // there is an etcd manifest
+	node     bool           // its Node exists and is marked as control plane
+	verdict  quorum.Verdict
 }
 
 type joinAction int
@@ -111,7 +112,7 @@ func (f joinFacts) action() joinAction {
 	}
 }
 
-func (f joinFacts) voter() bool { return f.member != nil && f.member.Role == etcd.Voter }
+func (f joinFacts) voter() bool { return f.member != nil && f.member.Role == quorum.Voter }
 
 func (f joinFacts) refusal(name string) error {
 	return fmt.Errorf("%s is voter %s of the cluster, but its data directory %s is gone; starting it would rejoin an empty member under its old ID\n  remove the member by its ID first, then apply again", name, f.member.ID, layout.EtcdMemberDir)
@@ -129,7 +130,7 @@ func gatherJoinFacts(ctx context.Context, s *session.Session, ih inventory.Host)
 	}
 	_, f.manifest = seen[layout.EtcdManifest]
 	_, f.data = seen[layout.EtcdMemberDir]
-	verdict, err := s.AwaitVerdict(ctx, etcd.Want{What: "look at " + ih.Name, Learners: etcd.AnyLearners}, etcd.PreGateBudget)
+	verdict, err := s.AwaitVerdict(ctx, quorum.Want{What: "look at " + ih.Name, Learners: quorum.AnyLearners}, etcd.PreGateBudget)
 	if err != nil {
 		return f, err
 	}

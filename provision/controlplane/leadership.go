@@ -12,9 +12,10 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -37,7 +38,7 @@ const (
 // each line first and enforces that timeout, even if we or the script die. The script
 // prints "ready", then echoes each line after acting on it.
 const PauseAPIServerScript = `set -u
-` + kube.ProcessFunction + `api=$(processes kube-apiserver "--advertise-address=$1")
+` + kubehost.ProcessFunction + `api=$(processes kube-apiserver "--advertise-address=$1")
 [ -n "$api" ] || exit 0
 most=$2
 set -- $api
@@ -63,7 +64,7 @@ done' bash "$most" "$@" >/dev/null 2>&1
 
 // MoveLeadershipFrom moves etcd leadership to another member if ih is the leader.
 func MoveLeadershipFrom(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	m, there := s.Etcd.Look(ctx, etcd.Options{ReadOnly: true}).Find(0, layout.PeerURL(ih))
+	m, there := s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).Find(0, layout.PeerURL(ih))
 	if !there || !m.Leader {
 		return nil
 	}
@@ -76,7 +77,7 @@ func MoveLeadershipFrom(ctx context.Context, s *session.Session, ih inventory.Ho
 // pause they see a delay of about 0.1 s.
 //
 // Pausing is best effort: an API server that is not paused in time may fail a write.
-func MoveLeadershipTo(ctx context.Context, s *session.Session, to etcd.MemberID) error {
+func MoveLeadershipTo(ctx context.Context, s *session.Session, to quorum.MemberID) error {
 	ctx, cancel := context.WithTimeout(ctx, MoveLeaderTimeout)
 	defer cancel()
 	all := startAPIPausers(ctx, s)

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -18,7 +18,7 @@ import (
 
 // kubeadmGeneratedFiles lists the files that kubeadm generates before it starts any component.
 var kubeadmGeneratedFiles = func() []string {
-	paths := append([]string{kube.SuperAdminConf}, layout.MasterCredentials...)
+	paths := append([]string{kubehost.SuperAdminConf}, layout.MasterCredentials...)
 	for _, p := range layout.MasterCredentials {
 		if certificate, is := strings.CutSuffix(p, ".crt"); is {
 			paths = append(paths, certificate+".key")
@@ -34,7 +34,7 @@ func StaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o ku
 	if err != nil {
 		return nil, err
 	}
-	inUse := []string{layout.EtcdManifest, kube.KubeletConfig}
+	inUse := []string{layout.EtcdManifest, kubehost.KubeletConfig}
 	if k.BackupSecrets == nil { // a restore writes the data first, so it does not mean that etcd started
 		inUse = append(inUse, layout.EtcdMemberDir)
 	}
@@ -47,7 +47,7 @@ func StaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o ku
 	if err != nil {
 		return nil, err
 	}
-	of, err := h.ReadFile(ctx, kube.InitConfig)
+	of, err := h.ReadFile(ctx, kubehost.InitConfig)
 	if err == nil && bytes.Equal(of, documents) {
 		return nil, nil
 	}

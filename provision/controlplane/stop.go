@@ -5,14 +5,14 @@ import (
 	"errors"
 
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
 // StopProcessFunctions defines the shell functions "processes" and "ends NAME ARGUMENT SIGNAL
 // FIFTHS". ends signals a process and waits up to FIFTHS fifths of a second for it to
 // exit.
-const StopProcessFunctions = kube.ProcessFunction + `ends() {
+const StopProcessFunctions = kubehost.ProcessFunction + `ends() {
 	kill -s "$3" $(processes "$1" "$2") 2>/dev/null || return 0
 	for _ in $(seq "$4"); do
 		if [ -z "$(processes "$1" "$2")" ]; then return; fi
@@ -74,7 +74,7 @@ const StepGracefulShutdown = "apiserver-goodbye"
 // StartKubeletAfterFailure starts the kubelet if err comes from a failed step. A step that stopped the kubelet
 // and was then killed cannot restart it.
 func StartKubeletAfterFailure(ctx context.Context, h host.Host, err error) error {
-	var ended *kube.StepError
+	var ended *kubehost.StepError
 	if !errors.As(err, &ended) { // a step that is still running restarts the kubelet itself
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/usertext"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
 // bucket keeps copies in S3-compatible storage. Object writes are atomic. A copy
@@ -39,7 +39,7 @@ const defaultRegion = "us-east-1"
 // responses. minio backs off between them.
 const attempts = 3
 
-func newBucket(c inventory.BackupCopy, at inventory.CopyPlace, baseDir string) (*bucket, error) {
+func newBucket(c inventory.BackupCopy, at inventory.CopyDestination, baseDir string) (*bucket, error) {
 	b := &bucket{name: at.Host, prefix: at.Dir}
 	region := c.Region
 	if region == "" {
@@ -53,11 +53,11 @@ func newBucket(c inventory.BackupCopy, at inventory.CopyPlace, baseDir string) (
 		}
 		address, secure = u.Host, u.Scheme == "https"
 	}
-	transport, err := transportFor(secure, host.Absolute(c.CAFile, baseDir))
+	transport, err := transportFor(secure, sshconn.Absolute(c.CAFile, baseDir))
 	if err != nil {
 		return nil, err
 	}
-	keys, err := b.credentials(host.Absolute(c.CredentialsFile, baseDir))
+	keys, err := b.credentials(sshconn.Absolute(c.CredentialsFile, baseDir))
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func transportFor(secure bool, caFile string) (*http.Transport, error) {
 		if err != nil {
 			return nil, err
 		}
-		return lively{c}, nil
+		return idleTimeoutConn{c}, nil
 	}
 	if caFile == "" {
 		return t, nil
@@ -96,21 +96,21 @@ func transportFor(secure bool, caFile string) (*http.Transport, error) {
 	return t, nil
 }
 
-// silence is the idle timeout of a connection. A server may stall in the middle of an object.
-const silence = 2 * time.Minute
+// idleTimeout is the idle timeout of a connection. A server may stall in the middle of an object.
+const idleTimeout = 2 * time.Minute
 
-// lively is a connection that extends its deadline on every read and write.
-type lively struct{ net.Conn }
+// idleTimeoutConn is a connection that extends its deadline on every read and write.
+type idleTimeoutConn struct{ net.Conn }
 
-func (l lively) Read(p []byte) (int, error) {
-	if err := l.SetDeadline(time.Now().Add(silence)); err != nil {
+func (l idleTimeoutConn) Read(p []byte) (int, error) {
+	if err := l.SetDeadline(time.Now().Add(idleTimeout)); err != nil {
 		return 0, err
 	}
 	return l.Conn.Read(p)
 }
 
-func (l lively) Write(p []byte) (int, error) {
-	if err := l.SetDeadline(time.Now().Add(silence)); err != nil {
+func (l idleTimeoutConn) Write(p []byte) (int, error) {
+	if err := l.SetDeadline(time.Now().Add(idleTimeout)); err != nil {
 		return 0, err
 	}
 	return l.Conn.Write(p)
@@ -145,7 +145,7 @@ func findCredentials(file string) (keys *credentials.Credentials, v credentials.
 // BucketKeys returns what another machine needs to reach the bucket: this machine's keys
 // in ~/.aws/credentials format, their source, and the CAs. It rejects temporary keys.
 func BucketKeys(c inventory.BackupCopy, baseDir string) (keys []byte, source string, ca []byte, err error) {
-	_, v, source, err := findCredentials(host.Absolute(c.CredentialsFile, baseDir))
+	_, v, source, err := findCredentials(sshconn.Absolute(c.CredentialsFile, baseDir))
 	if err != nil {
 		return nil, source, nil, err
 	}
@@ -155,7 +155,7 @@ func BucketKeys(c inventory.BackupCopy, baseDir string) (keys []byte, source str
 	if strings.ContainsAny(v.AccessKeyID+v.SecretAccessKey, "\n\r") {
 		return nil, source, nil, fmt.Errorf("the credentials of %s contain a line break", source)
 	}
-	if name := host.Absolute(c.CAFile, baseDir); name != "" {
+	if name := sshconn.Absolute(c.CAFile, baseDir); name != "" {
 		if _, err = transportFor(true, name); err == nil {
 			ca, err = usertext.ReadFile(name, usertext.PEM)
 		}
@@ -217,7 +217,7 @@ func (b *bucket) send(ctx context.Context, from, dir string, parts []string, che
 // upload sends one file, as a multipart upload if it is large. The server verifies each piece.
 // Object Lock requires a checksum, and both old and new servers support Content-MD5.
 func (b *bucket) upload(ctx context.Context, from, dir, part string) error {
-	src, size, err := opened(from, part)
+	src, size, err := openPart(from, part)
 	if err != nil {
 		return err
 	}

@@ -154,16 +154,16 @@ func TestAStorageThatFallsSilent(t *testing.T) {
 		defer theirs.Close()
 		go func() {
 			for range 3 {
-				time.Sleep(silence - time.Second)
+				time.Sleep(idleTimeout - time.Second)
 				_, _ = theirs.Write([]byte("x"))
 			}
 		}()
 		began := time.Now()
-		got, err := io.ReadAll(lively{ours})
-		if took := time.Since(began); len(got) != 3 || !errors.Is(err, os.ErrDeadlineExceeded) || took != 3*(silence-time.Second)+silence {
+		got, err := io.ReadAll(idleTimeoutConn{ours})
+		if took := time.Since(began); len(got) != 3 || !errors.Is(err, os.ErrDeadlineExceeded) || took != 3*(idleTimeout-time.Second)+idleTimeout {
 			t.Errorf("%q after %s: %v", got, took, err)
 		}
-		if _, err := (lively{ours}).Write([]byte("x")); !errors.Is(err, os.ErrDeadlineExceeded) {
+		if _, err := (idleTimeoutConn{ours}).Write([]byte("x")); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("nobody takes it: %v", err)
 		}
 	})

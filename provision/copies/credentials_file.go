@@ -10,13 +10,13 @@ import (
 	"gopkg.in/ini.v1"
 
 	"github.com/ha-install/ha-install/inventory/usertext"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
 // fileCredentials reads a file in the form of ~/.aws/credentials; "" is the
 // user's own. minio's reader fails on UTF-16, and its errors quote the secret.
 func fileCredentials(file string) (*credentials.Credentials, error) {
-	file = cmp.Or(file, os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), host.Absolute("~/.aws/credentials", ""))
+	file = cmp.Or(file, os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), sshconn.Absolute("~/.aws/credentials", ""))
 	text, err := usertext.ReadFile(file, usertext.Lines)
 	if err != nil {
 		return nil, err

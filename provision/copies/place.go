@@ -17,6 +17,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/provision/sshhost"
 )
 
 // files is a storage backend. Paths use slashes and are relative to the location.
@@ -49,7 +51,7 @@ func (p *Place) Close() { p.end() }
 // Open connects to an SFTP server, or creates an S3 client without sending a
 // request. Relative paths start at baseDir.
 func Open(ctx context.Context, c inventory.BackupCopy, baseDir string) (*Place, error) {
-	at, err := c.Place()
+	at, err := c.Destination()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.To, err)
 	}
@@ -72,24 +74,24 @@ func Open(ctx context.Context, c inventory.BackupCopy, baseDir string) (*Place, 
 }
 
 // ServerConfig says how an SFTP server is reached from this machine.
-func ServerConfig(ctx context.Context, c inventory.BackupCopy, baseDir string) (host.Config, error) {
-	at, err := c.Place()
+func ServerConfig(ctx context.Context, c inventory.BackupCopy, baseDir string) (sshconn.Config, error) {
+	at, err := c.Destination()
 	if err != nil {
-		return host.Config{}, fmt.Errorf("%s: %w", c.To, err)
+		return sshconn.Config{}, fmt.Errorf("%s: %w", c.To, err)
 	}
 	ssh := c.SSH
 	ssh.User, ssh.Port = at.User, at.Port
 	// An empty Cluster: the cluster's SSH settings do not apply to this server.
-	return host.ConfigFor(ctx, &inventory.Cluster{}, inventory.Host{Name: c.To, Address: at.Host, SSH: ssh}, baseDir)
+	return sshconn.ConfigFor(ctx, &inventory.Cluster{}, inventory.Host{Name: c.To, Address: at.Host, SSH: ssh}, baseDir)
 }
 
 // OnServer opens a location on an SFTP server, using config.
-func OnServer(ctx context.Context, c inventory.BackupCopy, config host.Config) (*Place, error) {
-	at, err := c.Place()
+func OnServer(ctx context.Context, c inventory.BackupCopy, config sshconn.Config) (*Place, error) {
+	at, err := c.Destination()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.To, err)
 	}
-	s, err := host.DialFiles(ctx, config)
+	s, err := sshhost.DialFiles(ctx, config)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +100,7 @@ func OnServer(ctx context.Context, c inventory.BackupCopy, config host.Config) (
 
 // OnHost opens a location on a cluster host.
 func OnHost(ctx context.Context, c inventory.BackupCopy, h host.Host) (*Place, error) {
-	at, err := c.Place()
+	at, err := c.Destination()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.To, err)
 	}
@@ -188,7 +190,7 @@ func (c Copy) check(ctx context.Context, part string) error {
 		return err
 	}
 	defer r.Close()
-	w := &watched{r: r}
+	w := &errorTrackingReader{r: r}
 	err = c.Manifest.Check(ctx, part, w)
 	if err != nil && w.err == nil && ctx.Err() == nil {
 		err = &damageError{err}
@@ -196,13 +198,13 @@ func (c Copy) check(ctx context.Context, part string) error {
 	return err
 }
 
-// watched is a reader that records read errors.
-type watched struct {
+// errorTrackingReader is a reader that records read errors.
+type errorTrackingReader struct {
 	r   io.Reader
 	err error
 }
 
-func (w *watched) Read(p []byte) (int, error) {
+func (w *errorTrackingReader) Read(p []byte) (int, error) {
 	n, err := w.r.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		w.err = err
@@ -272,7 +274,7 @@ func (p *Place) Fetch(ctx context.Context, dir, directory string, want backup.Ex
 		}
 		return r, err
 	}
-	if err := store.Room(c.Manifest.Bytes()); err != nil {
+	if err := store.CheckSpace(c.Manifest.Bytes()); err != nil {
 		return backup.Report{}, err
 	}
 	d, err := store.Receive(c.Manifest)
@@ -282,9 +284,9 @@ func (p *Place) Fetch(ctx context.Context, dir, directory string, want backup.Ex
 	defer d.Close()
 	for _, part := range c.Manifest.Parts() {
 		if part == backup.ManifestFile {
-			err = d.TakeBytes(ctx, part, data)
+			err = d.WritePartBytes(ctx, part, data)
 		} else {
-			err = p.take(ctx, d, path.Join(dir, part), c.Manifest.Size(part))
+			err = p.downloadPart(ctx, d, path.Join(dir, part), c.Manifest.Size(part))
 		}
 		if err != nil {
 			return backup.Report{}, p.failed("fetch", err)
@@ -298,19 +300,19 @@ func (p *Place) Fetch(ctx context.Context, dir, directory string, want backup.Ex
 	return r, err
 }
 
-// take downloads at most size+1 bytes of a part. The extra byte reveals an
+// downloadPart downloads at most size+1 bytes of a part. The extra byte reveals an
 // oversized file, and free space was checked only for size.
-func (p *Place) take(ctx context.Context, d *backup.Draft, file string, size int64) error {
+func (p *Place) downloadPart(ctx context.Context, d *backup.Draft, file string, size int64) error {
 	r, err := p.files.open(ctx, file)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	return d.Take(ctx, path.Base(file), io.LimitReader(r, size+1))
+	return d.WritePart(ctx, path.Base(file), io.LimitReader(r, size+1))
 }
 
-// opened opens a local part and returns its size.
-func opened(from, part string) (*os.File, int64, error) {
+// openPart opens a local part and returns its size.
+func openPart(from, part string) (*os.File, int64, error) {
 	f, err := os.Open(filepath.Join(from, part))
 	if err != nil {
 		return nil, 0, err

@@ -16,12 +16,13 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/sftpio"
 )
 
 // server keeps copies on an SFTP server. Like backup.Store, it writes to a hidden
 // directory and then renames it.
 type server struct {
-	*host.FileServer
+	*sftpio.FileServer
 	root string
 	name string // for errors
 }
@@ -75,7 +76,7 @@ func (s *server) fill(ctx context.Context, from, draft string, parts []string, c
 	if err := s.Chmod(s.at(draft), 0o700); err != nil {
 		return err
 	}
-	if err := s.room(from, draft, parts); err != nil {
+	if err := s.checkSpace(from, draft, parts); err != nil {
 		return err
 	}
 	for _, part := range parts {
@@ -95,23 +96,23 @@ func (s *server) fill(ctx context.Context, from, draft string, parts []string, c
 	return nil
 }
 
-// room checks that all parts fit, if the server reports its free space.
-func (s *server) room(from, draft string, parts []string) error {
+// checkSpace checks that all parts fit, if the server reports its free space.
+func (s *server) checkSpace(from, draft string, parts []string) error {
 	var need int64
 	for _, part := range parts {
-		f, size, err := opened(from, part)
+		f, size, err := openPart(from, part)
 		if err != nil {
 			return err
 		}
 		f.Close()
 		need += size
 	}
-	return s.full(draft, need)
+	return s.noSpaceError(draft, need)
 }
 
-// full returns a *host.NoSpaceError if need bytes do not fit. It returns nil if
+// noSpaceError returns a *host.NoSpaceError if need bytes do not fit. It returns nil if
 // the server does not report free space.
-func (s *server) full(dir string, need int64) error {
+func (s *server) noSpaceError(dir string, need int64) error {
 	vfs, err := s.StatVFS(s.at(dir))
 	if err != nil {
 		return nil
@@ -123,7 +124,7 @@ func (s *server) full(dir string, need int64) error {
 }
 
 func (s *server) upload(ctx context.Context, from, draft, part string) (err error) {
-	src, size, err := opened(from, part)
+	src, size, err := openPart(from, part)
 	if err != nil {
 		return err
 	}
@@ -146,7 +147,7 @@ func (s *server) upload(ctx context.Context, from, draft, part string) (err erro
 	case errors.Is(err, sftp.ErrSSHFxConnectionLost), errors.Is(err, io.EOF):
 		return fmt.Errorf("%s: the connection was lost during the upload: %w", part, err)
 	}
-	if full := s.full(draft, max(size-sent.n, 1<<20)); full != nil { // SFTP itself only says "failure"
+	if full := s.noSpaceError(draft, max(size-sent.n, 1<<20)); full != nil { // SFTP itself only says "failure"
 		return full
 	}
 	return fmt.Errorf("%s: %w", part, err)
@@ -204,8 +205,8 @@ func (s *server) remove(_ context.Context, dir string, _ []string) error {
 	return nil
 }
 
-// abandoned is the age after which a hidden directory counts as abandoned.
-const abandoned = 24 * time.Hour
+// abandonedAfter is the age after which a hidden directory counts as abandoned.
+const abandonedAfter = 24 * time.Hour
 
 // sweep removes abandoned uploads, ignoring errors. newest was just written, so
 // its modification time serves as the server's clock.
@@ -220,7 +221,7 @@ func (s *server) sweep(dir, newest string) {
 	}
 	for _, info := range found {
 		name, hidden := strings.CutPrefix(strings.TrimSuffix(info.Name(), partSuffix), ".")
-		if hidden && info.IsDir() && backup.IsName(name) && now.ModTime().Sub(info.ModTime()) > abandoned {
+		if hidden && info.IsDir() && backup.IsName(name) && now.ModTime().Sub(info.ModTime()) > abandonedAfter {
 			_ = s.clear(path.Join(dir, info.Name()))
 		}
 	}

@@ -13,8 +13,10 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/provision/sshhost"
 	"github.com/ha-install/ha-install/test/snapdb"
 	"github.com/ha-install/ha-install/test/sshd"
 )
@@ -39,7 +41,7 @@ func made(t testing.TB, dir string, at time.Time, bytesAtLeast int) backup.Entry
 	if s.Bytes < int64(bytesAtLeast) {
 		t.Fatalf("the snapshot has %d bytes, want %d", s.Bytes, bytesAtLeast)
 	}
-	path, err := d.Commit(backup.Manifest{Cluster: "prod", Quorum: true, Verdict: etcd.Pass, Snapshot: s})
+	path, err := d.Commit(backup.Manifest{Cluster: "prod", Quorum: true, Verdict: quorum.Pass, Snapshot: s})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,8 +128,8 @@ func TestSFTP(t *testing.T) {
 // "backup create" opens for reading.
 func TestOnHost(t *testing.T) {
 	s := sshd.New(t, sshd.Options{Shims: sshd.Shims(t)})
-	h, err := host.Dial(bg, host.Config{Name: "cp-1", Address: s.Host(), Port: s.Port(), User: "root",
-		IdentityFiles: []host.Identity{{Path: s.KeyFile, Required: true}}, KnownHosts: []string{s.KnownHosts(t)}})
+	h, err := sshhost.Dial(bg, sshconn.Config{Name: "cp-1", Address: s.Host(), Port: s.Port(), User: "root",
+		IdentityFiles: []sshconn.Identity{{Path: s.KeyFile, Required: true}}, KnownHosts: []string{s.KnownHosts(t)}})
 	if err != nil {
 		t.Fatal(err)
 	}

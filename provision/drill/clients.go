@@ -39,7 +39,7 @@ func (d *drillRun) createNamespace() phase.Phase {
 		if err != nil {
 			return err
 		}
-		d.namespace, err = client.PassingNamespace(ctx, DrillNamespace)
+		d.namespace, err = client.CreateTempNamespace(ctx, DrillNamespace)
 		return err
 	}}
 }
@@ -57,7 +57,7 @@ func (d *drillRun) deleteNamespace(ctx context.Context, run *phase.Runner) error
 		if err != nil {
 			return fmt.Errorf("deleting the drill's namespace: %w\n  run: kubectl delete namespace %s", err, d.namespace)
 		}
-		return client.LeaveNamespace(ctx, d.namespace, namespaceDeleteWait, phase.Teller(ctx))
+		return client.DeleteTempNamespace(ctx, d.namespace, namespaceDeleteWait, phase.Teller(ctx))
 	}})})
 }
 

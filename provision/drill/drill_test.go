@@ -85,7 +85,7 @@ func TestChoose(t *testing.T) {
 }
 
 func TestArguments(t *testing.T) {
-	p := Place{VIP: "198.51.100.10", SSHPort: 2222, Masters: []string{"198.51.100.22"}, Others: []string{"198.51.100.22", "198.51.100.31"}}
+	p := HostNetwork{VIP: "198.51.100.10", SSHPort: 2222, Masters: []string{"198.51.100.22"}, Others: []string{"198.51.100.22", "198.51.100.31"}}
 	for name, want := range map[string]string{
 		"apiserver":          "component kube-apiserver",
 		"etcd":               "component etcd",
@@ -220,14 +220,14 @@ func TestScriptsAreWhatAShellReads(t *testing.T) {
 			t.Errorf("%s: %v\n%s", name, err, out)
 		}
 	}
-	for _, arguments := range [][]string{scenario(t, "master").Arguments(Place{VIP: "198.51.100.10", SSHPort: 22, Others: []string{"198.51.100.1"}})} {
+	for _, arguments := range [][]string{scenario(t, "master").Arguments(HostNetwork{VIP: "198.51.100.10", SSHPort: 22, Others: []string{"198.51.100.1"}})} {
 		for _, a := range arguments {
 			if strings.ContainsAny(a, " \t%$\"'\\") {
 				t.Errorf("argument %q has what systemd would read", a)
 			}
 		}
 	}
-	if !slices.Contains(StartCommand("/lock", "x"), fmt.Sprint(int(MostTime.Seconds()))) {
+	if !slices.Contains(StartCommand("/lock", "x"), fmt.Sprint(int(MaxFaultDuration.Seconds()))) {
 		t.Error("an injection has no end of its own")
 	}
 }

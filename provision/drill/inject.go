@@ -1,7 +1,7 @@
 package drill
 
 import (
-	_ "embed" // for the scripts
+	_ "embed"
 	"strconv"
 	"time"
 )
@@ -21,13 +21,13 @@ var (
 // step's unit, because later runs wait for those.
 const Unit = "ha-drill.service"
 
-// MostTime is the longest that a fault lasts, even if nothing ends it.
-const MostTime = 3 * time.Minute
+// MaxFaultDuration is the longest that a fault lasts, even if nothing ends it.
+const MaxFaultDuration = 3 * time.Minute
 
 // StartCommand injects a fault on a host and returns once it is active. lock is the host's lock
 // directory; the fault also ends when the lock holder exits. Arguments must not contain spaces.
 func StartCommand(lock string, arguments ...string) []string {
-	seconds := strconv.Itoa(int(MostTime.Seconds()))
+	seconds := strconv.Itoa(int(MaxFaultDuration.Seconds()))
 	return append([]string{"sh", "-c", startScript, "sh", Unit, seconds, lock, injectScript, undoScript}, arguments...)
 }
 

@@ -161,7 +161,7 @@ func (d *drillRun) endInjection(ctx context.Context, h host.Host) error {
 	defer cancel()
 	out, err := h.Run(ctx, host.Command{Argv: EndCommand()})
 	if err != nil {
-		return fmt.Errorf("repairing: %w\n  the host repairs itself within %s", err, MostTime)
+		return fmt.Errorf("repairing: %w\n  the host repairs itself within %s", err, MaxFaultDuration)
 	}
 	if strings.TrimSpace(string(out)) != Held {
 		return &lostInjectionError{h.Name()}
@@ -267,7 +267,7 @@ func (d *drillRun) leaderSeenBy(ctx context.Context, what string, by inventory.H
 	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)
 	defer cancel()
 	if what == Etcd {
-		st, err := d.Etcd.Ask(ctx, by.Name)
+		st, err := d.Etcd.MemberStatus(ctx, by.Name)
 		if err != nil {
 			return ""
 		}

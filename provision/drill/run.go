@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/system"
@@ -53,8 +54,8 @@ type drillRun struct {
 	*session.Session
 	options Options
 	report  Report
-	names   map[etcd.MemberID]string // host names by member ID
-	image   string                   // image of the test pods; "" if there is none
+	names   map[quorum.MemberID]string // host names by member ID
+	image   string                     // image of the test pods; "" if there is none
 	// namespace holds the drill's objects; "" until it is created.
 	namespace string
 }
@@ -64,7 +65,7 @@ func (d *drillRun) run(ctx context.Context, run *phase.Runner) (err error) {
 	return run.Run(ctx, []phase.Stage{
 		phase.One(d.ready()),
 		phase.One(d.createNamespace()),
-		phase.InTurn(d.options.Scenarios, d.scenario),
+		phase.InSequence(d.options.Scenarios, d.scenario),
 	})
 }
 
@@ -77,7 +78,7 @@ func (d *drillRun) ready() phase.Phase {
 func (d *drillRun) clusterHealthy() phase.Check {
 	return phase.Check{Name: "a cluster without problems", Run: func(ctx context.Context) error {
 		st := status.Collect(ctx, d.Session)
-		if st.State == etcd.Pass {
+		if st.State == quorum.Pass {
 			return nil
 		}
 		problems := st.Problems
@@ -105,12 +106,12 @@ func (d *drillRun) facts(ctx context.Context) (Facts, error) {
 	for _, ih := range d.Cluster.ControlPlanes() {
 		f.Masters = append(f.Masters, ih.Name)
 	}
-	v, err := d.Etcd.Gate(ctx, etcd.Want{What: "drill", AllHealthy: true}, etcd.PreGateBudget)
+	v, err := d.Etcd.Gate(ctx, quorum.Want{What: "drill", AllHealthy: true}, etcd.PreGateBudget)
 	if err != nil {
 		return f, err
 	}
 	f.Leaders[Etcd] = v.LeaderName
-	d.names = map[etcd.MemberID]string{}
+	d.names = map[quorum.MemberID]string{}
 	for _, m := range v.Members {
 		d.names[m.ID] = m.Name
 	}
@@ -141,8 +142,8 @@ func (d *drillRun) facts(ctx context.Context) (Facts, error) {
 }
 
 // injectionTarget returns the addresses and SSH port that fault injection on victim needs.
-func (d *drillRun) injectionTarget(ctx context.Context, victim inventory.Host) Place {
-	p := Place{VIP: d.Cluster.Spec.LoadBalancer.VIP, SSHPort: liveness.SSHEndpointOf(ctx, d.Session, victim).Port}
+func (d *drillRun) injectionTarget(ctx context.Context, victim inventory.Host) HostNetwork {
+	p := HostNetwork{VIP: d.Cluster.Spec.LoadBalancer.VIP, SSHPort: liveness.SSHEndpointOf(ctx, d.Session, victim).Port}
 	for _, ih := range d.Cluster.Spec.Hosts {
 		if ih.Name == victim.Name {
 			continue

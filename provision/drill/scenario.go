@@ -100,23 +100,23 @@ type Target struct {
 	Leads []string
 }
 
-// leastMasters is how many it takes to lose one and keep quorum.
-const leastMasters = 3
+// minMasters is how many it takes to lose one and keep quorum.
+const minMasters = 3
 
 // Choose finds the host where the scenario matters most.
 func (s Scenario) Choose(f Facts) Target {
 	if s.kind == kindBalancer {
 		return s.chooseBalancer(f)
 	}
-	if len(f.Masters) < leastMasters {
+	if len(f.Masters) < minMasters {
 		return Target{LeftOut: fmt.Sprintf("%d masters cannot lose one", len(f.Masters))}
 	}
 	host := f.Leaders[s.leads]
 	if !slices.Contains(f.Masters, host) {
 		return Target{LeftOut: "no master of the inventory leads " + s.leads}
 	}
-	t := Target{Host: host, Why: "it leads " + s.leads, Votes: s.takesEtcd()}
-	for _, what := range s.takes() {
+	t := Target{Host: host, Why: "it leads " + s.leads, Votes: s.disruptsEtcd()}
+	for _, what := range s.disrupts() {
 		if f.Leaders[what] == host {
 			t.Leads = append(t.Leads, what)
 		}
@@ -136,8 +136,8 @@ func (s Scenario) chooseBalancer(f Facts) Target {
 	return Target{Host: f.VIPHolder, Why: "it holds the virtual IP"}
 }
 
-// takes returns the components that the target can no longer lead.
-func (s Scenario) takes() []string {
+// disrupts returns the components that the target can no longer lead.
+func (s Scenario) disrupts() []string {
 	switch {
 	case s.kind == kindMaster || s.kind == kindPartition:
 		return []string{Etcd, Scheduler, ControllerManager}
@@ -149,13 +149,13 @@ func (s Scenario) takes() []string {
 	return nil
 }
 
-func (s Scenario) takesEtcd() bool { return slices.Contains(s.takes(), Etcd) }
+func (s Scenario) disruptsEtcd() bool { return slices.Contains(s.disrupts(), Etcd) }
 
 // HostIsOff reports whether the scenario can run by powering off the host.
 func (s Scenario) HostIsOff() bool { return s.kind == kindMaster }
 
-// Place holds the network details that the injection script needs.
-type Place struct {
+// HostNetwork holds the network details that the injection script needs.
+type HostNetwork struct {
 	VIP     string   // "" without one
 	SSHPort int      // that stays open
 	Masters []string // addresses of the other masters
@@ -163,7 +163,7 @@ type Place struct {
 }
 
 // Arguments returns the scenario's arguments for StartCommand.
-func (s Scenario) Arguments(p Place) []string {
+func (s Scenario) Arguments(p HostNetwork) []string {
 	vip := p.VIP
 	if vip == "" {
 		vip = "-"

@@ -248,7 +248,7 @@ func (w *workload) end(ctx context.Context) (*Workload, error) {
 	defer cancel()
 	client, err := w.d.AnyAPI(ctx)
 	if err == nil {
-		err = client.Withdraw(ctx, w.d.namespace, servesPod, replacedPod)
+		err = client.DeleteWorkloads(ctx, w.d.namespace, servesPod, replacedPod)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -70,14 +71,14 @@ func ClusterCA(ctx context.Context, s *session.Session) (*x509.CertPool, error) 
 		if err != nil {
 			return nil, err
 		}
-		data, err := h.ReadFile(ctx, path.Join(kube.PKIDir, "ca.crt"))
+		data, err := h.ReadFile(ctx, path.Join(kubehost.PKIDir, "ca.crt"))
 		if err != nil {
 			seen = append(seen, err)
 			continue
 		}
 		pool := x509.NewCertPool()
 		if !pool.AppendCertsFromPEM(data) {
-			return nil, fmt.Errorf("%s: %s/ca.crt holds no certificate", ih.Name, kube.PKIDir)
+			return nil, fmt.Errorf("%s: %s/ca.crt holds no certificate", ih.Name, kubehost.PKIDir)
 		}
 		return pool, nil
 	}
@@ -93,7 +94,7 @@ func servingCertificates(ctx context.Context, s *session.Session) (map[string]st
 		if err != nil {
 			return nil, err
 		}
-		data, err := h.ReadFile(ctx, path.Join(kube.PKIDir, "apiserver.crt"))
+		data, err := h.ReadFile(ctx, path.Join(kubehost.PKIDir, "apiserver.crt"))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -102,7 +103,7 @@ func servingCertificates(ctx context.Context, s *session.Session) (map[string]st
 		}
 		block, _ := pem.Decode(data)
 		if block == nil {
-			return nil, fmt.Errorf("%s: %s/apiserver.crt holds no certificate", ih.Name, kube.PKIDir)
+			return nil, fmt.Errorf("%s: %s/apiserver.crt holds no certificate", ih.Name, kubehost.PKIDir)
 		}
 		names[fingerprint(block.Bytes)] = ih.Name
 	}

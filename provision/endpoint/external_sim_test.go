@@ -19,7 +19,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/endpoint"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/test/casets"
@@ -42,7 +42,7 @@ func servedBy(t *testing.T, ca *pki.CASet, address string) *tls.Certificate {
 	t.Helper()
 	pem := map[string][]byte{}
 	for _, f := range ca.Files() {
-		pem[strings.TrimPrefix(f.Path, kube.PKIDir+"/")] = f.Content
+		pem[strings.TrimPrefix(f.Path, kubehost.PKIDir+"/")] = f.Content
 	}
 	pair, err := tls.X509KeyPair(pem[pki.CACert], pem["ca.key"])
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 const (
@@ -19,24 +21,24 @@ const (
 
 // Do gates an operation and performs it within MaxAge of the last probe. It returns the
 // verdict that the decision was based on.
-func (m *Members) Do(ctx context.Context, op Operation, w Want, budget time.Duration) (Verdict, error) {
+func (m *Members) Do(ctx context.Context, op quorum.Operation, w quorum.Want, budget time.Duration) (quorum.Verdict, error) {
 	w.Op = &op
 	v, err := m.Gate(ctx, w, budget)
 	if err != nil {
 		return v, err
 	}
 	if age := m.now().Sub(v.At); age > MaxAge {
-		return v, fmt.Errorf("%s: the last quorum check is %s old; the limit is %s", op, shortDuration(age), shortDuration(MaxAge))
+		return v, fmt.Errorf("%s: the last quorum check is %s old; the limit is %s", op, quorum.ShortDuration(age), quorum.ShortDuration(MaxAge))
 	}
 	target, _ := v.Find(op.ID, op.PeerURL)
 	ctx, cancel := context.WithTimeout(ctx, budget)
 	defer cancel()
 	switch op.Kind {
-	case OpAddLearner:
+	case quorum.OpAddLearner:
 		_, err = m.AddLearner(ctx, op.PeerURL, op.Host)
-	case OpPromote:
+	case quorum.OpPromote:
 		err = m.Promote(ctx, target.ID)
-	case OpRemoveLearner, OpRemoveDead, OpRemoveLive:
+	case quorum.OpRemoveLearner, quorum.OpRemoveDead, quorum.OpRemoveLive:
 		err = m.remove(ctx, target.ID, func(ctx context.Context) error {
 			_, err := m.Gate(ctx, w, budget)
 			return err
@@ -51,11 +53,11 @@ func (m *Members) Do(ctx context.Context, op Operation, w Want, budget time.Dura
 // success. An existing voter is an error: kubeadm would start it on an empty directory,
 // and it would crash. etcd refuses adds for 5 s after a voter reconnects, so AddLearner
 // retries until ctx ends.
-func (m *Members) AddLearner(ctx context.Context, peerURL, name string) (Listed, error) {
-	var found Listed
-	err := m.change(ctx, "add learner "+name, 0, func(ctx context.Context, list []Listed) (bool, error) {
+func (m *Members) AddLearner(ctx context.Context, peerURL, name string) (quorum.Listed, error) {
+	var found quorum.Listed
+	err := m.change(ctx, "add learner "+name, 0, func(ctx context.Context, list []quorum.Listed) (bool, error) {
 		for _, l := range list {
-			if !hasURL(l.PeerURLs, peerURL) {
+			if !quorum.HasURL(l.PeerURLs, peerURL) {
 				continue
 			}
 			if !l.Learner {
@@ -74,9 +76,9 @@ func (m *Members) AddLearner(ctx context.Context, peerURL, name string) (Listed,
 
 // Promote makes a learner a voter. Until ctx ends it retries while the learner
 // is not in sync with the leader.
-func (m *Members) Promote(ctx context.Context, id MemberID) error {
-	return m.change(ctx, "promote "+id.String(), 0, func(_ context.Context, list []Listed) (bool, error) {
-		i := slices.IndexFunc(list, func(l Listed) bool { return l.ID == id })
+func (m *Members) Promote(ctx context.Context, id quorum.MemberID) error {
+	return m.change(ctx, "promote "+id.String(), 0, func(_ context.Context, list []quorum.Listed) (bool, error) {
+		i := slices.IndexFunc(list, func(l quorum.Listed) bool { return l.ID == id })
 		if i < 0 {
 			return false, errors.New("it is not in the member list")
 		}
@@ -90,14 +92,16 @@ func (m *Members) Promote(ctx context.Context, id MemberID) error {
 // Remove removes a member by ID, and moves leadership away from it first. An unlisted
 // member is success. We do not rely on kubeadm reset: it exits with 0 even if the removal
 // fails.
-func (m *Members) Remove(ctx context.Context, id MemberID) error { return m.remove(ctx, id, nil) }
+func (m *Members) Remove(ctx context.Context, id quorum.MemberID) error {
+	return m.remove(ctx, id, nil)
+}
 
-func (m *Members) remove(ctx context.Context, id MemberID, again func(context.Context) error) error {
+func (m *Members) remove(ctx context.Context, id quorum.MemberID, again func(context.Context) error) error {
 	if id == 0 {
 		return errors.New("remove: no member ID")
 	}
-	return m.change(ctx, "remove "+id.String(), id, func(_ context.Context, list []Listed) (bool, error) {
-		return !slices.ContainsFunc(list, func(l Listed) bool { return l.ID == id }), nil
+	return m.change(ctx, "remove "+id.String(), id, func(_ context.Context, list []quorum.Listed) (bool, error) {
+		return !slices.ContainsFunc(list, func(l quorum.Listed) bool { return l.ID == id }), nil
 	}, func(ctx context.Context, c *conn) error {
 		if s, err := c.status(ctx); err == nil && s.Leader == id {
 			// Best effort: removing the leader is safe, but costs an election. A ghost leader may be
@@ -115,10 +119,10 @@ func (m *Members) remove(ctx context.Context, id MemberID, again func(context.Co
 // result, then lists again: a request whose leader died may or may not have been applied.
 // It avoids the member being removed, because etcd 3.6 panics on Status after its removal.
 // again, if not nil, can veto each retry: the failure may mean that another vote is lost.
-func (m *Members) change(ctx context.Context, what string, going MemberID, done func(context.Context, []Listed) (bool, error), act func(context.Context, *conn) error, again func(context.Context) error) error {
+func (m *Members) change(ctx context.Context, what string, going quorum.MemberID, done func(context.Context, []quorum.Listed) (bool, error), act func(context.Context, *conn) error, again func(context.Context) error) error {
 	var last error
 	tried := false
-	l := lister{m: m, going: going}
+	l := lister{m: m, avoid: going}
 	for {
 		list, err := l.list(ctx)
 		if err == nil {
@@ -156,20 +160,20 @@ func (m *Members) change(ctx context.Context, what string, going MemberID, done 
 type lister struct {
 	m     *Members
 	conn  *conn
-	going MemberID // a member to avoid
-	skip  []string // its peer URLs, once they are known
+	avoid quorum.MemberID // a member to avoid
+	skip  []string        // its peer URLs, once they are known
 }
 
-func (l *lister) list(ctx context.Context) ([]Listed, error) {
+func (l *lister) list(ctx context.Context) ([]quorum.Listed, error) {
 	if l.conn != nil {
 		if list, err := l.conn.list(ctx, false); err == nil {
 			return list, nil
 		}
 	}
-	c, list, err := l.m.quorate(ctx, l.going, l.skip)
+	c, list, err := l.m.quorate(ctx, l.avoid, l.skip)
 	l.conn = c
 	for _, o := range list {
-		if o.ID == l.going {
+		if o.ID == l.avoid {
 			l.skip = o.PeerURLs
 		}
 	}
@@ -181,11 +185,11 @@ const namePoll = 100 * time.Millisecond
 
 // AwaitName waits until the other members list the member's name. That proves that it runs
 // and has written through quorum.
-func (m *Members) AwaitName(ctx context.Context, id MemberID) error {
-	l := lister{m: m, going: id}
+func (m *Members) AwaitName(ctx context.Context, id quorum.MemberID) error {
+	l := lister{m: m, avoid: id}
 	for {
 		list, err := l.list(ctx)
-		if slices.ContainsFunc(list, func(o Listed) bool { return o.ID == id && o.Name != "" }) {
+		if slices.ContainsFunc(list, func(o quorum.Listed) bool { return o.ID == id && o.Name != "" }) {
 			return nil
 		}
 		if pausing := pause(ctx, namePoll); pausing != nil {
@@ -210,7 +214,7 @@ func definiteRefusal(err error) bool {
 
 // quorate finds a member that can read the list through quorum. It tries the leader first
 // and the going member last.
-func (m *Members) quorate(ctx context.Context, going MemberID, skip []string) (*conn, []Listed, error) {
+func (m *Members) quorate(ctx context.Context, going quorum.MemberID, skip []string) (*conn, []quorum.Listed, error) {
 	seen := m.answering(ctx, skip)
 	rank := func(s seenMember) int {
 		switch s.status.MemberID {
@@ -227,7 +231,7 @@ func (m *Members) quorate(ctx context.Context, going MemberID, skip []string) (*
 		if s.status.Learner {
 			continue
 		}
-		var list []Listed
+		var list []quorum.Listed
 		if list, err = s.conn.list(ctx, false); err == nil {
 			return s.conn, list, nil
 		}
@@ -239,7 +243,7 @@ func (m *Members) quorate(ctx context.Context, going MemberID, skip []string) (*
 type seenMember struct {
 	target Target
 	conn   *conn
-	status *Status
+	status *quorum.Status
 }
 
 // leads reports whether the member considers itself the leader.
@@ -252,11 +256,11 @@ func (m *Members) answering(ctx context.Context, skip []string) []seenMember {
 	found := make([]seenMember, len(m.targets))
 	var wg sync.WaitGroup
 	for i, t := range m.targets {
-		if hasURL(skip, t.PeerURL) {
+		if quorum.HasURL(skip, t.PeerURL) {
 			continue
 		}
 		wg.Go(func() {
-			c, s := m.find(ctx, t, &View{Host: t.Name})
+			c, s := m.find(ctx, t, &quorum.View{Host: t.Name})
 			found[i] = seenMember{t, c, s}
 		})
 	}

@@ -18,6 +18,8 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // conn is one connection to one member, from one vantage point. Only a
@@ -147,23 +149,23 @@ func within[T any](ctx context.Context, d time.Duration, f func(context.Context)
 }
 
 // status fetches the member's status.
-func (c *conn) status(ctx context.Context) (*Status, error) {
+func (c *conn) status(ctx context.Context) (*quorum.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	r, err := c.maint.Status(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	return &Status{
-		ClusterID: MemberID(r.Header.ClusterId), MemberID: MemberID(r.Header.MemberId),
-		Leader: MemberID(r.Leader), Term: r.RaftTerm, RaftIndex: r.RaftIndex, AppliedIndex: r.RaftAppliedIndex,
+	return &quorum.Status{
+		ClusterID: quorum.MemberID(r.Header.ClusterId), MemberID: quorum.MemberID(r.Header.MemberId),
+		Leader: quorum.MemberID(r.Leader), Term: r.RaftTerm, RaftIndex: r.RaftIndex, AppliedIndex: r.RaftAppliedIndex,
 		Revision: r.Header.Revision, DBSize: r.DbSize, DBInUse: r.DbSizeInUse, DBQuota: r.DbSizeQuota,
 		Version: r.Version, Learner: r.IsLearner, Errors: r.Errors,
 	}, nil
 }
 
 // list reads the member list, through quorum unless local.
-func (c *conn) list(ctx context.Context, local bool) ([]Listed, error) {
+func (c *conn) list(ctx context.Context, local bool) ([]quorum.Listed, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	var opts []clientv3.OpOption
@@ -179,25 +181,25 @@ func (c *conn) list(ctx context.Context, local bool) ([]Listed, error) {
 	return listed(r.Members), nil
 }
 
-func listed(members []*pb.Member) []Listed {
-	out := make([]Listed, 0, len(members))
+func listed(members []*pb.Member) []quorum.Listed {
+	out := make([]quorum.Listed, 0, len(members))
 	for _, m := range members {
-		out = append(out, Listed{ID: MemberID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.IsLearner})
+		out = append(out, quorum.Listed{ID: quorum.MemberID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.IsLearner})
 	}
 	return out
 }
 
 // outcome explains why the member did not answer.
-func (c *conn) outcome(err error) (Outcome, string) {
+func (c *conn) outcome(err error) (quorum.Outcome, string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.dialErr != nil { // it was connected once; reconnecting failed
 		return classifyDial(c.dialErr), reason(c.dialErr)
 	}
 	if isTimeout(err) {
-		return Hung, "no answer in time"
+		return quorum.Hung, "no answer in time"
 	}
-	return Rejected, reason(err)
+	return quorum.Rejected, reason(err)
 }
 
 func isTimeout(err error) bool {
@@ -213,13 +215,10 @@ func isTimeout(err error) bool {
 		s.Code() == codes.Unavailable && containsAny(s.Message(), "context deadline exceeded", "i/o timeout")
 }
 
-// lateText is the error text of every request that timed out.
-const lateText = "timeout"
-
 // reason returns an error's text without gRPC's prefixes.
 func reason(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
-		return lateText
+		return quorum.TimeoutText
 	}
 	msg := err.Error()
 	if s, ok := status.FromError(err); ok {

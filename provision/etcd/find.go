@@ -3,6 +3,8 @@ package etcd
 import (
 	"context"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // hedge is the head start of a host's own connection over those through other hosts.
@@ -11,8 +13,8 @@ const hedge = 500 * time.Millisecond
 // answer is the result of one attempt to reach a member.
 type answer struct {
 	conn    *conn
-	status  *Status
-	attempt Attempt
+	status  *quorum.Status
+	attempt quorum.Attempt
 }
 
 // find connects to a target's member. The host's own connection gets a head start. Then
@@ -20,7 +22,7 @@ type answer struct {
 // is used if the own connection fails, or is still slow after the certificate was read: a
 // distant or busy host needs a second to log in. A ghost has no host, so only the others
 // try.
-func (m *Members) find(ctx context.Context, t Target, v *View) (*conn, *Status) {
+func (m *Members) find(ctx context.Context, t Target, v *quorum.View) (*conn, *quorum.Status) {
 	own := make(chan answer, 1)
 	ownDone := t.Dial == nil
 	start := hedge
@@ -40,7 +42,7 @@ func (m *Members) find(ctx context.Context, t Target, v *View) (*conn, *Status) 
 		}
 		ownDone = true
 		v.Attempts = append(v.Attempts, a.attempt)
-		if o := a.attempt.Outcome; o == Refused || o == Rejected {
+		if o := a.attempt.Outcome; o == quorum.Refused || o == quorum.Rejected {
 			return nil, nil // its own host's answer is conclusive
 		}
 	case <-timer.C:
@@ -71,7 +73,7 @@ func (m *Members) find(ctx context.Context, t Target, v *View) (*conn, *Status) 
 			continue
 		}
 		if !ownDone {
-			v.Attempts = append(v.Attempts, Attempt{Via: t.Name, Outcome: TimedOut, Err: "slow or down"})
+			v.Attempts = append(v.Attempts, quorum.Attempt{Via: t.Name, Outcome: quorum.TimedOut, Err: "slow or down"})
 		}
 		v.Via = seen.attempt.Via
 		return seen.conn, seen.status

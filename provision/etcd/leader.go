@@ -5,14 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // MoveLeader moves leadership to the given voter or, for 0, to the most advanced follower.
 // A target that already leads is success. The optional hold runs just before the request,
 // and its release just after: there is no leader in between.
-func (m *Members) MoveLeader(ctx context.Context, to MemberID, hold func() (release func())) error {
+func (m *Members) MoveLeader(ctx context.Context, to quorum.MemberID, hold func() (release func())) error {
 	var last error
-	var from MemberID
+	var from quorum.MemberID
 	for {
 		seen := m.answering(ctx, nil)
 		leader := slices.IndexFunc(seen, seenMember.leads)
@@ -55,8 +57,8 @@ func (m *Members) MoveLeader(ctx context.Context, to MemberID, hold func() (rele
 	}
 }
 
-func mostAdvanced(seen []seenMember, except MemberID) MemberID {
-	var best *Status
+func mostAdvanced(seen []seenMember, except quorum.MemberID) quorum.MemberID {
+	var best *quorum.Status
 	for _, s := range seen {
 		if s.status.MemberID == except || s.status.Learner {
 			continue
@@ -72,19 +74,19 @@ func mostAdvanced(seen []seenMember, except MemberID) MemberID {
 }
 
 // HashKVAll compares the data of all voters at one revision, within ctx. It returns nil
-// only if all answer and agree; a difference is a *QuorumError with verdict SPLIT. After a
+// only if all answer and agree; a difference is a *Error with verdict SPLIT. After a
 // restore, members can be ready and free of alarms yet hold different data.
-func (m *Members) HashKVAll(ctx context.Context) (Verdict, error) {
+func (m *Members) HashKVAll(ctx context.Context) (quorum.Verdict, error) {
 	for {
-		v := m.Look(ctx, Options{Hash: true, ReadOnly: true})
+		v := m.Probe(ctx, Options{Hash: true, ReadOnly: true})
 		switch {
-		case v.State == Split:
-			return v, v.stateError("compare data")
+		case v.State == quorum.Split:
+			return v, v.StateError("compare data")
 		case v.State.HasQuorum() && v.Healthy == v.Voters:
 			return v, nil
 		}
 		if err := pause(ctx, actPoll); err != nil {
-			return v, &QuorumError{What: "compare data", Reason: "not every voter could be asked", Verdict: v, Err: err}
+			return v, &quorum.Error{What: "compare data", Reason: "not every voter could be asked", Verdict: v, Err: err}
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/singleflight"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // Members observes and changes one cluster's members. It keeps one connection
@@ -29,7 +31,7 @@ type Members struct {
 	reading   singleflight.Group   // of certs, by host
 	forgotten map[string]int       // calls of Forget, by host
 	down      map[string]time.Time // by peer URL: when the member stopped answering
-	history   []Sample
+	history   []quorum.Sample
 	closed    bool
 }
 
@@ -106,43 +108,43 @@ func (m *Members) drop(r route, c *conn) {
 
 // reach gets the status of the member at url through a host. A kept connection
 // that fails is replaced by a new one once: the member may have restarted.
-func (m *Members) reach(ctx context.Context, url string, via Target) (*conn, *Status, Attempt) {
+func (m *Members) reach(ctx context.Context, url string, via Target) (*conn, *quorum.Status, quorum.Attempt) {
 	r := route{to: url, via: via.Name}
 	if c := m.kept(r); c != nil {
 		s, err := c.status(ctx)
 		if err == nil {
-			return c, s, Attempt{Via: via.Name, Outcome: Answered}
+			return c, s, quorum.Attempt{Via: via.Name, Outcome: quorum.Answered}
 		}
 		m.drop(r, c)
 		if isTimeout(err) {
-			return nil, nil, Attempt{Via: via.Name, Outcome: Hung, Err: "no answer in time"}
+			return nil, nil, quorum.Attempt{Via: via.Name, Outcome: quorum.Hung, Err: "no answer in time"}
 		}
 	}
 	cfg, err := m.clientTLS(ctx, via)
 	if err != nil {
 		// The certificate is read over SSH, so "not found" proves that the host works.
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, Attempt{Via: via.Name, Outcome: NoCertificate, Err: err.Error()}
+			return nil, nil, quorum.Attempt{Via: via.Name, Outcome: quorum.NoCertificate, Err: err.Error()}
 		}
-		return nil, nil, Attempt{Via: via.Name, Outcome: VantageDown, Err: strings.TrimPrefix(reason(errors.Unwrap(err)), via.Name+": ")}
+		return nil, nil, quorum.Attempt{Via: via.Name, Outcome: quorum.VantageDown, Err: strings.TrimPrefix(reason(errors.Unwrap(err)), via.Name+": ")}
 	}
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	c, err := connect(ctx, url, via, cfg)
 	if err != nil {
-		return nil, nil, Attempt{Via: via.Name, Outcome: classifyDial(err), Err: reason(err)}
+		return nil, nil, quorum.Attempt{Via: via.Name, Outcome: classifyDial(err), Err: reason(err)}
 	}
 	s, err := c.status(ctx)
 	if err != nil {
 		o, why := c.outcome(err)
 		c.Close()
-		return nil, nil, Attempt{Via: via.Name, Outcome: o, Err: why}
+		return nil, nil, quorum.Attempt{Via: via.Name, Outcome: o, Err: why}
 	}
 	if !m.keep(r, c) {
 		c.Close()
-		return nil, nil, Attempt{Via: via.Name, Outcome: VantageDown, Err: errClosed.Error()}
+		return nil, nil, quorum.Attempt{Via: via.Name, Outcome: quorum.VantageDown, Err: errClosed.Error()}
 	}
-	return c, s, Attempt{Via: via.Name, Outcome: Answered}
+	return c, s, quorum.Attempt{Via: via.Name, Outcome: quorum.Answered}
 }
 
 // tlsLifetime is how long a client certificate is used before it is read again.
@@ -184,11 +186,11 @@ func (m *Members) clientTLS(ctx context.Context, t Target) (*tls.Config, error) 
 }
 
 // remember stores a sample, so that later probes can judge stability.
-func (m *Members) remember(s Sample) {
+func (m *Members) remember(s quorum.Sample) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.history = append(m.history, s)
-	for len(m.history) > 0 && s.At.Sub(m.history[0].At) > sampleLifetime {
+	for len(m.history) > 0 && s.At.Sub(m.history[0].At) > quorum.SampleLifetime {
 		m.history = m.history[1:]
 	}
 }
@@ -197,7 +199,7 @@ func (m *Members) remember(s Sample) {
 func (m *Members) downSince(peerURL string, answered bool) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	key := normalURL(peerURL)
+	key := quorum.NormalURL(peerURL)
 	if answered {
 		delete(m.down, key)
 		return time.Time{}
@@ -233,7 +235,7 @@ func (e *notAllowedError) Unwrap() error { return e.error }
 func (m *Members) wasDown(peerURL string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return !m.down[normalURL(peerURL)].IsZero()
+	return !m.down[quorum.NormalURL(peerURL)].IsZero()
 }
 
 func containsAny(s string, subs ...string) bool {

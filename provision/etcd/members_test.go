@@ -10,6 +10,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // A certificate read or a dial must not block a probe, even if it ignores the context.
@@ -26,15 +28,15 @@ func TestHostsThatNeverAnswer(t *testing.T) {
 	}, nil)
 	defer m.Close()
 	began := time.Now()
-	v := m.Look(context.Background(), Options{})
+	v := m.Probe(context.Background(), Options{})
 	if took := time.Since(began); took > 5*time.Second {
 		t.Errorf("a look took %s", took)
 	}
-	if v.State != Unknown || v.Voters != 2 || v.Healthy != 0 {
+	if v.State != quorum.Unknown || v.Voters != 2 || v.Healthy != 0 {
 		t.Errorf("%s %s %v", v.State, v.Numbers, v.Reasons)
 	}
 	for _, r := range v.Members {
-		if r.State != MemberUnreachable || !strings.HasPrefix(r.Why, "ssh: timeout") || !r.HostDown {
+		if r.State != quorum.MemberUnreachable || !strings.HasPrefix(r.Why, "ssh: timeout") || !r.HostDown {
 			t.Errorf("%s: %s, %s", r.Name, r.State, r.Why)
 		}
 	}
@@ -63,7 +65,7 @@ func TestAMemberIsDialledOnce(t *testing.T) {
 func TestAClosedSetOfMembersAnswersNothing(t *testing.T) {
 	m := NewMembers(nil, nil)
 	m.Close()
-	if v := m.Look(context.Background(), Options{}); v.State != Unknown {
+	if v := m.Probe(context.Background(), Options{}); v.State != quorum.Unknown {
 		t.Errorf("nothing to look at: %s", v.State)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)

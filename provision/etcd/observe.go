@@ -10,6 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -26,15 +27,15 @@ type Options struct {
 	NoSpace bool
 }
 
-// Look observes and assesses the cluster once, and stores the sample.
-func (m *Members) Look(ctx context.Context, o Options) Verdict {
+// Probe observes and assesses the cluster once, and stores the sample.
+func (m *Members) Probe(ctx context.Context, o Options) quorum.Verdict {
 	o.ReadOnly = o.ReadOnly || o.NoSpace
 	obs := m.Observe(ctx, o)
 	raised := len(obs.Alarms)
 	if o.NoSpace {
-		obs.Alarms = slices.DeleteFunc(obs.Alarms, func(a Alarm) bool { return a.Kind == KindNoSpace })
+		obs.Alarms = slices.DeleteFunc(obs.Alarms, func(a quorum.Alarm) bool { return a.Kind == quorum.KindNoSpace })
 	}
-	v := Assess(obs)
+	v := quorum.Assess(obs)
 	if n := raised - len(obs.Alarms); n > 0 {
 		v.Warnings = append(v.Warnings, fmt.Sprintf("no write is accepted: %d NOSPACE alarms are raised, which this check ignores", n))
 	}
@@ -44,35 +45,35 @@ func (m *Members) Look(ctx context.Context, o Options) Verdict {
 	return v
 }
 
-// Judge probes the cluster. If it may be changing and ctx allows, it probes again after an
+// ProbeSettled probes the cluster. If it may be changing and ctx allows, it probes again after an
 // election timeout. Use it for reports; changes need Gate.
-func (m *Members) Judge(ctx context.Context, o Options) Verdict {
+func (m *Members) ProbeSettled(ctx context.Context, o Options) quorum.Verdict {
 	began := time.Now()
-	v := m.Look(ctx, o)
-	if !v.mayBeChanging() {
+	v := m.Probe(ctx, o)
+	if !v.MayBeChanging() {
 		return v
 	}
 	// A truncated probe would be worse than the one we have.
-	again := ElectionTimeout + time.Since(began)
+	again := quorum.ElectionTimeout + time.Since(began)
 	if deadline, bounded := ctx.Deadline(); bounded && time.Until(deadline) < again {
 		return v
 	}
-	if pause(ctx, ElectionTimeout) != nil {
+	if pause(ctx, quorum.ElectionTimeout) != nil {
 		return v
 	}
-	return m.Look(ctx, o)
+	return m.Probe(ctx, o)
 }
 
 // Observe queries all members in parallel and always returns what it saw. Apart from
 // HashKV it takes about six seconds at most, even if members hang.
-func (m *Members) Observe(ctx context.Context, o Options) Observation {
+func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	whole := ctx
 	ctx, cancel := context.WithTimeout(ctx, observeBudget)
 	defer cancel()
 	o.ReadOnly = o.ReadOnly || m.readOnly
-	obs := Observation{ReadOnly: o.ReadOnly, Hashed: o.Hash, Inputs: o.Inputs, Views: make([]View, len(m.targets))}
+	obs := quorum.Observation{ReadOnly: o.ReadOnly, Hashed: o.Hash, Inputs: o.Inputs, Views: make([]quorum.View, len(m.targets))}
 	for _, t := range m.targets {
-		obs.Hosts = append(obs.Hosts, Host{Name: t.Name, PeerURL: t.PeerURL})
+		obs.Hosts = append(obs.Hosts, quorum.Host{Name: t.Name, PeerURL: t.PeerURL})
 	}
 	conns := make([]*conn, len(m.targets))
 	led := make(chan *conn, len(m.targets)) // members with a leader, as they come
@@ -100,8 +101,8 @@ func (m *Members) Observe(ctx context.Context, o Options) Observation {
 }
 
 // view probes one target over its own connection, or else through other hosts.
-func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, o Options) (View, *conn) {
-	v := View{Host: t.Name, PeerURL: t.PeerURL}
+func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, o Options) (quorum.View, *conn) {
+	v := quorum.View{Host: t.Name, PeerURL: t.PeerURL}
 	c, first := m.find(ctx, t, &v)
 	m.inOrder(v.Attempts)
 	if c != nil {
@@ -124,16 +125,16 @@ func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, o Option
 }
 
 // inOrder sorts attempts in inventory order.
-func (m *Members) inOrder(attempts []Attempt) {
-	order := func(a Attempt) int {
+func (m *Members) inOrder(attempts []quorum.Attempt) {
+	order := func(a quorum.Attempt) int {
 		return slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == a.Via })
 	}
-	slices.SortStableFunc(attempts, func(a, b Attempt) int { return cmp.Compare(order(a), order(b)) })
+	slices.SortStableFunc(attempts, func(a, b quorum.Attempt) int { return cmp.Compare(order(a), order(b)) })
 }
 
 // details runs the remaining queries on a member in parallel, then fetches its status
 // again. By then it must have applied what the leader had at the start.
-func (m *Members) details(ctx context.Context, c *conn, v *View) {
+func (m *Members) details(ctx context.Context, c *conn, v *quorum.View) {
 	var wg sync.WaitGroup
 	// Hung requests must leave time for the final status.
 	asked, cancel := ctx, context.CancelFunc(func() {})
@@ -144,7 +145,7 @@ func (m *Members) details(ctx context.Context, c *conn, v *View) {
 	wg.Go(func() { v.Serializable = c.read(asked, clientv3.WithSerializable()) })
 	if !v.First.Learner { // a learner serves nothing else
 		wg.Go(func() {
-			v.Linearizable = repeated(asked, func(ctx context.Context) Read { return c.read(clientv3.WithRequireLeader(ctx)) })
+			v.Linearizable = repeated(asked, func(ctx context.Context) quorum.Read { return c.read(clientv3.WithRequireLeader(ctx)) })
 		})
 		wg.Go(func() {
 			l, err := c.list(asked, true)
@@ -162,7 +163,7 @@ func (m *Members) details(ctx context.Context, c *conn, v *View) {
 	s, err := c.status(ctx)
 	if err != nil {
 		out, why := c.outcome(err)
-		v.Attempts = append(v.Attempts, Attempt{Via: viaOf(v), Outcome: out, Err: why})
+		v.Attempts = append(v.Attempts, quorum.Attempt{Via: viaOf(v), Outcome: out, Err: why})
 		return
 	}
 	v.Last = s
@@ -172,7 +173,7 @@ func (m *Members) details(ctx context.Context, c *conn, v *View) {
 const lastStatus = 400 * time.Millisecond
 
 type listing struct {
-	list []Listed
+	list []quorum.Listed
 	err  error
 }
 
@@ -181,8 +182,8 @@ type listing struct {
 func repeated[T any](ctx context.Context, ask func(context.Context) T) T {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan T, int(CallTimeout/ElectionTimeout)+1)
-	again := time.NewTicker(ElectionTimeout)
+	answers := make(chan T, int(CallTimeout/quorum.ElectionTimeout)+1)
+	again := time.NewTicker(quorum.ElectionTimeout)
 	defer again.Stop()
 	for asked := 0; ; asked++ {
 		if asked < cap(answers) {
@@ -199,10 +200,10 @@ func repeated[T any](ctx context.Context, ask func(context.Context) T) T {
 // catchUp gives members a moment to reach the leader's first applied index. They were
 // queried at the same time, and may have been a few entries behind. If the leader does not
 // answer, its followers give a lower bound.
-func catchUp(ctx context.Context, views []View, conns []*conn) {
-	var ahead *Status
+func catchUp(ctx context.Context, views []quorum.View, conns []*conn) {
+	var ahead *quorum.Status
 	for _, v := range views {
-		if f := v.First; f != nil && f.Leader != 0 && (ahead == nil || tellsMore(f, ahead)) {
+		if f := v.First; f != nil && f.Leader != 0 && (ahead == nil || betterEvidence(f, ahead)) {
 			ahead = f
 		}
 	}
@@ -228,9 +229,9 @@ func catchUp(ctx context.Context, views []View, conns []*conn) {
 	wg.Wait()
 }
 
-// tellsMore reports whether s is better evidence than o of the leader's applied index.
-func tellsMore(s, o *Status) bool {
-	leads := func(s *Status) int {
+// betterEvidence reports whether s is better evidence than o of the leader's applied index.
+func betterEvidence(s, o *quorum.Status) bool {
+	leads := func(s *quorum.Status) int {
 		if s.Leader == s.MemberID {
 			return 1
 		}
@@ -239,7 +240,7 @@ func tellsMore(s, o *Status) bool {
 	return cmp.Or(cmp.Compare(s.Term, o.Term), cmp.Compare(leads(s), leads(o)), cmp.Compare(s.AppliedIndex, o.AppliedIndex)) > 0
 }
 
-func viaOf(v *View) string {
+func viaOf(v *quorum.View) string {
 	if v.Via != "" {
 		return v.Via
 	}
@@ -247,21 +248,21 @@ func viaOf(v *View) string {
 }
 
 // read gets one key of ours that need not exist.
-func (c *conn) read(ctx context.Context, opts ...clientv3.OpOption) Read {
+func (c *conn) read(ctx context.Context, opts ...clientv3.OpOption) quorum.Read {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	began := time.Now()
 	_, err := c.Get(ctx, probePrefix, opts...)
-	return Read{Done: true, Latency: units.Seconds(time.Since(began)), Err: text(err), Late: err != nil && isTimeout(err)}
+	return quorum.Read{Done: true, Latency: units.Seconds(time.Since(began)), Err: text(err), Late: err != nil && isTimeout(err)}
 }
 
 // ghosts returns the listed members that match no target.
-func (m *Members) ghosts(views []View) []Listed {
-	var out []Listed
+func (m *Members) ghosts(views []quorum.View) []quorum.Listed {
+	var out []quorum.Listed
 	for _, v := range views {
 		for _, l := range append(slices.Clone(v.Agreed), v.Local...) {
-			known := slices.ContainsFunc(m.targets, func(t Target) bool { return hasURL(l.PeerURLs, t.PeerURL) }) ||
-				slices.ContainsFunc(out, func(o Listed) bool { return o.ID == l.ID })
+			known := slices.ContainsFunc(m.targets, func(t Target) bool { return quorum.HasURL(l.PeerURLs, t.PeerURL) }) ||
+				slices.ContainsFunc(out, func(o quorum.Listed) bool { return o.ID == l.ID })
 			if !known && len(l.PeerURLs) > 0 {
 				out = append(out, l)
 			}
@@ -271,8 +272,8 @@ func (m *Members) ghosts(views []View) []Listed {
 }
 
 // ghostView looks for a member without a host through the hosts that we have.
-func (m *Members) ghostView(ctx context.Context, g Listed) (View, *conn) {
-	v := View{PeerURL: g.PeerURLs[0]}
+func (m *Members) ghostView(ctx context.Context, g quorum.Listed) (quorum.View, *conn) {
+	v := quorum.View{PeerURL: g.PeerURLs[0]}
 	ghost := Target{PeerURL: g.PeerURLs[0]}
 	if len(g.ClientURLs) > 0 {
 		ghost.RemoteURL = g.ClientURLs[0]

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/http"
 	"strings"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // clusterHeader carries the cluster ID in etcd's responses to peers.
@@ -15,8 +17,8 @@ const clusterHeader = "X-Etcd-Cluster-ID"
 // client certificate too. An etcd that has had no quorum since it started ignores clients
 // but answers there. That tells a member with pre-restore data from a hung one. The
 // channel gets 0 if there is no answer within DialTimeout.
-func (m *Members) askPeerPort(ctx context.Context, t Target) <-chan MemberID {
-	said := make(chan MemberID, 1)
+func (m *Members) askPeerPort(ctx context.Context, t Target) <-chan quorum.MemberID {
+	said := make(chan quorum.MemberID, 1)
 	if t.Dial == nil {
 		said <- 0
 		return said
@@ -31,7 +33,7 @@ func (m *Members) askPeerPort(ctx context.Context, t Target) <-chan MemberID {
 	return said
 }
 
-func (m *Members) peerCluster(ctx context.Context, t Target) (id MemberID, err error) {
+func (m *Members) peerCluster(ctx context.Context, t Target) (id quorum.MemberID, err error) {
 	ctx, cancel := context.WithTimeout(ctx, DialTimeout)
 	defer cancel()
 	cfg, err := m.clientTLS(ctx, t)

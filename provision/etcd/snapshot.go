@@ -12,6 +12,8 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // SnapshotInfo describes a snapshot whose trailer was verified.
@@ -20,56 +22,13 @@ type SnapshotInfo struct {
 	SHA256 string `json:"sha256"` // of the database, as the trailer says
 }
 
-// SnapshotSources ranks the voters that can provide a snapshot: healthy followers, then
-// the leader, with ties going to the most advanced. Without quorum any answering voter
-// qualifies; its snapshot may lack writes and must be labelled. It returns *QuorumError if
-// no voter answers or the cluster is SPLIT.
-func SnapshotSources(v Verdict) ([]Member, error) {
-	if r := byState(v); v.State == Split {
-		return nil, refused(v, Decision{Op: Operation{Kind: OpSnapshot}, Before: v.Numbers, After: v.Numbers, Reason: r.reason, Run: r.run, Definite: true})
-	}
-	sources := v.only(func(m Member) bool {
-		return m.Role == Voter && m.Host != "" && snapshotRank(v, m) > 0
-	})
-	slices.SortStableFunc(sources, func(x, y Member) int {
-		return cmp.Or(cmp.Compare(snapshotRank(v, x), snapshotRank(v, y)), cmp.Compare(y.AppliedIndex, x.AppliedIndex))
-	})
-	if len(sources) == 0 {
-		return nil, refused(v, Decision{Op: Operation{Kind: OpSnapshot}, Before: v.Numbers, After: v.Numbers, Reason: "no voter can provide a snapshot", Run: seeStatus})
-	}
-	return sources, nil
-}
-
-// snapshotRank ranks a voter as a snapshot source: 1 is best, 0 is unusable. A member that
-// is out of space has all the data; a diverged one does not.
-func snapshotRank(v Verdict, m Member) int {
-	switch m.State {
-	case MemberHealthy, MemberAlarm:
-	case MemberIsolated, MemberLagging, MemberLate, MemberFailing:
-		if v.State.HasQuorum() {
-			return 0 // it may lack what the majority has acknowledged
-		}
-	default:
-		return 0
-	}
-	switch {
-	case !v.State.HasQuorum():
-		return 1
-	case m.State == MemberAlarm:
-		return 3
-	case m.Leader:
-		return 2
-	}
-	return 1
-}
-
 // SnapshotStream is a snapshot being downloaded. Reaching io.EOF does not prove it intact:
 // use VerifySnapshot. The caller closes it.
 type SnapshotStream struct {
 	io.ReadCloser
 	Host    string
-	Member  MemberID
-	Cluster MemberID
+	Member  quorum.MemberID
+	Cluster quorum.MemberID
 	Size    int64 // of the database when it was asked for, in bytes; it may have grown
 	Leader  bool
 	Version string // of the member
@@ -89,10 +48,10 @@ func (m *Members) Snapshot(ctx context.Context, host string) (*SnapshotStream, e
 	}
 	finding, found := context.WithTimeout(ctx, observeBudget)
 	defer found()
-	view := View{Host: host}
+	view := quorum.View{Host: host}
 	c, status := m.find(finding, m.targets[i], &view)
 	if c == nil {
-		return nil, fmt.Errorf("%s: snapshot: %s", host, ownFailure(&view))
+		return nil, fmt.Errorf("%s: snapshot: %s", host, quorum.OwnFailure(&view))
 	}
 	if status.Learner {
 		return nil, fmt.Errorf("%s: snapshot: it is a learner, and may lack what the others have", host)
@@ -184,3 +143,6 @@ func VerifySnapshot(r io.Reader) (SnapshotInfo, error) {
 	}
 	return info, nil
 }
+
+// ErrCorruptSnapshot means that a snapshot's SHA-256 trailer does not match.
+var ErrCorruptSnapshot = errors.New("snapshot is damaged")

@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"golang.org/x/crypto/ssh"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // Target is a control plane host where a member is, or may be, found.
@@ -47,23 +49,23 @@ func (t Target) remoteURL() string {
 // classifyDial classifies a failed dial. An answer from the host's sshd ("connection
 // refused", "no route to host") proves that the vantage point works. Anything else is a
 // timeout or a broken vantage point.
-func classifyDial(err error) Outcome {
+func classifyDial(err error) quorum.Outcome {
 	var open *ssh.OpenChannelError
 	switch {
 	case errors.As(err, &open) && open.Reason == ssh.ConnectionFailed:
 		if strings.Contains(strings.ToLower(open.Message), "timed out") {
-			return TimedOut
+			return quorum.TimedOut
 		}
-		return Refused
+		return quorum.Refused
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return Refused
+		return quorum.Refused
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.Canceled): // a cancelled probe proves nothing
-		return TimedOut
+		return quorum.TimedOut
 	default:
 		var ne net.Error
 		if errors.As(err, &ne) && ne.Timeout() {
-			return TimedOut
+			return quorum.TimedOut
 		}
-		return VantageDown
+		return quorum.VantageDown
 	}
 }

@@ -10,21 +10,23 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/ssh"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 func TestClassifyDial(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		err  error
-		want Outcome
+		want quorum.Outcome
 	}{
-		{"sshd says that nothing listens", &ssh.OpenChannelError{Reason: ssh.ConnectionFailed, Message: "Connection refused"}, Refused},
-		{"sshd says that there is no route", &ssh.OpenChannelError{Reason: ssh.ConnectionFailed, Message: "No route to host"}, Refused},
-		{"sshd's own connect timed out", &ssh.OpenChannelError{Reason: ssh.ConnectionFailed, Message: "Connection timed out"}, TimedOut},
-		{"sshd forbids forwarding: the vantage point is of no use", &ssh.OpenChannelError{Reason: ssh.Prohibited, Message: "administratively prohibited"}, VantageDown},
-		{"a wrapped refusal", fmt.Errorf("cp-1: dial: %w", &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}), Refused},
-		{"our deadline", fmt.Errorf("cp-1: %w", context.DeadlineExceeded), TimedOut},
-		{"the SSH connection is gone", errors.New("ssh: handshake failed: EOF"), VantageDown},
+		{"sshd says that nothing listens", &ssh.OpenChannelError{Reason: ssh.ConnectionFailed, Message: "Connection refused"}, quorum.Refused},
+		{"sshd says that there is no route", &ssh.OpenChannelError{Reason: ssh.ConnectionFailed, Message: "No route to host"}, quorum.Refused},
+		{"sshd's own connect timed out", &ssh.OpenChannelError{Reason: ssh.ConnectionFailed, Message: "Connection timed out"}, quorum.TimedOut},
+		{"sshd forbids forwarding: the vantage point is of no use", &ssh.OpenChannelError{Reason: ssh.Prohibited, Message: "administratively prohibited"}, quorum.VantageDown},
+		{"a wrapped refusal", fmt.Errorf("cp-1: dial: %w", &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}), quorum.Refused},
+		{"our deadline", fmt.Errorf("cp-1: %w", context.DeadlineExceeded), quorum.TimedOut},
+		{"the SSH connection is gone", errors.New("ssh: handshake failed: EOF"), quorum.VantageDown},
 	} {
 		if got := classifyDial(tt.err); got != tt.want {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
@@ -231,7 +231,7 @@ func (r *Rebuild) runDetached(ctx context.Context, ih inventory.Host, name, scri
 	if err != nil {
 		return err
 	}
-	return kube.RunStep(ctx, h, name, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh"}, args...)...)
+	return kubehost.RunStep(ctx, h, name, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh"}, args...)...)
 }
 
 // FactsCheck returns a check that passes a master's current facts to judge.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -27,7 +27,7 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 				return false, err
 			}
 			all, err := Statuses(ctx, r.Session)
-			return !slices.ContainsFunc(all, func(s etcd.Status) bool { return !BelowQuota(s) }), err
+			return !slices.ContainsFunc(all, func(s quorum.Status) bool { return !BelowQuota(s) }), err
 		},
 		Do: func(ctx context.Context) error {
 			if err := CompactAll(ctx, r.Session); err != nil {
@@ -73,7 +73,7 @@ func (r *Rebuild) defragmentIfUseful(ctx context.Context, ih inventory.Host) err
 	if err := r.awaitAllMembers(ctx); err != nil {
 		return err
 	}
-	before, err := r.Etcd.Ask(ctx, ih.Name)
+	before, err := r.Etcd.MemberStatus(ctx, ih.Name)
 	if err != nil || !WorthDefragmenting(before) && BelowQuota(before) {
 		return err
 	}
@@ -90,7 +90,7 @@ func (r *Rebuild) defragmentIfUseful(ctx context.Context, ih inventory.Host) err
 	if err := r.Etcd.Defragment(ctx, ih.Name); err != nil {
 		return err
 	}
-	after, err := r.Etcd.Ask(ctx, ih.Name)
+	after, err := r.Etcd.MemberStatus(ctx, ih.Name)
 	if err == nil {
 		phase.Tell(ctx, fmt.Sprintf("%s: the database went from %s to %s", ih.Name, units.Bytes(before.DBSize), units.Bytes(after.DBSize)))
 	}
@@ -125,7 +125,7 @@ func (r *Rebuild) stillFull(ctx context.Context) error {
 		if r.apiStarted() {
 			run = "delete unneeded objects (the running API servers accept deletions), then ha-install etcd alarms disarm INVENTORY, then the same command again"
 		}
-		return phase.Final(&etcd.QuorumError{
+		return phase.Final(&quorum.Error{
 			What: "free space", Verdict: Verdict(ctx, r.Kit.Session), Run: run,
 			Reason: fmt.Sprintf("the restored data is too large for the quota: the database of %s still has %s of %s after compaction and defragmentation, and rejects writes", r.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
 		})
@@ -151,14 +151,14 @@ func (r *Rebuild) quotaRaised(ctx context.Context, ih inventory.Host) (bool, err
 	if err != nil {
 		return false, err
 	}
-	s, err := r.Etcd.Ask(ctx, ih.Name)
+	s, err := r.Etcd.MemberStatus(ctx, ih.Name)
 	// The gate waits for a member that does not answer yet. etcd before 3.6 reports no quota.
 	return err == nil && s.DBQuota > 0 && s.DBQuota < quota, ctx.Err()
 }
 
 // LoweredQuotaWarnings warns of members whose quota was raised by hand. The restored members get the
 // inventory's smaller quota.
-func LoweredQuotaWarnings(c *inventory.Cluster, now etcd.Verdict) []string {
+func LoweredQuotaWarnings(c *inventory.Cluster, now quorum.Verdict) []string {
 	quota, err := kubeadm.EtcdQuota(c)
 	if err != nil {
 		return nil // reported when the manifest is written

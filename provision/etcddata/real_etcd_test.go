@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/etcdtest"
@@ -52,12 +53,12 @@ func TestRoomInRealDatabases(t *testing.T) {
 			var run phase.Runner
 			err := run.Run(ctx, []phase.Stage{phase.One(r.ReclaimSpace()), phase.One(r.VerifyWrites())})
 			if row.fits {
-				if v := m.Look(ctx, etcd.Options{}); err != nil || !v.State.HasQuorum() || len(v.Alarms) > 0 || v.Write == nil || v.Write.Err != "" {
+				if v := m.Probe(ctx, etcd.Options{}); err != nil || !v.State.HasQuorum() || len(v.Alarms) > 0 || v.Write == nil || v.Write.Err != "" {
 					t.Errorf("%s %v, alarms %v, write %+v, error %v", v.State, v.Reasons, v.Alarms, v.Write, err)
 				}
 				return
 			}
-			var refused *etcd.QuorumError
+			var refused *quorum.Error
 			if !errors.As(err, &refused) || !strings.Contains(refused.Run, "raise quota-backend-bytes in the inventory") {
 				t.Fatalf("error %v", err)
 			}

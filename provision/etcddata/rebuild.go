@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
@@ -50,11 +51,11 @@ func (r *Rebuild) RecordStart(ih inventory.Host) phase.Phase {
 
 // WantedHealth returns what gates require of the new cluster: full health, or only quorum if
 // a master was lost since the restore started.
-func (r *Rebuild) WantedHealth() etcd.Want {
+func (r *Rebuild) WantedHealth() quorum.Want {
 	if r.PartialResume != nil {
-		return etcd.Want{What: "the new cluster"}
+		return quorum.Want{What: "the new cluster"}
 	}
-	return etcd.Want{What: "the new cluster", Voters: len(r.Cluster.ControlPlanes()), AllHealthy: true, Hash: true}
+	return quorum.Want{What: "the new cluster", Voters: len(r.Cluster.ControlPlanes()), AllHealthy: true, Hash: true}
 }
 
 // VerifyNewQuorum checks the new cluster before anything uses it: all members vote, hold the
@@ -66,7 +67,7 @@ func (r *Rebuild) VerifyNewQuorum() phase.Phase {
 	all := gate.QuorumWith(r.Session, want)
 	return phase.Phase{Name: "quorum", GateTimeout: gate.RestartTimeout, Gate: []phase.Check{all, {
 		Name: "a new cluster ID", Run: func(ctx context.Context) error {
-			id := r.Etcd.Look(ctx, etcd.Options{ReadOnly: true}).ClusterID
+			id := r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).ClusterID
 			switch id {
 			case 0:
 				return errors.New("no member reports a cluster ID")

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 func TestRevisionsComeOutAboveAllThatWereSeen(t *testing.T) {
@@ -30,18 +30,18 @@ func TestRevisionsComeOutAboveAllThatWereSeen(t *testing.T) {
 func TestWhatARestoreLoses(t *testing.T) {
 	from := time.Date(2026, 11, 23, 4, 26, 1, 0, time.UTC)
 	m := backup.Manifest{Time: from, ClusterID: 7, Snapshot: backup.Snapshot{Contents: backup.Contents{Revision: 100}}}
-	tells := func(cluster etcd.MemberID, revision int64) etcd.Verdict {
-		return etcd.Verdict{State: etcd.Pass, Members: []etcd.Member{{}, {Inputs: &etcd.View{Last: &etcd.Status{ClusterID: cluster, Revision: revision}}}}}
+	tells := func(cluster quorum.MemberID, revision int64) quorum.Verdict {
+		return quorum.Verdict{State: quorum.Pass, Members: []quorum.Member{{}, {Inputs: &quorum.View{Last: &quorum.Status{ClusterID: cluster, Revision: revision}}}}}
 	}
 	for _, test := range []struct {
 		says string
-		now  etcd.Verdict
+		now  quorum.Verdict
 		want string
 	}{
 		{"the members tell", tells(7, 531), ": 431 revisions"},
 		{"nothing was written", tells(7, 100), ": 0 revisions"},
-		{"who is left tells, and may be behind", etcd.Verdict{State: etcd.NoQuorum, Members: tells(7, 531).Members}, "the amount cannot be known"},
-		{"nobody tells", etcd.Verdict{}, "the amount cannot be known"},
+		{"who is left tells, and may be behind", quorum.Verdict{State: quorum.NoQuorum, Members: tells(7, 531).Members}, "the amount cannot be known"},
+		{"nobody tells", quorum.Verdict{}, "the amount cannot be known"},
 		{"the members are of another restore", tells(8, 531), "the amount cannot be known"},
 	} {
 		got := LossOf(m, test.now, from.Add(730*time.Second)).String()

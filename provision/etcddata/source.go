@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
@@ -50,7 +50,7 @@ func RevisionBump(snapshot, seen int64) int64 {
 
 // LossOf compares the members' revision with a snapshot's. Without quorum the count is
 // unknown, because the remaining members may lag.
-func LossOf(m backup.Manifest, now etcd.Verdict, at time.Time) state.Loss {
+func LossOf(m backup.Manifest, now quorum.Verdict, at time.Time) state.Loss {
 	l := state.Loss{From: m.Time, To: at, Revisions: -1}
 	if revision, cluster := NewestRevision(now); revision > 0 && cluster == m.ClusterID && now.State.HasQuorum() {
 		l.Revisions = max(revision-m.Snapshot.Revision, 0)
@@ -60,7 +60,7 @@ func LossOf(m backup.Manifest, now etcd.Verdict, at time.Time) state.Loss {
 
 // NewestRevision returns the highest revision that a member reports, and that member's
 // cluster ID; 0 if none answers.
-func NewestRevision(v etcd.Verdict) (revision int64, cluster etcd.MemberID) {
+func NewestRevision(v quorum.Verdict) (revision int64, cluster quorum.MemberID) {
 	for _, m := range v.Members {
 		if m.Inputs == nil || m.Inputs.Last == nil {
 			continue

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -22,22 +23,22 @@ const (
 	minFreedBytes = 8 << 20
 )
 
-func WorthDefragmenting(s etcd.Status) bool {
+func WorthDefragmenting(s quorum.Status) bool {
 	free := s.DBSize - s.DBInUse
-	return free >= minFreedBytes && (float64(free) >= minFreedRatio*float64(s.DBSize) || s.Fullness() >= etcd.QuotaWarn)
+	return free >= minFreedBytes && (float64(free) >= minFreedRatio*float64(s.DBSize) || s.Fullness() >= quorum.QuotaWarn)
 }
 
 // BelowQuota reports whether a database is far enough below its quota for the next write.
 // etcd before 3.6 reports no quota, so it passes and that write decides.
-func BelowQuota(s etcd.Status) bool { return s.Fullness() < etcd.QuotaRefuse }
+func BelowQuota(s quorum.Status) bool { return s.Fullness() < quorum.QuotaRefuse }
 
 // Verdict returns etcd's current state without writing to it.
-func Verdict(ctx context.Context, s *session.Session) etcd.Verdict {
-	return s.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+func Verdict(ctx context.Context, s *session.Session) quorum.Verdict {
+	return s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 }
 
 // LeaderLast returns the masters with the etcd leader last, so that leadership moves once.
-func LeaderLast(s *session.Session, v etcd.Verdict) []inventory.Host {
+func LeaderLast(s *session.Session, v quorum.Verdict) []inventory.Host {
 	masters := s.Cluster.ControlPlanes()
 	leads := func(h inventory.Host) int {
 		if m, _ := v.Find(0, layout.PeerURL(h)); m.Leader {
@@ -51,19 +52,19 @@ func LeaderLast(s *session.Session, v etcd.Verdict) []inventory.Host {
 
 // NoSpaceAlarms returns the active NOSPACE alarms, or an error if they cannot be determined. Other
 // kinds are never disarmed; the gates fail on them.
-func NoSpaceAlarms(ctx context.Context, s *session.Session) ([]etcd.Alarm, error) {
+func NoSpaceAlarms(ctx context.Context, s *session.Session) ([]quorum.Alarm, error) {
 	v := Verdict(ctx, s)
 	if len(v.Alarms) == 0 && !v.State.HasQuorum() {
 		return nil, &gate.UnhealthyError{State: v.State, Problems: v.Reasons}
 	}
-	return slices.DeleteFunc(slices.Clone(v.Alarms), func(a etcd.Alarm) bool { return a.Kind != etcd.KindNoSpace }), nil
+	return slices.DeleteFunc(slices.Clone(v.Alarms), func(a quorum.Alarm) bool { return a.Kind != quorum.KindNoSpace }), nil
 }
 
 // Statuses returns each member's status, in inventory order.
-func Statuses(ctx context.Context, sess *session.Session) ([]etcd.Status, error) {
-	var all []etcd.Status
+func Statuses(ctx context.Context, sess *session.Session) ([]quorum.Status, error) {
+	var all []quorum.Status
 	for _, ih := range sess.Cluster.ControlPlanes() {
-		s, err := sess.Etcd.Ask(ctx, ih.Name)
+		s, err := sess.Etcd.MemberStatus(ctx, ih.Name)
 		if err != nil {
 			return nil, err
 		}

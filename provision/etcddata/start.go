@@ -7,7 +7,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
@@ -24,7 +24,7 @@ systemctl stop kubelet.service
 kubeadm init phase etcd local --config "$1"
 ` + controlplane.StopProcessFunctions + `ends etcd "$2" TERM 50
 ends etcd "$2" KILL 25
-if [ -e ` + kube.KubeletConfig + ` ]; then systemctl start kubelet.service; else kubeadm init phase kubelet-start --config "$1"; fi
+if [ -e ` + kubehost.KubeletConfig + ` ]; then systemctl start kubelet.service; else kubeadm init phase kubelet-start --config "$1"; fi
 `
 
 // PlaceManifestsScript moves parked manifests back, or has kubeadm write them.
@@ -97,7 +97,7 @@ func (r *Rebuild) ClearLeaderLeases() phase.Phase {
 			if err != nil {
 				return err
 			}
-			return client.ForgetLeaders(ctx)
+			return client.DeleteLeaderLeases(ctx)
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeClean, Name: "leases", Text: "of the controller-manager and the scheduler that led when the backup was made"}}, nil

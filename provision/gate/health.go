@@ -27,7 +27,7 @@ func ComponentsRunning(s *session.Session, ih inventory.Host) phase.Check {
 		if err := client.Readyz(ctx); err != nil {
 			return err
 		}
-		return client.Column(ctx, ih.Name)
+		return client.ControlPlaneRunning(ctx, ih.Name)
 	}}
 }
 
@@ -47,7 +47,7 @@ func ComponentsHealthy(s *session.Session, ih inventory.Host) phase.Check {
 		if err != nil {
 			return err
 		}
-		return client.ColumnAnswers(ctx, ih.Name, h)
+		return client.ProbeControlPlane(ctx, ih.Name, h)
 	}}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -13,12 +14,12 @@ import (
 // stable leader.
 func OtherMastersHealthy(s *session.Session, ih inventory.Host) phase.Check {
 	op := MemberRestart(ih)
-	return OtherMastersHealthyDuring(s, op, etcd.Want{}, func(ih inventory.Host) phase.Check { return ComponentsRunning(s, ih) })
+	return OtherMastersHealthyDuring(s, op, quorum.Want{}, func(ih inventory.Host) phase.Check { return ComponentsRunning(s, ih) })
 }
 
 // OtherMastersHealthyDuring checks that quorum holds during op, and that every other master
 // passes whole.
-func OtherMastersHealthyDuring(s *session.Session, op etcd.Operation, want etcd.Want, whole func(inventory.Host) phase.Check) phase.Check {
+func OtherMastersHealthyDuring(s *session.Session, op quorum.Operation, want quorum.Want, whole func(inventory.Host) phase.Check) phase.Check {
 	return phase.Check{Name: "the masters other than " + op.Host + " to be healthy", Run: func(ctx context.Context) error {
 		want := want
 		want.Op, want.Watch = &op, ReportWaiting(ctx)

@@ -10,23 +10,24 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
 // Quorum is the standard gate: every voter healthy, no learner, a stable term. It prints
 // the member table.
 func Quorum(s *session.Session, title string) phase.Check {
-	return QuorumWith(s, etcd.Want{What: title, AllHealthy: true})
+	return QuorumWith(s, quorum.Want{What: title, AllHealthy: true})
 }
 
 // QuorumWhileJoining is the gate while masters are joining. The given hosts must be voters. A
 // learner left by an interrupted run is allowed, because its host's join resumes it. A
 // member that matches no inventory host still fails the gate.
 func QuorumWhileJoining(s *session.Session, title string, voters ...inventory.Host) phase.Check {
-	return QuorumWith(s, etcd.Want{What: title, AllHealthy: true, Learners: etcd.AnyLearners}, voters...)
+	return QuorumWith(s, quorum.Want{What: title, AllHealthy: true, Learners: quorum.AnyLearners}, voters...)
 }
 
-func QuorumWith(s *session.Session, want etcd.Want, voters ...inventory.Host) phase.Check {
+func QuorumWith(s *session.Session, want quorum.Want, voters ...inventory.Host) phase.Check {
 	return phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
 		want := want
 		want.Watch = ReportWaiting(ctx)
@@ -36,7 +37,7 @@ func QuorumWith(s *session.Session, want etcd.Want, voters ...inventory.Host) ph
 			return phase.Final(err)
 		}
 		for _, ih := range voters {
-			if m, ok := v.Find(0, layout.PeerURL(ih)); !ok || m.Role != etcd.Voter {
+			if m, ok := v.Find(0, layout.PeerURL(ih)); !ok || m.Role != quorum.Voter {
 				return fmt.Errorf("%s is not a voter yet", ih.Name)
 			}
 		}
@@ -47,45 +48,45 @@ func QuorumWith(s *session.Session, want etcd.Want, voters ...inventory.Host) ph
 
 // AllMastersVote checks for one voter per master, no learner, one cluster ID and equal data hashes.
 func AllMastersVote(s *session.Session) phase.Check {
-	return QuorumWith(s, etcd.Want{What: "verify", Voters: len(s.Cluster.ControlPlanes()), AllHealthy: true, Hash: true})
+	return QuorumWith(s, quorum.Want{What: "verify", Voters: len(s.Cluster.ControlPlanes()), AllHealthy: true, Hash: true})
 }
 
 // Allow checks quorum afresh, predicts the effect of op, and prints both. It returns an
 // *etcd.QuorumError if op is unsafe.
-func Allow(ctx context.Context, s *session.Session, op etcd.Operation, budget time.Duration) (etcd.Verdict, error) {
-	return AllowWith(ctx, s, op, etcd.Want{}, budget)
+func Allow(ctx context.Context, s *session.Session, op quorum.Operation, budget time.Duration) (quorum.Verdict, error) {
+	return AllowWith(ctx, s, op, quorum.Want{}, budget)
 }
 
 // AllowWith checks that op is safe and that the conditions in want hold.
-func AllowWith(ctx context.Context, s *session.Session, op etcd.Operation, want etcd.Want, budget time.Duration) (etcd.Verdict, error) {
+func AllowWith(ctx context.Context, s *session.Session, op quorum.Operation, want quorum.Want, budget time.Duration) (quorum.Verdict, error) {
 	want.Op, want.Watch = &op, ReportWaiting(ctx)
 	v, err := s.Etcd.Gate(ctx, want, budget)
 	if err != nil {
 		return v, err
 	}
-	d := etcd.Project(v, op)
+	d := quorum.Project(v, op)
 	ReportVerdict(ctx, v, op.String(), &d)
 	return v, nil
 }
 
 // MemberRestart returns the operation that restarts a master's etcd member.
-func MemberRestart(ih inventory.Host) etcd.Operation {
-	return etcd.Operation{Kind: etcd.OpRestart, Host: ih.Name, PeerURL: layout.PeerURL(ih)}
+func MemberRestart(ih inventory.Host) quorum.Operation {
+	return quorum.Operation{Kind: quorum.OpRestart, Host: ih.Name, PeerURL: layout.PeerURL(ih)}
 }
 
 // ReportWaiting reports what a gate still waits for.
-func ReportWaiting(ctx context.Context) func(etcd.Verdict, string) {
-	return func(_ etcd.Verdict, missing string) {
+func ReportWaiting(ctx context.Context) func(quorum.Verdict, string) {
+	return func(_ quorum.Verdict, missing string) {
 		if missing != "" {
 			phase.Await(ctx, "quorum: "+missing)
 		}
 	}
 }
 
-func ReportVerdict(ctx context.Context, v etcd.Verdict, title string, d *etcd.Decision) {
+func ReportVerdict(ctx context.Context, v quorum.Verdict, title string, d *quorum.Decision) {
 	v.Title = title
 	var text strings.Builder
-	if etcd.Render(&text, v, d) == nil { // a Builder does not fail
+	if quorum.Render(&text, v, d) == nil { // a Builder does not fail
 		data := phase.Data{"quorum": v}
 		if d != nil {
 			data["decision"] = d
@@ -95,7 +96,7 @@ func ReportVerdict(ctx context.Context, v etcd.Verdict, title string, d *etcd.De
 }
 
 // QuorumFigures returns the quorum numbers before and after a change.
-func QuorumFigures(before, after etcd.Numbers) []phase.Figure {
+func QuorumFigures(before, after quorum.Numbers) []phase.Figure {
 	return []phase.Figure{
 		{Name: "voters", Before: before.Voters, After: after.Voters},
 		{Name: "quorum", Before: quorumOf(before), After: quorumOf(after)},
@@ -105,7 +106,7 @@ func QuorumFigures(before, after etcd.Numbers) []phase.Figure {
 }
 
 // quorumOf is 0 while there is no cluster.
-func quorumOf(n etcd.Numbers) int {
+func quorumOf(n quorum.Numbers) int {
 	if n.Voters == 0 {
 		return 0
 	}
@@ -114,7 +115,7 @@ func quorumOf(n etcd.Numbers) int {
 
 // UnhealthyError means that the cluster is too unhealthy for the operation to continue.
 type UnhealthyError struct {
-	State    etcd.State
+	State    quorum.State
 	Problems []string // a sentence each
 }
 

@@ -25,14 +25,14 @@ syswrite S, shift(@ARGV) . chr(10);
 print while <S>;
 `
 
-// ask returns the argv that sends the given admin commands.
-func (b Backend) ask(orders ...string) []string {
+// adminCommand returns the argv that sends the given admin commands.
+func (b Backend) adminCommand(orders ...string) []string {
 	return []string{"perl", "-e", askScript, b.Socket, strings.Join(orders, "; ")}
 }
 
-// Look reads the backend's state in one round trip.
-func (b Backend) Look(ctx context.Context, h host.Reader) (View, error) {
-	out, err := h.Query(ctx, b.ask("show info", "show servers state "+b.Name, "show stat")...)
+// ReadState reads the backend's state in one round trip.
+func (b Backend) ReadState(ctx context.Context, h host.Reader) (View, error) {
+	out, err := h.Query(ctx, b.adminCommand("show info", "show servers state "+b.Name, "show stat")...)
 	if err != nil {
 		return View{}, err
 	}

@@ -39,8 +39,8 @@ type Server struct {
 	Sessions int  `json:"sessions"`
 }
 
-// Out reports whether an admin command, rather than a health check, excludes the server.
-func (s Server) Out() bool { return s.State == Drained || s.State == Stopped }
+// AdminDisabled reports whether an admin command, rather than a health check, excludes the server.
+func (s Server) AdminDisabled() bool { return s.State == Drained || s.State == Stopped }
 
 // String reads "DOWN for 40s (L4CON: Connection refused)".
 func (s Server) String() string {

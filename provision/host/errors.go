@@ -1,11 +1,9 @@
 package host
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 )
 
 // ErrConnectionLost means that the connection broke during a command that may change the
@@ -74,9 +72,9 @@ type KnownKey struct {
 // Changed reports whether a different key is on record for the host.
 func (e *HostKeyError) Changed() bool { return len(e.Known) > 0 }
 
-// Anew returns the text that replaces a changed key: a known_hosts line, or an entry for
+// Replacement returns the text that replaces a changed key: a known_hosts line, or an entry for
 // hostKeys in the inventory.
-func (e *HostKeyError) Anew() string {
+func (e *HostKeyError) Replacement() string {
 	if _, key, _ := strings.Cut(e.Line, " "); len(e.Known) > 0 && e.Known[0].Where == "inventory" {
 		return key
 	}
@@ -98,7 +96,7 @@ func (e *HostKeyError) Error() string {
 			}
 			fmt.Fprintf(&b, " %s %s (%s)", k.Type, k.Fingerprint, k.Where)
 		}
-		b.WriteString("; if the host was reinstalled, compare the fingerprint on its console and replace the known key with: " + e.Anew())
+		b.WriteString("; if the host was reinstalled, compare the fingerprint on its console and replace the known key with: " + e.Replacement())
 	default:
 		fmt.Fprintf(&b, "is not known: %s %s; compare it with `ssh-keygen -lf` on the host's console, then add to known_hosts: %s",
 			e.Type, e.Fingerprint, e.Line)
@@ -203,41 +201,6 @@ func (e *SudoError) Remedy() string {
 	}
 }
 
-// withoutNoise drops sudo's harmless warnings.
-func withoutNoise(stderr string) string {
-	for strings.HasPrefix(stderr, "sudo: unable to resolve host ") {
-		_, stderr, _ = strings.Cut(stderr, "\n")
-	}
-	return stderr
-}
-
-// sudoError recognises errors of sudo and of sudo-rs, Ubuntu's default since 25.10. It
-// returns nil for other output.
-func sudoError(name, user, stderr string) *SudoError {
-	line := strings.TrimSpace(withoutNoise(stderr))
-	if i := strings.Index(line, "sudo: "); i > 0 && strings.HasPrefix(line, "We trust you") {
-		line = line[i:] // the lecture comes first
-	}
-	first, _, _ := strings.Cut(line, "\n")
-	e := &SudoError{Host: name, User: user, Detail: first}
-	switch {
-	case strings.Contains(line, "sudo: command not found"), strings.Contains(line, "sudo: not found"),
-		strings.Contains(line, "Unknown command: sudo"), strings.Contains(line, "Unknown command 'sudo'"):
-		e.Reason = SudoMissing
-	case strings.Contains(line, "sudo: a password is required"), strings.Contains(line, ": interactive authentication is required"):
-		e.Reason = SudoPassword
-	case strings.Contains(line, "you must have a tty"), strings.Contains(line, "sudo: a terminal is required"):
-		e.Reason = SudoTTY
-	case strings.Contains(line, "is not in the sudoers file"), strings.Contains(line, "is not allowed to execute"),
-		strings.Contains(line, "may not run sudo"), strings.Contains(line, ". I'm afraid I can't do that"):
-		e.Reason = SudoDenied
-		e.Detail, _, _ = strings.Cut(first, " '/") // omit our long command line
-	default:
-		return nil
-	}
-	return e
-}
-
 // RebootError means that the host rebooted during a step. The step's effect is unknown.
 type RebootError struct {
 	Host   string
@@ -284,31 +247,5 @@ func (e *ReadOnlyError) Error() string {
 	return fmt.Sprintf("%s: %s: refused, the host is opened for reading only", e.Host, e.What)
 }
 
-// stepWaitError reports that we stopped waiting for a step that keeps running.
-func stepWaitError(host, id string, waited time.Duration, err error) error {
-	return fmt.Errorf("%s: step %s: stopped waiting after %s, it keeps running as unit %s: %w",
-		host, id, waited.Round(time.Second), unitName(id), err)
-}
-
-// tail keeps the last part of what is written to it.
-type tail struct {
-	max int
-	buf bytes.Buffer
-	cut bool
-}
-
-func (t *tail) Write(p []byte) (int, error) {
-	t.buf.Write(p)
-	if over := t.buf.Len() - t.max; over > 0 {
-		t.buf.Next(over)
-		t.cut = true
-	}
-	return len(p), nil
-}
-
-func (t *tail) String() string {
-	if t.cut {
-		return "..." + t.buf.String()
-	}
-	return t.buf.String()
-}
+// TunnelsForbidden is in the text of every error of a tunnel that sshd does not allow.
+const TunnelsForbidden = "sshd forbids tunnels"

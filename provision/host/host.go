@@ -1,5 +1,3 @@
-// Package host is one machine over SSH: commands as root, files, tunnels and
-// steps that outlive the connection. It knows nothing of Kubernetes.
 package host
 
 import (
@@ -99,4 +97,23 @@ type StepResult struct {
 	Began    time.Time
 	Ended    time.Time
 	Attached bool // an earlier run of the same ID was picked up
+}
+
+// UploadAll uploads files in as few round trips as the host can.
+func UploadAll(ctx context.Context, w Writer, files []File) (changed []string, err error) {
+	if b, ok := w.(interface {
+		UploadAll(context.Context, []File) ([]string, error)
+	}); ok {
+		return b.UploadAll(ctx, files)
+	}
+	for _, f := range files {
+		did, err := w.Upload(ctx, f)
+		if err != nil {
+			return changed, err
+		}
+		if did {
+			changed = append(changed, f.Path)
+		}
+	}
+	return changed, nil
 }

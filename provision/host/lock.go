@@ -2,9 +2,7 @@ package host
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -78,14 +76,6 @@ func (h Holder) String() string {
 // LockExpiry is how long a host keeps the lock without a heartbeat.
 const LockExpiry = 15 * time.Second
 
-const (
-	// beatsToExpiry is the number of heartbeat intervals in LockExpiry. Fresh keeps the last
-	// one as a margin for latency and late timers.
-	beatsToExpiry = 5
-	// workPatience is how long Raise waits for commands of an earlier holder.
-	workPatience = time.Minute
-)
-
 // BusyError means that another operation holds the host.
 type BusyError struct {
 	Host   string
@@ -119,57 +109,4 @@ type WorkingError struct {
 
 func (e *WorkingError) Error() string {
 	return fmt.Sprintf("%s: commands of an earlier operation are still running: %s", e.Host, e.What)
-}
-
-// fence makes every change to a host conditional on the lock's epoch.
-type fence struct {
-	dir    string
-	epoch  string
-	before func(context.Context) error
-	fenced func(*FencedError)
-}
-
-// How a fenced command runs; see fence.sh.
-const (
-	fencedWork = "work"
-	fencedFed  = "fed"
-)
-
-const (
-	exitFenced = 46
-	fencedMark = "ha-install-fenced "
-)
-
-// ask runs the local LockHooks.Before check.
-func (f *fence) ask(ctx context.Context) error {
-	if f == nil || f.before == nil {
-		return nil
-	}
-	return f.before(ctx)
-}
-
-// wrap puts the check of the epoch before a command.
-func (f *fence) wrap(how string, argv []string) []string {
-	if f == nil || how == "" {
-		return argv
-	}
-	return append([]string{"sh", f.dir + "/fence", how, f.epoch}, argv...)
-}
-
-// refusal converts a failed epoch check to *FencedError, and returns other errors unchanged.
-func (f *fence) refusal(name string, err error) error {
-	var run *RunError
-	if f == nil || !errors.As(err, &run) {
-		return err
-	}
-	_, by, refused := cutLast(run.Stderr, fencedMark)
-	gone := strings.Contains(run.Stderr, f.dir+"/fence: No such file")
-	if !gone && (run.Code != exitFenced || !refused) {
-		return err
-	}
-	e := &FencedError{Host: name, By: parseHolder(by)}
-	if f.fenced != nil {
-		f.fenced(e)
-	}
-	return e
 }

@@ -60,21 +60,6 @@ func TestQuoteKeepsPlainWordsReadable(t *testing.T) {
 	}
 }
 
-func TestCommandLineRefusesWhatCannotBeSaid(t *testing.T) {
-	h := &SSH{cfg: Config{Name: "cp-1", User: "root"}}
-	for name, c := range map[string]Command{
-		"no command":                    {},
-		"a NUL byte":                    {Argv: []string{"echo", "a\x00b"}},
-		"a name that env would assign":  {Argv: []string{"A=b"}},
-		"a variable without a name":     {Argv: []string{"true"}, Env: map[string]string{"": "x"}},
-		"a variable named as an option": {Argv: []string{"true"}, Env: map[string]string{"-i": "x"}},
-	} {
-		if line, err := h.commandLine(c.Argv, c.Env); err == nil {
-			t.Errorf("%s: %s", name, line)
-		}
-	}
-}
-
 func TestBrief(t *testing.T) {
 	const script = "set -eu\necho one\n"
 	for _, row := range []struct {

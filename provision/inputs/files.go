@@ -11,10 +11,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
 // CheckFiles checks the local files that the inventory names: bundle, CA files, manifests, SSH
@@ -71,7 +71,7 @@ func (f *fileCheck) ca() {
 		case !errors.As(err, &missing):
 			f.add(field, fmt.Errorf("%s: %w", dir, err), "")
 		case missing.None():
-			f.add(field, fmt.Errorf("%s: %w", dir, err), "want the eight files of "+kube.PKIDir+"; once the cluster is installed, the masters have them and you can remove this field")
+			f.add(field, fmt.Errorf("%s: %w", dir, err), "want the eight files of "+kubehost.PKIDir+"; once the cluster is installed, the masters have them and you can remove this field")
 		default: // a partial CA set is wrong, not absent
 			f.add(field, fmt.Errorf("%s: %s", dir, missing), "")
 		}
@@ -93,7 +93,7 @@ func (f *fileCheck) manifests() {
 
 func (f *fileCheck) ssh(at string, ssh inventory.SSH) {
 	for i, name := range ssh.KnownHosts {
-		if _, err := host.KnownHosts(f.site.Path(name)); err != nil {
+		if _, err := sshconn.KnownHosts(f.site.Path(name)); err != nil {
 			f.add(fmt.Sprintf("%s.knownHosts[%d]", at, i), err, "")
 		}
 	}

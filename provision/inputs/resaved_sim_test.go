@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/provision/inputs"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/resaved"
@@ -24,7 +24,7 @@ func TestResavedCAFiles(t *testing.T) {
 	}
 	for form := range resaved.Pasted("") {
 		for _, f := range want.Files() {
-			name := filepath.Join(site.BaseDir, "pki", strings.TrimPrefix(f.Path, kube.PKIDir))
+			name := filepath.Join(site.BaseDir, "pki", strings.TrimPrefix(f.Path, kubehost.PKIDir))
 			if err := os.WriteFile(name, []byte(resaved.Pasted(string(f.Content))[form]), 0o600); err != nil {
 				t.Fatal(err)
 			}

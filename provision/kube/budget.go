@@ -44,13 +44,13 @@ func (c *Client) Budgets(ctx context.Context, nodes []string) ([]Budget, error) 
 	if err != nil {
 		return nil, fmt.Errorf("listing pods: %w", err)
 	}
-	return holding(closed, pods.Items, nodes)
+	return blockingBudgets(closed, pods.Items, nodes)
 }
 
-// holding returns the budgets that cover a pod that draining the nodes would evict.
-func holding(closed []policyv1.PodDisruptionBudget, pods []corev1.Pod, nodes []string) ([]Budget, error) {
+// blockingBudgets returns the budgets that cover a pod that draining the nodes would evict.
+func blockingBudgets(closed []policyv1.PodDisruptionBudget, pods []corev1.Pod, nodes []string) ([]Budget, error) {
 	moving := slices.DeleteFunc(pods, func(p corev1.Pod) bool {
-		return p.Spec.NodeName == "" || nodes != nil && !slices.Contains(nodes, p.Spec.NodeName) || stays(&p)
+		return p.Spec.NodeName == "" || nodes != nil && !slices.Contains(nodes, p.Spec.NodeName) || skippedByDrain(&p)
 	})
 	var budgets []Budget
 	for i := range closed {
@@ -68,7 +68,7 @@ func holding(closed []policyv1.PodDisruptionBudget, pods []corev1.Pod, nodes []s
 		if len(guarded) > 0 {
 			slices.Sort(guarded)
 			budgets = append(budgets, Budget{
-				Namespace: b.Namespace, Name: b.Name, Pods: guarded, Never: never(b),
+				Namespace: b.Namespace, Name: b.Name, Pods: guarded, Never: neverAllows(b),
 				Allowed: int(b.Status.DisruptionsAllowed), Healthy: int(b.Status.CurrentHealthy),
 				Desired: int(b.Status.DesiredHealthy), Expected: int(b.Status.ExpectedPods),
 			})
@@ -80,8 +80,8 @@ func holding(closed []policyv1.PodDisruptionBudget, pods []corev1.Pod, nodes []s
 	return budgets, nil
 }
 
-// stays reports whether a drain skips the pod: it is finished, static or owned by a DaemonSet.
-func stays(p *corev1.Pod) bool {
+// skippedByDrain reports whether a drain skips the pod: it is finished, static or owned by a DaemonSet.
+func skippedByDrain(p *corev1.Pod) bool {
 	_, mirror := p.Annotations[corev1.MirrorPodAnnotationKey]
 	return mirror || ended(p) || ofDaemonSet(p)
 }
@@ -107,10 +107,10 @@ func guards(b *policyv1.PodDisruptionBudget, p *corev1.Pod) (bool, error) {
 	return selector.Matches(labels.Set(p.Labels)), nil
 }
 
-// never reports whether the budget allows no eviction even with all pods healthy. It
+// neverAllows reports whether the budget allows no eviction even with all pods healthy. It
 // trusts DesiredHealthy only after the disruption controller has observed the current
 // spec.
-func never(b *policyv1.PodDisruptionBudget) bool {
+func neverAllows(b *policyv1.PodDisruptionBudget) bool {
 	if most := b.Spec.MaxUnavailable; most != nil {
 		if n, err := intstr.GetScaledValueFromIntOrPercent(most, 100, true); err == nil && n <= 0 {
 			return true

@@ -69,7 +69,7 @@ func TestBudgetsAreSorted(t *testing.T) {
 	for _, at := range [][2]string{{"shop", "web-2"}, {"shop", "web-1"}, {"shop-2", "web-1"}} {
 		pods = append(pods, corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: at[0], Name: at[1], Labels: labels}, Spec: corev1.PodSpec{NodeName: "w-1"}})
 	}
-	got, err := holding(budgets, pods, nil)
+	got, err := blockingBudgets(budgets, pods, nil)
 	both := []string{"shop/web-1@w-1", "shop/web-2@w-1"}
 	want := []Budget{{Namespace: "shop", Name: "a", Pods: both}, {Namespace: "shop", Name: "b", Pods: both}, {Namespace: "shop-2", Name: "a", Pods: []string{"shop-2/web-1@w-1"}}}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
@@ -111,7 +111,7 @@ func TestNever(t *testing.T) {
 		if row.stale {
 			b.Status.ObservedGeneration = 1
 		}
-		if got := never(b); got != row.want {
+		if got := neverAllows(b); got != row.want {
 			t.Errorf("%s: %t", row.name, got)
 		}
 	}

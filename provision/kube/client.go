@@ -1,5 +1,3 @@
-// Package kube drives kubeadm on one host and speaks to the API servers,
-// each through the SSH connection of its own host.
 package kube
 
 import (

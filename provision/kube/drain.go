@@ -45,7 +45,7 @@ func (c *Client) Drain(ctx context.Context, node string, o DrainOptions) error {
 	if o.Say == nil {
 		o.Say = func(string) {}
 	}
-	d := &draining{Client: c, node: node, o: o, pods: map[types.UID]*leaving{}, said: map[string]bool{}}
+	d := &drainer{Client: c, node: node, o: o, pods: map[types.UID]*eviction{}, said: map[string]bool{}}
 	bounded := ctx
 	if o.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -62,7 +62,7 @@ func (c *Client) Drain(ctx context.Context, node string, o DrainOptions) error {
 		case done:
 			return nil
 		case bounded.Err() != nil:
-			return d.late()
+			return d.timeoutError()
 		case err != nil:
 			return err
 		}
@@ -73,27 +73,27 @@ func (c *Client) Drain(ctx context.Context, node string, o DrainOptions) error {
 	}
 }
 
-// Lost returns a Node's pods that no controller would recreate. They block a Drain without Force.
-func (c *Client) Lost(ctx context.Context, node string) ([]BlockedPod, error) {
-	d := &draining{Client: c, node: node}
-	_, err := d.look(ctx)
-	return d.alone, err
+// UnmanagedPods returns a Node's pods that no controller would recreate. They block a Drain without Force.
+func (c *Client) UnmanagedPods(ctx context.Context, node string) ([]BlockedPod, error) {
+	d := &drainer{Client: c, node: node}
+	_, err := d.listPods(ctx)
+	return d.unmanaged, err
 }
 
-// draining is the state of one drain.
-type draining struct {
+// drainer is the state of one drain.
+type drainer struct {
 	*Client
-	node   string
-	o      DrainOptions
-	pods   map[types.UID]*leaving // pods still to be moved
-	begun  bool                   // the first pod list has been read
-	alone  []BlockedPod           // pods that would be lost
-	said   map[string]bool
-	failed []error // consecutive failures to list the pods
+	node      string
+	o         DrainOptions
+	pods      map[types.UID]*eviction // pods still to be moved
+	listed    bool                    // the first pod list has been read
+	unmanaged []BlockedPod            // pods that would be lost
+	said      map[string]bool
+	failed    []error // consecutive failures to list the pods
 }
 
-// leaving is a pod to evict.
-type leaving struct {
+// eviction is a pod to evict.
+type eviction struct {
 	pod    corev1.Pod
 	since  time.Time // when its eviction was accepted; zero until then
 	why    string    // why it is not evicted yet
@@ -101,13 +101,13 @@ type leaving struct {
 }
 
 // round lists the pods once and evicts the remaining ones. It returns only permanent errors.
-func (d *draining) round(ctx context.Context) (done bool, err error) {
+func (d *drainer) round(ctx context.Context) (done bool, err error) {
 	if d.before != nil {
 		if err := d.before(ctx); err != nil {
 			return false, err
 		}
 	}
-	there, err := d.look(ctx)
+	there, err := d.listPods(ctx)
 	if apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) {
 		return false, err
 	}
@@ -115,19 +115,19 @@ func (d *draining) round(ctx context.Context) (done bool, err error) {
 		d.failed = append(d.failed, err)
 		return false, nil
 	}
-	if len(d.alone) > 0 {
-		return false, &DrainError{Node: d.node, Pods: d.alone}
+	if len(d.unmanaged) > 0 {
+		return false, &DrainError{Node: d.node, Pods: d.unmanaged}
 	}
 	d.failed = nil
-	d.settle(there)
+	d.track(there)
 	d.evictAll(ctx)
 	return len(d.pods) == 0, nil
 }
 
-// look lists the pods to evict, by UID, using kubectl's rules. Our own filter finds pods
+// listPods lists the pods to evict, by UID, using kubectl's rules. Our own filter finds pods
 // without a controller, so that the error can name them.
-func (d *draining) look(ctx context.Context) (map[types.UID]corev1.Pod, error) {
-	d.alone = nil
+func (d *drainer) listPods(ctx context.Context) (map[types.UID]corev1.Pod, error) {
+	d.unmanaged = nil
 	helper := &drain.Helper{
 		Ctx: ctx, Client: d.Client, Out: io.Discard, ErrOut: io.Discard,
 		Force: true, IgnoreAllDaemonSets: true, DeleteEmptyDirData: true, GracePeriodSeconds: -1,
@@ -145,18 +145,18 @@ func (d *draining) look(ctx context.Context) (map[types.UID]corev1.Pod, error) {
 }
 
 // filter narrows kubectl's selection and records pods without a controller.
-func (d *draining) filter(p corev1.Pod) drain.PodDeleteStatus {
+func (d *drainer) filter(p corev1.Pod) drain.PodDeleteStatus {
 	_, known := d.pods[p.UID]
 	switch ref := metav1.GetControllerOf(&p); {
 	case ended(&p):
 		return drain.MakePodDeleteStatusSkip()
-	case d.begun && !known && toleratesCordon(&p):
+	case d.listed && !known && toleratesCordon(&p):
 		return drain.MakePodDeleteStatusSkip()
 	case d.o.Force || known || p.DeletionTimestamp != nil:
 	case ref == nil:
-		d.alone = append(d.alone, BlockedPod{Namespace: p.Namespace, Name: p.Name, Why: "no controller would recreate it elsewhere"})
+		d.unmanaged = append(d.unmanaged, BlockedPod{Namespace: p.Namespace, Name: p.Name, Why: "no controller would recreate it elsewhere"})
 	case ofDaemonSet(&p): // kubectl lets one through when its DaemonSet is gone
-		d.alone = append(d.alone, BlockedPod{Namespace: p.Namespace, Name: p.Name, Why: "its DaemonSet " + ref.Name + " is gone, and no controller would recreate it"})
+		d.unmanaged = append(d.unmanaged, BlockedPod{Namespace: p.Namespace, Name: p.Name, Why: "its DaemonSet " + ref.Name + " is gone, and no controller would recreate it"})
 	}
 	return drain.MakePodDeleteStatusOkay()
 }
@@ -169,8 +169,8 @@ func toleratesCordon(p *corev1.Pod) bool {
 	})
 }
 
-// settle tracks the listed pods and reports those that are gone.
-func (d *draining) settle(there map[types.UID]corev1.Pod) {
+// track tracks the listed pods and reports those that are gone.
+func (d *drainer) track(there map[types.UID]corev1.Pod) {
 	for _, l := range d.sorted() {
 		if _, still := there[l.pod.UID]; still {
 			continue
@@ -186,19 +186,19 @@ func (d *draining) settle(there map[types.UID]corev1.Pod) {
 		if l := d.pods[uid]; l != nil {
 			l.pod = p
 		} else {
-			d.pods[uid] = &leaving{pod: p, why: notYetEvicted}
+			d.pods[uid] = &eviction{pod: p, why: notYetEvicted}
 		}
 	}
-	d.begun = true
+	d.listed = true
 }
 
 // sorted are the pods that are left, by name.
-func (d *draining) sorted() []*leaving {
-	all := make([]*leaving, 0, len(d.pods))
+func (d *drainer) sorted() []*eviction {
+	all := make([]*eviction, 0, len(d.pods))
 	for _, l := range d.pods {
 		all = append(all, l)
 	}
-	slices.SortFunc(all, func(a, b *leaving) int { return strings.Compare(name(&a.pod), name(&b.pod)) })
+	slices.SortFunc(all, func(a, b *eviction) int { return strings.Compare(name(&a.pod), name(&b.pod)) })
 	return all
 }
 
@@ -206,11 +206,11 @@ func name(p *corev1.Pod) string { return p.Namespace + "/" + p.Name }
 
 // evictAll evicts each pod that is not already terminating. The next round retries every
 // refusal: besides budgets, webhooks may refuse while they move a pod's data.
-func (d *draining) evictAll(ctx context.Context) {
+func (d *drainer) evictAll(ctx context.Context) {
 	var group errgroup.Group
 	group.SetLimit(evictAtOnce)
 	var mu sync.Mutex
-	var refused []*leaving
+	var refused []*eviction
 	for _, l := range d.sorted() {
 		if l.pod.DeletionTimestamp != nil {
 			continue
@@ -238,7 +238,7 @@ func (d *draining) evictAll(ctx context.Context) {
 
 // evict requests one eviction. The UID protects a StatefulSet's replacement pod of the
 // same name. The timeout stops client-go from silently obeying a Retry-After of 10 s.
-func (d *draining) evict(ctx context.Context, p *corev1.Pod) error {
+func (d *drainer) evict(ctx context.Context, p *corev1.Pod) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return d.PolicyV1().Evictions(p.Namespace).Evict(ctx, &policyv1.Eviction{
@@ -261,9 +261,9 @@ func refusal(err error) string {
 }
 
 // sayRefused finds the budgets of blocked pods, and reports each pod once.
-func (d *draining) sayRefused(ctx context.Context, refused []*leaving) {
+func (d *drainer) sayRefused(ctx context.Context, refused []*eviction) {
 	budgets := map[string][]policyv1.PodDisruptionBudget{}
-	slices.SortFunc(refused, func(a, b *leaving) int { return strings.Compare(name(&a.pod), name(&b.pod)) })
+	slices.SortFunc(refused, func(a, b *eviction) int { return strings.Compare(name(&a.pod), name(&b.pod)) })
 	for _, l := range refused {
 		in, asked := budgets[l.pod.Namespace]
 		if !asked {
@@ -286,10 +286,10 @@ func (d *draining) sayRefused(ctx context.Context, refused []*leaving) {
 	}
 }
 
-// late builds the error of a drain that timed out.
-func (d *draining) late() error {
+// timeoutError builds the error of a drain that timed out.
+func (d *drainer) timeoutError() error {
 	e := &DrainError{Node: d.node, After: d.o.Timeout}
-	if len(d.failed) > 1 || !d.begun && len(d.failed) > 0 { // the deadline itself may have caused the last failure
+	if len(d.failed) > 1 || !d.listed && len(d.failed) > 0 { // the deadline itself may have caused the last failure
 		e.Err = d.failed[0]
 	}
 	for _, l := range d.sorted() {

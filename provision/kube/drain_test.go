@@ -279,7 +279,7 @@ func TestEvictionSparesANamesake(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
 	owned(api, "db-0", "w-2", "StatefulSet/db")
-	d := &draining{Client: client}
+	d := &drainer{Client: client}
 	err := d.evict(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db-0", UID: "of-the-one-before"}})
 	if !apierrors.IsConflict(err) || len(api.Names("pods")) != 1 {
 		t.Errorf("%v, left %q", err, api.Names("pods"))
@@ -362,7 +362,7 @@ func TestTheEndOfADrainIsNoFailureOfTheAPI(t *testing.T) {
 		{"no look was ever answered", false, []error{dead}, dead},
 		{"no look came to an end", false, nil, nil},
 	} {
-		err := (&draining{node: "w-1", begun: row.begun, failed: row.failed}).late()
+		err := (&drainer{node: "w-1", listed: row.begun, failed: row.failed}).timeoutError()
 		if got := errors.Unwrap(err); got != row.want {
 			t.Errorf("%s: %v", row.name, got)
 		}

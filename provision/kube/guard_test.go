@@ -17,7 +17,7 @@ func TestChangesAskBefore(t *testing.T) {
 	if _, err := client.CreateToken(t.Context(), time.Minute); !errors.Is(err, lost) {
 		t.Errorf("a token: %v", err)
 	}
-	if err := client.DressNode(t.Context(), "cp-1", map[string]string{"a": "b"}, nil); !errors.Is(err, lost) {
+	if err := client.AddLabelsAndTaints(t.Context(), "cp-1", map[string]string{"a": "b"}, nil); !errors.Is(err, lost) {
 		t.Errorf("a label: %v", err)
 	}
 	if err := client.CoreV1().Nodes().Delete(t.Context(), "cp-1", metav1.DeleteOptions{}); !errors.Is(err, lost) {
@@ -34,8 +34,10 @@ func TestChangesAskBefore(t *testing.T) {
 // late is a client-side timeout error.
 type late struct{}
 
-func (late) Error() string   { return "no answer in time" }
-func (late) Timeout() bool   { return true }
+func (late) Error() string { return "no answer in time" }
+
+func (late) Timeout() bool { return true }
+
 func (late) Temporary() bool { return true }
 
 func TestATokenIsTriedAgainWhenAnAnswerIsLate(t *testing.T) {

@@ -45,9 +45,9 @@ func (c *Client) Readyz(ctx context.Context) error {
 // readyFor is how long a successful Readyz is cached.
 const readyFor = time.Second
 
-// ReadyLately is Readyz with success cached for a second, for callers that only need a
+// ReadyzCached is Readyz with success cached for a second, for callers that only need a
 // working server.
-func (c *Client) ReadyLately(ctx context.Context) error {
+func (c *Client) ReadyzCached(ctx context.Context) error {
 	if at := c.readyAt.Load(); at != nil && time.Since(*at) < readyFor {
 		return nil
 	}
@@ -61,9 +61,9 @@ func IsControlPlane(n *corev1.Node) bool {
 	return marked
 }
 
-// Column checks that a Node has the control plane label and that its four static pods run.
+// ControlPlaneRunning checks that a Node has the control plane label and that its four static pods run.
 // The error names what is missing. It does not check their health.
-func (c *Client) Column(ctx context.Context, node string) error {
+func (c *Client) ControlPlaneRunning(ctx context.Context, node string) error {
 	n, err := c.CoreV1().Nodes().Get(ctx, node, metav1.GetOptions{})
 	if err != nil {
 		return fmt.Errorf("node %s: %w", node, err)
@@ -105,10 +105,10 @@ const (
 // kubeadm's pods 10 s after they start, then every 10 s.
 const startsWithin = time.Minute
 
-// PodWell says whether a static pod in that state is, or may still become, ready.
-func PodWell(state string) bool { return state == podReady || state == podStarting }
+// PodReadyOrStarting says whether a static pod in that state is, or may still become, ready.
+func PodReadyOrStarting(state string) bool { return state == podReady || state == podStarting }
 
-func podRuns(state string) bool { return PodWell(state) || state == podUnready }
+func podRuns(state string) bool { return PodReadyOrStarting(state) || state == podUnready }
 
 // podState is "ready", or why the pod is not.
 func podState(p *corev1.Pod) string {
@@ -218,7 +218,7 @@ func KubeletHealthz(ctx context.Context, d Dialer) error {
 }
 
 // StaticPods are the states of all control plane pods: by node, by component.
-// "ready" is good, anything else says why not; see PodWell.
+// "ready" is good, anything else says why not; see PodReadyOrStarting.
 func (c *Client) StaticPods(ctx context.Context) (map[string]map[string]string, error) {
 	pods, err := c.staticPods(ctx, "")
 	if err != nil {
@@ -262,9 +262,9 @@ func NodeState(n *corev1.Node) string {
 	return "has not reported yet"
 }
 
-// ColumnIs checks that a node's static pods run the given image tags, by component. The
+// ControlPlaneHasImages checks that a node's static pods run the given image tags, by component. The
 // error names those that do not.
-func (c *Client) ColumnIs(ctx context.Context, node string, tags map[string]string) error {
+func (c *Client) ControlPlaneHasImages(ctx context.Context, node string, tags map[string]string) error {
 	pods, err := c.staticPods(ctx, node)
 	if err != nil {
 		return fmt.Errorf("static pods of %s: %w", node, err)
@@ -288,8 +288,8 @@ func (c *Client) ColumnIs(ctx context.Context, node string, tags map[string]stri
 	return nil
 }
 
-// KubeletIs checks that a Node reports this kubelet version.
-func (c *Client) KubeletIs(ctx context.Context, node, version string) error {
+// KubeletHasVersion checks that a Node reports this kubelet version.
+func (c *Client) KubeletHasVersion(ctx context.Context, node, version string) error {
 	n, err := c.CoreV1().Nodes().Get(ctx, node, metav1.GetOptions{})
 	if err != nil {
 		return fmt.Errorf("node %s: %w", node, err)

@@ -30,17 +30,17 @@ func TestReadyzNamesWhatIsNotReady(t *testing.T) {
 func TestWhoWasReadyLatelyIsNotAskedAgain(t *testing.T) {
 	api, client := newAPI(t)
 	api.NotReady("etcd")
-	wantError(t, client.ReadyLately(t.Context()), "not ready: etcd")
+	wantError(t, client.ReadyzCached(t.Context()), "not ready: etcd")
 	api.NotReady()
-	wantError(t, client.ReadyLately(t.Context()), "")
+	wantError(t, client.ReadyzCached(t.Context()), "")
 	api.NotReady("etcd")
 	later, before := time.Now().Add(time.Hour), time.Now().Add(-readyFor)
 	client.readyAt.Store(&later) // however slow this machine is
-	wantError(t, client.ReadyLately(t.Context()), "")
+	wantError(t, client.ReadyzCached(t.Context()), "")
 	client.readyAt.Store(&before)
-	wantError(t, client.ReadyLately(t.Context()), "not ready: etcd")
+	wantError(t, client.ReadyzCached(t.Context()), "not ready: etcd")
 	wantError(t, client.Readyz(t.Context()), "not ready: etcd")
-	wantError(t, client.ReadyLately(t.Context()), "not ready: etcd")
+	wantError(t, client.ReadyzCached(t.Context()), "not ready: etcd")
 }
 
 func TestReadyzOfAServerThatIsGone(t *testing.T) {
@@ -62,38 +62,38 @@ func TestColumn(t *testing.T) {
 		{"a Node that is not marked", func(api *kubeapi.Server) { setNode(api, "cp-1", "", nil) }, "not marked as control plane"},
 		{"all four ready", func(api *kubeapi.Server) {
 			setNode(api, "cp-1", "", master)
-			setColumn(api, "cp-1", "ready", "ready", "ready", "ready")
+			setControlPlane(api, "cp-1", "ready", "ready", "ready", "ready")
 		}, ""},
 		{"a NotReady Node does not matter to its column", func(api *kubeapi.Server) {
 			setNode(api, "cp-1", "no network", master)
-			setColumn(api, "cp-1", "ready", "ready", "ready", "ready")
+			setControlPlane(api, "cp-1", "ready", "ready", "ready", "ready")
 		}, ""},
 		{"containers that run before their first probe", func(api *kubeapi.Server) {
 			setNode(api, "cp-1", "", master)
-			setColumn(api, "cp-1", "running", "running", "ready", "ready")
+			setControlPlane(api, "cp-1", "running", "running", "ready", "ready")
 		}, ""},
 		{"containers that should have been found ready by now", func(api *kubeapi.Server) {
 			setNode(api, "cp-1", "", master)
-			setColumn(api, "cp-1", "unready", "ready", "ready", "ready")
+			setControlPlane(api, "cp-1", "unready", "ready", "ready", "ready")
 		}, ""},
 		{"a pod that has no container yet does not run", func(api *kubeapi.Server) {
 			setNode(api, "cp-1", "", master)
-			setColumn(api, "cp-1", "pending", "ready", "ready", "ready")
+			setControlPlane(api, "cp-1", "pending", "ready", "ready", "ready")
 		}, "etcd (pending)"},
 		{"a missing and a crashing pod", func(api *kubeapi.Server) {
 			setNode(api, "cp-1", "", master)
-			setColumn(api, "cp-1", "", "CrashLoopBackOff", "ready", "terminated")
+			setControlPlane(api, "cp-1", "", "CrashLoopBackOff", "ready", "terminated")
 		}, "etcd (no pod), kube-apiserver (CrashLoopBackOff), kube-scheduler (terminated: OOMKilled)"},
 		{"another node's pods do not count", func(api *kubeapi.Server) {
 			setNode(api, "cp-1", "", master)
-			setColumn(api, "cp-2", "ready", "ready", "ready", "ready")
+			setControlPlane(api, "cp-2", "ready", "ready", "ready", "ready")
 		}, "etcd (no pod)"},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			api, client := newAPI(t)
 			row.given(api)
-			wantError(t, client.Column(t.Context(), "cp-1"), row.want)
+			wantError(t, client.ControlPlaneRunning(t.Context(), "cp-1"), row.want)
 		})
 	}
 }
@@ -137,7 +137,7 @@ func TestNodesThatLackANetwork(t *testing.T) {
 
 func TestNodesWithoutFlannel(t *testing.T) {
 	api, client := newAPI(t)
-	api.Set("nodes", "", "fine", corev1.Node{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{flannelNote: "true"}}})
+	api.Set("nodes", "", "fine", corev1.Node{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{flannelAnnotation: "true"}}})
 	setNode(api, "new", "", nil)
 	setNode(api, "other", "", nil)
 	wantError(t, client.FlannelRuns(t.Context(), "fine"), "")
@@ -192,8 +192,8 @@ func TestLeaders(t *testing.T) {
 
 func TestStaticPodsByNode(t *testing.T) {
 	api, client := newAPI(t)
-	setColumn(api, "cp-1", "ready", "running", "", "unready")
-	setColumn(api, "cp-2", "", "", "ImagePullBackOff", "")
+	setControlPlane(api, "cp-1", "ready", "running", "", "unready")
+	setControlPlane(api, "cp-2", "", "", "ImagePullBackOff", "")
 	api.Set("pods", "kube-system", "coredns-1", corev1.Pod{Spec: corev1.PodSpec{NodeName: "cp-1"}})
 	got, err := client.StaticPods(t.Context())
 	want := map[string]map[string]string{
@@ -275,7 +275,7 @@ func TestColumnIsOfTheWantedImages(t *testing.T) {
 			}
 			tags := maps.Clone(wanted)
 			delete(tags, row.missing)
-			wantError(t, client.ColumnIs(t.Context(), "cp-1", tags), row.want)
+			wantError(t, client.ControlPlaneHasImages(t.Context(), "cp-1", tags), row.want)
 		})
 	}
 }
@@ -285,7 +285,7 @@ func TestKubeletIs(t *testing.T) {
 	var n corev1.Node
 	n.Status.NodeInfo.KubeletVersion = "v1.35.4"
 	api.Set("nodes", "", "w-1", n)
-	wantError(t, client.KubeletIs(t.Context(), "w-1", "v1.35.4"), "")
-	wantError(t, client.KubeletIs(t.Context(), "w-1", "v1.36.3"), "node w-1: its kubelet is v1.35.4, wanted v1.36.3")
-	wantError(t, client.KubeletIs(t.Context(), "w-2", "v1.36.3"), "node w-2: ")
+	wantError(t, client.KubeletHasVersion(t.Context(), "w-1", "v1.35.4"), "")
+	wantError(t, client.KubeletHasVersion(t.Context(), "w-1", "v1.36.3"), "node w-1: its kubelet is v1.35.4, wanted v1.36.3")
+	wantError(t, client.KubeletHasVersion(t.Context(), "w-2", "v1.36.3"), "node w-2: ")
 }

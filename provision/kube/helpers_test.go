@@ -87,7 +87,7 @@ func setStaticPod(api *kubeapi.Server, node, component, state string) {
 	api.Set("pods", "kube-system", component+"-"+node, p)
 }
 
-func setColumn(api *kubeapi.Server, node string, states ...string) {
+func setControlPlane(api *kubeapi.Server, node string, states ...string) {
 	for i, component := range Components {
 		if states[i] != "" {
 			setStaticPod(api, node, component, states[i])

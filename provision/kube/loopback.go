@@ -42,9 +42,9 @@ func askLoopback(ctx context.Context, d Dialer, port, path string) error {
 	return askHealth(ctx, d, "https://"+net.JoinHostPort("127.0.0.1", port)+path)
 }
 
-// ColumnAnswers runs the kubelet's startup and readiness probes, through d, on a node's
+// ProbeControlPlane runs the kubelet's startup and readiness probes, through d, on a node's
 // static pods that are not ready yet. The error names the first that fails.
-func (c *Client) ColumnAnswers(ctx context.Context, node string, d Dialer) error {
+func (c *Client) ProbeControlPlane(ctx context.Context, node string, d Dialer) error {
 	pods, err := c.staticPods(ctx, node)
 	if err != nil {
 		return fmt.Errorf("static pods of %s: %w", node, err)
@@ -93,7 +93,7 @@ func askHealth(ctx context.Context, d Dialer, url string) error {
 		// each start. There is no root to trust, and kubelets skip verification too. We still
 		// check that the chain is consistent.
 		InsecureSkipVerify: true,
-		VerifyConnection:   verifyOwnMade,
+		VerifyConnection:   verifySelfSigned,
 	}}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
@@ -107,9 +107,9 @@ func askHealth(ctx context.Context, d Dialer, url string) error {
 	return nil
 }
 
-// verifyOwnMade verifies a chain against its own root. It ignores names and dates: the
+// verifySelfSigned verifies a chain against its own root. It ignores names and dates: the
 // certificate is self-signed, and a component that runs for over a year does not renew it.
-func verifyOwnMade(s tls.ConnectionState) error {
+func verifySelfSigned(s tls.ConnectionState) error {
 	chain := s.PeerCertificates
 	if len(chain) == 0 {
 		return errors.New("no certificate")

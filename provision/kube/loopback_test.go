@@ -91,7 +91,7 @@ func TestWhatRunsIsAskedAsItsKubeletDoes(t *testing.T) {
 		}
 		pod["spec"].(kubeapi.Object)["containers"] = []any{kubeapi.Object{"name": "kube-scheduler", "startupProbe": probe("/livez"), "readinessProbe": probe("/readyz")}}
 		api.Set("pods", "kube-system", "kube-scheduler-cp-1", pod)
-		wantError(t, client.ColumnAnswers(t.Context(), "cp-1", to(s.Listener.Addr().String())), row.want)
+		wantError(t, client.ProbeControlPlane(t.Context(), "cp-1", to(s.Listener.Addr().String())), row.want)
 		if got := strings.Join(asked, " "); got != row.asked {
 			t.Errorf("%s: asked for %q, want %q", row.name, got, row.asked)
 		}

@@ -12,17 +12,17 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// PassingLabel marks a run's temporary namespaces. Its value is their purpose.
-const PassingLabel = "ha-install.io/passing"
+// TempNamespaceLabel marks a run's temporary namespaces. Its value is their purpose.
+const TempNamespaceLabel = "ha-install.io/passing"
 
-// leaveBudget is how long the API may take to accept the deletion.
-const leaveBudget = 20 * time.Second
+// deleteTimeout is how long the API may take to accept the deletion.
+const deleteTimeout = 20 * time.Second
 
-// PassingNamespace creates a temporary namespace. Its name is purpose plus a random
+// CreateTempNamespace creates a temporary namespace. Its name is purpose plus a random
 // suffix, because an earlier one may stay Terminating for long. It deletes leftovers of
 // killed runs without waiting. It returns the name even on error if the namespace may
 // exist.
-func (c *Client) PassingNamespace(ctx context.Context, purpose string) (name string, err error) {
+func (c *Client) CreateTempNamespace(ctx context.Context, purpose string) (name string, err error) {
 	all, err := c.CoreV1().Namespaces().List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return "", err
@@ -30,24 +30,24 @@ func (c *Client) PassingNamespace(ctx context.Context, purpose string) (name str
 	name = purpose + "-" + rand.String(5)
 	for _, n := range all.Items {
 		// Older versions used the bare name and no label.
-		if (n.Name == purpose || n.Labels[PassingLabel] == purpose) && n.DeletionTimestamp == nil {
+		if (n.Name == purpose || n.Labels[TempNamespaceLabel] == purpose) && n.DeletionTimestamp == nil {
 			_ = c.CoreV1().Namespaces().Delete(ctx, n.Name, metav1.DeleteOptions{}) // the next run tries again
 		}
 	}
 	_, err = c.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{PassingLabel: purpose}},
+		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{TempNamespaceLabel: purpose}},
 	}, metav1.CreateOptions{})
 	return name, err
 }
 
-// LeaveNamespace deletes a temporary namespace, even after ctx has ended; "" does nothing.
+// DeleteTempNamespace deletes a temporary namespace, even after ctx has ended; "" does nothing.
 // If the namespace outlasts soon, it calls tell. That is not an error: no namespace
 // finishes terminating while an aggregated API service is down.
-func (c *Client) LeaveNamespace(ctx context.Context, name string, soon time.Duration, tell func(string)) error {
+func (c *Client) DeleteTempNamespace(ctx context.Context, name string, soon time.Duration, tell func(string)) error {
 	if name == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveBudget+soon)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout+soon)
 	defer cancel()
 	if err := c.deleteNamespace(ctx, name); err != nil {
 		return fmt.Errorf("removing namespace %s: %w\n  run: kubectl delete namespace %s", name, err, name)
@@ -61,7 +61,7 @@ func (c *Client) LeaveNamespace(ctx context.Context, name string, soon time.Dura
 		}
 		select {
 		case <-waiting.Done():
-			tell("namespace " + name + " was deleted, and is still terminating" + whyStill(n))
+			tell("namespace " + name + " was deleted, and is still terminating" + terminatingReasons(n))
 			return nil
 		case <-time.After(probePoll):
 		}
@@ -69,7 +69,7 @@ func (c *Client) LeaveNamespace(ctx context.Context, name string, soon time.Dura
 }
 
 func (c *Client) deleteNamespace(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, leaveBudget)
+	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
 	defer cancel()
 	var last error
 	err := wait.PollUntilContextCancel(ctx, probePoll, true, func(ctx context.Context) (bool, error) {
@@ -86,8 +86,8 @@ func (c *Client) deleteNamespace(ctx context.Context, name string) error {
 	return err
 }
 
-// whyStill returns the conditions that keep a namespace Terminating.
-func whyStill(n *corev1.Namespace) string {
+// terminatingReasons returns the conditions that keep a namespace Terminating.
+func terminatingReasons(n *corev1.Namespace) string {
 	why := ""
 	if n == nil {
 		return why

@@ -116,7 +116,7 @@ func TestATrialLeavesNothing(t *testing.T) {
 				deployments(api)
 			}
 			api.Set("namespaces", "", trialNamespace, kubeapi.Object{}) // left by an older version
-			api.Set("namespaces", "", trialNamespace+"-abcde", kubeapi.Object{"metadata": kubeapi.Object{"labels": kubeapi.Object{PassingLabel: trialNamespace}}})
+			api.Set("namespaces", "", trialNamespace+"-abcde", kubeapi.Object{"metadata": kubeapi.Object{"labels": kubeapi.Object{TempNamespaceLabel: trialNamespace}}})
 			api.Set("namespaces", "", trialNamespace+"-of-users", kubeapi.Object{})
 			err := client.TryControllers(within(t, 2*time.Second), "", nil, func(string) {}, toldNothing(t))
 			wantError(t, err, row.want)
@@ -147,12 +147,12 @@ func TestAProbeEndsBeforeItsNamespace(t *testing.T) {
 // TestTheDeletionIsTriedAgain: a balancer may have moved just then.
 func TestTheDeletionIsTriedAgain(t *testing.T) {
 	api, client := newAPI(t)
-	name, err := client.PassingNamespace(t.Context(), trialNamespace)
+	name, err := client.CreateTempNamespace(t.Context(), trialNamespace)
 	if err != nil {
 		t.Fatal(err)
 	}
 	api.Fail("DELETE namespaces", http.StatusInternalServerError)
-	if err := client.LeaveNamespace(t.Context(), name, 0, toldNothing(t)); err != nil || len(passing(api, trialNamespace)) != 0 {
+	if err := client.DeleteTempNamespace(t.Context(), name, 0, toldNothing(t)); err != nil || len(passing(api, trialNamespace)) != 0 {
 		t.Errorf("%v; left: %q", err, passing(api, trialNamespace))
 	}
 }

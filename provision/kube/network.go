@@ -52,9 +52,9 @@ func (c *Client) NodesWithoutNetwork(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// flannelNote is the annotation that flannel sets once a Node has its pod network. It
+// flannelAnnotation is the annotation that flannel sets once a Node has its pod network. It
 // writes the CNI plugin's file right after.
-const flannelNote = "flannel.alpha.coreos.com/kube-subnet-manager"
+const flannelAnnotation = "flannel.alpha.coreos.com/kube-subnet-manager"
 
 // FlannelRuns checks that flannel has set up the named Nodes. They become Ready earlier,
 // and a pod started in between waits 15 s for a retry.
@@ -65,7 +65,7 @@ func (c *Client) FlannelRuns(ctx context.Context, names ...string) error {
 	}
 	var without []string
 	for _, n := range nodes.Items {
-		if n.Annotations[flannelNote] == "" && slices.Contains(names, n.Name) {
+		if n.Annotations[flannelAnnotation] == "" && slices.Contains(names, n.Name) {
 			without = append(without, n.Name)
 		}
 	}

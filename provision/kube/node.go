@@ -17,17 +17,17 @@ func (c *Client) NodeHas(ctx context.Context, name string, labels map[string]str
 	if err != nil {
 		return false, err
 	}
-	return !dress(n, labels, taints), nil
+	return !addLabelsAndTaints(n, labels, taints), nil
 }
 
-// DressNode adds labels and taints to a Node and leaves all others alone.
-func (c *Client) DressNode(ctx context.Context, name string, labels map[string]string, taints []corev1.Taint) error {
+// AddLabelsAndTaints adds labels and taints to a Node and leaves all others alone.
+func (c *Client) AddLabelsAndTaints(ctx context.Context, name string, labels map[string]string, taints []corev1.Taint) error {
 	return onConflict(func() error {
 		n, err := c.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
-		if !dress(n, labels, taints) {
+		if !addLabelsAndTaints(n, labels, taints) {
 			return nil
 		}
 		_, err = c.CoreV1().Nodes().Update(ctx, n, metav1.UpdateOptions{FieldManager: fieldManager})
@@ -35,8 +35,8 @@ func (c *Client) DressNode(ctx context.Context, name string, labels map[string]s
 	})
 }
 
-// dress adds missing labels and taints, and reports whether it changed the Node.
-func dress(n *corev1.Node, labels map[string]string, taints []corev1.Taint) bool {
+// addLabelsAndTaints adds missing labels and taints, and reports whether it changed the Node.
+func addLabelsAndTaints(n *corev1.Node, labels map[string]string, taints []corev1.Taint) bool {
 	changed := false
 	for key, value := range labels {
 		if has, ok := n.Labels[key]; !ok || has != value {

@@ -193,7 +193,7 @@ func TestDress(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			n := row.node.DeepCopy()
-			if got := dress(n, row.labels, row.taints); got != row.changed {
+			if got := addLabelsAndTaints(n, row.labels, row.taints); got != row.changed {
 				t.Errorf("changed %t, wanted %t", got, row.changed)
 			}
 			if len(n.Labels) == 0 {
@@ -202,7 +202,7 @@ func TestDress(t *testing.T) {
 			if diff := cmp.Diff(&row.want, n); diff != "" {
 				t.Errorf("node (-want +got):\n%s", diff)
 			}
-			if dress(n, row.labels, row.taints) {
+			if addLabelsAndTaints(n, row.labels, row.taints) {
 				t.Error("a second time it changed something again")
 			}
 		})
@@ -221,7 +221,7 @@ func TestDressNodeTriesAgainOnConflict(t *testing.T) {
 	if has, err := client.NodeHas(t.Context(), "w-1", labels, nil); has || err != nil {
 		t.Errorf("before: %t, %v", has, err)
 	}
-	if err := client.DressNode(t.Context(), "w-1", labels, nil); err != nil {
+	if err := client.AddLabelsAndTaints(t.Context(), "w-1", labels, nil); err != nil {
 		t.Fatal(err)
 	}
 	if has, err := client.NodeHas(t.Context(), "w-1", labels, nil); !has || err != nil {
@@ -261,7 +261,7 @@ func TestInterruptedWritesAreNoSuccess(t *testing.T) {
 	if err := client.Note(ctx, "a", "1"); !errors.Is(err, context.Canceled) {
 		t.Errorf("Note: error %v", err)
 	}
-	if err := client.DressNode(ctx, "w-1", map[string]string{"a": "1"}, nil); !errors.Is(err, context.Canceled) {
+	if err := client.AddLabelsAndTaints(ctx, "w-1", map[string]string{"a": "1"}, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("DressNode: error %v", err)
 	}
 }

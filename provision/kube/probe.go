@@ -38,9 +38,9 @@ type DataPath struct {
 func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeBudget)
 	defer cancel()
-	namespace, err := c.PassingNamespace(ctx, probeNamespace)
+	namespace, err := c.CreateTempNamespace(ctx, probeNamespace)
 	defer func() {
-		if left := c.LeaveNamespace(ctx, namespace, 0, d.Tell); err == nil {
+		if left := c.DeleteTempNamespace(ctx, namespace, 0, d.Tell); err == nil {
 			err = left
 		}
 	}()
@@ -61,12 +61,12 @@ func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 	}
 	name := fmt.Sprintf("%s.%s.svc.%s", probeName, namespace, d.Domain)
 	for _, p := range pods {
-		if err := c.startAsker(ctx, namespace, d.Image, p, pods, []string{"http://" + service, "http://" + name}); err != nil {
+		if err := c.startClientPod(ctx, namespace, d.Image, p, pods, []string{"http://" + service, "http://" + name}); err != nil {
 			return err
 		}
 	}
 	return d.Wait(ctx, "pods to reach each other by address and by name", func(ctx context.Context) error {
-		return c.askersSucceeded(ctx, namespace, name, pods)
+		return c.clientPodsSucceeded(ctx, namespace, name, pods)
 	})
 }
 
@@ -152,7 +152,7 @@ func (c *Client) probePods(ctx context.Context, namespace string) ([]corev1.Pod,
 	return list.Items, nil
 }
 
-func (c *Client) startAsker(ctx context.Context, namespace, image string, from corev1.Pod, all []corev1.Pod, common []string) error {
+func (c *Client) startClientPod(ctx context.Context, namespace, image string, from corev1.Pod, all []corev1.Pod, common []string) error {
 	urls := append([]string{}, common...)
 	for _, p := range all {
 		if p.Name != from.Name {
@@ -168,8 +168,8 @@ func (c *Client) startAsker(ctx context.Context, namespace, image string, from c
 	return err
 }
 
-// askersSucceeded checks that every client pod has reached all servers and the DNS name.
-func (c *Client) askersSucceeded(ctx context.Context, namespace, name string, servers []corev1.Pod) error {
+// clientPodsSucceeded checks that every client pod has reached all servers and the DNS name.
+func (c *Client) clientPodsSucceeded(ctx context.Context, namespace, name string, servers []corev1.Pod) error {
 	list, err := c.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=ask"})
 	if err != nil {
 		return err

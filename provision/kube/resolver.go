@@ -11,10 +11,10 @@ import (
 // resolvedConf is what kubeadm gives a kubelet whose host runs systemd-resolved.
 const resolvedConf = "resolvConf: /run/systemd/resolve/resolv.conf\n"
 
-// ForgetResolver removes resolvConf from the shared kubelet configuration. kubeadm init
+// UnsetResolvConf removes resolvConf from the shared kubelet configuration. kubeadm init
 // detects it on its own host and uploads it. A host without systemd-resolved lacks that
 // file, so its kubelet would start no pod. kubeadm join detects it again where it exists.
-func (c *Client) ForgetResolver(ctx context.Context) error {
+func (c *Client) UnsetResolvConf(ctx context.Context) error {
 	return onConflict(func() error {
 		m, err := c.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, "kubelet-config", metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {

@@ -18,7 +18,7 @@ func TestForgetResolver(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			api, client := newAPI(t)
 			api.Set("configmaps", "kube-system", "kubelet-config", corev1.ConfigMap{Data: map[string]string{"kubelet": row.is}})
-			if err := client.ForgetResolver(t.Context()); err != nil {
+			if err := client.UnsetResolvConf(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			if data, _ := api.Get("configmaps", "kube-system", "kubelet-config")["data"].(kubeapi.Object); data["kubelet"] != row.want {
@@ -27,7 +27,7 @@ func TestForgetResolver(t *testing.T) {
 		})
 	}
 	_, client := newAPI(t)
-	if err := client.ForgetResolver(t.Context()); err != nil {
+	if err := client.UnsetResolvConf(t.Context()); err != nil {
 		t.Errorf("without the ConfigMap: %v", err)
 	}
 }

@@ -24,9 +24,9 @@ const (
 func (c *Client) TryControllers(ctx context.Context, image string, nodes []string, say, tell func(string)) error {
 	ctx, cancel := context.WithTimeout(ctx, trialBudget)
 	defer cancel()
-	namespace, err := c.PassingNamespace(ctx, trialNamespace)
+	namespace, err := c.CreateTempNamespace(ctx, trialNamespace)
 	defer func() {
-		if left := c.LeaveNamespace(ctx, namespace, 0, tell); left != nil {
+		if left := c.DeleteTempNamespace(ctx, namespace, 0, tell); left != nil {
 			tell(left.Error())
 		}
 	}()
@@ -52,7 +52,7 @@ func (c *Client) TryControllers(ctx context.Context, image string, nodes []strin
 			return err
 		}
 	}
-	return c.Withdraw(ctx, namespace, trialName)
+	return c.DeleteWorkloads(ctx, namespace, trialName)
 }
 
 func (c *Client) scale(ctx context.Context, w Workload, replicas int32) error {

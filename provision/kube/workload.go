@@ -109,9 +109,9 @@ func (c *Client) RemovePod(ctx context.Context, w Workload, name string) error {
 	return c.CoreV1().Pods(w.Namespace).Delete(ctx, name, metav1.DeleteOptions{GracePeriodSeconds: new(int64(0))})
 }
 
-// Withdraw deletes the named Deployments and all pods of the namespace, and waits until
+// DeleteWorkloads deletes the named Deployments and all pods of the namespace, and waits until
 // the pods are gone. It ignores missing Deployments.
-func (c *Client) Withdraw(ctx context.Context, namespace string, names ...string) error {
+func (c *Client) DeleteWorkloads(ctx context.Context, namespace string, names ...string) error {
 	now := metav1.DeleteOptions{GracePeriodSeconds: new(int64(0)), PropagationPolicy: new(metav1.DeletePropagationBackground)}
 	for _, name := range names {
 		if err := c.AppsV1().Deployments(namespace).Delete(ctx, name, now); err != nil && !apierrors.IsNotFound(err) {

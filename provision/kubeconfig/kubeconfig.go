@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -28,7 +29,7 @@ func Admin(ctx context.Context, s *session.Session) (*clientcmdapi.Config, error
 		h, err := s.Host(ih.Name)
 		if err == nil {
 			var data []byte
-			if data, err = h.ReadFile(ctx, kube.AdminConf); err == nil {
+			if data, err = h.ReadFile(ctx, kubehost.AdminConf); err == nil {
 				return renameKubeconfig(data, s.Cluster.Metadata.Name, "https://"+s.Endpoint())
 			}
 		}
@@ -68,7 +69,7 @@ func issueKubeconfig(ctx context.Context, s *session.Session, ih inventory.Host,
 	if err != nil {
 		return Issued{}, err
 	}
-	ca, err := h.ReadFile(ctx, path.Join(kube.PKIDir, "ca.crt"))
+	ca, err := h.ReadFile(ctx, path.Join(kubehost.PKIDir, "ca.crt"))
 	if err != nil {
 		return Issued{}, err
 	}

@@ -13,8 +13,8 @@ import (
 
 	certificatesv1 "k8s.io/api/certificates/v1"
 
-	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubeconfig"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
@@ -45,7 +45,7 @@ func signing(t *testing.T, w *sim.World, as string) {
 			return
 		}
 		h := w.Host("cp-1")
-		ca, err := tls.X509KeyPair(h.Files[kube.PKIDir+"/ca.crt"].Content, h.Files[kube.PKIDir+"/ca.key"].Content)
+		ca, err := tls.X509KeyPair(h.Files[kubehost.PKIDir+"/ca.crt"].Content, h.Files[kubehost.PKIDir+"/ca.key"].Content)
 		if err != nil {
 			t.Error(err)
 			return

@@ -1,6 +1,6 @@
 package layout
 
-import "github.com/ha-install/ha-install/provision/kube"
+import "github.com/ha-install/ha-install/provision/kubehost"
 
 // Where ha-install keeps its state on a host.
 const (
@@ -22,25 +22,25 @@ const UpgradeMarkerFile = StateDir + "/owed/upgrade"
 // SettingsFile holds the kubeadm documents from which a master's static pods were last
 // written. A master created by kubeadm init has none until its first upgrade;
 // kubeadm-config describes its pods instead.
-const SettingsFile = kube.ConfigDir + "/settings.yaml"
+const SettingsFile = kubehost.ConfigDir + "/settings.yaml"
 
 // ParkedManifestDir holds the static pod manifests while the pods must not run. It is next
 // to the kubelet's manifest directory, so moves are atomic.
 const ParkedManifestDir = "/etc/kubernetes/ha-install-restore"
 
 const (
-	EtcdManifest  = kube.ManifestDir + "/etcd.yaml"
-	EtcdMemberDir = kube.EtcdDir + "/member"
+	EtcdManifest  = kubehost.ManifestDir + "/etcd.yaml"
+	EtcdMemberDir = kubehost.EtcdDir + "/member"
 
-	APIServerManifest = kube.ManifestDir + "/kube-apiserver.yaml"
+	APIServerManifest = kubehost.ManifestDir + "/kube-apiserver.yaml"
 )
 
 // MasterCredentials lists the files that PrepareMasterScript generates.
 var MasterCredentials = []string{
-	kube.AdminConf, kube.KubeletConf, "/etc/kubernetes/controller-manager.conf", "/etc/kubernetes/scheduler.conf",
-	kube.PKIDir + "/apiserver.crt", kube.PKIDir + "/apiserver-kubelet-client.crt", kube.PKIDir + "/apiserver-etcd-client.crt",
-	kube.PKIDir + "/front-proxy-client.crt", kube.PKIDir + "/etcd/server.crt", kube.PKIDir + "/etcd/peer.crt",
-	kube.PKIDir + "/etcd/healthcheck-client.crt",
+	kubehost.AdminConf, kubehost.KubeletConf, "/etc/kubernetes/controller-manager.conf", "/etc/kubernetes/scheduler.conf",
+	kubehost.PKIDir + "/apiserver.crt", kubehost.PKIDir + "/apiserver-kubelet-client.crt", kubehost.PKIDir + "/apiserver-etcd-client.crt",
+	kubehost.PKIDir + "/front-proxy-client.crt", kubehost.PKIDir + "/etcd/server.crt", kubehost.PKIDir + "/etcd/peer.crt",
+	kubehost.PKIDir + "/etcd/healthcheck-client.crt",
 }
 
 const (

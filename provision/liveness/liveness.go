@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
 // AliveError means that a master declared dead shows signs of life.
@@ -92,7 +93,7 @@ func SSHEndpointOf(ctx context.Context, s *session.Session, ih inventory.Host) s
 	if s.Operator == nil {
 		return at
 	}
-	config, err := host.ConfigFor(ctx, s.Cluster, ih, s.BaseDir)
+	config, err := sshconn.ConfigFor(ctx, s.Cluster, ih, s.BaseDir)
 	if err == nil { // otherwise use the inventory: probing needs no login
 		at.Port = config.Port
 	}

@@ -13,12 +13,13 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
 // healthyDespiteNoSpace is the gate condition under NOSPACE alarms: all members healthy, but writes may fail.
-var healthyDespiteNoSpace = etcd.Want{AllHealthy: true, NoSpace: true}
+var healthyDespiteNoSpace = quorum.Want{AllHealthy: true, NoSpace: true}
 
 // DisarmAlarms clears NOSPACE alarms and their cause. It compacts old revisions, then
 // defragments each member to release the space. If that freed enough, it disarms the
@@ -26,7 +27,7 @@ var healthyDespiteNoSpace = etcd.Want{AllHealthy: true, NoSpace: true}
 func DisarmAlarms() session.Workflow {
 	w := node.OnRunningCluster("etcd alarms disarm", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 		v := etcddata.Verdict(ctx, k.Session)
-		if err := requireNoAlarms("disarm", v, etcd.KindCorrupt); err != nil {
+		if err := requireNoAlarms("disarm", v, quorum.KindCorrupt); err != nil {
 			return nil, err
 		}
 		stages := []phase.Stage{phase.One(balancer.ReadmitAll(k.Session)), phase.One(compact(k.Session))}
@@ -42,15 +43,15 @@ func DisarmAlarms() session.Workflow {
 }
 
 // requireNoAlarms returns an *etcd.QuorumError if an alarm of one of the given kinds is active.
-func requireNoAlarms(what string, v etcd.Verdict, kinds ...string) error {
+func requireNoAlarms(what string, v quorum.Verdict, kinds ...string) error {
 	for _, alarm := range v.Alarms {
 		if !slices.Contains(kinds, alarm.Kind) {
 			continue
 		}
 		m, _ := v.Find(alarm.Member, "")
-		refused := &etcd.QuorumError{What: what, Verdict: v, Reason: fmt.Sprintf("%s (member %s) has raised a %s alarm", cmp.Or(m.Name, "an unknown host"), alarm.Member, alarm.Kind)}
+		refused := &quorum.Error{What: what, Verdict: v, Reason: fmt.Sprintf("%s (member %s) has raised a %s alarm", cmp.Or(m.Name, "an unknown host"), alarm.Member, alarm.Kind)}
 		switch alarm.Kind {
-		case etcd.KindNoSpace:
+		case quorum.KindNoSpace:
 			refused.Reason += ": old revisions have to be compacted first, and members cannot be verified while writes fail"
 			refused.Run = "ha-install etcd alarms disarm INVENTORY, which does all of it in order"
 		default:
@@ -69,7 +70,7 @@ func noAlarm(ctx context.Context, s *session.Session) (bool, error) {
 
 // quorumDespiteAlarms is the quorum gate for use while etcd rejects writes.
 func quorumDespiteAlarms(s *session.Session, title string) phase.Check {
-	return gate.QuorumWith(s, etcd.Want{What: title, AllHealthy: true, NoSpace: true})
+	return gate.QuorumWith(s, quorum.Want{What: title, AllHealthy: true, NoSpace: true})
 }
 
 func compact(s *session.Session) phase.Phase {
@@ -97,7 +98,7 @@ func defragmentUnderAlarm(sess *session.Session, ih inventory.Host) phase.Phase 
 			if none, err := noAlarm(ctx, sess); none || err != nil {
 				return none, err
 			}
-			s, err := sess.Etcd.Ask(ctx, ih.Name) // an earlier run may have defragmented it
+			s, err := sess.Etcd.MemberStatus(ctx, ih.Name) // an earlier run may have defragmented it
 			return err == nil && etcddata.BelowQuota(s) && !etcddata.WorthDefragmenting(s), err
 		},
 		Needs:       []phase.Check{gate.OtherMastersHealthyDuring(sess, defragmentOperation(ih), healthyDespiteNoSpace, func(ih inventory.Host) phase.Check { return gate.APIReady(sess, ih) })},
@@ -143,7 +144,7 @@ func allBelowQuota(sess *session.Session) phase.Check {
 			if etcddata.BelowQuota(s) {
 				continue
 			}
-			return phase.Final(&etcd.QuorumError{
+			return phase.Final(&quorum.Error{
 				What: "disarm", Verdict: etcddata.Verdict(ctx, sess),
 				Reason: fmt.Sprintf("the database of %s still has %s of a quota of %s after compaction and defragmentation; the next write would raise the alarm again", sess.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
 				Run:    "delete objects that are not needed (deleting works while the alarm is raised), or raise quota-backend-bytes of etcd in its manifest on each master, and in the inventory too, since an upgrade or restore regenerates the manifest; then the same command again",

@@ -13,20 +13,21 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
 // allHealthy is the gate condition for defragmenting. It includes the member itself: a
 // partitioned or lagging member must be fixed first.
-var allHealthy = etcd.Want{AllHealthy: true}
+var allHealthy = quorum.Want{AllHealthy: true}
 
 // Defragment defragments the members one at a time, the leader last. Unless all is set, it
 // skips members with little space to free.
 func Defragment(all bool) session.Workflow {
 	return node.OnRunningCluster("etcd defragment", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 		v := etcddata.Verdict(ctx, k.Session)
-		if err := requireNoAlarms("defragment", v, etcd.KindNoSpace, etcd.KindCorrupt); err != nil {
+		if err := requireNoAlarms("defragment", v, quorum.KindNoSpace, quorum.KindCorrupt); err != nil {
 			return nil, err
 		}
 		stages := []phase.Stage{phase.One(balancer.ReadmitAll(k.Session))}
@@ -47,7 +48,7 @@ func defragment(sess *session.Session, ih inventory.Host, all bool) phase.Phase 
 	return phase.Phase{
 		Name: "defragment", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			s, err := sess.Etcd.Ask(ctx, ih.Name)
+			s, err := sess.Etcd.MemberStatus(ctx, ih.Name)
 			if err != nil || all || etcddata.WorthDefragmenting(s) {
 				return false, err
 			}
@@ -65,27 +66,27 @@ func defragment(sess *session.Session, ih inventory.Host, all bool) phase.Phase 
 	}
 }
 
-func defragmentOperation(ih inventory.Host) etcd.Operation {
-	return etcd.Operation{Kind: etcd.OpDefragment, Host: ih.Name, PeerURL: layout.PeerURL(ih)}
+func defragmentOperation(ih inventory.Host) quorum.Operation {
+	return quorum.Operation{Kind: quorum.OpDefragment, Host: ih.Name, PeerURL: layout.PeerURL(ih)}
 }
 
 // drainAndDefragment moves leadership off a master and drains it, then defragments its member once
 // the quorum gate passes. It reports the size before and after.
-func drainAndDefragment(ctx context.Context, s *session.Session, ih inventory.Host, want etcd.Want) error {
+func drainAndDefragment(ctx context.Context, s *session.Session, ih inventory.Host, want quorum.Want) error {
 	if err := controlplane.TakeOut(ctx, s, ih); err != nil {
 		return err
 	}
 	if _, err := gate.AllowWith(ctx, s, defragmentOperation(ih), want, etcd.PreGateBudget); err != nil {
 		return err
 	}
-	before, err := s.Etcd.Ask(ctx, ih.Name)
+	before, err := s.Etcd.MemberStatus(ctx, ih.Name)
 	if err == nil {
 		err = s.Etcd.Defragment(ctx, ih.Name)
 	}
 	if err != nil {
 		return err
 	}
-	after, err := s.Etcd.Ask(ctx, ih.Name)
+	after, err := s.Etcd.MemberStatus(ctx, ih.Name)
 	if err != nil {
 		return err
 	}
@@ -94,7 +95,7 @@ func drainAndDefragment(ctx context.Context, s *session.Session, ih inventory.Ho
 }
 
 func explainDefragment(ctx context.Context, s *session.Session, ih inventory.Host, o etcd.Options) ([]phase.Change, error) {
-	d := etcd.Project(s.Etcd.Look(ctx, o), defragmentOperation(ih))
+	d := quorum.Project(s.Etcd.Probe(ctx, o), defragmentOperation(ih))
 	changes := []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's database on " + ih.Name, Text: "written anew, without the room that is free in it; the member answers nobody meanwhile", Figures: gate.QuorumFigures(d.Before, d.After)}}
 	changes = append(changes, balancer.ExplainDrain(s, ih)...)
 	return changes, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -21,7 +22,7 @@ import (
 // follower with the fastest disk.
 func MoveLeader(to string) session.Workflow {
 	return node.OnRunningCluster("etcd move-leader", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
-		v := k.Etcd.Look(ctx, etcd.Options{ReadOnly: true, Disk: true})
+		v := k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, Disk: true})
 		target, err := successor(k.Session, v, to)
 		if err != nil {
 			return nil, err
@@ -31,7 +32,7 @@ func MoveLeader(to string) session.Workflow {
 }
 
 // successor picks the new leader.
-func successor(s *session.Session, v etcd.Verdict, to string) (etcd.Member, error) {
+func successor(s *session.Session, v quorum.Verdict, to string) (quorum.Member, error) {
 	if to == "" {
 		m, ok := v.Successor()
 		if !ok {
@@ -41,16 +42,16 @@ func successor(s *session.Session, v etcd.Verdict, to string) (etcd.Member, erro
 	}
 	ih, ok := s.Cluster.HostByName(to)
 	if !ok || ih.Role != inventory.RoleControlPlane {
-		return etcd.Member{}, &failure.ConflictError{What: to + " is not a master in the inventory" + s.Cluster.SuggestHost(to), Why: "etcd members run only on masters", Run: "ha-install etcd members INVENTORY, which lists them"}
+		return quorum.Member{}, &failure.ConflictError{What: to + " is not a master in the inventory" + s.Cluster.SuggestHost(to), Why: "etcd members run only on masters", Run: "ha-install etcd members INVENTORY, which lists them"}
 	}
 	m, _ := v.Find(0, layout.PeerURL(ih))
-	if m.Role != etcd.Voter || !m.Healthy {
+	if m.Role != quorum.Voter || !m.Healthy {
 		return m, &gate.UnhealthyError{State: v.State, Problems: []string{fmt.Sprintf("%s cannot lead: it is %s %s", to, m.State, m.Why)}}
 	}
 	return m, nil
 }
 
-func moveLeaderPhase(s *session.Session, from string, to etcd.Member) phase.Phase {
+func moveLeaderPhase(s *session.Session, from string, to quorum.Member) phase.Phase {
 	leads := func(ctx context.Context) error {
 		v := etcddata.Verdict(ctx, s)
 		if m, _ := v.Find(to.ID, ""); v.LeaderID != to.ID || !m.Healthy { // the others may still report a dead member as leader
@@ -58,7 +59,7 @@ func moveLeaderPhase(s *session.Session, from string, to etcd.Member) phase.Phas
 		}
 		return nil
 	}
-	quorum := func(title string) phase.Check { return gate.QuorumWith(s, etcd.Want{What: title}) }
+	quorum := func(title string) phase.Check { return gate.QuorumWith(s, quorum.Want{What: title}) }
 	return phase.Phase{
 		Name:  "move-leader",
 		Done:  func(ctx context.Context) (bool, error) { return leads(ctx) == nil, nil },

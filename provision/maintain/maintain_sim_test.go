@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/maintain"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/test/clusters"
@@ -106,7 +106,7 @@ func TestDisarmRefusesWhereNoRoomWasMade(t *testing.T) {
 	})
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		var refused *etcd.QuorumError
+		var refused *quorum.Error
 		_, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.DisarmAlarms(), nil)
 		if !errors.As(err, &refused) || !strings.Contains(refused.Reason, "still has 33 MB of a quota of 34 MB") || !strings.Contains(refused.Run, "delete") {
 			t.Errorf("error %v", err)
@@ -199,7 +199,7 @@ func TestChoresRefuseWhereQuorumWouldBeLost(t *testing.T) {
 					w.Host(host).Mute = true
 				}
 				before := w.Databases()
-				var quorum *etcd.QuorumError
+				var quorum *quorum.Error
 				var whole *gate.UnhealthyError
 				_, _, err := scenario.RunWorkflow(t.Context(), w, c, what, nil)
 				if !errors.As(err, &quorum) && !errors.As(err, &whole) {
@@ -280,7 +280,7 @@ func TestMembersAreToldWithTheirDatabasesAndAlarms(t *testing.T) {
 		site := session.Connect(t.Context(), c, "", w.Dial)
 		defer site.Close()
 		all := status.ListEtcdMembers(t.Context(), site)
-		if all.State != etcd.Degraded || len(all.Members) != 3 || len(all.Alarms) != 1 || all.Alarms[0].Host != "cp-3" || !strings.Contains(all.Alarms[0].Remedy, "etcd alarms disarm") {
+		if all.State != quorum.Degraded || len(all.Members) != 3 || len(all.Alarms) != 1 || all.Alarms[0].Host != "cp-3" || !strings.Contains(all.Alarms[0].Remedy, "etcd alarms disarm") {
 			t.Errorf("%+v", all)
 		}
 		for i, m := range all.Members {
@@ -303,7 +303,7 @@ func TestMoveLeaderIsRefusedWithoutQuorum(t *testing.T) {
 				for _, host := range []string{"cp-2", "cp-3"} {
 					w.Host(host).Mute = true
 				}
-				var quorum *etcd.QuorumError
+				var quorum *quorum.Error
 				var whole *gate.UnhealthyError
 				if _, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.MoveLeader(to), nil); !errors.As(err, &quorum) && !errors.As(err, &whole) {
 					t.Errorf("error %v", err)
@@ -345,12 +345,12 @@ func TestMembersAreToldAlsoOfAHostThatIsAway(t *testing.T) {
 		site := session.Connect(t.Context(), c, "", w.Dial)
 		defer site.Close()
 		all := status.ListEtcdMembers(t.Context(), site)
-		if all.State != etcd.Degraded || len(all.Members) != 3 || all.Leader == "" || all.Quorum.Healthy != 2 || len(all.Alarms) != 0 {
+		if all.State != quorum.Degraded || len(all.Members) != 3 || all.Leader == "" || all.Quorum.Healthy != 2 || len(all.Alarms) != 0 {
 			t.Errorf("%+v", all)
 		}
 		for i, m := range all.Members {
 			there := m.Host != "cp-2"
-			if m.Host != fmt.Sprintf("cp-%d", i+1) || m.Role != etcd.Voter || m.Healthy != there || (m.DBSize > m.DBInUse && m.DBInUse > 0 && m.DBQuota > 0 && m.Version != "") != there || (m.Why == "") != there {
+			if m.Host != fmt.Sprintf("cp-%d", i+1) || m.Role != quorum.Voter || m.Healthy != there || (m.DBSize > m.DBInUse && m.DBInUse > 0 && m.DBQuota > 0 && m.Version != "") != there || (m.Why == "") != there {
 				t.Errorf("%+v", m)
 			}
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/liveness"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
@@ -150,8 +150,8 @@ func TestAThirdMasterDies(t *testing.T) {
 					w.Destroy("cp-5")
 				})
 				_, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(five), dirs[0], twoDead, nil)
-				var quorum *etcd.QuorumError
-				if !errors.As(err, &quorum) || quorum.Verdict.State != etcd.NoQuorum || !strings.Contains(err.Error(), "ha-install recover") {
+				var refused *quorum.Error
+				if !errors.As(err, &refused) || refused.Verdict.State != quorum.NoQuorum || !strings.Contains(err.Error(), "ha-install recover") {
 					t.Errorf("error %v", err)
 				}
 				left := map[string]int{"lock": 5, "etcd remove": 4}[at]

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 const portProbeInterval = 2 * time.Second // interval between rounds of probes
@@ -33,7 +34,7 @@ func (r *replacement) confirmDead(dead []*lostHost) phase.Phase {
 	p := phase.Phase{
 		Name:        "dead",
 		Gate:        []phase.Check{{Name: strings.Join(inventory.HostNames(search.lost), ", ") + " to stay unreachable", Run: search.probeOnce, Every: portProbeInterval}},
-		GateTimeout: etcd.MinDead + etcd.PreGateBudget,
+		GateTimeout: quorum.MinDead + etcd.PreGateBudget,
 	}
 	if len(dead) == 1 {
 		p.Host = dead[0].Name
@@ -60,20 +61,20 @@ func (r *replacement) stillDead(l *lostHost) []phase.Check {
 func (r *replacement) confirmEtcdDown(l *lostHost) phase.Phase {
 	var since time.Time
 	return phase.Phase{
-		Name: "dead", Host: l.Name, GateTimeout: etcd.MinDead + etcd.PreGateBudget,
-		Gate: []phase.Check{{Name: "etcd on " + l.Name + " to be down for " + etcd.MinDead.String(), Every: portProbeInterval, Run: func(ctx context.Context) error {
-			v := r.target.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+		Name: "dead", Host: l.Name, GateTimeout: quorum.MinDead + etcd.PreGateBudget,
+		Gate: []phase.Check{{Name: "etcd on " + l.Name + " to be down for " + quorum.MinDead.String(), Every: portProbeInterval, Run: func(ctx context.Context) error {
+			v := r.target.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			m, _ := v.Find(l.member.ID, "")
-			if m.Healthy || m.State == etcd.MemberHung || m.State == etcd.MemberLate {
+			if m.Healthy || m.State == quorum.MemberHung || m.State == quorum.MemberLate {
 				return phase.Final(&liveness.AliveError{Host: l.Name, Seen: []string{fmt.Sprintf("etcd: its member %s is %s", l.member.ID, m.State)}})
 			}
 			if since.IsZero() {
 				since = time.Now()
 			}
-			if down := time.Since(since); down < etcd.MinDead && !r.target.Planning() {
+			if down := time.Since(since); down < quorum.MinDead && !r.target.Planning() {
 				return fmt.Errorf("it is %s, and has been down for %s: %s", m.State, down.Round(time.Second), m.Why)
 			}
 			return nil
@@ -85,7 +86,7 @@ func (r *replacement) confirmEtcdDown(l *lostHost) phase.Phase {
 type livenessProbe struct {
 	*node.Kit
 	lost          []inventory.Host
-	withoutQuorum func(etcd.Verdict, error) error
+	withoutQuorum func(quorum.Verdict, error) error
 	since         time.Time            // start of the silence; zero until one round has completed
 	renewed       map[string]time.Time // first observed renew time of each Node lease
 	quorumLostAt  time.Time            // when the other members lost quorum; zero while they have it
@@ -106,16 +107,16 @@ func (s *livenessProbe) probeOnce(ctx context.Context) error {
 	}
 	if s.Planning() { // a plan probes only once
 		for _, ih := range s.lost {
-			phase.Tell(ctx, fmt.Sprintf("%s is unreachable now; it must stay unreachable for %s before anything is changed", ih.Name, etcd.MinDead))
+			phase.Tell(ctx, fmt.Sprintf("%s is unreachable now; it must stay unreachable for %s before anything is changed", ih.Name, quorum.MinDead))
 		}
 		return nil
 	}
-	if unseen := time.Since(s.since); unseen < etcd.MinDead {
-		return fmt.Errorf("unreachable for %s of the required %s", unseen.Round(time.Second), etcd.MinDead)
+	if unseen := time.Since(s.since); unseen < quorum.MinDead {
+		return fmt.Errorf("unreachable for %s of the required %s", unseen.Round(time.Second), quorum.MinDead)
 	}
 	for _, ih := range s.lost {
 		phase.Tell(ctx, fmt.Sprintf("%s was unreachable for %s from this machine, from %s and from etcd, and its Node lease was not renewed",
-			ih.Name, etcd.MinDead, strings.Join(inventory.HostNames(s.Cluster.Spec.Hosts), ", ")))
+			ih.Name, quorum.MinDead, strings.Join(inventory.HostNames(s.Cluster.Spec.Hosts), ", ")))
 	}
 	return nil
 }
@@ -139,7 +140,7 @@ func (s *livenessProbe) signsOfLife(ctx context.Context) (map[string][]string, e
 		all.Go(func() { seen[i] = liveness.SignsOfLife(ctx, s.Session, ih) })
 	}
 	all.Wait()
-	v := s.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+	v := s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 	if err := s.requireQuorum(v); err != nil {
 		return nil, err
 	}
@@ -149,7 +150,7 @@ func (s *livenessProbe) signsOfLife(ctx context.Context) (map[string][]string, e
 	}
 	byName := map[string][]string{}
 	for i, ih := range s.lost {
-		if m, ok := v.Find(0, layout.PeerURL(ih)); ok && (m.Healthy || m.State == etcd.MemberHung || m.State == etcd.MemberForeign) {
+		if m, ok := v.Find(0, layout.PeerURL(ih)); ok && (m.Healthy || m.State == quorum.MemberHung || m.State == quorum.MemberForeign) {
 			seen[i] = append(seen[i], fmt.Sprintf("etcd: its member %s is %s", m.ID, m.State))
 		}
 		moved, err := s.leaseRenewal(ctx, client, ih.Name)
@@ -163,7 +164,7 @@ func (s *livenessProbe) signsOfLife(ctx context.Context) (map[string][]string, e
 
 // requireQuorum fails while the other members have no quorum. If that persists, another master
 // was lost and the error is final.
-func (s *livenessProbe) requireQuorum(v etcd.Verdict) error {
+func (s *livenessProbe) requireQuorum(v quorum.Verdict) error {
 	if v.State.HasQuorum() {
 		s.quorumLostAt = time.Time{}
 		return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
@@ -41,10 +42,10 @@ type removal struct {
 	current *node.Kit // all hosts, with the leaving one
 	RemoveOptions
 	leaving   inventory.Host
-	remaining *node.Kit   // the remaining hosts
-	member    etcd.Member // the host's; ID 0 when it has none
-	node      bool        // its Node is in the API
-	owned     bool        // it has this cluster's ownership marker, so we may clean it
+	remaining *node.Kit     // the remaining hosts
+	member    quorum.Member // the host's; ID 0 when it has none
+	node      bool          // its Node is in the API
+	owned     bool          // it has this cluster's ownership marker, so we may clean it
 }
 
 // Remove removes a live host from a running cluster. It drains the host, drops it from the
@@ -111,7 +112,7 @@ func FindRemovable(c *inventory.Cluster, name string) (inventory.Host, error) {
 // probeMembership looks up the host's etcd member and Node.
 func (r *removal) probeMembership(ctx context.Context) error {
 	if r.leaving.Role == inventory.RoleControlPlane {
-		v, err := r.current.Etcd.Gate(ctx, etcd.Want{What: "probe " + r.Host, Learners: etcd.AnyLearners}, etcd.PreGateBudget)
+		v, err := r.current.Etcd.Gate(ctx, quorum.Want{What: "probe " + r.Host, Learners: quorum.AnyLearners}, etcd.PreGateBudget)
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // RemoveDeadTarget is ReplaceTarget for dead masters and workers that have no replacement.
@@ -31,12 +32,12 @@ func RemoveDeadTarget(c *inventory.Cluster, dead []string) (*inventory.Cluster, 
 // them never lowers it.
 func (r *replacement) ready() phase.Phase {
 	return phase.Phase{Name: "ready", GateTimeout: gate.RestartTimeout, Gate: []phase.Check{{Name: "the others to hold quorum without " + r.lostNames(), Run: func(ctx context.Context) error {
-		v, err := r.remaining.Etcd.Gate(ctx, etcd.Want{What: "before any change", Learners: etcd.AnyLearners, Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
+		v, err := r.remaining.Etcd.Gate(ctx, quorum.Want{What: "before any change", Learners: quorum.AnyLearners, Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
 		}
 		gate.ReportVerdict(ctx, v, "before any change", nil)
-		if all := etcd.ProjectInTurn(v, r.operations()...); len(all) > 0 {
+		if all := quorum.ProjectRemovals(v, r.operations()...); len(all) > 0 {
 			phase.Tell(ctx, describeQuorumAfter(r.lostNames(), all[len(all)-1].After))
 		}
 		return nil
@@ -44,7 +45,7 @@ func (r *replacement) ready() phase.Phase {
 }
 
 // describeQuorumAfter describes quorum after the dead hosts are removed.
-func describeQuorumAfter(names string, after etcd.Numbers) string {
+func describeQuorumAfter(names string, after quorum.Numbers) string {
 	text := fmt.Sprintf("without %s: %s", names, after)
 	if after.CanLose <= 0 {
 		text += "\nwarning: the cluster can lose no master, now or afterwards: add another one to the inventory as soon as you can, and run ha-install apply INVENTORY"

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -67,7 +67,7 @@ func notRemoved(w *sim.World, c *inventory.Cluster, name string) []string {
 			wrong = append(wrong, "it still has "+unit)
 		}
 	}
-	for _, p := range []string{kube.KubeletConf, kube.AdminConf, layout.EtcdManifest, layout.EtcdMemberDir + "/id"} {
+	for _, p := range []string{kubehost.KubeletConf, kubehost.AdminConf, layout.EtcdManifest, layout.EtcdMemberDir + "/id"} {
 		if _, there := h.Files[p]; there {
 			wrong = append(wrong, "it still has "+p)
 		}
@@ -78,7 +78,7 @@ func notRemoved(w *sim.World, c *inventory.Cluster, name string) []string {
 	if ih.Role != inventory.RoleControlPlane {
 		return wrong
 	}
-	if !slices.Contains(h.Aside, kube.EtcdDir) || !slices.Contains(h.Aside, "/etc/kubernetes") {
+	if !slices.Contains(h.Aside, kubehost.EtcdDir) || !slices.Contains(h.Aside, "/etc/kubernetes") {
 		wrong = append(wrong, fmt.Sprintf("moved aside: %q", h.Aside))
 	}
 	for _, lb := range inventory.WithoutHost(c, name).Balancers() {

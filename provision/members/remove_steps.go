@@ -18,9 +18,11 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
@@ -42,7 +44,7 @@ func (r *removal) ready() phase.Phase {
 		p.Gate = append(p.Gate, balancer.Unshared(r.current.Session, balancers))
 	}
 	if r.member.ID == 0 {
-		p.Gate = append(p.Gate, gate.QuorumWith(r.remaining.Session, etcd.Want{What: "before any change", Learners: etcd.AnyLearners}))
+		p.Gate = append(p.Gate, gate.QuorumWith(r.remaining.Session, quorum.Want{What: "before any change", Learners: quorum.AnyLearners}))
 		return p
 	}
 	p.Gate = append(p.Gate, phase.Check{Name: "the other masters to hold quorum without " + r.Host, Run: func(ctx context.Context) error {
@@ -51,7 +53,7 @@ func (r *removal) ready() phase.Phase {
 		if err != nil {
 			return phase.Final(err)
 		}
-		return phase.Final(requireFaultTolerance(v, etcd.Project(v, op), r.Force))
+		return phase.Final(requireFaultTolerance(v, quorum.Project(v, op), r.Force))
 	}})
 	if r.current.Cluster.Balances(r.leaving) {
 		for _, ih := range r.remaining.Cluster.Balancers() { // one of them takes the VIP
@@ -68,21 +70,21 @@ func (r *removal) ready() phase.Phase {
 
 // operation returns the removal of the host's member. An unresponsive member counts as
 // live too: we control its host, so it cannot come back.
-func (r *removal) operation() etcd.Operation {
-	op := etcd.Operation{Kind: etcd.OpRemoveLive, Host: r.Host, ID: r.member.ID, PeerURL: layout.PeerURL(r.leaving), Force: r.Force}
-	if r.member.Role == etcd.Learner {
-		op.Kind = etcd.OpRemoveLearner
+func (r *removal) operation() quorum.Operation {
+	op := quorum.Operation{Kind: quorum.OpRemoveLive, Host: r.Host, ID: r.member.ID, PeerURL: layout.PeerURL(r.leaving), Force: r.Force}
+	if r.member.Role == quorum.Learner {
+		op.Kind = quorum.OpRemoveLearner
 	}
 	return op
 }
 
 // requireFaultTolerance refuses, unless forced, a removal that drops fault tolerance to zero.
-func requireFaultTolerance(v etcd.Verdict, d etcd.Decision, force bool) error {
+func requireFaultTolerance(v quorum.Verdict, d quorum.Decision, force bool) error {
 	if d.Before.CanLose <= 0 || d.After.CanLose > 0 || force {
 		return nil
 	}
 	d.Overrulable = true
-	return &etcd.QuorumError{What: d.Op.String(), Verdict: v, Decision: &d,
+	return &quorum.Error{What: d.Op.String(), Verdict: v, Decision: &d,
 		Reason: fmt.Sprintf("the cluster can lose %d now, and none afterwards", d.Before.CanLose),
 		Run:    "join another master first: add it to the inventory and run ha-install apply INVENTORY; or use --force if this host will rejoin right away"}
 }
@@ -132,19 +134,19 @@ func (r *removal) removeMember() phase.Phase {
 			if err != nil {
 				return err
 			}
-			if err := kube.RunStep(ctx, h, controlplane.StepGracefulShutdown, phase.Sayer(ctx), "sh", "-c", controlplane.GracefulShutdownScript, "sh", "--advertise-address="+r.leaving.IP().String()); err != nil {
+			if err := kubehost.RunStep(ctx, h, controlplane.StepGracefulShutdown, phase.Sayer(ctx), "sh", "-c", controlplane.GracefulShutdownScript, "sh", "--advertise-address="+r.leaving.IP().String()); err != nil {
 				return err
 			}
 			if _, err := gate.Allow(ctx, r.current.Session, r.operation(), etcd.PreGateBudget); err != nil {
 				return err
 			}
-			_, err = r.current.Etcd.Do(ctx, r.operation(), etcd.Want{Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
+			_, err = r.current.Etcd.Do(ctx, r.operation(), quorum.Want{Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
 			return err
 		},
 		Gate:        []phase.Check{gate.QuorumWhileJoining(r.remaining.Session, "without "+r.Host)},
 		GateTimeout: gate.RestartTimeout,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			d := etcd.Project(r.current.Etcd.Look(ctx, etcd.Options{ReadOnly: true}), r.operation())
+			d := quorum.Project(r.current.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}), r.operation())
 			return []phase.Change{{Kind: phase.ChangeMembership, Name: r.Host, Text: "member " + r.member.ID.String() + " is removed by its ID, before anything on the host is stopped", Figures: gate.QuorumFigures(d.Before, d.After)}}, nil
 		},
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
@@ -36,8 +36,8 @@ func TestSpareAfter(t *testing.T) {
 		{"2 become 1: none could be lost before", 0, 0, false, false},
 	}
 	for _, row := range rows {
-		d := etcd.Decision{Before: etcd.Numbers{CanLose: row.before}, After: etcd.Numbers{CanLose: row.after}}
-		if err := requireFaultTolerance(etcd.Verdict{}, d, row.force); (err != nil) != row.wantsToBeAsked {
+		d := quorum.Decision{Before: quorum.Numbers{CanLose: row.before}, After: quorum.Numbers{CanLose: row.after}}
+		if err := requireFaultTolerance(quorum.Verdict{}, d, row.force); (err != nil) != row.wantsToBeAsked {
 			t.Errorf("%s: %v", row.says, err)
 		}
 	}

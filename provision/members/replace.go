@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
@@ -91,11 +92,11 @@ func (o ReplaceOptions) lostNames() string { return strings.Join(inventory.HostN
 // lostHost is a lost host and its remaining state in the cluster.
 type lostHost struct {
 	inventory.Host
-	member   etcd.Member // ID 0 when it has none
-	node     bool        // its Node is in the API
-	sameName bool        // it is replaced under its own name
-	fenced   bool        // and it has no old cluster state
-	etcdDown bool        // or it has a data directory but no running etcd
+	member   quorum.Member // ID 0 when it has none
+	node     bool          // its Node is in the API
+	sameName bool          // it is replaced under its own name
+	fenced   bool          // and it has no old cluster state
+	etcdDown bool          // or it has a data directory but no running etcd
 }
 
 // replacement is one run of `ha-install replace` or `ha-install remove --dead`. It removes
@@ -105,9 +106,9 @@ type replacement struct {
 	ReplaceOptions
 	remaining *node.Kit // the cluster's hosts that are not lost
 	lost      []*lostHost
-	resumed   bool                     // an earlier run started removing members
-	noted     map[string]etcd.MemberID // their IDs by host; 0 if that run finished or used an older version
-	ended     bool                     // that run finished
+	resumed   bool                       // an earlier run started removing members
+	noted     map[string]quorum.MemberID // their IDs by host; 0 if that run finished or used an older version
+	ended     bool                       // that run finished
 }
 
 // Replace replaces permanently lost masters: dead from every vantage point, reinstalled,
@@ -199,15 +200,15 @@ func (r *replacement) previewAfterRemoval(context.Context) ([]phase.Stage, error
 	if len(r.With) == 0 {
 		return r.reconfigureRemaining(), nil
 	}
-	return []phase.Stage{phase.InTurn(r.With, r.plannedJoin)}, nil
+	return []phase.Stage{phase.InSequence(r.With, r.plannedJoin)}, nil
 }
 
 // flappingQuorumTimeout is how long a probe waits for an unstable quorum.
 const flappingQuorumTimeout = 15 * time.Second
 
 // noQuorumError explains that lost members cannot be removed without quorum.
-func (o ReplaceOptions) noQuorumError(v etcd.Verdict, cause error) error {
-	return &etcd.QuorumError{What: o.verb() + " " + o.lostNames(), Reason: "a member can only be " + o.verb() + "d while the others hold quorum", Verdict: v, Err: cause,
+func (o ReplaceOptions) noQuorumError(v quorum.Verdict, cause error) error {
+	return &quorum.Error{What: o.verb() + " " + o.lostNames(), Reason: "a member can only be " + o.verb() + "d while the others hold quorum", Verdict: v, Err: cause,
 		Run: "bring other masters back first; if they are permanently lost: ha-install recover INVENTORY"}
 }
 
@@ -215,9 +216,9 @@ func (o ReplaceOptions) noQuorumError(v etcd.Verdict, cause error) error {
 func (r *replacement) probeLost(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, flappingQuorumTimeout)
 	defer cancel()
-	var v etcd.Verdict
+	var v quorum.Verdict
 	if phase.Wait(waiting, phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
-		if now := r.remaining.Etcd.Look(ctx, etcd.Options{ReadOnly: true}); ctx.Err() == nil || v.State == "" {
+		if now := r.remaining.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}); ctx.Err() == nil || v.State == "" {
 			v = now
 		}
 		if !v.State.HasQuorum() {
@@ -238,7 +239,7 @@ func (r *replacement) probeLost(ctx context.Context) error {
 	r.resumed, r.noted = r.parseNote(noted)
 	r.ended = strings.HasSuffix(noted, NoteEnded)
 	for _, l := range r.lost {
-		if m, ok := v.Find(0, layout.PeerURL(l.Host)); ok && m.Role != etcd.NoRole {
+		if m, ok := v.Find(0, layout.PeerURL(l.Host)); ok && m.Role != quorum.NoRole {
 			l.member = m
 		}
 		_, err := client.CoreV1().Nodes().Get(ctx, l.Name, metav1.GetOptions{})
@@ -269,10 +270,10 @@ func (r *replacement) requireLost(ctx context.Context, l *lostHost) error {
 	}
 	// An unhealthy voter is a new loss even if the note is unfinished: apply can finish a join
 	// too, and does not update the note.
-	joining := !r.ended && l.member.Role == etcd.Learner
+	joining := !r.ended && l.member.Role == quorum.Learner
 	joins := r.resumed && l.member.ID != r.noted[l.Name] && (joining || l.member.Healthy)
 	if l.member.ID == 0 || joins {
-		l.member, l.node, l.fenced = etcd.Member{}, false, true // this state belongs to the join
+		l.member, l.node, l.fenced = quorum.Member{}, false, true // this state belongs to the join
 		return nil
 	}
 	if l.etcdDown = !l.member.Healthy; l.etcdDown { // an etcd without data creates the directory, then exits
@@ -300,14 +301,14 @@ func (r *replacement) removalStages() []phase.Stage {
 	if len(r.With) == 0 {
 		stages = []phase.Stage{phase.One(r.ready())}
 	}
-	proofs := phase.AtOnce(sick, r.confirmEtcdDown) // in parallel: each takes two minutes
+	proofs := phase.InParallel(sick, r.confirmEtcdDown) // in parallel: each takes two minutes
 	if len(dead) > 0 {
 		proofs.Phases = append(proofs.Phases, r.confirmDead(dead))
 	}
 	return append(stages, proofs,
 		phase.One(r.snapshot()),
 		phase.One(r.recordStart()),
-		phase.InTurn(back, r.fence),
-		phase.InTurn(r.lost, r.removeLost),
-		phase.InTurn(r.lost, r.deleteNode))
+		phase.InSequence(back, r.fence),
+		phase.InSequence(r.lost, r.removeLost),
+		phase.InSequence(r.lost, r.deleteNode))
 }

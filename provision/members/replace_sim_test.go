@@ -13,12 +13,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
@@ -232,17 +232,17 @@ func TestReplaceLooksForTwoMinutes(t *testing.T) {
 		if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(four), dirs[0], "cp-3", "cp-4", first); err != nil {
 			t.Fatal(err)
 		}
-		if changed < etcd.MinDead {
-			t.Errorf("the cluster was changed after %s, want %s", changed, etcd.MinDead)
+		if changed < quorum.MinDead {
+			t.Errorf("the cluster was changed after %s, want %s", changed, quorum.MinDead)
 		}
-		if removed < etcd.MinDead || removed > etcd.MinDead+time.Minute {
-			t.Errorf("the member was removed after %s, want %s and a little", removed, etcd.MinDead)
+		if removed < quorum.MinDead || removed > quorum.MinDead+time.Minute {
+			t.Errorf("the member was removed after %s, want %s and a little", removed, quorum.MinDead)
 		}
 		tally, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(four), dirs[0], "cp-3", "cp-4", nil)
 		if err != nil || tally.Changed > 0 {
 			t.Errorf("a second replace changed %d, error %v", tally.Changed, err)
 		}
-		if _, there := w.Host("cp-4").Files[kube.AdminConf]; !there {
+		if _, there := w.Host("cp-4").Files[kubehost.AdminConf]; !there {
 			t.Error("cp-4 has not joined")
 		}
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
@@ -33,13 +34,13 @@ func (o ReplaceOptions) note() string {
 }
 
 // parseNote reports whether a note describes this replacement, and returns its member IDs.
-func (o ReplaceOptions) parseNote(noted string) (bool, map[string]etcd.MemberID) {
+func (o ReplaceOptions) parseNote(noted string) (bool, map[string]quorum.MemberID) {
 	noted = strings.TrimSuffix(noted, NoteEnded)
 	whose, ids, _ := strings.Cut(noted, noteMember)
-	members := map[string]etcd.MemberID{}
+	members := map[string]quorum.MemberID{}
 	for i, id := range strings.Fields(ids) {
 		if n, err := strconv.ParseUint(id, 16, 64); err == nil && i < len(o.Lost) {
-			members[o.Lost[i].Name] = etcd.MemberID(n)
+			members[o.Lost[i].Name] = quorum.MemberID(n)
 		}
 	}
 	return whose == o.note(), members
@@ -152,20 +153,20 @@ func (r *replacement) fence(l *lostHost) phase.Phase {
 
 // operation returns the removal of a lost member. It must be proven dead, unless we
 // control its host and it has no data to return with.
-func (l *lostHost) operation() etcd.Operation {
-	op := etcd.Operation{Kind: etcd.OpRemoveDead, Host: l.Name, ID: l.member.ID, PeerURL: layout.PeerURL(l.Host), Fenced: true}
+func (l *lostHost) operation() quorum.Operation {
+	op := quorum.Operation{Kind: quorum.OpRemoveDead, Host: l.Name, ID: l.member.ID, PeerURL: layout.PeerURL(l.Host), Fenced: true}
 	switch {
-	case l.member.Role == etcd.Learner:
-		op.Kind = etcd.OpRemoveLearner
+	case l.member.Role == quorum.Learner:
+		op.Kind = quorum.OpRemoveLearner
 	case l.sameName:
-		op.Kind = etcd.OpRemoveLive
+		op.Kind = quorum.OpRemoveLive
 	}
 	return op
 }
 
 // operations returns all member removals, in order.
-func (r *replacement) operations() []etcd.Operation {
-	var ops []etcd.Operation
+func (r *replacement) operations() []quorum.Operation {
+	var ops []quorum.Operation
 	for _, l := range r.lost {
 		if l.member.ID != 0 {
 			ops = append(ops, l.operation())
@@ -190,7 +191,7 @@ func (r *replacement) removeLost(l *lostHost) phase.Phase {
 	title := "without " + l.Name
 	checks := gate.QuorumWhileJoining(r.remaining.Session, title)
 	if l != r.lost[len(r.lost)-1] { // other lost members are still listed
-		checks = gate.QuorumWith(r.remaining.Session, etcd.Want{What: title, Learners: etcd.AnyLearners})
+		checks = gate.QuorumWith(r.remaining.Session, quorum.Want{What: title, Learners: quorum.AnyLearners})
 	}
 	return phase.Phase{
 		Name: "remove-member", Host: l.Name,
@@ -198,14 +199,14 @@ func (r *replacement) removeLost(l *lostHost) phase.Phase {
 		Needs: r.stillDead(l),
 		Do: func(ctx context.Context) error {
 			op := l.operation()
-			v, err := r.remaining.Etcd.Do(ctx, op, etcd.Want{Watch: gate.ReportWaiting(ctx)}, etcd.MinDead+etcd.PreGateBudget)
+			v, err := r.remaining.Etcd.Do(ctx, op, quorum.Want{Watch: gate.ReportWaiting(ctx)}, quorum.MinDead+etcd.PreGateBudget)
 			if err != nil {
-				if now := r.remaining.Etcd.Look(ctx, etcd.Options{ReadOnly: true}); ctx.Err() == nil && !now.State.HasQuorum() {
+				if now := r.remaining.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}); ctx.Err() == nil && !now.State.HasQuorum() {
 					return r.noQuorumError(now, err) // another master was lost meanwhile
 				}
 				return err
 			}
-			d := etcd.Project(v, op)
+			d := quorum.Project(v, op)
 			gate.ReportVerdict(ctx, v, op.String(), &d)
 			return nil
 		},
@@ -213,8 +214,8 @@ func (r *replacement) removeLost(l *lostHost) phase.Phase {
 		GateTimeout: gate.RestartTimeout,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			ops := r.operations()
-			all := etcd.ProjectInTurn(r.remaining.Etcd.Look(ctx, etcd.Options{ReadOnly: true}), ops...)
-			d := all[slices.IndexFunc(ops, func(op etcd.Operation) bool { return op.ID == l.member.ID })]
+			all := quorum.ProjectRemovals(r.remaining.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}), ops...)
+			d := all[slices.IndexFunc(ops, func(op quorum.Operation) bool { return op.ID == l.member.ID })]
 			return []phase.Change{{Kind: phase.ChangeMembership, Name: l.Name, Text: "member " + l.member.ID.String() + " is removed by its ID", Figures: gate.QuorumFigures(d.Before, d.After)}}, nil
 		},
 	}
@@ -236,8 +237,8 @@ func (r *replacement) plannedJoin(name string) phase.Phase {
 				return false, err
 			}
 			ih, _ := r.target.Cluster.HostByName(name)
-			m, there := r.target.Etcd.Look(ctx, etcd.Options{ReadOnly: true}).Find(0, layout.PeerURL(ih))
-			return there && m.Healthy && m.Role == etcd.Voter, nil
+			m, there := r.target.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).Find(0, layout.PeerURL(ih))
+			return there && m.Healthy && m.Role == quorum.Voter, nil
 		},
 		Do: func(context.Context) error { return session.ErrReadOnly },
 		Explain: func(context.Context) ([]phase.Change, error) {

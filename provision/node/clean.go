@@ -6,7 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/system"
 )
@@ -40,11 +40,11 @@ func Clean(ctx context.Context, h host.Host) error {
 		return err
 	}
 	// Skip kubeadm's member removal: it exits 0 even when it fails.
-	if err := kube.RunStep(ctx, h, "kubeadm-reset", nil, "sh", "-c", resetScript, "sh",
+	if err := kubehost.RunStep(ctx, h, "kubeadm-reset", nil, "sh", "-c", resetScript, "sh",
 		"reset", "--force", "--skip-phases", "preflight,remove-etcd-member"); err != nil {
 		return err
 	}
-	if err := hostfiles.MoveAside(ctx, h, kube.EtcdDir); err != nil {
+	if err := hostfiles.MoveAside(ctx, h, kubehost.EtcdDir); err != nil {
 		// A mount point cannot be renamed, so move the data aside inside it.
 		if within := hostfiles.MoveAside(ctx, h, layout.EtcdMemberDir); within != nil {
 			return errors.Join(err, within)

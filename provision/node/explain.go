@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
@@ -94,7 +94,7 @@ func containsGeneratedCA(k *Kit, f host.File) bool {
 	if k.Secrets == nil || !k.Secrets.generated {
 		return false
 	}
-	return strings.HasPrefix(f.Path, kube.PKIDir+"/") || bytes.Contains(f.Content, bytes.TrimSpace(k.Secrets.CA.CAPEM())) ||
+	return strings.HasPrefix(f.Path, kubehost.PKIDir+"/") || bytes.Contains(f.Content, bytes.TrimSpace(k.Secrets.CA.CAPEM())) ||
 		bytes.Contains(f.Content, []byte(k.Secrets.CA.Fingerprint()))
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -26,7 +26,7 @@ func checkInitSettingsUnchanged(ctx context.Context, k *Kit) error {
 	if err != nil {
 		return err
 	}
-	begun, err := h.ReadFile(ctx, kube.InitConfig)
+	begun, err := h.ReadFile(ctx, kubehost.InitConfig)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -44,12 +44,12 @@ func Open(s *session.Session) (*Kit, error) {
 
 // AtOnce is a stage that runs a step on all of hosts in parallel.
 func (k *Kit) AtOnce(hosts []inventory.Host, step func(*Kit, inventory.Host) phase.Phase) phase.Stage {
-	return phase.AtOnce(hosts, func(ih inventory.Host) phase.Phase { return step(k, ih) })
+	return phase.InParallel(hosts, func(ih inventory.Host) phase.Phase { return step(k, ih) })
 }
 
 // InTurn is a stage that runs a step on one host at a time.
 func (k *Kit) InTurn(hosts []inventory.Host, step func(*Kit, inventory.Host) phase.Phase) phase.Stage {
-	return phase.InTurn(hosts, func(ih inventory.Host) phase.Phase { return step(k, ih) })
+	return phase.InSequence(hosts, func(ih inventory.Host) phase.Phase { return step(k, ih) })
 }
 
 // SplitByInService separates nodes in service, which must be changed one at a time, from new ones.

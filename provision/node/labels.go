@@ -29,7 +29,7 @@ func Labels(k *Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			return client.DressNode(ctx, ih.Name, ih.Labels, coreTaints(ih))
+			return client.AddLabelsAndTaints(ctx, ih.Name, ih.Labels, coreTaints(ih))
 		},
 		After:   []string{"init", "join"},
 		Explain: func(context.Context) ([]phase.Change, error) { return explainLabels(ih), nil },

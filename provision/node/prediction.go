@@ -4,10 +4,10 @@ import (
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
@@ -15,7 +15,7 @@ import (
 type prediction struct {
 	fmu            sync.Mutex
 	plannedMarkers map[string]state.Marker // predicted ownership markers, by host
-	etcd           *etcd.Verdict           // after the joins planned so far
+	etcd           *quorum.Verdict         // after the joins planned so far
 }
 
 // plannedMarker returns the ownership marker that an earlier plan step will write.
@@ -27,7 +27,7 @@ func (k *Kit) plannedMarker(host string) (state.Marker, bool) {
 }
 
 // PlannedEtcd is etcd after the joins planned so far; nil before the first.
-func (k *Kit) PlannedEtcd() *etcd.Verdict {
+func (k *Kit) PlannedEtcd() *quorum.Verdict {
 	k.fmu.Lock()
 	defer k.fmu.Unlock()
 	return k.prediction.etcd
@@ -35,21 +35,21 @@ func (k *Kit) PlannedEtcd() *etcd.Verdict {
 
 // PredictNewMember predicts one more join on top of those planned so far. seen is etcd's current
 // state, or nil if it does not run yet.
-func (k *Kit) PredictNewMember(ih inventory.Host, seen *etcd.Verdict) phase.Change {
+func (k *Kit) PredictNewMember(ih inventory.Host, seen *quorum.Verdict) phase.Change {
 	k.fmu.Lock()
 	defer k.fmu.Unlock()
 	if k.prediction.etcd == nil {
 		if seen == nil {
-			seen = &etcd.Verdict{}
+			seen = &quorum.Verdict{}
 		}
 		k.prediction.etcd = seen
 	}
 	before := *k.prediction.etcd
-	after := etcd.Grown(before, etcdHost(ih))
+	after := quorum.AfterJoin(before, etcdHost(ih))
 	k.prediction.etcd = &after
 	return phase.Change{Kind: phase.ChangeMembership, Name: ih.Name, New: true, Text: "added as a learner, promoted to voter when it has caught up", Figures: gate.QuorumFigures(before.Numbers, after.Numbers)}
 }
 
-func etcdHost(ih inventory.Host) etcd.Host {
-	return etcd.Host{Name: ih.Name, PeerURL: layout.PeerURL(ih)}
+func etcdHost(ih inventory.Host) quorum.Host {
+	return quorum.Host{Name: ih.Name, PeerURL: layout.PeerURL(ih)}
 }

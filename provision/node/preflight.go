@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -72,7 +72,7 @@ func runningCAFingerprint(ctx context.Context, s *session.Session) string {
 		if m, err := state.ReadMarker(ctx, h); err != nil || m.Cluster != s.Cluster.Metadata.Name {
 			continue
 		}
-		if pem, err := h.ReadFile(ctx, path.Join(kube.PKIDir, pki.CACert)); err == nil {
+		if pem, err := h.ReadFile(ctx, path.Join(kubehost.PKIDir, pki.CACert)); err == nil {
 			return preflight.Fingerprint(pem)
 		}
 	}

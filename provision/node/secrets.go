@@ -14,7 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/inputs"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/session"
@@ -50,7 +50,7 @@ func EnsureSecrets(k *Kit) phase.Phase {
 		},
 		Do: func(ctx context.Context) error {
 			if k.InitStarted {
-				return fmt.Errorf("a master has etcd data, but no master has the cluster's CA set: restore %s on one of them first", kube.PKIDir)
+				return fmt.Errorf("a master has etcd data, but no master has the cluster's CA set: restore %s on one of them first", kubehost.PKIDir)
 			}
 			ca, err := givenOrNewCA(k.Session)
 			if err != nil {
@@ -119,7 +119,7 @@ func RequireSameSecrets(one, other string, a, b *Secrets) error {
 		return &failure.ConflictError{
 			What: fmt.Sprintf("%s and %s have different CA sets", one, other),
 			Why:  "one of them belongs to another cluster, or its keys were changed by hand",
-			Run:  "put the cluster's own files into " + kube.PKIDir + " on both, then apply again",
+			Run:  "put the cluster's own files into " + kubehost.PKIDir + " on both, then apply again",
 		}
 	case !bytes.Equal(a.Encryption, b.Encryption):
 		return &failure.ConflictError{
@@ -164,7 +164,7 @@ func ReadSecrets(ctx context.Context, h state.FileReader, cluster string) (*Secr
 	if m.Cluster != cluster {
 		return nil, state.ErrNotOurs
 	}
-	ca, err := pki.Load(func(name string) ([]byte, error) { return h.ReadFile(ctx, path.Join(kube.PKIDir, name)) }, time.Now())
+	ca, err := pki.Load(func(name string) ([]byte, error) { return h.ReadFile(ctx, path.Join(kubehost.PKIDir, name)) }, time.Now())
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
@@ -106,13 +106,13 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 	if f.Marker, err = state.ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return f, err
 	}
-	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kube.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile)
+	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kubehost.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile)
 	if err != nil {
 		return f, err
 	}
 	_, manifest := seen[layout.EtcdManifest]
 	_, data := seen[layout.EtcdMemberDir]
-	_, f.Node = seen[kube.KubeletConfig]
+	_, f.Node = seen[kubehost.KubeletConfig]
 	_, f.UpgradeInterrupted = seen[layout.UpgradeMarkerFile]
 	_, f.Balances = seen[templates.KeepalivedPath]
 	f.Etcd = manifest || data

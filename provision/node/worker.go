@@ -13,7 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
@@ -33,7 +33,7 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return false, err
 			}
-			seen, err := h.Stat(ctx, kube.KubeletConf)
+			seen, err := h.Stat(ctx, kubehost.KubeletConf)
 			if err != nil || len(seen) == 0 {
 				return false, err
 			}
@@ -54,9 +54,9 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 				return err
 			}
 			// The leftovers of an interrupted join hold no cluster data on a worker.
-			if seen, err := h.Stat(ctx, kube.KubeletConf, kube.BootstrapKubeletConf); err != nil {
+			if seen, err := h.Stat(ctx, kubehost.KubeletConf, kubehost.BootstrapKubeletConf); err != nil {
 				return err
-			} else if running, err := kube.StepRunning(ctx, h, "kubeadm-join"); err != nil {
+			} else if running, err := kubehost.StepRunning(ctx, h, "kubeadm-join"); err != nil {
 				return err
 			} else if len(seen) > 0 && !running {
 				if err := Clean(ctx, h); err != nil {
@@ -80,14 +80,14 @@ func kubeadmJoin(ctx context.Context, k *Kit, ih inventory.Host) error {
 	if _, given := k.Cluster.Spec.Kubeadm.KubeletConfiguration["resolvConf"]; !given {
 		client, err := k.AnyAPI(ctx)
 		if err == nil {
-			err = client.ForgetResolver(ctx)
+			err = client.UnsetResolvConf(ctx)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return withJoinToken(ctx, k, ih, func(h host.Host) error {
-		return kube.Kubeadm(ctx, h, "join", phase.Sayer(ctx), "--config", kube.JoinConfig)
+		return kubehost.Kubeadm(ctx, h, "join", phase.Sayer(ctx), "--config", kubehost.JoinConfig)
 	})
 }
 
@@ -109,10 +109,10 @@ func withJoinToken(ctx context.Context, k *Kit, ih inventory.Host, do func(host.
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second)
 		defer cancel()
-		_, removal := h.Run(ctx, host.Command{Argv: []string{"rm", "-f", kube.DiscoveryFile}})
+		_, removal := h.Run(ctx, host.Command{Argv: []string{"rm", "-f", kubehost.DiscoveryFile}})
 		err = errors.Join(err, client.DeleteToken(ctx, token), removal)
 	}()
-	documents, err := kubeadm.JoinDocuments(k.Cluster, ih, kubeadm.Join{DiscoveryFile: kube.DiscoveryFile})
+	documents, err := kubeadm.JoinDocuments(k.Cluster, ih, kubeadm.Join{DiscoveryFile: kubehost.DiscoveryFile})
 	if err != nil {
 		return err
 	}
@@ -121,8 +121,8 @@ func withJoinToken(ctx context.Context, k *Kit, ih inventory.Host, do func(host.
 		return err
 	}
 	err = hostfiles.Put(ctx, h, []host.File{
-		{Path: kube.JoinConfig, Mode: 0o600, Content: documents},
-		{Path: kube.DiscoveryFile, Mode: 0o600, Content: discovery, Secret: true},
+		{Path: kubehost.JoinConfig, Mode: 0o600, Content: documents},
+		{Path: kubehost.DiscoveryFile, Mode: 0o600, Content: discovery, Secret: true},
 	})
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func DeleteLeftoverTokens(s *session.Session) phase.Phase {
 			}
 			var left atomic.Bool
 			err = s.Each(ctx, s.Cluster.Workers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				seen, err := h.Stat(ctx, kube.DiscoveryFile)
+				seen, err := h.Stat(ctx, kubehost.DiscoveryFile)
 				if len(seen) > 0 {
 					left.Store(true)
 				}
@@ -162,7 +162,7 @@ func DeleteLeftoverTokens(s *session.Session) phase.Phase {
 				return err
 			}
 			return s.Each(ctx, s.Cluster.Workers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				return system.RunAll(ctx, h, []string{"rm", "-f", kube.DiscoveryFile})
+				return system.RunAll(ctx, h, []string{"rm", "-f", kubehost.DiscoveryFile})
 			})
 		},
 		After:   []string{"init", "kubeadm-config"},
@@ -179,7 +179,7 @@ func explainJoinWorker(ctx context.Context, s *session.Session, ih inventory.Hos
 	if err != nil {
 		return nil, err
 	}
-	seen, err := h.Stat(ctx, kube.KubeletConf, kube.BootstrapKubeletConf)
+	seen, err := h.Stat(ctx, kubehost.KubeletConf, kubehost.BootstrapKubeletConf)
 	if err != nil {
 		return nil, err
 	}

@@ -56,8 +56,8 @@ type Target struct {
 	Host  string `json:"host,omitempty"`
 }
 
-// toCome lists the phases of each stage.
-func toCome(stages []Stage) []Planned {
+// plannedStages lists the phases of each stage.
+func plannedStages(stages []Stage) []Planned {
 	all := make([]Planned, 0, len(stages))
 	for _, s := range stages {
 		p := Planned{Parallel: s.Parallel, Phases: []Target{}}

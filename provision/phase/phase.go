@@ -74,13 +74,13 @@ type Stage struct {
 // One is a stage of a single phase.
 func One(p Phase) Stage { return Stage{Phases: []Phase{p}} }
 
-// InTurn makes one phase for each item, to be run strictly one at a time.
-func InTurn[T any](items []T, phaseFor func(T) Phase) Stage {
+// InSequence makes one phase for each item, to be run strictly one at a time.
+func InSequence[T any](items []T, phaseFor func(T) Phase) Stage {
 	return Stage{Phases: each(items, phaseFor)}
 }
 
-// AtOnce makes one phase for each item, to be run all at the same time.
-func AtOnce[T any](items []T, phaseFor func(T) Phase) Stage {
+// InParallel makes one phase for each item, to be run all at the same time.
+func InParallel[T any](items []T, phaseFor func(T) Phase) Stage {
 	return Stage{Phases: each(items, phaseFor), Parallel: true}
 }
 

@@ -13,7 +13,7 @@ const (
 	AlreadyDone State = "done"    // its effect is there
 	ToChange    State = "change"  // Do would run
 	NotKnown    State = "unknown" // depends on the result of an earlier phase
-	Proof       State = "gate"    // has a gate but no Do
+	GateOnly    State = "gate"    // has a gate but no Do
 )
 
 // Figure is a number before and after a change: "voters" from 1 to 2.
@@ -73,8 +73,8 @@ func (p Plan) Count(s State) int {
 	return n
 }
 
-// Nothing reports whether a run would change nothing.
-func (p Plan) Nothing() bool { return p.Count(ToChange)+p.Count(NotKnown) == 0 }
+// NoChanges reports whether a run would change nothing.
+func (p Plan) NoChanges() bool { return p.Count(ToChange)+p.Count(NotKnown) == 0 }
 
 // Planner walks the stages that a Runner would walk, with the same Done.
 type Planner struct {
@@ -131,7 +131,7 @@ func (pl Planner) Make(ctx context.Context, stages []Stage) (Plan, error) {
 func (pl Planner) step(ctx context.Context, p *Phase, pending []*Phase) (PlannedStep, error) {
 	step := PlannedStep{Phase: p.Name, Host: p.Host}
 	if p.Do == nil {
-		step.State = Proof
+		step.State = GateOnly
 		if pl.SkipGates || len(pending) > 0 {
 			return step, nil
 		}
@@ -141,7 +141,7 @@ func (pl Planner) step(ctx context.Context, p *Phase, pending []*Phase) (Planned
 	var err error
 	switch {
 	case len(step.WaitsFor) == 0:
-		err = p.look(ctx, &step)
+		err = p.planStep(ctx, &step)
 	case p.Foresee == nil:
 		step.State = NotKnown
 	default:
@@ -183,8 +183,8 @@ func (p *Phase) waitsFor(pending []*Phase) []string {
 	return ids
 }
 
-// look fills in the step from Done and, if there is work to do, from Explain.
-func (p *Phase) look(ctx context.Context, step *PlannedStep) error {
+// planStep fills in the step from Done and, if there is work to do, from Explain.
+func (p *Phase) planStep(ctx context.Context, step *PlannedStep) error {
 	if p.Done != nil {
 		done, err := p.Done(ctx)
 		if err != nil {

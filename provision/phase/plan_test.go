@@ -73,9 +73,9 @@ func TestPlan(t *testing.T) {
 			[]string{"cp-1: software done", "cp-1: images change /images"}, false},
 		{"what is not known makes what follows it not known", []Stage{One(planned(t, "a", "", false)), One(planned(t, "b", "", true, "a")), One(planned(t, "c", "", true, "b"))},
 			[]string{"a change /a", "b unknown after a", "c unknown after b"}, false},
-		{"a phase of a serial stage waits for the one before it", []Stage{InTurn([]string{"init", "join"}, func(n string) Phase { return planned(t, n, "", false, "init") })},
+		{"a phase of a serial stage waits for the one before it", []Stage{InSequence([]string{"init", "join"}, func(n string) Phase { return planned(t, n, "", false, "init") })},
 			[]string{"init change /init", "join unknown after init"}, false},
-		{"phases at the same time do not wait for each other", []Stage{AtOnce([]string{"init", "join"}, func(n string) Phase { return planned(t, n, "", false, "init") })},
+		{"phases at the same time do not wait for each other", []Stage{InParallel([]string{"init", "join"}, func(n string) Phase { return planned(t, n, "", false, "init") })},
 			[]string{"init change /init", "join change /join"}, false},
 		{"what can be foreseen is", []Stage{One(planned(t, "init", "", false)), One(foresee(planned(t, "join", "cp-2", true, "init"), ToChange)), One(planned(t, "labels", "cp-2", true, "join"))},
 			[]string{"init change /init", "cp-2: join change because of init", "cp-2: labels unknown after cp-2: join"}, false},
@@ -119,7 +119,7 @@ func TestPlanRunsWhatIsLocal(t *testing.T) {
 
 func TestPlanSkipsGatesWhenTold(t *testing.T) {
 	plan, err := Planner{SkipGates: true}.Make(t.Context(), []Stage{One(Phase{Name: "preflight", Gate: []Check{{Name: "all", Run: failing}}})})
-	if err != nil || !plan.Nothing() || plan.Count(Proof) != 1 {
+	if err != nil || !plan.NoChanges() || plan.Count(GateOnly) != 1 {
 		t.Errorf("%q, %v", told(plan), err)
 	}
 }
@@ -136,8 +136,8 @@ func TestPlanAsksParallelStagesAtOnce(t *testing.T) {
 		for i := range 10 {
 			hosts = append(hosts, fmt.Sprintf("w-%d", i))
 		}
-		plan, err := Planner{}.Make(t.Context(), []Stage{AtOnce(hosts, slow)})
-		if err != nil || time.Since(began) != time.Minute || plan.Count(ToChange) != 10 || plan.Nothing() {
+		plan, err := Planner{}.Make(t.Context(), []Stage{InParallel(hosts, slow)})
+		if err != nil || time.Since(began) != time.Minute || plan.Count(ToChange) != 10 || plan.NoChanges() {
 			t.Errorf("%d steps in %s, %v", len(plan.Steps), time.Since(began), err)
 		}
 	})

@@ -14,11 +14,11 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// The default polling interval grows from pollEvery to pollMost as a wait goes on.
+// The default polling interval grows from pollEvery to maxPollInterval as a wait goes on.
 // On average this lengthens a long wait by 1 %.
 const (
-	pollEvery = 250 * time.Millisecond
-	pollMost  = 3 * time.Second
+	pollEvery       = 250 * time.Millisecond
+	maxPollInterval = 3 * time.Second
 )
 
 // poll returns the pause before the next attempt, given the time waited so far.
@@ -26,7 +26,7 @@ func (c Check) poll(waited time.Duration) time.Duration {
 	if c.Every > 0 {
 		return c.Every
 	}
-	return min(max(pollEvery, waited/50), pollMost)
+	return min(max(pollEvery, waited/50), maxPollInterval)
 }
 
 // undoBudget limits Undo, which ignores the operator's interrupt.
@@ -44,9 +44,9 @@ type Runner struct {
 
 	stop <-chan struct{}
 
-	mu    sync.Mutex
-	tally Tally
-	stand stand
+	mu       sync.Mutex
+	tally    Tally
+	progress runProgress
 }
 
 // Tally counts how phases ended.
@@ -79,15 +79,15 @@ func (e *Error) Unwrap() error { return e.Err }
 // Run walks the stages in order and stops after the first one that fails. In a
 // parallel stage every phase is run to its end and all errors are returned.
 func (r *Runner) Run(ctx context.Context, stages []Stage) error {
-	r.emit(Event{Kind: Workflow, Stages: toCome(stages)})
-	defer r.listen()()
+	r.emit(Event{Kind: Workflow, Stages: plannedStages(stages)})
+	defer r.watchStop()()
 	for _, s := range stages {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		err := r.runStage(ctx, s)
 		if errors.Is(err, errStopped) {
-			return r.stand.error(stages)
+			return r.progress.error(stages)
 		}
 		if err != nil {
 			return err
@@ -156,7 +156,7 @@ func (r *Runner) runPhase(ctx context.Context, p *Phase) (err error) {
 		}
 		if err == errStopped {
 			outcome, message = Stopped, part
-			r.note(p, part)
+			r.recordStop(p, part)
 		}
 		say(Event{Kind: outcome, Message: message, Transfer: sent.sum()})
 	}()
@@ -177,7 +177,7 @@ func (r *Runner) runPhase(ctx context.Context, p *Phase) (err error) {
 	}
 	if err := r.gate(ctx, p, done); err != nil {
 		if part = AfterDo; done {
-			part = OnlyLooking
+			part = WhileChecking
 		}
 		return err
 	}
@@ -186,11 +186,11 @@ func (r *Runner) runPhase(ctx context.Context, p *Phase) (err error) {
 }
 
 func (r *Runner) done(ctx context.Context, p *Phase) (bool, error) {
-	ctx, cancel := r.looking(withIdle(ctx), 0)
+	ctx, cancel := r.stoppableContext(withIdle(ctx), 0)
 	defer cancel()
 	done, err := p.Done(ctx)
 	if err != nil {
-		return false, r.whether(ctx, &Error{p.ID(), "done", err})
+		return false, r.stoppedOr(ctx, &Error{p.ID(), "done", err})
 	}
 	return done, nil
 }
@@ -210,13 +210,13 @@ func (r *Runner) act(ctx context.Context, p *Phase) error {
 
 // needs checks each prerequisite once, within DefaultGateTimeout in total.
 func (r *Runner) needs(ctx context.Context, p *Phase) error {
-	ctx, stop := r.looking(ctx, 0)
+	ctx, stop := r.stoppableContext(ctx, 0)
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, DefaultGateTimeout)
 	defer cancel()
 	for _, c := range p.Needs {
 		if err := c.Run(ctx); err != nil {
-			return r.whether(ctx, &Error{p.ID(), "needs", fmt.Errorf("%s: %w", c.Name, err)})
+			return r.stoppedOr(ctx, &Error{p.ID(), "needs", fmt.Errorf("%s: %w", c.Name, err)})
 		}
 	}
 	return nil
@@ -242,13 +242,13 @@ func (r *Runner) gate(ctx context.Context, p *Phase, skipped bool) error {
 	if skipped {
 		ctx, grace = withIdle(ctx), 0
 	}
-	ctx, stop := r.looking(ctx, grace)
+	ctx, stop := r.stoppableContext(ctx, grace)
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, p.gateTimeout())
 	defer cancel()
 	for _, c := range p.Gate {
 		if err := Wait(ctx, c); err != nil {
-			return r.whether(ctx, &Error{p.ID(), "gate", err})
+			return r.stoppedOr(ctx, &Error{p.ID(), "gate", err})
 		}
 	}
 	return nil
@@ -264,7 +264,7 @@ func (p *Phase) gateTimeout() time.Duration {
 func (r *Runner) count(p *Phase, skipped bool) EventKind {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.stand.ended = append(r.stand.ended, p)
+	r.progress.ended = append(r.progress.ended, p)
 	if skipped {
 		r.tally.Skipped++
 		return Skipped
@@ -319,6 +319,7 @@ func Wait(ctx context.Context, c Check) error {
 type finalError struct{ err error }
 
 func (e *finalError) Error() string { return e.err.Error() }
+
 func (e *finalError) Unwrap() error { return e.err }
 
 // Final marks an error as permanent, so Wait stops polling.

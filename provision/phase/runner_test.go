@@ -194,7 +194,7 @@ func TestALongWaitAsksLessOften(t *testing.T) {
 			if !errors.Is(err, errBoom) {
 				t.Error(err)
 			}
-			if given == 0 && (asked > 500 || longest != pollMost) || given > 0 && longest != given {
+			if given == 0 && (asked > 500 || longest != maxPollInterval) || given > 0 && longest != given {
 				t.Errorf("every %s: asked %d times, the longest pause was %s", given, asked, longest)
 			}
 		})
@@ -237,7 +237,7 @@ func TestDeadlineSaysWhatWasSeenLast(t *testing.T) {
 
 func TestParallelStageRunsAllAndNamesEveryError(t *testing.T) {
 	var ran atomic.Int32
-	stage := AtOnce([]string{"cp-1", "cp-2", "cp-3"}, func(host string) Phase {
+	stage := InParallel([]string{"cp-1", "cp-2", "cp-3"}, func(host string) Phase {
 		return Phase{Name: "software", Host: host, Do: func(context.Context) error {
 			ran.Add(1)
 			if host == "cp-2" {
@@ -265,7 +265,7 @@ func TestParallelStageRunsAllAndNamesEveryError(t *testing.T) {
 
 func TestSerialStageStopsAtTheFirstError(t *testing.T) {
 	var order []string
-	stage := InTurn([]string{"cp-1", "cp-2", "cp-3"}, func(host string) Phase {
+	stage := InSequence([]string{"cp-1", "cp-2", "cp-3"}, func(host string) Phase {
 		return Phase{Name: "join", Host: host, Do: func(context.Context) error {
 			order = append(order, host)
 			if host == "cp-2" {
@@ -292,7 +292,7 @@ func TestPhasesInTurnNeverOverlap(t *testing.T) {
 			now.Add(-1)
 			return nil
 		}
-		stage := InTurn([]string{"a", "b", "c"}, func(host string) Phase {
+		stage := InSequence([]string{"a", "b", "c"}, func(host string) Phase {
 			return Phase{Name: "harden", Host: host, Do: work, Gate: []Check{{Name: "it", Run: work}}}
 		})
 		if _, err := collect(t.Context(), &Runner{}, stage); err != nil {
@@ -307,7 +307,7 @@ func TestTogetherRunsStagesAtOnce(t *testing.T) {
 		slow := func(name string) Phase {
 			return Phase{Name: name, Do: func(context.Context) error { <-time.After(time.Minute); return nil }}
 		}
-		stage := Together(One(slow("init")), AtOnce([]string{"x", "y"}, slow))
+		stage := Together(One(slow("init")), InParallel([]string{"x", "y"}, slow))
 		if _, err := collect(t.Context(), &Runner{}, stage); err != nil || time.Since(began) != time.Minute || len(stage.Phases) != 3 {
 			t.Errorf("%d phases took %s, error %v", len(stage.Phases), time.Since(began), err)
 		}

@@ -15,9 +15,9 @@ const stopGrace = 5 * time.Second
 
 // The points at which a phase can stop. A stop never interrupts Do.
 const (
-	BeforeDo    = "before its change"
-	AfterDo     = "after its change, before that was proven"
-	OnlyLooking = "while it only looked"
+	BeforeDo      = "before its change"
+	AfterDo       = "after its change, before that was proven"
+	WhileChecking = "while it only looked"
 )
 
 // errStopped signals a stop inside the runner.
@@ -33,8 +33,8 @@ type StoppedError struct {
 
 func (e *StoppedError) Error() string { return e.text }
 
-// stand tracks a run's progress; guarded by Runner.mu.
-type stand struct {
+// runProgress tracks a run's progress; guarded by Runner.mu.
+type runProgress struct {
 	ended []*Phase
 	at    []stop
 }
@@ -44,13 +44,13 @@ type stop struct {
 	part  string
 }
 
-func (r *Runner) note(p *Phase, part string) {
+func (r *Runner) recordStop(p *Phase, part string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.stand.at = append(r.stand.at, stop{p, part})
+	r.progress.at = append(r.progress.at, stop{p, part})
 }
 
-func (s stand) error(stages []Stage) *StoppedError {
+func (s runProgress) error(stages []Stage) *StoppedError {
 	e := &StoppedError{At: map[string]string{}}
 	begun := slices.Clone(s.ended)
 	for _, at := range s.at {
@@ -109,9 +109,9 @@ func brief(phases []*Phase) string {
 	return strings.Join(names, ", ")
 }
 
-// listen watches the Stop channel and emits one Stopping event when it closes. The
+// watchStop watches the Stop channel and emits one Stopping event when it closes. The
 // returned function ends the watch.
-func (r *Runner) listen() func() {
+func (r *Runner) watchStop() func() {
 	if r.Stop == nil {
 		return func() {}
 	}
@@ -137,9 +137,9 @@ func (r *Runner) stopping() bool {
 	}
 }
 
-// looking returns a context for read-only work, which is safe to interrupt. A stop
+// stoppableContext returns a context for read-only work, which is safe to interrupt. A stop
 // request cancels it after grace.
-func (r *Runner) looking(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
+func (r *Runner) stoppableContext(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	if r.stop != nil {
 		go func() {
@@ -158,8 +158,8 @@ func (r *Runner) looking(ctx context.Context, grace time.Duration) (context.Cont
 	return ctx, func() { cancel(context.Canceled) }
 }
 
-// whether returns errStopped if a stop cancelled ctx, and err otherwise.
-func (r *Runner) whether(ctx context.Context, err error) error {
+// stoppedOr returns errStopped if a stop cancelled ctx, and err otherwise.
+func (r *Runner) stoppedOr(ctx context.Context, err error) error {
 	if errors.Is(context.Cause(ctx), errStopped) {
 		return errStopped
 	}

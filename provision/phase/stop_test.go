@@ -57,7 +57,7 @@ func TestStopAtTheNextSafePoint(t *testing.T) {
 		{"one question of a gate that hangs is given up, too", One(Phase{Name: "join", Host: "cp-2", Do: lasting(0), Gate: []Check{{Name: "quorum", Run: lasting(time.Hour)}}, GateTimeout: time.Hour}),
 			map[string]string{"cp-2: join": AfterDo}, []string{}, stopAt + stopGrace},
 		{"a phase that only looks stops at once", One(Phase{Name: "verify", Gate: []Check{{Name: "all", Run: failing}}, GateTimeout: time.Hour}),
-			map[string]string{"verify": OnlyLooking}, []string{}, stopAt},
+			map[string]string{"verify": WhileChecking}, []string{}, stopAt},
 		{"a Done that takes long is given up, and Do is not begun", One(Phase{Name: "join", Done: slowDone, Do: failing}),
 			map[string]string{"join": BeforeDo}, []string{}, stopAt},
 		{"a Done that answers in spite of it does not begin its Do", One(Phase{Name: "join", Done: func(context.Context) (bool, error) { <-time.After(2 * time.Minute); return false, nil }, Do: failing}),
@@ -107,7 +107,7 @@ func TestStopSaysWhereItStands(t *testing.T) {
 		slow := func(host string) Phase {
 			return Phase{Name: "join", Host: host, Do: lasting(time.Hour), Gate: []Check{{Name: "quorum", Run: failing}}}
 		}
-		_, _, err := stopped(t, time.Minute, AtOnce([]string{"cp-2", "cp-1"}, quick), InTurn([]string{"cp-2", "cp-3"}, slow), One(Phase{Name: "verify"}))
+		_, _, err := stopped(t, time.Minute, InParallel([]string{"cp-2", "cp-1"}, quick), InSequence([]string{"cp-2", "cp-3"}, slow), One(Phase{Name: "verify"}))
 		want := `stopped at a safe point
 ended:   software (cp-1, cp-2)
 stopped: cp-2: join, after its change, before that was proven

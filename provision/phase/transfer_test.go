@@ -126,7 +126,7 @@ func TestARunBeginsWithWhatIsToCome(t *testing.T) {
 			first = e
 		}
 	}}
-	if err := r.Run(t.Context(), []Stage{One(Phase{Name: "preflight"}), AtOnce([]string{"cp-1", "cp-2"}, host)}); err != nil {
+	if err := r.Run(t.Context(), []Stage{One(Phase{Name: "preflight"}), InParallel([]string{"cp-1", "cp-2"}, host)}); err != nil {
 		t.Fatal(err)
 	}
 	first.Time = time.Time{}

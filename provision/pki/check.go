@@ -88,7 +88,7 @@ func check(files map[string][]byte, now time.Time) (*CASet, error) {
 			err = checkAuthority(a.into.cert, now)
 		}
 		if err == nil && a.cert == CACert {
-			err = checkAlone(files[CACert])
+			err = checkSingleRoot(files[CACert])
 		}
 		if err != nil {
 			all = multierror.Append(all, fmt.Errorf("%s: %w", a.cert, err))
@@ -164,11 +164,11 @@ func checkAuthority(c *x509.Certificate, now time.Time) error {
 	return nil
 }
 
-// checkAlone requires exactly one root certificate in the cluster CA's file. The
+// checkSingleRoot requires exactly one root certificate in the cluster CA's file. The
 // controller manager signs kubelet certificates only if the file has one
 // certificate (caProvider.setCA). HAProxy checks the API servers with OpenSSL,
 // which needs a chain that ends in a root.
-func checkAlone(file []byte) error {
+func checkSingleRoot(file []byte) error {
 	certs, err := cert.ParseCertsPEM(file)
 	switch {
 	case err != nil:

@@ -55,7 +55,7 @@ func TestDecideBetween(t *testing.T) {
 				facts[h.Name] = &f
 			}
 			row.change(facts, &opt)
-			got := decideBetween(subjects(c, &opt, facts))
+			got := decideAcrossHosts(subjects(c, &opt, facts))
 			if p := problems(got); p != row.want {
 				t.Fatalf("found %q, wanted %q\n%+v", p, row.want, got)
 			}
@@ -67,11 +67,11 @@ func TestDecideBetween(t *testing.T) {
 	}
 }
 
-func subjects(c *inventory.Cluster, opt *Options, facts map[string]*Facts) []subject {
-	var all []subject
+func subjects(c *inventory.Cluster, opt *Options, facts map[string]*Facts) []checkedHost {
+	var all []checkedHost
 	for _, h := range c.Spec.Hosts {
 		if f := facts[h.Name]; f != nil {
-			all = append(all, subject{cluster: c, opt: opt, host: h, facts: *f})
+			all = append(all, checkedHost{cluster: c, opt: opt, host: h, facts: *f})
 		}
 	}
 	return all
@@ -114,7 +114,7 @@ func TestDecideEndpoint(t *testing.T) {
 	rows := []struct {
 		name   string
 		change func(c *inventory.Cluster, f map[string]*Facts)
-		answer answer
+		answer dialResult
 		want   string
 	}{
 		{"nobody at the VIP before the cluster exists", nil, silent, ""},

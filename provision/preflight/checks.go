@@ -92,13 +92,14 @@ func ok(seen string, args ...any) []verdict {
 }
 
 func warn(seen, wanted, fix string) []verdict { return []verdict{{Warning, seen, wanted, fix}} }
+
 func fail(seen, wanted, fix string) []verdict { return []verdict{{Error, seen, wanted, fix}} }
 
 // hostCheck decides on one host from its facts alone. No roles means all.
 type hostCheck struct {
 	name   string
 	roles  []inventory.Role
-	decide func(subject) []verdict
+	decide func(checkedHost) []verdict
 }
 
 var (
@@ -136,18 +137,18 @@ var hostChecks = []hostCheck{
 }
 
 // decideHost runs every check that applies to the host's role.
-func decideHost(s subject) []Finding {
+func decideHost(s checkedHost) []Finding {
 	var findings []Finding
 	for _, c := range hostChecks {
 		if len(c.roles) > 0 && !slices.Contains(c.roles, s.host.Role) {
 			continue
 		}
-		findings = append(findings, named(s.host.Name, c.name, c.decide(s))...)
+		findings = append(findings, findingsFor(s.host.Name, c.name, c.decide(s))...)
 	}
 	return findings
 }
 
-func named(host, check string, verdicts []verdict) []Finding {
+func findingsFor(host, check string, verdicts []verdict) []Finding {
 	var findings []Finding
 	for _, v := range verdicts {
 		findings = append(findings, Finding{Host: host, Check: check,
@@ -156,8 +157,8 @@ func named(host, check string, verdicts []verdict) []Finding {
 	return findings
 }
 
-// listed joins up to n items and says how many more there are.
-func listed(items []string, n int) string {
+// joinUpTo joins up to n items and says how many more there are.
+func joinUpTo(items []string, n int) string {
 	if len(items) <= n {
 		return strings.Join(items, ", ")
 	}

@@ -8,24 +8,24 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// subject is a host under check: its inventory entry and its facts.
-type subject struct {
+// checkedHost is a host under check: its inventory entry and its facts.
+type checkedHost struct {
 	cluster *inventory.Cluster
 	opt     *Options
 	host    inventory.Host
 	facts   Facts
 }
 
-func (s subject) is(role inventory.Role) bool { return s.host.Role == role }
+func (s checkedHost) is(role inventory.Role) bool { return s.host.Role == role }
 
 // node reports whether a kubelet runs on the host.
-func (s subject) node() bool {
+func (s checkedHost) node() bool {
 	return s.is(inventory.RoleControlPlane) || s.is(inventory.RoleWorker)
 }
 
 // ours reports whether the host belongs to this cluster, even if its install was
 // interrupted. The CA outranks the name: an earlier cluster may have had the same name.
-func (s subject) ours() bool {
+func (s checkedHost) ours() bool {
 	switch {
 	case s.facts.CA != "" && s.opt.CAFingerprint != "":
 		return s.facts.CA == s.opt.CAFingerprint

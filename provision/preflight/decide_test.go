@@ -114,11 +114,11 @@ var hostRows = []hostRow{
 		f.Disks[1].Mount, f.Disks[1].AvailMB = "/var/lib/etcd", 500
 	}, "Disk error", "on /var/lib/etcd"},
 	{"a running master keeps room for an exchange of its files", "cp-1", func(_ *inventory.Cluster, f *Facts, o *Options) {
-		f.Disks[4].Mount, f.Disks[4].SizeMB, f.Disks[4].AvailMB = "/etc/kubernetes", 64, ExchangeMB-1
+		f.Disks[4].Mount, f.Disks[4].SizeMB, f.Disks[4].AvailMB = "/etc/kubernetes", 64, StagingMB-1
 		o.Ours = func(string) bool { return true }
 	}, "Disk error", "31 MB free of 64 on /etc/kubernetes"},
 	{"and needs no more", "cp-1", func(_ *inventory.Cluster, f *Facts, o *Options) {
-		f.Disks[4].Mount, f.Disks[4].SizeMB, f.Disks[4].AvailMB = "/etc/kubernetes", 64, ExchangeMB
+		f.Disks[4].Mount, f.Disks[4].SizeMB, f.Disks[4].AvailMB = "/etc/kubernetes", 64, StagingMB
 		o.Ours = func(string) bool { return true }
 	}, "", ""},
 	{"few inodes are refused", "w-1", func(_ *inventory.Cluster, f *Facts, _ *Options) { f.Disks[0].InodesFree = 100 }, "Inodes error", "100 inodes"},
@@ -275,7 +275,7 @@ func TestDistributionsOfTheBundleAreNamed(t *testing.T) {
 	c := testCluster()
 	f := healthy(hostNamed(c, "w-1"))
 	f.OS = map[string]string{"ID": "ubuntu", "VERSION_ID": "24.04", "PRETTY_NAME": "Ubuntu 24.04.3 LTS"}
-	got := decideOS(subject{cluster: c, opt: &Options{Distributions: []string{"debian 12", "debian 13"}}, host: hostNamed(c, "w-1"), facts: f})
+	got := decideOS(checkedHost{cluster: c, opt: &Options{Distributions: []string{"debian 12", "debian 13"}}, host: hostNamed(c, "w-1"), facts: f})
 	if len(got) != 1 || got[0].Seen != "Ubuntu 24.04.3 LTS" || !strings.HasPrefix(got[0].Wanted, "debian 12 or debian 13") || !strings.Contains(got[0].Fix, "packages for ubuntu 24.04") {
 		t.Errorf("%+v", got)
 	}
@@ -288,7 +288,7 @@ func TestDecideHost(t *testing.T) {
 			h := hostNamed(c, row.host)
 			f := healthy(h)
 			row.change(c, &f, &opt)
-			got := decideHost(subject{cluster: c, opt: &opt, host: h, facts: f})
+			got := decideHost(checkedHost{cluster: c, opt: &opt, host: h, facts: f})
 			if p := problems(got); p != row.want {
 				t.Fatalf("found %q, wanted %q\n%+v", p, row.want, got)
 			}

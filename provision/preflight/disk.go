@@ -8,48 +8,48 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// need is what must be free under a path before an install.
-type need struct {
+// diskRequirement is what must be free under a path before an install.
+type diskRequirement struct {
 	path   string
 	mb     int64
 	inodes int64
 }
 
-// needs returns the space that a role requires: each image twice in containerd
+// diskRequirements returns the space that a role requires: each image twice in containerd
 // (content and unpacked), etcd's growth, and logs on the root file system.
-func needs(c *inventory.Cluster, role inventory.Role) []need {
+func diskRequirements(c *inventory.Cluster, role inventory.Role) []diskRequirement {
 	switch role {
 	case inventory.RoleControlPlane:
-		return []need{{"/", 300, 1000}, {etcdDir(c), 1024, 100}, {"/var/lib/containerd", 2500, 20000},
+		return []diskRequirement{{"/", 300, 1000}, {etcdDir(c), 1024, 100}, {"/var/lib/containerd", 2500, 20000},
 			{"/var/lib/kubelet", 500, 2000}, {"/etc/kubernetes", 50, 100}}
 	case inventory.RoleWorker:
-		return []need{{"/", 300, 1000}, {"/var/lib/containerd", 2500, 20000}, {"/var/lib/kubelet", 500, 2000}, {"/etc/kubernetes", 50, 100}}
+		return []diskRequirement{{"/", 300, 1000}, {"/var/lib/containerd", 2500, 20000}, {"/var/lib/kubelet", 500, 2000}, {"/etc/kubernetes", 50, 100}}
 	default:
-		return []need{{"/", 300, 1000}}
+		return []diskRequirement{{"/", 300, 1000}}
 	}
 }
 
-// ExchangeMB is the free space required in each directory of a running host.
+// StagingMB is the free space required in each directory of a running host.
 // Replacing its control plane components stages the new files beside the old ones.
-const ExchangeMB = 32
+const StagingMB = 32
 
 // The kubelet evicts pods below 10 % free (nodefs.available) and 15 % (imagefs.available). Above
 // 85 % used it deletes unused images, including those just imported for the next step.
 const imageFloorPercent = 15
 
-// load is a file system and the summed requirements of its directories.
-type load struct {
+// fileSystemDemand is a file system and the summed requirements of its directories.
+type fileSystemDemand struct {
 	disk       Disk
 	paths      []string
 	mb, inodes int64
 }
 
-// loads groups the requirements by file system. A host of this cluster needs less, because
+// demandByFileSystem groups the requirements by file system. A host of this cluster needs less, because
 // most files are already there. A path missing from df's output is an error.
-func loads(s subject) ([]*load, error) {
-	var list []*load
-	at := map[string]*load{}
-	for _, n := range needs(s.cluster, s.host.Role) {
+func demandByFileSystem(s checkedHost) ([]*fileSystemDemand, error) {
+	var list []*fileSystemDemand
+	at := map[string]*fileSystemDemand{}
+	for _, n := range diskRequirements(s.cluster, s.host.Role) {
 		i := slices.IndexFunc(s.facts.Disks, func(d Disk) bool { return d.Path == n.path })
 		if i < 0 {
 			return nil, fmt.Errorf("df did not report %s", n.path)
@@ -57,20 +57,20 @@ func loads(s subject) ([]*load, error) {
 		d := s.facts.Disks[i]
 		l := at[d.Mount]
 		if l == nil {
-			l = &load{disk: d}
+			l = &fileSystemDemand{disk: d}
 			at[d.Mount] = l
 			list = append(list, l)
 		}
 		if s.ours() {
-			n.mb, n.inodes = max(n.mb/10, ExchangeMB), n.inodes/10
+			n.mb, n.inodes = max(n.mb/10, StagingMB), n.inodes/10
 		}
 		l.paths, l.mb, l.inodes = append(l.paths, n.path), l.mb+n.mb, l.inodes+n.inodes
 	}
 	return list, nil
 }
 
-func decideDisk(s subject) []verdict {
-	list, err := loads(s)
+func decideDisk(s checkedHost) []verdict {
+	list, err := demandByFileSystem(s)
 	if err != nil {
 		return fail(err.Error(), "a file system with free space", "run df on the host")
 	}
@@ -93,8 +93,8 @@ func decideDisk(s subject) []verdict {
 // inodesFloorPercent is where the kubelet evicts (nodefs.inodesFree).
 const inodesFloorPercent = 5
 
-func decideInodes(s subject) []verdict {
-	list, err := loads(s)
+func decideInodes(s checkedHost) []verdict {
+	list, err := demandByFileSystem(s)
 	if err != nil {
 		return nil // the Disk check reports it
 	}

@@ -16,7 +16,7 @@ const filesShown = 8
 // decideForeignFiles refuses hosts with another cluster's files: kubeadm join
 // uses a leftover admin.conf and then skips discovery and the CA pin, and etcd
 // starts from what is in its directory.
-func decideForeignFiles(s subject) []verdict {
+func decideForeignFiles(s checkedHost) []verdict {
 	var files []string
 	for _, f := range s.facts.Files {
 		if !harmless(f) {
@@ -44,9 +44,9 @@ func decideForeignFiles(s subject) []verdict {
 	// A stopped cluster looks the same as an abandoned one.
 	fix := "leave the host as it is while that cluster needs it. If that cluster is gone for good, reinstall the host or move these files aside"
 	if s.is(inventory.RoleLoadBalancer) && s.facts.Journal == "" {
-		return warn(what+listed(files, filesShown), "a balancer without a control plane", fix)
+		return warn(what+joinUpTo(files, filesShown), "a balancer without a control plane", fix)
 	}
-	return fail(what+listed(files, filesShown), "a bare host, or one of this cluster", fix)
+	return fail(what+joinUpTo(files, filesShown), "a bare host, or one of this cluster", fix)
 }
 
 // leaveRunning is the only advice for a host of somebody else's running cluster.
@@ -54,7 +54,7 @@ const leaveRunning = "a running cluster lives here; leave the host as it is, and
 
 // spareRunningClusters replaces all advice about hosts that run another cluster.
 // Freeing their ports or renaming them would break it.
-func spareRunningClusters(findings []Finding, all []subject) {
+func spareRunningClusters(findings []Finding, all []checkedHost) {
 	for _, s := range all {
 		if !s.runsAnotherCluster() {
 			continue
@@ -67,7 +67,7 @@ func spareRunningClusters(findings []Finding, all []subject) {
 	}
 }
 
-func (s subject) runsAnotherCluster() bool {
+func (s checkedHost) runsAnotherCluster() bool {
 	return decideForeignFiles(s)[0].Severity != OK && slices.ContainsFunc(s.facts.Listeners, func(l Listener) bool {
 		return slices.Contains([]int{portAPI, portEtcdClient, portEtcdPeer, portKubelet}, l.Port)
 	})
@@ -98,12 +98,12 @@ func harmless(file string) bool {
 }
 
 // foreign reports whether the host holds another cluster's files.
-func (s subject) foreign() bool {
+func (s checkedHost) foreign() bool {
 	v := decideForeignFiles(s)
 	return len(v) > 0 && v[0].Severity == Error
 }
 
-func decideRuntime(s subject) []verdict {
+func decideRuntime(s checkedHost) []verdict {
 	var others []string
 	for _, socket := range s.facts.Runtimes {
 		if strings.Contains(socket, "crio") || strings.Contains(socket, "cri-dockerd") {

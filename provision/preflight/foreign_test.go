@@ -22,11 +22,11 @@ func TestAdviceSparesAnotherCluster(t *testing.T) {
 		{"another cluster of ours", "lb-1", func(f *Facts) { f.Journal = "other" }, "leave the host as it is while"},
 		{"a port that no cluster holds", "w-1", func(f *Facts) { f.Listeners = kubelet }, "stop what listens"},
 	} {
-		s := subject{cluster: c, opt: &Options{}, host: hostNamed(c, row.host)}
+		s := checkedHost{cluster: c, opt: &Options{}, host: hostNamed(c, row.host)}
 		s.facts = healthy(s.host)
 		row.change(&s.facts)
 		findings := decideHost(s)
-		spareRunningClusters(findings, []subject{s})
+		spareRunningClusters(findings, []checkedHost{s})
 		if !strings.Contains(problems(findings), "error") {
 			t.Errorf("%s is not refused", row.name)
 		}

@@ -14,7 +14,7 @@ const (
 	controlPlaneMem    = 1700 // MB
 )
 
-func decideOS(s subject) []verdict {
+func decideOS(s checkedHost) []verdict {
 	f := s.facts
 	name := cmp.Or(f.OS["PRETTY_NAME"], f.OS["ID"], f.Kernel, "unknown")
 	switch {
@@ -46,7 +46,7 @@ func decideSoftware(lacks error) []verdict {
 	return ok("found installed")
 }
 
-func decideArchitecture(s subject) []verdict {
+func decideArchitecture(s checkedHost) []verdict {
 	arch := cmp.Or(goarch[s.facts.Machine], s.facts.Machine)
 	if want := s.opt.Arch; want != "" && arch != want {
 		return fail(arch, want+", the architecture of the bundle", "use a bundle for "+arch+", or another host")
@@ -54,14 +54,14 @@ func decideArchitecture(s subject) []verdict {
 	return ok("%s", arch)
 }
 
-func decideSystemd(s subject) []verdict {
+func decideSystemd(s checkedHost) []verdict {
 	if !s.facts.Systemd {
 		return fail("process 1 is not systemd", "a host booted with systemd", "install systemd-sysv and reboot")
 	}
 	return ok("running")
 }
 
-func decideCores(s subject) []verdict {
+func decideCores(s checkedHost) []verdict {
 	n := s.facts.Cores
 	if n < controlPlaneNumCPU {
 		return fail(count(n, "core"), fmt.Sprintf("%d cores or more on a master", controlPlaneNumCPU), "add cores")
@@ -69,7 +69,7 @@ func decideCores(s subject) []verdict {
 	return ok("%s", count(n, "core"))
 }
 
-func decideMemory(s subject) []verdict {
+func decideMemory(s checkedHost) []verdict {
 	mb := s.facts.MemoryMB
 	if mb < controlPlaneMem {
 		return fail(fmt.Sprintf("%d MB", mb), fmt.Sprintf("%d MB or more on a master", controlPlaneMem), "add memory")
@@ -77,7 +77,7 @@ func decideMemory(s subject) []verdict {
 	return ok("%d MB", mb)
 }
 
-func decideReadOnlyRoot(s subject) []verdict {
+func decideReadOnlyRoot(s checkedHost) []verdict {
 	if ro := s.facts.ReadOnly; len(ro) > 0 {
 		return fail("read-only: "+strings.Join(ro, ", "), "writable file systems",
 			"look for disk errors in dmesg; remount read-write, or use an image that allows it")
@@ -93,7 +93,7 @@ var (
 	toolsOfBalancers = []string{"ip", "perl"}
 )
 
-func decideTools(s subject) []verdict {
+func decideTools(s checkedHost) []verdict {
 	want := slices.Clone(toolsEverywhere)
 	if s.node() {
 		want = append(want, toolsOfNodes...)
@@ -117,7 +117,7 @@ func decideTools(s subject) []verdict {
 	return ok("all there")
 }
 
-func decideSwap(s subject) []verdict {
+func decideSwap(s checkedHost) []verdict {
 	if len(s.facts.Swaps) == 0 {
 		return ok("off")
 	}
@@ -133,7 +133,7 @@ func decideSwap(s subject) []verdict {
 
 // decideModules checks the modules for containerd's snapshotter and the pod network.
 // flannel exits without bridge-nf-call-iptables; other networks may not care.
-func decideModules(s subject) []verdict {
+func decideModules(s checkedHost) []verdict {
 	const wanted = "loaded, built in or loadable"
 	const fix = "install the kernel's full module package (linux-modules-extra on Ubuntu)"
 	has := s.facts.Modules
@@ -162,7 +162,7 @@ func decideModules(s subject) []verdict {
 	return out
 }
 
-func decideIPForward(s subject) []verdict {
+func decideIPForward(s checkedHost) []verdict {
 	const key = "net/ipv4/ip_forward"
 	switch {
 	case s.facts.Sysctls[key] == "1":
@@ -177,7 +177,7 @@ func decideIPForward(s subject) []verdict {
 
 // decideConntrack warns if kube-proxy would exit. It raises nf_conntrack_max at
 // startup unless both of its conntrack settings are zero.
-func decideConntrack(s subject) []verdict {
+func decideConntrack(s checkedHost) []verdict {
 	const key = "net/netfilter/nf_conntrack_max"
 	if s.facts.Sysctls[key] == "" || s.facts.SysctlWritable[key] {
 		return ok("can be set")
@@ -196,7 +196,7 @@ func zero(v any) bool { return v != nil && fmt.Sprint(v) == "0" }
 // The kubelet refuses cgroup version 1 by default from this minor on.
 const failCgroupV1Minor = 35
 
-func decideCgroups(s subject) []verdict {
+func decideCgroups(s checkedHost) []verdict {
 	f := s.facts
 	if f.CgroupFS == "cgroup2fs" {
 		var missing []string
@@ -222,7 +222,7 @@ func decideCgroups(s subject) []verdict {
 	}
 }
 
-func decideSELinux(s subject) []verdict {
+func decideSELinux(s checkedHost) []verdict {
 	if s.facts.SELinuxEnforcing {
 		return warn("enforcing", "permissive, or a policy for containers", "install container-selinux, or setenforce 0")
 	}
@@ -237,7 +237,7 @@ var timeFloor = time.Date(2025, time.April, 23, 0, 0, 0, 0, time.UTC)
 // a clock that counts from the wrong epoch.
 var timeCeiling = timeFloor.AddDate(40, 0, 0)
 
-func decideTime(s subject) []verdict {
+func decideTime(s checkedHost) []verdict {
 	now := s.facts.Now.UTC()
 	seen := now.Format(time.RFC3339)
 	if now.Before(timeFloor) || now.After(timeCeiling) {
@@ -247,7 +247,7 @@ func decideTime(s subject) []verdict {
 	return ok("%s", seen)
 }
 
-func decideHostname(s subject) []verdict {
+func decideHostname(s checkedHost) []verdict {
 	name := s.facts.Hostname
 	var out []verdict
 	if !s.host.HasHostname(name) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-func decideInternalAddress(s subject) []verdict {
+func decideInternalAddress(s checkedHost) []verdict {
 	a := internal(s.host)
 	if !a.IsValid() {
 		return fail("no internal address in the inventory", "an IP address of the host", "set internalAddress")
@@ -22,13 +22,13 @@ func decideInternalAddress(s subject) []verdict {
 			own = append(own, addr.String())
 		}
 	}
-	return fail(a.String()+" is on no interface; the host has "+listed(own, 5), "an address of the host itself",
+	return fail(a.String()+" is on no interface; the host has "+joinUpTo(own, 5), "an address of the host itself",
 		"set internalAddress to one of them")
 }
 
 // decideVIPSubnet checks that the VIP is in a subnet of keepalived's interface.
 // Otherwise clients cannot reach it.
-func decideVIPSubnet(s subject) []verdict {
+func decideVIPSubnet(s checkedHost) []verdict {
 	v := vip(s.cluster)
 	if !s.cluster.Balances(s.host) || !v.IsValid() {
 		return nil
@@ -48,7 +48,7 @@ func decideVIPSubnet(s subject) []verdict {
 		}
 		if a.Prefix.Contains(v) {
 			if far := routedPeers(s); len(far) > 0 {
-				return fail("no subnet of this host holds the internal address of "+listed(far, 5), "balancers on one link: keepalived ignores adverts that were routed",
+				return fail("no subnet of this host holds the internal address of "+joinUpTo(far, 5), "balancers on one link: keepalived ignores adverts that were routed",
 					"give them internal addresses of one subnet")
 			}
 			return ok("%s is in %s of %s", v, a.Prefix.Masked(), name)
@@ -66,7 +66,7 @@ func decideVIPSubnet(s subject) []verdict {
 }
 
 // routedPeers returns the balancers that this host reaches only through a router.
-func routedPeers(s subject) []string {
+func routedPeers(s checkedHost) []string {
 	var far []string
 	for _, peer := range s.cluster.Balancers() {
 		a := internal(peer)
@@ -82,7 +82,7 @@ func routedPeers(s subject) []string {
 // kernel cuts names at 15 bytes.
 var ownProcesses = []string{"kube-apiserver", "etcd", "kubelet", "kube-controller", "kube-controller-manager", "kube-scheduler", "haproxy"}
 
-func decidePorts(s subject) []verdict {
+func decidePorts(s checkedHost) []verdict {
 	wanted := portsOf(s.cluster, s.host)
 	var taken []string
 	for _, port := range wanted {
@@ -97,7 +97,7 @@ func decidePorts(s subject) []verdict {
 }
 
 // listener finds a foreign process that listens on the port.
-func (s subject) listener(port int) (Listener, bool) {
+func (s checkedHost) listener(port int) (Listener, bool) {
 	for _, l := range s.facts.Listeners {
 		name, _, _ := strings.Cut(l.Process, " (pid ")
 		if l.Port == port && !(s.ours() && (name == "" || slices.Contains(ownProcesses, name))) {
@@ -107,7 +107,7 @@ func (s subject) listener(port int) (Listener, bool) {
 	return Listener{}, false
 }
 
-func decideFirewall(s subject) []verdict {
+func decideFirewall(s checkedHost) []verdict {
 	if len(s.facts.Firewalls) == 0 {
 		return ok("neither firewalld nor ufw is active")
 	}
@@ -115,7 +115,7 @@ func decideFirewall(s subject) []verdict {
 		"allow them, or stop it")
 }
 
-func decideEndpointName(s subject) []verdict {
+func decideEndpointName(s checkedHost) []verdict {
 	name := endpointName(s.cluster)
 	if name == "" || !s.facts.ResolvedAsked || !s.node() {
 		return nil

@@ -105,13 +105,13 @@ func FuzzParseFacts(f *testing.F) {
 		if err != nil {
 			return
 		}
-		var all []subject
+		var all []checkedHost
 		for _, h := range c.Spec.Hosts {
-			s := subject{cluster: c, opt: &Options{CAFingerprint: "x"}, host: h, facts: facts}
+			s := checkedHost{cluster: c, opt: &Options{CAFingerprint: "x"}, host: h, facts: facts}
 			all = append(all, s)
 			decideHost(s)
 		}
-		decideBetween(all)
+		decideAcrossHosts(all)
 	})
 }
 
@@ -169,7 +169,7 @@ func TestClassify(t *testing.T) {
 	rows := []struct {
 		name string
 		err  error
-		want answer
+		want dialResult
 	}{
 		{"a refusal from the system", fmt.Errorf("cp-1: dial: %w", syscall.ECONNREFUSED), refused},
 		{"a refusal from OpenSSH", &ssh.OpenChannelError{Reason: ssh.ConnectionFailed, Message: "Connection refused"}, refused},
@@ -220,7 +220,7 @@ func TestSilenceIsAskedTwice(t *testing.T) {
 
 func TestDecideReach(t *testing.T) {
 	c := testCluster()
-	d := func(from, to string, port uint16, a answer) dial {
+	d := func(from, to string, port uint16, a dialResult) dial {
 		return dial{from: from, to: to, address: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.22"), port), answer: a}
 	}
 	got := decideReach(c, []dial{

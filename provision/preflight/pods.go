@@ -20,7 +20,7 @@ func resolvConf(c *inventory.Cluster) string {
 }
 
 // decideNameServers checks what the node's CoreDNS pod will forward to.
-func decideNameServers(s subject) []verdict {
+func decideNameServers(s checkedHost) []verdict {
 	const wanted = "name servers that a pod can reach"
 	const fix = "list the upstream servers in a file on every node, and name it in spec.kubeadm.kubeletConfiguration.resolvConf"
 	report := fail
@@ -43,7 +43,7 @@ func decideNameServers(s subject) []verdict {
 // policyModules are what kube-router's rules need beyond those of kube-proxy.
 var policyModules = []string{"ip_set", "ip_set_hash_ip", "ip_set_hash_net", "xt_set", "xt_physdev", "xt_NFLOG", "xt_limit", "xt_multiport"}
 
-func decideNetworkPolicy(s subject) []verdict {
+func decideNetworkPolicy(s checkedHost) []verdict {
 	// A container cannot read the module lists.
 	if !s.opt.NetworkPolicy || !s.facts.ModulesKnown {
 		return nil
@@ -59,14 +59,14 @@ func decideNetworkPolicy(s subject) []verdict {
 // PodObstacles lists the node settings that are known to break pods, each with its
 // fix. It is empty when the host does not answer.
 func PodObstacles(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) []string {
-	facts, err := ask(ctx, c, h, reader)
+	facts, err := queryFacts(ctx, c, h, reader)
 	if err != nil {
 		return nil
 	}
-	return podObstacles(subject{cluster: c, opt: &Options{}, host: h, facts: facts})
+	return podObstacles(checkedHost{cluster: c, opt: &Options{}, host: h, facts: facts})
 }
 
-func podObstacles(s subject) []string {
+func podObstacles(s checkedHost) []string {
 	var found []string
 	add := func(format string, args ...any) { found = append(found, s.host.Name+": "+fmt.Sprintf(format, args...)) }
 	network := s.cluster.Spec.Network

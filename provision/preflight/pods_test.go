@@ -9,14 +9,14 @@ import (
 )
 
 // workerSaying is a worker whose script printed these lines.
-func workerSaying(t *testing.T, lines ...string) subject {
+func workerSaying(t *testing.T, lines ...string) checkedHost {
 	t.Helper()
 	facts, err := parseFacts([]byte("clock_begin=1\nclock_end=1\n"+strings.Join(lines, "\n")), time.Now(), time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := clusters.Prod()
-	return subject{cluster: c, opt: &Options{NetworkPolicy: true}, host: hostNamed(c, "w-1"), facts: facts}
+	return checkedHost{cluster: c, opt: &Options{NetworkPolicy: true}, host: hostNamed(c, "w-1"), facts: facts}
 }
 
 func TestNameServers(t *testing.T) {

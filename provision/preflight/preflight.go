@@ -65,10 +65,10 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 	began := time.Now()
 	reachable := func(name string) bool { return hosts[name] != nil && opt.ConnectErrors[name] == nil }
 
-	var all []subject
+	var all []checkedHost
 	var findings []Finding
 	var between, endpoint []dial
-	var carried []heard
+	var carried []vrrpCapture
 	var g errgroup.Group
 	g.Go(func() error { all, findings = gather(ctx, c, hosts, &opt); return nil })
 	g.Go(func() error { carried = listen(ctx, c, hosts, &opt); return nil })
@@ -76,12 +76,12 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 	g.Go(func() error {
 		endpoint = dialAll(ctx, hosts, endpointDials(c, reachable), endpointTimeout)
 		if !managed(c) && opt.CAFingerprint == "" {
-			endpoint = present(ctx, c, hosts, endpoint)
+			endpoint = addServedCerts(ctx, c, hosts, endpoint)
 		}
 		return nil
 	})
 	_ = g.Wait() // the results carry the errors
-	if strangerAnswers(c, all, endpoint) {
+	if unknownVIPHolder(c, all, endpoint) {
 		// keepalived may just have taken the VIP: the facts are older than the answer.
 		all, findings = gather(ctx, c, hosts, &opt)
 	}
@@ -89,7 +89,7 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 	for _, s := range all {
 		findings = append(findings, decideHost(s)...)
 	}
-	findings = append(findings, decideBetween(all)...)
+	findings = append(findings, decideAcrossHosts(all)...)
 	findings = append(findings, decideReach(c, between)...)
 	findings = append(findings, decideRouterID(c, all, carried)...)
 	findings = append(findings, decideEndpoint(c, all, endpoint)...)
@@ -101,7 +101,7 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 }
 
 // gather asks the hosts for their facts, in one round trip each.
-func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, opt *Options) ([]subject, []Finding) {
+func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, opt *Options) ([]checkedHost, []Finding) {
 	facts := make([]Facts, len(c.Spec.Hosts))
 	found := make([][]Finding, len(c.Spec.Hosts))
 	var g errgroup.Group
@@ -113,32 +113,32 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 			continue
 		}
 		g.Go(func() error {
-			f, err := ask(ctx, c, h, reader)
+			f, err := queryFacts(ctx, c, h, reader)
 			if err != nil {
-				found[i] = named(h.Name, CheckFacts, fail(brief(err), "an answer from the host", "check the host, then run the same command again"))
+				found[i] = findingsFor(h.Name, CheckFacts, fail(brief(err), "an answer from the host", "check the host, then run the same command again"))
 				return nil
 			}
-			facts[i], found[i] = f, named(h.Name, CheckConnection, ok("a root shell over SSH"))
+			facts[i], found[i] = f, findingsFor(h.Name, CheckConnection, ok("a root shell over SSH"))
 			if opt.Balancers {
-				found[i] = append(found[i], named(h.Name, CheckForeignFiles, checkBalancer(ctx, c.Balances(h), reader))...)
+				found[i] = append(found[i], findingsFor(h.Name, CheckForeignFiles, checkBalancer(ctx, c.Balances(h), reader))...)
 			}
 			if opt.Software != nil {
-				found[i] = append(found[i], named(h.Name, CheckSoftware, decideSoftware(opt.Software(ctx, h, reader)))...)
+				found[i] = append(found[i], findingsFor(h.Name, CheckSoftware, decideSoftware(opt.Software(ctx, h, reader)))...)
 			}
 			return nil
 		})
 	}
 	_ = g.Wait() // found has the errors
-	var all []subject
+	var all []checkedHost
 	for i, h := range c.Spec.Hosts {
 		if !facts[i].Now.IsZero() {
-			all = append(all, subject{cluster: c, opt: opt, host: h, facts: facts[i]})
+			all = append(all, checkedHost{cluster: c, opt: opt, host: h, facts: facts[i]})
 		}
 	}
 	return all, slices.Concat(found...)
 }
 
-func ask(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) (Facts, error) {
+func queryFacts(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) (Facts, error) {
 	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
 	defer cancel()
 	argv := []string{"sh", "-c", factsScript, "ha-install-facts", etcdDir(c), endpointName(c), resolvConf(c)}
@@ -155,7 +155,7 @@ func ask(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader hos
 
 // probeDisks measures the disks of masters that will join etcd. It skips existing members,
 // whose disks are busy, and hosts of other clusters, where it must not write.
-func probeDisks(ctx context.Context, all []subject, opt *Options) []Finding {
+func probeDisks(ctx context.Context, all []checkedHost, opt *Options) []Finding {
 	if opt.DiskProbe == nil {
 		return nil
 	}
@@ -170,7 +170,7 @@ func probeDisks(ctx context.Context, all []subject, opt *Options) []Finding {
 		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 			defer cancel()
-			found[i] = named(s.host.Name, CheckFsync, measureFsync(ctx, opt.DiskProbe, s.cluster, s.host.Name))
+			found[i] = findingsFor(s.host.Name, CheckFsync, measureFsync(ctx, opt.DiskProbe, s.cluster, s.host.Name))
 			return nil
 		})
 	}

@@ -21,21 +21,21 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// answer is the outcome of a TCP dial from a host.
-type answer int
+// dialResult is the outcome of a TCP dial from a host.
+type dialResult int
 
 const (
-	connected  answer = iota
-	refused           // nothing listens, but packets pass both ways
-	silent            // nothing came back in time, or no route
-	prohibited        // the host's sshd does not let us dial
+	connected  dialResult = iota
+	refused               // nothing listens, but packets pass both ways
+	silent                // nothing came back in time, or no route
+	prohibited            // the host's sshd does not let us dial
 )
 
 // dial is one TCP connection tried from a host.
 type dial struct {
 	from, to string // to is "" for the endpoint
 	address  netip.AddrPort
-	answer   answer
+	answer   dialResult
 	err      error
 	// presented is a certificate that an external endpoint served before this cluster had any.
 	presented *x509.Certificate
@@ -125,18 +125,18 @@ func dialAll(ctx context.Context, hosts map[string]host.Reader, dials []dial, ti
 	return done
 }
 
-// presentTries is the number of handshakes per host. One stale backend among many
+// handshakeTries is the number of handshakes per host. One stale backend among many
 // receives only some of the connections.
-const presentTries = 8
+const handshakeTries = 8
 
-// present adds to the dials any certificate that an external balancer serves
+// addServedCerts adds to the dials any certificate that an external balancer serves
 // before the cluster has an API server.
-func present(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, dials []dial) []dial {
+func addServedCerts(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, dials []dial) []dial {
 	var g errgroup.Group
 	for i, d := range dials {
 		if d.answer == connected {
 			g.Go(func() error {
-				dials[i].presented = shown(ctx, hosts[d.from], d.address, c.Spec.Endpoint.Host)
+				dials[i].presented = servedCert(ctx, hosts[d.from], d.address, c.Spec.Endpoint.Host)
 				return nil
 			})
 		}
@@ -145,12 +145,12 @@ func present(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Re
 	return dials
 }
 
-// shown returns the first certificate that the address serves, or nil. It trusts
+// servedCert returns the first certificate that the address serves, or nil. It trusts
 // no CA and takes the certificate from the verification error.
-func shown(ctx context.Context, from host.Reader, at netip.AddrPort, name string) *x509.Certificate {
-	for range presentTries {
+func servedCert(ctx context.Context, from host.Reader, at netip.AddrPort, name string) *x509.Certificate {
+	for range handshakeTries {
 		ctx, cancel := context.WithTimeout(ctx, endpointTimeout)
-		err := greet(ctx, from, at, name)
+		err := tlsHandshake(ctx, from, at, name)
 		cancel()
 		var refused *tls.CertificateVerificationError
 		if errors.As(err, &refused) && len(refused.UnverifiedCertificates) > 0 {
@@ -163,7 +163,7 @@ func shown(ctx context.Context, from host.Reader, at netip.AddrPort, name string
 	return nil
 }
 
-func greet(ctx context.Context, from host.Reader, at netip.AddrPort, name string) error {
+func tlsHandshake(ctx context.Context, from host.Reader, at netip.AddrPort, name string) error {
 	conn, err := from.DialContext(ctx, "tcp", at.String())
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func greet(ctx context.Context, from host.Reader, at netip.AddrPort, name string
 	return tls.Client(conn, nobody).HandshakeContext(ctx)
 }
 
-func try(ctx context.Context, from host.Reader, to netip.AddrPort, timeout time.Duration) (answer, error) {
+func try(ctx context.Context, from host.Reader, to netip.AddrPort, timeout time.Duration) (dialResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, err := from.DialContext(ctx, "tcp", to.String())
@@ -186,7 +186,7 @@ func try(ctx context.Context, from host.Reader, to netip.AddrPort, timeout time.
 
 // classify tells why a dial failed. sshd reports a failed connect with the
 // system's error text, and forbidden forwarding with a reason code.
-func classify(err error) answer {
+func classify(err error) dialResult {
 	var open *ssh.OpenChannelError
 	switch {
 	case errors.As(err, &open) && open.Reason == ssh.Prohibited:
@@ -209,12 +209,12 @@ func decideReach(c *inventory.Cluster, dials []dial) []Finding {
 			}
 		}
 		if slices.ContainsFunc(mine, func(d dial) bool { return d.answer == prohibited }) {
-			out = append(out, named(h.Name, CheckTunnels, fail("sshd forbids TCP forwarding", "connections to etcd and the API through SSH",
+			out = append(out, findingsFor(h.Name, CheckTunnels, fail("sshd forbids TCP forwarding", "connections to etcd and the API through SSH",
 				host.TunnelRemedy))...)
 			continue
 		}
 		if len(mine) > 0 {
-			out = append(out, named(h.Name, CheckReachability, unreached(mine))...)
+			out = append(out, findingsFor(h.Name, CheckReachability, unreached(mine))...)
 		}
 	}
 	return out
@@ -247,7 +247,7 @@ func unreached(mine []dial) []verdict {
 
 // decideEndpoint checks that the VIP is free or held by this cluster. Any other
 // answer, even a refused connection, means that the address is taken.
-func decideEndpoint(c *inventory.Cluster, all []subject, dials []dial) []Finding {
+func decideEndpoint(c *inventory.Cluster, all []checkedHost, dials []dial) []Finding {
 	v := vip(c)
 	if !v.IsValid() || len(dials) == 0 {
 		return nil
@@ -260,9 +260,9 @@ func decideEndpoint(c *inventory.Cluster, all []subject, dials []dial) []Finding
 		switch name := s.facts.interfaceOf(v); {
 		case name == "":
 		case s.ours():
-			return named("", CheckEndpoint, ok("%s is on %s", v, s.host.Name))
+			return findingsFor("", CheckEndpoint, ok("%s is on %s", v, s.host.Name))
 		default:
-			return named(s.host.Name, CheckEndpoint, fail(fmt.Sprintf("the VIP %s is on %s already", v, name), "an unused address",
+			return findingsFor(s.host.Name, CheckEndpoint, fail(fmt.Sprintf("the VIP %s is on %s already", v, name), "an unused address",
 				"stop what put it there, or choose another VIP"))
 		}
 	}
@@ -272,29 +272,29 @@ func decideEndpoint(c *inventory.Cluster, all []subject, dials []dial) []Finding
 	for _, d := range dials {
 		switch d.answer {
 		case connected:
-			return named("", CheckEndpoint, fail("something that is not ours answers at "+at, "an unused address",
+			return findingsFor("", CheckEndpoint, fail("something that is not ours answers at "+at, "an unused address",
 				"choose another VIP, or stop what answers"))
 		case refused:
-			return named("", CheckEndpoint, fail(fmt.Sprintf("a machine that is not ours holds the VIP %s (it refused port %d)", v, endpointPort(c)),
+			return findingsFor("", CheckEndpoint, fail(fmt.Sprintf("a machine that is not ours holds the VIP %s (it refused port %d)", v, endpointPort(c)),
 				"an unused address", "choose another VIP, or take it from that machine"))
 		}
 	}
-	return named("", CheckEndpoint, ok("nobody answers at %s yet", at))
+	return findingsFor("", CheckEndpoint, ok("nobody answers at %s yet", at))
 }
 
-// strangerAnswers reports whether the VIP answers although no host's facts list it.
-func strangerAnswers(c *inventory.Cluster, all []subject, dials []dial) bool {
+// unknownVIPHolder reports whether the VIP answers although no host's facts list it.
+func unknownVIPHolder(c *inventory.Cluster, all []checkedHost, dials []dial) bool {
 	v := vip(c)
-	if !v.IsValid() || !managed(c) || slices.ContainsFunc(all, func(s subject) bool { return s.facts.interfaceOf(v) != "" }) {
+	if !v.IsValid() || !managed(c) || slices.ContainsFunc(all, func(s checkedHost) bool { return s.facts.interfaceOf(v) != "" }) {
 		return false
 	}
 	return slices.ContainsFunc(dials, func(d dial) bool { return d.answer == connected || d.answer == refused })
 }
 
 // unseenBalancer reports whether the facts of any balancer are missing.
-func unseenBalancer(c *inventory.Cluster, all []subject) bool {
+func unseenBalancer(c *inventory.Cluster, all []checkedHost) bool {
 	for _, h := range c.Balancers() {
-		if !slices.ContainsFunc(all, func(s subject) bool { return s.host.Name == h.Name }) {
+		if !slices.ContainsFunc(all, func(s checkedHost) bool { return s.host.Name == h.Name }) {
 			return true
 		}
 	}
@@ -316,7 +316,7 @@ func decideExternal(at string, dials []dial) []Finding {
 				"no backend yet", "remove stale backends and those of other clusters from the balancer")
 		}
 		if d.answer != prohibited {
-			out = append(out, named(d.from, CheckEndpoint, v)...)
+			out = append(out, findingsFor(d.from, CheckEndpoint, v)...)
 		}
 	}
 	return out

@@ -28,8 +28,8 @@ const (
 	listenTimeout = listenFor + 10*time.Second
 )
 
-// heard is the VRRP traffic captured on one balancer's link.
-type heard struct {
+// vrrpCapture is the VRRP traffic captured on one balancer's link.
+type vrrpCapture struct {
 	host    string
 	adverts []advert
 	known   bool // capture skipped: its keepalived already uses the router ID
@@ -46,7 +46,7 @@ type advert struct {
 }
 
 // listen captures VRRP adverts on all balancers in parallel.
-func listen(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, opt *Options) []heard {
+func listen(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, opt *Options) []vrrpCapture {
 	if !managed(c) {
 		return nil
 	}
@@ -57,7 +57,7 @@ func listen(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 	balancers := slices.DeleteFunc(c.Balancers(), func(h inventory.Host) bool {
 		return hosts[h.Name] == nil || opt.ConnectErrors[h.Name] != nil || !internal(h).IsValid()
 	})
-	all := make([]heard, len(balancers))
+	all := make([]vrrpCapture, len(balancers))
 	var g errgroup.Group
 	g.SetLimit(parallel(opt))
 	for i, h := range balancers {
@@ -67,7 +67,7 @@ func listen(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 			out, err := hosts[h.Name].Query(ctx, "perl", "-e", vrrpScript, strconv.FormatFloat(listenFor.Seconds(), 'f', -1, 64),
 				internal(h).String(), c.Spec.LoadBalancer.Interface, strconv.Itoa(known))
 			if err == nil {
-				all[i], err = parseHeard(out)
+				all[i], err = parseVRRPCapture(out)
 			}
 			all[i].host, all[i].err = h.Name, err
 			return nil
@@ -77,9 +77,9 @@ func listen(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 	return all
 }
 
-// parseHeard reads the answer of vrrp.pl.
-func parseHeard(out []byte) (heard, error) {
-	var got heard
+// parseVRRPCapture reads the answer of vrrp.pl.
+func parseVRRPCapture(out []byte) (vrrpCapture, error) {
+	var got vrrpCapture
 	for line := range bytes.Lines(out) {
 		switch text := string(bytes.TrimSpace(line)); text {
 		case "end":
@@ -89,14 +89,14 @@ func parseHeard(out []byte) (heard, error) {
 		default:
 			packet, err := hex.DecodeString(text)
 			if err != nil {
-				return heard{}, fmt.Errorf("parse the VRRP capture: %w", err)
+				return vrrpCapture{}, fmt.Errorf("parse the VRRP capture: %w", err)
 			}
 			if a, ok := parseAdvert(packet); ok {
 				got.adverts = append(got.adverts, a)
 			}
 		}
 	}
-	return heard{}, fmt.Errorf("parse the VRRP capture: %w", errTruncated)
+	return vrrpCapture{}, fmt.Errorf("parse the VRRP capture: %w", errTruncated)
 }
 
 // parseAdvert parses an IPv4 packet. It returns false unless it is a VRRP advert.
@@ -135,15 +135,15 @@ func parseAdvert(p []byte) (advert, bool) {
 
 // decideRouterID checks that only this cluster's hosts announce its router ID or
 // VIP on the balancers' links.
-func decideRouterID(c *inventory.Cluster, all []subject, list []heard) []Finding {
+func decideRouterID(c *inventory.Cluster, all []checkedHost, list []vrrpCapture) []Finding {
 	var out []Finding
 	for _, h := range list {
-		out = append(out, named(h.host, CheckVirtualRouterID, strangersIn(c, all, h))...)
+		out = append(out, findingsFor(h.host, CheckVirtualRouterID, foreignAdverts(c, all, h))...)
 	}
 	return out
 }
 
-func strangersIn(c *inventory.Cluster, all []subject, h heard) []verdict {
+func foreignAdverts(c *inventory.Cluster, all []checkedHost, h vrrpCapture) []verdict {
 	id := c.Spec.LoadBalancer.VirtualRouterID
 	var missing *host.RunError
 	switch {
@@ -188,7 +188,7 @@ func strangersIn(c *inventory.Cluster, all []subject, h heard) []verdict {
 
 // announcer names the sender of an advert and reports whether it may announce. Any
 // inventory host but a worker may: it can be a current, former or future balancer.
-func announcer(c *inventory.Cluster, all []subject, source netip.Addr) (string, bool) {
+func announcer(c *inventory.Cluster, all []checkedHost, source netip.Addr) (string, bool) {
 	may := func(h inventory.Host) bool { return h.Role != inventory.RoleWorker }
 	for _, s := range all { // multicast uses the interface's first address
 		if s.facts.has(source) {
@@ -211,5 +211,5 @@ func addressesIn(a advert) string {
 	if len(list) == 0 {
 		return "no IPv4 address"
 	}
-	return listed(list, 5)
+	return joinUpTo(list, 5)
 }

@@ -94,7 +94,7 @@ func TestParseHeard(t *testing.T) {
 		{"prose", "perl: warning: Setting locale failed.\nend\n", "invalid byte"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			h, err := parseHeard([]byte(tt.out))
+			h, err := parseVRRPCapture([]byte(tt.out))
 			got := fmt.Sprint(len(h.adverts), " ", h.known)
 			if err != nil {
 				got = err.Error()
@@ -108,20 +108,20 @@ func TestParseHeard(t *testing.T) {
 
 func TestDecideRouterID(t *testing.T) {
 	const group = "224.0.0.18"
-	heardOf := func(source string, id byte, vip string) heard {
+	heardOf := func(source string, id byte, vip string) vrrpCapture {
 		a, ok := parseAdvert(packet(source, group, slices.Concat([]byte{0x31, id, 200, 1, 0, 100, 0, 0}, netip.MustParseAddr(vip).AsSlice())...))
 		if !ok {
 			t.Fatal("no advert")
 		}
-		return heard{host: "lb-1", adverts: []advert{a}}
+		return vrrpCapture{host: "lb-1", adverts: []advert{a}}
 	}
 	tests := []struct {
 		name string
-		h    heard
+		h    vrrpCapture
 		want string // problems
 		seen string
 	}{
-		{"silence is fine", heard{host: "lb-1"}, "", "nobody else announced 51 within 1.5s"},
+		{"silence is fine", vrrpCapture{host: "lb-1"}, "", "nobody else announced 51 within 1.5s"},
 		{"the other balancer may announce it", heardOf("10.0.0.12", 51, "10.0.0.10"), "", "nobody else"},
 		{"the other balancer, by another address of its own", heardOf("10.0.0.112", 51, "10.0.0.10"), "", "nobody else"},
 		{"a master that balances until now may", heardOf("10.0.0.21", 51, "10.0.0.10"), "", "nobody else"},
@@ -129,23 +129,23 @@ func TestDecideRouterID(t *testing.T) {
 		{"a worker with our ID is refused by name", heardOf("10.0.0.31", 51, "10.0.0.9"), "VirtualRouterID error", "w-1 (10.0.0.31) announces router ID 51"},
 		{"a stranger with another ID is fine, and told", heardOf("10.0.0.77", 52, "10.0.0.9"), "", "nobody else announced 51 within 1.5s, others have 52"},
 		{"our VIP under another ID is refused", heardOf("10.0.0.77", 52, "10.0.0.10"), "VirtualRouterID error", "router ID 52"},
-		{"a link that cannot be listened to is a warning", heard{host: "lb-1", err: errors.New("packet socket: Operation not permitted")}, "VirtualRouterID warning", "Operation not permitted"},
-		{"no perl is another check's", heard{host: "lb-1", err: &host.RunError{Host: "lb-1", Argv: []string{"perl"}, Code: 127}}, "", ""},
-		{"an ID that is in use was not listened for", heard{host: "lb-1", known: true}, "", "51, in use by this cluster"},
+		{"a link that cannot be listened to is a warning", vrrpCapture{host: "lb-1", err: errors.New("packet socket: Operation not permitted")}, "VirtualRouterID warning", "Operation not permitted"},
+		{"no perl is another check's", vrrpCapture{host: "lb-1", err: &host.RunError{Host: "lb-1", Argv: []string{"perl"}, Code: 127}}, "", ""},
+		{"an ID that is in use was not listened for", vrrpCapture{host: "lb-1", known: true}, "", "51, in use by this cluster"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			c := testCluster()
 			c.Spec.LoadBalancer.VirtualRouterID = 51
-			var all []subject
+			var all []checkedHost
 			for _, h := range c.Spec.Hosts {
-				s := subject{cluster: c, opt: &Options{}, host: h, facts: healthy(h)}
+				s := checkedHost{cluster: c, opt: &Options{}, host: h, facts: healthy(h)}
 				if h.Name == "lb-2" {
 					s.facts.Addresses = append(s.facts.Addresses, Address{"eth0", netip.MustParsePrefix("10.0.0.112/24")})
 				}
 				all = append(all, s)
 			}
-			got := decideRouterID(c, all, []heard{tt.h})
+			got := decideRouterID(c, all, []vrrpCapture{tt.h})
 			if p := problems(got); p != tt.want {
 				t.Fatalf("found %q, wanted %q\n%+v", p, tt.want, got)
 			}
@@ -223,7 +223,7 @@ for my $protocol (253, 112) {
 	if err := script.Wait(); err != nil {
 		t.Fatalf("%v: %s", err, &complaints)
 	}
-	h, err := parseHeard([]byte(out.String()))
+	h, err := parseVRRPCapture([]byte(out.String()))
 	if err != nil || len(h.adverts) != 1 || h.adverts[0].routerID != 51 || h.adverts[0].source != netip.MustParseAddr("127.0.0.1") {
 		t.Errorf("heard %+v, %v, want one advert of ID 51\n%s%s", h.adverts, err, &out, &complaints)
 	}

@@ -10,11 +10,11 @@ import (
 
 func TestWhatIsKeptForTheChartIsBounded(t *testing.T) {
 	var r record
-	for range mostSamples + 5 {
+	for range maxSamples + 5 {
 		r.sample(Sample{})
 	}
-	if out := r.report(LongLived, time.Now()); len(out.Samples) != mostSamples || out.Unsampled != 5 {
-		t.Errorf("%d samples and %d more, want %d and 5", len(out.Samples), out.Unsampled, mostSamples)
+	if out := r.report(LongLived, time.Now()); len(out.Samples) != maxSamples || out.Unsampled != 5 {
+		t.Errorf("%d samples and %d more, want %d and 5", len(out.Samples), out.Unsampled, maxSamples)
 	}
 }
 
@@ -85,11 +85,11 @@ func TestBackwards(t *testing.T) {
 }
 
 func TestALongOutageMakesNoLongText(t *testing.T) {
-	r := Report{Failures: make([]Failure, mostTold+30)}
+	r := Report{Failures: make([]Failure, maxFailuresShown+30)}
 	for i := range r.Failures {
 		r.Failures[i] = Failure{Number: i, At: time.Unix(int64(i), 0), Err: errors.New("no answer")}
 	}
-	if text := r.String(); strings.Count(text, "no answer") != mostTold || !strings.HasSuffix(text, "and 30 more until 00:00:41.000") {
+	if text := r.String(); strings.Count(text, "no answer") != maxFailuresShown || !strings.HasSuffix(text, "and 30 more until 00:00:41.000") {
 		t.Errorf("the report is\n%s", text)
 	}
 }

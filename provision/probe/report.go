@@ -28,9 +28,9 @@ type record struct {
 	unsampled    int
 }
 
-// mostSamples bounds what is kept for a chart: half an hour of twenty writes
+// maxSamples bounds what is kept for a chart: half an hour of twenty writes
 // and as many reads a second.
-const mostSamples = 72_000
+const maxSamples = 72_000
 
 // Sample is one request, for a chart.
 type Sample struct {
@@ -41,7 +41,7 @@ type Sample struct {
 }
 
 func (r *record) sample(s Sample) {
-	if len(r.samples) == mostSamples {
+	if len(r.samples) == maxSamples {
 		r.unsampled++
 		return
 	}
@@ -202,8 +202,8 @@ func (r *Report) judge(acknowledged []attempt, present map[int]bool) {
 	slices.Sort(r.Lost) // a write may have been acknowledged before an earlier one
 }
 
-// mostTold bounds the failures in a report's text.
-const mostTold = 12
+// maxFailuresShown bounds the failures in a report's text.
+const maxFailuresShown = 12
 
 // String formats the report for a log: the totals, the first failures and the time of the last.
 func (r Report) String() string {
@@ -228,7 +228,7 @@ func (r Report) String() string {
 	if r.Reads.Stale > 0 {
 		fmt.Fprintf(&b, "; %d READS DID NOT FIND an acknowledged write", r.Reads.Stale)
 	}
-	told := r.Failures[:min(len(r.Failures), mostTold)]
+	told := r.Failures[:min(len(r.Failures), maxFailuresShown)]
 	for _, f := range told {
 		fmt.Fprintf(&b, "\n  %s", f.Error())
 	}

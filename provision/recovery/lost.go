@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/restore"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -92,7 +93,7 @@ func (rc *recovery) checkApproved() error {
 // excluded hosts.
 func (rc *recovery) fenceOldCluster(r *restore.InPlace) []phase.Stage {
 	gate := phase.Check{Name: "confirmation that quorum is lost and the lost hosts are offline", Run: func(ctx context.Context) error {
-		if v := rc.Etcd.Judge(ctx, etcd.Options{ReadOnly: true, Inputs: true}); !r.Resumed && v.State.HasQuorum() {
+		if v := rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true}); !r.Resumed && v.State.HasQuorum() {
 			return phase.Final(refuseRebuild())
 		}
 		if err := liveness.RequireDead(ctx, rc.Session, rc.unreachableHosts()); err != nil {
@@ -110,8 +111,8 @@ func (rc *recovery) fenceOldCluster(r *restore.InPlace) []phase.Stage {
 	restored := backends{r.Kit, rc.fullInventory}
 	return []phase.Stage{
 		phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{gate, balancer.Unshared(r.Session, restored.balancersToUpdate())}}),
-		phase.InTurn(restored.balancersToUpdate(), restored.dropLostBackends),
-		phase.AtOnce(fenced, func(ih inventory.Host) phase.Phase { return rc.fence(out, ih) }),
+		phase.InSequence(restored.balancersToUpdate(), restored.dropLostBackends),
+		phase.InParallel(fenced, func(ih inventory.Host) phase.Phase { return rc.fence(out, ih) }),
 	}
 }
 
@@ -151,11 +152,11 @@ func (rc *recovery) fenceExcluded(*restore.InPlace) []phase.Stage {
 		return nil
 	}
 	out := &etcddata.Rebuild{Kit: rc.Kit, Seen: rc.seen, Note: *rc.note}
-	return []phase.Stage{phase.One(phase.Phase{Name: "others", Gate: []phase.Check{rc.quorumWithout(here)}}), phase.AtOnce(here, func(ih inventory.Host) phase.Phase {
+	return []phase.Stage{phase.One(phase.Phase{Name: "others", Gate: []phase.Check{rc.quorumWithout(here)}}), phase.InParallel(here, func(ih inventory.Host) phase.Phase {
 		p := out.Stop(ih)
 		p.Name = "fence"
 		return p
-	}), phase.AtOnce(here, func(ih inventory.Host) phase.Phase {
+	}), phase.InParallel(here, func(ih inventory.Host) phase.Phase {
 		return rc.dropNote(ih, false, "it has no part in what goes on, and is to be replaced")
 	})}
 }
@@ -164,10 +165,10 @@ func (rc *recovery) fenceExcluded(*restore.InPlace) []phase.Stage {
 // voting until its etcd exits.
 func (rc *recovery) quorumWithout(without []inventory.Host) phase.Check {
 	return phase.Check{Name: "the others to hold quorum", Run: func(ctx context.Context) error {
-		v := rc.Etcd.Look(ctx, etcd.Options{ReadOnly: true, NoSpace: true})
+		v := rc.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, NoSpace: true})
 		healthy := v.Healthy
 		for _, ih := range without {
-			if m, _ := v.Find(0, layout.PeerURL(ih)); m.Role == etcd.Voter && m.Healthy {
+			if m, _ := v.Find(0, layout.PeerURL(ih)); m.Role == quorum.Voter && m.Healthy {
 				healthy--
 			}
 		}

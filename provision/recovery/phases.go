@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/restore"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -59,7 +60,7 @@ func (rc *recovery) restartUnresponsive() []phase.Stage {
 	if len(asleep) == 0 {
 		return nil
 	}
-	return []phase.Stage{phase.AtOnce(asleep, func(ih inventory.Host) phase.Phase {
+	return []phase.Stage{phase.InParallel(asleep, func(ih inventory.Host) phase.Phase {
 		return phase.Phase{
 			Name: "wake", Host: ih.Name,
 			Do: func(ctx context.Context) error {
@@ -98,7 +99,7 @@ func (rc *recovery) bringBack() []phase.Stage {
 
 // awaitQuorum waits for the started members to reach quorum.
 func (rc *recovery) awaitQuorum() []phase.Stage {
-	checks := gate.QuorumWith(rc.Session, etcd.Want{What: "brought back", NoSpace: true})
+	checks := gate.QuorumWith(rc.Session, quorum.Want{What: "brought back", NoSpace: true})
 	return []phase.Stage{phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{checks}, GateTimeout: gate.RestartTimeout})}
 }
 
@@ -124,7 +125,7 @@ func (rc *recovery) newClusterHasQuorum(returned []inventory.Host) phase.Check {
 		here := rc.Only(func(ih inventory.Host) bool {
 			return !slices.ContainsFunc(returned, func(r inventory.Host) bool { return r.Name == ih.Name })
 		})
-		v, err := here.Etcd.Gate(ctx, etcd.Want{What: "before resetting members of the old cluster", NoSpace: true}, etcd.PreGateBudget)
+		v, err := here.Etcd.Gate(ctx, quorum.Want{What: "before resetting members of the old cluster", NoSpace: true}, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
 		}
@@ -187,7 +188,7 @@ func (rc *recovery) predictRestore(ctx context.Context) (*restore.InPlace, error
 		m.EtcdVersion = cmp.Or(m.EtcdVersion, seen.Etcdutl)
 	}
 	source := etcddata.Source{Dir: rc.Backup.Directory}
-	if sources, err := etcd.SnapshotSources(rc.verdict); err == nil {
+	if sources, err := quorum.SnapshotSources(rc.verdict); err == nil {
 		best := sources[0]
 		source.Size, m.EtcdVersion = best.DBSize, best.Version
 		if best.Inputs != nil && best.Inputs.Last != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/restore"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -47,7 +48,7 @@ type recovery struct {
 	Options
 	fullInventory *inventory.Cluster // includes unreachable hosts
 	seen          map[string]state.Master
-	verdict       etcd.Verdict
+	verdict       quorum.Verdict
 	facts         recoverFacts
 	way           Way
 	why           string
@@ -102,7 +103,7 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	if rc.seen, err = rc.ReadMasters(ctx); err != nil {
 		return err
 	}
-	rc.verdict = rc.Etcd.Judge(ctx, etcd.Options{ReadOnly: true, Inputs: true})
+	rc.verdict = rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true})
 	if err := state.RejectAbandonedRestore(rc.fullInventory, rc.seen); err != nil {
 		return err
 	}

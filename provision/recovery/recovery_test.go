@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 func TestTheWayThatLosesLeast(t *testing.T) {
@@ -13,7 +13,7 @@ func TestTheWayThatLosesLeast(t *testing.T) {
 	}
 	gone := func(name string) recoveryMaster { return recoveryMaster{name: name} }
 	away := func(name string) recoveryMaster { return recoveryMaster{name: name, unreachable: true} }
-	of := func(cluster etcd.MemberID, m recoveryMaster) recoveryMaster { m.cluster = cluster; return m }
+	of := func(cluster quorum.MemberID, m recoveryMaster) recoveryMaster { m.cluster = cluster; return m }
 	for _, test := range []struct {
 		says   string
 		f      recoverFacts

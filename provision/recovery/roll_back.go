@@ -6,12 +6,13 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 )
@@ -66,7 +67,7 @@ func (rc *recovery) abandonIfQuorate() []phase.Stage {
 	if len(stages) == 0 {
 		return nil
 	}
-	return append(stages, phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{gate.QuorumWith(rc.Session, etcd.Want{What: "after the rollback", NoSpace: true})}, GateTimeout: gate.RestartTimeout}))
+	return append(stages, phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{gate.QuorumWith(rc.Session, quorum.Want{What: "after the rollback", NoSpace: true})}, GateTimeout: gate.RestartTimeout}))
 }
 
 // rollBack rolls back the masters of an abandoned restore and, with all, of an interrupted
@@ -94,16 +95,16 @@ func (rc *recovery) rollBack(all bool) []phase.Stage {
 		balancers = rc.Cluster.Balancers()
 	}
 	out := &etcddata.Rebuild{Kit: rc.Kit}
-	return []phase.Stage{phase.InTurn(balancers, func(ih inventory.Host) phase.Phase {
+	return []phase.Stage{phase.InSequence(balancers, func(ih inventory.Host) phase.Phase {
 		p := backends{rc.Kit, rc.fullInventory}.dropLostBackends(ih)
 		p.Name = "let-in"
 		p.Explain = func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeReload, Name: "haproxy", Text: "sends clients to all masters that are here again"}}, nil
 		}
 		return p
-	}), phase.AtOnce(noted, func(ih inventory.Host) phase.Phase {
+	}), phase.InParallel(noted, func(ih inventory.Host) phase.Phase {
 		return rc.dropNote(ih, true, "what was begun is given up: it has started nothing new")
-	}), phase.AtOnce(back, func(ih inventory.Host) phase.Phase {
+	}), phase.InParallel(back, func(ih inventory.Host) phase.Phase {
 		return out.RollBackMaster(ih, *rc.abandonedNote(ih.Name, all), rc.seen[ih.Name])
 	})}
 }
@@ -119,7 +120,7 @@ func (rc *recovery) dropNote(ih inventory.Host, forAll bool, why string) phase.P
 				return err
 			}
 			n := *cmp.Or(rc.seen[ih.Name].Abandoned, rc.seen[ih.Name].Note)
-			unpacked := kube.EtcdDir + "/restore-" + n.Token // a copy of the snapshot
+			unpacked := kubehost.EtcdDir + "/restore-" + n.Token // a copy of the snapshot
 			if err := system.RunAll(ctx, h, []string{"rm", "-rf", layout.RestoreDir, unpacked, unpacked + ".part"}); err != nil {
 				return err
 			}

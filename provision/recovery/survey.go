@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
 )
@@ -29,7 +30,7 @@ func (rc *recovery) lastNote() *state.RestoreNote {
 
 // gather collects the facts about each master.
 func (rc *recovery) gather() recoverFacts {
-	answers, listed := map[string]*etcd.Status{}, map[string]bool{}
+	answers, listed := map[string]*quorum.Status{}, map[string]bool{}
 	anew := rc.note != nil && rc.note.Done
 	// After a rebuild only the new cluster counts: old members may have their own quorum.
 	f := recoverFacts{quorum: rc.verdict.State.HasQuorum() && (!anew || rc.verdict.ClusterID == rc.note.After)}
@@ -118,10 +119,10 @@ func (rc *recovery) assessInterrupted(f *recoverFacts) {
 // isFull reports whether etcd has quorum but rejects writes because a database is at its
 // quota.
 func (rc *recovery) isFull(ctx context.Context) bool {
-	if !slices.ContainsFunc(rc.verdict.Alarms, func(a etcd.Alarm) bool { return a.Kind == etcd.KindNoSpace }) {
+	if !slices.ContainsFunc(rc.verdict.Alarms, func(a quorum.Alarm) bool { return a.Kind == quorum.KindNoSpace }) {
 		return false
 	}
-	return rc.Etcd.Judge(ctx, etcd.Options{ReadOnly: true, NoSpace: true}).State.HasQuorum()
+	return rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, NoSpace: true}).State.HasQuorum()
 }
 
 // bestBackup selects the intact backup with the highest revision. Each restore raises

@@ -12,13 +12,13 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
@@ -30,7 +30,7 @@ import (
 
 const (
 	// OfflineDir holds the copy and its snapshot, on the same disk as the data.
-	OfflineDir          = kube.EtcdDir + "/survivor"
+	OfflineDir          = kubehost.EtcdDir + "/survivor"
 	offlineSnapshotFile = OfflineDir + "/snapshot.db"
 	offlineStatusFile   = OfflineDir + "/status.json"
 )
@@ -120,8 +120,8 @@ const offlineSlackKiB = "196608"
 type offlineSnapshot struct {
 	host     string
 	revision int64
-	cluster  etcd.MemberID
-	member   etcd.MemberID
+	cluster  quorum.MemberID
+	member   quorum.MemberID
 	version  string
 	size     int64 // of the snapshot's file
 }
@@ -145,7 +145,7 @@ func parseOfflineStatus(host string, text []byte) (offlineSnapshot, error) {
 		return offlineSnapshot{}, fmt.Errorf("%s: found no revision: %.200s", offlineStatusFile, text)
 	}
 	s := all[0].Status
-	return offlineSnapshot{host: host, revision: s.Header.Revision, cluster: etcd.MemberID(s.Header.Cluster), member: etcd.MemberID(s.Header.Member), version: s.Version}, nil
+	return offlineSnapshot{host: host, revision: s.Header.Revision, cluster: quorum.MemberID(s.Header.Cluster), member: quorum.MemberID(s.Header.Member), version: s.Version}, nil
 }
 
 // unresponsive returns the masters that have data but whose etcd does not answer.
@@ -165,7 +165,7 @@ func (rc *recovery) takeOfflineSnapshots() []phase.Stage {
 	if len(rc.unresponsive()) == 0 {
 		return nil
 	}
-	return []phase.Stage{phase.AtOnce(rc.unresponsive(), func(ih inventory.Host) phase.Phase {
+	return []phase.Stage{phase.InParallel(rc.unresponsive(), func(ih inventory.Host) phase.Phase {
 		return phase.Phase{
 			Name: "read-data", Host: ih.Name,
 			Do: func(ctx context.Context) error {
@@ -195,7 +195,7 @@ func (rc *recovery) takeOfflineSnapshot(ctx context.Context, ih inventory.Host) 
 	if err != nil {
 		return offlineSnapshot{}, err
 	}
-	if err := kube.RunStep(ctx, h, "recover-read", phase.Sayer(ctx), "sh", "-c", OfflineSnapshotScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih), commitWALScript); err != nil {
+	if err := kubehost.RunStep(ctx, h, "recover-read", phase.Sayer(ctx), "sh", "-c", OfflineSnapshotScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih), commitWALScript); err != nil {
 		return offlineSnapshot{}, err
 	}
 	text, err := h.ReadFile(ctx, offlineStatusFile)
@@ -277,7 +277,7 @@ func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
 	if len(rc.unresponsive()) == 0 {
 		return nil
 	}
-	return []phase.Stage{phase.AtOnce(rc.unresponsive(), func(ih inventory.Host) phase.Phase {
+	return []phase.Stage{phase.InParallel(rc.unresponsive(), func(ih inventory.Host) phase.Phase {
 		return phase.Phase{
 			Name: "forget-read", Host: ih.Name,
 			Do: func(ctx context.Context) error {

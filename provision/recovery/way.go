@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // Way is how a cluster without quorum comes back.
@@ -35,10 +35,10 @@ type recoveryMaster struct {
 	oldDataAside  bool // the data from before that restore is moved aside
 	// returned means that it has old data, and the cluster was rebuilt without it.
 	returned    bool
-	answers     bool          // its etcd answers
-	readOffline bool          // it has an offline snapshot instead
-	revision    int64         // from etcd or the offline snapshot
-	cluster     etcd.MemberID // etcd cluster ID
+	answers     bool            // its etcd answers
+	readOffline bool            // it has an offline snapshot instead
+	revision    int64           // from etcd or the offline snapshot
+	cluster     quorum.MemberID // etcd cluster ID
 }
 
 // String describes the state for the operator.
@@ -84,7 +84,7 @@ type recoverFacts struct {
 	// The best intact backup ("" if none), its revision and its etcd cluster ID.
 	backup         string
 	backupRevision int64
-	backupCluster  etcd.MemberID
+	backupCluster  quorum.MemberID
 }
 
 func (f recoverFacts) names(which func(recoveryMaster) bool) []string {

@@ -25,11 +25,11 @@ type Receiver struct {
 	Took func(context.Context, backup.Store, backup.Entry) error
 }
 
-// most is a part's size limit in bytes, well above etcd's 8 GiB quota.
-const most = 64 << 30
+// maxPartBytes is a part's size limit in bytes, well above etcd's 8 GiB quota.
+const maxPartBytes = 64 << 30
 
-// lingers is how long a rejected sender's data is drained, so that it can read the reason.
-const lingers = 5 * time.Second
+// lingerTimeout is how long a rejected sender's data is drained, so that it can read the reason.
+const lingerTimeout = 5 * time.Second
 
 // Serve receives one backup from a connection. cfg holds this master's certificate
 // and, in ClientCAs, the only CA trusted for senders.
@@ -39,23 +39,23 @@ func (r Receiver) Serve(ctx context.Context, raw net.Conn, cfg *tls.Config) erro
 	cfg = cfg.Clone()
 	cfg.NextProtos, cfg.MinVersion, cfg.ClientAuth = []string{protocol}, tls.VersionTLS13, tls.RequireAndVerifyClientCert
 	c := tls.Server(raw, cfg)
-	if err := shake(ctx, c); err != nil {
+	if err := handshake(ctx, c); err != nil {
 		return fmt.Errorf("%s: %w", raw.RemoteAddr(), err)
 	}
-	l := newLine(c)
-	l.patience(silence)
+	l := newPeerConn(c)
+	l.setTimeout(idleTimeout)
 	end, err := r.receive(ctx, l)
 	a := answer{Kind: end}
 	if err != nil {
 		if a.Err = err.Error(); end != done {
 			a.Kind = refused
 		}
-		a.Err = a.Err[:min(len(a.Err), mostAnswer/8)] // allow for JSON escaping
+		a.Err = a.Err[:min(len(a.Err), maxAnswerBytes/8)] // allow for JSON escaping
 	}
-	l.patience(silence)
-	saying := l.say(a)
+	l.setTimeout(idleTimeout)
+	saying := l.writeJSON(a)
 	if a.Kind == refused && saying == nil && c.CloseWrite() == nil {
-		l.patience(lingers)
+		l.setTimeout(lingerTimeout)
 		_, _ = io.Copy(io.Discard, l.r)
 	}
 	if err != nil {
@@ -64,26 +64,26 @@ func (r Receiver) Serve(ctx context.Context, raw net.Conn, cfg *tls.Config) erro
 	return saying
 }
 
-func (r Receiver) receive(ctx context.Context, l *line) (kind, error) {
+func (r Receiver) receive(ctx context.Context, l *peerConn) (kind, error) {
 	var h hello
-	if err := l.hear(mostHello, &h); err != nil {
+	if err := l.readJSON(maxHelloBytes, &h); err != nil {
 		return "", err
 	}
-	m, err := r.may(h)
+	m, err := r.checkHello(h)
 	if err != nil {
 		return "", err
 	}
 	store := backup.In(filepath.Join(r.Root, h.Directory), r.Cluster)
 	if e, is := store.Named(backup.Name(m.Time)); is {
-		if err := r.proved(ctx, e, m); err != nil {
+		if err := r.verifyExisting(ctx, e, m); err != nil {
 			return "", err
 		}
 		return there, nil
 	}
-	if err := store.SweepOlder(abandoned); err != nil {
+	if err := store.SweepOlder(abandonedAfter); err != nil {
 		return "", err
 	}
-	if err := store.Room(m.Bytes() + r.Spare); err != nil {
+	if err := store.CheckSpace(m.Bytes() + r.Spare); err != nil {
 		return "", err
 	}
 	d, err := store.Receive(m)
@@ -91,14 +91,14 @@ func (r Receiver) receive(ctx context.Context, l *line) (kind, error) {
 		return "", err
 	}
 	defer d.Close()
-	if err := l.say(answer{Kind: send}); err != nil {
+	if err := l.writeJSON(answer{Kind: send}); err != nil {
 		return "", err
 	}
 	for _, part := range m.Parts() {
 		if part == backup.ManifestFile {
-			err = d.TakeBytes(ctx, part, h.Manifest)
+			err = d.WritePartBytes(ctx, part, h.Manifest)
 		} else {
-			err = l.take(ctx, d, part, m.Size(part))
+			err = l.receivePart(ctx, d, part, m.Size(part))
 		}
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", part, err)
@@ -117,13 +117,13 @@ func (r Receiver) receive(ctx context.Context, l *line) (kind, error) {
 	return done, err
 }
 
-// abandoned is the age after which a hidden directory counts as abandoned. Another
+// abandonedAfter is the age after which a hidden directory counts as abandoned. Another
 // machine may upload into the same store without taking the lock.
-const abandoned = 24 * time.Hour
+const abandonedAfter = 24 * time.Hour
 
-// may parses the manifest and checks that the copy is acceptable. The receiver
+// checkHello parses the manifest and checks that the copy is acceptable. The receiver
 // derives all file and directory names itself and trusts none from the sender.
-func (r Receiver) may(h hello) (backup.Manifest, error) {
+func (r Receiver) checkHello(h hello) (backup.Manifest, error) {
 	m, err := backup.ParseManifest(h.Manifest)
 	switch {
 	case err != nil:
@@ -139,15 +139,15 @@ func (r Receiver) may(h hello) (backup.Manifest, error) {
 		return m, fmt.Errorf("%s is not a valid backup time", m.Time)
 	}
 	for _, part := range m.Parts() {
-		if n := m.Size(part); part != backup.ManifestFile && (n <= 0 || n > most) {
+		if n := m.Size(part); part != backup.ManifestFile && (n <= 0 || n > maxPartBytes) {
 			return m, fmt.Errorf("%s has an invalid size of %d bytes", part, n)
 		}
 	}
 	return m, nil
 }
 
-// proved checks that an existing copy is the same backup and is intact.
-func (r Receiver) proved(ctx context.Context, e backup.Entry, m backup.Manifest) error {
+// verifyExisting checks that an existing copy is the same backup and is intact.
+func (r Receiver) verifyExisting(ctx context.Context, e backup.Entry, m backup.Manifest) error {
 	if e.Err == nil && e.Manifest.Digest != m.Digest {
 		return fmt.Errorf("%s holds another backup; nothing was overwritten", e.Path)
 	}
@@ -161,21 +161,21 @@ func (r Receiver) proved(ctx context.Context, e backup.Entry, m backup.Manifest)
 	return nil
 }
 
-func (l *line) take(ctx context.Context, d *backup.Draft, part string, size int64) error {
-	return d.Take(ctx, part, &exactly{l: l, left: size})
+func (l *peerConn) receivePart(ctx context.Context, d *backup.Draft, part string, size int64) error {
+	return d.WritePart(ctx, part, &exactReader{l: l, left: size})
 }
 
-// exactly reads a fixed number of bytes, with an idle timeout.
-type exactly struct {
-	l    *line
+// exactReader reads a fixed number of bytes, with an idle timeout.
+type exactReader struct {
+	l    *peerConn
 	left int64
 }
 
-func (e *exactly) Read(p []byte) (int, error) {
+func (e *exactReader) Read(p []byte) (int, error) {
 	if e.left == 0 {
 		return 0, io.EOF
 	}
-	e.l.patience(silence)
+	e.l.setTimeout(idleTimeout)
 	n, err := e.l.r.Read(p[:min(int64(len(p)), e.left)])
 	e.left -= int64(n)
 	if errors.Is(err, io.EOF) && e.left > 0 {

@@ -24,12 +24,12 @@ const (
 	// protocol is the ALPN name. It tells this service from others that use the same CA.
 	protocol = "ha-install-backup/1"
 
-	mostHello  = 2 << 20 // a manifest, in base64
-	mostAnswer = 64 << 10
+	maxHelloBytes  = 2 << 20 // a manifest, in base64
+	maxAnswerBytes = 64 << 10
 
-	shakeHands = 15 * time.Second
-	silence    = time.Minute      // aborts an idle transfer
-	proving    = 20 * time.Minute // for the receiver to verify a copy
+	handshakeTimeout = 15 * time.Second
+	idleTimeout      = time.Minute      // aborts an idle transfer
+	verifyTimeout    = 20 * time.Minute // for the receiver to verify a copy
 )
 
 // hello is the sender's first message.
@@ -53,17 +53,17 @@ const (
 	refused kind = "refused"
 )
 
-// line is a connection with a deadline for each step.
-type line struct {
+// peerConn is a connection with a deadline for each step.
+type peerConn struct {
 	net.Conn
 	r *bufio.Reader
 }
 
-func newLine(c net.Conn) *line { return &line{c, bufio.NewReader(c)} }
+func newPeerConn(c net.Conn) *peerConn { return &peerConn{c, bufio.NewReader(c)} }
 
-func (l *line) patience(d time.Duration) { _ = l.SetDeadline(time.Now().Add(d)) }
+func (l *peerConn) setTimeout(d time.Duration) { _ = l.SetDeadline(time.Now().Add(d)) }
 
-func (l *line) say(v any) error {
+func (l *peerConn) writeJSON(v any) error {
 	data, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -72,8 +72,8 @@ func (l *line) say(v any) error {
 	return err
 }
 
-// hear reads one line of JSON of bounded length.
-func (l *line) hear(most int, v any) error {
+// readJSON reads one line of JSON of bounded length.
+func (l *peerConn) readJSON(most int, v any) error {
 	var data []byte
 	for {
 		piece, err := l.r.ReadSlice('\n')
@@ -90,9 +90,9 @@ func (l *line) hear(most int, v any) error {
 	}
 }
 
-// shake runs the TLS handshake and checks the negotiated protocol.
-func shake(ctx context.Context, c *tls.Conn) error {
-	ctx, cancel := context.WithTimeout(ctx, shakeHands)
+// handshake runs the TLS handshake and checks the negotiated protocol.
+func handshake(ctx context.Context, c *tls.Conn) error {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if err := c.HandshakeContext(ctx); err != nil {
 		return err
@@ -115,7 +115,7 @@ func Send(ctx context.Context, address string, cfg *tls.Config, directory string
 	if err != nil {
 		return false, err
 	}
-	dialer := net.Dialer{Timeout: shakeHands}
+	dialer := net.Dialer{Timeout: handshakeTimeout}
 	raw, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return false, err
@@ -125,10 +125,10 @@ func Send(ctx context.Context, address string, cfg *tls.Config, directory string
 	cfg = cfg.Clone()
 	cfg.ServerName, cfg.NextProtos, cfg.MinVersion = host, []string{protocol}, tls.VersionTLS13
 	c := tls.Client(raw, cfg)
-	if err := shake(ctx, c); err != nil {
+	if err := handshake(ctx, c); err != nil {
 		return false, fmt.Errorf("%s: %w", address, err)
 	}
-	there, err = converse(newLine(c), hello{directory, manifest}, e)
+	there, err = sendBackup(newPeerConn(c), hello{directory, manifest}, e)
 	if ctx.Err() != nil {
 		err = ctx.Err()
 	}
@@ -138,13 +138,13 @@ func Send(ctx context.Context, address string, cfg *tls.Config, directory string
 	return there, err
 }
 
-func converse(l *line, h hello, e backup.Entry) (bool, error) {
-	l.patience(silence)
-	if err := l.say(h); err != nil {
+func sendBackup(l *peerConn, h hello, e backup.Entry) (bool, error) {
+	l.setTimeout(idleTimeout)
+	if err := l.writeJSON(h); err != nil {
 		return false, err
 	}
-	l.patience(proving) // the receiver first verifies an existing copy
-	switch k, err := l.answered(); {
+	l.setTimeout(verifyTimeout) // the receiver first verifies an existing copy
+	switch k, err := l.readAnswer(); {
 	case err != nil:
 		return false, err
 	case k == there:
@@ -157,14 +157,14 @@ func converse(l *line, h hello, e backup.Entry) (bool, error) {
 		if !errors.As(sending, &network) {
 			return false, sending // a local file error
 		}
-		l.patience(shakeHands)
-		if _, err := l.answered(); isRefusal(err) {
+		l.setTimeout(handshakeTimeout)
+		if _, err := l.readAnswer(); isRefusal(err) {
 			return false, err // the receiver's reason for closing
 		}
 		return false, sending
 	}
-	l.patience(proving)
-	k, err := l.answered()
+	l.setTimeout(verifyTimeout)
+	k, err := l.readAnswer()
 	if err == nil && k != done {
 		err = fmt.Errorf("it answered %q", k)
 	}
@@ -172,7 +172,7 @@ func converse(l *line, h hello, e backup.Entry) (bool, error) {
 }
 
 // parts sends every part except the manifest, which was in the hello.
-func (l *line) parts(e backup.Entry) error {
+func (l *peerConn) parts(e backup.Entry) error {
 	for _, part := range e.Manifest.Parts() {
 		if part == backup.ManifestFile {
 			continue
@@ -184,7 +184,7 @@ func (l *line) parts(e backup.Entry) error {
 	return nil
 }
 
-func (l *line) part(file string, size int64) error {
+func (l *peerConn) part(file string, size int64) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return err
@@ -194,10 +194,10 @@ func (l *line) part(file string, size int64) error {
 }
 
 // pass copies exactly size bytes, with a deadline for each chunk.
-func (l *line) pass(w io.Writer, r io.Reader, size int64) error {
+func (l *peerConn) pass(w io.Writer, r io.Reader, size int64) error {
 	const piece = 1 << 20
 	for left := size; left > 0; {
-		l.patience(silence)
+		l.setTimeout(idleTimeout)
 		n, err := io.CopyN(w, r, min(left, piece))
 		if left -= n; err != nil {
 			if errors.Is(err, io.EOF) {
@@ -219,21 +219,21 @@ func isRefusal(err error) bool {
 	return errors.As(err, &r)
 }
 
-// UntidyError means that the copy succeeded, but pruning older copies failed.
-type UntidyError struct{ Why string }
+// PruneError means that the copy succeeded, but pruning older copies failed.
+type PruneError struct{ Why string }
 
-func (e *UntidyError) Error() string { return "the copy was made; prune: " + e.Why }
+func (e *PruneError) Error() string { return "the copy was made; prune: " + e.Why }
 
-func (l *line) answered() (kind, error) {
+func (l *peerConn) readAnswer() (kind, error) {
 	var a answer
-	if err := l.hear(mostAnswer, &a); err != nil {
+	if err := l.readJSON(maxAnswerBytes, &a); err != nil {
 		return "", fmt.Errorf("no answer: %w", err)
 	}
 	if a.Kind == refused {
 		return a.Kind, &refusal{a.Err}
 	}
 	if a.Err != "" {
-		return a.Kind, &UntidyError{a.Err}
+		return a.Kind, &PruneError{a.Err}
 	}
 	return a.Kind, nil
 }

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/test/snapdb"
 )
 
@@ -39,7 +39,7 @@ func made(t *testing.T, cluster, ca string, at time.Time) backup.Entry {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path, err := d.Commit(backup.Manifest{Cluster: cluster, CASHA256: ca, Quorum: true, Verdict: etcd.Pass, Snapshot: s, Scheduled: true})
+	path, err := d.Commit(backup.Manifest{Cluster: cluster, CASHA256: ca, Quorum: true, Verdict: quorum.Pass, Snapshot: s, Scheduled: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestACopyOnAnotherMaster(t *testing.T) {
 	if err != nil || !r.Whole || m.has(t) != backup.Name(aday) || len(kept) != 1 {
 		t.Errorf("%+v, %v; there %s, kept %q", r, err, m.has(t), kept)
 	}
-	var untidy *UntidyError
+	var untidy *PruneError
 	if _, err := Send(t.Context(), m.address, a.config(x509.ExtKeyUsageClientAuth), m.dir, made(t, "prod", "ours", aday.Add(time.Hour))); !errors.As(err, &untidy) || !strings.Contains(err.Error(), "no right to remove") {
 		t.Errorf("retention that failed: %v", err)
 	}
@@ -320,11 +320,11 @@ func TestALineThatBreaks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := newLine(c)
-		if err := l.say(hello{m.dir, raw}); err != nil {
+		l := newPeerConn(c)
+		if err := l.writeJSON(hello{m.dir, raw}); err != nil {
 			t.Fatal(err)
 		}
-		if k, err := l.answered(); err != nil || k != send {
+		if k, err := l.readAnswer(); err != nil || k != send {
 			t.Fatalf("%s, %v", k, err)
 		}
 		if _, err := c.Write(make([]byte, sent)); err != nil {
@@ -351,7 +351,7 @@ func TestALongHello(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	go func() { _, _ = c.Write(bytes.Repeat([]byte("a"), 2*mostHello)) }()
+	go func() { _, _ = c.Write(bytes.Repeat([]byte("a"), 2*maxHelloBytes)) }()
 	var got answer
 	if err := json.NewDecoder(c).Decode(&got); err != nil || got.Kind != refused || !strings.Contains(got.Err, "a line of more than") {
 		t.Errorf("%+v, %v", got, err)
@@ -361,7 +361,7 @@ func TestALongHello(t *testing.T) {
 // TestSizesAreBounded also where a manifest was made by hand.
 func TestSizesAreBounded(t *testing.T) {
 	r := Receiver{Cluster: "prod", Directories: []string{"/b"}}
-	for _, bytes := range []int64{-1, 0, most + 1} {
+	for _, bytes := range []int64{-1, 0, maxPartBytes + 1} {
 		d, err := backup.In(t.TempDir(), "prod").Begin(aday)
 		if err != nil {
 			t.Fatal(err)
@@ -374,7 +374,7 @@ func TestSizesAreBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.may(hello{"/b", data}); err == nil || !strings.Contains(err.Error(), "invalid size") {
+		if _, err := r.checkHello(hello{"/b", data}); err == nil || !strings.Contains(err.Error(), "invalid size") {
 			t.Errorf("%d bytes: %v", bytes, err)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// crossing is the oldest 3.5 that may be upgraded to 3.6. After older ones, 3.6
+// minEtcdBefore36 is the oldest 3.5 that may be upgraded to 3.6. After older ones, 3.6
 // can see a promoted member as a learner (see etcd's 3.6 upgrade notes).
-var crossing = Version{3, 5, 24}
+var minEtcdBefore36 = Version{3, 5, 24}
 
 // ParseEtcd parses an etcd version ("3.6.8") or kubeadm's image tag ("3.6.8-0").
 // It drops the image's build number.
@@ -22,12 +22,12 @@ func ParseEtcd(text string) (Version, error) {
 	return v, nil
 }
 
-// EtcdCrossing returns the problems with upgrading etcd to a version. members maps names
+// EtcdUpgradeProblems returns the problems with upgrading etcd to a version. members maps names
 // to versions or image tags; an invalid one is a problem. A member may advance one minor
 // at most and never return to an older one. Before 3.6, all 3.5 members need 3.5.24 or
 // later; members already on 3.6 mean an interrupted upgrade. Patch downgrades are allowed,
 // because a newer Kubernetes may ship an older etcd patch.
-func EtcdCrossing(members map[string]string, to string) []Problem {
+func EtcdUpgradeProblems(members map[string]string, to string) []Problem {
 	target, err := ParseEtcd(to)
 	if err != nil {
 		return []Problem{{"etcd", err.Error(), "check the bundle: `ha-install bundle inspect BUNDLE`"}}
@@ -45,9 +45,9 @@ func EtcdCrossing(members map[string]string, to string) []Problem {
 		case v.behind(target) > 1:
 			problems = append(problems, Problem{what, fmt.Sprintf("%s is more than one minor ahead, and etcd upgrades one at a time", plain(target)),
 				fmt.Sprintf("upgrade to a Kubernetes that brings etcd %d.%d first", v.Major, v.Minor+1)})
-		case v.behind(target) == 1 && v.line() == crossing.line() && v.Compare(crossing) < 0:
-			problems = append(problems, Problem{what, fmt.Sprintf("every member needs %s or later before the first one gets %s", plain(crossing), plain(target)),
-				fmt.Sprintf("upgrade to a patch of the same Kubernetes minor that brings etcd %s or later first", plain(crossing))})
+		case v.behind(target) == 1 && v.line() == minEtcdBefore36.line() && v.Compare(minEtcdBefore36) < 0:
+			problems = append(problems, Problem{what, fmt.Sprintf("every member needs %s or later before the first one gets %s", plain(minEtcdBefore36), plain(target)),
+				fmt.Sprintf("upgrade to a patch of the same Kubernetes minor that brings etcd %s or later first", plain(minEtcdBefore36))})
 		}
 	}
 	return problems

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// oldestKubelet is how many minors a kubelet may be older than an API server.
-const oldestKubelet = 3
+// maxKubeletSkew is how many minors a kubelet may be older than an API server.
+const maxKubeletSkew = 3
 
 // Skew returns the problems with upgrading a cluster to a version. It applies
 // upstream's version skew policy and one rule of our own:
@@ -64,10 +64,10 @@ func kubeletSkew(have []Version, kubelets map[string]Version, to Version) []Prob
 			problems = append(problems, Problem{what,
 				fmt.Sprintf("it is newer than %s, and kubelets cannot be downgraded", to),
 				fmt.Sprintf("name %s or newer in the inventory, or with --to", v)})
-		case v.behind(to) > oldestKubelet:
+		case v.behind(to) > maxKubeletSkew:
 			problems = append(problems, Problem{what,
-				fmt.Sprintf("it would be %d minors older than the API servers with %s; %d are supported", v.behind(to), to, oldestKubelet),
-				fmt.Sprintf("upgrade it to %s at least first", Version{to.Major, to.Minor - oldestKubelet, 0}.line())})
+				fmt.Sprintf("it would be %d minors older than the API servers with %s; %d are supported", v.behind(to), to, maxKubeletSkew),
+				fmt.Sprintf("upgrade it to %s at least first", Version{to.Major, to.Minor - maxKubeletSkew, 0}.line())})
 		case len(have) > 0 && have[0].behind(v) > 0 && !(v == to && slices.Contains(have, to)):
 			problems = append(problems, Problem{what,
 				fmt.Sprintf("it has a newer minor than the API server with %s, which is not supported", have[0]),

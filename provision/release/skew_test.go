@@ -110,6 +110,6 @@ func TestEtcdCrossing(t *testing.T) {
 		{"what cannot be read", map[string]string{"cp-1": "latest", "cp-2": ""}, "3.6.8", []string{"cp-1: etcd | \"latest\"", "cp-2: etcd | \"\""}},
 		{"a target that cannot be read", map[string]string{"cp-1": "3.6.8"}, "new", []string{"etcd | bundle inspect"}},
 	} {
-		t.Run(row.name, func(t *testing.T) { wantProblems(t, EtcdCrossing(row.members, row.to), row.want...) })
+		t.Run(row.name, func(t *testing.T) { wantProblems(t, EtcdUpgradeProblems(row.members, row.to), row.want...) })
 	}
 }

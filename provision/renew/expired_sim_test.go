@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/renew"
 	"github.com/ha-install/ha-install/provision/restore"
@@ -64,7 +64,7 @@ func TestRenewWhereTooFewAreLeft(t *testing.T) {
 			t.Errorf("recover before it: %v", err)
 		}
 		for range 2 { // the second time there is nothing to renew
-			var quorum *etcd.QuorumError
+			var quorum *quorum.Error
 			if _, err := renewWithout(t.Context(), w, c, scenario.Cp1Left.Lost, nil, nil); !errors.As(err, &quorum) || !strings.Contains(quorum.Run, "ha-install recover --lost cp-2,cp-3") {
 				t.Errorf("error %v", err)
 			}

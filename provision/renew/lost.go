@@ -12,11 +12,11 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 )
@@ -59,7 +59,7 @@ type filesOnlyRenewal struct {
 
 // decideFilesOnly decides whether the run must stop after renewing the files. If so, and nothing
 // has expired, new files would not help and it refuses at once.
-func (r *renewal) decideFilesOnly(ctx context.Context, v etcd.Verdict) error {
+func (r *renewal) decideFilesOnly(ctx context.Context, v quorum.Verdict) error {
 	seen, err := r.ReadRestoreNotes(ctx)
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (r *renewal) decideFilesOnly(ctx context.Context, v etcd.Verdict) error {
 		r.filesOnly = &filesOnlyRenewal{why: state.UnfinishedRestoreError(*n, strings.Join(on, ", ")), next: n.ResumeCommand(), restoreInterrupted: true}
 	case left < all/2+1:
 		next := "ha-install recover --lost " + strings.Join(inventory.HostNames(notWorkers(r.Lost)), ",") + " INVENTORY, which makes the cluster anew of what is left"
-		r.filesOnly = &filesOnlyRenewal{next: next, why: &etcd.QuorumError{What: renewVerb, Verdict: v, Run: next,
+		r.filesOnly = &filesOnlyRenewal{next: next, why: &quorum.Error{What: renewVerb, Verdict: v, Run: next,
 			Reason: fmt.Sprintf("%d of %d masters are left, %d are a quorum", left, all, all/2+1)}}
 	case all < controlplane.MinMastersToHarden:
 		next := "run the command again that has asked for new certificates; else restart the static pods of each master: move /etc/kubernetes/manifests away, and back when they have ended"
@@ -123,7 +123,7 @@ func (r *renewal) stopWithAdvice() phase.Phase {
 
 // votersHealthy requires every master that is not lost to be a healthy voter.
 func (r *renewal) votersHealthy(title string, hash bool) phase.Check {
-	return gate.QuorumWith(r.Session, etcd.Want{What: title, AllHealthy: true, Hash: hash, Missing: r.missing}, r.Cluster.ControlPlanes()...)
+	return gate.QuorumWith(r.Session, quorum.Want{What: title, AllHealthy: true, Hash: hash, Missing: r.missing}, r.Cluster.ControlPlanes()...)
 }
 
 // othersServe requires the other remaining masters to serve while one API server is down.

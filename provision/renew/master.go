@@ -17,8 +17,10 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -182,7 +184,7 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 			if slices.Contains(due, certs.KubeletServer) {
 				server = strings.TrimSuffix(path.Base(certs.KubeletServer), ".crt")
 			}
-			if err := kube.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), "sh", "-c", RenewKubeletScript, "sh", client, certs.KubeletDir, now.UTC().Format("2006-01-02-15-04-05"), restart, server); err != nil {
+			if err := kubehost.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), "sh", "-c", RenewKubeletScript, "sh", client, certs.KubeletDir, now.UTC().Format("2006-01-02-15-04-05"), restart, server); err != nil {
 				return err
 			}
 			r.markRenewed("kubelet", ih)
@@ -214,7 +216,7 @@ func (r *renewal) regainQuorum() phase.Phase {
 	// A full database is no reason to restart members; later gates report it.
 	look := etcd.Options{ReadOnly: true, NoSpace: true}
 	quorate := func(ctx context.Context) error {
-		if v := r.Etcd.Look(ctx, look); !v.State.HasQuorum() {
+		if v := r.Etcd.Probe(ctx, look); !v.State.HasQuorum() {
 			return fmt.Errorf("etcd: %s", v.State)
 		}
 		return nil
@@ -234,11 +236,11 @@ func (r *renewal) regainQuorum() phase.Phase {
 		},
 		Do: func(ctx context.Context) error {
 			for _, ih := range r.Cluster.ControlPlanes() {
-				v := r.Etcd.Look(ctx, look)
-				if v.State == etcd.Split {
+				v := r.Etcd.Probe(ctx, look)
+				if v.State == quorum.Split {
 					return r.votersHealthy("revive", false).Run(ctx) // it refuses, and says what to do
 				}
-				if v.State.HasQuorum() && !etcd.Project(v, gate.MemberRestart(ih)).Allowed {
+				if v.State.HasQuorum() && !quorum.Project(v, gate.MemberRestart(ih)).Allowed {
 					continue
 				}
 				if err := r.renewControlPlane(ctx, ih, renewNow, layout.EtcdArgument(ih)); err != nil {
@@ -328,7 +330,7 @@ func (r *renewal) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 	if n.serves {
 		changes = append(changes, balancer.ExplainDrain(r.Session, ih)...)
 	}
-	d := etcd.Project(r.Etcd.Look(ctx, etcd.Options{ReadOnly: true}), gate.MemberRestart(ih))
+	d := quorum.Project(r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}), gate.MemberRestart(ih))
 	for _, component := range kube.Components {
 		c := phase.Change{Kind: phase.ChangeRestart, Name: component}
 		if component == certs.Etcd {

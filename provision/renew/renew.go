@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 )
@@ -130,7 +131,7 @@ func (r *renewal) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	v := r.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+	v := r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 	r.order = r.renewOrder(etcdLeaderHost(v))
 	return r.decideFilesOnly(ctx, v)
 }
@@ -157,7 +158,7 @@ func (r *renewal) selectDue(all []certs.Certificate) (n hostRenewal) {
 }
 
 // etcdLeaderHost returns the host of the etcd leader, or "" if unknown.
-func etcdLeaderHost(v etcd.Verdict) string {
+func etcdLeaderHost(v quorum.Verdict) string {
 	for _, m := range v.Members {
 		if m.Leader {
 			return m.Host
@@ -191,9 +192,9 @@ func (r *renewal) stages() []phase.Stage {
 	expired := r.hostsWhere(masters, func(n hostRenewal) bool { return n.expired })
 	stages := []phase.Stage{
 		phase.One(node.EnsureSecrets(r.Kit)),
-		phase.AtOnce(r.hostsWhere(masters, func(n hostRenewal) bool { return len(n.renew) > 0 }), r.backUpFiles),
-		phase.AtOnce(expired, r.renewExpiredFiles),
-		phase.AtOnce(r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return len(n.kubelet) > 0 }), r.renewKubelet),
+		phase.InParallel(r.hostsWhere(masters, func(n hostRenewal) bool { return len(n.renew) > 0 }), r.backUpFiles),
+		phase.InParallel(expired, r.renewExpiredFiles),
+		phase.InParallel(r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return len(n.kubelet) > 0 }), r.renewKubelet),
 	}
 	if r.filesOnly != nil {
 		return append(stages, phase.One(r.stopWithAdvice()))

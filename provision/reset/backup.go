@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/status"
@@ -93,7 +94,7 @@ func (r *clusterReset) takeBackup(ctx context.Context) error {
 			r.backupPath, err = filepath.Abs(b.Path) // the next run may start in another directory
 			return err
 		}
-		now = here.Etcd.Judge(ctx, etcd.Options{ReadOnly: true})
+		now = here.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true})
 	}
 	if ctx.Err() != nil {
 		return err
@@ -103,7 +104,7 @@ func (r *clusterReset) takeBackup(ctx context.Context) error {
 	if late := status.RequireValidCertificates(ctx, here, here.Cluster.ControlPlanes(), nil); errors.As(late, &expired) {
 		err = expired
 	}
-	if now.State.HasQuorum() || now.State == etcd.Split || !isNoSnapshotSource(err) {
+	if now.State.HasQuorum() || now.State == quorum.Split || !isNoSnapshotSource(err) {
 		return fmt.Errorf("%w\nnothing was taken down; use --no-backup to reset without a backup", err)
 	}
 	text := fmt.Sprintf("warning: no member can serve a snapshot, so the current data has no backup: %s\n%s", strings.Join(now.Reasons, "; "), noBackupWarning)
@@ -116,11 +117,11 @@ func (r *clusterReset) takeBackup(ctx context.Context) error {
 
 // awaitSnapshotSource waits until a member can serve a snapshot, and returns the last verdict. The
 // error is a *etcd.QuorumError or comes from ctx.
-func awaitSnapshotSource(ctx context.Context, s *session.Session) (now etcd.Verdict, err error) {
+func awaitSnapshotSource(ctx context.Context, s *session.Session) (now quorum.Verdict, err error) {
 	waiting, cancel := context.WithTimeout(ctx, snapshotSourceTimeout)
 	defer cancel()
 	err = phase.Wait(waiting, phase.Check{Name: "a member that can serve a snapshot", Run: func(ctx context.Context) error {
-		v := s.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+		v := s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 		if ctx.Err() == nil || now.State == "" { // a cancelled probe is incomplete
 			now = v
 		}
@@ -132,13 +133,13 @@ func awaitSnapshotSource(ctx context.Context, s *session.Session) (now etcd.Verd
 	if err == nil || ctx.Err() != nil {
 		return now, err
 	}
-	_, err = etcd.SnapshotSources(now)
+	_, err = quorum.SnapshotSources(now)
 	return now, err
 }
 
 // isNoSnapshotSource reports whether a backup failed because no member served a snapshot.
 func isNoSnapshotSource(err error) bool {
-	var refused *etcd.QuorumError
+	var refused *quorum.Error
 	return errors.Is(err, snapshot.ErrNoSnapshot) || errors.As(err, &refused)
 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/test/casets"
 	"github.com/ha-install/ha-install/test/clusters"
@@ -26,10 +26,10 @@ func grown(t *testing.T, c *inventory.Cluster, dir string) *sim.World {
 		h := w.Host(ih.Name)
 		h.Rules = 40
 		h.Put("/var/lib/kubelet/config.yaml", 0o644, "config")
-		h.Put(kube.KubeletConf, 0o600, "kubeconfig")
+		h.Put(kubehost.KubeletConf, 0o600, "kubeconfig")
 		h.Units["kubelet.service"].Active = true
 		if ih.Role == inventory.RoleControlPlane {
-			h.Put(kube.AdminConf, 0o600, "kubeconfig")
+			h.Put(kubehost.AdminConf, 0o600, "kubeconfig")
 			h.Put(layout.EtcdManifest, 0o600, "pod")
 			h.Put(layout.EtcdMemberDir+"/snap/db", 0o600, "data of "+ih.Name)
 		}

@@ -50,7 +50,7 @@ func (r *clusterReset) stages() []phase.Stage {
 	return []phase.Stage{
 		phase.One(r.backup()),
 		r.AtOnce(r.owned(c.Workers()), node.Reset),
-		phase.AtOnce(r.owned(c.ControlPlanes()), r.resetMaster),
+		phase.InParallel(r.owned(c.ControlPlanes()), r.resetMaster),
 		r.AtOnce(r.owned(possibleBalancers(c)), balancer.Reset),
 		r.AtOnce(r.owned(c.Spec.Hosts), node.Unmark),
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
@@ -40,7 +41,7 @@ func (r *newHostsRestore) installStages() []phase.Stage {
 // startStages writes the restore note on every master, after the ownership marker. The note
 // blocks other installs until the restore finishes or reset removes it.
 func (r *newHostsRestore) startStages() []phase.Stage {
-	return append([]phase.Stage{phase.AtOnce(r.Cluster.ControlPlanes(), r.RecordStart)}, r.detachStages(r.Note.InitDone)...)
+	return append([]phase.Stage{phase.InParallel(r.Cluster.ControlPlanes(), r.RecordStart)}, r.detachStages(r.Note.InitDone)...)
 }
 
 // seedStages restores the snapshot into the first member's data directory before etcd starts.
@@ -105,7 +106,7 @@ func (r *newHostsRestore) detachStages(now bool) []phase.Stage {
 func (r *newHostsRestore) verifyNewClusterID() phase.Phase {
 	return phase.Phase{Name: "own-cluster", GateTimeout: gate.RestartTimeout, Gate: []phase.Check{r.NewDataInPlace(r.seed()), {
 		Name: "a new cluster ID", Run: func(ctx context.Context) error {
-			id := r.Etcd.Look(ctx, etcd.Options{ReadOnly: true}).ClusterID
+			id := r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).ClusterID
 			switch id {
 			case 0:
 				return fmt.Errorf("no member reports a cluster ID")
@@ -127,7 +128,7 @@ func (r *newHostsRestore) deleteOldNodes() phase.Phase {
 		if err != nil {
 			return nil, nil, false, err
 		}
-		names, err := client.NodesOf(ctx, r.oldCluster.Nodes)
+		names, err := client.NodesWithUIDs(ctx, r.oldCluster.Nodes)
 		if err != nil {
 			return nil, nil, false, err
 		}
@@ -151,7 +152,7 @@ func (r *newHostsRestore) deleteOldNodes() phase.Phase {
 				}
 				registered = false
 			}
-			if err := client.ForgetNodes(ctx, names, "restore", func(name string) { phase.Say(ctx, "node "+name+" is deleted") }); err != nil {
+			if err := client.PurgeNodes(ctx, names, "restore", func(name string) { phase.Say(ctx, "node "+name+" is deleted") }); err != nil {
 				return err
 			}
 			if registered {
@@ -182,7 +183,7 @@ func (r *newHostsRestore) explainLostNodes() []phase.Change {
 func (r *newHostsRestore) reregisterSeed(ctx context.Context, client *kube.Client) error {
 	_, err := client.CoreV1().Nodes().Get(ctx, r.seed().Name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		err = r.runOnSeed(ctx, []string{"systemctl", "stop", "kubelet.service"}, kube.EndPodNetwork(), []string{"systemctl", "start", "kubelet.service"})
+		err = r.runOnSeed(ctx, []string{"systemctl", "stop", "kubelet.service"}, kubehost.RemovePodNetworkCommand(), []string{"systemctl", "start", "kubelet.service"})
 	}
 	if err != nil {
 		return err
@@ -205,7 +206,7 @@ func (r *newHostsRestore) runOnSeed(ctx context.Context, commands ...[]string) e
 
 // finishStages verifies that controllers work, and marks the restore done on every master.
 func (r *newHostsRestore) finishStages() []phase.Stage {
-	return []phase.Stage{phase.One(afterClusterExists(r.tryControllers())), phase.AtOnce(r.Cluster.ControlPlanes(), r.Finish), phase.One(r.report())}
+	return []phase.Stage{phase.One(afterClusterExists(r.tryControllers())), phase.InParallel(r.Cluster.ControlPlanes(), r.Finish), phase.One(r.report())}
 }
 
 // afterClusterExists makes a plan predict p instead of probing it while there is no cluster yet.

@@ -6,11 +6,11 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -21,10 +21,10 @@ func SnapshotFillsQuota(c *inventory.Cluster, source etcddata.Source) (bool, err
 	if err != nil {
 		return false, err
 	}
-	if quota > 0 && !etcddata.BelowQuota(etcd.Status{DBSize: source.Size, DBQuota: quota}) {
+	if quota > 0 && !etcddata.BelowQuota(quorum.Status{DBSize: source.Size, DBQuota: quota}) {
 		return true, nil
 	}
-	return backup.Full(source.File)
+	return backup.HasNoSpaceAlarm(source.File)
 }
 
 // freeSpaceStages starts the first member alone and frees space in it, as an in-place restore does,

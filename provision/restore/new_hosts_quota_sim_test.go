@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/restore"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
@@ -83,7 +83,7 @@ func TestWhatIsTooLargeForTheQuotaOfOtherHosts(t *testing.T) {
 		w.Slow = true
 		for range 2 {
 			_, err := scenario.RestoreAll(t.Context(), w, scenario.WithQuota(c, 32*scenario.Mega), dirs[0], lost.Options, nil, nil)
-			var refused *etcd.QuorumError
+			var refused *quorum.Error
 			if !errors.As(err, &refused) || !strings.Contains(refused.Run, "raise quota-backend-bytes in the inventory") {
 				t.Fatalf("error %v", err)
 			}

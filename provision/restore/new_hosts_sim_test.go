@@ -32,7 +32,7 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 		site := session.Connect(w.Begin(t.Context(), nil), c, dirs[0], w.Dial)
 		var told string
 		plan, err := restore.Workflow(lost.Options).Plan(t.Context(), site, func(text string) { told = text })
-		if err != nil || plan.Nothing() {
+		if err != nil || plan.NoChanges() {
 			t.Fatalf("the plan: %v", err)
 		}
 		for _, text := range []string{"onto     cp-1, cp-7, cp-8, which are bare: cp-1 starts etcd", "nodes    cp-1, cp-2, cp-3, w-1 of the backup", "198.51.100.21, 198.51.100.22, 198.51.100.23) have to stay off",

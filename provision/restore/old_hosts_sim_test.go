@@ -43,7 +43,7 @@ func TestARestoreOntoOtherHostsIsRefusedBeforeAnyIsChanged(t *testing.T) {
 			"the same command with a way to decrypt keys.tar.age"},
 		{"another's identity", func(t *testing.T, _ *sim.World, _ *inventory.Cluster, o *restore.Options) {
 			var err error
-			if o.Openers, err = backup.Openers(stranger, ""); err != nil {
+			if o.Openers, err = backup.LoadIdentities(stranger, ""); err != nil {
 				t.Fatal(err)
 			}
 		}, "keys-unusable"},

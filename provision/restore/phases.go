@@ -9,11 +9,11 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
@@ -108,7 +108,7 @@ func (r *InPlace) report() phase.Phase {
 	}}}}
 }
 
-func clusterIDOrUnknown(id etcd.MemberID) string {
+func clusterIDOrUnknown(id quorum.MemberID) string {
 	if id == 0 {
 		return "not known"
 	}

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/maintain"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/restore"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
@@ -71,7 +71,7 @@ func TestRestoreOfWhatIsTooLargeForTheQuota(t *testing.T) {
 				small := scenario.WithQuota(c, 32*scenario.Mega)
 				for range 2 {
 					_, err := scenario.RestoreAll(t.Context(), w, small, dirs[0], restore.Options{From: from}, nil, nil)
-					var refused *etcd.QuorumError
+					var refused *quorum.Error
 					if !errors.As(err, &refused) || !strings.Contains(refused.Reason, "still has 35 MB of 34 MB") || !strings.Contains(refused.Run, "raise quota-backend-bytes in the inventory") {
 						t.Fatalf("error %v", err)
 					}
@@ -131,7 +131,7 @@ func TestARestoreThatFillsUpWhileItServes(t *testing.T) {
 		}
 		w.Bloat(33*scenario.Mega, 33*scenario.Mega, 32*scenario.Mega, 32*scenario.Mega, "cp-1", "cp-2") // and more than may stay
 		_, err = scenario.RestoreAll(t.Context(), w, small, dirs[0], restore.Options{From: from}, nil, nil)
-		var refused *etcd.QuorumError
+		var refused *quorum.Error
 		if !errors.As(err, &refused) || !strings.Contains(refused.Run, "delete unneeded objects") || !strings.Contains(refused.Run, "ha-install etcd alarms disarm") {
 			t.Fatalf("error %v", err)
 		}

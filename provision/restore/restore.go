@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
@@ -30,7 +31,7 @@ type InPlace struct {
 	*etcddata.Rebuild
 	Options
 	Verb       string
-	etcdBefore etcd.Verdict // the state of etcd before the restore
+	etcdBefore quorum.Verdict // the state of etcd before the restore
 	// Resumed is set if the note comes from an interrupted run.
 	Resumed bool
 	// restored is the note of an earlier run that finished, or nil.
@@ -89,7 +90,7 @@ func (r *InPlace) Begin(ctx context.Context) (err error) {
 	if err := status.RequireValidCertificates(ctx, r.Session, r.Cluster.ControlPlanes(), inventory.NotIn(r.Cluster, r.FullCluster.Spec.Hosts)); err != nil {
 		return err
 	}
-	r.etcdBefore = r.Etcd.Look(ctx, etcd.Options{ReadOnly: true, Inputs: true})
+	r.etcdBefore = r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, Inputs: true})
 	notes := map[string]state.RestoreNote{}
 	for name, m := range r.Seen {
 		if m.Note != nil {
@@ -153,28 +154,28 @@ func (r *InPlace) Stages() []phase.Stage {
 	}
 	return slices.Concat([]phase.Stage{
 		phase.One(r.backupCurrentData()),
-		phase.AtOnce(masters, r.RecordStart),
-		phase.AtOnce(masters, r.Push),
-		phase.AtOnce(masters, r.Unpack),
+		phase.InParallel(masters, r.RecordStart),
+		phase.InParallel(masters, r.Push),
+		phase.InParallel(masters, r.Unpack),
 		// Until here nothing has stopped.
 	}, before, []phase.Stage{
-		phase.AtOnce(masters, r.Stop),
-		phase.AtOnce(masters, r.SwapData),
-		phase.AtOnce(masters, r.StartEtcd),
+		phase.InParallel(masters, r.Stop),
+		phase.InParallel(masters, r.SwapData),
+		phase.InParallel(masters, r.StartEtcd),
 		phase.One(r.VerifyNewQuorum()),
 		phase.One(r.ReclaimSpace()),
 		phase.One(r.VerifyWrites()),
-		phase.AtOnce(masters, r.StartAPI),
+		phase.InParallel(masters, r.StartAPI),
 		phase.One(afterAPIStart(r.ClearLeaderLeases())),
-		phase.AtOnce(masters, r.StartControllers),
-		phase.AtOnce(r.Cluster.Workers(), r.RestartKubelet),
+		phase.InParallel(masters, r.StartControllers),
+		phase.InParallel(r.Cluster.Workers(), r.RestartKubelet),
 		phase.One(afterAPIStart(balancer.ReadmitAll(r.Session))),
 		phase.One(afterAPIStart(controlplane.StoreClusterStateExisting(r.Session))),
 		phase.One(afterAPIStart(node.DeleteLeftoverTokens(r.Session))),
 		phase.One(afterAPIStart(podnetwork.RollOutDNS(r.Session))), // the backup may be older than the DaemonSet
 		phase.One(r.tryControllers()),
 		phase.One(r.verifyRestored()),
-		phase.AtOnce(masters, r.Finish),
+		phase.InParallel(masters, r.Finish),
 		phase.One(r.report()),
 		phase.One(podnetwork.VerifyPods(r.Session)), // last: broken pods must not leave the restore unfinished
 	})

@@ -292,7 +292,7 @@ func TestARestoreLeavesOutAWorkerThatIsAway(t *testing.T) {
 		defer site.Close()
 		var told string
 		plan, err := restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Plan(ctx, site, func(text string) { told = text })
-		if err != nil || plan.Nothing() || !strings.Contains(told, "w-1 cannot be reached and is left out") {
+		if err != nil || plan.NoChanges() || !strings.Contains(told, "w-1 cannot be reached and is left out") {
 			t.Errorf("%v, told %q", err, told)
 		}
 		for _, call := range w.Trace() {

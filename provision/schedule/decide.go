@@ -16,8 +16,8 @@ type Facts struct {
 	Self  string
 	// Masters lists all voters, even if they are down.
 	Masters []string
-	Last    *Note       // what etcd has on record; nil for nothing yet
-	Own     []time.Time // start times of this master's backups, newest first
+	Last    *BackupRecord // what etcd has on record; nil for nothing yet
+	Own     []time.Time   // start times of this master's backups, newest first
 	// Recorded is the start time of the last backup that this master recorded; zero if none.
 	Recorded time.Time
 }

@@ -16,14 +16,16 @@ func TestDecide(t *testing.T) {
 	}
 	three := []string{"cp-1", "cp-2", "cp-3"}
 	// made is the record of a backup that cp-2 has made.
-	made := func(period, clock string) *Note { return &Note{Period: at(period), Time: at(clock), Host: "cp-2"} }
-	on := func(clock string) *Note { return &Note{Period: at(clock), Host: "cp-9"} }
+	made := func(period, clock string) *BackupRecord {
+		return &BackupRecord{Period: at(period), Time: at(clock), Host: "cp-2"}
+	}
+	on := func(clock string) *BackupRecord { return &BackupRecord{Period: at(clock), Host: "cp-9"} }
 	for _, row := range []struct {
 		name    string
 		now     string
 		self    string
 		masters []string
-		last    *Note
+		last    *BackupRecord
 		own     []time.Time
 		want    Kind
 		period  string
@@ -86,7 +88,7 @@ func TestEachPeriodHasOneFirstMaster(t *testing.T) {
 func TestARecordThatGaveWayIsNotPutBack(t *testing.T) {
 	now := time.Date(2026, 11, 23, 6, 30, 0, 0, time.UTC)
 	own := now.Add(-10 * time.Minute)
-	for name, last := range map[string]*Note{
+	for name, last := range map[string]*BackupRecord{
 		"far behind": {Period: now.Add(-24 * time.Hour).Truncate(6 * time.Hour), Host: "cp-2"},
 		"far ahead":  {Period: now.Add(24 * time.Hour).Truncate(6 * time.Hour), Host: "cp-2"},
 	} {

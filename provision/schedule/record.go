@@ -10,15 +10,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Note is the record of the newest scheduled backup.
-type Note struct {
+// BackupRecord is the record of the newest scheduled backup.
+type BackupRecord struct {
 	// ClusterID is etcd's cluster ID. A restored cluster has a new ID but the old records.
-	ClusterID etcd.MemberID `json:"clusterID"`
+	ClusterID quorum.MemberID `json:"clusterID"`
 
 	Period   time.Time     `json:"period"` // start of the period
 	Time     time.Time     `json:"time"`   // start of the backup
@@ -62,7 +62,7 @@ type State struct {
 	// Recorded is the start time of the last backup that this master recorded.
 	Recorded time.Time `json:"recorded,omitzero"`
 	// Last is the newest recorded backup, as of the last check that reached etcd.
-	Last *Note `json:"last,omitempty"`
+	Last *BackupRecord `json:"last,omitempty"`
 	// Sent covers this master's newest backup; nil if none was sent.
 	Sent *Sent `json:"sent,omitempty"`
 }

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // The keys in etcd, beside Kubernetes' own.
@@ -60,7 +61,7 @@ func (r *Records) Close() { _ = r.client.Close() } // always says "context cance
 
 // Voter is a member that votes.
 type Voter struct {
-	ID        etcd.MemberID
+	ID        quorum.MemberID
 	Name      string
 	PeerURL   string
 	ClientURL string
@@ -71,9 +72,9 @@ type View struct {
 	Self   Voter // the member that was asked
 	Voters []Voter
 	// Cluster is the ID of the cluster, which a restore changes.
-	Cluster etcd.MemberID
-	Last    *Note  // of this cluster; nil for none
-	Holder  string // the lease holder; "" if none
+	Cluster quorum.MemberID
+	Last    *BackupRecord // of this cluster; nil for none
+	Holder  string        // the lease holder; "" if none
 	// rev is the ModRevision of Last. Take fails if it has changed.
 	rev int64
 }
@@ -87,8 +88,8 @@ func (v View) Names() []string {
 	return names
 }
 
-// Look reads the members and records with quorum reads.
-func (r *Records) Look(ctx context.Context) (View, error) {
+// ReadView reads the members and records with quorum reads.
+func (r *Records) ReadView(ctx context.Context) (View, error) {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), callTimeout)
 	defer cancel()
 	var v View
@@ -96,12 +97,12 @@ func (r *Records) Look(ctx context.Context) (View, error) {
 	if err != nil {
 		return v, fmt.Errorf("etcd: member list: %w", err)
 	}
-	v.Cluster = etcd.MemberID(list.Header.ClusterId)
+	v.Cluster = quorum.MemberID(list.Header.ClusterId)
 	for _, m := range list.Members {
 		if m.IsLearner || m.Name == "" || len(m.ClientURLs) == 0 || len(m.PeerURLs) == 0 {
 			continue
 		}
-		voter := Voter{etcd.MemberID(m.ID), m.Name, m.PeerURLs[0], m.ClientURLs[0]}
+		voter := Voter{quorum.MemberID(m.ID), m.Name, m.PeerURLs[0], m.ClientURLs[0]}
 		v.Voters = append(v.Voters, voter)
 		if m.ID == list.Header.MemberId {
 			v.Self = voter
@@ -114,7 +115,7 @@ func (r *Records) Look(ctx context.Context) (View, error) {
 	}
 	for _, kv := range got.Responses[0].GetResponseRange().Kvs {
 		v.rev = kv.ModRevision
-		var n Note
+		var n BackupRecord
 		// Ignore a record that is unreadable or predates a restore. Its backup may be on a lost host.
 		if json.Unmarshal(kv.Value, &n) == nil && n.ClusterID == v.Cluster {
 			v.Last = &n
@@ -127,14 +128,14 @@ func (r *Records) Look(ctx context.Context) (View, error) {
 }
 
 // Amend adds the copy results to a backup's record, if it is still the newest.
-func (r *Records) Amend(ctx context.Context, n Note) error {
+func (r *Records) Amend(ctx context.Context, n BackupRecord) error {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), callTimeout)
 	defer cancel()
 	got, err := r.client.Get(ctx, lastKey)
 	if err != nil || len(got.Kvs) == 0 {
 		return err
 	}
-	var seen Note
+	var seen BackupRecord
 	if err := json.Unmarshal(got.Kvs[0].Value, &seen); err != nil || seen.Host != n.Host || seen.Path != n.Path {
 		return nil // a newer backup has replaced it
 	}
@@ -197,7 +198,7 @@ func (t *Turn) mine() clientv3.Cmp {
 func (t *Turn) Held(ctx context.Context) error { return t.commit(ctx) }
 
 // Record records a backup and releases the turn in one transaction.
-func (t *Turn) Record(ctx context.Context, n Note) error {
+func (t *Turn) Record(ctx context.Context, n BackupRecord) error {
 	value, err := json.Marshal(n)
 	if err != nil {
 		return err

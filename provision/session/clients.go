@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
@@ -32,7 +33,7 @@ func (s *Session) API(ctx context.Context, ih inventory.Host) (*kube.Client, err
 	if err != nil {
 		return nil, err
 	}
-	kubeconfig, err := h.ReadFile(ctx, kube.AdminConf)
+	kubeconfig, err := h.ReadFile(ctx, kubehost.AdminConf)
 	if err != nil {
 		return nil, failure.OnHost(ih.Name, err)
 	}
@@ -52,7 +53,7 @@ func (s *Session) AnyAPI(ctx context.Context) (*kube.Client, error) {
 	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
 		client, err := s.API(ctx, ih)
 		if err == nil {
-			err = client.ReadyLately(ctx)
+			err = client.ReadyzCached(ctx)
 		}
 		if err == nil {
 			return client, nil
@@ -120,7 +121,7 @@ func EtcdClientTLS(ctx context.Context, h state.FileReader) (*tls.Config, error)
 	var errs [3]error
 	var reads sync.WaitGroup
 	for i, name := range []string{"etcd/ca.crt", "etcd/healthcheck-client.crt", "etcd/healthcheck-client.key"} {
-		reads.Go(func() { pem[i], errs[i] = h.ReadFile(ctx, path.Join(kube.PKIDir, name)) })
+		reads.Go(func() { pem[i], errs[i] = h.ReadFile(ctx, path.Join(kubehost.PKIDir, name)) })
 	}
 	reads.Wait()
 	if err := cmp.Or(errs[0], errs[1], errs[2]); err != nil {
@@ -132,7 +133,7 @@ func EtcdClientTLS(ctx context.Context, h state.FileReader) (*tls.Config, error)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem[0]) {
-		return nil, fmt.Errorf("%s/etcd/ca.crt holds no certificate", kube.PKIDir)
+		return nil, fmt.Errorf("%s/etcd/ca.crt holds no certificate", kubehost.PKIDir)
 	}
 	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}, nil
 }

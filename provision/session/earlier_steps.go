@@ -10,7 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -27,7 +27,7 @@ func (s *Session) awaitEarlierSteps(ctx context.Context, run *phase.Runner) erro
 			hosts = append(hosts, ih)
 		}
 	}
-	return run.Run(ctx, []phase.Stage{phase.AtOnce(hosts, func(ih inventory.Host) phase.Phase {
+	return run.Run(ctx, []phase.Stage{phase.InParallel(hosts, func(ih inventory.Host) phase.Phase {
 		return phase.Phase{
 			Name: "earlier-steps", Host: ih.Name,
 			Do: func(ctx context.Context) error {
@@ -36,7 +36,7 @@ func (s *Session) awaitEarlierSteps(ctx context.Context, run *phase.Runner) erro
 					return err
 				}
 				phase.Tell(ctx, ih.Name+": waiting for steps of an earlier run")
-				return kube.AwaitSteps(ctx, h, running[ih.Name], phase.Sayer(ctx))
+				return kubehost.AwaitSteps(ctx, h, running[ih.Name], phase.Sayer(ctx))
 			},
 		}
 	})})
@@ -47,7 +47,7 @@ func (s *Session) runningSteps(ctx context.Context) (map[string][]string, error)
 	var mu sync.Mutex
 	running := map[string][]string{}
 	err := s.Each(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		ids, err := kube.RunningSteps(ctx, h)
+		ids, err := kubehost.RunningSteps(ctx, h)
 		mu.Lock()
 		defer mu.Unlock()
 		if len(ids) > 0 {

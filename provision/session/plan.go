@@ -232,7 +232,7 @@ func stateText(s phase.PlannedStep, there bool) string {
 	if !there {
 		return "no step"
 	}
-	return map[phase.State]string{phase.AlreadyDone: "done", phase.ToChange: "to change", phase.NotKnown: "not known", phase.Proof: "a gate"}[s.State]
+	return map[phase.State]string{phase.AlreadyDone: "done", phase.ToChange: "to change", phase.NotKnown: "not known", phase.GateOnly: "a gate"}[s.State]
 }
 
 // differentChange names the first change in which two steps differ.

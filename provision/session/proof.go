@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // cachedVerdict is a cached verdict with quorum, and the operation's change count when it was requested.
 type cachedVerdict struct {
-	verdict etcd.Verdict
+	verdict quorum.Verdict
 	changes int64
 }
 
@@ -20,7 +20,7 @@ const VerdictTTL = time.Second
 // AwaitVerdict polls etcd until want holds. A phase that changed nothing reuses a recent
 // verdict, unless a change has started since. This spares a converged cluster many
 // identical checks.
-func (s *Session) AwaitVerdict(ctx context.Context, want etcd.Want, budget time.Duration) (etcd.Verdict, error) {
+func (s *Session) AwaitVerdict(ctx context.Context, want quorum.Want, budget time.Duration) (quorum.Verdict, error) {
 	if s.lock == nil || want.Hash || want.NoSpace { // no change counter, or not the kind of check that is cached
 		return s.Etcd.Gate(ctx, want, budget)
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/provision/sshhost"
 )
 
 // Session is the inventory and the connections to its hosts.
@@ -63,11 +65,11 @@ type Dial func(ctx context.Context, c *inventory.Cluster, h inventory.Host, base
 
 // SSH is the Dial that the program uses.
 func SSH(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (host.Host, error) {
-	config, err := host.ConfigFor(ctx, c, h, baseDir)
+	config, err := sshconn.ConfigFor(ctx, c, h, baseDir)
 	if err != nil {
 		return nil, err
 	}
-	return host.Dial(ctx, config)
+	return sshhost.Dial(ctx, config)
 }
 
 // Connect connects to all hosts in parallel. Unreachable hosts are recorded, not an
@@ -204,4 +206,4 @@ func (s *Session) Each(ctx context.Context, hosts []inventory.Host, f func(conte
 }
 
 // Path resolves a path relative to the inventory's directory.
-func (s *Session) Path(name string) string { return host.Absolute(name, s.BaseDir) }
+func (s *Session) Path(name string) string { return sshconn.Absolute(name, s.BaseDir) }

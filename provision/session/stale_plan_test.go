@@ -20,7 +20,7 @@ func TestMoved(t *testing.T) {
 	}
 	base := func() Plan {
 		return Plan{Cluster: "prod", Inputs: map[string]string{"spec.endpoint.port": "1", "spec.hosts[cp-1].name": "2", "spec.hosts[cp-1].address": "3"},
-			Plan: phase.Plan{Steps: []phase.PlannedStep{step("claim", "cp-1", phase.ToChange, file("/a", "+1"), file("/b", "+1")), step("verify", "", phase.Proof)}}}
+			Plan: phase.Plan{Steps: []phase.PlannedStep{step("claim", "cp-1", phase.ToChange, file("/a", "+1"), file("/b", "+1")), step("verify", "", phase.GateOnly)}}}
 	}
 	rows := []struct {
 		name string

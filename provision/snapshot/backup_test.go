@@ -6,13 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 func TestTheNextSourceOfASnapshot(t *testing.T) {
-	v := etcd.Verdict{State: etcd.Pass}
+	v := quorum.Verdict{State: quorum.Pass}
 	for i, name := range []string{"cp-1", "cp-2", "cp-3"} {
-		v.Members = append(v.Members, etcd.Member{ID: etcd.MemberID(i + 1), Name: name, Host: name, Role: etcd.Voter, State: etcd.MemberHealthy, Healthy: true, Leader: i == 0})
+		v.Members = append(v.Members, quorum.Member{ID: quorum.MemberID(i + 1), Name: name, Host: name, Role: quorum.Voter, State: quorum.MemberHealthy, Healthy: true, Leader: i == 0})
 	}
 	for prefer, want := range map[string]string{"": "cp-2", "cp-2": "cp-2", "cp-3": "cp-3", "cp-1": "cp-2", "cp-9": "cp-2"} {
 		if m, err := nextSnapshotSource(v, prefer, nil); err != nil || m.Host != want {
@@ -33,8 +33,8 @@ func TestTheNextSourceOfASnapshot(t *testing.T) {
 			t.Errorf("%v does not name %s", err, name)
 		}
 	}
-	v.State = etcd.Split
-	var q *etcd.QuorumError
+	v.State = quorum.Split
+	var q *quorum.Error
 	if _, err := nextSnapshotSource(v, "", nil); !errors.As(err, &q) {
 		t.Errorf("of a split cluster: %v", err)
 	}

@@ -86,7 +86,7 @@ type CopyLocation struct {
 func copyLocations(s *session.Session, o CopyOptions) []CopyLocation {
 	var all []CopyLocation
 	for _, c := range o.To {
-		if at, err := c.Place(); err != nil || at.Scheme != inventory.CopyMasters {
+		if at, err := c.Destination(); err != nil || at.Scheme != inventory.CopyMasters {
 			all = append(all, CopyLocation{c.To, func(ctx context.Context) (*copies.Place, error) { return copies.Open(ctx, c, s.BaseDir) }})
 			continue
 		}
@@ -245,7 +245,7 @@ func FetchBackup(ctx context.Context, s *session.Session, o CopyOptions, name, d
 // PrunedCopy is the pruning result for one copy.
 type PrunedCopy struct {
 	Place string
-	backup.Fate
+	backup.PruneDecision
 	Err error // from the removal, or from the location itself (Fate is then empty)
 }
 
@@ -315,7 +315,7 @@ func PruneAt(ctx context.Context, p *copies.Place, cluster string, how PruneOpti
 	}
 	out := make([]PrunedCopy, len(fates))
 	for i := len(fates) - 1; i >= 0; i-- {
-		out[i] = PrunedCopy{Place: p.String(), Fate: fates[i]}
+		out[i] = PrunedCopy{Place: p.String(), PruneDecision: fates[i]}
 		if fates[i].Remove && !how.dry {
 			out[i].Err = at[fates[i].Path].Remove(ctx)
 		}

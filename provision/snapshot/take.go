@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
@@ -156,7 +157,7 @@ func (b *Job) snapshot(ctx context.Context) error {
 	}
 	failed := map[string]error{}
 	for {
-		v := b.members.Judge(ctx, etcd.Options{ReadOnly: true, Hash: true, Inputs: true})
+		v := b.members.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Hash: true, Inputs: true})
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -181,7 +182,7 @@ func (b *Job) snapshot(ctx context.Context) error {
 func (b *Job) CheckFreeSpace(dbSize int64) error {
 	room := b.options.Room
 	if room == nil {
-		room = b.store.Room
+		room = b.store.CheckSpace
 	}
 	return room(backupSpaceNeeded(dbSize) + b.options.Spare)
 }
@@ -194,9 +195,9 @@ var ErrNoSnapshot = errors.New("no member gave a snapshot")
 
 // nextSnapshotSource returns the best member that has not failed yet. The member on host prefer
 // comes first if it is a healthy follower.
-func nextSnapshotSource(v etcd.Verdict, prefer string, failed map[string]error) (etcd.Member, error) {
-	sources, err := etcd.SnapshotSources(v)
-	if i := slices.IndexFunc(sources, func(m etcd.Member) bool { return m.Host == prefer && m.Healthy && !m.Leader }); i > 0 {
+func nextSnapshotSource(v quorum.Verdict, prefer string, failed map[string]error) (quorum.Member, error) {
+	sources, err := quorum.SnapshotSources(v)
+	if i := slices.IndexFunc(sources, func(m quorum.Member) bool { return m.Host == prefer && m.Healthy && !m.Leader }); i > 0 {
 		sources[0], sources[i] = sources[i], sources[0]
 	}
 	for _, m := range sources {
@@ -205,17 +206,17 @@ func nextSnapshotSource(v etcd.Verdict, prefer string, failed map[string]error) 
 		}
 	}
 	if len(failed) == 0 {
-		return etcd.Member{}, err
+		return quorum.Member{}, err
 	}
 	var all []error
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
 		all = append(all, failed[name])
 	}
-	return etcd.Member{}, fmt.Errorf("%w:\n%w", ErrNoSnapshot, phase.Join(append(all, err)...))
+	return quorum.Member{}, fmt.Errorf("%w:\n%w", ErrNoSnapshot, phase.Join(append(all, err)...))
 }
 
 // takeFrom takes the snapshot from one member.
-func (b *Job) takeFrom(ctx context.Context, v etcd.Verdict, from etcd.Member) error {
+func (b *Job) takeFrom(ctx context.Context, v quorum.Verdict, from quorum.Member) error {
 	stream, err := b.members.Snapshot(ctx, from.Host)
 	if err != nil {
 		return err
@@ -223,7 +224,7 @@ func (b *Job) takeFrom(ctx context.Context, v etcd.Verdict, from etcd.Member) er
 	phase.Expect(ctx, stream.Size)
 	counted := phase.Count(ctx, stream)
 	defer counted.Close()
-	var agreed *etcd.Hash
+	var agreed *quorum.Hash
 	if from.Inputs != nil {
 		agreed = from.Inputs.Hash
 	}
@@ -241,10 +242,10 @@ func (b *Job) takeFrom(ctx context.Context, v etcd.Verdict, from etcd.Member) er
 	return nil
 }
 
-func ListMembers(v etcd.Verdict) []backup.Member {
+func ListMembers(v quorum.Verdict) []backup.Member {
 	members := []backup.Member{}
 	for _, m := range v.Members {
-		if m.Role != etcd.NoRole {
+		if m.Role != quorum.NoRole {
 			members = append(members, backup.Member{ID: m.ID, Name: m.Name, PeerURL: m.PeerURL, Role: m.Role, State: m.State})
 		}
 	}
@@ -327,7 +328,7 @@ func (b Result) String() string {
 }
 
 // Possible reports whether any member can provide a snapshot.
-func Possible(now etcd.Verdict) bool {
-	sources, err := etcd.SnapshotSources(now)
+func Possible(now quorum.Verdict) bool {
+	sources, err := quorum.SnapshotSources(now)
 	return err == nil && len(sources) > 0
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 )
 
 // ImageVersion is the tag of a static pod's image.
@@ -30,7 +31,7 @@ func ImageVersion(path string, manifest []byte) (string, error) {
 func ManifestTags(ctx context.Context, h host.Reader) (map[string]string, error) {
 	var paths []string
 	for _, component := range kube.Components {
-		paths = append(paths, kube.ManifestDir+"/"+component+".yaml")
+		paths = append(paths, kubehost.ManifestDir+"/"+component+".yaml")
 	}
 	there, err := h.Stat(ctx, paths...)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -48,7 +49,7 @@ const (
 //
 //	$1 $2 arguments that identify this host's etcd and API server
 const RestoreProbeScript = `set -u
-` + kube.ProcessFunction + kube.HoldsFunction + `free() {
+` + kubehost.ProcessFunction + kubehost.HoldsFunction + `free() {
 	d=$1
 	until [ -d "$d" ]; do d=$(dirname "$d"); done
 	df -k --output=avail "$d" | tail -n 1
@@ -151,9 +152,9 @@ func ProbeRestoreFacts(ctx context.Context, ih inventory.Host, h host.Reader) (R
 // requiredMasterFiles lists the files that a master needs to start. They come from kubeadm's
 // join and from the cluster's keys.
 func requiredMasterFiles() []string {
-	files := append([]string{kube.KubeletConfig}, layout.MasterCredentials...)
+	files := append([]string{kubehost.KubeletConfig}, layout.MasterCredentials...)
 	for _, name := range pki.Names {
-		files = append(files, kube.PKIDir+"/"+name)
+		files = append(files, kubehost.PKIDir+"/"+name)
 	}
 	return append(files, templates.EncryptionConfigPath)
 }

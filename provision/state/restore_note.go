@@ -12,10 +12,10 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -44,7 +44,7 @@ type RestoreNote struct {
 	// Cluster is the new members' --initial-cluster.
 	Cluster string `json:"initialCluster"`
 	// Before is the ID of the old cluster; 0 if unknown.
-	Before etcd.MemberID `json:"before"`
+	Before quorum.MemberID `json:"before"`
 	// Revision is that of the first write after the restore. It exceeds every earlier one.
 	Revision int64     `json:"revision"`
 	Loss     Loss      `json:"loss"`
@@ -57,7 +57,7 @@ type RestoreNote struct {
 	NewHosts bool `json:"onto,omitempty"`
 	InitDone bool `json:"made,omitempty"`
 	// After is the ID of the new cluster; 0 before it is Done.
-	After etcd.MemberID `json:"after"`
+	After quorum.MemberID `json:"after"`
 }
 
 // Loss is what a restore discards: all writes after the snapshot.

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/session"
@@ -208,7 +209,7 @@ func newBackendProber(c *inventory.Cluster, address string, seen map[string]*hos
 			a.unseen++
 			continue
 		}
-		if ca := g.pem[path.Join(kube.PKIDir, "ca.crt")]; a.ca == nil && len(ca) > 0 {
+		if ca := g.pem[path.Join(kubehost.PKIDir, "ca.crt")]; a.ca == nil && len(ca) > 0 {
 			a.ca = x509.NewCertPool()
 			a.ca.AppendCertsFromPEM(ca)
 		}

@@ -20,7 +20,7 @@ func (c *evaluation) checkBackend(h HostStatus) {
 		switch {
 		case !c.isMaster(server.Name):
 			c.problem("%s: backend %s is not a master in the inventory, and is %s; `ha-install apply INVENTORY` removes it", h.Name, server.Name, server)
-		case server.Out():
+		case server.AdminDisabled():
 			c.problem("%s: backend %s is %s: it gets no new connections; unless a restart is in progress, `ha-install apply INVENTORY` re-enables it; a drain also expires after %s", h.Name, server.Name, server, balancer.DrainExpiry)
 		case server.State != haproxy.Up:
 			c.problem("%s: backend %s is %s; if its API server is healthy, `ha-install preflight INVENTORY` checks the network between them", h.Name, server.Name, server)

@@ -19,7 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -111,7 +111,7 @@ func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host
 	if err != nil {
 		return nil, nil, err
 	}
-	files := certs.On(ih.Role == inventory.RoleControlPlane, ih.Role == inventory.RoleWorker, s.Cluster.Balances(ih))
+	files := certs.FilesFor(ih.Role == inventory.RoleControlPlane, ih.Role == inventory.RoleWorker, s.Cluster.Balances(ih))
 	seen, err := queryCertificates(ctx, h, ih, files)
 	if err != nil {
 		return nil, nil, err
@@ -130,7 +130,7 @@ func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host
 		wg.Go(func() {
 			address := net.JoinHostPort(ih.IP().String(), f.Port)
 			shown, err := servedCertificate(ctx, h, address, all[i], roots)
-			all[i].Serves(address, shown, err)
+			all[i].RecordServed(address, shown, err)
 		})
 	}
 	wg.Wait()
@@ -169,7 +169,7 @@ func servedCertificate(ctx context.Context, h host.Reader, address string, expec
 // never leave the host.
 const CertificatesScript = `LC_ALL=C
 export LC_ALL
-` + kube.ProcessFunction + `started() { shift 19; echo $((booted + $1 / ticks)); }
+` + kubehost.ProcessFunction + `started() { shift 19; echo $((booted + $1 / ticks)); }
 booted=$(sed -n -e 's/^btime //p' /proc/stat)
 ticks=$(getconf CLK_TCK 2>/dev/null) || ticks=100
 for arg; do

@@ -36,7 +36,7 @@ func TestProcessArguments(t *testing.T) {
 		if len(f) != 3 || len(f[1]) > 15 || !strings.HasPrefix(f[0], f[1]) || !strings.HasPrefix(f[2], "--") {
 			t.Errorf("%q", arg)
 		}
-		if !slices.ContainsFunc(certs.On(true, false, false), func(file certs.File) bool { return file.Process == f[0] }) {
+		if !slices.ContainsFunc(certs.FilesFor(true, false, false), func(file certs.File) bool { return file.Process == f[0] }) {
 			t.Errorf("%s reads no certificate", f[0])
 		}
 	}

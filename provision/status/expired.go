@@ -12,15 +12,15 @@ import (
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
 // essentialCertificates lists the certificates that a master needs for etcd peering, for etcd and the API
 // server to serve and connect, and for the kubelet to start.
 var essentialCertificates = []string{
-	kube.PKIDir + "/etcd/server.crt", kube.PKIDir + "/etcd/peer.crt", kube.PKIDir + "/etcd/healthcheck-client.crt",
-	kube.PKIDir + "/apiserver.crt", kube.PKIDir + "/apiserver-etcd-client.crt", kube.AdminConf, certs.KubeletClient,
+	kubehost.PKIDir + "/etcd/server.crt", kubehost.PKIDir + "/etcd/peer.crt", kubehost.PKIDir + "/etcd/healthcheck-client.crt",
+	kubehost.PKIDir + "/apiserver.crt", kubehost.PKIDir + "/apiserver-etcd-client.crt", kubehost.AdminConf, certs.KubeletClient,
 }
 
 // expiredCertificates lists a master's expired essential certificates, earliest first.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/units"
@@ -105,7 +105,7 @@ func probeHost(ctx context.Context, h host.Reader, role inventory.Role) (hostPro
 	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance", "disk=/"}
 	switch role {
 	case inventory.RoleControlPlane:
-		argv = append(argv, "disk="+kube.EtcdDir, "etcd="+layout.EtcdManifest)
+		argv = append(argv, "disk="+kubehost.EtcdDir, "etcd="+layout.EtcdManifest)
 		for _, file := range expiryFiles {
 			argv = append(argv, "cert="+file)
 		}
@@ -233,7 +233,7 @@ func (g hostProbe) certificate(file string) (*x509.Certificate, error) {
 // apiServerFingerprint is the fingerprint of the certificate that the master's API server
 // serves.
 func (g hostProbe) apiServerFingerprint() (string, error) {
-	c, err := g.certificate(path.Join(kube.PKIDir, "apiserver.crt"))
+	c, err := g.certificate(path.Join(kubehost.PKIDir, "apiserver.crt"))
 	if err != nil {
 		return "", err
 	}

@@ -5,16 +5,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 func TestRowsOfMembers(t *testing.T) {
-	v := etcd.Verdict{State: etcd.Degraded, LeaderName: "a", Members: []etcd.Member{
+	v := quorum.Verdict{State: quorum.Degraded, LeaderName: "a", Members: []quorum.Member{
 		{ID: 1, Name: "a", Host: "a", RaftIndex: 100, AppliedIndex: 100, Version: "3.6.8"},
 		{ID: 2, Name: "b", Host: "b", RaftIndex: 100, AppliedIndex: 93, Version: "3.6.8"},
 		{ID: 3, Name: "c", Host: "c"},
 		{ID: 4, Name: "gone", Ghost: true, RaftIndex: 90, AppliedIndex: 90, Version: "3.6.7"},
-	}, Alarms: []etcd.Alarm{{Member: 2, Kind: "NOSPACE"}, {Member: 5, Kind: "CORRUPT"}}}
+	}, Alarms: []quorum.Alarm{{Member: 2, Kind: "NOSPACE"}, {Member: 5, Kind: "CORRUPT"}}}
 	all := membersReport(v)
 	var got []string
 	for _, m := range all.Members {

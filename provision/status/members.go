@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -15,33 +16,33 @@ const MembersSchema = 1
 
 // EtcdMembers reports the current state of etcd's members.
 type EtcdMembers struct {
-	Schema  int           `json:"schema"`
-	Cluster string        `json:"cluster"`
-	At      time.Time     `json:"at"`
-	Took    units.Seconds `json:"tookSeconds"` // includes connecting
-	State   etcd.State    `json:"state"`
-	Reasons []string      `json:"reasons,omitempty"` // why it is not PASS
-	Leader  string        `json:"leader,omitempty"`  // host name
-	Term    uint64        `json:"term"`
-	Members []EtcdMember  `json:"members"`
-	Alarms  []EtcdAlarm   `json:"alarms"`
-	Quorum  etcd.Numbers  `json:"numbers"`
+	Schema  int            `json:"schema"`
+	Cluster string         `json:"cluster"`
+	At      time.Time      `json:"at"`
+	Took    units.Seconds  `json:"tookSeconds"` // includes connecting
+	State   quorum.State   `json:"state"`
+	Reasons []string       `json:"reasons,omitempty"` // why it is not PASS
+	Leader  string         `json:"leader,omitempty"`  // host name
+	Term    uint64         `json:"term"`
+	Members []EtcdMember   `json:"members"`
+	Alarms  []EtcdAlarm    `json:"alarms"`
+	Quorum  quorum.Numbers `json:"numbers"`
 }
 
 // EtcdMember is one member, or a host where one is missing (its role is "").
 type EtcdMember struct {
-	ID      etcd.MemberID    `json:"id"`
-	Name    string           `json:"name"`           // host name, or etcd's member name if no host matches
-	Host    string           `json:"host,omitempty"` // empty if no inventory host matches
-	PeerURL string           `json:"peerURL"`
-	Role    etcd.Role        `json:"role"`
-	Leader  bool             `json:"leader"`
-	State   etcd.MemberState `json:"state"`
-	Healthy bool             `json:"healthy"`
-	Version string           `json:"version,omitempty"`
-	DBSize  int64            `json:"dbSize"`  // bytes; 0: it did not answer
-	DBInUse int64            `json:"dbInUse"` // bytes that hold data; defragmenting frees the rest
-	DBQuota int64            `json:"dbQuota"` // bytes; 0: not reported
+	ID      quorum.MemberID    `json:"id"`
+	Name    string             `json:"name"`           // host name, or etcd's member name if no host matches
+	Host    string             `json:"host,omitempty"` // empty if no inventory host matches
+	PeerURL string             `json:"peerURL"`
+	Role    quorum.Role        `json:"role"`
+	Leader  bool               `json:"leader"`
+	State   quorum.MemberState `json:"state"`
+	Healthy bool               `json:"healthy"`
+	Version string             `json:"version,omitempty"`
+	DBSize  int64              `json:"dbSize"`  // bytes; 0: it did not answer
+	DBInUse int64              `json:"dbInUse"` // bytes that hold data; defragmenting frees the rest
+	DBQuota int64              `json:"dbQuota"` // bytes; 0: not reported
 	// Behind is the highest raft index of any reachable member minus this one's applied index.
 	Behind uint64   `json:"behind"`
 	Alarms []string `json:"alarms,omitempty"`
@@ -50,10 +51,10 @@ type EtcdMember struct {
 
 // EtcdAlarm is an alarm with its member.
 type EtcdAlarm struct {
-	Member etcd.MemberID `json:"member"`
-	Host   string        `json:"host,omitempty"`
-	Kind   string        `json:"kind"`   // NOSPACE, CORRUPT
-	Remedy string        `json:"remedy"` // what to do
+	Member quorum.MemberID `json:"member"`
+	Host   string          `json:"host,omitempty"`
+	Kind   string          `json:"kind"`   // NOSPACE, CORRUPT
+	Remedy string          `json:"remedy"` // what to do
 }
 
 // ListEtcdMembers queries etcd on each master directly. It is read-only and needs neither
@@ -62,12 +63,12 @@ func ListEtcdMembers(ctx context.Context, s *session.Session) EtcdMembers {
 	began := s.RoundStart()
 	looking, enough := context.WithDeadline(ctx, began.Add(etcdProbeBudget))
 	defer enough()
-	all := membersReport(s.Etcd.Judge(looking, etcd.Options{ReadOnly: true}))
+	all := membersReport(s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true}))
 	all.Cluster, all.At, all.Took = s.Cluster.Metadata.Name, began.UTC(), units.Seconds(time.Since(began).Round(time.Millisecond))
 	return all
 }
 
-func membersReport(v etcd.Verdict) EtcdMembers {
+func membersReport(v quorum.Verdict) EtcdMembers {
 	all := EtcdMembers{Schema: MembersSchema, State: v.State, Reasons: v.Reasons, Leader: v.LeaderName, Term: v.Term, Quorum: v.Numbers, Members: []EtcdMember{}, Alarms: []EtcdAlarm{}}
 	var most uint64
 	for _, m := range v.Members {
@@ -95,6 +96,6 @@ func membersReport(v etcd.Verdict) EtcdMembers {
 
 // alarmRemedies maps each alarm kind to its fix.
 var alarmRemedies = map[string]string{
-	etcd.KindNoSpace: "delete what is not needed, then ha-install etcd alarms disarm INVENTORY",
-	etcd.KindCorrupt: "its data differs from the other members': stop its etcd, and ha-install replace INVENTORY HOST",
+	quorum.KindNoSpace: "delete what is not needed, then ha-install etcd alarms disarm INVENTORY",
+	quorum.KindCorrupt: "its data differs from the other members': stop its etcd, and ha-install replace INVENTORY HOST",
 }

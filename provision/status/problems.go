@@ -10,8 +10,9 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
@@ -28,7 +29,7 @@ const (
 // Evaluate derives State, Operations, Problems, Warnings and Thresholds from the observed
 // facts. It is deterministic.
 func (st *Status) Evaluate() {
-	c := evaluation{st: st, problems: []string{}, warnings: append([]string{}, st.Quorum.Warnings...), crossed: append([]etcd.Crossing{}, st.Quorum.Crossed...)}
+	c := evaluation{st: st, problems: []string{}, warnings: append([]string{}, st.Quorum.Warnings...), crossed: append([]quorum.Crossing{}, st.Quorum.Crossed...)}
 	masters := 0
 	for _, h := range st.Hosts {
 		c.host(h)
@@ -41,11 +42,11 @@ func (st *Status) Evaluate() {
 			c.problem("etcd member %s (%s) is on no host of the inventory", m.ID, m.Name)
 		}
 		if !m.Healthy && slices.ContainsFunc(st.Hosts, func(h HostStatus) bool { return h.Name == m.Host && h.EtcdDataGone }) {
-			c.problem("%s: its etcd data is missing from %s: put it back, or run ha-install replace INVENTORY %s", m.Host, kube.EtcdDir, m.Host)
+			c.problem("%s: its etcd data is missing from %s: put it back, or run ha-install replace INVENTORY %s", m.Host, kubehost.EtcdDir, m.Host)
 		}
 	}
 	for _, a := range st.Quorum.Alarms {
-		c.problem("etcd: %s alarm of member %s%s", a.Kind, a.Member, etcd.AlarmRemedy(a.Kind))
+		c.problem("etcd: %s alarm of member %s%s", a.Kind, a.Member, quorum.AlarmRemedy(a.Kind))
 	}
 	c.clocks()
 	c.endpoint(masters)
@@ -59,8 +60,8 @@ func (st *Status) Evaluate() {
 	}
 	st.Problems, st.Warnings, st.Thresholds = c.problems, c.warnings, c.crossed
 	st.Operations = c.operations()
-	if st.State = st.Quorum.State; st.State == etcd.Pass && len(st.Problems) > 0 {
-		st.State = etcd.Degraded
+	if st.State = st.Quorum.State; st.State == quorum.Pass && len(st.Problems) > 0 {
+		st.State = quorum.Degraded
 	}
 }
 
@@ -69,7 +70,7 @@ type evaluation struct {
 	st       *Status
 	problems []string
 	warnings []string
-	crossed  []etcd.Crossing
+	crossed  []quorum.Crossing
 }
 
 func (c *evaluation) problem(format string, args ...any) {
@@ -78,7 +79,7 @@ func (c *evaluation) problem(format string, args ...any) {
 
 // addCrossing records a crossed threshold: as a problem if it blocks operations, else as a
 // warning.
-func (c *evaluation) addCrossing(x etcd.Crossing) {
+func (c *evaluation) addCrossing(x quorum.Crossing) {
 	c.crossed = append(c.crossed, x)
 	if x.Refuses {
 		c.problems = append(c.problems, x.Text)
@@ -105,7 +106,7 @@ func (c *evaluation) host(h HostStatus) {
 		}
 	}
 	for _, component := range slices.Sorted(maps.Keys(h.Pods)) {
-		if state := h.Pods[component]; !kube.PodWell(state) {
+		if state := h.Pods[component]; !kube.PodReadyOrStarting(state) {
 			c.problem("%s: %s: %s", h.Name, component, state)
 		}
 	}
@@ -118,7 +119,7 @@ func (c *evaluation) host(h HostStatus) {
 	c.certificates(h)
 	for _, d := range h.Disks {
 		if d.Used >= diskWarn {
-			c.addCrossing(etcd.Crossing{
+			c.addCrossing(quorum.Crossing{
 				Subject: h.Name, What: "disk " + d.Path, Value: d.Used, Unit: "ratio", Warn: diskWarn, Refuse: diskRefuse, Refuses: d.Used >= diskRefuse,
 				Text: fmt.Sprintf("%s: the file system of %s is %.0f %% full", h.Name, d.Path, d.Used*100),
 			})
@@ -144,7 +145,7 @@ func (c *evaluation) certificates(h HostStatus) {
 		return
 	}
 	left := first.NotAfter.Sub(c.st.At)
-	x := etcd.Crossing{
+	x := quorum.Crossing{
 		Subject: h.Name, What: "certificate " + first.File, Value: left.Seconds(), Unit: "seconds",
 		Warn: certificateWarn.Seconds(), Refuse: certificateRefuse.Seconds(), Refuses: left < certificateRefuse,
 		Text: fmt.Sprintf("%s: certificate %s expires at %s", h.Name, first.File, first.NotAfter.UTC().Format(time.DateTime)),
@@ -193,8 +194,8 @@ func (c *evaluation) clocks() {
 	}
 }
 
-func clockCrossing(who string, off time.Duration, refuses bool, text string) etcd.Crossing {
-	return etcd.Crossing{Subject: who, What: "clock offset", Value: off.Seconds(), Unit: "seconds",
+func clockCrossing(who string, off time.Duration, refuses bool, text string) quorum.Crossing {
+	return quorum.Crossing{Subject: who, What: "clock offset", Value: off.Seconds(), Unit: "seconds",
 		Warn: clockWarn.Seconds(), Refuse: clockRefuse.Seconds(), Refuses: refuses, Text: text}
 }
 
@@ -245,15 +246,15 @@ func (c *evaluation) endpoint(masters int) {
 
 // operations returns which etcd operations are allowed. A certificate about to expire
 // blocks all of them except snapshots and the removal of dead members.
-func (c *evaluation) operations() []etcd.Decision {
-	decisions := etcd.Projections(c.st.Quorum)
+func (c *evaluation) operations() []quorum.Decision {
+	decisions := quorum.Projections(c.st.Quorum)
 	for _, x := range c.crossed {
 		if !x.Refuses || !strings.HasPrefix(x.What, "certificate ") {
 			continue
 		}
 		for i := range decisions {
 			d := &decisions[i]
-			if d.Allowed && d.Op.Kind != etcd.OpSnapshot && d.Op.Kind != etcd.OpRemoveDead {
+			if d.Allowed && d.Op.Kind != quorum.OpSnapshot && d.Op.Kind != quorum.OpRemoveDead {
 				d.Allowed, d.Reason = false, strings.TrimSuffix(x.Text, renewRemedy)
 				if d.Run = "replace the CA set manually first"; renewable(x.What) {
 					d.Run = "renew the certificates first: ha-install certs renew INVENTORY"

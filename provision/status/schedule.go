@@ -38,8 +38,8 @@ type ScheduledBackups struct {
 	Masters []string      `json:"masters"` // that have the timer
 	// Newest is the latest recorded backup, or nil. It is stored on the master that it names
 	// and at each copy location without an error.
-	Newest *schedule.Note `json:"newest,omitempty"`
-	Age    units.Seconds  `json:"ageSeconds,omitempty"` // of Newest
+	Newest *schedule.BackupRecord `json:"newest,omitempty"`
+	Age    units.Seconds          `json:"ageSeconds,omitempty"` // of Newest
 }
 
 // readScheduleStatus returns nil if the host has no backup schedule.

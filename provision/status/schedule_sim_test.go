@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/templates"
@@ -30,7 +30,7 @@ func TestStatusAsksMastersForTheSchedule(t *testing.T) {
 		site := session.ConnectAsync(ctx, c, "", w.Dial)
 		defer site.Close()
 		st := status.Collect(ctx, site)
-		if b := st.Backups; b == nil || b.Newest == nil || b.Newest.Host != "cp-3" || len(b.Masters) != 3 || b.Age.Duration() < time.Minute || st.State != etcd.Pass {
+		if b := st.Backups; b == nil || b.Newest == nil || b.Newest.Host != "cp-3" || len(b.Masters) != 3 || b.Age.Duration() < time.Minute || st.State != quorum.Pass {
 			t.Errorf("%s %+v %q", st.State, b, st.Problems)
 		}
 	})

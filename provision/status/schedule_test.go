@@ -11,11 +11,11 @@ import (
 
 func TestStatusOfScheduledBackups(t *testing.T) {
 	const every = 6 * time.Hour
-	aged := func(by time.Duration) *schedule.Note {
-		return &schedule.Note{Host: "cp-2", Period: statusTime.Add(-by), Time: statusTime.Add(-by)}
+	aged := func(by time.Duration) *schedule.BackupRecord {
+		return &schedule.BackupRecord{Host: "cp-2", Period: statusTime.Add(-by), Time: statusTime.Add(-by)}
 	}
 	// all three masters have the timer, and know of that backup
-	timers := func(last *schedule.Note, change func(st *Status)) func(*Status) {
+	timers := func(last *schedule.BackupRecord, change func(st *Status)) func(*Status) {
 		return func(st *Status) {
 			for i := range st.Hosts {
 				st.Hosts[i].Schedule = &ScheduleStatus{Timer: "active", Result: "success", config: templates.BackupConfig{Every: every},

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
@@ -34,15 +35,15 @@ const Schema = 1
 
 // Status is the state of the cluster, as seen from all hosts at once.
 type Status struct {
-	Schema     int             `json:"schema"`
-	Cluster    string          `json:"cluster"`
-	At         time.Time       `json:"at"`
-	Took       units.Seconds   `json:"tookSeconds"` // connecting included
-	State      etcd.State      `json:"state"`       // overall: a PASS quorum with other problems is DEGRADED
-	Quorum     etcd.Verdict    `json:"quorum"`
-	Operations []etcd.Decision `json:"operations"` // whether each membership operation is allowed now
-	Endpoint   Endpoint        `json:"endpoint"`
-	Hosts      []HostStatus    `json:"hosts"`
+	Schema     int               `json:"schema"`
+	Cluster    string            `json:"cluster"`
+	At         time.Time         `json:"at"`
+	Took       units.Seconds     `json:"tookSeconds"` // connecting included
+	State      quorum.State      `json:"state"`       // overall: a PASS quorum with other problems is DEGRADED
+	Quorum     quorum.Verdict    `json:"quorum"`
+	Operations []quorum.Decision `json:"operations"` // whether each membership operation is allowed now
+	Endpoint   Endpoint          `json:"endpoint"`
+	Hosts      []HostStatus      `json:"hosts"`
 	// DNS is nil when no API server answered, or the cluster has no Service kube-dns.
 	DNS *clusterdns.Report `json:"dns,omitempty"`
 	// Running lists the operations that hold host locks. There are several only while they
@@ -54,7 +55,7 @@ type Status struct {
 	Problems []string `json:"problems"`
 	Warnings []string `json:"warnings"`
 	// Thresholds lists the crossed thresholds, including the quorum's.
-	Thresholds []etcd.Crossing `json:"thresholds"`
+	Thresholds []quorum.Crossing `json:"thresholds"`
 	// Backups describes scheduled backups; nil if no master has the timer.
 	Backups *ScheduledBackups `json:"scheduledBackups,omitempty"`
 	// Changes lists what changed since the previous round, if any.
@@ -152,7 +153,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	defer cancel()
 	var wg, apis sync.WaitGroup
 	wg.Go(func() {
-		st.Quorum = s.Etcd.Judge(looking, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
+		st.Quorum = s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
 	})
 	ready := make(chan *kube.Client, len(st.Hosts))
 	glances := newMasterProbes(s.Cluster)
@@ -278,7 +279,7 @@ func balancerStatus(ctx context.Context, s *session.Session, h host.Reader, st *
 		})
 	}
 	wg.Go(func() {
-		v, err := balancer.APIServerBackend.Look(ctx, h)
+		v, err := balancer.APIServerBackend.ReadState(ctx, h)
 		if err != nil {
 			st.BackendErr = statusText(err)
 			return

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/templates"
@@ -66,7 +66,7 @@ func TestALongWayToAHostIsNoFault(t *testing.T) {
 				t.Errorf("%s is seen through %q: %s", m.Name, m.Via, m.Why)
 			}
 		}
-		if st.State != etcd.Pass {
+		if st.State != quorum.Pass {
 			t.Errorf("%s: %v", st.State, st.Problems)
 		}
 	})
@@ -111,13 +111,13 @@ func TestStatusAnswersInTime(t *testing.T) {
 		for _, row := range []struct {
 			name        string
 			off, silent []string
-			state       etcd.State
+			state       quorum.State
 		}{
-			{"all are well", nil, nil, etcd.Pass},
-			{"a master is off", []string{"cp-2"}, nil, etcd.Degraded},
-			{"a master hangs", nil, []string{"cp-2"}, etcd.Degraded},
-			{"one is off, one hangs: their votes are heard through others", []string{"cp-1"}, []string{"cp-3", "lb-1"}, etcd.Degraded},
-			{"everything hangs", nil, []string{"lb-1", "lb-2", "cp-1", "cp-2", "cp-3", "w-1"}, etcd.Unknown},
+			{"all are well", nil, nil, quorum.Pass},
+			{"a master is off", []string{"cp-2"}, nil, quorum.Degraded},
+			{"a master hangs", nil, []string{"cp-2"}, quorum.Degraded},
+			{"one is off, one hangs: their votes are heard through others", []string{"cp-1"}, []string{"cp-3", "lb-1"}, quorum.Degraded},
+			{"everything hangs", nil, []string{"lb-1", "lb-2", "cp-1", "cp-2", "cp-3", "w-1"}, quorum.Unknown},
 		} {
 			ctx, cancel := context.WithCancel(w.Begin(context.Background(), nil))
 			closed := ctx.Done()

@@ -10,9 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -58,14 +58,14 @@ func TestStatusNamesBackendsThatAreNotServed(t *testing.T) {
 			t.Errorf("no problem says %q:\n%s", want, bad)
 		}
 	}
-	if st.State != etcd.Degraded || len(st.Problems) != 5 {
+	if st.State != quorum.Degraded || len(st.Problems) != 5 {
 		t.Errorf("%s, %d problems:\n%s", st.State, len(st.Problems), bad)
 	}
 }
 
 // healthyStatus is a whole cluster of three masters, to be made sick.
 func healthyStatus(sick func(*Status)) Status {
-	st := Status{At: statusTime, Quorum: etcd.Verdict{State: etcd.Pass}}
+	st := Status{At: statusTime, Quorum: quorum.Verdict{State: quorum.Pass}}
 	for i := 1; i <= 3; i++ {
 		name := fmt.Sprintf("cp-%d", i)
 		st.Hosts = append(st.Hosts, HostStatus{Name: name, Role: inventory.RoleControlPlane, SSH: OK, APIServer: OK, Clock: &Clock{Within: units.Seconds(10 * time.Millisecond)}})
@@ -100,53 +100,53 @@ func TestStatusConcludes(t *testing.T) {
 	for _, row := range []struct {
 		name      string
 		sick      func(*Status)
-		state     etcd.State
+		state     quorum.State
 		problem   string // the only one; "" for none
 		warning   string
 		crossings int
 	}{
-		{"all is well", nil, etcd.Pass, "", "", 0},
-		{"a certificate with 31 days left is well", expires(2, 31*24*time.Hour), etcd.Pass, "", "", 0},
-		{"one with 29 days left warns", expires(2, 29*24*time.Hour), etcd.Pass, "", "cp-2: certificate /pki/apiserver.crt expires at 2026-12-21 12:00:00", 1},
-		{"one with 23 hours left is a problem", expires(2, 23*time.Hour), etcd.Degraded, "cp-2: certificate /pki/apiserver.crt expires at 2026-11-23 11:00:00", "", 1},
-		{"one that ran out says so", expires(2, -time.Hour), etcd.Degraded, "cp-2: certificate /pki/apiserver.crt expired at 2026-11-22 11:00:00: run ha-install certs renew INVENTORY", "", 1},
+		{"all is well", nil, quorum.Pass, "", "", 0},
+		{"a certificate with 31 days left is well", expires(2, 31*24*time.Hour), quorum.Pass, "", "", 0},
+		{"one with 29 days left warns", expires(2, 29*24*time.Hour), quorum.Pass, "", "cp-2: certificate /pki/apiserver.crt expires at 2026-12-21 12:00:00", 1},
+		{"one with 23 hours left is a problem", expires(2, 23*time.Hour), quorum.Degraded, "cp-2: certificate /pki/apiserver.crt expires at 2026-11-23 11:00:00", "", 1},
+		{"one that ran out says so", expires(2, -time.Hour), quorum.Degraded, "cp-2: certificate /pki/apiserver.crt expired at 2026-11-22 11:00:00: run ha-install certs renew INVENTORY", "", 1},
 		{"a clock off by less than the round trip leaves open is well", func(st *Status) {
 			st.Hosts[0].Clock = &Clock{Offset: units.Seconds(600 * time.Millisecond), Within: units.Seconds(200 * time.Millisecond)}
-		}, etcd.Pass, "", "", 0},
+		}, quorum.Pass, "", "", 0},
 		{"two balancers hold the VIP", func(st *Status) {
 			st.Hosts = append(st.Hosts, HostStatus{Name: "lb-1", SSH: OK, HoldsVIP: true}, HostStatus{Name: "lb-2", SSH: OK, HoldsVIP: true})
-		}, etcd.Degraded, "lb-1 and lb-2 hold the VIP at once, because their keepalived instances cannot reach each other: let IP protocol 112 (VRRP) pass between them", "", 0},
-		{"a clock off by a second warns", ahead(0, time.Second), etcd.Pass, "", "cp-2: its clock is +1.000 s from this machine's", 1},
-		{"a clock behind warns too", ahead(0, 0, -2*time.Second), etcd.Pass, "", "cp-3: its clock is -2.000 s", 1},
-		{"a clock off by two hours is a problem", ahead(0, 2*time.Hour), etcd.Degraded, "cp-2: its clock is +7200.000 s", "", 1},
-		{"when all hosts agree, this machine's clock is the odd one", ahead(time.Hour, time.Hour, time.Hour), etcd.Pass, "", "set this machine's clock", 1},
-		{"a file system 84 % full is well", filled(0.84), etcd.Pass, "", "", 0},
-		{"one 90 % full warns", filled(0.9), etcd.Pass, "", "cp-1: the file system of /var/lib/etcd is 90 % full", 1},
-		{"one 96 % full is a problem", filled(0.96), etcd.Degraded, "cp-1: the file system of /var/lib/etcd is 96 % full", "", 1},
-		{"a master that does not answer at the endpoint is a problem", func(st *Status) { st.Endpoint.Backends = []string{"cp-1", "cp-3"} }, etcd.Degraded, "endpoint vip:6443: 2 of 3 masters answer there: cp-1, cp-3", "", 0},
+		}, quorum.Degraded, "lb-1 and lb-2 hold the VIP at once, because their keepalived instances cannot reach each other: let IP protocol 112 (VRRP) pass between them", "", 0},
+		{"a clock off by a second warns", ahead(0, time.Second), quorum.Pass, "", "cp-2: its clock is +1.000 s from this machine's", 1},
+		{"a clock behind warns too", ahead(0, 0, -2*time.Second), quorum.Pass, "", "cp-3: its clock is -2.000 s", 1},
+		{"a clock off by two hours is a problem", ahead(0, 2*time.Hour), quorum.Degraded, "cp-2: its clock is +7200.000 s", "", 1},
+		{"when all hosts agree, this machine's clock is the odd one", ahead(time.Hour, time.Hour, time.Hour), quorum.Pass, "", "set this machine's clock", 1},
+		{"a file system 84 % full is well", filled(0.84), quorum.Pass, "", "", 0},
+		{"one 90 % full warns", filled(0.9), quorum.Pass, "", "cp-1: the file system of /var/lib/etcd is 90 % full", 1},
+		{"one 96 % full is a problem", filled(0.96), quorum.Degraded, "cp-1: the file system of /var/lib/etcd is 96 % full", "", 1},
+		{"a master that does not answer at the endpoint is a problem", func(st *Status) { st.Endpoint.Backends = []string{"cp-1", "cp-3"} }, quorum.Degraded, "endpoint vip:6443: 2 of 3 masters answer there: cp-1, cp-3", "", 0},
 		{"a master that does not reach the endpoint is a problem: the balancer cannot hairpin", func(st *Status) {
 			st.Endpoint.From = []EndpointView{{Host: "cp-1", Backends: []string{"cp-2", "cp-3"}, Err: "no answer in time"}, {Host: "cp-2", Backends: st.Endpoint.Backends}}
-		}, etcd.Degraded, "endpoint vip:6443 from cp-1: no answer in time", "", 0},
+		}, quorum.Degraded, "endpoint vip:6443 from cp-1: no answer in time", "", 0},
 		{"a backend that one vantage did not meet warns", func(st *Status) {
 			st.Endpoint.From = []EndpointView{{Host: "cp-1", Backends: []string{"cp-2", "cp-3"}}, {Host: "cp-2", Backends: st.Endpoint.Backends}}
-		}, etcd.Pass, "", "endpoint vip:6443 from cp-1: only cp-2, cp-3 answered", 0},
-		{"an operator who does not reach the endpoint need not", func(st *Status) { st.Endpoint.Operator = &EndpointView{Host: "operator", Err: "refused"} }, etcd.Pass, "", "endpoint vip:6443 from this machine: refused", 0},
-		{"a problem beside PASS makes it DEGRADED", func(st *Status) { st.Hosts[2].Scheduler = "refused" }, etcd.Degraded, "cp-3: scheduler: refused", "", 0},
-		{"a problem does not make NO QUORUM better", func(st *Status) { st.Quorum.State, st.Hosts[2].Scheduler = etcd.NoQuorum, "refused" }, etcd.NoQuorum, "cp-3: scheduler: refused", "", 0},
+		}, quorum.Pass, "", "endpoint vip:6443 from cp-1: only cp-2, cp-3 answered", 0},
+		{"an operator who does not reach the endpoint need not", func(st *Status) { st.Endpoint.Operator = &EndpointView{Host: "operator", Err: "refused"} }, quorum.Pass, "", "endpoint vip:6443 from this machine: refused", 0},
+		{"a problem beside PASS makes it DEGRADED", func(st *Status) { st.Hosts[2].Scheduler = "refused" }, quorum.Degraded, "cp-3: scheduler: refused", "", 0},
+		{"a problem does not make NO QUORUM better", func(st *Status) { st.Quorum.State, st.Hosts[2].Scheduler = quorum.NoQuorum, "refused" }, quorum.NoQuorum, "cp-3: scheduler: refused", "", 0},
 		{"an alarm shows its remedy", func(st *Status) {
-			st.Quorum.State, st.Quorum.Alarms = etcd.Degraded, []etcd.Alarm{{Member: 0xabc, Kind: "NOSPACE"}}
-		}, etcd.Degraded, "etcd: NOSPACE alarm of member abc: run ha-install etcd alarms disarm INVENTORY, which frees space first", "", 0},
+			st.Quorum.State, st.Quorum.Alarms = quorum.Degraded, []quorum.Alarm{{Member: 0xabc, Kind: "NOSPACE"}}
+		}, quorum.Degraded, "etcd: NOSPACE alarm of member abc: run ha-install etcd alarms disarm INVENTORY, which frees space first", "", 0},
 		{"data that are gone are a problem", func(st *Status) {
 			st.Hosts[1].EtcdDataGone = true
-			st.Quorum.State, st.Quorum.Members = etcd.Degraded, []etcd.Member{{Host: "cp-1"}, {Host: "cp-2"}}
-		}, etcd.Degraded, "cp-2: its etcd data is missing from /var/lib/etcd: put it back, or run ha-install replace INVENTORY cp-2", "", 0},
+			st.Quorum.State, st.Quorum.Members = quorum.Degraded, []quorum.Member{{Host: "cp-1"}, {Host: "cp-2"}}
+		}, quorum.Degraded, "cp-2: its etcd data is missing from /var/lib/etcd: put it back, or run ha-install replace INVENTORY cp-2", "", 0},
 		{"a member that has yet to make its data is none", func(st *Status) {
 			st.Hosts[1].EtcdDataGone = true
-			st.Quorum.Members = []etcd.Member{{Host: "cp-2", Healthy: true}}
-		}, etcd.Pass, "", "", 0},
+			st.Quorum.Members = []quorum.Member{{Host: "cp-2", Healthy: true}}
+		}, quorum.Pass, "", "", 0},
 		{"a ghost is a problem", func(st *Status) {
-			st.Quorum.State, st.Quorum.Members = etcd.Degraded, []etcd.Member{{ID: 0xabc, Name: "old", Ghost: true, Role: etcd.Voter}}
-		}, etcd.Degraded, "etcd member abc (old) is on no host of the inventory", "", 0},
+			st.Quorum.State, st.Quorum.Members = quorum.Degraded, []quorum.Member{{ID: 0xabc, Name: "old", Ghost: true, Role: quorum.Voter}}
+		}, quorum.Degraded, "etcd member abc (old) is on no host of the inventory", "", 0},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			st := healthyStatus(row.sick)
@@ -166,12 +166,12 @@ func TestStatusConcludes(t *testing.T) {
 
 func TestNothingIsBegunBesideACertificateThatRunsOut(t *testing.T) {
 	st := healthyStatus(func(st *Status) {
-		st.Quorum.Numbers, st.Quorum.Proven = etcd.Numbers{Voters: 3, Quorum: 2, Healthy: 3, CanLose: 1}, true
+		st.Quorum.Numbers, st.Quorum.Proven = quorum.Numbers{Voters: 3, Quorum: 2, Healthy: 3, CanLose: 1}, true
 		st.Hosts[1].Certificates = []Expiry{{File: "/pki/apiserver.crt", NotAfter: statusTime.Add(time.Hour)}}
 		st.Hosts[1].Expires = &st.Hosts[1].Certificates[0]
 	})
 	for _, d := range st.Operations {
-		if snapshot := d.Op.Kind == etcd.OpSnapshot; d.Allowed != snapshot {
+		if snapshot := d.Op.Kind == quorum.OpSnapshot; d.Allowed != snapshot {
 			t.Errorf("%s: allowed %t: %s", d.Op, d.Allowed, d.Reason)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/upgrade"
@@ -106,7 +106,7 @@ func TestUpgradeAfterADiskWasFull(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		for _, of := range []string{"kube-apiserver", "kube-scheduler"} {
-			w.Host("cp-3").Put(kube.ManifestDir+"/"+of+".yaml", 0o600, "")
+			w.Host("cp-3").Put(kubehost.ManifestDir+"/"+of+".yaml", 0o600, "")
 		}
 		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(scenario.OfOlder(c)), dirs[0], nil, nil); err == nil || !strings.Contains(err.Error(), "cp-3: "+layout.APIServerManifest) {
 			t.Errorf("apply: %v", err)

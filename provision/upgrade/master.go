@@ -17,9 +17,11 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -53,14 +55,14 @@ beside "$2"
 ` + controlplane.FreeSpaceFunction + `room /etc/kubernetes
 room /var/lib/kubelet
 "$kubeadm" certs renew all --config "$1"
-cp -- ` + kube.PKIDir + `/ca.crt ` + kube.PKIDir + `/ca.key "$named"
+cp -- ` + kubehost.PKIDir + `/ca.crt ` + kubehost.PKIDir + `/ca.key "$named"
 sed "s|^certificatesDir: .*|certificatesDir: $named|" "$1" >"$named/config.yaml"
 "$kubeadm" init phase certs apiserver --config "$named/config.yaml"
 ` + markUpgradeScript + `for f in apiserver.crt apiserver.key; do
-	cp -- "$named/$f" ` + kube.PKIDir + `/$f.ha-install
-	sync -- ` + kube.PKIDir + `/$f.ha-install
+	cp -- "$named/$f" ` + kubehost.PKIDir + `/$f.ha-install
+	sync -- ` + kubehost.PKIDir + `/$f.ha-install
 done
-for f in apiserver.crt apiserver.key; do mv -f -- ` + kube.PKIDir + `/$f.ha-install ` + kube.PKIDir + `/$f; done
+for f in apiserver.crt apiserver.key; do mv -f -- ` + kubehost.PKIDir + `/$f.ha-install ` + kubehost.PKIDir + `/$f; done
 rm -rf -- "$named"
 node=$3 etcd=$4 api=$5 grace=150
 ` + controlplane.StopComponentsScript + `settle "$2"
@@ -237,7 +239,7 @@ func (u *Upgrade) reconfigureRuntime(ctx context.Context, ih inventory.Host) (st
 	if err != nil {
 		return "", err
 	}
-	if err := hostfiles.KeepCopy(ctx, h, kube.KubeletConfig); err != nil {
+	if err := hostfiles.KeepCopy(ctx, h, kubehost.KubeletConfig); err != nil {
 		return "", err
 	}
 	p := node.Configure(u.Kit, ih)
@@ -305,7 +307,7 @@ func (u *Upgrade) runsVersion(ih inventory.Host, to string) phase.Check {
 		if err != nil {
 			return err
 		}
-		return client.ColumnIs(ctx, ih.Name, wanted)
+		return client.ControlPlaneHasImages(ctx, ih.Name, wanted)
 	}}
 }
 
@@ -333,13 +335,13 @@ func (u *Upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 		}
 		changes = append(changes, owed...)
 	}
-	v := etcd.Verdict{}
+	v := quorum.Verdict{}
 	if planned := u.PlannedEtcd(); planned != nil {
 		v = *planned
 	} else {
-		v = u.Etcd.Look(ctx, etcd.Options{ReadOnly: true})
+		v = u.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 	}
-	d := etcd.Project(v, gate.MemberRestart(ih))
+	d := quorum.Project(v, gate.MemberRestart(ih))
 	for _, component := range kube.Components {
 		c := phase.Change{Kind: phase.ChangeRestart, Name: component, Text: versionChange(seen.manifests[component], to)}
 		if component == "etcd" {

@@ -170,7 +170,7 @@ func (u *Upgrade) backendsUp(ih inventory.Host) phase.Check {
 		if err != nil {
 			return err
 		}
-		view, err := balancer.APIServerBackend.Look(ctx, h)
+		view, err := balancer.APIServerBackend.ReadState(ctx, h)
 		if err != nil {
 			return err
 		}

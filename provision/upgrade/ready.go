@@ -13,13 +13,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/provision/clusterdns"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -31,7 +31,7 @@ func (u *Upgrade) ready() phase.Phase {
 	if u.nodes[u.order[0].Name].partlyUpgraded(u.Cluster.Spec.Kubernetes.Version) {
 		checks = append(checks, gate.OtherMastersHealthy(u.Session, u.order[0]))
 	} else {
-		checks = append(checks, gate.QuorumWith(u.Session, etcd.Want{What: "before any change", Voters: len(u.order), AllHealthy: true, Hash: true}), gate.OtherMastersHealthy(u.Session, u.order[0]), gate.ComponentsRunning(u.Session, u.order[0]), gate.LeadersElected(u.Session))
+		checks = append(checks, gate.QuorumWith(u.Session, quorum.Want{What: "before any change", Voters: len(u.order), AllHealthy: true, Hash: true}), gate.OtherMastersHealthy(u.Session, u.order[0]), gate.ComponentsRunning(u.Session, u.order[0]), gate.LeadersElected(u.Session))
 	}
 	return phase.Phase{Name: "ready", Gate: checks, GateTimeout: gate.RestartTimeout}
 }
@@ -103,7 +103,7 @@ func (u *Upgrade) noUnmanagedPods() phase.Check {
 		}
 		var refused []error
 		for _, node := range drained {
-			pods, err := client.Lost(ctx, node)
+			pods, err := client.UnmanagedPods(ctx, node)
 			if err != nil {
 				return err
 			}
@@ -197,7 +197,9 @@ func (u *Upgrade) configAgrees() phase.Check {
 		d := inventoryDiff(running.comparable, wanted)
 		edited := false
 		if diffRemovesLines(d) && !u.AcceptConfig {
-			ours, err := u.writtenByUs(ctx, func(documents []byte) (bool, error) { return kubeadm.Made(documents, []byte(running.document)) })
+			ours, err := u.writtenByUs(ctx, func(documents []byte) (bool, error) {
+				return kubeadm.MatchesDocuments(documents, []byte(running.document))
+			})
 			if err != nil {
 				return err
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -32,7 +33,7 @@ var (
 // InvalidatesCheckpoints reports whether the inventory invalidates a kubelet's checkpoints, or may have
 // done so in an interrupted upgrade.
 func (u *Upgrade) InvalidatesCheckpoints(ctx context.Context, h host.Reader, broken bool) (bool, error) {
-	config, err := h.ReadFile(ctx, kube.KubeletConfig)
+	config, err := h.ReadFile(ctx, kubehost.KubeletConfig)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -40,7 +41,7 @@ func (u *Upgrade) InvalidatesCheckpoints(ctx context.Context, h host.Reader, bro
 		return false, err
 	}
 	static := strings.Contains(strings.ToLower(string(config)), "managerpolicy: static")
-	fields, err := kubeadm.Owed(u.Cluster, kubeadm.KubeletGroup, config)
+	fields, err := kubeadm.PendingChanges(u.Cluster, kubeadm.KubeletGroup, config)
 	return static && broken || slices.ContainsFunc(fields, func(field string) bool {
 		field = field[:strings.IndexAny(field, ".:")]
 		return slices.Contains(managerPolicyFields, field) || static && slices.Contains(reservationFields, field)
@@ -76,22 +77,22 @@ func (u *Upgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]pha
 	if err != nil {
 		return nil, err
 	}
-	kubelet, err := h.ReadFile(ctx, kube.KubeletConfig)
+	kubelet, err := h.ReadFile(ctx, kubehost.KubeletConfig)
 	if err != nil {
 		return nil, err
 	}
-	fields, err := kubeadm.Owed(u.Cluster, kubeadm.KubeletGroup, kubelet)
+	fields, err := kubeadm.PendingChanges(u.Cluster, kubeadm.KubeletGroup, kubelet)
 	if err != nil {
-		return nil, failure.OnHost(ih.Name, fmt.Errorf("%s: %w", kube.KubeletConfig, err))
+		return nil, failure.OnHost(ih.Name, fmt.Errorf("%s: %w", kubehost.KubeletConfig, err))
 	}
 	var owed []phase.Change
 	if len(fields) > 0 {
-		owed = append(owed, phase.Change{Kind: phase.ChangeFile, Name: kube.KubeletConfig, Text: strings.Join(fields, "; ")})
+		owed = append(owed, phase.Change{Kind: phase.ChangeFile, Name: kubehost.KubeletConfig, Text: strings.Join(fields, "; ")})
 	}
 	if ih.Role != inventory.RoleControlPlane {
 		return owed, nil
 	}
-	unnamed, err := missingSANs(ctx, h, kubeadm.OwnNames(u.Cluster))
+	unnamed, err := missingSANs(ctx, h, kubeadm.ExtraSANs(u.Cluster))
 	if err != nil {
 		return nil, failure.OnHost(ih.Name, err)
 	}
@@ -106,17 +107,17 @@ func (u *Upgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]pha
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := kubeadm.ColumnSettings(document)
+	wanted, err := kubeadm.ControlPlaneSettings(document)
 	if err != nil {
 		return nil, err
 	}
 	if d := inventoryDiff(string(is), string(wanted)); d != "" {
-		owed = append(owed, phase.Change{Kind: phase.ChangeFile, Name: kube.ManifestDir, Diff: d})
+		owed = append(owed, phase.Change{Kind: phase.ChangeFile, Name: kubehost.ManifestDir, Diff: d})
 	}
 	return owed, nil
 }
 
-const APIServerCertPath = kube.PKIDir + "/apiserver.crt"
+const APIServerCertPath = kubehost.PKIDir + "/apiserver.crt"
 
 // missingSANs returns the names that a master's API server certificate does not cover.
 func missingSANs(ctx context.Context, h host.Reader, names []string) ([]string, error) {
@@ -138,7 +139,7 @@ func missingSANs(ctx context.Context, h host.Reader, names []string) ([]string, 
 func (u *Upgrade) staticPodSettings(ctx context.Context, h host.Reader) ([]byte, error) {
 	documents, err := h.ReadFile(ctx, layout.SettingsFile)
 	if err == nil {
-		settings, err := kubeadm.ColumnSettings(documents)
+		settings, err := kubeadm.ControlPlaneSettings(documents)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", layout.SettingsFile, err)
 		}
@@ -151,13 +152,13 @@ func (u *Upgrade) staticPodSettings(ctx context.Context, h host.Reader) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	return kubeadm.ColumnSettings([]byte(running.document))
+	return kubeadm.ControlPlaneSettings([]byte(running.document))
 }
 
 // The kubeadm documents from which the cluster's ConfigMaps were last written, on the
 // master that wrote them: one file for kubeadm and the kubelets, and one per addon.
 const (
-	appliedConfigDir  = kube.ConfigDir + "/stored"
+	appliedConfigDir  = kubehost.ConfigDir + "/stored"
 	appliedConfigFile = appliedConfigDir + "/cluster.yaml"
 )
 
@@ -170,7 +171,7 @@ func (u *Upgrade) writtenByUs(ctx context.Context, made func(documents []byte) (
 		if err != nil {
 			return false, err
 		}
-		for _, path := range []string{appliedConfigFile, appliedConfigDir + "/" + kube.KubeProxy + ".yaml", layout.SettingsFile, kube.InitConfig} {
+		for _, path := range []string{appliedConfigFile, appliedConfigDir + "/" + kube.KubeProxy + ".yaml", layout.SettingsFile, kubehost.InitConfig} {
 			documents, err := h.ReadFile(ctx, path)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
@@ -197,7 +198,7 @@ func (u *Upgrade) pendingFields(ctx context.Context, of node.ComponentConfig) ([
 	if err != nil {
 		return nil, err
 	}
-	owed, err := kubeadm.Owed(u.Cluster, of.Group, []byte(cm.Data[of.Key]))
+	owed, err := kubeadm.PendingChanges(u.Cluster, of.Group, []byte(cm.Data[of.Key]))
 	if err != nil {
 		return nil, fmt.Errorf("ConfigMap %s: %w", of.ConfigMap, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/session"
@@ -36,13 +36,13 @@ func withoutSettings(w *sim.World, c *inventory.Cluster) []string {
 	var lack []string
 	for _, ih := range c.Nodes() {
 		h := w.Host(ih.Name)
-		if text := string(h.Files[kube.KubeletConfig].Content); !strings.Contains(text, "maxPods: 200") {
+		if text := string(h.Files[kubehost.KubeletConfig].Content); !strings.Contains(text, "maxPods: 200") {
 			lack = append(lack, ih.Name+"'s kubelet has "+text)
 		}
 		if ih.Role != inventory.RoleControlPlane {
 			continue
 		}
-		if text := string(h.Files[kube.ManifestDir+"/kube-apiserver.yaml"].Content); !strings.Contains(text, "--max-requests-inflight=800") {
+		if text := string(h.Files[kubehost.ManifestDir+"/kube-apiserver.yaml"].Content); !strings.Contains(text, "--max-requests-inflight=800") {
 			lack = append(lack, ih.Name+"'s API server is started as "+text)
 		}
 		if block, _ := pem.Decode(h.Files[upgrade.APIServerCertPath].Content); !bytes.Contains(block.Bytes, []byte("api.example.com")) {
@@ -111,8 +111,8 @@ func TestUpgradePassesOverOldDocuments(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		h := w.Host("cp-1")
-		text := strings.ReplaceAll(string(h.Files[kube.InitConfig].Content), "kubeadm.k8s.io/v1beta4", "kubeadm.k8s.io/v1beta1")
-		h.Put(kube.InitConfig, 0o600, text)
+		text := strings.ReplaceAll(string(h.Files[kubehost.InitConfig].Content), "kubeadm.k8s.io/v1beta4", "kubeadm.k8s.io/v1beta1")
+		h.Put(kubehost.InitConfig, 0o600, text)
 		if !strings.Contains(text, "v1beta1") {
 			t.Fatalf("no version of kubeadm's API in\n%s", text)
 		}
@@ -148,7 +148,7 @@ func TestRepinned(t *testing.T) {
 			changed := *scenario.WithoutCA(c)
 			changed.Spec.Kubeadm.KubeletConfiguration = tt.wants
 			h := w.Host("cp-1")
-			h.Put(kube.KubeletConfig, 0o644, tt.runs)
+			h.Put(kubehost.KubeletConfig, 0o644, tt.runs)
 			w.Begin(t.Context(), nil)
 			u := &upgrade.Upgrade{Kit: &node.Kit{Session: &session.Session{Cluster: &changed}}}
 			if got, err := u.InvalidatesCheckpoints(t.Context(), h, tt.broken); err != nil || got != tt.want {

@@ -51,7 +51,7 @@ func (u *Upgrade) begin(ctx context.Context) (err error) {
 		return err
 	}
 	leader := ""
-	if m := u.Etcd.Look(ctx, etcd.Options{ReadOnly: true}); m.State.HasQuorum() {
+	if m := u.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}); m.State.HasQuorum() {
 		for _, member := range m.Members {
 			if member.Leader {
 				leader = member.Host
@@ -119,7 +119,7 @@ func (u *Upgrade) checkVersionSkew() error {
 	}
 	problems := release.Skew(apis, kubelets, to)
 	if tag := u.imageTag("etcd"); tag != "" {
-		problems = append(problems, release.EtcdCrossing(members, tag)...)
+		problems = append(problems, release.EtcdUpgradeProblems(members, tag)...)
 	}
 	var all []error
 	for _, p := range problems {

@@ -87,13 +87,13 @@ func (u *Upgrade) stages() []phase.Stage {
 		phase.One(u.preflightPhase()),
 		phase.One(u.ready()),
 		// One master at a time: unpacking loads its disk and CPU while it serves.
-		phase.InTurn(c.ControlPlanes(), u.stageBinaries),
+		phase.InSequence(c.ControlPlanes(), u.stageBinaries),
 		u.InTurn(c.ControlPlanes(), node.Images),
-		phase.AtOnce(c.Workers(), u.stageBinaries),
+		phase.InParallel(c.Workers(), u.stageBinaries),
 		u.AtOnce(c.Workers(), node.Images),
 		phase.One(node.EnsureSecrets(u.Kit)),
 		phase.One(controlplane.StoreClusterStateExisting(u.Session)),
-		phase.AtOnce(c.ControlPlanes(), u.saveKubernetesDir),
+		phase.InParallel(c.ControlPlanes(), u.saveKubernetesDir),
 		phase.One(u.backup()),
 		phase.One(u.readmitHealthy()),
 		phase.One(podnetwork.DNSBeforeDrains(u.Session)),
@@ -103,13 +103,13 @@ func (u *Upgrade) stages() []phase.Stage {
 	}
 	stages = append(stages, phase.One(u.addon(kube.CoreDNS)), phase.One(podnetwork.RollOutDNS(u.Session)), phase.One(u.addon(kube.KubeProxy)), phase.One(u.uploadConfig()),
 		phase.One(node.DeleteLeftoverTokens(u.Session)), phase.One(podnetwork.InstallPlugin(u.Kit)), phase.One(podnetwork.ReconcilePolicy(u.Kit, false)))
-	stages = append(stages, phase.InTurn(u.balancers, u.upgradePackages))
+	stages = append(stages, phase.InSequence(u.balancers, u.upgradePackages))
 	for batch := range slices.Chunk(c.Workers(), u.WorkersAtOnce) {
-		stages = append(stages, u.hookStage("before-host", u.Before, batch), phase.AtOnce(batch, u.drain), phase.AtOnce(batch, u.upgradePackages), phase.AtOnce(batch, u.upgradeWorker),
-			phase.AtOnce(batch, u.uncordon), u.hookStage("after-host", u.After, batch))
+		stages = append(stages, u.hookStage("before-host", u.Before, batch), phase.InParallel(batch, u.drain), phase.InParallel(batch, u.upgradePackages), phase.InParallel(batch, u.upgradeWorker),
+			phase.InParallel(batch, u.uncordon), u.hookStage("after-host", u.After, batch))
 	}
 	// Deleting large files loads the disk too.
-	stages = append(stages, phase.InTurn(c.ControlPlanes(), u.removeStaged), phase.AtOnce(c.Workers(), u.removeStaged))
+	stages = append(stages, phase.InSequence(c.ControlPlanes(), u.removeStaged), phase.InParallel(c.Workers(), u.removeStaged))
 	return append(stages, phase.One(controlplane.Verify(u.Kit)), phase.One(podnetwork.VerifyDataPath(u.Kit)), phase.One(podnetwork.VerifyPods(u.Session)))
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -68,7 +69,7 @@ func (u *Upgrade) kubeletAtVersion(ih inventory.Host, to string) phase.Check {
 		if err != nil {
 			return err
 		}
-		return client.KubeletIs(ctx, ih.Name, to)
+		return client.KubeletHasVersion(ctx, ih.Name, to)
 	}}
 }
 
@@ -87,18 +88,18 @@ done
 beside "$1"
 ` + controlplane.FreeSpaceFunction + `room /var/lib/kubelet
 [ ! -e ` + layout.UpgradeMarkerFile + ` ] || begun=yes
-cp -p -- ` + kube.KubeletConfig + ` ` + kube.KubeletConfig + `.ha-install
+cp -p -- ` + kubehost.KubeletConfig + ` ` + kubehost.KubeletConfig + `.ha-install
 ` + markUpgradeScript + `"$kubeadm" upgrade node --ignore-preflight-errors "$3" || {
-	mv -f -- ` + kube.KubeletConfig + `.ha-install ` + kube.KubeletConfig + `
+	mv -f -- ` + kubehost.KubeletConfig + `.ha-install ` + kubehost.KubeletConfig + `
 	[ -n "${begun-}" ] || rm -f -- ` + layout.UpgradeMarkerFile + `
 	exit 1
 }
-rm -f -- ` + kube.KubeletConfig + `.ha-install
+rm -f -- ` + kubehost.KubeletConfig + `.ha-install
 rm -rf -- /etc/kubernetes/tmp/kubeadm-kubelet-config*
 rmdir --ignore-fail-on-non-empty -- /etc/kubernetes/tmp || true
 trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
-unpin ` + kube.KubeletConfig + ` "$4"
+unpin ` + kubehost.KubeletConfig + ` "$4"
 settle "$1"
 systemctl daemon-reload
 if [ "$2" = restart ]; then systemctl restart containerd.service; fi
@@ -143,7 +144,7 @@ func (u *Upgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			return kube.RunStep(ctx, h, StepWorker, phase.Sayer(ctx), "sh", "-c", UpgradeWorkerScript, "sh", u.stageDir(), runtime,
+			return kubehost.RunStep(ctx, h, StepWorker, phase.Sayer(ctx), "sh", "-c", UpgradeWorkerScript, "sh", u.stageDir(), runtime,
 				strings.Join(u.Cluster.Spec.Preflight.IgnoreErrors, ","), u.unpinMode(ih))
 		},
 		Gate:        []phase.Check{gate.KubeletHealthy(u.Session, ih), u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)},

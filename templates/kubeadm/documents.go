@@ -22,10 +22,10 @@ import (
 // making and that nothing uses: joins get their own, just in time.
 const bootstrapTokenTTL = time.Minute
 
-// firstAnswer is how long kubeadm init waits for the API server's first response;
+// firstResponseTimeout is how long kubeadm init waits for the API server's first response;
 // it equals kubeadm's health timeout. The default of one minute counts from the
 // kubelet's start and is too short for slow machines.
-const firstAnswer = 4 * time.Minute
+const firstResponseTimeout = 4 * time.Minute
 
 // InitTokenDescription marks the unused token that kubeadm init creates.
 const InitTokenDescription = "made by kubeadm init and not used"
@@ -141,7 +141,7 @@ func initConfiguration(c *inventory.Cluster, h inventory.Host, o Init) (map[stri
 		LocalAPIEndpoint: localAPIEndpoint(h),
 		// It would print a token and commands that nobody should run.
 		SkipPhases: []string{"show-join-command"},
-		Timeouts:   &v1beta4.Timeouts{KubernetesAPICall: &metav1.Duration{Duration: firstAnswer}},
+		Timeouts:   &v1beta4.Timeouts{KubernetesAPICall: &metav1.Duration{Duration: firstResponseTimeout}},
 	})
 	if err != nil {
 		return nil, err

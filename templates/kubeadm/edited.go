@@ -76,10 +76,10 @@ func edits(is, will map[string]any) []string {
 	return edits
 }
 
-// Owed lists all differences between a running component configuration and the
+// PendingChanges lists all differences between a running component configuration and the
 // inventory: the Edits, new fields ("maxPods: will be set"), and explicit false
 // values ("failSwapOn: false, will be unset").
-func Owed(c *inventory.Cluster, group string, running []byte) ([]string, error) {
+func PendingChanges(c *inventory.Cluster, group string, running []byte) ([]string, error) {
 	wanted, err := stored(c, group)
 	if err != nil {
 		return nil, err

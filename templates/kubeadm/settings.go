@@ -12,8 +12,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// OwnNames returns the extra API server SANs that the inventory sets.
-func OwnNames(c *inventory.Cluster) []string {
+// ExtraSANs returns the extra API server SANs that the inventory sets.
+func ExtraSANs(c *inventory.Cluster) []string {
 	apiServer, _ := c.Spec.Kubeadm.ClusterConfiguration["apiServer"].(map[string]any)
 	list, _ := apiServer["certSANs"].([]any)
 	var names []string
@@ -23,15 +23,15 @@ func OwnNames(c *inventory.Cluster) []string {
 	return names
 }
 
-// ColumnSettings extracts the settings of the control plane components from kubeadm's documents
+// ControlPlaneSettings extracts the settings of the control plane components from kubeadm's documents
 // or ConfigMap. It normalizes them like ComparableConfiguration and omits the SANs.
-func ColumnSettings(documents []byte) ([]byte, error) {
-	settings, _, err := columnSettings(documents)
+func ControlPlaneSettings(documents []byte) ([]byte, error) {
+	settings, _, err := controlPlaneSettings(documents)
 	return settings, err
 }
 
-// columnSettings is like ColumnSettings, and also returns the SANs.
-func columnSettings(documents []byte) (settings []byte, names []string, err error) {
+// controlPlaneSettings is like ControlPlaneSettings, and also returns the SANs.
+func controlPlaneSettings(documents []byte) (settings []byte, names []string, err error) {
 	byKind, err := util.SplitConfigDocuments(documents)
 	if err != nil {
 		return nil, nil, err
@@ -52,14 +52,14 @@ func columnSettings(documents []byte) (settings []byte, names []string, err erro
 	return settings, names, err
 }
 
-// Made reports whether the running ClusterConfiguration matches the documents. It
+// MatchesDocuments reports whether the running ClusterConfiguration matches the documents. It
 // may have fewer SANs, because removing a master drops its names.
-func Made(documents, running []byte) (bool, error) {
-	of, given, err := columnSettings(documents)
+func MatchesDocuments(documents, running []byte) (bool, error) {
+	of, given, err := controlPlaneSettings(documents)
 	if err != nil {
 		return false, err
 	}
-	is, names, err := columnSettings(running)
+	is, names, err := controlPlaneSettings(running)
 	foreign := slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(given, name) })
 	return !foreign && bytes.Equal(of, is), err
 }

@@ -38,15 +38,15 @@ func TestMade(t *testing.T) {
 			if tt.from != "" && running == string(document) {
 				t.Fatalf("no %q in\n%s", tt.from, document)
 			}
-			if got, err := Made(given, []byte(running)); err != nil || got != tt.want {
+			if got, err := MatchesDocuments(given, []byte(running)); err != nil || got != tt.want {
 				t.Errorf("%v, %v; want %v", got, err, tt.want)
 			}
 		})
 	}
-	if d := cmp.Diff([]string{"api.example.com"}, OwnNames(c)); d != "" {
+	if d := cmp.Diff([]string{"api.example.com"}, ExtraSANs(c)); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
-	if names := OwnNames(clusters.Prod()); names != nil {
+	if names := ExtraSANs(clusters.Prod()); names != nil {
 		t.Errorf("an inventory without names of its own has %q", names)
 	}
 }
@@ -60,7 +60,7 @@ func TestOwed(t *testing.T) {
 	onDisk := string(running) + "containerRuntimeEndpoint: unix:///run/containerd/containerd.sock\nserverTLSBootstrap: true\ncpuCFSQuota: false\n"
 	onDisk = strings.Replace(onDisk, "containerRuntimeEndpoint: \"\"\n", "", 1)
 	c.Spec.Kubeadm.KubeletConfiguration = map[string]any{"maxPods": 200, "containerLogMaxSize": "10Mi", "containerRuntimeEndpoint": "unix:///var/run/containerd/containerd.sock"}
-	got, err := Owed(c, KubeletGroup, []byte(onDisk))
+	got, err := PendingChanges(c, KubeletGroup, []byte(onDisk))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,9 +49,9 @@ func unmet(path string, raw, want, is any) (paths []string) {
 		items, _ := want.([]any)
 		has, _ := is.([]any)
 		for i, item := range items {
-			own := slices.ContainsFunc(raw, func(r any) bool { return called(r, 0) == called(item, 0) })
+			own := slices.ContainsFunc(raw, func(r any) bool { return itemKey(r, 0) == itemKey(item, 0) })
 			if own && !slices.ContainsFunc(has, func(h any) bool { return reflect.DeepEqual(item, h) }) {
-				paths = append(paths, path+"["+called(item, i)+"]")
+				paths = append(paths, path+"["+itemKey(item, i)+"]")
 			}
 		}
 		return paths
@@ -62,8 +62,8 @@ func unmet(path string, raw, want, is any) (paths []string) {
 	return []string{path}
 }
 
-// called identifies a list item by its name, its scalar value, or else its index.
-func called(item any, i int) string {
+// itemKey identifies a list item by its name, its scalar value, or else its index.
+func itemKey(item any, i int) string {
 	switch item := item.(type) {
 	case map[string]any:
 		if name, ok := item["name"].(string); ok {

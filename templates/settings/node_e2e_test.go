@@ -21,6 +21,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -135,7 +136,7 @@ func bind(t *testing.T, from, to string, readOnly bool) {
 }
 
 func (n *node) pod(t *testing.T, name string) (pod corev1.Pod) {
-	manifest, err := os.ReadFile(n.root + kube.ManifestDir + "/" + name + ".yaml")
+	manifest, err := os.ReadFile(n.root + kubehost.ManifestDir + "/" + name + ".yaml")
 	must(t, err)
 	must(t, yaml.Unmarshal(manifest, &pod))
 	return pod
@@ -237,7 +238,7 @@ func (n *node) kubelet(t *testing.T) error {
 	must(t, os.MkdirAll(root+"/sys/fs/cgroup", 0o755))
 	must(t, filepath.WalkDir(root, func(path string, _ os.DirEntry, err error) error { return cmp.Or(err, os.Chown(path, nobody, nobody)) }))
 	bind(t, n.binary(t, "kubelet"), root+"/kubelet", true)
-	cmd := chrooted(t.Context(), root, "kubelet", "--config", kube.KubeletConfig, "--kubeconfig", kube.KubeletConf, "--hostname-override", "cp-1")
+	cmd := chrooted(t.Context(), root, "kubelet", "--config", kubehost.KubeletConfig, "--kubeconfig", kubehost.KubeletConf, "--hostname-override", "cp-1")
 	cmd.SysProcAttr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
 	out, err := cmd.CombinedOutput()
 	if strings.Contains(string(out), "validate CRI v1 runtime API") {

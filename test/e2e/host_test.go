@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/provision/sshhost"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -50,24 +52,24 @@ func hostContext(t *testing.T, limit time.Duration) context.Context {
 
 // hostConfig reaches the host as the product does, as a user with sudo,
 // through a line that the test can cut.
-func hostConfig(t *testing.T, l *lab.Lab) (host.Config, *line) {
+func hostConfig(t *testing.T, l *lab.Lab) (sshconn.Config, *line) {
 	t.Helper()
 	machine, err := l.Host(hostUnderTest)
 	if err != nil {
 		t.Fatal(err)
 	}
 	cut := newLine(t, net.JoinHostPort(machine.Address, "22"))
-	return host.Config{
+	return sshconn.Config{
 		Name: hostUnderTest, Address: "127.0.0.1", Port: cut.port(), HostKeyAlias: machine.Address,
 		User: "vagrant", KnownHosts: []string{l.KnownHosts()},
-		IdentityFiles: []host.Identity{{Path: l.Key(), Required: true}},
+		IdentityFiles: []sshconn.Identity{{Path: l.Key(), Required: true}},
 	}, cut
 }
 
-func hostDial(t *testing.T, l *lab.Lab) (*host.SSH, *line) {
+func hostDial(t *testing.T, l *lab.Lab) (*sshhost.SSH, *line) {
 	t.Helper()
 	cfg, cut := hostConfig(t, l)
-	h, err := host.Dial(hostContext(t, 30*time.Second), cfg)
+	h, err := sshhost.Dial(hostContext(t, 30*time.Second), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,7 +256,7 @@ func TestHostSaysWhatIsWrongWithSudo(t *testing.T) {
 		host.SudoMissing:  "mv /usr/bin/sudo /usr/bin/sudo.kept",
 	} {
 		exec(change)
-		_, err := host.Dial(hostContext(t, 30*time.Second), cfg)
+		_, err := sshhost.Dial(hostContext(t, 30*time.Second), cfg)
 		var sudo *host.SudoError
 		if !errors.As(err, &sudo) || sudo.Reason != reason {
 			t.Errorf("%s: %v", reason, err)
@@ -269,7 +271,7 @@ func TestHostKeyIsVerifiedThroughSSHD(t *testing.T) {
 	l := hostLab(t)
 	cfg, _ := hostConfig(t, l)
 	cfg.KnownHosts = nil
-	_, err := host.Dial(hostContext(t, 30*time.Second), cfg)
+	_, err := sshhost.Dial(hostContext(t, 30*time.Second), cfg)
 	var unknown *host.HostKeyError
 	if !errors.As(err, &unknown) || unknown.Changed() || !strings.HasPrefix(unknown.Fingerprint, "SHA256:") {
 		t.Errorf("%v", err)

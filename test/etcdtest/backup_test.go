@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // history makes a cluster's data: keys that were changed, deleted and made
@@ -58,8 +59,8 @@ func take(t *testing.T, c *Cluster, m *etcd.Members, dir string) (string, backup
 // takeAs is take at another time, with another manifest.
 func takeAs(t *testing.T, c *Cluster, m *etcd.Members, dir string, at time.Time, edit func(*backup.Manifest)) (string, backup.Manifest) {
 	t.Helper()
-	v := m.Look(bg, etcd.Options{Hash: true, Inputs: true, ReadOnly: true})
-	sources, err := etcd.SnapshotSources(v)
+	v := m.Probe(bg, etcd.Options{Hash: true, Inputs: true, ReadOnly: true})
+	sources, err := quorum.SnapshotSources(v)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +126,7 @@ func TestBackupOfWhatWasCompactedMeanwhile(t *testing.T) {
 	m := c.Connect()
 	c.Ready(m)
 	c.history(t, true)
-	v := m.Look(bg, etcd.Options{Hash: true, Inputs: true, ReadOnly: true})
+	v := m.Probe(bg, etcd.Options{Hash: true, Inputs: true, ReadOnly: true})
 	told := v.Members[0].Inputs.Hash
 	c.put(t, "/registry/later", "x")
 	if _, err := c.client(t).Compact(bg, told.Revision+1, clientv3.WithCompactPhysical()); err != nil {
@@ -254,7 +255,7 @@ func TestBackupWhileTheLeaderChanges(t *testing.T) {
 			m := c.Connect()
 			c.Ready(m)
 			c.large(t)
-			sources, err := etcd.SnapshotSources(m.Look(bg, etcd.Options{Hash: true, Inputs: true, ReadOnly: true}))
+			sources, err := quorum.SnapshotSources(m.Probe(bg, etcd.Options{Hash: true, Inputs: true, ReadOnly: true}))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -296,7 +297,7 @@ func TestBackupFromAMemberThatDies(t *testing.T) {
 	m := c.Connect()
 	c.Ready(m)
 	c.large(t)
-	sources, err := etcd.SnapshotSources(m.Look(bg, etcd.Options{ReadOnly: true}))
+	sources, err := quorum.SnapshotSources(m.Probe(bg, etcd.Options{ReadOnly: true}))
 	if err != nil {
 		t.Fatal(err)
 	}

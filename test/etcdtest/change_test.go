@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // TestGrowToThree is what apply does: one member at a time, learner first,
@@ -23,8 +24,8 @@ func TestGrowToThree(t *testing.T) {
 		ctx, cancel := context.WithTimeout(bg, 30*time.Second)
 		defer cancel()
 		began := time.Now()
-		add := etcd.Operation{Kind: etcd.OpAddLearner, Host: name, PeerURL: h.PeerURL, HostEmpty: true}
-		if _, err := m.Do(ctx, add, etcd.Want{Voters: n + 1, AllHealthy: true}, 30*time.Second); err != nil {
+		add := quorum.Operation{Kind: quorum.OpAddLearner, Host: name, PeerURL: h.PeerURL, HostEmpty: true}
+		if _, err := m.Do(ctx, add, quorum.Want{Voters: n + 1, AllHealthy: true}, 30*time.Second); err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("%s: added after %s", name, time.Since(began))
@@ -32,31 +33,31 @@ func TestGrowToThree(t *testing.T) {
 		if err != nil || !l.Learner {
 			t.Fatalf("adding again is not success: %v %v", l, err)
 		}
-		if _, err := m.Gate(ctx, etcd.Want{Voters: n + 1}, 20*time.Second); err == nil {
+		if _, err := m.Gate(ctx, quorum.Want{Voters: n + 1}, 20*time.Second); err == nil {
 			t.Fatal("the gate passed a learner")
 		}
-		v := m.Look(ctx, etcd.Options{})
-		if r := row(t, v, name); r.State != etcd.MemberUnnamed || v.Voters != n+1 || v.Learners != 1 {
+		v := m.Probe(ctx, etcd.Options{})
+		if r := row(t, v, name); r.State != quorum.MemberUnnamed || v.Voters != n+1 || v.Learners != 1 {
 			t.Errorf("listed, not started: %+v", r)
 		}
 		if err := h.Join(listOf(t, m)); err != nil {
 			t.Fatal(err)
 		}
-		promote := etcd.Operation{Kind: etcd.OpPromote, PeerURL: h.PeerURL}
-		if _, err := m.Do(ctx, promote, etcd.Want{Voters: n + 1, Learners: etcd.AnyLearners}, 20*time.Second); err != nil {
+		promote := quorum.Operation{Kind: quorum.OpPromote, PeerURL: h.PeerURL}
+		if _, err := m.Do(ctx, promote, quorum.Want{Voters: n + 1, Learners: quorum.AnyLearners}, 20*time.Second); err != nil {
 			t.Fatal(err)
 		}
 		if err := m.Promote(ctx, l.ID); err != nil {
 			t.Errorf("promoting a voter is not success: %v", err)
 		}
-		if _, err := m.Gate(ctx, etcd.Want{Voters: n + 2, AllHealthy: true, Hash: true}, 20*time.Second); err != nil {
+		if _, err := m.Gate(ctx, quorum.Want{Voters: n + 2, AllHealthy: true, Hash: true}, 20*time.Second); err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("%s: voter after %s", name, time.Since(began))
 	}
 }
 
-func listOf(t *testing.T, m *etcd.Members) []etcd.Listed {
+func listOf(t *testing.T, m *etcd.Members) []quorum.Listed {
 	t.Helper()
 	for range 50 {
 		for _, v := range m.Observe(bg, etcd.Options{ReadOnly: true}).Views {
@@ -80,8 +81,8 @@ func TestFault9GhostVoterIsRefusedAtOnceAndRemovedByID(t *testing.T) {
 	m := etcd.NewMembers([]etcd.Target{c.Target(c.Member("cp-1")), c.Target(c.Member("cp-2"))}, nil)
 	defer m.Close()
 	began := time.Now()
-	v, err := m.Gate(bg, etcd.Want{}, time.Minute)
-	var q *etcd.QuorumError
+	v, err := m.Gate(bg, quorum.Want{}, time.Minute)
+	var q *quorum.Error
 	if !errors.As(err, &q) || time.Since(began) > 10*time.Second {
 		t.Fatalf("after %s: %v", time.Since(began), err)
 	}
@@ -89,15 +90,15 @@ func TestFault9GhostVoterIsRefusedAtOnceAndRemovedByID(t *testing.T) {
 	if r, _ := v.Find(id, ""); !r.Ghost || !r.Healthy || v.Voters != 3 || v.Healthy != 3 {
 		t.Errorf("a live ghost: %+v, %s", r, v.Numbers)
 	}
-	op := etcd.Operation{Kind: etcd.OpRemoveLive, ID: id}
-	if _, err := m.Do(bg, op, etcd.Want{}, 20*time.Second); err != nil {
+	op := quorum.Operation{Kind: quorum.OpRemoveLive, ID: id}
+	if _, err := m.Do(bg, op, quorum.Want{}, 20*time.Second); err != nil {
 		t.Fatal(err)
 	}
 	ghost.Stop()
 	if err := m.Remove(bg, id); err != nil {
 		t.Errorf("removing again is not success: %v", err)
 	}
-	if _, err := m.Gate(bg, etcd.Want{Voters: 2, AllHealthy: true}, 20*time.Second); err != nil {
+	if _, err := m.Gate(bg, quorum.Want{Voters: 2, AllHealthy: true}, 20*time.Second); err != nil {
 		t.Error(err)
 	}
 }
@@ -111,7 +112,7 @@ func TestChangesAskBefore(t *testing.T) {
 	lost := errors.New("the lock is another's")
 	m := etcd.NewMembers(c.Targets(), func(context.Context) error { return lost })
 	defer m.Close()
-	v, err := m.Gate(bg, etcd.Want{Voters: 3, AllHealthy: true}, time.Minute)
+	v, err := m.Gate(bg, quorum.Want{Voters: 3, AllHealthy: true}, time.Minute)
 	if err != nil {
 		t.Fatalf("looking is free: %v", err)
 	}
@@ -123,7 +124,7 @@ func TestChangesAskBefore(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if after, err := m.Gate(bg, etcd.Want{Voters: 3, AllHealthy: true}, time.Minute); err != nil || after.LeaderID != v.LeaderID {
+	if after, err := m.Gate(bg, quorum.Want{Voters: 3, AllHealthy: true}, time.Minute); err != nil || after.LeaderID != v.LeaderID {
 		t.Errorf("something was changed: %v", err)
 	}
 }
@@ -144,8 +145,8 @@ func TestLeaderIsMovedAndRemoved(t *testing.T) {
 			t.Error("the leader is the same")
 		}
 	}
-	op := etcd.Operation{Kind: etcd.OpRemoveLive, ID: v.LeaderID}
-	if _, err := m.Do(bg, op, etcd.Want{}, 20*time.Second); err != nil {
+	op := quorum.Operation{Kind: quorum.OpRemoveLive, ID: v.LeaderID}
+	if _, err := m.Do(bg, op, quorum.Want{}, 20*time.Second); err != nil {
 		t.Fatal(err)
 	}
 	for _, h := range c.Members {
@@ -154,7 +155,7 @@ func TestLeaderIsMovedAndRemoved(t *testing.T) {
 			break
 		}
 	}
-	eventually(t, m, 10*time.Second, "two voters", func(v etcd.Verdict) bool { return v.Voters == 2 && v.Healthy == 2 })
+	eventually(t, m, 10*time.Second, "two voters", func(v quorum.Verdict) bool { return v.Voters == 2 && v.Healthy == 2 })
 }
 
 func TestSnapshotOfARealMember(t *testing.T) {
@@ -163,7 +164,7 @@ func TestSnapshotOfARealMember(t *testing.T) {
 	m := c.Connect()
 	v := c.Ready(m)
 	c.put(t, "/registry/a", "b")
-	sources, err := etcd.SnapshotSources(v)
+	sources, err := quorum.SnapshotSources(v)
 	if err != nil || len(sources) != 3 || !sources[2].Leader {
 		t.Fatalf("%v: %+v", err, sources)
 	}
@@ -204,21 +205,21 @@ func TestTwoOfFiveLost(t *testing.T) {
 	m := c.Connect()
 	c.Ready(m)
 	c.put(t, "/registry/a", "b")
-	dead, ids := []string{"cp-1", "cp-4"}, map[string]etcd.MemberID{}
+	dead, ids := []string{"cp-1", "cp-4"}, map[string]quorum.MemberID{}
 	for _, name := range dead {
 		ids[name] = c.Member(name).ID()
 		c.Member(name).Stop()
 	}
 	numbers := func(want string) {
 		t.Helper()
-		eventually(t, m, 20*time.Second, want, func(v etcd.Verdict) bool { return v.State.HasQuorum() && v.Numbers.String() == want })
+		eventually(t, m, 20*time.Second, want, func(v quorum.Verdict) bool { return v.State.HasQuorum() && v.Numbers.String() == want })
 	}
 	newcomer := c.Add("cp-6")
 	living := []etcd.Target{c.Target(c.Member("cp-2")), c.Target(c.Member("cp-3")), c.Target(c.Member("cp-5"))}
 	noneYet := func() {
 		t.Helper()
-		add := etcd.Operation{Kind: etcd.OpAddLearner, Host: newcomer.Name, PeerURL: newcomer.PeerURL, HostEmpty: true}
-		if d := etcd.Project(m.Look(bg, etcd.Options{}), add); d.Allowed {
+		add := quorum.Operation{Kind: quorum.OpAddLearner, Host: newcomer.Name, PeerURL: newcomer.PeerURL, HostEmpty: true}
+		if d := quorum.Project(m.Probe(bg, etcd.Options{}), add); d.Allowed {
 			t.Errorf("the gate would add a learner: %s", d.Reason)
 		}
 		for try := 1; ; try++ { // on a busy machine the member list alone may take as long
@@ -237,12 +238,12 @@ func TestTwoOfFiveLost(t *testing.T) {
 	for i, after := range []string{"voters 4  quorum 3  healthy 3  can lose 0", "voters 3  quorum 2  healthy 3  can lose 1"} {
 		noneYet()
 		id := ids[dead[i]]
-		op := etcd.Operation{Kind: etcd.OpRemoveDead, ID: id, Fenced: true}
-		if d := etcd.Project(m.Look(bg, etcd.Options{}), op); d.Allowed || !strings.Contains(d.Reason, "the minimum is 2m0s") || d.After.String() != after {
+		op := quorum.Operation{Kind: quorum.OpRemoveDead, ID: id, Fenced: true}
+		if d := quorum.Project(m.Probe(bg, etcd.Options{}), op); d.Allowed || !strings.Contains(d.Reason, "the minimum is 2m0s") || d.After.String() != after {
 			t.Errorf("before it is proven dead: allowed %t, %s; after %s", d.Allowed, d.Reason, d.After)
 		}
-		op.Kind = etcd.OpRemoveLive // nobody waits for two minutes here; the arithmetic is the same
-		if _, err := m.Do(bg, op, etcd.Want{}, 20*time.Second); err != nil {
+		op.Kind = quorum.OpRemoveLive // nobody waits for two minutes here; the arithmetic is the same
+		if _, err := m.Do(bg, op, quorum.Want{}, 20*time.Second); err != nil {
 			t.Fatal(err)
 		}
 		numbers(after)
@@ -251,21 +252,21 @@ func TestTwoOfFiveLost(t *testing.T) {
 		living = append(living, c.Target(h))
 		m := etcd.NewMembers(living, nil)
 		defer m.Close()
-		add := etcd.Operation{Kind: etcd.OpAddLearner, Host: h.Name, PeerURL: h.PeerURL, HostEmpty: true}
-		if _, err := m.Do(bg, add, etcd.Want{Voters: 3 + n, AllHealthy: true}, 30*time.Second); err != nil {
+		add := quorum.Operation{Kind: quorum.OpAddLearner, Host: h.Name, PeerURL: h.PeerURL, HostEmpty: true}
+		if _, err := m.Do(bg, add, quorum.Want{Voters: 3 + n, AllHealthy: true}, 30*time.Second); err != nil {
 			t.Fatal(err)
 		}
 		if err := h.Join(listOf(t, m)); err != nil {
 			t.Fatal(err)
 		}
-		promote := etcd.Operation{Kind: etcd.OpPromote, PeerURL: h.PeerURL}
-		if _, err := m.Do(bg, promote, etcd.Want{Learners: etcd.AnyLearners}, 30*time.Second); err != nil {
+		promote := quorum.Operation{Kind: quorum.OpPromote, PeerURL: h.PeerURL}
+		if _, err := m.Do(bg, promote, quorum.Want{Learners: quorum.AnyLearners}, 30*time.Second); err != nil {
 			t.Fatal(err)
 		}
 	}
 	all := etcd.NewMembers(living, nil)
 	defer all.Close()
-	if v, err := all.Gate(bg, etcd.Want{Voters: 5, AllHealthy: true, Hash: true}, 30*time.Second); err != nil || v.CanLose != 2 {
+	if v, err := all.Gate(bg, quorum.Want{Voters: 5, AllHealthy: true, Hash: true}, 30*time.Second); err != nil || v.CanLose != 2 {
 		t.Errorf("in the end: %s, %v", v.Numbers, err)
 	}
 }

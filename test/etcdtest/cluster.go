@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // Cluster is a set of members that share a CA and a network.
@@ -121,7 +122,7 @@ func (c *Cluster) Member(name string) *Member {
 }
 
 // Join starts a member that was listed before: initial-cluster-state existing.
-func (m *Member) Join(list []etcd.Listed) error {
+func (m *Member) Join(list []quorum.Listed) error {
 	var initial []string
 	for _, l := range list {
 		for _, o := range m.c.Members {
@@ -157,7 +158,7 @@ func (m *Member) Stop() {
 }
 
 // ID is the member's ID.
-func (m *Member) ID() etcd.MemberID { return etcd.MemberID(m.etcd.Server.MemberID()) }
+func (m *Member) ID() quorum.MemberID { return quorum.MemberID(m.etcd.Server.MemberID()) }
 
 func (m *Member) start() error {
 	m.c.Net.end(m, false)
@@ -220,11 +221,11 @@ func (c *Cluster) Connect() *etcd.Members {
 }
 
 // Ready waits until a gate for all present voters passes.
-func (c *Cluster) Ready(m *etcd.Members) etcd.Verdict {
+func (c *Cluster) Ready(m *etcd.Members) quorum.Verdict {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	v, err := m.Gate(ctx, etcd.Want{AllHealthy: true, Learners: etcd.AnyLearners}, 30*time.Second)
+	v, err := m.Gate(ctx, quorum.Want{AllHealthy: true, Learners: quorum.AnyLearners}, 30*time.Second)
 	if err != nil {
 		c.t.Fatal(err)
 	}

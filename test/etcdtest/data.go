@@ -112,18 +112,18 @@ func (c *Cluster) makeRoom(t testing.TB, m *etcd.Members) {
 		t.Error("what is to come was compacted")
 	}
 	for _, one := range c.Members {
-		before, err := m.Ask(ctx, one.Name)
+		before, err := m.MemberStatus(ctx, one.Name)
 		if err == nil {
 			err = m.Defragment(ctx, one.Name)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if after, err := m.Ask(ctx, one.Name); err != nil || after.DBSize*2 > before.DBSize {
+		if after, err := m.MemberStatus(ctx, one.Name); err != nil || after.DBSize*2 > before.DBSize {
 			t.Errorf("%s: the database had %d bytes, it has %d: %v", one.Name, before.DBSize, after.DBSize, err)
 		}
 	}
-	for _, alarm := range m.Look(ctx, etcd.Options{ReadOnly: true}).Alarms {
+	for _, alarm := range m.Probe(ctx, etcd.Options{ReadOnly: true}).Alarms {
 		for range 2 {
 			if err := m.Disarm(ctx, alarm); err != nil {
 				t.Fatal(err)

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 var bg = context.Background()
 
-func row(t *testing.T, v etcd.Verdict, name string) etcd.Member {
+func row(t *testing.T, v quorum.Verdict, name string) quorum.Member {
 	t.Helper()
 	for _, m := range v.Members {
 		if m.Name == name || m.Host == name {
@@ -21,15 +22,15 @@ func row(t *testing.T, v etcd.Verdict, name string) etcd.Member {
 		}
 	}
 	t.Fatalf("no row for %s in %v", name, v.Members)
-	return etcd.Member{}
+	return quorum.Member{}
 }
 
 // eventually looks until the verdict is as wanted.
-func eventually(t *testing.T, m *etcd.Members, within time.Duration, what string, ok func(etcd.Verdict) bool) etcd.Verdict {
+func eventually(t *testing.T, m *etcd.Members, within time.Duration, what string, ok func(quorum.Verdict) bool) quorum.Verdict {
 	t.Helper()
 	began := time.Now()
 	for {
-		v := m.Look(bg, etcd.Options{})
+		v := m.Probe(bg, etcd.Options{})
 		if ok(v) {
 			t.Logf("%s: after %s", what, time.Since(began).Round(time.Millisecond))
 			return v
@@ -50,29 +51,29 @@ func TestFault4EtcdKilled(t *testing.T) {
 	c.Ready(m)
 
 	c.Member("cp-3").Stop()
-	v := eventually(t, m, 10*time.Second, "one dead: DEGRADED", func(v etcd.Verdict) bool { return v.State == etcd.Degraded })
-	if r := row(t, v, "cp-3"); r.State != etcd.MemberDead || r.Healthy || !strings.Contains(r.Why, "2379 refused from") || !strings.Contains(r.Why, "cp-3") {
+	v := eventually(t, m, 10*time.Second, "one dead: DEGRADED", func(v quorum.Verdict) bool { return v.State == quorum.Degraded })
+	if r := row(t, v, "cp-3"); r.State != quorum.MemberDead || r.Healthy || !strings.Contains(r.Why, "2379 refused from") || !strings.Contains(r.Why, "cp-3") {
 		t.Errorf("cp-3: %+v", r)
 	}
-	restart := etcd.Operation{Kind: etcd.OpRestart, Host: "cp-2", PeerURL: c.Member("cp-2").PeerURL}
-	_, err := m.Gate(bg, etcd.Want{Op: &restart}, 8*time.Second)
-	var q *etcd.QuorumError
+	restart := quorum.Operation{Kind: quorum.OpRestart, Host: "cp-2", PeerURL: c.Member("cp-2").PeerURL}
+	_, err := m.Gate(bg, quorum.Want{Op: &restart}, 8*time.Second)
+	var q *quorum.Error
 	if !errors.As(err, &q) || !errors.Is(err, context.DeadlineExceeded) || q.Decision == nil || q.Decision.After.Healthy != 1 {
 		t.Errorf("restarting a healthy one of two: %v", err)
 	}
 	t.Logf("\n%v", err)
 
 	c.Member("cp-2").Stop()
-	v = eventually(t, m, 10*time.Second, "two dead: NO QUORUM", func(v etcd.Verdict) bool { return v.State == etcd.NoQuorum })
+	v = eventually(t, m, 10*time.Second, "two dead: NO QUORUM", func(v quorum.Verdict) bool { return v.State == quorum.NoQuorum })
 	if v.Voters != 3 || v.Quorum != 2 || v.Proven {
 		t.Errorf("%+v", v.Numbers)
 	}
 	began := time.Now()
-	v = m.Look(bg, etcd.Options{})
+	v = m.Probe(bg, etcd.Options{})
 	if took := time.Since(began); took > 4*time.Second {
 		t.Errorf("a look without quorum took %s", took)
 	}
-	if _, err := m.Gate(bg, etcd.Want{}, time.Second); !errors.As(err, &q) || q.Verdict.State != etcd.NoQuorum {
+	if _, err := m.Gate(bg, quorum.Want{}, time.Second); !errors.As(err, &q) || q.Verdict.State != quorum.NoQuorum {
 		t.Errorf("gate without quorum: %v", err)
 	}
 }
@@ -85,21 +86,21 @@ func TestFault23HungMemberIsFoundAndDelaysNobody(t *testing.T) {
 	c.Net.Freeze(c.Member("cp-2"))
 	for _, which := range []string{"on an open connection", "on a new connection"} {
 		began := time.Now()
-		v := m.Look(bg, etcd.Options{})
+		v := m.Probe(bg, etcd.Options{})
 		took := time.Since(began)
 		t.Logf("hung %s: found in %s: %s", which, took, row(t, v, "cp-2").Why)
 		if took > 7*time.Second {
 			t.Errorf("took %s", took)
 		}
-		if r := row(t, v, "cp-2"); r.State != etcd.MemberHung {
+		if r := row(t, v, "cp-2"); r.State != quorum.MemberHung {
 			t.Errorf("cp-2: %s %s", r.State, r.Why)
 		}
-		if v.State != etcd.Degraded || v.Healthy != 2 {
+		if v.State != quorum.Degraded || v.Healthy != 2 {
 			t.Errorf("%s %s %v", v.State, v.Numbers, v.Reasons)
 		}
 	}
 	c.Net.Thaw(c.Member("cp-2"))
-	eventually(t, m, 5*time.Second, "thawed", func(v etcd.Verdict) bool { return v.State == etcd.Pass })
+	eventually(t, m, 5*time.Second, "thawed", func(v quorum.Verdict) bool { return v.State == quorum.Pass })
 }
 
 // A leader that hangs does not say how far it is. Its followers are asked one after the other
@@ -122,9 +123,9 @@ func TestFault23FollowersOfAHungLeaderAreNotBehind(t *testing.T) {
 		c.put(t, "/registry/between", "x")
 		c.Net.Thaw(late)
 	})
-	v := m.Look(bg, etcd.Options{})
+	v := m.Probe(bg, etcd.Options{})
 	write.Wait()
-	if v.State != etcd.Degraded || v.Healthy != 2 {
+	if v.State != quorum.Degraded || v.Healthy != 2 {
 		t.Errorf("%s hangs: %s %s %v", leader, v.State, v.Numbers, v.Reasons)
 	}
 }
@@ -136,21 +137,21 @@ func TestSSHDownIsNotEtcdDown(t *testing.T) {
 	c.Ready(m)
 	m.Forget("cp-3")
 	c.Net.SSHDown("cp-3", true)
-	v := m.Look(bg, etcd.Options{})
+	v := m.Probe(bg, etcd.Options{})
 	r := row(t, v, "cp-3")
-	if v.State != etcd.Pass || !r.Healthy || r.Via == "" || !strings.Contains(r.Why, "ssh: ") {
+	if v.State != quorum.Pass || !r.Healthy || r.Via == "" || !strings.Contains(r.Why, "ssh: ") {
 		t.Errorf("%s, cp-3: %+v", v.State, r)
 	}
 	c.Member("cp-3").Stop() // now the host is off
 	m.Forget(r.Via)
-	v = eventually(t, m, 5*time.Second, "powered off", func(v etcd.Verdict) bool { return row(t, v, "cp-3").State == etcd.MemberDead })
+	v = eventually(t, m, 5*time.Second, "powered off", func(v quorum.Verdict) bool { return row(t, v, "cp-3").State == quorum.MemberDead })
 	r = row(t, v, "cp-3")
 	if !r.HostDown || !strings.Contains(r.Why, "ssh: ") || !strings.Contains(r.Why, "2379 refused from cp-1, cp-2") {
 		t.Errorf("cp-3: %+v", r)
 	}
-	restart := etcd.Operation{Kind: etcd.OpRestart, PeerURL: c.Member("cp-2").PeerURL}
+	restart := quorum.Operation{Kind: quorum.OpRestart, PeerURL: c.Member("cp-2").PeerURL}
 	began := time.Now()
-	if _, err := m.Gate(bg, etcd.Want{Op: &restart}, time.Minute); err == nil || time.Since(began) > 6*time.Second {
+	if _, err := m.Gate(bg, quorum.Want{Op: &restart}, time.Minute); err == nil || time.Since(began) > 6*time.Second {
 		t.Errorf("host gone: refused after %s: %v", time.Since(began), err)
 	}
 
@@ -158,7 +159,7 @@ func TestSSHDownIsNotEtcdDown(t *testing.T) {
 		c.Net.SSHDown(h.Name, true)
 		m.Forget(h.Name)
 	}
-	if v := m.Look(bg, etcd.Options{}); v.State != etcd.Unknown || v.Voters != 3 {
+	if v := m.Probe(bg, etcd.Options{}); v.State != quorum.Unknown || v.Voters != 3 {
 		t.Errorf("nothing reachable: %s %s", v.State, v.Numbers)
 	}
 }
@@ -172,9 +173,9 @@ func TestForeignCertificateIsSaidSo(t *testing.T) {
 	m := etcd.NewMembers([]etcd.Target{target}, nil)
 	defer m.Close()
 	began := time.Now()
-	v := m.Look(bg, etcd.Options{})
+	v := m.Probe(bg, etcd.Options{})
 	r := row(t, v, "cp-1")
-	if r.State != etcd.MemberUnverified || !strings.Contains(r.Why, "certificate") || v.State != etcd.Unknown || time.Since(began) > 4*time.Second {
+	if r.State != quorum.MemberUnverified || !strings.Contains(r.Why, "certificate") || v.State != quorum.Unknown || time.Since(began) > 4*time.Second {
 		t.Errorf("%s, %s %s, after %s", v.State, r.State, r.Why, time.Since(began))
 	}
 	t.Log(v.State, r.Why)
@@ -189,9 +190,9 @@ func TestAnotherClusterOnAHostIsSplit(t *testing.T) {
 	}
 	m := c.Connect()
 	began := time.Now()
-	v, err := m.Gate(bg, etcd.Want{}, time.Minute)
-	var q *etcd.QuorumError
-	if !errors.As(err, &q) || v.State != etcd.Split || time.Since(began) > 10*time.Second {
+	v, err := m.Gate(bg, quorum.Want{}, time.Minute)
+	var q *quorum.Error
+	if !errors.As(err, &q) || v.State != quorum.Split || time.Since(began) > 10*time.Second {
 		t.Fatalf("%s after %s: %v", v.State, time.Since(began), err)
 	}
 	t.Log(err)
@@ -211,24 +212,24 @@ func TestFault12AMemberOfBeforeARestoreIsForeign(t *testing.T) {
 	}
 	old := c.Member("cp-3")
 	old.Stop()
-	eventually(t, m, 15*time.Second, "a leader without cp-3", func(v etcd.Verdict) bool { return v.State == etcd.Degraded && v.Healthy == 2 })
+	eventually(t, m, 15*time.Second, "a leader without cp-3", func(v quorum.Verdict) bool { return v.State == quorum.Degraded && v.Healthy == 2 })
 	old.Dir, before["cp-3"] = before["cp-3"], old.Dir
 	if err := old.Restart(); err != nil {
 		t.Fatal(err)
 	}
 	// On a busy machine a single look may find the others slow, too.
-	v := eventually(t, m, 15*time.Second, "foreign", func(v etcd.Verdict) bool {
-		return row(t, v, "cp-3").State == etcd.MemberForeign && v.Healthy == 2
+	v := eventually(t, m, 15*time.Second, "foreign", func(v quorum.Verdict) bool {
+		return row(t, v, "cp-3").State == quorum.MemberForeign && v.Healthy == 2
 	})
 	if r := row(t, v, "cp-3"); r.Healthy || !strings.Contains(r.Why, was.String()) {
 		t.Errorf("cp-3: %+v", r)
 	}
-	if v.State != etcd.Degraded || v.ClusterID != is {
+	if v.State != quorum.Degraded || v.ClusterID != is {
 		t.Errorf("%s, %v, cluster %s: %v", v.State, v.Numbers, v.ClusterID, v.Reasons)
 	}
 	began := time.Now()
-	var q *etcd.QuorumError
-	if _, err := m.Gate(bg, etcd.Want{AllHealthy: true}, time.Minute); !errors.As(err, &q) || time.Since(began) > 20*time.Second || !strings.Contains(q.Run, "replace INVENTORY cp-3") {
+	var q *quorum.Error
+	if _, err := m.Gate(bg, quorum.Want{AllHealthy: true}, time.Minute); !errors.As(err, &q) || time.Since(began) > 20*time.Second || !strings.Contains(q.Run, "replace INVENTORY cp-3") {
 		t.Errorf("a gate that no waiting opens: after %s, %v", time.Since(began), err)
 	}
 	// With its own data again it is one of them, and all have the same.
@@ -248,9 +249,9 @@ func TestFault24NoSpaceAlarm(t *testing.T) {
 	m := c.Connect()
 	c.Ready(m)
 	c.fill(t)
-	v := eventually(t, m, 5*time.Second, "NOSPACE", func(v etcd.Verdict) bool { return len(v.Alarms) > 0 })
+	v := eventually(t, m, 5*time.Second, "NOSPACE", func(v quorum.Verdict) bool { return len(v.Alarms) > 0 })
 	t.Logf("%s %v\n%v", v.State, v.Reasons, v.Warnings)
-	if v.State == etcd.Pass || v.State == etcd.Split {
+	if v.State == quorum.Pass || v.State == quorum.Split {
 		t.Errorf("state %s", v.State)
 	}
 	for _, a := range v.Alarms {
@@ -261,12 +262,12 @@ func TestFault24NoSpaceAlarm(t *testing.T) {
 	}
 	one := v.Alarms[0].Member
 	bearer, _ := v.Find(one, "")
-	for _, op := range []etcd.Operation{
-		{Kind: etcd.OpRestart, PeerURL: c.Member("cp-2").PeerURL},
-		{Kind: etcd.OpAddLearner, Host: "cp-4", PeerURL: "https://127.0.0.1:1", HostEmpty: true},
-		{Kind: etcd.OpRemoveLive, PeerURL: c.Member("cp-3").PeerURL},
+	for _, op := range []quorum.Operation{
+		{Kind: quorum.OpRestart, PeerURL: c.Member("cp-2").PeerURL},
+		{Kind: quorum.OpAddLearner, Host: "cp-4", PeerURL: "https://127.0.0.1:1", HostEmpty: true},
+		{Kind: quorum.OpRemoveLive, PeerURL: c.Member("cp-3").PeerURL},
 	} {
-		err := etcd.Project(v, op).Err(v)
+		err := quorum.Project(v, op).Err(v)
 		if err == nil || !strings.Contains(err.Error(), "alarm") || !strings.Contains(err.Error(), "ha-install etcd alarms disarm") {
 			t.Errorf("%s under an alarm: %v", op, err)
 		}
@@ -274,19 +275,19 @@ func TestFault24NoSpaceAlarm(t *testing.T) {
 	if all := strings.Join(append(v.Warnings, v.Reasons...), "\n"); !strings.Contains(all, bearer.Name) || !strings.Contains(all, "NOSPACE alarm of member "+one.String()) {
 		t.Errorf("%s (%s) is not named:\n%s", bearer.Name, one, all)
 	}
-	if err := etcd.Project(v, etcd.Operation{Kind: etcd.OpDefragment, PeerURL: bearer.PeerURL}).Err(v); err == nil || !strings.Contains(err.Error(), "ha-install etcd alarms disarm") {
+	if err := quorum.Project(v, quorum.Operation{Kind: quorum.OpDefragment, PeerURL: bearer.PeerURL}).Err(v); err == nil || !strings.Contains(err.Error(), "ha-install etcd alarms disarm") {
 		t.Errorf("to defragment its bearer alone: %v", err)
 	}
 	// What is done about it has gates that take everything into account but this.
-	despite := etcd.Want{AllHealthy: true, NoSpace: true, Op: &etcd.Operation{Kind: etcd.OpDefragment, PeerURL: bearer.PeerURL}}
+	despite := quorum.Want{AllHealthy: true, NoSpace: true, Op: &quorum.Operation{Kind: quorum.OpDefragment, PeerURL: bearer.PeerURL}}
 	if now, err := m.Gate(bg, despite, 10*time.Second); err != nil || !strings.Contains(strings.Join(now.Warnings, "\n"), "no write is accepted") {
 		t.Errorf("%v, warnings %q", err, now.Warnings)
 	}
-	if _, err := m.Gate(bg, etcd.Want{AllHealthy: true}, time.Second); err == nil {
+	if _, err := m.Gate(bg, quorum.Want{AllHealthy: true}, time.Second); err == nil {
 		t.Error("a gate that does not know of the alarm passes")
 	}
 	c.makeRoom(t, m)
-	if now := c.Ready(m); now.State != etcd.Pass || len(now.Alarms) != 0 {
+	if now := c.Ready(m); now.State != quorum.Pass || len(now.Alarms) != 0 {
 		t.Errorf("after the remedy that was shown: %s, alarms %v", now.State, now.Alarms)
 	}
 }
@@ -301,26 +302,26 @@ func TestFault25DivergedData(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.tamper(t, c.Member("cp-2"), "truth", "lies!")
-	eventually(t, m, 10*time.Second, "tampered member is back", func(v etcd.Verdict) bool { return v.State == etcd.Pass })
+	eventually(t, m, 10*time.Second, "tampered member is back", func(v quorum.Verdict) bool { return v.State == quorum.Pass })
 	ctx, cancel := context.WithTimeout(bg, 10*time.Second)
 	defer cancel()
 	v, err := m.HashKVAll(ctx)
-	if err == nil || v.State != etcd.Split || row(t, v, "cp-2").State != etcd.MemberDiverged || row(t, v, "cp-1").State != etcd.MemberHealthy {
+	if err == nil || v.State != quorum.Split || row(t, v, "cp-2").State != quorum.MemberDiverged || row(t, v, "cp-1").State != quorum.MemberHealthy {
 		t.Fatalf("%s: %v", v.State, err)
 	}
 	t.Log(err)
 	if text := err.Error(); !strings.Contains(text, "cp-2") || strings.Contains(text, "cp-1") || strings.Contains(text, "cp-3") {
 		t.Errorf("the odd one is not the one that is named: %s", text)
 	}
-	for _, d := range etcd.Projections(v) {
+	for _, d := range quorum.Projections(v) {
 		d.Op.Force = true
-		if forced := etcd.Project(v, d.Op); d.Allowed || forced.Allowed || !forced.Definite {
+		if forced := quorum.Project(v, d.Op); d.Allowed || forced.Allowed || !forced.Definite {
 			t.Errorf("%s: allowed %t, forced %t, definite %t", d.Op, d.Allowed, forced.Allowed, forced.Definite)
 		}
 	}
 	// A gate that compares data does not pass, and does not wait either.
 	began := time.Now()
-	if _, err := m.Gate(bg, etcd.Want{Hash: true}, time.Minute); err == nil || time.Since(began) > 20*time.Second {
+	if _, err := m.Gate(bg, quorum.Want{Hash: true}, time.Minute); err == nil || time.Since(began) > 20*time.Second {
 		t.Errorf("the gate after %s: %v", time.Since(began), err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // The leader is killed at several moments around a change of membership. What
@@ -26,9 +27,9 @@ func TestFault21LeaderDiesDuringAChange(t *testing.T) {
 
 // inFlight is a change of one newcomer's membership.
 type inFlight struct {
-	prepare func(*testing.T, *Cluster, *etcd.Members, *Member) etcd.MemberID
-	change  func(context.Context, *etcd.Members, *Member, etcd.MemberID) error
-	done    func([]etcd.Listed, *Member) bool
+	prepare func(*testing.T, *Cluster, *etcd.Members, *Member) quorum.MemberID
+	change  func(context.Context, *etcd.Members, *Member, quorum.MemberID) error
+	done    func([]quorum.Listed, *Member) bool
 }
 
 func (f inFlight) run(t *testing.T, after time.Duration) {
@@ -74,9 +75,9 @@ func (f inFlight) run(t *testing.T, after time.Duration) {
 	}
 }
 
-func nothing(*testing.T, *Cluster, *etcd.Members, *Member) etcd.MemberID { return 0 }
+func nothing(*testing.T, *Cluster, *etcd.Members, *Member) quorum.MemberID { return 0 }
 
-func addFirst(t *testing.T, _ *Cluster, m *etcd.Members, h *Member) etcd.MemberID {
+func addFirst(t *testing.T, _ *Cluster, m *etcd.Members, h *Member) quorum.MemberID {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(bg, 20*time.Second)
 	defer cancel()
@@ -88,46 +89,46 @@ func addFirst(t *testing.T, _ *Cluster, m *etcd.Members, h *Member) etcd.MemberI
 }
 
 // joinFirst brings a learner up until it has caught up.
-func joinFirst(t *testing.T, c *Cluster, m *etcd.Members, h *Member) etcd.MemberID {
+func joinFirst(t *testing.T, c *Cluster, m *etcd.Members, h *Member) quorum.MemberID {
 	t.Helper()
 	id := addFirst(t, c, m, h)
 	if err := h.Join(listOf(t, m)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, m, 30*time.Second, "the learner has caught up", func(v etcd.Verdict) bool { return row(t, v, h.Name).State == etcd.MemberLearner })
+	eventually(t, m, 30*time.Second, "the learner has caught up", func(v quorum.Verdict) bool { return row(t, v, h.Name).State == quorum.MemberLearner })
 	return id
 }
 
-func add(ctx context.Context, m *etcd.Members, h *Member, _ etcd.MemberID) error {
+func add(ctx context.Context, m *etcd.Members, h *Member, _ quorum.MemberID) error {
 	_, err := m.AddLearner(ctx, h.PeerURL, h.Name)
 	return err
 }
 
-func remove(ctx context.Context, m *etcd.Members, _ *Member, id etcd.MemberID) error {
+func remove(ctx context.Context, m *etcd.Members, _ *Member, id quorum.MemberID) error {
 	return m.Remove(ctx, id)
 }
 
-func promote(ctx context.Context, m *etcd.Members, _ *Member, id etcd.MemberID) error {
+func promote(ctx context.Context, m *etcd.Members, _ *Member, id quorum.MemberID) error {
 	return m.Promote(ctx, id)
 }
 
-func find(list []etcd.Listed, h *Member) (etcd.Listed, bool) {
+func find(list []quorum.Listed, h *Member) (quorum.Listed, bool) {
 	for _, l := range list {
 		if l.PeerURLs[0] == h.PeerURL {
 			return l, true
 		}
 	}
-	return etcd.Listed{}, false
+	return quorum.Listed{}, false
 }
 
-func listed(list []etcd.Listed, h *Member) bool {
+func listed(list []quorum.Listed, h *Member) bool {
 	_, ok := find(list, h)
 	return ok
 }
 
-func notListed(list []etcd.Listed, h *Member) bool { return !listed(list, h) }
+func notListed(list []quorum.Listed, h *Member) bool { return !listed(list, h) }
 
-func voter(list []etcd.Listed, h *Member) bool {
+func voter(list []quorum.Listed, h *Member) bool {
 	l, ok := find(list, h)
 	return ok && !l.Learner
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // TestJudgeIsRightAndInTime is what a status asks, with a new view of the
@@ -18,22 +19,22 @@ func TestJudgeIsRightAndInTime(t *testing.T) {
 	for _, row := range []struct {
 		name  string
 		fault func(c *Cluster, leader, second, third *Member)
-		state etcd.State
-		is    etcd.MemberState // of the one or two that it hit
+		state quorum.State
+		is    quorum.MemberState // of the one or two that it hit
 		hit   int
 	}{
-		{"all is well", func(*Cluster, *Member, *Member, *Member) {}, etcd.Pass, "", 0},
-		{"a follower is off", func(c *Cluster, _, second, _ *Member) { c.PowerOff(second) }, etcd.Degraded, etcd.MemberDead, 1},
-		{"the leader is off", func(c *Cluster, leader, _, _ *Member) { c.PowerOff(leader) }, etcd.Degraded, etcd.MemberDead, 1},
-		{"a follower hangs", func(c *Cluster, _, second, _ *Member) { c.Net.Freeze(second) }, etcd.Degraded, etcd.MemberHung, 1},
-		{"the followers are off", func(c *Cluster, _, second, third *Member) { c.PowerOff(second); c.PowerOff(third) }, etcd.NoQuorum, etcd.MemberDead, 2},
-		{"two are off, the leader among them", func(c *Cluster, leader, second, _ *Member) { c.PowerOff(leader); c.PowerOff(second) }, etcd.NoQuorum, etcd.MemberDead, 2},
-		{"two are off, the leader among them, just now", func(c *Cluster, leader, second, _ *Member) { c.PowerOff(leader); c.PowerOff(second) }, etcd.NoQuorum, etcd.MemberDead, 2},
+		{"all is well", func(*Cluster, *Member, *Member, *Member) {}, quorum.Pass, "", 0},
+		{"a follower is off", func(c *Cluster, _, second, _ *Member) { c.PowerOff(second) }, quorum.Degraded, quorum.MemberDead, 1},
+		{"the leader is off", func(c *Cluster, leader, _, _ *Member) { c.PowerOff(leader) }, quorum.Degraded, quorum.MemberDead, 1},
+		{"a follower hangs", func(c *Cluster, _, second, _ *Member) { c.Net.Freeze(second) }, quorum.Degraded, quorum.MemberHung, 1},
+		{"the followers are off", func(c *Cluster, _, second, third *Member) { c.PowerOff(second); c.PowerOff(third) }, quorum.NoQuorum, quorum.MemberDead, 2},
+		{"two are off, the leader among them", func(c *Cluster, leader, second, _ *Member) { c.PowerOff(leader); c.PowerOff(second) }, quorum.NoQuorum, quorum.MemberDead, 2},
+		{"two are off, the leader among them, just now", func(c *Cluster, leader, second, _ *Member) { c.PowerOff(leader); c.PowerOff(second) }, quorum.NoQuorum, quorum.MemberDead, 2},
 		{"all are off", func(c *Cluster, leader, second, third *Member) {
 			c.PowerOff(leader)
 			c.PowerOff(second)
 			c.PowerOff(third)
-		}, etcd.Unknown, etcd.MemberUnreachable, 3},
+		}, quorum.Unknown, quorum.MemberUnreachable, 3},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
@@ -52,7 +53,7 @@ func TestJudgeIsRightAndInTime(t *testing.T) {
 			ctx, cancel := context.WithTimeout(bg, budget)
 			defer cancel()
 			began := time.Now()
-			v = c.Connect().Judge(ctx, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
+			v = c.Connect().ProbeSettled(ctx, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
 			took := time.Since(began)
 			t.Logf("%s in %s", v.State, took.Round(time.Millisecond))
 			hit := 0

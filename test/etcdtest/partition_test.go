@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // A leader that is cut off keeps calling itself the leader for a while. The
@@ -22,30 +23,30 @@ func TestFault7LeaderIsCutOff(t *testing.T) {
 	old := c.Member(before.LeaderName)
 	c.Cut(t, old)
 	began := time.Now()
-	v, err := m.Gate(bg, etcd.Want{What: "after the cut"}, 30*time.Second)
+	v, err := m.Gate(bg, quorum.Want{What: "after the cut"}, 30*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("gate passed %s after the cut: leader %s at term %d (was %s at %d), stable for %s",
 		time.Since(began).Round(time.Millisecond), v.LeaderName, v.Term, before.LeaderName, before.Term, v.StableFor)
-	if v.LeaderID == before.LeaderID || v.Term <= before.Term || v.StableFor.Duration() < etcd.ElectionTimeout {
+	if v.LeaderID == before.LeaderID || v.Term <= before.Term || v.StableFor.Duration() < quorum.ElectionTimeout {
 		t.Errorf("leader %s at term %d, stable for %s", v.LeaderName, v.Term, v.StableFor)
 	}
-	if r := row(t, v, old.Name); r.Healthy || v.State != etcd.Degraded || v.Healthy != 2 {
+	if r := row(t, v, old.Name); r.Healthy || v.State != quorum.Degraded || v.Healthy != 2 {
 		t.Errorf("%s, %s; %s is %s", v.State, v.Numbers, old.Name, r.State)
 	}
 	for _, h := range c.Members {
-		op := etcd.Operation{Kind: etcd.OpRestart, Host: h.Name, PeerURL: h.PeerURL}
-		if d := etcd.Project(v, op); d.Allowed != (h == old) {
+		op := quorum.Operation{Kind: quorum.OpRestart, Host: h.Name, PeerURL: h.PeerURL}
+		if d := quorum.Project(v, op); d.Allowed != (h == old) {
 			t.Errorf("%s: allowed %t: %s", op, d.Allowed, d.Reason)
 		}
 	}
-	remove := etcd.Operation{Kind: etcd.OpRemoveDead, ID: before.LeaderID, Fenced: true}
-	if d := etcd.Project(v, remove); d.Allowed || !strings.Contains(d.Reason, "does not prove it dead") {
+	remove := quorum.Operation{Kind: quorum.OpRemoveDead, ID: before.LeaderID, Fenced: true}
+	if d := quorum.Project(v, remove); d.Allowed || !strings.Contains(d.Reason, "does not prove it dead") {
 		t.Errorf("removing the one cut off: allowed %t: %s", d.Allowed, d.Reason)
 	}
 	c.Mend(old)
-	if now := c.Ready(m); now.Healthy != 3 || now.State != etcd.Pass {
+	if now := c.Ready(m); now.Healthy != 3 || now.State != quorum.Pass {
 		t.Errorf("mended: %s %s", now.State, now.Numbers)
 	}
 }
@@ -61,11 +62,11 @@ func TestFault7GateWaitsForAStableTerm(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	v, err := m.Gate(bg, etcd.Want{AllHealthy: true}, 30*time.Second)
+	v, err := m.Gate(bg, quorum.Want{AllHealthy: true}, 30*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v.LeaderID == before.LeaderID || v.StableFor.Duration() < etcd.ElectionTimeout || time.Since(began) < etcd.ElectionTimeout {
+	if v.LeaderID == before.LeaderID || v.StableFor.Duration() < quorum.ElectionTimeout || time.Since(began) < quorum.ElectionTimeout {
 		t.Errorf("leader %s (was %s), stable for %s, passed after %s", v.LeaderName, before.LeaderName, v.StableFor, time.Since(began))
 	}
 }
@@ -79,13 +80,13 @@ func TestFault7MinorityIsNotServed(t *testing.T) {
 	for _, h := range c.Members {
 		c.Cut(t, h)
 	}
-	v := eventually(t, m, 20*time.Second, "nobody hears anybody: NO QUORUM", func(v etcd.Verdict) bool { return v.State == etcd.NoQuorum })
+	v := eventually(t, m, 20*time.Second, "nobody hears anybody: NO QUORUM", func(v quorum.Verdict) bool { return v.State == quorum.NoQuorum })
 	if v.Healthy != 0 || v.Voters != 3 {
 		t.Errorf("%s", v.Numbers)
 	}
-	for _, op := range []etcd.Operation{{Kind: etcd.OpRestart, ID: before.LeaderID}, {Kind: etcd.OpRemoveDead, ID: before.LeaderID, Fenced: true}, {Kind: etcd.OpSnapshot}} {
+	for _, op := range []quorum.Operation{{Kind: quorum.OpRestart, ID: before.LeaderID}, {Kind: quorum.OpRemoveDead, ID: before.LeaderID, Fenced: true}, {Kind: quorum.OpSnapshot}} {
 		op.Force = true
-		if d := etcd.Project(v, op); d.Allowed {
+		if d := quorum.Project(v, op); d.Allowed {
 			t.Errorf("%s is allowed without quorum", op)
 		}
 	}
@@ -98,19 +99,19 @@ func TestFault11TwoOfThreeLost(t *testing.T) {
 	before := c.Ready(m)
 	c.Member("cp-1").Stop()
 	c.Member("cp-2").Stop()
-	v := eventually(t, m, 10*time.Second, "two lost", func(v etcd.Verdict) bool { return v.State == etcd.NoQuorum })
-	for _, op := range []etcd.Operation{
-		{Kind: etcd.OpRemoveDead, Host: "cp-1", PeerURL: c.Member("cp-1").PeerURL, Fenced: true, Force: true},
-		{Kind: etcd.OpAddLearner, Host: "cp-4", PeerURL: "https://127.0.0.1:1", HostEmpty: true, Force: true},
-		{Kind: etcd.OpRestart, Host: "cp-3", PeerURL: c.Member("cp-3").PeerURL, Force: true},
+	v := eventually(t, m, 10*time.Second, "two lost", func(v quorum.Verdict) bool { return v.State == quorum.NoQuorum })
+	for _, op := range []quorum.Operation{
+		{Kind: quorum.OpRemoveDead, Host: "cp-1", PeerURL: c.Member("cp-1").PeerURL, Fenced: true, Force: true},
+		{Kind: quorum.OpAddLearner, Host: "cp-4", PeerURL: "https://127.0.0.1:1", HostEmpty: true, Force: true},
+		{Kind: quorum.OpRestart, Host: "cp-3", PeerURL: c.Member("cp-3").PeerURL, Force: true},
 	} {
-		_, err := m.Do(bg, op, etcd.Want{}, time.Second)
-		var q *etcd.QuorumError
-		if !errors.As(err, &q) || q.Verdict.State != etcd.NoQuorum || !strings.Contains(err.Error(), "voters 3, quorum 2, healthy 0") {
+		_, err := m.Do(bg, op, quorum.Want{}, time.Second)
+		var q *quorum.Error
+		if !errors.As(err, &q) || q.Verdict.State != quorum.NoQuorum || !strings.Contains(err.Error(), "voters 3, quorum 2, healthy 0") {
 			t.Errorf("%s: %v", op, err)
 		}
 	}
-	after := m.Look(bg, etcd.Options{ReadOnly: true})
+	after := m.Probe(bg, etcd.Options{ReadOnly: true})
 	if len(after.Members) != len(before.Members) || after.Voters != 3 || after.ClusterID != v.ClusterID {
 		t.Errorf("something was changed: %+v", after.Numbers)
 	}
@@ -120,7 +121,7 @@ func TestFault11TwoOfThreeLost(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if now := c.Ready(m); now.State != etcd.Pass {
+	if now := c.Ready(m); now.State != quorum.Pass {
 		t.Errorf("all back: %s", now.State)
 	}
 }
@@ -137,20 +138,20 @@ func TestFault28OneWayCut(t *testing.T) {
 		follower = c.Member("cp-2")
 	}
 	follower.Mute()
-	v := eventually(t, m, 15*time.Second, "a mute follower", func(v etcd.Verdict) bool {
-		return v.State == etcd.Degraded && !row(t, v, follower.Name).Healthy
+	v := eventually(t, m, 15*time.Second, "a mute follower", func(v quorum.Verdict) bool {
+		return v.State == quorum.Degraded && !row(t, v, follower.Name).Healthy
 	})
 	r := row(t, v, follower.Name)
 	t.Logf("%s: %s %s", r.Name, r.State, r.Why)
-	if v.Healthy != 2 || r.State == etcd.MemberDead || r.State == etcd.MemberHealthy {
+	if v.Healthy != 2 || r.State == quorum.MemberDead || r.State == quorum.MemberHealthy {
 		t.Errorf("%s; %s is %s", v.Numbers, r.Name, r.State)
 	}
-	restart := etcd.Operation{Kind: etcd.OpRestart, PeerURL: c.Member(before.LeaderName).PeerURL}
-	if _, err := m.Gate(bg, etcd.Want{Op: &restart}, 3*time.Second); err == nil {
+	restart := quorum.Operation{Kind: quorum.OpRestart, PeerURL: c.Member(before.LeaderName).PeerURL}
+	if _, err := m.Gate(bg, quorum.Want{Op: &restart}, 3*time.Second); err == nil {
 		t.Error("a restart of the leader is allowed beside a mute follower")
 	}
 	follower.Unmute()
-	if now := c.Ready(m); now.State != etcd.Pass {
+	if now := c.Ready(m); now.State != quorum.Pass {
 		t.Errorf("heard again: %s", now.State)
 	}
 }
@@ -165,17 +166,17 @@ func TestFault28ThirtyPercentLoss(t *testing.T) {
 	began := time.Now()
 	v := c.Ready(m)
 	t.Logf("gate with 30 %% loss: %s, %s", time.Since(began).Round(time.Millisecond), v.State)
-	if v.Healthy != 3 || v.State != etcd.Pass {
+	if v.Healthy != 3 || v.State != quorum.Pass {
 		t.Errorf("%s %s", v.State, v.Numbers)
 	}
 	c.Member("cp-2").Stop()
-	v = eventually(t, m, 20*time.Second, "one dies", func(v etcd.Verdict) bool { return v.State == etcd.Degraded })
+	v = eventually(t, m, 20*time.Second, "one dies", func(v quorum.Verdict) bool { return v.State == quorum.Degraded })
 	if r := row(t, v, "cp-2"); r.Healthy {
 		t.Errorf("cp-2 is %s", r.State)
 	}
 	ctx, cancel := context.WithTimeout(bg, 4*time.Second)
 	defer cancel()
-	if _, err := m.Gate(ctx, etcd.Want{AllHealthy: true}, 4*time.Second); err == nil {
+	if _, err := m.Gate(ctx, quorum.Want{AllHealthy: true}, 4*time.Second); err == nil {
 		t.Error("a gate for all voters passed with one dead")
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // TestASurvivorThatWasRestartedTellsByACopy is what `recover` stands on where one
@@ -25,7 +26,7 @@ func TestASurvivorThatWasRestartedTellsByACopy(t *testing.T) {
 	m := c.Connect()
 	c.Ready(m)
 	keys := c.history(t, false)
-	before := m.Look(bg, etcd.Options{ReadOnly: true, Inputs: true})
+	before := m.Probe(bg, etcd.Options{ReadOnly: true, Inputs: true})
 	for _, x := range c.Members {
 		x.Stop()
 	}
@@ -34,8 +35,8 @@ func TestASurvivorThatWasRestartedTellsByACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
-		v := m.Judge(bg, etcd.Options{ReadOnly: true, Inputs: true})
-		if sources, err := etcd.SnapshotSources(v); err == nil {
+		v := m.ProbeSettled(bg, etcd.Options{ReadOnly: true, Inputs: true})
+		if sources, err := quorum.SnapshotSources(v); err == nil {
 			t.Fatalf("it gives a snapshot: %+v; then recover need not read its data", sources)
 		}
 	}
@@ -71,7 +72,7 @@ func TestASurvivorThatWasRestartedTellsByACopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Count != keys || etcd.MemberID(r.Header.ClusterId) != before.ClusterID {
+	if r.Count != keys || quorum.MemberID(r.Header.ClusterId) != before.ClusterID {
 		t.Errorf("%d keys of cluster %x, want %d of %s", r.Count, r.Header.ClusterId, keys, before.ClusterID)
 	}
 }

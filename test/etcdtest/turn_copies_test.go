@@ -247,7 +247,7 @@ func TestTheTurnEndsBeforeCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if view, err := records.Look(bg); err != nil || view.Holder != "" || view.Last == nil {
+	if view, err := records.ReadView(bg); err != nil || view.Holder != "" || view.Last == nil {
 		t.Errorf("while it is sent: %+v, %v", view, err)
 	}
 	cancel()

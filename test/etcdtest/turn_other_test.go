@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/schedule"
 )
 
@@ -40,10 +40,10 @@ func (s *turns) records() *schedule.Records {
 }
 
 // record puts a backup on record, as one made in a turn.
-func (s *turns) record(n schedule.Note) {
+func (s *turns) record(n schedule.BackupRecord) {
 	s.t.Helper()
 	r := s.records()
-	v, err := r.Look(bg)
+	v, err := r.ReadView(bg)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -81,17 +81,17 @@ func TestABackupSoonAfterARestore(t *testing.T) {
 	s := scheduleOf(t, c)
 	s.now = time.Now().UTC()
 	s.mark("cp-1", "ca")
-	const before etcd.MemberID = 0xbefe
+	const before quorum.MemberID = 0xbefe
 	dir := s.of["cp-1"].Config.Directory
 	of := func(m *backup.Manifest) { m.ClusterID, m.CASHA256 = before, "ca" }
 	older, _ := takeAs(t, c, m, dir, s.now.Truncate(s.every).Add(-s.every), of)
 	newer, _ := takeAs(t, c, m, dir, s.now.Truncate(s.every), of)
-	s.record(schedule.Note{ClusterID: before, Period: s.now.Truncate(s.every), Time: s.now, Host: "lost-1", Path: newer})
+	s.record(schedule.BackupRecord{ClusterID: before, Period: s.now.Truncate(s.every), Time: s.now, Host: "lost-1", Path: newer})
 	outcome, err := s.take("cp-1")
 	if err != nil || !strings.HasPrefix(outcome, "made ") || outcome == "made "+newer {
 		t.Fatalf("%q, %v", outcome, err)
 	}
-	v, err := s.records().Look(bg)
+	v, err := s.records().ReadView(bg)
 	if err != nil || v.Last == nil || v.Last.ClusterID != v.Cluster || v.Last.Host != "cp-1" {
 		t.Errorf("on record: %+v, %v", v.Last, err)
 	}

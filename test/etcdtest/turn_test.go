@@ -239,7 +239,7 @@ func TestAFrozenMasterLosesItsTurn(t *testing.T) {
 	}
 	defer r.Close()
 	look := func() schedule.View {
-		v, err := r.Look(bg)
+		v, err := r.ReadView(bg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -264,10 +264,10 @@ func TestAFrozenMasterLosesItsTurn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := first.Record(bg, schedule.Note{Host: "cp-1"}); !errors.Is(err, schedule.ErrLost) {
+	if err := first.Record(bg, schedule.BackupRecord{Host: "cp-1"}); !errors.Is(err, schedule.ErrLost) {
 		t.Errorf("the first one's record: %v", err)
 	}
-	if err := second.Record(working, schedule.Note{ClusterID: before.Cluster, Host: "cp-2"}); err != nil {
+	if err := second.Record(working, schedule.BackupRecord{ClusterID: before.Cluster, Host: "cp-2"}); err != nil {
 		t.Error(err)
 	}
 	if v := look(); v.Last == nil || v.Last.Host != "cp-2" || v.Holder != "" {

@@ -313,7 +313,7 @@ func objects() []Claim {
 			for _, n := range list.Items {
 				all, names = append(all, fmt.Sprint(n.Name, kube.IsControlPlane(&n), kube.NodeState(&n))), append(names, n.Name)
 			}
-			return strings.Join(all, " ") + " " + seen(errors.Join(c.Column(ctx, s.Host.Name()), c.FlannelRuns(ctx, names...)))
+			return strings.Join(all, " ") + " " + seen(errors.Join(c.ControlPlaneRunning(ctx, s.Host.Name()), c.FlannelRuns(ctx, names...)))
 		}), "cp-1trueReady cp-2trueReady cp-3trueReady w-1falseReady done"},
 		namesResolve(),
 		{"one scheduler and one controller-manager lead", []string{"GET"}, in(func(ctx context.Context, _ *Scene, c *kube.Client) string {
@@ -366,7 +366,7 @@ func Balancer() []Claim {
 			return s.ends(ctx, check("/etc/keepalived/keepalived.conf"), check(scratch+"/bad.conf"), check(scratch+"/none.conf"))
 		}, "done, exit 5, done"},
 		{"HAProxy says of each API server how it is", []string{"perl"}, func(ctx context.Context, s *Scene) string {
-			v, err := haproxy.Backend{Socket: templates.HAProxySocket, Name: templates.HAProxyBackend}.Look(ctx, s.Host)
+			v, err := haproxy.Backend{Socket: templates.HAProxySocket, Name: templates.HAProxyBackend}.ReadState(ctx, s.Host)
 			var all []string
 			for _, server := range v.Servers {
 				check := strings.Replace(server.Check, "L7OK 0", "L7OK 200", 1) // it has no code while a check is under way
@@ -377,7 +377,7 @@ func Balancer() []Claim {
 		{"a server that is drained gets nobody new until it is enabled, or by itself when it is forgotten", []string{"sh ... ha-install-haproxy"}, func(ctx context.Context, s *Scene) string {
 			b := haproxy.Backend{Socket: templates.HAProxySocket, Name: templates.HAProxyBackend}
 			states := func() (all string) {
-				v, err := b.Look(ctx, s.Host)
+				v, err := b.ReadState(ctx, s.Host)
 				for _, server := range v.Servers {
 					all += string(server.State) + " "
 				}
@@ -395,7 +395,7 @@ func Balancer() []Claim {
 			return strings.Join(append(all, states(), seen(unknown), seen(b.Enable(ctx, s.Host, "none"))), ", ")
 		}, "done, UP UP DRAINED done, done, UP UP DRAINED done, done, UP UP UP done, done, UP UP UP done, done, UP UP DRAINED done, UP UP UP done, lb-1: HAProxy: No such server., exit 1"},
 		{"an admin socket that is not there", []string{"perl"}, func(ctx context.Context, s *Scene) string {
-			_, err := haproxy.Backend{Socket: "/run/none.sock", Name: templates.HAProxyBackend}.Look(ctx, s.Host)
+			_, err := haproxy.Backend{Socket: "/run/none.sock", Name: templates.HAProxyBackend}.ReadState(ctx, s.Host)
 			return seen(err)
 		}, "exit 1"},
 		{"a balancer listens for a router ID that it does not have yet, and hears its own peers alone", []string{"perl ... 1.5"}, func(ctx context.Context, s *Scene) string {

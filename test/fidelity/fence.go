@@ -8,13 +8,13 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 )
 
 // Scripts that claims about a master's etcd are played with. Their first argument
 // tells its process from others; that of PutBack is where its data are.
 const (
-	EtcdStand = kube.ProcessFunction + kube.HoldsFunction + `stand='none runs'
+	EtcdStand = kubehost.ProcessFunction + kubehost.HoldsFunction + `stand='none runs'
 for p in $(processes etcd "$1"); do
 	if holds "$p"; then stand='runs with what is there'; else stand='runs with other data'; fi
 done
@@ -22,7 +22,7 @@ echo "$stand"
 `
 	// EndEtcd ends the API server before: beside one that goes on, the kubelet needs
 	// two minutes to bring etcd up. Its second argument tells that one's process.
-	EndEtcd = kube.ProcessFunction + `kill -s KILL $(processes kube-apiserver "$2") $(processes etcd "$1")
+	EndEtcd = kubehost.ProcessFunction + `kill -s KILL $(processes kube-apiserver "$2") $(processes etcd "$1")
 while [ -n "$(processes etcd "$1")" ]; do sleep 0.1; done
 `
 	PutBack = `mv -T -- "$1" /var/lib/etcd/member

@@ -91,9 +91,9 @@ func evictions(ctx context.Context, s *Scene) string {
 		}
 	}
 	var err error
-	w.Namespace, err = c.PassingNamespace(ctx, "ha-install-fidelity-moving")
+	w.Namespace, err = c.CreateTempNamespace(ctx, "ha-install-fidelity-moving")
 	defer func() {
-		if err := c.LeaveNamespace(ctx, w.Namespace, 2*time.Minute, func(text string) { s.T.Error(text) }); err != nil {
+		if err := c.DeleteTempNamespace(ctx, w.Namespace, 2*time.Minute, func(text string) { s.T.Error(text) }); err != nil {
 			s.T.Error(err)
 		}
 	}()

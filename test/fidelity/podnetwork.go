@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 )
 
 // Scripts that the claim about a Node's pod network is played with.
@@ -19,8 +19,8 @@ echo FLANNEL_SUBNET=10.244.0.1/24 >/run/flannel/subnet.env
 )
 
 func podNetworkEnds() Claim {
-	return Claim{"a pod network is taken away, and one that is not there is no trouble", []string{"sh ... " + kube.EndPodNetwork()[3]}, func(ctx context.Context, s *Scene) string {
-		end, look := kube.EndPodNetwork(), []string{"sh", "-c", SeeBridge}
+	return Claim{"a pod network is taken away, and one that is not there is no trouble", []string{"sh ... " + kubehost.RemovePodNetworkCommand()[3]}, func(ctx context.Context, s *Scene) string {
+		end, look := kubehost.RemovePodNetworkCommand(), []string{"sh", "-c", SeeBridge}
 		all := []string{s.run(ctx, "sh", "-c", MakeBridge), s.answers(ctx, look), s.run(ctx, end...), s.answers(ctx, look), s.run(ctx, end...)}
 		return strings.Join(all, ", ")
 	}, "done, there, done, gone, done"}

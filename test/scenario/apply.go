@@ -15,7 +15,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/certs"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -177,8 +177,8 @@ func CompareWith(t testing.TB, story string, plan session.Plan, changed []string
 			t.Errorf("%s: %s has changed, and the plan did not say so", story, id)
 		}
 	}
-	if plan.Nothing() != (len(changed) == 0) {
-		t.Errorf("%s: the plan says nothing to do: %t; what changed: %q", story, plan.Nothing(), changed)
+	if plan.NoChanges() != (len(changed) == 0) {
+		t.Errorf("%s: the plan says nothing to do: %t; what changed: %q", story, plan.NoChanges(), changed)
 	}
 }
 
@@ -306,7 +306,7 @@ func UnequalSecrets(w *sim.World, c *inventory.Cluster) []string {
 		}
 	}
 	for _, ih := range c.Balancers() {
-		if ca := string(w.Host(ih.Name).Files[templates.HAProxyCAPath].Content); ca != string(first.Files[kube.PKIDir+"/ca.crt"].Content) {
+		if ca := string(w.Host(ih.Name).Files[templates.HAProxyCAPath].Content); ca != string(first.Files[kubehost.PKIDir+"/ca.crt"].Content) {
 			wrong = append(wrong, ih.Name+" trusts another CA than the masters have")
 		}
 	}
@@ -334,7 +334,7 @@ func Unfinished(w *sim.World, c *inventory.Cluster) string {
 		wrong = append(wrong, fmt.Sprintf("still drained: %q", out))
 	}
 	for _, ih := range c.Spec.Hosts {
-		if _, left := w.Host(ih.Name).Files[kube.DiscoveryFile]; left {
+		if _, left := w.Host(ih.Name).Files[kubehost.DiscoveryFile]; left {
 			wrong = append(wrong, ih.Name+" still has a token on its disk")
 		}
 	}

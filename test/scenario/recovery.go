@@ -128,7 +128,7 @@ func Planned(t *testing.T, w *sim.World, c *inventory.Cluster, dir string, dial 
 	defer site.Close()
 	var told string
 	plan, _, err := recovery.Plan(ctx, site, recovery.Options{Backup: BackupsIn(w)}, func(text string) { told = text })
-	if err != nil || plan.Nothing() || !strings.Contains(told, want) {
+	if err != nil || plan.NoChanges() || !strings.Contains(told, want) {
 		t.Errorf("%v, told %q, want %q", err, told, want)
 	}
 	for _, call := range w.Trace() {

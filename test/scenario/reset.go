@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/reset"
@@ -49,7 +49,7 @@ func AfterReset(w *sim.World, c *inventory.Cluster) string {
 				}
 			}
 			if strings.Contains(p, ".ha-install-") {
-				kept = kept || strings.HasPrefix(p, kube.EtcdDir)
+				kept = kept || strings.HasPrefix(p, kubehost.EtcdDir)
 			}
 		}
 		if ih.Role == inventory.RoleControlPlane && !kept {

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/recovery"
@@ -45,7 +45,7 @@ type LostCluster struct {
 func LoseAll(t *testing.T, c *inventory.Cluster, dir string, happens ...func(*sim.World)) LostCluster {
 	t.Helper()
 	seal, identity := Sealed(t)
-	openers, err := backup.Openers(identity, "")
+	openers, err := backup.LoadIdentities(identity, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func WithQuota(c *inventory.Cluster, bytes int64) *inventory.Cluster {
 func teachRestores(w *sim.World) {
 	w.Script(state.RestoreProbeScript, func(h *sim.Host, _ []string) ([]byte, error) { return h.RestoreFacts(), nil })
 	w.Script(etcddata.SwapDataScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.ExchangeData(args[0]) })
-	w.Script(kube.EndPodNetwork()[2], func(h *sim.Host, _ []string) ([]byte, error) { h.Bridge = ""; return nil, nil })
+	w.Script(kubehost.RemovePodNetworkCommand()[2], func(h *sim.Host, _ []string) ([]byte, error) { h.Bridge = ""; return nil, nil })
 	w.StepScript(etcddata.UnpackScript, func(h *sim.Host, args []string) []func() error {
 		return h.Unpack(args[0], args[1], args[2], args[3], args[5])
 	})

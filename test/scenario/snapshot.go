@@ -50,7 +50,7 @@ func Stored(ctx context.Context, dir string, n int, identity string) string {
 	if err != nil || len(all) != n {
 		return fmt.Sprintf("%d backups, want %d: %v", len(all), n, err)
 	}
-	openers, err := backup.Openers(identity, "")
+	openers, err := backup.LoadIdentities(identity, "")
 	if err != nil {
 		return err.Error()
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -98,7 +98,7 @@ func BaseDirs(t testing.TB) [2]string {
 		writeBundle(t, filepath.Join(dirs[i], "bundle.tar"), clusters.WantedVersion)
 		writeBundle(t, filepath.Join(dirs[i], "older.tar"), clusters.OlderVersion)
 		for _, f := range sets[i].Files() {
-			at := filepath.Join(dirs[i], "pki", strings.TrimPrefix(f.Path, kube.PKIDir))
+			at := filepath.Join(dirs[i], "pki", strings.TrimPrefix(f.Path, kubehost.PKIDir))
 			if err := os.MkdirAll(filepath.Dir(at), 0o700); err != nil {
 				t.Fatal(err)
 			}
@@ -129,7 +129,9 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	teachRenewals(w)
 	w.StepScript(controlplane.GracefulShutdownScript, func(*sim.Host, []string) []func() error { return nil }) // its kubelet starts another one
 	teachRestores(w)
-	w.Script(drill.StartCommand("")[2], func(h *sim.Host, args []string) ([]byte, error) { return nil, h.Strike(args[5:], drill.MostTime) })
+	w.Script(drill.StartCommand("")[2], func(h *sim.Host, args []string) ([]byte, error) {
+		return nil, h.Strike(args[5:], drill.MaxFaultDuration)
+	})
 	w.Script(drill.EndCommand()[2], func(h *sim.Host, _ []string) ([]byte, error) {
 		if h.Mend() {
 			return []byte(drill.Held + "\n"), nil
@@ -175,7 +177,7 @@ func untilInit(stages []phase.Stage) []phase.Stage {
 // FingerprintOn is the CA set that a master holds, "" while it has no whole one.
 func FingerprintOn(h *sim.Host) string {
 	set, err := pki.Load(func(name string) ([]byte, error) {
-		f, ok := h.Files[path.Join(kube.PKIDir, name)]
+		f, ok := h.Files[path.Join(kubehost.PKIDir, name)]
 		if !ok {
 			return nil, fmt.Errorf("%s: %w", name, os.ErrNotExist)
 		}
@@ -190,7 +192,7 @@ func FingerprintOn(h *sim.Host) string {
 // sameCA says that two masters hold the same files of a CA set, byte by byte.
 func sameCA(a, b *sim.Host) bool {
 	return !slices.ContainsFunc(pki.Names, func(name string) bool {
-		at := path.Join(kube.PKIDir, name)
+		at := path.Join(kubehost.PKIDir, name)
 		return !bytes.Equal(a.Files[at].Content, b.Files[at].Content)
 	})
 }
@@ -198,7 +200,7 @@ func sameCA(a, b *sim.Host) bool {
 // sameSecret names what is drawn at random, for comparing two worlds.
 func sameSecret(p string) string {
 	switch {
-	case strings.HasPrefix(p, kube.PKIDir+"/"), p == templates.HAProxyCAPath:
+	case strings.HasPrefix(p, kubehost.PKIDir+"/"), p == templates.HAProxyCAPath:
 		return "of the CA set"
 	case p == templates.EncryptionConfigPath:
 		return "the encryption key"

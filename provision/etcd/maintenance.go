@@ -1,0 +1,75 @@
+package etcd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/ha-install/ha-install/provision/quorum"
+)
+
+// maintenanceTimeout bounds a compaction or defragmentation of up to 8 GB, etcd's recommended maximum.
+const maintenanceTimeout = 10 * time.Minute
+
+// Defragment rewrites the database of the member on an inventory host to release its free
+// space. The member serves no requests meanwhile.
+func (m *Members) Defragment(ctx context.Context, host string) error {
+	at := slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == host })
+	if at < 0 {
+		return fmt.Errorf("%s: not a master in the inventory", host)
+	}
+	return m.maintain(ctx, m.targets[at], "defragment", func(ctx context.Context, c *conn) error {
+		_, err := c.maint.Defragment(ctx, "")
+		return err
+	})
+}
+
+// Compact drops the history before revision and waits for every member to finish. Only the
+// member that gets the request reports completion, and a revision can be compacted only
+// once. So each member gets the next higher revision. Already compacted is success.
+func (m *Members) Compact(ctx context.Context, revision int64) error {
+	for i, t := range m.targets {
+		upTo := revision - int64(len(m.targets)-1-i)
+		err := m.maintain(ctx, t, fmt.Sprintf("compact to revision %d", upTo), func(ctx context.Context, c *conn) error {
+			_, err := c.Client.Compact(ctx, upTo, clientv3.WithCompactPhysical())
+			return err
+		})
+		if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
+			return err
+		}
+	}
+	return nil
+}
+
+// maintain runs a maintenance call on one member, over its host's connection.
+func (m *Members) maintain(ctx context.Context, t Target, what string, do func(context.Context, *conn) error) error {
+	a := m.try(ctx, t.ClientURL, t)
+	if a.conn == nil {
+		return fmt.Errorf("%s: %s: etcd: %s", t.Name, what, a.attempt.Err)
+	}
+	if err := m.actWithin(ctx, maintenanceTimeout, func(ctx context.Context) error { return do(ctx, a.conn) }); err != nil {
+		return fmt.Errorf("%s: %s: %w", t.Name, what, err)
+	}
+	return nil
+}
+
+// Disarm clears an alarm. If the cause remains, etcd raises it again on the next write.
+func (m *Members) Disarm(ctx context.Context, alarm quorum.Alarm) error {
+	c, _, err := m.quorate(ctx, 0, nil)
+	if err == nil {
+		err = m.act(ctx, func(ctx context.Context) error {
+			_, err := c.maint.AlarmDisarm(ctx, &clientv3.AlarmMember{MemberID: uint64(alarm.Member), Alarm: pb.AlarmType(pb.AlarmType_value[alarm.Kind])})
+			return err
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("disarm %s of member %s: %w", alarm.Kind, alarm.Member, err)
+	}
+	return nil
+}

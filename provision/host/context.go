@@ -1,0 +1,33 @@
+package host
+
+import (
+	"context"
+	"time"
+)
+
+type greetingKey struct{}
+
+// WhenGreeted returns a context that calls f when a dialled host sends its first byte. A
+// busy host does so long before the login finishes; a hung or powered-off host never does.
+func WhenGreeted(ctx context.Context, f func()) context.Context {
+	return context.WithValue(ctx, greetingKey{}, f)
+}
+
+// Greeted calls the context's WhenGreeted callback, if any.
+func Greeted(ctx context.Context) {
+	if f, ok := ctx.Value(greetingKey{}).(func()); ok {
+		f()
+	}
+}
+
+// Pause sleeps for d. It returns false if ctx ends first.
+func Pause(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-t.C:
+		return true
+	}
+}

@@ -1,0 +1,3 @@
+// Package kube talks to the API servers and the components' health ports, each
+// through its own host's SSH connection.
+package kube

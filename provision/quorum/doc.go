@@ -1,0 +1,4 @@
+// Package quorum decides whether an etcd cluster has quorum (Assess) and whether an
+// operation keeps it (Project). It talks to no host; package etcd gathers the
+// Observation and acts.
+package quorum

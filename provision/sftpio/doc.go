@@ -1,0 +1,3 @@
+// Package sftpio transfers large files over SFTP and detects a server that has
+// stopped answering.
+package sftpio

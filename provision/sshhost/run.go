@@ -1,0 +1,288 @@
+package sshhost
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/sshconn"
+)
+
+// Every command gets this environment, so that it does not depend on sshd, PAM, sudo's
+// secure_path or the user's locale.
+const (
+	searchPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin"
+	locale     = "LC_ALL=C"
+)
+
+// withoutProxy are env's arguments that remove a proxy of /etc/environment or of systemd.
+// Our commands talk only to the cluster, and kubeadm would copy a proxy into its pods.
+var withoutProxy = []string{"-uHTTP_PROXY", "-uHTTPS_PROXY", "-uALL_PROXY", "-uhttp_proxy", "-uhttps_proxy", "-uall_proxy"}
+
+// stderrKept is how much of a failed command's standard error an error shows.
+const stderrKept = 4 << 10
+
+// Query runs a command that changes nothing, as root, and returns its standard
+// output. It runs again on a new connection when the old one was lost.
+func (h *SSH) Query(ctx context.Context, argv ...string) ([]byte, error) {
+	var out []byte
+	err := h.idempotent(ctx, func(l *link) (err error) {
+		out, err = h.exec(ctx, l, execution{argv: argv})
+		return err
+	})
+	if err != nil {
+		return nil, h.named(argv, err)
+	}
+	return out, nil
+}
+
+// Run runs a command as root and returns its standard output. It never resends the
+// command: a connection lost meanwhile gives ErrConnectionLost.
+func (h *SSH) Run(ctx context.Context, cmd host.Command) ([]byte, error) {
+	sent, how := false, fencedWork
+	if cmd.Stdin != nil {
+		how = fencedStdin
+	}
+	var out []byte
+	err := h.idempotent(ctx, func(l *link) (err error) {
+		out, err = h.exec(ctx, l, execution{argv: cmd.Argv, env: cmd.Env, stdin: cmd.Stdin, stdout: cmd.Stdout, sent: &sent, fenced: how})
+		if err != nil && sent && ctx.Err() == nil && lost(l, err) {
+			return fmt.Errorf("%w: %w", host.ErrConnectionLost, err)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, h.named(cmd.Argv, err)
+	}
+	return out, nil
+}
+
+// named puts host and command before errors that do not carry them.
+func (h *SSH) named(argv []string, err error) error {
+	var run *host.RunError
+	var sudo *host.SudoError
+	var away *host.UnreachableError
+	var key *host.HostKeyError
+	var auth *host.AuthError
+	var fenced *host.FencedError
+	var missing *ssh.ExitMissingError
+	if errors.As(err, &missing) && !errors.Is(err, host.ErrConnectionLost) {
+		return &host.RunError{Host: h.cfg.Name, Argv: argv, Code: -1}
+	}
+	if errors.As(err, &run) || errors.As(err, &sudo) || errors.As(err, &away) || errors.As(err, &key) || errors.As(err, &auth) || errors.As(err, &fenced) {
+		return err
+	}
+	return fmt.Errorf("%s: %s: %w", h.cfg.Name, host.Brief(argv), err)
+}
+
+// execution is one command on one session.
+type execution struct {
+	argv   []string
+	env    map[string]string
+	stdin  io.Reader
+	stdout io.Writer // default: returned by exec
+	stderr io.Writer // in addition to what an error keeps
+	sent   *bool     // set when the command may have reached the host
+	fenced string    // fence mode; "" if the command changes nothing
+}
+
+// commandLine is what sshd hands to the user's login shell.
+func (h *SSH) commandLine(argv []string, env map[string]string) (string, error) {
+	line, err := withEnv(argv, env, slices.Concat(withoutProxy, []string{searchPath, locale})...)
+	if err == nil && h.cfg.UsesSudo() {
+		line = "sudo -n -- " + line
+	}
+	return line, err
+}
+
+// withEnv is a command with its environment, quoted for a shell.
+func withEnv(argv []string, env map[string]string, settings ...string) (string, error) {
+	if len(argv) == 0 {
+		return "", errors.New("no command")
+	}
+	full := append([]string{"env"}, settings...)
+	names := make([]string, 0, len(env))
+	for name := range env {
+		if name == "" || strings.ContainsAny(name, "=-") {
+			return "", fmt.Errorf("invalid environment variable name: %q", name)
+		}
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		full = append(full, name+"="+env[name])
+	}
+	if strings.Contains(argv[0], "=") {
+		return "", fmt.Errorf("a command cannot have '=' in its name: %q", argv[0]) // env would take it for a setting
+	}
+	if len(full) == 1 { // nothing to set: skip the env process
+		full = nil
+	}
+	full = append(full, argv...)
+	for _, a := range full {
+		if strings.IndexByte(a, 0) >= 0 {
+			return "", errors.New("an argument holds a NUL byte")
+		}
+	}
+	return host.Quote(full), nil
+}
+
+// exec runs one command on the connection and waits for it. Cancelling ctx closes the session.
+func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, err error) {
+	defer h.traced(ctx, &x, &result, &err)()
+	if x.fenced == "" && x.stdin == nil && x.stdout == nil {
+		if out, answered, err := h.queryInShell(ctx, l, x); answered {
+			return out, err
+		}
+	}
+	var under *fence
+	if x.fenced != "" {
+		under = h.fence.Load()
+	}
+	if err := under.ask(ctx); err != nil {
+		return nil, err
+	}
+	line, err := h.commandLine(under.wrap(x.fenced, x.argv), x.env)
+	if err != nil {
+		return nil, err
+	}
+	s, release, err := l.newSession(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var out outputBuffer
+	errs := &tail{max: stderrKept}
+	gate := &writeGate{}
+	defer gate.shut()
+	s.Stdout, s.Stderr = gate.to(&out), gate.to(errs)
+	if x.stdout != nil {
+		s.Stdout = gate.to(x.stdout)
+	}
+	if x.stderr != nil {
+		s.Stderr = gate.to(io.MultiWriter(errs, x.stderr))
+	}
+	if err := feed(s, x.stdin); err != nil {
+		release()
+		return nil, err
+	}
+	if x.sent != nil {
+		*x.sent = true
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- s.Run(line); release() }()
+	select {
+	case err = <-ended:
+	case <-ctx.Done():
+		go func() { // may block when the peer hangs
+			_ = s.Signal(ssh.SIGTERM) // reaches what runs as the same user; closing stops the rest at its next write
+			release()
+		}()
+		return nil, ctx.Err()
+	case <-l.Done():
+		select {
+		case err = <-ended: // it may have ended just before
+		case <-time.After(sshconn.LostGrace):
+			err = fmt.Errorf("%w: %w", io.EOF, l.Cause())
+		}
+	}
+	if err != nil {
+		gate.shut()
+		return nil, under.refusal(h.cfg.Name, h.runError(x.argv, errs.String(), err))
+	}
+	if out.over {
+		return nil, errTooLarge
+	}
+	return out.kept.Bytes(), nil
+}
+
+// maxOutput limits the bytes of a file or of command output that are read into memory. It
+// is far above anything we expect.
+const maxOutput = 64 << 20
+
+var errTooLarge = fmt.Errorf("the content exceeds %d MB", maxOutput>>20)
+
+// outputBuffer buffers a command's output. It discards the excess, so that the command can finish.
+type outputBuffer struct {
+	kept bytes.Buffer
+	over bool
+}
+
+func (s *outputBuffer) Write(p []byte) (int, error) {
+	if s.over = s.over || s.kept.Len()+len(p) > maxOutput; !s.over {
+		s.kept.Write(p)
+	}
+	return len(p), nil
+}
+
+// feed copies stdin in its own goroutine. With Session.Stdin, the library would wait for
+// EOF even after the command has exited.
+func feed(s *ssh.Session, stdin io.Reader) error {
+	if stdin == nil {
+		return nil
+	}
+	w, err := s.StdinPipe()
+	if err != nil {
+		return err
+	}
+	go func() {
+		_, _ = io.Copy(w, stdin) // the command may stop reading early
+		w.Close()
+	}()
+	return nil
+}
+
+// writeGate stops a session's goroutines from writing after the caller has returned.
+type writeGate struct {
+	mu     sync.Mutex
+	closed bool
+}
+
+func (g *writeGate) shut() {
+	g.mu.Lock()
+	g.closed = true
+	g.mu.Unlock()
+}
+
+func (g *writeGate) to(w io.Writer) io.Writer { return &gated{g, w} }
+
+type gated struct {
+	*writeGate
+	w io.Writer
+}
+
+func (g *gated) Write(p []byte) (int, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.closed {
+		return 0, io.ErrClosedPipe
+	}
+	return g.w.Write(p)
+}
+
+// runError converts an ssh.ExitError to *RunError or *SudoError.
+func (h *SSH) runError(argv []string, stderr string, err error) error {
+	var exit *ssh.ExitError
+	if !errors.As(err, &exit) {
+		return err
+	}
+	stderr = withoutNoise(stderr)
+	if h.cfg.UsesSudo() && (strings.HasPrefix(stderr, "sudo: ") || strings.HasPrefix(stderr, "sudo-rs: ")) {
+		if e := sudoError(h.cfg.Name, h.cfg.User, stderr); e != nil {
+			return e
+		}
+	}
+	e := &host.RunError{Host: h.cfg.Name, Argv: argv, Code: exit.ExitStatus(), Signal: exit.Signal(), Stderr: stderr}
+	if e.Signal != "" {
+		e.Code = -1
+	}
+	return e
+}
