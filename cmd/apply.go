@@ -5,15 +5,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
 func newApply() *cobra.Command {
-	var flags runFlags
-	var agreed agreement
-	c := inventoryArg(&cobra.Command{
+	var flags progress.RunFlags
+	var agreed approval.PlanApproval
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "apply INVENTORY",
 		Short: "Install the cluster, or update it to match the inventory",
 		Long: `apply builds the cluster that the inventory describes. It installs on bare hosts,
@@ -27,42 +30,42 @@ On a terminal, apply shows the plan and asks for confirmation; --yes skips that.
 Without a terminal it does not ask. --plan FILE runs a plan saved by
 "ha-install plan --out FILE", and refuses if anything has changed since.
 
-` + interruptHelp + `
+` + cli.InterruptHelp + `
 
-` + eventHelp,
+` + progress.EventHelp,
 		Example: `  ha-install apply inventory.yaml
   ha-install apply --yes inventory.yaml
   ha-install apply --plan plan.json inventory.yaml`,
 	})
-	flags.add(c)
-	c.Flags().BoolVar(&agreed.yes, "yes", false, "do not ask for confirmation")
-	c.Flags().StringVar(&agreed.file, "plan", "", "run this saved plan; refuse if it is out of date")
+	flags.Add(c)
+	c.Flags().BoolVar(&agreed.Yes, "yes", false, "do not ask for confirmation")
+	c.Flags().StringVar(&agreed.File, "plan", "", "run this saved plan; refuse if it is out of date")
 	_ = c.MarkFlagFilename("plan", "json") // cannot fail: the flag exists
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cluster, base, err := loadToApply(c, args[0])
+		cluster, base, err := cli.LoadToApply(c, args[0])
 		if err != nil {
 			return err
 		}
-		report, err := flags.begin(c, cluster, "nothing to change")
+		report, err := flags.Begin(c, cluster, "nothing to change")
 		if err != nil {
 			return err
 		}
-		site, err := connectToChange(c, cluster, base, args)
+		site, err := cli.ConnectToChange(c, cluster, base, args)
 		if err != nil {
-			return report.refuse(c, err)
+			return report.EndEarly(c, err)
 		}
 		defer site.Close()
-		agreed.make = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
+		agreed.MakePlan = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
 			return apply.Workflow().Plan(c.Context(), site, nil)
 		}
-		err = agreed.carryOut(c, site, flags, report, func(plan *session.Plan, run *phase.Runner) error {
+		err = agreed.ConfirmAndRun(c, site, flags, report, func(plan *session.Plan, run *phase.Runner) error {
 			return apply.Workflow().Run(c.Context(), site, plan, run)
 		})
 		if err != nil {
 			return err
 		}
-		if flags.output == "text" {
+		if flags.Output == "text" {
 			fmt.Fprintf(c.OutOrStdout(), "\nkubeconfig:  ha-install kubeconfig %s\nstatus:      ha-install status %s\n", args[0], args[0])
 		}
 		return nil

@@ -9,11 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/test/golden"
 	"github.com/ha-install/ha-install/test/sshd"
-
-	"bytes"
 )
 
 // copyTo writes an inventory with one SFTP copy location, and returns its path and the URL.
@@ -28,7 +27,7 @@ func TestBackupCopiesGoAndComeBack(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	there := t.TempDir()
 	file, url := copyTo(t, s, there)
-	if code, _, errOut := run(t, "", "backup", "copy", file); code != exitOther || !strings.Contains(errOut, "there is no backup") {
+	if code, _, errOut := run(t, "", "backup", "copy", file); code != exitcode.Other || !strings.Contains(errOut, "there is no backup") {
 		t.Errorf("without a backup: exit %d, %s", code, errOut)
 	}
 	now := time.Now()
@@ -43,7 +42,7 @@ func TestBackupCopiesGoAndComeBack(t *testing.T) {
 	}
 
 	code, out, errOut := run(t, "", "backup", "list", "--copies", "-o", "json", file)
-	var list struct{ Copies []keptRow }
+	var list struct{ Copies []backupcmd.LocationRow }
 	if err := json.Unmarshal([]byte(out), &list); err != nil || code != 0 || len(list.Copies) != 1 || len(list.Copies[0].Backups) != 2 || list.Copies[0].Backups[0].Revision != 50 {
 		t.Errorf("exit %d, %v\n%s%s", code, err, out, errOut)
 	}
@@ -57,7 +56,7 @@ func TestBackupCopiesGoAndComeBack(t *testing.T) {
 	if code, out, errOut := run(t, "", "backup", "fetch", file, url+"/prod/"+filepath.Base(older)); code != 0 || !strings.HasPrefix(out, "intact   "+older) {
 		t.Errorf("by URL: exit %d\n%s%s", code, out, errOut)
 	}
-	if code, _, errOut := run(t, "", "backup", "fetch", file, url+"/test/"+filepath.Base(older)); code != exitUsage || !strings.Contains(errOut, "invalid backup URL: expected LOCATION/prod/NAME") {
+	if code, _, errOut := run(t, "", "backup", "fetch", file, url+"/test/"+filepath.Base(older)); code != exitcode.Usage || !strings.Contains(errOut, "invalid backup URL: expected LOCATION/prod/NAME") {
 		t.Errorf("another cluster's: exit %d\n%s", code, errOut)
 	}
 
@@ -65,7 +64,7 @@ func TestBackupCopiesGoAndComeBack(t *testing.T) {
 	if err := os.RemoveAll(newer); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errOut := run(t, "", "restore", "--plan", "--from", url+"/prod/"+filepath.Base(newer), file); code != exitUnreachable {
+	if code, _, errOut := run(t, "", "restore", "--plan", "--from", url+"/prod/"+filepath.Base(newer), file); code != exitcode.Unreachable {
 		t.Errorf("exit %d\n%s", code, errOut)
 	}
 	if e := backup.Read(newer); e.Err != nil {
@@ -97,46 +96,30 @@ func TestBackupCopyFails(t *testing.T) {
 	made := putBackup(t, file, time.Now(), "")
 	dead := fmt.Sprintf("sftp://backup@%s:%d/x", gone.Host(), gone.Port())
 	code, out, errOut := run(t, "", "backup", "copy", file, "--copy-to", dead)
-	if code != exitCopies || !strings.Contains(errOut, "1 of 2 copies of "+made) || !strings.Contains(errOut, dead) || strings.Count(errOut, "run: ha-install backup copy") != 1 {
+	if code != exitcode.Copies || !strings.Contains(errOut, "1 of 2 copies of "+made) || !strings.Contains(errOut, dead) || strings.Count(errOut, "run: ha-install backup copy") != 1 {
 		t.Errorf("exit %d\n%s%s", code, out, errOut)
 	}
 	if e := backup.Read(filepath.Join(there, "prod", filepath.Base(made))); e.Err != nil {
 		t.Errorf("the other copy: %v", e.Err)
 	}
-	if code, out, errOut := run(t, "", "backup", "list", "--copy-to", dead, file); code != exitCopies || !strings.Contains(errOut, dead) || strings.Contains(out, "COPIES "+dead) {
+	if code, out, errOut := run(t, "", "backup", "list", "--copy-to", dead, file); code != exitcode.Copies || !strings.Contains(errOut, dead) || strings.Contains(out, "COPIES "+dead) {
 		t.Errorf("list: exit %d\n%s%s", code, out, errOut)
 	}
 	for _, bad := range []string{"sftp://u:hunter2@h/d", "ftp://h/d", "s3://b-b/x?secret=hunter2"} {
-		if code, _, errOut := run(t, "", "backup", "copy", file, "--copy-to", bad); code != exitUsage || strings.Contains(errOut, "hunter2") {
+		if code, _, errOut := run(t, "", "backup", "copy", file, "--copy-to", bad); code != exitcode.Usage || strings.Contains(errOut, "hunter2") {
 			t.Errorf("%s: exit %d, %s", bad, code, errOut)
 		}
 	}
 }
 
-func TestCopiesTables(t *testing.T) {
-	var out bytes.Buffer
-	kept := []keptRow{{Place: "s3://bucket/prefix", Backups: []backupRow{
-		{Path: "prod/2026-11-23T04-05-06Z", Bytes: 34_000_000, Revision: 18234, Keys: 812, Quorum: true, Secrets: true},
-		{Path: "prod/2026-11-22T04-05-06Z", Err: "it was changed after it was written"},
-	}}, {Place: "sftp://backup@nas/srv"}, {Place: "sftp://backup@away/srv", Err: "x"}}
-	pruned := []prunedCopyRow{{"s3://bucket/prefix", prunedRow{Path: "prod/2026-11-22T04-05-06Z", Fate: "deleted", Why: "older than what is to be kept"}}}
-	if err := renderKept(&out, kept); err != nil {
-		t.Fatal(err)
-	}
-	if err := renderPrunedCopies(&out, pruned); err != nil {
-		t.Fatal(err)
-	}
-	golden.Check(t, "backup-copies.txt", out.Bytes())
-}
-
 func TestBootWantsABundle(t *testing.T) {
 	made := putBackup(t, writeInventory(t, nil), time.Now(), "")
 	for _, args := range [][]string{{"--boot", made}, {"--bundle", "x", made}, {"--namespaces", made}} {
-		if code, _, errOut := run(t, "", append([]string{"backup", "verify"}, args...)...); code != exitUsage || !strings.Contains(errOut, "--boot") {
+		if code, _, errOut := run(t, "", append([]string{"backup", "verify"}, args...)...); code != exitcode.Usage || !strings.Contains(errOut, "--boot") {
 			t.Errorf("%q: exit %d, %s", args, code, errOut)
 		}
 	}
-	if code, _, errOut := run(t, "", "backup", "verify", "--boot", "--bundle", "/none", made); code != exitOther || !strings.Contains(errOut, "/none") {
+	if code, _, errOut := run(t, "", "backup", "verify", "--boot", "--bundle", "/none", made); code != exitcode.Other || !strings.Contains(errOut, "/none") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
 }

@@ -1,17 +1,13 @@
 package cmd
 
 import (
-	"bytes"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/ha-install/ha-install/provision/schedule"
-	"github.com/ha-install/ha-install/provision/status"
-	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
 func TestBackupScheduleIsShownAndTheTurnIsNot(t *testing.T) {
@@ -27,11 +23,11 @@ func TestBackupScheduleIsShownAndTheTurnIsNot(t *testing.T) {
 func TestBackupScheduleNeedsEveryHost(t *testing.T) {
 	file := writeInventory(t, nil)
 	for _, args := range [][]string{{"--yes"}, {"--off", "--yes"}, {"--plan"}} {
-		if code, _, errOut := run(t, "", append(append([]string{"backup", "schedule"}, args...), file)...); code != exitUnreachable {
+		if code, _, errOut := run(t, "", append(append([]string{"backup", "schedule"}, args...), file)...); code != exitcode.Unreachable {
 			t.Errorf("%q: exit %d, %s", args, code, errOut)
 		}
 	}
-	if code, _, errOut := run(t, "", "backup", "schedule"); code != exitUsage {
+	if code, _, errOut := run(t, "", "backup", "schedule"); code != exitcode.Usage {
 		t.Errorf("without an inventory: exit %d, %s", code, errOut)
 	}
 }
@@ -40,7 +36,7 @@ func TestTurnWithoutConfigurationSaysSo(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "backup.json")
 	for _, args := range [][]string{{"turn"}, {"turn", "--check"}, {"receive"}} {
 		code, _, errOut := run(t, "", append([]string{"backup", args[0], "--config", missing}, args[1:]...)...)
-		if code != exitOther || !strings.Contains(errOut, missing) {
+		if code != exitcode.Other || !strings.Contains(errOut, missing) {
 			t.Errorf("%q: exit %d, %s", args, code, errOut)
 		}
 	}
@@ -79,27 +75,8 @@ func TestReceiveTakesItsConnectionFromStdin(t *testing.T) {
 	defer func() { os.Stdin = stdin }()
 	for want, in := range map[string]*os.File{"etcd/ca.crt": socket, "stdin is not a socket": file} {
 		os.Stdin = in
-		if code, _, errOut := run(t, "", "backup", "receive", "--config", config); code != exitOther || !strings.Contains(errOut, want) {
+		if code, _, errOut := run(t, "", "backup", "receive", "--config", config); code != exitcode.Other || !strings.Contains(errOut, want) {
 			t.Errorf("exit %d, %s, want %q", code, errOut, want)
-		}
-	}
-}
-
-func TestStatusShowsTheNewestScheduledBackup(t *testing.T) {
-	every := status.ScheduledBackups{Every: units.Seconds(6 * time.Hour), Masters: []string{"cp-1", "cp-2"}}
-	none, some, copied := every, every, every
-	some.Newest, some.Age = &schedule.BackupRecord{Host: "cp-2", Path: "/b/lab/2026-11-23T06-00-00Z", Revision: 44}, units.Seconds(125*time.Minute)
-	with := *some.Newest
-	with.Copies = []schedule.Copy{{Place: "s3://b/p"}, {Place: "masters:///b/c on cp-3", Err: "no route"}}
-	copied.Newest, copied.Age = &with, some.Age
-	for want, b := range map[string]*status.ScheduledBackups{
-		", revision 44\n  copied to s3://b/p\n  NOT at masters:///b/c on cp-3\n":                                        &copied,
-		"\nbackups every 6h0m0s by cp-1, cp-2: none yet\n":                                                              &none,
-		"\nbackups every 6h0m0s by cp-1, cp-2: the newest is 2h5m old, cp-2:/b/lab/2026-11-23T06-00-00Z, revision 44\n": &some,
-	} {
-		var out bytes.Buffer
-		if err := renderStatus(&out, status.Status{Backups: b}); err != nil || !strings.Contains(out.String(), want) {
-			t.Errorf("%v: want %q in\n%s", err, want, out.String())
 		}
 	}
 }

@@ -4,26 +4,21 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	agelib "filippo.io/age"
-	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/golden"
 	"github.com/ha-install/ha-install/test/snapdb"
 )
 
@@ -80,74 +75,6 @@ func recipientFiles(t *testing.T) (recipients, identity string) {
 	return recipients, identity
 }
 
-// TestWhoCanOpenTheKeys: every verb encrypts for the inventory's recipients, unless
-// a flag names others.
-func TestWhoCanOpenTheKeys(t *testing.T) {
-	recipient := func() string {
-		id, err := agelib.GenerateX25519Identity()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return id.Recipient().String()
-	}
-	named, other := recipient(), recipient()
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, []byte(other+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, row := range []struct {
-		name      string
-		inventory []string
-		args      []string
-		want      string
-	}{
-		{"nobody", nil, nil, ""},
-		{"the inventory's", []string{named}, nil, named},
-		{"a flag's", nil, []string{"--recipient", other}, other},
-		{"a flag's, not the inventory's", []string{named}, []string{"--recipient", other}, other},
-		{"a file's, not the inventory's", []string{named}, []string{"--recipients-file", file}, other},
-		{"a passphrase's, not the inventory's", []string{named}, []string{"--passphrase-file", file}, "passphrase"},
-	} {
-		var f snapshotFlags
-		c := &cobra.Command{}
-		f.add(c)
-		if err := c.ParseFlags(row.args); err != nil {
-			t.Fatal(err)
-		}
-		o, err := f.options(&inventory.Cluster{Spec: inventory.Spec{Backup: inventory.Backup{Recipients: row.inventory}}}, "/base")
-		if err != nil || o.Directory != "/base/backups" || o.Seal.None() != (row.want == "") {
-			t.Errorf("%s: %+v, %v", row.name, o, err)
-		}
-		if row.want == "" {
-			continue
-		}
-		d, err := backup.In(t.TempDir(), "prod").Begin(time.Now())
-		if err != nil {
-			t.Fatal(err)
-		}
-		keys, err := d.WriteKeys([]templates.File{templates.EncryptionFile(nil)}, o.Seal)
-		if err != nil || strings.Join(keys.SealedFor, ",") != row.want {
-			t.Errorf("%s: sealed for %q, want %s: %v", row.name, keys.SealedFor, row.want, err)
-		}
-		d.Close()
-	}
-}
-
-func TestBackupTable(t *testing.T) {
-	at := time.Date(2026, 11, 23, 4, 5, 6, 0, time.UTC)
-	rows := []backupRow{
-		{Path: "/b/prod/2026-11-23T04-05-06Z", Cluster: "prod", Time: at, Age: units.Seconds(42 * time.Second), Bytes: 34_000_000, Revision: 18234, Keys: 812, Quorum: true, Secrets: true, Verified: at},
-		{Path: "/b/prod/2026-11-22T04-05-06Z", Cluster: "prod", Time: at, Age: units.Seconds(24 * time.Hour), Bytes: 33_000_000, Revision: 17000, Keys: 800, Verified: at},
-		{Path: "/b/prod/2026-10-01T04-05-06Z", Err: "it was changed after it was written"},
-	}
-	var out bytes.Buffer
-	if err := renderBackups(&out, "/b/prod", rows); err != nil {
-		t.Fatal(err)
-	}
-	text := strings.ReplaceAll(out.String(), at.Local().Format(time.DateTime), "2026-11-23 04:05:06") // wherever this is run
-	golden.Check(t, "backup-list.txt", []byte(text))
-}
-
 func TestBackupListNeedsNoHost(t *testing.T) {
 	file := writeInventory(t, nil)
 	if code, out, errOut := run(t, "", "backup", "list", file); code != 0 || !strings.HasPrefix(out, "no backup in ") {
@@ -157,7 +84,7 @@ func TestBackupListNeedsNoHost(t *testing.T) {
 	older, newer := putBackup(t, file, now.Add(-time.Hour), ""), putBackup(t, file, now, "")
 	for _, where := range []string{file, filepath.Dir(newer), filepath.Dir(filepath.Dir(newer))} {
 		code, out, errOut := run(t, "", "backup", "list", "-o", "json", where)
-		var list struct{ Backups []backupRow }
+		var list struct{ Backups []backupcmd.BackupRow }
 		if err := json.Unmarshal([]byte(out), &list); err != nil || code != 0 || len(list.Backups) != 2 {
 			t.Fatalf("%s: exit %d, %v\n%s%s", where, code, err, out, errOut)
 		}
@@ -170,7 +97,7 @@ func TestBackupListNeedsNoHost(t *testing.T) {
 func TestBackupVerifySaysItsResultByExitCode(t *testing.T) {
 	file := writeInventory(t, nil)
 	recipients, identity := recipientFiles(t)
-	if code, _, errOut := run(t, "", "backup", "verify", "--offline", file); code != exitOther || !strings.Contains(errOut, "`ha-install backup create INVENTORY` makes one") {
+	if code, _, errOut := run(t, "", "backup", "verify", "--offline", file); code != exitcode.Other || !strings.Contains(errOut, "`ha-install backup create INVENTORY` makes one") {
 		t.Errorf("without a backup: exit %d, %s", code, errOut)
 	}
 	good := putBackup(t, file, time.Now(), recipients)
@@ -189,7 +116,7 @@ func TestBackupVerifySaysItsResultByExitCode(t *testing.T) {
 	if err := os.CopyFS(filepath.Join(filepath.Dir(other), "backups", "test"), os.DirFS(filepath.Dir(good))); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, _ := run(t, "", "backup", "verify", "--offline", other); code != exitDamaged || !strings.Contains(out, "other-cluster") {
+	if code, out, _ := run(t, "", "backup", "verify", "--offline", other); code != exitcode.Damaged || !strings.Contains(out, "other-cluster") {
 		t.Errorf("another cluster's: exit %d\n%s", code, out)
 	}
 	snapshot := filepath.Join(good, backup.SnapshotFile)
@@ -202,13 +129,13 @@ func TestBackupVerifySaysItsResultByExitCode(t *testing.T) {
 	}
 	code, out, errOut := run(t, "", "backup", "verify", "-o", "json", good)
 	var seen struct{ Backups []backup.Report }
-	if err := json.Unmarshal([]byte(out), &seen); err != nil || code != exitDamaged || errOut != "" || len(seen.Backups) != 1 {
+	if err := json.Unmarshal([]byte(out), &seen); err != nil || code != exitcode.Damaged || errOut != "" || len(seen.Backups) != 1 {
 		t.Fatalf("exit %d, %v\n%s%s", code, err, out, errOut)
 	}
 	if r := seen.Backups[0]; r.Whole || len(r.Damage) != 1 || r.Damage[0].Kind != backup.SnapshotTruncated {
 		t.Errorf("%+v", r)
 	}
-	if code, out, _ := run(t, "", "backup", "verify", good); code != exitDamaged || !strings.Contains(out, "DAMAGED  "+good) || !strings.Contains(out, "(50 %)") {
+	if code, out, _ := run(t, "", "backup", "verify", good); code != exitcode.Damaged || !strings.Contains(out, "DAMAGED  "+good) || !strings.Contains(out, "(50 %)") {
 		t.Errorf("exit %d\n%s", code, out)
 	}
 }
@@ -235,7 +162,7 @@ func TestBackupPrune(t *testing.T) {
 		t.Errorf("exit %d, %d are left\n%s%s", code, left(), out, errOut)
 	}
 	code, out, errOut := run(t, "", "backup", "prune", "--keep", "1", "-o", "json", file)
-	var rows struct{ Backups []prunedRow }
+	var rows struct{ Backups []backupcmd.PrunedRow }
 	if err := json.Unmarshal([]byte(out), &rows); err != nil || code != 0 || left() != 1 || len(rows.Backups) != 3 || rows.Backups[0].Fate != "kept" || rows.Backups[2].Fate != "deleted" {
 		t.Errorf("exit %d, %v, %d are left\n%s%s", code, err, left(), out, errOut)
 	}
@@ -257,16 +184,16 @@ func TestBackupCommandLines(t *testing.T) {
 		code int
 		says string
 	}{
-		{"two kinds of seal", []string{"create", "--recipients-file", recipients, "--passphrase-file", recipients, file}, exitUsage, "passphrase-file"},
-		{"a recipient that is none", []string{"create", "--recipient", "age1nobody", file}, exitUsage, "recipient number 1 is not an age recipient (age1...)"},
-		{"a passphrase on the command line", []string{"create", "--passphrase", "secret", file}, exitUsage, "unknown flag: --passphrase"},
-		{"an empty passphrase", []string{"create", "--passphrase-file", empty, file}, exitUsage, "is empty; nothing was backed up"},
-		{"no inventory", []string{"create"}, exitUsage, "takes one inventory file"},
-		{"hosts that do not answer", []string{"create", file}, exitUnknown, "snapshot: refused: no voter can provide a snapshot"},
-		{"nothing to keep", []string{"prune", file}, exitUsage, "keep"},
-		{"a negative number", []string{"prune", "--keep", "-1", file}, exitUsage, "nothing was deleted"},
-		{"a directory and a directory", []string{"list", "--directory", "x", t.TempDir()}, exitUsage, "is a directory already"},
-		{"no such verb", []string{"restore"}, exitUsage, "unknown command"},
+		{"two kinds of seal", []string{"create", "--recipients-file", recipients, "--passphrase-file", recipients, file}, exitcode.Usage, "passphrase-file"},
+		{"a recipient that is none", []string{"create", "--recipient", "age1nobody", file}, exitcode.Usage, "recipient number 1 is not an age recipient (age1...)"},
+		{"a passphrase on the command line", []string{"create", "--passphrase", "secret", file}, exitcode.Usage, "unknown flag: --passphrase"},
+		{"an empty passphrase", []string{"create", "--passphrase-file", empty, file}, exitcode.Usage, "is empty; nothing was backed up"},
+		{"no inventory", []string{"create"}, exitcode.Usage, "takes one inventory file"},
+		{"hosts that do not answer", []string{"create", file}, exitcode.Unknown, "snapshot: refused: no voter can provide a snapshot"},
+		{"nothing to keep", []string{"prune", file}, exitcode.Usage, "keep"},
+		{"a negative number", []string{"prune", "--keep", "-1", file}, exitcode.Usage, "nothing was deleted"},
+		{"a directory and a directory", []string{"list", "--directory", "x", t.TempDir()}, exitcode.Usage, "is a directory already"},
+		{"no such verb", []string{"restore"}, exitcode.Usage, "unknown command"},
 	} {
 		code, _, errOut := run(t, "", append([]string{"backup"}, tt.args...)...)
 		if code != tt.code || !strings.Contains(errOut, tt.says) {
@@ -276,13 +203,5 @@ func TestBackupCommandLines(t *testing.T) {
 	// A failed backup leaves no files.
 	if left, err := filepath.Glob(filepath.Join(filepath.Dir(file), "backups", "prod", "*")); err != nil || len(left) > 0 {
 		t.Errorf("%v, %v", left, err)
-	}
-}
-
-func TestAFullDiskSaysWhatToDoOnce(t *testing.T) {
-	full := &backup.LocalError{Err: &backup.SpaceError{Dir: "/b", Err: syscall.ENOSPC}}
-	err := fmt.Errorf("snapshot: %w", &phase.Error{Phase: "snapshot", Part: "do", Err: full})
-	if next := whatNext(err); next != "" || exitCode(err) != exitOther || !errors.Is(err, syscall.ENOSPC) || strings.Count(err.Error(), "run: ") != 1 {
-		t.Errorf("exit %d, next %q: %v", exitCode(err), next, err)
 	}
 }

@@ -8,20 +8,22 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/provision/bundle"
 )
 
 func newBundle() *cobra.Command {
 	c := &cobra.Command{Use: "bundle", Short: "Inspect and verify software bundles"}
 	c.AddCommand(newBundleInspect(), newBundleVerify())
-	group(c)
+	cli.Group(c)
 	return c
 }
 
 func newBundleInspect() *cobra.Command {
 	var output string
-	c := &cobra.Command{Use: "inspect BUNDLE", Short: "List what a bundle holds", Args: usage(cobra.ExactArgs(1))}
-	outputFlag(c, &output, "text", "json")
+	c := &cobra.Command{Use: "inspect BUNDLE", Short: "List what a bundle holds", Args: cli.UsageArgs(cobra.ExactArgs(1))}
+	cli.OutputFlag(c, &output, "text", "json")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		b, err := openBundle(args[0])
 		if err != nil {
@@ -30,7 +32,7 @@ func newBundleInspect() *cobra.Command {
 		defer b.Close()
 		m := b.Manifest()
 		if output == "json" {
-			return writeJSON(c.OutOrStdout(), m)
+			return format.WriteJSON(c.OutOrStdout(), m)
 		}
 		fmt.Fprintf(c.OutOrStdout(), "Kubernetes %s for linux/%s, %d items%s\n\n", m.KubernetesVersion, m.Arch, len(m.Items), packagesFor(m))
 		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 0, 2, ' ', 0)
@@ -45,7 +47,7 @@ func newBundleInspect() *cobra.Command {
 			if i.Package != nil {
 				distribution = i.Package.Distribution
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%.1f MB\t%.12s\t%s\t%s\n", i.Kind, i.Path, i.Version, float64(i.Size)/1e6, i.SHA256, dash(distribution), strings.Join(roles, ","))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%.1f MB\t%.12s\t%s\t%s\n", i.Kind, i.Path, i.Version, float64(i.Size)/1e6, i.SHA256, format.OrDash(distribution), strings.Join(roles, ","))
 		}
 		return w.Flush()
 	}
@@ -54,7 +56,7 @@ func newBundleInspect() *cobra.Command {
 
 func newBundleVerify() *cobra.Command {
 	return &cobra.Command{
-		Use: "verify BUNDLE", Short: "Check every item of a bundle against its SHA-256 sum", Args: usage(cobra.ExactArgs(1)),
+		Use: "verify BUNDLE", Short: "Check every item of a bundle against its SHA-256 sum", Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, args []string) error {
 			b, err := openBundle(args[0])
 			if err != nil {

@@ -6,6 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/renew"
@@ -45,39 +48,39 @@ resume; after a finished run it changes nothing.`
 
 // renewFlags are the flags of certs renew.
 type renewFlags struct {
-	run    runFlags
-	agreed agreement
-	only   bool // --plan
-	within days
-	all    bool
-	lost   []string
+	run      progress.RunFlags
+	agreed   approval.PlanApproval
+	planOnly bool // --plan
+	within   dayDuration
+	all      bool
+	lost     []string
 }
 
 func newCertsRenew() *cobra.Command {
-	flags := renewFlags{within: days(defaultWithin)}
-	c := inventoryArg(&cobra.Command{
+	flags := renewFlags{within: dayDuration(defaultWithin)}
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "renew INVENTORY",
 		Short: "Renew expiring or expired certificates, one master at a time",
-		Long:  renewHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
+		Long:  renewHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install certs renew --plan inventory.yaml
   ha-install certs renew inventory.yaml
   ha-install certs renew --lost cp-2,w-1 inventory.yaml
   ha-install certs renew --within 90d --yes inventory.yaml`,
 	})
-	flags.run.add(c)
+	flags.run.Add(c)
 	c.Flags().Var(&flags.within, "within", "renew certificates that expire within this time: 30d, 12h")
 	c.Flags().BoolVar(&flags.all, "all", false, "renew every certificate, whenever it expires")
 	c.MarkFlagsMutuallyExclusive("within", "all")
-	lostFlag(c, &flags.lost, "unreachable hosts that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer)
-	c.Flags().BoolVar(&flags.only, "plan", false, "only show the plan; change nothing")
-	c.Flags().BoolVar(&flags.agreed.yes, "yes", false, "do not ask for confirmation")
+	cli.LostFlag(c, &flags.lost, "unreachable hosts that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer)
+	c.Flags().BoolVar(&flags.planOnly, "plan", false, "only show the plan; change nothing")
+	c.Flags().BoolVar(&flags.agreed.Yes, "yes", false, "do not ask for confirmation")
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	c.RunE = func(c *cobra.Command, args []string) error { return flags.renew(c, args) }
 	return c
 }
 
 func (f *renewFlags) renew(c *cobra.Command, args []string) error {
-	cluster, base, err := load(c, args[0])
+	cluster, base, err := cli.Load(c, args[0])
 	if err != nil {
 		return err
 	}
@@ -85,26 +88,26 @@ func (f *renewFlags) renew(c *cobra.Command, args []string) error {
 	if cluster, o.Lost, err = renew.Target(cluster, f.lost); err != nil {
 		return err
 	}
-	if f.only {
-		return planOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
+	if f.planOnly {
+		return approval.PlanOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
 			site.Operator = &net.Dialer{}
 			return renew.Workflow(o).Plan(c.Context(), site, tell)
 		})
 	}
-	report, err := f.run.begin(c, cluster, "nothing to renew: no certificate expires within "+f.within.String()+", and every process uses its current files")
+	report, err := f.run.Begin(c, cluster, "nothing to renew: no certificate expires within "+f.within.String()+", and every process uses its current files")
 	if err != nil {
 		return err
 	}
-	site, err := connectToChange(c, cluster, base, args)
+	site, err := cli.ConnectToChange(c, cluster, base, args)
 	if err != nil {
-		return report.refuse(c, err)
+		return report.EndEarly(c, err)
 	}
 	defer site.Close()
 	site.Operator = &net.Dialer{}
-	f.agreed.make = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
+	f.agreed.MakePlan = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
 		return renew.Workflow(o).Plan(c.Context(), site, nil)
 	}
-	return f.agreed.carryOut(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
+	return f.agreed.ConfirmAndRun(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
 		return renew.Workflow(o).Run(c.Context(), site, plan, run)
 	})
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
 // verbs returns the runnable commands by name, such as "backup create".
@@ -43,7 +45,7 @@ func TestEveryVerbAndExitCodeIsInTheManual(t *testing.T) {
 			t.Errorf("docs/commands.md does not name `%s`", name)
 		}
 	}
-	codes := regexp.MustCompile(`(?m)^  (\d+) `).FindAllStringSubmatch(exitCodeHelp, -1)
+	codes := regexp.MustCompile(`(?m)^  (\d+) `).FindAllStringSubmatch(exitcode.Help, -1)
 	if len(codes) < 20 {
 		t.Errorf("only %d exit codes were found", len(codes))
 	}

@@ -2,27 +2,23 @@ package cmd
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os/exec"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
+	"github.com/ha-install/ha-install/cmd/tables"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
 )
-
-// errDrill means that a drill scenario failed.
-var errDrill = errors.New("a scenario of the drill did not pass")
 
 const drillHelp = `drill tests failover on your running cluster. It injects one failure at a time,
 measures the effect on clients of the endpoint, and repairs it. It continues only
@@ -82,10 +78,10 @@ type drillFlags struct {
 
 func newDrill() *cobra.Command {
 	flags := drillFlags{limits: drill.Defaults()}
-	c := inventoryArg(&cobra.Command{
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "drill INVENTORY",
 		Short: "Inject failures into a running cluster and measure what clients see",
-		Long:  drillHelp + "\n" + interruptHelp,
+		Long:  drillHelp + "\n" + cli.InterruptHelp,
 		Example: `  ha-install drill inventory.yaml
   ha-install drill --scenario master,balancer --max-write-gap 3s --confirm prod inventory.yaml`,
 	})
@@ -95,7 +91,7 @@ func newDrill() *cobra.Command {
 }
 
 func (f *drillFlags) add(c *cobra.Command) {
-	outputFlag(c, &f.output, "text", "json")
+	cli.OutputFlag(c, &f.output, "text", "json")
 	flags := c.Flags()
 	flags.StringVar(&f.report, "report", "", "write an HTML report with charts to this file")
 	flags.StringVar(&f.confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
@@ -117,75 +113,65 @@ func (f *drillFlags) add(c *cobra.Command) {
 
 func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	if c.Flags().Changed("scenario") && len(f.scenarios) == 0 { // an empty shell variable must not select all
-		return &usageError{Err: fmt.Errorf("%s: --scenario is empty; choose from %s", c.CommandPath(), strings.Join(drill.Names(), ", "))}
+		return &exitcode.UsageError{Err: fmt.Errorf("%s: --scenario is empty; choose from %s", c.CommandPath(), strings.Join(drill.Names(), ", "))}
 	}
 	for i, name := range f.scenarios {
 		f.scenarios[i] = strings.ToLower(strings.TrimSpace(name))
 	}
 	scenarios, err := drill.Select(f.scenarios)
 	if err != nil {
-		return &usageError{Err: err}
+		return &exitcode.UsageError{Err: err}
 	}
 	options := drill.Options{Scenarios: scenarios, Thresholds: f.limits}
 	if (f.off == "") != (f.on == "") {
-		return &usageError{Err: errors.New("--power-off-hook and --power-on-hook must be used together")}
+		return &exitcode.UsageError{Err: errors.New("--power-off-hook and --power-on-hook must be used together")}
 	}
 	if f.off != "" {
-		if options.PowerOff, err = hook(f.off); err == nil {
-			options.PowerOn, err = hook(f.on)
+		if options.PowerOff, err = cli.Hook(f.off); err == nil {
+			options.PowerOn, err = cli.Hook(f.on)
 		}
 		if err != nil {
-			return &usageError{Err: err}
+			return &exitcode.UsageError{Err: err}
 		}
 	}
-	if err := writable(f.report); err != nil {
-		return &usageError{Err: fmt.Errorf("--report: %w; nothing was changed", err)}
+	if err := cli.Writable(f.report); err != nil {
+		return &exitcode.UsageError{Err: fmt.Errorf("--report: %w; nothing was changed", err)}
 	}
-	cluster, base, err := load(c, args[0])
+	cluster, base, err := cli.Load(c, args[0])
 	if err != nil {
 		return err
 	}
-	if err := confirmName(c, cluster.Metadata.Name, f.confirm, "injects failures into the running cluster, one at a time"); err != nil {
+	if err := cli.ConfirmName(c, cluster.Metadata.Name, f.confirm, "injects failures into the running cluster, one at a time"); err != nil {
 		return err
 	}
-	report, err := f.play(c, cluster, base, args, options)
+	report, err := f.runScenarios(c, cluster, base, args, options)
 	if len(report.Scenarios) > 0 || err == nil {
-		if shown := errors.Join(showDrill(c.OutOrStdout(), report, f.output), f.save(report)); shown != nil {
+		if shown := errors.Join(tables.ShowDrill(c.OutOrStdout(), report, f.output), f.save(report)); shown != nil {
 			return errors.Join(err, shown)
 		}
 	}
 	if err == nil && report.Verdict == drill.Fail {
-		return &saidError{Err: errDrill}
+		return &exitcode.ReportedError{Err: exitcode.ErrDrill}
 	}
 	return err
 }
 
-// play runs the drill. With JSON the progress goes to standard error.
-func (f *drillFlags) play(c *cobra.Command, cluster *inventory.Cluster, base string, args []string, o drill.Options) (drill.Report, error) {
+// runScenarios runs the drill. With JSON the progress goes to standard error.
+func (f *drillFlags) runScenarios(c *cobra.Command, cluster *inventory.Cluster, base string, args []string, o drill.Options) (drill.Report, error) {
 	if f.debug {
-		debugTo(c, c.ErrOrStderr())
+		progress.DebugTo(c, c.ErrOrStderr())
 	}
 	out := c.OutOrStdout()
 	if f.output == "json" {
 		out = c.ErrOrStderr()
 	}
-	site, err := connectToChange(c, cluster, base, args)
+	site, err := cli.ConnectToChange(c, cluster, base, args)
 	if err != nil {
 		return drill.Report{}, err
 	}
 	defer site.Close()
 	site.Operator = &net.Dialer{}
-	return drill.Run(c.Context(), site, o, &phase.Runner{Events: plainEvents(out, f.verbose), Stop: stopIn(c.Context())})
-}
-
-// showDrill prints a report in the output format "text" or "json".
-func showDrill(out io.Writer, r drill.Report, output string) error {
-	if output == "json" {
-		enc := json.NewEncoder(out)
-		enc.SetIndent("", " ")
-		return enc.Encode(r)
-	}
-	return renderDrill(out, r)
+	return drill.Run(c.Context(), site, o, &phase.Runner{Events: progress.PlainEvents(out, f.verbose), Stop: cli.StopSignal(c.Context())})
 }
 
 func (f *drillFlags) save(r drill.Report) error {
@@ -193,30 +179,12 @@ func (f *drillFlags) save(r drill.Report) error {
 		return nil
 	}
 	var page bytes.Buffer
-	err := drillPage(&page, r, Version)
+	err := tables.DrillPage(&page, r, Version)
 	if err == nil {
-		err = writeFile(f.report, page.Bytes())
+		err = cli.WriteFile(f.report, page.Bytes())
 	}
 	if err != nil {
 		return fmt.Errorf("the drill ended, but --report was not written: %w", err)
 	}
 	return nil
-}
-
-// hook checks an operator's program and returns a function that runs it with a host name.
-func hook(program string) (func(context.Context, string) error, error) {
-	path, err := exec.LookPath(program)
-	if err == nil {
-		err = usertext.CheckScript(path)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context, host string) error {
-		out, err := exec.CommandContext(ctx, path, host).CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("%s %s: %w\n%s", program, host, err, strings.TrimSpace(string(out)))
-		}
-		return nil
-	}, nil
 }

@@ -1,30 +1,27 @@
 package cmd
 
 import (
-	"cmp"
-	"fmt"
 	"io"
-	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
+	"github.com/ha-install/ha-install/cmd/tables"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/maintain"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
-	"github.com/ha-install/ha-install/provision/units"
 )
 
 func newEtcd() *cobra.Command {
 	c := &cobra.Command{Use: "etcd", Short: "Inspect and maintain etcd"}
 	alarms := &cobra.Command{Use: "alarms", Short: "List and clear etcd alarms"}
 	alarms.AddCommand(newEtcdAlarmsList(), newEtcdAlarmsDisarm())
-	group(alarms)
+	cli.Group(alarms)
 	c.AddCommand(newEtcdMembers(), newEtcdDefragment(), alarms, newEtcdMoveLeader())
-	group(c)
+	cli.Group(c)
 	return c
 }
 
@@ -40,7 +37,7 @@ changes its meaning, not for new fields.
   alarms   member, host, kind, remedy`
 
 func newEtcdMembers() *cobra.Command {
-	return lookAtMembers(&cobra.Command{
+	return membersVerb(&cobra.Command{
 		Use:   "members INVENTORY",
 		Short: "Show etcd's members: votes, versions, databases, alarms; nothing is changed",
 		Long: `members queries every master over SSH, so it needs neither the API nor quorum. It
@@ -50,139 +47,27 @@ ghost. Masters without a member are listed too.
 ` + membersHelp,
 		Example: `  ha-install etcd members inventory.yaml
   ha-install etcd members -o json inventory.yaml`,
-	}, renderMembers)
+	}, tables.RenderMembers)
 }
 
 func newEtcdAlarmsList() *cobra.Command {
-	return lookAtMembers(&cobra.Command{
+	return membersVerb(&cobra.Command{
 		Use:     "list INVENTORY",
 		Short:   "Show which member has raised which alarm, and the remedy; nothing is changed",
 		Long:    "list queries every master over SSH.\n\n" + membersHelp,
 		Example: "  ha-install etcd alarms list inventory.yaml",
-	}, renderAlarms)
+	}, tables.RenderAlarms)
 }
 
-// lookAtMembers makes c a read-only verb that renders the state of etcd's members.
-func lookAtMembers(c *cobra.Command, render func(io.Writer, status.EtcdMembers) error) *cobra.Command {
-	return looking(c, status.ListEtcdMembers, render, func(all status.EtcdMembers) error { return statusError(all.State) })
-}
-
-// renderMembers prints the table of etcd members.
-func renderMembers(out io.Writer, all status.EtcdMembers) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "HOST\tMEMBER\tID\tPEER URL\tROLE\tSTATE\tVERSION\tDB\tIN USE\tQUOTA\tBEHIND\tALARMS")
-	var why []string
-	for _, m := range all.Members {
-		role, behind := string(m.Role), "-"
-		if m.Leader {
-			role = "leader"
-		}
-		if m.Version != "" {
-			behind = fmt.Sprint(m.Behind)
-		}
-		fmt.Fprintln(w, strings.Join([]string{dash(m.Host), dash(m.Name), hexID(m.ID), m.PeerURL, dash(role), string(m.State), dash(m.Version),
-			dbBytes(m.DBSize), dbBytes(m.DBInUse), dbBytes(m.DBQuota), behind, dash(strings.Join(m.Alarms, ","))}, "\t"))
-		if m.Why != "" {
-			why = append(why, m.Name+": "+m.Why)
-		}
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	renderList(out, "problems", why)
-	_, err := fmt.Fprintf(out, "\n%s   %s  leader %s  (%s)\n", all.Quorum, all.State, cmp.Or(all.Leader, "-"), all.Took)
-	return err
-}
-
-// renderAlarms prints each etcd alarm with its remedy.
-func renderAlarms(out io.Writer, all status.EtcdMembers) error {
-	if len(all.Alarms) == 0 {
-		said := "no alarm is raised"
-		if !all.State.HasQuorum() {
-			said = "no alarm is known"
-		}
-		_, err := fmt.Fprintf(out, "%s  (%s)\n", said, all.State)
-		return err
-	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "ALARM\tHOST\tMEMBER\tDB\tIN USE\tQUOTA\tWHAT TO DO")
-	for _, a := range all.Alarms {
-		var of status.EtcdMember
-		for _, m := range all.Members {
-			if m.ID == a.Member {
-				of = m
-			}
-		}
-		fmt.Fprintln(w, strings.Join([]string{a.Kind, dash(a.Host), hexID(a.Member), dbBytes(of.DBSize), dbBytes(of.DBInUse), dbBytes(of.DBQuota), a.Remedy}, "\t"))
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(out, "\n%s  (%s)\n", all.State, all.Took)
-	return err
-}
-
-func hexID(id quorum.MemberID) string {
-	if id == 0 {
-		return "-"
-	}
-	return id.String()
-}
-
-func dbBytes(n int64) string {
-	if n <= 0 {
-		return "-"
-	}
-	return units.Bytes(n)
-}
-
-// choreFlags are the flags of an etcd maintenance verb.
-type choreFlags struct {
-	run    runFlags
-	agreed agreement
-	only   bool // --plan
-}
-
-func (f *choreFlags) add(c *cobra.Command) {
-	f.run.add(c)
-	c.Flags().BoolVar(&f.only, "plan", false, "only show the plan; change nothing")
-	c.Flags().BoolVar(&f.agreed.yes, "yes", false, "do not ask for confirmation")
-	c.MarkFlagsMutuallyExclusive("yes", "plan")
-}
-
-// do plans the task, gets it approved and runs it. none is the message for a run
-// that changes nothing.
-func (f *choreFlags) do(c *cobra.Command, args []string, chore session.Workflow, none string) error {
-	cluster, base, err := load(c, args[0])
-	if err != nil {
-		return err
-	}
-	if f.only {
-		return planOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
-			return chore.Plan(c.Context(), site, tell)
-		})
-	}
-	report, err := f.run.begin(c, cluster, none)
-	if err != nil {
-		return err
-	}
-	site, err := connectToChange(c, cluster, base, args)
-	if err != nil {
-		return report.refuse(c, err)
-	}
-	defer site.Close()
-	f.agreed.make = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
-		return chore.Plan(c.Context(), site, nil)
-	}
-	return f.agreed.carryOut(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
-		return chore.Run(c.Context(), site, plan, run)
-	})
+// membersVerb makes c a read-only verb that renders the state of etcd's members.
+func membersVerb(c *cobra.Command, render func(io.Writer, status.EtcdMembers) error) *cobra.Command {
+	return cli.ReadOnlyVerb(c, status.ListEtcdMembers, render, func(all status.EtcdMembers) error { return exitcode.StatusError(all.State) })
 }
 
 func newEtcdDefragment() *cobra.Command {
-	var f choreFlags
+	var f approval.TaskFlags
 	var all bool
-	c := inventoryArg(&cobra.Command{
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "defragment INVENTORY",
 		Short: "Reclaim free space in etcd's databases, one member at a time",
 		Long: `defragment rewrites each member's database to free the space left by deleted and
@@ -197,22 +82,22 @@ than 8 MiB. --all skips none.
 
 A failure stops the run. Run the same command again to resume.
 
-` + interruptHelp + "\n\n" + eventHelp,
+` + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install etcd defragment --plan inventory.yaml
   ha-install etcd defragment inventory.yaml
   ha-install etcd defragment --all --yes inventory.yaml`,
 	})
-	f.add(c)
+	f.Add(c)
 	c.Flags().BoolVar(&all, "all", false, "defragment every member, however little space it frees")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return f.do(c, args, maintain.Defragment(all), "nothing to defragment: no database would become much smaller (--all does it anyway)")
+		return f.Do(c, args, maintain.Defragment(all), "nothing to defragment: no database would become much smaller (--all does it anyway)")
 	}
 	return c
 }
 
 func newEtcdAlarmsDisarm() *cobra.Command {
-	var f choreFlags
-	c := inventoryArg(&cobra.Command{
+	var f approval.TaskFlags
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "disarm INVENTORY",
 		Short: "Free space in etcd's databases and clear NOSPACE alarms",
 		Long: `disarm clears the NOSPACE alarm that a member raises when its database reaches the
@@ -232,38 +117,38 @@ disarm refuses a CORRUPT alarm: that member's data differs from the others'.
 A failure stops the run. Run the same command again to resume.
 Without an alarm, disarm does nothing.
 
-` + interruptHelp + "\n\n" + eventHelp,
+` + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install etcd alarms disarm --plan inventory.yaml
   ha-install etcd alarms disarm inventory.yaml`,
 	})
-	f.add(c)
+	f.Add(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return f.do(c, args, maintain.DisarmAlarms(), "no alarm is raised")
+		return f.Do(c, args, maintain.DisarmAlarms(), "no alarm is raised")
 	}
 	return c
 }
 
 func newEtcdMoveLeader() *cobra.Command {
-	var f choreFlags
-	c := hostArg(&cobra.Command{
+	var f approval.TaskFlags
+	c := cli.HostArg(&cobra.Command{
 		Use:   "move-leader INVENTORY [HOST]",
 		Short: "Move etcd leadership to another member",
 		Long: `move-leader moves etcd leadership to the member on HOST, by default to the healthy
 follower with the fastest disk. It checks quorum before and after. If HOST is
 already the leader, it changes nothing.
 
-` + interruptHelp + "\n\n" + eventHelp,
+` + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install etcd move-leader inventory.yaml
   ha-install etcd move-leader inventory.yaml cp-2`,
 	}, inventory.RoleControlPlane)
-	c.Args = usage(cobra.RangeArgs(1, 2))
-	f.add(c)
+	c.Args = cli.UsageArgs(cobra.RangeArgs(1, 2))
+	f.Add(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		to := ""
 		if len(args) > 1 {
 			to = args[1]
 		}
-		return f.do(c, args, maintain.MoveLeader(to), "leadership does not need to move")
+		return f.Do(c, args, maintain.MoveLeader(to), "leadership does not need to move")
 	}
 	return c
 }

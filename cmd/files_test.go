@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/templates"
@@ -86,7 +87,7 @@ func TestFilesThatTheInventoryNames(t *testing.T) {
 			wantValidated(t, file, row.errors, row.warnings)
 			code, _, errOut := run(t, "", "apply", file)
 			refused := append(row.errors, row.warnings...)
-			if len(refused) > 0 && code != exitInvalid || len(refused) == 0 && code == exitInvalid {
+			if len(refused) > 0 && code != exitcode.Invalid || len(refused) == 0 && code == exitcode.Invalid {
 				t.Errorf("apply: exit code %d\n%s", code, errOut)
 			}
 			for _, want := range refused {
@@ -94,7 +95,7 @@ func TestFilesThatTheInventoryNames(t *testing.T) {
 					t.Errorf("apply does not say %q:\n%s", want, errOut)
 				}
 			}
-			if code, _, errOut := run(t, "", "status", file); code == exitInvalid {
+			if code, _, errOut := run(t, "", "status", file); code == exitcode.Invalid {
 				t.Errorf("status needs none of these files: %s", errOut)
 			}
 		})
@@ -110,7 +111,7 @@ func TestFilesAreLookedAtBesideOtherErrors(t *testing.T) {
 	for _, verb := range []string{"validate", "apply"} {
 		code, _, errOut := run(t, "", verb, file)
 		for _, want := range []string{"v1.2.3 is too old", "two.yaml: no object", "spec.pki.directory: "} {
-			if code != exitInvalid || strings.Count(errOut, want) != 1 {
+			if code != exitcode.Invalid || strings.Count(errOut, want) != 1 {
 				t.Errorf("%s: exit code %d, want %q once:\n%s", verb, code, want, errOut)
 			}
 		}
@@ -122,7 +123,7 @@ func wantValidated(t *testing.T, file string, errors, warnings []string) {
 	t.Helper()
 	wantCode := 0
 	if len(errors) > 0 {
-		wantCode = exitInvalid
+		wantCode = exitcode.Invalid
 	}
 	code, _, errOut := run(t, "", "validate", file)
 	if code != wantCode || strings.Count(errOut, "warning: ") != len(warnings) || strings.Count(errOut, "\n") != len(errors)+len(warnings) {

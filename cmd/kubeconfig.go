@@ -5,19 +5,19 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
+	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/kubeconfig"
 )
 
 func newKubeconfig() *cobra.Command {
 	var file string
-	c := inventoryArg(&cobra.Command{
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "kubeconfig INVENTORY",
 		Short: "Write the administrator's kubeconfig, or merge it into an existing one",
 		Long: `kubeconfig fetches the administrator's credentials from a master and merges them
@@ -27,11 +27,11 @@ file are kept. "--file -" prints it instead.`,
 	c.AddCommand(newKubeconfigUser())
 	c.Flags().StringVarP(&file, "file", "f", "", `file to merge into; "-" for standard output (default: what kubectl would use)`)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cluster, base, err := load(c, args[0])
+		cluster, base, err := cli.Load(c, args[0])
 		if err != nil {
 			return err
 		}
-		site := connect(c, cluster, base)
+		site := cli.Connect(c, cluster, base)
 		defer site.Close()
 		site.SetReadOnly()
 		config, err := kubeconfig.Admin(c.Context(), site)
@@ -83,7 +83,7 @@ func mergeKubeconfig(file string, config *clientcmdapi.Config) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(file, data)
+	return cli.WriteFile(file, data)
 }
 
 // decodeKubeconfig refuses what client-go would read only in part: writing
@@ -112,33 +112,4 @@ func decodeKubeconfig(data []byte) (*clientcmdapi.Config, error) {
 		return nil, fmt.Errorf("%w; %w", err, values[0])
 	}
 	return config, err
-}
-
-// writeFile replaces a local file atomically, mode 0600.
-func writeFile(file string, data []byte) error { return writeAnd(file, data, os.Rename) }
-
-// writeNewFile creates a local file atomically, mode 0600. It fails if the file exists.
-func writeNewFile(file string, data []byte) error { return writeAnd(file, data, os.Link) }
-
-// writeAnd writes data to a temporary file beside file, then calls put to move it
-// into place.
-func writeAnd(file string, data []byte, put func(from, to string) error) error {
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return err
-	}
-	tmp, err := os.CreateTemp(filepath.Dir(file), ".ha-install-*") // made 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(tmp.Name())
-	if _, err = tmp.Write(data); err == nil {
-		err = tmp.Sync()
-	}
-	if closing := tmp.Close(); err == nil {
-		err = closing
-	}
-	if err != nil {
-		return err
-	}
-	return put(tmp.Name(), file)
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubeconfig"
 	"github.com/ha-install/ha-install/provision/session"
@@ -19,14 +22,14 @@ import (
 // A certificate cannot be revoked, so only a short lifetime limits the harm of theft.
 const (
 	defaultUserTTL = 12 * time.Hour
-	mostUserTTL    = 7 * 24 * time.Hour
+	maxUserTTL     = 7 * 24 * time.Hour
 )
 
 func newKubeconfigUser() *cobra.Command {
 	var file string
 	var groups []string
 	var overwrite bool
-	ttl := days(defaultUserTTL)
+	ttl := dayDuration(defaultUserTTL)
 	c := &cobra.Command{
 		Use:   "user NAME INVENTORY",
 		Short: "Write a kubeconfig with a short-lived certificate for a user",
@@ -44,7 +47,7 @@ Names that start with "system:" or "kubeadm:" are reserved and refused. For the
 administrator's kubeconfig, use "ha-install kubeconfig".`,
 		Example: `  ha-install kubeconfig user jane --group developers --ttl 8h inventory.yaml
   ha-install kubeconfig user ci --file - inventory.yaml`,
-		Args: usage(cobra.ExactArgs(2)),
+		Args: cli.UsageArgs(cobra.ExactArgs(2)),
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			if len(args) == 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp
@@ -59,9 +62,9 @@ administrator's kubeconfig, use "ha-install kubeconfig".`,
 	c.RunE = func(c *cobra.Command, args []string) error {
 		user := args[0]
 		if err := checkUser(user, groups, time.Duration(ttl)); err != nil {
-			return &usageError{Err: err}
+			return &exitcode.UsageError{Err: err}
 		}
-		cluster, base, err := load(c, args[1])
+		cluster, base, err := cli.Load(c, args[1])
 		if err != nil {
 			return err
 		}
@@ -87,9 +90,9 @@ administrator's kubeconfig, use "ha-install kubeconfig".`,
 			_, err = c.OutOrStdout().Write(data)
 			return err
 		}
-		write := writeNewFile
+		write := cli.WriteNewFile
 		if overwrite {
-			write = writeFile
+			write = cli.WriteFile
 		}
 		if err := write(file, data); err != nil {
 			return err
@@ -109,13 +112,13 @@ func mayOverwrite(c *cobra.Command, file string) (bool, error) {
 		return false, nil
 	case err != nil:
 		return false, err
-	case !onTerminal(c):
-		return false, &usageError{Err: fmt.Errorf("%s already exists; name another file with --file, or pass --overwrite", file)}
+	case !cli.OnTerminal(c):
+		return false, &exitcode.UsageError{Err: fmt.Errorf("%s already exists; name another file with --file, or pass --overwrite", file)}
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "%s already exists. Type yes to overwrite it: ", file)
-	answer, err := readLine(c.Context(), c.InOrStdin())
+	answer, err := cli.ReadLine(c.Context(), c.InOrStdin())
 	if err == nil && answer != "yes" {
-		err = errDeclined
+		err = exitcode.ErrDeclined
 	}
 	return err == nil, err
 }
@@ -130,8 +133,8 @@ func checkUser(user string, groups []string, ttl time.Duration) error {
 			return fmt.Errorf("%s is reserved for the cluster; for the administrator's kubeconfig, run `ha-install kubeconfig INVENTORY`", name)
 		}
 	}
-	if ttl < kube.MinUserTTL || ttl > mostUserTTL {
-		return fmt.Errorf("--ttl %s: want %s to %s", spanOf(ttl), kube.MinUserTTL, spanOf(mostUserTTL))
+	if ttl < kube.MinUserTTL || ttl > maxUserTTL {
+		return fmt.Errorf("--ttl %s: want %s to %s", format.Days(ttl), kube.MinUserTTL, format.Days(maxUserTTL))
 	}
 	return nil
 }

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
 func TestCheckUser(t *testing.T) {
@@ -36,11 +39,11 @@ func TestCheckUser(t *testing.T) {
 func TestKubeconfigUserIsAWrongCommandLine(t *testing.T) {
 	file := writeInventory(t, nil)
 	for _, args := range [][]string{{"kubeconfig", "user", file}, {"kubeconfig", "user", "system:admin", file}, {"kubeconfig", "user", "--ttl", "1m", "jane", file}} {
-		if code, _, errOut := run(t, "", args...); code != exitUsage {
+		if code, _, errOut := run(t, "", args...); code != exitcode.Usage {
 			t.Errorf("%q: exit code %d, %s", args, code, errOut)
 		}
 	}
-	if code, out, errOut := run(t, "", "kubeconfig", "user", "jane", file); code != exitUnreachable || out != "" || !strings.Contains(errOut, "no API server is ready") {
+	if code, out, errOut := run(t, "", "kubeconfig", "user", "jane", file); code != exitcode.Unreachable || out != "" || !strings.Contains(errOut, "no API server is ready") {
 		t.Errorf("no host answers: exit code %d, %s%s", code, out, errOut)
 	}
 }
@@ -51,21 +54,21 @@ func TestKubeconfigUserWritesOverNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	args := []string{"kubeconfig", "user", "jane", "--file", file, inventory}
-	if code, _, errOut := run(t, "", args...); code != exitUsage || !strings.Contains(errOut, "already exists") {
+	if code, _, errOut := run(t, "", args...); code != exitcode.Usage || !strings.Contains(errOut, "already exists") {
 		t.Errorf("exit code %d, %s", code, errOut)
 	}
-	if code, _, errOut := run(t, "", append(args, "--overwrite")...); code != exitUnreachable {
+	if code, _, errOut := run(t, "", append(args, "--overwrite")...); code != exitcode.Unreachable {
 		t.Errorf("--overwrite: exit code %d, %s", code, errOut)
 	}
 	// The file may also appear while the certificate is being signed.
-	if err := writeNewFile(file, []byte("new")); !errors.Is(err, fs.ErrExist) {
+	if err := cli.WriteNewFile(file, []byte("new")); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("a file that is there was no obstacle: %v", err)
 	}
 	if data, err := os.ReadFile(file); err != nil || string(data) != "dear" {
 		t.Errorf("the file has %q, %v", data, err)
 	}
 	fresh := filepath.Join(t.TempDir(), "new")
-	if err := writeNewFile(fresh, []byte("new")); err != nil {
+	if err := cli.WriteNewFile(fresh, []byte("new")); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(fresh); err != nil || info.Mode() != 0o600 {

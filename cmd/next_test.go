@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/liveness"
@@ -35,11 +36,11 @@ func TestErrorsSayWhatNext(t *testing.T) {
 		{"a gate that did not pass", in(errors.New("boom")), "run the same command again"},
 		{"a command on a host", in(&host.RunError{}), "run the same command again"},
 		{"a lost connection", host.ErrConnectionLost, "run the same command again"},
-		{"a wrong command line", &usageError{Err: errors.New("x")}, ""},
+		{"a wrong command line", &exitcode.UsageError{Err: errors.New("x")}, ""},
 		{"anything else", errors.New("x"), ""},
 	}
 	for _, row := range rows {
-		if got := whatNext(row.err); !strings.Contains(got, row.want) || (row.want == "") != (got == "") {
+		if got := exitcode.AdviceFor(row.err); !strings.Contains(got, row.want) || (row.want == "") != (got == "") {
 			t.Errorf("%s: %q, wanted %q in it", row.name, got, row.want)
 		}
 	}

@@ -2,11 +2,12 @@ package cmd
 
 import (
 	"encoding/json"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -14,7 +15,7 @@ import (
 func newPlan() *cobra.Command {
 	var output, out string
 	var verbose bool
-	c := inventoryArg(&cobra.Command{
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "plan INVENTORY",
 		Short: "Show what apply would do; nothing is changed",
 		Long: `plan checks each step of apply against the hosts and shows what would change: file
@@ -30,16 +31,16 @@ exits with the same code as apply.`,
   ha-install plan --out plan.json inventory.yaml
   ha-install apply --plan plan.json inventory.yaml`,
 	})
-	outputFlag(c, &output, "text", "json")
+	cli.OutputFlag(c, &output, "text", "json")
 	c.Flags().StringVar(&out, "out", "", "also save the plan to this file, for apply --plan")
 	_ = c.MarkFlagFilename("out", "json") // cannot fail: the flag exists
 	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show the content of new files, and completed steps")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cluster, base, err := loadToApply(c, args[0])
+		cluster, base, err := cli.LoadToApply(c, args[0])
 		if err != nil {
 			return err
 		}
-		return planOnly(c, cluster, base, runFlags{output: output, verbose: verbose}, func(site *session.Session, tell func(string)) (session.Plan, error) {
+		return approval.PlanOnly(c, cluster, base, progress.RunFlags{Output: output, Verbose: verbose}, func(site *session.Session, tell func(string)) (session.Plan, error) {
 			plan, err := apply.Workflow().Plan(c.Context(), site, tell)
 			if err != nil || out == "" {
 				return plan, err
@@ -48,42 +49,8 @@ exits with the same code as apply.`,
 			if err != nil {
 				return plan, err
 			}
-			return plan, writeFile(out, append(data, '\n'))
+			return plan, cli.WriteFile(out, append(data, '\n'))
 		})
 	}
 	return c
-}
-
-// planOnly connects, waits for steps that an earlier run left running, then builds
-// and shows a verb's plan. Text output includes notices as they arrive.
-func planOnly(c *cobra.Command, cluster *inventory.Cluster, base string, run runFlags, make func(*session.Session, func(string)) (session.Plan, error)) error {
-	site := connect(c, cluster, base)
-	defer site.Close()
-	if err := awaitSteps(c, site); err != nil {
-		return err
-	}
-	tell := func(text string) { fmt.Fprintln(c.OutOrStdout(), indentBlock(text)) }
-	if run.output == "json" {
-		tell = nil
-	}
-	plan, err := make(site, tell)
-	if err != nil {
-		return err
-	}
-	return showPlan(c, plan, run.output, run.verbose)
-}
-
-// showPlan prints a plan, and returns errChanges if it has changes.
-func showPlan(c *cobra.Command, plan session.Plan, output string, verbose bool) error {
-	if output == "json" {
-		if err := json.NewEncoder(c.OutOrStdout()).Encode(plan); err != nil {
-			return err
-		}
-	} else {
-		renderPlan(c.OutOrStdout(), plan, verbose)
-	}
-	if !plan.NoChanges() {
-		return &saidError{Err: errChanges}
-	}
-	return nil
 }

@@ -6,13 +6,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/node"
 )
 
 func newPreflight() *cobra.Command {
 	var output string
-	c := inventoryArg(&cobra.Command{
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "preflight INVENTORY",
 		Short: "Check that all hosts meet the requirements; nothing is changed",
 		Long: `preflight checks all hosts in parallel and shows every problem in one table.
@@ -20,13 +22,13 @@ func newPreflight() *cobra.Command {
 It does not measure etcd's disk speed, which requires writing to the disk. apply
 measures that before it changes anything else.`,
 	})
-	outputFlag(c, &output, "text", "json")
+	cli.OutputFlag(c, &output, "text", "json")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cluster, base, err := load(c, args[0])
+		cluster, base, err := cli.Load(c, args[0])
 		if err != nil {
 			return err
 		}
-		site := connect(c, cluster, base)
+		site := cli.Connect(c, cluster, base)
 		defer site.Close()
 		site.SetReadOnly()
 		software, err := inputs.OpenBundle(site)
@@ -45,7 +47,7 @@ measures that before it changes anything else.`,
 			return err
 		}
 		if err := report.Err(); err != nil {
-			return &saidError{Err: err}
+			return &exitcode.ReportedError{Err: err}
 		}
 		return nil
 	}

@@ -8,6 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/recovery"
@@ -42,28 +45,17 @@ moves their data aside, resets their hosts and joins them.
 
 --plan changes nothing. If masters are only off, power them on instead.`
 
-// lostFlag adds --lost, which completes to the hosts with the given roles.
-func lostFlag(c *cobra.Command, lost *[]string, usage string, roles ...inventory.Role) {
-	c.Flags().StringSliceVar(lost, "lost", nil, usage)
-	_ = c.RegisterFlagCompletionFunc("lost", func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) == 0 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		return hostNames(args[0], roles), cobra.ShellCompDirectiveNoFileComp
-	}) // cannot fail: the flag exists
-}
-
 // ways are the values of --way.
 var ways = []recovery.Way{recovery.WayBringBack, recovery.WaySurvivor, recovery.WayBackup}
 
 func newRecover() *cobra.Command {
-	var flags remakeFlags
+	var flags rebuildFlags
 	var way string
 	var lost []string
-	c := inventoryArg(&cobra.Command{
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "recover INVENTORY",
 		Short: "Recover a cluster that has lost quorum, with the least data loss",
-		Long:  recoverHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
+		Long:  recoverHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install recover --plan inventory.yaml
   ha-install recover inventory.yaml
   ha-install recover --lost cp-2,cp-3 --confirm prod inventory.yaml`,
@@ -75,13 +67,13 @@ func newRecover() *cobra.Command {
 	}
 	c.Flags().StringVar(&way, "way", "", "override the automatic choice: "+strings.Join(names, ", "))
 	_ = c.RegisterFlagCompletionFunc("way", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
-	lostFlag(c, &lost, "unreachable masters and balancers that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleLoadBalancer)
+	cli.LostFlag(c, &lost, "unreachable masters and balancers that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleLoadBalancer)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		way = strings.ToLower(way)
 		if way != "" && !slices.Contains(names, way) {
-			return &usageError{Err: fmt.Errorf("--way %q: want one of %s", way, strings.Join(names, ", "))}
+			return &exitcode.UsageError{Err: fmt.Errorf("--way %q: want one of %s", way, strings.Join(names, ", "))}
 		}
-		cluster, base, err := load(c, args[0])
+		cluster, base, err := cli.Load(c, args[0])
 		if err != nil {
 			return err
 		}
@@ -89,7 +81,7 @@ func newRecover() *cobra.Command {
 		if o.Backup, o.Expected, err = flags.backup(cluster, base); err != nil {
 			return err
 		}
-		return flags.remake(c, cluster, base, args, "rebuilds etcd on the remaining masters, or removes the old cluster from masters that came back",
+		return flags.rebuild(c, cluster, base, args, "rebuilds etcd on the remaining masters, or removes the old cluster from masters that came back",
 			func(site *session.Session, tell func(string)) (session.Plan, error) {
 				site.Operator = &net.Dialer{}
 				plan, chosen, err := recovery.Plan(c.Context(), site, o, tell)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/node"
@@ -47,20 +51,20 @@ A failure stops the run. Run the same command again to resume.`
 
 // removeFlags are the flags of remove.
 type removeFlags struct {
-	run      runFlags
+	run      progress.RunFlags
 	confirm  string
-	only     bool
-	snapshot snapshotFlags
+	planOnly bool
+	snapshot backupcmd.SnapshotFlags
 	dead     bool
 	options  members.RemoveOptions
 }
 
 func newRemove() *cobra.Command {
 	var f removeFlags
-	c := hostArg(&cobra.Command{
+	c := cli.HostArg(&cobra.Command{
 		Use:   "remove INVENTORY HOST...",
 		Short: "Remove a master or worker from the cluster",
-		Long:  removeHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
+		Long:  removeHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install remove --plan inventory.yaml cp-4
   ha-install remove inventory.yaml cp-4
   ha-install remove --confirm w-2 --drain-timeout 10m inventory.yaml w-2
@@ -69,19 +73,19 @@ func newRemove() *cobra.Command {
 	c.Args = func(c *cobra.Command, args []string) error {
 		switch {
 		case f.dead:
-			return usage(cobra.MinimumNArgs(2))(c, args)
+			return cli.UsageArgs(cobra.MinimumNArgs(2))(c, args)
 		case len(args) > 2:
-			return &usageError{Err: errors.New("remove running hosts one at a time; only --dead accepts several hosts")}
+			return &exitcode.UsageError{Err: errors.New("remove running hosts one at a time; only --dead accepts several hosts")}
 		}
-		return usage(cobra.ExactArgs(2))(c, args)
+		return cli.UsageArgs(cobra.ExactArgs(2))(c, args)
 	}
-	f.run.add(c)
+	f.run.Add(c)
 	flags := c.Flags()
-	flags.BoolVar(&f.only, "plan", false, "only show the plan; change nothing")
+	flags.BoolVar(&f.planOnly, "plan", false, "only show the plan; change nothing")
 	flags.BoolVar(&f.dead, "dead", false, "the hosts are dead and have no replacement")
 	flags.StringVar(&f.confirm, "confirm", "", "confirm with the host's name instead of typing it; separate several with commas")
 	c.MarkFlagsMutuallyExclusive("confirm", "plan")
-	f.snapshot.add(c)
+	f.snapshot.Add(c)
 	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", node.DefaultDrainTimeout, "how long to wait for the node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	flags.BoolVar(&f.options.Force, "force", false, "remove even if the cluster cannot lose another master afterwards")
@@ -94,13 +98,13 @@ func newRemove() *cobra.Command {
 
 func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 	if f.options.DrainTimeout < time.Second {
-		return &usageError{Err: fmt.Errorf("--drain-timeout %s: want a second or more", f.options.DrainTimeout)}
+		return &exitcode.UsageError{Err: fmt.Errorf("--drain-timeout %s: want a second or more", f.options.DrainTimeout)}
 	}
-	cluster, base, err := load(c, args[0])
+	cluster, base, err := cli.Load(c, args[0])
 	if err != nil {
 		return err
 	}
-	if f.options.Backup, err = f.snapshot.options(cluster, base); err != nil {
+	if f.options.Backup, err = f.snapshot.Options(cluster, base); err != nil {
 		return err
 	}
 	if f.dead {
@@ -115,10 +119,10 @@ func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 	}
 	verb := hostVerb{run: f.run, names: args[1:], what: "removes " + args[1] + " from the cluster", confirm: f.confirm, plan: plan,
 		none: args[1] + " is not part of the cluster: nothing to remove"}
-	if f.only {
-		return planOnly(c, cluster, base, f.run, plan)
+	if f.planOnly {
+		return approval.PlanOnly(c, cluster, base, f.run, plan)
 	}
-	return verb.carryOut(c, args, cluster, base, func(site *session.Session, plan *session.Plan, run *phase.Runner) error {
+	return verb.confirmAndRun(c, args, cluster, base, func(site *session.Session, plan *session.Plan, run *phase.Runner) error {
 		return members.Remove(f.options).Run(c.Context(), site, plan, run)
 	})
 }
@@ -131,14 +135,14 @@ func (f *removeFlags) removeDead(c *cobra.Command, args []string, cluster *inven
 		return err
 	}
 	options.Backup = f.options.Backup
-	verb := hostVerb{run: f.run, names: dead, what: replacing(dead, options.With), confirm: f.confirm,
+	verb := hostVerb{run: f.run, names: dead, what: describeReplacement(dead, options.With), confirm: f.confirm,
 		none: "nothing is left of " + strings.Join(dead, ", ") + " in the cluster"}
-	return verb.ofTheLost(c, args, target, base, options, f.only)
+	return verb.replaceLost(c, args, target, base, options, f.planOnly)
 }
 
 // hostVerb is a verb that the operator confirms by typing the names of its hosts.
 type hostVerb struct {
-	run     runFlags
+	run     progress.RunFlags
 	names   []string
 	what    string // "removes cp-4 from the cluster"
 	none    string // the message for a run that changes nothing
@@ -146,45 +150,45 @@ type hostVerb struct {
 	plan    func(site *session.Session, tell func(string)) (session.Plan, error)
 }
 
-// carryOut calls do once the host names are confirmed. On a terminal it shows the
+// confirmAndRun calls do once the host names are confirmed. On a terminal it shows the
 // plan before the prompt.
-func (v hostVerb) carryOut(c *cobra.Command, args []string, cluster *inventory.Cluster, base string, do func(*session.Session, *session.Plan, *phase.Runner) error) error {
-	if v.confirm == "" && !onTerminal(c) {
-		if err := v.confirmed(c); err != nil {
+func (v hostVerb) confirmAndRun(c *cobra.Command, args []string, cluster *inventory.Cluster, base string, do func(*session.Session, *session.Plan, *phase.Runner) error) error {
+	if v.confirm == "" && !cli.OnTerminal(c) {
+		if err := v.promptForNames(c); err != nil {
 			return err
 		}
 	} else if v.confirm != "" && !v.named(v.confirm) {
 		return v.wrongName(v.confirm)
 	}
-	report, err := v.run.begin(c, cluster, v.none)
+	report, err := v.run.Begin(c, cluster, v.none)
 	if err != nil {
 		return err
 	}
-	site, err := connectToChange(c, cluster, base, args)
+	site, err := cli.ConnectToChange(c, cluster, base, args)
 	if err != nil {
-		return report.refuse(c, err)
+		return report.EndEarly(c, err)
 	}
 	defer site.Close()
-	run := &phase.Runner{Events: report.event, Stop: stopIn(c.Context())}
+	run := &phase.Runner{Events: report.Event, Stop: cli.StopSignal(c.Context())}
 	var agreed *session.Plan
-	if v.confirm == "" && onTerminal(c) {
-		plan, err := v.agreed(c, site)
-		var usage *usageError
+	if v.confirm == "" && cli.OnTerminal(c) {
+		plan, err := v.approvePlan(c, site)
+		var usage *exitcode.UsageError
 		if errors.As(err, &usage) {
 			return err
 		}
 		if err != nil {
-			return report.end(c, err, run.Tally)
+			return report.End(c, err, run.Tally)
 		}
 		agreed = &plan
-		report.goAhead()
+		report.RestartClock()
 	}
-	return report.end(c, do(site, agreed, run), run.Tally)
+	return report.End(c, do(site, agreed, run), run.Tally)
 }
 
-// agreed shows the plan and, unless it is empty, prompts for the host names.
-func (v hostVerb) agreed(c *cobra.Command, site *session.Session) (session.Plan, error) {
-	if err := awaitSteps(c, site); err != nil {
+// approvePlan shows the plan and, unless it is empty, prompts for the host names.
+func (v hostVerb) approvePlan(c *cobra.Command, site *session.Session) (session.Plan, error) {
+	if err := approval.AwaitSteps(c, site); err != nil {
 		return session.Plan{}, err
 	}
 	plan, err := v.plan(site, nil)
@@ -192,14 +196,14 @@ func (v hostVerb) agreed(c *cobra.Command, site *session.Session) (session.Plan,
 		return plan, err
 	}
 	shown := io.Writer(c.OutOrStdout())
-	if v.run.output == "json" || !isTerminal(shown) {
+	if v.run.Output == "json" || !cli.IsTerminal(shown) {
 		shown = c.ErrOrStderr()
 	}
-	renderPlan(shown, plan, v.run.verbose)
+	approval.RenderPlan(shown, plan, v.run.Verbose)
 	if plan.NoChanges() {
 		return plan, nil
 	}
-	return plan, v.confirmed(c)
+	return plan, v.promptForNames(c)
 }
 
 // name is the text that the operator must type.
@@ -215,14 +219,14 @@ func sameNames(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// confirmed prompts for the host names.
-func (v hostVerb) confirmed(c *cobra.Command) error {
+// promptForNames prompts for the host names.
+func (v hostVerb) promptForNames(c *cobra.Command) error {
 	whose := "host's name"
 	if len(v.names) > 1 {
 		whose = "hosts' names"
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "This %s. Type the %s (%s) to continue: ", v.what, whose, v.name())
-	typed, err := readName(c, "--confirm "+v.name())
+	typed, err := cli.ReadName(c, "--confirm "+v.name())
 	if err != nil {
 		return err
 	}
@@ -234,45 +238,7 @@ func (v hostVerb) confirmed(c *cobra.Command) error {
 
 func (v hostVerb) wrongName(given string) error {
 	if len(v.names) > 1 {
-		return &usageError{Err: fmt.Errorf("%q are not the names of the hosts, %q; nothing was changed", given, v.name())}
+		return &exitcode.UsageError{Err: fmt.Errorf("%q are not the names of the hosts, %q; nothing was changed", given, v.name())}
 	}
-	return &usageError{Err: fmt.Errorf("%q is not the name of the host, %q; nothing was changed", given, v.name())}
-}
-
-// hostArg makes c accept an inventory and a host name, and completes the hosts with
-// the given roles. A verb that takes several hosts overrides c.Args.
-func hostArg(c *cobra.Command, roles ...inventory.Role) *cobra.Command {
-	c.Args = usage(cobra.ExactArgs(2))
-	c.ValidArgsFunction = func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) == 0 {
-			return []string{"yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
-		}
-		if c.Args(c, append(slices.Clone(args), "another")) != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		return slices.DeleteFunc(hostNames(args[0], roles), func(name string) bool { return slices.Contains(args, name) }), cobra.ShellCompDirectiveNoFileComp
-	}
-	return c
-}
-
-// hostNames lists the hosts with the given roles, for completion; nil if the
-// inventory cannot be read.
-func hostNames(file string, roles []inventory.Role) []string {
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return nil
-	}
-	cluster, _, err := inventory.Parse(file, data)
-	if err != nil {
-		return nil
-	}
-	var names []string
-	for _, h := range cluster.Spec.Hosts {
-		for _, role := range roles {
-			if h.Role == role {
-				names = append(names, h.Name)
-			}
-		}
-	}
-	return names
+	return &exitcode.UsageError{Err: fmt.Errorf("%q is not the name of the host, %q; nothing was changed", given, v.name())}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 )
 
@@ -32,11 +34,11 @@ func TestRemoveAsksForTheHostsName(t *testing.T) {
 	}
 	for _, row := range rows {
 		code, _, errOut := run(t, row.in, row.args...)
-		if code != exitUsage || !strings.Contains(errOut, row.want) {
+		if code != exitcode.Usage || !strings.Contains(errOut, row.want) {
 			t.Errorf("%s: exit code %d, %s", row.name, code, errOut)
 		}
 	}
-	if code, _, errOut := run(t, "cp-3\n", "remove", file, "cp-3"); code != exitUnreachable {
+	if code, _, errOut := run(t, "cp-3\n", "remove", file, "cp-3"); code != exitcode.Unreachable {
 		t.Errorf("the right name: exit code %d, %s", code, errOut)
 	}
 	for _, typed := range []string{"cp-3 cp-2\n", "cp-2, cp-3\n"} {
@@ -45,7 +47,7 @@ func TestRemoveAsksForTheHostsName(t *testing.T) {
 			"removes cp-2, which is off and stays off, and cp-3, which is off and stays off, from the cluster. Type the hosts' names (cp-2,cp-3) to continue: ",
 			"name all dead hosts at once, cp-2 cp-3 cp-1: ",
 		} {
-			if code != exitUnreachable || !strings.Contains(errOut, want) {
+			if code != exitcode.Unreachable || !strings.Contains(errOut, want) {
 				t.Errorf("the right names: exit code %d, want %q in %s", code, want, errOut)
 			}
 		}
@@ -60,12 +62,12 @@ func TestReplaceIsToldWhoComes(t *testing.T) {
 		code int
 		want string
 	}{
-		{"by itself", []string{"--with", "cp-3", file, "cp-3"}, exitUsage, "leave it out"},
-		{"a host that the inventory does not have", []string{"--with", "cp-4", "--confirm", "cp-3", file, "cp-3"}, exitInvalid, "add its lines with role control-plane"},
-		{"a balancer that is lost", []string{"--confirm", "lb-1", file, "lb-1"}, exitInvalid, "no master lb-1"},
-		{"another name", []string{"--confirm", "cp-2", file, "cp-3"}, exitUsage, `"cp-2" is not the name of the host`},
-		{"nobody in its place", []string{"--confirm", "cp-3", file, "cp-3"}, exitInvalid, "--with NEWHOST"},
-		{"nobody in its place, planned", []string{"--plan", file, "cp-3"}, exitInvalid, "--with NEWHOST"},
+		{"by itself", []string{"--with", "cp-3", file, "cp-3"}, exitcode.Usage, "leave it out"},
+		{"a host that the inventory does not have", []string{"--with", "cp-4", "--confirm", "cp-3", file, "cp-3"}, exitcode.Invalid, "add its lines with role control-plane"},
+		{"a balancer that is lost", []string{"--confirm", "lb-1", file, "lb-1"}, exitcode.Invalid, "no master lb-1"},
+		{"another name", []string{"--confirm", "cp-2", file, "cp-3"}, exitcode.Usage, `"cp-2" is not the name of the host`},
+		{"nobody in its place", []string{"--confirm", "cp-3", file, "cp-3"}, exitcode.Invalid, "--with NEWHOST"},
+		{"nobody in its place, planned", []string{"--plan", file, "cp-3"}, exitcode.Invalid, "--with NEWHOST"},
 	}
 	for _, row := range rows {
 		if code, _, errOut := run(t, "", append([]string{"replace"}, row.args...)...); code != row.code || !strings.Contains(errOut, row.want) {
@@ -84,7 +86,7 @@ func TestWhatIsReplaced(t *testing.T) {
 		{"cp-4", "", "removes cp-4, which is off and stays off, from the cluster"},
 	}
 	for _, row := range rows {
-		if got := replacing(strings.Fields(row.lost), strings.Fields(row.with)); got != row.want {
+		if got := describeReplacement(strings.Fields(row.lost), strings.Fields(row.with)); got != row.want {
 			t.Errorf("%s with %s: %s", row.lost, row.with, got)
 		}
 	}
@@ -100,7 +102,7 @@ func TestHostsAreCompleted(t *testing.T) {
 	if err := os.WriteFile(broken, []byte("kind: ["), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if names := hostNames(broken, []inventory.Role{inventory.RoleWorker}); names != nil {
+	if names := cli.HostNames(broken, []inventory.Role{inventory.RoleWorker}); names != nil {
 		t.Errorf("of a broken inventory: %q", names)
 	}
 }

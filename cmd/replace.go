@@ -8,6 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -45,38 +50,38 @@ A failure stops the run. Run the same command again to resume.`
 
 // replaceFlags are the flags of replace.
 type replaceFlags struct {
-	run      runFlags
+	run      progress.RunFlags
 	confirm  string
 	with     []string
-	only     bool
-	snapshot snapshotFlags
+	planOnly bool
+	snapshot backupcmd.SnapshotFlags
 }
 
 func newReplace() *cobra.Command {
 	var f replaceFlags
-	c := hostArg(&cobra.Command{
+	c := cli.HostArg(&cobra.Command{
 		Use:   "replace INVENTORY HOST...",
 		Short: "Replace a lost master with a new or reinstalled host",
-		Long:  replaceHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
+		Long:  replaceHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install replace --plan --with cp-4 inventory.yaml cp-2
   ha-install replace --with cp-4 inventory.yaml cp-2
   ha-install replace --confirm cp-2 inventory.yaml cp-2
   ha-install replace --with cp-6,cp-7 inventory.yaml cp-4 cp-5`,
 	}, inventory.RoleControlPlane)
-	c.Args = usage(cobra.MinimumNArgs(2))
-	f.run.add(c)
+	c.Args = cli.UsageArgs(cobra.MinimumNArgs(2))
+	f.run.Add(c)
 	flags := c.Flags()
 	flags.StringSliceVar(&f.with, "with", nil, "the replacement `HOST`; separate several with commas (default: the same host, reinstalled or without its data)")
 	_ = c.RegisterFlagCompletionFunc("with", func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) == 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return hostNames(args[0], []inventory.Role{inventory.RoleControlPlane}), cobra.ShellCompDirectiveNoFileComp
+		return cli.HostNames(args[0], []inventory.Role{inventory.RoleControlPlane}), cobra.ShellCompDirectiveNoFileComp
 	}) // cannot fail: the flag exists
-	flags.BoolVar(&f.only, "plan", false, "only show the plan; change nothing")
+	flags.BoolVar(&f.planOnly, "plan", false, "only show the plan; change nothing")
 	flags.StringVar(&f.confirm, "confirm", "", "confirm with the lost host's name instead of typing it; separate several with commas")
 	c.MarkFlagsMutuallyExclusive("confirm", "plan")
-	f.snapshot.add(c)
+	f.snapshot.Add(c)
 	c.RunE = func(c *cobra.Command, args []string) error { return f.replace(c, args) }
 	return c
 }
@@ -84,9 +89,9 @@ func newReplace() *cobra.Command {
 func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	lost := args[1:]
 	if sameNames(f.with, lost) {
-		return &usageError{Err: errors.New("--with names the lost host itself; leave it out if the host returns under the same name")}
+		return &exitcode.UsageError{Err: errors.New("--with names the lost host itself; leave it out if the host returns under the same name")}
 	}
-	cluster, base, err := loadToApply(c, args[0])
+	cluster, base, err := cli.LoadToApply(c, args[0])
 	if err != nil {
 		return err
 	}
@@ -94,16 +99,16 @@ func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if options.Backup, err = f.snapshot.options(cluster, base); err != nil {
+	if options.Backup, err = f.snapshot.Options(cluster, base); err != nil {
 		return err
 	}
-	verb := hostVerb{run: f.run, names: lost, what: replacing(lost, options.With), confirm: f.confirm,
+	verb := hostVerb{run: f.run, names: lost, what: describeReplacement(lost, options.With), confirm: f.confirm,
 		none: "nothing to replace: " + strings.Join(options.With, ", ") + " already replaced " + strings.Join(lost, ", ")}
-	return verb.ofTheLost(c, args, target, base, options, f.only)
+	return verb.replaceLost(c, args, target, base, options, f.planOnly)
 }
 
-// replacing describes a replacement for the confirmation prompt.
-func replacing(lost, with []string) string {
+// describeReplacement describes a replacement for the confirmation prompt.
+func describeReplacement(lost, with []string) string {
 	var back, dead, others []string
 	for _, name := range lost {
 		if slices.Contains(with, name) {
@@ -126,16 +131,16 @@ func replacing(lost, with []string) string {
 	return strings.Join(back, ", and ")
 }
 
-// ofTheLost replaces or removes lost hosts, or only shows the plan.
-func (v hostVerb) ofTheLost(c *cobra.Command, args []string, target *inventory.Cluster, base string, options members.ReplaceOptions, only bool) error {
+// replaceLost replaces or removes lost hosts, or only shows the plan.
+func (v hostVerb) replaceLost(c *cobra.Command, args []string, target *inventory.Cluster, base string, options members.ReplaceOptions, only bool) error {
 	v.plan = func(site *session.Session, tell func(string)) (session.Plan, error) {
 		site.Operator = &net.Dialer{}
 		return members.Replace(options).Plan(c.Context(), site, tell)
 	}
 	if only {
-		return planOnly(c, target, base, v.run, v.plan)
+		return approval.PlanOnly(c, target, base, v.run, v.plan)
 	}
-	return v.carryOut(c, args, target, base, func(site *session.Session, plan *session.Plan, run *phase.Runner) error {
+	return v.confirmAndRun(c, args, target, base, func(site *session.Session, plan *session.Plan, run *phase.Runner) error {
 		site.Operator = &net.Dialer{}
 		return members.Replace(options).Run(c.Context(), site, plan, run)
 	})

@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/test/resaved"
 )
 
@@ -24,7 +25,7 @@ func TestFlagsAsPeopleTypeThem(t *testing.T) {
 	// The inventory is read after the flags were accepted.
 	absent := filepath.Join(t.TempDir(), "absent.yaml")
 	for _, line := range []string{"drill --scenario Master", "recover --way Survivor"} {
-		if code, _, errOut := run(t, "", append(strings.Fields(line), absent)...); code != exitInvalid {
+		if code, _, errOut := run(t, "", append(strings.Fields(line), absent)...); code != exitcode.Invalid {
 			t.Errorf("%s: %s", line, errOut)
 		}
 	}
@@ -67,8 +68,8 @@ func TestValidateExplainsManifests(t *testing.T) {
 		text, want string
 		code       int
 	}{
-		{object + "---\n" + strings.Replace(object, "  ", "\t", 1), "m.yaml: line 9: not YAML", exitInvalid},
-		{object + "\u00a0 labels: {}\n", "line 5: YAML reads a no-break space", exitInvalid},
+		{object + "---\n" + strings.Replace(object, "  ", "\t", 1), "m.yaml: line 9: not YAML", exitcode.Invalid},
+		{object + "\u00a0 labels: {}\n", "line 5: YAML reads a no-break space", exitcode.Invalid},
 		{object + "  annotations: {a: “b”}\n", "line 5: YAML reads a curly quotation mark", 0},
 		{object + object, "line 5: this key repeats that of line 1", 0},
 	} {
@@ -76,17 +77,5 @@ func TestValidateExplainsManifests(t *testing.T) {
 		if code, _, errOut := run(t, "", "validate", file); code != r.code || !strings.Contains(errOut, r.want) {
 			t.Errorf("exit code %d, %s\nwant %s", code, errOut, r.want)
 		}
-	}
-}
-
-func TestHookSavedOnWindowsIsRefusedEarly(t *testing.T) {
-	forms := resaved.Encoded("#!/bin/sh\ntrue\n")
-	for form, want := range map[string]string{"CRLF": "Windows line ends", "Notepad": "byte order mark", "PowerShell": "UTF-16"} {
-		if _, err := hook(resaved.File(t, forms[form])); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", form, err)
-		}
-	}
-	if _, err := hook(resaved.File(t, forms["as it is"])); err != nil {
-		t.Error(err)
 	}
 }

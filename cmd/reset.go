@@ -1,20 +1,21 @@
 package cmd
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/reset"
 )
 
 func newReset() *cobra.Command {
-	var flags runFlags
+	var flags progress.RunFlags
 	var confirm string
-	var snapshot snapshotFlags
+	var snapshot backupcmd.SnapshotFlags
 	var options reset.Options
-	c := inventoryArg(&cobra.Command{
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "reset INVENTORY",
 		Short: "Remove the cluster from all its hosts",
 		Long: `reset stops the cluster and removes it from all hosts in the inventory, after you
@@ -25,50 +26,35 @@ reset first saves a verified etcd snapshot on this machine (see "ha-install back
 If no member can provide one, reset says so and continues. If the backup fails for
 another reason, such as a full local disk, reset stops. --no-backup skips the backup.
 
-` + interruptHelp,
+` + cli.InterruptHelp,
 	})
-	flags.add(c)
+	flags.Add(c)
 	c.Flags().StringVar(&confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
-	snapshot.add(c)
+	snapshot.Add(c)
 	c.Flags().BoolVar(&options.NoBackup, "no-backup", false, "do not take a backup first")
 	c.MarkFlagsMutuallyExclusive("no-backup", "backup-directory")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cluster, base, err := load(c, args[0])
+		cluster, base, err := cli.Load(c, args[0])
 		if err != nil {
 			return err
 		}
-		if options.Backup, err = snapshot.options(cluster, base); err != nil {
+		if options.Backup, err = snapshot.Options(cluster, base); err != nil {
 			return err
 		}
-		if err := confirmName(c, cluster.Metadata.Name, confirm, "removes the cluster from all its hosts"); err != nil {
+		if err := cli.ConfirmName(c, cluster.Metadata.Name, confirm, "removes the cluster from all its hosts"); err != nil {
 			return err
 		}
-		report, err := flags.begin(c, cluster, "nothing was taken down: no host in the inventory is marked as part of cluster "+cluster.Metadata.Name)
+		report, err := flags.Begin(c, cluster, "nothing was taken down: no host in the inventory is marked as part of cluster "+cluster.Metadata.Name)
 		if err != nil {
 			return err
 		}
-		site, err := connectToChange(c, cluster, base, args)
+		site, err := cli.ConnectToChange(c, cluster, base, args)
 		if err != nil {
-			return report.refuse(c, err)
+			return report.EndEarly(c, err)
 		}
 		defer site.Close()
-		run := &phase.Runner{Events: report.event, Stop: stopIn(c.Context())}
-		return report.end(c, reset.Workflow(options).Run(c.Context(), site, nil, run), run.Tally)
+		run := &phase.Runner{Events: report.Event, Stop: cli.StopSignal(c.Context())}
+		return report.End(c, reset.Workflow(options).Run(c.Context(), site, nil, run), run.Tally)
 	}
 	return c
-}
-
-// confirmName checks that given is the cluster's name, and prompts if given is empty.
-func confirmName(c *cobra.Command, name, given, what string) error {
-	if given == "" {
-		fmt.Fprintf(c.ErrOrStderr(), "This %s. Type the cluster's name (%s) to continue: ", what, name)
-		var err error
-		if given, err = readName(c, "--confirm NAME"); err != nil {
-			return err
-		}
-	}
-	if given != name {
-		return &usageError{Err: fmt.Errorf("%q is not the name of the cluster, %q; nothing was changed", given, name)}
-	}
-	return nil
 }

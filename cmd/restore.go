@@ -9,6 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -46,37 +51,37 @@ hosts. A backup does not include data that pods stored on the lost hosts' disks.
 If a restore is interrupted, run the same command again to finish it. Until then,
 other verbs refuse to run.`
 
-// remakeFlags are shared by restore and recover, the verbs that rebuild etcd.
-type remakeFlags struct {
-	run      runFlags
-	only     bool   // --plan
-	confirm  string // the cluster's name
-	backups  string // the directory
-	who      sealFlags
-	identity string
+// rebuildFlags are shared by restore and recover, the verbs that rebuild etcd.
+type rebuildFlags struct {
+	run        progress.RunFlags
+	planOnly   bool   // --plan
+	confirm    string // the cluster's name
+	backups    string // the directory
+	encryption backupcmd.EncryptionFlags
+	identity   string
 }
 
-func (f *remakeFlags) add(c *cobra.Command) {
-	f.run.add(c)
-	c.Flags().BoolVar(&f.only, "plan", false, "only show the plan and what would be lost; change nothing")
+func (f *rebuildFlags) add(c *cobra.Command) {
+	f.run.Add(c)
+	c.Flags().BoolVar(&f.planOnly, "plan", false, "only show the plan and what would be lost; change nothing")
 	c.Flags().StringVar(&f.confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
 	c.MarkFlagsMutuallyExclusive("plan", "confirm")
 	c.Flags().StringVar(&f.backups, "backup-directory", "", `directory to read backups from and to back up the current state to (default "backups" beside the inventory)`)
 	_ = c.MarkFlagDirname("backup-directory") // cannot fail: the flag exists
 	c.Flags().StringVar(&f.identity, "identity", "", "age identity file to decrypt and check the backup's keys; needed on bare hosts")
 	_ = c.MarkFlagFilename("identity") // cannot fail: the flag exists
-	f.who.add(c)
+	f.encryption.Add(c)
 }
 
 func newRestore() *cobra.Command {
-	var flags remakeFlags
+	var flags rebuildFlags
 	var from string
 	var again bool
-	var places copyFlags
-	c := inventoryArg(&cobra.Command{
+	var places backupcmd.CopyFlags
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "restore INVENTORY --from BACKUP",
 		Short: "Restore the cluster from a backup, on the same masters or new hosts",
-		Long:  restoreHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
+		Long:  restoreHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install restore --plan --from 2026-11-23T04-26-01Z inventory.yaml
   ha-install restore --from backups/prod/2026-11-23T04-26-01Z inventory.yaml
   ha-install restore --from s3://bucket/backups/prod/2026-11-23T04-26-01Z inventory.yaml
@@ -88,9 +93,9 @@ func newRestore() *cobra.Command {
 	c.Flags().BoolVar(&again, "again", false, "restore even if this backup was already restored")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if from == "" {
-			return &usageError{Err: errors.New("--from is missing: name the backup to restore; `ha-install backup list INVENTORY` lists the backups")}
+			return &exitcode.UsageError{Err: errors.New("--from is missing: name the backup to restore; `ha-install backup list INVENTORY` lists the backups")}
 		}
-		cluster, base, err := load(c, args[0])
+		cluster, base, err := cli.Load(c, args[0])
 		if err != nil {
 			return err
 		}
@@ -98,18 +103,18 @@ func newRestore() *cobra.Command {
 		if o.Backup, o.Expected, err = flags.backup(cluster, base); err != nil {
 			return err
 		}
-		if o.Openers, err = backup.LoadIdentities(flags.identity, flags.who.passphraseFile); err != nil {
-			return &usageError{Err: err}
+		if o.Openers, err = backup.LoadIdentities(flags.identity, flags.encryption.PassphraseFile); err != nil {
+			return &exitcode.UsageError{Err: err}
 		}
-		o.From = chosen(o.Backup.Directory, cluster.Metadata.Name, from)
+		o.From = resolveBackup(o.Backup.Directory, cluster.Metadata.Name, from)
 		if strings.Contains(from, "://") {
-			r, err := places.fetch(c, cluster, base, from, o.Backup.Directory, o.Expected)
+			r, err := places.Fetch(c, cluster, base, from, o.Backup.Directory, o.Expected)
 			if err != nil {
 				return fmt.Errorf("%w; nothing was changed", err)
 			}
 			o.From = r.Path
 		}
-		return flags.remake(c, cluster, base, args, "discards everything written to the cluster since the backup",
+		return flags.rebuild(c, cluster, base, args, "discards everything written to the cluster since the backup",
 			func(site *session.Session, tell func(string)) (session.Plan, error) {
 				return restore.Workflow(o).Plan(c.Context(), site, tell)
 			},
@@ -122,20 +127,20 @@ func newRestore() *cobra.Command {
 
 // backup returns the options for backing up the current state and for verifying an
 // existing backup.
-func (f *remakeFlags) backup(cluster *inventory.Cluster, base string) (o snapshot.Options, want backup.Expected, err error) {
-	if o.Seal, err = f.who.seal(cluster); err != nil {
+func (f *rebuildFlags) backup(cluster *inventory.Cluster, base string) (o snapshot.Options, want backup.Expected, err error) {
+	if o.Seal, err = f.encryption.Seal(cluster); err != nil {
 		return o, want, err
 	}
-	o.Directory = backupsOf(base, f.backups)
+	o.Directory = backupcmd.BackupDirectory(base, f.backups)
 	if want.Openers, err = backup.LoadIdentities(f.identity, ""); err != nil {
-		err = &usageError{Err: err}
+		err = &exitcode.UsageError{Err: err}
 	}
 	return o, want, err
 }
 
-// chosen resolves --from to a backup directory. There is no alias for the newest
+// resolveBackup resolves --from to a backup directory. There is no alias for the newest
 // backup: a restore takes one itself, and a resumed run would pick that.
-func chosen(directory, cluster, from string) string {
+func resolveBackup(directory, cluster, from string) string {
 	named := filepath.Join(backup.In(directory, cluster).Dir(), from)
 	if filepath.Base(from) == from && isDir(named) && !isDir(from) {
 		return named
@@ -148,37 +153,37 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// remake shows what would be done and lost, confirms the cluster's name, and calls do.
-func (f *remakeFlags) remake(c *cobra.Command, cluster *inventory.Cluster, base string, args []string, what string,
+// rebuild shows what would be done and lost, confirms the cluster's name, and calls do.
+func (f *rebuildFlags) rebuild(c *cobra.Command, cluster *inventory.Cluster, base string, args []string, what string,
 	plan func(*session.Session, func(string)) (session.Plan, error), do func(*session.Session, *phase.Runner) error) error {
 	if f.confirm != "" {
-		if err := confirmName(c, cluster.Metadata.Name, f.confirm, what); err != nil {
+		if err := cli.ConfirmName(c, cluster.Metadata.Name, f.confirm, what); err != nil {
 			return err
 		}
 	}
-	site := connect(c, cluster, base)
+	site := cli.Connect(c, cluster, base)
 	defer site.Close()
-	site.Operation = operation(c, cluster, args)
+	site.Operation = cli.Operation(c, cluster, args)
 	shown := c.ErrOrStderr()
-	if f.only && f.run.output != "json" {
+	if f.planOnly && f.run.Output != "json" {
 		shown = c.OutOrStdout()
 	}
 	p, err := plan(site, func(text string) { fmt.Fprintf(shown, "%s\n\n", text) })
 	if err != nil {
 		return err
 	}
-	if f.only {
-		return showPlan(c, p, f.run.output, f.run.verbose)
+	if f.planOnly {
+		return approval.ShowPlan(c, p, f.run.Output, f.run.Verbose)
 	}
 	if !p.NoChanges() {
-		if err := confirmName(c, cluster.Metadata.Name, f.confirm, what); err != nil {
+		if err := cli.ConfirmName(c, cluster.Metadata.Name, f.confirm, what); err != nil {
 			return err
 		}
 	}
-	report, err := f.run.begin(c, cluster, "nothing was changed")
+	report, err := f.run.Begin(c, cluster, "nothing was changed")
 	if err != nil {
 		return err
 	}
-	run := &phase.Runner{Events: report.event, Stop: stopIn(c.Context())}
-	return report.end(c, do(site, run), run.Tally)
+	run := &phase.Runner{Events: report.Event, Stop: cli.StopSignal(c.Context())}
+	return report.End(c, do(site, run), run.Tally)
 }

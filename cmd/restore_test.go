@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/provision/backup"
 )
 
@@ -22,11 +23,11 @@ func TestWhatRestoreAndRecoverAreCalledWith(t *testing.T) {
 		{[]string{"recover", "--confirm", "staging", file}, `"staging" is not the name of the cluster`},
 		{[]string{"recover", "--identity", "nowhere", file}, "nowhere"},
 	} {
-		if code, _, errOut := run(t, "", test.args...); code != exitUsage || !strings.Contains(errOut, test.want) {
-			t.Errorf("%q: exit code %d, want %d and %q:\n%s", test.args, code, exitUsage, test.want, errOut)
+		if code, _, errOut := run(t, "", test.args...); code != exitcode.Usage || !strings.Contains(errOut, test.want) {
+			t.Errorf("%q: exit code %d, want %d and %q:\n%s", test.args, code, exitcode.Usage, test.want, errOut)
 		}
 	}
-	if code := exitCode(fmt.Errorf("looking: %w", &backup.DamagedError{})); code != exitDamaged {
+	if code := exitcode.Of(fmt.Errorf("looking: %w", &backup.DamagedError{})); code != exitcode.Damaged {
 		t.Errorf("a damaged backup ends with %d", code)
 	}
 }
@@ -43,7 +44,7 @@ func TestABackupIsNamedByItsDirectoryOrItsName(t *testing.T) {
 		"2026-01-01T00-00-00Z":      "2026-01-01T00-00-00Z",
 		"elsewhere/prod/of-another": "elsewhere/prod/of-another",
 	} {
-		if got := chosen(store, "prod", from); got != want {
+		if got := resolveBackup(store, "prod", from); got != want {
 			t.Errorf("%s is %s, want %s", from, got, want)
 		}
 	}

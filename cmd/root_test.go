@@ -1,78 +1,18 @@
 package cmd
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/hashicorp/go-multierror"
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kubehost"
-	"github.com/ha-install/ha-install/provision/liveness"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/preflight"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/test/golden"
 )
-
-func TestExitCodes(t *testing.T) {
-	refusal := func(s quorum.State) error { return &quorum.Error{What: "join cp-2", Verdict: quorum.Verdict{State: s}} }
-	step := &kubehost.StepError{Host: "cp-1", Name: "kubeadm-init", Code: 1}
-	rows := []struct {
-		name string
-		err  error
-		want int
-	}{
-		{"any error", errors.New("x"), 1},
-		{"a wrong command line", &usageError{Err: errors.New("x")}, 64},
-		{"an interrupt", context.Canceled, 130},
-		{"a bad inventory", &inventory.Errors{}, 3},
-		{"an inventory that kubeadm would refuse", &invalidError{Err: errors.New("x")}, 3},
-		{"preflight's errors", &preflight.Failure{}, 4},
-		{"preflight's errors that were shown", &saidError{Err: &preflight.Failure{}}, 4},
-		{"a host out of reach", &session.UnreachableError{Err: errors.New("x")}, 5},
-		{"a command on a host", step, 6},
-		{"a refusal while degraded", refusal(quorum.Degraded), 10},
-		{"a refusal although all are healthy", refusal(quorum.Pass), 10},
-		{"a refusal without quorum", refusal(quorum.NoQuorum), 11},
-		{"a refusal of a split cluster", refusal(quorum.Split), 12},
-		{"a refusal when nothing is proven", refusal(quorum.Unknown), 13},
-		{"a verdict that was shown", &saidError{Err: &verdictError{state: quorum.NoQuorum}}, 11},
-		{"a degraded verdict", &verdictError{state: quorum.Degraded}, 10},
-		{"a master that is not dead", &liveness.AliveError{Host: "cp-2"}, 10},
-		{"a node that is not empty", &kube.DrainError{Node: "w-1"}, 16},
-	}
-	for _, row := range rows {
-		for wrapped, err := range map[string]error{
-			"as it is":            row.err,
-			"wrapped":             fmt.Errorf("cp-2: join: %w", row.err),
-			"of a phase":          &phase.Error{Phase: "cp-2: join", Part: "gate", Err: phase.Final(row.err)},
-			"among parallel ones": multierror.Append(nil, errors.New("first"), row.err),
-			"joined by its undo":  errors.Join(row.err, errors.New("taking it back: y")),
-		} {
-			if got := exitCode(err); got != row.want {
-				t.Errorf("%s, %s: exit code %d, wanted %d", row.name, wrapped, got, row.want)
-			}
-		}
-	}
-}
-
-func TestEveryExitCodeIsDocumented(t *testing.T) {
-	for _, code := range []int{exitOK, exitOther, exitInvalid, exitPreflight, exitUnreachable, exitStep, exitDegraded, exitNoQuorum, exitSplit, exitUnknown, exitDrill, exitDrain, exitUsage, exitInterrupted} {
-		if !strings.Contains(exitCodeHelp, fmt.Sprintf("\n  %-4d ", code)) {
-			t.Errorf("exit code %d is not in the help", code)
-		}
-	}
-}
 
 func TestWrongCommandLines(t *testing.T) {
 	good := writeInventory(t, nil)
@@ -103,8 +43,8 @@ func TestWrongCommandLines(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			code, out, errOut := run(t, "", row.args...)
-			if code != exitUsage || !strings.Contains(errOut, row.want) || out != "" {
-				t.Errorf("exit code %d, wanted %d\nout: %s\nerr: %s\nwanted %q", code, exitUsage, out, errOut, row.want)
+			if code != exitcode.Usage || !strings.Contains(errOut, row.want) || out != "" {
+				t.Errorf("exit code %d, wanted %d\nout: %s\nerr: %s\nwanted %q", code, exitcode.Usage, out, errOut, row.want)
 			}
 			if !strings.HasPrefix(errOut, "ha-install: ") {
 				t.Errorf("error output: %s", errOut)
@@ -210,7 +150,7 @@ func TestEveryKindOfFaultIsToldAtOnce(t *testing.T) {
 			`spec.kubernetes.version: "v1.36.x" is not a release`, "spec.loadBalancer.vip: IPv6 is not supported yet", `unknown field "maxPodz"`, `unknown field "dnz"`,
 			"spec.kubeadm.clusterConfiguration.apiServer.extraArgs: apiServer.extraArgs is an object, want a list of {name, value}",
 		} {
-			if code != exitInvalid || !strings.Contains(errOut, want) {
+			if code != exitcode.Invalid || !strings.Contains(errOut, want) {
 				t.Errorf("%s: exit code %d, no %q in\n%s", verb, code, want, errOut)
 			}
 		}
@@ -219,22 +159,22 @@ func TestEveryKindOfFaultIsToldAtOnce(t *testing.T) {
 
 func TestAHostThatIsNotThereIsNoneToRemove(t *testing.T) {
 	file := writeInventory(t, nil)
-	if code, _, errOut := run(t, "", "remove", file, "cp-9"); code != exitInvalid || !strings.Contains(errOut, "the inventory has no host cp-9") {
+	if code, _, errOut := run(t, "", "remove", file, "cp-9"); code != exitcode.Invalid || !strings.Contains(errOut, "the inventory has no host cp-9") {
 		t.Errorf("exit code %d, %s", code, errOut)
 	}
-	if code, _, errOut := run(t, "", "remove", "cp-9", file); code != exitInvalid || !strings.Contains(errOut, "want an inventory here: ha-install remove INVENTORY") {
+	if code, _, errOut := run(t, "", "remove", "cp-9", file); code != exitcode.Invalid || !strings.Contains(errOut, "want an inventory here: ha-install remove INVENTORY") {
 		t.Errorf("the other way round: exit code %d, %s", code, errOut)
 	}
 }
 
 func TestValidateFileThatIsNotThere(t *testing.T) {
 	code, _, errOut := run(t, "", "validate", "nowhere.yaml")
-	if code != exitInvalid || !strings.Contains(errOut, "`ha-install init nowhere.yaml` writes one to start from") {
+	if code != exitcode.Invalid || !strings.Contains(errOut, "`ha-install init nowhere.yaml` writes one to start from") {
 		t.Errorf("exit code %d, %s", code, errOut)
 	}
 	code, out, _ := run(t, "", "validate", "-o", "json", "nowhere.yaml")
-	var said validation
-	if err := json.Unmarshal([]byte(out), &said); err != nil || code != exitInvalid || said.Valid || !strings.Contains(said.Error, "nowhere.yaml") {
+	var said cli.Validation
+	if err := json.Unmarshal([]byte(out), &said); err != nil || code != exitcode.Invalid || said.Valid || !strings.Contains(said.Error, "nowhere.yaml") {
 		t.Errorf("as JSON: exit code %d, %v, %s", code, err, out)
 	}
 }

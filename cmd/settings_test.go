@@ -3,6 +3,8 @@ package cmd
 import (
 	"strings"
 	"testing"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
 func TestSettingsAreCheckedBeforeAnyHost(t *testing.T) {
@@ -15,7 +17,7 @@ func TestSettingsAreCheckedBeforeAnyHost(t *testing.T) {
 	})
 	errors := []string{":15:41: spec.authentication.jwt[0].issuer.url: ", ":17:52: spec.kubeadm.clusterConfiguration.apiServer.extraArgs[0]: "}
 	wantValidated(t, file, errors, []string{":18:36: spec.kubeadm.kubeProxyConfiguration.mode: "})
-	if code, _, said := run(t, "", "apply", file); code != exitInvalid || !strings.Contains(said, errors[1]) {
+	if code, _, said := run(t, "", "apply", file); code != exitcode.Invalid || !strings.Contains(said, errors[1]) {
 		t.Errorf("apply: exit code %d\n%s", code, said)
 	}
 }

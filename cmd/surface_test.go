@@ -20,6 +20,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/bundle"
@@ -49,10 +53,10 @@ import (
 func TestPublicSurface(t *testing.T) {
 	root := newRoot()
 	strictHelp(root)
-	lines := append(verbSurface(root), "", fmt.Sprintf("exit %3d success", exitOK))
+	lines := append(verbSurface(root), "", fmt.Sprintf("exit %3d success", exitcode.OK))
 	var exits []string
 	for name, err := range publicErrors {
-		exits = append(exits, fmt.Sprintf("exit %3d %s", exitCode(err), name))
+		exits = append(exits, fmt.Sprintf("exit %3d %s", exitcode.Of(err), name))
 	}
 	slices.Sort(exits)
 	lines = append(lines, exits...)
@@ -67,11 +71,11 @@ func TestPublicSurface(t *testing.T) {
 // publicErrors has one error of each kind that selects an exit code.
 var publicErrors = map[string]error{
 	"other":              errors.New("other"),
-	"no-backup":          errNoBackup,
-	"pending-changes":    errChanges,
-	"declined":           errDeclined,
+	"no-backup":          backupcmd.ErrNoBackup,
+	"pending-changes":    exitcode.ErrChanges,
+	"declined":           exitcode.ErrDeclined,
 	"inventory":          &inventory.Errors{},
-	"rendered-config":    &invalidError{},
+	"rendered-config":    &exitcode.InvalidError{},
 	"conflict":           &failure.ConflictError{},
 	"preflight":          &preflight.Failure{},
 	"external-balancer":  &endpoint.BalancerError{},
@@ -97,31 +101,31 @@ var publicErrors = map[string]error{
 	"refused-no-quorum":  &quorum.Error{Verdict: quorum.Verdict{State: quorum.NoQuorum}},
 	"refused-split":      &quorum.Error{Verdict: quorum.Verdict{State: quorum.Split}},
 	"refused-unknown":    &quorum.Error{Verdict: quorum.Verdict{State: quorum.Unknown}},
-	"status-degraded":    statusError(quorum.Degraded),
-	"status-no-quorum":   statusError(quorum.NoQuorum),
-	"status-split":       statusError(quorum.Split),
-	"status-unknown":     statusError(quorum.Unknown),
+	"status-degraded":    exitcode.StatusError(quorum.Degraded),
+	"status-no-quorum":   exitcode.StatusError(quorum.NoQuorum),
+	"status-split":       exitcode.StatusError(quorum.Split),
+	"status-unknown":     exitcode.StatusError(quorum.Unknown),
 	"drill-degraded":     &gate.UnhealthyError{State: quorum.Degraded},
 	"drill-no-quorum":    &gate.UnhealthyError{State: quorum.NoQuorum},
-	"drill-failed":       errDrill,
-	"verify-damaged":     errDamaged,
+	"drill-failed":       exitcode.ErrDrill,
+	"verify-damaged":     exitcode.ErrDamaged,
 	"restore-damaged":    &backup.DamagedError{},
 	"drain":              &kube.DrainError{},
-	"certificate-expiry": errExpiry,
+	"certificate-expiry": exitcode.ErrExpiry,
 	"copy-upload":        &snapshot.CopiesError{},
-	"copy-list-or-prune": errCopies,
-	"usage":              &usageError{},
+	"copy-list-or-prune": exitcode.ErrCopies,
+	"usage":              &exitcode.UsageError{},
 	"canceled":           context.Canceled,
 	"stopped":            &phase.StoppedError{},
 }
 
 // publicDocuments has one value of each JSON document that is printed or stored.
 var publicDocuments = map[string]any{
-	"output backup copy":                    copyOutput{},
-	"output backup fetch":                   fetchOutput{},
-	"output backup list":                    listOutput{},
-	"output backup prune":                   pruneOutput{},
-	"output backup verify":                  verifyOutput{},
+	"output backup copy":                    backupcmd.CopyOutput{},
+	"output backup fetch":                   backupcmd.FetchOutput{},
+	"output backup list":                    backupcmd.ListOutput{},
+	"output backup prune":                   backupcmd.PruneOutput{},
+	"output backup verify":                  backupcmd.VerifyOutput{},
 	"output certs check":                    status.Certificates{},
 	"output drill":                          drill.Report{},
 	"output etcd members, etcd alarms list": status.EtcdMembers{},
@@ -129,12 +133,12 @@ var publicDocuments = map[string]any{
 	"output history show":                   history.Operation{},
 	"output preflight":                      preflight.Report{},
 	"output status":                         status.Status{},
-	"output validate":                       validation{},
+	"output validate":                       cli.Validation{},
 	"output versions":                       status.Versions{},
 
 	"event":                phase.Event{},
-	"event run":            runHead{},
-	"event summary":        runSummary{},
+	"event run":            progress.RunHead{},
+	"event summary":        progress.RunSummary{},
 	"event data.backup":    snapshot.Result{},
 	"event data.copy":      snapshot.CopyResult{},
 	"event data.decision":  quorum.Decision{},

@@ -7,6 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -41,21 +46,21 @@ A failure stops the run before the next host. Run the same command again to resu
 
 // upgradeFlags are the flags of upgrade.
 type upgradeFlags struct {
-	run           runFlags
-	agreed        agreement
+	run           progress.RunFlags
+	agreed        approval.PlanApproval
 	to, bundle    string
 	before, after string // hook programs
-	only          bool   // --plan
-	snapshot      snapshotFlags
+	planOnly      bool   // --plan
+	snapshot      backupcmd.SnapshotFlags
 	options       upgrade.Options
 }
 
 func newUpgrade() *cobra.Command {
 	var flags upgradeFlags
-	c := inventoryArg(&cobra.Command{
+	c := cli.InventoryArg(&cobra.Command{
 		Use:   "upgrade INVENTORY",
 		Short: "Upgrade a running cluster, one master at a time",
-		Long:  upgradeHelp + "\n\n" + interruptHelp + "\n\n" + eventHelp,
+		Long:  upgradeHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install upgrade --plan inventory.yaml
   ha-install upgrade inventory.yaml
   ha-install upgrade --to v1.36.3 --bundle ha-install-bundle-v1.36.3-amd64.tar inventory.yaml`,
@@ -66,15 +71,15 @@ func newUpgrade() *cobra.Command {
 }
 
 func (f *upgradeFlags) add(c *cobra.Command) {
-	f.run.add(c)
+	f.run.Add(c)
 	flags := c.Flags()
 	flags.StringVar(&f.to, "to", "", "the target version, instead of the inventory's: v1.36.3")
 	flags.StringVar(&f.bundle, "bundle", "", "the bundle of that version, instead of the inventory's")
 	_ = c.MarkFlagFilename("bundle", "tar") // cannot fail: the flag exists
-	flags.BoolVar(&f.only, "plan", false, "only show the plan; change nothing")
-	flags.BoolVar(&f.agreed.yes, "yes", false, "do not ask for confirmation")
+	flags.BoolVar(&f.planOnly, "plan", false, "only show the plan; change nothing")
+	flags.BoolVar(&f.agreed.Yes, "yes", false, "do not ask for confirmation")
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
-	f.snapshot.add(c)
+	f.snapshot.Add(c)
 	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", node.DefaultDrainTimeout, "how long to wait for each node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory override the ConfigMaps kubeadm-config, kubelet-config and kube-proxy")
@@ -86,42 +91,42 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 
 func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	if err := f.check(); err != nil {
-		return &usageError{Err: err}
+		return &exitcode.UsageError{Err: err}
 	}
-	cluster, base, err := loadChanged(c, args[0], f.target)
+	cluster, base, err := cli.LoadWithOverride(c, args[0], f.target)
 	if err != nil {
 		return err
 	}
-	if f.options.Backup, err = f.snapshot.options(cluster, base); err != nil {
+	if f.options.Backup, err = f.snapshot.Options(cluster, base); err != nil {
 		return err
 	}
-	if f.only {
-		return planOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
+	if f.planOnly {
+		return approval.PlanOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
 			if err := site.RequireAll(); err != nil {
 				return session.Plan{}, err
 			}
 			return upgrade.Workflow(f.options).Plan(c.Context(), site, tell)
 		})
 	}
-	report, err := f.run.begin(c, cluster, "nothing to upgrade: everything runs "+cluster.Spec.Kubernetes.Version)
+	report, err := f.run.Begin(c, cluster, "nothing to upgrade: everything runs "+cluster.Spec.Kubernetes.Version)
 	if err != nil {
 		return err
 	}
-	site, err := connectToChange(c, cluster, base, args)
+	site, err := cli.ConnectToChange(c, cluster, base, args)
 	if err != nil {
-		return report.refuse(c, err)
+		return report.EndEarly(c, err)
 	}
 	defer site.Close()
-	f.agreed.make = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
+	f.agreed.MakePlan = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
 		return upgrade.Workflow(f.options).Plan(c.Context(), site, nil)
 	}
-	err = f.agreed.carryOut(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
+	err = f.agreed.ConfirmAndRun(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
 		return upgrade.Workflow(f.options).Run(c.Context(), site, plan, run)
 	})
 	if err != nil {
 		return err
 	}
-	if f.run.output == "text" && f.to != "" {
+	if f.run.Output == "text" && f.to != "" {
 		fmt.Fprintf(c.OutOrStdout(), "\nset spec.kubernetes.version: %s (and spec.software.bundle) in %s: it still has the old version\n", f.to, args[0])
 	}
 	return nil
@@ -142,12 +147,12 @@ func (f *upgradeFlags) check() (err error) {
 		return fmt.Errorf("--workers-at-once %d: want one or more", f.options.WorkersAtOnce)
 	}
 	if f.before != "" {
-		if f.options.Before, err = hook(f.before); err != nil {
+		if f.options.Before, err = cli.Hook(f.before); err != nil {
 			return fmt.Errorf("--before-host: %w", err)
 		}
 	}
 	if f.after != "" {
-		if f.options.After, err = hook(f.after); err != nil {
+		if f.options.After, err = cli.Hook(f.after); err != nil {
 			return fmt.Errorf("--after-host: %w", err)
 		}
 	}

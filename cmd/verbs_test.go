@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/test/golden"
@@ -64,13 +65,13 @@ func TestBundleVerify(t *testing.T) {
 	if err := os.WriteFile(file, data, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, errOut := run(t, "", "bundle", "verify", file); code != exitOther || !strings.Contains(errOut, "packages/haproxy.deb: sha256 is") || out != "" {
+	if code, out, errOut := run(t, "", "bundle", "verify", file); code != exitcode.Other || !strings.Contains(errOut, "packages/haproxy.deb: sha256 is") || out != "" {
 		t.Errorf("a flipped bit: exit code %d, %s%s", code, out, errOut)
 	}
 	if err := os.Truncate(file, int64(at)); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errOut := run(t, "", "bundle", "verify", file); code != exitOther || !strings.Contains(errOut, "truncated") {
+	if code, _, errOut := run(t, "", "bundle", "verify", file); code != exitcode.Other || !strings.Contains(errOut, "truncated") {
 		t.Errorf("a truncated one: exit code %d, %s", code, errOut)
 	}
 }
@@ -79,8 +80,8 @@ func TestHostsOutOfReach(t *testing.T) {
 	file := writeInventory(t, nil)
 	for _, args := range [][]string{{"apply", file}, {"reset", "--confirm", "prod", file}} {
 		code, _, errOut := run(t, "", args...)
-		if code != exitUnreachable {
-			t.Errorf("%s: exit code %d, wanted %d: %s", args[0], code, exitUnreachable, errOut)
+		if code != exitcode.Unreachable {
+			t.Errorf("%s: exit code %d, wanted %d: %s", args[0], code, exitcode.Unreachable, errOut)
 		}
 		for _, name := range []string{"lb-1", "lb-2", "cp-1", "cp-2", "cp-3"} {
 			if !strings.Contains(errOut, name) {
@@ -92,7 +93,7 @@ func TestHostsOutOfReach(t *testing.T) {
 
 func TestPreflightOfHostsOutOfReachIsATable(t *testing.T) {
 	code, out, errOut := run(t, "", "preflight", writeInventory(t, func(s string) string { return strings.Replace(s, "bundle.tar", "elsewhere.tar", 1) }))
-	if code != exitPreflight || !strings.Contains(out, "cp-3") || !strings.HasPrefix(errOut, "warning: skipping the bundle's host requirements") {
+	if code != exitcode.Preflight || !strings.Contains(out, "cp-3") || !strings.HasPrefix(errOut, "warning: skipping the bundle's host requirements") {
 		t.Errorf("exit code %d\n%s%s", code, out, errOut)
 	}
 }
@@ -103,7 +104,7 @@ func TestStatusOfHostsOutOfReachIsUnknown(t *testing.T) {
 		Quorum struct{ State string }
 		Hosts  []struct{ Name, SSH string }
 	}
-	if err := json.Unmarshal([]byte(out), &st); err != nil || code != exitUnknown && code != exitNoQuorum || len(st.Hosts) != 5 {
+	if err := json.Unmarshal([]byte(out), &st); err != nil || code != exitcode.Unknown && code != exitcode.NoQuorum || len(st.Hosts) != 5 {
 		t.Errorf("exit code %d, %v\n%s", code, err, out)
 	}
 }
@@ -116,14 +117,14 @@ func TestResetWantsTheNameFirst(t *testing.T) {
 		code        int
 		want        string
 	}{
-		{"the name is typed", "prod\n", nil, exitUnreachable, "Type the cluster's name (prod) to continue: "},
-		{"with blanks around", "  prod \n", nil, exitUnreachable, ""},
-		{"another name is typed", "staging\n", nil, exitUsage, `"staging" is not the name of the cluster, "prod"; nothing was changed`},
-		{"yes is no name", "yes\n", nil, exitUsage, `"yes" is not the name`},
-		{"nothing is typed", "\n", nil, exitUsage, `"" is not the name`},
-		{"no terminal", "", nil, exitUsage, "no name was typed; without a terminal use --confirm NAME"},
-		{"the name by flag", "", []string{"--confirm", "prod"}, exitUnreachable, ""},
-		{"another name by flag", "prod\n", []string{"--confirm", "staging"}, exitUsage, `"staging" is not the name`},
+		{"the name is typed", "prod\n", nil, exitcode.Unreachable, "Type the cluster's name (prod) to continue: "},
+		{"with blanks around", "  prod \n", nil, exitcode.Unreachable, ""},
+		{"another name is typed", "staging\n", nil, exitcode.Usage, `"staging" is not the name of the cluster, "prod"; nothing was changed`},
+		{"yes is no name", "yes\n", nil, exitcode.Usage, `"yes" is not the name`},
+		{"nothing is typed", "\n", nil, exitcode.Usage, `"" is not the name`},
+		{"no terminal", "", nil, exitcode.Usage, "no name was typed; without a terminal use --confirm NAME"},
+		{"the name by flag", "", []string{"--confirm", "prod"}, exitcode.Unreachable, ""},
+		{"another name by flag", "prod\n", []string{"--confirm", "staging"}, exitcode.Usage, `"staging" is not the name`},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {

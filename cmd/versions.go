@@ -1,17 +1,14 @@
 package cmd
 
 import (
-	"fmt"
 	"io"
-	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/tables"
 	"github.com/ha-install/ha-install/provision/status"
-	"github.com/ha-install/ha-install/provision/versions"
 )
 
 func newVersions() *cobra.Command {
@@ -25,10 +22,10 @@ unreachable, that line names it and the exit code is 5.
 
 ` + versionsHelp,
 	}
-	render := func(out io.Writer, v status.Versions) error { return renderVersions(out, v, c.Flags().Arg(0)) }
-	return looking(c, status.CollectVersions, render, func(v status.Versions) error {
+	render := func(out io.Writer, v status.Versions) error { return tables.RenderVersions(out, v, c.Flags().Arg(0)) }
+	return cli.ReadOnlyVerb(c, status.CollectVersions, render, func(v status.Versions) error {
 		if err := v.Err(); err != nil {
-			return &saidError{Err: err}
+			return &exitcode.ReportedError{Err: err}
 		}
 		return nil
 	})
@@ -46,69 +43,3 @@ changes its meaning, not for new fields.
   hosts    ssh is "ok" or the connection error; pods are the static pods' image
            tags; programs are their reported versions, or "?"; node is the version
            of the running kubelet`
-
-// renderVersions prints the version tables. file is the inventory for the suggested command.
-func renderVersions(out io.Writer, v status.Versions, file string) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	columns := append(append([]string{}, versions.Components...), versions.OfNodes...)
-	fmt.Fprintln(w, "HOST\tROLE\tSSH\tAPISERVER\tCONTROLLER\tSCHEDULER\tETCD\tNODE\tKUBELET\tKUBEADM\tKUBECTL\tCONTAINERD\tRUNC")
-	row := func(name, role, ssh, node string, s versions.Set) {
-		cells := []string{name, role, ssh}
-		for _, c := range columns {
-			if c == "kubelet" {
-				cells = append(cells, node)
-			}
-			cells = append(cells, dash(s.Of(c)))
-		}
-		fmt.Fprintln(w, strings.Join(cells, "\t"))
-	}
-	for _, h := range v.Hosts {
-		if h.Role != inventory.RoleLoadBalancer {
-			row(h.Name, string(h.Role), mark(h.SSH), dash(h.Node), h.Set)
-		}
-	}
-	if v.Offer.Bundle {
-		row("bundle", "", "", "", v.Offer.Set)
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	if err := renderBalancerVersions(out, v); err != nil {
-		return err
-	}
-	var silent []string
-	for _, h := range v.Hosts {
-		if h.SSH != "ok" {
-			silent = append(silent, h.SSH)
-		}
-	}
-	renderList(out, "not checked", silent)
-	if v.Offer.Err != "" {
-		fmt.Fprintf(out, "\nthe bundle is not shown: %s\n", indent(v.Offer.Err))
-	}
-	next := ""
-	if v.Next != "" {
-		next = ": " + host.Quote([]string{"ha-install", v.Next, file})
-	}
-	_, err := fmt.Fprintf(out, "\n%s%s\n", v.Summary, next)
-	return err
-}
-
-func renderBalancerVersions(out io.Writer, v status.Versions) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	row := func(name, ssh string, s versions.Set) {
-		fmt.Fprintln(w, strings.Join([]string{name, ssh, dash(s.Of("haproxy")), dash(s.Of("keepalived"))}, "\t"))
-	}
-	head := "\nBALANCER\tSSH\tHAPROXY\tKEEPALIVED\n"
-	for _, h := range v.Hosts {
-		if h.Balances {
-			fmt.Fprint(w, head)
-			row(h.Name, mark(h.SSH), h.Set)
-			head = ""
-		}
-	}
-	if v.Offer.Bundle && head == "" {
-		row("bundle", "", v.Offer.Set)
-	}
-	return w.Flush()
-}

@@ -9,11 +9,12 @@ import (
 	"syscall"
 
 	"github.com/ha-install/ha-install/cmd"
+	"github.com/ha-install/ha-install/cmd/cli"
 )
 
 func main() {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	ctx := cmd.Interruptible(context.Background(), signals, func() { signal.Stop(signals) })
+	ctx := cli.Interruptible(context.Background(), signals, func() { signal.Stop(signals) })
 	os.Exit(cmd.Execute(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }

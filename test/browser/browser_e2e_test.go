@@ -13,8 +13,8 @@ import (
 
 // The report of a recorded real run, as cmd's golden file has it.
 const (
-	report = "../../cmd/testdata/timeline.html"
-	record = "../../cmd/testdata/bare.jsonl"
+	report = "../../cmd/progress/testdata/timeline.html"
+	record = "../../cmd/progress/testdata/bare.jsonl"
 )
 
 func recorded(t *testing.T) Run {

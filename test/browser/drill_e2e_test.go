@@ -14,8 +14,8 @@ import (
 
 // The page of a drill and the same drill as JSON, as cmd's golden files have them.
 const (
-	drillPage = "../../cmd/testdata/drill.html"
-	drillJSON = "../../cmd/testdata/drill.json"
+	drillPage = "../../cmd/tables/testdata/drill.html"
+	drillJSON = "../../cmd/tables/testdata/drill.json"
 )
 
 func drilled(t *testing.T) drill.Report {

@@ -1,0 +1,2 @@
+// Package approval shows a workflow's plan, gets it confirmed, and runs it.
+package approval

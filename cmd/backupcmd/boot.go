@@ -1,0 +1,65 @@
+package backupcmd
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	agelib "filippo.io/age"
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/boot"
+)
+
+const bootHelp = `--boot also test-restores the newest backup on this machine. It starts the bundle's
+etcd and kube-apiserver in a temporary directory, on loopback, with temporary keys.
+Once /readyz passes, it counts all objects by kind, and with --namespaces by
+namespace. It then stops and removes everything, even if this command is killed.
+Reading Secrets needs the encryption-at-rest key: pass --identity or
+--passphrase-file. --bundle overrides the inventory's bundle; it must be of the
+backup's release or newer.`
+
+// bootFlags configure a test restore on this machine.
+type bootFlags struct {
+	on         bool
+	bundle     string
+	namespaces bool
+}
+
+func (f *bootFlags) add(c *cobra.Command) {
+	c.Flags().BoolVar(&f.on, "boot", false, "test-restore the newest backup into a local etcd and API server, and count the objects")
+	c.Flags().StringVar(&f.bundle, "bundle", "", "with --boot: the bundle that provides etcd and kube-apiserver (default: the inventory's)")
+	_ = c.MarkFlagFilename("bundle") // cannot fail: the flag exists
+	c.Flags().BoolVar(&f.namespaces, "namespaces", false, "with --boot: count by namespace, too")
+}
+
+// bundlePath is the bundle to boot from; "" without --boot.
+func (f *bootFlags) bundlePath(cluster *inventory.Cluster, base string) (string, error) {
+	switch {
+	case !f.on && (f.bundle != "" || f.namespaces):
+		return "", &exitcode.UsageError{Err: errors.New("--bundle and --namespaces require --boot")}
+	case !f.on:
+		return "", nil
+	case f.bundle != "":
+		return f.bundle, nil
+	case cluster == nil || cluster.Spec.Software.Bundle == "":
+		return "", &exitcode.UsageError{Err: errors.New("--boot needs a bundle with etcd and kube-apiserver; name it with --bundle")}
+	case filepath.IsAbs(cluster.Spec.Software.Bundle):
+		return cluster.Spec.Software.Bundle, nil
+	}
+	return filepath.Join(base, cluster.Spec.Software.Bundle), nil
+}
+
+// testRestore runs the test restore and prints its progress to standard error.
+func (f *bootFlags) testRestore(c *cobra.Command, e backup.Entry, bundle string, openers []agelib.Identity) (boot.Result, error) {
+	r, err := boot.Boot(c.Context(), boot.Options{Backup: e, Bundle: bundle, Openers: openers, Tell: func(text string) {
+		fmt.Fprintln(c.ErrOrStderr(), text)
+	}})
+	if err != nil {
+		return r, fmt.Errorf("boot %s: %w", e.Path, err)
+	}
+	return r, nil
+}

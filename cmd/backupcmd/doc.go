@@ -1,0 +1,3 @@
+// Package backupcmd has the backup verbs, and the backup flags that other verbs
+// share.
+package backupcmd

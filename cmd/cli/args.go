@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/inventory"
+)
+
+// Group makes c a parent of other verbs. Alone it prints its help; an unknown verb
+// is a usage error.
+func Group(c *cobra.Command) {
+	c.Args = func(c *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return nil
+		}
+		hint := fmt.Sprintf("see %q", c.CommandPath()+" --help")
+		if near := c.SuggestionsFor(args[0]); len(near) > 0 {
+			hint = "did you mean " + strings.Join(near, " or ") + "?"
+		}
+		return &exitcode.UsageError{Err: fmt.Errorf("unknown command %q for %q; %s", args[0], c.CommandPath(), hint)}
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
+}
+
+// UsageArgs turns the errors of check into usage errors.
+func UsageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if err := check(c, args); err != nil {
+			return &exitcode.UsageError{Err: fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
+		}
+		return nil
+	}
+}
+
+// InventoryArg makes c accept exactly one inventory file.
+func InventoryArg(c *cobra.Command) *cobra.Command {
+	c.Args = func(c *cobra.Command, args []string) error {
+		if len(args) != 1 {
+			return &exitcode.UsageError{Err: fmt.Errorf("%s takes one inventory file, got %d arguments; see %q", c.CommandPath(), len(args), c.CommandPath()+" --help")}
+		}
+		return nil
+	}
+	c.ValidArgsFunction = func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+		return []string{"yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
+	}
+	return c
+}
+
+// HostArg makes c accept an inventory and a host name, and completes the hosts with
+// the given roles. A verb that takes several hosts overrides c.Args.
+func HostArg(c *cobra.Command, roles ...inventory.Role) *cobra.Command {
+	c.Args = UsageArgs(cobra.ExactArgs(2))
+	c.ValidArgsFunction = func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(args) == 0 {
+			return []string{"yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
+		}
+		if c.Args(c, append(slices.Clone(args), "another")) != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return slices.DeleteFunc(HostNames(args[0], roles), func(name string) bool { return slices.Contains(args, name) }), cobra.ShellCompDirectiveNoFileComp
+	}
+	return c
+}
+
+// HostNames lists the hosts with the given roles, for completion; nil if the
+// inventory cannot be read.
+func HostNames(file string, roles []inventory.Role) []string {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil
+	}
+	cluster, _, err := inventory.Parse(file, data)
+	if err != nil {
+		return nil
+	}
+	var names []string
+	for _, h := range cluster.Spec.Hosts {
+		for _, role := range roles {
+			if h.Role == role {
+				names = append(names, h.Name)
+			}
+		}
+	}
+	return names
+}
+
+// LostFlag adds --lost, which completes to the hosts with the given roles.
+func LostFlag(c *cobra.Command, lost *[]string, usage string, roles ...inventory.Role) {
+	c.Flags().StringSliceVar(lost, "lost", nil, usage)
+	_ = c.RegisterFlagCompletionFunc("lost", func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(args) == 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return HostNames(args[0], roles), cobra.ShellCompDirectiveNoFileComp
+	}) // cannot fail: the flag exists
+}
+
+// OutputFlag adds -o with the given formats, the first being the default.
+func OutputFlag(c *cobra.Command, into *string, formats ...string) {
+	ChoiceFlag(c, into, "output", "o", "output format", formats...)
+}
+
+// ChoiceFlag adds a flag with the given values, the first being the default.
+func ChoiceFlag(c *cobra.Command, into *string, name, short, usage string, values ...string) {
+	c.Flags().StringVarP(into, name, short, values[0], usage+": "+strings.Join(values, " or "))
+	_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
+	spelt := "--" + name
+	if short != "" {
+		spelt = "-" + short
+	}
+	previous := c.PreRunE
+	c.PreRunE = func(c *cobra.Command, args []string) error {
+		*into = strings.ToLower(*into)
+		if !slices.Contains(values, *into) {
+			return &exitcode.UsageError{Err: fmt.Errorf("%s %s: want %s", spelt, *into, strings.Join(values, " or "))}
+		}
+		if previous != nil {
+			return previous(c, args)
+		}
+		return nil
+	}
+}

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/user"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// Connect connects to all hosts of an inventory.
+func Connect(c *cobra.Command, cluster *inventory.Cluster, base string) *session.Session {
+	return session.Connect(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), session.SSH))
+}
+
+// slowDial is how long a dial may take before it is reported.
+const slowDial = 3 * time.Second
+
+// reportSlowDials wraps dial to report slow connections. Otherwise the screen stays empty
+// until a dead host times out.
+func reportSlowDials(out io.Writer, dial session.Dial) session.Dial {
+	var mu sync.Mutex
+	return func(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (host.Host, error) {
+		late := time.AfterFunc(slowDial, func() {
+			mu.Lock()
+			defer mu.Unlock()
+			fmt.Fprintf(out, "%s: no SSH connection yet, waiting\n", h.Name)
+		})
+		defer late.Stop()
+		return dial(ctx, c, h, baseDir)
+	}
+}
+
+// Operation describes this run for the cluster lock and the journal.
+func Operation(c *cobra.Command, cluster *inventory.Cluster, args []string) session.Operation {
+	return session.Operation{
+		Command:  strings.Join(append([]string{c.CommandPath()}, args...), " "),
+		Operator: operator(), Version: c.Root().Version, InventorySHA256: cluster.SHA256(),
+		ExitCode: func(err error) int { return exitcode.OfRun(c.Context(), err) },
+	}
+}
+
+// ConnectToChange connects to the hosts for a verb that changes them.
+func ConnectToChange(c *cobra.Command, cluster *inventory.Cluster, base string, args []string) (*session.Session, error) {
+	site, err := session.ConnectToChange(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), session.SSH))
+	if err != nil {
+		return nil, err
+	}
+	site.Operation = Operation(c, cluster, args)
+	return site, nil
+}
+
+// operator returns "user@machine", with a placeholder for an unknown part.
+func operator() string {
+	name, machine := "somebody", "somewhere"
+	if u, err := user.Current(); err == nil {
+		name = u.Username
+	}
+	if h, err := os.Hostname(); err == nil {
+		machine = h
+	}
+	return name + "@" + machine
+}

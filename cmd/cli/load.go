@@ -1,0 +1,197 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// Load reads an inventory and validates it and its generated configuration, without
+// contacting a host. It also returns the inventory's directory. Warnings go to
+// standard error.
+func Load(c *cobra.Command, file string) (*inventory.Cluster, string, error) {
+	site, err := loadInventory(c, file, nil, false)
+	if err != nil {
+		return nil, "", err
+	}
+	return site.Cluster, site.BaseDir, nil
+}
+
+// LoadToApply is like load, but also checks the files that the inventory refers to.
+func LoadToApply(c *cobra.Command, file string) (*inventory.Cluster, string, error) {
+	return LoadWithOverride(c, file, nil)
+}
+
+// LoadWithOverride is like LoadToApply, but first applies change to the parsed inventory.
+func LoadWithOverride(c *cobra.Command, file string, change func(*inventory.Cluster) error) (*inventory.Cluster, string, error) {
+	site, err := loadInventory(c, file, change, true)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, w := range inputs.Warnings(site) {
+		fmt.Fprintln(c.ErrOrStderr(), w)
+	}
+	absent, wrong := inputs.CheckFiles(site)
+	if err := inventory.Join(append(absent, wrong...)...); err != nil {
+		return nil, "", &exitcode.InvalidError{Err: err}
+	}
+	return site.Cluster, site.BaseDir, nil
+}
+
+// loadInventory reads and validates an inventory. If files is set, the error for an
+// invalid inventory also covers the files that it refers to.
+func loadInventory(c *cobra.Command, file string, change func(*inventory.Cluster) error, files bool) (*session.Session, error) {
+	data, err := ReadInventory(c, file)
+	if err != nil {
+		return nil, err
+	}
+	cluster, warnings, err := parse(file, data)
+	for _, w := range warnings {
+		fmt.Fprintln(c.ErrOrStderr(), w)
+	}
+	if err != nil {
+		var absent, wrong []inventory.Issue
+		if files {
+			absent, wrong = fileIssues(err, file)
+		}
+		return nil, new(Validation).add(err, inventory.Join(append(absent, wrong...)...))
+	}
+	base, err := filepath.Abs(filepath.Dir(file))
+	if err != nil {
+		return nil, err
+	}
+	if change != nil {
+		if err := change(cluster); err != nil {
+			return nil, err
+		}
+	}
+	site := &session.Session{Cluster: cluster, BaseDir: base}
+	if files {
+		for _, w := range inputs.ManifestWarnings(site) {
+			fmt.Fprintln(c.ErrOrStderr(), w)
+		}
+	}
+	if err := inputs.ValidateRendered(site); err != nil {
+		return nil, &exitcode.InvalidError{Err: err}
+	}
+	return site, nil
+}
+
+// ReadInventory reads the file, or standard input for "-".
+func ReadInventory(c *cobra.Command, file string) ([]byte, error) {
+	data, err := cancelable(c.Context(), func() ([]byte, error) {
+		if file == "-" {
+			return io.ReadAll(c.InOrStdin())
+		}
+		return os.ReadFile(file)
+	})
+	if errors.Is(err, fs.ErrNotExist) {
+		if !slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(file)) { // probably a host name
+			return nil, &exitcode.InvalidError{Err: fmt.Errorf("%w; want an inventory here: %s", err, c.UseLine())}
+		}
+		return nil, &exitcode.InvalidError{Err: fmt.Errorf("%w; `ha-install init %s` writes one to start from", err, file)}
+	}
+	return data, err
+}
+
+// parse reads an inventory. If it is invalid, parse also checks its raw fields, so
+// that the user sees all errors at once.
+func parse(file string, data []byte) (*inventory.Cluster, []inventory.Issue, error) {
+	cluster, warnings, err := inventory.Parse(file, data)
+	if wrong := (*inventory.Errors)(nil); errors.As(err, &wrong) && wrong.Read != nil {
+		err = phase.Join(err, inputs.ValidateFields((&session.Session{Cluster: wrong.Read})))
+	}
+	return cluster, warnings, err
+}
+
+// fileIssues checks the files that an invalid inventory refers to, so that the user
+// sees all errors at once. absent and wrong list the missing and the invalid files.
+func fileIssues(err error, file string) (absent, wrong []inventory.Issue) {
+	bad := (*inventory.Errors)(nil)
+	if !errors.As(err, &bad) || bad.Read == nil {
+		return nil, nil
+	}
+	base, err := filepath.Abs(filepath.Dir(file))
+	if err != nil {
+		return nil, nil // reported once the other errors are fixed
+	}
+	told := func(i inventory.Issue) bool {
+		return slices.ContainsFunc(bad.Issues, func(o inventory.Issue) bool { return o.Path == i.Path })
+	}
+	absent, wrong = inputs.CheckFiles((&session.Session{Cluster: bad.Read, BaseDir: base}))
+	return slices.DeleteFunc(absent, told), slices.DeleteFunc(wrong, told)
+}
+
+// Validation is what `validate -o json` prints.
+type Validation struct {
+	Valid  bool              `json:"valid"`
+	Issues []inventory.Issue `json:"issues"`          // in file order, including warnings
+	Error  string            `json:"error,omitempty"` // errors without a position in the file
+}
+
+// CheckInventory validates an inventory. The error joins all issues except warnings.
+func CheckInventory(file string, data []byte) (*inventory.Cluster, Validation, error) {
+	v := Validation{Issues: []inventory.Issue{}}
+	cluster, warnings, err := parse(file, data)
+	v.Issues = append(v.Issues, warnings...)
+	if err != nil {
+		absent, wrong := fileIssues(err, file)
+		v.warn(absent)
+		return nil, v, v.add(err, inventory.Join(wrong...))
+	}
+	base, err := filepath.Abs(filepath.Dir(file))
+	if err != nil {
+		return nil, v, v.add(err)
+	}
+	site := &session.Session{Cluster: cluster, BaseDir: base}
+	absent, wrong := inputs.CheckFiles(site)
+	v.warn(absent)
+	v.warn(inputs.ManifestWarnings(site))
+	v.warn(inputs.Warnings(site))
+	err = v.add(inputs.ValidateRendered(site), inventory.Join(wrong...))
+	return cluster, v, err
+}
+
+// warn records issues as warnings. A missing file, for example, may exist on the
+// machine that runs apply.
+func (v *Validation) warn(absent []inventory.Issue) {
+	for _, issue := range absent {
+		issue.Warning = true
+		v.Issues = append(v.Issues, issue)
+	}
+}
+
+// add records errs and returns them joined, those with a file position first.
+func (v *Validation) add(errs ...error) error {
+	var issues []inventory.Issue
+	var others []error
+	for _, err := range failure.Flatten(errs...) {
+		if bad := (*inventory.Errors)(nil); errors.As(err, &bad) {
+			issues = append(issues, bad.Issues...)
+		} else {
+			others = append(others, err)
+		}
+	}
+	v.Issues = inventory.Sorted(append(v.Issues, issues...))
+	if err := errors.Join(others...); err != nil {
+		v.Error = err.Error()
+	}
+	v.Valid = len(issues)+len(others) == 0
+	if v.Valid {
+		return nil
+	}
+	return &exitcode.InvalidError{Err: errors.Join(append([]error{inventory.Join(issues...)}, others...)...)}
+}

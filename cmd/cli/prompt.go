@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
+)
+
+// ReadLine reads one line, unless ctx ends first.
+func ReadLine(ctx context.Context, in io.Reader) (string, error) {
+	return cancelable(ctx, func() (string, error) {
+		line, err := bufio.NewReader(in).ReadString('\n')
+		if err != nil {
+			return "", exitcode.ErrDeclined
+		}
+		return strings.TrimSpace(line), nil
+	})
+}
+
+// ReadName reads a typed confirmation. flag is its non-interactive alternative.
+func ReadName(c *cobra.Command, flag string) (string, error) {
+	line, err := ReadLine(c.Context(), c.InOrStdin())
+	if errors.Is(err, exitcode.ErrDeclined) {
+		fmt.Fprintln(c.ErrOrStderr())
+		return "", &exitcode.UsageError{Err: errors.New("no name was typed; without a terminal use " + flag)}
+	}
+	return line, err
+}
+
+// cancelable returns the result of read, or ctx's error if ctx ends first. A read
+// cannot be canceled, so its goroutine may outlive the call.
+func cancelable[T any](ctx context.Context, read func() (T, error)) (T, error) {
+	type result struct {
+		value T
+		err   error
+	}
+	done := make(chan result, 1)
+	go func() {
+		value, err := read()
+		done <- result{value, err}
+	}()
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-ctx.Done():
+		var none T
+		return none, ctx.Err()
+	}
+}
+
+// ConfirmName checks that given is the cluster's name, and prompts if given is empty.
+func ConfirmName(c *cobra.Command, name, given, what string) error {
+	if given == "" {
+		fmt.Fprintf(c.ErrOrStderr(), "This %s. Type the cluster's name (%s) to continue: ", what, name)
+		var err error
+		if given, err = ReadName(c, "--confirm NAME"); err != nil {
+			return err
+		}
+	}
+	if given != name {
+		return &exitcode.UsageError{Err: fmt.Errorf("%q is not the name of the cluster, %q; nothing was changed", given, name)}
+	}
+	return nil
+}
+
+// OnTerminal reports whether a prompt is possible. Prompts use standard error, so
+// standard output may be redirected.
+func OnTerminal(c *cobra.Command) bool {
+	return IsTerminal(c.InOrStdin()) && IsTerminal(c.ErrOrStderr())
+}
+
+func IsTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}

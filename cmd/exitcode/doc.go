@@ -1,0 +1,2 @@
+// Package exitcode maps errors to exit codes and to advice for the operator.
+package exitcode

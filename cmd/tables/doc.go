@@ -1,0 +1,2 @@
+// Package tables renders the results of status, certs, etcd, versions and drill.
+package tables
