@@ -4,7 +4,8 @@
 # the checkout, in HA_INSTALL_CACHE.
 SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo development)
-LDFLAGS := -s -w -X github.com/ha-install/ha-install/cmd.Version=$(VERSION)
+MODULE := github.com/ha-install/ha-install
+LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
 # sudo's PATH lacks /usr/local/go/bin. test/go.sh may install Go in the cache.
@@ -16,6 +17,8 @@ export GOFLAGS := $(strip $(shell PATH=$(PATH) go env GOFLAGS 2>/dev/null) -trim
 
 # The browser driver and the terminal emulator are a separate module.
 VIEWERS := test/viewers/tools
+# The packages that have tests on the simulator.
+SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go provision/*/*_sim_test.go))))
 LAB := go run ./test/lab/cmd/lab
 # Bundles have packages for this machine's distribution, or for these.
 DISTRIBUTIONS ?= $(HA_INSTALL_LAB_DISTRIBUTION)
@@ -49,13 +52,14 @@ test: go ## Unit, golden, architecture and in-process tests; no lab
 # These tests mostly wait for real etcd and sshd processes, so run more packages than
 # cores, slowest first. -s cuts link time by a third, and GOGC=400 by another tenth.
 test-packages:
-	GOGC=400 go test -ldflags=-s -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/host ./provision/kube ./provision/etcd $$(go list ./... | grep -v '/provision$$')
+	GOGC=400 go test -ldflags=-s -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/sshhost ./provision/kube ./provision/quorum \
+		$$(go list ./... | sed 's|^$(MODULE)|.|' | grep -vxF $(addprefix -e ,$(SIMULATED)))
 
 # The simulator interrupts workflows at cut points and calls, on a fake clock. Print
 # a summary, or the whole log on failure. GOGC=400 saves a tenth of the CPU time and
 # needs less than 1.3 GB of memory.
 WORKFLOWS = log=$$(mktemp) && trap 'rm -f "$$log"' EXIT && \
-	if GOGC=400 $(1) go test -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) ./provision -v $(2) >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -v '^=== ' "$$log"; exit 1; fi
+	if GOGC=400 $(1) go test -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) -v $(2) >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -v '^=== ' "$$log"; exit 1; fi
 
 # A sample of the cut points, at low priority so that tests with real servers go first.
 test-workflows:

@@ -42,6 +42,7 @@ import (
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/golden"
@@ -146,6 +147,8 @@ var publicDocuments = map[string]any{
 	"event data.preflight": preflight.Report{},
 	"event data.quorum":    quorum.Verdict{},
 
+	"stored marker": state.Marker{},
+	"stored restore-note, event data.restore":       state.RestoreNote{},
 	"stored backup-manifest":                        backup.Manifest{},
 	"stored bundle-manifest, output bundle inspect": bundle.Manifest{},
 	"stored inventory":                              inventory.Cluster{},

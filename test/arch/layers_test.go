@@ -1,0 +1,119 @@
+package arch
+
+import (
+	"bytes"
+	"go/ast"
+	"path"
+	"strings"
+	"testing"
+)
+
+// layers lists the product's packages from top to bottom. A package may import only those
+// on later lines. A name without a slash is a package of provision.
+var layers = []string{
+	"cmd/ha-install",
+	"cmd/",
+	"cmd/backupcmd",
+	"cmd/approval",
+	"cmd/progress cmd/tables",
+	"cmd/cli",
+	"cmd/exitcode cmd/format",
+
+	// Workflows.
+	"provision/ recovery",
+	"restore members",
+	"apply upgrade renew maintain reset drill",
+	"autobackup kubeconfig history",
+
+	// Steps that workflows share.
+	"status etcddata snapshot liveness",
+	"controlplane podnetwork",
+	"balancer",
+	"node",
+	"gate",
+	"endpoint inputs",
+	"session",
+	"state",
+
+	// Leaves, which know nothing of sessions.
+	"boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
+	"backup hostfiles sshhost",
+	"layout system sshconn",
+	"kubehost",
+	"host etcd kube",
+	"quorum phase pki certs bundle sftpio sshconfig probe release failure",
+	"units",
+
+	"templates/settings",
+	"templates/kubeadm",
+	"templates/ templates/flannel",
+	"templates/fields templates/timing",
+	"inventory/",
+	"inventory/usertext",
+}
+
+// depths returns each package's line in layers, by directory.
+func depths() map[string]int {
+	all := map[string]int{}
+	for depth, layer := range layers {
+		for name := range strings.FieldsSeq(layer) {
+			if !strings.Contains(name, "/") {
+				name = "provision/" + name
+			}
+			all[path.Clean(name)] = depth
+		}
+	}
+	return all
+}
+
+func TestImportsRunDownwards(t *testing.T) {
+	depth, unseen := depths(), depths()
+	for _, s := range sources(t) {
+		if !s.product() {
+			continue
+		}
+		if _, listed := depth[s.dir()]; !listed {
+			t.Errorf("%s: add package %s to layers", s.path, s.dir())
+		}
+		delete(unseen, s.dir())
+		for _, i := range s.imports() {
+			if own, ok := strings.CutPrefix(i, module+"/"); ok && depth[own] <= depth[s.dir()] {
+				t.Errorf("%s imports %s, which is not below it in layers", s.path, own)
+			}
+		}
+	}
+	for dir := range unseen {
+		t.Errorf("%s is in layers, but there is no such package", dir)
+	}
+}
+
+func TestTheMapNamesEveryPackage(t *testing.T) {
+	page := pages(t)["provision/README.md"]
+	for dir := range depths() {
+		if name, ok := strings.CutPrefix(dir, "provision/"); ok && !strings.Contains(page, "`"+name+"`") {
+			t.Errorf("provision/README.md does not name %s", name)
+		}
+	}
+}
+
+func TestPackagesAndFunctionsAreShort(t *testing.T) {
+	const packageLines, functionLines = 3000, 60
+	lines := map[string]int{}
+	for _, s := range sources(t) {
+		if !s.product() {
+			continue
+		}
+		lines[s.dir()] += bytes.Count(s.text, []byte("\n"))
+		for _, d := range s.file.Decls {
+			n := s.set.Position(d.End()).Line - s.set.Position(d.Pos()).Line + 1
+			if f, ok := d.(*ast.FuncDecl); ok && n > functionLines {
+				t.Errorf("%s: %s has %d lines, want %d at most", s.path, f.Name, n, functionLines)
+			}
+		}
+	}
+	for dir, n := range lines {
+		if n >= packageLines {
+			t.Errorf("package %s has %d lines, want fewer than %d: split it", dir, n, packageLines)
+		}
+	}
+}
