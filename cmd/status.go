@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 func newStatus() *cobra.Command {
@@ -37,7 +38,7 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 	cli.OutputFlag(c, &output, "text", "json")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")
 	c.Flags().DurationVar(&interval, "interval", 2*time.Second, "with --watch: time from the end of a round to the next")
-	c.Flags().DurationVar(&timeout, "timeout", session.StatusBudget, "total time to wait for hosts; raise it for slow hosts or networks")
+	c.Flags().DurationVar(&timeout, "timeout", timing.StatusBudget, "total time to wait for hosts; raise it for slow hosts or networks")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if timeout < time.Second {
 			return &exitcode.UsageError{Err: fmt.Errorf("--timeout %s: want a second or more", timeout)}

@@ -9,8 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"text/template"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Balancer is what a balancer's files need beside the inventory.
@@ -42,6 +44,9 @@ type balancerView struct {
 	Servers                          []server
 	Peers                            []string
 	Ahead                            bool
+
+	ConnectTimeout, CheckInterval, CheckRetry time.Duration
+	ChecksToFail                              int
 }
 
 var balancerTemplates = template.Must(template.ParseFS(files, "files/*.tmpl"))
@@ -125,6 +130,9 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 		HealthPort: BalancerHealthPort,
 		RouterID:   c.Spec.LoadBalancer.VirtualRouterID,
 		Priority:   usualPriority, Ahead: b.Ahead,
+
+		ConnectTimeout: timing.ConnectTimeout, CheckInterval: timing.CheckInterval,
+		CheckRetry: timing.CheckRetry, ChecksToFail: timing.ChecksToFail,
 	}
 	if b.Ahead {
 		view.Priority = aheadPriority

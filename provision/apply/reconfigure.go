@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // reconfigureNode configures a node that is in service. Nodes go one at a time, and a master's
@@ -56,7 +57,7 @@ func reconfigureNode(k *node.Kit, ih inventory.Host) phase.Phase {
 	}
 	if ih.Role == inventory.RoleControlPlane {
 		p.Gate = []phase.Check{gate.KubeletHealthy(k.Session, ih), gate.ComponentsRunning(k.Session, ih)}
-		p.GateTimeout = gate.RestartTimeout
+		p.GateTimeout = timing.RestartTimeout
 		p = authenticationReload{k, ih}.before(p)
 	}
 	return p

@@ -18,15 +18,13 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // APIServerBackend is the HAProxy backend of the API servers, the same on every balancer.
 var APIServerBackend = haproxy.Backend{Socket: templates.HAProxySocket, Name: templates.HAProxyBackend}
 
 const (
-	// DrainExpiry is when a balancer cancels a drain by itself. It outlasts a restart and its
-	// gate. Early expiry is harmless, because health checks still apply.
-	DrainExpiry = gate.RestartTimeout + 5*time.Minute
 	// otherBackendsTimeout limits the wait for the other masters to be up on all balancers. It covers
 	// two health checks of a server that just came back, plus a margin.
 	otherBackendsTimeout = 30 * time.Second
@@ -57,7 +55,7 @@ func Drain(ctx context.Context, s *session.Session, ih inventory.Host, lost ...s
 		return fmt.Errorf("did not drain %s: %w\nrun: ha-install status INVENTORY shows what each balancer sees; bring back what is down there, and run the same command again", ih.Name, err)
 	}
 	return s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		return APIServerBackend.Drain(ctx, h, ih.Name, DrainExpiry)
+		return APIServerBackend.Drain(ctx, h, ih.Name, timing.DrainExpiry)
 	})
 }
 
@@ -104,7 +102,7 @@ func drainedMasters(ctx context.Context, s *session.Session, masters []inventory
 func Readmit(k *node.Kit, ih inventory.Host) phase.Phase {
 	p := ReadmitMasters(k.Session, []inventory.Host{ih})
 	p.Host = ih.Name
-	p.Gate, p.GateTimeout = []phase.Check{BackendUp(k.Session, ih)}, gate.RestartTimeout
+	p.Gate, p.GateTimeout = []phase.Check{BackendUp(k.Session, ih)}, timing.RestartTimeout
 	p.After = []string{"init", "balancer", "join", "readmit", "harden-etcd", "upgrade", "renew", "defragment"} // a balancer that is not installed yet has no drains
 	p.Foresee = func(_ context.Context, pending []string) (phase.State, []phase.Change, error) {
 		leaves := slices.ContainsFunc(pending, func(id string) bool {
@@ -173,7 +171,7 @@ func explainReadmit(s *session.Session, ih inventory.Host) phase.Change {
 // awaitStableAPIServer waits for a master's API server to be ready several times in a row, because
 // readiness can flap after a start.
 func awaitStableAPIServer(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	ctx, cancel := context.WithTimeout(ctx, gate.RestartTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 	defer cancel()
 	ready, times := gate.APIReady(s, ih), 0
 	return phase.Wait(ctx, phase.Check{Name: ready.Name, Run: func(ctx context.Context) error {

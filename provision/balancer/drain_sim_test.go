@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/templates/timing"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/scenario"
@@ -30,7 +31,7 @@ func drained(t *testing.T, w *sim.World, c *inventory.Cluster) {
 		t.Fatal(err)
 	}
 	defer h.Close()
-	if err := balancer.APIServerBackend.Drain(t.Context(), h, "cp-2", balancer.DrainExpiry); err != nil {
+	if err := balancer.APIServerBackend.Drain(t.Context(), h, "cp-2", timing.DrainExpiry); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -70,9 +71,9 @@ func TestStatusSaysWhatIsDrained(t *testing.T) {
 		if said := problems(); !strings.Contains(said, "lb-1: backend cp-2 is DRAINED") || strings.Contains(said, "lb-2") {
 			t.Errorf("problems:\n%s", said)
 		}
-		time.Sleep(balancer.DrainExpiry)
+		time.Sleep(timing.DrainExpiry)
 		if said := problems(); said != "" {
-			t.Errorf("after %s:\n%s", balancer.DrainExpiry, said)
+			t.Errorf("after %s:\n%s", timing.DrainExpiry, said)
 		}
 	})
 }
@@ -191,7 +192,7 @@ func (l behind) Read(p []byte) (int, error) {
 	n, err := l.Reader.Read(p)
 	if *l.times > 0 && err == nil {
 		*l.times--
-		time.Sleep(controlplane.PauseAckTimeout + controlplane.MaxAPIPause)
+		time.Sleep(timing.PauseAckTimeout + timing.MaxAPIPause)
 	}
 	return n, err
 }

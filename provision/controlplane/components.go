@@ -22,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // A master joins through kubeadm's init phases, not through `kubeadm join`. It already has
@@ -56,11 +57,10 @@ kubeadm init phase kubelet-start --config "$1"
 // one acts at once. $2 is an argument that identifies this host's etcd process.
 //
 // kubeadm restarts the kubelet after switching it to its rotating certificate.
-const FinalManifestsScript = `set -eu
+var FinalManifestsScript = `set -eu
 ` + SaveDocumentsFunction + `trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
-` + StopProcessFunctions + `ends etcd "$2" TERM 50
-ends etcd "$2" KILL 25
+` + StopProcessFunctions + `stop_etcd "$2"
 kubeadm init phase control-plane all --config "$1"
 keep "$1" ` + layout.SettingsFile + `
 kubeadm init phase etcd local --config "$1"
@@ -146,7 +146,7 @@ func startLearner(ctx context.Context, k *node.Kit, ih inventory.Host, members [
 // that is ready; the gate waits for readiness. A kubelet that has not registered yet is
 // restarted, to skip its back-off of up to 7 s.
 func finishJoin(ctx context.Context, k *node.Kit, ih inventory.Host) error {
-	waiting, cancel := context.WithTimeout(ctx, gate.RestartTimeout)
+	waiting, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 	defer cancel()
 	backsOff := false
 	err := phase.Wait(waiting, phase.Check{Name: "the API server of " + ih.Name + " to know its node", Run: func(ctx context.Context) error {

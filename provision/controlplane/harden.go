@@ -23,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // MinMastersToHarden is the fewest masters that allow an etcd restart without an outage. Smaller
@@ -170,7 +171,7 @@ func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
 		},
 		Undo:        func(ctx context.Context) error { return balancer.Enable(ctx, k.Session, ih) },
 		Gate:        []phase.Check{EtcdRunsHardened(k.Session, ih), gate.Quorum(k.Session, "harden "+ih.Name), gate.ComponentsRunning(k.Session, ih)},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		After:       []string{"init", "join"},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainHarden(ctx, k, ih) },
 		Foresee:     func(context.Context, []string) (phase.State, []phase.Change, error) { return predictHarden(k, ih) },
@@ -250,10 +251,10 @@ func ownClusterEntry(command []string, members string) string {
 //
 //	$1 the new manifest   $2 where it belongs   $3 the node's name
 //	$4 $5 arguments that tell this host's etcd and API server from others
-const SwapEtcdManifestScript = `set -eu
+var SwapEtcdManifestScript = `set -eu
 node=$3 etcd=$4 api=$5
 case $6 in
-leave) grace=150 ;;
+leave) grace=` + timing.Polls(timing.APIServerExit) + ` ;;
 *) grace=1 ;;
 esac
 ` + StopComponentsScript + `mv -f -- "$1" "$2"

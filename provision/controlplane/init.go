@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Init runs kubeadm init on the first master. kubeadm reuses existing certificates,
@@ -65,7 +66,7 @@ func Init(k *node.Kit) phase.Phase {
 			return endpoint.WithBalancerFaults(ctx, k.Session, kubehost.Kubeadm(ctx, h, "init", phase.Sayer(ctx), args...))
 		},
 		Gate:        []phase.Check{gate.QuorumWhileJoining(k.Session, "init "+ih.Name, k.First), gate.ComponentsRunning(k.Session, ih)},
-		GateTimeout: gate.JoinTimeout,
+		GateTimeout: timing.JoinTimeout,
 		ForAll:      true,
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainInit(ctx, k) },
 	}

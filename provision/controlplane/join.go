@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Join adds a master. Masters join one at a time, with a quorum check before and after.
@@ -65,7 +66,7 @@ func Join(k *node.Kit, ih inventory.Host) phase.Phase {
 			return rollBackJoin(ctx, k, ih, found)
 		},
 		Gate:        []phase.Check{gate.QuorumWhileJoining(k.Session, "join "+ih.Name, ih), gate.ComponentsRunning(k.Session, ih)},
-		GateTimeout: gate.JoinTimeout,
+		GateTimeout: timing.JoinTimeout,
 		After:       []string{"init"},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainJoin(ctx, k, ih) },
 		Foresee:     func(context.Context, []string) (phase.State, []phase.Change, error) { return predictJoin(k, ih) },

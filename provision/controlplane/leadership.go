@@ -17,16 +17,12 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
 	// pauserStartTimeout limits how long the scripts may take to find their API server process.
 	pauserStartTimeout = 2 * time.Second
-	// PauseAckTimeout limits how long the scripts may take to acknowledge a pause or resume.
-	PauseAckTimeout = 150 * time.Millisecond
-	// MaxAPIPause is when a paused API server resumes by itself: before a second balancer health
-	// check could fail.
-	MaxAPIPause = 500 * time.Millisecond
 	// pauseAttempts is the number of attempts to pause all API servers together.
 	pauseAttempts = 4
 	// inFlightWait is the time allowed for writes sent just before the pause to reach the leader.
@@ -114,7 +110,7 @@ func startAPIPausers(ctx context.Context, s *session.Session) apiPausers {
 		go func() {
 			defer close(one.ended)
 			_, _ = h.Run(ctx, host.Command{
-				Argv:  []string{"sh", "-c", PauseAPIServerScript, "sh", ih.IP().String(), strconv.FormatFloat(MaxAPIPause.Seconds(), 'f', -1, 64)},
+				Argv:  []string{"sh", "-c", PauseAPIServerScript, "sh", ih.IP().String(), strconv.FormatFloat(timing.MaxAPIPause.Seconds(), 'f', -1, 64)},
 				Stdin: reads, Stdout: &lineChannelWriter{to: one.acks},
 			})
 			reads.Close()
@@ -136,7 +132,7 @@ func (all apiPausers) pause(ctx context.Context) (goOn func()) {
 			break
 		}
 		goOn()
-		if !phase.Pause(ctx, MaxAPIPause) { // let them serve the queued requests
+		if !phase.Pause(ctx, timing.MaxAPIPause) { // let them serve the queued requests
 			return func() {}
 		}
 	}
@@ -149,7 +145,7 @@ func (all apiPausers) send(line string) bool {
 	for _, h := range all {
 		h.lines <- line
 	}
-	return all.awaitAck(line, PauseAckTimeout)
+	return all.awaitAck(line, timing.PauseAckTimeout)
 }
 
 // awaitAck reports whether every running script prints line within the timeout.
@@ -175,7 +171,7 @@ func (all apiPausers) release() {
 	for _, h := range all {
 		close(h.lines)
 	}
-	over := time.After(MaxAPIPause)
+	over := time.After(timing.MaxAPIPause)
 	for _, h := range all {
 		select {
 		case <-h.ended:

@@ -3,38 +3,46 @@ package controlplane
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// StopProcessFunctions defines the shell functions "processes" and "ends NAME ARGUMENT SIGNAL
-// FIFTHS". ends signals a process and waits up to FIFTHS fifths of a second for it to
-// exit.
-const StopProcessFunctions = kubehost.ProcessFunction + `ends() {
+// StopProcessFunctions defines shell functions beside "processes".
+// "ends NAME ARGUMENT SIGNAL [POLLS]" signals a process and waits for it to exit, by
+// default for timing.ProcessExit. "stop_etcd ARGUMENT" stops etcd, by force if need be.
+var StopProcessFunctions = kubehost.ProcessFunction + `ends() {
 	kill -s "$3" $(processes "$1" "$2") 2>/dev/null || return 0
-	for _ in $(seq "$4"); do
+	for _ in $(seq "${4:-` + timing.Polls(timing.ProcessExit) + `}"); do
 		if [ -z "$(processes "$1" "$2")" ]; then return; fi
-		sleep 0.2
+		` + sleepOnePoll + `
 	done
+}
+stop_etcd() {
+	ends etcd "$1" TERM ` + timing.Polls(timing.EtcdExit) + `
+	ends etcd "$1" KILL
 }
 `
 
+var sleepOnePoll = fmt.Sprint("sleep ", timing.ExitPoll.Seconds())
+
 // StopComponentsScript stops the kubelet and the four static pods; an exit trap restarts the kubelet.
 // $api and $etcd are arguments that identify this host's API server and etcd. $grace
-// limits the API server's graceful shutdown, in fifths of a second. Use 0 if it has no
+// limits the API server's graceful shutdown, in timing.Polls. Use 0 if it has no
 // clients.
 //
 // It releases the controller manager's and scheduler's leases, which they keep on exit.
 // Failover then takes 2 s instead of 15 s, during which Services would miss pod changes.
 // $node is the Node name; leases carry the hostname, which may differ.
-const StopComponentsScript = `trap 'systemctl start kubelet.service' EXIT
+var StopComponentsScript = `trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
 ` + StopProcessFunctions + `ends kube-apiserver "$api" TERM "$grace"
-ends kube-apiserver "$api" KILL 25
-ends kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf TERM 25
-ends kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf TERM 25
+ends kube-apiserver "$api" KILL
+ends kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf TERM
+ends kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf TERM
 if [ "$grace" != 0 ] && command -v kubectl >/dev/null; then
 	for lease in kube-controller-manager kube-scheduler; do
 		holder=$(kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system get lease "$lease" \
@@ -48,24 +56,23 @@ if [ "$grace" != 0 ] && command -v kubectl >/dev/null; then
 		"etcd-$node" "kube-apiserver-$node" "kube-controller-manager-$node" "kube-scheduler-$node" \
 		--grace-period=0 --force --wait=false --ignore-not-found --request-timeout=5s || true
 fi
-ends etcd "$etcd" TERM 50
-ends etcd "$etcd" KILL 25
+stop_etcd "$etcd"
 `
 
 // GracefulShutdownScript shuts the API server down gracefully, so its clients move while it can
 // still answer. The kubelet starts a new one, which no balancer uses. $1 is an argument
 // that identifies the process.
-const GracefulShutdownScript = `set -eu
+var GracefulShutdownScript = `set -eu
 ` + StopProcessFunctions + `old=$(processes kube-apiserver "$1")
 [ -n "$old" ] || exit 0
 kill -s TERM $old 2>/dev/null || exit 0
-for _ in $(seq 150); do
+for _ in $(seq ` + timing.Polls(timing.APIServerExit) + `); do
 	left=
 	for p in $old; do
 		[ -d "/proc/$p" ] && left=$p
 	done
 	[ -n "$left" ] || exit 0
-	sleep 0.2
+	` + sleepOnePoll + `
 done
 `
 

@@ -19,8 +19,8 @@ import (
 const (
 	// minFaultDuration is the minimum duration of a failure, so that slow health checks see it twice.
 	minFaultDuration = 15 * time.Second
-	// maxFaultDuration limits the wait for a failover.
-	maxFaultDuration = 60 * time.Second
+	// failoverTimeout limits the wait for a failover.
+	failoverTimeout = 60 * time.Second
 	// repairBudget limits a repair, which ignores interrupts.
 	repairBudget = 90 * time.Second
 	// powerBudget allows for a host to boot.
@@ -190,10 +190,10 @@ func (d *drillRun) powerOff(ctx context.Context, victim inventory.Host) (func(co
 	return on, nil
 }
 
-// watch waits, up to maxFaultDuration, until the victim's leader roles have failed over and pods
+// watch waits, up to failoverTimeout, until the victim's leader roles have failed over and pods
 // run again. It fails only if ctx ends.
 func (d *drillRun) watch(ctx context.Context, s observedFault, failed time.Time) ([]Takeover, error) {
-	watching, enough := context.WithTimeout(ctx, maxFaultDuration)
+	watching, enough := context.WithTimeout(ctx, failoverTimeout)
 	defer enough()
 	seen := make([]Takeover, len(s.target.Leads))
 	var all sync.WaitGroup

@@ -44,17 +44,16 @@ sync -f .
 // on all masters.
 //
 //	$1 where manifests are kept  $2 $3 arguments that identify this host's etcd and API server
-const StopControlPlaneScript = `set -eu
+var StopControlPlaneScript = `set -eu
 systemctl stop kubelet.service
 mkdir -p -m 0700 "$1"
 for c in kube-apiserver kube-controller-manager kube-scheduler etcd; do
 	if [ -e "/etc/kubernetes/manifests/$c.yaml" ]; then mv -f -- "/etc/kubernetes/manifests/$c.yaml" "$1/$c.yaml"; fi
 done
-` + controlplane.StopProcessFunctions + `ends kube-apiserver "$3" KILL 25
-ends kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf KILL 25
-ends kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf KILL 25
-ends etcd "$2" TERM 50
-ends etcd "$2" KILL 25
+` + controlplane.StopProcessFunctions + `ends kube-apiserver "$3" KILL
+ends kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf KILL
+ends kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf KILL
+stop_etcd "$2"
 `
 
 // MarkKeptScript marks the data about to be moved aside, so that an abandoned restore

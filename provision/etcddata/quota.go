@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // ReclaimSpace frees space in the new databases. A snapshot of a full database carries over its
@@ -58,7 +59,7 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 
 // VerifyWrites runs all checks of the new cluster, including a write.
 func (r *Rebuild) VerifyWrites() phase.Phase {
-	return phase.Phase{Name: "writes", GateTimeout: gate.RestartTimeout, Gate: []phase.Check{gate.QuorumWith(r.Session, r.WantedHealth()), {Name: "no alarm", Run: func(ctx context.Context) error {
+	return phase.Phase{Name: "writes", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{gate.QuorumWith(r.Session, r.WantedHealth()), {Name: "no alarm", Run: func(ctx context.Context) error {
 		alarms, err := NoSpaceAlarms(ctx, r.Session)
 		if err == nil && len(alarms) > 0 { // a former member's alarm does not fail the quorum check
 			err = fmt.Errorf("member %s has a %s alarm", alarms[0].Member, alarms[0].Kind)
@@ -101,7 +102,7 @@ func (r *Rebuild) defragmentIfUseful(ctx context.Context, ih inventory.Host) err
 func (r *Rebuild) awaitAllMembers(ctx context.Context) error {
 	want := r.WantedHealth()
 	want.NoSpace, want.Hash = true, false
-	waiting, cancel := context.WithTimeout(ctx, gate.RestartTimeout)
+	waiting, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 	defer cancel()
 	return phase.Wait(waiting, gate.QuorumWith(r.Session, want))
 }

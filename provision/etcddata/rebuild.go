@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Rebuild replaces the etcd data on the masters of its session with that of one
@@ -65,7 +66,7 @@ func (r *Rebuild) VerifyNewQuorum() phase.Phase {
 	want := r.WantedHealth()
 	want.NoSpace = true
 	all := gate.QuorumWith(r.Session, want)
-	return phase.Phase{Name: "quorum", GateTimeout: gate.RestartTimeout, Gate: []phase.Check{all, {
+	return phase.Phase{Name: "quorum", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{all, {
 		Name: "a new cluster ID", Run: func(ctx context.Context) error {
 			id := r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).ClusterID
 			switch id {

@@ -76,3 +76,7 @@ func NewestRevision(v quorum.Verdict) (revision int64, cluster quorum.MemberID) 
 func SourceOfNote(n state.RestoreNote) Source {
 	return Source{Dir: n.From, File: filepath.Join(n.From, backup.SnapshotFile), Sum: n.SHA256, Size: n.Bytes, Manifest: n.Manifest}
 }
+
+// DiskSlack is the space needed beyond the snapshot and its unpacked copy, in bytes.
+// etcd allocates its log 64 MB at a time.
+const DiskSlack = 192 << 20

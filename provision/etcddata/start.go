@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // StartEtcdScript writes etcd's manifest and starts the kubelet with only that pod. On a
@@ -19,11 +20,10 @@ import (
 // may have been raised since.
 //
 //	$1 kubeadm's configuration  $2 an argument that identifies this host's etcd
-const StartEtcdScript = `set -eu
+var StartEtcdScript = `set -eu
 systemctl stop kubelet.service
 kubeadm init phase etcd local --config "$1"
-` + controlplane.StopProcessFunctions + `ends etcd "$2" TERM 50
-ends etcd "$2" KILL 25
+` + controlplane.StopProcessFunctions + `stop_etcd "$2"
 if [ -e ` + kubehost.KubeletConfig + ` ]; then systemctl start kubelet.service; else kubeadm init phase kubelet-start --config "$1"; fi
 `
 
@@ -64,7 +64,7 @@ func (r *Rebuild) StartEtcd(ih inventory.Host) phase.Phase {
 			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-etcd", StartEtcdScript, kubeadm.Init{EtcdExisting: !r.Note.NewHosts}, layout.EtcdArgument(ih))
 		},
 		Gate:        []phase.Check{gate.EtcdServes(r.Session, ih)},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeStart, Name: "etcd", Text: "a member of a new cluster: " + r.Note.Cluster}}, nil
 		},
@@ -125,7 +125,7 @@ func (r *Rebuild) startComponents(name string, ih inventory.Host, checks phase.C
 			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-place", PlaceManifestsScript, kubeadm.Init{EtcdExisting: true}, append([]string{layout.ParkedManifestDir}, components...)...)
 		},
 		Gate:        []phase.Check{checks},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		Explain: func(context.Context) ([]phase.Change, error) {
 			var changes []phase.Change
 			for _, c := range components {

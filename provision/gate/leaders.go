@@ -5,13 +5,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // LeadersElected checks that each component has a leader on one of the masters.
-func LeadersElected(s *session.Session) phase.Check { return LeadersRenewedWithin(s, kube.LeaseStale) }
+func LeadersElected(s *session.Session) phase.Check {
+	return LeadersRenewedWithin(s, timing.LeaseStale)
+}
 
 // LeadersRenewedWithin checks for live leaders, since a dead one still holds its lease. Each must have
 // renewed within the given time or, in case of clock skew, between two polls.
@@ -43,15 +45,12 @@ func LeadersRenewedWithin(s *session.Session, within time.Duration) phase.Check 
 	}}
 }
 
-// leaderTakeoverTimeout is how long a component may take to replace a dead leader. The lease lasts 15 s.
-const leaderTakeoverTimeout = 25 * time.Second
-
 // LeadersBeforeJoin blocks joins while all controller-managers or all schedulers are down,
 // because nothing would approve the new Nodes.
 func LeadersBeforeJoin(s *session.Session) phase.Check {
 	led := LeadersElected(s)
 	return phase.Check{Name: led.Name, Run: func(ctx context.Context) error {
-		waiting, cancel := context.WithTimeout(ctx, leaderTakeoverTimeout)
+		waiting, cancel := context.WithTimeout(ctx, timing.LeaderTakeoverTimeout)
 		defer cancel()
 		if err := phase.Wait(waiting, led); err != nil {
 			return phase.Final(&NoLeaderError{err})

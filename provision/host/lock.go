@@ -110,3 +110,6 @@ type WorkingError struct {
 func (e *WorkingError) Error() string {
 	return fmt.Sprintf("%s: commands of an earlier operation are still running: %s", e.Host, e.What)
 }
+
+// StepsDir has a directory for each detached step, with its output and exit status.
+const StepsDir = "/var/lib/ha-install/steps"

@@ -8,11 +8,12 @@ import (
 	"strconv"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/layout"
 )
 
 // KeptDir holds the copies, each below its original path. Only root can read it.
 // Copies do not lie beside their originals, where a daemon might load them.
-const KeptDir = "/var/lib/ha-install/kept"
+const KeptDir = layout.StateDir + "/kept"
 
 // CopyScript copies the file or directory $1 to $2, unless $2 exists. A copy gets
 // its name only when it is complete and on the disk.

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const controlPlaneLabel = "node-role.kubernetes.io/control-plane"
@@ -159,9 +160,6 @@ type Leader struct {
 // electing are the components that use leader election.
 var electing = []string{"kube-controller-manager", "kube-scheduler"}
 
-// LeaseStale is the age at which a lease counts as expired. The default lease lasts 15 s.
-const LeaseStale = 20 * time.Second
-
 // Leaders returns the leading controller-manager and scheduler. An expired lease is an error.
 func (c *Client) Leaders(ctx context.Context) ([]Leader, error) {
 	leaders, err := c.Elected(ctx)
@@ -169,7 +167,7 @@ func (c *Client) Leaders(ctx context.Context) ([]Leader, error) {
 		return leaders, err
 	}
 	for _, l := range leaders {
-		if age := l.Age.Duration(); age > LeaseStale {
+		if age := l.Age.Duration(); age > timing.LeaseStale {
 			return leaders, fmt.Errorf("%s: last leader %s has not renewed for %s", l.Component, l.Node, age.Round(time.Second))
 		}
 	}

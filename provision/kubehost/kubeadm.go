@@ -27,7 +27,6 @@ const (
 	ManifestDir = "/etc/kubernetes/manifests"
 	PKIDir      = "/etc/kubernetes/pki"
 	EtcdDir     = "/var/lib/etcd"
-	stepsDir    = "/var/lib/ha-install/steps"
 )
 
 // StepError is a failed detached step, usually a kubeadm command.
@@ -41,7 +40,7 @@ type StepError struct {
 
 func (e *StepError) Error() string {
 	return fmt.Sprintf("%s: %s ended with code %d\n  %s\n  whole output: %s:%s/%s/output",
-		e.Host, e.Name, e.Code, strings.Join(e.Tail, "\n  "), e.Host, stepsDir, e.ID)
+		e.Host, e.Name, e.Code, strings.Join(e.Tail, "\n  "), e.Host, host.StepsDir, e.ID)
 }
 
 // tailLines is how much of a failed step's output an error carries.
@@ -154,7 +153,7 @@ func stepID(name string, n int) string { return fmt.Sprintf("%s-%d", stepBase(na
 // newestStep is the number of the last attempt of a step, 0 for none, and
 // whether its unit is still there.
 func newestStep(ctx context.Context, h host.Reader, base string) (newest int, running bool, err error) {
-	listing, err := h.Query(ctx, "find", stepsDir, "-mindepth", "1", "-maxdepth", "1", "-name", base+"-*", "-printf", `%f\n`)
+	listing, err := h.Query(ctx, "find", host.StepsDir, "-mindepth", "1", "-maxdepth", "1", "-name", base+"-*", "-printf", `%f\n`)
 	var run *host.RunError
 	if err != nil && !errors.As(err, &run) { // find fails when no step was ever run
 		return 0, false, fmt.Errorf("reading the steps: %w", err)

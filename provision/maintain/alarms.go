@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // healthyDespiteNoSpace is the gate condition under NOSPACE alarms: all members healthy, but writes may fail.
@@ -79,7 +80,7 @@ func compact(s *session.Session) phase.Phase {
 		Needs:       []phase.Check{quorumDespiteAlarms(s, "before revisions are compacted")},
 		Do:          func(ctx context.Context) error { return etcddata.CompactAll(ctx, s) },
 		Gate:        []phase.Check{quorumDespiteAlarms(s, "revisions are compacted")},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's old revisions", Text: "compacted: what keys were before is forgotten; clients that watch from an older revision begin anew"}}, nil
 		},
@@ -105,7 +106,7 @@ func defragmentUnderAlarm(sess *session.Session, ih inventory.Host) phase.Phase 
 		Do:          func(ctx context.Context) error { return drainAndDefragment(ctx, sess, ih, healthyDespiteNoSpace) },
 		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, sess, ih) },
 		Gate:        []phase.Check{quorumDespiteAlarms(sess, "defragment "+ih.Name), gate.APIReady(sess, ih)},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		After:       []string{"compact"}, // compaction frees the space that this releases
 		Explain:     explain,
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // allHealthy is the gate condition for defragmenting. It includes the member itself: a
@@ -40,7 +41,7 @@ func Defragment(all bool) session.Workflow {
 
 // verifyVoters is the final gate: all members vote, accept a write and hold the same data.
 func verifyVoters(s *session.Session) phase.Phase {
-	return phase.Phase{Name: "votes", Gate: []phase.Check{gate.AllMastersVote(s)}, GateTimeout: gate.RestartTimeout}
+	return phase.Phase{Name: "votes", Gate: []phase.Check{gate.AllMastersVote(s)}, GateTimeout: timing.RestartTimeout}
 }
 
 // defragment defragments one member while no alarm is active.
@@ -59,7 +60,7 @@ func defragment(sess *session.Session, ih inventory.Host, all bool) phase.Phase 
 		Do:          func(ctx context.Context) error { return drainAndDefragment(ctx, sess, ih, allHealthy) },
 		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, sess, ih) },
 		Gate:        []phase.Check{gate.Quorum(sess, "defragment "+ih.Name), gate.ComponentsRunning(sess, ih)},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			return explainDefragment(ctx, sess, ih, etcd.Options{ReadOnly: true})
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // RemoveDeadTarget is ReplaceTarget for dead masters and workers that have no replacement.
@@ -31,7 +32,7 @@ func RemoveDeadTarget(c *inventory.Cluster, dead []string) (*inventory.Cluster, 
 // ready shows, before any change, the fault tolerance without the dead hosts. Removing
 // them never lowers it.
 func (r *replacement) ready() phase.Phase {
-	return phase.Phase{Name: "ready", GateTimeout: gate.RestartTimeout, Gate: []phase.Check{{Name: "the others to hold quorum without " + r.lostNames(), Run: func(ctx context.Context) error {
+	return phase.Phase{Name: "ready", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{{Name: "the others to hold quorum without " + r.lostNames(), Run: func(ctx context.Context) error {
 		v, err := r.remaining.Etcd.Gate(ctx, quorum.Want{What: "before any change", Learners: quorum.AnyLearners, Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)

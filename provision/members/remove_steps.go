@@ -27,6 +27,7 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // removeCordonOwner identifies a cordon set by remove.
@@ -35,7 +36,7 @@ const removeCordonOwner = "remove"
 // ready verifies before any change that the cluster can run without the host. It shows the
 // quorum numbers before and after.
 func (r *removal) ready() phase.Phase {
-	p := phase.Phase{Name: "ready", GateTimeout: gate.RestartTimeout}
+	p := phase.Phase{Name: "ready", GateTimeout: timing.RestartTimeout}
 	if r.leaving.Role == inventory.RoleControlPlane {
 		balancers := r.remaining.Cluster.Balancers()
 		if r.owned && r.current.Cluster.Balances(r.leaving) {
@@ -144,7 +145,7 @@ func (r *removal) removeMember() phase.Phase {
 			return err
 		},
 		Gate:        []phase.Check{gate.QuorumWhileJoining(r.remaining.Session, "without "+r.Host)},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			d := quorum.Project(r.current.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}), r.operation())
 			return []phase.Change{{Kind: phase.ChangeMembership, Name: r.Host, Text: "member " + r.member.ID.String() + " is removed by its ID, before anything on the host is stopped", Figures: gate.QuorumFigures(d.Before, d.After)}}, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // NoteReplacing is the key that records the last replacement, such as "cp-2 with cp-4".
@@ -211,7 +212,7 @@ func (r *replacement) removeLost(l *lostHost) phase.Phase {
 			return nil
 		},
 		Gate:        []phase.Check{checks},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			ops := r.operations()
 			all := quorum.ProjectRemovals(r.remaining.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}), ops...)

@@ -17,13 +17,14 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
 // packageDir holds the bundle's packages on a host until dpkg installs them.
-const packageDir = "/var/lib/ha-install/packages"
+const packageDir = layout.StateDir + "/packages"
 
 // InstallSoftware installs the bundle's packages and binaries on a host. It skips those already
 // present with the right version or checksum.

@@ -18,11 +18,8 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
-
-// joinTokenTTL bounds one join. The token is deleted after the join, so the TTL matters
-// only if the installer dies.
-const joinTokenTTL = 20 * time.Minute
 
 // JoinWorker joins a worker; workers may join all at once.
 func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
@@ -66,7 +63,7 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 			return kubeadmJoin(ctx, k, ih)
 		},
 		Gate:        []phase.Check{gate.KubeletHealthy(k.Session, ih), gate.NodeRegistered(k.Session, ih)},
-		GateTimeout: gate.JoinTimeout,
+		GateTimeout: timing.JoinTimeout,
 		After:       []string{"init"},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainJoinWorker(ctx, k.Session, ih) },
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
@@ -102,7 +99,7 @@ func withJoinToken(ctx context.Context, k *Kit, ih inventory.Host, do func(host.
 	if err != nil {
 		return err
 	}
-	token, err := client.CreateToken(ctx, joinTokenTTL)
+	token, err := client.CreateToken(ctx, timing.JoinTokenTTL)
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/upgrade"
+	"github.com/ha-install/ha-install/templates/timing"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/kubeapi"
@@ -200,7 +201,7 @@ func TestNodesWhosePodsAreCutOffDoNotPass(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow, w.PodsCut = true, []string{"cp-2", "w-1"}
 		want := []string{"cp-2: does not reach the pods on w-1", "w-1: does not reach the pods on cp-2"}
-		if st := statusNow(t, w, c, dir); st.State != quorum.Degraded || !slices.Equal(st.Problems, want) || st.Took.Duration() > session.StatusBudget {
+		if st := statusNow(t, w, c, dir); st.State != quorum.Degraded || !slices.Equal(st.Problems, want) || st.Took.Duration() > timing.StatusBudget {
 			t.Errorf("%s after %s: %q", st.State, st.Took, st.Problems)
 		}
 		if _, err := scenario.ApplyAll(t.Context(), w, c, dir, nil, nil); !strings.Contains(fmt.Sprint(err), "likely cause: something drops UDP port 8472 or forwarded packets between cp-2 and w-1") {

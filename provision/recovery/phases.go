@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // snapshotSurvivor takes the snapshot of the most advanced survivor.
@@ -100,7 +101,7 @@ func (rc *recovery) bringBack() []phase.Stage {
 // awaitQuorum waits for the started members to reach quorum.
 func (rc *recovery) awaitQuorum() []phase.Stage {
 	checks := gate.QuorumWith(rc.Session, quorum.Want{What: "brought back", NoSpace: true})
-	return []phase.Stage{phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{checks}, GateTimeout: gate.RestartTimeout})}
+	return []phase.Stage{phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{checks}, GateTimeout: timing.RestartTimeout})}
 }
 
 // resetReturned resets masters that returned with data of the old cluster, and moves that data

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // oldClusterHasQuorum reports whether the cluster from before the interrupted run has quorum, so its
@@ -67,7 +68,7 @@ func (rc *recovery) abandonIfQuorate() []phase.Stage {
 	if len(stages) == 0 {
 		return nil
 	}
-	return append(stages, phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{gate.QuorumWith(rc.Session, quorum.Want{What: "after the rollback", NoSpace: true})}, GateTimeout: gate.RestartTimeout}))
+	return append(stages, phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{gate.QuorumWith(rc.Session, quorum.Want{What: "after the rollback", NoSpace: true})}, GateTimeout: timing.RestartTimeout}))
 }
 
 // rollBack rolls back the masters of an abandoned restore and, with all, of an interrupted

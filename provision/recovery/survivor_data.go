@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
@@ -48,13 +50,13 @@ const (
 // it uses the copy unchanged.
 //
 //	$1 $2 arguments that identify this host's etcd and API server  $3 commitWALScript
-const OfflineSnapshotScript = `set -eu
+var OfflineSnapshotScript = `set -eu
 umask 077
 mkdir -p /var/lib/etcd/survivor
 cd /var/lib/etcd/survivor
 rm -rf -- data client.sock:0 peer.sock:0 snapshot.db snapshot.db.part status.json
 command -v etcdctl >/dev/null || { echo "there is no etcdctl: install that of the etcd which runs here, in the PATH" >&2; exit 1; }
-need=$((2 * $(du -sk ../member | cut -f 1) + ` + offlineSlackKiB + `))
+need=$((2 * $(du -sk ../member | cut -f 1) + ` + strconv.Itoa(etcddata.DiskSlack>>10) + `))
 free=$(df -k --output=avail . | tail -n 1)
 if [ "$free" -lt "$need" ]; then echo "/var/lib/etcd has $free KiB free, a copy of its data and their snapshot need $need: make room" >&2; exit 1; fi
 ` + controlplane.StopProcessFunctions + `for p in $(processes etcd "$1"); do
@@ -64,9 +66,8 @@ done
 if [ ! -x program ]; then echo "no etcd runs here whose program could read the data: see why its kubelet does not start it (journalctl -u kubelet)" >&2; exit 1; fi
 trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
-ends kube-apiserver "$2" KILL 25
-ends etcd "$1" TERM 50
-ends etcd "$1" KILL 25
+ends kube-apiserver "$2" KILL
+stop_etcd "$1"
 if [ -n "$(processes etcd "$1")" ]; then echo "its etcd does not end" >&2; exit 1; fi
 ask() { etcdctl --endpoints unix://client.sock:0 "$@"; }
 given() {
@@ -111,10 +112,6 @@ rm -rf -- data
 sync -f .
 trap - EXIT
 `
-
-// offlineSlackKiB is the extra free space required, in KiB: etcd allocates its log in 64 MB
-// files.
-const offlineSlackKiB = "196608"
 
 // offlineSnapshot describes a snapshot taken from a copy of a host's etcd data.
 type offlineSnapshot struct {

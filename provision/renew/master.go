@@ -24,6 +24,7 @@ import (
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // How a master's certificates are renewed; the fifth argument of RenewScript.
@@ -41,14 +42,14 @@ const (
 //	$3 $4 arguments that identify this host's etcd and API server; an empty $3
 //	leaves etcd running
 //	$5 mode   $6... kubeadm's names of the certificates
-const RenewScript = `set -eu
+var RenewScript = `set -eu
 config=$1 node=$2 etcd=$3 api=$4 how=$5
 shift 5
 ` + controlplane.FreeSpaceFunction + `room /etc/kubernetes
 for name; do kubeadm certs renew "$name" --config "$config"; done
 case $how in
 files) exit 0 ;;
-leave) grace=150 ;;
+leave) grace=` + timing.Polls(timing.APIServerExit) + ` ;;
 *) grace=0 ;;
 esac
 ` + controlplane.StopComponentsScript
@@ -253,7 +254,7 @@ func (r *renewal) regainQuorum() phase.Phase {
 			return nil
 		},
 		Gate:        []phase.Check{{Name: "quorum", Run: quorate}},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeRestart, Name: "etcd", Text: "on all masters, one after the other, unless its members find each other with their new certificates by themselves: there is no quorum now that could be lost"}}, nil
 		},
@@ -271,7 +272,7 @@ func (r *renewal) renewMaster(ih inventory.Host) phase.Phase {
 		Do:          func(ctx context.Context) error { return r.restart(ctx, ih) },
 		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, r.Session, ih) },
 		Gate:        []phase.Check{r.votersHealthy("renew "+ih.Name, false), gate.ComponentsRunning(r.Session, ih), r.certificatesInUse(ih)},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return r.explainMaster(ctx, ih) },
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // The extra stages that apply runs when it restores a backup. A nil receiver means a plain
@@ -104,7 +105,7 @@ func (r *newHostsRestore) detachStages(now bool) []phase.Stage {
 // verifyNewClusterID verifies that etcd serves the backup's data under a new cluster ID, so old
 // members cannot join.
 func (r *newHostsRestore) verifyNewClusterID() phase.Phase {
-	return phase.Phase{Name: "own-cluster", GateTimeout: gate.RestartTimeout, Gate: []phase.Check{r.NewDataInPlace(r.seed()), {
+	return phase.Phase{Name: "own-cluster", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{r.NewDataInPlace(r.seed()), {
 		Name: "a new cluster ID", Run: func(ctx context.Context) error {
 			id := r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).ClusterID
 			switch id {
@@ -161,7 +162,7 @@ func (r *newHostsRestore) deleteOldNodes() phase.Phase {
 			return r.reregisterSeed(ctx, client)
 		},
 		Gate:        []phase.Check{gate.NodeRegistered(r.Session, r.seed()), gate.ComponentsRunning(r.Session, r.seed())},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		After:       []string{"init"},
 		Explain:     func(context.Context) ([]phase.Change, error) { return r.explainLostNodes(), nil },
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
@@ -188,7 +189,7 @@ func (r *newHostsRestore) reregisterSeed(ctx context.Context, client *kube.Clien
 	if err != nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, gate.RestartTimeout)
+	waiting, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 	defer cancel()
 	if err := phase.Wait(waiting, gate.NodeRegistered(r.Session, r.seed())); err != nil {
 		return err

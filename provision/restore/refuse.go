@@ -78,16 +78,12 @@ func checkBackupVersions(name string, source etcddata.Source, m state.Master) []
 	return all
 }
 
-// restoreSlack is the space needed beyond the snapshot and its unpacked copy, in bytes.
-// etcd allocates its log 64 MB at a time.
-const restoreSlack = 192 << 20
-
 // checkRestoreSpace checks that a master has free space for the snapshot, unless it is unpacked.
 func checkRestoreSpace(name string, source etcddata.Source, m state.Master, token string) []error {
 	if m.Token == token || m.Unpacked == token {
 		return nil
 	}
-	if need := 2*source.Size + restoreSlack; m.EtcdFree < need || m.StateFree < source.Size+restoreSlack {
+	if need := 2*source.Size + etcddata.DiskSlack; m.EtcdFree < need || m.StateFree < source.Size+etcddata.DiskSlack {
 		return []error{&failure.ConflictError{
 			What: name + " has too little free space for the snapshot",
 			Why:  fmt.Sprintf("%s are free for etcd's data and %s under %s; %s are needed, because the current data is kept", units.Bytes(m.EtcdFree), units.Bytes(m.StateFree), layout.StateDir, units.Bytes(need)),

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/scenario"
 )
@@ -38,16 +39,16 @@ func TestNoHostKeepsTheAnswerOfOthersBack(t *testing.T) {
 		greet  []string
 	}{
 		{"all at once: nothing is waited for", all(50*ms, nil), 50 * ms, true, nil},
-		{"one never: patience is short when the others came at once", all(50*ms, map[string]time.Duration{"cp-2": -1}), session.MinConnectWait, false, nil},
-		{"two never", all(50*ms, map[string]time.Duration{"cp-2": -1, "cp-1": -1}), session.MinConnectWait, false, nil},
+		{"one never: patience is short when the others came at once", all(50*ms, map[string]time.Duration{"cp-2": -1}), timing.MinConnectWait, false, nil},
+		{"two never", all(50*ms, map[string]time.Duration{"cp-2": -1, "cp-1": -1}), timing.MinConnectWait, false, nil},
 		{"one is slow, within the patience", all(50*ms, map[string]time.Duration{"cp-2": 1200 * ms}), 1200 * ms, true, nil},
 		{"all are slow: the last one has three times as long", all(600*ms, map[string]time.Duration{"cp-2": 1700 * ms}), 1700 * ms, true, nil},
 		{"all are slow, one never", all(600*ms, map[string]time.Duration{"cp-2": -1}), 1800 * ms, false, nil},
-		{"most never: there is nobody to compare with", map[string]time.Duration{"lb-1": 50 * ms}, session.MaxConnectWait, false, nil},
-		{"nobody ever", nil, session.MaxConnectWait, false, nil},
+		{"most never: there is nobody to compare with", map[string]time.Duration{"lb-1": 50 * ms}, timing.MaxConnectWait, false, nil},
+		{"nobody ever", nil, timing.MaxConnectWait, false, nil},
 		{"one is slow, and has greeted: it is waited for", all(50*ms, map[string]time.Duration{"cp-2": 2200 * ms}), 2200 * ms, true, []string{"cp-2"}},
-		{"one greets and does no more", all(50*ms, map[string]time.Duration{"cp-2": -1}), session.MaxConnectWait, false, []string{"cp-2"}},
-		{"another one greets: that is no reason to wait for this", all(50*ms, map[string]time.Duration{"cp-2": -1, "w-1": 2 * time.Second}), session.MinConnectWait, false, []string{"w-1"}},
+		{"one greets and does no more", all(50*ms, map[string]time.Duration{"cp-2": -1}), timing.MaxConnectWait, false, []string{"cp-2"}},
+		{"another one greets: that is no reason to wait for this", all(50*ms, map[string]time.Duration{"cp-2": -1, "w-1": 2 * time.Second}), timing.MinConnectWait, false, []string{"w-1"}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

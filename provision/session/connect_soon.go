@@ -7,19 +7,12 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// How long status waits for a connection. A silent host gets three times what the others
-// took, clamped between MinConnectWait and MaxConnectWait. A host that has sent its SSH
-// banner gets MaxConnectWait. A dead host must not delay the report, and a slow one must not
-// be reported dead.
-const (
-	MinConnectWait = 1300 * time.Millisecond
-	MaxConnectWait = 2500 * time.Millisecond
-	// dialBudget bounds a dial that continues in the background. A later probe can still use
-	// its connection.
-	dialBudget = 10 * time.Second
-)
+// dialBudget bounds a dial that continues in the background. A later probe can still use
+// its connection.
+const dialBudget = 10 * time.Second
 
 // dialResult is the result of one dial.
 type dialResult struct {
@@ -32,13 +25,13 @@ type dialResult struct {
 // the wait times out. The hosts are read-only. The caller closes the Site, and ctx must
 // outlive it.
 func ConnectAsync(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) *Session {
-	return ConnectWithin(ctx, c, baseDir, dial, StatusBudget)
+	return ConnectWithin(ctx, c, baseDir, dial, timing.StatusBudget)
 }
 
 // ConnectWithin is ConnectAsync with all host timeouts scaled by budget / StatusBudget.
 func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial, budget time.Duration) *Session {
 	s := newSession(c, baseDir)
-	s.timeoutScale = float64(budget) / float64(StatusBudget)
+	s.timeoutScale = float64(budget) / float64(timing.StatusBudget)
 	began := time.Now()
 	s.dial, s.began = dial, began
 	s.pending = map[string]chan struct{}{}
@@ -110,7 +103,7 @@ func (s *Session) wakeWaiters(name string) {
 
 // superviseDials stops waiting for hosts that take much longer than the others.
 func (s *Session) superviseDials(began time.Time, results <-chan dialResult, total int) {
-	least, most := s.ScaleTimeout(MinConnectWait), s.ScaleTimeout(MaxConnectWait)
+	least, most := s.ScaleTimeout(timing.MinConnectWait), s.ScaleTimeout(timing.MaxConnectWait)
 	timer := time.NewTimer(most)
 	defer timer.Stop()
 	connected := 0
@@ -166,8 +159,6 @@ func (s *Session) Redial(ctx context.Context) {
 		}
 	}
 }
-
-const StatusBudget = 4500 * time.Millisecond
 
 // RoundStart returns the start time of a status round. The first round includes connecting.
 func (s *Session) RoundStart() time.Time {

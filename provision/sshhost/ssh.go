@@ -57,7 +57,7 @@ var errClosed = errors.New("the host is closed")
 // Dial connects, verifies the host key and checks root access. It returns *HostKeyError,
 // *AuthError, *UnreachableError, *SudoError or a configuration error.
 func Dial(ctx context.Context, cfg sshconn.Config) (*SSH, error) {
-	h := &SSH{cfg: cfg.WithDefaults(), stepsDir: defaultStepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, lockExpiry: host.LockExpiry}
+	h := &SSH{cfg: cfg.WithDefaults(), stepsDir: host.StepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, lockExpiry: host.LockExpiry}
 	l, err := h.link(ctx)
 	if err != nil {
 		return nil, err

@@ -27,7 +27,6 @@ var (
 )
 
 const (
-	defaultStepsDir = "/var/lib/ha-install/steps"
 	// stepReconnectTimeout is how long Step waits for an unreachable host. It exceeds a reboot.
 	stepReconnectTimeout = 5 * time.Minute
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // checkBackend reports a balancer's servers that are drained, down, missing or not in the inventory.
@@ -21,7 +21,7 @@ func (c *evaluation) checkBackend(h HostStatus) {
 		case !c.isMaster(server.Name):
 			c.problem("%s: backend %s is not a master in the inventory, and is %s; `ha-install apply INVENTORY` removes it", h.Name, server.Name, server)
 		case server.AdminDisabled():
-			c.problem("%s: backend %s is %s: it gets no new connections; unless a restart is in progress, `ha-install apply INVENTORY` re-enables it; a drain also expires after %s", h.Name, server.Name, server, balancer.DrainExpiry)
+			c.problem("%s: backend %s is %s: it gets no new connections; unless a restart is in progress, `ha-install apply INVENTORY` re-enables it; a drain also expires after %s", h.Name, server.Name, server, timing.DrainExpiry)
 		case server.State != haproxy.Up:
 			c.problem("%s: backend %s is %s; if its API server is healthy, `ha-install preflight INVENTORY` checks the network between them", h.Name, server.Name, server)
 		}

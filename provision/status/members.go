@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // MembersSchema is the JSON schema version of EtcdMembers. It increases when a field is
@@ -61,7 +62,7 @@ type EtcdAlarm struct {
 // the API nor quorum.
 func ListEtcdMembers(ctx context.Context, s *session.Session) EtcdMembers {
 	began := s.RoundStart()
-	looking, enough := context.WithDeadline(ctx, began.Add(etcdProbeBudget))
+	looking, enough := context.WithDeadline(ctx, began.Add(timing.StatusEtcdBudget))
 	defer enough()
 	all := membersReport(s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true}))
 	all.Cluster, all.At, all.Took = s.Cluster.Metadata.Name, began.UTC(), units.Seconds(time.Since(began).Round(time.Millisecond))

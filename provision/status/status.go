@@ -20,13 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/provision/units"
-)
-
-// Status answers within StatusBudget of starting to connect, even if hosts are dead or
-// hang. Its queries time out earlier, so that their timeouts appear in the result.
-const (
-	etcdProbeBudget = 4200 * time.Millisecond // etcd members and DNS lookups
-	hostQueryBudget = 3500 * time.Millisecond
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Schema is the version of the JSON form of a Status. It increases when a field
@@ -147,9 +141,9 @@ const OK = "ok"
 func Collect(ctx context.Context, s *session.Session) Status {
 	began := s.RoundStart()
 	st := Status{Schema: Schema, Cluster: s.Cluster.Metadata.Name, At: began.UTC(), Hosts: make([]HostStatus, len(s.Cluster.Spec.Hosts)), backupInterval: s.Cluster.Spec.Backup.Every()}
-	looking, enough := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(etcdProbeBudget)))
+	looking, enough := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(timing.StatusEtcdBudget)))
 	defer enough()
-	asked, cancel := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(hostQueryBudget)))
+	asked, cancel := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(timing.StatusHostBudget)))
 	defer cancel()
 	var wg, apis sync.WaitGroup
 	wg.Go(func() {

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/templates/timing"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/scenario"
@@ -82,7 +83,7 @@ func TestVersionsOfACluster(t *testing.T) {
 		if v.State != status.VersionsMixed || !strings.HasSuffix(v.Summary, "not seen: cp-3") || !errors.As(v.Err(), &unreachable) {
 			t.Errorf("%s: %s, %v", v.State, v.Summary, v.Err())
 		}
-		if took := time.Since(began); took > session.MinConnectWait+time.Second || v.Took.Duration() < session.MinConnectWait {
+		if took := time.Since(began); took > timing.MinConnectWait+time.Second || v.Took.Duration() < timing.MinConnectWait {
 			t.Errorf("a host that does not answer cost %s (said: %s)", took, v.Took)
 		}
 	})

@@ -12,12 +12,12 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // UploadConfigScript uploads the cluster's ConfigMaps and the RBAC rules for joining nodes, as
@@ -141,7 +141,7 @@ func (u *Upgrade) addon(name string) phase.Phase {
 			}
 			return err
 		}}},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeObject, Name: name, Text: "of kubeadm " + u.Cluster.Spec.Kubernetes.Version}}, nil
 		},

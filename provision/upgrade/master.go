@@ -24,6 +24,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Masters are upgraded as they are joined, with the new kubeadm's init phases. `kubeadm
@@ -42,7 +43,7 @@ import (
 //	$1 kubeadm's configuration   $2 the staging directory
 //	$3 the node's name           $4 $5 arguments that identify this host's etcd and API server
 //	$6 "restart" to restart the container runtime   $7 the mode for unpin
-const UpgradeMasterScript = `set -eu
+var UpgradeMasterScript = `set -eu
 kubeadm=kubeadm
 for f in "$2"/usr/local/bin/kubeadm "$2"/usr/bin/kubeadm; do
 	if [ -x "$f" ]; then kubeadm=$f; fi
@@ -64,7 +65,7 @@ sed "s|^certificatesDir: .*|certificatesDir: $named|" "$1" >"$named/config.yaml"
 done
 for f in apiserver.crt apiserver.key; do mv -f -- ` + kubehost.PKIDir + `/$f.ha-install ` + kubehost.PKIDir + `/$f; done
 rm -rf -- "$named"
-node=$3 etcd=$4 api=$5 grace=150
+node=$3 etcd=$4 api=$5 grace=` + timing.Polls(timing.APIServerExit) + `
 ` + controlplane.StopComponentsScript + `settle "$2"
 systemctl daemon-reload
 if [ "$6" = restart ]; then systemctl restart containerd.service; fi
@@ -129,7 +130,7 @@ func (u *Upgrade) upgradeMaster(ih inventory.Host) phase.Phase {
 		},
 		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, u.Session, ih) },
 		Gate:        u.MasterGate(ih),
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		After:       []string{"stage"},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return u.explainMaster(ctx, ih) },
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
@@ -146,7 +147,7 @@ func (u *Upgrade) upgradeMaster(ih inventory.Host) phase.Phase {
 // include an external balancer, which may take longer than ours to re-enable it.
 func (u *Upgrade) MasterGate(ih inventory.Host) []phase.Check {
 	to := u.Cluster.Spec.Kubernetes.Version
-	gate := []phase.Check{controlplane.EtcdRunsHardened(u.Session, ih), gate.Quorum(u.Session, "upgrade "+ih.Name), gate.ComponentsRunning(u.Session, ih), u.runsVersion(ih, to), gate.LeadersRenewedWithin(u.Session, leaseRenewalWindow),
+	gate := []phase.Check{controlplane.EtcdRunsHardened(u.Session, ih), gate.Quorum(u.Session, "upgrade "+ih.Name), gate.ComponentsRunning(u.Session, ih), u.runsVersion(ih, to), gate.LeadersRenewedWithin(u.Session, timing.LeaseRenewalWindow),
 		u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)}
 	if u.ExternalBalancer() {
 		gate = append(gate, endpoint.ExternalBalancerWorks(u.Session))
@@ -278,11 +279,6 @@ func (u *Upgrade) imagesPresent(ih inventory.Host) phase.Check {
 		})
 	}}
 }
-
-// leaseRenewalWindow is a generous bound for a live leader to renew its lease. It renews every
-// 2 s, and the lease lasts 15 s. Without a leader, a drain evicts pods that Services
-// still route to.
-const leaseRenewalWindow = 6 * time.Second
 
 // runsVersion checks the version that a master's API server reports and the images of its pods.
 // A manifest alone does not prove what runs.

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // OlderPackagesScript takes NAME VERSION pairs and prints the packages that are installed in an
@@ -122,7 +123,7 @@ func (u *Upgrade) upgradePackages(ih inventory.Host) phase.Phase {
 			return system.RunAll(ctx, h, []string{"systemctl", "start", "haproxy.service", "keepalived.service"})
 		}
 		p.Gate = []phase.Check{gate.UnitActive(u.Session, ih, "haproxy"), gate.UnitActive(u.Session, ih, "keepalived"), u.backendsUp(ih)}
-		p.GateTimeout = gate.RestartTimeout
+		p.GateTimeout = timing.RestartTimeout
 	}
 	return p
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // ready checks, before any change, that the cluster can be upgraded. Only a master whose
@@ -33,7 +34,7 @@ func (u *Upgrade) ready() phase.Phase {
 	} else {
 		checks = append(checks, gate.QuorumWith(u.Session, quorum.Want{What: "before any change", Voters: len(u.order), AllHealthy: true, Hash: true}), gate.OtherMastersHealthy(u.Session, u.order[0]), gate.ComponentsRunning(u.Session, u.order[0]), gate.LeadersElected(u.Session))
 	}
-	return phase.Phase{Name: "ready", Gate: checks, GateTimeout: gate.RestartTimeout}
+	return phase.Phase{Name: "ready", Gate: checks, GateTimeout: timing.RestartTimeout}
 }
 
 // noRemovedAPIsInUse rejects a version that removes APIs that clients still use. Each API

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // upgradeCordonOwner marks the upgrade's own cordons, so that it lifts no others.
@@ -49,7 +50,7 @@ func (u *Upgrade) uncordon(ih inventory.Host) phase.Phase {
 			return err
 		},
 		Gate:        []phase.Check{gate.NodeReady(u.Session, ih), u.kubeletAtVersion(ih, u.Cluster.Spec.Kubernetes.Version)},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		After:       []string{"drain"},
 		Explain:     func(context.Context) ([]phase.Change, error) { return u.explainUncordon(ih), nil },
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
@@ -148,7 +149,7 @@ func (u *Upgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 				strings.Join(u.Cluster.Spec.Preflight.IgnoreErrors, ","), u.unpinMode(ih))
 		},
 		Gate:        []phase.Check{gate.KubeletHealthy(u.Session, ih), u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)},
-		GateTimeout: gate.RestartTimeout,
+		GateTimeout: timing.RestartTimeout,
 		After:       []string{"stage", "kubeadm-config"},
 		Explain:     explain,
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {

@@ -15,16 +15,10 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
-	// shutdownDelay is how long a stopping API server keeps serving while /readyz fails,
-	// before it sends GOAWAY. The balancer's health check (haproxy.cfg.tmpl) must notice
-	// within this time. An external balancer has time for two checks, two seconds apart.
-	shutdownDelay = 5 * time.Second
-	// watchDrain is the period over which the server then closes its watches, so that clients do not
-	// all reconnect at once. Without it, the server waits more than 60 s for them to end.
-	watchDrain = 4 * time.Second
 	// goawayChance closes the HTTP/2 connection of one request in a thousand, so
 	// long-lived clients rebalance after a master returns.
 	goawayChance = "0.001"
@@ -89,8 +83,8 @@ func apiServer(c *inventory.Cluster) v1beta4.APIServer {
 				{Name: "encryption-provider-config", Value: templates.EncryptionConfigPath},
 				{Name: "goaway-chance", Value: goawayChance},
 				{Name: "profiling", Value: "false"},
-				{Name: "shutdown-delay-duration", Value: shutdownDelay.String()},
-				{Name: "shutdown-watch-termination-grace-period", Value: watchDrain.String()},
+				{Name: "shutdown-delay-duration", Value: timing.ShutdownDelay.String()},
+				{Name: "shutdown-watch-termination-grace-period", Value: timing.WatchDrain.String()},
 			},
 			ExtraVolumes: []v1beta4.HostPathMount{
 				{Name: "ha-install-apiserver", HostPath: templates.APIServerDir, MountPath: templates.APIServerDir, ReadOnly: true, PathType: corev1.HostPathDirectory},

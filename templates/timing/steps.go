@@ -1,4 +1,4 @@
-package gate
+package timing
 
 import "time"
 
@@ -8,3 +8,7 @@ const (
 	JoinTimeout    = 8 * time.Minute
 	RestartTimeout = 5 * time.Minute
 )
+
+// JoinTokenTTL bounds one join. The token is deleted after the join, so the TTL matters
+// only if the installer dies.
+const JoinTokenTTL = 20 * time.Minute

@@ -1,0 +1,27 @@
+package timing
+
+import "time"
+
+// HAProxy's health check of an API server. Changing one reloads every balancer on the next apply.
+const (
+	// CheckInterval is the pause after a check that passed, CheckRetry after one that failed.
+	CheckInterval = 450 * time.Millisecond
+	CheckRetry    = 100 * time.Millisecond
+	// ConnectTimeout limits the connection and TLS handshake of a check.
+	ConnectTimeout = 450 * time.Millisecond
+	// ChecksToFail is how many failures in a row mark a server down and cut its clients.
+	ChecksToFail = 3
+)
+
+// API servers are paused while etcd's leadership moves, so that no write is dropped.
+const (
+	// PauseAckTimeout limits how long the scripts may take to acknowledge a pause or resume.
+	PauseAckTimeout = 150 * time.Millisecond
+	// MaxAPIPause is when a paused API server resumes by itself: before a second balancer health
+	// check could fail.
+	MaxAPIPause = 500 * time.Millisecond
+)
+
+// DrainExpiry is when a balancer cancels a drain by itself. It outlasts a restart and its
+// gate. Early expiry is harmless, because health checks still apply.
+const DrainExpiry = RestartTimeout + 5*time.Minute

@@ -1,0 +1,20 @@
+package timing
+
+import "time"
+
+// Status answers within StatusBudget of starting to connect, even if hosts are dead or
+// hang. Its queries time out earlier, so that their timeouts appear in the result.
+const (
+	StatusBudget     = 4500 * time.Millisecond
+	StatusEtcdBudget = 4200 * time.Millisecond // etcd members and DNS lookups
+	StatusHostBudget = 3500 * time.Millisecond
+)
+
+// How long status waits for a connection. A silent host gets three times what the others
+// took, clamped between MinConnectWait and MaxConnectWait. A host that has sent its SSH
+// banner gets MaxConnectWait. A dead host must not delay the report, and a slow one must not
+// be reported dead.
+const (
+	MinConnectWait = 1300 * time.Millisecond
+	MaxConnectWait = 2500 * time.Millisecond
+)

@@ -1,0 +1,44 @@
+package timing
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRules(t *testing.T) {
+	const (
+		lease, leaseRenewal = 15 * time.Second, 2 * time.Second // Kubernetes' defaults
+		externalCheck       = 2 * time.Second                   // what the manual asks of an external balancer
+		markedDown          = CheckInterval + ChecksToFail*ConnectTimeout + (ChecksToFail-1)*CheckRetry
+		stopped             = APIServerExit + EtcdExit + 4*ProcessExit
+	)
+	for _, r := range []struct {
+		rule            string
+		shorter, longer time.Duration
+	}{
+		{"HAProxy notices a stopping API server while it still serves", markedDown, ShutdownDelay},
+		{"an external balancer has two checks to notice it", 2 * externalCheck, ShutdownDelay},
+		{"an API server is not killed during its graceful shutdown", ShutdownDelay + WatchDrain, APIServerExit},
+		{"a paused API server fails one health check at most", MaxAPIPause, 2*ConnectTimeout + CheckRetry},
+		{"a pause is acknowledged before it ends", PauseAckTimeout, MaxAPIPause},
+		{"a drain outlasts a restart and its gate", stopped + RestartTimeout, DrainExpiry},
+		{"a token outlasts its join", JoinTimeout, JoinTokenTTL},
+		{"a live leader may miss one renewal", 2 * leaseRenewal, LeaseRenewalWindow},
+		{"an upgrade notices a dead leader before its lease expires", LeaseRenewalWindow, lease},
+		{"a lease is stale only after it has expired", lease, LeaseStale},
+		{"a successor has time to take an expired lease", lease + leaseRenewal, LeaderTakeoverTimeout},
+		{"the wait for a connection has a range", MinConnectWait, MaxConnectWait},
+		{"status can query a host that connects late", MaxConnectWait, StatusHostBudget},
+		{"status reports the timeouts of its queries", max(StatusHostBudget, StatusEtcdBudget), StatusBudget},
+	} {
+		if r.shorter >= r.longer {
+			t.Errorf("broken rule: %s; %s must be less than %s", r.rule, r.shorter, r.longer)
+		}
+	}
+}
+
+func TestPolls(t *testing.T) {
+	if got := Polls(7 * ExitPoll); got != "7" {
+		t.Errorf("got %s polls, want 7", got)
+	}
+}
