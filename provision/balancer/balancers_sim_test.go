@@ -16,8 +16,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// TestBalancerOnMastersStoppedAnywhere is the whole apply where the masters
-// balance, two masters more, and the reset of it.
+// With the balancers on the masters: install, add two masters, and reset.
 func TestBalancerOnMastersStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)
@@ -37,8 +36,8 @@ func TestBalancerOnMastersStoppedAnywhere(t *testing.T) {
 	t.Run("reset", gone.Everywhere)
 }
 
-// switches are the two ways to let other hosts balance: a cluster before and
-// after, at a port that both can have.
+// switches returns the inventories before and after each move of the balancers. Both use a
+// port that works in either mode.
 func switches(t *testing.T) map[string]struct{ from, to *inventory.Cluster } {
 	t.Helper()
 	dedicated, masters := clusters.Prod(), clusters.Prod()
@@ -52,9 +51,8 @@ func switches(t *testing.T) map[string]struct{ from, to *inventory.Cluster } {
 	}
 }
 
-// TestSwitchOfBalancersStoppedAnywhere hands the VIP over from hosts of their
-// own to the masters, and back: the simulator wants it held all the time, by
-// hosts that know of each other.
+// The VIP moves from dedicated hosts to the masters, and back. The simulator checks that it
+// is always held, by hosts that are each other's peers.
 func TestSwitchOfBalancersStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	dirs := scenario.BaseDirs(t)
@@ -68,7 +66,7 @@ func TestSwitchOfBalancersStoppedAnywhere(t *testing.T) {
 	}
 }
 
-// stillBalancing says what is left of balancers on hosts that balance no more.
+// stillBalancing lists the units and files left on retired balancers.
 func stillBalancing(w *sim.World, c *inventory.Cluster) string {
 	var wrong []string
 	for _, ih := range c.Spec.Hosts {
@@ -88,8 +86,7 @@ func stillBalancing(w *sim.World, c *inventory.Cluster) string {
 	return strings.Join(wrong, "; ")
 }
 
-// unbalanced says in what the balancers do not know of all masters and of each
-// other, or do not run with what lies on their disks.
+// unbalanced lists missing backends, wrong peers, stopped units and a wrong number of VIP holders.
 func unbalanced(w *sim.World, c *inventory.Cluster) string {
 	var wrong []string
 	holders := 0
@@ -108,7 +105,7 @@ func unbalanced(w *sim.World, c *inventory.Cluster) string {
 		}
 		for _, unit := range []string{"haproxy.service", "keepalived.service"} {
 			if u := h.Units[unit]; u == nil || !u.Active || !u.Enabled {
-				wrong = append(wrong, ih.Name+": "+unit+" is not there for good")
+				wrong = append(wrong, ih.Name+": "+unit+" is not active and enabled")
 			}
 		}
 		if h.HoldsVIP() {
@@ -121,15 +118,14 @@ func unbalanced(w *sim.World, c *inventory.Cluster) string {
 	return strings.Join(wrong, "; ")
 }
 
-// TestHardeningStoppedAnywhere restarts the etcd of two masters of a running
-// cluster, each behind the back of the balancers.
+// apply restarts etcd on two masters of a running cluster, and drains each one first.
 func TestHardeningStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
 		scenario.Running(t, w, c, dirs[0])
-		soften(w, "cp-1")
-		soften(w, "cp-3")
+		unharden(w, "cp-1")
+		unharden(w, "cp-3")
 	})
 	f := scenario.Applying("apply that restarts two members", c, start, dirs)
 	f.About = func(c sim.Call) bool {
@@ -138,14 +134,13 @@ func TestHardeningStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// soften gives the etcd of a master the flag that a first master has.
-func soften(w *sim.World, name string) {
+// unharden gives a master's etcd the initial cluster state "new", as after kubeadm init.
+func unharden(w *sim.World, name string) {
 	f := w.Host(name).Files[layout.EtcdManifest]
 	w.Host(name).Put(layout.EtcdManifest, f.Mode, strings.ReplaceAll(string(f.Content), controlplane.StateFlag+controlplane.StateExists, controlplane.StateFlag+"new"))
 }
 
-// TestPlanOfASwitchOfBalancers compares what a switch was to do with what it did:
-// the hosts that shall balance have no HAProxy yet that could be asked.
+// The plan must match the run, although the new balancers have no HAProxy to query yet.
 func TestPlanOfASwitchOfBalancers(t *testing.T) {
 	t.Parallel()
 	dirs := scenario.BaseDirs(t)
@@ -162,9 +157,9 @@ func TestPlanOfASwitchOfBalancers(t *testing.T) {
 	}
 }
 
-// TestABalancerThatTheInventoryHasNoMore goes on by itself, with the VIP: whoever took
-// its lines away has to hear of it. A balancer that was alone has lost nobody.
-func TestABalancerThatTheInventoryHasNoMore(t *testing.T) {
+// A balancer deleted from the inventory keeps running and takes the VIP, so apply warns about
+// it. Adding a balancer causes no warning.
+func TestDroppedBalancerIsReported(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	less := inventory.WithoutHost(c, "lb-2")
@@ -173,8 +168,8 @@ func TestABalancerThatTheInventoryHasNoMore(t *testing.T) {
 		before, now *inventory.Cluster
 		want        string
 	}{
-		{"one less", c, less, "198.51.100.12 was a balancer and is no longer in the inventory"},
-		{"one more", less, c, ""},
+		{"one removed", c, less, "198.51.100.12 was a balancer and is no longer in the inventory"},
+		{"one added", less, c, ""},
 	} {
 		start := scenario.Finished(t, row.before, c)
 		fakeclock.Run(t, func(t *testing.T) {

@@ -69,8 +69,8 @@ func configureWithPeers(k *node.Kit, name string, ih inventory.Host, guests []in
 			if err != nil {
 				return false, err
 			}
-			owed, err := hostfiles.Pending(ctx, h, "balancer", files)
-			if err != nil || len(owed) > 0 {
+			pending, err := hostfiles.Pending(ctx, h, "balancer", files)
+			if err != nil || len(pending) > 0 {
 				return false, err
 			}
 			for _, unit := range []string{"haproxy", "keepalived"} {
@@ -103,6 +103,7 @@ func balancerFiles(ctx context.Context, k *node.Kit, ih inventory.Host, guests [
 	return h, hostfiles.FromTemplates(rendered), err
 }
 
+// Settings returns a balancer's connection and the values that its files are rendered from.
 func Settings(ctx context.Context, k *node.Kit, ih inventory.Host, guests []inventory.Host) (host.Host, templates.Balancer, error) {
 	b := templates.Balancer{Interface: k.Cluster.Spec.LoadBalancer.Interface, CAPEM: k.Secrets.CA.CAPEM(), Guests: guests}
 	h, err := k.Host(ih.Name)
@@ -138,7 +139,7 @@ func InstallFiles(ctx context.Context, h host.Host, files []host.File) error {
 	}
 	for _, unit := range gate.BalancerUnits {
 		verb := "start"
-		if slices.ContainsFunc(changed, func(p string) bool { return strings.HasPrefix(p, unit.Dir) }) {
+		if anyUnder(changed, unit.Dir) {
 			verb = "reload-or-restart"
 		}
 		commands = append(commands, []string{"systemctl", verb, unit.Name + ".service"})
@@ -234,7 +235,7 @@ func explainBalancer(ctx context.Context, k *node.Kit, ih inventory.Host, guests
 		if err != nil {
 			return nil, err
 		}
-		explained = append(explained, node.ExplainDaemon(unit.Name, phase.ChangeReload, slices.ContainsFunc(changed, func(p string) bool { return strings.HasPrefix(p, unit.Dir) }), up)...)
+		explained = append(explained, node.ExplainDaemon(unit.Name, phase.ChangeReload, anyUnder(changed, unit.Dir), up)...)
 	}
 	return explained, nil
 }
@@ -247,12 +248,16 @@ func readUnsharedBalancer(ctx context.Context, h host.Reader) (hostfiles.Balance
 	}
 	var all []error
 	for _, c := range b.Conflicts() {
-		all = append(all, &failure.ConflictError{What: c.What, Why: "ha-install would replace the whole file and stop that service", Run: c.Fix})
+		all = append(all, &failure.ConflictError{
+			What: c.What, Why: "ha-install would replace the whole file and stop that service",
+			Run: c.Fix,
+		})
 	}
 	return b, phase.Join(all...)
 }
 
-// Unshared is readUnsharedBalancer as a gate, for workflows that rewrite balancers and have no preflight.
+// Unshared is readUnsharedBalancer as a gate, for workflows that rewrite balancers and have
+// no preflight.
 func Unshared(s *session.Session, hosts []inventory.Host) phase.Check {
 	return phase.Check{Name: "the balancers to serve only this cluster", Run: func(ctx context.Context) error {
 		return phase.Final(s.Each(ctx, hosts, func(ctx context.Context, _ inventory.Host, h host.Host) error {
@@ -277,4 +282,9 @@ func NewcomersLast(balancers []inventory.Host, facts map[string]node.HostFacts) 
 		return 1
 	})
 	return ordered
+}
+
+// anyUnder reports whether one of the paths is in dir, which ends with a slash.
+func anyUnder(paths []string, dir string) bool {
+	return slices.ContainsFunc(paths, func(p string) bool { return strings.HasPrefix(p, dir) })
 }

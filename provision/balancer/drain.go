@@ -25,8 +25,8 @@ import (
 var APIServerBackend = haproxy.Backend{Socket: templates.HAProxySocket, Name: templates.HAProxyBackend}
 
 const (
-	// otherBackendsTimeout limits the wait for the other masters to be up on all balancers. It covers
-	// two health checks of a server that just came back, plus a margin.
+	// otherBackendsTimeout limits the wait for the other masters to be up on all balancers.
+	// It covers two health checks of a server that just came back, plus a margin.
 	otherBackendsTimeout = 30 * time.Second
 	// stableReadyChecks is how many consecutive readiness checks a restarted API server must pass.
 	stableReadyChecks = 2
@@ -39,7 +39,7 @@ func Drain(ctx context.Context, s *session.Session, ih inventory.Host, lost ...s
 	defer cancel()
 	var last error
 	err := phase.Wait(waiting, phase.Check{Name: "the balancers to have all other masters", Run: func(ctx context.Context) error {
-		views, err := BackendViews(ctx, s)
+		views, err := backendViews(ctx, s)
 		for at, v := range views {
 			views[at] = v.Without(lost...)
 		}
@@ -66,8 +66,8 @@ func Enable(ctx context.Context, s *session.Session, ih inventory.Host) error {
 	})
 }
 
-// BackendViews returns HAProxy's view of the API server backend, by balancer name.
-func BackendViews(ctx context.Context, s *session.Session) (map[string]haproxy.View, error) {
+// backendViews returns HAProxy's view of the API server backend, by balancer name.
+func backendViews(ctx context.Context, s *session.Session) (map[string]haproxy.View, error) {
 	var mu sync.Mutex
 	views := map[string]haproxy.View{}
 	err := s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
@@ -84,7 +84,7 @@ func BackendViews(ctx context.Context, s *session.Session) (map[string]haproxy.V
 
 // drainedMasters returns the masters that are administratively out of rotation on any balancer.
 func drainedMasters(ctx context.Context, s *session.Session, masters []inventory.Host) ([]inventory.Host, error) {
-	views, err := BackendViews(ctx, s)
+	views, err := backendViews(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -126,6 +126,7 @@ func ReadmitAll(s *session.Session) phase.Phase {
 	return p
 }
 
+// ReadmitMasters ends the drain of each given master once its API server stays ready.
 func ReadmitMasters(s *session.Session, masters []inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "readmit",
@@ -165,7 +166,10 @@ func balancerNames(s *session.Session) string {
 }
 
 func explainReadmit(s *session.Session, ih inventory.Host) phase.Change {
-	return phase.Change{Kind: phase.ChangeRun, Name: "HAProxy of " + balancerNames(s), Text: "sends clients to " + ih.Name + " again, when its API server is ready"}
+	return phase.Change{
+		Kind: phase.ChangeRun, Name: "HAProxy of " + balancerNames(s),
+		Text: "sends clients to " + ih.Name + " again, when its API server is ready",
+	}
 }
 
 // awaitStableAPIServer waits for a master's API server to be ready several times in a row, because
@@ -189,7 +193,7 @@ func awaitStableAPIServer(ctx context.Context, s *session.Session, ih inventory.
 // BackendUp checks that the master is up on every balancer.
 func BackendUp(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the balancers to serve " + ih.Name, Run: func(ctx context.Context) error {
-		views, err := BackendViews(ctx, s)
+		views, err := backendViews(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -207,7 +211,10 @@ func ExplainDrain(s *session.Session, ih inventory.Host) []phase.Change {
 	if len(s.Cluster.Balancers()) == 0 {
 		return nil
 	}
-	return []phase.Change{{Kind: phase.ChangeRun, Name: "HAProxy of " + balancerNames(s), Text: "sends nobody new to " + ih.Name + " until it is ready again"}}
+	return []phase.Change{{
+		Kind: phase.ChangeRun, Name: "HAProxy of " + balancerNames(s),
+		Text: "sends nobody new to " + ih.Name + " until it is ready again",
+	}}
 }
 
 // ReenableIfReady re-enables a master in the balancers after a failed upgrade, if its API

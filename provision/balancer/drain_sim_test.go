@@ -22,7 +22,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// drained is a world whose first balancer sends nobody new to cp-2.
+// drained drains cp-2 on the first balancer.
 func drained(t *testing.T, w *sim.World, c *inventory.Cluster) {
 	t.Helper()
 	ih, _ := c.HostByName("lb-1")
@@ -36,7 +36,7 @@ func drained(t *testing.T, w *sim.World, c *inventory.Cluster) {
 	}
 }
 
-func TestApplyReadmitsWhatAnEarlierRunLeftOut(t *testing.T) {
+func TestApplyReadmitsDrainedMasters(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
@@ -44,7 +44,7 @@ func TestApplyReadmitsWhatAnEarlierRunLeftOut(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		drained(t, w, c)
-		soften(w, "cp-1") // would have a second one drained
+		unharden(w, "cp-1") // hardening it needs a second drain
 		tally, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[1], nil, nil)
 		if err != nil || tally.Changed != 3 { // readmit, harden, readmit
 			t.Errorf("%d phases changed something, error %v", tally.Changed, err)
@@ -64,9 +64,9 @@ func TestStatusSaysWhatIsDrained(t *testing.T) {
 		w.Slow = true
 		drained(t, w, c)
 		problems := func() string {
-			site := session.ConnectAsync(w.Begin(context.Background(), nil), c, "", w.Dial)
-			defer site.Close()
-			return strings.Join(status.Collect(context.Background(), site).Problems, "\n")
+			s := session.ConnectAsync(w.Begin(context.Background(), nil), c, "", w.Dial)
+			defer s.Close()
+			return strings.Join(status.Collect(context.Background(), s).Problems, "\n")
 		}
 		if said := problems(); !strings.Contains(said, "lb-1: backend cp-2 is DRAINED") || strings.Contains(said, "lb-2") {
 			t.Errorf("problems:\n%s", said)
@@ -78,9 +78,7 @@ func TestStatusSaysWhatIsDrained(t *testing.T) {
 	})
 }
 
-// TestNobodyLeavesWhileAnotherIsDown: a master's API server is not taken out
-// while those of the others do not all serve.
-func TestNobodyLeavesWhileAnotherIsDown(t *testing.T) {
+func TestNoDrainWhileAnotherMasterIsDown(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	start := scenario.Finished(t, c, c)
@@ -88,10 +86,10 @@ func TestNobodyLeavesWhileAnotherIsDown(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		delete(w.Host("cp-2").Files, "/etc/kubernetes/manifests/kube-apiserver.yaml")
-		site := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
-		defer site.Close()
+		s := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
+		defer s.Close()
 		cp1, _ := c.HostByName("cp-1")
-		err := controlplane.TakeOut(t.Context(), site, cp1)
+		err := controlplane.TakeOut(t.Context(), s, cp1)
 		if err == nil || !strings.Contains(err.Error(), "on lb-1, cp-2 is DOWN") || !strings.Contains(err.Error(), "run: ha-install status") {
 			t.Errorf("error %v", err)
 		}
@@ -101,40 +99,38 @@ func TestNobodyLeavesWhileAnotherIsDown(t *testing.T) {
 	})
 }
 
-// TestTheLeaderHandsOnBeforeItLeaves and comes back where it left.
-func TestTheLeaderHandsOnBeforeItLeaves(t *testing.T) {
+func TestTakeOutMovesLeadershipAndDrains(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	start := scenario.Finished(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		site := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
-		defer site.Close()
-		leader := leaderOf(t, site)
+		s := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
+		defer s.Close()
+		leader := leaderOf(t, s)
 		ih, _ := c.HostByName(leader)
-		if err := controlplane.TakeOut(t.Context(), site, ih); err != nil {
+		if err := controlplane.TakeOut(t.Context(), s, ih); err != nil {
 			t.Fatal(err)
 		}
-		if now := leaderOf(t, site); now == leader || now == "" {
-			t.Errorf("%s left, %q leads now", leader, now)
+		if now := leaderOf(t, s); now == leader || now == "" {
+			t.Errorf("%s was drained, %q leads now", leader, now)
 		}
 		if out := w.Drained(); !slices.Equal(out, []string{"lb-1 " + leader, "lb-2 " + leader}) {
 			t.Errorf("drained: %q", out)
 		}
-		if err := balancer.Enable(t.Context(), site, ih); err != nil || len(w.Drained()) > 0 {
+		if err := balancer.Enable(t.Context(), s, ih); err != nil || len(w.Drained()) > 0 {
 			t.Errorf("%v, drained: %q", err, w.Drained())
 		}
-		views, err := balancer.BackendViews(t.Context(), site)
+		views, err := balancer.BackendViews(t.Context(), s)
 		if server, _ := views["lb-2"].Server(leader); err != nil || server.State != haproxy.Up {
 			t.Errorf("%v, %+v", err, server)
 		}
 	})
 }
 
-// TestNoAPIServerWritesWhileEtcdHasNoLeader: all are held for a hand-over and go
-// on after it; when one is late, all are asked again; a host that cannot be told or
-// is always late costs its own courtesy and no more.
+// All API servers pause while leadership moves, and resume afterwards. If one is late, all
+// are paused again. A host that is unreachable or always late does not block the move.
 func TestNoAPIServerWritesWhileEtcdHasNoLeader(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
@@ -142,53 +138,53 @@ func TestNoAPIServerWritesWhileEtcdHasNoLeader(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		slow := 0 // so many lines reach cp-2 late
-		handOn := func(exposed int) {
+		slow := 0 // number of lines that reach cp-2 late
+		moveLeadership := func(exposed int) {
 			t.Helper()
-			site := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
-			defer site.Close()
-			leader := leaderOf(t, site)
+			s := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
+			defer s.Close()
+			leader := leaderOf(t, s)
 			ih, _ := c.HostByName(leader)
 			before := w.Exposed
-			if err := controlplane.MoveLeadershipFrom(t.Context(), site, ih); err != nil {
+			if err := controlplane.MoveLeadershipFrom(t.Context(), s, ih); err != nil {
 				t.Fatal(err)
 			}
-			if now := leaderOf(t, site); now == leader || w.Exposed-before != exposed {
-				t.Errorf("%s handed on to %s, with writes that may be lost %d times, want %d", leader, now, w.Exposed-before, exposed)
+			if now := leaderOf(t, s); now == leader || w.Exposed-before != exposed {
+				t.Errorf("leadership moved from %s to %s; writes were at risk %d times, want %d", leader, now, w.Exposed-before, exposed)
 			}
 			if held := w.Held(); len(held) > 0 && slow == 0 {
-				t.Errorf("still held: %q", held)
+				t.Errorf("still paused: %q", held)
 			}
 		}
-		handOn(0)
+		moveLeadership(0)
 		w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
 			if h == w.Host("cp-2") {
-				in = behind{in, &slow}
+				in = lateReader{in, &slow}
 			}
 			return h.Hold(args[1], in, out)
 		})
 		slow = 1
-		handOn(0)
+		moveLeadership(0)
 		slow = 100
-		handOn(1)
-		time.Sleep(time.Minute) // cp-2 hears of it all
+		moveLeadership(1)
+		time.Sleep(time.Minute) // cp-2 reads the delayed lines
 		w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
 			if h == w.Host("cp-2") {
 				return errors.New("it does not answer")
 			}
 			return h.Hold(args[1], in, out)
 		})
-		handOn(1)
+		moveLeadership(1)
 	})
 }
 
-// behind reads so many times later than a hand-over waits.
-type behind struct {
+// lateReader delays a number of reads beyond the pause's timeout.
+type lateReader struct {
 	io.Reader
 	times *int
 }
 
-func (l behind) Read(p []byte) (int, error) {
+func (l lateReader) Read(p []byte) (int, error) {
 	n, err := l.Reader.Read(p)
 	if *l.times > 0 && err == nil {
 		*l.times--
@@ -199,6 +195,6 @@ func (l behind) Read(p []byte) (int, error) {
 
 func leaderOf(t *testing.T, s *session.Session) string {
 	t.Helper()
-	site := status.Collect(t.Context(), s)
-	return site.Quorum.LeaderName
+	report := status.Collect(t.Context(), s)
+	return report.Quorum.LeaderName
 }

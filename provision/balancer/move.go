@@ -18,14 +18,14 @@ import (
 // does it release the VIP, announcing that at once.
 func Stages(k *node.Kit) []phase.Stage {
 	stages, balancers := changeRouterID(k, NewcomersLast(k.Cluster.Balancers(), k.Facts))
-	left := node.RetiringBalancers(k.Cluster, k.Facts)
-	if len(left) == 0 {
+	retiring := node.RetiringBalancers(k.Cluster, k.Facts)
+	if len(retiring) == 0 {
 		return append(stages, k.InTurn(balancers, Configure))
 	}
 	return append(stages,
-		k.InTurn(left, addVRRPPeers),
+		k.InTurn(retiring, addVRRPPeers),
 		k.InTurn(balancers, Configure),
-		k.InTurn(left, retireReplacedBalancer),
+		k.InTurn(retiring, retireReplacedBalancer),
 		k.InTurn(balancers, dropVRRPPeers),
 	)
 }
@@ -51,8 +51,8 @@ func addVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
 			if up, err := system.UnitActive(ctx, h, "keepalived"); err != nil || !up {
 				return !up, err // it announces nothing
 			}
-			owed, err := hostfiles.Pending(ctx, h, "introduce", files)
-			return len(owed) == 0, err
+			pending, err := hostfiles.Pending(ctx, h, "introduce", files)
+			return len(pending) == 0, err
 		},
 		Do: func(ctx context.Context) error {
 			h, files, err := wanted(ctx)
@@ -104,7 +104,10 @@ func dropVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
 	p.Gate = append(p.Gate, OneVIPHolder(k))
 	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) {
 		return phase.ToChange, []phase.Change{
-			{Kind: phase.ChangeFile, Name: templates.KeepalivedPath, Text: "without the hosts that balance no more"}, {Kind: phase.ChangeReload, Name: "keepalived"},
+			{
+				Kind: phase.ChangeFile, Name: templates.KeepalivedPath,
+				Text: "without the hosts that balance no more",
+			}, {Kind: phase.ChangeReload, Name: "keepalived"},
 		}, nil
 	}
 	return p

@@ -20,17 +20,17 @@ func changeRouterID(k *node.Kit, balancers []inventory.Host) ([]phase.Stage, []i
 	if len(node.WithStaleRouterID(k.Cluster, k.Facts, all)) == 0 {
 		return nil, balancers
 	}
-	keeper := all[0]
+	holder := all[0]
 	ordered := slices.Clone(balancers)
-	if i := slices.IndexFunc(ordered, func(h inventory.Host) bool { return h.Name == keeper.Name }); i > 0 {
-		ordered = slices.Insert(slices.Delete(ordered, i, i+1), 0, keeper)
+	if i := slices.IndexFunc(ordered, func(h inventory.Host) bool { return h.Name == holder.Name }); i > 0 {
+		ordered = slices.Insert(slices.Delete(ordered, i, i+1), 0, holder)
 	}
-	silence := func(ih inventory.Host) phase.Phase { return suspendKeepalived(k.Session, ih, keeper) }
-	return []phase.Stage{phase.InSequence(node.WithStaleRouterID(k.Cluster, k.Facts, all[1:]), silence)}, ordered
+	suspend := func(ih inventory.Host) phase.Phase { return suspendKeepalived(k.Session, ih, holder) }
+	return []phase.Stage{phase.InSequence(node.WithStaleRouterID(k.Cluster, k.Facts, all[1:]), suspend)}, ordered
 }
 
 // suspendKeepalived stops keepalived on a host until it is reconfigured.
-func suspendKeepalived(s *session.Session, ih, keeper inventory.Host) phase.Phase {
+func suspendKeepalived(s *session.Session, ih, holder inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "silence", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
@@ -41,7 +41,7 @@ func suspendKeepalived(s *session.Session, ih, keeper inventory.Host) phase.Phas
 			up, err := system.UnitActive(ctx, h, "keepalived")
 			return !up, err
 		},
-		Needs: []phase.Check{vipNotMovedTo(s, ih, keeper)},
+		Needs: []phase.Check{vipNotMovedTo(s, ih, holder)},
 		Do: func(ctx context.Context) error {
 			h, err := s.Host(ih.Name)
 			if err != nil {
@@ -51,18 +51,21 @@ func suspendKeepalived(s *session.Session, ih, keeper inventory.Host) phase.Phas
 			return system.RunAll(ctx, h, []string{"systemctl", "disable", "--now", "keepalived.service"})
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRun, Name: "keepalived of " + ih.Name, Text: "stops, until " + keeper.Name + ", which holds the VIP, has the new router ID"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeRun, Name: "keepalived of " + ih.Name,
+				Text: "stops, until " + holder.Name + ", which holds the VIP, has the new router ID",
+			}}, nil
 		},
 	}
 }
 
 // vipNotMovedTo checks that the VIP has not moved to a host whose keepalived is about to
 // stop.
-func vipNotMovedTo(s *session.Session, ih, keeper inventory.Host) phase.Check {
+func vipNotMovedTo(s *session.Session, ih, holder inventory.Host) phase.Check {
 	vip := s.Cluster.Spec.LoadBalancer.VIP
-	return phase.Check{Name: vip + " to stay on " + keeper.Name, Run: func(ctx context.Context) error {
+	return phase.Check{Name: vip + " to stay on " + holder.Name, Run: func(ctx context.Context) error {
 		var held [2]bool
-		for i, name := range []string{ih.Name, keeper.Name} {
+		for i, name := range []string{ih.Name, holder.Name} {
 			h, err := s.Host(name)
 			if err != nil {
 				return err

@@ -34,11 +34,15 @@ func Retire(s *session.Session, ih inventory.Host, after ...phase.Check) phase.P
 			return stopUnits(ctx, h)
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeClean, Name: ih.Name, Text: "its balancer: keepalived gives the VIP up and is disabled, as HAProxy is; their files are moved aside"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeClean, Name: ih.Name,
+				Text: "its balancer: keepalived gives the VIP up and is disabled, as HAProxy is; their files are moved aside",
+			}}, nil
 		},
 	}
 }
 
+// Reset stops the balancer on a host and moves its files aside.
 func Reset(k *node.Kit, ih inventory.Host) phase.Phase {
 	name := "reset"
 	if ih.Role != inventory.RoleLoadBalancer {

@@ -17,7 +17,8 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// credentialsToGenerate lists the certificates and kubeconfigs that kubeadm will generate on a master.
+// credentialsToGenerate lists the certificates and kubeconfigs that kubeadm will generate on
+// a master.
 func credentialsToGenerate(ctx context.Context, k *node.Kit, ih inventory.Host, h host.Reader, o kubeadm.Init) ([]string, error) {
 	old, err := StaleKubeadmFiles(ctx, k, ih, o)
 	if err != nil || len(old) > 0 {
@@ -54,7 +55,9 @@ func explainInit(ctx context.Context, k *node.Kit) ([]phase.Change, error) {
 	if k.InitStarted { // it may already vote, but etcd is not queried until init has finished
 		member.Figures = nil
 	}
-	return append(explained, phase.Change{Kind: phase.ChangeRun, Name: "kubeadm init", Text: text}, member, phase.Change{Kind: phase.ChangeStart, Name: "kubelet"}), nil
+	return append(explained, phase.Change{
+		Kind: phase.ChangeRun, Name: "kubeadm init", Text: text,
+	}, member, phase.Change{Kind: phase.ChangeStart, Name: "kubelet"}), nil
 }
 
 func explainPrepare(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
@@ -78,7 +81,10 @@ func explainJoin(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.C
 		return nil, found.refusal(ih.Name)
 	case joinRollBack:
 		if found.member != nil {
-			explained = append(explained, phase.Change{Kind: phase.ChangeMembership, Name: ih.Name, Text: "learner " + found.member.ID.String() + " of an earlier join is removed"})
+			explained = append(explained, phase.Change{
+				Kind: phase.ChangeMembership, Name: ih.Name,
+				Text: "learner " + found.member.ID.String() + " of an earlier join is removed",
+			})
 		}
 		explained = append(explained, clean)
 	case joinFinish:
@@ -115,7 +121,10 @@ func predictJoin(k *node.Kit, ih inventory.Host) (phase.State, []phase.Change, e
 }
 
 func explainClusterState() []phase.Change {
-	return []phase.Change{{Kind: phase.ChangeObject, Name: "ConfigMap kube-system/" + layout.KubeadmConfigMap, Text: "etcd.local.extraArgs: initial-cluster-state=" + StateExists}}
+	return []phase.Change{{
+		Kind: phase.ChangeObject, Name: "ConfigMap kube-system/" + layout.KubeadmConfigMap,
+		Text: "etcd.local.extraArgs: initial-cluster-state=" + StateExists,
+	}}
 }
 
 // hardenChange returns the plan entries for restarting one member with a hardened manifest.
@@ -125,13 +134,17 @@ func hardenChange(k *node.Kit, ih inventory.Host, v quorum.Verdict, diff phase.C
 	if k.Established {
 		changes = append(changes, balancer.ExplainDrain(k.Session, ih)...)
 	}
-	goodbye := "together with its etcd"
+	shutdown := "together with its etcd"
 	if k.Established {
-		goodbye = "it sends its clients to the others before it ends"
+		shutdown = "it sends its clients to the others before it ends"
 	}
 	return append(changes,
-		phase.Change{Kind: phase.ChangeRestart, Name: "kube-apiserver", Text: goodbye},
-		phase.Change{Kind: phase.ChangeRestart, Name: "etcd", Text: "one member; the others hold quorum meanwhile", Figures: gate.QuorumFigures(d.Before, d.After)})
+		phase.Change{Kind: phase.ChangeRestart, Name: "kube-apiserver", Text: shutdown},
+		phase.Change{
+			Kind: phase.ChangeRestart, Name: "etcd",
+			Text:    "one member; the others hold quorum meanwhile",
+			Figures: gate.QuorumFigures(d.Before, d.After),
+		})
 }
 
 func explainHarden(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
@@ -152,7 +165,9 @@ func explainHarden(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase
 		v := k.Etcd.Probe(ctx, etcd.Options{})
 		planned = &v
 	}
-	return hardenChange(k, ih, *planned, node.ExplainFile(k, host.File{Path: layout.EtcdManifest, Mode: 0o600, Content: changed}, manifest, true)), nil
+	return hardenChange(k, ih, *planned, node.ExplainFile(k, host.File{
+		Path: layout.EtcdManifest, Mode: 0o600, Content: changed,
+	}, manifest, true)), nil
 }
 
 // predictHarden predicts a change only for the first master of a new cluster. Joins
@@ -166,7 +181,9 @@ func predictHarden(k *node.Kit, ih inventory.Host) (phase.State, []phase.Change,
 		v = *planned
 	}
 	v.State = quorum.Pass // the preceding gate ensures this
-	return phase.ToChange, hardenChange(k, ih, v, phase.Change{Kind: phase.ChangeFile, Name: layout.EtcdManifest, Text: StateFlag + StateExists}), nil
+	return phase.ToChange, hardenChange(k, ih, v, phase.Change{
+		Kind: phase.ChangeFile, Name: layout.EtcdManifest, Text: StateFlag + StateExists,
+	}), nil
 }
 
 // explainNewCertificates returns plan entries, without content, for certificates that kubeadm

@@ -11,7 +11,7 @@ const SaveDocumentsFunction = `keep() {
 `
 
 // FreeSpaceFunction defines the shell function room DIRECTORY, which fails if less than
-// preflight.ExchangeMB is free.
+// preflight.StagingMB is free.
 const FreeSpaceFunction = `room() {
 	need_kb=32768
 	free=$(df -Pk -- "$1" | awk 'NR == 2 { print $4 }')

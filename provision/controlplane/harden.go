@@ -30,6 +30,7 @@ import (
 // clusters are for evaluation only.
 const MinMastersToHarden = 3
 
+// The flags that etcd reads when it has no data, and the state that forbids a bootstrap.
 const (
 	clusterFlag = "--initial-cluster="
 	StateFlag   = "--initial-cluster-state="
@@ -145,9 +146,9 @@ func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
 		Needs: []phase.Check{gate.Quorum(k.Session, "harden "+ih.Name)},
 		Do: func(ctx context.Context) error {
 			// A new cluster has no clients yet, so it needs no graceful shutdown.
-			goes := "now"
+			shutdown := "now"
 			if k.Established {
-				goes = "leave"
+				shutdown = "leave"
 				if err := TakeOut(ctx, k.Session, ih); err != nil {
 					return err
 				}
@@ -167,10 +168,13 @@ func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			return StartKubeletAfterFailure(ctx, h, replaceEtcdManifest(ctx, h, ih, changed, goes))
+			return StartKubeletAfterFailure(ctx, h, replaceEtcdManifest(ctx, h, ih, changed, shutdown))
 		},
-		Undo:        func(ctx context.Context) error { return balancer.Enable(ctx, k.Session, ih) },
-		Gate:        []phase.Check{EtcdRunsHardened(k.Session, ih), gate.Quorum(k.Session, "harden "+ih.Name), gate.ComponentsRunning(k.Session, ih)},
+		Undo: func(ctx context.Context) error { return balancer.Enable(ctx, k.Session, ih) },
+		Gate: []phase.Check{
+			EtcdRunsHardened(k.Session, ih), gate.Quorum(k.Session, "harden "+ih.Name),
+			gate.ComponentsRunning(k.Session, ih),
+		},
 		GateTimeout: timing.RestartTimeout,
 		After:       []string{"init", "join"},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainHarden(ctx, k, ih) },
@@ -261,14 +265,14 @@ esac
 `
 
 // replaceEtcdManifest installs a new etcd manifest in one detached step, so that the
-// kubelet is never left stopped. goes is "leave" to shut the API server down gracefully,
+// kubelet is never left stopped. shutdown is "leave" to shut the API server down gracefully,
 // or "now" to kill it.
-func replaceEtcdManifest(ctx context.Context, h host.Host, ih inventory.Host, content []byte, goes string) error {
+func replaceEtcdManifest(ctx context.Context, h host.Host, ih inventory.Host, content []byte, shutdown string) error {
 	staged := path.Join(layout.StateDir, "manifests", path.Base(layout.EtcdManifest))
 	if _, err := h.Upload(ctx, host.File{Path: staged, Mode: 0o600, Content: content}); err != nil {
 		return err
 	}
-	return kubehost.RunStep(ctx, h, "manifest-etcd", nil, "sh", "-c", SwapEtcdManifestScript, "sh", staged, layout.EtcdManifest, ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), goes)
+	return kubehost.RunStep(ctx, h, "manifest-etcd", nil, "sh", "-c", SwapEtcdManifestScript, "sh", staged, layout.EtcdManifest, ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), shutdown)
 }
 
 // EtcdRunsHardened waits until the etcd process, not just its manifest, has the flags that
@@ -293,6 +297,7 @@ func EtcdRunsHardened(s *session.Session, ih inventory.Host) phase.Check {
 	}}
 }
 
+// EtcdCommandScript prints the command line of each etcd process.
 const EtcdCommandScript = `for p in /proc/[0-9]*; do
 	[ "$(cat "$p/comm" 2>/dev/null)" = etcd ] && tr '\0' ' ' <"$p/cmdline" && echo
 done

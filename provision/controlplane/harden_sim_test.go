@@ -11,9 +11,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// TestMastersThatNameOthersAreHardened: an older version of ours has left masters that
-// joined with a manifest that names all members.
-func TestMastersThatNameOthersAreHardened(t *testing.T) {
+// Earlier releases left joined masters with a manifest that lists all members.
+func TestManifestThatListsPeersIsHardened(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	const alone = "--initial-cluster=cp-2=https://198.51.100.22:2380"
@@ -45,7 +44,7 @@ func TestMastersThatNameOthersAreHardened(t *testing.T) {
 					t.Fatal(err)
 				}
 				if manifest := string(w.Host("cp-2").Files[layout.EtcdManifest].Content); !strings.Contains(manifest, alone+"\n") {
-					t.Errorf("it still names others:\n%s", manifest)
+					t.Errorf("it still lists peers:\n%s", manifest)
 				}
 				if wrong := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(wrong, "") != "" {
 					t.Errorf("%q", wrong)

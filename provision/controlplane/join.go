@@ -151,8 +151,8 @@ func ListedAsMaster(ctx context.Context, s *session.Session, ih inventory.Host) 
 		if err != nil {
 			return err
 		}
-		node, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
-		is = err == nil && kube.IsControlPlane(node)
+		listed, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+		is = err == nil && kube.IsControlPlane(listed)
 		if apierrors.IsNotFound(err) {
 			return nil
 		}

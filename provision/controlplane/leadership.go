@@ -29,9 +29,9 @@ const (
 	inFlightWait = 20 * time.Millisecond
 )
 
-// PauseAPIServerScript pauses the API server that advertises $1 when it reads "hold ...". It resumes
-// it on any other line, at end of input, or after $2 seconds. A detached watchdog gets
-// each line first and enforces that timeout, even if we or the script die. The script
+// PauseAPIServerScript pauses the API server that advertises $1 when it reads "hold ...". It
+// resumes it on any other line, at end of input, or after $2 seconds. A detached watchdog
+// gets each line first and enforces that timeout, even if we or the script die. The script
 // prints "ready", then echoes each line after acting on it.
 const PauseAPIServerScript = `set -u
 ` + kubehost.ProcessFunction + `api=$(processes kube-apiserver "--advertise-address=$1")
@@ -91,7 +91,8 @@ type apiPauser struct {
 	ended chan struct{}
 }
 
-// startAPIPausers starts the pause script on each reachable master and waits up to pauserStartTimeout for them.
+// startAPIPausers starts the pause script on each reachable master and waits up to
+// pauserStartTimeout for them.
 func startAPIPausers(ctx context.Context, s *session.Session) apiPausers {
 	var all apiPausers
 	for _, ih := range s.Cluster.ControlPlanes() {
@@ -110,7 +111,10 @@ func startAPIPausers(ctx context.Context, s *session.Session) apiPausers {
 		go func() {
 			defer close(one.ended)
 			_, _ = h.Run(ctx, host.Command{
-				Argv:  []string{"sh", "-c", PauseAPIServerScript, "sh", ih.IP().String(), strconv.FormatFloat(timing.MaxAPIPause.Seconds(), 'f', -1, 64)},
+				Argv: []string{
+					"sh", "-c", PauseAPIServerScript, "sh", ih.IP().String(),
+					strconv.FormatFloat(timing.MaxAPIPause.Seconds(), 'f', -1, 64),
+				},
 				Stdin: reads, Stdout: &lineChannelWriter{to: one.acks},
 			})
 			reads.Close()
@@ -124,20 +128,20 @@ func startAPIPausers(ctx context.Context, s *session.Session) apiPausers {
 // pause pauses all API servers and returns a function that resumes them. A late one could
 // still be writing, so it then resumes all and retries. The last attempt proceeds without
 // the late one.
-func (all apiPausers) pause(ctx context.Context) (goOn func()) {
+func (all apiPausers) pause(ctx context.Context) (resume func()) {
 	for try := 1; ; try++ {
-		turn := strconv.Itoa(try)
-		goOn = func() { all.send("go on " + turn) }
-		if all.send("hold "+turn) || try == pauseAttempts {
+		attempt := strconv.Itoa(try)
+		resume = func() { all.send("go on " + attempt) }
+		if all.send("hold "+attempt) || try == pauseAttempts {
 			break
 		}
-		goOn()
+		resume()
 		if !phase.Pause(ctx, timing.MaxAPIPause) { // let them serve the queued requests
 			return func() {}
 		}
 	}
 	phase.Pause(ctx, inFlightWait)
-	return goOn
+	return resume
 }
 
 // send sends a line to all scripts and reports whether they acknowledged it in time.
@@ -152,12 +156,12 @@ func (all apiPausers) send(line string) bool {
 func (all apiPausers) awaitAck(line string, most time.Duration) bool {
 	over := time.After(most)
 	for _, h := range all {
-		for heard := false; !heard; {
+		for acked := false; !acked; {
 			select {
 			case said := <-h.acks:
-				heard = said == line
+				acked = said == line
 			case <-h.ended:
-				heard = true
+				acked = true
 			case <-over:
 				return false
 			}
@@ -181,7 +185,8 @@ func (all apiPausers) release() {
 	}
 }
 
-// lineChannelWriter is a writer that sends each line to a channel, dropping it if the channel is full.
+// lineChannelWriter is a writer that sends each line to a channel, dropping it if the channel
+// is full.
 type lineChannelWriter struct {
 	mu   sync.Mutex
 	rest []byte
@@ -205,6 +210,7 @@ func (w *lineChannelWriter) Write(p []byte) (int, error) {
 	}
 }
 
+// MoveLeaderTimeout bounds one transfer of etcd leadership.
 const MoveLeaderTimeout = 10 * time.Second
 
 // TakeOut prepares a master for a restart of its API server or etcd that clients do not

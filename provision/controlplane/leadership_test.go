@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// TestHoldScript has the script itself hold a process of its own: as often as it is
-// told, and never longer than it may, whoever dies.
-func TestHoldScript(t *testing.T) {
+// The real script pauses a stand-in process on each request. It never exceeds the time limit,
+// even when it is killed.
+func TestPauseAPIServerScript(t *testing.T) {
 	t.Parallel()
 	const address, most = "192.0.2.77", 2 * time.Second
 	api := filepath.Join(t.TempDir(), "kube-apiserver")
@@ -38,7 +38,7 @@ func TestHoldScript(t *testing.T) {
 		}
 		return bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')'):], []byte(") T"))
 	}
-	// A process that is told stands a moment later.
+	// Signals take effect asynchronously.
 	becomes := func(want bool, most time.Duration, after string) {
 		t.Helper()
 		for end := time.Now().Add(most); stopped() != want; time.Sleep(time.Millisecond) {
@@ -86,7 +86,7 @@ func TestHoldScript(t *testing.T) {
 		s := begin(address)
 		says(s, "ready")
 		if stopped() {
-			t.Fatal("stopped before a word")
+			t.Fatal("paused before any request")
 		}
 		tell(s, "hold 1", true)
 		return s
@@ -98,7 +98,7 @@ func TestHoldScript(t *testing.T) {
 	tell(s, "hold 2", true)
 	time.Sleep(most * 3 / 4)
 	if !stopped() {
-		t.Error("the limit of the first time cut the second short")
+		t.Error("the first pause's time limit ended the second pause")
 	}
 	s.in.Close()
 	if err := s.Wait(); err != nil {
@@ -107,7 +107,7 @@ func TestHoldScript(t *testing.T) {
 	becomes(false, most/2, "the end of its input")
 
 	s = hold()
-	becomes(false, 2*most, "its time is over")
+	becomes(false, 2*most, "the time limit")
 	s.in.Close()
 	if err := s.Wait(); err != nil {
 		t.Error(err)
@@ -117,13 +117,13 @@ func TestHoldScript(t *testing.T) {
 	if err := syscall.Kill(-s.Process.Pid, syscall.SIGKILL); err != nil {
 		t.Error(err)
 	}
-	becomes(false, 2*most, "the script was killed, all of it")
+	becomes(false, 2*most, "the script's process group was killed")
 	s.in.Close()
 	_ = s.Wait()
 
 	s = begin("192.0.2.78")
 	if s.lines.Scan() || stopped() {
-		t.Errorf("nothing to hold: it says %q, stopped: %v", s.lines.Text(), stopped())
+		t.Errorf("nothing to pause: it says %q, stopped: %v", s.lines.Text(), stopped())
 	}
 	if err := s.Wait(); err != nil {
 		t.Error(err)

@@ -29,10 +29,9 @@ stop_etcd() {
 
 var sleepOnePoll = fmt.Sprint("sleep ", timing.ExitPoll.Seconds())
 
-// StopComponentsScript stops the kubelet and the four static pods; an exit trap restarts the kubelet.
-// $api and $etcd are arguments that identify this host's API server and etcd. $grace
-// limits the API server's graceful shutdown, in timing.Polls. Use 0 if it has no
-// clients.
+// StopComponentsScript stops the kubelet and the four static pods; an exit trap restarts the
+// kubelet. $api and $etcd are arguments that identify this host's API server and etcd. $grace
+// limits the API server's graceful shutdown, in timing.Polls. Use 0 if it has no clients.
 //
 // It releases the controller manager's and scheduler's leases, which they keep on exit.
 // Failover then takes 2 s instead of 15 s, during which Services would miss pod changes.
@@ -76,10 +75,11 @@ for _ in $(seq ` + timing.Polls(timing.APIServerExit) + `); do
 done
 `
 
+// StepGracefulShutdown names the detached step that runs GracefulShutdownScript.
 const StepGracefulShutdown = "apiserver-goodbye"
 
-// StartKubeletAfterFailure starts the kubelet if err comes from a failed step. A step that stopped the kubelet
-// and was then killed cannot restart it.
+// StartKubeletAfterFailure starts the kubelet if err comes from a failed step. A step that
+// stopped the kubelet and was then killed cannot restart it.
 func StartKubeletAfterFailure(ctx context.Context, h host.Host, err error) error {
 	var ended *kubehost.StepError
 	if !errors.As(err, &ended) { // a step that is still running restarts the kubelet itself

@@ -117,21 +117,21 @@ func answeringBackends(ctx context.Context, s *session.Session, h host.Reader, t
 	if err != nil {
 		return nil, err
 	}
-	byPrint, err := servingCertificates(ctx, s)
+	byFingerprint, err := servingCertificates(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	answered := map[string]bool{}
 	for range tries {
-		print, err := ServedFingerprint(ctx, h, s.Endpoint(), ca)
+		served, err := ServedFingerprint(ctx, h, s.Endpoint(), ca)
 		if err != nil {
 			return nil, err
 		}
-		name, known := byPrint[print]
+		name, known := byFingerprint[served]
 		if !known {
-			return nil, fmt.Errorf("a backend that is not a master in the inventory answers at %s: certificate %s", s.Endpoint(), print)
+			return nil, fmt.Errorf("a backend that is not a master in the inventory answers at %s: certificate %s", s.Endpoint(), served)
 		}
-		if answered[name] = true; len(answered) == len(byPrint) {
+		if answered[name] = true; len(answered) == len(byFingerprint) {
 			break
 		}
 	}

@@ -56,15 +56,15 @@ func probeExternalBalancer(ctx context.Context, s *session.Session) (bad *Balanc
 	if err != nil {
 		return nil, false, err
 	}
-	sights, err := probeEndpoint(ctx, s, s.Connected(s.Cluster.Nodes()), len(serving))
+	probes, err := probeEndpoint(ctx, s, s.Connected(s.Cluster.Nodes()), len(serving))
 	if err != nil {
 		return nil, false, err
 	}
-	found := balancerFaults(sights, serving)
+	found := balancerFaults(probes, serving)
 	if len(found) == 0 {
 		return nil, false, nil
 	}
-	definite = slices.ContainsFunc(sights, func(s endpointProbe) bool { return len(s.unexpected) > 0 })
+	definite = slices.ContainsFunc(probes, func(s endpointProbe) bool { return len(s.unexpected) > 0 })
 	return &BalancerError{s.Endpoint(), found}, definite, nil
 }
 
@@ -113,13 +113,13 @@ func servingMasters(ctx context.Context, s *session.Session) ([]string, error) {
 
 // balancerFaults turns the hosts' probe results into one sentence per balancer fault. serving lists
 // the masters that should have answered.
-func balancerFaults(sights []endpointProbe, serving []string) []string {
+func balancerFaults(probes []endpointProbe, serving []string) []string {
 	var found []string
-	met, failed := map[string]bool{}, 0
+	reached, failed := map[string]bool{}, 0
 	others, hosts := map[string]int{}, map[string][]string{} // by unexpected responder
-	for _, s := range sights {
+	for _, s := range probes {
 		for name := range s.answers {
-			met[name] = true
+			reached[name] = true
 		}
 		for what, n := range s.unexpected {
 			others[what] += n
@@ -130,17 +130,17 @@ func balancerFaults(sights []endpointProbe, serving []string) []string {
 	for _, what := range slices.Sorted(maps.Keys(others)) {
 		found = append(found, fmt.Sprintf("from %s: %d connections reach %s", strings.Join(hosts[what], ", "), others[what], what))
 	}
-	if len(met) == 0 && len(found) == 0 {
+	if len(reached) == 0 && len(found) == 0 {
 		return []string{fmt.Sprintf("no host reaches an API server there (%s), though %s runs: add port 6443 of every master to its backends, and check its health checks and the network path",
-			sights[0].lastFailure, strings.Join(serving, ", "))}
+			probes[0].lastFailure, strings.Join(serving, ", "))}
 	}
-	for _, s := range sights {
+	for _, s := range probes {
 		if s.failures > 0 {
-			found = append(found, s.describeFailures(met, serving))
+			found = append(found, s.describeFailures(reached, serving))
 		}
 	}
 	for _, name := range serving {
-		if !met[name] && failed == 0 {
+		if !reached[name] && failed == 0 {
 			found = append(found, "no connection reaches "+name+", although its API server is ready: add it to the backends, or look at its health check")
 		}
 	}
@@ -148,10 +148,10 @@ func balancerFaults(sights []endpointProbe, serving []string) []string {
 }
 
 // describeFailures describes a host's failed connections and their likely cause.
-func (s endpointProbe) describeFailures(met map[string]bool, serving []string) string {
+func (s endpointProbe) describeFailures(reached map[string]bool, serving []string) string {
 	count := fmt.Sprintf("%s: %d of %d connections failed (%s)", s.from, s.failures, s.tries(), s.lastFailure)
 	switch own := slices.Contains(serving, s.from); {
-	case own && s.answers[s.from] == 0 && met[s.from]:
+	case own && s.answers[s.from] == 0 && reached[s.from]:
 		return count + ", and it never reaches itself, although other hosts reach it: the balancer cannot hairpin; have it connect from an address of its own (source NAT), not from the client's"
 	case len(s.answers) == 0:
 		return count + ": check the network path and the balancer's access rules"

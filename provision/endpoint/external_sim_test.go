@@ -29,15 +29,15 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// externally is the test's cluster behind a balancer of the user's own.
-func externally(t *testing.T) *inventory.Cluster {
+// externallyBalanced returns the test cluster behind an external balancer.
+func externallyBalanced() *inventory.Cluster {
 	c := clusters.BalancedOnMasters(clusters.Prod())
 	c.Spec.LoadBalancer = inventory.LoadBalancer{Mode: inventory.BalancerExternal}
 	c.Spec.Endpoint.Port = 6443
 	return c
 }
 
-// servedBy is a server's certificate that a CA of the tests has issued for an address.
+// servedBy returns a serving certificate for address, issued by ca.
 func servedBy(t *testing.T, ca *pki.CASet, address string) *tls.Certificate {
 	t.Helper()
 	pem := map[string][]byte{}
@@ -65,11 +65,10 @@ func servedBy(t *testing.T, ca *pki.CASet, address string) *tls.Certificate {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// TestExternalBalancerIsCheckedBeforeAnybodyJoins has a running cluster grow
-// through balancers that are not fit for it: nothing is changed.
-func TestExternalBalancerIsCheckedBeforeAnybodyJoins(t *testing.T) {
+// Adding masters through a broken balancer fails before it changes anything.
+func TestExternalBalancerIsCheckedBeforeJoins(t *testing.T) {
 	t.Parallel()
-	c, dirs := externally(t), scenario.BaseDirs(t)
+	c, dirs := externallyBalanced(), scenario.BaseDirs(t)
 	sets, err := casets.Pair()
 	if err != nil {
 		t.Fatal(err)
@@ -80,10 +79,26 @@ func TestExternalBalancerIsCheckedBeforeAnybodyJoins(t *testing.T) {
 		outside sim.Outside
 		want    string
 	}{
-		{"a stale backend of another CA", sim.Outside{Other: servedBy(t, sets[1], c.Spec.Endpoint.Host)}, "not this cluster's CA: a stale backend"},
-		{"a stale backend of another CA, for another name", sim.Outside{Other: servedBy(t, sets[1], "198.51.100.99")}, "not this cluster's CA: a stale backend"},
-		{"a server of this CA that is no master", sim.Outside{Other: servedBy(t, sets[0], c.Spec.Endpoint.Host)}, "not a master in the inventory"},
-		{"a certificate without the endpoint's name", sim.Outside{Other: servedBy(t, sets[0], "198.51.100.99")}, "not valid for 198.51.100.100 but for 198.51.100.99"},
+		{
+			"a stale backend of another CA",
+			sim.Outside{Other: servedBy(t, sets[1], c.Spec.Endpoint.Host)},
+			"not this cluster's CA: a stale backend",
+		},
+		{
+			"a stale backend of another CA, for another name",
+			sim.Outside{Other: servedBy(t, sets[1], "198.51.100.99")},
+			"not this cluster's CA: a stale backend",
+		},
+		{
+			"a server of this CA that is not a master",
+			sim.Outside{Other: servedBy(t, sets[0], c.Spec.Endpoint.Host)},
+			"not a master in the inventory",
+		},
+		{
+			"a certificate without the endpoint's name",
+			sim.Outside{Other: servedBy(t, sets[0], "198.51.100.99")},
+			"not valid for 198.51.100.100 but for 198.51.100.99",
+		},
 		{"no hairpin", sim.Outside{NoHairpin: true}, "cp-1: 3 of "},
 		{"a master that is not among the backends", sim.Outside{Without: "cp-2"}, "no connection reaches cp-2"},
 	}
@@ -96,8 +111,8 @@ func TestExternalBalancerIsCheckedBeforeAnybodyJoins(t *testing.T) {
 			w.Begin(t.Context(), nil)
 			before := w.Snapshot(nil)
 			_, err := scenario.ApplyAll(t.Context(), w, five, dirs[1], nil, nil)
-			var unfit *endpoint.BalancerError
-			if !errors.As(err, &unfit) || !strings.Contains(err.Error(), row.want) {
+			var broken *endpoint.BalancerError
+			if !errors.As(err, &broken) || !strings.Contains(err.Error(), row.want) {
 				t.Errorf("%s: %v, wanted %q", row.name, err, row.want)
 			}
 			if diff := cmp.Diff(before, w.Snapshot(nil)); diff != "" {
@@ -112,12 +127,11 @@ func TestExternalBalancerIsCheckedBeforeAnybodyJoins(t *testing.T) {
 	})
 }
 
-// TestExternalBalancerOfANewCluster is found out before anything is changed
-// where somebody else answers, and before the first join where it takes an API
-// server to tell.
+// Preflight finds a stale backend before any change. Faults that only show with a running API
+// server are found before the first join.
 func TestExternalBalancerOfANewCluster(t *testing.T) {
 	t.Parallel()
-	c, dirs := externally(t), scenario.BaseDirs(t)
+	c, dirs := externallyBalanced(), scenario.BaseDirs(t)
 	sets, err := casets.Pair()
 	if err != nil {
 		t.Fatal(err)
@@ -136,8 +150,8 @@ func TestExternalBalancerOfANewCluster(t *testing.T) {
 		}
 		w.Outside = &sim.Outside{NoHairpin: true}
 		_, err = scenario.ApplyAll(context.Background(), w, c, dirs[0], nil, nil)
-		var unfit *endpoint.BalancerError
-		if !errors.As(err, &unfit) || !strings.Contains(err.Error(), "cp-1: 3 of 3 connections failed") {
+		var broken *endpoint.BalancerError
+		if !errors.As(err, &broken) || !strings.Contains(err.Error(), "cp-1: 3 of 3 connections failed") {
 			t.Errorf("no hairpin: %v", err)
 		}
 		if diff := cmp.Diff([]string{"cp-1 voter"}, w.Votes()); diff != "" {

@@ -55,11 +55,11 @@ func probeEndpoint(ctx context.Context, s *session.Session, from []inventory.Hos
 	if err != nil {
 		return nil, err
 	}
-	byPrint, err := servingCertificates(ctx, s)
+	byFingerprint, err := servingCertificates(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	sights := make([]endpointProbe, len(from))
+	probes := make([]endpointProbe, len(from))
 	at := map[string]int{}
 	for i, ih := range from {
 		at[ih.Name] = i
@@ -71,15 +71,15 @@ func probeEndpoint(ctx context.Context, s *session.Session, from []inventory.Hos
 			if seen.failures == maxProbeFailures || !Stagger(ctx) {
 				break
 			}
-			seen.add(handshakeEndpoint(ctx, h, s.Endpoint(), ca, byPrint))
+			seen.add(handshakeEndpoint(ctx, h, s.Endpoint(), ca, byFingerprint))
 		}
-		sights[at[ih.Name]] = seen
+		probes[at[ih.Name]] = seen
 		return nil
 	})
 	if err == nil {
 		err = ctx.Err() // a cancelled probe is not a result
 	}
-	return sights, err
+	return probes, err
 }
 
 // handshakeResult is the result of one connection: the master that served it, the problem with
@@ -99,28 +99,29 @@ func (s *endpointProbe) add(e handshakeResult) {
 }
 
 // handshakeEndpoint makes one TLS handshake with the endpoint.
-func handshakeEndpoint(ctx context.Context, d kube.Dialer, endpoint string, ca *x509.CertPool, byPrint map[string]string) handshakeResult {
+func handshakeEndpoint(ctx context.Context, d kube.Dialer, endpoint string, ca *x509.CertPool, byFingerprint map[string]string) handshakeResult {
 	ctx, cancel := context.WithTimeout(ctx, endpointProbeTimeout)
 	defer cancel()
-	print, err := ServedFingerprint(ctx, d, endpoint, ca)
+	served, err := ServedFingerprint(ctx, d, endpoint, ca)
 	if err == nil {
-		if name := byPrint[print]; name != "" {
+		if name := byFingerprint[served]; name != "" {
 			return handshakeResult{master: name}
 		}
-		return handshakeResult{other: fmt.Sprintf("a server with a certificate of this cluster that is not a master in the inventory (SHA-256 %.12s): remove it from the backends", print)}
+		return handshakeResult{other: fmt.Sprintf("a server with a certificate of this cluster that is not a master in the inventory (SHA-256 %.12s): remove it from the backends", served)}
 	}
 	var refused *tls.CertificateVerificationError
 	if !errors.As(err, &refused) || len(refused.UnverifiedCertificates) == 0 {
 		return handshakeResult{silence: Describe(err)}
 	}
-	return handshakeResult{other: explainCertificateError(err, refused.UnverifiedCertificates[0], ca, byPrint)}
+	return handshakeResult{other: explainCertificateError(err, refused.UnverifiedCertificates[0], ca, byFingerprint)}
 }
 
-// explainCertificateError explains why a certificate was rejected and what to do. A foreign CA matters
-// more than a missing name, but TLS checks the name first, so this checks the CA again.
-func explainCertificateError(err error, shown *x509.Certificate, ca *x509.CertPool, byPrint map[string]string) string {
+// explainCertificateError explains why a certificate was rejected and what to do. A foreign
+// CA matters more than a missing name, but TLS checks the name first, so this checks the CA
+// again.
+func explainCertificateError(err error, shown *x509.Certificate, ca *x509.CertPool, byFingerprint map[string]string) string {
 	whose := fmt.Sprintf("a server with a certificate of %q", shown.Subject.CommonName)
-	if name := byPrint[fingerprint(shown.Raw)]; name != "" {
+	if name := byFingerprint[fingerprint(shown.Raw)]; name != "" {
 		whose = name
 	}
 	var name x509.HostnameError
@@ -146,6 +147,7 @@ func explainCertificateError(err error, shown *x509.Certificate, ca *x509.CertPo
 // Stagger pauses for a random moment; false when ctx ended first.
 func Stagger(ctx context.Context) bool { return phase.Pause(ctx, rand.N(30*time.Millisecond)) }
 
+// Describe returns the text of a connection error, with one wording for all timeouts.
 func Describe(err error) string {
 	var timeout net.Error
 	if errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded) {

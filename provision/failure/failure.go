@@ -11,6 +11,10 @@ import (
 // ConflictError reports that the inventory conflicts with the cluster on the hosts.
 type ConflictError struct{ What, Why, Run string }
 
+func (e *ConflictError) Error() string {
+	return e.What + "\nwhy: " + e.Why + "\nrun: " + e.Run
+}
+
 // OnHost prefixes err with the host's name, unless it already starts with it.
 func OnHost(name string, err error) error {
 	if err == nil || strings.HasPrefix(err.Error(), name+": ") {
@@ -31,8 +35,4 @@ func Flatten(errs ...error) []error {
 		}
 	}
 	return out
-}
-
-func (e *ConflictError) Error() string {
-	return e.What + "\nwhy: " + e.Why + "\nrun: " + e.Run
 }

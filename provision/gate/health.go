@@ -31,8 +31,8 @@ func ComponentsRunning(s *session.Session, ih inventory.Host) phase.Check {
 	}}
 }
 
-// ComponentsHealthy extends ComponentsRunning by calling the four pods' health endpoints directly. The
-// kubelet's own probes can lag by up to 20 s.
+// ComponentsHealthy extends ComponentsRunning by calling the four pods' health endpoints
+// directly. The kubelet's own probes can lag by up to 20 s.
 func ComponentsHealthy(s *session.Session, ih inventory.Host) phase.Check {
 	runs := ComponentsRunning(s, ih)
 	return phase.Check{Name: runs.Name, Run: func(ctx context.Context) error {

@@ -15,8 +15,8 @@ func LeadersElected(s *session.Session) phase.Check {
 	return LeadersRenewedWithin(s, timing.LeaseStale)
 }
 
-// LeadersRenewedWithin checks for live leaders, since a dead one still holds its lease. Each must have
-// renewed within the given time or, in case of clock skew, between two polls.
+// LeadersRenewedWithin checks for live leaders, since a dead one still holds its lease. Each
+// must have renewed within the given time or, in case of clock skew, between two polls.
 func LeadersRenewedWithin(s *session.Session, within time.Duration) phase.Check {
 	renewed := map[string]time.Time{} // renewal times at the first poll
 	return phase.Check{Name: "controller-manager and scheduler to have leaders", Run: func(ctx context.Context) error {

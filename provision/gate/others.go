@@ -18,8 +18,8 @@ func OtherMastersHealthy(s *session.Session, ih inventory.Host) phase.Check {
 }
 
 // OtherMastersHealthyDuring checks that quorum holds during op, and that every other master
-// passes whole.
-func OtherMastersHealthyDuring(s *session.Session, op quorum.Operation, want quorum.Want, whole func(inventory.Host) phase.Check) phase.Check {
+// passes healthy.
+func OtherMastersHealthyDuring(s *session.Session, op quorum.Operation, want quorum.Want, healthy func(inventory.Host) phase.Check) phase.Check {
 	return phase.Check{Name: "the masters other than " + op.Host + " to be healthy", Run: func(ctx context.Context) error {
 		want := want
 		want.Op, want.Watch = &op, ReportWaiting(ctx)
@@ -30,7 +30,7 @@ func OtherMastersHealthyDuring(s *session.Session, op quorum.Operation, want quo
 			if other.Name == op.Host {
 				continue
 			}
-			if err := whole(other).Run(ctx); err != nil {
+			if err := healthy(other).Run(ctx); err != nil {
 				return err
 			}
 		}

@@ -27,6 +27,7 @@ func QuorumWhileJoining(s *session.Session, title string, voters ...inventory.Ho
 	return QuorumWith(s, quorum.Want{What: title, AllHealthy: true, Learners: quorum.AnyLearners}, voters...)
 }
 
+// QuorumWith waits until want holds and the given hosts are voters. It prints the member table.
 func QuorumWith(s *session.Session, want quorum.Want, voters ...inventory.Host) phase.Check {
 	return phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
 		want := want
@@ -52,7 +53,7 @@ func AllMastersVote(s *session.Session) phase.Check {
 }
 
 // Allow checks quorum afresh, predicts the effect of op, and prints both. It returns an
-// *etcd.QuorumError if op is unsafe.
+// *quorum.Error if op is unsafe.
 func Allow(ctx context.Context, s *session.Session, op quorum.Operation, budget time.Duration) (quorum.Verdict, error) {
 	return AllowWith(ctx, s, op, quorum.Want{}, budget)
 }
@@ -83,6 +84,7 @@ func ReportWaiting(ctx context.Context) func(quorum.Verdict, string) {
 	}
 }
 
+// ReportVerdict prints the member table, and the decision unless d is nil.
 func ReportVerdict(ctx context.Context, v quorum.Verdict, title string, d *quorum.Decision) {
 	v.Title = title
 	var text strings.Builder

@@ -61,7 +61,7 @@ exit 0
 // List lists the operations recorded on reachable masters, newest first. It fails only
 // if no master answers.
 func List(ctx context.Context, s *session.Session) ([]Operation, error) {
-	heard := newMergedJournals()
+	journals := newMergedJournals()
 	err := queryMasters(ctx, s, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		out, err := h.Query(ctx, "sh", "-c", JournalsScript, "ha-install-journals", host.JournalDir)
 		if err != nil {
@@ -71,19 +71,19 @@ func List(ctx context.Context, s *session.Session) ([]Operation, error) {
 		for line := range bytes.Lines(out) {
 			if name, ok := bytes.CutPrefix(line, []byte("= ")); ok {
 				id = string(bytes.TrimSpace(name))
-				heard.addJournal(ih.Name, id)
+				journals.addJournal(ih.Name, id)
 				continue
 			}
-			heard.addLine(id, line)
+			journals.addLine(id, line)
 		}
-		return heard.readLockHolder(ctx, h)
+		return journals.readLockHolder(ctx, h)
 	})
 	if err != nil {
 		return nil, err
 	}
 	var all []Operation
-	for id := range heard.entries {
-		all = append(all, heard.summary(id))
+	for id := range journals.entries {
+		all = append(all, journals.summary(id))
 	}
 	slices.SortFunc(all, func(a, b Operation) int {
 		return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), b.Began.Compare(a.Began), cmp.Compare(b.ID, a.ID))
@@ -101,7 +101,7 @@ func Show(ctx context.Context, s *session.Session, id string) (Operation, error)
 	if !operationID.MatchString(id) {
 		return Operation{}, fmt.Errorf("%q is not an operation ID; ha-install history INVENTORY lists them", id)
 	}
-	heard := newMergedJournals()
+	journals := newMergedJournals()
 	err := queryMasters(ctx, s, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		text, err := h.ReadFile(ctx, host.JournalDir+"/"+id+".jsonl")
 		if errors.Is(err, fs.ErrNotExist) {
@@ -110,20 +110,20 @@ func Show(ctx context.Context, s *session.Session, id string) (Operation, error)
 		if err != nil {
 			return err
 		}
-		heard.addJournal(ih.Name, id)
+		journals.addJournal(ih.Name, id)
 		for line := range bytes.Lines(text) {
-			heard.addLine(id, line)
+			journals.addLine(id, line)
 		}
-		return heard.readLockHolder(ctx, h)
+		return journals.readLockHolder(ctx, h)
 	})
 	if err != nil {
 		return Operation{}, err
 	}
-	if heard.entries[id] == nil {
+	if journals.entries[id] == nil {
 		return Operation{}, fmt.Errorf("%s: %w", id, ErrNoOperation)
 	}
-	p := heard.summary(id)
-	p.Entries = heard.ordered(id)
+	p := journals.summary(id)
+	p.Entries = journals.ordered(id)
 	return p, nil
 }
 
@@ -200,8 +200,8 @@ func (g *mergedJournals) summary(id string) Operation {
 	return p
 }
 
-// summarizeEntries summarizes an operation's entries. Without an end entry, the operation is running
-// if it holds the lock. Otherwise its process died or lost contact with every master.
+// summarizeEntries summarizes an operation's entries. Without an end entry, the operation is
+// running if it holds the lock. Otherwise its process died or lost contact with every master.
 func summarizeEntries(entries []session.Entry, holds bool) Operation {
 	p := Operation{Result: session.ResultBrokeOff}
 	if holds {

@@ -23,35 +23,35 @@ import (
 
 func historyOf(t *testing.T, w *sim.World, c *inventory.Cluster, down ...string) []history.Operation {
 	t.Helper()
-	site := session.Connect(w.Begin(context.Background(), nil), c, "", func(ctx context.Context, c *inventory.Cluster, h inventory.Host, dir string) (host.Host, error) {
+	s := session.Connect(w.Begin(context.Background(), nil), c, "", func(ctx context.Context, c *inventory.Cluster, h inventory.Host, dir string) (host.Host, error) {
 		if slices.Contains(down, h.Name) {
 			return nil, &host.UnreachableError{Host: h.Name, Err: context.DeadlineExceeded}
 		}
 		return w.Dial(ctx, c, h, dir)
 	})
-	defer site.Close()
-	site.SetReadOnly()
-	all, err := history.List(context.Background(), site)
+	defer s.Close()
+	s.SetReadOnly()
+	all, err := history.List(context.Background(), s)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return all
 }
 
-func TestHistoryTellsOfOperationsThatEndedAndOfOnesThatDidNot(t *testing.T) {
+func TestListShowsFinishedAndInterruptedOperations(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)
 	if all := historyOf(t, w, c); len(all) != 0 {
-		t.Errorf("bare hosts know of %v", all)
+		t.Errorf("bare hosts list %v", all)
 	}
 	dies := sim.Cut{Host: "cp-1", Name: "systemctl daemon-reload", Nth: 1, When: sim.After, Fault: sim.Dies}
 	if _, err := scenario.ApplyAll(context.Background(), w, c, dirs[0], &dies, nil); err == nil {
-		t.Fatal("it was to die")
+		t.Fatal("the killed run succeeded")
 	}
 	w.Host("cp-2").StepFails = controlplane.StepStart + "-1"
 	if _, err := scenario.ApplyAll(context.Background(), w, c, dirs[0], nil, nil); err == nil {
-		t.Fatal("it was to fail")
+		t.Fatal("the run with a failing step succeeded")
 	}
 	scenario.Running(t, w, c, dirs[0])
 	for _, down := range [][]string{nil, {"cp-1"}, {"cp-2", "cp-3"}} {
@@ -75,24 +75,23 @@ func TestHistoryTellsOfOperationsThatEndedAndOfOnesThatDidNot(t *testing.T) {
 	}
 }
 
-// TestHistoryOfOne has all that was said, kubeadm's output too, and no secret.
-func TestHistoryOfOne(t *testing.T) {
+func TestShowHasAllEventsAndNoSecrets(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)
-	var said []phase.Event
-	if _, err := scenario.ApplyAll(context.Background(), w, c, dirs[0], nil, func(e phase.Event) { said = append(said, e) }); err != nil {
+	var events []phase.Event
+	if _, err := scenario.ApplyAll(context.Background(), w, c, dirs[0], nil, func(e phase.Event) { events = append(events, e) }); err != nil {
 		t.Fatal(err)
 	}
 	id := historyOf(t, w, c)[0].ID
-	site := session.Connect(w.Begin(context.Background(), nil), c, "", w.Dial)
-	defer site.Close()
-	p, err := history.Show(context.Background(), site, id)
+	s := session.Connect(w.Begin(context.Background(), nil), c, "", w.Dial)
+	defer s.Close()
+	p, err := history.Show(context.Background(), s, id)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want, got := map[string]int{}, map[string]int{}
-	for _, e := range said {
+	for _, e := range events {
 		if e.Kind == phase.Started || e.Kind == phase.Finished || e.Kind == phase.Notice || e.Kind == phase.Output {
 			want[string(e.Kind)+" "+e.Host+" "+e.Phase]++
 		}
@@ -106,7 +105,7 @@ func TestHistoryOfOne(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("the journal differs from what was said (-said +journal):\n%s", diff)
+		t.Errorf("the journal differs from the events (-events +journal):\n%s", diff)
 	}
 	text, err := json.Marshal(p)
 	if err != nil {
@@ -117,15 +116,15 @@ func TestHistoryOfOne(t *testing.T) {
 			t.Errorf("the journal holds a secret, %.12s...", secret)
 		}
 	}
-	if _, err := history.Show(context.Background(), site, "20200101t000000z-aaaaaa"); err == nil || !strings.Contains(err.Error(), history.ErrNoOperation.Error()) {
-		t.Errorf("one that never was: %v", err)
+	if _, err := history.Show(context.Background(), s, "20200101t000000z-aaaaaa"); err == nil || !strings.Contains(err.Error(), history.ErrNoOperation.Error()) {
+		t.Errorf("unknown operation: %v", err)
 	}
-	if _, err := history.Show(context.Background(), site, "../lock/holder"); err == nil {
-		t.Error("an ID leads out of the directory")
+	if _, err := history.Show(context.Background(), s, "../lock/holder"); err == nil {
+		t.Error("accepted an ID that leaves the journal directory")
 	}
 }
 
-// secretsIn are long lines of every key and secret on the hosts.
+// secretsIn returns the long lines of every key and secret on the masters.
 func secretsIn(w *sim.World, c *inventory.Cluster) []string {
 	var found []string
 	for _, ih := range c.ControlPlanes() {

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 )
 
-func TestWhatAJournalTells(t *testing.T) {
+func TestSummarizeEntries(t *testing.T) {
 	began := time.Date(2026, 11, 22, 14, 0, 0, 0, time.UTC)
 	at := func(n int, kind phase.EventKind, host, name string) session.Entry {
 		return session.Entry{N: n, Event: phase.Event{Time: began.Add(time.Duration(n) * time.Second), Kind: kind, Host: host, Phase: name}}
@@ -25,13 +25,21 @@ func TestWhatAJournalTells(t *testing.T) {
 		holds   bool
 		want    string
 	}{
-		{"nothing but its name: it died at once", nil, false, "broke off|0|"},
-		{"an end says how it ended", []session.Entry{begin, at(2, phase.Started, "cp-2", "join"), end}, false, "failed|4|cp-2: join"},
-		{"an end counts, even while the lock is not given back yet", []session.Entry{begin, end}, true, "failed|4|cp-2: join"},
-		{"no end, and it holds the lock: it runs", []session.Entry{begin, at(2, phase.Started, "cp-1", "init")}, true, "running|0|cp-1: init"},
-		{"no end, and it does not hold the lock: it broke off where it was", []session.Entry{begin, at(2, phase.Started, "cp-1", "software"),
+		{"empty journal: the process died at once", nil, false, "broke off|0|"},
+		{"the end entry gives the result", []session.Entry{begin, at(2, phase.Started, "cp-2", "join"), end}, false, "failed|4|cp-2: join"},
+		{"the end entry counts even while the lock is held", []session.Entry{begin, end}, true, "failed|4|cp-2: join"},
+		{
+			"no end, and it holds the lock: it runs",
+			[]session.Entry{begin, at(2, phase.Started, "cp-1", "init")}, true,
+			"running|0|cp-1: init",
+		},
+		{"no end and no lock: interrupted in its open phases", []session.Entry{begin, at(2, phase.Started, "cp-1", "software"),
 			at(3, phase.Started, "cp-2", "software"), at(4, phase.Finished, "cp-1", "software")}, false, "broke off|1|cp-2: software"},
-		{"no end after a failure", []session.Entry{begin, at(2, phase.Started, "cp-2", "join"), at(3, phase.Failed, "cp-2", "join")}, false, "broke off|0|cp-2: join"},
+		{
+			"no end after a failure",
+			[]session.Entry{begin, at(2, phase.Started, "cp-2", "join"), at(3, phase.Failed, "cp-2", "join")},
+			false, "broke off|0|cp-2: join",
+		},
 	} {
 		p := summarizeEntries(row.entries, row.holds)
 		if got := fmt.Sprintf("%s|%d|%s", p.Result, p.Changed, p.Where()); got != row.want {

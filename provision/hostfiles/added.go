@@ -8,9 +8,6 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Files are judged by what they serve, not by comparing them with a template:
-// those of an earlier release or inventory, or with a tuned timeout, are still ours.
-
 // statement is a line of configuration without its comment; it has at least one word.
 type statement struct {
 	line  int
@@ -38,6 +35,8 @@ func statements(content []byte) []statement {
 	return all
 }
 
+// Files are judged by what they serve, not by comparing them with a template:
+// those of an earlier release or inventory, or with a tuned timeout, are still ours.
 var (
 	haproxyServices = []string{"frontend", "backend", "listen", "peers", "program", "log-forward"}
 	ourProxies      = []string{"frontend " + templates.HAProxyBackend, "backend " + templates.HAProxyBackend, "frontend health"}

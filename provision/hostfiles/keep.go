@@ -1,5 +1,3 @@
-// Package hostfiles protects what other people have put on a host. It copies
-// files before they are replaced, and tells our balancer configuration from theirs.
 package hostfiles
 
 import (
@@ -34,10 +32,10 @@ type Runner interface {
 	Run(context.Context, host.Command) ([]byte, error)
 }
 
-// Keep copies a file or directory to KeptDir and returns the copy's path. A file's
+// keep copies a file or directory to KeptDir and returns the copy's path. A file's
 // copy is named by its content, so a repeated run makes no second one. A
 // directory's is named by its modification time.
-func Keep(ctx context.Context, h Runner, path string, info host.FileInfo) (string, error) {
+func keep(ctx context.Context, h Runner, path string, info host.FileInfo) (string, error) {
 	version := info.Sum
 	if info.Mode.IsDir() {
 		version = strconv.FormatInt(info.MTime.Unix(), 10)

@@ -15,34 +15,34 @@ import (
 // PendingFile is the path of a phase's pending-reload record, which lists changed files until
 // their daemons have reloaded. Without it, a run interrupted before the reload would look
 // finished while the old configuration is still in effect.
-func PendingFile(phase string) string { return path.Join(layout.StateDir, "owed", phase) }
+func PendingFile(phaseName string) string { return path.Join(layout.StateDir, "owed", phaseName) }
 
 // Pending returns the paths that differ, plus those with a reload pending from an earlier run.
-func Pending(ctx context.Context, h host.Reader, phase string, files []host.File) ([]string, error) {
+func Pending(ctx context.Context, h host.Reader, phaseName string, files []host.File) ([]string, error) {
 	differ, err := Differing(ctx, h, files)
 	if err != nil {
 		return nil, err
 	}
-	owed, err := h.ReadFile(ctx, PendingFile(phase))
+	pending, err := h.ReadFile(ctx, PendingFile(phaseName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return differ, nil
 	}
-	return append(differ, strings.Fields(string(owed))...), err
+	return append(differ, strings.Fields(string(pending))...), err
 }
 
 // MarkPending records a pending reload for the files about to change and for others. It returns
 // the recorded list.
-func MarkPending(ctx context.Context, h host.Host, phase string, files []host.File, others ...string) ([]string, error) {
-	changed, err := Pending(ctx, h, phase, files)
+func MarkPending(ctx context.Context, h host.Host, phaseName string, files []host.File, others ...string) ([]string, error) {
+	changed, err := Pending(ctx, h, phaseName, files)
 	if err != nil {
 		return nil, err
 	}
 	changed = append(changed, others...)
-	_, err = h.Upload(ctx, host.File{Path: PendingFile(phase), Mode: 0o600, Content: []byte(strings.Join(changed, "\n"))})
+	_, err = h.Upload(ctx, host.File{Path: PendingFile(phaseName), Mode: 0o600, Content: []byte(strings.Join(changed, "\n"))})
 	return changed, err
 }
 
 // Activate runs the reload commands, then deletes the pending-reload record.
-func Activate(ctx context.Context, h host.Host, phase string, commands ...[]string) error {
-	return system.RunAll(ctx, h, append(commands, []string{"rm", "-f", PendingFile(phase)})...)
+func Activate(ctx context.Context, h host.Host, phaseName string, commands ...[]string) error {
+	return system.RunAll(ctx, h, append(commands, []string{"rm", "-f", PendingFile(phaseName)})...)
 }

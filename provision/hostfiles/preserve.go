@@ -33,7 +33,7 @@ func KeepReplaced(ctx context.Context, h host.Host, files []host.File) error {
 	}
 	for _, f := range files {
 		if at := seen[f.Path]; at.Sum != "" && at.Sum != Sum(f) {
-			kept, err := Keep(ctx, h, f.Path, at)
+			kept, err := keep(ctx, h, f.Path, at)
 			if err != nil {
 				return err
 			}
@@ -49,7 +49,7 @@ func KeepCopy(ctx context.Context, h host.Host, name string) error {
 	if at, ok := seen[name]; err != nil || !ok || !at.Mode.IsRegular() && !at.Mode.IsDir() {
 		return err
 	}
-	kept, err := Keep(ctx, h, name, seen[name])
+	kept, err := keep(ctx, h, name, seen[name])
 	if err == nil {
 		phase.Say(ctx, name+" is kept as "+kept)
 	}

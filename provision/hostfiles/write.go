@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
+// FromTemplates converts rendered files to files for upload.
 func FromTemplates(rendered []templates.File) []host.File {
 	files := make([]host.File, 0, len(rendered))
 	for _, f := range rendered {
@@ -49,6 +50,7 @@ func Sum(f host.File) string {
 	return hex.EncodeToString(digest[:])
 }
 
+// SumLocal returns the SHA-256, in hex, and the size in bytes of a file on this machine.
 func SumLocal(file string) (sum string, size int64, err error) {
 	f, err := os.Open(file)
 	if err != nil {

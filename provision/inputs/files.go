@@ -19,10 +19,10 @@ import (
 
 // CheckFiles checks the local files that the inventory names: bundle, CA files, manifests, SSH
 // keys and known hosts. wrong lists unusable files. absent lists missing ones, which may
-// exist on the machine that runs apply. Each issue points to its inventory field. Files
+// exist on the machine that runs apply. Each issue points to its inventory field. It
 // contacts no host.
 func CheckFiles(s *session.Session) (absent, wrong []inventory.Issue) {
-	f := &fileCheck{site: s}
+	f := &fileCheck{session: s}
 	f.bundle()
 	f.ca()
 	f.manifests()
@@ -34,13 +34,13 @@ func CheckFiles(s *session.Session) (absent, wrong []inventory.Issue) {
 }
 
 type fileCheck struct {
-	site          *session.Session
+	session       *session.Session
 	absent, wrong []inventory.Issue
 }
 
 // add records a problem with the file that field names.
 func (f *fileCheck) add(field string, err error, hint string) {
-	issue := f.site.Cluster.Issue(field, err.Error(), hint)
+	issue := f.session.Cluster.Issue(field, err.Error(), hint)
 	if errors.Is(err, fs.ErrNotExist) {
 		f.absent = append(f.absent, issue)
 	} else {
@@ -49,7 +49,7 @@ func (f *fileCheck) add(field string, err error, hint string) {
 }
 
 func (f *fileCheck) bundle() {
-	b, err := OpenBundle(f.site)
+	b, err := OpenBundle(f.session)
 	if err != nil {
 		f.add("spec.software.bundle", err, "want the path of a bundle; a relative one starts at the inventory's directory")
 	}
@@ -60,11 +60,11 @@ func (f *fileCheck) bundle() {
 
 func (f *fileCheck) ca() {
 	const field = "spec.pki.directory"
-	dir := f.site.Cluster.Spec.PKI.Directory
+	dir := f.session.Cluster.Spec.PKI.Directory
 	if dir == "" {
 		return
 	}
-	_, err := LoadProvidedCA(f.site)
+	_, err := LoadProvidedCA(f.session)
 	for _, err := range failure.Flatten(err) {
 		var missing *pki.MissingError
 		switch {
@@ -79,13 +79,13 @@ func (f *fileCheck) ca() {
 }
 
 func (f *fileCheck) manifests() {
-	cni := f.site.Cluster.Spec.Network.CNI
+	cni := f.session.Cluster.Spec.Network.CNI
 	if cni.Plugin != inventory.CNIManifests {
 		return
 	}
 	for i, name := range cni.Manifests {
-		if _, err := readCNIManifest(f.site, name); err != nil { // manifests ship with the inventory, so a missing one is wrong
-			f.wrong = append(f.wrong, f.site.Cluster.Issue(fmt.Sprintf("spec.network.cni.manifests[%d]", i), err.Error(),
+		if _, err := readCNIManifest(f.session, name); err != nil { // manifests ship with the inventory, so a missing one is wrong
+			f.wrong = append(f.wrong, f.session.Cluster.Issue(fmt.Sprintf("spec.network.cni.manifests[%d]", i), err.Error(),
 				"want a file of Kubernetes objects in YAML; a relative path starts at the inventory's directory"))
 		}
 	}
@@ -93,7 +93,7 @@ func (f *fileCheck) manifests() {
 
 func (f *fileCheck) ssh(at string, ssh inventory.SSH) {
 	for i, name := range ssh.KnownHosts {
-		if _, err := sshconn.KnownHosts(f.site.Path(name)); err != nil {
+		if _, err := sshconn.KnownHosts(f.session.Path(name)); err != nil {
 			f.add(fmt.Sprintf("%s.knownHosts[%d]", at, i), err, "")
 		}
 	}
@@ -106,7 +106,7 @@ func (f *fileCheck) ssh(at string, ssh inventory.SSH) {
 // keys checks identity files. A .pub file is enough, since an agent may hold the private key.
 func (f *fileCheck) keys(field string, files []string) {
 	for i, name := range files {
-		file := f.site.Path(name)
+		file := f.session.Path(name)
 		if _, err := os.Stat(file + ".pub"); err == nil {
 			continue
 		}

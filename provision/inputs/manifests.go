@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/templates/flannel"
 )
 
+// NetworkManifests returns the objects of the pod network: flannel's, the user's, or none.
 func NetworkManifests(s *session.Session) ([]*unstructured.Unstructured, error) {
 	cni := s.Cluster.Spec.Network.CNI
 	switch cni.Plugin {
@@ -52,7 +53,7 @@ func readCNIManifest(s *session.Session, name string) ([]*unstructured.Unstructu
 	return objects, nil
 }
 
-// ManifestWarnings lists likely mistakes in the user's manifests. Files reports unreadable
+// ManifestWarnings lists likely mistakes in the user's manifests. CheckFiles reports unreadable
 // ones.
 func ManifestWarnings(s *session.Session) (issues []inventory.Issue) {
 	for i, name := range s.Cluster.Spec.Network.CNI.Manifests {

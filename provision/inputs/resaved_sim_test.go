@@ -17,19 +17,19 @@ import (
 
 func TestResavedCAFiles(t *testing.T) {
 	t.Parallel()
-	site := &session.Session{Cluster: clusters.Prod(), BaseDir: scenario.BaseDirs(t)[0]}
-	want, err := inputs.LoadProvidedCA(site)
+	s := &session.Session{Cluster: clusters.Prod(), BaseDir: scenario.BaseDirs(t)[0]}
+	want, err := inputs.LoadProvidedCA(s)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for form := range resaved.Pasted("") {
 		for _, f := range want.Files() {
-			name := filepath.Join(site.BaseDir, "pki", strings.TrimPrefix(f.Path, kubehost.PKIDir))
+			name := filepath.Join(s.BaseDir, "pki", strings.TrimPrefix(f.Path, kubehost.PKIDir))
 			if err := os.WriteFile(name, []byte(resaved.Pasted(string(f.Content))[form]), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got, err := inputs.LoadProvidedCA(site); err != nil || got.Fingerprint() != want.Fingerprint() {
+		if got, err := inputs.LoadProvidedCA(s); err != nil || got.Fingerprint() != want.Fingerprint() {
 			t.Errorf("%s: %v", form, err)
 		}
 	}

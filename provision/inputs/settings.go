@@ -15,7 +15,7 @@ func validateSettings(s *session.Session) error {
 // Warnings returns the settings that work, but probably not as meant. No host is touched.
 func Warnings(s *session.Session) []inventory.Issue {
 	_, warnings := settings.Check(s.Cluster)
-	if b, err := OpenBundle(s); err == nil && b != nil { // Files reports the error
+	if b, err := OpenBundle(s); err == nil && b != nil { // CheckFiles reports the error
 		defer b.Close()
 		warnings = append(warnings, settings.Images(s.Cluster, b.Images(inventory.RoleControlPlane))...)
 	}

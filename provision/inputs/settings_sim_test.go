@@ -12,9 +12,9 @@ import (
 )
 
 func TestWarningsCompareImageRepositoryWithTheBundle(t *testing.T) {
-	site := &session.Session{Cluster: clusters.Prod(), BaseDir: scenario.BaseDirs(t)[0]}
-	site.Cluster.Spec.Kubeadm.ClusterConfiguration = map[string]any{"imageRepository": "mirror.example"}
-	if got := fmt.Sprint(inputs.Warnings(site)); !strings.Contains(got, "asks for mirror.example/") {
+	s := &session.Session{Cluster: clusters.Prod(), BaseDir: scenario.BaseDirs(t)[0]}
+	s.Cluster.Spec.Kubeadm.ClusterConfiguration = map[string]any{"imageRepository": "mirror.example"}
+	if got := fmt.Sprint(inputs.Warnings(s)); !strings.Contains(got, "asks for mirror.example/") {
 		t.Errorf("warnings: %s", got)
 	}
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // ValidateRendered runs kubeadm's validation on the documents rendered from the inventory.
-// Site.Files checks the files that the inventory names.
+// CheckFiles checks the files that the inventory names.
 func ValidateRendered(s *session.Session) error {
 	if err := ValidateFields(s); err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 )
 
-func TestRawFieldsAreComplainedOfWhereTheyStand(t *testing.T) {
+func TestRawFieldErrorsHavePositions(t *testing.T) {
 	text := strings.Replace(string(inventory.Example()), "  # kubeadm:\n", `  kubeadm:
     clusterConfiguration:
       apiSrver: {}
@@ -21,7 +21,7 @@ func TestRawFieldsAreComplainedOfWhereTheyStand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = ValidateRendered((&session.Session{Cluster: c}))
+	err = ValidateRendered(&session.Session{Cluster: c})
 	if err == nil {
 		t.Fatal("accepted")
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// signing has the controller-manager sign what is approved, with the CA of cp-1, for
-// the name that is asked for or another one.
+// signing simulates the controller manager: it signs approved requests with the CA of cp-1.
+// If as is set, it replaces the requested name.
 func signing(t *testing.T, w *sim.World, as string) {
 	w.API.React = func(verb, resource, _, name string) {
 		object := w.API.Get(resource, "", name)
@@ -70,23 +70,26 @@ func TestUserKubeconfigIsKnownAtTheEndpoint(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
 	for name, row := range map[string]struct {
-		spoil func(w *sim.World)
-		as    string
-		want  string // of the error; "" for none
+		damage func(w *sim.World)
+		as     string
+		want   string // of the error; "" for none
 	}{
-		"a cluster that is well":  {func(*sim.World) {}, "", ""},
+		"healthy cluster":         {func(*sim.World) {}, "", ""},
 		"the first master is off": {func(w *sim.World) { w.Destroy("cp-1") }, "", ""},
-		"nobody balances":         {func(w *sim.World) { w.Destroy("lb-1"); w.Destroy("lb-2") }, "", "cp-1: discarded the signed certificate of jane: the endpoint"},
+		"all balancers are down": {
+			func(w *sim.World) { w.Destroy("lb-1"); w.Destroy("lb-2") }, "",
+			"cp-1: discarded the signed certificate of jane: the endpoint",
+		},
 		"another name was signed": {func(*sim.World) {}, "joe", `authenticates it as "joe"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
-				row.spoil(w)
+				row.damage(w)
 				signing(t, w, row.as)
-				site := session.Connect(t.Context(), c, dirs[0], w.Dial)
-				defer site.Close()
-				issued, err := kubeconfig.ForUser(t.Context(), site, "jane", []string{"developers", "oncall"}, 8*time.Hour)
+				s := session.Connect(t.Context(), c, dirs[0], w.Dial)
+				defer s.Close()
+				issued, err := kubeconfig.ForUser(t.Context(), s, "jane", []string{"developers", "oncall"}, 8*time.Hour)
 				if row.want != "" {
 					if err == nil || !strings.Contains(err.Error(), row.want) || issued.Config != nil {
 						t.Errorf("error %v, want %q", err, row.want)
@@ -97,10 +100,10 @@ func TestUserKubeconfigIsKnownAtTheEndpoint(t *testing.T) {
 					t.Fatal(err)
 				}
 				if left := time.Until(issued.NotAfter); left > 8*time.Hour || left < 8*time.Hour-time.Minute {
-					t.Errorf("good for %s", left)
+					t.Errorf("valid for %s", left)
 				}
 				at := issued.Config.Contexts[issued.Config.CurrentContext]
-				if issued.Config.CurrentContext != "jane@prod" || at.AuthInfo != "jane@prod" || issued.Config.Clusters[at.Cluster].Server != "https://"+site.Endpoint() {
+				if issued.Config.CurrentContext != "jane@prod" || at.AuthInfo != "jane@prod" || issued.Config.Clusters[at.Cluster].Server != "https://"+s.Endpoint() {
 					t.Errorf("context %q leads to %+v", issued.Config.CurrentContext, issued.Config.Clusters[at.Cluster])
 				}
 				if left := w.API.Names("certificatesigningrequests"); len(left) > 0 {

@@ -17,9 +17,10 @@ func PeerURL(ih inventory.Host) string {
 	return "https://" + net.JoinHostPort(ih.IP().String(), "2380")
 }
 
-// EtcdArgument and APIArgument identify a master's own processes.
+// EtcdArgument is the argument that identifies a master's etcd process.
 func EtcdArgument(ih inventory.Host) string {
 	return "--advertise-client-urls=https://" + net.JoinHostPort(ih.IP().String(), "2379")
 }
 
+// APIArgument is the argument that identifies a master's API server process.
 func APIArgument(ih inventory.Host) string { return "--advertise-address=" + ih.IP().String() }

@@ -14,6 +14,7 @@ const RestoreFile = StateDir + "/restore.json"
 // RestoreDir holds the snapshot on each master during a restore.
 const RestoreDir = StateDir + "/restore"
 
+// PreUpgradeRoot holds the files saved before each upgrade and certificate renewal.
 const PreUpgradeRoot = StateDir + "/before"
 
 // UpgradeMarkerFile exists while a node's components are being replaced.
@@ -28,6 +29,7 @@ const SettingsFile = kubehost.ConfigDir + "/settings.yaml"
 // to the kubelet's manifest directory, so moves are atomic.
 const ParkedManifestDir = "/etc/kubernetes/ha-install-restore"
 
+// The static pod manifests and etcd data that show that a host is a master.
 const (
 	EtcdManifest  = kubehost.ManifestDir + "/etcd.yaml"
 	EtcdMemberDir = kubehost.EtcdDir + "/member"
@@ -35,14 +37,22 @@ const (
 	APIServerManifest = kubehost.ManifestDir + "/kube-apiserver.yaml"
 )
 
-// MasterCredentials lists the files that PrepareMasterScript generates.
+// MasterCredentials lists the files that controlplane.PrepareMasterScript generates.
 var MasterCredentials = []string{
-	kubehost.AdminConf, kubehost.KubeletConf, "/etc/kubernetes/controller-manager.conf", "/etc/kubernetes/scheduler.conf",
-	kubehost.PKIDir + "/apiserver.crt", kubehost.PKIDir + "/apiserver-kubelet-client.crt", kubehost.PKIDir + "/apiserver-etcd-client.crt",
-	kubehost.PKIDir + "/front-proxy-client.crt", kubehost.PKIDir + "/etcd/server.crt", kubehost.PKIDir + "/etcd/peer.crt",
+	kubehost.AdminConf,
+	kubehost.KubeletConf,
+	"/etc/kubernetes/controller-manager.conf",
+	"/etc/kubernetes/scheduler.conf",
+	kubehost.PKIDir + "/apiserver.crt",
+	kubehost.PKIDir + "/apiserver-kubelet-client.crt",
+	kubehost.PKIDir + "/apiserver-etcd-client.crt",
+	kubehost.PKIDir + "/front-proxy-client.crt",
+	kubehost.PKIDir + "/etcd/server.crt",
+	kubehost.PKIDir + "/etcd/peer.crt",
 	kubehost.PKIDir + "/etcd/healthcheck-client.crt",
 }
 
+// Where kubeadm stores the cluster's configuration, in kube-system.
 const (
 	KubeadmConfigMap = "kubeadm-config"
 	KubeadmConfigKey = "ClusterConfiguration"

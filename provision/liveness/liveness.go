@@ -32,6 +32,18 @@ type AliveError struct {
 	Others bool
 }
 
+func (e *AliveError) Error() string {
+	what, others := "is not dead: refused, nothing was changed", ""
+	if e.Begun {
+		what = "is not dead any more: stopped; earlier changes remain"
+	}
+	if e.Others {
+		others = "; to continue with only the other hosts, the same command without " + e.Host
+	}
+	return fmt.Sprintf("%s %s\nwhy: %s\nrun: if it only hangs or is slow, wait for it or restart it; to remove it while it runs, ha-install remove INVENTORY HOST; to treat it as dead, power it off, then the same command again%s",
+		e.Host, what, strings.Join(e.Seen, "; "), others)
+}
+
 // masterPorts are a master's ports besides SSH: etcd client and peer, API server, kubelet.
 var masterPorts = []string{"2379", "2380", layout.APIPort, layout.KubeletPort}
 
@@ -86,7 +98,8 @@ type sshEndpoint struct {
 	Port    int
 }
 
-// SSHEndpointOf resolves a host's SSH endpoint from the inventory and the operator's ssh configuration.
+// SSHEndpointOf resolves a host's SSH endpoint from the inventory and the operator's ssh
+// configuration.
 func SSHEndpointOf(ctx context.Context, s *session.Session, ih inventory.Host) sshEndpoint {
 	given := s.Cluster.EffectiveSSH(ih)
 	at := sshEndpoint{Port: cmp.Or(given.Port, 22)}
@@ -123,16 +136,4 @@ func ProbePort(ctx context.Context, d kube.Dialer, address string) string {
 		return "refuses connections, so the host is up"
 	}
 	return ""
-}
-
-func (e *AliveError) Error() string {
-	what, others := "is not dead: refused, nothing was changed", ""
-	if e.Begun {
-		what = "is not dead any more: stopped; earlier changes remain"
-	}
-	if e.Others {
-		others = "; to continue with only the other hosts, the same command without " + e.Host
-	}
-	return fmt.Sprintf("%s %s\nwhy: %s\nrun: if it only hangs or is slow, wait for it or restart it; to remove it while it runs, ha-install remove INVENTORY HOST; to treat it as dead, power it off, then the same command again%s",
-		e.Host, what, strings.Join(e.Seen, "; "), others)
 }

@@ -24,8 +24,8 @@ func Configure(k *Kit, ih inventory.Host, except ...string) phase.Phase {
 			if err != nil {
 				return false, err
 			}
-			owed, err := hostfiles.Pending(ctx, h, "configure", files)
-			if err != nil || len(owed) > 0 {
+			pending, err := hostfiles.Pending(ctx, h, "configure", files)
+			if err != nil || len(pending) > 0 {
 				return false, err
 			}
 			return system.UnitActive(ctx, h, "containerd")
@@ -60,6 +60,7 @@ func Configure(k *Kit, ih inventory.Host, except ...string) phase.Phase {
 	}
 }
 
+// Files returns a node's connection and its rendered files, without the paths in except.
 func Files(s *session.Session, ih inventory.Host, except ...string) (host.Host, []host.File, error) {
 	h, err := s.Host(ih.Name)
 	if err != nil {

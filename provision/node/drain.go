@@ -37,18 +37,21 @@ func Drain(s *session.Session, name, owner string, o kube.DrainOptions) phase.Ph
 			return err
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeObject, Name: "Node " + name, Text: "takes no new pods; its pods are asked to leave, as their disruption budgets allow; what they keep in emptyDir volumes goes with them"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeObject, Name: "Node " + name,
+				Text: "takes no new pods; its pods are asked to leave, as their disruption budgets allow; what they keep in emptyDir volumes goes with them",
+			}}, nil
 		},
 	}
 }
 
-// Delete returns a phase that deletes a Node through the masters of a.
-func Delete(a *Kit, name string, there func() bool) phase.Phase {
+// Delete returns a phase that deletes a Node through the masters of k.
+func Delete(k *Kit, name string, there func() bool) phase.Phase {
 	return phase.Phase{
 		Name: "delete-node", Host: name,
 		Done: func(context.Context) (bool, error) { return !there(), nil },
 		Do: func(ctx context.Context) error {
-			client, err := a.AnyAPI(ctx)
+			client, err := k.AnyAPI(ctx)
 			if err != nil {
 				return err
 			}

@@ -30,12 +30,12 @@ func explainMarker(ctx context.Context, k *Kit, h host.Host, m state.Marker) ([]
 		return nil, err
 	}
 	before, planned := k.plannedMarker(h.Name())
-	k.fmu.Lock()
+	k.plannedMu.Lock()
 	if k.plannedMarkers == nil {
 		k.plannedMarkers = map[string]state.Marker{}
 	}
 	k.plannedMarkers[h.Name()] = m
-	k.fmu.Unlock()
+	k.plannedMu.Unlock()
 	f := host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content}
 	if !planned {
 		return ExplainFiles(ctx, k, h, []host.File{f})
@@ -101,9 +101,15 @@ func containsGeneratedCA(k *Kit, f host.File) bool {
 func explainSecrets(_ context.Context, k *Kit) ([]phase.Change, error) {
 	set := phase.Change{Kind: phase.ChangeSecret, Name: "CA set", New: true, Withheld: phase.WithheldGenerated}
 	if dir := k.Cluster.Spec.PKI.Directory; dir != "" {
-		set = phase.Change{Kind: phase.ChangeSecret, Name: "CA set", New: true, Withheld: phase.WithheldSecret, Text: fmt.Sprintf("taken from %s, fingerprint %.12s", dir, k.Secrets.CA.Fingerprint())}
+		set = phase.Change{
+			Kind: phase.ChangeSecret, Name: "CA set", New: true, Withheld: phase.WithheldSecret,
+			Text: fmt.Sprintf("taken from %s, fingerprint %.12s", dir, k.Secrets.CA.Fingerprint()),
+		}
 	}
-	return []phase.Change{set, {Kind: phase.ChangeSecret, Name: "key of the encryption at rest", New: true, Withheld: phase.WithheldGenerated}}, nil
+	return []phase.Change{
+		set,
+		{Kind: phase.ChangeSecret, Name: "key of the encryption at rest", New: true, Withheld: phase.WithheldGenerated},
+	}, nil
 }
 
 func explainSoftware(ctx context.Context, k *Kit, ih inventory.Host) ([]phase.Change, error) {
@@ -120,7 +126,10 @@ func explainSoftware(ctx context.Context, k *Kit, ih inventory.Host) ([]phase.Ch
 	}
 	var explained []phase.Change
 	for _, item := range missing.packages {
-		explained = append(explained, phase.Change{Kind: phase.ChangePackage, Name: item.Package.Name, Text: item.Package.Version, New: true, Bytes: item.Size})
+		explained = append(explained, phase.Change{
+			Kind: phase.ChangePackage, Name: item.Package.Name, Text: item.Package.Version,
+			New: true, Bytes: item.Size,
+		})
 	}
 	var dests []string
 	for _, item := range missing.binaries {
@@ -132,11 +141,15 @@ func explainSoftware(ctx context.Context, k *Kit, ih inventory.Host) ([]phase.Ch
 	}
 	for _, item := range missing.binaries {
 		_, there := seen[item.Dest]
-		explained = append(explained, phase.Change{Kind: phase.ChangeBinary, Name: item.Dest, Text: item.Version, New: !there, Bytes: item.Size})
+		explained = append(explained, phase.Change{
+			Kind: phase.ChangeBinary, Name: item.Dest, Text: item.Version, New: !there,
+			Bytes: item.Size,
+		})
 	}
 	return explained, nil
 }
 
+// ExplainConfigure returns the plan entries of Configure.
 func ExplainConfigure(ctx context.Context, k *Kit, ih inventory.Host, except ...string) ([]phase.Change, error) {
 	h, files, err := Files(k.Session, ih, except...)
 	if err != nil {
@@ -172,7 +185,8 @@ func ExplainDaemon(unit, verb string, changed, up bool) []phase.Change {
 	return nil
 }
 
-// ExplainPendingReloads returns plan entries for files that are up to date but have a reload pending.
+// ExplainPendingReloads returns plan entries for files that are up to date but have a reload
+// pending.
 func ExplainPendingReloads(explained []phase.Change, changed []string) []phase.Change {
 	left := map[string]bool{}
 	for _, p := range changed {

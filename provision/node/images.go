@@ -82,6 +82,7 @@ func importImage(ctx context.Context, k *Kit, h host.Host, item bundle.Item) err
 	return nil
 }
 
+// MissingImages returns the bundle's images that a host lacks or has with another digest.
 func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Item, error) {
 	if k.Bundle == nil {
 		return nil, nil
@@ -118,7 +119,10 @@ func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Ite
 func explainImages(items []bundle.Item) []phase.Change {
 	var explained []phase.Change
 	for _, item := range items {
-		explained = append(explained, phase.Change{Kind: phase.ChangeImage, Name: strings.Join(item.Images, ", "), New: true, Bytes: item.Size})
+		explained = append(explained, phase.Change{
+			Kind: phase.ChangeImage, Name: strings.Join(item.Images, ", "), New: true,
+			Bytes: item.Size,
+		})
 	}
 	return explained
 }

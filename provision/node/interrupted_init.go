@@ -13,11 +13,11 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
+// checkInitSettingsUnchanged rejects immutable settings that differ from those of an
+// interrupted kubeadm init. By then etcd exists and may hold objects.
+//
 // An operator may interrupt the first apply, correct an address in the inventory, and
 // apply again. kubeadm would then reuse the files that it generated for the old settings.
-
-// checkInitSettingsUnchanged rejects immutable settings that differ from those of an interrupted kubeadm
-// init. By then etcd exists and may hold objects.
 func checkInitSettingsUnchanged(ctx context.Context, k *Kit) error {
 	if k.Established || !k.InitStarted || k.BackupSecrets != nil {
 		return nil
@@ -26,7 +26,7 @@ func checkInitSettingsUnchanged(ctx context.Context, k *Kit) error {
 	if err != nil {
 		return err
 	}
-	begun, err := h.ReadFile(ctx, kubehost.InitConfig)
+	previous, err := h.ReadFile(ctx, kubehost.InitConfig)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -42,7 +42,7 @@ func checkInitSettingsUnchanged(ctx context.Context, k *Kit) error {
 		"ClusterConfiguration": ImmutableFields,
 		"InitConfiguration":    {{"localAPIEndpoint.advertiseAddress", "the address of " + k.First.Name}},
 	} {
-		of, err := DifferentSettings(documentOf(begun, kind), documentOf(wanted, kind), fields)
+		of, err := DifferentSettings(documentOf(previous, kind), documentOf(wanted, kind), fields)
 		if err != nil {
 			return failure.OnHost(k.First.Name, err)
 		}

@@ -93,10 +93,13 @@ func (k *Kit) Documents(ih inventory.Host, o kubeadm.Init) ([]byte, error) {
 
 // NetworkManifests returns the objects of the pod network, built once per run.
 func (k *Kit) NetworkManifests() ([]*unstructured.Unstructured, error) {
-	once, _ := k.renderCache.LoadOrStore("network", sync.OnceValues(func() ([]*unstructured.Unstructured, error) { return inputs.NetworkManifests(k.Session) }))
+	once, _ := k.renderCache.LoadOrStore("network", sync.OnceValues(func() ([]*unstructured.Unstructured, error) {
+		return inputs.NetworkManifests(k.Session)
+	}))
 	return once.(func() ([]*unstructured.Unstructured, error))()
 }
 
+// ProbeImage returns the bundle's image for test pods, or "" if there is none.
 func (k *Kit) ProbeImage() string {
 	if k.Bundle == nil {
 		return ""
@@ -131,7 +134,11 @@ func OnRunningCluster(verb string, decide func(context.Context, *Kit) ([]phase.S
 				return err
 			}
 			if !k.Established {
-				return &failure.ConflictError{What: "there is no running cluster on the hosts of the inventory", Why: "no master is marked as part of it", Run: "ha-install apply INVENTORY, which creates it"}
+				return &failure.ConflictError{
+					What: "there is no running cluster on the hosts of the inventory",
+					Why:  "no master is marked as part of it",
+					Run:  "ha-install apply INVENTORY, which creates it",
+				}
 			}
 			stages, err = decide(ctx, k)
 			return err

@@ -13,41 +13,45 @@ import (
 
 // prediction is the state that a plan predicts between its steps. A real run leaves it empty.
 type prediction struct {
-	fmu            sync.Mutex
+	plannedMu      sync.Mutex
 	plannedMarkers map[string]state.Marker // predicted ownership markers, by host
 	etcd           *quorum.Verdict         // after the joins planned so far
 }
 
 // plannedMarker returns the ownership marker that an earlier plan step will write.
-func (k *Kit) plannedMarker(host string) (state.Marker, bool) {
-	k.fmu.Lock()
-	defer k.fmu.Unlock()
-	m, ok := k.plannedMarkers[host]
+func (k *Kit) plannedMarker(name string) (state.Marker, bool) {
+	k.plannedMu.Lock()
+	defer k.plannedMu.Unlock()
+	m, ok := k.plannedMarkers[name]
 	return m, ok
 }
 
 // PlannedEtcd is etcd after the joins planned so far; nil before the first.
 func (k *Kit) PlannedEtcd() *quorum.Verdict {
-	k.fmu.Lock()
-	defer k.fmu.Unlock()
-	return k.prediction.etcd
+	k.plannedMu.Lock()
+	defer k.plannedMu.Unlock()
+	return k.etcd
 }
 
 // PredictNewMember predicts one more join on top of those planned so far. seen is etcd's current
 // state, or nil if it does not run yet.
 func (k *Kit) PredictNewMember(ih inventory.Host, seen *quorum.Verdict) phase.Change {
-	k.fmu.Lock()
-	defer k.fmu.Unlock()
-	if k.prediction.etcd == nil {
+	k.plannedMu.Lock()
+	defer k.plannedMu.Unlock()
+	if k.etcd == nil {
 		if seen == nil {
 			seen = &quorum.Verdict{}
 		}
-		k.prediction.etcd = seen
+		k.etcd = seen
 	}
-	before := *k.prediction.etcd
+	before := *k.etcd
 	after := quorum.AfterJoin(before, etcdHost(ih))
-	k.prediction.etcd = &after
-	return phase.Change{Kind: phase.ChangeMembership, Name: ih.Name, New: true, Text: "added as a learner, promoted to voter when it has caught up", Figures: gate.QuorumFigures(before.Numbers, after.Numbers)}
+	k.etcd = &after
+	return phase.Change{
+		Kind: phase.ChangeMembership, Name: ih.Name, New: true,
+		Text:    "added as a learner, promoted to voter when it has caught up",
+		Figures: gate.QuorumFigures(before.Numbers, after.Numbers),
+	}
 }
 
 func etcdHost(ih inventory.Host) quorum.Host {

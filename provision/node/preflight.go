@@ -45,7 +45,9 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 		}
 	}
 	cni := s.Cluster.Spec.Network.CNI
-	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{New: options.CAFingerprint == "", Image: netpolicy.Image(cni, software)}) == netpolicy.Install
+	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{
+		New: options.CAFingerprint == "", Image: netpolicy.Image(cni, software),
+	}) == netpolicy.Install
 	if probeDisks {
 		options.DiskProbe = func(ctx context.Context, name string, cmd host.Command) ([]byte, error) {
 			h, err := s.Host(name)
@@ -58,8 +60,9 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 	return preflight.Run(ctx, s.Cluster, readers, options)
 }
 
-// runningCAFingerprint returns the CA fingerprint of the running cluster, or "" if there is none. It
-// distinguishes this cluster's hosts from those of an earlier one with the same name.
+// runningCAFingerprint returns the CA fingerprint of the running cluster, or "" if there is
+// none. It distinguishes this cluster's hosts from those of an earlier one with the same
+// name.
 func runningCAFingerprint(ctx context.Context, s *session.Session) string {
 	for _, ih := range s.Cluster.ControlPlanes() {
 		h, err := s.Host(ih.Name)
@@ -82,6 +85,7 @@ func runningCAFingerprint(ctx context.Context, s *session.Session) string {
 // Preflight is the first phase. It reports the findings of all hosts before any change.
 func Preflight(k *Kit) phase.Phase { return PreflightWith(k, preflight.Options{Balancers: true}) }
 
+// PreflightWith is Preflight with the caller's options.
 func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
 	return phase.Phase{
 		Name: "preflight",

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
+// Reset removes Kubernetes and the backup schedule from a node. It moves data and keys aside.
 func Reset(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "reset", Host: ih.Name,
@@ -52,7 +53,11 @@ func Unmark(k *Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			_, err = h.Run(ctx, host.Command{Argv: []string{"rm", "-rf", layout.MarkerFile, layout.StateDir + "/kubeadm", layout.StateDir + "/manifests", layout.StateDir + "/owed", layout.RestoreFile, layout.RestoreDir}})
+			_, err = h.Run(ctx, host.Command{Argv: []string{
+				"rm", "-rf", layout.MarkerFile, layout.StateDir + "/kubeadm",
+				layout.StateDir + "/manifests", layout.StateDir + "/owed", layout.RestoreFile,
+				layout.RestoreDir,
+			}})
 			return err
 		},
 	}
@@ -91,7 +96,10 @@ func RemoveBackupSchedule(ctx context.Context, h host.Host) error {
 	return system.RunAll(ctx, h,
 		append([]string{"rm", "-f"}, scheduleUnitFiles()...),
 		[]string{"systemctl", "daemon-reload"},
-		[]string{"rm", "-rf", path.Dir(templates.BackupProgram), templates.BackupCopyDir, templates.BackupStatePath, hostfiles.PendingFile("schedule")},
+		[]string{
+			"rm", "-rf", path.Dir(templates.BackupProgram), templates.BackupCopyDir,
+			templates.BackupStatePath, hostfiles.PendingFile("schedule"),
+		},
 		[]string{"rm", "-f", templates.BackupConfigPath})
 }
 

@@ -2,7 +2,7 @@ package node
 
 import "testing"
 
-func TestRouterIDIn(t *testing.T) {
+func TestParseRouterID(t *testing.T) {
 	for config, want := range map[string]int{
 		"": 0, "vrrp_instance a {\n    virtual_router_id 77\n    priority 100\n}": 77, "# virtual_router_id 5\n": 0, "virtual_router_id many\n": 0,
 	} {

@@ -32,6 +32,7 @@ type Secrets struct {
 	generated bool
 }
 
+// Files returns the secrets as files of a master.
 func (s *Secrets) Files() []host.File {
 	files := hostfiles.FromTemplates(s.CA.Files())
 	return append(files, hostfiles.FromTemplates([]templates.File{templates.EncryptionFile(s.Encryption)})...)
@@ -91,13 +92,10 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 		if err != nil {
 			return nil, failure.OnHost(ih.Name, err)
 		}
-		if found != nil {
-			if err := RequireSameSecrets(at, ih.Name, found, s); err != nil {
-				return nil, err
-			}
-		}
 		if found == nil {
 			found, at = s, ih.Name
+		} else if err := RequireSameSecrets(at, ih.Name, found, s); err != nil {
+			return nil, err
 		}
 	}
 	if k.BackupSecrets != nil { // generate nothing: only the backup's own keys can decrypt its data
@@ -156,6 +154,8 @@ func checkGivenCA(ctx context.Context, k *Kit, found *Secrets) error {
 	}
 }
 
+// ReadSecrets reads a master's secrets. It returns state.ErrNotOurs if the host is marked for
+// another cluster.
 func ReadSecrets(ctx context.Context, h state.FileReader, cluster string) (*Secrets, error) {
 	m, err := state.ReadMarker(ctx, h)
 	if err != nil {

@@ -79,6 +79,7 @@ func (m softwareGaps) NotInstalled() error {
 	return fmt.Errorf("the inventory says that software is installed (spec.software.source), but the host does not have %s", strings.Join(m.tools, ", "))
 }
 
+// Empty reports whether nothing is missing.
 func (m softwareGaps) Empty() bool { return len(m.packages)+len(m.binaries)+len(m.tools) == 0 }
 
 func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGaps, error) {
@@ -191,6 +192,8 @@ func checkInstalledSoftware(ctx context.Context, s *session.Session, ih inventor
 	return err
 }
 
+// MissingTools finds the programs that a host lacks for its roles. If a node has them all, it
+// checks their versions.
 func MissingTools(ctx context.Context, h host.Reader, roles []inventory.Role, version string) (softwareGaps, error) {
 	var m softwareGaps
 	argv := []string{"sh", "-c", MissingToolsScript, "sh"}
@@ -204,11 +207,11 @@ func MissingTools(ctx context.Context, h host.Reader, roles []inventory.Role, ve
 	if m.tools = strings.Fields(string(out)); len(m.tools) > 0 || !slices.ContainsFunc(roles, func(r inventory.Role) bool { return r != inventory.RoleLoadBalancer }) {
 		return m, nil
 	}
-	said, err := h.Query(ctx, "sh", "-c", ToolVersionsScript)
+	output, err := h.Query(ctx, "sh", "-c", ToolVersionsScript)
 	if err != nil {
 		return m, err
 	}
-	return m, checkToolVersions(string(said), version)
+	return m, checkToolVersions(string(output), version)
 }
 
 // containerdVersion finds the major version in "containerd github.com/... v2.4.2 <commit>".
@@ -216,14 +219,14 @@ var containerdVersion = regexp.MustCompile(`(?m)^containerd .* v?([0-9]+)\.[0-9]
 
 // checkToolVersions checks the preinstalled versions. kubeadm must match the Kubernetes
 // version, and our containerd configuration needs containerd 2.
-func checkToolVersions(said, version string) error {
-	kubeadm, _, _ := strings.Cut(said, "\n")
+func checkToolVersions(output, version string) error {
+	kubeadm, _, _ := strings.Cut(output, "\n")
 	if kubeadm = strings.TrimSpace(kubeadm); kubeadm != version {
 		return fmt.Errorf("kubeadm is %s, spec.kubernetes.version is %s: install that release, or change the inventory", kubeadm, version)
 	}
-	m := containerdVersion.FindStringSubmatch(said)
+	m := containerdVersion.FindStringSubmatch(output)
 	if m == nil {
-		return fmt.Errorf("containerd did not report its version: %q", said)
+		return fmt.Errorf("containerd did not report its version: %q", output)
 	}
 	if major, err := strconv.Atoi(m[1]); err != nil || major < 2 {
 		return fmt.Errorf("containerd is %s, 2 or later is needed: install it, or use a bundle", m[1])
@@ -231,6 +234,7 @@ func checkToolVersions(said, version string) error {
 	return nil
 }
 
+// InstallPackages uploads packages and installs them with dpkg. It waits while dpkg is locked.
 func InstallPackages(ctx context.Context, k *Kit, h host.Host, items []bundle.Item) error {
 	if len(items) == 0 {
 		return nil
@@ -281,6 +285,7 @@ func BundleFile(ctx context.Context, k *Kit, item bundle.Item, at string, mode f
 	}
 }
 
+// TotalItemSize returns the size of the items in bytes.
 func TotalItemSize(items []bundle.Item) int64 {
 	var all int64
 	for _, item := range items {

@@ -46,7 +46,7 @@ type StartingPoint struct {
 	Established bool
 	// First is the master that bootstraps the cluster; unused once it is established.
 	First inventory.Host
-	// InitStarted is set if kubeadm init has started on first.
+	// InitStarted is set if kubeadm init has started on First.
 	InitStarted bool
 }
 

@@ -54,7 +54,8 @@ func WithStaleRouterID(c *inventory.Cluster, facts map[string]HostFacts, hosts [
 	})
 }
 
-// RetiringBalancers returns the hosts that run a balancer but no longer should, the VIP holder last.
+// RetiringBalancers returns the hosts that run a balancer but no longer should, the VIP
+// holder last.
 func RetiringBalancers(c *inventory.Cluster, facts map[string]HostFacts) []inventory.Host {
 	var left, holders []inventory.Host
 	for _, h := range c.Spec.Hosts {

@@ -182,9 +182,15 @@ func explainJoinWorker(ctx context.Context, s *session.Session, ih inventory.Hos
 	}
 	var explained []phase.Change
 	if len(seen) > 0 {
-		explained = append(explained, phase.Change{Kind: phase.ChangeClean, Name: ih.Name, Text: "what an earlier join left; keys are moved aside"})
+		explained = append(explained, phase.Change{
+			Kind: phase.ChangeClean, Name: ih.Name,
+			Text: "what an earlier join left; keys are moved aside",
+		})
 	}
-	return append(explained, phase.Change{Kind: phase.ChangeRun, Name: "kubeadm join", Text: "with a token that is deleted afterwards"}, phase.Change{Kind: phase.ChangeStart, Name: "kubelet"}), nil
+	return append(explained, phase.Change{
+		Kind: phase.ChangeRun, Name: "kubeadm join",
+		Text: "with a token that is deleted afterwards",
+	}, phase.Change{Kind: phase.ChangeStart, Name: "kubelet"}), nil
 }
 
 func explainTokens() []phase.Change {

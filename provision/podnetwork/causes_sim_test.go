@@ -38,12 +38,12 @@ func TestDataPathSaysEarlyWhatItWaitsForAndWhy(t *testing.T) {
 		w.Slow = true
 		w.API.React = func(_, _, _, _ string) {} // no pod starts
 		ctx := w.Begin(t.Context(), nil)
-		site := session.Connect(ctx, c, dir, func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
+		s := session.Connect(ctx, c, dir, func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
 			h, err := w.Dial(ctx, c, ih, dir)
 			return firewalled{h}, err
 		})
-		defer site.Close()
-		client, err := site.AnyAPI(ctx)
+		defer s.Close()
+		client, err := s.AnyAPI(ctx)
 		if err == nil {
 			err = client.Note(ctx, kube.NoteDataPath, "") // so that apply probes again
 		}
@@ -51,7 +51,7 @@ func TestDataPathSaysEarlyWhatItWaitsForAndWhy(t *testing.T) {
 			t.Fatal(err)
 		}
 		var events []phase.Event
-		err = apply.Workflow().Run(ctx, site, nil, &phase.Runner{Events: func(e phase.Event) {
+		err = apply.Workflow().Run(ctx, s, nil, &phase.Runner{Events: func(e phase.Event) {
 			if e.Phase == "data-path" {
 				events = append(events, e)
 			}

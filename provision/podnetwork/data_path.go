@@ -49,10 +49,11 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 			if err != nil {
 				return err
 			}
-			probe := kube.DataPath{Image: k.ProbeImage(), Domain: k.Cluster.Spec.Network.DNSDomain, Wait: func(ctx context.Context, what string, check func(context.Context) error) error {
+			wait := func(ctx context.Context, what string, check func(context.Context) error) error {
 				return awaitPods(ctx, k.Session, what, check)
-			}, Tell: phase.Teller(ctx)}
-			if err := client.ProbeDataPath(ctx, probe); err != nil {
+			}
+			dataPath := kube.DataPath{Image: k.ProbeImage(), Domain: k.Cluster.Spec.Network.DNSDomain, Wait: wait, Tell: phase.Teller(ctx)}
+			if err := client.ProbeDataPath(ctx, dataPath); err != nil {
 				return err
 			}
 			return client.Note(ctx, kube.NoteDataPath, now.String())
@@ -127,7 +128,10 @@ func currentDataPathScope(ctx context.Context, k *node.Kit, client *kube.Client)
 
 func explainDataPath() []phase.Change {
 	return []phase.Change{
-		{Kind: phase.ChangeRun, Name: "a pod on every Node", Text: "each reaches all others by pod IP, Service and DNS; they are deleted afterwards"},
+		{
+			Kind: phase.ChangeRun, Name: "a pod on every Node",
+			Text: "each reaches all others by pod IP, Service and DNS; they are deleted afterwards",
+		},
 		{Kind: phase.ChangeObject, Name: "ConfigMap kube-system/ha-install", Text: "notes what was proved"},
 	}
 }

@@ -17,11 +17,14 @@ import (
 
 const dnsRolloutTimeout = 2 * time.Minute
 
-var scaleDownDNS = phase.Change{Kind: phase.ChangeObject, Name: "Deployment kube-system/" + kube.CoreDNS, Text: "scaled to 0 once every node has its own CoreDNS"}
+var scaleDownDNS = phase.Change{
+	Kind: phase.ChangeObject, Name: "Deployment kube-system/" + kube.CoreDNS,
+	Text: "scaled to 0 once every node has its own CoreDNS",
+}
 
 // dnsStep moves lookups to the DaemonSet's current pods without losing one.
 type dnsStep struct {
-	site    *session.Session
+	session *session.Session
 	objects phase.Phase
 }
 
@@ -47,11 +50,11 @@ func (d dnsStep) done(ctx context.Context) (bool, error) {
 }
 
 func (d dnsStep) scaleDownDue(ctx context.Context) (bool, error) {
-	client, err := d.site.AnyAPI(ctx)
+	client, err := d.session.AnyAPI(ctx)
 	if err != nil {
 		return false, err
 	}
-	if waiting, err := userNetworkMissing(ctx, d.site, client); waiting || err != nil {
+	if waiting, err := userNetworkMissing(ctx, d.session, client); waiting || err != nil {
 		return false, err
 	}
 	return clusterdns.Redundant(ctx, client)
@@ -61,16 +64,16 @@ func (d dnsStep) do(ctx context.Context) error {
 	if err := d.objects.Do(ctx); err != nil {
 		return err
 	}
-	client, err := d.site.AnyAPI(ctx)
+	client, err := d.session.AnyAPI(ctx)
 	if err != nil {
 		return err
 	}
-	if waiting, err := userNetworkMissing(ctx, d.site, client); waiting || err != nil {
+	if waiting, err := userNetworkMissing(ctx, d.session, client); waiting || err != nil {
 		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, dnsRolloutTimeout)
 	defer cancel()
-	err = awaitPods(limited, d.site, "CoreDNS on every node", d.advanceRollout)
+	err = awaitPods(limited, d.session, "CoreDNS on every node", d.advanceRollout)
 	if err != nil && ctx.Err() == nil {
 		// A later phase may fix the node, such as an upgrade that sets resolvConf. verify-pods has
 		// the final say.
@@ -82,17 +85,17 @@ func (d dnsStep) do(ctx context.Context) error {
 
 // advanceRollout takes one step of the rollout. It fails until the rollout is complete.
 func (d dnsStep) advanceRollout(ctx context.Context) error {
-	client, err := d.site.AnyAPI(ctx)
+	client, err := d.session.AnyAPI(ctx)
 	if err != nil {
 		return err
 	}
-	pending := client.DaemonsReady(ctx, clusterdns.DaemonSet, inventory.HostNames(d.site.Cluster.Nodes()))
+	pending := client.DaemonsReady(ctx, clusterdns.DaemonSet, inventory.HostNames(d.session.Cluster.Nodes()))
 	if pending == nil {
 		pending = clusterdns.ScaleDown(ctx, client)
 	}
 	leaving, err := clusterdns.Leaving(ctx, client)
 	if len(leaving) > 0 {
-		err = d.site.Each(ctx, d.site.Cluster.Nodes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		err = d.session.Each(ctx, d.session.Cluster.Nodes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
 			return expireFlows(ctx, h, leaving)
 		})
 	}
@@ -126,5 +129,8 @@ func (d dnsStep) explain(ctx context.Context) ([]phase.Change, error) {
 }
 
 func (dnsStep) predict(context.Context, []string) (phase.State, []phase.Change, error) {
-	return phase.ToChange, explainObjects([]string{"DaemonSet kube-system/" + clusterdns.DaemonSet, "Service kube-system/" + clusterdns.Service}), nil
+	return phase.ToChange, explainObjects([]string{
+		"DaemonSet kube-system/" + clusterdns.DaemonSet,
+		"Service kube-system/" + clusterdns.Service,
+	}), nil
 }

@@ -48,9 +48,9 @@ func removeLocalDNS(w *sim.World) {
 
 func statusNow(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) status.Status {
 	ctx := w.Begin(t.Context(), nil)
-	site := session.Connect(ctx, c, dir, w.Dial)
-	defer site.Close()
-	return status.Collect(ctx, site)
+	s := session.Connect(ctx, c, dir, w.Dial)
+	defer s.Close()
+	return status.Collect(ctx, s)
 }
 
 func wantLocalDNS(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) {
@@ -238,7 +238,9 @@ func TestPoliciesOfARunningClusterFollowTheInventory(t *testing.T) {
 		} {
 			edited, asked := clusters.Prod(), false
 			edited.Spec.Network.CNI.NetworkPolicy = step.setting
-			_, err := scenario.ApplyAll(t.Context(), w, edited, dir, nil, func(e phase.Event) { asked = asked || strings.Contains(e.Message, "does not enforce") })
+			_, err := scenario.ApplyAll(t.Context(), w, edited, dir, nil, func(e phase.Event) {
+				asked = asked || strings.Contains(e.Message, "does not enforce")
+			})
 			if enforced := w.API.Get("daemonsets", "kube-system", netpolicy.Name) != nil; enforced != step.enforced || asked != step.asked || (err != nil) != step.fails {
 				t.Errorf("step %d: enforced %t, asked %t, %v", i, enforced, asked, err)
 			}

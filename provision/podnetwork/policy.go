@@ -19,8 +19,8 @@ import (
 
 // policyStep installs, updates or removes the firewall that enforces NetworkPolicies.
 type policyStep struct {
-	site  *session.Session
-	state netpolicy.State
+	session *session.Session
+	state   netpolicy.State
 }
 
 // ReconcilePolicy must run before a new cluster is marked as established. A
@@ -31,16 +31,16 @@ func ReconcilePolicy(k *node.Kit, newCluster bool) phase.Phase {
 }
 
 func (p policyStep) decide(ctx context.Context) (*kube.Client, netpolicy.Action, error) {
-	client, err := p.site.AnyAPI(ctx)
+	client, err := p.session.AnyAPI(ctx)
 	if err == nil {
 		p.state.Installed, err = netpolicy.Installed(ctx, client)
 	}
-	return client, netpolicy.Decide(p.site.Cluster.Spec.Network.CNI, p.state), err
+	return client, netpolicy.Decide(p.session.Cluster.Spec.Network.CNI, p.state), err
 }
 
 func (p policyStep) install() phase.Phase {
-	return applyObjects(p.site, "network-policy", func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error) {
-		return netpolicy.Objects(p.site.Cluster, p.state.Image)
+	return applyObjects(p.session, "network-policy", func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error) {
+		return netpolicy.Objects(p.session.Cluster, p.state.Image)
 	})
 }
 
@@ -65,9 +65,9 @@ func (p policyStep) do(ctx context.Context) error {
 	if action == netpolicy.Install {
 		return p.install().Do(ctx)
 	}
-	nodes := p.site.Cluster.Nodes()
+	nodes := p.session.Cluster.Nodes()
 	return netpolicy.Uninstall(ctx, client, inventory.HostNames(nodes), func(ctx context.Context) error {
-		return p.site.Each(ctx, nodes, func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		return p.session.Each(ctx, nodes, func(ctx context.Context, _ inventory.Host, h host.Host) error {
 			return system.RunAll(ctx, h, netpolicy.FlushCommand())
 		})
 	})
@@ -82,7 +82,7 @@ func (p policyStep) predict(context.Context, []string) (phase.State, []phase.Cha
 	switch {
 	case !p.state.New: // a backup decides what is installed
 		return phase.NotKnown, nil, nil
-	case netpolicy.Decide(p.site.Cluster.Spec.Network.CNI, p.state) == netpolicy.Install:
+	case netpolicy.Decide(p.session.Cluster.Spec.Network.CNI, p.state) == netpolicy.Install:
 		return phase.ToChange, explainPolicy(netpolicy.Install), nil
 	}
 	return phase.AlreadyDone, nil, nil

@@ -24,7 +24,10 @@ const (
 // VerifyPods proves on every run that names resolve on each node, that nodes
 // reach each other's pods, and that the firewall runs. It changes nothing.
 func VerifyPods(s *session.Session) phase.Phase {
-	check := withLikelyCauses(s, phase.Check{Name: "DNS and the pod network on every node", Every: podsPoll, Run: func(ctx context.Context) error { return podsWork(ctx, s) }})
+	check := withLikelyCauses(s, phase.Check{
+		Name: "DNS and the pod network on every node", Every: podsPoll,
+		Run: func(ctx context.Context) error { return podsWork(ctx, s) },
+	})
 	return phase.Phase{Name: "verify-pods", Gate: []phase.Check{check}, GateTimeout: verifyPodsTimeout}
 }
 
@@ -73,12 +76,12 @@ func SurveyDNS(ctx context.Context, s *session.Session, servers *clusterdns.Serv
 
 // hostDialer finds its host when it dials, so a host that is still connecting delays no other.
 type hostDialer struct {
-	site *session.Session
-	name string
+	session *session.Session
+	name    string
 }
 
 func (t hostDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	h, err := t.site.Host(t.name)
+	h, err := t.session.Host(t.name)
 	if err != nil {
 		return nil, err
 	}

@@ -82,11 +82,9 @@ func (s *Session) ForgetClients(name string) {
 	s.mu.Unlock()
 }
 
-// newEtcdClient returns an etcd client that reaches each member through its host's SSH connection.
-func (s *Session) newEtcdClient() *etcd.Members { return s.etcdClientFor(s.Cluster) }
-
 // etcdClientFor returns an etcd client for all masters of c, including those outside the
-// session. Their members would otherwise appear to match no inventory host.
+// session. Their members would otherwise appear to match no inventory host. The client
+// reaches each member through its host's SSH connection.
 func (s *Session) etcdClientFor(c *inventory.Cluster) *etcd.Members {
 	var targets []etcd.Target
 	for _, ih := range c.ControlPlanes() {
@@ -116,6 +114,7 @@ func (s *Session) EtcdTLS(ctx context.Context, ih inventory.Host) (*tls.Config, 
 	return cfg, failure.OnHost(ih.Name, err)
 }
 
+// EtcdClientTLS builds a TLS configuration from a master's etcd CA and health check certificate.
 func EtcdClientTLS(ctx context.Context, h state.FileReader) (*tls.Config, error) {
 	var pem [3][]byte
 	var errs [3]error

@@ -22,17 +22,17 @@ const (
 // This is only an early check: the workflow must still take the lock.
 func ConnectToChange(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) (*Session, error) {
 	s := newSession(c, baseDir)
-	s.Etcd = s.newEtcdClient()
+	s.Etcd = s.etcdClientFor(c)
 	first := lockOrder(c)[0]
 	greeted, holder := make(chan struct{}), make(chan *host.BusyError, 1)
 	greets := sync.OnceFunc(func() { close(greeted) })
-	others, refuse := context.WithCancel(ctx)
-	defer refuse()
+	others, cancelOthers := context.WithCancel(ctx)
+	defer cancelOthers()
 	go func() {
 		s.dialHosts(host.WhenGreeted(ctx, greets), []inventory.Host{first}, dial)
 		busy := s.lockHolder(ctx, first)
 		if busy != nil {
-			refuse() // the other connections are no longer needed
+			cancelOthers() // the other connections are no longer needed
 		}
 		holder <- busy
 	}()
@@ -52,16 +52,16 @@ func ConnectToChange(ctx context.Context, c *inventory.Cluster, baseDir string, 
 
 // awaitLockHolder waits for the first master to report its lock holder. known is false on timeout.
 func awaitLockHolder(holder <-chan *host.BusyError, greeted <-chan struct{}) (busy *host.BusyError, known bool) {
-	patience := time.NewTimer(headStart)
-	defer patience.Stop()
+	timeout := time.NewTimer(headStart)
+	defer timeout.Stop()
 	for {
 		select {
 		case busy = <-holder:
 			return busy, true
 		case <-greeted:
-			patience.Reset(lockHolderWait)
+			timeout.Reset(lockHolderWait)
 			greeted = nil
-		case <-patience.C:
+		case <-timeout.C:
 			return nil, false
 		}
 	}

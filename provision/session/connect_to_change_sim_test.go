@@ -15,9 +15,8 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-// TestWhoComesSecondAsksOneHost and is told by whom the cluster is held; the others
-// are not even connected to.
-func TestWhoComesSecondAsksOneHost(t *testing.T) {
+// A second operator learns who holds the lock from the first master, and dials no other host.
+func TestHeldLockIsReportedAfterOneDial(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)
@@ -32,15 +31,15 @@ func TestWhoComesSecondAsksOneHost(t *testing.T) {
 		return w.Dial(ctx, c, h, base)
 	}
 	asked := false
-	err := operator(ctx, w, c, dirs[0], "anna@one", func(e phase.Event) {
+	err := applyAs(ctx, w, c, dirs[0], "anna@one", func(e phase.Event) {
 		if asked || e.Phase != "claim" {
 			return
 		}
 		asked = true
-		site, err := session.ConnectToChange(ctx, c, dirs[1], counted)
+		s, err := session.ConnectToChange(ctx, c, dirs[1], counted)
 		var locked *session.LockedError
-		if site != nil || !errors.As(err, &locked) || locked.Holder.Operator != "anna@one" || locked.Host != "cp-1" {
-			t.Errorf("site %v, error %v", site, err)
+		if s != nil || !errors.As(err, &locked) || locked.Holder.Operator != "anna@one" || locked.Host != "cp-1" {
+			t.Errorf("session %v, error %v", s, err)
 		}
 	})
 	if err != nil || !asked {
@@ -49,19 +48,17 @@ func TestWhoComesSecondAsksOneHost(t *testing.T) {
 	if !slices.Equal(dialled, []string{"cp-1"}) {
 		t.Errorf("dialled %q", dialled)
 	}
-	site, err := session.ConnectToChange(ctx, c, dirs[1], counted)
+	s, err := session.ConnectToChange(ctx, c, dirs[1], counted)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer site.Close()
-	if err := site.RequireAll(); err != nil || len(dialled) != 1+len(c.Spec.Hosts) {
+	defer s.Close()
+	if err := s.RequireAll(); err != nil || len(dialled) != 1+len(c.Spec.Hosts) {
 		t.Errorf("dialled %q, error %v", dialled, err)
 	}
 }
 
-// TestADeadFirstMasterKeepsNobodyWaiting: the others are connected to while its dial
-// goes on.
-func TestADeadFirstMasterKeepsNobodyWaiting(t *testing.T) {
+func TestDeadFirstMasterDoesNotDelayOtherDials(t *testing.T) {
 	t.Parallel()
 	c, base := clusters.Prod(), scenario.BaseDirs(t)[0]
 	w := scenario.NewWorld(t, c)
@@ -69,9 +66,9 @@ func TestADeadFirstMasterKeepsNobodyWaiting(t *testing.T) {
 	var others sync.WaitGroup
 	others.Add(len(c.Spec.Hosts) - 1)
 	gone := errors.New("no route to host")
-	site, err := session.ConnectToChange(ctx, c, base, func(ctx context.Context, c *inventory.Cluster, h inventory.Host, base string) (host.Host, error) {
+	s, err := session.ConnectToChange(ctx, c, base, func(ctx context.Context, c *inventory.Cluster, h inventory.Host, base string) (host.Host, error) {
 		if h.Name == "cp-1" {
-			others.Wait() // for ever, were they dialled after it
+			others.Wait() // deadlocks if the others wait for this dial
 			return nil, gone
 		}
 		defer others.Done()
@@ -80,21 +77,20 @@ func TestADeadFirstMasterKeepsNobodyWaiting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer site.Close()
-	if down := site.Down(); len(down) != 1 || !errors.Is(down["cp-1"], gone) {
+	defer s.Close()
+	if down := s.Down(); len(down) != 1 || !errors.Is(down["cp-1"], gone) {
 		t.Errorf("down: %v", down)
 	}
 }
 
-// TestALateRefusalWaitsForNobody: a first master that is slow to greet has the others
-// dialled meanwhile; what it says then ends their dials.
-func TestALateRefusalWaitsForNobody(t *testing.T) {
+// The other dials start while the first master is slow. Its report of a held lock cancels them.
+func TestLateLockReportCancelsOtherDials(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)
 	ctx := w.Begin(context.Background(), nil)
 	asked := false
-	err := operator(ctx, w, c, dirs[0], "anna@one", func(e phase.Event) {
+	err := applyAs(ctx, w, c, dirs[0], "anna@one", func(e phase.Event) {
 		if asked || e.Phase != "claim" {
 			return
 		}
@@ -107,7 +103,7 @@ func TestALateRefusalWaitsForNobody(t *testing.T) {
 				return w.Dial(ctx, c, h, base)
 			}
 			others.Done()
-			<-ctx.Done() // for ever, were it not cancelled
+			<-ctx.Done() // hangs unless the dial is cancelled
 			return nil, ctx.Err()
 		})
 		var locked *session.LockedError

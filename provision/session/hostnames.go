@@ -12,13 +12,13 @@ import (
 // MasterByHostname finds the inventory's name of the control plane node with that hostname.
 // Controller managers and schedulers sign their leases with the hostname. It asks the
 // nodes unless exactly one name fits. An unknown hostname comes back unchanged.
-func (s *Session) MasterByHostname(ctx context.Context, called string) (name string, master bool) {
-	fitting := slices.DeleteFunc(s.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !ih.HasHostname(called) })
-	if len(fitting) == 1 {
-		return fitting[0].Name, true
+func (s *Session) MasterByHostname(ctx context.Context, hostname string) (name string, master bool) {
+	matching := slices.DeleteFunc(s.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !ih.HasHostname(hostname) })
+	if len(matching) == 1 {
+		return matching[0].Name, true
 	}
 	s.mu.Lock()
-	name, master = s.byHostname[called]
+	name, master = s.byHostname[hostname]
 	s.mu.Unlock()
 	if master {
 		return name, true
@@ -36,8 +36,8 @@ func (s *Session) MasterByHostname(ctx context.Context, called string) (name str
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if name, master = s.byHostname[called]; master {
+	if name, master = s.byHostname[hostname]; master {
 		return name, true
 	}
-	return called, false
+	return hostname, false
 }

@@ -122,7 +122,8 @@ func (j *journal) acknowledge(n int) {
 // block a repair.
 const journalSyncTimeout = time.Second
 
-// awaitSynced waits, up to journalSyncTimeout, until one master has the start of the running phases on disk.
+// awaitSynced waits, up to journalSyncTimeout, until one master has the start of the running
+// phases on disk.
 func (j *journal) awaitSynced(ctx context.Context) {
 	late := time.NewTimer(journalSyncTimeout)
 	defer late.Stop()
@@ -154,7 +155,10 @@ func (j *journal) begin(s *Session, who host.Holder, epoch int) {
 	op := s.Operation
 	j.write(Entry{
 		Event: phase.Event{Time: time.Now().UTC(), Kind: EntryBegin},
-		Begin: &BeginRecord{Holder: who, Epoch: epoch, Cluster: s.Cluster.Metadata.Name, Version: op.Version, InventorySHA256: op.InventorySHA256},
+		Begin: &BeginRecord{
+			Holder: who, Epoch: epoch, Cluster: s.Cluster.Metadata.Name, Version: op.Version,
+			InventorySHA256: op.InventorySHA256,
+		},
 	}, true)
 }
 

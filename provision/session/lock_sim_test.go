@@ -18,17 +18,17 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// operator runs apply in a world where others may run at the same time.
-func operator(ctx context.Context, w *sim.World, c *inventory.Cluster, dir, name string, say func(phase.Event)) error {
-	site := session.Connect(ctx, c, dir, w.Dial)
-	defer site.Close()
-	site.Operation = session.Operation{Command: "ha-install apply prod.yaml", Operator: name}
-	return apply.Workflow().Run(ctx, site, nil, &phase.Runner{Events: say})
+// applyAs runs apply in a world where others may run at the same time.
+func applyAs(ctx context.Context, w *sim.World, c *inventory.Cluster, dir, name string, events func(phase.Event)) error {
+	s := session.Connect(ctx, c, dir, w.Dial)
+	defer s.Close()
+	s.Operation = session.Operation{Command: "ha-install apply prod.yaml", Operator: name}
+	return apply.Workflow().Run(ctx, s, nil, &phase.Runner{Events: events})
 }
 
-// TestTwoOperatorsBeginAtOnce on bare hosts, each with a CA set of its own to
-// give: one makes the cluster, the other is told by whom it is held.
-func TestTwoOperatorsBeginAtOnce(t *testing.T) {
+// Two operators apply to bare hosts, each with a different CA set. One creates the cluster,
+// and the other learns who holds the lock.
+func TestOneOfTwoSimultaneousAppliesWins(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)
@@ -36,7 +36,7 @@ func TestTwoOperatorsBeginAtOnce(t *testing.T) {
 	var errs [2]error
 	var both sync.WaitGroup
 	for i, name := range []string{"anna@one", "bert@two"} {
-		both.Go(func() { errs[i] = operator(ctx, w, c, dirs[i], name, nil) })
+		both.Go(func() { errs[i] = applyAs(ctx, w, c, dirs[i], name, nil) })
 	}
 	both.Wait()
 	winner := 0
@@ -64,9 +64,8 @@ func TestTwoOperatorsBeginAtOnce(t *testing.T) {
 	}
 }
 
-// TestAFrozenOperatorWakesUpAfterAnotherTookOver in the middle of a join: it
-// must do nothing more, on no host, to no member and to no object of the API.
-func TestAFrozenOperatorWakesUpAfterAnotherTookOver(t *testing.T) {
+// A run that wakes up after a takeover must change no host, etcd member or API object.
+func TestFrozenOperatorIsFencedAfterTakeover(t *testing.T) {
 	t.Parallel()
 	for _, at := range []string{"claim", "init", "join", "network"} {
 		t.Run("frozen in "+at, func(t *testing.T) {
@@ -78,7 +77,7 @@ func TestAFrozenOperatorWakesUpAfterAnotherTookOver(t *testing.T) {
 			var once sync.Once
 			first := make(chan error)
 			go func() {
-				first <- operator(ctx, w, c, dirs[0], "anna@one", func(e phase.Event) {
+				first <- applyAs(ctx, w, c, dirs[0], "anna@one", func(e phase.Event) {
 					if e.Phase == at && e.Kind == phase.Started {
 						once.Do(func() { close(asleep); <-wake })
 					}
@@ -86,8 +85,8 @@ func TestAFrozenOperatorWakesUpAfterAnotherTookOver(t *testing.T) {
 			}()
 			<-asleep
 			w.Freeze()
-			if err := operator(ctx, w, scenario.WithoutCA(c), dirs[1], "bert@two", nil); err != nil {
-				t.Fatalf("the second: %v", err)
+			if err := applyAs(ctx, w, scenario.WithoutCA(c), dirs[1], "bert@two", nil); err != nil {
+				t.Fatalf("second operator: %v", err)
 			}
 			before, votes := w.Snapshot(nil), strings.Join(w.Votes(), ",")
 			close(wake)
@@ -95,10 +94,10 @@ func TestAFrozenOperatorWakesUpAfterAnotherTookOver(t *testing.T) {
 			err := <-first
 			var fenced *host.FencedError
 			if !errors.As(err, &fenced) || fenced.By.Operator != "bert@two" {
-				t.Errorf("the first, which was frozen: %v", err)
+				t.Errorf("frozen operator: %v", err)
 			}
 			if after := w.Snapshot(nil); after != before || strings.Join(w.Votes(), ",") != votes {
-				t.Error("the one that was frozen has changed something")
+				t.Error("the frozen operator changed something")
 			}
 			if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
 				t.Errorf("%q", bad)

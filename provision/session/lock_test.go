@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-func TestALockIsOursWhileAMajorityOfMastersSaysSo(t *testing.T) {
+func TestLockNeedsMajorityOfMasters(t *testing.T) {
 	for _, row := range []struct {
 		name  string
 		fresh []bool // by master
@@ -17,10 +17,10 @@ func TestALockIsOursWhileAMajorityOfMastersSaysSo(t *testing.T) {
 	}{
 		{"one of one", []bool{true}, true},
 		{"none of one", []bool{false}, false},
-		{"one of two is no majority", []bool{true, false}, false},
+		{"one of two is not a majority", []bool{true, false}, false},
 		{"two of three, the third reboots", []bool{true, false, true}, true},
 		{"one of three", []bool{false, false, true}, false},
-		{"two of four is no majority", []bool{true, true, false, false}, false},
+		{"two of four is not a majority", []bool{true, true, false, false}, false},
 		{"three of five", []bool{true, true, false, false, true}, true},
 	} {
 		l := &clusterLock{journal: newJournal(), held: map[string]host.Lock{}}
@@ -60,8 +60,8 @@ func TestEpochsNeverGoBackwards(t *testing.T) {
 	}{
 		{"bare hosts", []string{"0", "0"}, 1},
 		{"all have the last one", []string{"7.x", "7.x"}, 8},
-		{"one was away", []string{"7.x", "9.y", "8.z"}, 10},
-		{"one was set up anew", []string{"0", "9.y"}, 10},
+		{"one missed an epoch", []string{"7.x", "9.y", "8.z"}, 10},
+		{"one was reinstalled", []string{"0", "9.y"}, 10},
 		{"one is damaged", []string{"", "3.y"}, 4},
 	} {
 		l := &clusterLock{held: map[string]host.Lock{}}

@@ -21,7 +21,7 @@ const (
 	PlanKind       = "Plan"
 )
 
-// Plan is what apply would do from the observed state. It holds no secrets, and two plans
+// Plan is what a workflow would do from the observed state. It holds no secrets, and two plans
 // of the same state are equal.
 type Plan struct {
 	APIVersion string `json:"apiVersion"`
@@ -35,7 +35,8 @@ type Plan struct {
 	Digest string `json:"digest"`
 }
 
-// newPlan walks the stages of a workflow without changing anything. more may be nil.
+// newPlan walks the stages of a workflow without changing anything. more returns the inputs
+// besides the inventory; it may be nil.
 func newPlan(ctx context.Context, c *inventory.Cluster, more func() (map[string]any, error), planner phase.Planner, stages []phase.Stage) (p Plan, err error) {
 	p = Plan{APIVersion: PlanAPIVersion, Kind: PlanKind, Cluster: c.Metadata.Name}
 	values := map[string]any{}
@@ -175,11 +176,11 @@ func differentInputs(then, now map[string]string) []string {
 		case !is:
 			what = "was removed"
 		}
-		if host, field, ok := strings.Cut(name, "]."); ok && hostAddedOrRemoved(then, now, host) {
+		if prefix, field, ok := strings.Cut(name, "]."); ok && hostAddedOrRemoved(then, now, prefix) {
 			if field != "name" { // one line for the whole host
 				continue
 			}
-			name = host + "]"
+			name = prefix + "]"
 		}
 		differ = append(differ, name+" "+what)
 	}
@@ -187,9 +188,9 @@ func differentInputs(then, now map[string]string) []string {
 }
 
 // hostAddedOrRemoved reports whether a host is in only one of the two sets of inputs.
-func hostAddedOrRemoved(then, now map[string]string, host string) bool {
-	_, was := then[host+"].name"]
-	_, is := now[host+"].name"]
+func hostAddedOrRemoved(then, now map[string]string, prefix string) bool {
+	_, was := then[prefix+"].name"]
+	_, is := now[prefix+"].name"]
 	return was != is
 }
 
@@ -232,7 +233,10 @@ func stateText(s phase.PlannedStep, there bool) string {
 	if !there {
 		return "no step"
 	}
-	return map[phase.State]string{phase.AlreadyDone: "done", phase.ToChange: "to change", phase.NotKnown: "not known", phase.GateOnly: "a gate"}[s.State]
+	return map[phase.State]string{
+		phase.AlreadyDone: "done", phase.ToChange: "to change", phase.NotKnown: "not known",
+		phase.GateOnly: "a gate",
+	}[s.State]
 }
 
 // differentChange names the first change in which two steps differ.

@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -56,7 +54,12 @@ type Session struct {
 func newSession(c *inventory.Cluster, baseDir string) *Session {
 	return &Session{
 		Cluster: c, BaseDir: baseDir,
-		hosts: map[string]host.Host{}, down: map[string]error{}, apis: map[string]*kube.Client{}, byHostname: map[string]string{}, dialling: map[string]bool{}, greeted: map[string]bool{},
+		hosts:      map[string]host.Host{},
+		down:       map[string]error{},
+		apis:       map[string]*kube.Client{},
+		byHostname: map[string]string{},
+		dialling:   map[string]bool{},
+		greeted:    map[string]bool{},
 	}
 }
 
@@ -78,7 +81,7 @@ func SSH(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir st
 func Connect(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) *Session {
 	s := newSession(c, baseDir)
 	s.dialHosts(ctx, c.Spec.Hosts, dial)
-	s.Etcd = s.newEtcdClient()
+	s.Etcd = s.etcdClientFor(c)
 	return s
 }
 
@@ -182,9 +185,9 @@ func (s *Session) Connected(hosts []inventory.Host) []inventory.Host {
 func (s *Session) Each(ctx context.Context, hosts []inventory.Host, f func(context.Context, inventory.Host, host.Host) error) error {
 	failed := map[string]error{}
 	var mu sync.Mutex
-	var group errgroup.Group
+	var group sync.WaitGroup
 	for _, ih := range hosts {
-		group.Go(func() error {
+		group.Go(func() {
 			h, err := s.Host(ih.Name)
 			if err == nil {
 				err = f(ctx, ih, h)
@@ -194,10 +197,9 @@ func (s *Session) Each(ctx context.Context, hosts []inventory.Host, f func(conte
 				failed[ih.Name] = err
 				mu.Unlock()
 			}
-			return nil
 		})
 	}
-	_ = group.Wait() // errors are gathered above, each with its host
+	group.Wait()
 	var all []error
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
 		all = append(all, failure.OnHost(name, failed[name]))

@@ -9,9 +9,9 @@ import (
 
 var errLost = errors.New("not contacted: declared lost")
 
-// Only returns a session of the hosts that match keep. It shares the connections and
-// the lock, and ends with the workflow. It recognises the etcd members of the lost hosts
-// but never contacts them.
+// Only returns a session of the hosts that match keep. It shares the connections, and the
+// lock if s already holds it. It ends with the workflow; do not close it. It recognises the
+// etcd members of the lost hosts but never contacts them.
 func (s *Session) Only(keep func(inventory.Host) bool, lost ...inventory.Host) *Session {
 	c := *s.Cluster
 	c.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(ih inventory.Host) bool { return !keep(ih) })
@@ -49,5 +49,5 @@ func (s *Session) ExpectMembers(c *inventory.Cluster) {
 		client.ReadOnly()
 	}
 	s.Etcd = client
-	s.Defer(func() { _ = client.Close() }) // always returns "context canceled"
+	s.Defer(func() { _ = client.Close() }) // never fails
 }

@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -18,21 +19,14 @@ func (e *UnreachableError) Error() string { return e.Err.Error() }
 func (e *UnreachableError) Unwrap() error { return e.Err }
 
 // RequireAll returns an *UnreachableError unless every host is connected.
-func (s *Session) RequireAll() error {
-	var all []error
-	for _, h := range s.Cluster.Spec.Hosts {
-		all = append(all, s.down[h.Name])
-	}
-	if err := phase.Join(MergeBastionErrors(all)...); err != nil {
-		return &UnreachableError{Err: err}
-	}
-	return nil
-}
+func (s *Session) RequireAll() error { return s.require(s.Cluster.Spec.Hosts) }
 
 // RequireMasters returns an *UnreachableError unless every master is connected.
-func (s *Session) RequireMasters() error {
+func (s *Session) RequireMasters() error { return s.require(s.Cluster.ControlPlanes()) }
+
+func (s *Session) require(hosts []inventory.Host) error {
 	var all []error
-	for _, ih := range s.Cluster.ControlPlanes() {
+	for _, ih := range hosts {
 		all = append(all, s.down[ih.Name])
 	}
 	if err := phase.Join(MergeBastionErrors(all)...); err != nil {

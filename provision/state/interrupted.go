@@ -32,14 +32,14 @@ func DropSuperseded(seen map[string]Master) {
 		if n == nil || n.NewHosts {
 			continue
 		}
-		given := slices.ContainsFunc(all, func(o RestoreNote) bool { return o.Token == n.Token && o.Abandoned })
-		remade := slices.ContainsFunc(all, func(o RestoreNote) bool {
+		abandoned := slices.ContainsFunc(all, func(o RestoreNote) bool { return o.Token == n.Token && o.Abandoned })
+		superseded := slices.ContainsFunc(all, func(o RestoreNote) bool {
 			return o.Token != n.Token && o.Done && !n.Done && o.Manifest.Cluster == n.Manifest.Cluster && o.Began.After(n.Began)
 		})
-		if given && !remade {
+		if abandoned && !superseded {
 			m.Abandoned = n
 		}
-		if given || remade {
+		if abandoned || superseded {
 			m.Note = nil
 			seen[name] = m
 		}
@@ -87,9 +87,9 @@ func (m Master) supersedes(other Master) bool {
 	return m.Marker.Established || m.Note != nil && m.Note.Done
 }
 
-// RejectAbandonedRestore refuses an inventory that mixes masters of an abandoned restore to new hosts
-// with masters of the cluster that superseded it. Resuming would overwrite the notes of a
-// cluster that may be in use. It reads only the markers and notes in seen.
+// RejectAbandonedRestore refuses an inventory that mixes masters of an abandoned restore to
+// new hosts with masters of the cluster that superseded it. Resuming would overwrite the
+// notes of a cluster that may be in use. It reads only the markers and notes in seen.
 func RejectAbandonedRestore(c *inventory.Cluster, seen map[string]Master) error {
 	var left, by []string
 	var first *RestoreNote

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 )
 
+// ErrNotOurs means that a host's ownership marker names another cluster.
 var ErrNotOurs = errors.New("not a host of this cluster")
 
 // Marker is the ownership marker: it records which cluster a host belongs to. Cluster is
@@ -33,6 +34,7 @@ type FileReader interface {
 	ReadFile(ctx context.Context, path string) ([]byte, error)
 }
 
+// ReadMarker reads a host's ownership marker. The error is fs.ErrNotExist if there is none.
 func ReadMarker(ctx context.Context, h FileReader) (Marker, error) {
 	var m Marker
 	data, err := h.ReadFile(ctx, layout.MarkerFile)

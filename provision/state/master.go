@@ -141,6 +141,7 @@ func (f RestoreFacts) CheckRestored(token string) error {
 	return nil
 }
 
+// ProbeRestoreFacts runs RestoreProbeScript on a master.
 func ProbeRestoreFacts(ctx context.Context, ih inventory.Host, h host.Reader) (RestoreFacts, error) {
 	out, err := h.Query(ctx, "sh", "-c", RestoreProbeScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih))
 	if err != nil {
@@ -182,6 +183,7 @@ func (m Master) Unused(cluster string) bool {
 	return (m.Marker.Cluster == "" || m.Marker.Cluster == cluster) && m.Marker.CASHA256 == "" && m.Bare()
 }
 
+// ReadMaster reads a master's marker, restore note, files and processes.
 func ReadMaster(ctx context.Context, ih inventory.Host, h host.Reader) (m Master, err error) {
 	if m.Marker, err = ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return m, err

@@ -52,7 +52,7 @@ type RestoreNote struct {
 	Done     bool      `json:"done"`
 	// Abandoned means that nothing was or will be restored under this token, on any master.
 	Abandoned bool `json:"givenUp,omitempty"`
-	// NewHosts marks a restore to bare hosts. The next field is set on the first member's host
+	// NewHosts marks a restore to bare hosts. InitDone is set on the first member's host
 	// once kubeadm init has finished there.
 	NewHosts bool `json:"onto,omitempty"`
 	InitDone bool `json:"made,omitempty"`
@@ -68,6 +68,7 @@ type Loss struct {
 	Revisions int64 `json:"revisions"`
 }
 
+// ReadRestoreNote reads a master's restore note. It returns nil, nil if there is none.
 func ReadRestoreNote(ctx context.Context, h host.Reader) (*RestoreNote, error) {
 	data, err := h.ReadFile(ctx, layout.RestoreFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -83,6 +84,7 @@ func ReadRestoreNote(ctx context.Context, h host.Reader) (*RestoreNote, error) {
 	return &n, nil
 }
 
+// WriteRestoreNote replaces a master's restore note.
 func WriteRestoreNote(ctx context.Context, h host.Host, n RestoreNote) error {
 	content, err := json.Marshal(n)
 	if err != nil {
@@ -113,6 +115,7 @@ func (n RestoreNote) ResumeCommand() string {
 	return text
 }
 
+// UnfinishedRestoreError says how to resume the restore of n. on names the masters that have it.
 func UnfinishedRestoreError(n RestoreNote, on string) error {
 	why := "Members of two clusters may run until it is finished"
 	if n.NewHosts {
@@ -132,8 +135,8 @@ func SnapshotPath(sum string) string {
 
 // String describes the loss in a sentence.
 func (l Loss) String() string {
-	const layout = "2006-01-02 15:04:05Z"
-	text := fmt.Sprintf("all that was written between %s and %s (%s)", l.From.UTC().Format(layout), l.To.UTC().Format(layout), units.Seconds(l.To.Sub(l.From).Round(time.Second)))
+	const format = "2006-01-02 15:04:05Z"
+	text := fmt.Sprintf("all that was written between %s and %s (%s)", l.From.UTC().Format(format), l.To.UTC().Format(format), units.Seconds(l.To.Sub(l.From).Round(time.Second)))
 	if l.Revisions < 0 {
 		return text + "; the amount cannot be known: etcd had no quorum, or its history differs from the backup's"
 	}

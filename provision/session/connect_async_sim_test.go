@@ -17,7 +17,7 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-func TestNoHostKeepsTheAnswerOfOthersBack(t *testing.T) {
+func TestSlowHostDoesNotDelayOthers(t *testing.T) {
 	const ms = time.Millisecond
 	all := func(d time.Duration, but map[string]time.Duration) map[string]time.Duration {
 		after := map[string]time.Duration{}
@@ -38,17 +38,34 @@ func TestNoHostKeepsTheAnswerOfOthersBack(t *testing.T) {
 		up     bool
 		greet  []string
 	}{
-		{"all at once: nothing is waited for", all(50*ms, nil), 50 * ms, true, nil},
-		{"one never: patience is short when the others came at once", all(50*ms, map[string]time.Duration{"cp-2": -1}), timing.MinConnectWait, false, nil},
-		{"two never", all(50*ms, map[string]time.Duration{"cp-2": -1, "cp-1": -1}), timing.MinConnectWait, false, nil},
-		{"one is slow, within the patience", all(50*ms, map[string]time.Duration{"cp-2": 1200 * ms}), 1200 * ms, true, nil},
-		{"all are slow: the last one has three times as long", all(600*ms, map[string]time.Duration{"cp-2": 1700 * ms}), 1700 * ms, true, nil},
-		{"all are slow, one never", all(600*ms, map[string]time.Duration{"cp-2": -1}), 1800 * ms, false, nil},
-		{"most never: there is nobody to compare with", map[string]time.Duration{"lb-1": 50 * ms}, timing.MaxConnectWait, false, nil},
-		{"nobody ever", nil, timing.MaxConnectWait, false, nil},
-		{"one is slow, and has greeted: it is waited for", all(50*ms, map[string]time.Duration{"cp-2": 2200 * ms}), 2200 * ms, true, []string{"cp-2"}},
-		{"one greets and does no more", all(50*ms, map[string]time.Duration{"cp-2": -1}), timing.MaxConnectWait, false, []string{"cp-2"}},
-		{"another one greets: that is no reason to wait for this", all(50*ms, map[string]time.Duration{"cp-2": -1, "w-1": 2 * time.Second}), timing.MinConnectWait, false, []string{"w-1"}},
+		{"all connect quickly: no extra wait", all(50*ms, nil), 50 * ms, true, nil},
+		{
+			"one is down, the others are quick: short wait",
+			all(50*ms, map[string]time.Duration{"cp-2": -1}), timing.MinConnectWait, false, nil,
+		},
+		{"two are down", all(50*ms, map[string]time.Duration{"cp-2": -1, "cp-1": -1}), timing.MinConnectWait, false, nil},
+		{"one is slow but connects in time", all(50*ms, map[string]time.Duration{"cp-2": 1200 * ms}), 1200 * ms, true, nil},
+		{
+			"all are slow: the last one has three times as long",
+			all(600*ms, map[string]time.Duration{"cp-2": 1700 * ms}), 1700 * ms, true, nil,
+		},
+		{"all are slow, one is down", all(600*ms, map[string]time.Duration{"cp-2": -1}), 1800 * ms, false, nil},
+		{"most are down: longest wait", map[string]time.Duration{"lb-1": 50 * ms}, timing.MaxConnectWait, false, nil},
+		{"all are down", nil, timing.MaxConnectWait, false, nil},
+		{
+			"one is slow but sent its banner: wait for it",
+			all(50*ms, map[string]time.Duration{"cp-2": 2200 * ms}), 2200 * ms, true,
+			[]string{"cp-2"},
+		},
+		{
+			"one sends its banner and hangs", all(50*ms, map[string]time.Duration{"cp-2": -1}),
+			timing.MaxConnectWait, false, []string{"cp-2"},
+		},
+		{
+			"another host's banner does not extend the wait",
+			all(50*ms, map[string]time.Duration{"cp-2": -1, "w-1": 2 * time.Second}),
+			timing.MinConnectWait, false, []string{"w-1"},
+		},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -58,9 +75,9 @@ func TestNoHostKeepsTheAnswerOfOthersBack(t *testing.T) {
 				began := time.Now()
 				s := session.ConnectAsync(ctx, c, "", scenario.SlowDial(w, row.after, row.greet...))
 				if took := time.Since(began); took != 0 {
-					t.Errorf("beginning took %s", took)
+					t.Errorf("ConnectAsync blocked for %s", took)
 				}
-				s.RoundStart() // as a status does, which counts its time from there
+				s.RoundStart() // as status does
 				h, err := s.Host("cp-2")
 				if took := time.Since(began); took != row.waited || (h != nil) != row.up || (err == nil) != row.up {
 					t.Errorf("waited %s, want %s; %v, %v", took, row.waited, h, err)
@@ -81,7 +98,7 @@ func TestNoHostKeepsTheAnswerOfOthersBack(t *testing.T) {
 	}
 }
 
-func TestHostsThatComeBackAreFound(t *testing.T) {
+func TestRedialFindsHostsThatCameBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clusters.Prod()
 		w := scenario.NewWorld(t, c)

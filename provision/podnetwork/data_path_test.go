@@ -2,7 +2,7 @@ package podnetwork
 
 import "testing"
 
-func TestAProofOfTheDataPathHoldsForThoseThatStay(t *testing.T) {
+func TestDataPathScopeCoveredBy(t *testing.T) {
 	proved := dataPathScope{network: "abc", nodes: []string{"1", "2", "3"}}.String()
 	for _, row := range []struct {
 		name  string
@@ -13,7 +13,7 @@ func TestAProofOfTheDataPathHoldsForThoseThatStay(t *testing.T) {
 		{"the same", dataPathScope{"abc", []string{"1", "2", "3"}}, proved, true},
 		{"a Node has left", dataPathScope{"abc", []string{"1", "3"}}, proved, true},
 		{"a Node has joined", dataPathScope{"abc", []string{"1", "2", "3", "4"}}, proved, false},
-		{"a Node was made anew", dataPathScope{"abc", []string{"1", "2", "5"}}, proved, false},
+		{"a Node was recreated", dataPathScope{"abc", []string{"1", "2", "5"}}, proved, false},
 		{"another network", dataPathScope{"abd", []string{"1", "2", "3"}}, proved, false},
 		{"nothing is noted", dataPathScope{"abc", []string{"1"}}, "", false},
 		{"the note of an older release: a digest alone", dataPathScope{"abc", []string{"1"}}, "abc", false},

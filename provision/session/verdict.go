@@ -8,14 +8,15 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
-// cachedVerdict is a cached verdict with quorum, and the operation's change count when it was requested.
+// cachedVerdict is a cached verdict with quorum, and the operation's change count when it was
+// requested.
 type cachedVerdict struct {
 	verdict quorum.Verdict
 	changes int64
 }
 
-// VerdictTTL is how long phases that change nothing may reuse a cached verdict.
-const VerdictTTL = time.Second
+// verdictTTL is how long phases that change nothing may reuse a cached verdict.
+const verdictTTL = time.Second
 
 // AwaitVerdict polls etcd until want holds. A phase that changed nothing reuses a recent
 // verdict, unless a change has started since. This spares a converged cluster many
@@ -30,7 +31,7 @@ func (s *Session) AwaitVerdict(ctx context.Context, want quorum.Want, budget tim
 	s.mu.Unlock()
 	now, at := time.Now(), last.verdict.At
 	age := max(now.Sub(at), now.Round(0).Sub(at.Round(0))) // this machine may have slept, see host.Lock
-	if phase.Idle(ctx) && last.changes == changes && age < VerdictTTL {
+	if phase.Idle(ctx) && last.changes == changes && age < verdictTTL {
 		want.Seen = &last.verdict
 	}
 	v, err := s.Etcd.Gate(ctx, want, budget)

@@ -66,7 +66,11 @@ func TestConflicts(t *testing.T) {
 		{"ours with a statistics page", cfg, before(haproxy, "frontend health", "listen stats\n bind :8404"), "(listen stats)"},
 		{"ours with a second port", cfg, before(haproxy, "    option clitcpka", "bind :443"), "(bind :443)"},
 		{"ours with a list of ports", cfg, strings.Replace(haproxy, "bind :6443", "bind :6443,:443", 1), "(bind :6443,:443)"},
-		{"ours with an instance", conf, keepalived + "vrrp_instance shop{\n virtual_ipaddress {\n 192.0.2.8\n }\n}\n", "(vrrp_instance shop)"},
+		{
+			"ours with an instance", conf,
+			keepalived + "vrrp_instance shop{\n virtual_ipaddress {\n 192.0.2.8\n }\n}\n",
+			"(vrrp_instance shop)",
+		},
 		{"ours with a second address", conf, before(keepalived, "    }\n    track_script", "192.0.2.8 dev eth0"), "(192.0.2.8)"},
 		{"ours with routes", conf, before(keepalived, "    track_script", "virtual_routes {\n}"), "(virtual_routes)"},
 		{"ours with other files", conf, keepalived + "include conf.d/*\n", "(include conf.d/*)"},
@@ -94,14 +98,14 @@ func TestWhatWeWriteIsOurs(t *testing.T) {
 
 func TestCopyScript(t *testing.T) {
 	dir := t.TempDir()
-	play := exec.Command("sh", "-ec", `keep() { sh -c "$0" sh "$@"; }
+	script := exec.Command("sh", "-ec", `keep() { sh -c "$0" sh "$@"; }
 		mkdir tree; echo first >tree/file; ln -s tree/file link; ln -s nowhere tree/dangling
 		keep link 'kept/a file'; keep tree kept/tree
 		echo second >link; keep link 'kept/a file'
 		if keep missing kept/missing 2>/dev/null; then echo copied nothing; fi
 		ls kept; stat -c %a kept`, CopyScript)
-	play.Dir = dir
-	if out, err := play.CombinedOutput(); err != nil || string(out) != "a file\ntree\n700\n" {
+	script.Dir = dir
+	if out, err := script.CombinedOutput(); err != nil || string(out) != "a file\ntree\n700\n" {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for _, name := range []string{"kept/a file", "kept/tree/file"} {

@@ -54,6 +54,7 @@ func DifferentSettings(running, wanted []byte, fields []immutableField) (differ 
 	return differ, nil
 }
 
+// SettingAt returns the string at a dotted path, or "" if there is none.
 func SettingAt(m map[string]any, path string) string {
 	keys := strings.Split(path, ".")
 	for _, key := range keys[:len(keys)-1] {
@@ -66,6 +67,7 @@ func SettingAt(m map[string]any, path string) string {
 // ComponentConfig is a configuration that kubeadm keeps in a ConfigMap of kube-system.
 type ComponentConfig struct{ ConfigMap, Key, Group string }
 
+// The component configurations that kubeadm stores.
 var (
 	KubeletConfigMap   = ComponentConfig{"kubelet-config", "kubelet", kubeadm.KubeletGroup}
 	KubeProxyConfigMap = ComponentConfig{"kube-proxy", "config.conf", kubeadm.KubeProxyGroup}

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
-func TestWhatIsWrongWithABastionIsSaidOnce(t *testing.T) {
+func TestBastionErrorsAreMerged(t *testing.T) {
 	c := clusters.Prod()
 	wrong := func(bastion string) error { return fmt.Errorf("bastion %s: its key has changed", bastion) }
 	s := &Session{Cluster: c, down: map[string]error{

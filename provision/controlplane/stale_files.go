@@ -57,7 +57,8 @@ func StaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o ku
 	return slices.DeleteFunc(slices.Clone(kubeadmGeneratedFiles), func(path string) bool { return !there(path) }), nil
 }
 
-// moveStaleKubeadmFiles moves stale certificates and kubeconfigs aside, or kubeadm would reuse them.
+// moveStaleKubeadmFiles moves stale certificates and kubeconfigs aside, or kubeadm would
+// reuse them.
 func moveStaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o kubeadm.Init) error {
 	old, err := StaleKubeadmFiles(ctx, k, ih, o)
 	if err != nil || len(old) == 0 {

@@ -22,7 +22,7 @@ type dialResult struct {
 }
 
 // ConnectAsync dials all hosts in the background. Using a host blocks until it connects or
-// the wait times out. The hosts are read-only. The caller closes the Site, and ctx must
+// the wait times out. The hosts are read-only. The caller closes the session, and ctx must
 // outlive it.
 func ConnectAsync(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) *Session {
 	return ConnectWithin(ctx, c, baseDir, dial, timing.StatusBudget)
@@ -38,7 +38,7 @@ func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, di
 	for _, h := range c.Spec.Hosts {
 		s.pending[h.Name] = make(chan struct{})
 	}
-	s.Etcd = s.newEtcdClient()
+	s.Etcd = s.etcdClientFor(c)
 	results := make(chan dialResult, len(c.Spec.Hosts))
 	for _, h := range c.Spec.Hosts {
 		s.dialAsync(ctx, h, func(d dialResult) { results <- d })

@@ -15,7 +15,7 @@ import (
 )
 
 var actionNames = map[joinAction]string{
-	joinFresh: "fresh", joinNothing: "nothing", joinRollBack: "take back", joinPromote: "promote", joinFinish: "finish", joinRefuse: "refuse",
+	joinFresh: "fresh", joinNothing: "nothing", joinRollBack: "roll back", joinPromote: "promote", joinFinish: "finish", joinRefuse: "refuse",
 }
 
 func TestJoinAction(t *testing.T) {
@@ -34,12 +34,12 @@ func TestJoinAction(t *testing.T) {
 		{"a voter without its data is refused, whatever else is there", joinFacts{member: voter, manifest: true, node: true}, joinRefuse},
 		{"a voter on a host that was wiped is refused", joinFacts{member: voter}, joinRefuse},
 		{"a learner that runs gets its vote", joinFacts{member: learner, data: true, manifest: true}, joinPromote},
-		{"a learner whose data is not there yet is taken back", joinFacts{member: learner, manifest: true}, joinRollBack},
-		{"a learner whose manifest was never written is taken back", joinFacts{member: learner}, joinRollBack},
-		{"a learner that never started is taken back", joinFacts{member: unstarted, data: true, manifest: true}, joinRollBack},
-		{"data of a member that was removed is taken back", joinFacts{data: true, manifest: true}, joinRollBack},
-		{"a manifest without data and member is taken back", joinFacts{manifest: true}, joinRollBack},
-		{"data without manifest and member is taken back", joinFacts{data: true, node: true}, joinRollBack},
+		{"a learner whose data is not there yet is rolled back", joinFacts{member: learner, manifest: true}, joinRollBack},
+		{"a learner whose manifest was never written is rolled back", joinFacts{member: learner}, joinRollBack},
+		{"a learner that never started is rolled back", joinFacts{member: unstarted, data: true, manifest: true}, joinRollBack},
+		{"data of a member that was removed is rolled back", joinFacts{data: true, manifest: true}, joinRollBack},
+		{"a manifest without data and member is rolled back", joinFacts{manifest: true}, joinRollBack},
+		{"data without manifest and member is rolled back", joinFacts{data: true, node: true}, joinRollBack},
 	}
 	for _, row := range rows {
 		if got := row.f.action(); got != row.want {
@@ -48,8 +48,7 @@ func TestJoinAction(t *testing.T) {
 	}
 }
 
-// TestJoinActionNeverHurts walks all that can be seen of a host.
-func TestJoinActionNeverHurts(t *testing.T) {
+func TestJoinActionIsSafeInEveryState(t *testing.T) {
 	members := map[string]*quorum.Member{
 		"no member": nil, "a voter": {ID: 1, Role: quorum.Voter}, "an unnamed voter": {ID: 1, Role: quorum.Voter, Unnamed: true},
 		"a learner": {ID: 1, Role: quorum.Learner}, "an unnamed learner": {ID: 1, Role: quorum.Learner, Unnamed: true},
@@ -66,9 +65,9 @@ func TestJoinActionNeverHurts(t *testing.T) {
 			case got == joinFresh && (f.data || f.manifest || member != nil):
 				t.Errorf("%s: a member would be started over what is there", seen)
 			case got == joinNothing && !(f.voter() && f.data && f.node):
-				t.Errorf("%s: it is no master yet", seen)
+				t.Errorf("%s: it is not a master yet", seen)
 			case f.voter() && !f.data && got != joinRefuse:
-				t.Errorf("%s: an empty member would come to life under an old ID", seen)
+				t.Errorf("%s: an empty member would rejoin under an old ID", seen)
 			case got == joinPromote && (member == nil || member.Unnamed || !f.data):
 				t.Errorf("%s: it does not run", seen)
 			}
@@ -119,9 +118,21 @@ func TestWithExistingState(t *testing.T) {
 		keeps          []string
 	}{
 		{"no etcd section", "clusterName: prod\n", true, []string{"clusterName: prod"}},
-		{"an empty local etcd, as kubeadm writes it", "etcd:\n  local:\n    dataDir: /var/lib/etcd\n", true, []string{"dataDir: /var/lib/etcd"}},
-		{"other arguments stay", "etcd:\n  local:\n    extraArgs:\n    - name: quota-backend-bytes\n      value: \"8589934592\"\n", true, []string{"quota-backend-bytes", "8589934592"}},
-		{"the flag with another value", "etcd:\n  local:\n    extraArgs:\n    - name: initial-cluster-state\n      value: new\n", true, nil},
+		{
+			"an empty local etcd, as kubeadm writes it",
+			"etcd:\n  local:\n    dataDir: /var/lib/etcd\n", true,
+			[]string{"dataDir: /var/lib/etcd"},
+		},
+		{
+			"other arguments stay",
+			"etcd:\n  local:\n    extraArgs:\n    - name: quota-backend-bytes\n      value: \"8589934592\"\n",
+			true, []string{"quota-backend-bytes", "8589934592"},
+		},
+		{
+			"the flag with another value",
+			"etcd:\n  local:\n    extraArgs:\n    - name: initial-cluster-state\n      value: new\n",
+			true, nil,
+		},
 		{"fields of a later version stay", "somethingNew: {a: [1, 2]}\n", true, []string{"somethingNew"}},
 		{"it is there already", "etcd:\n  local:\n    extraArgs:\n    - name: initial-cluster-state\n      value: existing\n", false, nil},
 	}
@@ -132,10 +143,10 @@ func TestWithExistingState(t *testing.T) {
 				t.Fatalf("changed %t, %v", changed, err)
 			}
 			if !changed && string(out) != row.document {
-				t.Errorf("it was written anew:\n%s", out)
+				t.Errorf("it was rewritten:\n%s", out)
 			}
 			if strings.Count(string(out), "initial-cluster-state") != 1 || !strings.Contains(string(out), wanted) {
-				t.Errorf("not the flag, once:\n%s", out)
+				t.Errorf("want the flag exactly once:\n%s", out)
 			}
 			for _, part := range row.keeps {
 				if !strings.Contains(string(out), part) {
@@ -148,7 +159,7 @@ func TestWithExistingState(t *testing.T) {
 		})
 	}
 	if _, _, err := withExistingState([]byte("a: [")); err == nil {
-		t.Error("what is no YAML passed")
+		t.Error("accepted invalid YAML")
 	}
 }
 
@@ -173,7 +184,7 @@ func TestHardenedManifest(t *testing.T) {
 		{"kubeadm init's, without the flag", ", " + itself, true, itself},
 		{"with the state new", ", --initial-cluster-state=new, " + itself, true, itself},
 		{"with the state existing", ", " + itself + ", --initial-cluster-state=existing", false, itself},
-		{"a joined one's, which names those that it would ask", `, "--initial-cluster=cp-10=https://198.51.100.30:2380,cp-1=https://198.51.100.21:2380", --initial-cluster-state=existing`, true, itself},
+		{"a joined master's, which lists its peers", `, "--initial-cluster=cp-10=https://198.51.100.30:2380,cp-1=https://198.51.100.21:2380", --initial-cluster-state=existing`, true, itself},
 		{"one that does not name itself", ", --initial-cluster=cp-2=https://198.51.100.22:2380, --initial-cluster-state=existing", false, "--initial-cluster=cp-2=https://198.51.100.22:2380"},
 	}
 	for _, row := range rows {
@@ -184,7 +195,7 @@ func TestHardenedManifest(t *testing.T) {
 				t.Fatalf("changed %t, %v", changed, err)
 			}
 			if !changed && string(out) != string(in) {
-				t.Error("it was written anew")
+				t.Error("it was rewritten")
 			}
 			var pod struct {
 				Metadata struct{ Annotations map[string]string }

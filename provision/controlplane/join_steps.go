@@ -139,7 +139,9 @@ func awaitJoinSteps(ctx context.Context, s *session.Session, ih inventory.Host) 
 // startLearner starts the kubelet and etcd for the first time. members is etcd's member
 // list, with or without the new member.
 func startLearner(ctx context.Context, k *node.Kit, ih inventory.Host, members []quorum.Member) error {
-	return RunKubeadmStep(ctx, k, ih, StepStart, StartLearnerScript, kubeadm.Init{EtcdExisting: true, InitialCluster: initialCluster(ih, members)})
+	return RunKubeadmStep(ctx, k, ih, StepStart, StartLearnerScript, kubeadm.Init{
+		EtcdExisting: true, InitialCluster: initialCluster(ih, members),
+	})
 }
 
 // finishJoin marks the Node as soon as the local API server answers, about 2 s before

@@ -16,20 +16,19 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// TestQuorumIsProvenAnewAfterEachChange, and before it; only what changes nothing
-// takes the proof of a moment ago.
-func TestQuorumIsProvenAnewAfterEachChange(t *testing.T) {
+// Only a phase that changes nothing may reuse a recent verdict.
+func TestQuorumIsProbedAroundEachChange(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		ctx := w.Begin(t.Context(), nil)
-		site := session.Connect(ctx, c, dirs[0], w.Dial)
-		defer site.Close()
-		quorum := []phase.Check{gate.Quorum(site, "test")}
+		s := session.Connect(ctx, c, dirs[0], w.Dial)
+		defer s.Close()
+		checks := []phase.Check{gate.Quorum(s, "test")}
 		change := func(ctx context.Context) error {
-			h, err := site.Host("cp-2")
+			h, err := s.Host("cp-2")
 			if err != nil {
 				return err
 			}
@@ -38,31 +37,31 @@ func TestQuorumIsProvenAnewAfterEachChange(t *testing.T) {
 		}
 		later := func(context.Context) (bool, error) { time.Sleep(session.VerdictTTL); return true, nil }
 		rows := []struct {
-			name  string
-			phase phase.Phase
-			looks int
+			name   string
+			phase  phase.Phase
+			probes int
 		}{
-			{"the first one", phase.Phase{Gate: quorum}, 2}, // a leader has to be seen twice
-			{"one with nothing to do", phase.Phase{Gate: quorum}, 0},
-			{"one with a change", phase.Phase{Needs: quorum, Do: change, Gate: quorum}, 2},
-			{"one after it", phase.Phase{Gate: quorum}, 0},
+			{"first gate", phase.Phase{Gate: checks}, 2}, // a leader has to be seen twice
+			{"gate without a change", phase.Phase{Gate: checks}, 0},
+			{"gated change", phase.Phase{Needs: checks, Do: change, Gate: checks}, 2},
+			{"gate after a gated change", phase.Phase{Gate: checks}, 0},
 			{"a change without a gate", phase.Phase{Do: change}, 0},
-			{"one after that", phase.Phase{Gate: quorum}, 1},
-			{"one with nothing to do any more, a second later", phase.Phase{Done: later, Do: change, Gate: quorum}, 1},
+			{"gate after an ungated change", phase.Phase{Gate: checks}, 1},
+			{"phase already done, verdict expired", phase.Phase{Done: later, Do: change, Gate: checks}, 1},
 		}
-		looks := func() int {
+		probes := func() int {
 			return len(slices.DeleteFunc(w.Trace(), func(c sim.Call) bool { return c.Name != "etcd probe" }))
 		}
 		var run phase.Runner
-		err := site.WithLock(ctx, "apply", &run, func(ctx context.Context) error {
+		err := s.WithLock(ctx, "apply", &run, func(ctx context.Context) error {
 			for _, row := range rows {
-				before := looks()
+				before := probes()
 				row.phase.Name = row.name
 				if err := run.Run(ctx, []phase.Stage{phase.One(row.phase)}); err != nil {
 					return err
 				}
-				if n := looks() - before; n != row.looks {
-					t.Errorf("%s: etcd was looked at %d times, want %d", row.name, n, row.looks)
+				if n := probes() - before; n != row.probes {
+					t.Errorf("%s: etcd was probed %d times, want %d", row.name, n, row.probes)
 				}
 			}
 			return nil

@@ -8,9 +8,9 @@ import (
 	"github.com/ha-install/ha-install/provision/preflight"
 )
 
-// What preflight lets pass must be enough for the exchange: else it would be
-// refused on the host, when other masters have been upgraded already.
-func TestAnExchangeAsksForTheRoomThatPreflightAskedFor(t *testing.T) {
+// A host that passes preflight must pass the script's check too. Otherwise an upgrade would
+// fail after it has changed other masters.
+func TestFreeSpaceLimitMatchesPreflight(t *testing.T) {
 	for _, row := range []struct {
 		mb   int
 		fits bool

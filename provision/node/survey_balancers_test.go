@@ -9,9 +9,9 @@ import (
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
-func TestSameBalancers(t *testing.T) {
+func TestCheckBalancerChange(t *testing.T) {
 	dedicated, masters, still := clusters.Prod(), clusters.BalancedOnMasters(clusters.Prod()), clusters.Prod()
-	still.Spec.LoadBalancer.Mode = inventory.BalancerMasters // the old balancers are listed still
+	still.Spec.LoadBalancer.Mode = inventory.BalancerMasters // the old balancers are still listed
 	external := clusters.BalancedOnMasters(clusters.Prod())
 	external.Spec.LoadBalancer = inventory.LoadBalancer{Mode: inventory.BalancerExternal}
 	up := state.Marker{Cluster: "prod", Established: true}
@@ -27,20 +27,23 @@ func TestSameBalancers(t *testing.T) {
 		name  string
 		c     *inventory.Cluster
 		facts map[string]HostFacts
-		want  string // "" is agreement
+		want  string // part of the error; "" if allowed
 	}{
-		{"hosts of their own balance, as they did", dedicated, of(up, "lb-", all...), ""},
-		{"the masters balance, as they did", masters, of(up, "cp-", all...), ""},
+		{"dedicated balancers, unchanged", dedicated, of(up, "lb-", all...), ""},
+		{"balancers on the masters, unchanged", masters, of(up, "cp-", all...), ""},
 		{"a master that joins does not balance yet", masters, of(up, "cp-1", all...), ""},
-		{"both balancer hosts were set up anew", dedicated, of(up, "none", all...), ""},
+		{"both balancer hosts were reinstalled", dedicated, of(up, "none", all...), ""},
 		{"bare hosts", masters, nil, ""},
-		{"a run that broke off before any balancer", masters, of(state.Marker{Cluster: "prod"}, "none", all...), ""},
+		{"a run interrupted before any balancer", masters, of(state.Marker{Cluster: "prod"}, "none", all...), ""},
 		{"the masters balance, and hand over to other hosts", dedicated, of(up, "cp-", all...), ""},
 		{"other hosts balance, and hand over to the masters", still, of(up, "lb-", all...), ""},
-		{"a keepalived that was there before us is no balancer of ours", external, of(state.Marker{}, "cp-", all...), ""},
-		{"other hosts balance and are not listed, and the masters are to", masters, of(up, "lb-", "cp-1", "cp-2", "cp-3"), "no host of the inventory has keepalived"},
-		{"the masters balance, and an external one is to", external, of(up, "cp-", all...), "cp-1, cp-2, cp-3 balance"},
-		{"an external balancer, as it was", external, of(up, "none", all...), ""},
+		{"a foreign keepalived does not count", external, of(state.Marker{}, "cp-", all...), ""},
+		{
+			"move to the masters without listing the old balancers", masters,
+			of(up, "lb-", "cp-1", "cp-2", "cp-3"), "no host of the inventory has keepalived",
+		},
+		{"move from the masters to an external balancer", external, of(up, "cp-", all...), "cp-1, cp-2, cp-3 run HAProxy and keepalived"},
+		{"an external balancer, unchanged", external, of(up, "none", all...), ""},
 	}
 	for _, row := range rows {
 		b := StartingPoint{}
@@ -57,11 +60,14 @@ func TestSameBalancers(t *testing.T) {
 	}
 }
 
-func TestWhoHoldsTheVIPLeavesLast(t *testing.T) {
+func TestVIPHolderRetiresLast(t *testing.T) {
 	c := clusters.Prod()
 	c.Spec.LoadBalancer.Mode = inventory.BalancerMasters
 	ours := state.Marker{Cluster: "prod"}
-	facts := map[string]HostFacts{"lb-1": {Marker: ours, Balances: true, HoldsVIP: true}, "lb-2": {Marker: ours, Balances: true}, "cp-1": {Marker: ours, Balances: true}}
+	facts := map[string]HostFacts{
+		"lb-1": {Marker: ours, Balances: true, HoldsVIP: true},
+		"lb-2": {Marker: ours, Balances: true}, "cp-1": {Marker: ours, Balances: true},
+	}
 	if got := strings.Join(inventory.HostNames(RetiringBalancers(c, facts)), " "); got != "lb-2 lb-1" {
 		t.Errorf("leaving: %s, wanted lb-2 lb-1", got)
 	}

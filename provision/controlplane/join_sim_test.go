@@ -8,9 +8,8 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-// TestAKubeletThatBacksOffIsStartedAgain: it may wait for up to 7 s before it asks an
-// API server again, which has come up meanwhile.
-func TestAKubeletThatBacksOffIsStartedAgain(t *testing.T) {
+// Without a restart, the kubelet may wait 7 s before it retries an API server that is up.
+func TestKubeletInBackOffIsRestarted(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	fakeclock.Run(t, func(t *testing.T) {

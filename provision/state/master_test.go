@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestWhatAMasterSaysOfARestore(t *testing.T) {
+func TestParseRestoreFacts(t *testing.T) {
 	f, err := ParseRestoreFacts("etcdutl 3.6.8\netcd-free 1024\nstate-free 2048\nkubelet active\nmanifest etcd\nruns etcd\nruns kube-apiserver\ndata yes\ntoken lab-1\nunpacked\n")
 	want := RestoreFacts{Etcdutl: "3.6.8", EtcdFree: 1 << 20, StateFree: 2 << 20, Kubelet: true, Data: true, Token: "lab-1",
 		Manifest: map[string]bool{"etcd": true}, Runs: map[string]bool{"etcd": true, "kube-apiserver": true}}
@@ -29,15 +29,15 @@ func TestWhatAMasterSaysOfARestore(t *testing.T) {
 		t.Errorf("stopped: %v", err)
 	}
 	if _, err := ParseRestoreFacts("etcd-free much\n"); err == nil {
-		t.Error("no number is taken for one")
+		t.Error("accepted free space that is not a number")
 	}
 }
 
-// TestDataThatAreHalfUnpackedAreNone: the host died between the mark and the last name.
-func TestDataThatAreHalfUnpackedAreNone(t *testing.T) {
+// The host died after it wrote the token and before it renamed the directory.
+func TestPartlyUnpackedDataIsIgnored(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	look := func() string {
+	unpacked := func() string {
 		out, err := exec.Command("sh", "-c", strings.ReplaceAll(RestoreProbeScript, "/var/lib/etcd", dir), "sh", "no such", "argument").Output()
 		if err != nil {
 			t.Fatal(err)
@@ -55,13 +55,13 @@ func TestDataThatAreHalfUnpackedAreNone(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(part, "member", RestoreMark), []byte("prod-1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := look(); got != "" {
-		t.Errorf("half unpacked: %q", got)
+	if got := unpacked(); got != "" {
+		t.Errorf("partly unpacked: %q", got)
 	}
 	if err := os.Rename(part, strings.TrimSuffix(part, ".part")); err != nil {
 		t.Fatal(err)
 	}
-	if got := look(); got != "prod-1" {
+	if got := unpacked(); got != "prod-1" {
 		t.Errorf("unpacked: %q", got)
 	}
 }

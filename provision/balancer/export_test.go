@@ -1,0 +1,3 @@
+package balancer
+
+var BackendViews = backendViews
