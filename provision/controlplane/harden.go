@@ -22,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -303,3 +304,69 @@ const EtcdCommandScript = `for p in /proc/[0-9]*; do
 done
 exit 0
 `
+
+func explainClusterState() []phase.Change {
+	return []phase.Change{{
+		Kind: phase.ChangeObject, Name: "ConfigMap kube-system/" + layout.KubeadmConfigMap,
+		Text: "etcd.local.extraArgs: initial-cluster-state=" + StateExists,
+	}}
+}
+
+// hardenChange returns the plan entries for restarting one member with a hardened manifest.
+func hardenChange(k *node.Kit, ih inventory.Host, v quorum.Verdict, diff phase.Change) []phase.Change {
+	d := quorum.Project(v, gate.MemberRestart(ih))
+	changes := []phase.Change{diff}
+	if k.Established {
+		changes = append(changes, balancer.ExplainDrain(k.Session, ih)...)
+	}
+	shutdown := "together with its etcd"
+	if k.Established {
+		shutdown = "it sends its clients to the others before it ends"
+	}
+	return append(changes,
+		phase.Change{Kind: phase.ChangeRestart, Name: "kube-apiserver", Text: shutdown},
+		phase.Change{
+			Kind: phase.ChangeRestart, Name: "etcd",
+			Text:    "one member; the others hold quorum meanwhile",
+			Figures: gate.QuorumFigures(d.Before, d.After),
+		})
+}
+
+func explainHarden(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
+	if err != nil {
+		return nil, err
+	}
+	changed, _, err := HardenedManifest(manifest)
+	if err != nil {
+		return nil, err
+	}
+	planned := k.PlannedEtcd()
+	if planned == nil {
+		v := k.Etcd.Probe(ctx, etcd.Options{})
+		planned = &v
+	}
+	return hardenChange(k, ih, *planned, node.ExplainFile(k, host.File{
+		Path: layout.EtcdManifest, Mode: 0o600, Content: changed,
+	}, manifest, true)), nil
+}
+
+// predictHarden predicts a change only for the first master of a new cluster. Joins
+// already write a hardened manifest; kubeadm init does not.
+func predictHarden(k *node.Kit, ih inventory.Host) (phase.State, []phase.Change, error) {
+	if k.Established || ih.Name != k.First.Name {
+		return phase.AlreadyDone, nil, nil
+	}
+	v := quorum.Verdict{}
+	if planned := k.PlannedEtcd(); planned != nil {
+		v = *planned
+	}
+	v.State = quorum.Pass // the preceding gate ensures this
+	return phase.ToChange, hardenChange(k, ih, v, phase.Change{
+		Kind: phase.ChangeFile, Name: layout.EtcdManifest, Text: StateFlag + StateExists,
+	}), nil
+}

@@ -131,3 +131,36 @@ func requireNoOtherEtcd(ctx context.Context, s *session.Session, ih inventory.Ho
 		return nil
 	})
 }
+
+func explainInit(ctx context.Context, k *node.Kit) ([]phase.Change, error) {
+	ih := k.First
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	made, err := credentialsToGenerate(ctx, k, ih, h, kubeadm.Init{})
+	if err != nil {
+		return nil, err
+	}
+	documents, err := k.Documents(ih, kubeadm.Init{})
+	if err != nil {
+		return nil, err
+	}
+	explained, err := node.ExplainFiles(ctx, k, h, []host.File{{Path: kubehost.InitConfig, Mode: 0o600, Content: documents}})
+	if err != nil {
+		return nil, err
+	}
+	explained = append(explained, explainNewCertificates(made)...)
+	text := "etcd, the API server and the other static pods are made on " + ih.Name
+	if k.InitStarted {
+		text = "an init that broke off is taken up"
+	}
+	member := k.PredictNewMember(ih, nil)
+	member.Text = "the first voter"
+	if k.InitStarted { // it may already vote, but etcd is not queried until init has finished
+		member.Figures = nil
+	}
+	return append(explained, phase.Change{
+		Kind: phase.ChangeRun, Name: "kubeadm init", Text: text,
+	}, member, phase.Change{Kind: phase.ChangeStart, Name: "kubelet"}), nil
+}

@@ -198,3 +198,54 @@ func rollBackJoin(ctx context.Context, k *node.Kit, ih inventory.Host, found joi
 	}
 	return hostfiles.Put(ctx, h, append(hostfiles.FromTemplates(files), k.Secrets.Files()...))
 }
+
+func explainJoin(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
+	found, err := gatherJoinFacts(ctx, k.Session, ih)
+	if err != nil {
+		return nil, err
+	}
+	clean := phase.Change{Kind: phase.ChangeClean, Name: ih.Name, Text: "what an earlier join left; keys and etcd's data are moved aside"}
+	var explained []phase.Change
+	switch found.action() {
+	case joinRefuse:
+		return nil, found.refusal(ih.Name)
+	case joinRollBack:
+		if found.member != nil {
+			explained = append(explained, phase.Change{
+				Kind: phase.ChangeMembership, Name: ih.Name,
+				Text: "learner " + found.member.ID.String() + " of an earlier join is removed",
+			})
+		}
+		explained = append(explained, clean)
+	case joinFinish:
+		return []phase.Change{{Kind: phase.ChangeRun, Name: "kubeadm", Text: "it votes already; its Node is marked as control plane"}}, nil
+	case joinFresh:
+		op := quorum.Operation{Kind: quorum.OpAddLearner, Host: ih.Name, PeerURL: layout.PeerURL(ih), HostEmpty: true}
+		v := found.verdict
+		if planned := k.PlannedEtcd(); planned != nil { // an earlier planned join resolves any learner that blocks this one now
+			v = *planned
+		}
+		if d := quorum.Project(v, op); !d.Allowed && d.Definite {
+			return nil, &quorum.Error{What: op.String(), Reason: d.Reason, Run: d.Run, Verdict: v, Decision: &d}
+		}
+	}
+	member := k.PredictNewMember(ih, &found.verdict)
+	if found.action() == joinPromote {
+		member.New, member.Text = false, "learner "+found.member.ID.String()+" of an earlier join is promoted when it has caught up"
+	}
+	return append(explained, member, explainComponentsStart(ih)), nil
+}
+
+// explainComponentsStart is the plan entry for starting a new master's components.
+func explainComponentsStart(ih inventory.Host) phase.Change {
+	return phase.Change{Kind: phase.ChangeStart, Name: "kubelet", Text: "with etcd, the API server and the other static pods of " + ih.Name}
+}
+
+// predictJoin predicts a join before the cluster exists. The result is unknown if the host
+// already has etcd files.
+func predictJoin(k *node.Kit, ih inventory.Host) (phase.State, []phase.Change, error) {
+	if k.Facts[ih.Name].Etcd {
+		return phase.NotKnown, nil, nil
+	}
+	return phase.ToChange, []phase.Change{k.PredictNewMember(ih, nil), explainComponentsStart(ih)}, nil
+}

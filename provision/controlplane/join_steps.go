@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -178,28 +177,6 @@ func finishJoin(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	return RunKubeadmStep(ctx, k, ih, StepFinish, FinishJoinScript, kubeadm.Init{EtcdExisting: true})
 }
 
-// RunKubeadmStep runs a script on a master as a detached step. $1 is the path of the kubeadm
-// configuration, and args follow.
-func RunKubeadmStep(ctx context.Context, k *node.Kit, ih inventory.Host, step, script string, o kubeadm.Init, args ...string) error {
-	return runKubeadmStepAt(ctx, k, ih, kubehost.ConfigDir+"/"+step+".yaml", step, script, o, args...)
-}
-
-// runKubeadmStepAt is RunKubeadmStep with an explicit path for the configuration.
-func runKubeadmStepAt(ctx context.Context, k *node.Kit, ih inventory.Host, config, step, script string, o kubeadm.Init, args ...string) error {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
-	documents, err := k.Documents(ih, o)
-	if err != nil {
-		return err
-	}
-	if _, err := h.Upload(ctx, host.File{Path: config, Mode: 0o600, Content: documents}); err != nil {
-		return err
-	}
-	return kubehost.RunStep(ctx, h, step, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
-}
-
 // initialCluster builds etcd's --initial-cluster value from all voters and the new member.
 func initialCluster(ih inventory.Host, members []quorum.Member) string {
 	own := layout.PeerURL(ih)
@@ -308,4 +285,13 @@ func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id quor
 	promoting, cancel := context.WithTimeout(ctx, promoteBudget)
 	defer cancel()
 	return k.Etcd.Promote(promoting, id)
+}
+
+func explainPrepare(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	made, err := credentialsToGenerate(ctx, k, ih, h, JoinerConfig)
+	return explainNewCertificates(made), err
 }

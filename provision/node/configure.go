@@ -88,3 +88,28 @@ func validateContainerd(ctx context.Context, h host.Host, files []host.File) err
 	}
 	return nil
 }
+
+// ExplainConfigure returns the plan entries of Configure.
+func ExplainConfigure(ctx context.Context, k *Kit, ih inventory.Host, except ...string) ([]phase.Change, error) {
+	h, files, err := Files(k.Session, ih, except...)
+	if err != nil {
+		return nil, err
+	}
+	explained, err := ExplainFiles(ctx, k, h, files)
+	if err != nil {
+		return nil, err
+	}
+	changed, err := hostfiles.Pending(ctx, h, "configure", files)
+	if err != nil {
+		return nil, err
+	}
+	explained = append(explained, ExplainPendingReloads(explained, changed)...)
+	if len(changed) > 0 {
+		explained = append(explained, phase.Change{Kind: phase.ChangeReload, Name: "systemd, kernel modules, sysctl"})
+	}
+	up, err := system.UnitActive(ctx, h, "containerd")
+	if err != nil {
+		return nil, err
+	}
+	return append(explained, ExplainDaemon("containerd", phase.ChangeRestart, slices.Contains(changed, templates.ContainerdConfigPath), up)...), nil
+}

@@ -89,3 +89,26 @@ func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Mar
 		},
 	}
 }
+
+func explainMarker(ctx context.Context, k *Kit, h host.Host, m state.Marker) ([]phase.Change, error) {
+	content, err := json.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	before, planned := k.plannedMarker(h.Name())
+	k.plannedMu.Lock()
+	if k.plannedMarkers == nil {
+		k.plannedMarkers = map[string]state.Marker{}
+	}
+	k.plannedMarkers[h.Name()] = m
+	k.plannedMu.Unlock()
+	f := host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content}
+	if !planned {
+		return ExplainFiles(ctx, k, h, []host.File{f})
+	}
+	old, err := json.Marshal(before)
+	if err != nil {
+		return nil, err
+	}
+	return []phase.Change{ExplainFile(k, f, old, true)}, nil
+}

@@ -200,3 +200,17 @@ func PushSecrets(k *Kit, ih inventory.Host) phase.Phase {
 		},
 	}
 }
+
+func explainSecrets(_ context.Context, k *Kit) ([]phase.Change, error) {
+	set := phase.Change{Kind: phase.ChangeSecret, Name: "CA set", New: true, Withheld: phase.WithheldGenerated}
+	if dir := k.Cluster.Spec.PKI.Directory; dir != "" {
+		set = phase.Change{
+			Kind: phase.ChangeSecret, Name: "CA set", New: true, Withheld: phase.WithheldSecret,
+			Text: fmt.Sprintf("taken from %s, fingerprint %.12s", dir, k.Secrets.CA.Fingerprint()),
+		}
+	}
+	return []phase.Change{
+		set,
+		{Kind: phase.ChangeSecret, Name: "key of the encryption at rest", New: true, Withheld: phase.WithheldGenerated},
+	}, nil
+}

@@ -20,36 +20,6 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// HostFacts is what a host's disk says about the cluster, read before
-// anything is decided.
-type HostFacts struct {
-	Marker  state.Marker
-	Etcd    bool   // an etcd manifest or data directory
-	Node    bool   // a kubelet was configured: the host is, or was, a Node
-	version string // of the API server's manifest; "" for none
-	// versionErr is the error from parsing that manifest.
-	versionErr error
-	// UpgradeInterrupted is set if an upgrade of this host started and did not finish.
-	UpgradeInterrupted bool
-	// Balances is set if keepalived is configured, so the host holds the VIP or can take it.
-	Balances bool
-	RouterID int // the VRRP router ID in that configuration
-	// foreignVRRP is set if ha-install did not write that configuration.
-	foreignVRRP bool
-	// HoldsVIP is read only when the set of balancers or the router ID changes.
-	HoldsVIP bool
-}
-
-// StartingPoint is where a run of apply starts from.
-type StartingPoint struct {
-	// Established is set if the cluster has been up. Every master then joins it or has joined.
-	Established bool
-	// First is the master that bootstraps the cluster; unused once it is established.
-	First inventory.Host
-	// InitStarted is set if kubeadm init has started on First.
-	InitStarted bool
-}
-
 // FindStartingPoint reads all hosts and decides where to begin.
 func (k *Kit) FindStartingPoint(ctx context.Context) error {
 	if err := k.Survey(ctx); err != nil {

@@ -3,7 +3,6 @@ package podnetwork
 import (
 	"context"
 	"errors"
-	"net"
 	"strings"
 	"time"
 
@@ -61,29 +60,4 @@ func userNetworkMissing(ctx context.Context, s *session.Session, client *kube.Cl
 	}
 	waiting, err := client.NodesWithoutNetwork(ctx)
 	return len(waiting) > 0, err
-}
-
-// SurveyDNS tests DNS from every node.
-func SurveyDNS(ctx context.Context, s *session.Session, servers *clusterdns.Servers) *clusterdns.Report {
-	var hosts []clusterdns.Host
-	for _, ih := range s.Cluster.Nodes() {
-		hosts = append(hosts, clusterdns.Host{Name: ih.Name, Dialer: hostDialer{s, ih.Name}})
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(surveyTimeout))
-	defer cancel()
-	return servers.Survey(ctx, hosts, clusterdns.Name(s.Cluster.Spec.Network.DNSDomain))
-}
-
-// hostDialer finds its host when it dials, so a host that is still connecting delays no other.
-type hostDialer struct {
-	session *session.Session
-	name    string
-}
-
-func (t hostDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	h, err := t.session.Host(t.name)
-	if err != nil {
-		return nil, err
-	}
-	return h.DialContext(ctx, network, address)
 }

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -208,13 +207,5 @@ func (j *journal) listen(run *phase.Runner) {
 		if others != nil {
 			others(e)
 		}
-	}
-}
-
-// lockIdentity identifies this operation as a lock holder.
-func (s *Session) lockIdentity(id, verb string, pid int) host.Holder {
-	return host.Holder{
-		Operation: id, Command: cmp.Or(s.Operation.Command, verb), Operator: s.Operation.Operator,
-		PID: pid, Since: time.Now().UTC().Truncate(time.Second),
 	}
 }

@@ -245,3 +245,11 @@ func (l *clusterLock) release() {
 	}
 	all.Wait()
 }
+
+// lockIdentity identifies this operation as a lock holder.
+func (s *Session) lockIdentity(id, verb string, pid int) host.Holder {
+	return host.Holder{
+		Operation: id, Command: cmp.Or(s.Operation.Command, verb), Operator: s.Operation.Operator,
+		PID: pid, Since: time.Now().UTC().Truncate(time.Second),
+	}
+}

@@ -1,0 +1,34 @@
+package controlplane
+
+import (
+	"context"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// RunKubeadmStep runs a script on a master as a detached step. $1 is the path of the kubeadm
+// configuration, and args follow.
+func RunKubeadmStep(ctx context.Context, k *node.Kit, ih inventory.Host, step, script string, o kubeadm.Init, args ...string) error {
+	return runKubeadmStepAt(ctx, k, ih, kubehost.ConfigDir+"/"+step+".yaml", step, script, o, args...)
+}
+
+// runKubeadmStepAt is RunKubeadmStep with an explicit path for the configuration.
+func runKubeadmStepAt(ctx context.Context, k *node.Kit, ih inventory.Host, config, step, script string, o kubeadm.Init, args ...string) error {
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	documents, err := k.Documents(ih, o)
+	if err != nil {
+		return err
+	}
+	if _, err := h.Upload(ctx, host.File{Path: config, Mode: 0o600, Content: documents}); err != nil {
+		return err
+	}
+	return kubehost.RunStep(ctx, h, step, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
+}

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// softwareGaps is what a host does not have yet.
+type softwareGaps struct {
+	packages []bundle.Item
+	binaries []bundle.Item
+	tools    []string // with software.source installed: what was not found
+	// differing are binaries of a running node that differ from the bundle's. They are kept:
+	// only an upgrade replaces them, one host at a time.
+	differing []string
+}
+
+// NotInstalled returns the error for missing software when there is no bundle.
+func (m softwareGaps) NotInstalled() error {
+	return fmt.Errorf("the inventory says that software is installed (spec.software.source), but the host does not have %s", strings.Join(m.tools, ", "))
+}
+
+// Empty reports whether nothing is missing.
+func (m softwareGaps) Empty() bool { return len(m.packages)+len(m.binaries)+len(m.tools) == 0 }
+
+// requiredTools lists the programs that must be installed when there is no bundle.
+var requiredTools = map[inventory.Role][]string{
+	inventory.RoleControlPlane: {"kubeadm", "kubelet", "containerd", "ctr", "runc"},
+	inventory.RoleWorker:       {"kubeadm", "kubelet", "containerd", "ctr", "runc"},
+	inventory.RoleLoadBalancer: {"haproxy", "keepalived"},
+}
+
+// MissingToolsScript prints the arguments that are not found as commands.
+const MissingToolsScript = `for t; do command -v "$t" >/dev/null || echo "$t"; done`
+
+// ToolVersionsScript prints the versions of kubeadm and containerd.
+const ToolVersionsScript = `kubeadm version -o short && containerd --version`
+
+// checkInstalledSoftware checks a host's preinstalled software before any change. An
+// established host is checked later, because a different version there calls for an
+// upgrade.
+func checkInstalledSoftware(ctx context.Context, s *session.Session, ih inventory.Host, r host.Reader) error {
+	if m, err := state.ReadMarker(ctx, r); err == nil && m.Established {
+		return nil
+	}
+	m, err := MissingTools(ctx, r, s.Cluster.SoftwareRoles(ih), s.Cluster.Spec.Kubernetes.Version)
+	if err == nil && len(m.tools) > 0 {
+		return m.NotInstalled()
+	}
+	return err
+}
+
+// MissingTools finds the programs that a host lacks for its roles. If a node has them all, it
+// checks their versions.
+func MissingTools(ctx context.Context, h host.Reader, roles []inventory.Role, version string) (softwareGaps, error) {
+	var m softwareGaps
+	argv := []string{"sh", "-c", MissingToolsScript, "sh"}
+	for _, role := range roles {
+		argv = append(argv, requiredTools[role]...)
+	}
+	out, err := h.Query(ctx, argv...)
+	if err != nil {
+		return m, err
+	}
+	if m.tools = strings.Fields(string(out)); len(m.tools) > 0 || !slices.ContainsFunc(roles, func(r inventory.Role) bool { return r != inventory.RoleLoadBalancer }) {
+		return m, nil
+	}
+	output, err := h.Query(ctx, "sh", "-c", ToolVersionsScript)
+	if err != nil {
+		return m, err
+	}
+	return m, checkToolVersions(string(output), version)
+}
+
+// containerdVersion finds the major version in "containerd github.com/... v2.4.2 <commit>".
+var containerdVersion = regexp.MustCompile(`(?m)^containerd .* v?([0-9]+)\.[0-9]+\.[0-9]+`)
+
+// checkToolVersions checks the preinstalled versions. kubeadm must match the Kubernetes
+// version, and our containerd configuration needs containerd 2.
+func checkToolVersions(output, version string) error {
+	kubeadm, _, _ := strings.Cut(output, "\n")
+	if kubeadm = strings.TrimSpace(kubeadm); kubeadm != version {
+		return fmt.Errorf("kubeadm is %s, spec.kubernetes.version is %s: install that release, or change the inventory", kubeadm, version)
+	}
+	m := containerdVersion.FindStringSubmatch(output)
+	if m == nil {
+		return fmt.Errorf("containerd did not report its version: %q", output)
+	}
+	if major, err := strconv.Atoi(m[1]); err != nil || major < 2 {
+		return fmt.Errorf("containerd is %s, 2 or later is needed: install it, or use a bundle", m[1])
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package podnetwork
+
+import (
+	"context"
+	"net"
+
+	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// SurveyDNS tests DNS from every node.
+func SurveyDNS(ctx context.Context, s *session.Session, servers *clusterdns.Servers) *clusterdns.Report {
+	var hosts []clusterdns.Host
+	for _, ih := range s.Cluster.Nodes() {
+		hosts = append(hosts, clusterdns.Host{Name: ih.Name, Dialer: hostDialer{s, ih.Name}})
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(surveyTimeout))
+	defer cancel()
+	return servers.Survey(ctx, hosts, clusterdns.Name(s.Cluster.Spec.Network.DNSDomain))
+}
+
+// hostDialer finds its host when it dials, so a host that is still connecting delays no other.
+type hostDialer struct {
+	session *session.Session
+	name    string
+}
+
+func (t hostDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	h, err := t.session.Host(t.name)
+	if err != nil {
+		return nil, err
+	}
+	return h.DialContext(ctx, network, address)
+}
