@@ -42,7 +42,7 @@ func sceneOn(t *testing.T, w *sim.World, c *inventory.Cluster, name string) *fid
 	return &fidelity.Scene{T: t, Cluster: c, Dial: dial, Host: dial(name), Pause: time.Sleep}
 }
 
-// teachClaims teaches hosts the steps that claims are played with.
+// teachClaims registers the scripts that the fidelity claims run.
 func teachClaims(w *sim.World) {
 	w.StepScript(fidelity.StepDone, func(*sim.Host, []string) []func() error { return nil })
 	w.StepScript(fidelity.StepFails, func(*sim.Host, []string) []func() error {
@@ -118,14 +118,13 @@ func lines(s fidelity.State) []byte { return []byte(strings.Join(s, "\n") + "\n"
 // apply and a reset leave, which e2e compares with real hosts.
 var byState = []string{
 	"act",     // of steps: kubeadm's phases and our scripts
-	"sh ...",  // leftovers; the questions of a status, whose answers e2e's status reads; a drill's failures, which its e2e looks for on hosts
+	"sh ...",  // cleanup scripts, status probes and drill faults; e2e checks their results
 	"end of ", // steps
 }
 
 var attempt = regexp.MustCompile(`-[0-9]+$`)
 
-// TestEveryFakeIsCompared goes through all calls that apply, scaling out, an upgrade,
-// a drill, a care for etcd, a backup, restores, removals, a replacement and reset make, and wants a claim, or the comparison of states, for each of them.
+// TestEveryFakeIsCompared collects the calls that the workflows make. A fidelity claim or the comparison of states must cover each one.
 func TestEveryFakeIsCompared(t *testing.T) {
 	t.Parallel()
 	three, dirs := scenario.Dressed(t), scenario.BaseDirs(t)
@@ -230,9 +229,7 @@ func TestEveryFakeIsCompared(t *testing.T) {
 	t.Logf("%d claims for %d different calls", len(claims), compared)
 }
 
-// TestAStepMakesAllItsActs whatever becomes of who waits for it: no script goes on
-// without one of its commands. The real host's part is a claim: a step goes on
-// without its installer.
+// A simulated step runs all its commands even if its caller disconnects. A fidelity claim checks the same on real hosts.
 func TestAStepMakesAllItsActs(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()

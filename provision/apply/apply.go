@@ -110,7 +110,10 @@ func otherMasters(k *node.Kit) []phase.Stage {
 		stages = append(stages, phase.One(balancer.ReadmitAll(k.Session)))
 	}
 	if len(masters) >= controlplane.MinMastersToHarden {
-		stages = append(stages, phase.One(controlplane.StoreClusterStateExisting(k.Session)), controlplane.HardenAllEtcd(k, masters))
+		stages = append(stages,
+			phase.One(controlplane.StoreClusterStateExisting(k.Session)),
+			controlplane.HardenAllEtcd(k, masters),
+		)
 	}
 	return stages
 }

@@ -30,7 +30,7 @@ const (
 
 // authenticationReload applies spec.authentication to one running API server.
 type authenticationReload struct {
-	run  *node.Kit
+	kit  *node.Kit
 	node inventory.Host
 }
 
@@ -66,11 +66,11 @@ func (r authenticationReload) before(p phase.Phase) phase.Phase {
 }
 
 func (r authenticationReload) file() (host.Host, host.File, error) {
-	h, err := r.run.Host(r.node.Name)
+	h, err := r.kit.Host(r.node.Name)
 	if err != nil {
 		return nil, host.File{}, err
 	}
-	f, err := templates.AuthenticationFile(r.run.Cluster)
+	f, err := templates.AuthenticationFile(r.kit.Cluster)
 	return h, host.File{Path: f.Path, Mode: f.Mode, Content: f.Content}, err
 }
 
@@ -92,7 +92,7 @@ func (r authenticationReload) explain(ctx context.Context) ([]phase.Change, erro
 	if err != nil {
 		return nil, err
 	}
-	changes, err := node.ExplainFiles(ctx, r.run, h, []host.File{f})
+	changes, err := node.ExplainFiles(ctx, r.kit, h, []host.File{f})
 	return append(changes, phase.Change{Kind: phase.ChangeReload, Name: "kube-apiserver", Text: "its authentication file, without a restart"}), err
 }
 
@@ -128,7 +128,7 @@ func backUpAuthentication(ctx context.Context, h host.Host) error {
 // undo restores the old file. At its next start the API server would load the new one
 // even though its issuer does not answer.
 func (r authenticationReload) undo(ctx context.Context) error {
-	h, err := r.run.Host(r.node.Name)
+	h, err := r.kit.Host(r.node.Name)
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (r authenticationReload) awaitReload(ctx context.Context, h host.Reader, f 
 	// A stopped API server may need the rest of the phase to start. The gate waits for it.
 	brief, stop := context.WithTimeout(ctx, 15*time.Second)
 	defer stop()
-	if phase.Wait(brief, gate.APIReady(r.run.Session, r.node)) != nil {
+	if phase.Wait(brief, gate.APIReady(r.kit.Session, r.node)) != nil {
 		phase.Tell(ctx, name+": the API server is not ready; it reads the new authentication file when it starts")
 		return ctx.Err()
 	}
@@ -182,7 +182,7 @@ func (r authenticationReload) awaitReload(ctx context.Context, h host.Reader, f 
 
 func (r authenticationReload) loaded(f host.File) phase.Check {
 	return phase.Check{Name: "the API server of " + r.node.Name + " to load its authentication file", Every: 2 * time.Second, Run: func(ctx context.Context) error {
-		client, err := r.run.API(ctx, r.node)
+		client, err := r.kit.API(ctx, r.node)
 		if err != nil {
 			return err
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// runs gives each host a distribution: those that are named the newer one.
-func runs(w *sim.World, c *inventory.Cluster, newer ...string) {
+// setDistributions gives the named hosts Debian 13 and the others Debian 12.
+func setDistributions(w *sim.World, c *inventory.Cluster, newer ...string) {
 	for _, ih := range c.Spec.Hosts {
 		release := "ID=debian\nVERSION_ID=\"12\"\n"
 		for _, name := range newer {
@@ -50,7 +50,7 @@ func TestEachHostGetsItsOwnDistributionsPackages(t *testing.T) {
 	scenario.WriteBundleFor(t, filepath.Join(dirs[0], "bundle.tar"), clusters.WantedVersion, map[string]string{"debian 12": "2.12", "debian 13": "2.13"})
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
-		runs(w, c, "lb-2", "cp-3", "w-1")
+		setDistributions(w, c, "lb-2", "cp-3", "w-1")
 		if _, err := scenario.ApplyAll(t.Context(), w, scenario.OfOlder(c), dirs[0], nil, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestAHostOfAnotherDistributionIsRefused(t *testing.T) {
 	scenario.WriteBundleFor(t, filepath.Join(dirs[0], "bundle.tar"), clusters.WantedVersion, map[string]string{"debian 12": "1"})
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
-		runs(w, c, "cp-3")
+		setDistributions(w, c, "cp-3")
 		before := w.Snapshot(nil)
 		_, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], nil, nil)
 		if err == nil || !strings.Contains(err.Error(), "debian 12") {

@@ -31,13 +31,13 @@ func scaleOut(t *testing.T) scenario.Workflow {
 	return scenario.Applying("apply from 3 to 5 masters", five, scenario.Finished(t, three, five), dirs)
 }
 
-// changesOfMembers are the faults before and after each change of members.
+// changesOfMembers returns the faults before and after each membership change.
 func changesOfMembers(trace []sim.Call, victims []string, faults ...sim.Fault) []sim.Cut {
 	var cuts []sim.Cut
 	promoted := false
 	for _, c := range trace {
 		if !c.Writes || !strings.HasPrefix(c.Name, "etcd ") || promoted {
-			continue // the second join is as the first
+			continue // the second join repeats the first
 		}
 		promoted = c.Name == "etcd promote"
 		for _, fault := range faults {
@@ -51,8 +51,7 @@ func changesOfMembers(trace []sim.Call, victims []string, faults ...sim.Fault) [
 	return cuts
 }
 
-// TestFault6NoBalancerIsLeft while a cluster grows: quorum is seen all the same, over SSH,
-// and nobody joins. HAProxy that was only stopped is started again before anybody does.
+// Both balancers fail during a scale-out. Quorum is still visible over SSH, and no host joins. If HAProxy was only stopped, apply starts it before the first join.
 func TestFault6NoBalancerIsLeft(t *testing.T) {
 	t.Parallel()
 	f := scaleOut(t)
@@ -77,7 +76,7 @@ func TestFault6NoBalancerIsLeft(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := f.World(t, f.Start)
-				w.MayEnd = true // the VIP, by the test's doing
+				w.MayEnd = true // the test itself takes the VIP down
 				before := w.Votes()
 				row.lose(w)
 				err := f.Run(t.Context(), w, true, nil)
@@ -105,8 +104,7 @@ func TestFault6NoBalancerIsLeft(t *testing.T) {
 	}
 }
 
-// TestFault7LeaderCutOffAroundEachChangeOfMembers: nothing is done to the
-// minority, and the run goes on when there is a stable term again.
+// The run leaves the minority alone and continues once the term is stable.
 func TestFault7LeaderCutOffAroundEachChangeOfMembers(t *testing.T) {
 	t.Parallel()
 	scaleOut(t).StruckAt(t, func(trace []sim.Call) []sim.Cut {
@@ -114,8 +112,7 @@ func TestFault7LeaderCutOffAroundEachChangeOfMembers(t *testing.T) {
 	})
 }
 
-// TestFault21LeaderDiesInEachChangeOfMembers, its request done or not: the
-// list decides.
+// The request may or may not have been applied. The member list decides.
 func TestFault21LeaderDiesInEachChangeOfMembers(t *testing.T) {
 	t.Parallel()
 	f := scaleOut(t)
@@ -124,7 +121,7 @@ func TestFault21LeaderDiesInEachChangeOfMembers(t *testing.T) {
 	})
 }
 
-// TestFault21LeaderDiesInTheRemovalOfALearner that a broken join has left.
+// An interrupted join left the learner.
 func TestFault21LeaderDiesInTheRemovalOfALearner(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -144,8 +141,7 @@ func TestFault21LeaderDiesInTheRemovalOfALearner(t *testing.T) {
 	})
 }
 
-// TestFault8HostRebootsInItsJoin at every act of the join, and before and
-// after it gets its vote: the join is finished or taken back.
+// The host reboots at every command of the join, and before and after its promotion. The join must finish or roll back.
 func TestFault8HostRebootsInItsJoin(t *testing.T) {
 	t.Parallel()
 	f := scaleOut(t)
@@ -160,8 +156,7 @@ func TestFault8HostRebootsInItsJoin(t *testing.T) {
 	})
 }
 
-// TestFault2ConnectionDropsInTheJoin: the step goes on, its result is read,
-// and nothing of it is done twice. The first run succeeds.
+// The step keeps running, its result is read, and nothing runs twice. The first run succeeds.
 func TestFault2ConnectionDropsInTheJoin(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -187,7 +182,7 @@ func TestFault2ConnectionDropsInTheJoin(t *testing.T) {
 	}
 }
 
-// TestFault9GhostVoter is refused with the member's ID and what to run.
+// The error names the member's ID and the command to run.
 func TestFault9GhostVoter(t *testing.T) {
 	t.Parallel()
 	f := scaleOut(t)
@@ -209,9 +204,7 @@ func TestFault9GhostVoter(t *testing.T) {
 	})
 }
 
-// TestFault22 is a learner that never catches up, and a kubelet that never
-// starts it: the learner is removed, the host cleaned, earlier voters kept; and
-// when the host is mended, the same command finishes.
+// A learner never catches up or never starts. apply removes it, cleans the host and keeps the earlier voters. Once the host is fixed, the same command finishes.
 func TestFault22PromoteTimesOut(t *testing.T) {
 	t.Parallel()
 	neverJoins(t, func(h *sim.Host, broken bool) { h.Behind = broken })
@@ -260,8 +253,7 @@ func neverJoins(t *testing.T, set func(h *sim.Host, broken bool)) {
 	})
 }
 
-// TestFault33PushOfTheCACutHalfWay after each of its files: what is there is
-// whole, and the next run puts the rest.
+// The upload is killed after each file. No file is partial, and the next run uploads the rest.
 func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -286,7 +278,7 @@ func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
 			for _, ih := range c.ControlPlanes() {
 				for _, name := range pki.Names {
 					if file, ok := w.Host(ih.Name).Files[kubehost.PKIDir+"/"+name]; ok && !whole[string(file.Content)] {
-						t.Errorf("%s: %s: %s is a part of a file", p.Story, ih.Name, name)
+						t.Errorf("%s: %s: %s is incomplete", p.Story, ih.Name, name)
 					}
 				}
 			}
@@ -295,8 +287,7 @@ func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
 	}
 }
 
-// TestFault35DiskTurnsReadOnly at any write: the run stops, soon, and says
-// which host it was; when the disk is mended, the next one finishes.
+// The disk may fail at any write. The run stops soon and names the host.
 func TestFault35DiskTurnsReadOnly(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -314,7 +305,7 @@ func TestFault35DiskTurnsReadOnly(t *testing.T) {
 			calls, began := 0, time.Time{}
 			w.Watch(func(m sim.Moment) {
 				if w.Host(cut.Host).ReadOnly && m.Host == cut.Host {
-					t.Errorf("%s: %s wrote all the same", cut, m.Name)
+					t.Errorf("%s: %s wrote to a read-only disk", cut, m.Name)
 				}
 			})
 			began = time.Now()
@@ -335,8 +326,7 @@ func TestFault35DiskTurnsReadOnly(t *testing.T) {
 	t.Logf("%d of %d writes tried", min(len(cuts), 4*scenario.Tries()), len(cuts))
 }
 
-// TestResetAfterAKilledApply takes back what an apply has begun, wherever it
-// was killed; then apply makes a cluster.
+// reset cleans up after an apply that was killed at any point. Then apply creates a cluster.
 func TestResetAfterAKilledApply(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -364,7 +354,7 @@ func TestResetAfterAKilledApply(t *testing.T) {
 	t.Logf("reset after apply: killed at %d of %d points", tried, len(points))
 }
 
-// stillThere is what a reset must not leave.
+// stillThere lists the files that a reset should have removed.
 func stillThere(w *sim.World, c *inventory.Cluster) []string {
 	var bad []string
 	for _, ih := range c.Spec.Hosts {

@@ -60,14 +60,13 @@ func TestApplyJoinsWhatIsAddedToTheInventory(t *testing.T) {
 	}
 }
 
-// TestApplyRefuses has a cluster in trouble: apply must say so, and must not
-// touch the members or anybody's data.
+// apply must report an unhealthy cluster, and must not touch its members or data.
 func TestApplyRefuses(t *testing.T) {
 	t.Parallel()
 	rows := []struct {
 		name   string
 		change func(*sim.World, *inventory.Cluster)
-		wait   time.Duration // how long apply may wait for better times
+		wait   time.Duration // how long apply may wait for recovery
 		want   string
 	}{
 		{"a ghost voter", func(w *sim.World, _ *inventory.Cluster) { w.AddGhost("198.51.100.99") }, 20 * time.Second, "ghost voter"},
@@ -75,8 +74,8 @@ func TestApplyRefuses(t *testing.T) {
 			delete(w.Host("cp-3").Files, layout.EtcdMemberDir+"/id")
 			w.Host("cp-3").Units["kubelet.service"].Active = false
 		}, 3 * time.Second, ""},
-		{"a master that was set up anew", func(w *sim.World, c *inventory.Cluster) { w.Wipe(c, "cp-2") }, 3 * time.Second, ""},
-		{"the first master was set up anew", func(w *sim.World, c *inventory.Cluster) { w.Wipe(c, "cp-1") }, 3 * time.Second, ""},
+		{"a master was reinstalled", func(w *sim.World, c *inventory.Cluster) { w.Wipe(c, "cp-2") }, 3 * time.Second, ""},
+		{"the first master was reinstalled", func(w *sim.World, c *inventory.Cluster) { w.Wipe(c, "cp-1") }, 3 * time.Second, ""},
 		{"all kubelets are stopped", func(w *sim.World, c *inventory.Cluster) {
 			for _, ih := range c.ControlPlanes() {
 				w.Host(ih.Name).Units["kubelet.service"].Active = false
@@ -106,7 +105,7 @@ func TestApplyRefuses(t *testing.T) {
 				t.Errorf("the members changed (-before +after):\n%s", diff)
 			}
 			if diff := cmp.Diff(data, dataOf(w, c)); diff != "" {
-				t.Errorf("somebody's data changed (-before +after):\n%s", diff)
+				t.Errorf("a host's data changed (-before +after):\n%s", diff)
 			}
 			if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
 				t.Errorf("%q", bad)
@@ -178,7 +177,7 @@ func TestKubeletThatNeverStartsCostsOnlyItsOwnJoin(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 	if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter", "cp-2 voter"}) {
-		t.Errorf("members %q: want the voters of before and no learner", votes)
+		t.Errorf("members %q: want the earlier voters and no learner", votes)
 	}
 	w.Host("cp-3").KubeletDies = 0
 	scenario.Running(t, w, scenario.WithoutCA(c), dirs[1])
@@ -190,7 +189,7 @@ func TestKubeletThatNeverStartsCostsOnlyItsOwnJoin(t *testing.T) {
 	}
 }
 
-// Fault 20: nobody is left to approve a newcomer.
+// Fault 20: no host may join while a component has no leader.
 func TestNobodyJoinsWhileAComponentIsDeadEverywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -207,7 +206,7 @@ func TestNobodyJoinsWhileAComponentIsDeadEverywhere(t *testing.T) {
 	defer cancel()
 	_, err := scenario.ApplyAll(ctx, w, scenario.WithoutCA(more), dirs[1], nil, func(e phase.Event) {
 		if e.Kind == phase.Waiting && strings.Contains(e.Message, "kube-scheduler: last leader cp-1") {
-			cancel() // no need to sit out the whole takeover
+			cancel() // do not wait for the whole failover timeout
 		}
 	})
 	var unled *gate.NoLeaderError
@@ -221,16 +220,15 @@ func TestNobodyJoinsWhileAComponentIsDeadEverywhere(t *testing.T) {
 	scenario.Running(t, w, scenario.WithoutCA(more), dirs[1])
 }
 
-// TestLedByTheClockOfAnother: a lease that is renewed while we look is held,
-// however late this machine's clock makes it look.
+// A lease that is renewed between two probes is held, however old it is by the local clock.
 func TestLedByTheClockOfAnother(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		a := &node.Kit{Session: session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)}
-		defer a.Close()
+		k := &node.Kit{Session: session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)}
+		defer k.Close()
 		renew := func(components ...string) {
 			for _, component := range components {
 				w.API.Set("leases", "kube-system", component, map[string]any{"spec": map[string]any{
@@ -238,12 +236,12 @@ func TestLedByTheClockOfAnother(t *testing.T) {
 			}
 		}
 		const manager, scheduler = "kube-controller-manager", "kube-scheduler"
-		led := gate.LeadersElected(a.Session)
+		led := gate.LeadersElected(k.Session)
 		for _, row := range []struct {
 			renewed []string
 			want    string
 		}{
-			{[]string{manager, scheduler}, manager}, // a first look
+			{[]string{manager, scheduler}, manager}, // the first probe
 			{nil, manager},
 			{[]string{manager}, scheduler},
 			{[]string{manager, scheduler}, ""},
@@ -286,15 +284,15 @@ func TestInstalledSoftwareIsAskedFor(t *testing.T) {
 	w.Script(node.ToolVersionsScript, func(*sim.Host, []string) ([]byte, error) {
 		return []byte(c.Spec.Kubernetes.Version + "\ncontainerd github.com/containerd/containerd/v2 v2.4.2 abc\n"), nil
 	})
-	a := &node.Kit{Session: session.Connect(w.Begin(context.Background(), nil), c, "", w.Dial)}
-	defer a.Close()
+	k := &node.Kit{Session: session.Connect(w.Begin(context.Background(), nil), c, "", w.Dial)}
+	defer k.Close()
 	for _, row := range []struct{ host, want string }{{"cp-1", ""}, {"w-1", ""}, {"lb-1", "the host does not have keepalived"}, {"cp-1 that balances", "the host does not have keepalived"}} {
 		name, balances, _ := strings.Cut(row.host, " ")
 		ih, _ := c.HostByName(name)
-		if a.Cluster = c; balances != "" {
-			a.Cluster = clusters.BalancedOnMasters(c)
+		if k.Cluster = c; balances != "" {
+			k.Cluster = clusters.BalancedOnMasters(c)
 		}
-		p := node.InstallSoftware(a, ih)
+		p := node.InstallSoftware(k, ih)
 		done, err := p.Done(t.Context())
 		if err != nil || done != (row.want == "") {
 			t.Errorf("%s: done %t, %v", row.host, done, err)
@@ -307,11 +305,11 @@ func TestInstalledSoftwareIsAskedFor(t *testing.T) {
 		}
 	}
 
-	// preflight finds it on all hosts at once, but for those that run the cluster
-	a.Cluster = c
+	// preflight checks all hosts at once, except those that already run the cluster.
+	k.Cluster = c
 	w.Host("lb-2").Put(layout.MarkerFile, 0o644, `{"cluster":"prod","established":true}`)
 	lacking := map[string]string{}
-	for _, f := range node.RunPreflight(t.Context(), a.Session, nil, false, preflight.Options{}).Findings {
+	for _, f := range node.RunPreflight(t.Context(), k.Session, nil, false, preflight.Options{}).Findings {
 		if f.Check == preflight.CheckSoftware && f.Severity == preflight.Error {
 			lacking[f.Host] = f.Seen
 		}
@@ -364,7 +362,7 @@ func TestStatusOfARunningCluster(t *testing.T) {
 	}
 }
 
-// wantFacts wants everything that a status asks of hosts in a whole cluster's.
+// wantFacts checks that the status of a healthy cluster has every fact about its hosts.
 func wantFacts(t *testing.T, st status.Status) {
 	t.Helper()
 	for _, h := range st.Hosts {
@@ -394,6 +392,6 @@ func wantFacts(t *testing.T, st status.Status) {
 		}
 	}
 	if len(st.Endpoint.From) != 3 || len(st.Operations) != 8 || !st.Operations[0].Allowed {
-		t.Errorf("vantages %v, operations %v", st.Endpoint.From, st.Operations)
+		t.Errorf("endpoint views %v, operations %v", st.Endpoint.From, st.Operations)
 	}
 }

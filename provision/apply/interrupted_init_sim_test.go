@@ -19,8 +19,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// TestOtherSettingsAfterARunThatBrokeOff: nothing of the old ones may be left in
-// certificates and kubeconfigs, and a cluster that has begun is not mixed with it.
+// Certificates and kubeconfigs must not keep the old settings. Once etcd exists, apply rejects the new ones.
 func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -43,7 +42,7 @@ func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
 				w := scenario.NewWorld(t, c)
 				w.Slow = true
 				cut := row.killed
-				cut.Nth, cut.When, cut.Fault = 1, sim.After, sim.Reboots // else kubeadm goes on by itself
+				cut.Nth, cut.When, cut.Fault = 1, sim.After, sim.Reboots // otherwise kubeadm keeps running
 				if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], &cut, nil); err == nil || !w.Struck() {
 					t.Fatalf("it was not killed: %v", err)
 				}
@@ -63,9 +62,9 @@ func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
 					}
 					before := w.Keep()
 					if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], nil, nil); err != nil {
-						t.Errorf("with the settings of before: %v", err)
+						t.Errorf("with the earlier settings: %v", err)
 					}
-					w = before.World(t, c) // and the other way that is named
+					w = before.World(t, c) // try the error's other remedy
 					w.MayEnd = true
 					if err := scenario.ResetAll(t.Context(), w, &corrected, nil); err != nil {
 						t.Fatalf("reset with the new settings: %v", err)
@@ -81,7 +80,7 @@ func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
 				for _, name := range row.remade {
 					for _, leaf := range leaves {
 						if !strings.Contains(strings.Join(w.Host(name).Aside, "\n"), leaf) {
-							t.Errorf("%s: %s is of the run before; moved aside: %q", name, leaf, w.Host(name).Aside)
+							t.Errorf("%s: %s is from the earlier run; moved aside: %q", name, leaf, w.Host(name).Aside)
 						}
 					}
 				}
@@ -93,8 +92,7 @@ func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
 	}
 }
 
-// TestAWorkerKeepsWhatItRunsWith when the inventory wants a master there: it has no etcd,
-// and a kubelet.
+// The inventory turns a worker into a master. The host has no etcd, but its kubelet needs its files.
 func TestAWorkerKeepsWhatItRunsWith(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -107,25 +105,24 @@ func TestAWorkerKeepsWhatItRunsWith(t *testing.T) {
 		w := start.World(t, c)
 		site := session.Connect(w.Begin(t.Context(), nil), master, dirs[1], w.Dial)
 		defer site.Close()
-		a, err := node.Open(site)
+		k, err := node.Open(site)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if old, err := controlplane.StaleKubeadmFiles(t.Context(), a, master.Spec.Hosts[i], controlplane.JoinerConfig); err != nil || len(old) > 0 {
+		if old, err := controlplane.StaleKubeadmFiles(t.Context(), k, master.Spec.Hosts[i], controlplane.JoinerConfig); err != nil || len(old) > 0 {
 			t.Errorf("%v, would be moved aside: %q", err, old)
 		}
 	})
 }
 
-// TestOtherSettingsAfterARestoreThatBrokeOff: a backup's data lie on the first of the bare
-// hosts before kubeadm has made anything there.
+// The backup's data is on the first new host before kubeadm has created anything there.
 func TestOtherSettingsAfterARestoreThatBrokeOff(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
 	start := lost.Onto(t, c)
 	corrected := *c
-	corrected.Spec.Endpoint.Host = "198.51.100.101" // no host answers there: only what is made is looked at
+	corrected.Spec.Endpoint.Host = "198.51.100.101" // no host answers there; the test only checks the files
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -136,7 +133,7 @@ func TestOtherSettingsAfterARestoreThatBrokeOff(t *testing.T) {
 		w.Back()
 		_, err := scenario.RestoreAll(t.Context(), w, &corrected, dirs[0], lost.Options, nil, nil)
 		if aside := w.Host("cp-1").Aside; !slices.Contains(aside, kubehost.PKIDir+"/apiserver.crt") || !slices.Contains(aside, kubehost.PKIDir+"/apiserver.key") {
-			t.Errorf("cp-1 keeps the certificate of the endpoint before; moved aside: %q (%v)", aside, err)
+			t.Errorf("cp-1 keeps the certificate for the old endpoint; moved aside: %q (%v)", aside, err)
 		}
 	})
 }

@@ -90,8 +90,7 @@ func TestScaleOutStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// TestChangedInventoryStoppedAnywhere changes the files of hosts that run:
-// every daemon must read what is new, whatever was cut.
+// Files change on running hosts. Every daemon must load them, wherever the run was interrupted.
 func TestChangedInventoryStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	before, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -102,15 +101,14 @@ func TestChangedInventoryStoppedAnywhere(t *testing.T) {
 	f.About = scenario.NotTheLock
 	f.Wrong = func(w *sim.World) string {
 		if text := w.Snapshot(nil); strings.Contains(text, "old configuration") || !strings.Contains(text, `"site":"east"`) {
-			return "not everything that runs has what is new:\n" + text
+			return "a daemon still uses its old configuration:\n" + text
 		}
 		return scenario.Unfinished(w, c)
 	}
 	f.Everywhere(t)
 }
 
-// TestHalfJoinedStoppedAnywhere begins where an earlier run broke off in the
-// middle of a join, and is stopped again.
+// The run resumes an interrupted join and is interrupted again.
 func TestHalfJoinedStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -125,7 +123,7 @@ func TestHalfJoinedStoppedAnywhere(t *testing.T) {
 		})
 		scenario.Running(t, w, c, dirs[0])
 	})
-	starts = slices.DeleteFunc(starts, func(p scenario.Point) bool { return p.State.Steps() > 0 }) // these go on by themselves, as in a run that was killed
+	starts = slices.DeleteFunc(starts, func(p scenario.Point) bool { return p.State.Steps() > 0 }) // running steps finish by themselves
 	for _, step := range []string{controlplane.StepStart, controlplane.StepSettle} {
 		for act := range map[string]int{controlplane.StepStart: 2, controlplane.StepSettle: 6}[step] { // the host lost its power after this one
 			name := fmt.Sprintf("act %d of %s-1", act+1, step)
@@ -134,8 +132,8 @@ func TestHalfJoinedStoppedAnywhere(t *testing.T) {
 	}
 	for i, p := range starts {
 		alike := slices.IndexFunc(starts[:i], func(o scenario.Point) bool { return o.State.Differs(p.State, scenario.SameKind) == "" })
-		if alike >= 0 { // a join that was taken back leaves the same, wherever it broke off
-			t.Logf("%s: a run finds nothing else than after %s", p.Story, starts[alike].Story)
+		if alike >= 0 { // a rolled-back join always leaves the same state
+			t.Logf("%s: the same state as after %s", p.Story, starts[alike].Story)
 			continue
 		}
 		f := scenario.Applying("apply after a join that broke off at "+p.Story, c, p.State, dirs)
@@ -144,7 +142,7 @@ func TestHalfJoinedStoppedAnywhere(t *testing.T) {
 	}
 }
 
-// TestStatesDiffer by what is on no disk as well, and not by what earlier runs noted.
+// States differ in files and processes, but not in journals.
 func TestStatesDiffer(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
@@ -171,17 +169,16 @@ func TestStatesDiffer(t *testing.T) {
 	}
 	noted := func(_ *testing.T, w *sim.World) { w.Host("cp-1").Journals["an operation"] = []string{"{}"} }
 	if text := after(noted); text != "" {
-		t.Errorf("what an operation noted makes a difference:\n%s", text)
+		t.Errorf("a journal makes a difference:\n%s", text)
 	}
 }
 
-// ofTheJoin are the calls that take a broken join up or back.
+// ofTheJoin selects the calls that resume or roll back an interrupted join.
 func ofTheJoin(c sim.Call) bool {
 	return c.Writes && (c.Host == "cp-2" && scenario.NotTheLock(c) || strings.HasPrefix(c.Name, "etcd "))
 }
 
-// rebooted is what a run leaves whose operator gave up when the host that was
-// to join lost its power in the middle.
+// rebooted returns the state after a run failed because the joining host lost power.
 func rebooted(t *testing.T, c *inventory.Cluster, dirs [2]string, act string) *sim.State {
 	return scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
 		cut := sim.Cut{Host: "cp-2", Name: act, Nth: 1, When: sim.After, Fault: sim.Reboots}
@@ -198,8 +195,7 @@ func TestResetStoppedAnywhere(t *testing.T) {
 	scenario.Resetting("reset", c, scenario.Finished(t, c, c), dirs).Everywhere(t)
 }
 
-// TestManyKillsInARow kills run after run, each at any point of the work that
-// is left, until one comes through.
+// Each run is killed at a random point of the remaining work, until one finishes.
 func TestManyKillsInARow(t *testing.T) {
 	t.Parallel()
 	walks, kills := 2*scenario.Tries(), 5

@@ -11,8 +11,7 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-// TestPlanAsJSON keeps what programs read of a plan; of every diff its head,
-// for the files themselves are the templates' to keep.
+// TestPlanAsJSON pins a plan's JSON. It keeps only the header of each diff, because package templates tests the contents.
 func TestPlanAsJSON(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)

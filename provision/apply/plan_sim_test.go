@@ -22,7 +22,7 @@ func TestPlanOfBareHostsIsWhatApplyDoes(t *testing.T) {
 	w := scenario.NewWorld(t, c)
 	plan := scenario.ComparePlan(t.Context(), t, "bare", w, c, dirs[0])
 	if n := plan.Count(phase.NotKnown); n > 0 {
-		t.Errorf("on bare hosts all is known; not so: %q", scenario.InState(plan, phase.NotKnown))
+		t.Errorf("the plan for bare hosts has unknown steps: %q", scenario.InState(plan, phase.NotKnown))
 	}
 	var last string
 	for _, s := range plan.Steps {
@@ -55,7 +55,7 @@ func TestPlanOfWhatIsHalfDone(t *testing.T) {
 	_, _, points := f.Undisturbed(t)
 	for _, p := range scenario.Some(points) {
 		if p.State.Steps() > 0 {
-			continue // apply waits for these, and finds another state than a plan that does not
+			continue // apply waits for running steps and a plan does not, so they see different states
 		}
 		fakeclock.Run(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), scenario.RunBudget)

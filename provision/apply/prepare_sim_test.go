@@ -59,10 +59,10 @@ func TestPrepareRefuses(t *testing.T) {
 		{"a host that belongs to another cluster", func(w *sim.World) {
 			w.Host("w-1").Put(layout.MarkerFile, 0o644, `{"cluster":"other"}`)
 		}, "belongs to the cluster other"},
-		{"files of a cluster that nobody claims", func(w *sim.World) {
+		{"cluster files without an ownership marker", func(w *sim.World) {
 			w.Host("cp-3").Put(kubehost.AdminConf, 0o600, "kubeconfig")
 		}, "/etc/kubernetes/admin.conf"},
-		{"etcd data that nobody claims", func(w *sim.World) {
+		{"etcd data without an ownership marker", func(w *sim.World) {
 			w.Host("cp-1").Put(layout.EtcdMemberDir+"/snap/db", 0o600, "data")
 		}, layout.EtcdMemberDir},
 		{"a host that no other reaches", func(w *sim.World) { w.Host("cp-3").Down = true }, "no answer from cp-3"},
@@ -77,9 +77,9 @@ func TestPrepareRefuses(t *testing.T) {
 			if err == nil {
 				t.Fatal("nothing was refused")
 			}
-			var failure *preflight.Failure
+			var refusal *preflight.Failure
 			text := err.Error()
-			if errors.As(err, &failure) {
+			if errors.As(err, &refusal) {
 				if diff := cmp.Diff(before, w.Snapshot(nil)); diff != "" {
 					t.Errorf("preflight refused, and yet hosts were changed:\n%s", diff)
 				}

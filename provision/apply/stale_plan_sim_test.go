@@ -66,8 +66,7 @@ func TestPlanOfAChangeIsWhatApplyDoes(t *testing.T) {
 	}
 }
 
-// TestPlanThatDoesNotHoldIsNotApplied: state and inventory move on between a
-// plan and its apply.
+// The hosts or the inventory change between a plan and its apply.
 func TestPlanThatDoesNotHoldIsNotApplied(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)

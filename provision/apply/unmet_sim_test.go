@@ -12,8 +12,7 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-// TestSettingsThatARunningClusterLacksAreNamed: apply and its plan say so each time,
-// without the values, and go on.
+// apply and its plan name the settings each time, without their values, and continue.
 func TestSettingsThatARunningClusterLacksAreNamed(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)

@@ -60,8 +60,8 @@ func TestAClusterIsDoneWhenPodsCanStart(t *testing.T) {
 		given func(*sim.World)
 		want  string
 	}{
-		{"a scheduler that its kubelet has not asked yet is well", func(w *sim.World) { unasked(w, "cp-2") }, ""},
-		{"one that hears of nothing runs, too", func(w *sim.World) {
+		{"a scheduler that its kubelet has not probed yet is healthy", func(w *sim.World) { unasked(w, "cp-2") }, ""},
+		{"a running scheduler has not synced its informers", func(w *sim.World) {
 			unasked(w, "cp-2")
 			w.Host("cp-2").Unsynced = true
 		}, "kube-scheduler-cp-2 does not answer its kubelet's probes: 500 Internal Server Error: informer-sync"},
@@ -82,7 +82,7 @@ func TestAClusterIsDoneWhenPodsCanStart(t *testing.T) {
 	}
 }
 
-// unasked has a master's scheduler run and not be Ready.
+// unasked makes a master's scheduler run without being Ready.
 func unasked(w *sim.World, master string) {
 	name := "kube-scheduler-" + master
 	pod := w.API.Get("pods", "kube-system", name)

@@ -65,11 +65,11 @@ func (d *drillRun) deleteNamespace(ctx context.Context, run *phase.Runner) error
 // this machine if possible, otherwise through a host other than the victim. via names that
 // machine.
 func (d *drillRun) endpointConfig(ctx context.Context, victim string) (config *rest.Config, via string, err error) {
-	kubeconfig, err := kubeconfig.Admin(ctx, d.Session)
+	admin, err := kubeconfig.Admin(ctx, d.Session)
 	if err != nil {
 		return nil, "", err
 	}
-	if config, err = clientcmd.NewDefaultClientConfig(*kubeconfig, nil).ClientConfig(); err != nil {
+	if config, err = clientcmd.NewDefaultClientConfig(*admin, nil).ClientConfig(); err != nil {
 		return nil, "", err
 	}
 	ca, err := endpoint.ClusterCA(ctx, d.Session)

@@ -34,10 +34,10 @@ func TestSelect(t *testing.T) {
 	}
 	two, err := Select([]string{"master", "etcd"})
 	if err != nil || len(two) != 2 || two[0].Name != "etcd" {
-		t.Errorf("%v, %v: want etcd before master, as they are played", two, err)
+		t.Errorf("%v, %v: want etcd before master, in run order", two, err)
 	}
 	if _, err := Select([]string{"etcd", "meteorite"}); err == nil || !strings.Contains(err.Error(), "meteorite") || !strings.Contains(err.Error(), "balancer") {
-		t.Errorf("%v: want what is wrong and what there is", err)
+		t.Errorf("%v: want the unknown name and the valid ones", err)
 	}
 	for _, s := range all {
 		if s.Fails == "" || s.Mitigates == "" {
@@ -71,7 +71,7 @@ func TestChoose(t *testing.T) {
 		{"the balancer with the virtual IP", "balancer", whole, Target{Host: "lb-2", Why: "it holds the virtual IP"}},
 		{"no balancer of ours", "balancer", with(func(f *Facts) { f.Balancers = nil }), Target{LeftOut: "the inventory has no managed balancer"}},
 		{"a single balancer", "balancer", with(func(f *Facts) { f.Balancers = f.Balancers[:1] }), Target{LeftOut: "there is only one balancer, so none can take over"}},
-		{"nobody with the virtual IP", "balancer", with(func(f *Facts) { f.VIPHolder = "" }), Target{LeftOut: "no balancer holds the virtual IP"}},
+		{"no balancer holds the virtual IP", "balancer", with(func(f *Facts) { f.VIPHolder = "" }), Target{LeftOut: "no balancer holds the virtual IP"}},
 		{"one master", "etcd", with(func(f *Facts) { f.Masters = f.Masters[:1] }), Target{LeftOut: "1 masters cannot lose one"}},
 		{"two masters", "master", with(func(f *Facts) { f.Masters = f.Masters[:2] }), Target{LeftOut: "2 masters cannot lose one"}},
 		{"a lease that nobody holds", "scheduler", with(func(f *Facts) { f.Leaders[Scheduler] = "" }), Target{LeftOut: "no master of the inventory leads kube-scheduler"}},
@@ -127,14 +127,14 @@ func TestJudge(t *testing.T) {
 		{"exactly the limit", func(r *Result) { r.Clients[0].WriteGap = seconds(5) }, nil, ""},
 		{"a longer gap", func(r *Result) { r.Clients[0].WriteGap = seconds(5.1) }, nil, "no write for 5.1s, 5s are allowed (client with new connections)"},
 		{"a lost write", func(r *Result) { r.Clients[0].Lost = 1 }, func(l *Thresholds) { l.WriteGap = seconds(1e6) }, "1 ACKNOWLEDGED WRITES LOST (client with new connections)"},
-		{"lost writes that nobody could look for", func(r *Result) { r.Clients[0].Verified = false }, nil, "the writes of the client with new connections could not be read back"},
+		{"writes that could not be read back", func(r *Result) { r.Clients[0].Verified = false }, nil, "the writes of the client with new connections could not be read back"},
 		{"a stale read", func(r *Result) { r.Clients[0].Stale = 2 }, nil, "2 reads did not find an acknowledged write (client with new connections)"},
 		{"back in time", func(r *Result) { r.Clients[0].Backwards = 1 }, nil, "the API went back in time at 1 writes (client with new connections)"},
 		{"failed writes where they are counted", func(*Result) {}, func(l *Thresholds) { l.FailedWrites = 2 }, "3 writes failed, 2 are allowed (client with new connections)"},
-		{"nobody leads", func(r *Result) { r.Takeovers[0].To = "" }, nil, "nobody took etcd over from cp-2"},
-		{"somebody leads late", func(r *Result) { r.Takeovers[0].After = seconds(26) }, nil, "cp-1 led etcd after 26s, 25s are allowed"},
-		{"whole late", func(r *Result) { r.Recovered = seconds(301) }, nil, "the cluster recovered 5m1s after the repair, 5m0s are allowed"},
-		{"a workload that noticed", func(r *Result) { r.Workload.Failed, r.Workload.LastFailure = 1, "no answer within 1s" }, nil,
+		{"no new leader", func(r *Result) { r.Takeovers[0].To = "" }, nil, "nobody took etcd over from cp-2"},
+		{"a late takeover", func(r *Result) { r.Takeovers[0].After = seconds(26) }, nil, "cp-1 led etcd after 26s, 25s are allowed"},
+		{"a late recovery", func(r *Result) { r.Recovered = seconds(301) }, nil, "the cluster recovered 5m1s after the repair, 5m0s are allowed"},
+		{"a failed request to a pod", func(r *Result) { r.Workload.Failed, r.Workload.LastFailure = 1, "no answer within 1s" }, nil,
 			"1 of 500 requests to a running pod failed, 0 are allowed; the last one: no answer within 1s"},
 		{"a late answer on a prompt connection", func(r *Result) { r.Workload.Late = 2 }, nil, ""},
 		{"a failed lookup", func(r *Result) { r.Lookups = []Lookups{{Node: "w-1", Total: 9, Failed: 1, LastFailure: "timed out"}} }, nil,
@@ -142,7 +142,7 @@ func TestJudge(t *testing.T) {
 		{"a node that looked nothing up", func(r *Result) { r.Lookups = []Lookups{{Node: "w-1"}} }, nil, "no lookup was counted on w-1"},
 		{"a pod that did not run", func(r *Result) { r.Workload.Scheduled = nil }, nil, "a new pod did not run"},
 		{"a pod that ran late", func(r *Result) { late := seconds(46); r.Workload.Replaced = &late }, nil, "a replacement pod ran after 46s, 45s are allowed"},
-		{"no workload to look at", func(r *Result) { r.Workload = nil }, nil, ""},
+		{"no workload", func(r *Result) { r.Workload = nil }, nil, ""},
 	}
 	for _, row := range rows {
 		r, limits := passing(), Defaults()
@@ -208,8 +208,7 @@ func TestReportReadsBack(t *testing.T) {
 	}
 }
 
-// TestScriptsAreWhatAShellReads has the host's shell parse each script, and run
-// the end of an injection where there is none.
+// The scripts must parse, their arguments must be safe for systemd, and a fault must expire.
 func TestScriptsAreWhatAShellReads(t *testing.T) {
 	for name, script := range map[string]string{"start": startScript, "inject": injectScript, "undo": undoScript, "end": endScript} {
 		file := filepath.Join(t.TempDir(), name)
@@ -223,11 +222,11 @@ func TestScriptsAreWhatAShellReads(t *testing.T) {
 	for _, arguments := range [][]string{scenario(t, "master").Arguments(HostNetwork{VIP: "198.51.100.10", SSHPort: 22, Others: []string{"198.51.100.1"}})} {
 		for _, a := range arguments {
 			if strings.ContainsAny(a, " \t%$\"'\\") {
-				t.Errorf("argument %q has what systemd would read", a)
+				t.Errorf("argument %q has characters that systemd interprets", a)
 			}
 		}
 	}
 	if !slices.Contains(StartCommand("/lock", "x"), fmt.Sprint(int(MaxFaultDuration.Seconds()))) {
-		t.Error("an injection has no end of its own")
+		t.Error("an injection has no time limit")
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// marks says what a drill has left that it must not, "" for nothing.
+// marks lists the faults and objects that a drill has left behind, or returns "".
 func marks(w *sim.World, c *inventory.Cluster) string {
 	var left []string
 	for _, ih := range c.Spec.Hosts {
@@ -34,8 +34,7 @@ func marks(w *sim.World, c *inventory.Cluster) string {
 	return strings.Join(append(left, w.Broken()...), "; ")
 }
 
-// TestDrillEndsBeforeItsNamespace, which Kubernetes does not end as long as an aggregated
-// API service does not answer; the next drill has one of its own.
+// Kubernetes does not finish deleting a namespace while an aggregated API service is down. The drill ends anyway, and the next one uses a new namespace.
 func TestDrillEndsBeforeItsNamespace(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -102,7 +101,7 @@ func TestDrillPlaysEveryScenario(t *testing.T) {
 	})
 }
 
-// wantTakeovers wants others than the victim in its place, where it led.
+// wantTakeovers checks that other hosts took over the victim's leader roles.
 func wantTakeovers(t *testing.T, s drill.Result) {
 	t.Helper()
 	least := map[string]string{"etcd": drill.Etcd, "master": drill.Etcd, "partition": drill.Etcd, "scheduler": drill.Scheduler, "controller-manager": drill.ControllerManager}[s.Scenario]
@@ -118,9 +117,7 @@ func wantTakeovers(t *testing.T, s drill.Result) {
 	}
 }
 
-// TestDrillKilledAnywhere kills the installer after every change that it makes
-// on hosts: the host's own unit has to end what was injected, and the next
-// drill has to find a whole cluster.
+// The installer is killed after every change to a host. The host's own unit must end the fault, and the next drill must find a healthy cluster.
 func TestDrillKilledAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)

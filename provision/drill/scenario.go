@@ -1,5 +1,3 @@
-// Package drill defines failure scenarios, picks their target hosts, builds the
-// commands that inject them, and judges the results. It does no I/O.
 package drill
 
 import (

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 )
 
-// onlyPort is a place from which one address answers; a firewall drops the rest.
+// onlyPort is a host that reaches one address; a firewall drops the rest.
 type onlyPort struct {
 	host.Host
 	address string

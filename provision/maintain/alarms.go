@@ -43,7 +43,7 @@ func DisarmAlarms() session.Workflow {
 	return w
 }
 
-// requireNoAlarms returns an *etcd.QuorumError if an alarm of one of the given kinds is active.
+// requireNoAlarms returns a *quorum.Error if an alarm of one of the given kinds is active.
 func requireNoAlarms(what string, v quorum.Verdict, kinds ...string) error {
 	for _, alarm := range v.Alarms {
 		if !slices.Contains(kinds, alarm.Kind) {
@@ -89,23 +89,24 @@ func compact(s *session.Session) phase.Phase {
 
 // defragmentUnderAlarm defragments one member under a NOSPACE alarm. Nodes and leaders cannot renew
 // their leases then, so its gates check neither.
-func defragmentUnderAlarm(sess *session.Session, ih inventory.Host) phase.Phase {
+func defragmentUnderAlarm(s *session.Session, ih inventory.Host) phase.Phase {
 	explain := func(ctx context.Context) ([]phase.Change, error) {
-		return explainDefragment(ctx, sess, ih, etcd.Options{NoSpace: true})
+		return explainDefragment(ctx, s, ih, etcd.Options{NoSpace: true})
 	}
+	apiReady := func(other inventory.Host) phase.Check { return gate.APIReady(s, other) }
 	return phase.Phase{
 		Name: "defragment", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			if none, err := noAlarm(ctx, sess); none || err != nil {
+			if none, err := noAlarm(ctx, s); none || err != nil {
 				return none, err
 			}
-			s, err := sess.Etcd.MemberStatus(ctx, ih.Name) // an earlier run may have defragmented it
-			return err == nil && etcddata.BelowQuota(s) && !etcddata.WorthDefragmenting(s), err
+			member, err := s.Etcd.MemberStatus(ctx, ih.Name) // an earlier run may have defragmented it
+			return err == nil && etcddata.BelowQuota(member) && !etcddata.WorthDefragmenting(member), err
 		},
-		Needs:       []phase.Check{gate.OtherMastersHealthyDuring(sess, defragmentOperation(ih), healthyDespiteNoSpace, func(ih inventory.Host) phase.Check { return gate.APIReady(sess, ih) })},
-		Do:          func(ctx context.Context) error { return drainAndDefragment(ctx, sess, ih, healthyDespiteNoSpace) },
-		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, sess, ih) },
-		Gate:        []phase.Check{quorumDespiteAlarms(sess, "defragment "+ih.Name), gate.APIReady(sess, ih)},
+		Needs:       []phase.Check{gate.OtherMastersHealthyDuring(s, defragmentOperation(ih), healthyDespiteNoSpace, apiReady)},
+		Do:          func(ctx context.Context) error { return drainAndDefragment(ctx, s, ih, healthyDespiteNoSpace) },
+		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, s, ih) },
+		Gate:        []phase.Check{quorumDespiteAlarms(s, "defragment "+ih.Name), gate.APIReady(s, ih)},
 		GateTimeout: timing.RestartTimeout,
 		After:       []string{"compact"}, // compaction frees the space that this releases
 		Explain:     explain,
@@ -135,19 +136,19 @@ func disarm(s *session.Session) phase.Phase {
 }
 
 // allBelowQuota checks that every database has free space.
-func allBelowQuota(sess *session.Session) phase.Check {
+func allBelowQuota(s *session.Session) phase.Check {
 	return phase.Check{Name: "free space in every database", Run: func(ctx context.Context) error {
-		all, err := etcddata.Statuses(ctx, sess)
+		all, err := etcddata.Statuses(ctx, s)
 		if err != nil {
 			return err
 		}
-		for i, s := range all {
-			if etcddata.BelowQuota(s) {
+		for i, member := range all {
+			if etcddata.BelowQuota(member) {
 				continue
 			}
 			return phase.Final(&quorum.Error{
-				What: "disarm", Verdict: etcddata.Verdict(ctx, sess),
-				Reason: fmt.Sprintf("the database of %s still has %s of a quota of %s after compaction and defragmentation; the next write would raise the alarm again", sess.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
+				What: "disarm", Verdict: etcddata.Verdict(ctx, s),
+				Reason: fmt.Sprintf("the database of %s still has %s of a quota of %s after compaction and defragmentation; the next write would raise the alarm again", s.Cluster.ControlPlanes()[i].Name, units.Bytes(member.DBSize), units.Bytes(member.DBQuota)),
 				Run:    "delete objects that are not needed (deleting works while the alarm is raised), or raise quota-backend-bytes of etcd in its manifest on each master, and in the inventory too, since an upgrade or restore regenerates the manifest; then the same command again",
 			})
 		}

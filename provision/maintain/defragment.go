@@ -45,24 +45,25 @@ func verifyVoters(s *session.Session) phase.Phase {
 }
 
 // defragment defragments one member while no alarm is active.
-func defragment(sess *session.Session, ih inventory.Host, all bool) phase.Phase {
+func defragment(s *session.Session, ih inventory.Host, all bool) phase.Phase {
+	running := func(other inventory.Host) phase.Check { return gate.ComponentsRunning(s, other) }
 	return phase.Phase{
 		Name: "defragment", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			s, err := sess.Etcd.MemberStatus(ctx, ih.Name)
-			if err != nil || all || etcddata.WorthDefragmenting(s) {
+			member, err := s.Etcd.MemberStatus(ctx, ih.Name)
+			if err != nil || all || etcddata.WorthDefragmenting(member) {
 				return false, err
 			}
-			phase.Tell(ctx, fmt.Sprintf("%s: the database has %s, of which %s are free: left as it is (--all does it anyway)", ih.Name, units.Bytes(s.DBSize), units.Bytes(s.DBSize-s.DBInUse)))
+			phase.Tell(ctx, fmt.Sprintf("%s: the database has %s, of which %s are free: left as it is (--all does it anyway)", ih.Name, units.Bytes(member.DBSize), units.Bytes(member.DBSize-member.DBInUse)))
 			return true, nil
 		},
-		Needs:       []phase.Check{gate.OtherMastersHealthyDuring(sess, defragmentOperation(ih), allHealthy, func(ih inventory.Host) phase.Check { return gate.ComponentsRunning(sess, ih) })},
-		Do:          func(ctx context.Context) error { return drainAndDefragment(ctx, sess, ih, allHealthy) },
-		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, sess, ih) },
-		Gate:        []phase.Check{gate.Quorum(sess, "defragment "+ih.Name), gate.ComponentsRunning(sess, ih)},
+		Needs:       []phase.Check{gate.OtherMastersHealthyDuring(s, defragmentOperation(ih), allHealthy, running)},
+		Do:          func(ctx context.Context) error { return drainAndDefragment(ctx, s, ih, allHealthy) },
+		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, s, ih) },
+		Gate:        []phase.Check{gate.Quorum(s, "defragment "+ih.Name), gate.ComponentsRunning(s, ih)},
 		GateTimeout: timing.RestartTimeout,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			return explainDefragment(ctx, sess, ih, etcd.Options{ReadOnly: true})
+			return explainDefragment(ctx, s, ih, etcd.Options{ReadOnly: true})
 		},
 	}
 }

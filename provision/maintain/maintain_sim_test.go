@@ -22,7 +22,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// bloated is a finished cluster whose databases are mostly free room.
+// bloated makes the databases consist mostly of free space.
 func bloated(w *sim.World) { w.Bloat(100*scenario.Mega, 20*scenario.Mega, 20*scenario.Mega, 0) }
 
 func TestDefragmentStoppedAnywhere(t *testing.T) {
@@ -71,9 +71,9 @@ func TestDefragmentTellsSizesAndLeavesWhatIsNotWorthIt(t *testing.T) {
 		said    []string
 	}{
 		"much is free":                           {bloated, false, 6, []string{"cp-1: the database had 105 MB, it has 21 MB", "cp-2: the database had", "cp-3: the database had"}},
-		"next to nothing":                        {func(*sim.World) {}, false, 0, []string{"cp-1: the database has 1.0 MB, of which 524 kB are free: left as it is (--all does it anyway)"}},
-		"all are asked for":                      {func(*sim.World) {}, true, 6, []string{"cp-3: the database had 1.0 MB, it has 524 kB"}},
-		"much, but few of all":                   {func(w *sim.World) { w.Bloat(1000*scenario.Mega, 900*scenario.Mega, 900*scenario.Mega, 0) }, false, 0, []string{"left as it is"}},
+		"almost nothing is free":                 {func(*sim.World) {}, false, 0, []string{"cp-1: the database has 1.0 MB, of which 524 kB are free: left as it is (--all does it anyway)"}},
+		"with --all":                             {func(*sim.World) {}, true, 6, []string{"cp-3: the database had 1.0 MB, it has 524 kB"}},
+		"many bytes are free, but a small share": {func(w *sim.World) { w.Bloat(1000*scenario.Mega, 900*scenario.Mega, 900*scenario.Mega, 0) }, false, 0, []string{"left as it is"}},
 		"a tenth, and it is nearly at its quota": {func(w *sim.World) { w.Bloat(95*scenario.Mega, 84*scenario.Mega, 84*scenario.Mega, 100*scenario.Mega) }, false, 6, nil},
 		"nearly at its quota":                    {func(w *sim.World) { w.Bloat(99*scenario.Mega, 20*scenario.Mega, 20*scenario.Mega, 100*scenario.Mega) }, false, 6, nil},
 	} {
@@ -114,7 +114,7 @@ func TestDisarmRefusesWhereNoRoomWasMade(t *testing.T) {
 		if bad := append(w.Broken(), w.Drained()...); w.Alarms() != 1 || len(bad) > 0 {
 			t.Errorf("%d alarms, %q", w.Alarms(), bad)
 		}
-		// Somebody has deleted what nobody needs: the same command goes on.
+		// After the operator deletes unneeded objects, the same command finishes.
 		w.Bloat(33*scenario.Mega, 31*scenario.Mega, 3*scenario.Mega, 32*scenario.Mega, "cp-2")
 		tally, said, err := scenario.RunWorkflow(t.Context(), w, c, maintain.DisarmAlarms(), nil)
 		if err != nil || w.Alarms() != 0 || !strings.Contains(said, "cp-2: the database had 35 MB, it has 3.1 MB") {
@@ -123,15 +123,14 @@ func TestDisarmRefusesWhereNoRoomWasMade(t *testing.T) {
 	})
 }
 
-// TestDisarmGoesOnWhereItBrokeOff wants who had its turn to have no second one: each
-// makes clients wait.
+// No member may be defragmented twice, because clients wait each time.
 func TestDisarmGoesOnWhereItBrokeOff(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	start := scenario.Aged(t, clusters.Prod(), scenario.Full)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		last := w.Leader() // has its turn when all others have had theirs
+		last := w.Leader() // the leader is defragmented last
 		_, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.DisarmAlarms(), &sim.Cut{Host: last, Name: "etcd defragment", Nth: 1, When: sim.Before, Fault: sim.Fails})
 		if err == nil || w.Alarms() != 2 || len(w.Drained()) > 0 {
 			t.Errorf("%d alarms, drained %q, error %v", w.Alarms(), w.Drained(), err)
@@ -147,7 +146,7 @@ func TestDisarmGoesOnWhereItBrokeOff(t *testing.T) {
 			}
 		}
 		if want := map[string]int{last: 1}; !maps.Equal(turns, want) {
-			t.Errorf("the second run had turns of %v, want %v", turns, want)
+			t.Errorf("the second run defragmented %v, want %v", turns, want)
 		}
 	})
 }
@@ -225,7 +224,7 @@ func TestMoveLeaderChoosesAndRefuses(t *testing.T) {
 		}
 		now := w.Leader()
 		if tally, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.MoveLeader(now), nil); err != nil || tally.Changed != 0 {
-			t.Errorf("to who leads already: changed %d, error %v", tally.Changed, err)
+			t.Errorf("to the current leader: changed %d, error %v", tally.Changed, err)
 		}
 		for host, want := range map[string]string{"w-1": "w-1 is not a master in the inventory", "nobody": "nobody is not a master"} {
 			var conflict *failure.ConflictError
@@ -245,11 +244,11 @@ func TestChoresArePlanned(t *testing.T) {
 		bloat func(*sim.World)
 		want  []string // all that would change
 	}{
-		"defragment":                {maintain.Defragment(false), bloated, []string{"cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit"}},
-		"nothing to defragment":     {maintain.Defragment(false), func(*sim.World) {}, nil},
-		"disarm":                    {maintain.DisarmAlarms(), scenario.Full, []string{"compact", "cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit", "disarm"}},
-		"no alarm to be taken back": {maintain.DisarmAlarms(), bloated, nil},
-		"move-leader":               {maintain.MoveLeader(""), bloated, []string{"move-leader"}},
+		"defragment":            {maintain.Defragment(false), bloated, []string{"cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit"}},
+		"nothing to defragment": {maintain.Defragment(false), func(*sim.World) {}, nil},
+		"disarm":                {maintain.DisarmAlarms(), scenario.Full, []string{"compact", "cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit", "disarm"}},
+		"no alarm to disarm":    {maintain.DisarmAlarms(), bloated, nil},
+		"move-leader":           {maintain.MoveLeader(""), bloated, []string{"move-leader"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {

@@ -15,8 +15,7 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-// TestExpiredCertificatesAreRenewedBeforeARecovery, and before a restore: neither
-// changes anything, as it would not come to its end.
+// With expired certificates, recover and restore change nothing, because they could not finish.
 func TestExpiredCertificatesAreRenewedBeforeARecovery(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
@@ -50,8 +49,7 @@ func TestExpiredCertificatesAreRenewedBeforeARecovery(t *testing.T) {
 	})
 }
 
-// TestRenewWhereTooFewAreLeft makes the files anew that a recovery has to have, and
-// names it.
+// The renewal writes the files that a recovery needs, and names the recover command.
 func TestRenewWhereTooFewAreLeft(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)

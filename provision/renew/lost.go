@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
@@ -21,21 +20,20 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 )
 
-// Target returns the cluster without the lost hosts, and those hosts. Connect the
-// Site for Renew to that cluster. Lost hosts are only probed to confirm that they are off.
+// Target returns the cluster without the lost hosts, and those hosts. Connect the session for Workflow to that cluster. Lost hosts are only probed to confirm that they are off.
 func Target(c *inventory.Cluster, lost []string) (*inventory.Cluster, []inventory.Host, error) {
-	less := c
+	remaining := c
 	for _, name := range lost {
 		if _, there := c.HostByName(name); !there {
 			return nil, nil, &failure.ConflictError{What: "the inventory has no host " + name + c.SuggestHost(name), Why: "--lost names hosts that cannot be reached and stay off", Run: "the same command without " + name + " in --lost"}
 		}
-		less = inventory.WithoutHost(less, name)
+		remaining = inventory.WithoutHost(remaining, name)
 	}
-	if len(less.ControlPlanes()) == 0 {
+	if len(remaining.ControlPlanes()) == 0 {
 		return nil, nil, &failure.ConflictError{What: "no master is left", Why: "certificates are signed with the CA set that masters hold",
 			Run: "power a master on; if all are permanently lost, restore to new hosts: ha-install restore NEW_INVENTORY --from BACKUP"}
 	}
-	return less, inventory.NotIn(less, c.Spec.Hosts), nil
+	return remaining, inventory.NotIn(remaining, c.Spec.Hosts), nil
 }
 
 // requireHosts requires every host of the session. Its error says how to skip lost ones.
@@ -87,8 +85,8 @@ func (r *renewal) decideFilesOnly(ctx context.Context, v quorum.Verdict) error {
 	default:
 		return nil
 	}
-	lapsed := r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return n.anyExpired })
-	if len(lapsed) == 0 || n != nil && n.NewHosts {
+	expired := r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return n.anyExpired })
+	if len(expired) == 0 || n != nil && n.NewHosts {
 		return cmp.Or(r.filesOnly.refusal, r.filesOnly.why)
 	}
 	return nil
@@ -143,11 +141,6 @@ func (r *renewal) othersServe(ih inventory.Host) phase.Check {
 		}
 		return nil
 	}}
-}
-
-// leaveLiveBalancers stops new connections to a master. It does not wait for lost hosts.
-func (r *renewal) leaveLiveBalancers(ctx context.Context, ih inventory.Host) error {
-	return balancer.Drain(ctx, r.Session, ih, inventory.HostNames(r.Lost)...)
 }
 
 // reportLost reports what remains to be done about the lost hosts.

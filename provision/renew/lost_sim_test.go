@@ -34,7 +34,7 @@ func renewWithout(ctx context.Context, w *sim.World, c *inventory.Cluster, lost 
 	return run.Tally(), err
 }
 
-// lateWithout are certificates of all masters that have expired, and hosts that are dead.
+// lateWithout expires the certificates of all masters and destroys the named hosts.
 func lateWithout(names ...string) func(*sim.World) {
 	return func(w *sim.World) {
 		w.MayEnd = true
@@ -43,8 +43,7 @@ func lateWithout(names ...string) func(*sim.World) {
 	}
 }
 
-// renewedWithout says what is due on the hosts that are left, or not in use. Their etcd
-// was not to be started anew.
+// renewedWithout lists the certificates that are due or not in use on the remaining hosts. Their etcd need not have restarted.
 func renewedWithout(w *sim.World, c *inventory.Cluster, lost ...string) string {
 	var wrong []string
 	left := scenario.LessHosts(c, lost)
@@ -64,8 +63,7 @@ func renewedWithout(w *sim.World, c *inventory.Cluster, lost ...string) string {
 	return strings.Join(wrong, "; ")
 }
 
-// TestRenewingWithoutALostMasterStoppedAnywhere: two of three masters are left, and get
-// their quorum back, which no restart may take again. The third one comes back later.
+// Two of three masters remain and regain quorum. No restart may lose it again. The third master returns later.
 func TestRenewingWithoutALostMasterStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
@@ -90,7 +88,7 @@ func TestRenewingWithoutALostMasterStoppedAnywhere(t *testing.T) {
 	}.Everywhere(t)
 }
 
-// TestRenewWithoutWhatIsLost says what remains to be done, and changes nothing twice.
+// The run says what remains to be done. A second run changes nothing.
 func TestRenewWithoutWhatIsLost(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
@@ -150,8 +148,7 @@ func TestRenewRefusesWhatIsNotLost(t *testing.T) {
 	}
 }
 
-// TestRenewingWhileARestoreIsHalfDoneStoppedAnywhere: the new members do not hear each
-// other, and no restore or recovery can go on before they have new certificates.
+// The new members cannot reach each other. No restore or recovery can resume until they have new certificates.
 func TestRenewingWhileARestoreIsHalfDoneStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
@@ -174,7 +171,7 @@ func TestRenewingWhileARestoreIsHalfDoneStoppedAnywhere(t *testing.T) {
 				if errors.As(err, &conflict) && strings.Contains(conflict.What, "was interrupted") && strings.Contains(conflict.Run, "ha-install restore INVENTORY") {
 					return nil
 				}
-				return fmt.Errorf("it does not say how the restore goes on: %w", err)
+				return fmt.Errorf("the error does not say how to resume the restore: %w", err)
 			},
 			Wrong: func(w *sim.World) string {
 				all := scenario.CertificatesOf(context.Background(), w, c)
@@ -185,7 +182,7 @@ func TestRenewingWhileARestoreIsHalfDoneStoppedAnywhere(t *testing.T) {
 			},
 			Then: func(ctx context.Context, w *sim.World) error {
 				if _, err := scenario.RestoreAll(ctx, w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil {
-					return fmt.Errorf("the restore goes on: %w", err)
+					return fmt.Errorf("resuming the restore: %w", err)
 				}
 				if bad := scenario.NotRestored(w, c); bad != "" {
 					return errors.New(bad)

@@ -153,9 +153,10 @@ func (r *renewal) renewControlPlane(ctx context.Context, ih inventory.Host, how,
 // renewKubelet signs a kubelet's client certificate. The kubelet cannot request one with an
 // expired certificate or without the API.
 func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
-	due, restart, gate := r.hosts[ih.Name].kubelet, "restart", []phase.Check{gate.KubeletHealthy(r.Session, ih)}
+	due, restart := r.hosts[ih.Name].kubelet, "restart"
+	checks := []phase.Check{gate.KubeletHealthy(r.Session, ih)}
 	if r.filesOnly != nil && r.filesOnly.restoreInterrupted { // the restore has stopped kubelets, or is about to
-		restart, gate = "try-restart", nil
+		restart, checks = "try-restart", nil
 	}
 	return phase.Phase{
 		Name: "kubelet", Host: ih.Name,
@@ -185,13 +186,15 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 			if slices.Contains(due, certs.KubeletServer) {
 				server = strings.TrimSuffix(path.Base(certs.KubeletServer), ".crt")
 			}
-			if err := kubehost.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), "sh", "-c", RenewKubeletScript, "sh", client, certs.KubeletDir, now.UTC().Format("2006-01-02-15-04-05"), restart, server); err != nil {
+			stamp := now.UTC().Format("2006-01-02-15-04-05")
+			argv := []string{"sh", "-c", RenewKubeletScript, "sh", client, certs.KubeletDir, stamp, restart, server}
+			if err := kubehost.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), argv...); err != nil {
 				return err
 			}
 			r.markRenewed("kubelet", ih)
 			return nil
 		},
-		Gate: gate,
+		Gate: checks,
 		Explain: func(context.Context) ([]phase.Change, error) {
 			var changes []phase.Change
 			for _, file := range due {
@@ -215,9 +218,9 @@ const reviveBudget = 20 * time.Second
 // quorum depends on.
 func (r *renewal) regainQuorum() phase.Phase {
 	// A full database is no reason to restart members; later gates report it.
-	look := etcd.Options{ReadOnly: true, NoSpace: true}
+	options := etcd.Options{ReadOnly: true, NoSpace: true}
 	quorate := func(ctx context.Context) error {
-		if v := r.Etcd.Probe(ctx, look); !v.State.HasQuorum() {
+		if v := r.Etcd.Probe(ctx, options); !v.State.HasQuorum() {
 			return fmt.Errorf("etcd: %s", v.State)
 		}
 		return nil
@@ -237,7 +240,7 @@ func (r *renewal) regainQuorum() phase.Phase {
 		},
 		Do: func(ctx context.Context) error {
 			for _, ih := range r.Cluster.ControlPlanes() {
-				v := r.Etcd.Probe(ctx, look)
+				v := r.Etcd.Probe(ctx, options)
 				if v.State == quorum.Split {
 					return r.votersHealthy("revive", false).Run(ctx) // it refuses, and says what to do
 				}
@@ -280,18 +283,18 @@ func (r *renewal) renewMaster(ih inventory.Host) phase.Phase {
 // restart renews and restarts a master. If its API server is ready, it first leaves the
 // balancers. Otherwise it has no clients to lose.
 func (r *renewal) restart(ctx context.Context, ih inventory.Host) error {
-	carry, leave, member := gate.OtherMastersHealthy(r.Session, ih), func(ctx context.Context, ih inventory.Host) error { return controlplane.TakeOut(ctx, r.Session, ih) }, layout.EtcdArgument(ih)
+	othersReady, member := gate.OtherMastersHealthy(r.Session, ih), layout.EtcdArgument(ih)
 	if len(r.missing) > 0 {
-		carry, leave, member = r.othersServe(ih), r.leaveLiveBalancers, ""
+		othersReady, member = r.othersServe(ih), ""
 	}
 	how := renewNow
 	if gate.APIReady(r.Session, ih).Run(ctx) == nil {
 		how = renewGraceful
 		needs, cancel := context.WithTimeout(ctx, phase.DefaultGateTimeout)
-		err := carry.Run(needs)
+		err := othersReady.Run(needs)
 		cancel()
 		if err == nil {
-			err = leave(ctx, ih)
+			err = r.takeOut(ctx, ih)
 		}
 		if err != nil {
 			return err
@@ -303,6 +306,14 @@ func (r *renewal) restart(ctx context.Context, ih inventory.Host) error {
 		}
 	}
 	return r.renewControlPlane(ctx, ih, how, member)
+}
+
+// takeOut stops new connections to a master. If another master is lost, etcd keeps running, so leadership need not move. The drain then does not wait for lost hosts.
+func (r *renewal) takeOut(ctx context.Context, ih inventory.Host) error {
+	if len(r.missing) > 0 {
+		return balancer.Drain(ctx, r.Session, ih, inventory.HostNames(r.Lost)...)
+	}
+	return controlplane.TakeOut(ctx, r.Session, ih)
 }
 
 // certificatesInUse requires every process on a master to serve or have loaded the certificates on

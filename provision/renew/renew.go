@@ -69,11 +69,7 @@ type hostRenewal struct {
 	serves     bool                // a master's API server is ready
 }
 
-// Workflow renews expiring certificates and verifies that the processes use them. It needs
-// neither the API nor quorum, but s must reach all hosts of Target. It resumes an
-// interrupted run, and changes nothing if all certificates are current and in use. During
-// an interrupted restore it only renews files if some have expired, and its error says how
-// to resume the restore.
+// Workflow renews expiring certificates and verifies that the processes use them. It needs neither the API nor quorum, but the session must reach all hosts of Target. It resumes an interrupted run, and changes nothing if all certificates are current and in use. During an interrupted restore it only renews files if some have expired, and its error says how to resume the restore.
 func Workflow(o Options) session.Workflow {
 	return session.Workflow{Verb: renewVerb, DuringRestore: true, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		if err := o.requireHosts(s); err != nil {
@@ -190,11 +186,15 @@ func (r *renewal) hostsWhere(hosts []inventory.Host, f func(hostRenewal) bool) [
 func (r *renewal) stages() []phase.Stage {
 	masters := r.Cluster.ControlPlanes()
 	expired := r.hostsWhere(masters, func(n hostRenewal) bool { return n.expired })
+	due := r.hostsWhere(masters, func(n hostRenewal) bool { return len(n.renew) > 0 })
+	serving := r.hostsWhere(masters, func(n hostRenewal) bool { return n.serves })
+	kubelets := r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return len(n.kubelet) > 0 })
+
 	stages := []phase.Stage{
 		phase.One(node.EnsureSecrets(r.Kit)),
-		phase.InParallel(r.hostsWhere(masters, func(n hostRenewal) bool { return len(n.renew) > 0 }), r.backUpFiles),
+		phase.InParallel(due, r.backUpFiles),
 		phase.InParallel(expired, r.renewExpiredFiles),
-		phase.InParallel(r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return len(n.kubelet) > 0 }), r.renewKubelet),
+		phase.InParallel(kubelets, r.renewKubelet),
 	}
 	if r.filesOnly != nil {
 		return append(stages, phase.One(r.stopWithAdvice()))
@@ -202,11 +202,12 @@ func (r *renewal) stages() []phase.Stage {
 	if len(expired) > 0 {
 		stages = append(stages, phase.One(r.regainQuorum()))
 	}
-	stages = append(stages, phase.One(balancer.ReadmitMasters(r.Session, r.hostsWhere(masters, func(n hostRenewal) bool { return n.serves }))))
+	stages = append(stages, phase.One(balancer.ReadmitMasters(r.Session, serving)))
 	for _, ih := range r.order {
 		stages = append(stages, phase.Stage{Phases: []phase.Phase{r.renewMaster(ih), balancer.Readmit(r.Kit, ih)}})
 	}
-	return slices.Concat(stages, []phase.Stage{phase.One(controlplane.VerifyWith(r.Kit, r.votersHealthy("verify", true)))}, r.reportLost())
+	stages = append(stages, phase.One(controlplane.VerifyWith(r.Kit, r.votersHealthy("verify", true))))
+	return append(stages, r.reportLost()...)
 }
 
 // outstanding returns the certificates still due on a host, and why a process needs a restart

@@ -60,7 +60,7 @@ func renewing(name string, c *inventory.Cluster, start *sim.State) scenario.Work
 	}
 }
 
-// soon are certificates of two masters, and of their kubelets and a worker's, that are due.
+// soon makes some certificates of two masters and a worker expire in a day.
 func soon(w *sim.World) {
 	w.Host("cp-2").Expire(time.Now().Add(24*time.Hour), "etcd-peer", "scheduler.conf")
 	w.Host("cp-3").Expire(time.Now().Add(24*time.Hour), "admin.conf", "kubelet-server")
@@ -259,8 +259,8 @@ func TestRenewRefuses(t *testing.T) {
 		change func(*sim.World)
 		want   string
 	}{
-		"a member is down":   {func(w *sim.World) { w.Host("cp-1").Mute = true; w.Host("cp-1").Units["kubelet.service"].Active = false }, "cp-1"},
-		"a host has no name": {func(w *sim.World) { delete(w.Host("cp-1").Files, layout.MarkerFile) }, "cp-1 is not part of a running cluster"},
+		"a member is down":               {func(w *sim.World) { w.Host("cp-1").Mute = true; w.Host("cp-1").Units["kubelet.service"].Active = false }, "cp-1"},
+		"a host has no ownership marker": {func(w *sim.World) { delete(w.Host("cp-1").Files, layout.MarkerFile) }, "cp-1 is not part of a running cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
@@ -273,7 +273,7 @@ func TestRenewRefuses(t *testing.T) {
 					t.Errorf("error %v, wanted %q", err, row.want)
 				}
 				if serials(w, c)["cp-2 /etc/kubernetes/pki/etcd/peer.crt"] != before {
-					t.Error("cp-2 was renewed, although the others do not carry the cluster")
+					t.Error("cp-2 was renewed, although the others cannot keep quorum")
 				}
 				if out := w.Drained(); len(out) > 0 {
 					t.Errorf("still drained: %q", out)
@@ -283,8 +283,7 @@ func TestRenewRefuses(t *testing.T) {
 	}
 }
 
-// TestRenewOfTwoMasters makes new files where some have expired, which a restore needs,
-// and never restarts what nobody could stand in for.
+// The run renews expired files, which a restore needs. It restarts nothing, because that would cause an outage.
 func TestRenewOfTwoMasters(t *testing.T) {
 	t.Parallel()
 	three := clusters.Prod()

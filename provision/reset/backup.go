@@ -116,7 +116,7 @@ func (r *clusterReset) takeBackup(ctx context.Context) error {
 }
 
 // awaitSnapshotSource waits until a member can serve a snapshot, and returns the last verdict. The
-// error is a *etcd.QuorumError or comes from ctx.
+// error is a *quorum.Error or comes from ctx.
 func awaitSnapshotSource(ctx context.Context, s *session.Session) (now quorum.Verdict, err error) {
 	waiting, cancel := context.WithTimeout(ctx, snapshotSourceTimeout)
 	defer cancel()

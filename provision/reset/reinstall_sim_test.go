@@ -68,7 +68,7 @@ func TestResetLeavesHostsOfOthersAlone(t *testing.T) {
 		}
 		for _, name := range []string{"cp-3", "w-1"} {
 			if len(w.Host(name).Aside) > 0 || w.Host(name).Rules == 0 {
-				t.Errorf("%s was reset, although it does not bear this cluster's marker", name)
+				t.Errorf("%s was reset, although it lacks this cluster's ownership marker", name)
 			}
 		}
 	})

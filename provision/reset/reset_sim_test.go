@@ -20,7 +20,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// stillRuns says what a reset has taken of a cluster that it had to leave alone.
+// stillRuns lists the hosts that a refused reset has changed.
 func stillRuns(w *sim.World, c *inventory.Cluster) string {
 	var bad []string
 	for _, ih := range c.Spec.Hosts {
@@ -50,24 +50,24 @@ func TestResetTakesABackupFirst(t *testing.T) {
 		mute    []string // masters whose etcd is dead
 		before  func(*sim.World)
 		backups int
-		keyless bool   // a backup that has none
+		keyless bool   // the backup holds no keys
 		says    string // the run, or its error
 		stops   bool
 	}{
-		{name: "a cluster that is well", backups: 1, says: "PASS"},
+		{name: "a healthy cluster", backups: 1, says: "PASS"},
 		{name: "one of three masters has its etcd", mute: []string{"cp-1", "cp-3"}, backups: 1, says: "WITHOUT QUORUM"},
-		{name: "no master has", mute: []string{"cp-1", "cp-2", "cp-3"}, says: "no member can serve a snapshot, so the current data has no backup"},
-		{name: "no room here", o: reset.Options{Backup: snapshot.Options{Room: full}}, says: "--no-backup to reset without a backup", stops: true},
-		{name: "no room here, and no quorum", o: reset.Options{Backup: snapshot.Options{Room: full}}, mute: []string{"cp-1", "cp-3"}, says: "nothing was taken down", stops: true},
-		{name: "no directory here", o: reset.Options{Backup: snapshot.Options{Directory: notADirectory}}, says: "--no-backup to reset without a backup", stops: true},
-		{name: "all certificates have expired, and nobody can ask etcd", before: scenario.Late, says: "ha-install certs renew", stops: true},
+		{name: "no master has its etcd", mute: []string{"cp-1", "cp-2", "cp-3"}, says: "no member can serve a snapshot, so the current data has no backup"},
+		{name: "no local free space", o: reset.Options{Backup: snapshot.Options{Room: full}}, says: "--no-backup to reset without a backup", stops: true},
+		{name: "no local free space and no quorum", o: reset.Options{Backup: snapshot.Options{Room: full}}, mute: []string{"cp-1", "cp-3"}, says: "nothing was taken down", stops: true},
+		{name: "no local directory", o: reset.Options{Backup: snapshot.Options{Directory: notADirectory}}, says: "--no-backup to reset without a backup", stops: true},
+		{name: "all certificates have expired, so etcd cannot be queried", before: scenario.Late, says: "ha-install certs renew", stops: true},
 		{name: "two masters have different keys", before: func(w *sim.World) {
 			w.Host("cp-2").Put(templates.EncryptionConfigPath, 0o600, "other")
 		}, keyless: true, says: "the backup holds no keys, because reading them failed"},
-		{name: "none is wanted", o: reset.Options{NoBackup: true, Backup: snapshot.Options{Room: full}}, says: "because of --no-backup"},
+		{name: "with --no-backup", o: reset.Options{NoBackup: true, Backup: snapshot.Options{Room: full}}, says: "because of --no-backup"},
 		{name: "an earlier reset has taken a master down", before: func(w *sim.World) { begun(w); delete(w.Host("cp-1").Files, layout.EtcdManifest) },
 			says: "of the remaining data: an earlier reset started on cp-1, yesterday by ops@desk, after a backup to /b"},
-		{name: "an earlier reset was given up before it had", before: begun, backups: 1, says: "PASS"},
+		{name: "an earlier reset stopped before it took a master down", before: begun, backups: 1, says: "PASS"},
 	} {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
@@ -108,8 +108,7 @@ func TestResetTakesABackupFirst(t *testing.T) {
 	}
 }
 
-// TestNoBackupOfWhatAResetHasLeft kills a reset, and looks at what the next one takes a
-// backup of: of a cluster that is whole, never of one whose masters have gone.
+// After a killed reset, the next one takes a backup only if the cluster is still intact.
 func TestNoBackupOfWhatAResetHasLeft(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -143,14 +142,14 @@ func TestNoBackupOfWhatAResetHasLeft(t *testing.T) {
 			switch {
 			case marked == 0 && gone == 0:
 				if taken++; len(all) != 1 {
-					t.Errorf("%s: %d backups of a cluster that is whole:\n%s", points[i].Story, len(all), said)
+					t.Errorf("%s: %d backups of an intact cluster:\n%s", points[i].Story, len(all), said)
 				}
 			case gone > 0:
 				if left++; len(all) > 0 {
 					t.Errorf("%s: a backup of what is left", points[i].Story)
 				}
 				if marked > 0 && !strings.Contains(said, "ops@laptop, after a backup to /") {
-					t.Errorf("%s: it is not said where the backup of before is:\n%s", points[i].Story, said)
+					t.Errorf("%s: the output does not name the earlier backup:\n%s", points[i].Story, said)
 				}
 			}
 		})

@@ -115,21 +115,21 @@ type masterProbes struct {
 }
 
 func newMasterProbes(c *inventory.Cluster) *masterProbes {
-	g := &masterProbes{wanted: map[string]bool{}, seen: map[string]*hostProbe{}}
+	p := &masterProbes{wanted: map[string]bool{}, seen: map[string]*hostProbe{}}
 	for _, ih := range c.ControlPlanes() {
-		g.wanted[ih.Name] = true
-		g.masters.Add(1)
+		p.wanted[ih.Name] = true
+		p.masters.Add(1)
 	}
-	return g
+	return p
 }
 
 // put records a host's result, or nil if the probe failed. Call it once per host.
-func (g *masterProbes) put(name string, seen *hostProbe) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.wanted[name] {
-		g.seen[name] = seen
-		g.masters.Done()
+func (p *masterProbes) put(name string, seen *hostProbe) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.wanted[name] {
+		p.seen[name] = seen
+		p.masters.Done()
 	}
 }
 
@@ -139,10 +139,10 @@ const (
 )
 
 // endpointStatus probes the endpoint in parallel from every master and the local machine.
-func endpointStatus(ctx context.Context, s *session.Session, g *masterProbes) Endpoint {
-	g.masters.Wait()
+func endpointStatus(ctx context.Context, s *session.Session, p *masterProbes) Endpoint {
+	p.masters.Wait()
 	e := Endpoint{Address: s.Endpoint()}
-	asker, err := newBackendProber(s.Cluster, e.Address, g.seen)
+	prober, err := newBackendProber(s.Cluster, e.Address, p.seen)
 	if err != nil {
 		e.Err = err.Error()
 		return e
@@ -152,16 +152,16 @@ func endpointStatus(ctx context.Context, s *session.Session, g *masterProbes) En
 	var wg sync.WaitGroup
 	for i, ih := range masters {
 		h, err := s.Host(ih.Name)
-		if err != nil || g.seen[ih.Name] == nil {
+		if err != nil || p.seen[ih.Name] == nil {
 			continue
 		}
-		wg.Go(func() { seen[i] = asker.probeFrom(ctx, ih.Name, h) })
+		wg.Go(func() { seen[i] = prober.probeFrom(ctx, ih.Name, h) })
 	}
 	if s.Operator != nil {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(operatorBudget))
 			defer cancel()
-			e.Operator = asker.probeFrom(ctx, "operator", s.Operator)
+			e.Operator = prober.probeFrom(ctx, "operator", s.Operator)
 		})
 	}
 	wg.Wait()
@@ -204,21 +204,21 @@ type backendProber struct {
 func newBackendProber(c *inventory.Cluster, address string, seen map[string]*hostProbe) (*backendProber, error) {
 	a := &backendProber{address: address, byFingerprint: map[string]string{}}
 	for _, ih := range c.ControlPlanes() {
-		g := seen[ih.Name]
-		if g == nil {
+		p := seen[ih.Name]
+		if p == nil {
 			a.unseen++
 			continue
 		}
-		if ca := g.pem[path.Join(kubehost.PKIDir, "ca.crt")]; a.ca == nil && len(ca) > 0 {
+		if ca := p.pem[path.Join(kubehost.PKIDir, "ca.crt")]; a.ca == nil && len(ca) > 0 {
 			a.ca = x509.NewCertPool()
 			a.ca.AppendCertsFromPEM(ca)
 		}
-		print, err := g.apiServerFingerprint()
+		fingerprint, err := p.apiServerFingerprint()
 		if err != nil {
 			a.unseen++
 			continue
 		}
-		a.byFingerprint[print] = ih.Name
+		a.byFingerprint[fingerprint] = ih.Name
 	}
 	if a.ca == nil {
 		return nil, errors.New("no master has the cluster's CA")
@@ -237,7 +237,7 @@ func (a *backendProber) probeFrom(ctx context.Context, name string, d kube.Diale
 			break
 		}
 		one, cancel := context.WithTimeout(ctx, statusHandshakeTimeout)
-		print, err := endpoint.ServedFingerprint(one, d, a.address, a.ca)
+		fingerprint, err := endpoint.ServedFingerprint(one, d, a.address, a.ca)
 		cancel()
 		if err != nil {
 			// A single failure may be a backend that the balancer is about to drop.
@@ -247,9 +247,9 @@ func (a *backendProber) probeFrom(ctx context.Context, name string, d kube.Diale
 			}
 			continue
 		}
-		backend, known := a.byFingerprint[print]
+		backend, known := a.byFingerprint[fingerprint]
 		if !known && a.unseen == 0 {
-			v.Err = fmt.Sprintf("a backend that is not a master in the inventory answers there: certificate %s", print)
+			v.Err = fmt.Sprintf("a backend that is not a master in the inventory answers there: certificate %s", fingerprint)
 			break
 		}
 		if known {

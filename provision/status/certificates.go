@@ -56,7 +56,7 @@ type HostCertificates struct {
 	Problems     []string            `json:"problems,omitempty"` // files that cannot be read
 }
 
-// Err returns an *UnreachableError if any host could not be queried.
+// Err returns a *session.UnreachableError if any host could not be queried.
 func (c Certificates) Err() error {
 	if err := phase.Join(c.down...); err != nil {
 		return &session.UnreachableError{Err: err}

@@ -36,11 +36,11 @@ func RequireValidCertificates(ctx context.Context, s *session.Session, masters, 
 	var mu sync.Mutex
 	var expired []expiredCertificates
 	err := s.Each(ctx, masters, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		g, err := probeHost(ctx, h, ih.Role)
+		p, err := probeHost(ctx, h, ih.Role)
 		if err != nil {
 			return err
 		}
-		gone := slices.DeleteFunc(g.certificates, func(e Expiry) bool {
+		gone := slices.DeleteFunc(p.certificates, func(e Expiry) bool {
 			return !slices.Contains(essentialCertificates, e.File) || time.Now().Before(e.NotAfter)
 		})
 		mu.Lock()

@@ -23,7 +23,7 @@ func TestRenewFirst(t *testing.T) {
 	}
 	for _, file := range essentialCertificates {
 		if !slices.Contains(expiryFiles, file) {
-			t.Errorf("a glance does not read %s", file)
+			t.Errorf("the host probe does not read %s", file)
 		}
 	}
 }

@@ -100,7 +100,7 @@ var expiryFiles = []string{
 	"/var/lib/kubelet/pki/kubelet-client-current.pem",
 }
 
-// probeHost probes a host.
+// probeHost runs HostProbeScript with the disks and certificates of the host's role.
 func probeHost(ctx context.Context, h host.Reader, role inventory.Role) (hostProbe, error) {
 	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance", "disk=/"}
 	switch role {
@@ -122,7 +122,7 @@ func probeHost(ctx context.Context, h host.Reader, role inventory.Role) (hostPro
 
 // parseHostProbe parses the script's output. sent and received are local times.
 func parseHostProbe(out []byte, sent, received time.Time) (hostProbe, error) {
-	g := hostProbe{pem: map[string][]byte{}}
+	p := hostProbe{pem: map[string][]byte{}}
 	var begin, end time.Time
 	var began time.Duration
 	var file string
@@ -132,48 +132,48 @@ func parseHostProbe(out []byte, sent, received time.Time) (hostProbe, error) {
 		var err error
 		switch {
 		case !found || !hostProbeKeys[key]: // a PEM line, which may end in "="
-			g.pem[file] = append(g.pem[file], line...)
+			p.pem[file] = append(p.pem[file], line...)
 		case key == "clock_begin":
 			begin, err = parseStamp(value)
 		case key == "clock_end":
 			end, err = parseStamp(value)
 		case key == "boot":
-			g.bootID = value
+			p.bootID = value
 		case key == "init":
 			began, err = initStartTime(value)
 		case key == "uptime":
-			g.uptime, err = time.ParseDuration(value + "s")
+			p.uptime, err = time.ParseDuration(value + "s")
 		case key == "cert":
 			file = value
 		case key == "data":
 			var certificate []byte
 			certificate, err = base64.StdEncoding.DecodeString(value)
-			g.pem[file] = append(g.pem[file], certificate...)
+			p.pem[file] = append(p.pem[file], certificate...)
 		case key == "etcd":
-			g.etcdEmpty = true
+			p.etcdEmpty = true
 		case key == "disk":
-			err = g.parseDisk(value)
+			err = p.parseDisk(value)
 		}
 		if err != nil {
-			return g, fmt.Errorf("unexpected host output %.80q: %w", text, err)
+			return p, fmt.Errorf("unexpected host output %.80q: %w", text, err)
 		}
 	}
 	if begin.IsZero() || end.IsZero() {
-		return g, fmt.Errorf("the host's output has no timestamps")
+		return p, fmt.Errorf("the host's output has no timestamps")
 	}
 	// NTP's offset calculation from four timestamps.
-	g.offset = (begin.Sub(sent) + end.Sub(received)) / 2
-	g.offsetUncertainty = max((received.Sub(sent)-end.Sub(begin))/2, 0)
+	p.offset = (begin.Sub(sent) + end.Sub(received)) / 2
+	p.offsetUncertainty = max((received.Sub(sent)-end.Sub(begin))/2, 0)
 	// Container hosts share the kernel's boot ID and uptime, so the start time of init
 	// distinguishes their boots.
-	g.bootID += "." + strconv.FormatInt(int64(began/procTick), 10)
-	g.uptime -= began
-	delete(g.pem, "")
-	rows, _ := pki.Expiry(g.pem) // other checks report a file without a certificate
+	p.bootID += "." + strconv.FormatInt(int64(began/procTick), 10)
+	p.uptime -= began
+	delete(p.pem, "")
+	rows, _ := pki.Expiry(p.pem) // other checks report a file without a certificate
 	for _, c := range rows {
-		g.certificates = append(g.certificates, Expiry{c.File, c.Subject, c.NotAfter})
+		p.certificates = append(p.certificates, Expiry{c.File, c.Subject, c.NotAfter})
 	}
-	return g, nil
+	return p, nil
 }
 
 var hostProbeKeys = map[string]bool{"init": true, "clock_begin": true, "clock_end": true, "boot": true, "uptime": true, "cert": true, "data": true, "disk": true, "etcd": true}
@@ -200,7 +200,7 @@ func parseStamp(s string) (time.Time, error) {
 }
 
 // parseDisk reads "TOTAL FREE PATH", in KiB.
-func (g *hostProbe) parseDisk(s string) error {
+func (p *hostProbe) parseDisk(s string) error {
 	f := strings.SplitN(s, " ", 3)
 	if len(f) != 3 {
 		return fmt.Errorf("want three fields")
@@ -217,13 +217,13 @@ func (g *hostProbe) parseDisk(s string) error {
 	if total > 0 {
 		d.Used = units.Ratio(float64(total-free) / float64(total))
 	}
-	g.disks = append(g.disks, d)
+	p.disks = append(p.disks, d)
 	return nil
 }
 
 // certificate returns the first certificate in file.
-func (g hostProbe) certificate(file string) (*x509.Certificate, error) {
-	block, _ := pem.Decode(g.pem[file])
+func (p hostProbe) certificate(file string) (*x509.Certificate, error) {
+	block, _ := pem.Decode(p.pem[file])
 	if block == nil {
 		return nil, fmt.Errorf("%s holds no certificate", file)
 	}
@@ -232,8 +232,8 @@ func (g hostProbe) certificate(file string) (*x509.Certificate, error) {
 
 // apiServerFingerprint is the fingerprint of the certificate that the master's API server
 // serves.
-func (g hostProbe) apiServerFingerprint() (string, error) {
-	c, err := g.certificate(path.Join(kubehost.PKIDir, "apiserver.crt"))
+func (p hostProbe) apiServerFingerprint() (string, error) {
+	c, err := p.certificate(path.Join(kubehost.PKIDir, "apiserver.crt"))
 	if err != nil {
 		return "", err
 	}

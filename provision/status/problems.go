@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 )
 
-// Host thresholds. Package etcd has the thresholds for etcd.
+// Host thresholds. Package quorum has the thresholds for etcd.
 const (
 	certificateWarn   = 30 * 24 * time.Hour
 	certificateRefuse = 24 * time.Hour // does not block a renewal
@@ -65,7 +65,7 @@ func (st *Status) Evaluate() {
 	}
 }
 
-// evaluation collects the results of Conclude.
+// evaluation collects the results of Evaluate.
 type evaluation struct {
 	st       *Status
 	problems []string

@@ -32,7 +32,7 @@ func TestStatusOfScheduledBackups(t *testing.T) {
 		warning string // the only one; "" for none
 		age     time.Duration
 	}{
-		{"no master makes backups, and none is to", nil, "", 0},
+		{"no backups are scheduled", nil, "", 0},
 		{"none has the timer, although the inventory wants it", func(st *Status) { st.backupInterval = every }, "the inventory schedules a backup every 6h0m0s, but no master has the timer for it: run ha-install backup schedule INVENTORY", 0},
 		{"all is well", timers(aged(5*time.Hour), nil), "", 5 * time.Hour},
 		{"one of twice the period is well", timers(aged(12*time.Hour), nil), "", 12 * time.Hour},
@@ -47,7 +47,7 @@ func TestStatusOfScheduledBackups(t *testing.T) {
 		{"a timer is missing", timers(aged(time.Hour), func(st *Status) { st.Hosts[2].Schedule = nil }), "cp-3: no timer for scheduled backups, which cp-1, cp-2 have: run ha-install backup schedule INVENTORY", time.Hour},
 		{"a master that is off is told once, elsewhere", timers(aged(time.Hour), func(st *Status) { st.Hosts[2].Schedule, st.Hosts[2].SSH = nil, "off" }), "", time.Hour},
 		{"a timer is stopped", timers(aged(time.Hour), func(st *Status) { st.Hosts[1].Schedule.Timer = "inactive" }), "cp-2: the timer of scheduled backups is inactive: run ha-install backup schedule INVENTORY", time.Hour},
-		{"a look failed", timers(aged(time.Hour), func(st *Status) { st.Hosts[0].Schedule.Err = "no room" }), "cp-1: scheduled backups: no room", time.Hour},
+		{"the last run failed", timers(aged(time.Hour), func(st *Status) { st.Hosts[0].Schedule.Err = "no room" }), "cp-1: scheduled backups: no room", time.Hour},
 		{"a copy is not there", timers(aged(time.Hour), func(st *Status) {
 			st.Hosts[0].Schedule.Sent = &schedule.Sent{Backup: "2026-11-23T11-00-00Z", Copies: []schedule.Copy{{Place: "s3://b/p"}, {Place: "masters:///b/c on cp-3", Err: "masters:///b/c on cp-3: no route"}}}
 		}), "cp-1: its backup 2026-11-23T11-00-00Z is not at masters:///b/c on cp-3: no route", time.Hour},

@@ -133,6 +133,7 @@ type Clock struct {
 	Within units.Seconds `json:"withinSeconds"` // uncertainty from the round trip
 }
 
+// OK is the state of a component that is healthy.
 const OK = "ok"
 
 // Collect probes everything in parallel and changes nothing. It never fails: missing
@@ -150,10 +151,10 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		st.Quorum = s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
 	})
 	ready := make(chan *kube.Client, len(st.Hosts))
-	glances := newMasterProbes(s.Cluster)
+	probes := newMasterProbes(s.Cluster)
 	for i, ih := range s.Cluster.Spec.Hosts {
 		st.Hosts[i] = HostStatus{Name: ih.Name, Role: ih.Role, Balances: s.Cluster.Balances(ih), SSH: OK}
-		wg.Go(func() { collectHostStatus(asked, s, ih, &st.Hosts[i], glances) })
+		wg.Go(func() { collectHostStatus(asked, s, ih, &st.Hosts[i], probes) })
 		if ih.Role == inventory.RoleControlPlane {
 			apis.Go(func() { st.Hosts[i].APIServer = apiServerStatus(asked, s, ih, ready) })
 		}
@@ -167,7 +168,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		known = queryAPIState(asked, ready)
 		st.DNS = dnsStatus(looking, s, known)
 	})
-	wg.Go(func() { st.Endpoint = endpointStatus(asked, s, glances) })
+	wg.Go(func() { st.Endpoint = endpointStatus(asked, s, probes) })
 	wg.Wait()
 	for i, l := range known.leaders {
 		known.leaders[i].Node, _ = s.MasterByHostname(asked, l.Node)
@@ -197,29 +198,29 @@ func runningOperations(hosts []HostStatus) []Running {
 }
 
 // collectHostStatus asks one host everything that needs no API server.
-func collectHostStatus(ctx context.Context, s *session.Session, ih inventory.Host, st *HostStatus, glances *masterProbes) {
+func collectHostStatus(ctx context.Context, s *session.Session, ih inventory.Host, st *HostStatus, probes *masterProbes) {
 	h, err := s.Host(ih.Name)
 	if err != nil {
 		st.SSH = err.Error()
-		glances.put(ih.Name, nil)
+		probes.put(ih.Name, nil)
 		return
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		g, err := probeHost(ctx, h, ih.Role)
+		p, err := probeHost(ctx, h, ih.Role)
 		if err != nil {
-			glances.put(ih.Name, nil)
+			probes.put(ih.Name, nil)
 			if isNoAnswer(err) {
 				st.SSH = "connected, but a command got no answer: " + err.Error()
 			}
 			return
 		}
-		glances.put(ih.Name, &g)
-		st.BootID, st.Uptime = g.bootID, units.Seconds(g.uptime)
-		st.Clock = &Clock{Offset: units.Seconds(g.offset), Within: units.Seconds(g.offsetUncertainty)}
-		st.EtcdDataGone, st.Disks, st.Certificates = g.etcdEmpty, g.disks, g.certificates
-		if len(g.certificates) > 0 {
-			st.Expires = &g.certificates[0]
+		probes.put(ih.Name, &p)
+		st.BootID, st.Uptime = p.bootID, units.Seconds(p.uptime)
+		st.Clock = &Clock{Offset: units.Seconds(p.offset), Within: units.Seconds(p.offsetUncertainty)}
+		st.EtcdDataGone, st.Disks, st.Certificates = p.etcdEmpty, p.disks, p.certificates
+		if len(p.certificates) > 0 {
+			st.Expires = &p.certificates[0]
 		}
 	})
 	wg.Go(func() { st.held, _ = h.Holder(ctx) }) // other probes report an unresponsive host

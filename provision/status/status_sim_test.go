@@ -20,8 +20,7 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-// TestFault29AStaleBackendIsNamed: a balancer still has a host among its servers that is
-// no master any more, and apply takes it out.
+// A balancer still lists a former master. status reports it and apply removes it.
 func TestFault29AStaleBackendIsNamed(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -45,7 +44,7 @@ func TestFault29AStaleBackendIsNamed(t *testing.T) {
 	}
 }
 
-// TestALongWayToAHostIsNoFault: who logs in for a second is not told that SSH is down.
+// A login that takes a second must not be reported as SSH being down.
 func TestALongWayToAHostIsNoFault(t *testing.T) {
 	t.Parallel()
 	fakeclock.Run(t, func(t *testing.T) {
@@ -113,7 +112,7 @@ func TestStatusAnswersInTime(t *testing.T) {
 			off, silent []string
 			state       quorum.State
 		}{
-			{"all are well", nil, nil, quorum.Pass},
+			{"all are healthy", nil, nil, quorum.Pass},
 			{"a master is off", []string{"cp-2"}, nil, quorum.Degraded},
 			{"a master hangs", nil, []string{"cp-2"}, quorum.Degraded},
 			{"one is off, one hangs: their votes are heard through others", []string{"cp-1"}, []string{"cp-3", "lb-1"}, quorum.Degraded},

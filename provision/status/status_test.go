@@ -63,7 +63,7 @@ func TestStatusNamesBackendsThatAreNotServed(t *testing.T) {
 	}
 }
 
-// healthyStatus is a whole cluster of three masters, to be made sick.
+// healthyStatus evaluates a healthy cluster of three masters, after applying sick if it is not nil.
 func healthyStatus(sick func(*Status)) Status {
 	st := Status{At: statusTime, Quorum: quorum.Verdict{State: quorum.Pass}}
 	for i := 1; i <= 3; i++ {
@@ -109,8 +109,8 @@ func TestStatusConcludes(t *testing.T) {
 		{"a certificate with 31 days left is well", expires(2, 31*24*time.Hour), quorum.Pass, "", "", 0},
 		{"one with 29 days left warns", expires(2, 29*24*time.Hour), quorum.Pass, "", "cp-2: certificate /pki/apiserver.crt expires at 2026-12-21 12:00:00", 1},
 		{"one with 23 hours left is a problem", expires(2, 23*time.Hour), quorum.Degraded, "cp-2: certificate /pki/apiserver.crt expires at 2026-11-23 11:00:00", "", 1},
-		{"one that ran out says so", expires(2, -time.Hour), quorum.Degraded, "cp-2: certificate /pki/apiserver.crt expired at 2026-11-22 11:00:00: run ha-install certs renew INVENTORY", "", 1},
-		{"a clock off by less than the round trip leaves open is well", func(st *Status) {
+		{"an expired one is reported as expired", expires(2, -time.Hour), quorum.Degraded, "cp-2: certificate /pki/apiserver.crt expired at 2026-11-22 11:00:00: run ha-install certs renew INVENTORY", "", 1},
+		{"a clock offset within the round trip's uncertainty is fine", func(st *Status) {
 			st.Hosts[0].Clock = &Clock{Offset: units.Seconds(600 * time.Millisecond), Within: units.Seconds(200 * time.Millisecond)}
 		}, quorum.Pass, "", "", 0},
 		{"two balancers hold the VIP", func(st *Status) {
@@ -127,20 +127,20 @@ func TestStatusConcludes(t *testing.T) {
 		{"a master that does not reach the endpoint is a problem: the balancer cannot hairpin", func(st *Status) {
 			st.Endpoint.From = []EndpointView{{Host: "cp-1", Backends: []string{"cp-2", "cp-3"}, Err: "no answer in time"}, {Host: "cp-2", Backends: st.Endpoint.Backends}}
 		}, quorum.Degraded, "endpoint vip:6443 from cp-1: no answer in time", "", 0},
-		{"a backend that one vantage did not meet warns", func(st *Status) {
+		{"a backend that one master did not reach warns", func(st *Status) {
 			st.Endpoint.From = []EndpointView{{Host: "cp-1", Backends: []string{"cp-2", "cp-3"}}, {Host: "cp-2", Backends: st.Endpoint.Backends}}
 		}, quorum.Pass, "", "endpoint vip:6443 from cp-1: only cp-2, cp-3 answered", 0},
-		{"an operator who does not reach the endpoint need not", func(st *Status) { st.Endpoint.Operator = &EndpointView{Host: "operator", Err: "refused"} }, quorum.Pass, "", "endpoint vip:6443 from this machine: refused", 0},
+		{"an endpoint that the operator cannot reach only warns", func(st *Status) { st.Endpoint.Operator = &EndpointView{Host: "operator", Err: "refused"} }, quorum.Pass, "", "endpoint vip:6443 from this machine: refused", 0},
 		{"a problem beside PASS makes it DEGRADED", func(st *Status) { st.Hosts[2].Scheduler = "refused" }, quorum.Degraded, "cp-3: scheduler: refused", "", 0},
 		{"a problem does not make NO QUORUM better", func(st *Status) { st.Quorum.State, st.Hosts[2].Scheduler = quorum.NoQuorum, "refused" }, quorum.NoQuorum, "cp-3: scheduler: refused", "", 0},
 		{"an alarm shows its remedy", func(st *Status) {
 			st.Quorum.State, st.Quorum.Alarms = quorum.Degraded, []quorum.Alarm{{Member: 0xabc, Kind: "NOSPACE"}}
 		}, quorum.Degraded, "etcd: NOSPACE alarm of member abc: run ha-install etcd alarms disarm INVENTORY, which frees space first", "", 0},
-		{"data that are gone are a problem", func(st *Status) {
+		{"missing etcd data is a problem", func(st *Status) {
 			st.Hosts[1].EtcdDataGone = true
 			st.Quorum.State, st.Quorum.Members = quorum.Degraded, []quorum.Member{{Host: "cp-1"}, {Host: "cp-2"}}
 		}, quorum.Degraded, "cp-2: its etcd data is missing from /var/lib/etcd: put it back, or run ha-install replace INVENTORY cp-2", "", 0},
-		{"a member that has yet to make its data is none", func(st *Status) {
+		{"a healthy member without data yet is no problem", func(st *Status) {
 			st.Hosts[1].EtcdDataGone = true
 			st.Quorum.Members = []quorum.Member{{Host: "cp-2", Healthy: true}}
 		}, quorum.Pass, "", "", 0},
@@ -214,18 +214,18 @@ func TestGlanceIsRead(t *testing.T) {
 	}
 	sent := time.Unix(1795356117, 0)
 	out := "clock_begin=1795356119.100000000\nboot=b1\ninit=1 (a) b) S 0 1 1 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 250 9 9\nuptime=15.0\ndisk=1000 250 /\ncert=/etc/kubernetes/pki/ca.crt\n" + ca + "clock_end=1795356119.300000000\n"
-	g, err := parseHostProbe([]byte(out), sent, sent.Add(400*time.Millisecond))
+	p, err := parseHostProbe([]byte(out), sent, sent.Add(400*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if g.offset.Round(time.Millisecond) != 2*time.Second || g.offsetUncertainty.Round(time.Millisecond) != 100*time.Millisecond {
-		t.Errorf("offset %s ± %s", g.offset, g.offsetUncertainty)
+	if p.offset.Round(time.Millisecond) != 2*time.Second || p.offsetUncertainty.Round(time.Millisecond) != 100*time.Millisecond {
+		t.Errorf("offset %s ± %s", p.offset, p.offsetUncertainty)
 	}
-	if g.bootID != "b1.250" || g.uptime != 12500*time.Millisecond || len(g.disks) != 1 || g.disks[0].Used != 0.75 || g.disks[0].FreeBytes != 250<<10 {
-		t.Errorf("%+v", g)
+	if p.bootID != "b1.250" || p.uptime != 12500*time.Millisecond || len(p.disks) != 1 || p.disks[0].Used != 0.75 || p.disks[0].FreeBytes != 250<<10 {
+		t.Errorf("%+v", p)
 	}
-	if len(g.certificates) != 1 || g.certificates[0].File != "/etc/kubernetes/pki/ca.crt" {
-		t.Errorf("%+v", g.certificates)
+	if len(p.certificates) != 1 || p.certificates[0].File != "/etc/kubernetes/pki/ca.crt" {
+		t.Errorf("%+v", p.certificates)
 	}
 	for name, bad := range map[string]string{"no clock": "boot=b1\n", "half a disk": strings.Replace(out, "disk=1000 250", "disk=1000", 1), "no number": strings.Replace(out, "uptime=15.0", "uptime=x", 1)} {
 		if _, err := parseHostProbe([]byte(bad), sent, sent); err == nil {
@@ -237,8 +237,8 @@ func TestGlanceIsRead(t *testing.T) {
 func FuzzGlance(f *testing.F) {
 	f.Add("clock_begin=1\ndisk=1 2 /\ncert=/x\n-----BEGIN CERTIFICATE-----\n" + base64.StdEncoding.EncodeToString([]byte("x==")) + "\nclock_end=2\n")
 	f.Fuzz(func(t *testing.T, s string) {
-		g, err := parseHostProbe([]byte(s), statusTime, statusTime)
-		if err == nil && g.pem == nil {
+		p, err := parseHostProbe([]byte(s), statusTime, statusTime)
+		if err == nil && p.pem == nil {
 			t.Error("neither an answer nor an error")
 		}
 	})

@@ -32,6 +32,7 @@ const VersionsSchema = 1
 // VersionState compares a cluster's versions with the target version.
 type VersionState string
 
+// The states of a cluster's versions.
 const (
 	VersionsNone    VersionState = "none"    // there is no control plane on the hosts
 	VersionsCurrent VersionState = "current" // everything is at the target version
@@ -74,7 +75,7 @@ type HostVersions struct {
 	Node string `json:"node,omitempty"` // the kubelet version that the Node reports
 }
 
-// Err returns an *UnreachableError unless every host answered.
+// Err returns a *session.UnreachableError unless every host answered.
 func (v Versions) Err() error {
 	if err := phase.Join(v.down...); err != nil {
 		return &session.UnreachableError{Err: err}

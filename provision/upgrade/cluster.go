@@ -54,8 +54,8 @@ func (u *Upgrade) uploadConfig() phase.Phase {
 			if running.version != u.Cluster.Spec.Kubernetes.Version || running.comparable != wanted {
 				return false, nil
 			}
-			owed, err := u.pendingFields(ctx, node.KubeletConfigMap)
-			return len(owed) == 0, err
+			pending, err := u.pendingFields(ctx, node.KubeletConfigMap)
+			return len(pending) == 0, err
 		},
 		Do: func(ctx context.Context) error { return u.runOnFirstMaster(ctx, stepConfig, UploadConfigScript) },
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
@@ -68,9 +68,9 @@ func (u *Upgrade) uploadConfig() phase.Phase {
 			if running.comparable != wanted {
 				c.Diff = inventoryDiff(running.comparable, wanted)
 			}
-			owed, err := u.pendingFields(ctx, node.KubeletConfigMap)
-			if len(owed) > 0 {
-				c.Text += "; for kubelets: " + strings.Join(owed, "; ")
+			pending, err := u.pendingFields(ctx, node.KubeletConfigMap)
+			if len(pending) > 0 {
+				c.Text += "; for kubelets: " + strings.Join(pending, "; ")
 			}
 			return []phase.Change{c}, err
 		},
@@ -81,71 +81,79 @@ func (u *Upgrade) uploadConfig() phase.Phase {
 // missing addon was removed on purpose.
 func (u *Upgrade) addon(name string) phase.Phase {
 	return phase.Phase{
-		Name: name,
-		Done: func(ctx context.Context) (bool, error) {
-			client, err := u.AnyAPI(ctx)
-			if err != nil {
-				return false, err
-			}
-			is, err := client.Addon(ctx, name)
-			if apierrors.IsNotFound(err) {
-				return true, nil
-			}
-			if err != nil {
-				return false, err
-			}
-			if name == kube.KubeProxy {
-				if owed, err := u.pendingFields(ctx, node.KubeProxyConfigMap); len(owed) > 0 || err != nil {
-					return false, err
-				}
-				if stale, err := client.StaleProxies(ctx); stale || err != nil {
-					return false, err
-				}
-			}
-			tag, err := u.addonTag(name)
-			if err != nil || tag != "" {
-				return strings.HasSuffix(is.Image, ":"+tag), err
-			}
-			running, _, err := u.clusterConfigs(ctx) // kubeadm-config is written after the addons
-			return running.version == u.Cluster.Spec.Kubernetes.Version, err
-		},
-		Do: func(ctx context.Context) error {
-			client, err := u.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
-			was, err := client.Addon(ctx, name)
-			if err != nil {
-				return err
-			}
-			if err := u.runOnFirstMaster(ctx, stepAddon, AddonScript, name); err != nil || name != kube.KubeProxy {
-				return err
-			}
-			is, err := client.Addon(ctx, name)
-			if err != nil || is.Generation != was.Generation {
-				return err
-			}
-			return client.RestartProxies(ctx) // a ConfigMap change alone does not roll the DaemonSet
-		},
-		Gate: []phase.Check{{Name: name + " to roll out", Run: func(ctx context.Context) error {
-			client, err := u.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
-			is, err := client.Addon(ctx, name)
-			switch {
-			case apierrors.IsNotFound(err):
-				return nil
-			case err == nil && is.Waiting != "":
-				return errors.New(is.Waiting)
-			}
-			return err
-		}}},
+		Name:        name,
+		Done:        func(ctx context.Context) (bool, error) { return u.addonUpToDate(ctx, name) },
+		Do:          func(ctx context.Context) error { return u.upgradeAddon(ctx, name) },
+		Gate:        []phase.Check{u.addonRolledOut(name)},
 		GateTimeout: timing.RestartTimeout,
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeObject, Name: name, Text: "of kubeadm " + u.Cluster.Spec.Kubernetes.Version}}, nil
 		},
 	}
+}
+
+func (u *Upgrade) addonUpToDate(ctx context.Context, name string) (bool, error) {
+	client, err := u.AnyAPI(ctx)
+	if err != nil {
+		return false, err
+	}
+	is, err := client.Addon(ctx, name)
+	if apierrors.IsNotFound(err) {
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	if name == kube.KubeProxy {
+		if pending, err := u.pendingFields(ctx, node.KubeProxyConfigMap); len(pending) > 0 || err != nil {
+			return false, err
+		}
+		if stale, err := client.StaleProxies(ctx); stale || err != nil {
+			return false, err
+		}
+	}
+	tag, err := u.addonTag(name)
+	if err != nil || tag != "" {
+		return strings.HasSuffix(is.Image, ":"+tag), err
+	}
+	running, _, err := u.clusterConfigs(ctx) // kubeadm-config is written after the addons
+	return running.version == u.Cluster.Spec.Kubernetes.Version, err
+}
+
+func (u *Upgrade) upgradeAddon(ctx context.Context, name string) error {
+	client, err := u.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	was, err := client.Addon(ctx, name)
+	if err != nil {
+		return err
+	}
+	if err := u.runOnFirstMaster(ctx, stepAddon, AddonScript, name); err != nil || name != kube.KubeProxy {
+		return err
+	}
+	is, err := client.Addon(ctx, name)
+	if err != nil || is.Generation != was.Generation {
+		return err
+	}
+	return client.RestartProxies(ctx) // a ConfigMap change alone does not roll the DaemonSet
+}
+
+func (u *Upgrade) addonRolledOut(name string) phase.Check {
+	return phase.Check{Name: name + " to roll out", Run: func(ctx context.Context) error {
+		client, err := u.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		is, err := client.Addon(ctx, name)
+		switch {
+		case apierrors.IsNotFound(err):
+			return nil
+		case err == nil && is.Waiting != "":
+			return errors.New(is.Waiting)
+		}
+		return err
+	}}
 }
 
 // addonTag returns an addon's image tag for the target version. CoreDNS has its own

@@ -20,8 +20,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// TestUpgradeWhereAnImageDoesNotStart: the first master stays upgraded, the
-// third is not touched, and the next run goes on when the cause is gone.
+// The first master stays upgraded and the third is untouched. The next run resumes once the cause is fixed.
 func TestUpgradeWhereAnImageDoesNotStart(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -60,8 +59,7 @@ func TestUpgradeWhereAnImageDoesNotStart(t *testing.T) {
 	})
 }
 
-// TestUpgradeGoesOnWhereOnlyAKubeletIsNew: a master lost its power between its
-// binaries and its manifests.
+// A master lost power after its binaries were replaced, but before its manifests were.
 func TestUpgradeGoesOnWhereOnlyAKubeletIsNew(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -76,8 +74,7 @@ func TestUpgradeGoesOnWhereOnlyAKubeletIsNew(t *testing.T) {
 	})
 }
 
-// TestUpgradeWhoseScriptIsKilled with all that it runs, at each act, so that
-// nothing starts the kubelet again: the next run knows that it is its own to mend.
+// The script and its children are killed at each command, so nothing restarts the kubelet. The next run must detect and fix that.
 func TestUpgradeWhoseScriptIsKilled(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -96,8 +93,7 @@ func TestUpgradeWhoseScriptIsKilled(t *testing.T) {
 	}
 }
 
-// TestUpgradeAfterADiskWasFull: a manifest that was cut to nothing stops neither
-// the run nor its plan; apply refuses to go on with what it cannot read.
+// An empty manifest does not stop an upgrade. apply rejects it.
 func TestUpgradeAfterADiskWasFull(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -115,7 +111,7 @@ func TestUpgradeAfterADiskWasFull(t *testing.T) {
 	})
 }
 
-// TestApplyLeavesABrokenOffUpgradeAlone: it would build on two versions.
+// apply would otherwise build on two versions.
 func TestApplyLeavesABrokenOffUpgradeAlone(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -137,8 +133,7 @@ func TestApplyLeavesABrokenOffUpgradeAlone(t *testing.T) {
 	}
 }
 
-// TestUpgradeStopsBeforeTheNextMaster when something has changed for the worse
-// while the first one was upgraded.
+// The other masters break while the first one is upgraded.
 func TestUpgradeStopsBeforeTheNextMaster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -185,8 +180,7 @@ func TestUpgradeStopsBeforeTheNextMaster(t *testing.T) {
 	}
 }
 
-// TestWholeMaster spoils one thing after the other, and wants the gate between
-// two masters to see it.
+// The gate between two masters must detect each fault.
 func TestWholeMaster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -200,7 +194,7 @@ func TestWholeMaster(t *testing.T) {
 	}{
 		{"all is well", have, func(*sim.World) {}, nil},
 		{"the old version runs", older, func(*sim.World) {}, []string{node + " to run " + clusters.WantedVersion, "the kubelet of " + node + " to report " + clusters.WantedVersion}},
-		{"nobody leads", have, func(w *sim.World) {
+		{"the scheduler has no leader", have, func(w *sim.World) {
 			w.API.Set("leases", "kube-system", scheduler, map[string]any{"spec": map[string]any{"holderIdentity": "cp-1_x", "renewTime": "2020-01-01T00:00:00.000000Z"}})
 		}, []string{"controller-manager and scheduler to have leaders"}},
 		{"a component is down", have, func(w *sim.World) { w.API.Remove("pods", "kube-system", scheduler+"-"+node) },

@@ -98,7 +98,7 @@ settle() { waiting "$1" | while read -r f; do mv -f -- "/$f.ha-install" "/$f"; d
 forget() { waiting "$1" | while read -r f; do rm -f -- "/$f.ha-install"; done; }
 `
 
-// markUpgradeScript creates that file.
+// markUpgradeScript creates the marker file of an upgrade in progress.
 const markUpgradeScript = `mkdir -p -m 0700 -- "$(dirname ` + layout.UpgradeMarkerFile + `)"
 : > ` + layout.UpgradeMarkerFile + `
 sync -- ` + layout.UpgradeMarkerFile + `
@@ -147,31 +147,28 @@ func (u *Upgrade) upgradeMaster(ih inventory.Host) phase.Phase {
 // include an external balancer, which may take longer than ours to re-enable it.
 func (u *Upgrade) MasterGate(ih inventory.Host) []phase.Check {
 	to := u.Cluster.Spec.Kubernetes.Version
-	gate := []phase.Check{controlplane.EtcdRunsHardened(u.Session, ih), gate.Quorum(u.Session, "upgrade "+ih.Name), gate.ComponentsRunning(u.Session, ih), u.runsVersion(ih, to), gate.LeadersRenewedWithin(u.Session, timing.LeaseRenewalWindow),
-		u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)}
-	if u.ExternalBalancer() {
-		gate = append(gate, endpoint.ExternalBalancerWorks(u.Session))
+	checks := []phase.Check{
+		controlplane.EtcdRunsHardened(u.Session, ih),
+		gate.Quorum(u.Session, "upgrade "+ih.Name),
+		gate.ComponentsRunning(u.Session, ih),
+		u.runsVersion(ih, to),
+		gate.LeadersRenewedWithin(u.Session, timing.LeaseRenewalWindow),
+		u.kubeletAtVersion(ih, to),
+		gate.NodeReady(u.Session, ih),
 	}
-	return gate
+	if u.ExternalBalancer() {
+		checks = append(checks, endpoint.ExternalBalancerWorks(u.Session))
+	}
+	return checks
 }
 
 // needsUpgrade reports whether a node needs the upgrade. The first answer is cached, so it stays
 // true after this run upgrades the node.
 func (u *Upgrade) needsUpgrade(ctx context.Context, ih inventory.Host) (bool, error) {
-	u.mu.Lock()
-	due, known := u.dueCache[ih.Name]
-	u.mu.Unlock()
-	if known {
-		return due, nil
-	}
-	arrived, err := u.upToDate(ctx, ih)
-	if err != nil {
-		return false, err
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.dueCache[ih.Name] = !arrived
-	return !arrived, nil
+	return u.due.get(ih.Name, func() (bool, error) {
+		current, err := u.upToDate(ctx, ih)
+		return !current, err
+	})
 }
 
 // upToDate reports whether a node has nothing left to upgrade.
@@ -179,8 +176,8 @@ func (u *Upgrade) upToDate(ctx context.Context, ih inventory.Host) (bool, error)
 	if !u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version) {
 		return false, nil
 	}
-	others, err := u.binariesToReplace(ctx, ih)
-	if err != nil || len(others) > 0 {
+	outdated, err := u.binariesToReplace(ctx, ih)
+	if err != nil || len(outdated) > 0 {
 		return false, err
 	}
 	h, files, err := node.Files(u.Session, ih)
@@ -196,11 +193,11 @@ func (u *Upgrade) upToDate(ctx context.Context, ih inventory.Host) (bool, error)
 			return false, err
 		}
 	}
-	if owed, err := hostfiles.Pending(ctx, h, "configure", files); err != nil || len(owed) > 0 {
+	if pending, err := hostfiles.Pending(ctx, h, "configure", files); err != nil || len(pending) > 0 {
 		return false, err
 	}
-	owed, err := u.pendingSettings(ctx, ih)
-	return len(owed) == 0, err
+	pending, err := u.pendingSettings(ctx, ih)
+	return len(pending) == 0, err
 }
 
 // startupGrace is how long to wait for components that an earlier run has just started.
@@ -227,7 +224,8 @@ func (u *Upgrade) replaceComponents(ctx context.Context, ih inventory.Host) erro
 	if err != nil {
 		return err
 	}
-	return controlplane.RunKubeadmStep(ctx, u.Kit, ih, StepUpgrade, UpgradeMasterScript, kubeadm.Init{EtcdExisting: true}, u.stageDir(), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), runtime, u.unpinMode(ih))
+	return controlplane.RunKubeadmStep(ctx, u.Kit, ih, StepUpgrade, UpgradeMasterScript, kubeadm.Init{EtcdExisting: true},
+		u.stageDir(), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), runtime, u.unpinMode(ih))
 }
 
 // runtimeBinaries require a containerd restart when they change.
@@ -251,8 +249,8 @@ func (u *Upgrade) reconfigureRuntime(ctx context.Context, ih inventory.Host) (st
 	if err != nil {
 		return "", err
 	}
-	others, err := u.binariesToReplace(ctx, ih)
-	for _, item := range others {
+	outdated, err := u.binariesToReplace(ctx, ih)
+	for _, item := range outdated {
 		if slices.Contains(runtimeBinaries, path.Base(item.Dest)) {
 			return "restart", err
 		}
@@ -310,7 +308,7 @@ func (u *Upgrade) runsVersion(ih inventory.Host, to string) phase.Check {
 func (u *Upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
 	to := u.Cluster.Spec.Kubernetes.Version
 	seen := u.nodes[ih.Name]
-	others, err := u.binariesToReplace(ctx, ih)
+	outdated, err := u.binariesToReplace(ctx, ih)
 	if err != nil {
 		return nil, err
 	}
@@ -320,16 +318,16 @@ func (u *Upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 	}
 	changes := []phase.Change{{Kind: phase.ChangeCertificate, Name: "all but the CA set's", Text: "renewed", Withheld: phase.WithheldSecret}}
 	changes = append(changes, balancer.ExplainDrain(u.Session, ih)...)
-	for _, item := range others {
+	for _, item := range outdated {
 		changes = append(changes, phase.Change{Kind: phase.ChangeBinary, Name: item.Dest, Text: item.Version})
 	}
 	changes = append(changes, explained...)
 	if seen.atVersion(to) {
-		owed, err := u.pendingSettings(ctx, ih)
+		pending, err := u.pendingSettings(ctx, ih)
 		if err != nil {
 			return nil, err
 		}
-		changes = append(changes, owed...)
+		changes = append(changes, pending...)
 	}
 	v := quorum.Verdict{}
 	if planned := u.PlannedEtcd(); planned != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
@@ -72,29 +73,7 @@ func (u *Upgrade) upgradePackages(ih inventory.Host) phase.Phase {
 			}
 			return u.balancerRuns(ctx, ih) // an interrupted run may have left it stopped
 		},
-		Do: func(ctx context.Context) error {
-			older, err := u.olderPackages(ctx, ih)
-			if err != nil {
-				return err
-			}
-			h, err := u.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			phase.Expect(ctx, node.TotalItemSize(older))
-			if !u.Cluster.Balances(ih) {
-				return node.InstallPackages(ctx, u.Kit, h, older)
-			}
-			if len(older) > 0 {
-				if err := system.RunAll(ctx, h, []string{"systemctl", "stop", "keepalived.service"}); err != nil {
-					return err
-				}
-				if err := node.InstallPackages(ctx, u.Kit, h, older); err != nil {
-					return err
-				}
-			}
-			return system.RunAll(ctx, h, []string{"systemctl", "start", "haproxy.service", "keepalived.service"})
-		},
+		Do: func(ctx context.Context) error { return u.installNewerPackages(ctx, ih) },
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			older, err := u.olderPackages(ctx, ih)
 			var changes []phase.Change
@@ -120,12 +99,40 @@ func (u *Upgrade) upgradePackages(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			return system.RunAll(ctx, h, []string{"systemctl", "start", "haproxy.service", "keepalived.service"})
+			return startBalancer(ctx, h)
 		}
 		p.Gate = []phase.Check{gate.UnitActive(u.Session, ih, "haproxy"), gate.UnitActive(u.Session, ih, "keepalived"), u.backendsUp(ih)}
 		p.GateTimeout = timing.RestartTimeout
 	}
 	return p
+}
+
+func (u *Upgrade) installNewerPackages(ctx context.Context, ih inventory.Host) error {
+	older, err := u.olderPackages(ctx, ih)
+	if err != nil {
+		return err
+	}
+	h, err := u.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	phase.Expect(ctx, node.TotalItemSize(older))
+	if !u.Cluster.Balances(ih) {
+		return node.InstallPackages(ctx, u.Kit, h, older)
+	}
+	if len(older) > 0 {
+		if err := system.RunAll(ctx, h, []string{"systemctl", "stop", "keepalived.service"}); err != nil {
+			return err
+		}
+		if err := node.InstallPackages(ctx, u.Kit, h, older); err != nil {
+			return err
+		}
+	}
+	return startBalancer(ctx, h)
+}
+
+func startBalancer(ctx context.Context, h host.Host) error {
+	return system.RunAll(ctx, h, []string{"systemctl", "start", "haproxy.service", "keepalived.service"})
 }
 
 // balancerRuns says whether a balancer's daemons run.

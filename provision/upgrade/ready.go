@@ -18,7 +18,6 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -28,11 +27,24 @@ import (
 // ready checks, before any change, that the cluster can be upgraded. Only a master whose
 // upgrade was interrupted may be down.
 func (u *Upgrade) ready() phase.Phase {
-	checks := []phase.Check{u.immutableSettingsMatch(), u.configAgrees(), u.componentsAgree(), u.dnsUpgradable(), u.noRemovedAPIsInUse(), u.noUnmanagedPods(), u.budgetsAllow()}
+	checks := []phase.Check{
+		u.immutableSettingsMatch(),
+		u.configAgrees(),
+		u.componentsAgree(),
+		u.dnsUpgradable(),
+		u.noRemovedAPIsInUse(),
+		u.noUnmanagedPods(),
+		u.budgetsAllow(),
+	}
 	if u.nodes[u.order[0].Name].partlyUpgraded(u.Cluster.Spec.Kubernetes.Version) {
 		checks = append(checks, gate.OtherMastersHealthy(u.Session, u.order[0]))
 	} else {
-		checks = append(checks, gate.QuorumWith(u.Session, quorum.Want{What: "before any change", Voters: len(u.order), AllHealthy: true, Hash: true}), gate.OtherMastersHealthy(u.Session, u.order[0]), gate.ComponentsRunning(u.Session, u.order[0]), gate.LeadersElected(u.Session))
+		checks = append(checks,
+			gate.QuorumWith(u.Session, quorum.Want{What: "before any change", Voters: len(u.order), AllHealthy: true, Hash: true}),
+			gate.OtherMastersHealthy(u.Session, u.order[0]),
+			gate.ComponentsRunning(u.Session, u.order[0]),
+			gate.LeadersElected(u.Session),
+		)
 	}
 	return phase.Phase{Name: "ready", Gate: checks, GateTimeout: timing.RestartTimeout}
 }
@@ -103,13 +115,13 @@ func (u *Upgrade) noUnmanagedPods() phase.Check {
 			return err
 		}
 		var refused []error
-		for _, node := range drained {
-			pods, err := client.UnmanagedPods(ctx, node)
+		for _, name := range drained {
+			pods, err := client.UnmanagedPods(ctx, name)
 			if err != nil {
 				return err
 			}
 			if len(pods) > 0 {
-				refused = append(refused, &kube.DrainError{Node: node, Pods: pods})
+				refused = append(refused, &kube.DrainError{Node: name, Pods: pods})
 			}
 		}
 		return phase.Final(phase.Join(refused...))
@@ -224,7 +236,7 @@ func (u *Upgrade) configAgrees() phase.Check {
 // componentsAgree refuses to overwrite manual edits of the kubelet and kube-proxy
 // ConfigMaps without consent. It checks only those that this run will write.
 func (u *Upgrade) componentsAgree() phase.Check {
-	maps := []struct {
+	configs := []struct {
 		node.ComponentConfig
 		written func(context.Context) (bool, error)
 	}{
@@ -237,39 +249,19 @@ func (u *Upgrade) componentsAgree() phase.Check {
 			return err
 		}
 		var edits []string
-		for _, m := range maps {
-			if written, err := m.written(ctx); written || err != nil {
-				if err != nil {
-					return err
-				}
-				continue
-			}
-			cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{})
-			if apierrors.IsNotFound(err) {
-				continue
-			}
+		for _, m := range configs {
+			written, err := m.written(ctx)
 			if err != nil {
 				return err
 			}
-			running := []byte(cm.Data[m.Key])
-			of, err := kubeadm.Edits(u.Cluster, m.Group, running)
-			if err != nil {
-				return phase.Final(err)
-			}
-			if len(of) == 0 {
+			if written {
 				continue
 			}
-			ours, err := u.writtenByUs(ctx, func(documents []byte) (bool, error) {
-				since, err := kubeadm.EditsSince(documents, m.Group, running)
-				return len(since) == 0, err
-			})
+			found, err := u.manualEdits(ctx, client, m.ComponentConfig)
 			if err != nil {
 				return err
 			}
-			if ours {
-				continue
-			}
-			for _, edit := range of {
+			for _, edit := range found {
 				edits = append(edits, m.ConfigMap+": "+edit)
 			}
 		}
@@ -288,15 +280,39 @@ func (u *Upgrade) componentsAgree() phase.Check {
 	}}
 }
 
+// manualEdits returns the settings in a ConfigMap that neither the inventory nor an earlier run put there.
+func (u *Upgrade) manualEdits(ctx context.Context, client *kube.Client, m node.ComponentConfig) ([]string, error) {
+	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	running := []byte(cm.Data[m.Key])
+	edits, err := kubeadm.Edits(u.Cluster, m.Group, running)
+	if err != nil {
+		return nil, phase.Final(err)
+	}
+	if len(edits) == 0 {
+		return nil, nil
+	}
+	ours, err := u.writtenByUs(ctx, func(documents []byte) (bool, error) {
+		since, err := kubeadm.EditsSince(documents, m.Group, running)
+		return len(since) == 0, err
+	})
+	if err != nil || ours {
+		return nil, err
+	}
+	return edits, nil
+}
+
 // diffRemovesLines reports whether a unified diff removes any line.
 func diffRemovesLines(diff string) bool {
 	return slices.ContainsFunc(strings.Split(diff, "\n"), func(line string) bool {
 		return strings.HasPrefix(line, "-") && !strings.HasPrefix(line, "---")
 	})
 }
-
-// preflightPhase of an upgrade accepts any balancer configuration: it writes none.
-func (u *Upgrade) preflightPhase() phase.Phase { return node.PreflightWith(u.Kit, preflight.Options{}) }
 
 // dnsUpgradable fails early if kubeadm could not upgrade CoreDNS or would discard a user's edit.
 func (u *Upgrade) dnsUpgradable() phase.Check {

@@ -32,7 +32,7 @@ var (
 
 // InvalidatesCheckpoints reports whether the inventory invalidates a kubelet's checkpoints, or may have
 // done so in an interrupted upgrade.
-func (u *Upgrade) InvalidatesCheckpoints(ctx context.Context, h host.Reader, broken bool) (bool, error) {
+func (u *Upgrade) InvalidatesCheckpoints(ctx context.Context, h host.Reader, interrupted bool) (bool, error) {
 	config, err := h.ReadFile(ctx, kubehost.KubeletConfig)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -42,7 +42,7 @@ func (u *Upgrade) InvalidatesCheckpoints(ctx context.Context, h host.Reader, bro
 	}
 	static := strings.Contains(strings.ToLower(string(config)), "managerpolicy: static")
 	fields, err := kubeadm.PendingChanges(u.Cluster, kubeadm.KubeletGroup, config)
-	return static && broken || slices.ContainsFunc(fields, func(field string) bool {
+	return static && interrupted || slices.ContainsFunc(fields, func(field string) bool {
 		field = field[:strings.IndexAny(field, ".:")]
 		return slices.Contains(managerPolicyFields, field) || static && slices.Contains(reservationFields, field)
 	}), err
@@ -85,19 +85,19 @@ func (u *Upgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]pha
 	if err != nil {
 		return nil, failure.OnHost(ih.Name, fmt.Errorf("%s: %w", kubehost.KubeletConfig, err))
 	}
-	var owed []phase.Change
+	var pending []phase.Change
 	if len(fields) > 0 {
-		owed = append(owed, phase.Change{Kind: phase.ChangeFile, Name: kubehost.KubeletConfig, Text: strings.Join(fields, "; ")})
+		pending = append(pending, phase.Change{Kind: phase.ChangeFile, Name: kubehost.KubeletConfig, Text: strings.Join(fields, "; ")})
 	}
 	if ih.Role != inventory.RoleControlPlane {
-		return owed, nil
+		return pending, nil
 	}
 	unnamed, err := missingSANs(ctx, h, kubeadm.ExtraSANs(u.Cluster))
 	if err != nil {
 		return nil, failure.OnHost(ih.Name, err)
 	}
 	if len(unnamed) > 0 {
-		owed = append(owed, phase.Change{Kind: phase.ChangeCertificate, Name: APIServerCertPath, Text: "also for " + strings.Join(unnamed, ", ")})
+		pending = append(pending, phase.Change{Kind: phase.ChangeCertificate, Name: APIServerCertPath, Text: "also for " + strings.Join(unnamed, ", ")})
 	}
 	is, err := u.staticPodSettings(ctx, h)
 	if err != nil {
@@ -112,9 +112,9 @@ func (u *Upgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]pha
 		return nil, err
 	}
 	if d := inventoryDiff(string(is), string(wanted)); d != "" {
-		owed = append(owed, phase.Change{Kind: phase.ChangeFile, Name: kubehost.ManifestDir, Diff: d})
+		pending = append(pending, phase.Change{Kind: phase.ChangeFile, Name: kubehost.ManifestDir, Diff: d})
 	}
-	return owed, nil
+	return pending, nil
 }
 
 const APIServerCertPath = kubehost.PKIDir + "/apiserver.crt"
@@ -198,11 +198,11 @@ func (u *Upgrade) pendingFields(ctx context.Context, of node.ComponentConfig) ([
 	if err != nil {
 		return nil, err
 	}
-	owed, err := kubeadm.PendingChanges(u.Cluster, of.Group, []byte(cm.Data[of.Key]))
+	pending, err := kubeadm.PendingChanges(u.Cluster, of.Group, []byte(cm.Data[of.Key]))
 	if err != nil {
 		return nil, fmt.Errorf("ConfigMap %s: %w", of.ConfigMap, err)
 	}
-	return owed, nil
+	return pending, nil
 }
 
 // inventoryDiff is a unified diff of two texts, "" when they are equal.

@@ -20,7 +20,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// withSettings is the cluster with settings of its own for all that kubeadm configures.
+// withSettings returns the cluster with custom settings for everything that kubeadm configures.
 func withSettings(c *inventory.Cluster) *inventory.Cluster {
 	changed := *c
 	changed.Spec.Kubeadm = inventory.Kubeadm{
@@ -58,7 +58,7 @@ func withoutSettings(w *sim.World, c *inventory.Cluster) []string {
 	return lack
 }
 
-// TestUpgradeBringsSettings to nodes that have the version already.
+// The nodes already have the target version.
 func TestUpgradeBringsSettings(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -66,7 +66,7 @@ func TestUpgradeBringsSettings(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		if tally, err := scenario.UpgradeAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil); err != nil || tally.Changed > 0 {
-			t.Fatalf("an upgrade to the same changed %d, error %v", tally.Changed, err)
+			t.Fatalf("an upgrade without changes changed %d, error %v", tally.Changed, err)
 		}
 		scenario.ComesThrough(t, w, changed, dirs[0])
 		if lack := withoutSettings(w, c); lack != nil {
@@ -77,12 +77,12 @@ func TestUpgradeBringsSettings(t *testing.T) {
 		}
 		scenario.ComesThrough(t, w, c, dirs[0])
 		if lack := withoutSettings(w, c); len(lack) != len(c.Nodes())+2*len(c.ControlPlanes())+3 {
-			t.Errorf("taken back, all but these still have them: %q", lack)
+			t.Errorf("after reverting, only these lost the settings: %q", lack)
 		}
 	})
 }
 
-// TestUpgradeKnowsItsOwnSettings where they are changed again, for kube-proxy alone as well.
+// Settings from an earlier upgrade are not manual edits, even if only kube-proxy's change.
 func TestUpgradeKnowsItsOwnSettings(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -101,7 +101,7 @@ func TestUpgradeKnowsItsOwnSettings(t *testing.T) {
 	})
 }
 
-// TestUpgradePassesOverOldDocuments in a form that kubeadm does not read any more.
+// The saved documents use an API version that kubeadm no longer reads.
 func TestUpgradePassesOverOldDocuments(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -120,7 +120,7 @@ func TestUpgradePassesOverOldDocuments(t *testing.T) {
 	})
 }
 
-// TestRepinned is about what a kubelet has noted, and would not start with.
+// A kubelet does not start if its settings contradict its checkpoints.
 func TestRepinned(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -133,12 +133,12 @@ func TestRepinned(t *testing.T) {
 		{"nothing", "maxPods: 110", false, map[string]any{"maxPods": 110}, false},
 		{"another policy", "maxPods: 110", false, map[string]any{"cpuManagerPolicy": "static", "maxPods": 110}, true},
 		{"no policy any more", "memoryManagerPolicy: Static", false, nil, true},
-		{"more for the system, shared by nobody", "kubeReserved: {cpu: 100m}", false, map[string]any{"kubeReserved": map[string]any{"cpu": "200m"}}, false},
-		{"more for the system", "cpuManagerPolicy: static\nkubeReserved: {cpu: 100m}", false,
+		{"a larger reservation without a static policy", "kubeReserved: {cpu: 100m}", false, map[string]any{"kubeReserved": map[string]any{"cpu": "200m"}}, false},
+		{"a larger reservation with a static policy", "cpuManagerPolicy: static\nkubeReserved: {cpu: 100m}", false,
 			map[string]any{"cpuManagerPolicy": "static", "kubeReserved": map[string]any{"cpu": "200m"}}, true},
 		{"more pods", "cpuManagerPolicy: static\nmaxPods: 110", false, map[string]any{"cpuManagerPolicy": "static", "maxPods": 200}, false},
-		{"broken off", "cpuManagerPolicy: static", true, map[string]any{"cpuManagerPolicy": "static"}, true},
-		{"broken off, shared by nobody", "maxPods: 110", true, map[string]any{"maxPods": 110}, false},
+		{"interrupted with a static policy", "cpuManagerPolicy: static", true, map[string]any{"cpuManagerPolicy": "static"}, true},
+		{"interrupted without a static policy", "maxPods: 110", true, map[string]any{"maxPods": 110}, false},
 	}
 	c := clusters.Prod()
 	start := scenario.Finished(t, c, c)
@@ -158,8 +158,7 @@ func TestRepinned(t *testing.T) {
 	})
 }
 
-// TestUpgradeOfSettingsStoppedAnywhere changes values that the cluster has from an earlier
-// inventory: what is half done must not be taken for an operator's edit.
+// The cluster has values from an earlier inventory. An interrupted change must not be mistaken for an operator's edit.
 func TestUpgradeOfSettingsStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)

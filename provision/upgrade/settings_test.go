@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-// TestUnpin moves notes aside that a kubelet would not start with, and leaves the others.
+// unpin moves aside only the checkpoints that would keep a kubelet from starting.
 func TestUnpin(t *testing.T) {
 	t.Parallel()
 	tests := []struct{ name, config, how, want string }{
-		{"as noted", "maxPods: 110\ncpuManagerPolicy: static\n", "others", "cpu memory"},
+		{"the same policies", "maxPods: 110\ncpuManagerPolicy: static\n", "others", "cpu memory"},
 		{"another policy", "memoryManagerPolicy: Static\ncpuManagerPolicy: static\n", "others", "cpu"},
 		{"the defaults", "maxPods: 110\n", "others", "memory"},
-		{"what is shared out has changed", "cpuManagerPolicy: static\n", "all", ""},
+		{"the reservations changed", "cpuManagerPolicy: static\n", "all", ""},
 	}
 	for _, tt := range tests {
 		dir := t.TempDir()
@@ -37,7 +37,7 @@ func TestUnpin(t *testing.T) {
 			}
 		}
 		if got := strings.Join(left, " "); got != tt.want {
-			t.Errorf("%s: the notes of %q are left, want %q", tt.name, got, tt.want)
+			t.Errorf("%s: the checkpoints of %q are left, want %q", tt.name, got, tt.want)
 		}
 	}
 }

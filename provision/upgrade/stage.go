@@ -82,20 +82,7 @@ func (u *Upgrade) stageBinaries(ih inventory.Host) phase.Phase {
 // binariesToReplace returns the bundle's binaries that are missing or different on a host before
 // its upgrade. The result is cached, because the host hashes 400 MB for it.
 func (u *Upgrade) binariesToReplace(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
-	u.mu.Lock()
-	items, known := u.binaries[ih.Name]
-	u.mu.Unlock()
-	if known {
-		return items, nil
-	}
-	items, err := u.differingBinaries(ctx, ih)
-	if err != nil {
-		return nil, err
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.binaries[ih.Name] = items
-	return items, nil
+	return u.binaries.get(ih.Name, func() ([]bundle.Item, error) { return u.differingBinaries(ctx, ih) })
 }
 
 func (u *Upgrade) differingBinaries(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
@@ -121,19 +108,19 @@ func (u *Upgrade) differingBinaries(ctx context.Context, ih inventory.Host) ([]b
 	if err != nil {
 		return nil, err
 	}
-	var others []bundle.Item
+	var outdated []bundle.Item
 	for _, item := range items {
 		if at, ok := seen[item.Dest]; !ok || at.Sum != item.SHA256 || at.Mode.Perm() != fs.FileMode(item.Mode) {
-			others = append(others, item)
+			outdated = append(outdated, item)
 		}
 	}
-	return others, nil
+	return outdated, nil
 }
 
 // unstaged returns the binaries to replace that are not yet staged on the host.
 func (u *Upgrade) unstaged(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
-	others, err := u.binariesToReplace(ctx, ih)
-	if err != nil || len(others) == 0 {
+	outdated, err := u.binariesToReplace(ctx, ih)
+	if err != nil || len(outdated) == 0 {
 		return nil, err
 	}
 	h, err := u.Host(ih.Name)
@@ -141,7 +128,7 @@ func (u *Upgrade) unstaged(ctx context.Context, ih inventory.Host) ([]bundle.Ite
 		return nil, err
 	}
 	var paths []string
-	for _, item := range others {
+	for _, item := range outdated {
 		paths = append(paths, path.Join(u.stageDir(), item.Dest))
 	}
 	seen, err := h.Stat(ctx, paths...)
@@ -149,7 +136,7 @@ func (u *Upgrade) unstaged(ctx context.Context, ih inventory.Host) ([]bundle.Ite
 		return nil, err
 	}
 	var waiting []bundle.Item
-	for i, item := range others {
+	for i, item := range outdated {
 		if seen[paths[i]].Sum != item.SHA256 || seen[paths[i]].Mode.Perm() != fs.FileMode(item.Mode) {
 			waiting = append(waiting, item)
 		}

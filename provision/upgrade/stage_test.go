@@ -37,7 +37,7 @@ func TestStagedFilesGetTheirPlace(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			// A run that was killed has left second names; another one ends before the exchange.
+			// A killed run leaves temporary files. A second run exits before the rename.
 			if out, err := shell(t, staged, `beside "$1"; beside "$1"; forget "$1"`); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
@@ -67,7 +67,7 @@ func TestStagedFilesGetTheirPlace(t *testing.T) {
 				t.Fatal(err)
 			}
 			if out, err := shell(t, staged, `beside "$1"; echo went on`); err == nil || strings.Contains(out, "went on") {
-				t.Errorf("a file that cannot lie beside its place: %v: %s", err, out)
+				t.Errorf("a missing destination directory must stop the script: %v: %s", err, out)
 			}
 		})
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -16,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -51,13 +51,12 @@ type Upgrade struct {
 	// balancers are the dedicated balancer hosts, the VIP holder last.
 	balancers []inventory.Host
 
-	mu       sync.Mutex
-	dueCache map[string]bool          // by host: whether it needs the upgrade
-	binaries map[string][]bundle.Item // by host: the binaries to replace
+	due      hostCache[bool]          // whether the host needs the upgrade
+	binaries hostCache[[]bundle.Item] // the binaries to replace
 }
 
 func NewUpgrade(s *session.Session, o Options) (*Upgrade, error) {
-	a, err := node.Open(s)
+	k, err := node.Open(s)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +64,7 @@ func NewUpgrade(s *session.Session, o Options) (*Upgrade, error) {
 		o.DrainTimeout = node.DefaultDrainTimeout
 	}
 	o.WorkersAtOnce = max(o.WorkersAtOnce, 1)
-	return &Upgrade{Kit: a, Options: o, dueCache: map[string]bool{}, binaries: map[string][]bundle.Item{}}, nil
+	return &Upgrade{Kit: k, Options: o}, nil
 }
 
 // Workflow takes a running cluster to the inventory's version: one master at a time, then
@@ -81,10 +80,23 @@ func Workflow(o Options) session.Workflow {
 	}}
 }
 
+// stages lists the steps from the running cluster to a verified, upgraded one.
 func (u *Upgrade) stages() []phase.Stage {
+	return slices.Concat(
+		u.checkAndPrepare(),
+		u.masterStages(),
+		u.addonsAndConfig(),
+		[]phase.Stage{phase.InSequence(u.balancers, u.upgradePackages)},
+		u.workerStages(),
+		u.cleanUpAndVerify(),
+	)
+}
+
+func (u *Upgrade) checkAndPrepare() []phase.Stage {
 	c := u.Cluster
-	stages := []phase.Stage{
-		phase.One(u.preflightPhase()),
+	return []phase.Stage{
+		// Any balancer configuration is acceptable, because an upgrade writes none.
+		phase.One(node.PreflightWith(u.Kit, preflight.Options{})),
 		phase.One(u.ready()),
 		// One master at a time: unpacking loads its disk and CPU while it serves.
 		phase.InSequence(c.ControlPlanes(), u.stageBinaries),
@@ -98,25 +110,61 @@ func (u *Upgrade) stages() []phase.Stage {
 		phase.One(u.readmitHealthy()),
 		phase.One(podnetwork.DNSBeforeDrains(u.Session)),
 	}
-	for _, ih := range u.order {
-		stages = append(stages, u.masterStage(ih))
-	}
-	stages = append(stages, phase.One(u.addon(kube.CoreDNS)), phase.One(podnetwork.RollOutDNS(u.Session)), phase.One(u.addon(kube.KubeProxy)), phase.One(u.uploadConfig()),
-		phase.One(node.DeleteLeftoverTokens(u.Session)), phase.One(podnetwork.InstallPlugin(u.Kit)), phase.One(podnetwork.ReconcilePolicy(u.Kit, false)))
-	stages = append(stages, phase.InSequence(u.balancers, u.upgradePackages))
-	for batch := range slices.Chunk(c.Workers(), u.WorkersAtOnce) {
-		stages = append(stages, u.hookStage("before-host", u.Before, batch), phase.InParallel(batch, u.drain), phase.InParallel(batch, u.upgradePackages), phase.InParallel(batch, u.upgradeWorker),
-			phase.InParallel(batch, u.uncordon), u.hookStage("after-host", u.After, batch))
-	}
-	// Deleting large files loads the disk too.
-	stages = append(stages, phase.InSequence(c.ControlPlanes(), u.removeStaged), phase.InParallel(c.Workers(), u.removeStaged))
-	return append(stages, phase.One(controlplane.Verify(u.Kit)), phase.One(podnetwork.VerifyDataPath(u.Kit)), phase.One(podnetwork.VerifyPods(u.Session)))
 }
 
-// masterStage holds all phases for one master. They finish before the next master starts.
-func (u *Upgrade) masterStage(ih inventory.Host) phase.Stage {
-	return phase.Stage{Phases: slices.Concat(u.hookPhases("before-host", u.Before, ih),
-		[]phase.Phase{u.drain(ih), u.upgradePackages(ih), u.upgradeMaster(ih), balancer.Readmit(u.Kit, ih), u.uncordon(ih)}, u.hookPhases("after-host", u.After, ih))}
+// masterStages finishes all phases of one master before the next master starts.
+func (u *Upgrade) masterStages() (stages []phase.Stage) {
+	for _, ih := range u.order {
+		stages = append(stages, phase.Stage{Phases: slices.Concat(
+			u.hookPhases("before-host", u.Before, ih),
+			[]phase.Phase{
+				u.drain(ih),
+				u.upgradePackages(ih),
+				u.upgradeMaster(ih),
+				balancer.Readmit(u.Kit, ih),
+				u.uncordon(ih),
+			},
+			u.hookPhases("after-host", u.After, ih),
+		)})
+	}
+	return stages
+}
+
+func (u *Upgrade) addonsAndConfig() []phase.Stage {
+	return []phase.Stage{
+		phase.One(u.addon(kube.CoreDNS)),
+		phase.One(podnetwork.RollOutDNS(u.Session)),
+		phase.One(u.addon(kube.KubeProxy)),
+		phase.One(u.uploadConfig()),
+		phase.One(node.DeleteLeftoverTokens(u.Session)),
+		phase.One(podnetwork.InstallPlugin(u.Kit)),
+		phase.One(podnetwork.ReconcilePolicy(u.Kit, false)),
+	}
+}
+
+func (u *Upgrade) workerStages() (stages []phase.Stage) {
+	for batch := range slices.Chunk(u.Cluster.Workers(), u.WorkersAtOnce) {
+		stages = append(stages,
+			u.hookStage("before-host", u.Before, batch),
+			phase.InParallel(batch, u.drain),
+			phase.InParallel(batch, u.upgradePackages),
+			phase.InParallel(batch, u.upgradeWorker),
+			phase.InParallel(batch, u.uncordon),
+			u.hookStage("after-host", u.After, batch),
+		)
+	}
+	return stages
+}
+
+func (u *Upgrade) cleanUpAndVerify() []phase.Stage {
+	return []phase.Stage{
+		// One master at a time: deleting large files loads its disk.
+		phase.InSequence(u.Cluster.ControlPlanes(), u.removeStaged),
+		phase.InParallel(u.Cluster.Workers(), u.removeStaged),
+		phase.One(controlplane.Verify(u.Kit)),
+		phase.One(podnetwork.VerifyDataPath(u.Kit)),
+		phase.One(podnetwork.VerifyPods(u.Session)),
+	}
 }
 
 // hookPhases runs the operator's hook for a host that needs the upgrade. A nil hook yields
@@ -149,8 +197,8 @@ func (u *Upgrade) hookStage(name string, hook func(context.Context, string) erro
 // readmitHealthy re-enables the masters that an interrupted run left disabled in the
 // balancers. A master that is down is re-enabled after its own upgrade.
 func (u *Upgrade) readmitHealthy() phase.Phase {
-	well := slices.DeleteFunc(u.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return u.nodes[ih.Name].controlPlaneErr != nil })
-	return balancer.ReadmitMasters(u.Session, well)
+	healthy := slices.DeleteFunc(u.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return u.nodes[ih.Name].controlPlaneErr != nil })
+	return balancer.ReadmitMasters(u.Session, healthy)
 }
 
 // changesMinor reports whether a node's kubelet changes minor version, which requires a drain.

@@ -114,13 +114,13 @@ func TestUpgradeRefuses(t *testing.T) {
 		}, []string{"kube-proxy: mode: ipvs, will be unset", "kubelet-config: maxPods: 250", "--accept-config"}},
 		{"another network", c, edit("podSubnet: 10.244.0.0/16", "podSubnet: 10.9.0.0/16"), []string{"podCIDR", "10.9.0.0/16"}},
 		{"a kubelet that is too old", c, kubelet("w-1", "v1.32.1"), []string{"w-1", "v1.32.1"}},
-		{"a kubelet that would go back", c, kubelet("w-1", "v1.37.0"), []string{"w-1", "v1.37.0"}},
+		{"a kubelet downgrade", c, kubelet("w-1", "v1.37.0"), []string{"w-1", "v1.37.0"}},
 		{"one master", &trial, nil, []string{"three masters", "has 1"}},
-		{"a pod that nobody would bring back", c, func(w *sim.World) {
+		{"a pod without a controller", c, func(w *sim.World) {
 			w.API.Set("pods", "shop", "alone", corev1.Pod{Spec: corev1.PodSpec{NodeName: "w-1"}, Status: corev1.PodStatus{Phase: corev1.PodRunning}})
 		}, []string{"w-1", "shop/alone", "no controller"}},
 		{"a broken member", c, func(w *sim.World) { w.Host("cp-2").Down = true }, []string{"cp-2"}},
-		{"fault 12: an etcd of before a restore came back on a master", c, func(w *sim.World) { w.Host("cp-2").Haunt() }, []string{"cp-2", "healthy 2"}},
+		{"fault 12: a master runs an etcd from before a restore", c, func(w *sim.World) { w.Host("cp-2").Haunt() }, []string{"cp-2", "healthy 2"}},
 		{"the same master, cordoned by an upgrade that stopped before it changed it", c, func(w *sim.World) {
 			w.Host("cp-2").Haunt()
 			node := w.API.Get("nodes", "", "cp-2")
@@ -128,7 +128,7 @@ func TestUpgradeRefuses(t *testing.T) {
 			node["metadata"].(kubeapi.Object)["annotations"] = kubeapi.Object{kube.CordonedBy: "upgrade"}
 			w.API.Set("nodes", "", "cp-2", node)
 		}, []string{"cp-2", "healthy 2"}},
-		{"fault 25: a member's data are not those of the others", c, func(w *sim.World) { w.Corrupt("cp-3") }, []string{"cp-3", "CORRUPT"}},
+		{"fault 25: a member's data differs from the others'", c, func(w *sim.World) { w.Corrupt("cp-3") }, []string{"cp-3", "CORRUPT"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -167,7 +167,7 @@ func TestPlanOfAnUpgradeIsWhatItDoes(t *testing.T) {
 	_, _, points := f.Undisturbed(t)
 	for _, p := range scenario.Some(points) {
 		if p.State.Steps() > 0 {
-			continue // an upgrade waits for these, and finds another state than a plan that does not
+			continue // an upgrade waits for running steps and a plan does not, so they see different states
 		}
 		fakeclock.Run(t, func(t *testing.T) {
 			w := f.World(t, p.State)
@@ -178,7 +178,7 @@ func TestPlanOfAnUpgradeIsWhatItDoes(t *testing.T) {
 				t.Fatalf("%s: %v", p.Story, err)
 			}
 			if n := plan.Count(phase.NotKnown); n > 0 {
-				t.Errorf("%s: all is known before an upgrade; not so: %q", p.Story, scenario.InState(plan, phase.NotKnown))
+				t.Errorf("%s: the plan has unknown steps: %q", p.Story, scenario.InState(plan, phase.NotKnown))
 			}
 			ctx := w.Begin(t.Context(), nil)
 			site := session.Connect(ctx, scenario.WithoutCA(c), dirs[0], w.Dial)

@@ -26,13 +26,13 @@ func TestUpgradeOrder(t *testing.T) {
 		want   string
 	}{
 		{"the leader last", [3]nodeUpgradeState{old, old, old}, "cp-1", "cp-2 cp-3 cp-1"},
-		{"nobody leads", [3]nodeUpgradeState{old, old, old}, "", "cp-1 cp-2 cp-3"},
-		{"one has arrived", [3]nodeUpgradeState{done, old, old}, "cp-2", "cp-1 cp-3 cp-2"},
-		{"only its manifests", [3]nodeUpgradeState{old, seen(to, "3.6.8-0", from, ""), old}, "cp-3", "cp-2 cp-1 cp-3"},
-		{"only its etcd's manifest: it goes in its turn", [3]nodeUpgradeState{old, old, seen(from, "3.6.8-0", from, "")}, "cp-1", "cp-2 cp-3 cp-1"},
-		{"only its kubelet, and it leads", [3]nodeUpgradeState{old, old, seen(from, "3.6.6-0", to, "")}, "cp-3", "cp-3 cp-1 cp-2"},
+		{"no leader", [3]nodeUpgradeState{old, old, old}, "", "cp-1 cp-2 cp-3"},
+		{"one is upgraded", [3]nodeUpgradeState{done, old, old}, "cp-2", "cp-1 cp-3 cp-2"},
+		{"only its manifests are new", [3]nodeUpgradeState{old, seen(to, "3.6.8-0", from, ""), old}, "cp-3", "cp-2 cp-1 cp-3"},
+		{"a new etcd manifest alone does not change the order", [3]nodeUpgradeState{old, old, seen(from, "3.6.8-0", from, "")}, "cp-1", "cp-2 cp-3 cp-1"},
+		{"only the leader's kubelet is new", [3]nodeUpgradeState{old, old, seen(from, "3.6.6-0", to, "")}, "cp-3", "cp-3 cp-1 cp-2"},
 		{"only drained", [3]nodeUpgradeState{old, seen(from, "3.6.6-0", from, upgradeCordonOwner), old}, "cp-2", "cp-2 cp-1 cp-3"},
-		{"arrived, and not uncordoned", [3]nodeUpgradeState{old, seen(to, "3.6.8-0", to, upgradeCordonOwner), old}, "cp-1", "cp-2 cp-3 cp-1"},
+		{"upgraded but still cordoned", [3]nodeUpgradeState{old, seen(to, "3.6.8-0", to, upgradeCordonOwner), old}, "cp-1", "cp-2 cp-3 cp-1"},
 		{"a manifest is missing", [3]nodeUpgradeState{old, old, noScheduler}, "cp-1", "cp-3 cp-2 cp-1"},
 	}
 	for _, tt := range tests {

@@ -114,18 +114,18 @@ const StepWorker = "worker-upgrade"
 func (u *Upgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 	to := u.Cluster.Spec.Kubernetes.Version
 	explain := func(ctx context.Context) ([]phase.Change, error) {
-		others, err := u.binariesToReplace(ctx, ih)
+		outdated, err := u.binariesToReplace(ctx, ih)
 		if err != nil {
 			return nil, err
 		}
 		explained, err := node.ExplainConfigure(ctx, u.Kit, ih)
-		for _, item := range others {
+		for _, item := range outdated {
 			explained = append(explained, phase.Change{Kind: phase.ChangeBinary, Name: item.Dest, Text: item.Version})
 		}
 		if err == nil && u.nodes[ih.Name].atVersion(to) {
-			var owed []phase.Change
-			owed, err = u.pendingSettings(ctx, ih)
-			explained = append(explained, owed...)
+			var pending []phase.Change
+			pending, err = u.pendingSettings(ctx, ih)
+			explained = append(explained, pending...)
 		}
 		return append(explained, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: versionChange(u.nodes[ih.Name].kubelet, to)}), err
 	}
