@@ -42,8 +42,8 @@ func sceneOn(t *testing.T, w *sim.World, c *inventory.Cluster, name string) *fid
 	return &fidelity.Scene{T: t, Cluster: c, Dial: dial, Host: dial(name), Pause: time.Sleep}
 }
 
-// teachClaims registers the scripts that the fidelity claims run.
-func teachClaims(w *sim.World) {
+// registerClaimScripts registers the scripts that the fidelity claims run.
+func registerClaimScripts(w *sim.World) {
 	w.StepScript(fidelity.StepDone, func(*sim.Host, []string) []func() error { return nil })
 	w.StepScript(fidelity.StepFails, func(*sim.Host, []string) []func() error {
 		return []func() error{func() error {
@@ -73,19 +73,19 @@ func teachClaims(w *sim.World) {
 	})
 }
 
-func TestBareHostsAreAsTheRealOnesAre(t *testing.T) {
+func TestSimulatedHostsMatchRealOnes(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
 		w.Slow = true
-		teachClaims(w)
+		registerClaimScripts(w)
 		w.Begin(context.Background(), nil)
 		fidelity.Check(t.Context(), sceneOn(t, w, c, "w-1"), slices.Concat(fidelity.Bare(), fidelity.Facts()))
 	})
 }
 
-func TestClustersAreAsTheRealOnesAre(t *testing.T) {
+func TestSimulatedClustersMatchRealOnes(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	fakeclock.Run(t, func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestClustersAreAsTheRealOnesAre(t *testing.T) {
 		w.Slow = true
 		scenario.Running(t, w, c, dirs[0])
 		golden.Check(t, "fidelity/applied.golden", lines(fidelity.Simulated(w, c)))
-		teachClaims(w)
+		registerClaimScripts(w)
 		w.Begin(t.Context(), nil)
 		fidelity.Check(t.Context(), sceneOn(t, w, c, "cp-1"), fidelity.Master())
 		fidelity.Check(t.Context(), sceneOn(t, w, c, "lb-1"), fidelity.Balancer())
@@ -106,7 +106,7 @@ func TestClustersAreAsTheRealOnesAre(t *testing.T) {
 			t.Fatal(err)
 		}
 		golden.Check(t, "fidelity/reset.golden", lines(fidelity.Simulated(w, c).Hosts()))
-		teachClaims(w)
+		registerClaimScripts(w)
 		w.Begin(t.Context(), nil)
 		fidelity.Check(t.Context(), sceneOn(t, w, c, "cp-1"), fidelity.Reset())
 	})
@@ -124,7 +124,8 @@ var byState = []string{
 
 var attempt = regexp.MustCompile(`-[0-9]+$`)
 
-// TestEveryFakeIsCompared collects the calls that the workflows make. A fidelity claim or the comparison of states must cover each one.
+// TestEveryFakeIsCompared collects the calls that the workflows make. A fidelity claim or the
+// comparison of states must cover each one.
 func TestEveryFakeIsCompared(t *testing.T) {
 	t.Parallel()
 	three, dirs := scenario.Dressed(t), scenario.BaseDirs(t)
@@ -229,8 +230,9 @@ func TestEveryFakeIsCompared(t *testing.T) {
 	t.Logf("%d claims for %d different calls", len(claims), compared)
 }
 
-// A simulated step runs all its commands even if its caller disconnects. A fidelity claim checks the same on real hosts.
-func TestAStepMakesAllItsActs(t *testing.T) {
+// A simulated step runs all its commands even if its caller disconnects. A fidelity claim
+// checks the same on real hosts.
+func TestAStepRunsAllItsCommands(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	for _, when := range []sim.When{sim.Before, sim.After} {

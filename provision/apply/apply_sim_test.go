@@ -12,7 +12,7 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-func TestApplyMakesThreeMastersAndThenNothing(t *testing.T) {
+func TestApplyInstallsThreeMastersAndIsIdempotent(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// PreviousAuthentication holds the old file until the API server has loaded the new one.
+	// previousAuthentication holds the old file until the API server has loaded the new one.
 	// After an interruption, it tells the next run that the reload is unverified.
-	PreviousAuthentication = layout.StateDir + "/authentication.previous"
+	previousAuthentication = layout.StateDir + "/authentication.previous"
 	// authenticationReloadTimeout allows for an API server that tries an earlier file's issuer for a
 	// minute, and then reads the file at its next poll, a minute later.
 	authenticationReloadTimeout = 150 * time.Second
@@ -79,8 +79,8 @@ func (r authenticationReload) done(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	seen, err := h.Stat(ctx, f.Path, PreviousAuthentication)
-	_, unproven := seen[PreviousAuthentication]
+	seen, err := h.Stat(ctx, f.Path, previousAuthentication)
+	_, unproven := seen[previousAuthentication]
 	return !unproven && seen[f.Path].Sum == hostfiles.Sum(f) && seen[f.Path].Mode.Perm() == f.Mode, err
 }
 
@@ -93,7 +93,11 @@ func (r authenticationReload) explain(ctx context.Context) ([]phase.Change, erro
 		return nil, err
 	}
 	changes, err := node.ExplainFiles(ctx, r.kit, h, []host.File{f})
-	return append(changes, phase.Change{Kind: phase.ChangeReload, Name: "kube-apiserver", Text: "its authentication file, without a restart"}), err
+	return append(changes, phase.Change{
+		Kind: phase.ChangeReload,
+		Name: "kube-apiserver",
+		Text: "its authentication file, without a restart",
+	}), err
 }
 
 func (r authenticationReload) do(ctx context.Context) error {
@@ -113,15 +117,15 @@ func (r authenticationReload) do(ctx context.Context) error {
 	if err := r.awaitReload(ctx, h, f); err != nil {
 		return err
 	}
-	return system.RunAll(ctx, h, []string{"rm", "-f", PreviousAuthentication})
+	return system.RunAll(ctx, h, []string{"rm", "-f", previousAuthentication})
 }
 
 // backUpAuthentication copies the current file, unless an interrupted run has left an older copy.
 func backUpAuthentication(ctx context.Context, h host.Host) error {
-	if seen, err := h.Stat(ctx, PreviousAuthentication); err != nil || len(seen) > 0 {
+	if seen, err := h.Stat(ctx, previousAuthentication); err != nil || len(seen) > 0 {
 		return err
 	}
-	_, err := copyIfExists(ctx, h, templates.AuthenticationPath, PreviousAuthentication)
+	_, err := copyIfExists(ctx, h, templates.AuthenticationPath, previousAuthentication)
 	return err
 }
 
@@ -132,11 +136,11 @@ func (r authenticationReload) undo(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if copied, err := copyIfExists(ctx, h, PreviousAuthentication, templates.AuthenticationPath); err != nil || !copied {
+	if copied, err := copyIfExists(ctx, h, previousAuthentication, templates.AuthenticationPath); err != nil || !copied {
 		return err
 	}
 	phase.Tell(ctx, r.node.Name+": restored the previous authentication file")
-	return system.RunAll(ctx, h, []string{"rm", "-f", PreviousAuthentication})
+	return system.RunAll(ctx, h, []string{"rm", "-f", previousAuthentication})
 }
 
 func copyIfExists(ctx context.Context, h host.Host, from, to string) (bool, error) {
@@ -175,7 +179,8 @@ func (r authenticationReload) awaitReload(ctx context.Context, h host.Reader, f 
 	defer cancel()
 	err = phase.Wait(waiting, r.loaded(f))
 	if err != nil && ctx.Err() == nil {
-		return fmt.Errorf("%w. Check each issuer's url and certificateAuthority. The API server logs the cause: kubectl -n kube-system logs kube-apiserver-%s | grep 'authentication config'", err, name)
+		return fmt.Errorf("%w. Check each issuer's url and certificateAuthority. The API server logs the cause: kubectl -n kube-system logs kube-apiserver-%s | grep 'authentication config'",
+			err, name)
 	}
 	return err
 }

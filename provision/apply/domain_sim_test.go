@@ -21,7 +21,8 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-// withDomains gives every host a domain. Two names differ only in it, and one is as long as a name may be.
+// withDomains gives every host a domain. Two names differ only in it, and one is as long as a
+// name may be.
 func withDomains(t *testing.T) *inventory.Cluster {
 	t.Helper()
 	data, err := json.Marshal(clusters.Prod())
@@ -59,14 +60,14 @@ func TestHostNamesWithADomain(t *testing.T) {
 		if tally, err := scenario.ApplyAll(ctx, w, c, dir, nil, nil); err != nil || tally.Changed != 0 || scenario.Joined(w, c) != "" {
 			t.Errorf("a second apply changed %d phases: %v %s", tally.Changed, err, scenario.Joined(w, c))
 		}
-		site := session.Connect(w.Begin(ctx, nil), c, dir, w.Dial)
-		if st := status.Collect(ctx, site); len(st.Problems) > 0 {
+		sess := session.Connect(w.Begin(ctx, nil), c, dir, w.Dial)
+		if st := status.Collect(ctx, sess); len(st.Problems) > 0 {
 			t.Errorf("status: %q", st.Problems)
 		}
-		if name, _ := site.MasterByHostname(ctx, "cp"); name != masters[1] {
+		if name, _ := sess.MasterByHostname(ctx, "cp"); name != masters[1] {
 			t.Errorf("the hostname cp is taken for %s", name)
 		}
-		site.Close()
+		sess.Close()
 		if _, err := members.FindRemovable(c, "w-1"); err == nil || !strings.Contains(err.Error(), "did you mean w-1.example.com?") {
 			t.Errorf("remove w-1: %v", err)
 		}
@@ -87,12 +88,12 @@ func TestANewNameOfARunningNodeIsRefused(t *testing.T) {
 			renamed, before := clusters.Prod(), w.Snapshot(nil)
 			renamed.Spec.Hosts[i].Name += suffix
 			ctx := w.Begin(t.Context(), nil)
-			site := session.Connect(ctx, renamed, dir, func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
+			sess := session.Connect(ctx, renamed, dir, func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
 				ih.Name = strings.TrimSuffix(ih.Name, suffix) // the same machine
 				return w.Dial(ctx, c, ih, dir)
 			})
-			err := apply.Workflow().Run(ctx, site, nil, &phase.Runner{})
-			site.Close()
+			err := apply.Workflow().Run(ctx, sess, nil, &phase.Runner{})
+			sess.Close()
 			if diff := cmp.Diff(before, w.Snapshot(nil)); err == nil || !strings.Contains(err.Error(), "cannot rename") || diff != "" {
 				t.Errorf("%v\n%.1000s", err, diff)
 			}

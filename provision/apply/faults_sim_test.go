@@ -51,7 +51,8 @@ func changesOfMembers(trace []sim.Call, victims []string, faults ...sim.Fault) [
 	return cuts
 }
 
-// Both balancers fail during a scale-out. Quorum is still visible over SSH, and no host joins. If HAProxy was only stopped, apply starts it before the first join.
+// Both balancers fail during a scale-out. Quorum is still visible over SSH, and no host joins.
+// If HAProxy was only stopped, apply starts it before the first join.
 func TestFault6NoBalancerIsLeft(t *testing.T) {
 	t.Parallel()
 	f := scaleOut(t)
@@ -94,9 +95,9 @@ func TestFault6NoBalancerIsLeft(t *testing.T) {
 				if votes := w.Votes(); !slices.Equal(votes, before) || len(w.Broken()) > 0 {
 					t.Errorf("members %q, %q", votes, w.Broken())
 				}
-				site := session.ConnectAsync(w.Begin(t.Context(), nil), clusters.Prod(), "", w.Dial)
-				defer site.Close()
-				if st := status.Collect(t.Context(), site); st.Quorum.State != quorum.Pass || st.State != quorum.Degraded || !strings.Contains(strings.Join(st.Problems, "\n"), "lb-2: ") {
+				sess := session.ConnectAsync(w.Begin(t.Context(), nil), clusters.Prod(), "", w.Dial)
+				defer sess.Close()
+				if st := status.Collect(t.Context(), sess); st.Quorum.State != quorum.Pass || st.State != quorum.Degraded || !strings.Contains(strings.Join(st.Problems, "\n"), "lb-2: ") {
 					t.Errorf("%s, quorum %s, problems %q", st.State, st.Quorum.State, st.Problems)
 				}
 			})
@@ -125,23 +126,24 @@ func TestFault21LeaderDiesInEachChangeOfMembers(t *testing.T) {
 func TestFault21LeaderDiesInTheRemovalOfALearner(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	var begun *sim.State
+	var interrupted *sim.State
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
 		w.Slow = true
 		w.Watch(func(m sim.Moment) {
 			if m.Name == "etcd add https://198.51.100.23:2380" {
-				begun = m.Keep()
+				interrupted = m.Keep()
 			}
 		})
 		scenario.Running(t, w, c, dirs[0])
 	})
-	scenario.Applying("apply after a join that added a learner", c, begun, dirs).StruckAt(t, func(trace []sim.Call) []sim.Cut {
+	scenario.Applying("apply after a join that added a learner", c, interrupted, dirs).StruckAt(t, func(trace []sim.Call) []sim.Cut {
 		return slices.DeleteFunc(changesOfMembers(trace, []string{""}, sim.EtcdDies, sim.Reboots), func(c sim.Cut) bool { return c.Name != "etcd remove" })
 	})
 }
 
-// The host reboots at every command of the join, and before and after its promotion. The join must finish or roll back.
+// The host reboots at every command of the join, and before and after its promotion. The join
+// must finish or roll back.
 func TestFault8HostRebootsInItsJoin(t *testing.T) {
 	t.Parallel()
 	f := scaleOut(t)
@@ -204,7 +206,8 @@ func TestFault9GhostVoter(t *testing.T) {
 	})
 }
 
-// A learner never catches up or never starts. apply removes it, cleans the host and keeps the earlier voters. Once the host is fixed, the same command finishes.
+// A learner never catches up or never starts. apply removes it, cleans the host and keeps the
+// earlier voters. Once the host is fixed, the same command finishes.
 func TestFault22PromoteTimesOut(t *testing.T) {
 	t.Parallel()
 	neverJoins(t, func(h *sim.Host, broken bool) { h.Behind = broken })
@@ -245,7 +248,7 @@ func neverJoins(t *testing.T, set func(h *sim.Host, broken bool)) {
 		}
 		set(h, false)
 		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[1], nil, nil); err != nil {
-			t.Errorf("mended: %v", err)
+			t.Errorf("fixed: %v", err)
 		}
 		if bad := scenario.Unfinished(w, c); bad != "" {
 			t.Error(bad)

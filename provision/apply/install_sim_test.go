@@ -140,7 +140,7 @@ func dataOf(w *sim.World, c *inventory.Cluster) map[string]string {
 	return all
 }
 
-func TestJoinThatFailsTakesItsLearnerBack(t *testing.T) {
+func TestFailedJoinRemovesItsLearner(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)
@@ -190,7 +190,7 @@ func TestKubeletThatNeverStartsCostsOnlyItsOwnJoin(t *testing.T) {
 }
 
 // Fault 20: no host may join while a component has no leader.
-func TestNobodyJoinsWhileAComponentIsDeadEverywhere(t *testing.T) {
+func TestNoHostJoinsWhileAComponentHasNoLeader(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	more := clusters.Prod()
@@ -209,8 +209,8 @@ func TestNobodyJoinsWhileAComponentIsDeadEverywhere(t *testing.T) {
 			cancel() // do not wait for the whole failover timeout
 		}
 	})
-	var unled *gate.NoLeaderError
-	if !errors.As(err, &unled) || !strings.Contains(err.Error(), "kube-scheduler: last leader cp-1") {
+	var noLeader *gate.NoLeaderError
+	if !errors.As(err, &noLeader) || !strings.Contains(err.Error(), "kube-scheduler: last leader cp-1") {
 		t.Errorf("error %v", err)
 	}
 	if now := len(w.Host("w-2").Files); now != before {
@@ -221,7 +221,7 @@ func TestNobodyJoinsWhileAComponentIsDeadEverywhere(t *testing.T) {
 }
 
 // A lease that is renewed between two probes is held, however old it is by the local clock.
-func TestLedByTheClockOfAnother(t *testing.T) {
+func TestLeaderCheckToleratesClockSkew(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
@@ -272,7 +272,7 @@ func TestInitThatFailsIsRunAgain(t *testing.T) {
 	}
 }
 
-func TestInstalledSoftwareIsAskedFor(t *testing.T) {
+func TestInstalledSoftwareIsChecked(t *testing.T) {
 	c := clusters.Prod()
 	c.Spec.Software = inventory.Software{Source: inventory.SourceInstalled}
 	w := scenario.NewWorld(t, c)
@@ -325,9 +325,9 @@ func TestStatusOfARunningCluster(t *testing.T) {
 	w := scenario.NewWorld(t, c)
 	scenario.Running(t, w, c, dirs[0])
 	take := func() status.Status {
-		site := session.ConnectAsync(w.Begin(context.Background(), nil), c, "", w.Dial)
-		defer site.Close()
-		return status.Collect(context.Background(), site)
+		sess := session.ConnectAsync(w.Begin(context.Background(), nil), c, "", w.Dial)
+		defer sess.Close()
+		return status.Collect(context.Background(), sess)
 	}
 	st := take()
 	if st.Quorum.State != quorum.Pass || st.State != quorum.Pass || len(st.Endpoint.Backends) != 3 || len(st.Problems) != 0 {

@@ -19,8 +19,9 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// Certificates and kubeconfigs must not keep the old settings. Once etcd exists, apply rejects the new ones.
-func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
+// Certificates and kubeconfigs must not keep the old settings. Once etcd exists, apply rejects
+// the new ones.
+func TestNewSettingsAfterAnInterruptedApply(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	corrected := *c
@@ -92,8 +93,9 @@ func TestOtherSettingsAfterARunThatBrokeOff(t *testing.T) {
 	}
 }
 
-// The inventory turns a worker into a master. The host has no etcd, but its kubelet needs its files.
-func TestAWorkerKeepsWhatItRunsWith(t *testing.T) {
+// The inventory turns a worker into a master. The host has no etcd, but its kubelet needs its
+// files.
+func TestAWorkersFilesAreNotStale(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
@@ -103,9 +105,9 @@ func TestAWorkerKeepsWhatItRunsWith(t *testing.T) {
 	master.Spec.Hosts[i].Role = inventory.RoleControlPlane
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		site := session.Connect(w.Begin(t.Context(), nil), master, dirs[1], w.Dial)
-		defer site.Close()
-		k, err := node.Open(site)
+		sess := session.Connect(w.Begin(t.Context(), nil), master, dirs[1], w.Dial)
+		defer sess.Close()
+		k, err := node.Open(sess)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +118,7 @@ func TestAWorkerKeepsWhatItRunsWith(t *testing.T) {
 }
 
 // The backup's data is on the first new host before kubeadm has created anything there.
-func TestOtherSettingsAfterARestoreThatBrokeOff(t *testing.T) {
+func TestNewSettingsAfterAnInterruptedRestore(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
@@ -128,7 +130,7 @@ func TestOtherSettingsAfterARestoreThatBrokeOff(t *testing.T) {
 		w.Slow = true
 		cut := sim.Cut{Host: "cp-1", Name: "act 3 of kubeadm-init-1", Nth: 1, When: sim.After, Fault: sim.Reboots}
 		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, &cut, nil); err == nil || !w.Struck() {
-			t.Fatalf("it was not broken off: %v", err)
+			t.Fatalf("it was not interrupted: %v", err)
 		}
 		w.Back()
 		_, err := scenario.RestoreAll(t.Context(), w, &corrected, dirs[0], lost.Options, nil, nil)

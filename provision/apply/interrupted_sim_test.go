@@ -109,7 +109,7 @@ func TestChangedInventoryStoppedAnywhere(t *testing.T) {
 }
 
 // The run resumes an interrupted join and is interrupted again.
-func TestHalfJoinedStoppedAnywhere(t *testing.T) {
+func TestResumedJoinStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	var starts []scenario.Point
@@ -136,7 +136,7 @@ func TestHalfJoinedStoppedAnywhere(t *testing.T) {
 			t.Logf("%s: the same state as after %s", p.Story, starts[alike].Story)
 			continue
 		}
-		f := scenario.Applying("apply after a join that broke off at "+p.Story, c, p.State, dirs)
+		f := scenario.Applying("apply after a join that was interrupted at "+p.Story, c, p.State, dirs)
 		f.About = ofTheJoin
 		t.Run(p.Story, f.Everywhere)
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-// TestPlanAsJSON pins a plan's JSON. It keeps only the header of each diff, because package templates tests the contents.
+// TestPlanAsJSON pins a plan's JSON. It keeps only the header of each diff, because package
+// templates tests the contents.
 func TestPlanAsJSON(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)

@@ -46,9 +46,9 @@ func TestPlanOfBareHostsIsWhatApplyDoes(t *testing.T) {
 	}
 }
 
-// TestPlanOfWhatIsHalfDone plans and applies from every state that a killed
+// TestPlanAfterAnInterruptedApply plans and applies from every state that a killed
 // apply can leave.
-func TestPlanOfWhatIsHalfDone(t *testing.T) {
+func TestPlanAfterAnInterruptedApply(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	f := scenario.Applying("apply on bare hosts", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
@@ -106,10 +106,10 @@ func TestAPlanWaitsForTheStepsOfAKilledRun(t *testing.T) {
 			t.Fatalf("%d steps are under way, want the one of cp-2", n)
 		}
 		ctx := w.Begin(t.Context(), nil)
-		site := session.Connect(ctx, c, dirs[0], w.Dial)
-		defer site.Close()
+		sess := session.Connect(ctx, c, dirs[0], w.Dial)
+		defer sess.Close()
 		var told []string
-		if err := session.AwaitSteps(ctx, site, func(text string) { told = append(told, text) }); err != nil {
+		if err := session.AwaitSteps(ctx, sess, func(text string) { told = append(told, text) }); err != nil {
 			t.Error(err)
 		}
 		if n := w.Keep().Steps(); n != 0 || len(told) != 1 || !strings.Contains(told[0], "cp-2: waiting") || !strings.Contains(told[0], "column-start-1") {

@@ -67,7 +67,7 @@ func TestPlanOfAChangeIsWhatApplyDoes(t *testing.T) {
 }
 
 // The hosts or the inventory change between a plan and its apply.
-func TestPlanThatDoesNotHoldIsNotApplied(t *testing.T) {
+func TestStalePlanIsNotApplied(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)
@@ -77,9 +77,9 @@ func TestPlanThatDoesNotHoldIsNotApplied(t *testing.T) {
 	}
 	tryPlan := func(c *inventory.Cluster) error {
 		ctx := w.Begin(t.Context(), nil)
-		site := session.Connect(ctx, c, dirs[0], w.Dial)
-		defer site.Close()
-		return apply.Workflow().Run(ctx, site, &plan, &phase.Runner{})
+		sess := session.Connect(ctx, c, dirs[0], w.Dial)
+		defer sess.Close()
+		return apply.Workflow().Run(ctx, sess, &plan, &phase.Runner{})
 	}
 	refused := func(what string, c *inventory.Cluster, texts ...string) {
 		t.Helper()

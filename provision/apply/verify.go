@@ -39,7 +39,8 @@ func reportUnlistedNodes(s *session.Session) phase.Check {
 			}
 		}
 		if len(others) > 0 {
-			phase.Tell(ctx, fmt.Sprintf("left alone, as the inventory does not have them: %s\n  to remove one from the cluster, put it back in the inventory, then run ha-install remove INVENTORY %s", strings.Join(others, ", "), others[0]))
+			phase.Tell(ctx, fmt.Sprintf("left alone, as the inventory does not have them: %s\n  to remove one from the cluster, put it back in the inventory, then run ha-install remove INVENTORY %s",
+				strings.Join(others, ", "), others[0]))
 		}
 		return nil
 	}}

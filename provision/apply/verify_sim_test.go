@@ -46,7 +46,7 @@ func TestTwoBalancersThatHoldTheVIPAreNotCalledDone(t *testing.T) {
 		}
 		w.Host("lb-2").Deaf = false
 		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), scenario.BaseDirs(t)[1], nil, nil); err != nil {
-			t.Errorf("mended: %v", err)
+			t.Errorf("fixed: %v", err)
 		}
 	})
 }
@@ -60,9 +60,9 @@ func TestAClusterIsDoneWhenPodsCanStart(t *testing.T) {
 		given func(*sim.World)
 		want  string
 	}{
-		{"a scheduler that its kubelet has not probed yet is healthy", func(w *sim.World) { unasked(w, "cp-2") }, ""},
+		{"a scheduler that its kubelet has not probed yet is healthy", func(w *sim.World) { unprobedScheduler(w, "cp-2") }, ""},
 		{"a running scheduler has not synced its informers", func(w *sim.World) {
-			unasked(w, "cp-2")
+			unprobedScheduler(w, "cp-2")
 			w.Host("cp-2").Unsynced = true
 		}, "kube-scheduler-cp-2 does not answer its kubelet's probes: 500 Internal Server Error: informer-sync"},
 		{"a node is Ready before it has its pod network", func(w *sim.World) {
@@ -82,8 +82,8 @@ func TestAClusterIsDoneWhenPodsCanStart(t *testing.T) {
 	}
 }
 
-// unasked makes a master's scheduler run without being Ready.
-func unasked(w *sim.World, master string) {
+// unprobedScheduler makes a master's scheduler run without being Ready.
+func unprobedScheduler(w *sim.World, master string) {
 	name := "kube-scheduler-" + master
 	pod := w.API.Get("pods", "kube-system", name)
 	probe := kubeapi.Object{"httpGet": kubeapi.Object{"host": "127.0.0.1", "path": "/readyz", "port": 10259, "scheme": "HTTPS"}}

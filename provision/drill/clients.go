@@ -20,47 +20,6 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// DrillNamespace is the purpose and name prefix of a drill's namespace.
-const DrillNamespace = "ha-install-drill"
-
-// namespaceDeleteWait is how long namespace deletion may take before the user is told.
-const namespaceDeleteWait = 30 * time.Second
-
-// namespaceBudget allows for a namespace controller that has just changed leader.
-const namespaceBudget = 2 * time.Minute
-
-// createNamespace creates the drill's namespace.
-func (d *drillRun) createNamespace() phase.Phase {
-	return phase.Phase{Name: "namespace", Do: func(ctx context.Context) error {
-		d.image = d.probeImage(ctx)
-		ctx, cancel := context.WithTimeout(ctx, namespaceBudget)
-		defer cancel()
-		client, err := d.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
-		d.namespace, err = client.CreateTempNamespace(ctx, DrillNamespace)
-		return err
-	}}
-}
-
-// deleteNamespace deletes the drill's namespace, even after an interrupt.
-func (d *drillRun) deleteNamespace(ctx context.Context, run *phase.Runner) error {
-	if d.namespace == "" {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namespaceBudget)
-	defer cancel()
-	own := phase.Runner{Events: run.Events} // run itself may have been stopped
-	return own.Run(ctx, []phase.Stage{phase.One(phase.Phase{Name: "tidy", Do: func(ctx context.Context) error {
-		client, err := d.AnyAPI(ctx)
-		if err != nil {
-			return fmt.Errorf("deleting the drill's namespace: %w\n  run: kubectl delete namespace %s", err, d.namespace)
-		}
-		return client.DeleteTempNamespace(ctx, d.namespace, namespaceDeleteWait, phase.Teller(ctx))
-	}})})
-}
-
 // endpointConfig returns an admin client configuration for the endpoint. It dials from
 // this machine if possible, otherwise through a host other than the victim. via names that
 // machine.
@@ -131,20 +90,20 @@ func (d *drillRun) startClients(ctx context.Context, config *rest.Config) (clien
 	return all, nil
 }
 
-// SteadyWrites are how many writes in a row prove that a client works.
+// steadyWrites are how many writes in a row prove that a client works.
 const (
-	SteadyWrites = 40
+	steadyWrites = 40
 	steadyBudget = time.Minute
 )
 
-// await waits until every client has completed another SteadyWrites writes.
+// await waits until every client has completed another steadyWrites writes.
 func (c clients) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, steadyBudget)
 	defer cancel()
 	errs := make([]error, len(c))
 	var all sync.WaitGroup
 	for i, p := range c {
-		all.Go(func() { errs[i] = p.AwaitWrites(ctx, SteadyWrites) })
+		all.Go(func() { errs[i] = p.AwaitWrites(ctx, steadyWrites) })
 	}
 	all.Wait()
 	return phase.Join(errs...)

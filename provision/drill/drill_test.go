@@ -209,7 +209,7 @@ func TestReportReadsBack(t *testing.T) {
 }
 
 // The scripts must parse, their arguments must be safe for systemd, and a fault must expire.
-func TestScriptsAreWhatAShellReads(t *testing.T) {
+func TestInjectionScripts(t *testing.T) {
 	for name, script := range map[string]string{"start": startScript, "inject": injectScript, "undo": undoScript, "end": endScript} {
 		file := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(file, []byte(script), 0o600); err != nil {

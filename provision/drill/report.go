@@ -124,7 +124,8 @@ const (
 	FromHost = "host" // without a probe image that looks names up
 )
 
-// Lookups counts one node's lookups of a cluster name. One that takes more than a second has failed.
+// Lookups counts one node's lookups of a cluster name. One that takes more than a second has
+// failed.
 type Lookups struct {
 	Node        string        `json:"node"`
 	From        string        `json:"from"`

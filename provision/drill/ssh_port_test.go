@@ -48,14 +48,14 @@ func TestAnSSHPortOtherThan22(t *testing.T) {
 		lost := inventory.Host{Name: "cp-2", Address: "192.0.2.2", InternalAddress: "192.0.2.2", SSH: inventory.SSH{Port: c.port}}
 		from := onlyPort{address: "192.0.2.2:2222"}
 		cluster := &inventory.Cluster{Spec: inventory.Spec{Hosts: []inventory.Host{{Name: "cp-1", Address: "192.0.2.1"}}}}
-		site := session.Connect(t.Context(), cluster, home, func(context.Context, *inventory.Cluster, inventory.Host, string) (host.Host, error) {
+		sess := session.Connect(t.Context(), cluster, home, func(context.Context, *inventory.Cluster, inventory.Host, string) (host.Host, error) {
 			return from, nil
 		})
-		site.Operator = from
-		if seen := liveness.SignsOfLife(t.Context(), site, lost); !slices.Equal(seen, c.want) {
+		sess.Operator = from
+		if seen := liveness.SignsOfLife(t.Context(), sess, lost); !slices.Equal(seen, c.want) {
 			t.Errorf("%s: seen %q, want %q", name, seen, c.want)
 		}
-		if port := (&drillRun{Session: site}).injectionTarget(t.Context(), lost).SSHPort; port != 2222 {
+		if port := (&drillRun{Session: sess}).injectionTarget(t.Context(), lost).SSHPort; port != 2222 {
 			t.Errorf("%s: a drill keeps port %d open", name, port)
 		}
 	}

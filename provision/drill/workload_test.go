@@ -11,10 +11,10 @@ import (
 	"github.com/ha-install/ha-install/test/fakeclock"
 )
 
-// slowWay delays every connection in the tunnel, and those to pods in the network too.
-type slowWay struct{ tunnel, network time.Duration }
+// slowDialer delays every connection in the tunnel, and those to pods in the network too.
+type slowDialer struct{ tunnel, network time.Duration }
 
-func (s slowWay) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
+func (s slowDialer) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	if !phase.Pause(ctx, s.tunnel) || strings.HasPrefix(address, "10.244.") && !phase.Pause(ctx, s.network) {
 		return nil, ctx.Err()
 	}
@@ -24,7 +24,7 @@ func (s slowWay) DialContext(ctx context.Context, _, address string) (net.Conn, 
 
 func TestOnlyThePodNetworkCountsAgainstAConnection(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
-		for way, fails := range map[slowWay]bool{
+		for way, fails := range map[slowDialer]bool{
 			{network: 900 * time.Millisecond}:             false,
 			{network: 1100 * time.Millisecond}:            true,
 			{tunnel: 2 * time.Second}:                     false,

@@ -1,10 +1,8 @@
 package maintain
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
@@ -19,7 +17,8 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// healthyDespiteNoSpace is the gate condition under NOSPACE alarms: all members healthy, but writes may fail.
+// healthyDespiteNoSpace is the gate condition under NOSPACE alarms: all members healthy, but
+// writes may fail.
 var healthyDespiteNoSpace = quorum.Want{AllHealthy: true, NoSpace: true}
 
 // DisarmAlarms clears NOSPACE alarms and their cause. It compacts old revisions, then
@@ -43,27 +42,6 @@ func DisarmAlarms() session.Workflow {
 	return w
 }
 
-// requireNoAlarms returns a *quorum.Error if an alarm of one of the given kinds is active.
-func requireNoAlarms(what string, v quorum.Verdict, kinds ...string) error {
-	for _, alarm := range v.Alarms {
-		if !slices.Contains(kinds, alarm.Kind) {
-			continue
-		}
-		m, _ := v.Find(alarm.Member, "")
-		refused := &quorum.Error{What: what, Verdict: v, Reason: fmt.Sprintf("%s (member %s) has raised a %s alarm", cmp.Or(m.Name, "an unknown host"), alarm.Member, alarm.Kind)}
-		switch alarm.Kind {
-		case quorum.KindNoSpace:
-			refused.Reason += ": old revisions have to be compacted first, and members cannot be verified while writes fail"
-			refused.Run = "ha-install etcd alarms disarm INVENTORY, which does all of it in order"
-		default:
-			refused.Reason += ": its data differs from the other members'; neither defragmenting nor disarming fixes that"
-			refused.Run = "stop its etcd, then ha-install replace INVENTORY " + cmp.Or(m.Host, "HOST")
-		}
-		return refused
-	}
-	return nil
-}
-
 func noAlarm(ctx context.Context, s *session.Session) (bool, error) {
 	alarms, err := etcddata.NoSpaceAlarms(ctx, s)
 	return len(alarms) == 0, err
@@ -82,7 +60,11 @@ func compact(s *session.Session) phase.Phase {
 		Gate:        []phase.Check{quorumDespiteAlarms(s, "revisions are compacted")},
 		GateTimeout: timing.RestartTimeout,
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's old revisions", Text: "compacted: what keys were before is forgotten; clients that watch from an older revision begin anew"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeRun,
+				Name: "etcd's old revisions",
+				Text: "compacted: what keys were before is forgotten; clients that watch from an older revision begin anew",
+			}}, nil
 		},
 	}
 }
@@ -130,7 +112,11 @@ func disarm(s *session.Session) phase.Phase {
 			return err
 		}}},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's alarms", Text: "taken back, if there is room in every database then"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeRun,
+				Name: "etcd's alarms",
+				Text: "taken back, if there is room in every database then",
+			}}, nil
 		},
 	}
 }
@@ -148,8 +134,9 @@ func allBelowQuota(s *session.Session) phase.Check {
 			}
 			return phase.Final(&quorum.Error{
 				What: "disarm", Verdict: etcddata.Verdict(ctx, s),
-				Reason: fmt.Sprintf("the database of %s still has %s of a quota of %s after compaction and defragmentation; the next write would raise the alarm again", s.Cluster.ControlPlanes()[i].Name, units.Bytes(member.DBSize), units.Bytes(member.DBQuota)),
-				Run:    "delete objects that are not needed (deleting works while the alarm is raised), or raise quota-backend-bytes of etcd in its manifest on each master, and in the inventory too, since an upgrade or restore regenerates the manifest; then the same command again",
+				Reason: fmt.Sprintf("the database of %s still has %s of a quota of %s after compaction and defragmentation; the next write would raise the alarm again",
+					s.Cluster.ControlPlanes()[i].Name, units.Bytes(member.DBSize), units.Bytes(member.DBQuota)),
+				Run: "delete objects that are not needed (deleting works while the alarm is raised), or raise quota-backend-bytes of etcd in its manifest on each master, and in the inventory too, since an upgrade or restore regenerates the manifest; then the same command again",
 			})
 		}
 		return nil

@@ -39,11 +39,6 @@ func Defragment(all bool) session.Workflow {
 	})
 }
 
-// verifyVoters is the final gate: all members vote, accept a write and hold the same data.
-func verifyVoters(s *session.Session) phase.Phase {
-	return phase.Phase{Name: "votes", Gate: []phase.Check{gate.AllMastersVote(s)}, GateTimeout: timing.RestartTimeout}
-}
-
 // defragment defragments one member while no alarm is active.
 func defragment(s *session.Session, ih inventory.Host, all bool) phase.Phase {
 	running := func(other inventory.Host) phase.Check { return gate.ComponentsRunning(s, other) }
@@ -54,7 +49,8 @@ func defragment(s *session.Session, ih inventory.Host, all bool) phase.Phase {
 			if err != nil || all || etcddata.WorthDefragmenting(member) {
 				return false, err
 			}
-			phase.Tell(ctx, fmt.Sprintf("%s: the database has %s, of which %s are free: left as it is (--all does it anyway)", ih.Name, units.Bytes(member.DBSize), units.Bytes(member.DBSize-member.DBInUse)))
+			phase.Tell(ctx, fmt.Sprintf("%s: the database has %s, of which %s are free: left as it is (--all does it anyway)",
+				ih.Name, units.Bytes(member.DBSize), units.Bytes(member.DBSize-member.DBInUse)))
 			return true, nil
 		},
 		Needs:       []phase.Check{gate.OtherMastersHealthyDuring(s, defragmentOperation(ih), allHealthy, running)},
@@ -98,7 +94,12 @@ func drainAndDefragment(ctx context.Context, s *session.Session, ih inventory.Ho
 
 func explainDefragment(ctx context.Context, s *session.Session, ih inventory.Host, o etcd.Options) ([]phase.Change, error) {
 	d := quorum.Project(s.Etcd.Probe(ctx, o), defragmentOperation(ih))
-	changes := []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's database on " + ih.Name, Text: "written anew, without the room that is free in it; the member answers nobody meanwhile", Figures: gate.QuorumFigures(d.Before, d.After)}}
+	changes := []phase.Change{{
+		Kind:    phase.ChangeRun,
+		Name:    "etcd's database on " + ih.Name,
+		Text:    "written anew, without the room that is free in it; the member answers nobody meanwhile",
+		Figures: gate.QuorumFigures(d.Before, d.After),
+	}}
 	changes = append(changes, balancer.ExplainDrain(s, ih)...)
 	return changes, nil
 }

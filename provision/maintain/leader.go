@@ -42,7 +42,11 @@ func successor(s *session.Session, v quorum.Verdict, to string) (quorum.Member, 
 	}
 	ih, ok := s.Cluster.HostByName(to)
 	if !ok || ih.Role != inventory.RoleControlPlane {
-		return quorum.Member{}, &failure.ConflictError{What: to + " is not a master in the inventory" + s.Cluster.SuggestHost(to), Why: "etcd members run only on masters", Run: "ha-install etcd members INVENTORY, which lists them"}
+		return quorum.Member{}, &failure.ConflictError{
+			What: to + " is not a master in the inventory" + s.Cluster.SuggestHost(to),
+			Why:  "etcd members run only on masters",
+			Run:  "ha-install etcd members INVENTORY, which lists them",
+		}
 	}
 	m, _ := v.Find(0, layout.PeerURL(ih))
 	if m.Role != quorum.Voter || !m.Healthy {

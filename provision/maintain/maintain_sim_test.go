@@ -60,7 +60,7 @@ func TestMoveLeaderStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-func TestDefragmentTellsSizesAndLeavesWhatIsNotWorthIt(t *testing.T) {
+func TestDefragmentReportsSizesAndSkipsSmallGains(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	plain := scenario.Finished(t, clusters.Prod(), clusters.Prod())
@@ -98,7 +98,7 @@ func TestDefragmentTellsSizesAndLeavesWhatIsNotWorthIt(t *testing.T) {
 	}
 }
 
-func TestDisarmRefusesWhereNoRoomWasMade(t *testing.T) {
+func TestDisarmRefusesIfNoSpaceWasFreed(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) {
@@ -124,7 +124,7 @@ func TestDisarmRefusesWhereNoRoomWasMade(t *testing.T) {
 }
 
 // No member may be defragmented twice, because clients wait each time.
-func TestDisarmGoesOnWhereItBrokeOff(t *testing.T) {
+func TestDisarmResumes(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	start := scenario.Aged(t, clusters.Prod(), scenario.Full)
@@ -156,9 +156,9 @@ func TestAlarmsThatAreNotForThisVerb(t *testing.T) {
 	c := scenario.WithoutCA(clusters.Prod())
 	start := scenario.Aged(t, clusters.Prod(), scenario.Full)
 	for name, row := range map[string]struct {
-		chore   session.Workflow
-		corrupt string
-		want    []string
+		workflow session.Workflow
+		corrupt  string
+		want     []string
 	}{
 		"defragment under NOSPACE":      {maintain.Defragment(false), "", []string{"cp-1 (member", "a NOSPACE alarm", "ha-install etcd alarms disarm"}},
 		"defragment all under NOSPACE":  {maintain.Defragment(true), "", []string{"ha-install etcd alarms disarm"}},
@@ -171,7 +171,7 @@ func TestAlarmsThatAreNotForThisVerb(t *testing.T) {
 					w.Corrupt(row.corrupt)
 				}
 				before := w.Databases()
-				_, _, err := scenario.RunWorkflow(t.Context(), w, c, row.chore, nil)
+				_, _, err := scenario.RunWorkflow(t.Context(), w, c, row.workflow, nil)
 				for _, want := range row.want {
 					if err == nil || !strings.Contains(err.Error(), want) {
 						t.Errorf("%q is not in: %v", want, err)
@@ -185,7 +185,7 @@ func TestAlarmsThatAreNotForThisVerb(t *testing.T) {
 	}
 }
 
-func TestChoresRefuseWhereQuorumWouldBeLost(t *testing.T) {
+func TestMaintenanceIsRefusedWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	start := scenario.Aged(t, clusters.Prod(), bloated)
@@ -198,10 +198,10 @@ func TestChoresRefuseWhereQuorumWouldBeLost(t *testing.T) {
 					w.Host(host).Mute = true
 				}
 				before := w.Databases()
-				var quorum *quorum.Error
-				var whole *gate.UnhealthyError
+				var noQuorum *quorum.Error
+				var unhealthy *gate.UnhealthyError
 				_, _, err := scenario.RunWorkflow(t.Context(), w, c, what, nil)
-				if !errors.As(err, &quorum) && !errors.As(err, &whole) {
+				if !errors.As(err, &noQuorum) && !errors.As(err, &unhealthy) {
 					t.Errorf("error %v", err)
 				}
 				if now := w.Databases(); fmt.Sprint(now) != fmt.Sprint(before) || len(w.Broken()) > 0 || len(w.Drained()) > 0 {
@@ -235,14 +235,14 @@ func TestMoveLeaderChoosesAndRefuses(t *testing.T) {
 	})
 }
 
-func TestChoresArePlanned(t *testing.T) {
+func TestMaintenanceIsPlanned(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	plain := scenario.Finished(t, clusters.Prod(), clusters.Prod())
 	for name, row := range map[string]struct {
-		chore session.Workflow
-		bloat func(*sim.World)
-		want  []string // all that would change
+		workflow session.Workflow
+		bloat    func(*sim.World)
+		want     []string // all that would change
 	}{
 		"defragment":            {maintain.Defragment(false), bloated, []string{"cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit"}},
 		"nothing to defragment": {maintain.Defragment(false), func(*sim.World) {}, nil},
@@ -254,8 +254,8 @@ func TestChoresArePlanned(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := plain.World(t, c)
 				row.bloat(w)
-				plan, err := scenario.PlanBy(t.Context(), t, w, c, "", func(ctx context.Context, site *session.Session) (session.Plan, error) {
-					return row.chore.Plan(ctx, site, nil)
+				plan, err := scenario.PlanBy(t.Context(), t, w, c, "", func(ctx context.Context, sess *session.Session) (session.Plan, error) {
+					return row.workflow.Plan(ctx, sess, nil)
 				})
 				if err != nil {
 					t.Fatal(err)
@@ -268,7 +268,7 @@ func TestChoresArePlanned(t *testing.T) {
 	}
 }
 
-func TestMembersAreToldWithTheirDatabasesAndAlarms(t *testing.T) {
+func TestMembersAreListedWithDatabasesAndAlarms(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) {
@@ -276,9 +276,9 @@ func TestMembersAreToldWithTheirDatabasesAndAlarms(t *testing.T) {
 	})
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		site := session.Connect(t.Context(), c, "", w.Dial)
-		defer site.Close()
-		all := status.ListEtcdMembers(t.Context(), site)
+		sess := session.Connect(t.Context(), c, "", w.Dial)
+		defer sess.Close()
+		all := status.ListEtcdMembers(t.Context(), sess)
 		if all.State != quorum.Degraded || len(all.Members) != 3 || len(all.Alarms) != 1 || all.Alarms[0].Host != "cp-3" || !strings.Contains(all.Alarms[0].Remedy, "etcd alarms disarm") {
 			t.Errorf("%+v", all)
 		}
@@ -302,9 +302,9 @@ func TestMoveLeaderIsRefusedWithoutQuorum(t *testing.T) {
 				for _, host := range []string{"cp-2", "cp-3"} {
 					w.Host(host).Mute = true
 				}
-				var quorum *quorum.Error
-				var whole *gate.UnhealthyError
-				if _, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.MoveLeader(to), nil); !errors.As(err, &quorum) && !errors.As(err, &whole) {
+				var noQuorum *quorum.Error
+				var unhealthy *gate.UnhealthyError
+				if _, _, err := scenario.RunWorkflow(t.Context(), w, c, maintain.MoveLeader(to), nil); !errors.As(err, &noQuorum) && !errors.As(err, &unhealthy) {
 					t.Errorf("error %v", err)
 				}
 				for _, call := range w.Trace() {
@@ -324,8 +324,8 @@ func TestMoveLeaderIsPlanned(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		for to, want := range map[string]string{"": "move-leader", w.Leader(): ""} {
-			plan, err := scenario.PlanBy(t.Context(), t, w, c, "", func(ctx context.Context, site *session.Session) (session.Plan, error) {
-				return maintain.MoveLeader(to).Plan(ctx, site, nil)
+			plan, err := scenario.PlanBy(t.Context(), t, w, c, "", func(ctx context.Context, sess *session.Session) (session.Plan, error) {
+				return maintain.MoveLeader(to).Plan(ctx, sess, nil)
 			})
 			if got := strings.Join(scenario.InState(plan, phase.ToChange), " "); err != nil || got != want {
 				t.Errorf("to %q: %q, error %v", to, got, err)
@@ -334,16 +334,16 @@ func TestMoveLeaderIsPlanned(t *testing.T) {
 	})
 }
 
-func TestMembersAreToldAlsoOfAHostThatIsAway(t *testing.T) {
+func TestMembersIncludeAnUnreachableHost(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Destroy("cp-2")
-		site := session.Connect(t.Context(), c, "", w.Dial)
-		defer site.Close()
-		all := status.ListEtcdMembers(t.Context(), site)
+		sess := session.Connect(t.Context(), c, "", w.Dial)
+		defer sess.Close()
+		all := status.ListEtcdMembers(t.Context(), sess)
 		if all.State != quorum.Degraded || len(all.Members) != 3 || all.Leader == "" || all.Quorum.Healthy != 2 || len(all.Alarms) != 0 {
 			t.Errorf("%+v", all)
 		}

@@ -50,10 +50,10 @@ func TestExpiredCertificatesAreRenewedBeforeARecovery(t *testing.T) {
 }
 
 // The renewal writes the files that a recovery needs, and names the recover command.
-func TestRenewWhereTooFewAreLeft(t *testing.T) {
+func TestRenewWithTooFewMastersForQuorum(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
-	start := scenario.Aged(t, clusters.Prod(), lateWithout("cp-2", "cp-3"))
+	start := scenario.Aged(t, clusters.Prod(), expiredAndLost("cp-2", "cp-3"))
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow, w.MayEnd = true, true
@@ -62,8 +62,8 @@ func TestRenewWhereTooFewAreLeft(t *testing.T) {
 			t.Errorf("recover before it: %v", err)
 		}
 		for range 2 { // the second time there is nothing to renew
-			var quorum *quorum.Error
-			if _, err := renewWithout(t.Context(), w, c, scenario.Cp1Left.Lost, nil, nil); !errors.As(err, &quorum) || !strings.Contains(quorum.Run, "ha-install recover --lost cp-2,cp-3") {
+			var noQuorum *quorum.Error
+			if _, err := renewWithout(t.Context(), w, c, scenario.Cp1Left.Lost, nil, nil); !errors.As(err, &noQuorum) || !strings.Contains(noQuorum.Run, "ha-install recover --lost cp-2,cp-3") {
 				t.Errorf("error %v", err)
 			}
 		}

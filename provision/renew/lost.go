@@ -20,18 +20,26 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 )
 
-// Target returns the cluster without the lost hosts, and those hosts. Connect the session for Workflow to that cluster. Lost hosts are only probed to confirm that they are off.
+// Target returns the cluster without the lost hosts, and those hosts. Connect the session for
+// Workflow to that cluster. Lost hosts are only probed to confirm that they are off.
 func Target(c *inventory.Cluster, lost []string) (*inventory.Cluster, []inventory.Host, error) {
 	remaining := c
 	for _, name := range lost {
 		if _, there := c.HostByName(name); !there {
-			return nil, nil, &failure.ConflictError{What: "the inventory has no host " + name + c.SuggestHost(name), Why: "--lost names hosts that cannot be reached and stay off", Run: "the same command without " + name + " in --lost"}
+			return nil, nil, &failure.ConflictError{
+				What: "the inventory has no host " + name + c.SuggestHost(name),
+				Why:  "--lost names hosts that cannot be reached and stay off",
+				Run:  "the same command without " + name + " in --lost",
+			}
 		}
 		remaining = inventory.WithoutHost(remaining, name)
 	}
 	if len(remaining.ControlPlanes()) == 0 {
-		return nil, nil, &failure.ConflictError{What: "no master is left", Why: "certificates are signed with the CA set that masters hold",
-			Run: "power a master on; if all are permanently lost, restore to new hosts: ha-install restore NEW_INVENTORY --from BACKUP"}
+		return nil, nil, &failure.ConflictError{
+			What: "no master is left",
+			Why:  "certificates are signed with the CA set that masters hold",
+			Run:  "power a master on; if all are permanently lost, restore to new hosts: ha-install restore NEW_INVENTORY --from BACKUP",
+		}
 	}
 	return remaining, inventory.NotIn(remaining, c.Spec.Hosts), nil
 }
@@ -45,14 +53,6 @@ func (o Options) requireHosts(s *session.Session) error {
 		away.Run = "power on hosts that are only off; to skip lost hosts: the same command with --lost " + strings.Join(names, ",")
 	}
 	return err
-}
-
-// filesOnlyRenewal describes a renewal that stops after renewing the files.
-type filesOnlyRenewal struct {
-	why                error  // for the operator
-	refusal            error  // returned if nothing has expired; defaults to why
-	next               string // the command that brings the cluster back
-	restoreInterrupted bool   // the cause is an interrupted restore
 }
 
 // decideFilesOnly decides whether the run must stop after renewing the files. If so, and nothing
@@ -70,7 +70,11 @@ func (r *renewal) decideFilesOnly(ctx context.Context, v quorum.Verdict) error {
 	n, on := state.UnfinishedRestore(seen)
 	switch {
 	case n != nil:
-		r.filesOnly = &filesOnlyRenewal{why: state.UnfinishedRestoreError(*n, strings.Join(on, ", ")), next: n.ResumeCommand(), restoreInterrupted: true}
+		r.filesOnly = &filesOnlyRenewal{
+			why:                state.UnfinishedRestoreError(*n, strings.Join(on, ", ")),
+			next:               n.ResumeCommand(),
+			restoreInterrupted: true,
+		}
 	case left < all/2+1:
 		next := "ha-install recover --lost " + strings.Join(inventory.HostNames(notWorkers(r.Lost)), ",") + " INVENTORY, which makes the cluster anew of what is left"
 		r.filesOnly = &filesOnlyRenewal{next: next, why: &quorum.Error{What: renewVerb, Verdict: v, Run: next,
@@ -114,7 +118,11 @@ func (r *renewal) stopWithAdvice() phase.Phase {
 			return r.filesOnly.why
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRun, Name: "another command", Text: "this one ends here, with new certificates; then " + r.filesOnly.next}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeRun,
+				Name: "another command",
+				Text: "this one ends here, with new certificates; then " + r.filesOnly.next,
+			}}, nil
 		},
 	}
 }

@@ -27,15 +27,15 @@ func renewWithout(ctx context.Context, w *sim.World, c *inventory.Cluster, lost 
 		return phase.Tally{}, err
 	}
 	ctx = w.Begin(ctx, cut)
-	site := session.Connect(ctx, target, "", w.Dial)
-	defer site.Close()
+	sess := session.Connect(ctx, target, "", w.Dial)
+	defer sess.Close()
 	run := phase.Runner{Events: say}
-	err = renew.Workflow(renew.Options{Within: scenario.Month, Lost: gone}).Run(ctx, site, nil, &run)
+	err = renew.Workflow(renew.Options{Within: scenario.Month, Lost: gone}).Run(ctx, sess, nil, &run)
 	return run.Tally(), err
 }
 
-// lateWithout expires the certificates of all masters and destroys the named hosts.
-func lateWithout(names ...string) func(*sim.World) {
+// expiredAndLost expires the certificates of all masters and destroys the named hosts.
+func expiredAndLost(names ...string) func(*sim.World) {
 	return func(w *sim.World) {
 		w.MayEnd = true
 		scenario.Late(w)
@@ -43,7 +43,8 @@ func lateWithout(names ...string) func(*sim.World) {
 	}
 }
 
-// renewedWithout lists the certificates that are due or not in use on the remaining hosts. Their etcd need not have restarted.
+// renewedWithout lists the certificates that are due or not in use on the remaining hosts.
+// Their etcd need not have restarted.
 func renewedWithout(w *sim.World, c *inventory.Cluster, lost ...string) string {
 	var wrong []string
 	left := scenario.LessHosts(c, lost)
@@ -63,12 +64,13 @@ func renewedWithout(w *sim.World, c *inventory.Cluster, lost ...string) string {
 	return strings.Join(wrong, "; ")
 }
 
-// Two of three masters remain and regain quorum. No restart may lose it again. The third master returns later.
+// Two of three masters remain and regain quorum. No restart may lose it again. The third
+// master returns later.
 func TestRenewingWithoutALostMasterStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	scenario.Workflow{
-		Name: "certs renew where all have expired and a master is lost", Cluster: c, Start: scenario.Aged(t, clusters.Prod(), lateWithout("cp-2")),
+		Name: "certs renew where all have expired and a master is lost", Cluster: c, Start: scenario.Aged(t, clusters.Prod(), expiredAndLost("cp-2")),
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 			_, err := renewWithout(ctx, w, c, []string{"cp-2"}, cut, nil)
 			return err
@@ -89,7 +91,7 @@ func TestRenewingWithoutALostMasterStoppedAnywhere(t *testing.T) {
 }
 
 // The run says what remains to be done. A second run changes nothing.
-func TestRenewWithoutWhatIsLost(t *testing.T) {
+func TestRenewSkipsLostHosts(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	for _, row := range []struct {
@@ -98,9 +100,9 @@ func TestRenewWithoutWhatIsLost(t *testing.T) {
 		lost []string
 		want string
 	}{
-		{"a worker", lateWithout("w-1"), []string{"w-1"}, "ha-install remove --dead INVENTORY w-1"},
-		{"a master and a balancer", lateWithout("cp-3", "lb-1"), []string{"cp-3", "lb-1"}, "balancer is permanently lost (lb-1)"},
-		{"a master, and nothing has expired yet", func(w *sim.World) { soon(w); scenario.Destroy(w, []string{"cp-1"}) }, []string{"cp-1"}, "ha-install remove --dead INVENTORY cp-1"},
+		{"a worker", expiredAndLost("w-1"), []string{"w-1"}, "ha-install remove --dead INVENTORY w-1"},
+		{"a master and a balancer", expiredAndLost("cp-3", "lb-1"), []string{"cp-3", "lb-1"}, "balancer is permanently lost (lb-1)"},
+		{"a master, and nothing has expired yet", func(w *sim.World) { expireSoon(w); scenario.Destroy(w, []string{"cp-1"}) }, []string{"cp-1"}, "ha-install remove --dead INVENTORY cp-1"},
 	} {
 		start := scenario.Aged(t, clusters.Prod(), row.age)
 		t.Run(row.name, func(t *testing.T) {
@@ -148,8 +150,9 @@ func TestRenewRefusesWhatIsNotLost(t *testing.T) {
 	}
 }
 
-// The new members cannot reach each other. No restore or recovery can resume until they have new certificates.
-func TestRenewingWhileARestoreIsHalfDoneStoppedAnywhere(t *testing.T) {
+// The new members cannot reach each other. No restore or recovery can resume until they have
+// new certificates.
+func TestRenewingDuringAnInterruptedRestoreStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, clusters.Prod(), dirs[0])
@@ -203,19 +206,19 @@ func TestRenewingWhileARestoreIsHalfDoneStoppedAnywhere(t *testing.T) {
 	}
 }
 
-// TestRenewalWithoutALostMasterIsPlanned: no member of etcd is started anew.
+// TestRenewalWithoutALostMasterIsPlanned: no member of etcd is restarted.
 func TestRenewalWithoutALostMasterIsPlanned(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) { soon(w); scenario.Destroy(w, []string{"cp-1"}) })
+	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) { expireSoon(w); scenario.Destroy(w, []string{"cp-1"}) })
 	target, gone, err := renew.Target(c, []string{"cp-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		plan, err := scenario.PlanBy(t.Context(), t, w, target, "", func(ctx context.Context, site *session.Session) (session.Plan, error) {
-			return renew.Workflow(renew.Options{Within: scenario.Month, Lost: gone}).Plan(ctx, site, nil)
+		plan, err := scenario.PlanBy(t.Context(), t, w, target, "", func(ctx context.Context, sess *session.Session) (session.Plan, error) {
+			return renew.Workflow(renew.Options{Within: scenario.Month, Lost: gone}).Plan(ctx, sess, nil)
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -227,7 +230,7 @@ func TestRenewalWithoutALostMasterIsPlanned(t *testing.T) {
 					restarts++
 				}
 				if change.Kind == phase.ChangeRestart && change.Name == certs.Etcd {
-					t.Errorf("%s: etcd is started anew", step.ID())
+					t.Errorf("%s: etcd is restarted", step.ID())
 				}
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,13 +14,10 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -54,37 +50,11 @@ leave) grace=` + timing.Polls(timing.APIServerExit) + ` ;;
 esac
 ` + controlplane.StopComponentsScript
 
-// RenewKubeletScript installs new kubelet certificates, keeps the old ones and restarts the
-// kubelet. $1 is the client certificate and key, or empty. $2 is the kubelet's directory
-// and $3 the timestamp for file names. $4 is "restart", or "try-restart" if a stopped
-// kubelet must stay stopped. $5 names the serving certificate for the kubelet to
-// regenerate, or is empty.
-const RenewKubeletScript = `set -eu
-umask 077
-mkdir -p -- "$2"
-if [ -n "$1" ]; then
-	mv -f -- "$1" "$2/kubelet-client-$3.pem"
-	ln -sfn -- "$2/kubelet-client-$3.pem" "$2/kubelet-client-current.pem.ha-install"
-	mv -fT -- "$2/kubelet-client-current.pem.ha-install" "$2/kubelet-client-current.pem"
-fi
-if [ -n "$5" ]; then
-	for f in "$2/$5.key" "$2/$5.crt"; do [ ! -e "$f" ] || mv -f -- "$f" "$f.$3"; done
-fi
-systemctl "$4" kubelet.service
-`
-
 // Names of the steps under which their output is kept on the host.
 const (
 	stepRenew   = "column-renew"
 	stepKubelet = "kubelet-renew"
 )
-
-// StagedKubelet is the upload path of a kubelet's new certificate.
-const StagedKubelet = layout.StateDir + "/kubelet-client.pem"
-
-// kubeletLifetime matches the validity of kubelet certificates that the controller-manager
-// signs.
-const kubeletLifetime = 365 * 24 * time.Hour
 
 // backUpFiles copies a master's keys and kubeconfigs before they are renewed.
 func (r *renewal) backUpFiles(ih inventory.Host) phase.Phase {
@@ -107,7 +77,13 @@ func (r *renewal) backUpFiles(ih inventory.Host) phase.Phase {
 			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", "/etc/kubernetes", kept})
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeFile, Name: kept, New: true, Withheld: phase.WithheldSecret, Text: "a copy of /etc/kubernetes of " + ih.Name}}, nil
+			return []phase.Change{{
+				Kind:     phase.ChangeFile,
+				Name:     kept,
+				New:      true,
+				Withheld: phase.WithheldSecret,
+				Text:     "a copy of /etc/kubernetes of " + ih.Name,
+			}}, nil
 		},
 	}
 }
@@ -148,65 +124,6 @@ func (r *renewal) renewControlPlane(ctx context.Context, ih inventory.Host, how,
 	r.markRenewed("certificates", ih)
 	r.Session.ForgetClients(ih.Name)
 	return nil
-}
-
-// renewKubelet signs a kubelet's client certificate. The kubelet cannot request one with an
-// expired certificate or without the API.
-func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
-	due, restart := r.hosts[ih.Name].kubelet, "restart"
-	checks := []phase.Check{gate.KubeletHealthy(r.Session, ih)}
-	if r.filesOnly != nil && r.filesOnly.restoreInterrupted { // the restore has stopped kubelets, or is about to
-		restart, checks = "try-restart", nil
-	}
-	return phase.Phase{
-		Name: "kubelet", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			if r.isRenewed("kubelet", ih) {
-				return true, nil
-			}
-			all, _, err := status.ReadCertificates(ctx, r.Session, ih, r.Within)
-			return len(r.selectDue(all).kubelet) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			now, client, server := time.Now(), "", ""
-			if slices.Contains(due, certs.KubeletClient) {
-				client = StagedKubelet
-				cert, key, err := r.Secrets.CA.ClientCertificate(now, "system:node:"+ih.Name, []string{"system:nodes"}, kubeletLifetime)
-				if err != nil {
-					return err
-				}
-				if _, err := h.Upload(ctx, host.File{Path: client, Mode: 0o600, Content: append(cert, key...)}); err != nil {
-					return err
-				}
-			}
-			if slices.Contains(due, certs.KubeletServer) {
-				server = strings.TrimSuffix(path.Base(certs.KubeletServer), ".crt")
-			}
-			stamp := now.UTC().Format("2006-01-02-15-04-05")
-			argv := []string{"sh", "-c", RenewKubeletScript, "sh", client, certs.KubeletDir, stamp, restart, server}
-			if err := kubehost.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), argv...); err != nil {
-				return err
-			}
-			r.markRenewed("kubelet", ih)
-			return nil
-		},
-		Gate: checks,
-		Explain: func(context.Context) ([]phase.Change, error) {
-			var changes []phase.Change
-			for _, file := range due {
-				text := "renewed, signed with the cluster's CA"
-				if file == certs.KubeletServer {
-					text = "moved aside: the kubelet makes itself another"
-				}
-				changes = append(changes, phase.Change{Kind: phase.ChangeCertificate, Name: file, Text: text, Withheld: phase.WithheldSecret})
-			}
-			return append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet"}), nil
-		},
-	}
 }
 
 // reviveBudget is how long etcd's members may take to find each other with their
@@ -259,7 +176,11 @@ func (r *renewal) regainQuorum() phase.Phase {
 		Gate:        []phase.Check{{Name: "quorum", Run: quorate}},
 		GateTimeout: timing.RestartTimeout,
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRestart, Name: "etcd", Text: "on all masters, one after the other, unless its members find each other with their new certificates by themselves: there is no quorum now that could be lost"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeRestart,
+				Name: "etcd",
+				Text: "on all masters, one after the other, unless its members find each other with their new certificates by themselves: there is no quorum now that could be lost",
+			}}, nil
 		},
 	}
 }
@@ -308,7 +229,8 @@ func (r *renewal) restart(ctx context.Context, ih inventory.Host) error {
 	return r.renewControlPlane(ctx, ih, how, member)
 }
 
-// takeOut stops new connections to a master. If another master is lost, etcd keeps running, so leadership need not move. The drain then does not wait for lost hosts.
+// takeOut stops new connections to a master. If another master is lost, etcd keeps running, so
+// leadership need not move. The drain then does not wait for lost hosts.
 func (r *renewal) takeOut(ctx context.Context, ih inventory.Host) error {
 	if len(r.missing) > 0 {
 		return balancer.Drain(ctx, r.Session, ih, inventory.HostNames(r.Lost)...)
@@ -354,4 +276,16 @@ func (r *renewal) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 		changes = append(changes, c)
 	}
 	return changes, nil
+}
+
+// explainRenewed names the certificates that are renewed.
+func explainRenewed(n hostRenewal) (changes []phase.Change) {
+	for _, c := range n.renew {
+		text := "renewed; it expires " + c.NotAfter.Format(time.RFC3339)
+		if c.State == certs.Expired {
+			text = strings.Replace(text, "expires", "has expired", 1)
+		}
+		changes = append(changes, phase.Change{Kind: phase.ChangeCertificate, Name: c.File, Text: text, Withheld: phase.WithheldSecret})
+	}
+	return changes
 }

@@ -60,8 +60,8 @@ func renewing(name string, c *inventory.Cluster, start *sim.State) scenario.Work
 	}
 }
 
-// soon makes some certificates of two masters and a worker expire in a day.
-func soon(w *sim.World) {
+// expireSoon makes some certificates of two masters and a worker expire in a day.
+func expireSoon(w *sim.World) {
 	w.Host("cp-2").Expire(time.Now().Add(24*time.Hour), "etcd-peer", "scheduler.conf")
 	w.Host("cp-3").Expire(time.Now().Add(24*time.Hour), "admin.conf", "kubelet-server")
 	w.Host("w-1").Expire(time.Now().Add(24*time.Hour), "kubelet", "kubelet-server")
@@ -70,7 +70,7 @@ func soon(w *sim.World) {
 func TestRenewingStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	renewing("certs renew where some are due", c, scenario.Aged(t, clusters.Prod(), soon)).Everywhere(t)
+	renewing("certs renew where some are due", c, scenario.Aged(t, clusters.Prod(), expireSoon)).Everywhere(t)
 }
 
 func TestFault18RenewingWhatHasExpiredStoppedAnywhere(t *testing.T) {
@@ -93,7 +93,7 @@ func serials(w *sim.World, c *inventory.Cluster) map[string]string {
 func TestRenewRenewsWhatIsDueAndNothingElse(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
-	start := scenario.Aged(t, clusters.Prod(), soon)
+	start := scenario.Aged(t, clusters.Prod(), expireSoon)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -212,7 +212,7 @@ func TestRenewIsPlanned(t *testing.T) {
 		age  func(*sim.World)
 		want []string
 	}{
-		"some are due": {soon, []string{"kubelet w-1", "renew cp-2", "readmit cp-2", "renew cp-3", "readmit cp-3"}},
+		"some are due": {expireSoon, []string{"kubelet w-1", "renew cp-2", "readmit cp-2", "renew cp-3", "readmit cp-3"}},
 		"all have expired": {scenario.Late, []string{"certificates cp-1", "certificates cp-2", "certificates cp-3", "kubelet cp-1", "kubelet cp-2", "kubelet cp-3", "revive ",
 			"renew cp-1", "renew cp-2", "renew cp-3"}},
 		"nothing": {func(*sim.World) {}, nil},
@@ -223,9 +223,9 @@ func TestRenewIsPlanned(t *testing.T) {
 				w := start.World(t, c)
 				before := w.Snapshot(nil)
 				ctx := w.Begin(t.Context(), nil)
-				site := session.Connect(ctx, c, "", w.Dial)
-				defer site.Close()
-				plan, err := renew.Workflow(renew.Options{Within: scenario.Month}).Plan(ctx, site, nil)
+				sess := session.Connect(ctx, c, "", w.Dial)
+				defer sess.Close()
+				plan, err := renew.Workflow(renew.Options{Within: scenario.Month}).Plan(ctx, sess, nil)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -254,7 +254,7 @@ func TestRenewIsPlanned(t *testing.T) {
 func TestRenewRefuses(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), soon)
+	start := scenario.Aged(t, clusters.Prod(), expireSoon)
 	for name, row := range map[string]struct {
 		change func(*sim.World)
 		want   string
@@ -283,7 +283,8 @@ func TestRenewRefuses(t *testing.T) {
 	}
 }
 
-// The run renews expired files, which a restore needs. It restarts nothing, because that would cause an outage.
+// The run renews expired files, which a restore needs. It restarts nothing, because that would
+// cause an outage.
 func TestRenewOfTwoMasters(t *testing.T) {
 	t.Parallel()
 	three := clusters.Prod()

@@ -14,9 +14,9 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// grown is a world in which a cluster ran: what kubeadm, kubelet and flannel
+// usedWorld is a world in which a cluster ran: what kubeadm, kubelet and flannel
 // leave on hosts.
-func grown(t *testing.T, c *inventory.Cluster, dir string) *sim.World {
+func usedWorld(t *testing.T, c *inventory.Cluster, dir string) *sim.World {
 	t.Helper()
 	w := scenario.NewWorld(t, c)
 	if _, err := scenario.Prepare(context.Background(), w, c, dir, nil); err != nil {
@@ -37,10 +37,10 @@ func grown(t *testing.T, c *inventory.Cluster, dir string) *sim.World {
 	return w
 }
 
-func TestResetKeepsWhatIsPreciousAndApplyWorksAgain(t *testing.T) {
+func TestResetKeepsDataAndApplyWorksAgain(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	fakeclock.Run(t, func(t *testing.T) {
-		w := grown(t, c, dirs[0])
+		w := usedWorld(t, c, dirs[0])
 		if err := scenario.ResetAll(t.Context(), w, c, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -60,7 +60,7 @@ func TestResetKeepsWhatIsPreciousAndApplyWorksAgain(t *testing.T) {
 func TestResetLeavesHostsOfOthersAlone(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	fakeclock.Run(t, func(t *testing.T) {
-		w := grown(t, c, dirs[0])
+		w := usedWorld(t, c, dirs[0])
 		w.Host("cp-3").Put(layout.MarkerFile, 0o644, `{"cluster":"other"}`)
 		delete(w.Host("w-1").Files, layout.MarkerFile)
 		if err := scenario.ResetAll(t.Context(), w, c, nil); err != nil {

@@ -2,38 +2,14 @@ package reset
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/provision/state"
 )
-
-// Options configures a reset.
-type Options struct {
-	// Backup says where to save the snapshot taken before the reset.
-	Backup snapshot.Options
-	// NoBackup skips that snapshot.
-	NoBackup bool
-}
-
-// clusterReset is one run of `ha-install reset`.
-type clusterReset struct {
-	*node.Kit
-	Options
-	seen map[string]resetFacts // only hosts with an ownership marker
-	// backupPath is the path of the backup that this run took, or "".
-	backupPath string
-}
 
 // Workflow takes a backup, then removes the cluster from workers, masters and balancers, in
 // that order. It moves keys, manifests and etcd data aside on each host, so a mistaken
@@ -56,48 +32,8 @@ func (r *clusterReset) stages() []phase.Stage {
 	}
 }
 
-// owned returns the hosts that have this cluster's ownership marker.
-func (r *clusterReset) owned(hosts []inventory.Host) []inventory.Host {
-	return slices.DeleteFunc(slices.Clone(hosts), func(ih inventory.Host) bool { return !r.isOwned(ih) })
-}
-
-func (r *clusterReset) isOwned(ih inventory.Host) bool {
-	return r.seen[ih.Name].Cluster == r.Cluster.Metadata.Name
-}
-
 // possibleBalancers returns the hosts that run a balancer, or may still run one from an earlier
 // inventory.
 func possibleBalancers(c *inventory.Cluster) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool { return h.Role != inventory.RoleLoadBalancer && !c.Balances(h) })
-}
-
-// resetFacts is the state of a host before the reset.
-type resetFacts struct {
-	state.Marker
-	manifest, data bool // of etcd
-}
-
-// probeHosts reads which cluster each host belongs to, and whether it has an etcd.
-func (r *clusterReset) probeHosts(ctx context.Context) error {
-	var mu sync.Mutex
-	r.seen = map[string]resetFacts{}
-	return r.Each(ctx, r.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		m, err := state.ReadMarker(ctx, h)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		there, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir)
-		if err != nil {
-			return err
-		}
-		_, manifest := there[layout.EtcdManifest]
-		_, data := there[layout.EtcdMemberDir]
-		mu.Lock()
-		defer mu.Unlock()
-		r.seen[ih.Name] = resetFacts{Marker: m, manifest: manifest, data: data}
-		return nil
-	})
 }

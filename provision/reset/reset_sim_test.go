@@ -20,8 +20,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// stillRuns lists the hosts that a refused reset has changed.
-func stillRuns(w *sim.World, c *inventory.Cluster) string {
+// touchedHosts lists the hosts that a refused reset has changed.
+func touchedHosts(w *sim.World, c *inventory.Cluster) string {
 	var bad []string
 	for _, ih := range c.Spec.Hosts {
 		if h := w.Host(ih.Name); len(h.Aside) > 0 || len(h.Files[layout.MarkerFile].Content) == 0 || ih.Role != inventory.RoleLoadBalancer && !h.Units["kubelet.service"].Active {
@@ -40,7 +40,7 @@ func TestResetTakesABackupFirst(t *testing.T) {
 	if err := os.WriteFile(notADirectory, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	begun := func(w *sim.World) {
+	interrupted := func(w *sim.World) {
 		w.Host("cp-1").Put(layout.MarkerFile, 0o644, `{"cluster":"prod","established":true,"takenDown":"yesterday by ops@desk, after a backup to /b"}`)
 	}
 	full := func(int64) error { return &backup.LocalError{Err: &backup.SpaceError{Dir: "/backups"}} }
@@ -65,9 +65,9 @@ func TestResetTakesABackupFirst(t *testing.T) {
 			w.Host("cp-2").Put(templates.EncryptionConfigPath, 0o600, "other")
 		}, keyless: true, says: "the backup holds no keys, because reading them failed"},
 		{name: "with --no-backup", o: reset.Options{NoBackup: true, Backup: snapshot.Options{Room: full}}, says: "because of --no-backup"},
-		{name: "an earlier reset has taken a master down", before: func(w *sim.World) { begun(w); delete(w.Host("cp-1").Files, layout.EtcdManifest) },
+		{name: "an earlier reset has taken a master down", before: func(w *sim.World) { interrupted(w); delete(w.Host("cp-1").Files, layout.EtcdManifest) },
 			says: "of the remaining data: an earlier reset started on cp-1, yesterday by ops@desk, after a backup to /b"},
-		{name: "an earlier reset stopped before it took a master down", before: begun, backups: 1, says: "PASS"},
+		{name: "an earlier reset stopped before it took a master down", before: interrupted, backups: 1, says: "PASS"},
 	} {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
@@ -89,7 +89,7 @@ func TestResetTakesABackupFirst(t *testing.T) {
 			}
 			bad := scenario.AfterReset(w, c)
 			if row.stops {
-				bad = stillRuns(w, c)
+				bad = touchedHosts(w, c)
 			}
 			if all, err := backup.In(dir, "prod").List(); row.keyless && (len(all) != 1 || err != nil) {
 				t.Errorf("%s: %d backups, %v", row.name, len(all), err)

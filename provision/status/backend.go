@@ -8,7 +8,8 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// checkBackend reports a balancer's servers that are drained, down, missing or not in the inventory.
+// checkBackend reports a balancer's servers that are drained, down, missing or not in the
+// inventory.
 func (c *evaluation) checkBackend(h HostStatus) {
 	if h.BackendErr != "" && h.Units["haproxy"] == OK {
 		c.problem("%s: cannot read haproxy's backend states: %s", h.Name, h.BackendErr)
@@ -19,11 +20,14 @@ func (c *evaluation) checkBackend(h HostStatus) {
 	for _, server := range h.Backend.Servers {
 		switch {
 		case !c.isMaster(server.Name):
-			c.problem("%s: backend %s is not a master in the inventory, and is %s; `ha-install apply INVENTORY` removes it", h.Name, server.Name, server)
+			c.problem("%s: backend %s is not a master in the inventory, and is %s; `ha-install apply INVENTORY` removes it",
+				h.Name, server.Name, server)
 		case server.AdminDisabled():
-			c.problem("%s: backend %s is %s: it gets no new connections; unless a restart is in progress, `ha-install apply INVENTORY` re-enables it; a drain also expires after %s", h.Name, server.Name, server, timing.DrainExpiry)
+			c.problem("%s: backend %s is %s: it gets no new connections; unless a restart is in progress, `ha-install apply INVENTORY` re-enables it; a drain also expires after %s",
+				h.Name, server.Name, server, timing.DrainExpiry)
 		case server.State != haproxy.Up:
-			c.problem("%s: backend %s is %s; if its API server is healthy, `ha-install preflight INVENTORY` checks the network between them", h.Name, server.Name, server)
+			c.problem("%s: backend %s is %s; if its API server is healthy, `ha-install preflight INVENTORY` checks the network between them",
+				h.Name, server.Name, server)
 		}
 	}
 	for _, master := range c.st.Hosts {

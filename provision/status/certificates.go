@@ -137,8 +137,8 @@ func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host
 	return all, bad, nil
 }
 
-// servedCertificate returns the certificate served at address, or nil. It leaves the validity period
-// to the caller, and returns other verification errors along with the certificate.
+// servedCertificate returns the certificate served at address, or nil. It leaves the validity
+// period to the caller, and returns other verification errors along with the certificate.
 func servedCertificate(ctx context.Context, h host.Reader, address string, expected certs.Certificate, roots *x509.CertPool) (*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, endpoint.ServedCertificateTimeout)
 	defer cancel()
@@ -159,7 +159,12 @@ func servedCertificate(ctx context.Context, h host.Reader, address string, expec
 		between.AddCert(c)
 	}
 	// Verify at a time when it was valid, to find errors other than expiry.
-	_, err = chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, DNSName: name, CurrentTime: chain[0].NotAfter.Add(-time.Second)})
+	_, err = chain[0].Verify(x509.VerifyOptions{
+		Roots:         roots,
+		Intermediates: between,
+		DNSName:       name,
+		CurrentTime:   chain[0].NotAfter.Add(-time.Second),
+	})
 	return chain[0], err
 }
 

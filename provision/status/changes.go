@@ -7,24 +7,6 @@ import (
 	"strings"
 )
 
-// Change is a difference between two consecutive status reports.
-type Change struct {
-	What string `json:"what"` // "cp-2 etcd", "quorum", "leader"
-	From string `json:"from"` // "" if it is new
-	To   string `json:"to"`
-}
-
-// String reads "cp-2 etcd: healthy -> dead".
-func (c Change) String() string {
-	dash := func(s string) string {
-		if s == "" {
-			return "-"
-		}
-		return s
-	}
-	return c.What + ": " + dash(c.From) + " -> " + dash(c.To)
-}
-
 // Since returns the changes from before to st, in report order. It ignores numbers that
 // change constantly.
 func (st Status) Since(before Status) []Change {

@@ -16,8 +16,8 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 )
 
-// essentialCertificates lists the certificates that a master needs for etcd peering, for etcd and the API
-// server to serve and connect, and for the kubelet to start.
+// essentialCertificates lists the certificates that a master needs for etcd peering, for etcd
+// and the API server to serve and connect, and for the kubelet to start.
 var essentialCertificates = []string{
 	kubehost.PKIDir + "/etcd/server.crt", kubehost.PKIDir + "/etcd/peer.crt", kubehost.PKIDir + "/etcd/healthcheck-client.crt",
 	kubehost.PKIDir + "/apiserver.crt", kubehost.PKIDir + "/apiserver-etcd-client.crt", kubehost.AdminConf, certs.KubeletClient,
@@ -29,9 +29,10 @@ type expiredCertificates struct {
 	files []Expiry
 }
 
-// RequireValidCertificates fails if an essential certificate has expired on any of the masters, since their
-// components would not start. Call it before any change, and before checking quorum:
-// expired certificates look like lost quorum. away lists the unreachable hosts.
+// RequireValidCertificates fails if an essential certificate has expired on any of the
+// masters, since their components would not start. Call it before any change, and before
+// checking quorum: expired certificates look like lost quorum. away lists the unreachable
+// hosts.
 func RequireValidCertificates(ctx context.Context, s *session.Session, masters, away []inventory.Host) error {
 	var mu sync.Mutex
 	var expired []expiredCertificates

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
-func TestRenewFirst(t *testing.T) {
+func TestExpiredCertificatesError(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	at := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)

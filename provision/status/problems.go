@@ -42,7 +42,8 @@ func (st *Status) Evaluate() {
 			c.problem("etcd member %s (%s) is on no host of the inventory", m.ID, m.Name)
 		}
 		if !m.Healthy && slices.ContainsFunc(st.Hosts, func(h HostStatus) bool { return h.Name == m.Host && h.EtcdDataGone }) {
-			c.problem("%s: its etcd data is missing from %s: put it back, or run ha-install replace INVENTORY %s", m.Host, kubehost.EtcdDir, m.Host)
+			c.problem("%s: its etcd data is missing from %s: put it back, or run ha-install replace INVENTORY %s",
+				m.Host, kubehost.EtcdDir, m.Host)
 		}
 	}
 	for _, a := range st.Quorum.Alarms {
@@ -62,29 +63,6 @@ func (st *Status) Evaluate() {
 	st.Operations = c.operations()
 	if st.State = st.Quorum.State; st.State == quorum.Pass && len(st.Problems) > 0 {
 		st.State = quorum.Degraded
-	}
-}
-
-// evaluation collects the results of Evaluate.
-type evaluation struct {
-	st       *Status
-	problems []string
-	warnings []string
-	crossed  []quorum.Crossing
-}
-
-func (c *evaluation) problem(format string, args ...any) {
-	c.problems = append(c.problems, fmt.Sprintf(format, args...))
-}
-
-// addCrossing records a crossed threshold: as a problem if it blocks operations, else as a
-// warning.
-func (c *evaluation) addCrossing(x quorum.Crossing) {
-	c.crossed = append(c.crossed, x)
-	if x.Refuses {
-		c.problems = append(c.problems, x.Text)
-	} else {
-		c.warnings = append(c.warnings, x.Text)
 	}
 }
 
@@ -184,7 +162,8 @@ func (c *evaluation) clocks() {
 		return
 	}
 	if off == seen && seen > 1 && high-low < clockWarn {
-		c.addCrossing(clockCrossing("operator", sure, false, fmt.Sprintf("the hosts' clocks agree with each other and are %+.3f s from this machine's: set this machine's clock", low.Seconds())))
+		c.addCrossing(clockCrossing("operator", sure, false, fmt.Sprintf("the hosts' clocks agree with each other and are %+.3f s from this machine's: set this machine's clock",
+			low.Seconds())))
 		return
 	}
 	for _, h := range c.st.Hosts {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -23,24 +22,6 @@ echo "config=$(tr -d '\n' <"$1")"
 echo "timer=$(systemctl show --property ActiveState --value "$3")"
 echo "result=$(systemctl show --property Result --value "$4")"
 `
-
-// ScheduleStatus is one master's backup schedule status.
-type ScheduleStatus struct {
-	Timer  string `json:"timer"`  // systemd's ActiveState: "active"
-	Result string `json:"result"` // of the service's last run: "success"
-	schedule.State
-	config templates.BackupConfig
-}
-
-// ScheduledBackups summarizes the scheduled backups of all masters.
-type ScheduledBackups struct {
-	Every   units.Seconds `json:"everySeconds"`
-	Masters []string      `json:"masters"` // that have the timer
-	// Newest is the latest recorded backup, or nil. It is stored on the master that it names
-	// and at each copy location without an error.
-	Newest *schedule.BackupRecord `json:"newest,omitempty"`
-	Age    units.Seconds          `json:"ageSeconds,omitempty"` // of Newest
-}
 
 // readScheduleStatus returns nil if the host has no backup schedule.
 func readScheduleStatus(ctx context.Context, h host.Reader) (*ScheduleStatus, error) {
@@ -103,9 +84,11 @@ func (c *evaluation) backups() {
 	}
 	switch {
 	case len(all.Masters) == 0 && st.backupInterval > 0 && len(without) > 0:
-		c.warn("the inventory schedules a backup every %s, but no master has the timer for it: run ha-install backup schedule INVENTORY", st.backupInterval)
+		c.warn("the inventory schedules a backup every %s, but no master has the timer for it: run ha-install backup schedule INVENTORY",
+			st.backupInterval)
 	case len(all.Masters) > 0 && len(without) > 0:
-		c.warn("%s: no timer for scheduled backups, which %s have: run ha-install backup schedule INVENTORY", strings.Join(without, ", "), strings.Join(all.Masters, ", "))
+		c.warn("%s: no timer for scheduled backups, which %s have: run ha-install backup schedule INVENTORY",
+			strings.Join(without, ", "), strings.Join(all.Masters, ", "))
 	}
 	if st.Backups = nil; len(all.Masters) == 0 {
 		return
@@ -114,18 +97,16 @@ func (c *evaluation) backups() {
 	limit := 2 * all.Every.Duration()
 	if all.Newest == nil {
 		if !since.IsZero() && st.At.Sub(since) > limit {
-			c.warn("no scheduled backup was made since %s, although one is due every %s: journalctl -u %s on a master says why", since.UTC().Format(time.DateTime), all.Every.Duration(), templates.BackupService)
+			c.warn("no scheduled backup was made since %s, although one is due every %s: journalctl -u %s on a master says why",
+				since.UTC().Format(time.DateTime), all.Every.Duration(), templates.BackupService)
 		}
 		return
 	}
 	all.Age = units.Seconds(st.At.Sub(all.Newest.Time).Round(time.Second))
 	if all.Age.Duration() > limit {
-		c.warn("the newest scheduled backup is %s old, and one is due every %s: journalctl -u %s on a master says why", all.Age.Duration(), all.Every.Duration(), templates.BackupService)
+		c.warn("the newest scheduled backup is %s old, and one is due every %s: journalctl -u %s on a master says why",
+			all.Age.Duration(), all.Every.Duration(), templates.BackupService)
 	}
-}
-
-func (c *evaluation) warn(format string, args ...any) {
-	c.warnings = append(c.warnings, fmt.Sprintf(format, args...))
 }
 
 // warnFailedCopies warns of locations that lack a master's newest backup. The failed attempt may
@@ -150,7 +131,8 @@ func (c *evaluation) warnSchedule(name string, s *ScheduleStatus) {
 	case s.Err != "":
 		c.warn("%s: scheduled backups: %s", name, s.Err)
 	case s.Result != "" && s.Result != "success":
-		c.warn("%s: the service of scheduled backups ended with %s: journalctl -u %s there says why", name, s.Result, templates.BackupService)
+		c.warn("%s: the service of scheduled backups ended with %s: journalctl -u %s there says why",
+			name, s.Result, templates.BackupService)
 	case !s.At.IsZero() && c.st.At.Sub(s.At) > silent && c.st.At.Sub(s.At) > s.config.Every:
 		c.warn("%s: the backup timer has not run since %s", name, s.At.UTC().Format(time.DateTime))
 	}

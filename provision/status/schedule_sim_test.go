@@ -27,9 +27,9 @@ func TestStatusAsksMastersForTheSchedule(t *testing.T) {
 				now.Format(time.RFC3339), now.Format(time.RFC3339), now.Format(time.RFC3339), now.Add(-time.Minute).Format(time.RFC3339)))
 		}
 		ctx := w.Begin(t.Context(), nil)
-		site := session.ConnectAsync(ctx, c, "", w.Dial)
-		defer site.Close()
-		st := status.Collect(ctx, site)
+		sess := session.ConnectAsync(ctx, c, "", w.Dial)
+		defer sess.Close()
+		st := status.Collect(ctx, sess)
 		if b := st.Backups; b == nil || b.Newest == nil || b.Newest.Host != "cp-3" || len(b.Masters) != 3 || b.Age.Duration() < time.Minute || st.State != quorum.Pass {
 			t.Errorf("%s %+v %q", st.State, b, st.Problems)
 		}

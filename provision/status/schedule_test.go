@@ -34,8 +34,8 @@ func TestStatusOfScheduledBackups(t *testing.T) {
 	}{
 		{"no backups are scheduled", nil, "", 0},
 		{"none has the timer, although the inventory wants it", func(st *Status) { st.backupInterval = every }, "the inventory schedules a backup every 6h0m0s, but no master has the timer for it: run ha-install backup schedule INVENTORY", 0},
-		{"all is well", timers(aged(5*time.Hour), nil), "", 5 * time.Hour},
-		{"one of twice the period is well", timers(aged(12*time.Hour), nil), "", 12 * time.Hour},
+		{"all is fine", timers(aged(5*time.Hour), nil), "", 5 * time.Hour},
+		{"one of twice the period is fine", timers(aged(12*time.Hour), nil), "", 12 * time.Hour},
 		{"an older one warns", timers(aged(13*time.Hour), nil), "the newest scheduled backup is 13h0m0s old, and one is due every 6h0m0s: journalctl -u hainstall-backup.service on a master says why", 13 * time.Hour},
 		{"the newest of what masters know counts", timers(aged(13*time.Hour), func(st *Status) { st.Hosts[2].Schedule.Last = aged(time.Hour) }), "", time.Hour},
 		{"none was made yet, and the timers are new", timers(nil, func(st *Status) {

@@ -31,9 +31,9 @@ func TestFault29AStaleBackendIsNamed(t *testing.T) {
 	stale.Content = append(slices.Clone(stale.Content), "    server cp-4 198.51.100.40:6443\n"...)
 	lb.Files[templates.HAProxyConfigPath] = stale
 	problems := func() string {
-		site := session.ConnectAsync(w.Begin(t.Context(), nil), c, "", w.Dial)
-		defer site.Close()
-		return strings.Join(status.Collect(t.Context(), site).Problems, "\n")
+		sess := session.ConnectAsync(w.Begin(t.Context(), nil), c, "", w.Dial)
+		defer sess.Close()
+		return strings.Join(status.Collect(t.Context(), sess).Problems, "\n")
 	}
 	if said := problems(); !strings.HasPrefix(said, "lb-2: backend cp-4 is not a master in the inventory, and is DOWN for ") || strings.Contains(said, "\n") {
 		t.Errorf("problems:\n%s", said)
@@ -45,7 +45,7 @@ func TestFault29AStaleBackendIsNamed(t *testing.T) {
 }
 
 // A login that takes a second must not be reported as SSH being down.
-func TestALongWayToAHostIsNoFault(t *testing.T) {
+func TestASlowLoginIsNoFault(t *testing.T) {
 	t.Parallel()
 	fakeclock.Run(t, func(t *testing.T) {
 		c := clusters.Prod()
@@ -57,9 +57,9 @@ func TestALongWayToAHostIsNoFault(t *testing.T) {
 		for _, name := range []string{"lb-1", "lb-2", "cp-2", "cp-3", "w-1"} {
 			after[name] = 1100 * time.Millisecond
 		}
-		site := session.ConnectAsync(ctx, c, "", scenario.SlowDial(w, after))
-		defer site.Close()
-		st := status.Collect(ctx, site)
+		sess := session.ConnectAsync(ctx, c, "", scenario.SlowDial(w, after))
+		defer sess.Close()
+		st := status.Collect(ctx, sess)
 		for _, m := range st.Quorum.Members {
 			if m.Via != "" || m.Why != "" {
 				t.Errorf("%s is seen through %q: %s", m.Name, m.Via, m.Why)
@@ -121,7 +121,7 @@ func TestStatusAnswersInTime(t *testing.T) {
 			ctx, cancel := context.WithCancel(w.Begin(context.Background(), nil))
 			closed := ctx.Done()
 			began := time.Now()
-			site := session.ConnectAsync(ctx, c, "", func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
+			sess := session.ConnectAsync(ctx, c, "", func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
 				if slices.Contains(row.off, ih.Name) {
 					return never(ctx, ih.Name)
 				}
@@ -131,12 +131,12 @@ func TestStatusAnswersInTime(t *testing.T) {
 				}
 				return h, err
 			})
-			st := status.Collect(ctx, site)
+			st := status.Collect(ctx, sess)
 			if took := time.Since(began); took > promise || st.State != row.state {
 				t.Errorf("%s: %s after %s; want %s within %s", row.name, st.State, took, row.state, promise)
 			}
 			cancel()
-			site.Close()
+			sess.Close()
 		}
 	})
 }

@@ -79,7 +79,7 @@ func healthyStatus(sick func(*Status)) Status {
 	return st
 }
 
-func TestStatusConcludes(t *testing.T) {
+func TestEvaluate(t *testing.T) {
 	expires := func(host int, in time.Duration) func(*Status) {
 		return func(st *Status) {
 			h := &st.Hosts[host-1]
@@ -105,8 +105,8 @@ func TestStatusConcludes(t *testing.T) {
 		warning   string
 		crossings int
 	}{
-		{"all is well", nil, quorum.Pass, "", "", 0},
-		{"a certificate with 31 days left is well", expires(2, 31*24*time.Hour), quorum.Pass, "", "", 0},
+		{"all is fine", nil, quorum.Pass, "", "", 0},
+		{"a certificate with 31 days left is fine", expires(2, 31*24*time.Hour), quorum.Pass, "", "", 0},
 		{"one with 29 days left warns", expires(2, 29*24*time.Hour), quorum.Pass, "", "cp-2: certificate /pki/apiserver.crt expires at 2026-12-21 12:00:00", 1},
 		{"one with 23 hours left is a problem", expires(2, 23*time.Hour), quorum.Degraded, "cp-2: certificate /pki/apiserver.crt expires at 2026-11-23 11:00:00", "", 1},
 		{"an expired one is reported as expired", expires(2, -time.Hour), quorum.Degraded, "cp-2: certificate /pki/apiserver.crt expired at 2026-11-22 11:00:00: run ha-install certs renew INVENTORY", "", 1},
@@ -120,7 +120,7 @@ func TestStatusConcludes(t *testing.T) {
 		{"a clock behind warns too", ahead(0, 0, -2*time.Second), quorum.Pass, "", "cp-3: its clock is -2.000 s", 1},
 		{"a clock off by two hours is a problem", ahead(0, 2*time.Hour), quorum.Degraded, "cp-2: its clock is +7200.000 s", "", 1},
 		{"when all hosts agree, this machine's clock is the odd one", ahead(time.Hour, time.Hour, time.Hour), quorum.Pass, "", "set this machine's clock", 1},
-		{"a file system 84 % full is well", filled(0.84), quorum.Pass, "", "", 0},
+		{"a file system 84 % full is fine", filled(0.84), quorum.Pass, "", "", 0},
 		{"one 90 % full warns", filled(0.9), quorum.Pass, "", "cp-1: the file system of /var/lib/etcd is 90 % full", 1},
 		{"one 96 % full is a problem", filled(0.96), quorum.Degraded, "cp-1: the file system of /var/lib/etcd is 96 % full", "", 1},
 		{"a master that does not answer at the endpoint is a problem", func(st *Status) { st.Endpoint.Backends = []string{"cp-1", "cp-3"} }, quorum.Degraded, "endpoint vip:6443: 2 of 3 masters answer there: cp-1, cp-3", "", 0},
@@ -164,7 +164,7 @@ func TestStatusConcludes(t *testing.T) {
 	}
 }
 
-func TestNothingIsBegunBesideACertificateThatRunsOut(t *testing.T) {
+func TestAnExpiringCertificateBlocksOperations(t *testing.T) {
 	st := healthyStatus(func(st *Status) {
 		st.Quorum.Numbers, st.Quorum.Proven = quorum.Numbers{Voters: 3, Quorum: 2, Healthy: 3, CanLose: 1}, true
 		st.Hosts[1].Certificates = []Expiry{{File: "/pki/apiserver.crt", NotAfter: statusTime.Add(time.Hour)}}
@@ -201,7 +201,7 @@ func TestChangesSinceTheRoundBefore(t *testing.T) {
 	}
 }
 
-func TestGlanceIsRead(t *testing.T) {
+func TestParseHostProbe(t *testing.T) {
 	set, err := pki.New(statusTime)
 	if err != nil {
 		t.Fatal(err)
@@ -234,7 +234,7 @@ func TestGlanceIsRead(t *testing.T) {
 	}
 }
 
-func FuzzGlance(f *testing.F) {
+func FuzzHostProbe(f *testing.F) {
 	f.Add("clock_begin=1\ndisk=1 2 /\ncert=/x\n-----BEGIN CERTIFICATE-----\n" + base64.StdEncoding.EncodeToString([]byte("x==")) + "\nclock_end=2\n")
 	f.Fuzz(func(t *testing.T, s string) {
 		p, err := parseHostProbe([]byte(s), statusTime, statusTime)

@@ -87,7 +87,12 @@ func (v Versions) Err() error {
 // missing answers are part of the result.
 func CollectVersions(ctx context.Context, s *session.Session) Versions {
 	began := s.RoundStart()
-	v := Versions{Schema: VersionsSchema, Cluster: s.Cluster.Metadata.Name, Offer: targetVersions(s), Hosts: make([]HostVersions, len(s.Cluster.Spec.Hosts))}
+	v := Versions{
+		Schema:  VersionsSchema,
+		Cluster: s.Cluster.Metadata.Name,
+		Offer:   targetVersions(s),
+		Hosts:   make([]HostVersions, len(s.Cluster.Spec.Hosts)),
+	}
 	asked, cancel := context.WithDeadline(ctx, began.Add(versionsBudget))
 	defer cancel()
 	down := make([]error, len(v.Hosts))

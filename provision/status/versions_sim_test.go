@@ -26,9 +26,9 @@ import (
 func versionsIn(ctx context.Context, t *testing.T, w *sim.World, c *inventory.Cluster, dir string, dial session.Dial) status.Versions {
 	t.Helper()
 	before := w.Snapshot(nil)
-	site := session.ConnectAsync(ctx, c, dir, dial)
-	defer site.Close()
-	v := status.CollectVersions(ctx, site)
+	sess := session.ConnectAsync(ctx, c, dir, dial)
+	defer sess.Close()
+	v := status.CollectVersions(ctx, sess)
 	if diff := cmp.Diff(before, w.Snapshot(nil)); diff != "" {
 		t.Errorf("asking for versions changed (-before +after):\n%s", diff)
 	}

@@ -4,16 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -43,7 +40,7 @@ const (
 
 // uploadConfig writes the new version to the cluster's ConfigMaps. Joining hosts read them, so
 // it runs only after all masters are upgraded.
-func (u *Upgrade) uploadConfig() phase.Phase {
+func (u *clusterUpgrade) uploadConfig() phase.Phase {
 	return phase.Phase{
 		Name: "kubeadm-config",
 		Done: func(ctx context.Context) (bool, error) {
@@ -79,7 +76,7 @@ func (u *Upgrade) uploadConfig() phase.Phase {
 
 // addon upgrades one of kubeadm's addons, after all API servers. It assumes that a
 // missing addon was removed on purpose.
-func (u *Upgrade) addon(name string) phase.Phase {
+func (u *clusterUpgrade) addon(name string) phase.Phase {
 	return phase.Phase{
 		Name:        name,
 		Done:        func(ctx context.Context) (bool, error) { return u.addonUpToDate(ctx, name) },
@@ -92,7 +89,7 @@ func (u *Upgrade) addon(name string) phase.Phase {
 	}
 }
 
-func (u *Upgrade) addonUpToDate(ctx context.Context, name string) (bool, error) {
+func (u *clusterUpgrade) addonUpToDate(ctx context.Context, name string) (bool, error) {
 	client, err := u.AnyAPI(ctx)
 	if err != nil {
 		return false, err
@@ -120,7 +117,7 @@ func (u *Upgrade) addonUpToDate(ctx context.Context, name string) (bool, error) 
 	return running.version == u.Cluster.Spec.Kubernetes.Version, err
 }
 
-func (u *Upgrade) upgradeAddon(ctx context.Context, name string) error {
+func (u *clusterUpgrade) upgradeAddon(ctx context.Context, name string) error {
 	client, err := u.AnyAPI(ctx)
 	if err != nil {
 		return err
@@ -139,7 +136,7 @@ func (u *Upgrade) upgradeAddon(ctx context.Context, name string) error {
 	return client.RestartProxies(ctx) // a ConfigMap change alone does not roll the DaemonSet
 }
 
-func (u *Upgrade) addonRolledOut(name string) phase.Check {
+func (u *clusterUpgrade) addonRolledOut(name string) phase.Check {
 	return phase.Check{Name: name + " to roll out", Run: func(ctx context.Context) error {
 		client, err := u.AnyAPI(ctx)
 		if err != nil {
@@ -158,7 +155,7 @@ func (u *Upgrade) addonRolledOut(name string) phase.Check {
 
 // addonTag returns an addon's image tag for the target version. CoreDNS has its own
 // versions, so its tag is "" unless the inventory or the bundle names one.
-func (u *Upgrade) addonTag(name string) (string, error) {
+func (u *clusterUpgrade) addonTag(name string) (string, error) {
 	if name == kube.KubeProxy {
 		return u.Cluster.Spec.Kubernetes.Version, nil
 	}
@@ -172,38 +169,6 @@ func (u *Upgrade) addonTag(name string) (string, error) {
 }
 
 // runOnFirstMaster runs a kubeadm script on the first master.
-func (u *Upgrade) runOnFirstMaster(ctx context.Context, step, script string, args ...string) error {
+func (u *clusterUpgrade) runOnFirstMaster(ctx context.Context, step, script string, args ...string) error {
 	return controlplane.RunKubeadmStep(ctx, u.Kit, u.Cluster.ControlPlanes()[0], step, script, kubeadm.Init{EtcdExisting: true}, args...)
-}
-
-// storedConfig is what kubeadm-config holds.
-type storedConfig struct{ document, version, comparable string }
-
-// clusterConfigs returns the cluster's ClusterConfiguration and, in comparable form, the inventory's.
-func (u *Upgrade) clusterConfigs(ctx context.Context) (running storedConfig, wanted string, err error) {
-	client, err := u.AnyAPI(ctx)
-	if err != nil {
-		return running, "", err
-	}
-	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
-	if err != nil {
-		return running, "", err
-	}
-	running.document = cm.Data[layout.KubeadmConfigKey]
-	is, err := kubeadm.ComparableConfiguration([]byte(running.document))
-	if err != nil {
-		return running, "", fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
-	}
-	for line := range strings.Lines(running.document) {
-		if v, ok := strings.CutPrefix(line, "kubernetesVersion: "); ok {
-			running.version = strings.TrimSpace(v)
-		}
-	}
-	running.comparable = string(is)
-	document, err := kubeadm.ClusterConfiguration(u.Cluster, true)
-	if err != nil {
-		return running, "", err
-	}
-	want, err := kubeadm.ComparableConfiguration(document)
-	return running, string(want), err
 }

@@ -20,7 +20,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// The first master stays upgraded and the third is untouched. The next run resumes once the cause is fixed.
+// The first master stays upgraded and the third is untouched. The next run resumes once the
+// cause is fixed.
 func TestUpgradeWhereAnImageDoesNotStart(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -60,7 +61,7 @@ func TestUpgradeWhereAnImageDoesNotStart(t *testing.T) {
 }
 
 // A master lost power after its binaries were replaced, but before its manifests were.
-func TestUpgradeGoesOnWhereOnlyAKubeletIsNew(t *testing.T) {
+func TestUpgradeResumesWhenOnlyAKubeletIsNew(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, scenario.OfOlder(c), c)
@@ -74,7 +75,8 @@ func TestUpgradeGoesOnWhereOnlyAKubeletIsNew(t *testing.T) {
 	})
 }
 
-// The script and its children are killed at each command, so nothing restarts the kubelet. The next run must detect and fix that.
+// The script and its children are killed at each command, so nothing restarts the kubelet. The
+// next run must detect and fix that.
 func TestUpgradeWhoseScriptIsKilled(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -112,7 +114,7 @@ func TestUpgradeAfterADiskWasFull(t *testing.T) {
 }
 
 // apply would otherwise build on two versions.
-func TestApplyLeavesABrokenOffUpgradeAlone(t *testing.T) {
+func TestApplyRefusesAnInterruptedUpgrade(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
@@ -181,7 +183,7 @@ func TestUpgradeStopsBeforeTheNextMaster(t *testing.T) {
 }
 
 // The gate between two masters must detect each fault.
-func TestWholeMaster(t *testing.T) {
+func TestMasterGate(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	have, older := scenario.Finished(t, c, c), scenario.Finished(t, scenario.OfOlder(c), c)
@@ -192,7 +194,7 @@ func TestWholeMaster(t *testing.T) {
 		spoil func(w *sim.World)
 		want  []string // the checks that fail
 	}{
-		{"all is well", have, func(*sim.World) {}, nil},
+		{"all is fine", have, func(*sim.World) {}, nil},
 		{"the old version runs", older, func(*sim.World) {}, []string{node + " to run " + clusters.WantedVersion, "the kubelet of " + node + " to report " + clusters.WantedVersion}},
 		{"the scheduler has no leader", have, func(w *sim.World) {
 			w.API.Set("leases", "kube-system", scheduler, map[string]any{"spec": map[string]any{"holderIdentity": "cp-1_x", "renewTime": "2020-01-01T00:00:00.000000Z"}})
@@ -210,15 +212,15 @@ func TestWholeMaster(t *testing.T) {
 			w := row.start.World(t, c)
 			w.Slow = true
 			row.spoil(w)
-			site := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)
-			defer site.Close()
-			u, err := upgrade.NewUpgrade(site, upgrade.Options{})
+			sess := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)
+			defer sess.Close()
+			u, err := upgrade.NewUpgrade(sess, upgrade.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			ih, _ := c.HostByName(node)
 			var failed []string
-			for _, check := range u.MasterGate(ih) {
+			for _, check := range upgrade.MasterGate(u, ih) {
 				if check.Run(t.Context()) != nil {
 					failed = append(failed, check.Name)
 				}

@@ -3,9 +3,7 @@ package upgrade
 import (
 	"context"
 	"fmt"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -13,9 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -77,39 +73,12 @@ keep "$1" ` + layout.SettingsFile + `
 rm -f -- ` + layout.UpgradeMarkerFile + `
 `
 
-// stagedFunctions defines shell functions that take the staging directory. beside links
-// each file next to its destination, settle renames it into place, and forget removes
-// leftovers. Across file systems, beside copies and syncs file by file. Otherwise the
-// renames would flush everything at once and stall other writers such as etcd: 8 s for
-// 240 MB at 30 MB/s.
-const stagedFunctions = `waiting() {
-	[ ! -d "$1" ] || (cd "$1" && find . -type f) | while read -r f; do
-		[ "$1/$f" -ef "/$f" ] || printf '%s\n' "$f"
-	done
-}
-beside() {
-	waiting "$1" | while read -r f; do
-		ln -f -- "$1/$f" "/$f.ha-install" 2>/dev/null && continue
-		cp -p -- "$1/$f" "/$f.ha-install"
-		sync -- "/$f.ha-install"
-	done
-}
-settle() { waiting "$1" | while read -r f; do mv -f -- "/$f.ha-install" "/$f"; done; }
-forget() { waiting "$1" | while read -r f; do rm -f -- "/$f.ha-install"; done; }
-`
-
-// markUpgradeScript creates the marker file of an upgrade in progress.
-const markUpgradeScript = `mkdir -p -m 0700 -- "$(dirname ` + layout.UpgradeMarkerFile + `)"
-: > ` + layout.UpgradeMarkerFile + `
-sync -- ` + layout.UpgradeMarkerFile + `
-`
-
-// StepUpgrade names the step; the host keeps its output under this name.
-const StepUpgrade = "column-upgrade"
+// stepUpgrade names the step; the host keeps its output under this name.
+const stepUpgrade = "column-upgrade"
 
 // upgradeMaster replaces the certificates, manifests and binaries of a master's control plane
 // and kubelet. The other masters keep quorum and serve clients meanwhile.
-func (u *Upgrade) upgradeMaster(ih inventory.Host) phase.Phase {
+func (u *clusterUpgrade) upgradeMaster(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "upgrade", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
@@ -129,7 +98,7 @@ func (u *Upgrade) upgradeMaster(ih inventory.Host) phase.Phase {
 			return u.replaceComponents(ctx, ih)
 		},
 		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, u.Session, ih) },
-		Gate:        u.MasterGate(ih),
+		Gate:        u.masterGate(ih),
 		GateTimeout: timing.RestartTimeout,
 		After:       []string{"stage"},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return u.explainMaster(ctx, ih) },
@@ -143,9 +112,9 @@ func (u *Upgrade) upgradeMaster(ih inventory.Host) phase.Phase {
 	}
 }
 
-// MasterGate returns the checks that a master must pass before the next one starts. They
+// masterGate returns the checks that a master must pass before the next one starts. They
 // include an external balancer, which may take longer than ours to re-enable it.
-func (u *Upgrade) MasterGate(ih inventory.Host) []phase.Check {
+func (u *clusterUpgrade) masterGate(ih inventory.Host) []phase.Check {
 	to := u.Cluster.Spec.Kubernetes.Version
 	checks := []phase.Check{
 		controlplane.EtcdRunsHardened(u.Session, ih),
@@ -162,51 +131,13 @@ func (u *Upgrade) MasterGate(ih inventory.Host) []phase.Check {
 	return checks
 }
 
-// needsUpgrade reports whether a node needs the upgrade. The first answer is cached, so it stays
-// true after this run upgrades the node.
-func (u *Upgrade) needsUpgrade(ctx context.Context, ih inventory.Host) (bool, error) {
-	return u.due.get(ih.Name, func() (bool, error) {
-		current, err := u.upToDate(ctx, ih)
-		return !current, err
-	})
-}
-
-// upToDate reports whether a node has nothing left to upgrade.
-func (u *Upgrade) upToDate(ctx context.Context, ih inventory.Host) (bool, error) {
-	if !u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version) {
-		return false, nil
-	}
-	outdated, err := u.binariesToReplace(ctx, ih)
-	if err != nil || len(outdated) > 0 {
-		return false, err
-	}
-	h, files, err := node.Files(u.Session, ih)
-	if err != nil {
-		return false, err
-	}
-	if ih.Role == inventory.RoleControlPlane {
-		manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
-		if err != nil {
-			return false, err
-		}
-		if _, changed, err := controlplane.HardenedManifest(manifest); err != nil || changed { // written by an older ha-install
-			return false, err
-		}
-	}
-	if pending, err := hostfiles.Pending(ctx, h, "configure", files); err != nil || len(pending) > 0 {
-		return false, err
-	}
-	pending, err := u.pendingSettings(ctx, ih)
-	return len(pending) == 0, err
-}
-
 // startupGrace is how long to wait for components that an earlier run has just started.
 const startupGrace = time.Minute
 
 // comesUp reports whether a master runs or comes up by itself. If not, it is upgraded
 // again: the cause may be gone, and a kubelet backs off for five minutes after repeated
 // failures.
-func (u *Upgrade) comesUp(ctx context.Context, ih inventory.Host) bool {
+func (u *clusterUpgrade) comesUp(ctx context.Context, ih inventory.Host) bool {
 	if u.nodes[ih.Name].controlPlaneErr == nil {
 		return true
 	}
@@ -219,68 +150,18 @@ func (u *Upgrade) comesUp(ctx context.Context, ih inventory.Host) bool {
 }
 
 // replaceComponents runs the upgrade script. The master must already be disabled in the balancers.
-func (u *Upgrade) replaceComponents(ctx context.Context, ih inventory.Host) error {
+func (u *clusterUpgrade) replaceComponents(ctx context.Context, ih inventory.Host) error {
 	runtime, err := u.reconfigureRuntime(ctx, ih)
 	if err != nil {
 		return err
 	}
-	return controlplane.RunKubeadmStep(ctx, u.Kit, ih, StepUpgrade, UpgradeMasterScript, kubeadm.Init{EtcdExisting: true},
+	return controlplane.RunKubeadmStep(ctx, u.Kit, ih, stepUpgrade, UpgradeMasterScript, kubeadm.Init{EtcdExisting: true},
 		u.stageDir(), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), runtime, u.unpinMode(ih))
-}
-
-// runtimeBinaries require a containerd restart when they change.
-var runtimeBinaries = []string{"containerd", "containerd-shim-runc-v2", "runc"}
-
-// reconfigureRuntime updates the node's configuration files. It returns "restart" if the
-// script must restart containerd for new binaries, otherwise "keep".
-func (u *Upgrade) reconfigureRuntime(ctx context.Context, ih inventory.Host) (string, error) {
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return "", err
-	}
-	if err := hostfiles.KeepCopy(ctx, h, kubehost.KubeletConfig); err != nil {
-		return "", err
-	}
-	p := node.Configure(u.Kit, ih)
-	done, err := p.Done(ctx)
-	if err == nil && !done {
-		err = p.Do(ctx)
-	}
-	if err != nil {
-		return "", err
-	}
-	outdated, err := u.binariesToReplace(ctx, ih)
-	for _, item := range outdated {
-		if slices.Contains(runtimeBinaries, path.Base(item.Dest)) {
-			return "restart", err
-		}
-	}
-	return "keep", err
-}
-
-// imagesPresent checks that a host still has the images just before its upgrade. A kubelet
-// that is low on disk space deletes unused images.
-func (u *Upgrade) imagesPresent(ih inventory.Host) phase.Check {
-	return phase.Check{Name: "the images on " + ih.Name, Run: func(ctx context.Context) error {
-		missing, err := node.MissingImages(ctx, u.Kit, ih)
-		if err != nil || len(missing) == 0 {
-			return err
-		}
-		var names []string
-		for _, item := range missing {
-			names = append(names, item.Images...)
-		}
-		return phase.Final(&failure.ConflictError{
-			What: fmt.Sprintf("%s had %s when this run began, but they are gone", ih.Name, strings.Join(names, ", ")),
-			Why:  "a kubelet deletes unused images when its disk is more than 85 % full; an operator may also have deleted them",
-			Run:  "see `df -h /var/lib/containerd` on " + ih.Name + ", then run the same command again: it imports them once more",
-		})
-	}}
 }
 
 // runsVersion checks the version that a master's API server reports and the images of its pods.
 // A manifest alone does not prove what runs.
-func (u *Upgrade) runsVersion(ih inventory.Host, to string) phase.Check {
+func (u *clusterUpgrade) runsVersion(ih inventory.Host, to string) phase.Check {
 	return phase.Check{Name: ih.Name + " to run " + to, Run: func(ctx context.Context) error {
 		client, err := u.API(ctx, ih)
 		if err != nil {
@@ -305,7 +186,7 @@ func (u *Upgrade) runsVersion(ih inventory.Host, to string) phase.Check {
 	}}
 }
 
-func (u *Upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
+func (u *clusterUpgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
 	to := u.Cluster.Spec.Kubernetes.Version
 	seen := u.nodes[ih.Name]
 	outdated, err := u.binariesToReplace(ctx, ih)
@@ -316,7 +197,12 @@ func (u *Upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 	if err != nil {
 		return nil, err
 	}
-	changes := []phase.Change{{Kind: phase.ChangeCertificate, Name: "all but the CA set's", Text: "renewed", Withheld: phase.WithheldSecret}}
+	changes := []phase.Change{{
+		Kind:     phase.ChangeCertificate,
+		Name:     "all but the CA set's",
+		Text:     "renewed",
+		Withheld: phase.WithheldSecret,
+	}}
 	changes = append(changes, balancer.ExplainDrain(u.Session, ih)...)
 	for _, item := range outdated {
 		changes = append(changes, phase.Change{Kind: phase.ChangeBinary, Name: item.Dest, Text: item.Version})
@@ -346,10 +232,9 @@ func (u *Upgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 	return append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: versionChange(seen.kubelet, to)}), nil
 }
 
-// versionChange formats a version change, or the single version if it is unchanged.
-func versionChange(is, to string) string {
-	if is == to {
-		return to
-	}
-	return is + " -> " + to
+// readmitHealthy re-enables the masters that an interrupted run left disabled in the
+// balancers. A master that is down is re-enabled after its own upgrade.
+func (u *clusterUpgrade) readmitHealthy() phase.Phase {
+	healthy := slices.DeleteFunc(u.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return u.nodes[ih.Name].controlPlaneErr != nil })
+	return balancer.ReadmitMasters(u.Session, healthy)
 }

@@ -30,7 +30,7 @@ exit 0
 
 // olderPackages returns the bundle's packages that a host has in an older version. Newer
 // ones from distribution updates are kept.
-func (u *Upgrade) olderPackages(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
+func (u *clusterUpgrade) olderPackages(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
 	if u.Bundle == nil {
 		return nil, nil
 	}
@@ -63,7 +63,7 @@ func (u *Upgrade) olderPackages(ctx context.Context, ih inventory.Host) ([]bundl
 
 // upgradePackages upgrades a host's packages to the bundle's versions. A balancer releases the
 // VIP first, because dpkg restarts HAProxy.
-func (u *Upgrade) upgradePackages(ih inventory.Host) phase.Phase {
+func (u *clusterUpgrade) upgradePackages(ih inventory.Host) phase.Phase {
 	p := phase.Phase{
 		Name: "packages", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
@@ -78,12 +78,21 @@ func (u *Upgrade) upgradePackages(ih inventory.Host) phase.Phase {
 			older, err := u.olderPackages(ctx, ih)
 			var changes []phase.Change
 			for _, item := range older {
-				changes = append(changes, phase.Change{Kind: phase.ChangePackage, Name: item.Package.Name, Text: item.Package.Version, Bytes: item.Size})
+				changes = append(changes, phase.Change{
+					Kind:  phase.ChangePackage,
+					Name:  item.Package.Name,
+					Text:  item.Package.Version,
+					Bytes: item.Size,
+				})
 			}
 			switch {
 			case !u.Cluster.Balances(ih):
 			case len(older) > 0:
-				changes = append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "haproxy, keepalived", Text: "when another balancer holds " + u.Cluster.Spec.LoadBalancer.VIP})
+				changes = append(changes, phase.Change{
+					Kind: phase.ChangeRestart,
+					Name: "haproxy, keepalived",
+					Text: "when another balancer holds " + u.Cluster.Spec.LoadBalancer.VIP,
+				})
 			default:
 				changes = append(changes, phase.Change{Kind: phase.ChangeStart, Name: "haproxy, keepalived"})
 			}
@@ -107,7 +116,7 @@ func (u *Upgrade) upgradePackages(ih inventory.Host) phase.Phase {
 	return p
 }
 
-func (u *Upgrade) installNewerPackages(ctx context.Context, ih inventory.Host) error {
+func (u *clusterUpgrade) installNewerPackages(ctx context.Context, ih inventory.Host) error {
 	older, err := u.olderPackages(ctx, ih)
 	if err != nil {
 		return err
@@ -136,7 +145,7 @@ func startBalancer(ctx context.Context, h host.Host) error {
 }
 
 // balancerRuns says whether a balancer's daemons run.
-func (u *Upgrade) balancerRuns(ctx context.Context, ih inventory.Host) (bool, error) {
+func (u *clusterUpgrade) balancerRuns(ctx context.Context, ih inventory.Host) (bool, error) {
 	h, err := u.Host(ih.Name)
 	if err != nil {
 		return false, err
@@ -150,7 +159,7 @@ func (u *Upgrade) balancerRuns(ctx context.Context, ih inventory.Host) (bool, er
 }
 
 // standbyBalancerReady checks that another balancer can take the VIP.
-func (u *Upgrade) standbyBalancerReady(ih inventory.Host) phase.Check {
+func (u *clusterUpgrade) standbyBalancerReady(ih inventory.Host) phase.Check {
 	return phase.Check{Name: "a balancer other than " + ih.Name, Run: func(ctx context.Context) error {
 		var seen []error
 		for _, other := range u.Cluster.Balancers() {
@@ -172,7 +181,7 @@ func (u *Upgrade) standbyBalancerReady(ih inventory.Host) phase.Check {
 
 // backendsUp checks that a balancer has every master up. It skips masters that were
 // already down; their own upgrade brings them back.
-func (u *Upgrade) backendsUp(ih inventory.Host) phase.Check {
+func (u *clusterUpgrade) backendsUp(ih inventory.Host) phase.Check {
 	return phase.Check{Name: ih.Name + " to balance", Run: func(ctx context.Context) error {
 		h, err := u.Host(ih.Name)
 		if err != nil {
@@ -192,7 +201,7 @@ func (u *Upgrade) backendsUp(ih inventory.Host) phase.Check {
 }
 
 // vipHolderLast orders balancers so that the VIP moves once.
-func (u *Upgrade) vipHolderLast(ctx context.Context) ([]inventory.Host, error) {
+func (u *clusterUpgrade) vipHolderLast(ctx context.Context) ([]inventory.Host, error) {
 	held := map[string]bool{}
 	if u.Cluster.Spec.LoadBalancer.VIP == "" {
 		return u.Cluster.Balancers(), nil

@@ -26,7 +26,7 @@ import (
 
 // ready checks, before any change, that the cluster can be upgraded. Only a master whose
 // upgrade was interrupted may be down.
-func (u *Upgrade) ready() phase.Phase {
+func (u *clusterUpgrade) ready() phase.Phase {
 	checks := []phase.Check{
 		u.immutableSettingsMatch(),
 		u.configAgrees(),
@@ -51,7 +51,7 @@ func (u *Upgrade) ready() phase.Phase {
 
 // noRemovedAPIsInUse rejects a version that removes APIs that clients still use. Each API
 // server counts only its own requests since it started.
-func (u *Upgrade) noRemovedAPIsInUse() phase.Check {
+func (u *clusterUpgrade) noRemovedAPIsInUse() phase.Check {
 	return phase.Check{Name: "clients to use no removed API", Run: func(ctx context.Context) error {
 		to, err := release.Parse(u.Cluster.Spec.Kubernetes.Version)
 		if err != nil {
@@ -85,15 +85,16 @@ func (u *Upgrade) noRemovedAPIsInUse() phase.Check {
 			return nil
 		}
 		return phase.Final(&failure.ConflictError{
-			What: fmt.Sprintf("%s does not serve APIs that clients have used since the API servers started: %s", to, strings.Join(slices.Sorted(maps.Keys(gone)), ", ")),
-			Why:  "those clients would fail as soon as the first master is upgraded; the audit log identifies them (annotation k8s.io/deprecated)",
-			Run:  "update the clients; or ha-install upgrade --accept-removed-apis INVENTORY if they do not matter",
+			What: fmt.Sprintf("%s does not serve APIs that clients have used since the API servers started: %s",
+				to, strings.Join(slices.Sorted(maps.Keys(gone)), ", ")),
+			Why: "those clients would fail as soon as the first master is upgraded; the audit log identifies them (annotation k8s.io/deprecated)",
+			Run: "update the clients; or ha-install upgrade --accept-removed-apis INVENTORY if they do not matter",
 		})
 	}}
 }
 
 // nodesToDrain returns the Nodes that will be drained.
-func (u *Upgrade) nodesToDrain() []string {
+func (u *clusterUpgrade) nodesToDrain() []string {
 	var names []string
 	for _, ih := range u.Cluster.Nodes() {
 		if u.needsDrain(ih) {
@@ -104,7 +105,7 @@ func (u *Upgrade) nodesToDrain() []string {
 }
 
 // noUnmanagedPods fails early if a Node to be drained runs pods that no controller would recreate.
-func (u *Upgrade) noUnmanagedPods() phase.Check {
+func (u *clusterUpgrade) noUnmanagedPods() phase.Check {
 	return phase.Check{Name: "pods on the Nodes to drain to have controllers", Run: func(ctx context.Context) error {
 		drained := u.nodesToDrain()
 		if u.DeleteUnmanaged || len(drained) == 0 {
@@ -133,7 +134,7 @@ func (u *Upgrade) noUnmanagedPods() phase.Check {
 const disruptionBudgetWait = 30 * time.Second
 
 // budgetsAllow fails early if a disruption budget would block a drain.
-func (u *Upgrade) budgetsAllow() phase.Check {
+func (u *clusterUpgrade) budgetsAllow() phase.Check {
 	return phase.Check{Name: "disruption budgets to let Nodes be drained", Run: func(ctx context.Context) error {
 		drained := u.nodesToDrain()
 		if len(drained) == 0 {
@@ -185,7 +186,7 @@ func blockedDrainError(closed []kube.Budget) error {
 }
 
 // immutableSettingsMatch rejects changes to settings that a running cluster cannot change.
-func (u *Upgrade) immutableSettingsMatch() phase.Check {
+func (u *clusterUpgrade) immutableSettingsMatch() phase.Check {
 	return phase.Check{Name: "the cluster's settings", Run: func(ctx context.Context) error {
 		running, _, err := u.clusterConfigs(ctx)
 		if err != nil {
@@ -201,7 +202,7 @@ func (u *Upgrade) immutableSettingsMatch() phase.Check {
 
 // configAgrees refuses to overwrite manual edits of kubeadm-config without consent.
 // Settings added or changed in the inventory are only reported.
-func (u *Upgrade) configAgrees() phase.Check {
+func (u *clusterUpgrade) configAgrees() phase.Check {
 	return phase.Check{Name: "kubeadm-config to agree with the inventory", Run: func(ctx context.Context) error {
 		running, wanted, err := u.clusterConfigs(ctx)
 		if err != nil {
@@ -235,7 +236,7 @@ func (u *Upgrade) configAgrees() phase.Check {
 
 // componentsAgree refuses to overwrite manual edits of the kubelet and kube-proxy
 // ConfigMaps without consent. It checks only those that this run will write.
-func (u *Upgrade) componentsAgree() phase.Check {
+func (u *clusterUpgrade) componentsAgree() phase.Check {
 	configs := []struct {
 		node.ComponentConfig
 		written func(context.Context) (bool, error)
@@ -280,8 +281,9 @@ func (u *Upgrade) componentsAgree() phase.Check {
 	}}
 }
 
-// manualEdits returns the settings in a ConfigMap that neither the inventory nor an earlier run put there.
-func (u *Upgrade) manualEdits(ctx context.Context, client *kube.Client, m node.ComponentConfig) ([]string, error) {
+// manualEdits returns the settings in a ConfigMap that neither the inventory nor an earlier
+// run put there.
+func (u *clusterUpgrade) manualEdits(ctx context.Context, client *kube.Client, m node.ComponentConfig) ([]string, error) {
 	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil, nil
@@ -315,7 +317,7 @@ func diffRemovesLines(diff string) bool {
 }
 
 // dnsUpgradable fails early if kubeadm could not upgrade CoreDNS or would discard a user's edit.
-func (u *Upgrade) dnsUpgradable() phase.Check {
+func (u *clusterUpgrade) dnsUpgradable() phase.Check {
 	return phase.Check{Name: "CoreDNS to be upgradable", Run: func(ctx context.Context) error {
 		if done, err := u.addon(kube.CoreDNS).Done(ctx); done || err != nil {
 			return err

@@ -30,9 +30,9 @@ var (
 	reservationFields   = []string{"cpuManagerPolicyOptions", "kubeReserved", "systemReserved", "reservedSystemCPUs", "reservedMemory", "evictionHard"}
 )
 
-// InvalidatesCheckpoints reports whether the inventory invalidates a kubelet's checkpoints, or may have
-// done so in an interrupted upgrade.
-func (u *Upgrade) InvalidatesCheckpoints(ctx context.Context, h host.Reader, interrupted bool) (bool, error) {
+// invalidatesCheckpoints reports whether the inventory invalidates a kubelet's checkpoints, or
+// may have done so in an interrupted upgrade.
+func (u *clusterUpgrade) invalidatesCheckpoints(ctx context.Context, h host.Reader, interrupted bool) (bool, error) {
 	config, err := h.ReadFile(ctx, kubehost.KubeletConfig)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -49,7 +49,7 @@ func (u *Upgrade) InvalidatesCheckpoints(ctx context.Context, h host.Reader, int
 }
 
 // unpinMode returns the second argument of the shell function unpin for a host.
-func (u *Upgrade) unpinMode(ih inventory.Host) string {
+func (u *clusterUpgrade) unpinMode(ih inventory.Host) string {
 	if u.nodes[ih.Name].staleCheckpoints {
 		return "all"
 	}
@@ -72,7 +72,7 @@ const unpinFunction = `unpin() {
 
 // pendingSettings returns the inventory settings that a node at the target version still
 // lacks: for its kubelet and, on a master, its static pods.
-func (u *Upgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
+func (u *clusterUpgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
 	h, err := u.Host(ih.Name)
 	if err != nil {
 		return nil, err
@@ -97,7 +97,11 @@ func (u *Upgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]pha
 		return nil, failure.OnHost(ih.Name, err)
 	}
 	if len(unnamed) > 0 {
-		pending = append(pending, phase.Change{Kind: phase.ChangeCertificate, Name: APIServerCertPath, Text: "also for " + strings.Join(unnamed, ", ")})
+		pending = append(pending, phase.Change{
+			Kind: phase.ChangeCertificate,
+			Name: apiServerCertPath,
+			Text: "also for " + strings.Join(unnamed, ", "),
+		})
 	}
 	is, err := u.staticPodSettings(ctx, h)
 	if err != nil {
@@ -117,26 +121,26 @@ func (u *Upgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]pha
 	return pending, nil
 }
 
-const APIServerCertPath = kubehost.PKIDir + "/apiserver.crt"
+const apiServerCertPath = kubehost.PKIDir + "/apiserver.crt"
 
 // missingSANs returns the names that a master's API server certificate does not cover.
 func missingSANs(ctx context.Context, h host.Reader, names []string) ([]string, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
-	data, err := h.ReadFile(ctx, APIServerCertPath)
+	data, err := h.ReadFile(ctx, apiServerCertPath)
 	if err != nil {
 		return nil, err
 	}
 	all, err := certutil.ParseCertsPEM(data)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", APIServerCertPath, err)
+		return nil, fmt.Errorf("%s: %w", apiServerCertPath, err)
 	}
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return all[0].VerifyHostname(name) == nil }), nil
 }
 
 // staticPodSettings returns the settings with which a master's static pods run.
-func (u *Upgrade) staticPodSettings(ctx context.Context, h host.Reader) ([]byte, error) {
+func (u *clusterUpgrade) staticPodSettings(ctx context.Context, h host.Reader) ([]byte, error) {
 	documents, err := h.ReadFile(ctx, layout.SettingsFile)
 	if err == nil {
 		settings, err := kubeadm.ControlPlaneSettings(documents)
@@ -165,7 +169,7 @@ const (
 // writtenByUs reports whether a ConfigMap matches, according to made, documents that we gave
 // kubeadm. If so, it has no manual edits and the inventory may change it. The documents
 // of the original ConfigMaps are on every master that joined.
-func (u *Upgrade) writtenByUs(ctx context.Context, made func(documents []byte) (bool, error)) (bool, error) {
+func (u *clusterUpgrade) writtenByUs(ctx context.Context, made func(documents []byte) (bool, error)) (bool, error) {
 	for _, ih := range u.Cluster.ControlPlanes() {
 		h, err := u.Host(ih.Name)
 		if err != nil {
@@ -189,7 +193,7 @@ func (u *Upgrade) writtenByUs(ctx context.Context, made func(documents []byte) (
 }
 
 // pendingFields returns the fields of a ConfigMap that differ from the inventory.
-func (u *Upgrade) pendingFields(ctx context.Context, of node.ComponentConfig) ([]string, error) {
+func (u *clusterUpgrade) pendingFields(ctx context.Context, of node.ComponentConfig) ([]string, error) {
 	client, err := u.AnyAPI(ctx)
 	if err != nil {
 		return nil, err
@@ -208,4 +212,37 @@ func (u *Upgrade) pendingFields(ctx context.Context, of node.ComponentConfig) ([
 // inventoryDiff is a unified diff of two texts, "" when they are equal.
 func inventoryDiff(is, wanted string) string {
 	return udiff.Unified("the cluster", "the inventory", is, wanted)
+}
+
+// storedConfig is what kubeadm-config holds.
+type storedConfig struct{ document, version, comparable string }
+
+// clusterConfigs returns the cluster's ClusterConfiguration and, in comparable form, the
+// inventory's.
+func (u *clusterUpgrade) clusterConfigs(ctx context.Context) (running storedConfig, wanted string, err error) {
+	client, err := u.AnyAPI(ctx)
+	if err != nil {
+		return running, "", err
+	}
+	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
+	if err != nil {
+		return running, "", err
+	}
+	running.document = cm.Data[layout.KubeadmConfigKey]
+	is, err := kubeadm.ComparableConfiguration([]byte(running.document))
+	if err != nil {
+		return running, "", fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
+	}
+	for line := range strings.Lines(running.document) {
+		if v, ok := strings.CutPrefix(line, "kubernetesVersion: "); ok {
+			running.version = strings.TrimSpace(v)
+		}
+	}
+	running.comparable = string(is)
+	document, err := kubeadm.ClusterConfiguration(u.Cluster, true)
+	if err != nil {
+		return running, "", err
+	}
+	want, err := kubeadm.ComparableConfiguration(document)
+	return running, string(want), err
 }

@@ -59,7 +59,7 @@ func withoutSettings(w *sim.World, c *inventory.Cluster) []string {
 }
 
 // The nodes already have the target version.
-func TestUpgradeBringsSettings(t *testing.T) {
+func TestUpgradeAppliesSettings(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, changed := scenario.Finished(t, c, c), withSettings(c)
@@ -102,7 +102,7 @@ func TestUpgradeKnowsItsOwnSettings(t *testing.T) {
 }
 
 // The saved documents use an API version that kubeadm no longer reads.
-func TestUpgradePassesOverOldDocuments(t *testing.T) {
+func TestUpgradeIgnoresOldDocuments(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	before := *c
@@ -121,7 +121,7 @@ func TestUpgradePassesOverOldDocuments(t *testing.T) {
 }
 
 // A kubelet does not start if its settings contradict its checkpoints.
-func TestRepinned(t *testing.T) {
+func TestInvalidatesCheckpoints(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name   string
@@ -151,14 +151,15 @@ func TestRepinned(t *testing.T) {
 			h.Put(kubehost.KubeletConfig, 0o644, tt.runs)
 			w.Begin(t.Context(), nil)
 			u := &upgrade.Upgrade{Kit: &node.Kit{Session: &session.Session{Cluster: &changed}}}
-			if got, err := u.InvalidatesCheckpoints(t.Context(), h, tt.broken); err != nil || got != tt.want {
+			if got, err := upgrade.InvalidatesCheckpoints(u, t.Context(), h, tt.broken); err != nil || got != tt.want {
 				t.Errorf("%s: %v, %v; want %v", tt.name, got, err, tt.want)
 			}
 		}
 	})
 }
 
-// The cluster has values from an earlier inventory. An interrupted change must not be mistaken for an operator's edit.
+// The cluster has values from an earlier inventory. An interrupted change must not be mistaken
+// for an operator's edit.
 func TestUpgradeOfSettingsStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)

@@ -2,8 +2,8 @@ package upgrade
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
@@ -21,20 +22,11 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// nodeUpgradeState is what runs on a node before an upgrade, or half way through one.
-type nodeUpgradeState struct {
-	manifests        map[string]string // masters only: image tags by component
-	kubelet          string            // the version that the Node reports
-	cordoned         string            // the owner of our cordon, if any; see kube.Cordon
-	controlPlaneErr  error             // masters only: why the control plane is down
-	interrupted      bool              // an upgrade of this node was interrupted
-	staleCheckpoints bool              // the kubelet's CPU or memory manager policy changes
-}
-
 // begin reads what runs on each node and decides the order of the masters.
-func (u *Upgrade) begin(ctx context.Context) (err error) {
+func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 	if err := u.Survey(ctx); err != nil {
 		return err
 	}
@@ -87,7 +79,7 @@ func checkUpgradable(c *inventory.Cluster, facts map[string]node.HostFacts) erro
 
 // checkVersionSkew rejects a downgrade, a skipped minor version, a kubelet too far behind, and an
 // etcd version that the members cannot move to yet.
-func (u *Upgrade) checkVersionSkew() error {
+func (u *clusterUpgrade) checkVersionSkew() error {
 	to, err := release.Parse(u.Cluster.Spec.Kubernetes.Version)
 	if err != nil {
 		return err
@@ -128,23 +120,8 @@ func (u *Upgrade) checkVersionSkew() error {
 	return phase.Join(all...)
 }
 
-// imageTag is the tag of the bundle's image of that name; "" when there is none.
-func (u *Upgrade) imageTag(of string) string {
-	if u.Bundle == nil {
-		return ""
-	}
-	for _, item := range u.Bundle.For(inventory.RoleControlPlane) {
-		for _, image := range item.Images {
-			if name, tag, ok := strings.Cut(path.Base(image), ":"); ok && name == of {
-				return tag
-			}
-		}
-	}
-	return ""
-}
-
 // inspectNodes reads the running versions from the masters' disks and the API.
-func (u *Upgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgradeState, error) {
+func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgradeState, error) {
 	client, err := u.AnyAPI(ctx)
 	if err != nil {
 		return nil, err
@@ -164,8 +141,12 @@ func (u *Upgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgradeState
 		if !there {
 			return fmt.Errorf("it is not a Node of the cluster; ha-install apply INVENTORY joins it")
 		}
-		s := nodeUpgradeState{kubelet: n.Status.NodeInfo.KubeletVersion, cordoned: n.Annotations[kube.CordonedBy], interrupted: u.Facts[ih.Name].UpgradeInterrupted}
-		if s.staleCheckpoints, err = u.InvalidatesCheckpoints(ctx, h, s.interrupted); err != nil {
+		s := nodeUpgradeState{
+			kubelet:     n.Status.NodeInfo.KubeletVersion,
+			cordoned:    n.Annotations[kube.CordonedBy],
+			interrupted: u.Facts[ih.Name].UpgradeInterrupted,
+		}
+		if s.staleCheckpoints, err = u.invalidatesCheckpoints(ctx, h, s.interrupted); err != nil {
 			return err
 		}
 		if ih.Role == inventory.RoleControlPlane {
@@ -183,39 +164,6 @@ func (u *Upgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgradeState
 	return seen, err
 }
 
-// atVersion reports whether a node's manifests and kubelet are at version to. It ignores
-// etcd's tag: etcd has its own versions, and its manifest is written with the others.
-func (n nodeUpgradeState) atVersion(to string) bool {
-	for component, tag := range n.manifests {
-		if component != "etcd" && tag != to {
-			return false
-		}
-	}
-	return !n.interrupted && n.kubelet == to && (n.manifests == nil || len(n.manifests) == len(kube.Components))
-}
-
-// inProgress reports whether an interrupted run cordoned or changed the node.
-func (n nodeUpgradeState) inProgress(to string) bool {
-	return n.cordoned != "" || n.partlyUpgraded(to)
-}
-
-// partlyUpgraded reports whether an earlier run started replacing the node's components, which
-// may explain its current faults. A cordon alone does not count.
-func (n nodeUpgradeState) partlyUpgraded(to string) bool {
-	if n.atVersion(to) {
-		return n.controlPlaneErr != nil
-	}
-	if n.interrupted || n.manifests != nil && len(n.manifests) < len(kube.Components) || n.kubelet == to {
-		return true
-	}
-	for component, tag := range n.manifests {
-		if component != "etcd" && tag == to {
-			return true
-		}
-	}
-	return false
-}
-
 // upgradeOrder puts interrupted masters first, because no other may go down while one is
 // down. Followers come next and the etcd leader last, so that leadership moves once.
 func upgradeOrder(c *inventory.Cluster, nodes map[string]nodeUpgradeState, leader string) []inventory.Host {
@@ -231,4 +179,31 @@ func upgradeOrder(c *inventory.Cluster, nodes map[string]nodeUpgradeState, leade
 	masters := c.ControlPlanes()
 	slices.SortStableFunc(masters, func(a, b inventory.Host) int { return rank(a) - rank(b) })
 	return masters
+}
+
+func requireThreeMasters(c *inventory.Cluster) error {
+	if n := len(c.ControlPlanes()); n < controlplane.MinMastersToHarden {
+		return &failure.ConflictError{
+			What: fmt.Sprintf("an upgrade without an outage needs three masters or more, the cluster has %d", n),
+			Why:  "while one master restarts, the others must keep quorum and serve clients",
+			Run:  "add masters to the inventory and run ha-install apply INVENTORY first; or reset the trial cluster and create it again",
+		}
+	}
+	return nil
+}
+
+// computeTargetID names the upgrade's target: the version, plus a hash of the settings if the
+// version is unchanged.
+func (u *clusterUpgrade) computeTargetID(ctx context.Context) (string, error) {
+	to := u.Cluster.Spec.Kubernetes.Version
+	running, _, err := u.clusterConfigs(ctx)
+	if err != nil || running.version != to {
+		return to, err
+	}
+	documents, err := u.Documents(u.Cluster.ControlPlanes()[0], kubeadm.Init{EtcdExisting: true})
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.Sum256(documents)
+	return fmt.Sprintf("%s-%x", to, sum[:4]), nil
 }

@@ -171,8 +171,8 @@ func TestPlanOfAnUpgradeIsWhatItDoes(t *testing.T) {
 		}
 		fakeclock.Run(t, func(t *testing.T) {
 			w := f.World(t, p.State)
-			plan, err := scenario.PlanBy(t.Context(), t, w, scenario.WithoutCA(c), dirs[0], func(ctx context.Context, site *session.Session) (session.Plan, error) {
-				return upgrade.Workflow(upgrade.Options{Backup: scenario.BackupsIn(w)}).Plan(ctx, site, nil)
+			plan, err := scenario.PlanBy(t.Context(), t, w, scenario.WithoutCA(c), dirs[0], func(ctx context.Context, sess *session.Session) (session.Plan, error) {
+				return upgrade.Workflow(upgrade.Options{Backup: scenario.BackupsIn(w)}).Plan(ctx, sess, nil)
 			})
 			if err != nil {
 				t.Fatalf("%s: %v", p.Story, err)
@@ -181,15 +181,15 @@ func TestPlanOfAnUpgradeIsWhatItDoes(t *testing.T) {
 				t.Errorf("%s: the plan has unknown steps: %q", p.Story, scenario.InState(plan, phase.NotKnown))
 			}
 			ctx := w.Begin(t.Context(), nil)
-			site := session.Connect(ctx, scenario.WithoutCA(c), dirs[0], w.Dial)
-			defer site.Close()
+			sess := session.Connect(ctx, scenario.WithoutCA(c), dirs[0], w.Dial)
+			defer sess.Close()
 			var changed []string
 			run := &phase.Runner{Events: func(e phase.Event) {
 				if e.Kind == phase.Finished {
 					changed = append(changed, phase.Phase{Name: e.Phase, Host: e.Host}.ID())
 				}
 			}}
-			if err := upgrade.Workflow(upgrade.Options{Backup: scenario.BackupsIn(w)}).Run(ctx, site, &plan, run); err != nil {
+			if err := upgrade.Workflow(upgrade.Options{Backup: scenario.BackupsIn(w)}).Run(ctx, sess, &plan, run); err != nil {
 				t.Fatalf("%s: %v", p.Story, err)
 			}
 			scenario.CompareWith(t, p.Story, plan, changed)

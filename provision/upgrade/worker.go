@@ -7,72 +7,12 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
 )
-
-// upgradeCordonOwner marks the upgrade's own cordons, so that it lifts no others.
-const upgradeCordonOwner = "upgrade"
-
-// drain evicts a Node's pods before its kubelet changes minor version, or CPU or memory
-// manager policy. The kubelet supports neither with running pods. Disruption budgets are
-// respected.
-func (u *Upgrade) drain(ih inventory.Host) phase.Phase {
-	p := node.Drain(u.Session, ih.Name, upgradeCordonOwner, kube.DrainOptions{Timeout: u.DrainTimeout, Force: u.DeleteUnmanaged})
-	p.Done = func(context.Context) (bool, error) { return !u.needsDrain(ih), nil }
-	p.Needs = []phase.Check{u.imagesPresent(ih)}
-	return p
-}
-
-// uncordon lets a Node take pods again, when it is ready.
-func (u *Upgrade) uncordon(ih inventory.Host) phase.Phase {
-	return phase.Phase{
-		Name: "uncordon", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			client, err := u.AnyAPI(ctx)
-			if err != nil {
-				return false, err
-			}
-			by, _, err := client.Cordoned(ctx, ih.Name)
-			return by != upgradeCordonOwner, err
-		},
-		Needs: []phase.Check{gate.NodeReady(u.Session, ih)},
-		Do: func(ctx context.Context) error {
-			client, err := u.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
-			_, err = client.Uncordon(ctx, ih.Name, upgradeCordonOwner)
-			return err
-		},
-		Gate:        []phase.Check{gate.NodeReady(u.Session, ih), u.kubeletAtVersion(ih, u.Cluster.Spec.Kubernetes.Version)},
-		GateTimeout: timing.RestartTimeout,
-		After:       []string{"drain"},
-		Explain:     func(context.Context) ([]phase.Change, error) { return u.explainUncordon(ih), nil },
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.ToChange, u.explainUncordon(ih), nil
-		},
-	}
-}
-
-func (u *Upgrade) explainUncordon(ih inventory.Host) []phase.Change {
-	return []phase.Change{{Kind: phase.ChangeObject, Name: "Node " + ih.Name, Text: "takes pods again, when it is ready"}}
-}
-
-// kubeletAtVersion checks that a Node reports kubelet version to.
-func (u *Upgrade) kubeletAtVersion(ih inventory.Host, to string) phase.Check {
-	return phase.Check{Name: "the kubelet of " + ih.Name + " to report " + to, Run: func(ctx context.Context) error {
-		client, err := u.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
-		return client.KubeletHasVersion(ctx, ih.Name, to)
-	}}
-}
 
 // UpgradeWorkerScript upgrades a worker under the same marker file as a master. kubeadm updates
 // the configuration; the script deletes kubeadm's redundant backup, replaces the
@@ -108,10 +48,10 @@ systemctl start kubelet.service
 rm -f -- ` + layout.UpgradeMarkerFile + `
 `
 
-const StepWorker = "worker-upgrade"
+const stepWorker = "worker-upgrade"
 
 // upgradeWorker upgrades a worker's kubelet. For a new minor version, the Node is already drained.
-func (u *Upgrade) upgradeWorker(ih inventory.Host) phase.Phase {
+func (u *clusterUpgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 	to := u.Cluster.Spec.Kubernetes.Version
 	explain := func(ctx context.Context) ([]phase.Change, error) {
 		outdated, err := u.binariesToReplace(ctx, ih)
@@ -127,7 +67,11 @@ func (u *Upgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 			pending, err = u.pendingSettings(ctx, ih)
 			explained = append(explained, pending...)
 		}
-		return append(explained, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: versionChange(u.nodes[ih.Name].kubelet, to)}), err
+		return append(explained, phase.Change{
+			Kind: phase.ChangeRestart,
+			Name: "kubelet",
+			Text: versionChange(u.nodes[ih.Name].kubelet, to),
+		}), err
 	}
 	return phase.Phase{
 		Name: "upgrade", Host: ih.Name,
@@ -145,7 +89,7 @@ func (u *Upgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			return kubehost.RunStep(ctx, h, StepWorker, phase.Sayer(ctx), "sh", "-c", UpgradeWorkerScript, "sh", u.stageDir(), runtime,
+			return kubehost.RunStep(ctx, h, stepWorker, phase.Sayer(ctx), "sh", "-c", UpgradeWorkerScript, "sh", u.stageDir(), runtime,
 				strings.Join(u.Cluster.Spec.Preflight.IgnoreErrors, ","), u.unpinMode(ih))
 		},
 		Gate:        []phase.Check{gate.KubeletHealthy(u.Session, ih), u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)},

@@ -8,7 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
-func TestRowsOfMembers(t *testing.T) {
+func TestMembersReport(t *testing.T) {
 	v := quorum.Verdict{State: quorum.Degraded, LeaderName: "a", Members: []quorum.Member{
 		{ID: 1, Name: "a", Host: "a", RaftIndex: 100, AppliedIndex: 100, Version: "3.6.8"},
 		{ID: 2, Name: "b", Host: "b", RaftIndex: 100, AppliedIndex: 93, Version: "3.6.8"},

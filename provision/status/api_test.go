@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-func TestStatusSaysWhoseTheMissingNetworkIs(t *testing.T) {
+func TestStatusExplainsAMissingPodNetwork(t *testing.T) {
 	bare := corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "cp-1"}}
 	bare.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionFalse,
 		Message: "container runtime network not ready: NetworkReady=false"}}

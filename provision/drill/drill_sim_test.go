@@ -18,8 +18,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// marks lists the faults and objects that a drill has left behind, or returns "".
-func marks(w *sim.World, c *inventory.Cluster) string {
+// leftovers lists the faults and objects that a drill has left behind, or returns "".
+func leftovers(w *sim.World, c *inventory.Cluster) string {
 	var left []string
 	for _, ih := range c.Spec.Hosts {
 		if w.Host(ih.Name).Struck() {
@@ -34,7 +34,8 @@ func marks(w *sim.World, c *inventory.Cluster) string {
 	return strings.Join(append(left, w.Broken()...), "; ")
 }
 
-// Kubernetes does not finish deleting a namespace while an aggregated API service is down. The drill ends anyway, and the next one uses a new namespace.
+// Kubernetes does not finish deleting a namespace while an aggregated API service is down. The
+// drill ends anyway, and the next one uses a new namespace.
 func TestDrillEndsBeforeItsNamespace(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -67,7 +68,7 @@ func TestDrillEndsBeforeItsNamespace(t *testing.T) {
 	})
 }
 
-func TestDrillPlaysEveryScenario(t *testing.T) {
+func TestDrillRunsEveryScenario(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
@@ -95,7 +96,7 @@ func TestDrillPlaysEveryScenario(t *testing.T) {
 				t.Errorf("%s: pods: %+v", s.Scenario, l)
 			}
 		}
-		if left := marks(w, c); left != "" {
+		if left := leftovers(w, c); left != "" {
 			t.Error(left)
 		}
 	})
@@ -117,7 +118,8 @@ func wantTakeovers(t *testing.T, s drill.Result) {
 	}
 }
 
-// The installer is killed after every change to a host. The host's own unit must end the fault, and the next drill must find a healthy cluster.
+// The installer is killed after every change to a host. The host's own unit must end the
+// fault, and the next drill must find a healthy cluster.
 func TestDrillKilledAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -142,20 +144,20 @@ func TestDrillKilledAnywhere(t *testing.T) {
 				fakeclock.Run(t, func(t *testing.T) {
 					w := p.State.World(t, c)
 					w.Slow = true
-					before := marks(w, c)
+					before := leftovers(w, c)
 					if strings.Contains(before, "is struck") {
 						struck++
 					}
 					w.Begin(t.Context(), nil)
 					time.Sleep(2 * time.Second)
-					if after := marks(w, c); strings.Contains(after, "is struck") {
+					if after := leftovers(w, c); strings.Contains(after, "is struck") {
 						t.Errorf("%s: %s", p.Story, after)
 					}
 					r, err := scenario.DrillAll(t.Context(), w, c, dirs[0], &phase.Runner{}, "apiserver")
 					if err != nil || r.Verdict != drill.Pass {
 						t.Errorf("%s: the next drill: %s, %v, %+v", p.Story, r.Verdict, err, r.Scenarios)
 					}
-					if left := marks(w, c); left != "" {
+					if left := leftovers(w, c); left != "" {
 						t.Errorf("%s: %s", p.Story, left)
 					}
 				})
@@ -167,7 +169,7 @@ func TestDrillKilledAnywhere(t *testing.T) {
 	}
 }
 
-func TestDrillIsRefusedWhereNothingCanBeLost(t *testing.T) {
+func TestDrillIsRefusedWithoutASpareVoter(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
@@ -221,7 +223,7 @@ func TestDrillEndsAtASafePoint(t *testing.T) {
 				if err == nil || !seen || len(r.Scenarios) > 1 {
 					t.Errorf("error %v, %d scenarios", err, len(r.Scenarios))
 				}
-				if left := marks(w, c); left != "" {
+				if left := leftovers(w, c); left != "" {
 					t.Error(left)
 				}
 			})

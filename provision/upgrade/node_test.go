@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestStagedFilesGetTheirPlace runs the functions of the upgrade's scripts.
-func TestStagedFilesGetTheirPlace(t *testing.T) {
+// TestStagedFilesAreInstalled runs the functions of the upgrade's scripts.
+func TestStagedFilesAreInstalled(t *testing.T) {
 	shell := func(t *testing.T, staged, commands string) (string, error) {
 		t.Helper()
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", "set -eu\n"+stagedFunctions+commands, "sh", staged).CombinedOutput()

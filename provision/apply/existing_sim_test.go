@@ -47,9 +47,9 @@ func TestSettingsThatARunningClusterLacksAreNamed(t *testing.T) {
 		if err != nil || tally.Changed != 0 {
 			t.Errorf("%d phases changed something, %v", tally.Changed, err)
 		}
-		site := session.Connect(w.Begin(t.Context(), nil), &changed, dirs[1], w.Dial)
-		defer site.Close()
-		if _, err := apply.Workflow().Plan(t.Context(), site, hear); err != nil {
+		sess := session.Connect(w.Begin(t.Context(), nil), &changed, dirs[1], w.Dial)
+		defer sess.Close()
+		if _, err := apply.Workflow().Plan(t.Context(), sess, hear); err != nil {
 			t.Error(err)
 		}
 		if len(told) != 2 {

@@ -99,7 +99,8 @@ func takeCounts(ctx context.Context, h host.Host, pod kube.ReadyPod) (Lookups, e
 	return counts, nil
 }
 
-// lookUpFromHost asks the DNS Service through SSH. kube-proxy routes that as it does a pod's lookup.
+// lookUpFromHost asks the DNS Service through SSH. kube-proxy routes that as it does a pod's
+// lookup.
 func lookUpFromHost(ctx context.Context, h host.Host, server, name string) func(context.Context) (Lookups, error) {
 	counts := Lookups{Node: h.Name(), From: FromHost}
 	asking, stop := context.WithCancel(ctx)

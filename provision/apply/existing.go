@@ -24,8 +24,8 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// checkExistingCluster checks an established cluster before any change. It must be healthy, its members
-// must be on inventory hosts, and its immutable settings must match the inventory.
+// checkExistingCluster checks an established cluster before any change. It must be healthy,
+// its members must be on inventory hosts, and its immutable settings must match the inventory.
 func checkExistingCluster(k *node.Kit) phase.Phase {
 	p := phase.Phase{Name: "agree", Gate: []phase.Check{
 		gate.QuorumWhileJoining(k.Session, "before any change"),
@@ -71,8 +71,11 @@ func mastersStillMembers(k *node.Kit) phase.Check {
 		}
 		for _, ih := range k.Cluster.ControlPlanes() {
 			if m, listed := v.Find(0, layout.PeerURL(ih)); k.Facts[ih.Name].Marker.Established && (!listed || m.Role == quorum.NoRole) {
-				return phase.Final(&failure.ConflictError{What: ih.Name + " was part of the cluster, but is no longer an etcd member", Why: "it was never cleaned: it was off during its removal, or the removal was interrupted",
-					Run: "ha-install remove INVENTORY " + ih.Name + ", which cleans it and moves its data aside; then the same command again, which joins it"})
+				return phase.Final(&failure.ConflictError{
+					What: ih.Name + " was part of the cluster, but is no longer an etcd member",
+					Why:  "it was never cleaned: it was off during its removal, or the removal was interrupted",
+					Run:  "ha-install remove INVENTORY " + ih.Name + ", which cleans it and moves its data aside; then the same command again, which joins it",
+				})
 			}
 		}
 		return nil
@@ -98,7 +101,8 @@ func refuseRenamedNodes(ctx context.Context, k *node.Kit, client *kube.Client) e
 				return phase.Final(&failure.ConflictError{
 					What: fmt.Sprintf("%s is in the cluster as %s", ih.Name, n.Name),
 					Why:  "Kubernetes cannot rename a Node",
-					Run:  fmt.Sprintf("write name: %s again; to rename it, then run ha-install remove INVENTORY %[1]s, change the name, and apply", n.Name),
+					Run: fmt.Sprintf("write name: %s again; to rename it, then run ha-install remove INVENTORY %[1]s, change the name, and apply",
+						n.Name),
 				})
 			}
 		}
@@ -106,8 +110,8 @@ func refuseRenamedNodes(ctx context.Context, k *node.Kit, client *kube.Client) e
 	return nil
 }
 
-// reportUnappliedSettings reports the inventory's kubeadm fields that the cluster lacks. This is not
-// an error, because replacing a master may be urgent.
+// reportUnappliedSettings reports the inventory's kubeadm fields that the cluster lacks. This
+// is not an error, because replacing a master may be urgent.
 func reportUnappliedSettings(ctx context.Context, s *session.Session, client kubernetes.Interface) error {
 	own := s.Cluster.Spec.Kubeadm
 	var unmet []string

@@ -1,0 +1,81 @@
+package renew
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/liveness"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/status"
+)
+
+// begin finds the certificates that are due and orders the masters.
+func (r *renewal) begin(ctx context.Context) error {
+	// A lost worker that is still alive is harmless: it just keeps its old certificate.
+	if err := liveness.RequireDead(ctx, r.Session, notWorkers(r.Lost)); err != nil {
+		return err
+	}
+	if err := r.FindStartingPoint(ctx); err != nil {
+		return err
+	}
+	for _, ih := range r.Cluster.ControlPlanes() {
+		if !r.Facts[ih.Name].Marker.Established {
+			return &failure.ConflictError{
+				What: ih.Name + " is not part of a running cluster yet",
+				Why:  "there is nothing to renew on it",
+				Run:  "ha-install apply INVENTORY, which creates its certificates; if the other hosts' certificates have expired, power it off and renew them with --lost " + ih.Name,
+			}
+		}
+	}
+	var mu sync.Mutex
+	r.hosts = map[string]hostRenewal{}
+	err := r.Each(ctx, r.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, _ host.Host) error {
+		all, _, err := status.ReadCertificates(ctx, r.Session, ih, r.Within)
+		if err != nil {
+			return err
+		}
+		n := r.selectDue(all)
+		n.serves = ih.Role == inventory.RoleControlPlane && gate.APIReady(r.Session, ih).Run(ctx) == nil
+		mu.Lock()
+		defer mu.Unlock()
+		r.hosts[ih.Name] = n
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	v := r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
+	r.order = r.renewOrder(etcdLeaderHost(v))
+	return r.decideFilesOnly(ctx, v)
+}
+
+// etcdLeaderHost returns the host of the etcd leader, or "" if unknown.
+func etcdLeaderHost(v quorum.Verdict) string {
+	for _, m := range v.Members {
+		if m.Leader {
+			return m.Host
+		}
+	}
+	return ""
+}
+
+func (r *renewal) renewOrder(leader string) []inventory.Host {
+	rank := func(h inventory.Host) int {
+		switch {
+		case !r.hosts[h.Name].serves:
+			return 0
+		case h.Name == leader:
+			return 2
+		}
+		return 1
+	}
+	masters := r.Cluster.ControlPlanes()
+	slices.SortStableFunc(masters, func(a, b inventory.Host) int { return rank(a) - rank(b) })
+	return masters
+}

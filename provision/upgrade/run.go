@@ -1,0 +1,88 @@
+package upgrade
+
+import (
+	"context"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+)
+
+// Options configure an upgrade.
+type Options struct {
+	// DrainTimeout bounds the drain of one Node; 0 means node.DefaultDrainTimeout.
+	DrainTimeout time.Duration
+	// DeleteUnmanaged allows deleting pods that no controller will recreate.
+	DeleteUnmanaged bool
+	// WorkersAtOnce is how many workers are upgraded at a time; 0 means one.
+	WorkersAtOnce int
+	// AcceptConfig lets the inventory overwrite differing values in kubeadm-config.
+	AcceptConfig bool
+	// AcceptRemoved allows the upgrade although clients use APIs that the new version removes.
+	AcceptRemoved bool
+	// Backup is where the snapshot from before the upgrade goes.
+	Backup snapshot.Options
+	// Before and After are optional hooks. They are called with a host's name before it is
+	// changed and once it is back.
+	Before, After func(ctx context.Context, host string) error
+}
+
+// clusterUpgrade is one run of `ha-install upgrade`. The inventory names the version
+// to be reached, and its bundle.
+type clusterUpgrade struct {
+	*node.Kit
+	Options
+	nodes    map[string]nodeUpgradeState // by host
+	targetID string                      // names the target version or settings
+	order    []inventory.Host            // masters, the leader of etcd last
+	// balancers are the dedicated balancer hosts, the VIP holder last.
+	balancers []inventory.Host
+
+	due      hostCache[bool]          // whether the host needs the upgrade
+	binaries hostCache[[]bundle.Item] // the binaries to replace
+}
+
+func newUpgrade(s *session.Session, o Options) (*clusterUpgrade, error) {
+	k, err := node.Open(s)
+	if err != nil {
+		return nil, err
+	}
+	if o.DrainTimeout == 0 {
+		o.DrainTimeout = node.DefaultDrainTimeout
+	}
+	o.WorkersAtOnce = max(o.WorkersAtOnce, 1)
+	return &clusterUpgrade{Kit: k, Options: o}, nil
+}
+
+// changesMinor reports whether a node's kubelet changes minor version, which requires a drain.
+func (u *clusterUpgrade) changesMinor(ih inventory.Host) bool {
+	is, err := release.Parse(u.nodes[ih.Name].kubelet)
+	to, err2 := release.Parse(u.Cluster.Spec.Kubernetes.Version)
+	return err != nil || err2 != nil || is.Minor != to.Minor
+}
+
+// needsDrain reports whether the Node is drained before its upgrade.
+func (u *clusterUpgrade) needsDrain(ih inventory.Host) bool {
+	return u.changesMinor(ih) || u.nodes[ih.Name].staleCheckpoints
+}
+
+// imageTag is the tag of the bundle's image of that name; "" when there is none.
+func (u *clusterUpgrade) imageTag(of string) string {
+	if u.Bundle == nil {
+		return ""
+	}
+	for _, item := range u.Bundle.For(inventory.RoleControlPlane) {
+		for _, image := range item.Images {
+			if name, tag, ok := strings.Cut(path.Base(image), ":"); ok && name == of {
+				return tag
+			}
+		}
+	}
+	return ""
+}
