@@ -85,9 +85,9 @@ func TestPlanOfCopies(t *testing.T) {
 	plan := func(t *testing.T, start *sim.State, c *inventory.Cluster) (seen []string, text string) {
 		w := start.World(t, c)
 		ctx := w.Begin(t.Context(), nil)
-		site := session.Connect(ctx, c, "", w.Dial)
-		defer site.Close()
-		p, err := autobackup.Install().Plan(ctx, site, nil)
+		sess := session.Connect(ctx, c, "", w.Dial)
+		defer sess.Close()
+		p, err := autobackup.Install().Plan(ctx, sess, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -62,92 +62,101 @@ func installBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
 	}
 	return phase.Phase{
 		Name: "schedule", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			h, files, err := scheduleFiles(ctx, k.Session, ih)
-			if err != nil {
-				return false, err
-			}
-			owed, err := hostfiles.Pending(ctx, h, "schedule", files)
-			if err != nil || len(owed) > 0 {
-				return false, err
-			}
-			if stale, err := staleCopyFiles(ctx, h, files); err != nil || len(stale) > 0 {
-				return false, err
-			}
-			for _, unit := range scheduleUnits(k.Session) {
-				if up, err := system.UnitActive(ctx, h, unit); err != nil || !up {
-					return false, err
-				}
-			}
-			return true, nil
-		},
-		Do: func(ctx context.Context) error {
-			h, files, err := scheduleFiles(ctx, k.Session, ih)
-			if err != nil {
-				return err
-			}
-			stale, err := staleCopyFiles(ctx, h, files)
-			if err != nil {
-				return err
-			}
-			changed, err := hostfiles.MarkPending(ctx, h, "schedule", files, stale...)
-			if err != nil {
-				return err
-			}
-			for _, f := range files {
-				for _, path := range changed {
-					if path == f.Path {
-						phase.Expect(ctx, f.Size)
-					}
-				}
-			}
-			if err := hostfiles.Put(ctx, h, files); err != nil {
-				return err
-			}
-			if _, err := h.Query(ctx, scheduleCheckCommand()...); err != nil {
-				return fmt.Errorf("the uploaded program cannot run scheduled backups on this host: %w", err)
-			}
-			if err := removeStaleScheduleFiles(ctx, h, changed, files); err != nil {
-				return err
-			}
-			commands := [][]string{{"systemctl", "daemon-reload"}}
-			for _, unit := range scheduleUnits(k.Session) {
-				commands = append(commands, []string{"systemctl", "enable", unit}, []string{"systemctl", "restart", unit})
-			}
-			return hostfiles.Activate(ctx, h, "schedule", commands...)
-		},
-		Gate: checks,
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			h, files, err := scheduleFiles(ctx, k.Session, ih)
-			if err != nil {
-				return nil, err
-			}
-			differ, err := hostfiles.Differing(ctx, h, files[:1])
-			if err != nil {
-				return nil, err
-			}
-			explained, err := node.ExplainFiles(ctx, k, h, files[1:])
-			if err != nil {
-				return nil, err
-			}
-			keys, err := CopyCredentials(ctx, k.Session)
-			if err != nil {
-				return nil, err
-			}
-			explainCopyCredentials(k.Session, explained, keys)
-			stale, err := staleCopyFiles(ctx, h, files)
-			for _, path := range stale {
-				explained = append(explained, phase.Change{Kind: phase.ChangeClean, Name: path, Text: "removed: its place is no more among the copies"})
-			}
-			if len(differ) > 0 {
-				explained = append([]phase.Change{{Kind: phase.ChangeBinary, Name: templates.BackupProgram, Text: "this program", Bytes: files[0].Size}}, explained...)
-			}
-			for _, unit := range scheduleUnits(k.Session) {
-				explained = append(explained, phase.Change{Kind: phase.ChangeStart, Name: unit})
-			}
-			return explained, err
-		},
+		Done:    func(ctx context.Context) (bool, error) { return timerInstalled(ctx, k.Session, ih) },
+		Do:      func(ctx context.Context) error { return installTimer(ctx, k.Session, ih) },
+		Gate:    checks,
+		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainTimer(ctx, k, ih) },
 	}
+}
+
+// timerInstalled reports whether a master has exactly the wanted files, and runs their units.
+func timerInstalled(ctx context.Context, s *session.Session, ih inventory.Host) (bool, error) {
+	h, files, err := scheduleFiles(ctx, s, ih)
+	if err != nil {
+		return false, err
+	}
+	if pending, err := hostfiles.Pending(ctx, h, "schedule", files); err != nil || len(pending) > 0 {
+		return false, err
+	}
+	if stale, err := staleCopyFiles(ctx, h, files); err != nil || len(stale) > 0 {
+		return false, err
+	}
+	for _, unit := range scheduleUnits(s) {
+		if up, err := system.UnitActive(ctx, h, unit); err != nil || !up {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// installTimer uploads the files, and starts the units once the program has passed its check.
+func installTimer(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	h, files, err := scheduleFiles(ctx, s, ih)
+	if err != nil {
+		return err
+	}
+	stale, err := staleCopyFiles(ctx, h, files)
+	if err != nil {
+		return err
+	}
+	changed, err := hostfiles.MarkPending(ctx, h, "schedule", files, stale...)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		for _, path := range changed {
+			if path == f.Path {
+				phase.Expect(ctx, f.Size)
+			}
+		}
+	}
+	if err := hostfiles.Put(ctx, h, files); err != nil {
+		return err
+	}
+	if _, err := h.Query(ctx, scheduleCheckCommand()...); err != nil {
+		return fmt.Errorf("the uploaded program cannot run scheduled backups on this host: %w", err)
+	}
+	if err := removeStaleScheduleFiles(ctx, h, changed, files); err != nil {
+		return err
+	}
+	commands := [][]string{{"systemctl", "daemon-reload"}}
+	for _, unit := range scheduleUnits(s) {
+		commands = append(commands, []string{"systemctl", "enable", unit}, []string{"systemctl", "restart", unit})
+	}
+	return hostfiles.Activate(ctx, h, "schedule", commands...)
+}
+
+// explainTimer lists what installTimer would change.
+func explainTimer(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
+	h, files, err := scheduleFiles(ctx, k.Session, ih)
+	if err != nil {
+		return nil, err
+	}
+	differ, err := hostfiles.Differing(ctx, h, files[:1])
+	if err != nil {
+		return nil, err
+	}
+	explained, err := node.ExplainFiles(ctx, k, h, files[1:])
+	if err != nil {
+		return nil, err
+	}
+	keys, err := copyCredentials(ctx, k.Session)
+	if err != nil {
+		return nil, err
+	}
+	explainCopyCredentials(k.Session, explained, keys)
+	stale, err := staleCopyFiles(ctx, h, files)
+	for _, path := range stale {
+		explained = append(explained, phase.Change{Kind: phase.ChangeClean, Name: path, Text: "removed: its place is no more among the copies"})
+	}
+	if len(differ) > 0 {
+		binary := phase.Change{Kind: phase.ChangeBinary, Name: templates.BackupProgram, Text: "this program", Bytes: files[0].Size}
+		explained = append([]phase.Change{binary}, explained...)
+	}
+	for _, unit := range scheduleUnits(k.Session) {
+		explained = append(explained, phase.Change{Kind: phase.ChangeStart, Name: unit})
+	}
+	return explained, err
 }
 
 // scheduleUnits returns a master's units: the timer and, if needed, the socket for copies.
@@ -192,7 +201,7 @@ func scheduleFiles(ctx context.Context, s *session.Session, ih inventory.Host) (
 	if err != nil {
 		return nil, nil, err
 	}
-	keys, err := CopyCredentials(ctx, s)
+	keys, err := copyCredentials(ctx, s)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -225,7 +234,7 @@ var hashedProgram = sync.OnceValues(func() (host.File, error) {
 	f := host.File{Path: templates.BackupProgram, Mode: 0o755}
 	file, err := ExecutablePath()
 	if err == nil {
-		err = RequireStaticLinuxBinary(file)
+		err = requireStaticLinuxBinary(file)
 	}
 	if err == nil {
 		f.Sum, f.Size, err = hostfiles.SumLocal(file)
@@ -233,8 +242,8 @@ var hashedProgram = sync.OnceValues(func() (host.File, error) {
 	return f, err
 })
 
-// RequireStaticLinuxBinary rejects a binary that is dynamically linked or not built for Linux.
-func RequireStaticLinuxBinary(file string) error {
+// requireStaticLinuxBinary rejects a binary that is dynamically linked or not built for Linux.
+func requireStaticLinuxBinary(file string) error {
 	refuse := func(why string) error {
 		return &failure.ConflictError{What: file + " cannot be put on the masters", Why: why, Run: "the same command with a Linux binary of ha-install from `make build`"}
 	}

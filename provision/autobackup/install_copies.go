@@ -18,9 +18,9 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// CopyCredentials reads, on this machine, the credentials that masters need for the inventory's
+// copyCredentials reads, on this machine, the credentials that masters need for the inventory's
 // copy locations. It rejects those that cannot work on a master.
-func CopyCredentials(ctx context.Context, s *session.Session) ([]templates.CopyKeys, error) {
+func copyCredentials(ctx context.Context, s *session.Session) ([]templates.CopyKeys, error) {
 	b := s.Cluster.Spec.Backup
 	keys := make([]templates.CopyKeys, len(b.Copies))
 	for i, c := range b.Copies {
@@ -57,7 +57,7 @@ func CheckCredentials(ctx context.Context, s *session.Session) error {
 	if s.Cluster.Spec.Backup.Schedule == "" {
 		return nil
 	}
-	_, err := CopyCredentials(ctx, s)
+	_, err := copyCredentials(ctx, s)
 	return err
 }
 

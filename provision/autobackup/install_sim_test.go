@@ -25,8 +25,8 @@ import (
 // unscheduled says what masters lack of scheduled backups, "" for nothing.
 func unscheduled(w *sim.World, c *inventory.Cluster) string {
 	var bad []string
-	site := &session.Session{Cluster: c}
-	keys, err := autobackup.CopyCredentials(context.Background(), site)
+	sess := &session.Session{Cluster: c}
+	keys, err := autobackup.CopyCredentials(context.Background(), sess)
 	if err != nil {
 		return err.Error()
 	}
@@ -173,9 +173,9 @@ func TestSchedulePlanAndRefusals(t *testing.T) {
 			t.Errorf("without a schedule: %v", err)
 		}
 		ctx := w.Begin(t.Context(), nil)
-		site := session.Connect(ctx, c, "", w.Dial)
-		defer site.Close()
-		p, err := autobackup.Install().Plan(ctx, site, nil)
+		sess := session.Connect(ctx, c, "", w.Dial)
+		defer sess.Close()
+		p, err := autobackup.Install().Plan(ctx, sess, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -220,7 +220,7 @@ func (t ScheduledRun) takeOrAdopt(ctx context.Context, run *phase.Runner, d sche
 		}
 		if r.Whole {
 			made := snapshot.Result{Path: e.Path, Manifest: e.Manifest}
-			return scheduleNoteOf(made, d, view), made, nil
+			return backupRecordOf(made, d, view), made, nil
 		}
 	}
 	seal, err := backup.SealFor(t.Config.Recipients, "", "")
@@ -229,10 +229,10 @@ func (t ScheduledRun) takeOrAdopt(ctx context.Context, run *phase.Runner, d sche
 	}
 	members := etcd.NewMembers(t.targets(view, cfg), nil)
 	defer members.Close()
-	made, err := snapshot.NewJob(t.master(), members, t.Config.Cluster, t.Version, snapshot.Options{
+	made, err := snapshot.TakeOnMaster(ctx, t.master(), members, t.Config.Cluster, t.Version, snapshot.Options{
 		Directory: t.Config.Directory, Seal: seal, Spare: backupHeadroom, Prefer: view.Self.Name, Sure: turn.Held, Room: t.Room, Scheduled: true,
-	}).Run(ctx, run)
-	return scheduleNoteOf(made, d, view), made, err
+	}, run)
+	return backupRecordOf(made, d, view), made, err
 }
 
 // targets returns the voters as this master reaches them: its own over loopback, the
@@ -252,7 +252,7 @@ func (t ScheduledRun) targets(view schedule.View, cfg *tls.Config) []etcd.Target
 	return targets
 }
 
-func scheduleNoteOf(b snapshot.Result, d schedule.Decision, view schedule.View) schedule.BackupRecord {
+func backupRecordOf(b snapshot.Result, d schedule.Decision, view schedule.View) schedule.BackupRecord {
 	m := b.Manifest
 	return schedule.BackupRecord{ClusterID: view.Cluster, Period: d.Period, Time: m.Time, Took: m.Took, Host: view.Self.Name, Path: b.Path, From: m.From,
 		Revision: m.Snapshot.Revision, Bytes: m.Snapshot.Bytes, SHA256: m.Snapshot.SHA256, Keys: m.Keys != nil}
@@ -264,25 +264,25 @@ func (t ScheduledRun) prune(ctx context.Context, made snapshot.Result) error {
 	return t.pruneStore(ctx, backup.In(t.Config.Directory, t.Config.Cluster), made.Path, func(m backup.Manifest) bool { return m.CASHA256 == made.Manifest.CASHA256 })
 }
 
-// pruneStore applies the retention count to the backups that meant selects. The new
+// pruneStore applies the retention count to the backups for which selected is true. The new
 // backup is verified and always kept. Older ones are checked only by size, so that a run
 // need not read them all.
-func (t ScheduledRun) pruneStore(ctx context.Context, store backup.Store, made string, meant func(backup.Manifest) bool) error {
+func (t ScheduledRun) pruneStore(ctx context.Context, store backup.Store, made string, selected func(backup.Manifest) bool) error {
 	found, err := store.List()
 	if err != nil {
 		return err
 	}
 	var all []backup.Entry
 	for _, e := range found {
-		if meant(e.Manifest) {
+		if selected(e.Manifest) {
 			all = append(all, e)
 		}
 	}
-	fates := backup.Decide(all, t.Config.Cluster, backup.Rule{Keep: t.Config.Keep}, t.Now(), func(e backup.Entry) bool {
+	decisions := backup.Decide(all, t.Config.Cluster, backup.Rule{Keep: t.Config.Keep}, t.Now(), func(e backup.Entry) bool {
 		info, err := os.Stat(filepath.Join(e.Path, backup.SnapshotFile))
 		return err == nil && info.Size() == e.Manifest.Snapshot.Bytes
 	})
-	for _, f := range fates {
+	for _, f := range decisions {
 		if !f.Remove || f.Path == made {
 			continue
 		}
@@ -300,5 +300,5 @@ func LoadScheduledRun(config, version string) (ScheduledRun, error) {
 	return ScheduledRun{Config: c, Version: version, State: templates.BackupStatePath}, err
 }
 
-// ScheduledRunConfig is the path of that configuration.
+// ScheduledRunConfig is the path of a scheduled run's configuration on a master.
 const ScheduledRunConfig = templates.BackupConfigPath

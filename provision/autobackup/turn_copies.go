@@ -193,9 +193,9 @@ func (c *scheduledCopier) toMaster(ctx context.Context, v schedule.Voter, name, 
 		return false, fmt.Errorf("%s: %w", name, err)
 	}
 	there, err := relay.Send(ctx, address, c.cfg, dir, e)
-	var untidy *relay.PruneError
-	if errors.As(err, &untidy) {
-		c.recordPruneError(name, errors.New(untidy.Why))
+	var pruning *relay.PruneError
+	if errors.As(err, &pruning) {
+		c.recordPruneError(name, errors.New(pruning.Why))
 		err = nil
 	}
 	if err != nil {

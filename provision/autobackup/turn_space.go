@@ -51,7 +51,7 @@ func (t ScheduledRun) pruneEarly(ctx context.Context, full *backup.SpaceError) (
 	if len(mine) <= keep || !freesEnough(full, mine[keep:]) {
 		return 0, nil // decided without reading the backups, since every tick gets here
 	}
-	fates := backup.Decide(mine, t.Config.Cluster, backup.Rule{Keep: keep}, t.Now(), func(e backup.Entry) bool {
+	decisions := backup.Decide(mine, t.Config.Cluster, backup.Rule{Keep: keep}, t.Now(), func(e backup.Entry) bool {
 		r, verifying := backup.Verify(ctx, e.Path, backup.Expected{Cluster: t.Config.Cluster, CASHA256: ca})
 		err = errors.Join(err, verifying)
 		return r.Whole
@@ -60,7 +60,7 @@ func (t ScheduledRun) pruneEarly(ctx context.Context, full *backup.SpaceError) (
 		return 0, err
 	}
 	var going []backup.Entry
-	for _, f := range fates {
+	for _, f := range decisions {
 		if f.Remove {
 			going = append(going, f.Entry)
 		}

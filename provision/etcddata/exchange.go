@@ -146,7 +146,8 @@ func (r *Rebuild) Unpack(ih inventory.Host) phase.Phase {
 			return r.HasNewData(ih) || r.Seen[ih.Name].Unpacked == r.Note.Token, nil
 		},
 		Do: func(ctx context.Context) error {
-			return r.runDetached(ctx, ih, "restore-unpack", UnpackScript, r.Source.hostPath(), r.Note.Token, ih.Name, r.Note.Cluster, layout.PeerURL(ih), strconv.FormatInt(r.Note.Bump, 10))
+			return r.runDetached(ctx, ih, "restore-unpack", UnpackScript, r.Source.hostPath(),
+				r.Note.Token, ih.Name, r.Note.Cluster, layout.PeerURL(ih), strconv.FormatInt(r.Note.Bump, 10))
 		},
 		Gate: []phase.Check{r.FactsCheck(ih, "the new data of "+ih.Name, func(f state.RestoreFacts) error {
 			if f.Token != r.Note.Token && f.Unpacked != r.Note.Token {
@@ -169,14 +170,17 @@ func (r *Rebuild) Stop(ih inventory.Host) phase.Phase {
 			m := r.Seen[ih.Name]
 			return r.onNewData(ih) || m.Stopped() == nil && !m.Kubelet, nil
 		},
-		Do: func(ctx context.Context) error {
-			return r.runDetached(ctx, ih, "restore-stop", StopControlPlaneScript, layout.ParkedManifestDir, layout.EtcdArgument(ih), layout.APIArgument(ih))
-		},
+		Do:   func(ctx context.Context) error { return r.stopControlPlane(ctx, ih) },
 		Gate: []phase.Check{r.oldIsStopped(ih)},
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeRun, Name: "kubelet, API server, controller-manager, scheduler, etcd", Text: "stopped, and kept from coming back; pods go on"}}, nil
 		},
 	}
+}
+
+func (r *Rebuild) stopControlPlane(ctx context.Context, ih inventory.Host) error {
+	return r.runDetached(ctx, ih, "restore-stop", StopControlPlaneScript,
+		layout.ParkedManifestDir, layout.EtcdArgument(ih), layout.APIArgument(ih))
 }
 
 // oldIsStopped checks that no component of the old cluster runs on a master.

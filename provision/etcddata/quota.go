@@ -37,7 +37,7 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 			if err := awaitStableSize(ctx, r.Session); err != nil {
 				return err
 			}
-			for _, ih := range LeaderLast(r.Session, Verdict(ctx, r.Kit.Session)) {
+			for _, ih := range LeaderLast(r.Session, Verdict(ctx, r.Session)) {
 				if err := r.defragmentIfUseful(ctx, ih); err != nil {
 					return err
 				}
@@ -59,13 +59,15 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 
 // VerifyWrites runs all checks of the new cluster, including a write.
 func (r *Rebuild) VerifyWrites() phase.Phase {
-	return phase.Phase{Name: "writes", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{gate.QuorumWith(r.Session, r.WantedHealth()), {Name: "no alarm", Run: func(ctx context.Context) error {
+	noAlarm := phase.Check{Name: "no alarm", Run: func(ctx context.Context) error {
 		alarms, err := NoSpaceAlarms(ctx, r.Session)
 		if err == nil && len(alarms) > 0 { // a former member's alarm does not fail the quorum check
 			err = fmt.Errorf("member %s has a %s alarm", alarms[0].Member, alarms[0].Kind)
 		}
 		return err
-	}}}}
+	}}
+	healthy := gate.QuorumWith(r.Session, r.WantedHealth())
+	return phase.Phase{Name: "writes", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{healthy, noAlarm}}
 }
 
 // defragmentIfUseful defragments a member if that is worthwhile. It waits for all members
@@ -78,7 +80,7 @@ func (r *Rebuild) defragmentIfUseful(ctx context.Context, ih inventory.Host) err
 	if err != nil || !WorthDefragmenting(before) && BelowQuota(before) {
 		return err
 	}
-	if m, _ := Verdict(ctx, r.Kit.Session).Find(0, layout.PeerURL(ih)); m.Leader && len(r.Cluster.ControlPlanes()) > 1 {
+	if m, _ := Verdict(ctx, r.Session).Find(0, layout.PeerURL(ih)); m.Leader && len(r.Cluster.ControlPlanes()) > 1 {
 		moving, cancel := context.WithTimeout(ctx, controlplane.MoveLeaderTimeout)
 		defer cancel()
 		if err := r.Etcd.MoveLeader(moving, 0, nil); err != nil {
@@ -127,7 +129,7 @@ func (r *Rebuild) stillFull(ctx context.Context) error {
 			run = "delete unneeded objects (the running API servers accept deletions), then ha-install etcd alarms disarm INVENTORY, then the same command again"
 		}
 		return phase.Final(&quorum.Error{
-			What: "free space", Verdict: Verdict(ctx, r.Kit.Session), Run: run,
+			What: "free space", Verdict: Verdict(ctx, r.Session), Run: run,
 			Reason: fmt.Sprintf("the restored data is too large for the quota: the database of %s still has %s of %s after compaction and defragmentation, and rejects writes", r.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
 		})
 	}

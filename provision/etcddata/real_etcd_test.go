@@ -46,8 +46,8 @@ func TestRoomInRealDatabases(t *testing.T) {
 			}
 			c := clusters.Prod()
 			c.Spec.Hosts = c.ControlPlanes()[:row.voters]
-			site := &session.Session{Cluster: c, Etcd: m}
-			r := &Rebuild{Kit: &node.Kit{Session: site}}
+			sess := &session.Session{Cluster: c, Etcd: m}
+			r := &Rebuild{Kit: &node.Kit{Session: sess}}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 			defer cancel()
 			var run phase.Runner

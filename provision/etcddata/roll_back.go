@@ -34,7 +34,7 @@ systemctl start kubelet.service
 // RollBackMaster restarts a master with its old data, and moves the abandoned new data aside. A
 // master without old data stays stopped: its member would have forgotten its votes.
 func (r *Rebuild) RollBackMaster(ih inventory.Host, n state.RestoreNote, m state.Master) phase.Phase {
-	p := phase.Phase{
+	return phase.Phase{
 		Name: "take-back", Host: ih.Name,
 		Do: func(ctx context.Context) error {
 			h, err := r.Host(ih.Name)
@@ -59,14 +59,13 @@ func (r *Rebuild) RollBackMaster(ih inventory.Host, n state.RestoreNote, m state
 			return []phase.Change{{Kind: phase.ChangeStart, Name: "the control plane", Text: "as it was: what it was stopped for is given up"}}, nil
 		},
 	}
-	return p
 }
 
 // clearMember stops the control plane and moves its etcd data aside, so the old data can
 // return.
 func (r *Rebuild) clearMember(ctx context.Context, ih inventory.Host, h host.Host, m state.Master) error {
 	if m.Stopped() != nil || m.Kubelet {
-		if err := r.runDetached(ctx, ih, "restore-stop", StopControlPlaneScript, layout.ParkedManifestDir, layout.EtcdArgument(ih), layout.APIArgument(ih)); err != nil {
+		if err := r.stopControlPlane(ctx, ih); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,7 @@ const (
 	minFreedBytes = 8 << 20
 )
 
+// WorthDefragmenting reports whether defragmentation would free enough to justify the pause.
 func WorthDefragmenting(s quorum.Status) bool {
 	free := s.DBSize - s.DBInUse
 	return free >= minFreedBytes && (float64(free) >= minFreedRatio*float64(s.DBSize) || s.Fullness() >= quorum.QuotaWarn)

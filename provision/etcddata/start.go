@@ -61,7 +61,8 @@ func (r *Rebuild) StartEtcd(ih inventory.Host) phase.Phase {
 		Do: func(ctx context.Context) error {
 			// The data already lists the peers. Naming them here would let an emptied member rejoin
 			// under its old ID. On bare hosts, kubeadm init rewrites the same manifest.
-			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-etcd", StartEtcdScript, kubeadm.Init{EtcdExisting: !r.Note.NewHosts}, layout.EtcdArgument(ih))
+			config := kubeadm.Init{EtcdExisting: !r.Note.NewHosts}
+			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-etcd", StartEtcdScript, config, layout.EtcdArgument(ih))
 		},
 		Gate:        []phase.Check{gate.EtcdServes(r.Session, ih)},
 		GateTimeout: timing.RestartTimeout,
@@ -110,7 +111,7 @@ func (r *Rebuild) StartControllers(ih inventory.Host) phase.Phase {
 	return r.startComponents("start-controllers", ih, gate.ComponentsRunning(r.Session, ih), "controller-manager", "scheduler")
 }
 
-func (r *Rebuild) startComponents(name string, ih inventory.Host, checks phase.Check, components ...string) phase.Phase {
+func (r *Rebuild) startComponents(name string, ih inventory.Host, running phase.Check, components ...string) phase.Phase {
 	return phase.Phase{
 		Name: name, Host: ih.Name,
 		Done: func(context.Context) (bool, error) {
@@ -122,9 +123,10 @@ func (r *Rebuild) startComponents(name string, ih inventory.Host, checks phase.C
 			return done, nil
 		},
 		Do: func(ctx context.Context) error {
-			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-place", PlaceManifestsScript, kubeadm.Init{EtcdExisting: true}, append([]string{layout.ParkedManifestDir}, components...)...)
+			args := append([]string{layout.ParkedManifestDir}, components...)
+			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-place", PlaceManifestsScript, kubeadm.Init{EtcdExisting: true}, args...)
 		},
-		Gate:        []phase.Check{checks},
+		Gate:        []phase.Check{running},
 		GateTimeout: timing.RestartTimeout,
 		Explain: func(context.Context) ([]phase.Change, error) {
 			var changes []phase.Change

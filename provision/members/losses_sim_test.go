@@ -194,8 +194,8 @@ func TestRemoveOfTheDeadSaysWhatIsLeft(t *testing.T) {
 				}
 				o.Backup = scenario.BackupsIn(w)
 				var told []string
-				if _, err = scenario.PlanBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, site *session.Session) (session.Plan, error) {
-					return members.Replace(o).Plan(ctx, site, func(text string) { told = append(told, text) })
+				if _, err = scenario.PlanBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, sess *session.Session) (session.Plan, error) {
+					return members.Replace(o).Plan(ctx, sess, func(text string) { told = append(told, text) })
 				}); err != nil {
 					t.Fatal(err)
 				}
@@ -228,8 +228,8 @@ func TestPlanOfTwoRemovals(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Backup = scenario.BackupsIn(w)
-		plan, err := scenario.PlanBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, site *session.Session) (session.Plan, error) {
-			return members.Replace(o).Plan(ctx, site, nil)
+		plan, err := scenario.PlanBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, sess *session.Session) (session.Plan, error) {
+			return members.Replace(o).Plan(ctx, sess, nil)
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -22,7 +22,7 @@ import (
 
 const portProbeInterval = 2 * time.Second // interval between rounds of probes
 
-// confirmDead passes once the lost hosts have shown no sign of life for etcd.MinDead. Their
+// confirmDead passes once the lost hosts have shown no sign of life for quorum.MinDead. Their
 // ports must not answer this machine or any cluster host, etcd must not see them, and
 // their Node leases must not be renewed. Hosts are probed in parallel, and any sign of
 // life fails the phase at once.
@@ -56,7 +56,7 @@ func (r *replacement) stillDead(l *lostHost) []phase.Check {
 	}}}
 }
 
-// confirmEtcdDown passes once etcd on a reachable master has stayed down for etcd.MinDead, as
+// confirmEtcdDown passes once etcd on a reachable master has stayed down for quorum.MinDead, as
 // with missing or corrupt data. A member that hangs or recovers does not count as lost.
 func (r *replacement) confirmEtcdDown(l *lostHost) phase.Phase {
 	var since time.Time

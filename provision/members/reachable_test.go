@@ -22,12 +22,12 @@ func TestReplaceSaysThatTheKeyIsNew(t *testing.T) {
 		t.Fatal(err)
 	}
 	changed := &host.HostKeyError{Host: "cp-2", Address: "198.51.100.22:22", Type: "ssh-ed25519", Fingerprint: "SHA256:new", Known: []host.KnownKey{{Type: "ssh-ed25519", Fingerprint: "SHA256:old", Where: "known_hosts:3"}}}
-	site := session.Connect(t.Context(), c, "", func(context.Context, *inventory.Cluster, inventory.Host, string) (host.Host, error) {
+	sess := session.Connect(t.Context(), c, "", func(context.Context, *inventory.Cluster, inventory.Host, string) (host.Host, error) {
 		return nil, changed
 	})
-	defer site.Close()
+	defer sess.Close()
 	var conflict *failure.ConflictError
-	if err := o.requireHosts(site); !errors.As(err, &conflict) || !strings.Contains(err.Error(), "hostKeys of cp-2") || !strings.Contains(err.Error(), "SHA256:new") {
+	if err := o.requireHosts(sess); !errors.As(err, &conflict) || !strings.Contains(err.Error(), "hostKeys of cp-2") || !strings.Contains(err.Error(), "SHA256:new") {
 		t.Errorf("error %v", err)
 	}
 }

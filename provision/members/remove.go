@@ -25,7 +25,7 @@ import (
 // RemoveOptions selects the host to remove and the acceptable disruption.
 type RemoveOptions struct {
 	Host string // must still be in the inventory
-	// DrainTimeout bounds pod eviction; 0 means DefaultDrainTimeout.
+	// DrainTimeout bounds pod eviction; 0 means node.DefaultDrainTimeout.
 	DrainTimeout time.Duration
 	// DeleteUnmanaged allows deleting pods that no controller will recreate.
 	DeleteUnmanaged bool
@@ -157,7 +157,7 @@ func (r *removal) stages() []phase.Stage {
 		phase.One(r.removeMember()),
 		phase.One(r.clean()),
 		phase.One(r.deleteNode()),
-		phase.One(r.pruneCertSANs()),
+		phase.One(pruneCertSANs(r.remaining, r.current.Cluster)),
 		phase.One(r.markRemoved()),
 		phase.One(controlplane.Verify(r.remaining)),
 	)

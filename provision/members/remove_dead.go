@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
@@ -32,7 +33,7 @@ func RemoveDeadTarget(c *inventory.Cluster, dead []string) (*inventory.Cluster, 
 // ready shows, before any change, the fault tolerance without the dead hosts. Removing
 // them never lowers it.
 func (r *replacement) ready() phase.Phase {
-	return phase.Phase{Name: "ready", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{{Name: "the others to hold quorum without " + r.lostNames(), Run: func(ctx context.Context) error {
+	hasQuorum := phase.Check{Name: "the others to hold quorum without " + r.lostNames(), Run: func(ctx context.Context) error {
 		v, err := r.remaining.Etcd.Gate(ctx, quorum.Want{What: "before any change", Learners: quorum.AnyLearners, Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
@@ -42,7 +43,9 @@ func (r *replacement) ready() phase.Phase {
 			phase.Tell(ctx, describeQuorumAfter(r.lostNames(), all[len(all)-1].After))
 		}
 		return nil
-	}}, balancer.Unshared(r.remaining.Session, r.remaining.Cluster.Balancers())}}
+	}}
+	unshared := balancer.Unshared(r.remaining.Session, r.remaining.Cluster.Balancers())
+	return phase.Phase{Name: "ready", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{hasQuorum, unshared}}
 }
 
 // describeQuorumAfter describes quorum after the dead hosts are removed.
@@ -58,11 +61,11 @@ func describeQuorumAfter(names string, after quorum.Numbers) string {
 // this.
 func (r *replacement) reconfigureRemaining() []phase.Stage {
 	before := *r.target.Cluster
-	before.Spec.Hosts = append(before.Spec.Hosts[:len(before.Spec.Hosts):len(before.Spec.Hosts)], r.Lost...)
+	before.Spec.Hosts = slices.Concat(before.Spec.Hosts, r.Lost)
 	return []phase.Stage{
 		phase.One(node.EnsureSecrets(r.remaining)),
 		r.remaining.InTurn(balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.target.Facts), balancer.Configure),
-		phase.One(pruneCertSANsPhase(r.remaining, &before)),
+		phase.One(pruneCertSANs(r.remaining, &before)),
 		phase.One(r.recordEnd()),
 		phase.One(controlplane.Verify(r.remaining)),
 	}

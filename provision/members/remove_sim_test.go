@@ -213,23 +213,23 @@ func TestPlanOfARemovalIsWhatItDoes(t *testing.T) {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := f.World(t, p.State)
 			o := members.RemoveOptions{Host: "cp-1", Force: true, Backup: scenario.BackupsIn(w)}
-			plan, err := scenario.PlanBy(t.Context(), t, w, scenario.WithoutCA(c), dirs[0], func(ctx context.Context, site *session.Session) (session.Plan, error) {
-				return members.Remove(o).Plan(ctx, site, nil)
+			plan, err := scenario.PlanBy(t.Context(), t, w, scenario.WithoutCA(c), dirs[0], func(ctx context.Context, sess *session.Session) (session.Plan, error) {
+				return members.Remove(o).Plan(ctx, sess, nil)
 			})
 			if err != nil {
 				t.Fatalf("%s: %v", p.Story, err)
 			}
 			w.MayLeave = []string{"cp-1"}
 			ctx := w.Begin(t.Context(), nil)
-			site := session.Connect(ctx, scenario.WithoutCA(c), dirs[0], w.Dial)
-			defer site.Close()
+			sess := session.Connect(ctx, scenario.WithoutCA(c), dirs[0], w.Dial)
+			defer sess.Close()
 			var changed []string
 			run := &phase.Runner{Events: func(e phase.Event) {
 				if e.Kind == phase.Finished {
 					changed = append(changed, phase.Phase{Name: e.Phase, Host: e.Host}.ID())
 				}
 			}}
-			if err := members.Remove(o).Run(ctx, site, &plan, run); err != nil {
+			if err := members.Remove(o).Run(ctx, sess, &plan, run); err != nil {
 				t.Fatalf("%s: %v", p.Story, err)
 			}
 			scenario.CompareWith(t, p.Story, plan, changed)

@@ -135,7 +135,8 @@ func (r *removal) removeMember() phase.Phase {
 			if err != nil {
 				return err
 			}
-			if err := kubehost.RunStep(ctx, h, controlplane.StepGracefulShutdown, phase.Sayer(ctx), "sh", "-c", controlplane.GracefulShutdownScript, "sh", "--advertise-address="+r.leaving.IP().String()); err != nil {
+			argv := []string{"sh", "-c", controlplane.GracefulShutdownScript, "sh", "--advertise-address=" + r.leaving.IP().String()}
+			if err := kubehost.RunStep(ctx, h, controlplane.StepGracefulShutdown, phase.Sayer(ctx), argv...); err != nil {
 				return err
 			}
 			if _, err := gate.Allow(ctx, r.current.Session, r.operation(), etcd.PreGateBudget); err != nil {
@@ -169,17 +170,11 @@ func (r *removal) deleteNode() phase.Phase {
 	return node.Delete(r.remaining, r.Host, func() bool { return r.node })
 }
 
-// pruneCertSANs removes the host's names from kubeadm's ConfigMap, so future certificates
-// omit them.
-func (r *removal) pruneCertSANs() phase.Phase {
-	return pruneCertSANsPhase(r.remaining, r.current.Cluster)
-}
-
-// pruneCertSANsPhase returns a phase that removes from kubeadm's ConfigMap the SANs that before
-// has and a's inventory lacks.
-func pruneCertSANsPhase(a *node.Kit, before *inventory.Cluster) phase.Phase {
+// pruneCertSANs removes from kubeadm's ConfigMap the SANs that only before has, so that
+// future certificates omit the removed hosts.
+func pruneCertSANs(remaining *node.Kit, before *inventory.Cluster) phase.Phase {
 	wanted := func(ctx context.Context) (*kube.Client, *corev1.ConfigMap, bool, error) {
-		client, err := a.AnyAPI(ctx)
+		client, err := remaining.AnyAPI(ctx)
 		if err != nil {
 			return nil, nil, false, err
 		}
@@ -187,7 +182,7 @@ func pruneCertSANsPhase(a *node.Kit, before *inventory.Cluster) phase.Phase {
 		if err != nil {
 			return nil, nil, false, err
 		}
-		gone, err := removedSANs(before, a.Cluster)
+		gone, err := removedSANs(before, remaining.Cluster)
 		if err != nil {
 			return nil, nil, false, err
 		}

@@ -34,7 +34,7 @@ type ReplaceOptions struct {
 	Backup snapshot.Options
 }
 
-// ReplaceTarget finds the lost masters and returns the desired cluster. Connect the Site
+// ReplaceTarget finds the lost masters and returns the desired cluster. Connect the session
 // for Replace to that cluster. with names the replacements and defaults to lost. A lost
 // host that does not return is left out, and only probed to confirm that it is dead.
 func ReplaceTarget(c *inventory.Cluster, lost, with []string) (*inventory.Cluster, ReplaceOptions, error) {
@@ -114,15 +114,21 @@ type replacement struct {
 // Replace replaces permanently lost masters: dead from every vantage point, reinstalled,
 // or without their data. It removes all lost members by ID, one at a time under the gate,
 // before adding any: etcd rejects additions while a voter is down. It refuses if a dead
-// master responds or there is no quorum. s must reach all hosts of ReplaceTarget or
+// master responds or there is no quorum. The session must reach all hosts of ReplaceTarget or
 // RemoveDeadTarget. It resumes an interrupted run.
 func Replace(o ReplaceOptions) session.Workflow {
 	return session.Workflow{Verb: o.verb(), Open: func(_ context.Context, s *session.Session) (session.Job, error) {
-		r, err := newReplacement(s, o)
-		if err != nil {
-			return session.Job{}, err
+		r := &replacement{ReplaceOptions: o, target: &node.Kit{Session: s}}
+		for _, ih := range o.Lost {
+			r.lost = append(r.lost, &lostHost{Host: ih, sameName: o.reusesName(ih.Name)})
 		}
-		return session.Job{Begin: r.begin, Stages: r.removalStages, Then: r.afterRemoval, Preview: r.previewAfterRemoval, Inputs: r.target.PlanInputs}, nil
+		return session.Job{
+			Begin:   r.begin,
+			Stages:  r.removalStages,
+			Then:    r.afterRemoval,
+			Preview: r.previewAfterRemoval,
+			Inputs:  func() (map[string]any, error) { return r.target.PlanInputs() }, // begin replaces target
+		}, o.requireHosts(s)
 	}}
 }
 
@@ -143,29 +149,21 @@ func (o ReplaceOptions) requireHosts(s *session.Session) error {
 	return requireSurvivors(s, o.Lost, o.With)
 }
 
-// newReplacement opens the bundle only if a host is to join.
-func newReplacement(s *session.Session, o ReplaceOptions) (r *replacement, err error) {
-	if err := o.requireHosts(s); err != nil {
-		return nil, err
+// surveyTarget probes the hosts of the desired cluster. It opens the bundle only if a host
+// is to join.
+func (r *replacement) surveyTarget(ctx context.Context) (err error) {
+	if len(r.With) == 0 { // nothing is installed, so mixed versions do not matter
+		return r.target.Survey(ctx)
 	}
-	r = &replacement{ReplaceOptions: o, target: &node.Kit{Session: s}}
-	for _, ih := range o.Lost {
-		r.lost = append(r.lost, &lostHost{Host: ih, sameName: o.reusesName(ih.Name)})
+	if r.target, err = node.Open(r.target.Session); err != nil {
+		return err
 	}
-	if len(o.With) > 0 {
-		r.target, err = node.Open(s)
-	}
-	return r, err
+	return r.target.FindStartingPoint(ctx)
 }
 
 // begin probes the remaining hosts and refuses if a host is not lost.
-func (r *replacement) begin(ctx context.Context) (err error) {
-	if len(r.With) > 0 {
-		err = r.target.FindStartingPoint(ctx)
-	} else { // nothing is installed, so mixed versions do not matter
-		err = r.target.Survey(ctx)
-	}
-	if err != nil {
+func (r *replacement) begin(ctx context.Context) error {
+	if err := r.surveyTarget(ctx); err != nil {
 		return err
 	}
 	r.remaining = remainingHosts(r.target, inventory.HostNames(r.Lost), r.Lost...)
@@ -232,12 +230,12 @@ func (r *replacement) probeLost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	noted, err := client.Noted(ctx, NoteReplacing)
+	noted, err := client.Noted(ctx, noteReplacing)
 	if err != nil {
 		return err
 	}
 	r.resumed, r.noted = r.parseNote(noted)
-	r.ended = strings.HasSuffix(noted, NoteEnded)
+	r.ended = strings.HasSuffix(noted, noteEnded)
 	for _, l := range r.lost {
 		if m, ok := v.Find(0, layout.PeerURL(l.Host)); ok && m.Role != quorum.NoRole {
 			l.member = m
@@ -297,18 +295,21 @@ func (r *replacement) removalStages() []phase.Stage {
 			sick = append(sick, l)
 		}
 	}
-	stages := []phase.Stage{phase.One(node.Preflight(r.target))}
+	ready := node.Preflight(r.target)
 	if len(r.With) == 0 {
-		stages = []phase.Stage{phase.One(r.ready())}
+		ready = r.ready()
 	}
 	proofs := phase.InParallel(sick, r.confirmEtcdDown) // in parallel: each takes two minutes
 	if len(dead) > 0 {
 		proofs.Phases = append(proofs.Phases, r.confirmDead(dead))
 	}
-	return append(stages, proofs,
+	return []phase.Stage{
+		phase.One(ready),
+		proofs,
 		phase.One(r.snapshot()),
 		phase.One(r.recordStart()),
 		phase.InSequence(back, r.fence),
 		phase.InSequence(r.lost, r.removeLost),
-		phase.InSequence(r.lost, r.deleteNode))
+		phase.InSequence(r.lost, r.deleteNode),
+	}
 }

@@ -263,8 +263,8 @@ func TestPlanOfAReplacement(t *testing.T) {
 		}
 		o.Backup = scenario.BackupsIn(w)
 		var told []string
-		plan, err := scenario.PlanBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, site *session.Session) (session.Plan, error) {
-			return members.Replace(o).Plan(ctx, site, func(text string) { told = append(told, text) })
+		plan, err := scenario.PlanBy(t.Context(), t, w, target, dirs[0], func(ctx context.Context, sess *session.Session) (session.Plan, error) {
+			return members.Replace(o).Plan(ctx, sess, func(text string) { told = append(told, text) })
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -342,17 +342,17 @@ func TestReplaceEndedBeforeItsFence(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer end()
 		ctx = w.Begin(ctx, nil)
-		site := session.Connect(ctx, target, dirs[0], w.Dial)
+		sess := session.Connect(ctx, target, dirs[0], w.Dial)
 		o.Backup = scenario.BackupsIn(w)
 		run := phase.Runner{Events: func(e phase.Event) {
 			if e.Kind == phase.Started && e.Phase == "fence" {
 				end()
 			}
 		}}
-		if err := members.Replace(o).Run(ctx, site, nil, &run); err == nil {
+		if err := members.Replace(o).Run(ctx, sess, nil, &run); err == nil {
 			t.Error("it was not ended")
 		}
-		site.Close()
+		sess.Close()
 		tally, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", nil)
 		if err != nil || scenario.Joined(w, c) != "" {
 			t.Errorf("the second run: changed %d, error %v, %s, noted %q", tally.Changed, err, scenario.Joined(w, c), noted(w))

@@ -20,12 +20,12 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// NoteReplacing is the key that records the last replacement, such as "cp-2 with cp-4".
-// NoteEnded is appended when it finishes. It tells a resumed run that state on the new
+// noteReplacing is the key that records the last replacement, such as "cp-2 with cp-4".
+// noteEnded is appended when it finishes. It tells a resumed run that state on the new
 // host comes from the join, not from a master that was never lost.
 const (
-	NoteReplacing = "replacing"
-	NoteEnded     = ", ended"
+	noteReplacing = "replacing"
+	noteEnded     = ", ended"
 	noteMember    = ", member "
 )
 
@@ -36,7 +36,7 @@ func (o ReplaceOptions) note() string {
 
 // parseNote reports whether a note describes this replacement, and returns its member IDs.
 func (o ReplaceOptions) parseNote(noted string) (bool, map[string]quorum.MemberID) {
-	noted = strings.TrimSuffix(noted, NoteEnded)
+	noted = strings.TrimSuffix(noted, noteEnded)
 	whose, ids, _ := strings.Cut(noted, noteMember)
 	members := map[string]quorum.MemberID{}
 	for i, id := range strings.Fields(ids) {
@@ -92,10 +92,10 @@ func (r *replacement) recordEnd() phase.Phase {
 		if err != nil {
 			return false, err
 		}
-		noted, err := client.Noted(ctx, NoteReplacing)
+		noted, err := client.Noted(ctx, noteReplacing)
 		begun, _ := r.parseNote(noted)
-		return !begun || strings.HasSuffix(noted, NoteEnded), err
-	}, func() string { return r.note() + NoteEnded })
+		return !begun || strings.HasSuffix(noted, noteEnded), err
+	}, func() string { return r.note() + noteEnded })
 	write := p.Do
 	p.Do = func(ctx context.Context) error {
 		if err := write(ctx); err != nil {
@@ -119,7 +119,7 @@ func (r *replacement) notePhase(name string, done func(context.Context) (bool, e
 			if err != nil {
 				return err
 			}
-			return client.Note(ctx, NoteReplacing, text())
+			return client.Note(ctx, noteReplacing, text())
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeObject, Name: "ConfigMap kube-system/ha-install", Text: "notes what is under way"}}, nil
@@ -130,18 +130,18 @@ func (r *replacement) notePhase(name string, done func(context.Context) (bool, e
 // fence cleans a master that returned without its etcd data, before its member is removed.
 // Otherwise etcd could start there as an empty member under the old ID.
 func (r *replacement) fence(l *lostHost) phase.Phase {
-	reset, balancer := node.Reset(r.target, l.Host), balancer.Reset(r.target, l.Host)
+	resetNode, resetBalancer := node.Reset(r.target, l.Host), balancer.Reset(r.target, l.Host)
 	return phase.Phase{
 		Name: "fence", Host: l.Name,
 		Done:  func(context.Context) (bool, error) { return l.fenced, nil },
 		Needs: []phase.Check{r.removalAllowed(l)},
 		Do: func(ctx context.Context) error {
 			if r.target.Cluster.Balances(l.Host) {
-				if err := balancer.Do(ctx); err != nil {
+				if err := resetBalancer.Do(ctx); err != nil {
 					return err
 				}
 			}
-			if err := reset.Do(ctx); err != nil {
+			if err := resetNode.Do(ctx); err != nil {
 				return err
 			}
 			return node.Unmark(r.target, l.Host).Do(ctx) // the marker goes last, so an interrupted run repeats everything
@@ -190,9 +190,9 @@ func (r *replacement) removalAllowed(l *lostHost) phase.Check {
 // removeLost removes a lost etcd member by ID.
 func (r *replacement) removeLost(l *lostHost) phase.Phase {
 	title := "without " + l.Name
-	checks := gate.QuorumWhileJoining(r.remaining.Session, title)
+	hasQuorum := gate.QuorumWhileJoining(r.remaining.Session, title)
 	if l != r.lost[len(r.lost)-1] { // other lost members are still listed
-		checks = gate.QuorumWith(r.remaining.Session, quorum.Want{What: title, Learners: quorum.AnyLearners})
+		hasQuorum = gate.QuorumWith(r.remaining.Session, quorum.Want{What: title, Learners: quorum.AnyLearners})
 	}
 	return phase.Phase{
 		Name: "remove-member", Host: l.Name,
@@ -211,7 +211,7 @@ func (r *replacement) removeLost(l *lostHost) phase.Phase {
 			gate.ReportVerdict(ctx, v, op.String(), &d)
 			return nil
 		},
-		Gate:        []phase.Check{checks},
+		Gate:        []phase.Check{hasQuorum},
 		GateTimeout: timing.RestartTimeout,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			ops := r.operations()

@@ -41,8 +41,8 @@ func (r backends) dropLostBackends(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return false, err
 			}
-			owed, err := hostfiles.Pending(ctx, h, "balancer", files)
-			return len(owed) == 0, err
+			pending, err := hostfiles.Pending(ctx, h, "balancer", files)
+			return len(pending) == 0, err
 		},
 		Do: func(ctx context.Context) error {
 			h, files, err := r.reducedFiles(ctx, ih)

@@ -50,9 +50,9 @@ func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 						}
 					}
 					planned := ""
-					site := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], dial)
-					_, way, err := recovery.Plan(t.Context(), site, recovery.Options{Backup: store}, func(text string) { planned = text })
-					site.Close()
+					sess := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], dial)
+					_, way, err := recovery.Plan(t.Context(), sess, recovery.Options{Backup: store}, func(text string) { planned = text })
+					sess.Close()
 					if err != nil || way != recovery.WayFinish || !strings.Contains(planned, "resume the interrupted run without cp-3") || strings.Contains(planned, "wanted") {
 						t.Errorf("the plan: way %q, error %v\n%s", way, err, planned)
 					}

@@ -33,14 +33,14 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 		if err := rc.requireBalancers(); err != nil {
 			return err
 		}
-		a, err := node.Open(rc.Session)
+		k, err := node.Open(rc.Session)
 		if err != nil {
 			return err
 		}
-		if err := a.FindStartingPoint(ctx); err != nil {
+		if err := k.FindStartingPoint(ctx); err != nil {
 			return err
 		}
-		if err := run.Run(ctx, apply.Stages(a, apply.Hooks{})); err != nil {
+		if err := run.Run(ctx, apply.Stages(k, apply.Hooks{})); err != nil {
 			return err
 		}
 	}

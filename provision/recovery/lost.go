@@ -92,7 +92,7 @@ func (rc *recovery) checkApproved() error {
 // case those return, even while this run is interrupted. Then they stop the old members on
 // excluded hosts.
 func (rc *recovery) fenceOldCluster(r *restore.InPlace) []phase.Stage {
-	gate := phase.Check{Name: "confirmation that quorum is lost and the lost hosts are offline", Run: func(ctx context.Context) error {
+	stillLost := phase.Check{Name: "confirmation that quorum is lost and the lost hosts are offline", Run: func(ctx context.Context) error {
 		if v := rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true}); !r.Resumed && v.State.HasQuorum() {
 			return phase.Final(refuseRebuild())
 		}
@@ -109,9 +109,10 @@ func (rc *recovery) fenceOldCluster(r *restore.InPlace) []phase.Stage {
 		}
 	}
 	restored := backends{r.Kit, rc.fullInventory}
+	balancers := restored.balancersToUpdate()
 	return []phase.Stage{
-		phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{gate, balancer.Unshared(r.Session, restored.balancersToUpdate())}}),
-		phase.InSequence(restored.balancersToUpdate(), restored.dropLostBackends),
+		phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{stillLost, balancer.Unshared(r.Session, balancers)}}),
+		phase.InSequence(balancers, restored.dropLostBackends),
 		phase.InParallel(fenced, func(ih inventory.Host) phase.Phase { return rc.fence(out, ih) }),
 	}
 }
@@ -152,13 +153,19 @@ func (rc *recovery) fenceExcluded(*restore.InPlace) []phase.Stage {
 		return nil
 	}
 	out := &etcddata.Rebuild{Kit: rc.Kit, Seen: rc.seen, Note: *rc.note}
-	return []phase.Stage{phase.One(phase.Phase{Name: "others", Gate: []phase.Check{rc.quorumWithout(here)}}), phase.InParallel(here, func(ih inventory.Host) phase.Phase {
+	stop := func(ih inventory.Host) phase.Phase {
 		p := out.Stop(ih)
 		p.Name = "fence"
 		return p
-	}), phase.InParallel(here, func(ih inventory.Host) phase.Phase {
+	}
+	dropNote := func(ih inventory.Host) phase.Phase {
 		return rc.dropNote(ih, false, "it has no part in what goes on, and is to be replaced")
-	})}
+	}
+	return []phase.Stage{
+		phase.One(phase.Phase{Name: "others", Gate: []phase.Check{rc.quorumWithout(here)}}),
+		phase.InParallel(here, stop),
+		phase.InParallel(here, dropNote),
+	}
 }
 
 // quorumWithout requires quorum without the given hosts. A member whose data was deleted keeps

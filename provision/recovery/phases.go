@@ -54,14 +54,14 @@ func (rc *recovery) noSurvivorAdvice() string {
 // restartUnresponsive restarts the kubelet on masters that have data but whose etcd does not answer. For
 // a rebuild, etcd only needs to run: takeOfflineSnapshots can snapshot it without quorum.
 func (rc *recovery) restartUnresponsive() []phase.Stage {
-	asleep := rc.unresponsive()
+	silent := rc.unresponsive()
 	if rc.way == WaySurvivor {
-		asleep = slices.DeleteFunc(asleep, func(ih inventory.Host) bool { return rc.seen[ih.Name].Runs["etcd"] })
+		silent = slices.DeleteFunc(silent, func(ih inventory.Host) bool { return rc.seen[ih.Name].Runs["etcd"] })
 	}
-	if len(asleep) == 0 {
+	if len(silent) == 0 {
 		return nil
 	}
-	return []phase.Stage{phase.InParallel(asleep, func(ih inventory.Host) phase.Phase {
+	return []phase.Stage{phase.InParallel(silent, func(ih inventory.Host) phase.Phase {
 		return phase.Phase{
 			Name: "wake", Host: ih.Name,
 			Do: func(ctx context.Context) error {
@@ -71,7 +71,7 @@ func (rc *recovery) restartUnresponsive() []phase.Stage {
 				}
 				commands := [][]string{{"systemctl", "restart", "kubelet.service"}}
 				if rc.way == WayBringBack { // delete the offline snapshot of an interrupted run
-					commands = append(commands, []string{"rm", "-rf", OfflineDir})
+					commands = append(commands, []string{"rm", "-rf", offlineDir})
 				}
 				if err := system.RunAll(ctx, h, commands...); err != nil {
 					return err
@@ -99,9 +99,9 @@ func (rc *recovery) bringBack() []phase.Stage {
 }
 
 // awaitQuorum waits for the started members to reach quorum.
-func (rc *recovery) awaitQuorum() []phase.Stage {
-	checks := gate.QuorumWith(rc.Session, quorum.Want{What: "brought back", NoSpace: true})
-	return []phase.Stage{phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{checks}, GateTimeout: timing.RestartTimeout})}
+func (rc *recovery) awaitQuorum(what string) []phase.Stage {
+	check := gate.QuorumWith(rc.Session, quorum.Want{What: what, NoSpace: true})
+	return []phase.Stage{phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{check}, GateTimeout: timing.RestartTimeout})}
 }
 
 // resetReturned resets masters that returned with data of the old cluster, and moves that data
@@ -146,7 +146,7 @@ func (rc *recovery) preview(ctx context.Context) ([]phase.Stage, error) {
 	var stages []phase.Stage
 	switch rc.way {
 	case WayBringBack:
-		stages = append(rc.bringBack(), rc.awaitQuorum()...)
+		stages = append(rc.bringBack(), rc.awaitQuorum("brought back")...)
 	case WayClean:
 		stages = rc.resetReturned()
 	case WaySurvivor, WayBackup, WayFinish:
@@ -159,7 +159,12 @@ func (rc *recovery) preview(ctx context.Context) ([]phase.Stage, error) {
 		}
 		if rc.way == WaySurvivor {
 			var path string
-			stages = slices.Concat(rc.restartUnresponsive(), rc.takeOfflineSnapshots(), []phase.Stage{phase.One(rc.snapshotSurvivor(&path))}, rc.removeOfflineSnapshots())
+			stages = slices.Concat(
+				rc.restartUnresponsive(),
+				rc.takeOfflineSnapshots(),
+				[]phase.Stage{phase.One(rc.snapshotSurvivor(&path))},
+				rc.removeOfflineSnapshots(),
+			)
 		}
 		stages = append(stages, r.Stages()...)
 	}

@@ -192,40 +192,14 @@ func (rc *recovery) participates(ih inventory.Host) bool {
 
 // execute carries out the chosen way, until every reachable master votes.
 func (rc *recovery) execute(ctx context.Context, run *phase.Runner) error {
-	if err := run.Run(ctx, []phase.Stage{phase.One(phase.Announce("look", rc.summary(), rc.summaryData()))}); err != nil {
+	if err := rc.announce(ctx, run, "look"); err != nil {
 		return err
 	}
 	if err := rc.checkApproved(); err != nil {
 		return err
 	}
-	wake := rc.restartUnresponsive()
-	if rc.way == WaySurvivor && len(wake) > 0 {
-		if err := run.Run(ctx, wake); err != nil {
-			return err
-		}
-		if err := rc.reassess(ctx, run); err != nil {
-			return err
-		}
-	}
-	switch {
-	case rc.way == WayBringBack:
-		if err := run.Run(ctx, rc.bringBack()); err != nil {
-			return err
-		}
-		if err := run.Run(ctx, rc.awaitQuorum()); err != nil {
-			return fmt.Errorf("%w\nthe started members did not reach quorum; --way survivor rebuilds the cluster from the most advanced one", err)
-		}
-		rc.Way = WayNone
-		if err := rc.reassess(ctx, run); err != nil {
-			return err
-		}
-	case rc.way == WaySurvivor && len(rc.unresponsive()) > 0:
-		if err := run.Run(ctx, rc.takeOfflineSnapshots()); err != nil {
-			return err
-		}
-		if err := rc.reassess(ctx, run); err != nil {
-			return err
-		}
+	if err := rc.startMembers(ctx, run); err != nil {
+		return err
 	}
 	switch rc.way {
 	case WaySurvivor, WayBackup, WayFinish:
@@ -237,12 +211,47 @@ func (rc *recovery) execute(ctx context.Context, run *phase.Runner) error {
 			return err
 		}
 	}
-	if given := rc.abandonIfQuorate(); len(given) > 0 {
-		if err := run.Run(ctx, given); err != nil {
+	if rollBack := rc.abandonIfQuorate(); len(rollBack) > 0 {
+		if err := run.Run(ctx, rollBack); err != nil {
 			return err
 		}
 	}
 	return rc.joinBareMasters(ctx, run)
+}
+
+// startMembers starts the members that are stopped, and reads the data of those that stay
+// silent. Either may change the way.
+func (rc *recovery) startMembers(ctx context.Context, run *phase.Runner) error {
+	if restart := rc.restartUnresponsive(); rc.way == WaySurvivor && len(restart) > 0 {
+		if err := run.Run(ctx, restart); err != nil {
+			return err
+		}
+		if err := rc.reassess(ctx, run); err != nil {
+			return err
+		}
+	}
+	switch {
+	case rc.way == WayBringBack:
+		if err := run.Run(ctx, rc.bringBack()); err != nil {
+			return err
+		}
+		if err := run.Run(ctx, rc.awaitQuorum("brought back")); err != nil {
+			return fmt.Errorf("%w\nthe started members did not reach quorum; --way survivor rebuilds the cluster from the most advanced one", err)
+		}
+		rc.Way = WayNone
+		return rc.reassess(ctx, run)
+	case rc.way == WaySurvivor && len(rc.unresponsive()) > 0:
+		if err := run.Run(ctx, rc.takeOfflineSnapshots()); err != nil {
+			return err
+		}
+		return rc.reassess(ctx, run)
+	}
+	return nil
+}
+
+// announce reports the summary as a phase with the given name.
+func (rc *recovery) announce(ctx context.Context, run *phase.Runner, name string) error {
+	return run.Run(ctx, []phase.Stage{phase.One(phase.Announce(name, rc.summary(), rc.summaryData()))})
 }
 
 // reassess chooses the way again after members were started: they may now report a
@@ -251,7 +260,7 @@ func (rc *recovery) reassess(ctx context.Context, run *phase.Runner) error {
 	if err := rc.assess(ctx); err != nil {
 		return err
 	}
-	if err := run.Run(ctx, []phase.Stage{phase.One(phase.Announce("look-again", rc.summary(), rc.summaryData()))}); err != nil {
+	if err := rc.announce(ctx, run, "look-again"); err != nil {
 		return err
 	}
 	if rc.way.rebuilds() {

@@ -7,15 +7,12 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcddata"
-	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
-	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // oldClusterHasQuorum reports whether the cluster from before the interrupted run has quorum, so its
@@ -68,7 +65,7 @@ func (rc *recovery) abandonIfQuorate() []phase.Stage {
 	if len(stages) == 0 {
 		return nil
 	}
-	return append(stages, phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{gate.QuorumWith(rc.Session, quorum.Want{What: "after the rollback", NoSpace: true})}, GateTimeout: timing.RestartTimeout}))
+	return append(stages, rc.awaitQuorum("after the rollback")...)
 }
 
 // rollBack rolls back the masters of an abandoned restore and, with all, of an interrupted
@@ -95,19 +92,26 @@ func (rc *recovery) rollBack(all bool) []phase.Stage {
 	if all && rc.note.Verb == "recover" { // a restore excludes no master from the balancers
 		balancers = rc.Cluster.Balancers()
 	}
-	out := &etcddata.Rebuild{Kit: rc.Kit}
-	return []phase.Stage{phase.InSequence(balancers, func(ih inventory.Host) phase.Phase {
-		p := backends{rc.Kit, rc.fullInventory}.dropLostBackends(ih)
-		p.Name = "let-in"
-		p.Explain = func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeReload, Name: "haproxy", Text: "sends clients to all masters that are here again"}}, nil
-		}
-		return p
-	}), phase.InParallel(noted, func(ih inventory.Host) phase.Phase {
+	abandon := func(ih inventory.Host) phase.Phase {
 		return rc.dropNote(ih, true, "what was begun is given up: it has started nothing new")
-	}), phase.InParallel(back, func(ih inventory.Host) phase.Phase {
-		return out.RollBackMaster(ih, *rc.abandonedNote(ih.Name, all), rc.seen[ih.Name])
-	})}
+	}
+	restart := func(ih inventory.Host) phase.Phase {
+		rebuild := &etcddata.Rebuild{Kit: rc.Kit}
+		return rebuild.RollBackMaster(ih, *rc.abandonedNote(ih.Name, all), rc.seen[ih.Name])
+	}
+	return []phase.Stage{
+		phase.InSequence(balancers, rc.readmitBackends),
+		phase.InParallel(noted, abandon),
+		phase.InParallel(back, restart),
+	}
+}
+
+// readmitBackends makes a balancer send clients to all reachable masters again.
+func (rc *recovery) readmitBackends(ih inventory.Host) phase.Phase {
+	p := backends{rc.Kit, rc.fullInventory}.dropLostBackends(ih)
+	p.Name = "let-in"
+	p.Explain = phase.Explains(phase.Change{Kind: phase.ChangeReload, Name: "haproxy", Text: "sends clients to all masters that are here again"})
+	return p
 }
 
 // dropNote withdraws a master from the restore in its note. forAll marks the restore

@@ -31,10 +31,10 @@ func (rc *recovery) lastNote() *state.RestoreNote {
 // gather collects the facts about each master.
 func (rc *recovery) gather() recoverFacts {
 	answers, listed := map[string]*quorum.Status{}, map[string]bool{}
-	anew := rc.note != nil && rc.note.Done
+	rebuilt := rc.note != nil && rc.note.Done
 	// After a rebuild only the new cluster counts: old members may have their own quorum.
-	f := recoverFacts{quorum: rc.verdict.State.HasQuorum() && (!anew || rc.verdict.ClusterID == rc.note.After)}
-	f.full = rc.full && (!anew || rc.verdict.ClusterID == rc.note.After)
+	f := recoverFacts{quorum: rc.verdict.State.HasQuorum() && (!rebuilt || rc.verdict.ClusterID == rc.note.After)}
+	f.full = rc.full && (!rebuilt || rc.verdict.ClusterID == rc.note.After)
 	for _, m := range rc.verdict.Members {
 		if m.Inputs == nil || m.Inputs.Last == nil {
 			continue
@@ -43,7 +43,7 @@ func (rc *recovery) gather() recoverFacts {
 		if m.Host != "" {
 			answers[m.Host] = s
 		}
-		if anew && s.ClusterID == rc.note.After {
+		if rebuilt && s.ClusterID == rc.note.After {
 			for _, l := range m.Inputs.Local {
 				for _, url := range l.PeerURLs {
 					listed[url] = true
@@ -59,8 +59,8 @@ func (rc *recovery) gather() recoverFacts {
 		if here {
 			s.bare = !m.Marker.Established && !m.Data
 			s.missingFile, s.data = m.MissingFile, m.Data
-			of := anew && status != nil && status.ClusterID != rc.note.After
-			s.returned = anew && m.Data && (of || len(listed) > 0 && !listed[layout.PeerURL(ih)])
+			ofOldCluster := rebuilt && status != nil && status.ClusterID != rc.note.After
+			s.returned = rebuilt && m.Data && (ofOldCluster || len(listed) > 0 && !listed[layout.PeerURL(ih)])
 		}
 		if status != nil {
 			s.answers, s.revision, s.cluster = true, status.Revision, status.ClusterID
@@ -90,7 +90,7 @@ func (rc *recovery) assessInterrupted(f *recoverFacts) {
 	f.snapshot = rc.note.From
 	forgot, served := rc.note.LostNewData(rc.fullInventory, rc.seen)
 	var gone, stuck []string
-	serves, begun := f.quorum || f.full, false
+	serves, swapped := f.quorum || f.full, false
 	for _, ih := range rc.fullInventory.ControlPlanes() {
 		m, here := rc.seen[ih.Name]
 		switch {
@@ -102,7 +102,7 @@ func (rc *recovery) assessInterrupted(f *recoverFacts) {
 			gone = append(gone, ih.Name)
 		default:
 			serves = serves && m.CheckRestored(rc.note.Token) == nil
-			begun = begun || rc.note.CreatedDataOn(m)
+			swapped = swapped || rc.note.CreatedDataOn(m)
 		}
 	}
 	if served && !serves && !f.quorum {
@@ -113,7 +113,7 @@ func (rc *recovery) assessInterrupted(f *recoverFacts) {
 		f.excluded = gone
 	}
 	f.canRollBack = !served && !rc.newMemberStarted()
-	f.preferRollBack = f.canRollBack && (!begun || len(gone) > 0)
+	f.preferRollBack = f.canRollBack && (!swapped || len(gone) > 0)
 }
 
 // isFull reports whether etcd has quorum but rejects writes because a database is at its

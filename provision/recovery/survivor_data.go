@@ -31,10 +31,10 @@ import (
 // isolated single-member cluster.
 
 const (
-	// OfflineDir holds the copy and its snapshot, on the same disk as the data.
-	OfflineDir          = kubehost.EtcdDir + "/survivor"
-	offlineSnapshotFile = OfflineDir + "/snapshot.db"
-	offlineStatusFile   = OfflineDir + "/status.json"
+	// offlineDir holds the copy and its snapshot, on the same disk as the data.
+	offlineDir          = kubehost.EtcdDir + "/survivor"
+	offlineSnapshotFile = offlineDir + "/snapshot.db"
+	offlineStatusFile   = offlineDir + "/status.json"
 )
 
 // OfflineSnapshotScript snapshots a copy of a host's etcd data, and only reads the original. It
@@ -124,7 +124,7 @@ type offlineSnapshot struct {
 }
 
 // parseOfflineStatus parses the copy's `etcdctl endpoint status`.
-func parseOfflineStatus(host string, text []byte) (offlineSnapshot, error) {
+func parseOfflineStatus(name string, text []byte) (offlineSnapshot, error) {
 	var all []struct {
 		Status struct {
 			Header struct {
@@ -142,7 +142,7 @@ func parseOfflineStatus(host string, text []byte) (offlineSnapshot, error) {
 		return offlineSnapshot{}, fmt.Errorf("%s: found no revision: %.200s", offlineStatusFile, text)
 	}
 	s := all[0].Status
-	return offlineSnapshot{host: host, revision: s.Header.Revision, cluster: quorum.MemberID(s.Header.Cluster), member: quorum.MemberID(s.Header.Member), version: s.Version}, nil
+	return offlineSnapshot{host: name, revision: s.Header.Revision, cluster: quorum.MemberID(s.Header.Cluster), member: quorum.MemberID(s.Header.Member), version: s.Version}, nil
 }
 
 // unresponsive returns the masters that have data but whose etcd does not answer.
@@ -192,7 +192,8 @@ func (rc *recovery) takeOfflineSnapshot(ctx context.Context, ih inventory.Host) 
 	if err != nil {
 		return offlineSnapshot{}, err
 	}
-	if err := kubehost.RunStep(ctx, h, "recover-read", phase.Sayer(ctx), "sh", "-c", OfflineSnapshotScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih), commitWALScript); err != nil {
+	argv := []string{"sh", "-c", OfflineSnapshotScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih), commitWALScript}
+	if err := kubehost.RunStep(ctx, h, "recover-read", phase.Sayer(ctx), argv...); err != nil {
 		return offlineSnapshot{}, err
 	}
 	text, err := h.ReadFile(ctx, offlineStatusFile)
@@ -225,45 +226,18 @@ func (rc *recovery) bestOfflineSnapshot() *offlineSnapshot {
 
 // backupFromOffline turns an offline snapshot on a host into a backup.
 func (rc *recovery) backupFromOffline(ctx context.Context, d offlineSnapshot) (snapshot.Result, error) {
-	b := snapshot.NewClusterJob(rc.Session, rc.Backup.BeforeRepair())
-	defer b.Close()
-	b.SnapshotSource = func(ctx context.Context) error { return rc.fetchOfflineSnapshot(ctx, b, d) }
-	for _, step := range b.Steps() {
-		if err := step.Do(ctx); err != nil {
-			return snapshot.Result{}, err
-		}
-	}
-	return b.Result, nil
-}
-
-// fetchOfflineSnapshot downloads the snapshot into the backup's draft, which verifies it.
-func (rc *recovery) fetchOfflineSnapshot(ctx context.Context, b *snapshot.Job, d offlineSnapshot) error {
-	if err := b.CheckFreeSpace(d.size); err != nil {
-		return err
-	}
 	h, err := rc.Host(d.host)
 	if err != nil {
-		return err
+		return snapshot.Result{}, err
 	}
-	r, w := io.Pipe()
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_, err := h.Run(ctx, host.Command{Argv: []string{"sh", "-c", FetchScript, "sh", offlineSnapshotFile}, Stdout: w})
-		w.CloseWithError(err) // nil means EOF
-	}()
-	phase.Expect(ctx, d.size)
-	counted := phase.Count(ctx, r)
-	b.Manifest.Snapshot, err = b.Draft.WriteSnapshot(ctx, counted, nil)
-	counted.Close()
-	<-ended
-	if err != nil {
-		return failure.OnHost(d.host, err)
-	}
-	b.Manifest.ClusterID, b.Manifest.Member, b.Manifest.EtcdVersion, b.Manifest.From = d.cluster, d.member, d.version, d.host
-	b.Manifest.Verdict, b.Manifest.Members = rc.verdict.State, snapshot.ListMembers(rc.verdict)
-	phase.Tell(ctx, fmt.Sprintf("warning: etcd on %s did not answer, so the snapshot comes from a copy of its data. The last acknowledged writes may be missing; the backup records this", d.host))
-	return nil
+	return snapshot.ImportInPhase(ctx, rc.Session, rc.Backup.BeforeRepair(), snapshot.Offline{
+		Host: d.host, Size: d.size, Cluster: d.cluster, Member: d.member, EtcdVersion: d.version,
+		Verdict: rc.verdict,
+		Download: func(ctx context.Context, w io.Writer) error {
+			_, err := h.Run(ctx, host.Command{Argv: []string{"sh", "-c", FetchScript, "sh", offlineSnapshotFile}, Stdout: w})
+			return err
+		},
+	})
 }
 
 // FetchScript sends a file.
@@ -282,10 +256,10 @@ func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
 				if err != nil {
 					return err
 				}
-				return system.RunAll(ctx, h, []string{"rm", "-rf", OfflineDir})
+				return system.RunAll(ctx, h, []string{"rm", "-rf", offlineDir})
 			},
 			Explain: func(context.Context) ([]phase.Change, error) {
-				return []phase.Change{{Kind: phase.ChangeClean, Name: OfflineDir, Text: "the copy's snapshot, which is here by then"}}, nil
+				return []phase.Change{{Kind: phase.ChangeClean, Name: offlineDir, Text: "the copy's snapshot, which is here by then"}}, nil
 			},
 		}
 	})}

@@ -4,8 +4,13 @@ package recovery
 // appends a HardState record whose commit index is the last entry's index. Each record is
 // a length, with the padding in its upper byte, and a message. The message has a type (2
 // entry, 3 state, 4 initial checksum), the running CRC-32C, and data. The script checks
-// only the end of the log; etcd checks all of it on start.
 //
+// Both simpler ways can lose acknowledged writes. --force-new-cluster alone discards the
+// entries above the stored commit index, which lags after a power cut. A restore from
+// member/snap/db ignores the log altogether. The script is Perl so that it runs beside the
+// data: etcd's wal package would need this program on the host, or the log downloaded.
+//
+//	$ARGV[0] the log's directory
 //	the first argument is the directory
 const commitWALScript = `use strict; use warnings;
 my ($file) = reverse sort glob "$ARGV[0]/*.wal";

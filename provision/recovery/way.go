@@ -26,8 +26,8 @@ const (
 type recoveryMaster struct {
 	name        string
 	unreachable bool // it cannot be reached
-	// A bare host has no cluster state. lacks names a required file that a marked master is
-	// missing, or is "".
+	// A bare host has no cluster state. missingFile names a required file that a marked master
+	// lacks, or is "".
 	bare          bool
 	missingFile   string
 	data          bool // it has an etcd data directory
@@ -135,38 +135,38 @@ func (f recoverFacts) backupAhead() bool {
 	return newest.revision > 0 && f.backup != "" && newest.cluster == f.backupCluster && f.backupRevision > newest.revision
 }
 
-// choose returns the way that loses the least data, and the reason. wished is the
+// choose returns the way that loses the least data, and the reason. chosen is the
 // operator's choice, or WayNone. An impossible choice is an error.
-func (f recoverFacts) choose(wished Way) (Way, string, error) {
+func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 	majority := len(f.masters)/2 + 1
 	returned := f.names(func(m recoveryMaster) bool { return m.returned })
 	bare := f.names(func(m recoveryMaster) bool { return m.bare })
 	away := f.names(func(m recoveryMaster) bool { return m.unreachable })
-	ours, stands := f.survivors(), f.restartable()
-	back := wished == WayNone || wished == WayBringBack
+	survivors, restartable := f.survivors(), f.restartable()
+	back := chosen == WayNone || chosen == WayBringBack
 	switch {
 	case f.oldQuorum && !back:
 		return "", "", refuseRebuild()
 	case f.oldQuorum:
 		return WayBringBack, "the cluster has its quorum: roll back the interrupted rebuild and restart what it stopped", nil
-	case back && len(stands) >= majority && (f.preferRollBack || f.canRollBack && wished == WayBringBack):
-		return WayBringBack, fmt.Sprintf("the interrupted run started no new member: roll it back. %s have their old data, and %d of %d are a quorum", strings.Join(stands, ", "), majority, len(f.masters)), nil
-	case f.interrupted && len(f.excluded) > 0 && wished != WayNone:
+	case back && len(restartable) >= majority && (f.preferRollBack || f.canRollBack && chosen == WayBringBack):
+		return WayBringBack, fmt.Sprintf("the interrupted run started no new member: roll it back. %s have their old data, and %d of %d are a quorum", strings.Join(restartable, ", "), majority, len(f.masters)), nil
+	case f.interrupted && len(f.excluded) > 0 && chosen != WayNone:
 		return "", "", refuseRebuild()
 	case f.interrupted && len(f.excluded) > 0:
 		return WayFinish, fmt.Sprintf("resume the interrupted run without %s: the others form the new cluster and have quorum", strings.Join(f.excluded, ", ")), nil
-	case f.interrupted && wished == WayBringBack:
-		return "", "", f.refuseRollback(len(stands), majority)
+	case f.interrupted && chosen == WayBringBack:
+		return "", "", f.refuseRollback(len(restartable), majority)
 	case f.interrupted && len(f.stuck) == 0:
 		return WayFinish, "resume the interrupted run", nil
-	case f.interrupted && wished == WayBackup && f.backup != "":
+	case f.interrupted && chosen == WayBackup && f.backup != "":
 		return WayBackup, "chosen with --way; abandon the interrupted run", nil
 	case f.interrupted:
 		return "", "", &failure.ConflictError{What: strings.Join(f.stuck, ", ") + " takes part in the interrupted recovery and cannot be reached", Why: "its data may already belong to the new cluster",
 			Run: "bring it back, then the same command again; if it is permanently lost: ha-install recover --way backup --lost " + strings.Join(f.stuck, ",") + " INVENTORY, which starts over from the best backup; the interrupted run's snapshot is also a backup, in " + f.snapshot}
 	case f.quorum && len(returned) > 0:
 		return WayClean, fmt.Sprintf("%s came back with data of the old cluster, which cannot merge with the current one", strings.Join(returned, ", ")), nil
-	case f.full && (wished == WayNone || f.quorum || len(away) == 0):
+	case f.full && (chosen == WayNone || f.quorum || len(away) == 0):
 		return "", "", f.noSpace(away)
 	case f.quorum && !back:
 		return "", "", refuseRebuild()
@@ -174,20 +174,20 @@ func (f recoverFacts) choose(wished Way) (Way, string, error) {
 		return WayJoin, fmt.Sprintf("quorum holds; %s can join", strings.Join(bare, ", ")), nil
 	case f.quorum:
 		return WayNone, "quorum holds; there is nothing to recover", nil
-	case wished == WayNone && len(stands) >= majority:
-		return WayBringBack, fmt.Sprintf("%s have their data, and %d of %d are a quorum: nothing is lost by starting them", strings.Join(stands, ", "), majority, len(f.masters)), nil
-	case wished == WayBringBack && len(stands) < majority:
-		return "", "", f.impossible(wished, fmt.Sprintf("%d reachable masters have their data; quorum needs %d of %d", len(stands), majority, len(f.masters)))
-	case wished == WayBackup && f.backup == "":
-		return "", "", f.impossible(wished, "there is no intact backup")
-	case wished == WaySurvivor && len(ours) == 0:
-		return "", "", f.impossible(wished, "no reachable master has its data")
-	case wished != WayNone:
-		return wished, "chosen with --way", nil
-	case len(ours) > 0 && f.backupAhead():
+	case chosen == WayNone && len(restartable) >= majority:
+		return WayBringBack, fmt.Sprintf("%s have their data, and %d of %d are a quorum: nothing is lost by starting them", strings.Join(restartable, ", "), majority, len(f.masters)), nil
+	case chosen == WayBringBack && len(restartable) < majority:
+		return "", "", f.impossible(chosen, fmt.Sprintf("%d reachable masters have their data; quorum needs %d of %d", len(restartable), majority, len(f.masters)))
+	case chosen == WayBackup && f.backup == "":
+		return "", "", f.impossible(chosen, "there is no intact backup")
+	case chosen == WaySurvivor && len(survivors) == 0:
+		return "", "", f.impossible(chosen, "no reachable master has its data")
+	case chosen != WayNone:
+		return chosen, "chosen with --way", nil
+	case len(survivors) > 0 && f.backupAhead():
 		return WayBackup, fmt.Sprintf("the backup has revision %d of the same cluster, ahead of every remaining master", f.backupRevision), nil
-	case len(ours) > 0:
-		return WaySurvivor, fmt.Sprintf("%s has its data, with every write that it knows to be committed", strings.Join(ours, ", ")), nil
+	case len(survivors) > 0:
+		return WaySurvivor, fmt.Sprintf("%s has its data, with every write that it knows to be committed", strings.Join(survivors, ", ")), nil
 	case f.missingFiles() != "":
 		return "", "", f.impossible("", f.missingFiles())
 	case f.backup != "":
@@ -197,10 +197,10 @@ func (f recoverFacts) choose(wished Way) (Way, string, error) {
 }
 
 // refuseRollback refuses to roll back an interrupted run when the old cluster cannot return.
-func (f recoverFacts) refuseRollback(stands, majority int) error {
+func (f recoverFacts) refuseRollback(restartable, majority int) error {
 	why := "the new cluster has started: its writes would be lost"
 	if f.canRollBack {
-		why = fmt.Sprintf("%d reachable masters have their old data; quorum needs %d of %d", stands, majority, len(f.masters))
+		why = fmt.Sprintf("%d reachable masters have their old data; quorum needs %d of %d", restartable, majority, len(f.masters))
 	}
 	return &failure.ConflictError{What: "the interrupted run can no longer be rolled back", Why: why, Run: "ha-install recover INVENTORY, which shows how to continue"}
 }

@@ -49,14 +49,14 @@ func probeNewHosts(ctx context.Context, s *session.Session) (bool, error) {
 }
 
 // prepareNewHostsRestore verifies the backup, decrypts its keys and compares both with the
-// inventory. It changes no host. The caller calls close.
+// inventory. It changes no host.
 func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) (r *newHostsRestore, err error) {
-	a, err := node.Open(s)
+	k, err := node.Open(s)
 	if err != nil {
 		return nil, err
 	}
 	o.Expected.Openers, o.Expected.CASHA256 = o.Openers, snapshot.CAFingerprint(ctx, s)
-	r = &newHostsRestore{InPlace: &InPlace{Rebuild: &etcddata.Rebuild{Kit: a}, Options: o, Verb: "restore", FullCluster: s.Cluster}}
+	r = &newHostsRestore{InPlace: &InPlace{Rebuild: &etcddata.Rebuild{Kit: k}, Options: o, Verb: "restore", FullCluster: s.Cluster}}
 	if r.Source, err = etcddata.VerifiedSource(ctx, o.From, o.Expected, s.Cluster.Metadata.Name); err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 	if r.oldCluster, err = ReadSnapshotCluster(r.Source.File); err != nil {
 		return nil, err
 	}
-	if r.atQuota, err = SnapshotFillsQuota(s.Cluster, r.Source); err != nil {
+	if r.atQuota, err = snapshotFillsQuota(s.Cluster, r.Source); err != nil {
 		return nil, err
 	}
 	var given *pki.CASet

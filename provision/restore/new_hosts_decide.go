@@ -18,7 +18,6 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
-	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -52,7 +51,7 @@ func targetsNewHosts(c *inventory.Cluster, seen map[string]state.Master) (bool, 
 	}
 }
 
-// backupPath describes the cluster stored in a snapshot.
+// snapshotCluster describes the cluster stored in a snapshot.
 type snapshotCluster struct {
 	settings []byte            // kubeadm's ClusterConfiguration
 	Nodes    map[string]string // their UIDs, by name
@@ -116,9 +115,7 @@ func validateNewHostsRestore(c *inventory.Cluster, m backup.Manifest, then snaps
 	} else if len(differ) > 0 {
 		refuse("the inventory's networks differ from the backup's", strings.Join(differ, "\n     ")+"\n     the Services and Nodes in the backup have addresses in the old networks", "set these fields to what the cluster had")
 	}
-	is, err1 := release.Parse(c.Spec.Kubernetes.Version)
-	was, err2 := release.Parse(m.KubernetesVersion)
-	if m.KubernetesVersion != "" && (err1 != nil || err2 != nil || is.Major != was.Major || is.Minor < was.Minor || is.Minor > was.Minor+1) {
+	if m.KubernetesVersion != "" && !readsDataOf(c.Spec.Kubernetes.Version, m.KubernetesVersion) {
 		refuse(fmt.Sprintf("the backup is from Kubernetes %s, but the inventory specifies %s", m.KubernetesVersion, c.Spec.Kubernetes.Version), "an API server only reads data stored by its own or the previous minor version",
 			"set spec.kubernetes.version and the bundle to "+m.KubernetesVersion+"; upgrade afterwards")
 	}

@@ -25,9 +25,6 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// The extra stages that apply runs when it restores a backup. A nil receiver means a plain
-// apply and adds none.
-
 // installStages lists the steps of an install, with those of the restore in between.
 func (r *newHostsRestore) installStages() []phase.Stage {
 	return apply.Stages(r.Kit, apply.Hooks{
@@ -51,7 +48,11 @@ func (r *newHostsRestore) seedStages() []phase.Stage {
 	unpack.Needs = append(unpack.Needs, r.etcdutlCompatible())
 	unpack.Explain = phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "etcdutl", Text: "makes the data of a first member of the snapshot: " + r.Note.Cluster})
 	exchange.Explain = phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: layout.EtcdMemberDir, New: true, Text: "the data of the backup"})
-	return append([]phase.Stage{phase.One(r.Push(r.seed())), phase.One(unpack), phase.One(exchange)}, r.freeSpaceStages()...)
+	return append([]phase.Stage{
+		phase.One(r.Push(r.seed())),
+		phase.One(unpack),
+		phase.One(exchange),
+	}, r.freeSpaceStages()...)
 }
 
 // etcdutlCompatible checks that the installed etcdutl can restore the backup.
@@ -207,7 +208,11 @@ func (r *newHostsRestore) runOnSeed(ctx context.Context, commands ...[]string) e
 
 // finishStages verifies that controllers work, and marks the restore done on every master.
 func (r *newHostsRestore) finishStages() []phase.Stage {
-	return []phase.Stage{phase.One(afterClusterExists(r.tryControllers())), phase.InParallel(r.Cluster.ControlPlanes(), r.Finish), phase.One(r.report())}
+	return []phase.Stage{
+		phase.One(afterClusterExists(r.tryControllers())),
+		phase.InParallel(r.Cluster.ControlPlanes(), r.Finish),
+		phase.One(r.report()),
+	}
 }
 
 // afterClusterExists makes a plan predict p instead of probing it while there is no cluster yet.

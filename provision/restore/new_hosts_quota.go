@@ -14,9 +14,9 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// SnapshotFillsQuota reports whether an etcd restored from the snapshot would reject writes: it
+// snapshotFillsQuota reports whether an etcd restored from the snapshot would reject writes: it
 // has an alarm, or is so large that the first write raises one.
-func SnapshotFillsQuota(c *inventory.Cluster, source etcddata.Source) (bool, error) {
+func snapshotFillsQuota(c *inventory.Cluster, source etcddata.Source) (bool, error) {
 	quota, err := kubeadm.EtcdQuota(c)
 	if err != nil {
 		return false, err
@@ -45,5 +45,10 @@ func (r *newHostsRestore) freeSpaceStages() []phase.Stage {
 		there, err := h.Stat(ctx, layout.MasterCredentials...)
 		return len(there) == len(layout.MasterCredentials), err
 	}
-	return []phase.Stage{phase.One(prepare), phase.One(alone.StartEtcd(seed)), phase.One(alone.ReclaimSpace()), phase.One(alone.VerifyWrites())}
+	return []phase.Stage{
+		phase.One(prepare),
+		phase.One(alone.StartEtcd(seed)),
+		phase.One(alone.ReclaimSpace()),
+		phase.One(alone.VerifyWrites()),
+	}
 }

@@ -29,9 +29,9 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		site := session.Connect(w.Begin(t.Context(), nil), c, dirs[0], w.Dial)
+		sess := session.Connect(w.Begin(t.Context(), nil), c, dirs[0], w.Dial)
 		var told string
-		plan, err := restore.Workflow(lost.Options).Plan(t.Context(), site, func(text string) { told = text })
+		plan, err := restore.Workflow(lost.Options).Plan(t.Context(), sess, func(text string) { told = text })
 		if err != nil || plan.NoChanges() {
 			t.Fatalf("the plan: %v", err)
 		}
@@ -46,7 +46,7 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 				t.Errorf("the plan changed %s by %q", call.Host, call.Name)
 			}
 		}
-		site.Close()
+		sess.Close()
 		var said []string
 		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
 			t.Fatal(err)

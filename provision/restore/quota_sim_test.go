@@ -95,10 +95,10 @@ func TestAQuotaThatWasRaisedByHandIsSaidToBeLost(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Bloat(scenario.Mega, scenario.Mega, scenario.Mega, 16<<30)
-		site := session.Connect(w.Begin(t.Context(), nil), c, dirs[0], w.Dial)
-		defer site.Close()
+		sess := session.Connect(w.Begin(t.Context(), nil), c, dirs[0], w.Dial)
+		defer sess.Close()
 		var told string
-		if _, err := restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Plan(t.Context(), site, func(text string) { told = text }); err != nil {
+		if _, err := restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Plan(t.Context(), sess, func(text string) { told = text }); err != nil {
 			t.Fatal(err)
 		}
 		if want := "etcd of cp-2 runs with a quota of 17 GB; it will have 8.6 GB"; !strings.Contains(told, want) {

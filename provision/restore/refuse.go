@@ -68,14 +68,20 @@ func checkBackupVersions(name string, source etcddata.Source, m state.Master) []
 			"use a backup from a closer version, or install the backup's version")
 	}
 	if tag := m.Tags["kube-apiserver"]; tag != "" && source.Manifest.KubernetesVersion != "" {
-		is, err1 := release.Parse(tag)
-		was, err2 := release.Parse(source.Manifest.KubernetesVersion)
-		if err1 != nil || err2 != nil || is.Major != was.Major || is.Minor < was.Minor || is.Minor > was.Minor+1 {
+		if !readsDataOf(tag, source.Manifest.KubernetesVersion) {
 			refuse(fmt.Sprintf("the backup is from Kubernetes %s, %s runs %s", source.Manifest.KubernetesVersion, name, tag), "an API server reads only data from its own minor version and the previous one",
 				"use a backup from a closer version, or install the backup's version")
 		}
 	}
 	return all
+}
+
+// readsDataOf reports whether an API server of version reader can read what version writer
+// stored. It is false if either version is invalid.
+func readsDataOf(reader, writer string) bool {
+	is, err1 := release.Parse(reader)
+	was, err2 := release.Parse(writer)
+	return err1 == nil && err2 == nil && is.Major == was.Major && (is.Minor == was.Minor || is.Minor == was.Minor+1)
 }
 
 // checkRestoreSpace checks that a master has free space for the snapshot, unless it is unpacked.

@@ -143,6 +143,7 @@ func initialClusterOf(c *inventory.Cluster) string {
 	return strings.Join(parts, ",")
 }
 
+// Stages lists the steps of the restore. Call Begin first.
 func (r *InPlace) Stages() []phase.Stage {
 	masters := r.Cluster.ControlPlanes()
 	if r.restored != nil {

@@ -217,11 +217,11 @@ func TestNothingElseRunsWhileARestoreIsHalfDone(t *testing.T) {
 			t.Fatalf("it was not killed: %v", err)
 		}
 		w.Back()
-		site := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)
-		if said := strings.Join(status.Collect(t.Context(), site).Problems, "\n"); !strings.Contains(said, "a restore is unfinished, started by ") || !strings.Contains(said, "(cp-1, cp-2, cp-3)") || !strings.Contains(said, "ha-install restore INVENTORY --from "+from) {
+		sess := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)
+		if said := strings.Join(status.Collect(t.Context(), sess).Problems, "\n"); !strings.Contains(said, "a restore is unfinished, started by ") || !strings.Contains(said, "(cp-1, cp-2, cp-3)") || !strings.Contains(said, "ha-install restore INVENTORY --from "+from) {
 			t.Errorf("status does not say it:\n%s", said)
 		}
-		site.Close()
+		sess.Close()
 		for verb, run := range map[string]func() error{
 			"apply": func() error {
 				_, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil)
@@ -288,10 +288,10 @@ func TestARestoreLeavesOutAWorkerThatIsAway(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow, w.MayEnd = true, true
 		ctx := w.Begin(t.Context(), nil)
-		site := session.Connect(ctx, c, dirs[0], scenario.Without(w, "w-1"))
-		defer site.Close()
+		sess := session.Connect(ctx, c, dirs[0], scenario.Without(w, "w-1"))
+		defer sess.Close()
 		var told string
-		plan, err := restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Plan(ctx, site, func(text string) { told = text })
+		plan, err := restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Plan(ctx, sess, func(text string) { told = text })
 		if err != nil || plan.NoChanges() || !strings.Contains(told, "w-1 cannot be reached and is left out") {
 			t.Errorf("%v, told %q", err, told)
 		}
@@ -300,7 +300,7 @@ func TestARestoreLeavesOutAWorkerThatIsAway(t *testing.T) {
 				t.Errorf("the plan changed %s by %q", call.Host, call.Name)
 			}
 		}
-		if err := restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Run(ctx, site, nil, &phase.Runner{}); err != nil {
+		if err := restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Run(ctx, sess, nil, &phase.Runner{}); err != nil {
 			t.Fatal(err)
 		}
 		if bad := scenario.NotRestored(w, c); bad != "" {

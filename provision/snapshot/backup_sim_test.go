@@ -181,14 +181,14 @@ func TestBackupWithinAnotherWorkflow(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		ctx := w.Begin(t.Context(), nil)
-		site := session.Connect(ctx, c, dirs[0], w.Dial)
-		defer site.Close()
+		sess := session.Connect(ctx, c, dirs[0], w.Dial)
+		defer sess.Close()
 		var events []phase.Event
 		run := &phase.Runner{Events: func(e phase.Event) { events = append(events, e) }}
 		o := snapshot.Options{Directory: t.TempDir(), Seal: seal}
-		err := site.WithLock(ctx, "apply", run, func(ctx context.Context) error {
+		err := sess.WithLock(ctx, "apply", run, func(ctx context.Context) error {
 			return run.Run(ctx, []phase.Stage{phase.One(phase.Phase{Name: "guard", Do: func(ctx context.Context) error {
-				b, err := snapshot.TakeInPhase(ctx, site, o)
+				b, err := snapshot.TakeInPhase(ctx, sess, o)
 				if err == nil && b.Path != filepath.Join(o.Directory, "prod", backup.Name(b.Manifest.Time)) {
 					t.Errorf("%s", b.Path)
 				}

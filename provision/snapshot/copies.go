@@ -246,7 +246,7 @@ func FetchBackup(ctx context.Context, s *session.Session, o CopyOptions, name, d
 type PrunedCopy struct {
 	Place string
 	backup.PruneDecision
-	Err error // from the removal, or from the location itself (Fate is then empty)
+	Err error // from the removal, or from the location itself (the decision is then empty)
 }
 
 // PruneCopies applies a retention rule to each location separately and, unless dry,
@@ -284,6 +284,7 @@ type PruneOptions struct {
 	Verified string                     // name of a copy that was just verified
 }
 
+// PruneAt prunes one open location, as PruneCopies describes.
 func PruneAt(ctx context.Context, p *copies.Place, cluster string, how PruneOptions) ([]PrunedCopy, error) {
 	found, err := p.List(ctx, cluster)
 	if err != nil {
@@ -297,7 +298,7 @@ func PruneAt(ctx context.Context, p *copies.Place, cluster string, how PruneOpti
 		}
 	}
 	proven := false
-	fates := backup.Decide(entries, cluster, how.Rule, how.Now, func(e backup.Entry) bool {
+	decisions := backup.Decide(entries, cluster, how.Rule, how.Now, func(e backup.Entry) bool {
 		if proven || path.Base(e.Path) == how.Verified {
 			proven = true
 			return true
@@ -313,11 +314,11 @@ func PruneAt(ctx context.Context, p *copies.Place, cluster string, how PruneOpti
 	if err != nil {
 		return nil, err
 	}
-	out := make([]PrunedCopy, len(fates))
-	for i := len(fates) - 1; i >= 0; i-- {
-		out[i] = PrunedCopy{Place: p.String(), PruneDecision: fates[i]}
-		if fates[i].Remove && !how.dry {
-			out[i].Err = at[fates[i].Path].Remove(ctx)
+	out := make([]PrunedCopy, len(decisions))
+	for i := len(decisions) - 1; i >= 0; i-- {
+		out[i] = PrunedCopy{Place: p.String(), PruneDecision: decisions[i]}
+		if decisions[i].Remove && !how.dry {
+			out[i].Err = at[decisions[i].Path].Remove(ctx)
 		}
 	}
 	return out, nil

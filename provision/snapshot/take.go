@@ -57,32 +57,26 @@ type Result struct {
 // snapshot is consistent at one etcd revision, even during another operation.
 func Take(ctx context.Context, s *session.Session, o Options, run *phase.Runner) (Result, error) {
 	b := NewClusterJob(s, o)
+	steps := b.Steps(b.snapshot)
 	if len(o.Copies.To) > 0 {
-		b.afterCommit = append(b.afterCommit, backupStep{"copies", func(ctx context.Context) error { return sendCopies(ctx, s, b.Result.Path, o.Copies) }})
+		steps = append(steps, phase.Phase{Name: "copies", Do: func(ctx context.Context) error {
+			return sendCopies(ctx, s, b.Result.Path, o.Copies)
+		}})
 	}
-	return b.Run(ctx, run)
+	return b.runAsPhases(ctx, run, steps)
 }
 
-func (b *Job) Run(ctx context.Context, run *phase.Runner) (Result, error) {
-	defer b.Close()
-	var stages []phase.Stage
-	for _, step := range b.Steps() {
-		stages = append(stages, phase.One(phase.Phase{Name: step.name, Do: step.Do}))
-	}
-	err := run.Run(ctx, stages)
-	return b.Result, err
+// TakeOnMaster is Take for a program that runs on a master and has no session. version is
+// the program's version. It sends no copies.
+func TakeOnMaster(ctx context.Context, master Source, members *etcd.Members, cluster, version string, o Options, run *phase.Runner) (Result, error) {
+	b := NewJob(master, members, cluster, version, o)
+	return b.runAsPhases(ctx, run, b.Steps(b.snapshot))
 }
 
 // TakeInPhase takes a backup inside another workflow's phase and reports under that phase.
 func TakeInPhase(ctx context.Context, s *session.Session, o Options) (Result, error) {
 	b := NewClusterJob(s, o)
-	defer b.Close()
-	for _, step := range b.Steps() {
-		if err := step.Do(ctx); err != nil {
-			return Result{}, err
-		}
-	}
-	return b.Result, nil
+	return b.runInPhase(ctx, b.Steps(b.snapshot))
 }
 
 // Explain returns the plan entry for the backup that precedes a workflow.
@@ -93,16 +87,13 @@ func Explain(o Options) []phase.Change {
 // Job is a backup in progress.
 type Job struct {
 	Source
-	members     *etcd.Members
-	options     Options
-	store       backup.Store
-	Draft       *backup.Draft // nil until begin
-	began       time.Time
-	Manifest    backup.Manifest
-	Result      Result
-	afterCommit []backupStep // run after the commit
-	// SnapshotSource, if set, supplies the snapshot instead of a running member.
-	SnapshotSource func(context.Context) error
+	members  *etcd.Members
+	options  Options
+	store    backup.Store
+	Draft    *backup.Draft // nil until begin
+	began    time.Time
+	Manifest backup.Manifest
+	Result   Result
 }
 
 func NewClusterJob(s *session.Session, o Options) *Job {
@@ -120,14 +111,37 @@ func (b *Job) Close() {
 	}
 }
 
-// backupStep is a part of a backup.
-type backupStep struct {
-	name string
-	Do   func(context.Context) error
+// steps lists the steps of a backup. snapshot writes the snapshot into the draft.
+func (b *Job) Steps(snapshot func(context.Context) error) []phase.Phase {
+	return []phase.Phase{
+		{Name: "begin", Do: b.begin},
+		{Name: "snapshot", Do: snapshot},
+		{Name: "keys", Do: b.keys},
+		{Name: "keep", Do: b.commit},
+	}
 }
 
-func (b *Job) Steps() []backupStep {
-	return append([]backupStep{{"begin", b.begin}, {"snapshot", b.snapshot}, {"keys", b.keys}, {"keep", b.commit}}, b.afterCommit...)
+// runAsPhases reports each step as a phase. It returns a committed backup even if a later
+// step fails.
+func (b *Job) runAsPhases(ctx context.Context, run *phase.Runner, steps []phase.Phase) (Result, error) {
+	defer b.Close()
+	var stages []phase.Stage
+	for _, step := range steps {
+		stages = append(stages, phase.One(step))
+	}
+	err := run.Run(ctx, stages)
+	return b.Result, err
+}
+
+// runInPhase reports all steps under the caller's phase.
+func (b *Job) runInPhase(ctx context.Context, steps []phase.Phase) (Result, error) {
+	defer b.Close()
+	for _, step := range steps {
+		if err := step.Do(ctx); err != nil {
+			return Result{}, err
+		}
+	}
+	return b.Result, nil
 }
 
 // begin removes the drafts of interrupted runs and creates a new one.
@@ -152,9 +166,6 @@ func (b *Job) begin(ctx context.Context) error {
 // snapshot takes a snapshot from the best member. On failure it ranks the remaining
 // members again and tries the next.
 func (b *Job) snapshot(ctx context.Context) error {
-	if b.SnapshotSource != nil {
-		return b.SnapshotSource(ctx)
-	}
 	failed := map[string]error{}
 	for {
 		v := b.members.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Hash: true, Inputs: true})
@@ -252,8 +263,8 @@ func ListMembers(v quorum.Verdict) []backup.Member {
 	return members
 }
 
-// NoKeysWarning is the warning for a backup without keys.
-const NoKeysWarning = `warning: the backup holds no keys: neither the CA set nor the encryption-at-rest key
+// noKeysWarning is the warning for a backup without keys.
+const noKeysWarning = `warning: the backup holds no keys: neither the CA set nor the encryption-at-rest key
 you can restore it only while one of these masters still has its /etc/kubernetes; if all
 masters are lost, the cluster's certificates cannot be renewed and its Secrets cannot be read
 list age recipients in spec.backup.recipients, or give --recipient, --recipients-file or --passphrase-file,
@@ -263,7 +274,7 @@ to include the keys, encrypted`
 func (b *Job) keys(ctx context.Context) error {
 	b.Manifest.KubernetesVersion = b.RunningVersion(ctx, b.Manifest.From)
 	if b.options.Seal.None() {
-		phase.Tell(ctx, NoKeysWarning)
+		phase.Tell(ctx, noKeysWarning)
 		b.Manifest.CASHA256 = b.CAFingerprint(ctx)
 		return nil
 	}

@@ -1,0 +1,7 @@
+package autobackup
+
+// For the simulator tests, which cannot be in this package.
+var (
+	CopyCredentials          = copyCredentials
+	RequireStaticLinuxBinary = requireStaticLinuxBinary
+)

@@ -1,0 +1,7 @@
+package members
+
+// For the simulator tests, which cannot be in this package.
+const (
+	NoteEnded     = noteEnded
+	NoteReplacing = noteReplacing
+)
