@@ -21,7 +21,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// fewerCopies is c with only one of its places, the S3 storage.
+// fewerCopies returns c with only its S3 location.
 func fewerCopies(c *inventory.Cluster) *inventory.Cluster {
 	with := *c
 	with.Spec.Backup.Copies = c.Spec.Backup.Copies[1:2]
@@ -43,8 +43,7 @@ func TestScheduleWithCopiesStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// TestFewerCopiesStoppedAnywhere: keys that nobody needs any more are gone, wherever a
-// run was killed, and nobody listens any more.
+// Unused credentials and the receiving socket are removed, wherever a run was killed.
 func TestFewerCopiesStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	all := scenario.CopiedEvery(t, scenario.WithoutCA(clusters.Prod()), "6h")
@@ -77,7 +76,7 @@ func TestChangedKeysAreRenewed(t *testing.T) {
 	})
 }
 
-// TestPlanOfCopies says which keys go to masters, and shows none.
+// The plan names the credentials that masters get, without revealing them.
 func TestPlanOfCopies(t *testing.T) {
 	t.Parallel()
 	c := scenario.CopiedEvery(t, scenario.WithoutCA(clusters.Prod()), "6h")
@@ -127,7 +126,7 @@ func TestPlanOfCopies(t *testing.T) {
 	})
 }
 
-// TestCopiesThatMastersCannotMakeAreRefused before anything is changed.
+// The refusal comes before any change.
 func TestCopiesThatMastersCannotMakeAreRefused(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.CopiedEvery(t, scenario.WithoutCA(clusters.Prod()), "6h"), scenario.BaseDirs(t)

@@ -2,13 +2,8 @@ package autobackup
 
 import (
 	"context"
-	"debug/elf"
-	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -147,7 +142,10 @@ func explainTimer(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.
 	explainCopyCredentials(k.Session, explained, keys)
 	stale, err := staleCopyFiles(ctx, h, files)
 	for _, path := range stale {
-		explained = append(explained, phase.Change{Kind: phase.ChangeClean, Name: path, Text: "removed: its place is no more among the copies"})
+		explained = append(explained, phase.Change{
+			Kind: phase.ChangeClean, Name: path,
+			Text: "removed: its place is no more among the copies",
+		})
 	}
 	if len(differ) > 0 {
 		binary := phase.Change{Kind: phase.ChangeBinary, Name: templates.BackupProgram, Text: "this program", Bytes: files[0].Size}
@@ -186,7 +184,8 @@ func removeStaleScheduleFiles(ctx context.Context, h host.Host, changed []string
 	return system.RunAll(ctx, h, append([]string{"rm", "-f"}, stale...))
 }
 
-// scheduleCheckCommand returns the command that tests whether a master can run scheduled backups.
+// scheduleCheckCommand returns the command that tests whether a master can run scheduled
+// backups.
 func scheduleCheckCommand() []string {
 	return []string{templates.BackupProgram, "backup", "turn", "--check", "--config", templates.BackupConfigPath}
 }
@@ -209,61 +208,6 @@ func scheduleFiles(ctx context.Context, s *session.Session, ih inventory.Host) (
 	return h, append([]host.File{binary}, hostfiles.FromTemplates(rendered)...), err
 }
 
-// ExecutablePath returns the path of this binary. Tests substitute a smaller one.
-var ExecutablePath = os.Executable
-
-// program returns this binary as a file to upload to masters.
-func program(ctx context.Context) (host.File, error) {
-	file, err := ExecutablePath()
-	if err != nil {
-		return host.File{}, err
-	}
-	f, err := hashedProgram()
-	f.Open = func() (io.ReadCloser, error) {
-		r, err := os.Open(file)
-		if err != nil {
-			return nil, err
-		}
-		return phase.Count(ctx, r), nil
-	}
-	return f, err
-}
-
-// hashedProgram checks and hashes this binary, once for all masters.
-var hashedProgram = sync.OnceValues(func() (host.File, error) {
-	f := host.File{Path: templates.BackupProgram, Mode: 0o755}
-	file, err := ExecutablePath()
-	if err == nil {
-		err = requireStaticLinuxBinary(file)
-	}
-	if err == nil {
-		f.Sum, f.Size, err = hostfiles.SumLocal(file)
-	}
-	return f, err
-})
-
-// requireStaticLinuxBinary rejects a binary that is dynamically linked or not built for Linux.
-func requireStaticLinuxBinary(file string) error {
-	refuse := func(why string) error {
-		return &failure.ConflictError{What: file + " cannot be put on the masters", Why: why, Run: "the same command with a Linux binary of ha-install from `make build`"}
-	}
-	f, err := elf.Open(file)
-	var format *elf.FormatError
-	if errors.As(err, &format) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return refuse("it is not a Linux executable")
-	}
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	for _, p := range f.Progs {
-		if p.Type == elf.PT_INTERP {
-			return refuse("it is dynamically linked")
-		}
-	}
-	return nil
-}
-
 // removeBackupTimer removes the timer from a master.
 func removeBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
@@ -284,7 +228,10 @@ func removeBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
 			return node.RemoveBackupSchedule(ctx, h)
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeClean, Name: templates.BackupTimer, Text: "stopped, disabled and removed, with the program that it runs and the keys of copies; backups stay in " + templates.BackupDir}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeClean, Name: templates.BackupTimer,
+				Text: "stopped, disabled and removed, with the program that it runs and the keys of copies; backups stay in " + templates.BackupDir,
+			}}, nil
 		},
 	}
 }

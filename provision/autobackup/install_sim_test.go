@@ -22,7 +22,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// unscheduled says what masters lack of scheduled backups, "" for nothing.
+// unscheduled lists what the masters lack for scheduled backups; "" if nothing.
 func unscheduled(w *sim.World, c *inventory.Cluster) string {
 	var bad []string
 	sess := &session.Session{Cluster: c}
@@ -44,7 +44,7 @@ func unscheduled(w *sim.World, c *inventory.Cluster) string {
 			}
 		}
 		for path := range h.Files {
-			if ofCopies(path) && !wanted[path] {
+			if isCopyFile(path) && !wanted[path] {
 				bad = append(bad, ih.Name+": "+path+" is left")
 			}
 		}
@@ -52,7 +52,7 @@ func unscheduled(w *sim.World, c *inventory.Cluster) string {
 		if up := socket != nil && socket.Active && socket.Enabled; up != c.Spec.Backup.BetweenMasters() {
 			bad = append(bad, fmt.Sprintf("%s: the socket is %+v", ih.Name, socket))
 		} else if up && !strings.Contains(socket.Runs, templates.ReceiveSocket) {
-			bad = append(bad, ih.Name+": the socket was not told of its files")
+			bad = append(bad, ih.Name+": the socket was not restarted with its files")
 		}
 		if string(h.Files[templates.BackupProgram].Content) != string(scenario.ElfHead()) {
 			bad = append(bad, ih.Name+" does not have the program")
@@ -62,24 +62,24 @@ func unscheduled(w *sim.World, c *inventory.Cluster) string {
 			bad = append(bad, fmt.Sprintf("%s: the timer is %+v", ih.Name, u))
 		}
 		if _, owed := h.Files[hostfiles.PendingFile("schedule")]; owed {
-			bad = append(bad, ih.Name+": something is owed")
+			bad = append(bad, ih.Name+": an activation is pending")
 		}
 	}
 	return strings.Join(bad, "; ")
 }
 
-// ofCopies says whether a file is there for the sake of copies.
-func ofCopies(path string) bool {
+// isCopyFile reports whether only copies need the file.
+func isCopyFile(path string) bool {
 	return strings.HasPrefix(path, templates.BackupCopyDir+"/") || slices.Contains(templates.ReceiveUnits(), path)
 }
 
-// stillScheduled says what is left of scheduled backups on hosts, "" for nothing.
+// stillScheduled lists what remains of the schedule on the masters; "" if nothing.
 func stillScheduled(w *sim.World, c *inventory.Cluster) string {
 	var bad []string
 	for _, ih := range c.ControlPlanes() {
 		h := w.Host(ih.Name)
 		for p := range h.Files {
-			if p == templates.BackupConfigPath || p == templates.BackupStatePath || p == templates.BackupProgram || ofCopies(p) || slices.Contains(templates.BackupUnits(), p) {
+			if p == templates.BackupConfigPath || p == templates.BackupStatePath || p == templates.BackupProgram || isCopyFile(p) || slices.Contains(templates.BackupUnits(), p) {
 				bad = append(bad, ih.Name+" still has "+p)
 			}
 		}
@@ -124,7 +124,7 @@ func TestScheduleOffStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-func TestResetTakesTheScheduleAndLeavesBackups(t *testing.T) {
+func TestResetRemovesTheScheduleAndKeepsBackups(t *testing.T) {
 	t.Parallel()
 	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h")
 	start := scenario.WithSchedule(t, c)
@@ -197,7 +197,7 @@ func TestOnlyAProgramThatRunsAnywhereIsSent(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	linked := append(scenario.ElfHead(), make([]byte, 56)...)
-	linked[32], linked[56], linked[64] = 64, 1, 3 // one entry after the head: the interpreter
+	linked[32], linked[56], linked[64] = 64, 1, 3 // one program header: PT_INTERP
 	for name, row := range map[string]struct {
 		content []byte
 		why     string

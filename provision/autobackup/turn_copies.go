@@ -131,7 +131,10 @@ func (c *scheduledCopier) destinations() []snapshot.CopyDestination {
 			}
 			continue
 		}
-		place := snapshot.CopyLocation{Name: to.To, Open: func(ctx context.Context) (*copies.Place, error) { return openFromMaster(ctx, to) }}
+		place := snapshot.CopyLocation{
+			Name: to.To,
+			Open: func(ctx context.Context) (*copies.Place, error) { return openFromMaster(ctx, to) },
+		}
 		all = append(all, snapshot.CopyDestination{Name: to.To, Send: func(ctx context.Context, e backup.Entry) (there bool, err error) {
 			err = place.Use(ctx, func(p *copies.Place) (err error) {
 				if there, err = p.Send(ctx, e); err == nil {
@@ -148,27 +151,36 @@ func (c *scheduledCopier) destinations() []snapshot.CopyDestination {
 // openFromMaster opens a location with the configured credentials only, ignoring any
 // others on the master.
 func openFromMaster(ctx context.Context, to templates.ScheduledCopy) (*copies.Place, error) {
-	c := inventory.BackupCopy{To: to.To, Endpoint: to.Endpoint, Region: to.Region, CredentialsFile: to.CredentialsFile, CAFile: to.CAFile}
+	c := inventory.BackupCopy{
+		To: to.To, Endpoint: to.Endpoint, Region: to.Region,
+		CredentialsFile: to.CredentialsFile, CAFile: to.CAFile,
+	}
 	s := to.Server
 	if s == nil {
 		return copies.Open(ctx, c, "/")
 	}
-	config := sshconn.Config{Name: to.To, Address: s.Address, Port: s.Port, User: s.User, IdentitiesOnly: true, KnownHosts: []string{s.KnownHosts}}
+	config := sshconn.Config{
+		Name: to.To, Address: s.Address, Port: s.Port, User: s.User,
+		IdentitiesOnly: true, KnownHosts: []string{s.KnownHosts},
+	}
 	for _, file := range s.IdentityFiles {
 		config.IdentityFiles = append(config.IdentityFiles, sshconn.Identity{Path: file, Required: true})
 	}
 	return copies.OnServer(ctx, c, config)
 }
 
-// scheduledBySameCluster selects the copies that retention applies to: this cluster's scheduled backups.
-// Copies that an operator sent are kept.
+// scheduledBySameCluster selects the copies that retention applies to: this cluster's
+// scheduled backups. Copies that an operator sent are kept.
 func scheduledBySameCluster(made backup.Manifest) func(backup.Manifest) bool {
 	return func(m backup.Manifest) bool { return m.Scheduled && m.CASHA256 == made.CASHA256 }
 }
 
 // pruneLocation applies the retention count at a location whose new copy was just read back.
 func (c *scheduledCopier) pruneLocation(ctx context.Context, p *copies.Place, name string) {
-	pruned, err := snapshot.PruneAt(ctx, p, c.Config.Cluster, snapshot.PruneOptions{Rule: backup.Rule{Keep: c.Config.Keep}, Now: c.Now(), Only: scheduledBySameCluster(c.made), Verified: name})
+	pruned, err := snapshot.PruneAt(ctx, p, c.Config.Cluster, snapshot.PruneOptions{
+		Rule: backup.Rule{Keep: c.Config.Keep}, Now: c.Now(),
+		Only: scheduledBySameCluster(c.made), Verified: name,
+	})
 	for _, one := range pruned {
 		err = errors.Join(err, one.Err)
 	}

@@ -11,10 +11,8 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
@@ -78,14 +76,6 @@ rm -rf -- "restore-$1"
 sync -f .
 `
 
-// HasNewData reports whether a master already has this restore's data.
-func (r *Rebuild) HasNewData(ih inventory.Host) bool { return r.Seen[ih.Name].Token == r.Note.Token }
-
-// onNewData reports whether a master has the new data and runs no etcd on other data.
-func (r *Rebuild) onNewData(ih inventory.Host) bool {
-	return r.Seen[ih.Name].CheckRestored(r.Note.Token) == nil
-}
-
 // Push sends the snapshot to a master.
 func (r *Rebuild) Push(ih inventory.Host) phase.Phase {
 	file := host.File{Path: r.Source.hostPath(), Mode: 0o600, Sum: r.Source.Sum, Size: r.Source.Size, Secret: true}
@@ -113,7 +103,10 @@ func (r *Rebuild) Push(ih inventory.Host) phase.Phase {
 			return err
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeFile, Name: file.Path, Mode: "0600", Bytes: file.Size, Withheld: phase.WithheldSecret}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeFile, Name: file.Path, Mode: "0600", Bytes: file.Size,
+				Withheld: phase.WithheldSecret,
+			}}, nil
 		},
 	}
 }
@@ -156,7 +149,10 @@ func (r *Rebuild) Unpack(ih inventory.Host) phase.Phase {
 			return nil
 		})},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRun, Name: "etcdutl", Text: "makes the data of a new member beside those of now; nothing has stopped until then"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeRun, Name: "etcdutl",
+				Text: "makes the data of a new member beside those of now; nothing has stopped until then",
+			}}, nil
 		},
 	}
 }
@@ -173,7 +169,11 @@ func (r *Rebuild) Stop(ih inventory.Host) phase.Phase {
 		Do:   func(ctx context.Context) error { return r.stopControlPlane(ctx, ih) },
 		Gate: []phase.Check{r.oldIsStopped(ih)},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRun, Name: "kubelet, API server, controller-manager, scheduler, etcd", Text: "stopped, and kept from coming back; pods go on"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeRun,
+				Name: "kubelet, API server, controller-manager, scheduler, etcd",
+				Text: "stopped, and kept from coming back; pods go on",
+			}}, nil
 		},
 	}
 }
@@ -216,7 +216,10 @@ func (r *Rebuild) SwapData(ih inventory.Host) phase.Phase {
 		},
 		Gate: []phase.Check{r.NewDataInPlace(ih)},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeFile, Name: layout.EtcdMemberDir, Text: "those of now are moved aside, never deleted; the new ones take their place"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeFile, Name: layout.EtcdMemberDir,
+				Text: "those of now are moved aside, never deleted; the new ones take their place",
+			}}, nil
 		},
 	}
 }
@@ -226,28 +229,4 @@ func (r *Rebuild) NewDataInPlace(ih inventory.Host) phase.Check {
 	return r.FactsCheck(ih, "the new data of "+ih.Name+" to be in place", func(f state.RestoreFacts) error {
 		return f.CheckRestored(r.Note.Token)
 	})
-}
-
-// runDetached runs a script on a master. The script survives a lost connection.
-func (r *Rebuild) runDetached(ctx context.Context, ih inventory.Host, name, script string, args ...string) error {
-	h, err := r.Host(ih.Name)
-	if err != nil {
-		return err
-	}
-	return kubehost.RunStep(ctx, h, name, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh"}, args...)...)
-}
-
-// FactsCheck returns a check that passes a master's current facts to judge.
-func (r *Rebuild) FactsCheck(ih inventory.Host, name string, judge func(state.RestoreFacts) error) phase.Check {
-	return phase.Check{Name: name, Run: func(ctx context.Context) error {
-		h, err := r.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		f, err := state.ProbeRestoreFacts(ctx, ih, h)
-		if err != nil {
-			return err
-		}
-		return failure.OnHost(ih.Name, judge(f))
-	}}
 }

@@ -52,7 +52,10 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 			return phase.NotKnown, nil, nil
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's databases", Text: "compacted, defragmented and their alarms taken back: they are at their quota"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeRun, Name: "etcd's databases",
+				Text: "compacted, defragmented and their alarms taken back: they are at their quota",
+			}}, nil
 		},
 	}
 }
@@ -159,8 +162,8 @@ func (r *Rebuild) quotaRaised(ctx context.Context, ih inventory.Host) (bool, err
 	return err == nil && s.DBQuota > 0 && s.DBQuota < quota, ctx.Err()
 }
 
-// LoweredQuotaWarnings warns of members whose quota was raised by hand. The restored members get the
-// inventory's smaller quota.
+// LoweredQuotaWarnings warns of members whose quota was raised by hand. The restored
+// members get the inventory's smaller quota.
 func LoweredQuotaWarnings(c *inventory.Cluster, now quorum.Verdict) []string {
 	quota, err := kubeadm.EtcdQuota(c)
 	if err != nil {

@@ -7,8 +7,10 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -45,7 +47,10 @@ func (r *Rebuild) RecordStart(ih inventory.Host) phase.Phase {
 			return state.WriteRestoreNote(ctx, h, r.Note)
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600", Text: "no other operation may run until the restore is done"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600",
+				Text: "no other operation may run until the restore is done",
+			}}, nil
 		},
 	}
 }
@@ -102,7 +107,42 @@ func (r *Rebuild) Finish(ih inventory.Host) phase.Phase {
 			return state.WriteRestoreNote(ctx, h, done)
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600", Text: "the restore is done"}, {Kind: phase.ChangeClean, Name: layout.RestoreDir}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600",
+				Text: "the restore is done",
+			}, {Kind: phase.ChangeClean, Name: layout.RestoreDir}}, nil
 		},
 	}
+}
+
+// HasNewData reports whether a master already has this restore's data.
+func (r *Rebuild) HasNewData(ih inventory.Host) bool { return r.Seen[ih.Name].Token == r.Note.Token }
+
+// onNewData reports whether a master has the new data and runs no etcd on other data.
+func (r *Rebuild) onNewData(ih inventory.Host) bool {
+	return r.Seen[ih.Name].CheckRestored(r.Note.Token) == nil
+}
+
+// runDetached runs a script on a master. The script survives a lost connection.
+func (r *Rebuild) runDetached(ctx context.Context, ih inventory.Host, name, script string, args ...string) error {
+	h, err := r.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	return kubehost.RunStep(ctx, h, name, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh"}, args...)...)
+}
+
+// FactsCheck returns a check that passes a master's current facts to judge.
+func (r *Rebuild) FactsCheck(ih inventory.Host, name string, judge func(state.RestoreFacts) error) phase.Check {
+	return phase.Check{Name: name, Run: func(ctx context.Context) error {
+		h, err := r.Host(ih.Name)
+		if err != nil {
+			return err
+		}
+		f, err := state.ProbeRestoreFacts(ctx, ih, h)
+		if err != nil {
+			return err
+		}
+		return failure.OnHost(ih.Name, judge(f))
+	}}
 }

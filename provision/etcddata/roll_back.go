@@ -54,9 +54,15 @@ func (r *Rebuild) RollBackMaster(ih inventory.Host, n state.RestoreNote, m state
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
 			if !n.HasOldData(m) {
-				return []phase.Change{{Kind: phase.ChangeFile, Name: layout.EtcdMemberDir, Text: "of the cluster that is given up: moved aside. There are none of before: the master is to be replaced"}}, nil
+				return []phase.Change{{
+					Kind: phase.ChangeFile, Name: layout.EtcdMemberDir,
+					Text: "of the cluster that is given up: moved aside. There are none of before: the master is to be replaced",
+				}}, nil
 			}
-			return []phase.Change{{Kind: phase.ChangeStart, Name: "the control plane", Text: "as it was: what it was stopped for is given up"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeStart, Name: "the control plane",
+				Text: "as it was: what it was stopped for is given up",
+			}}, nil
 		},
 	}
 }

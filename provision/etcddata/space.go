@@ -51,8 +51,8 @@ func LeaderLast(s *session.Session, v quorum.Verdict) []inventory.Host {
 	return masters
 }
 
-// NoSpaceAlarms returns the active NOSPACE alarms, or an error if they cannot be determined. Other
-// kinds are never disarmed; the gates fail on them.
+// NoSpaceAlarms returns the active NOSPACE alarms, or an error if they cannot be
+// determined. Other kinds are never disarmed; the gates fail on them.
 func NoSpaceAlarms(ctx context.Context, s *session.Session) ([]quorum.Alarm, error) {
 	v := Verdict(ctx, s)
 	if len(v.Alarms) == 0 && !v.State.HasQuorum() {

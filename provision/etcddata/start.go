@@ -101,7 +101,10 @@ func (r *Rebuild) ClearLeaderLeases() phase.Phase {
 			return client.DeleteLeaderLeases(ctx)
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeClean, Name: "leases", Text: "of the controller-manager and the scheduler that led when the backup was made"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeClean, Name: "leases",
+				Text: "of the controller-manager and the scheduler that led when the backup was made",
+			}}, nil
 		},
 	}
 }
@@ -152,7 +155,10 @@ func (r *Rebuild) RestartKubelet(ih inventory.Host) phase.Phase {
 		},
 		Gate: []phase.Check{gate.KubeletHealthy(r.Session, ih)},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRestart, Name: "kubelet", Text: "what it knows is of a history that is gone; pods go on"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeRestart, Name: "kubelet",
+				Text: "what it knows is of a history that is gone; pods go on",
+			}}, nil
 		},
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// TestLossesRefused: what is not lost, or too much.
+// TestLossesRefused covers hosts that are not lost, and too many lost hosts.
 func TestLossesRefused(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
@@ -28,11 +28,11 @@ func TestLossesRefused(t *testing.T) {
 	rows := []struct {
 		name       string
 		dead       []string // really
-		lost, with []string // as the operator has it; nobody comes without with
+		lost, with []string // the arguments; no with means remove --dead
 		want       []string
 	}{
 		{"one of two lives", []string{"cp-1"}, twoDead, []string{"cp-6", "cp-7"}, []string{"cp-4 is not dead", "port 2379 is open", "the same command without cp-4"}},
-		{"one of two lives, and nobody comes", []string{"cp-1"}, twoDead, nil, []string{"cp-4 is not dead", "the same command without cp-4"}},
+		{"one of two lives, without replacements", []string{"cp-1"}, twoDead, nil, []string{"cp-4 is not dead", "the same command without cp-4"}},
 		{"another one is dead, too", twoDead, twoDead[:1], []string{"cp-6"}, []string{"cp-4", "name all dead hosts at once, cp-1 cp-4: ha-install replace"}},
 		{"a worker is dead, too", []string{"cp-1", "w-1"}, []string{"cp-1"}, []string{"cp-6"}, []string{"w-1", "ha-install remove --dead INVENTORY cp-1 w-1, then add new ones with ha-install apply"}},
 		{"three of five are dead", []string{"cp-1", "cp-4", "cp-5"}, []string{"cp-1", "cp-4", "cp-5"}, nil, []string{"NO QUORUM", "ha-install recover"}},
@@ -46,7 +46,7 @@ func TestLossesRefused(t *testing.T) {
 			t.Parallel()
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, seven)
-				w.Slow, w.MayEnd = true, true // it is the test's doing
+				w.Slow, w.MayEnd = true, true // the test itself may break quorum
 				scenario.Destroy(w, row.dead)
 				before := w.Votes()
 				began := time.Now()
@@ -80,8 +80,8 @@ func TestLossesRefused(t *testing.T) {
 	}
 }
 
-// when calls f, once and beside the run, when a call of that name has had its effect.
-func when(t *testing.T, w *sim.World, name string, f func()) {
+// afterCall runs f once, concurrently, after the named call has taken effect.
+func afterCall(t *testing.T, w *sim.World, name string, f func()) {
 	struck := make(chan struct{}, 1)
 	go func() {
 		select {
@@ -99,9 +99,9 @@ func when(t *testing.T, w *sim.World, name string, f func()) {
 	})
 }
 
-// TestOneOfTheDeadWakesUp when the other's member is removed: it stays a member, and
-// the run goes on without it or, when it is off again, with it.
-func TestOneOfTheDeadWakesUp(t *testing.T) {
+// cp-4 returns while cp-1 is being removed, and stays a member. The next run removes it
+// only if it is off again.
+func TestDeadMasterReturnsDuringRemoval(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
 	start := scenario.Loss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
@@ -111,7 +111,7 @@ func TestOneOfTheDeadWakesUp(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, five)
 				w.Slow = true
-				when(t, w, "etcd remove", func() { w.PowerOn("cp-4") })
+				afterCall(t, w, "etcd remove", func() { w.PowerOn("cp-4") })
 				_, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(five), dirs[0], twoDead, nil)
 				var alive *liveness.AliveError
 				if !errors.As(err, &alive) || alive.Host != "cp-4" || !strings.Contains(err.Error(), "is not dead any more") {
@@ -125,16 +125,16 @@ func TestOneOfTheDeadWakesUp(t *testing.T) {
 					dead = twoDead
 					w.Destroy("cp-4")
 				}
-				if _, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(five), dirs[0], dead, nil); err != nil || leftOf(w, five, dead) != "" || len(w.Broken()) > 0 {
-					t.Errorf("once more: error %v, %s, %q", err, leftOf(w, five, dead), w.Broken())
+				if _, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(five), dirs[0], dead, nil); err != nil || leftovers(w, five, dead) != "" || len(w.Broken()) > 0 {
+					t.Errorf("once more: error %v, %s, %q", err, leftovers(w, five, dead), w.Broken())
 				}
 			})
 		})
 	}
 }
 
-// TestAThirdMasterDies while the other two are looked for, or when one of them is out:
-// without quorum nothing more is done, and the way out is named.
+// Quorum is lost during the probes or after the first removal. The run stops and advises
+// recover.
 func TestAThirdMasterDies(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
@@ -144,8 +144,8 @@ func TestAThirdMasterDies(t *testing.T) {
 			t.Parallel()
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, five)
-				w.Slow, w.MayEnd = true, true // it is the test's doing
-				when(t, w, at, func() {
+				w.Slow, w.MayEnd = true, true // the test itself may break quorum
+				afterCall(t, w, at, func() {
 					time.Sleep(time.Minute * time.Duration(map[string]int{"lock": 1}[at]))
 					w.Destroy("cp-5")
 				})

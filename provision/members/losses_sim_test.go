@@ -25,12 +25,12 @@ import (
 // twoDead are the masters that are lost at once: the first one, and one that joined.
 var twoDead = []string{"cp-1", "cp-4"}
 
-// fiveOnly is a cluster of five masters, and andTwoMore has two more that are not
-// there yet.
+// fiveOnly returns a cluster of five masters and one worker.
 func fiveOnly(c *inventory.Cluster) *inventory.Cluster {
 	return inventory.WithoutHost(scenario.FiveMasters(c), "w-2")
 }
 
+// andTwoMore adds two masters that have not joined yet.
 func andTwoMore(five *inventory.Cluster) *inventory.Cluster {
 	seven := *five
 	seven.Spec.Hosts = slices.Clone(five.Spec.Hosts)
@@ -41,11 +41,11 @@ func andTwoMore(five *inventory.Cluster) *inventory.Cluster {
 	return &seven
 }
 
-// leftOf says what the cluster still has of hosts that are out.
-func leftOf(w *sim.World, c *inventory.Cluster, names []string) string {
+// leftovers lists what the cluster still has of removed hosts.
+func leftovers(w *sim.World, c *inventory.Cluster, names []string) string {
 	less := scenario.LessHosts(c, names)
 	wrong := scenario.Joined(w, less)
-	if noted := noted(w); !strings.HasSuffix(noted, members.NoteEnded) {
+	if noted := noted(w); !strings.HasSuffix(noted, ", ended") {
 		wrong += "; noted: " + noted
 	}
 	cm, _ := w.API.Get("configmaps", "kube-system", layout.KubeadmConfigMap)["data"].(map[string]any)
@@ -70,9 +70,8 @@ func leftOf(w *sim.World, c *inventory.Cluster, names []string) string {
 	return wrong
 }
 
-// removingDead is `ha-install remove --dead` as a workflow; afterwards the hosts have
-// to join again by apply: installed anew or, every other one, powered on as they were
-// and cleaned.
+// removingDead is `ha-install remove --dead` as a workflow. Afterwards apply must rejoin
+// the hosts: alternately reinstalled, or powered on and cleaned.
 func removingDead(name string, dead []string, c *inventory.Cluster, start *sim.State, dirs [2]string) scenario.Workflow {
 	return scenario.Workflow{
 		Name: name, Cluster: c, Start: start,
@@ -80,7 +79,7 @@ func removingDead(name string, dead []string, c *inventory.Cluster, start *sim.S
 			_, err := scenario.RemoveDead(ctx, w, scenario.WithoutCA(c), dirs[0], dead, cut)
 			return err
 		},
-		Wrong: func(w *sim.World) string { return leftOf(w, c, dead) },
+		Wrong: func(w *sim.World) string { return leftovers(w, c, dead) },
 		Then: func(ctx context.Context, w *sim.World) error {
 			for i, host := range dead {
 				if i%2 == 0 {
@@ -122,12 +121,12 @@ func TestReplaceOfTwoOfFiveStoppedAnywhere(t *testing.T) {
 		},
 		Wrong: func(w *sim.World) string {
 			wrong := scenario.Joined(w, scenario.LessHosts(seven, twoDead))
-			if noted := noted(w); !strings.HasSuffix(noted, members.NoteEnded) {
+			if noted := noted(w); !strings.HasSuffix(noted, ", ended") {
 				wrong += "; noted: " + noted
 			}
 			return wrong
 		},
-		About: func(c sim.Call) bool { return scenario.NotTheLock(c) && !slices.Contains(newcomers, c.Host) }, // who join as in an apply
+		About: func(c sim.Call) bool { return scenario.NotTheLock(c) && !slices.Contains(newcomers, c.Host) }, // apply's tests cover the joins
 	}.Everywhere(t)
 }
 
@@ -135,7 +134,7 @@ func TestReplaceOfTwoOfFiveByOneOfThemStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
 	scenario.Workflow{
-		Name: "replace of two of five masters: one was installed anew, the other is dead for good", Cluster: five,
+		Name: "replace of two of five masters: one was reinstalled, the other is dead for good", Cluster: five,
 		Start: scenario.Loss(t, five, five, dirs[0], func(w *sim.World) {
 			scenario.Destroy(w, twoDead)
 			w.Wipe(five, twoDead[1])
@@ -165,8 +164,7 @@ func TestRemoveOfTwoDeadThatBalancedStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// TestRemoveOfTheDeadSaysWhatIsLeft of what the cluster can lose, and takes workers too.
-func TestRemoveOfTheDeadSaysWhatIsLeft(t *testing.T) {
+func TestRemoveDeadReportsFaultTolerance(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	five := fiveOnly(three)
@@ -204,8 +202,8 @@ func TestRemoveOfTheDeadSaysWhatIsLeft(t *testing.T) {
 						t.Errorf("the plan does not say %q, or warns: %s", want, text)
 					}
 				}
-				if _, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(row.c), dirs[0], row.dead, nil); err != nil || leftOf(w, row.c, row.dead) != "" || len(w.Broken()) > 0 {
-					t.Errorf("error %v, %s, %q", err, leftOf(w, row.c, row.dead), w.Broken())
+				if _, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(row.c), dirs[0], row.dead, nil); err != nil || leftovers(w, row.c, row.dead) != "" || len(w.Broken()) > 0 {
+					t.Errorf("error %v, %s, %q", err, leftovers(w, row.c, row.dead), w.Broken())
 				}
 				if tally, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(row.c), dirs[0], row.dead, nil); err != nil || tally.Changed > 0 {
 					t.Errorf("a second time: changed %d, error %v", tally.Changed, err)
@@ -215,7 +213,7 @@ func TestRemoveOfTheDeadSaysWhatIsLeft(t *testing.T) {
 	}
 }
 
-// TestPlanOfTwoRemovals has each begin with the numbers that the one before leaves.
+// The second removal starts from the quorum numbers that the first leaves.
 func TestPlanOfTwoRemovals(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)

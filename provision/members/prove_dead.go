@@ -32,8 +32,11 @@ func (r *replacement) confirmDead(dead []*lostHost) phase.Phase {
 		search.lost = append(search.lost, l.Host)
 	}
 	p := phase.Phase{
-		Name:        "dead",
-		Gate:        []phase.Check{{Name: strings.Join(inventory.HostNames(search.lost), ", ") + " to stay unreachable", Run: search.probeOnce, Every: portProbeInterval}},
+		Name: "dead",
+		Gate: []phase.Check{{
+			Name: strings.Join(inventory.HostNames(search.lost), ", ") + " to stay unreachable",
+			Run:  search.probeOnce, Every: portProbeInterval,
+		}},
 		GateTimeout: quorum.MinDead + etcd.PreGateBudget,
 	}
 	if len(dead) == 1 {
@@ -69,7 +72,10 @@ func (r *replacement) confirmEtcdDown(l *lostHost) phase.Phase {
 			}
 			m, _ := v.Find(l.member.ID, "")
 			if m.Healthy || m.State == quorum.MemberHung || m.State == quorum.MemberLate {
-				return phase.Final(&liveness.AliveError{Host: l.Name, Seen: []string{fmt.Sprintf("etcd: its member %s is %s", l.member.ID, m.State)}})
+				return phase.Final(&liveness.AliveError{
+					Host: l.Name,
+					Seen: []string{fmt.Sprintf("etcd: its member %s is %s", l.member.ID, m.State)},
+				})
 			}
 			if since.IsZero() {
 				since = time.Now()

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -38,4 +40,21 @@ func deadHostsAdvice(dead []string, workers bool) string {
 		return "remove all dead hosts at once: ha-install remove --dead INVENTORY " + names + ", then add new ones with ha-install apply INVENTORY"
 	}
 	return "name all dead hosts at once, " + names + ": ha-install replace --with NEWHOSTS INVENTORY " + names + " to replace masters, or ha-install remove --dead INVENTORY " + names
+}
+
+// requireHosts requires a connection to every host of the desired cluster.
+func (o ReplaceOptions) requireHosts(s *session.Session) error {
+	for _, name := range o.With {
+		var key *host.HostKeyError
+		switch down := s.Down()[name]; {
+		case down == nil:
+		case errors.As(down, &key) && key.Changed():
+			return &failure.ConflictError{What: "the host at the address of " + name + " presents another SSH host key than the known one", Why: key.Error(),
+				Run: "if you reinstalled it: verify the fingerprint on its console, put the new key into hostKeys of " + name + " in the inventory (or replace the old key in known_hosts), then the same command again"}
+		case slices.Contains(inventory.HostNames(o.Lost), name):
+			return &failure.ConflictError{What: name + " cannot be reached, and no replacement is named", Why: down.Error(),
+				Run: "reinstall it with the same name and addresses, then the same command again; or ha-install replace --with NEWHOST INVENTORY " + name + ", with NEWHOST added to the inventory as a master; or, if there is no other host, ha-install remove --dead INVENTORY " + name}
+		}
+	}
+	return requireSurvivors(s, o.Lost, o.With)
 }

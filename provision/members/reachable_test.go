@@ -13,8 +13,8 @@ import (
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
-// TestReplaceSaysThatTheKeyIsNew: what was installed anew has another host key.
-func TestReplaceSaysThatTheKeyIsNew(t *testing.T) {
+// A reinstalled host has a new SSH host key.
+func TestReplaceReportsAChangedHostKey(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	_, o, err := ReplaceTarget(c, []string{"cp-2"}, nil)

@@ -34,7 +34,10 @@ func RemoveDeadTarget(c *inventory.Cluster, dead []string) (*inventory.Cluster, 
 // them never lowers it.
 func (r *replacement) ready() phase.Phase {
 	hasQuorum := phase.Check{Name: "the others to hold quorum without " + r.lostNames(), Run: func(ctx context.Context) error {
-		v, err := r.remaining.Etcd.Gate(ctx, quorum.Want{What: "before any change", Learners: quorum.AnyLearners, Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
+		v, err := r.remaining.Etcd.Gate(ctx, quorum.Want{
+			What: "before any change", Learners: quorum.AnyLearners,
+			Watch: gate.ReportWaiting(ctx),
+		}, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
 		}

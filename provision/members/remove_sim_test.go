@@ -45,8 +45,8 @@ func removing(name, host string, c *inventory.Cluster, start *sim.State, dirs [2
 	}
 }
 
-// notRemoved says what is left of a host in the cluster, and of the cluster on
-// the host, and what was not kept of it.
+// notRemoved lists traces of the host in the cluster and of the cluster on the host, and
+// data that was not moved aside.
 func notRemoved(w *sim.World, c *inventory.Cluster, name string) []string {
 	var wrong []string
 	ih, _ := c.HostByName(name)
@@ -163,10 +163,10 @@ func TestRemoveRefuses(t *testing.T) {
 		prepare func(*sim.World)
 		want    []string
 	}{
-		{"a cluster that could lose none after", "cp-3", false, nil, []string{"can lose 1 now, and none afterwards", "after it: voters 2, quorum 2, healthy 2, can lose 0", "--force"}},
+		{"no fault tolerance afterwards", "cp-3", false, nil, []string{"can lose 1 now, and none afterwards", "after it: voters 2, quorum 2, healthy 2, can lose 0", "--force"}},
 		{"a live one while another is dead", "cp-3", true, func(w *sim.World) { w.Host("cp-1").Mute = true }, []string{"1 of 2 voters would be healthy, 2 are needed"}},
 		{"a balancer", "lb-1", true, nil, []string{"lb-1 is a balancer"}},
-		{"nobody", "cp-9", true, nil, []string{"no host cp-9"}},
+		{"an unknown name", "cp-9", true, nil, []string{"no host cp-9"}},
 		{"no quorum", "cp-3", true, func(w *sim.World) { w.Host("cp-1").Mute, w.Host("cp-2").Mute = true, true }, []string{"no quorum"}},
 		{"an unknown host on the network", "w-1", true, func(w *sim.World) { w.AddGhost("198.51.100.99") }, []string{"ghost voter"}},
 	}
@@ -177,7 +177,7 @@ func TestRemoveRefuses(t *testing.T) {
 				w := start.World(t, c)
 				w.Slow = true
 				if row.prepare != nil {
-					w.MayEnd = true // it is the test's doing
+					w.MayEnd = true // the test itself may break quorum
 					row.prepare(w)
 				}
 				before := w.Snapshot(nil)
@@ -237,8 +237,8 @@ func TestPlanOfARemovalIsWhatItDoes(t *testing.T) {
 	}
 }
 
-// TestRemoveLeavesTheVIPAHolder: keepalived is off on all masters that would stay.
-func TestRemoveLeavesTheVIPAHolder(t *testing.T) {
+// keepalived is off on all masters that would remain.
+func TestRemoveKeepsAVIPHolder(t *testing.T) {
 	t.Parallel()
 	c := clusters.BalancedOnMasters(clusters.Prod())
 	start := scenario.Finished(t, c, c)
@@ -260,7 +260,7 @@ func TestRemoveLeavesTheVIPAHolder(t *testing.T) {
 	})
 }
 
-func TestRemoveTakesTheNoteOfARestore(t *testing.T) {
+func TestRemoveDeletesTheRestoreNote(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -274,7 +274,7 @@ func TestRemoveTakesTheNoteOfARestore(t *testing.T) {
 			t.Fatal(err)
 		}
 		if note, left := w.Host("cp-3").Files[layout.RestoreFile]; left {
-			t.Errorf("cp-3 was taken out, and still has %s", note.Content)
+			t.Errorf("cp-3 was removed, and still has %s", note.Content)
 		}
 	})
 }

@@ -4,12 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
-
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
@@ -26,7 +21,6 @@ import (
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
-	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -149,7 +143,11 @@ func (r *removal) removeMember() phase.Phase {
 		GateTimeout: timing.RestartTimeout,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			d := quorum.Project(r.current.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}), r.operation())
-			return []phase.Change{{Kind: phase.ChangeMembership, Name: r.Host, Text: "member " + r.member.ID.String() + " is removed by its ID, before anything on the host is stopped", Figures: gate.QuorumFigures(d.Before, d.After)}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeMembership, Name: r.Host,
+				Text:    "member " + r.member.ID.String() + " is removed by its ID, before anything on the host is stopped",
+				Figures: gate.QuorumFigures(d.Before, d.After),
+			}}, nil
 		},
 	}
 }
@@ -160,7 +158,10 @@ func (r *removal) clean() phase.Phase {
 	p.Name = "clean"
 	p.Done = func(context.Context) (bool, error) { return !r.owned, nil }
 	p.Explain = func(context.Context) ([]phase.Change, error) {
-		return []phase.Change{{Kind: phase.ChangeClean, Name: r.Host, Text: "kubelet and containers are stopped; /etc/kubernetes and etcd's data are moved aside, never deleted"}}, nil
+		return []phase.Change{{
+			Kind: phase.ChangeClean, Name: r.Host,
+			Text: "kubelet and containers are stopped; /etc/kubernetes and etcd's data are moved aside, never deleted",
+		}}, nil
 	}
 	return p
 }
@@ -168,89 +169,6 @@ func (r *removal) clean() phase.Phase {
 // deleteNode deletes the Node once nothing on the host can register it again.
 func (r *removal) deleteNode() phase.Phase {
 	return node.Delete(r.remaining, r.Host, func() bool { return r.node })
-}
-
-// pruneCertSANs removes from kubeadm's ConfigMap the SANs that only before has, so that
-// future certificates omit the removed hosts.
-func pruneCertSANs(remaining *node.Kit, before *inventory.Cluster) phase.Phase {
-	wanted := func(ctx context.Context) (*kube.Client, *corev1.ConfigMap, bool, error) {
-		client, err := remaining.AnyAPI(ctx)
-		if err != nil {
-			return nil, nil, false, err
-		}
-		cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
-		if err != nil {
-			return nil, nil, false, err
-		}
-		gone, err := removedSANs(before, remaining.Cluster)
-		if err != nil {
-			return nil, nil, false, err
-		}
-		document, changed, err := withoutSANs([]byte(cm.Data[layout.KubeadmConfigKey]), gone)
-		if err != nil {
-			return nil, nil, false, fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
-		}
-		cm.Data[layout.KubeadmConfigKey] = string(document)
-		return client, cm, changed, nil
-	}
-	return phase.Phase{
-		Name: "kubeadm-config",
-		Done: func(ctx context.Context) (bool, error) {
-			_, _, changed, err := wanted(ctx)
-			return !changed, err
-		},
-		Do: func(ctx context.Context) error {
-			client, cm, _, err := wanted(ctx)
-			if err != nil {
-				return err
-			}
-			_, err = client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Update(ctx, cm, metav1.UpdateOptions{})
-			return err
-		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeObject, Name: "ConfigMap kube-system/" + layout.KubeadmConfigMap, Text: "apiServer.certSANs: without the names of the host"}}, nil
-		},
-	}
-}
-
-// removedSANs returns the certificate SANs that before has and after lacks.
-func removedSANs(before, after *inventory.Cluster) ([]string, error) {
-	var names [2][]string
-	for i, c := range []*inventory.Cluster{before, after} {
-		document, err := kubeadm.ClusterConfiguration(c, true)
-		if err != nil {
-			return nil, err
-		}
-		var config struct {
-			APIServer struct{ CertSANs []string }
-		}
-		if err := yaml.Unmarshal(document, &config); err != nil {
-			return nil, err
-		}
-		names[i] = config.APIServer.CertSANs
-	}
-	return slices.DeleteFunc(names[0], func(name string) bool { return slices.Contains(names[1], name) }), nil
-}
-
-// withoutSANs removes names from a ClusterConfiguration's certSANs. It preserves all
-// other fields, including unknown ones.
-func withoutSANs(document []byte, gone []string) ([]byte, bool, error) {
-	var config map[string]any
-	if err := yaml.Unmarshal(document, &config); err != nil {
-		return nil, false, err
-	}
-	server, _ := config["apiServer"].(map[string]any)
-	sans, _ := server["certSANs"].([]any)
-	left := slices.DeleteFunc(slices.Clone(sans), func(san any) bool {
-		name, ok := san.(string)
-		return ok && slices.Contains(gone, name)
-	})
-	if len(left) == len(sans) {
-		return document, false, nil
-	}
-	server["certSANs"] = left
-	out, err := yaml.Marshal(config)
-	return out, true, err
 }
 
 // markRemoved marks the host as removed. It can then join any cluster, and an apply that still

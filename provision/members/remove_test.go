@@ -21,13 +21,12 @@ func TestRemoveOfTheLastMaster(t *testing.T) {
 	}
 }
 
-// TestSpareAfter: a removal that leaves no spare vote is the operator's decision.
-func TestSpareAfter(t *testing.T) {
+func TestRequireFaultTolerance(t *testing.T) {
 	t.Parallel()
 	rows := []struct {
-		says                  string
-		before, after         int
-		force, wantsToBeAsked bool
+		says           string
+		before, after  int
+		force, refused bool
 	}{
 		{"5 of 5 become 4: one can be lost still", 2, 1, false, false},
 		{"4 become 3", 1, 1, false, false},
@@ -37,7 +36,7 @@ func TestSpareAfter(t *testing.T) {
 	}
 	for _, row := range rows {
 		d := quorum.Decision{Before: quorum.Numbers{CanLose: row.before}, After: quorum.Numbers{CanLose: row.after}}
-		if err := requireFaultTolerance(quorum.Verdict{}, d, row.force); (err != nil) != row.wantsToBeAsked {
+		if err := requireFaultTolerance(quorum.Verdict{}, d, row.force); (err != nil) != row.refused {
 			t.Errorf("%s: %v", row.says, err)
 		}
 	}

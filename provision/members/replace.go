@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -15,101 +13,12 @@ import (
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/snapshot"
 )
-
-// ReplaceOptions names the lost hosts and their replacements.
-type ReplaceOptions struct {
-	Lost []inventory.Host
-	// With names the replacements: other inventory hosts, or the same hosts reinstalled or
-	// without their data. If it is empty, the lost hosts are only removed.
-	With []string
-	// Backup says where to save the snapshot taken before any change.
-	Backup snapshot.Options
-}
-
-// ReplaceTarget finds the lost masters and returns the desired cluster. Connect the session
-// for Replace to that cluster. with names the replacements and defaults to lost. A lost
-// host that does not return is left out, and only probed to confirm that it is dead.
-func ReplaceTarget(c *inventory.Cluster, lost, with []string) (*inventory.Cluster, ReplaceOptions, error) {
-	if len(with) == 0 {
-		with = lost
-	}
-	masters := func(names []string) ([]inventory.Host, string) {
-		var found []inventory.Host // in the inventory's order, whatever the order of the names
-		for _, ih := range c.ControlPlanes() {
-			if slices.Contains(names, ih.Name) {
-				found = append(found, ih)
-			}
-		}
-		for _, name := range names {
-			if !slices.Contains(inventory.HostNames(found), name) {
-				return nil, name
-			}
-		}
-		return found, ""
-	}
-	gone, missing := masters(lost)
-	if missing != "" {
-		return nil, ReplaceOptions{}, &failure.ConflictError{What: "the inventory has no master " + missing, Why: "replace identifies a lost master by the addresses in its inventory entry",
-			Run: "leave its lines in the inventory until it has been replaced; for a worker, run ha-install remove INVENTORY HOST (with --dead if it is dead), then join a new one with apply"}
-	}
-	come, missing := masters(with)
-	if missing != "" {
-		all := strings.Join(lost, ", ")
-		return nil, ReplaceOptions{}, &failure.ConflictError{What: "the inventory has no master " + missing, Why: "the replacement for " + all + " must be listed there as an additional master",
-			Run: "add its lines with role control-plane, keep those of " + all + ", then the same command again"}
-	}
-	o := ReplaceOptions{Lost: gone, With: inventory.HostNames(come)}
-	for _, name := range lost {
-		if !o.reusesName(name) {
-			c = inventory.WithoutHost(c, name)
-		}
-	}
-	return c, o, nil
-}
-
-// reusesName reports whether a lost master is replaced under its own name.
-func (o ReplaceOptions) reusesName(name string) bool { return slices.Contains(o.With, name) }
-
-// verb returns the command that the operator ran.
-func (o ReplaceOptions) verb() string {
-	if len(o.With) == 0 {
-		return "remove"
-	}
-	return "replace"
-}
-
-// lostNames lists the lost hosts, separated by commas.
-func (o ReplaceOptions) lostNames() string { return strings.Join(inventory.HostNames(o.Lost), ", ") }
-
-// lostHost is a lost host and its remaining state in the cluster.
-type lostHost struct {
-	inventory.Host
-	member   quorum.Member // ID 0 when it has none
-	node     bool          // its Node is in the API
-	sameName bool          // it is replaced under its own name
-	fenced   bool          // and it has no old cluster state
-	etcdDown bool          // or it has a data directory but no running etcd
-}
-
-// replacement is one run of `ha-install replace` or `ha-install remove --dead`. It removes
-// the lost hosts through the remaining ones, then joins the replacements as apply does.
-type replacement struct {
-	target *node.Kit // of the desired cluster
-	ReplaceOptions
-	remaining *node.Kit // the cluster's hosts that are not lost
-	lost      []*lostHost
-	resumed   bool                       // an earlier run started removing members
-	noted     map[string]quorum.MemberID // their IDs by host; 0 if that run finished or used an older version
-	ended     bool                       // that run finished
-}
 
 // Replace replaces permanently lost masters: dead from every vantage point, reinstalled,
 // or without their data. It removes all lost members by ID, one at a time under the gate,
@@ -130,23 +39,6 @@ func Replace(o ReplaceOptions) session.Workflow {
 			Inputs:  func() (map[string]any, error) { return r.target.PlanInputs() }, // begin replaces target
 		}, o.requireHosts(s)
 	}}
-}
-
-// requireHosts requires a connection to every host of the desired cluster.
-func (o ReplaceOptions) requireHosts(s *session.Session) error {
-	for _, name := range o.With {
-		var key *host.HostKeyError
-		switch down := s.Down()[name]; {
-		case down == nil:
-		case errors.As(down, &key) && key.Changed():
-			return &failure.ConflictError{What: "the host at the address of " + name + " presents another SSH host key than the known one", Why: key.Error(),
-				Run: "if you reinstalled it: verify the fingerprint on its console, put the new key into hostKeys of " + name + " in the inventory (or replace the old key in known_hosts), then the same command again"}
-		case slices.Contains(inventory.HostNames(o.Lost), name):
-			return &failure.ConflictError{What: name + " cannot be reached, and no replacement is named", Why: down.Error(),
-				Run: "reinstall it with the same name and addresses, then the same command again; or ha-install replace --with NEWHOST INVENTORY " + name + ", with NEWHOST added to the inventory as a master; or, if there is no other host, ha-install remove --dead INVENTORY " + name}
-		}
-	}
-	return requireSurvivors(s, o.Lost, o.With)
 }
 
 // surveyTarget probes the hosts of the desired cluster. It opens the bundle only if a host
@@ -199,15 +91,6 @@ func (r *replacement) previewAfterRemoval(context.Context) ([]phase.Stage, error
 		return r.reconfigureRemaining(), nil
 	}
 	return []phase.Stage{phase.InSequence(r.With, r.plannedJoin)}, nil
-}
-
-// flappingQuorumTimeout is how long a probe waits for an unstable quorum.
-const flappingQuorumTimeout = 15 * time.Second
-
-// noQuorumError explains that lost members cannot be removed without quorum.
-func (o ReplaceOptions) noQuorumError(v quorum.Verdict, cause error) error {
-	return &quorum.Error{What: o.verb() + " " + o.lostNames(), Reason: "a member can only be " + o.verb() + "d while the others hold quorum", Verdict: v, Err: cause,
-		Run: "bring other masters back first; if they are permanently lost: ha-install recover INVENTORY"}
 }
 
 // probeLost looks up the lost hosts' members and Nodes through the remaining masters.

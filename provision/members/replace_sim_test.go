@@ -40,7 +40,7 @@ func replacing(name, lost, with string, c *inventory.Cluster, start *sim.State, 
 		},
 		Wrong: func(w *sim.World) string {
 			wrong := scenario.Joined(w, whole)
-			if noted := noted(w); !strings.HasSuffix(noted, members.NoteEnded) {
+			if noted := noted(w); !strings.HasSuffix(noted, ", ended") {
 				wrong += "; noted: " + noted
 			}
 			if with != "" && slices.Contains(w.API.Names("nodes"), "/"+lost) {
@@ -54,7 +54,7 @@ func replacing(name, lost, with string, c *inventory.Cluster, start *sim.State, 
 
 func noted(w *sim.World) string {
 	data, _ := w.API.Get("configmaps", "kube-system", "ha-install")["data"].(map[string]any)
-	text, _ := data[members.NoteReplacing].(string)
+	text, _ := data["replacing"].(string)
 	return text
 }
 
@@ -64,7 +64,7 @@ func TestReplaceByAnotherHostStoppedAnywhere(t *testing.T) {
 	four := scenario.AndOneMore(three)
 	start := scenario.Loss(t, three, four, dirs[0], func(w *sim.World) { w.Destroy("cp-1") })
 	f := replacing("replace of the first master, dead, by another host", "cp-1", "cp-4", four, start, dirs)
-	f.About = func(c sim.Call) bool { return scenario.NotTheLock(c) && c.Host != "cp-4" } // which joins as in an apply
+	f.About = func(c sim.Call) bool { return scenario.NotTheLock(c) && c.Host != "cp-4" } // apply's tests cover the join
 	f.Everywhere(t)
 }
 
@@ -75,7 +75,7 @@ func TestReplaceByTheSameHostStoppedAnywhere(t *testing.T) {
 		w.Destroy("cp-1")
 		w.Wipe(c, "cp-1")
 	})
-	replacing("replace of the first master by itself, installed anew", "cp-1", "", c, start, dirs).Everywhere(t)
+	replacing("replace of the first master by itself, reinstalled", "cp-1", "", c, start, dirs).Everywhere(t)
 }
 
 func TestReplaceOfWipedDataStoppedAnywhere(t *testing.T) {
@@ -98,12 +98,12 @@ func TestReplaceOfTheVIPsHolderStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// renewedBy keeps a Node's lease moving, as its kubelet does.
-func renewedBy(w *sim.World, node string) {
+// renewLease renews a Node's lease, as its kubelet does.
+func renewLease(w *sim.World, node string) {
 	w.API.Set("leases", "kube-node-lease", node, coordinationv1.Lease{Spec: coordinationv1.LeaseSpec{RenewTime: &metav1.MicroTime{Time: time.Now()}}})
 }
 
-// TestReplaceRefuses what is not lost, and what cannot be replaced.
+// TestReplaceRefuses covers hosts that are not lost or cannot be replaced.
 func TestReplaceRefuses(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -118,8 +118,8 @@ func TestReplaceRefuses(t *testing.T) {
 		{"one that lives", "cp-2", "cp-4", nil, []string{"cp-2 is not dead", "cp-1: port 2379 is open", "ha-install remove"}},
 		{"one that lives, by itself", "cp-2", "", nil, []string{"cp-2 is not lost", "has its etcd data"}},
 		{"one whose etcd alone is down", "cp-2", "cp-4", func(_ *testing.T, w *sim.World) { w.Host("cp-2").Mute = true }, []string{"port 2379 refuses connections, so the host is up"}},
-		{"one whose kubelet is heard of", "cp-2", "cp-4", func(t *testing.T, w *sim.World) {
-			renewedBy(w, "cp-2")
+		{"one whose kubelet renews its lease", "cp-2", "cp-4", func(t *testing.T, w *sim.World) {
+			renewLease(w, "cp-2")
 			w.Destroy("cp-2")
 			ctx, cancel := context.WithCancel(context.Background())
 			t.Cleanup(cancel)
@@ -128,12 +128,12 @@ func TestReplaceRefuses(t *testing.T) {
 					select {
 					case <-ctx.Done():
 					case <-time.After(10 * time.Second):
-						renewedBy(w, "cp-2")
+						renewLease(w, "cp-2")
 					}
 				}
 			}()
 		}, []string{"its kubelet has renewed its Node's lease"}},
-		{"one that is dead, and nobody comes in its place", "cp-2", "", func(_ *testing.T, w *sim.World) { w.Destroy("cp-2") }, []string{"cannot be reached", "--with NEWHOST"}},
+		{"one that is dead, without a replacement", "cp-2", "", func(_ *testing.T, w *sim.World) { w.Destroy("cp-2") }, []string{"cannot be reached", "--with NEWHOST"}},
 		{"two that are dead", "cp-2", "cp-4", func(_ *testing.T, w *sim.World) {
 			w.MayEnd = true
 			w.Destroy("cp-2")
@@ -169,8 +169,8 @@ func TestReplaceRefuses(t *testing.T) {
 	}
 }
 
-// TestReplaceOfAnEtcdThatDoesNotComeUp: what finds no data makes a directory of
-// its own, and dies; when it comes up meanwhile it is not lost.
+// An etcd without data creates the directory and exits. If it recovers during the wait, it
+// is not lost.
 func TestReplaceOfAnEtcdThatDoesNotComeUp(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -209,8 +209,8 @@ func TestReplaceOfAnEtcdThatDoesNotComeUp(t *testing.T) {
 	}
 }
 
-// TestReplaceLooksForTwoMinutes, and not for less, also where the first look fails.
-func TestReplaceLooksForTwoMinutes(t *testing.T) {
+// A failed first probe must not shorten the wait.
+func TestReplaceProbesForTwoMinutes(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	four := scenario.AndOneMore(three)
@@ -248,7 +248,7 @@ func TestReplaceLooksForTwoMinutes(t *testing.T) {
 	})
 }
 
-// TestPlanOfAReplacement says the member that goes and who comes, and changes nothing.
+// The plan names the leaving member and its replacement, and changes nothing.
 func TestPlanOfAReplacement(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -279,28 +279,27 @@ func TestPlanOfAReplacement(t *testing.T) {
 	})
 }
 
-// damaged gives cp-2 data that no etcd starts with.
-func damaged(w *sim.World) {
+// corruptData gives cp-2 data that etcd cannot start with.
+func corruptData(w *sim.World) {
 	w.WipeData("cp-2")
 	w.Host("cp-2").Put(layout.EtcdMemberDir+"/id", 0o600, "nobody's")
 }
 
-// TestReplaceOnceMoreWhatAnApplyHasFinished: the note of a replacement that was killed
-// in its join says for ever that it is under way.
-func TestReplaceOnceMoreWhatAnApplyHasFinished(t *testing.T) {
+// apply does not update the note of an interrupted replacement, so it stays unfinished.
+func TestReplaceAgainAfterApplyFinishedTheJoin(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		damaged(w)
+		corruptData(w)
 		cut := sim.Cut{Host: "cp-1", Name: "etcd promote", Nth: 1, When: sim.After, Fault: sim.Dies}
 		if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", &cut); err == nil {
 			t.Fatal("it was not killed")
 		}
 		scenario.Running(t, w, scenario.WithoutCA(c), dirs[0])
-		damaged(w)
+		corruptData(w)
 		if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", nil); err != nil || scenario.Joined(w, c) != "" {
 			t.Errorf("error %v, %s", err, scenario.Joined(w, c))
 		}
@@ -315,7 +314,7 @@ func TestReplaceTheSameMasterTwice(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		for n := range 2 {
-			damaged(w)
+			corruptData(w)
 			tally, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", nil)
 			if err != nil || scenario.Joined(w, c) != "" {
 				t.Errorf("replacement %d: changed %d, error %v, %s, noted %q", n+1, tally.Changed, err, scenario.Joined(w, c), noted(w))
@@ -324,16 +323,15 @@ func TestReplaceTheSameMasterTwice(t *testing.T) {
 	})
 }
 
-// TestReplaceEndedBeforeItsFence: what is noted has not happened yet, and the damaged
-// data are not of the join.
-func TestReplaceEndedBeforeItsFence(t *testing.T) {
+// The note exists, but the next run must not mistake the corrupt data for that of the join.
+func TestReplaceInterruptedBeforeFence(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		damaged(w)
+		corruptData(w)
 		target, o, err := members.ReplaceTarget(scenario.WithoutCA(c), scenario.Named("cp-2"), nil)
 		if err != nil {
 			t.Fatal(err)
@@ -350,7 +348,7 @@ func TestReplaceEndedBeforeItsFence(t *testing.T) {
 			}
 		}}
 		if err := members.Replace(o).Run(ctx, sess, nil, &run); err == nil {
-			t.Error("it was not ended")
+			t.Error("it was not interrupted")
 		}
 		sess.Close()
 		tally, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", nil)

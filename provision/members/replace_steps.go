@@ -147,7 +147,10 @@ func (r *replacement) fence(l *lostHost) phase.Phase {
 			return node.Unmark(r.target, l.Host).Do(ctx) // the marker goes last, so an interrupted run repeats everything
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeClean, Name: l.Name, Text: "kubelet and containers are stopped; /etc/kubernetes is moved aside, never deleted"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeClean, Name: l.Name,
+				Text: "kubelet and containers are stopped; /etc/kubernetes is moved aside, never deleted",
+			}}, nil
 		},
 	}
 }
@@ -217,7 +220,11 @@ func (r *replacement) removeLost(l *lostHost) phase.Phase {
 			ops := r.operations()
 			all := quorum.ProjectRemovals(r.remaining.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}), ops...)
 			d := all[slices.IndexFunc(ops, func(op quorum.Operation) bool { return op.ID == l.member.ID })]
-			return []phase.Change{{Kind: phase.ChangeMembership, Name: l.Name, Text: "member " + l.member.ID.String() + " is removed by its ID", Figures: gate.QuorumFigures(d.Before, d.After)}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeMembership, Name: l.Name,
+				Text:    "member " + l.member.ID.String() + " is removed by its ID",
+				Figures: gate.QuorumFigures(d.Before, d.After),
+			}}, nil
 		},
 	}
 }
@@ -244,7 +251,10 @@ func (r *replacement) plannedJoin(name string) phase.Phase {
 		Do: func(context.Context) error { return session.ErrReadOnly },
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{
-				{Kind: phase.ChangeMembership, Name: name, New: true, Text: "joins by all phases of ha-install apply: software, certificates, balancers, a learner that is promoted when it has caught up"},
+				{
+					Kind: phase.ChangeMembership, Name: name, New: true,
+					Text: "joins by all phases of ha-install apply: software, certificates, balancers, a learner that is promoted when it has caught up",
+				},
 				{Kind: phase.ChangeStart, Name: "kubelet", Text: "with etcd, the API server and the other static pods of " + name},
 			}, nil
 		},

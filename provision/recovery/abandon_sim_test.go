@@ -17,14 +17,13 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// wellAgain recovers, and wants the cluster to be as it was before anything was begun to
-// make it anew, and to be worked with.
-func wellAgain(t *testing.T, w *sim.World, c *inventory.Cluster, dir string, o recovery.Options) {
+// requireRollBack runs recover and checks that the old cluster is back and accepts apply.
+func requireRollBack(t *testing.T, w *sim.World, c *inventory.Cluster, dir string, o recovery.Options) {
 	t.Helper()
 	if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, w.Dial, o, nil, nil); err != nil {
 		t.Fatal(err)
 	}
-	if bad := append(w.Broken(), asBefore(w, c)); strings.Join(bad, "") != "" {
+	if bad := append(w.Broken(), notRolledBack(w, c)); strings.Join(bad, "") != "" {
 		t.Errorf("%q", bad)
 	}
 	if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, w.Dial, recovery.Options{}, nil, nil); err != nil || tally.Changed > 0 {
@@ -35,21 +34,20 @@ func wellAgain(t *testing.T, w *sim.World, c *inventory.Cluster, dir string, o r
 	}
 }
 
-// stopsSurvivor has a recovery killed that has stopped cp-1, which alone was left; then
-// the others are found.
-func stopsSurvivor(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) {
+// killAfterSurvivorStops kills a recovery after it stopped cp-1, the only survivor. Then it
+// powers the other masters on.
+func killAfterSurvivorStops(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) {
 	t.Helper()
 	cut := sim.Cut{Host: "cp-1", Name: "step restore-stop-1", Nth: 1, When: sim.After, Fault: sim.Dies}
 	if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, &cut, nil); err == nil || !w.Struck() {
 		t.Fatalf("it was not killed: %v", err)
 	}
 	w.Back()
-	found(w, "cp-2", "cp-3")
+	powerOn(w, "cp-2", "cp-3")
 }
 
-// TestWhatIsWrittenNowIsNotThrownAway: something was begun to make the cluster anew, and
-// the one before it has its quorum when recover looks.
-func TestWhatIsWrittenNowIsNotThrownAway(t *testing.T) {
+// A rebuild was interrupted, and the old cluster has quorum again. Its writes must survive.
+func TestRecoverKeepsOldClusterWithQuorum(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -66,13 +64,13 @@ func TestWhatIsWrittenNowIsNotThrownAway(t *testing.T) {
 	}{
 		{"a recovery has stopped the survivor, and the others get power again", func(t *testing.T, w *sim.World) {
 			scenario.Lost(w, "cp-2", "cp-3")
-			stopsSurvivor(t, w, c, dirs[0])
+			killAfterSurvivorStops(t, w, c, dirs[0])
 		}},
 		{"a restore has stopped all, and two run again", func(t *testing.T, w *sim.World) {
 			scenario.KilledAt(t, w, c, dirs[0], from, "exchange")
 			started(w, "cp-1", "cp-2")
 		}},
-		{"a restore has given all new data, and two run again with theirs", func(t *testing.T, w *sim.World) {
+		{"a restore has given all new data, and two run again with their old data", func(t *testing.T, w *sim.World) {
 			scenario.KilledAt(t, w, c, dirs[0], from, "start-etcd")
 			for _, name := range []string{"cp-1", "cp-2"} {
 				h := w.Host(name)
@@ -97,16 +95,15 @@ func TestWhatIsWrittenNowIsNotThrownAway(t *testing.T) {
 					w := start.World(t, c)
 					w.Slow = true
 					row.begin(t, w)
-					wellAgain(t, w, c, dirs[0], recovery.Options{Way: way})
+					requireRollBack(t, w, c, dirs[0], recovery.Options{Way: way})
 				})
 			})
 		}
 	}
 }
 
-// TestARestoreThatIsNotWantedIsGivenUp wherever it was killed, as long as no new member
-// has started.
-func TestARestoreThatIsNotWantedIsGivenUp(t *testing.T) {
+// A restore can be rolled back until a new member has started.
+func TestBringBackRollsBackARestore(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -115,7 +112,7 @@ func TestARestoreThatIsNotWantedIsGivenUp(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
 				scenario.KilledAt(t, w, c, dirs[0], from, at)
-				wellAgain(t, w, c, dirs[0], recovery.Options{Way: recovery.WayBringBack})
+				requireRollBack(t, w, c, dirs[0], recovery.Options{Way: recovery.WayBringBack})
 				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil || scenario.NotRestored(w, c) != "" {
 					t.Errorf("a restore after it: %v, %s", err, scenario.NotRestored(w, c))
 				}
@@ -134,9 +131,8 @@ func TestARestoreThatIsNotWantedIsGivenUp(t *testing.T) {
 	})
 }
 
-// TestAMasterComesBackFromARestoreThatWasGivenUp: it was lost between its old data and
-// the new ones, or with these.
-func TestAMasterComesBackFromARestoreThatWasGivenUp(t *testing.T) {
+// The master was lost while its data was being swapped, or just after.
+func TestMasterReturnsFromAbandonedRestore(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -166,9 +162,9 @@ func TestAMasterComesBackFromARestoreThatWasGivenUp(t *testing.T) {
 					if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{}, nil, nil); err != nil {
 						t.Fatal(err)
 					}
-					found(w, "cp-3")
+					powerOn(w, "cp-3")
 					if kept {
-						wellAgain(t, w, c, dirs[0], recovery.Options{})
+						requireRollBack(t, w, c, dirs[0], recovery.Options{})
 						return
 					}
 					var said []string
@@ -190,8 +186,9 @@ func TestAMasterComesBackFromARestoreThatWasGivenUp(t *testing.T) {
 	}
 }
 
-// TestGivingUpStoppedAnywhere kills what gives a restore up that has moved data aside.
-func TestGivingUpStoppedAnywhere(t *testing.T) {
+// TestRestoreRollBackStoppedAnywhere kills the rollback of a restore that has swapped the
+// data.
+func TestRestoreRollBackStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -203,20 +200,19 @@ func TestGivingUpStoppedAnywhere(t *testing.T) {
 		state = w.Keep()
 	})
 	f := scenario.Workflow{
-		Name: "recover that gives up a restore which is not wanted", Cluster: c, Start: state,
+		Name: "rollback of an unwanted restore", Cluster: c, Start: state,
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{Way: recovery.WayBringBack}, cut, nil)
 			return err
 		},
-		Wrong: func(w *sim.World) string { return asBefore(w, c) },
+		Wrong: func(w *sim.World) string { return notRolledBack(w, c) },
 		About: scenario.NotTheLock,
 	}
 	f.Everywhere(t)
 }
 
-// TestWhatIsGivenUpStaysSo also where nobody votes when the next run looks: clients may
-// have written since.
-func TestWhatIsGivenUpStaysSo(t *testing.T) {
+// This holds even if the next run finds no quorum: clients may have written meanwhile.
+func TestAbandonedRestoreIsNeverResumed(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -237,14 +233,14 @@ func TestWhatIsGivenUpStaysSo(t *testing.T) {
 		for _, name := range []string{"cp-1", "cp-2"} {
 			w.Host(name).Units["kubelet.service"].Active = false
 		}
-		found(w, "cp-3")
-		wellAgain(t, w, c, dirs[0], recovery.Options{})
+		powerOn(w, "cp-3")
+		requireRollBack(t, w, c, dirs[0], recovery.Options{})
 	})
 }
 
-// TestGivingARecoveryUpStoppedAnywhere kills what gives a recovery up whose lost masters
-// are back: the balancers know them again.
-func TestGivingARecoveryUpStoppedAnywhere(t *testing.T) {
+// TestRecoveryRollBackStoppedAnywhere kills the rollback of a recovery whose lost masters
+// returned. The balancers must list them again.
+func TestRecoveryRollBackStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := twoLost(t, c, dirs[0])
@@ -252,21 +248,21 @@ func TestGivingARecoveryUpStoppedAnywhere(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		stopsSurvivor(t, w, c, dirs[0])
+		killAfterSurvivorStops(t, w, c, dirs[0])
 		w.Begin(t.Context(), nil)
 		state = w.Keep()
 	})
 	f := scenario.Workflow{
-		Name: "recover that gives up a recovery whose lost masters are back", Cluster: c, Start: state,
+		Name: "rollback of a recovery whose lost masters are back", Cluster: c, Start: state,
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, cut, nil)
 			return err
 		},
 		Wrong: func(w *sim.World) string {
-			wrong := asBefore(w, c)
+			wrong := notRolledBack(w, c)
 			for _, lb := range []string{"lb-1", "lb-2"} {
 				if config := string(w.Host(lb).Files["/etc/haproxy/haproxy.cfg"].Content); !strings.Contains(config, "server cp-2") {
-					wrong += "; " + lb + " sends nobody to cp-2"
+					wrong += "; " + lb + " has no backend cp-2"
 				}
 			}
 			return wrong

@@ -19,8 +19,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// TestAMasterIsLostBeforeARestoreIsFinished: the others are the new cluster, and
-// serve. It is finished without the lost one, and nothing that was written is thrown away.
+// The other masters already form the new cluster. Recovery finishes without the lost one
+// and keeps all writes.
 func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -53,7 +53,7 @@ func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 					sess := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], dial)
 					_, way, err := recovery.Plan(t.Context(), sess, recovery.Options{Backup: store}, func(text string) { planned = text })
 					sess.Close()
-					if err != nil || way != recovery.WayFinish || !strings.Contains(planned, "resume the interrupted run without cp-3") || strings.Contains(planned, "wanted") {
+					if err != nil || way != recovery.WayFinish || !strings.Contains(planned, "resume the interrupted run without cp-3") || strings.Contains(planned, "needs    --lost") {
 						t.Errorf("the plan: way %q, error %v\n%s", way, err, planned)
 					}
 					var said []string
@@ -64,10 +64,10 @@ func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 						t.Error(bad)
 					}
 					if text := strings.Join(said, "\n"); !strings.Contains(text, "ha-install replace INVENTORY cp-3") {
-						t.Errorf("how to go on is not said:\n%s", text)
+						t.Errorf("output lacks the next command:\n%s", text)
 					}
-					if end == "comes back" { // as it was: it is a member, and its note is not done
-						found(w, "cp-3")
+					if end == "comes back" { // still a member, with an unfinished note
+						powerOn(w, "cp-3")
 						if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{Backup: store}, nil, nil); err != nil {
 							t.Fatal(err)
 						}
@@ -76,7 +76,7 @@ func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 						}
 						return
 					}
-					found(w, "cp-3")
+					powerOn(w, "cp-3")
 					w.Wipe(c, "cp-3")
 					if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-3", "", nil); err != nil {
 						t.Fatalf("replace: %v", err)
@@ -90,7 +90,6 @@ func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 	}
 }
 
-// TestFinishWithoutALostMasterStoppedAnywhere kills what goes on without it.
 func TestFinishWithoutALostMasterStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -117,8 +116,8 @@ func TestFinishWithoutALostMasterStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// TestRecoverOfAFullCluster: votes that are missing for alarms alone are not lost, and
-// no recovery gives them back; with a master lost besides, one that is asked for does.
+// NOSPACE alarms alone are no reason to rebuild. If a master is lost too, --way survivor
+// rebuilds and frees space.
 func TestRecoverOfAFullCluster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -157,9 +156,8 @@ func TestRecoverOfAFullCluster(t *testing.T) {
 	})
 }
 
-// TestABackupDoesNotReplaceWhatComesBackMeanwhile: when the way was chosen nobody
-// answered; before anything stops the half done cluster has its quorum.
-func TestABackupDoesNotReplaceWhatComesBackMeanwhile(t *testing.T) {
+// No member answers when the way is chosen, but quorum returns before anything stops.
+func TestRebuildIsRefusedIfQuorumReturns(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])

@@ -10,7 +10,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// joinBareMasters runs the apply stages to join bare masters, and reports the masters still missing.
+// joinBareMasters runs the apply stages to join bare masters, and reports the masters still
+// missing.
 func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) error {
 	if without := rc.facts.excluded; rc.way == WayFinish && len(without) > 0 {
 		return run.Run(ctx, node.ReportMissing(without, "They are members of the new cluster but do not vote.\n"+offlineMemberAdvice(without[0])))

@@ -18,9 +18,8 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-// TestRecoverHeedsNoNoteOfAnotherCluster: the survivor was once part of another
-// cluster, which had been restored.
-func TestRecoverHeedsNoNoteOfAnotherCluster(t *testing.T) {
+// The survivor once belonged to another cluster, which was restored.
+func TestRecoverIgnoresNoteOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
@@ -44,9 +43,9 @@ func TestRecoverHeedsNoNoteOfAnotherCluster(t *testing.T) {
 	})
 }
 
-// TestRecoverEndsTheBalancerOfAFencedMaster: it is here and not whole, and would send
-// clients to all that it knew.
-func TestRecoverEndsTheBalancerOfAFencedMaster(t *testing.T) {
+// The master is reachable but incomplete. Its balancer would send clients to the old
+// masters.
+func TestRecoverStopsTheBalancerOfAFencedMaster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
@@ -68,9 +67,8 @@ func TestRecoverEndsTheBalancerOfAFencedMaster(t *testing.T) {
 	})
 }
 
-// TestBalancersThatComeBackDoNotGetTheVIP: they have the old configuration, and may see
-// API servers of the old cluster. Those that are left are ahead of them, also while they
-// see no API server; with all in one cluster nobody is.
+// Returning balancers have the old backends. The remaining ones outrank them, even without
+// a healthy backend. Priorities are equal again once all masters have rejoined.
 func TestBalancersThatComeBackDoNotGetTheVIP(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)
@@ -92,7 +90,7 @@ func TestBalancersThatComeBackDoNotGetTheVIP(t *testing.T) {
 		if left, back := priority("cp-1"), priority("cp-2"); left+withoutBackend <= back {
 			t.Errorf("cp-1 has priority %d, cp-2 would come back with %d", left, back)
 		}
-		found(w, "cp-2", "cp-3")
+		powerOn(w, "cp-2", "cp-3")
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
 			t.Fatal(err)
 		}

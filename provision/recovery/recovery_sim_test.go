@@ -19,14 +19,14 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// found gives it back.
-func found(w *sim.World, names ...string) {
+// powerOn undoes scenario.Lost.
+func powerOn(w *sim.World, names ...string) {
 	for _, name := range names {
 		w.Host(name).Down, w.Host(name).Mute = false, false
 	}
 }
 
-// twoLost is a cluster of which one master is left.
+// twoLost returns a cluster that has lost cp-2 and cp-3.
 func twoLost(t *testing.T, c *inventory.Cluster, dir string) *sim.State {
 	t.Helper()
 	return scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
@@ -50,9 +50,8 @@ func TestRecoverFromASurvivorStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// TestThreeVotersAfterALostQuorum goes all the way: two of three lost, the one
-// that is left makes a cluster of its own, the others come back as they were,
-// and cannot merge; they are cleaned, and join.
+// Two of three masters are lost, and the survivor forms a new cluster. The others return
+// with old data, are reset, and join.
 func TestThreeVotersAfterALostQuorum(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -69,7 +68,7 @@ func TestThreeVotersAfterALostQuorum(t *testing.T) {
 		text := strings.Join(said, "\n")
 		for _, want := range []string{"cp-2     cannot be reached", "way      survivor", "power them on instead", "missing: cp-2, cp-3"} {
 			if !strings.Contains(text, want) {
-				t.Errorf("%q is not said:\n%s", want, text)
+				t.Errorf("output lacks %q:\n%s", want, text)
 			}
 		}
 		if bad := scenario.OnlyOne(w); bad != "" {
@@ -79,12 +78,12 @@ func TestThreeVotersAfterALostQuorum(t *testing.T) {
 			t.Errorf("a second recovery changed %d, error %v", tally.Changed, err)
 		}
 
-		found(w, "cp-2", "cp-3")
+		powerOn(w, "cp-2", "cp-3")
 		if votes := w.Votes(); len(votes) != 1 {
 			t.Errorf("those that came back are members: %q", votes)
 		}
 		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil); err == nil {
-			t.Error("apply goes on where members of two clusters run")
+			t.Error("apply succeeded although members of two clusters run")
 		}
 		scenario.Planned(t, w, c, dirs[0], w.Dial, "way      clean: cp-2, cp-3 came back")
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
@@ -94,12 +93,12 @@ func TestThreeVotersAfterALostQuorum(t *testing.T) {
 			t.Errorf("%q", bad)
 		}
 		if aside := w.Host("cp-2").Aside; !slices.Contains(aside, "/var/lib/etcd") {
-			t.Errorf("cp-2's data were not moved aside: %q", aside)
+			t.Errorf("cp-2's data was not moved aside: %q", aside)
 		}
 	})
 }
 
-func TestRecoverWhereDataAreLost(t *testing.T) {
+func TestRecoverAfterDataLoss(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -128,7 +127,7 @@ func TestRecoverWhereDataAreLost(t *testing.T) {
 					t.Fatal(err)
 				}
 				if text := strings.Join(said, "\n"); !strings.Contains(text, test.way) {
-					t.Errorf("%q is not said:\n%s", test.way, text)
+					t.Errorf("output lacks %q:\n%s", test.way, text)
 				}
 				if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
 					t.Errorf("%q", bad)
@@ -153,7 +152,7 @@ func TestMembersThatOnlyStoppedAreBroughtBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		if token, _ := w.Restored(); token != "" || !slices.Equal(w.Votes(), before) {
-			t.Errorf("the cluster was made anew (%q), members %q", token, w.Votes())
+			t.Errorf("the cluster was rebuilt (%q), members %q", token, w.Votes())
 		}
 		if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil || tally.Changed > 0 {
 			t.Errorf("a second recovery changed %d, error %v", tally.Changed, err)
@@ -166,31 +165,31 @@ func TestMembersThatOnlyStoppedAreBroughtBack(t *testing.T) {
 	})
 }
 
-// TestRecoverWantsTheOperatorsWord has etcd made anew only when somebody has
-// said of all that cannot be reached that it is off, and nobody sees it.
-func TestRecoverWantsTheOperatorsWord(t *testing.T) {
+// A rebuild requires that --lost names every unreachable host, and that none of them
+// responds.
+func TestRecoverRequiresLostHostsToBeConfirmed(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := twoLost(t, c, dirs[0])
 	for _, test := range []struct {
-		says string
-		o    recovery.Options
-		meet func(*sim.World)
-		want string
+		says    string
+		o       recovery.Options
+		prepare func(*sim.World)
+		want    string
 	}{
-		{says: "no word", want: "--lost cp-2,cp-3"},
-		{says: "a word about one of two", o: recovery.Options{Lost: []string{"cp-2"}}, want: "cp-3 cannot be reached, and may still run"},
-		{says: "a word about one that answers", o: recovery.Options{Lost: []string{"cp-1", "cp-2", "cp-3"}}, want: "cp-1 is not lost"},
-		{says: "a word about a host that is not there", o: recovery.Options{Lost: []string{"cp-2", "cp-3", "cp-9"}}, want: "no master or balancer cp-9"},
-		{says: "a lost one is seen by the others", o: scenario.Cp1Left, meet: func(w *sim.World) { w.Host("cp-2").Down = false }, want: "cp-2 is not dead"},
-		{says: "another way was agreed to", o: recovery.Options{Lost: scenario.Cp1Left.Lost, Agreed: new(recovery.Way)}, want: `the way was "", it is "survivor"`},
+		{says: "no --lost", want: "--lost cp-2,cp-3"},
+		{says: "--lost names one of two", o: recovery.Options{Lost: []string{"cp-2"}}, want: "cp-3 cannot be reached, and may still run"},
+		{says: "--lost names one that answers", o: recovery.Options{Lost: []string{"cp-1", "cp-2", "cp-3"}}, want: "cp-1 is not lost"},
+		{says: "--lost names a host that is not there", o: recovery.Options{Lost: []string{"cp-2", "cp-3", "cp-9"}}, want: "no master or balancer cp-9"},
+		{says: "a lost one is seen by the others", o: scenario.Cp1Left, prepare: func(w *sim.World) { w.Host("cp-2").Down = false }, want: "cp-2 is not dead"},
+		{says: "another way was approved", o: recovery.Options{Lost: scenario.Cp1Left.Lost, Agreed: new(recovery.Way)}, want: `the way was "", now it is "survivor"`},
 	} {
 		t.Run(test.says, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
 				w.Slow = true
-				if test.meet != nil {
-					test.meet(w)
+				if test.prepare != nil {
+					test.prepare(w)
 				}
 				tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), test.o, nil, nil)
 				if err == nil || !strings.Contains(err.Error(), test.want) || tally.Changed > 0 {
@@ -204,9 +203,8 @@ func TestRecoverWantsTheOperatorsWord(t *testing.T) {
 	}
 }
 
-// TestOldMembersThatCanBeReachedAreFenced: a master that does not take part is
-// stopped before another cluster runs beside what it has, and joins later.
-func TestOldMembersThatCanBeReachedAreFenced(t *testing.T) {
+// An excluded master stops before the new cluster starts, and joins it later.
+func TestReachableOldMembersAreFenced(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.Finished(t, c, c)
@@ -226,7 +224,7 @@ func TestOldMembersThatCanBeReachedAreFenced(t *testing.T) {
 		if _, manifest := left.Files["/etc/kubernetes/manifests/etcd.yaml"]; manifest || left.Units["kubelet.service"].Active {
 			t.Errorf("cp-2 may run its old etcd: manifest %v, kubelet %v", manifest, left.Units["kubelet.service"])
 		}
-		found(w, "cp-2", "cp-3")
+		powerOn(w, "cp-2", "cp-3")
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -236,9 +234,8 @@ func TestOldMembersThatCanBeReachedAreFenced(t *testing.T) {
 	})
 }
 
-// TestARecoveryIsGivenUpWhenTheLostComeBack: nothing was stopped yet, and to
-// finish it would lose what is written to the cluster that has its quorum again.
-func TestARecoveryIsGivenUpWhenTheLostComeBack(t *testing.T) {
+// Nothing has stopped yet and quorum is back, so resuming would lose writes.
+func TestRecoveryIsAbandonedWhenLostMastersReturn(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := twoLost(t, c, dirs[0])
@@ -253,12 +250,12 @@ func TestARecoveryIsGivenUpWhenTheLostComeBack(t *testing.T) {
 			}
 		})
 		if note := string(w.Host("cp-1").Files[layout.RestoreFile].Content); !errors.Is(err, context.Canceled) || !strings.Contains(note, `"lost":["cp-2","cp-3"]`) {
-			t.Fatalf("it was not stopped behind its note: %v, %s", err, note)
+			t.Fatalf("it was not killed after writing its note: %v, %s", err, note)
 		}
-		found(w, "cp-2", "cp-3")
+		powerOn(w, "cp-2", "cp-3")
 		before := w.Votes()
 		if config := string(w.Host("lb-1").Files["/etc/haproxy/haproxy.cfg"].Content); strings.Contains(config, "server cp-2") {
-			t.Error("clients are sent to a master that is lost while the recovery is broken off")
+			t.Error("clients are sent to a master that is lost while the recovery is interrupted")
 		}
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, scenario.Cp1Left, nil, nil); err != nil {
 			t.Fatal(err)
@@ -267,7 +264,7 @@ func TestARecoveryIsGivenUpWhenTheLostComeBack(t *testing.T) {
 			t.Error("clients are still sent to one master only")
 		}
 		if token, _ := w.Restored(); token != "" || !slices.Equal(w.Votes(), before) || len(before) != 3 {
-			t.Errorf("the cluster was made anew (%q), members %q", token, w.Votes())
+			t.Errorf("the cluster was rebuilt (%q), members %q", token, w.Votes())
 		}
 		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil); err != nil {
 			t.Errorf("apply after it: %v", err)
@@ -275,8 +272,8 @@ func TestARecoveryIsGivenUpWhenTheLostComeBack(t *testing.T) {
 	})
 }
 
-// TestTheSurvivorIsAsleep: its data give what they hold only when its etcd runs.
-func TestTheSurvivorIsAsleep(t *testing.T) {
+// The survivor's etcd must run before its data can be read.
+func TestRecoverStartsAStoppedSurvivor(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := twoLost(t, c, dirs[0])
@@ -290,9 +287,9 @@ func TestTheSurvivorIsAsleep(t *testing.T) {
 		if bad := scenario.OnlyOne(w); bad != "" {
 			t.Error(bad)
 		}
-		// Of the new cluster's own the etcd is stopped, and the old ones are back.
+		// The new cluster's etcd stops, and the old masters return.
 		w.Host("cp-1").Units["kubelet.service"].Active = false
-		found(w, "cp-2", "cp-3")
+		powerOn(w, "cp-2", "cp-3")
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
 			t.Fatal(err)
 		}

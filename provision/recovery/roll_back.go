@@ -15,48 +15,8 @@ import (
 	"github.com/ha-install/ha-install/provision/system"
 )
 
-// oldClusterHasQuorum reports whether the cluster from before the interrupted run has quorum, so its
-// writes count. A participant that votes with its old data proves that no new member
-// started: all participants swap their data before the first one starts. If only
-// non-participants vote, no participant may have started.
-func (rc *recovery) oldClusterHasQuorum() bool {
-	others := false
-	for _, m := range rc.verdict.Members {
-		seen, here := rc.seen[m.Host]
-		if !here || m.Inputs == nil || !m.Inputs.Linearizable.OK() || !seen.Data || seen.StaleEtcd || rc.note.CreatedDataOn(seen) {
-			continue
-		}
-		ih, _ := rc.fullInventory.HostByName(m.Host)
-		if rc.note.Includes(ih) {
-			return true
-		}
-		others = true
-	}
-	return others && !rc.newMemberStarted()
-}
-
-// newMemberStarted reports whether a new member may have run.
-func (rc *recovery) newMemberStarted() bool {
-	for _, m := range rc.seen {
-		if rc.note.CreatedDataOn(m) && m.Manifest["etcd"] {
-			return true
-		}
-	}
-	return false
-}
-
-// abandonedNote returns a master's note of an abandoned restore, or nil. With all, an interrupted
-// restore counts as abandoned too.
-func (rc *recovery) abandonedNote(name string, all bool) *state.RestoreNote {
-	m := rc.seen[name]
-	if m.Abandoned == nil && all && m.Note != nil && !m.Note.Done {
-		return m.Note
-	}
-	return m.Abandoned
-}
-
-// abandonIfQuorate rolls back an interrupted run that rebuilt nothing, once quorum is back. It also
-// rolls back its leftovers on returning masters.
+// abandonIfQuorate rolls back an interrupted run that rebuilt nothing, once quorum is back.
+// It also rolls back its leftovers on returning masters.
 func (rc *recovery) abandonIfQuorate() []phase.Stage {
 	if !rc.facts.quorum {
 		return nil
@@ -110,7 +70,10 @@ func (rc *recovery) rollBack(all bool) []phase.Stage {
 func (rc *recovery) readmitBackends(ih inventory.Host) phase.Phase {
 	p := backends{rc.Kit, rc.fullInventory}.dropLostBackends(ih)
 	p.Name = "let-in"
-	p.Explain = phase.Explains(phase.Change{Kind: phase.ChangeReload, Name: "haproxy", Text: "sends clients to all masters that are here again"})
+	p.Explain = phase.Explains(phase.Change{
+		Kind: phase.ChangeReload, Name: "haproxy",
+		Text: "sends clients to all masters that are here again",
+	})
 	return p
 }
 

@@ -18,9 +18,9 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// stopsOne is the cluster that a restore leaves which is killed when cp-1 is stopped,
-// and of which cp-3 is lost since.
-func stopsOne(t *testing.T, start *sim.State, c *inventory.Cluster, dir, from, last string) *sim.State {
+// interruptedWithoutCP3 returns a cluster whose restore was killed after the call last on
+// cp-1, and which then lost cp-3.
+func interruptedWithoutCP3(t *testing.T, start *sim.State, c *inventory.Cluster, dir, from, last string) *sim.State {
 	t.Helper()
 	var state *sim.State
 	fakeclock.Run(t, func(t *testing.T) {
@@ -31,7 +31,7 @@ func stopsOne(t *testing.T, start *sim.State, c *inventory.Cluster, dir, from, l
 			t.Fatalf("it was not killed: %v", err)
 		}
 		w.Back()
-		for _, ih := range c.ControlPlanes()[1:] { // those whose turn had not come
+		for _, ih := range c.ControlPlanes()[1:] { // as if the restore had not stopped them yet
 			if h := w.Host(ih.Name); strings.Contains(last, "stop") && !h.Units["kubelet.service"].Active {
 				if err := h.TakeBack(layout.ParkedManifestDir, ""); err != nil {
 					t.Fatal(err)
@@ -46,11 +46,11 @@ func stopsOne(t *testing.T, start *sim.State, c *inventory.Cluster, dir, from, l
 	return state
 }
 
-// asBefore says what is not as it was before a restore that was given up.
-func asBefore(w *sim.World, c *inventory.Cluster, lost ...string) string {
+// notRolledBack lists what differs from the cluster before the restore; "" if nothing does.
+func notRolledBack(w *sim.World, c *inventory.Cluster, lost ...string) string {
 	var wrong []string
 	if token, _ := w.Restored(); token != "" {
-		wrong = append(wrong, "the cluster was made anew")
+		wrong = append(wrong, "the cluster was rebuilt")
 	}
 	if votes := w.Votes(); len(votes) != len(c.ControlPlanes()) {
 		wrong = append(wrong, "members "+strings.Join(votes, ", "))
@@ -72,10 +72,9 @@ func asBefore(w *sim.World, c *inventory.Cluster, lost ...string) string {
 	return strings.Join(wrong, "; ")
 }
 
-// TestARestoreThatCannotGoOnIsGivenUp: nobody has new data yet, and a master that takes
-// part is lost. What was stopped runs again, also on a master that comes back, and
-// nothing refuses any more.
-func TestARestoreThatCannotGoOnIsGivenUp(t *testing.T) {
+// A participant is lost before any data is swapped. Stopped components restart, on a
+// returning master too, and other commands work again.
+func TestRestoreThatCannotResumeIsRolledBack(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	for _, row := range []struct {
@@ -89,7 +88,7 @@ func TestARestoreThatCannotGoOnIsGivenUp(t *testing.T) {
 		t.Run(row.says, func(t *testing.T) {
 			c := row.c
 			made, from := scenario.BackedUpCluster(t, c, dirs[0])
-			start := stopsOne(t, made, c, dirs[0], from, row.last)
+			start := interruptedWithoutCP3(t, made, c, dirs[0], from, row.last)
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
 				w.Slow = true
@@ -97,17 +96,17 @@ func TestARestoreThatCannotGoOnIsGivenUp(t *testing.T) {
 				if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], rest, recovery.Options{}, nil, nil); err != nil {
 					t.Fatal(err)
 				}
-				if bad := append(w.Broken(), asBefore(w, c, "cp-3")); strings.Join(bad, "") != "" {
+				if bad := append(w.Broken(), notRolledBack(w, c, "cp-3")); strings.Join(bad, "") != "" {
 					t.Errorf("%q", bad)
 				}
 				if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], rest, recovery.Options{}, nil, nil); err != nil || tally.Changed > 0 {
 					t.Errorf("a second recovery changed %d, error %v", tally.Changed, err)
 				}
-				found(w, "cp-3") // with its note
+				powerOn(w, "cp-3") // with its note
 				if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
 					t.Fatal(err)
 				}
-				if bad := append(w.Broken(), asBefore(w, c)); strings.Join(bad, "") != "" {
+				if bad := append(w.Broken(), notRolledBack(w, c)); strings.Join(bad, "") != "" {
 					t.Errorf("with cp-3: %q", bad)
 				}
 				if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil); err != nil {
@@ -118,13 +117,13 @@ func TestARestoreThatCannotGoOnIsGivenUp(t *testing.T) {
 				}
 			})
 			f := scenario.Workflow{
-				Name: "recover that gives a restore up: " + row.says, Cluster: c, Start: start,
+				Name: "rollback of a restore: " + row.says, Cluster: c, Start: start,
 				Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 					_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.Without(w, "cp-3"), recovery.Options{}, cut, nil)
 					return err
 				},
-				Wrong: func(w *sim.World) string { return asBefore(w, c, "cp-3") },
-				// What the killed restore was stopping goes on by itself, also on cp-3.
+				Wrong: func(w *sim.World) string { return notRolledBack(w, c, "cp-3") },
+				// The killed restore's detached stop scripts keep running, on cp-3 too.
 				About: func(c sim.Call) bool { return scenario.NotTheLock(c) && !strings.Contains(c.Name, "restore-stop") },
 			}
 			if row.last == "step restore-stop-1" && c == three {
@@ -134,9 +133,8 @@ func TestARestoreThatCannotGoOnIsGivenUp(t *testing.T) {
 	}
 }
 
-// TestANoteOfBeforeIsNotGoneOnWith: a master was away while etcd was made anew without
-// it, and bears the note of a restore that was half done before.
-func TestANoteOfBeforeIsNotGoneOnWith(t *testing.T) {
+// A master misses a rebuild and returns with the note of an older, interrupted restore.
+func TestSupersededNoteIsNotResumed(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -150,7 +148,7 @@ func TestANoteOfBeforeIsNotGoneOnWith(t *testing.T) {
 			t.Fatal(err)
 		}
 		token, _ := w.Restored()
-		found(w, "cp-3")
+		powerOn(w, "cp-3")
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
 			t.Fatal(err)
 		}

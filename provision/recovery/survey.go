@@ -3,7 +3,6 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -12,21 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/provision/state"
 )
-
-// lastNote returns the newest restore note. Unfinished notes take precedence.
-func (rc *recovery) lastNote() *state.RestoreNote {
-	var last *state.RestoreNote
-	for _, name := range slices.Sorted(maps.Keys(rc.seen)) {
-		n := rc.seen[name].Note
-		if n == nil || n.Manifest.Cluster != rc.Cluster.Metadata.Name || last != nil && (!last.Done && n.Done || last.Done == n.Done && !n.Began.After(last.Began)) {
-			continue
-		}
-		last = n
-	}
-	return last
-}
 
 // gather collects the facts about each master.
 func (rc *recovery) gather() recoverFacts {
@@ -82,38 +67,6 @@ func (rc *recovery) gather() recoverFacts {
 		}
 	}
 	return f
-}
-
-// assessInterrupted decides whether an interrupted run can resume, without which masters, and whether
-// it can be rolled back.
-func (rc *recovery) assessInterrupted(f *recoverFacts) {
-	f.snapshot = rc.note.From
-	forgot, served := rc.note.LostNewData(rc.fullInventory, rc.seen)
-	var gone, stuck []string
-	serves, swapped := f.quorum || f.full, false
-	for _, ih := range rc.fullInventory.ControlPlanes() {
-		m, here := rc.seen[ih.Name]
-		switch {
-		case !rc.note.Includes(ih):
-		case !here:
-			stuck = append(stuck, ih.Name)
-			gone = append(gone, ih.Name)
-		case m.Bare(), served && slices.Contains(forgot, ih.Name):
-			gone = append(gone, ih.Name)
-		default:
-			serves = serves && m.CheckRestored(rc.note.Token) == nil
-			swapped = swapped || rc.note.CreatedDataOn(m)
-		}
-	}
-	if served && !serves && !f.quorum {
-		return // The new cluster served and then lost quorum, so it is the one to recover.
-	}
-	f.interrupted, f.stuck = true, stuck
-	if serves {
-		f.excluded = gone
-	}
-	f.canRollBack = !served && !rc.newMemberStarted()
-	f.preferRollBack = f.canRollBack && (!swapped || len(gone) > 0)
 }
 
 // isFull reports whether etcd has quorum but rejects writes because a database is at its

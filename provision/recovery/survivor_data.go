@@ -4,25 +4,21 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
@@ -113,16 +109,6 @@ sync -f .
 trap - EXIT
 `
 
-// offlineSnapshot describes a snapshot taken from a copy of a host's etcd data.
-type offlineSnapshot struct {
-	host     string
-	revision int64
-	cluster  quorum.MemberID
-	member   quorum.MemberID
-	version  string
-	size     int64 // of the snapshot's file
-}
-
 // parseOfflineStatus parses the copy's `etcdctl endpoint status`.
 func parseOfflineStatus(name string, text []byte) (offlineSnapshot, error) {
 	var all []struct {
@@ -142,22 +128,15 @@ func parseOfflineStatus(name string, text []byte) (offlineSnapshot, error) {
 		return offlineSnapshot{}, fmt.Errorf("%s: found no revision: %.200s", offlineStatusFile, text)
 	}
 	s := all[0].Status
-	return offlineSnapshot{host: name, revision: s.Header.Revision, cluster: quorum.MemberID(s.Header.Cluster), member: quorum.MemberID(s.Header.Member), version: s.Version}, nil
+	return offlineSnapshot{
+		host: name, revision: s.Header.Revision,
+		cluster: quorum.MemberID(s.Header.Cluster),
+		member:  quorum.MemberID(s.Header.Member), version: s.Version,
+	}, nil
 }
 
-// unresponsive returns the masters that have data but whose etcd does not answer.
-func (rc *recovery) unresponsive() []inventory.Host {
-	var all []inventory.Host
-	for i, ih := range rc.fullInventory.ControlPlanes() {
-		if m := rc.facts.masters[i]; slices.Contains(rc.facts.survivors(), m.name) && !m.answers {
-			all = append(all, ih)
-		}
-	}
-	return all
-}
-
-// takeOfflineSnapshots snapshots every unresponsive survivor to find the most advanced one. A failure
-// on one does not rule out the others.
+// takeOfflineSnapshots snapshots every unresponsive survivor to find the most advanced one.
+// A failure on one does not rule out the others.
 func (rc *recovery) takeOfflineSnapshots() []phase.Stage {
 	if len(rc.unresponsive()) == 0 {
 		return nil
@@ -181,7 +160,10 @@ func (rc *recovery) takeOfflineSnapshots() []phase.Stage {
 				return nil
 			},
 			Explain: func(context.Context) ([]phase.Change, error) {
-				return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd", Text: "ended; a copy of its data, which stay as they are, is started alone for a snapshot"}}, nil
+				return []phase.Change{{
+					Kind: phase.ChangeRun, Name: "etcd",
+					Text: "ended; a copy of its data, which stay as they are, is started alone for a snapshot",
+				}}, nil
 			},
 		}
 	})}
@@ -209,8 +191,8 @@ func (rc *recovery) takeOfflineSnapshot(ctx context.Context, ih inventory.Host) 
 	return d, err
 }
 
-// bestOfflineSnapshot returns the offline snapshot with the highest revision, or nil if a responding
-// member is at least as advanced.
+// bestOfflineSnapshot returns the offline snapshot with the highest revision, or nil if a
+// responding member is at least as advanced.
 func (rc *recovery) bestOfflineSnapshot() *offlineSnapshot {
 	if len(rc.offline) == 0 {
 		return nil
@@ -243,7 +225,8 @@ func (rc *recovery) backupFromOffline(ctx context.Context, d offlineSnapshot) (s
 // FetchScript sends a file.
 const FetchScript = `exec cat -- "$1"`
 
-// removeOfflineSnapshots deletes the offline snapshots after the download: the restore needs the space.
+// removeOfflineSnapshots deletes the offline snapshots after the download: the restore
+// needs the space.
 func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
 	if len(rc.unresponsive()) == 0 {
 		return nil
@@ -264,35 +247,3 @@ func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
 		}
 	})}
 }
-
-// etcdAnswersAlone waits until a host's etcd answers. For WaySurvivor it gives up early: an etcd
-// that runs but stays silent is waiting for quorum.
-func (rc *recovery) etcdAnswersAlone(ih inventory.Host) phase.Check {
-	serves := gate.EtcdServes(rc.Session, ih)
-	var since time.Time
-	return phase.Check{Name: serves.Name, Run: func(ctx context.Context) error {
-		err := serves.Run(ctx)
-		if err == nil || rc.way != WaySurvivor {
-			return err
-		}
-		h, failed := rc.Host(ih.Name)
-		if failed != nil {
-			return failed
-		}
-		f, failed := state.ProbeRestoreFacts(ctx, ih, h)
-		switch {
-		case failed != nil:
-			return failed
-		case !f.Runs["etcd"]:
-			since = time.Time{}
-		case since.IsZero():
-			since = time.Now()
-		case time.Since(since) > aloneBudget:
-			return phase.Final(errors.New("it runs but does not answer: it has had no quorum since it started"))
-		}
-		return err
-	}}
-}
-
-// aloneBudget is how long an etcd that needs no peers may take to answer.
-const aloneBudget = 10 * time.Second

@@ -17,9 +17,9 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// cameBack is a cluster that has lost its power: of its masters only the named came
-// back, and their etcds answer nobody.
-func cameBack(t *testing.T, c *inventory.Cluster, dir string, came ...string) *sim.State {
+// afterPowerCut returns a cluster in which only the named masters rebooted. Their members
+// do not answer.
+func afterPowerCut(t *testing.T, c *inventory.Cluster, dir string, came ...string) *sim.State {
 	t.Helper()
 	return scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
 		scenario.Running(t, w, c, dir)
@@ -40,14 +40,14 @@ func TestRecoverFromASurvivorThatWasRebootedStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	f := scenario.Workflow{
-		Name: "recover from one master of three that was rebooted", Cluster: c, Start: cameBack(t, c, dirs[0], "cp-1"),
+		Name: "recover from one master of three that was rebooted", Cluster: c, Start: afterPowerCut(t, c, dirs[0], "cp-1"),
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, cut, nil)
 			return err
 		},
 		Wrong: func(w *sim.World) string {
 			for p := range w.Host("cp-1").Files {
-				if strings.HasPrefix(p, recovery.OfflineDir) {
+				if strings.HasPrefix(p, "/var/lib/etcd/survivor") {
 					return p + " was left"
 				}
 			}
@@ -58,26 +58,26 @@ func TestRecoverFromASurvivorThatWasRebootedStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// TestTheSurvivorWasRebooted: its etcd answers nobody, and its data are all there.
+// The survivor has all its data, but its etcd does not answer.
 func TestTheSurvivorWasRebooted(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
 	store := from[:strings.LastIndex(from, "/prod/")]
 	for _, test := range []struct {
-		says string
-		meet func(*testing.T, *sim.World, *recovery.Options)
-		said []string
-		want string // of the error; "" for none
+		says    string
+		prepare func(*testing.T, *sim.World, *recovery.Options)
+		said    []string
+		want    string // of the error; "" for none
 	}{
 		{"a backup is there", func(t *testing.T, w *sim.World, o *recovery.Options) { o.Backup.Directory = store },
 			[]string{"its etcd does not answer; its data exists, revision ", "way      survivor", "revisions"}, ""},
 		{"no backup is there", func(t *testing.T, w *sim.World, o *recovery.Options) { o.Backup.Directory = t.TempDir() },
 			[]string{"its data exists, revision ", "way      survivor"}, ""},
-		{"nobody can read its data", func(t *testing.T, w *sim.World, o *recovery.Options) {
+		{"its data is unreadable", func(t *testing.T, w *sim.World, o *recovery.Options) {
 			o.Backup.Directory, w.Host("cp-1").Unreadable = store, true
 		}, []string{"cp-1: its data cannot be read"}, " and loses all writes after"},
-		{"nobody can read its data, and there is no backup", func(t *testing.T, w *sim.World, o *recovery.Options) {
+		{"its data is unreadable, and there is no backup", func(t *testing.T, w *sim.World, o *recovery.Options) {
 			o.Backup.Directory, w.Host("cp-1").Unreadable = t.TempDir(), true
 		}, nil, "there is no intact backup"},
 		{"it had fallen behind the backup", func(t *testing.T, w *sim.World, o *recovery.Options) {
@@ -91,13 +91,13 @@ func TestTheSurvivorWasRebooted(t *testing.T) {
 				scenario.Lost(w, "cp-2", "cp-3")
 				w.Reboot("cp-1")
 				o := scenario.Cp1Left
-				test.meet(t, w, &o)
+				test.prepare(t, w, &o)
 				var said []string
 				_, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), o, nil, func(e phase.Event) { said = append(said, e.Message) })
 				text := strings.Join(said, "\n")
 				for _, want := range test.said {
 					if !strings.Contains(text, want) {
-						t.Errorf("%q is not said:\n%s", want, text)
+						t.Errorf("output lacks %q:\n%s", want, text)
 					}
 				}
 				if test.want != "" {
@@ -122,7 +122,7 @@ func TestTheMostAdvancedOfTwoThatWereRebooted(t *testing.T) {
 	t.Parallel()
 	three, dirs := scenario.Dressed(t), scenario.BaseDirs(t)
 	c := scenario.FiveMasters(three)
-	start := cameBack(t, c, dirs[0], "cp-1", "cp-2")
+	start := afterPowerCut(t, c, dirs[0], "cp-1", "cp-2")
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true

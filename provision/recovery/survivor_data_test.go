@@ -2,7 +2,7 @@ package recovery
 
 import "testing"
 
-func TestWhatADataDirectoryTells(t *testing.T) {
+func TestParseOfflineStatus(t *testing.T) {
 	const told = `[{"Endpoint":"unix://client.sock:0","Status":{"header":{"cluster_id":6426217582821000192,"member_id":15073563080646858791,"revision":200,"raft_term":3},"version":"3.6.8","dbSize":53248,"leader":15073563080646858791}}]`
 	got, err := parseOfflineStatus("cp-1", []byte(told))
 	if want := (offlineSnapshot{host: "cp-1", revision: 200, cluster: 6426217582821000192, member: 15073563080646858791, version: "3.6.8"}); err != nil || got != want {
@@ -10,7 +10,7 @@ func TestWhatADataDirectoryTells(t *testing.T) {
 	}
 	for _, text := range []string{"", "[]", `[{"Status":{"header":{"cluster_id":1}}}]`, `[{"Status":{"header":{"revision":7}}}]`, "Error: context deadline exceeded"} {
 		if got, err := parseOfflineStatus("cp-1", []byte(text)); err == nil {
-			t.Errorf("%q told %+v", text, got)
+			t.Errorf("%q parsed as %+v", text, got)
 		}
 	}
 }
@@ -30,11 +30,11 @@ func TestTheMostAdvancedSurvivor(t *testing.T) {
 	}{
 		{says: "none was read", masters: []recoveryMaster{answers(7)}},
 		{says: "one is left", read: []offlineSnapshot{read("a", 7)}, want: "a"},
-		{says: "of two that answer nobody", read: []offlineSnapshot{read("a", 7), read("b", 9)}, want: "b"},
+		{says: "two offline snapshots", read: []offlineSnapshot{read("a", 7), read("b", 9)}, want: "b"},
 		{says: "one that answers has more", read: []offlineSnapshot{read("a", 7)}, masters: []recoveryMaster{answers(9)}},
 		{says: "one that answers has as much", read: []offlineSnapshot{read("a", 9)}, masters: []recoveryMaster{answers(9)}},
 		{says: "one that answers has less", read: []offlineSnapshot{read("a", 9)}, masters: []recoveryMaster{answers(7)}, want: "a"},
-		{says: "one that answers is of the cluster before", read: []offlineSnapshot{read("a", 7)}, masters: []recoveryMaster{{name: "x", answers: true, returned: true, revision: 9}}, want: "a"},
+		{says: "one that answers belongs to the old cluster", read: []offlineSnapshot{read("a", 7)}, masters: []recoveryMaster{{name: "x", answers: true, returned: true, revision: 9}}, want: "a"},
 	} {
 		rc := &recovery{offline: test.read, facts: recoverFacts{masters: test.masters}}
 		got := ""

@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// madeLog is a log as etcd writes it, of as many entries; marked says up to which each
-// of its states marks them as committed.
-func madeLog(t *testing.T, entries, marked uint64) string {
+// writeWAL writes a log with etcd's own code. The commit index lags one entry behind and
+// never exceeds marked.
+func writeWAL(t *testing.T, entries, marked uint64) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "wal")
 	w, err := wal.Create(zap.NewNop(), dir, []byte("metadata"))
@@ -25,7 +25,7 @@ func madeLog(t *testing.T, entries, marked uint64) string {
 	}
 	defer w.Close()
 	for i := uint64(1); i <= entries; i++ {
-		e := raftpb.Entry{Term: 7, Index: i, Data: bytes.Repeat([]byte{byte(i)}, int(i)*13)} // of all paddings
+		e := raftpb.Entry{Term: 7, Index: i, Data: bytes.Repeat([]byte{byte(i)}, int(i)*13)} // covers every padding
 		if err := w.Save(raftpb.HardState{Term: 7, Vote: 1<<63 + 5, Commit: min(i-1, marked)}, []raftpb.Entry{e}); err != nil {
 			t.Fatal(err)
 		}
@@ -33,14 +33,14 @@ func madeLog(t *testing.T, entries, marked uint64) string {
 	return dir
 }
 
-func wholeLog(t *testing.T, dir string) (string, error) {
+func commitWAL(t *testing.T, dir string) (string, error) {
 	t.Helper()
 	out, err := exec.Command("perl", "-e", commitWALScript, dir).CombinedOutput()
 	return string(out), err
 }
 
-// TestAllOfALogIsMarked holds the script against etcd's own reader.
-func TestAllOfALogIsMarked(t *testing.T) {
+// TestCommitWALCommitsAllEntries checks the result with etcd's own reader.
+func TestCommitWALCommitsAllEntries(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		entries, marked uint64
@@ -48,11 +48,11 @@ func TestAllOfALogIsMarked(t *testing.T) {
 	}{
 		{1, 0, "entry 1, 0 is the last"}, {2, 9, "entry 2, 1 is the last"}, {30, 3, "entry 30, 3 is the last"}, {300, 300, "entry 300, 299 is the last"},
 	} {
-		dir := madeLog(t, test.entries, test.marked)
-		if out, err := wholeLog(t, dir); err != nil || !strings.Contains(out, test.said) {
+		dir := writeWAL(t, test.entries, test.marked)
+		if out, err := commitWAL(t, dir); err != nil || !strings.Contains(out, test.said) {
 			t.Errorf("%d entries, %d marked: %q, %v", test.entries, test.marked, out, err)
 		}
-		if out, err := wholeLog(t, dir); err != nil || out != "all of its log is marked as committed\n" {
+		if out, err := commitWAL(t, dir); err != nil || out != "all of its log is marked as committed\n" {
 			t.Errorf("the second time: %q, %v", out, err)
 		}
 		w, err := wal.Open(zap.NewNop(), dir, walpb.Snapshot{})
@@ -67,16 +67,16 @@ func TestAllOfALogIsMarked(t *testing.T) {
 	}
 }
 
-// TestALogThatIsTornIsLeftAlone: etcd itself repairs it, or not.
-func TestALogThatIsTornIsLeftAlone(t *testing.T) {
+// Repairing a torn log is etcd's job.
+func TestCommitWALLeavesATornLogAlone(t *testing.T) {
 	t.Parallel()
 	for says, tear := range map[string]func([]byte, int) []byte{
-		"the last entry is of zeros":      func(all []byte, end int) []byte { clear(all[end-600 : end]); return all },
+		"the last entry is zeroed":        func(all []byte, end int) []byte { clear(all[end-600 : end]); return all },
 		"its last record has other bytes": func(all []byte, end int) []byte { all[end-1] ^= 1; return all },
 		"it ends within an entry":         func(all []byte, end int) []byte { return all[:end-100] },
 		"it is empty":                     func([]byte, int) []byte { return nil },
 	} {
-		dir := madeLog(t, 50, 40)
+		dir := writeWAL(t, 50, 40)
 		files, err := filepath.Glob(filepath.Join(dir, "*.wal"))
 		if err != nil || len(files) != 1 {
 			t.Fatal(files, err)
@@ -85,12 +85,12 @@ func TestALogThatIsTornIsLeftAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The last record is a state of few bytes, an entry is before it.
+		// The last record is a short HardState, preceded by an entry.
 		torn := tear(all, len(bytes.TrimRight(all, "\x00")))
 		if err := os.WriteFile(files[0], torn, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		out, err := wholeLog(t, dir)
+		out, err := commitWAL(t, dir)
 		after, read := os.ReadFile(files[0])
 		if err == nil || read != nil || !bytes.Equal(after, torn) {
 			t.Errorf("%s: %q, %v; changed: %t", says, out, err, !bytes.Equal(after, torn))

@@ -202,7 +202,10 @@ func (f recoverFacts) refuseRollback(restartable, majority int) error {
 	if f.canRollBack {
 		why = fmt.Sprintf("%d reachable masters have their old data; quorum needs %d of %d", restartable, majority, len(f.masters))
 	}
-	return &failure.ConflictError{What: "the interrupted run can no longer be rolled back", Why: why, Run: "ha-install recover INVENTORY, which shows how to continue"}
+	return &failure.ConflictError{
+		What: "the interrupted run can no longer be rolled back", Why: why,
+		Run: "ha-install recover INVENTORY, which shows how to continue",
+	}
 }
 
 // noSpace refuses to recover an etcd that is full but otherwise healthy: no recovery frees
@@ -215,7 +218,10 @@ func (f recoverFacts) noSpace(away []string) error {
 			run += ". If they are permanently lost: ha-install recover --way survivor --lost " + strings.Join(away, ",") + " INVENTORY, which rebuilds the cluster from the remaining masters and frees space"
 		}
 	}
-	return &failure.ConflictError{What: "the cluster has quorum but rejects writes", Why: "an etcd database is at its quota (NOSPACE alarm)", Run: run}
+	return &failure.ConflictError{
+		What: "the cluster has quorum but rejects writes",
+		Why:  "an etcd database is at its quota (NOSPACE alarm)", Run: run,
+	}
 }
 
 func (f recoverFacts) impossible(way Way, why string) error {
@@ -231,4 +237,15 @@ func (f recoverFacts) impossible(way Way, why string) error {
 		run = "power " + strings.Join(away, ", ") + " on: nothing is lost if they were only off. Otherwise " + run
 	}
 	return &failure.ConflictError{What: what, Why: why, Run: run}
+}
+
+// rebuilds reports whether the way rebuilds etcd, which loses later writes to old members.
+func (w Way) rebuilds() bool {
+	return w == WaySurvivor || w == WayBackup || w == WayFinish
+}
+
+// refuseRebuild returns the refusal to rebuild a cluster that has quorum.
+func refuseRebuild() error {
+	return &failure.ConflictError{What: "did not rebuild the cluster: it has its quorum", Why: "a rebuild would lose current writes",
+		Run: "ha-install status INVENTORY to find other problems; to replace a lost master: ha-install replace INVENTORY HOST; to go back to a backup: ha-install restore INVENTORY --from BACKUP"}
 }

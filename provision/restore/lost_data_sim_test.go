@@ -19,9 +19,9 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// losesData is the cluster whose restore was killed when a phase began, and of which
-// masters have lost their data since.
-func losesData(t *testing.T, w *sim.World, c *inventory.Cluster, dir, from, at string, names ...string) (token string) {
+// killAndLoseData kills a restore when phase at starts, then deletes the named masters'
+// data.
+func killAndLoseData(t *testing.T, w *sim.World, c *inventory.Cluster, dir, from, at string, names ...string) (token string) {
 	t.Helper()
 	scenario.KilledAt(t, w, c, dir, from, at)
 	token, _ = w.Restored()
@@ -32,17 +32,17 @@ func losesData(t *testing.T, w *sim.World, c *inventory.Cluster, dir, from, at s
 	return token
 }
 
-// TestAMasterLosesItsDataBeforeARestoreIsFinished: its member has voted. It must not
-// come back under its old ID with what the snapshot has.
+// The member has voted, so it must not return under the same ID with only the snapshot's
+// data.
 func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
 	for _, at := range []string{"quorum", "start-api"} {
-		t.Run("nobody was served, "+at, func(t *testing.T) {
+		t.Run("no client was served, "+at, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
-				before := losesData(t, w, c, dirs[0], from, at, "cp-3")
+				before := killAndLoseData(t, w, c, dirs[0], from, at, "cp-3")
 				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil {
 					t.Fatal(err)
 				}
@@ -50,7 +50,7 @@ func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 					t.Errorf("%q", bad)
 				}
 				if now, _ := w.Restored(); now == before {
-					t.Error("the members are those that one had lost its data of")
+					t.Error("the member IDs were reused although one member lost its data")
 				}
 			})
 		})
@@ -59,7 +59,7 @@ func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 		t.Run("clients may have written, "+at, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
-				token := losesData(t, w, c, dirs[0], from, at, "cp-3")
+				token := killAndLoseData(t, w, c, dirs[0], from, at, "cp-3")
 				var conflict *failure.ConflictError
 				tally, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil)
 				if !errors.As(err, &conflict) || !strings.HasPrefix(conflict.What, "cp-3 has lost its new data") || !strings.Contains(conflict.Run, "ha-install recover INVENTORY") || tally.Changed > 0 {
@@ -73,7 +73,7 @@ func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 					t.Errorf("%q", bad)
 				}
 				if text := strings.Join(said, "\n"); !strings.Contains(text, "ha-install replace INVENTORY cp-3") {
-					t.Errorf("how to go on is not said:\n%s", text)
+					t.Errorf("output lacks the next command:\n%s", text)
 				}
 				if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-3", "", nil); err != nil {
 					t.Fatalf("replace: %v", err)
@@ -87,7 +87,7 @@ func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 	t.Run("two of three, and clients may have written", func(t *testing.T) {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
-			before := losesData(t, w, c, dirs[0], from, "try-controllers", "cp-2", "cp-3")
+			before := killAndLoseData(t, w, c, dirs[0], from, "try-controllers", "cp-2", "cp-3")
 			if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err == nil || !strings.Contains(err.Error(), "cp-2, cp-3 has lost") {
 				t.Errorf("restore: %v", err)
 			}
@@ -105,24 +105,24 @@ func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 	})
 }
 
-// TestGoingOnWithoutLostDataStoppedAnywhere kills both ways on.
-func TestGoingOnWithoutLostDataStoppedAnywhere(t *testing.T) {
+// TestResumeAfterDataLossStoppedAnywhere covers both ways to continue: restore and recover.
+func TestResumeAfterDataLossStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
 	left := func(at string) (state *sim.State, token string) {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
-			token = losesData(t, w, c, dirs[0], from, at, "cp-3")
+			token = killAndLoseData(t, w, c, dirs[0], from, at, "cp-3")
 			w.Begin(t.Context(), nil)
 			state = w.Keep()
 		})
 		return state, token
 	}
 	quiet, _ := left("start-api")
-	anew := restoring("restore of which one new member has lost its data", c, quiet, dirs[0], from)
-	anew.About = scenario.NotTheLock
-	anew.Everywhere(t)
+	restart := restoring("restore of which one new member has lost its data", c, quiet, dirs[0], from)
+	restart.About = scenario.NotTheLock
+	restart.Everywhere(t)
 
 	serving, token := left("start-controllers")
 	without := scenario.Workflow{
@@ -134,7 +134,7 @@ func TestGoingOnWithoutLostDataStoppedAnywhere(t *testing.T) {
 		Wrong: func(w *sim.World) string {
 			wrong := scenario.DoneOnTwo(w, token)
 			if _, noted := w.Host("cp-3").Files[layout.RestoreFile]; noted || slices.Contains(w.Foreign(), "cp-3") {
-				wrong += "; cp-3 takes part still"
+				wrong += "; cp-3 still takes part"
 			}
 			return wrong
 		},

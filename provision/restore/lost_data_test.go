@@ -8,7 +8,7 @@ import (
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
-func TestWhichMastersHaveForgottenWhatTheyVotedFor(t *testing.T) {
+func TestLostNewData(t *testing.T) {
 	c := clusters.Prod()
 	n := state.RestoreNote{Token: "now", Verb: "restore", Cluster: initialClusterOf(c)}
 	seen := func(token string, manifests ...string) state.Master {
@@ -42,7 +42,7 @@ func TestWhichMastersHaveForgottenWhatTheyVotedFor(t *testing.T) {
 		}
 		with, err := n.Resume(c, masters)
 		if (err != nil) != test.served || (with.Token == n.Token) != test.sameNote {
-			t.Errorf("%s: goes on with %q, error %v", test.says, with.Token, err)
+			t.Errorf("%s: resumes with %q, error %v", test.says, with.Token, err)
 		}
 	}
 }

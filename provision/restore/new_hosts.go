@@ -72,7 +72,7 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 	if r.oldCluster, err = ReadSnapshotCluster(r.Source.File); err != nil {
 		return nil, err
 	}
-	if r.atQuota, err = snapshotFillsQuota(s.Cluster, r.Source); err != nil {
+	if r.atQuota, err = SnapshotFillsQuota(s.Cluster, r.Source); err != nil {
 		return nil, err
 	}
 	var given *pki.CASet

@@ -46,8 +46,14 @@ func (r *newHostsRestore) startStages() []phase.Stage {
 func (r *newHostsRestore) seedStages() []phase.Stage {
 	unpack, exchange := r.Unpack(r.seed()), r.SwapData(r.seed())
 	unpack.Needs = append(unpack.Needs, r.etcdutlCompatible())
-	unpack.Explain = phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "etcdutl", Text: "makes the data of a first member of the snapshot: " + r.Note.Cluster})
-	exchange.Explain = phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: layout.EtcdMemberDir, New: true, Text: "the data of the backup"})
+	unpack.Explain = phase.Explains(phase.Change{
+		Kind: phase.ChangeRun, Name: "etcdutl",
+		Text: "makes the data of a first member of the snapshot: " + r.Note.Cluster,
+	})
+	exchange.Explain = phase.Explains(phase.Change{
+		Kind: phase.ChangeFile, Name: layout.EtcdMemberDir, New: true,
+		Text: "the data of the backup",
+	})
 	return append([]phase.Stage{
 		phase.One(r.Push(r.seed())),
 		phase.One(unpack),
@@ -175,7 +181,10 @@ func (r *newHostsRestore) deleteOldNodes() phase.Phase {
 func (r *newHostsRestore) explainLostNodes() []phase.Change {
 	var changes []phase.Change
 	for _, name := range slices.Sorted(maps.Keys(r.oldCluster.Nodes)) {
-		changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: "node " + name, Text: "of the backup: taken out of the API with its pods, its lease, its CSINode and what is attached to it"})
+		changes = append(changes, phase.Change{
+			Kind: phase.ChangeClean, Name: "node " + name,
+			Text: "of the backup: taken out of the API with its pods, its lease, its CSINode and what is attached to it",
+		})
 	}
 	return changes
 }
@@ -234,7 +243,10 @@ func (r *newHostsRestore) report() phase.Phase {
 			r.Source.Dir, strings.Join(inventory.HostNames(r.Cluster.ControlPlanes()), ", "), n.Loss, n.After, clusterIDOrUnknown(r.Source.Manifest.ClusterID), n.Revision)
 		fmt.Fprintf(&b, "\nnodes     deleted the backup's Nodes: %s", strings.Join(slices.Sorted(maps.Keys(r.oldCluster.Nodes)), ", "))
 		b.WriteString("\nnext      keep the old hosts off; ha-install kubeconfig INVENTORY for the new endpoint; ha-install backup create INVENTORY")
-		phase.TellData(ctx, b.String(), phase.Data{"restore": n, "nodesRemoved": append([]string{}, slices.Sorted(maps.Keys(r.oldCluster.Nodes))...)})
+		phase.TellData(ctx, b.String(), phase.Data{
+			"restore":      n,
+			"nodesRemoved": append([]string{}, slices.Sorted(maps.Keys(r.oldCluster.Nodes))...),
+		})
 		return nil
 	}}}}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// snapshotFillsQuota reports whether an etcd restored from the snapshot would reject writes: it
+// SnapshotFillsQuota reports whether an etcd restored from the snapshot would reject writes: it
 // has an alarm, or is so large that the first write raises one.
-func snapshotFillsQuota(c *inventory.Cluster, source etcddata.Source) (bool, error) {
+func SnapshotFillsQuota(c *inventory.Cluster, source etcddata.Source) (bool, error) {
 	quota, err := kubeadm.EtcdQuota(c)
 	if err != nil {
 		return false, err
@@ -27,8 +27,8 @@ func snapshotFillsQuota(c *inventory.Cluster, source etcddata.Source) (bool, err
 	return backup.HasNoSpaceAlarm(source.File)
 }
 
-// freeSpaceStages starts the first member alone and frees space in it, as an in-place restore does,
-// before kubeadm init writes to it. kubeadm adopts a running etcd.
+// freeSpaceStages starts the first member alone and frees space in it, as an in-place
+// restore does, before kubeadm init writes to it. kubeadm adopts a running etcd.
 func (r *newHostsRestore) freeSpaceStages() []phase.Stage {
 	if !r.atQuota {
 		return nil

@@ -18,7 +18,7 @@ import (
 	"github.com/ha-install/ha-install/test/snapdb"
 )
 
-func TestWhichSnapshotsLeaveNoRoom(t *testing.T) {
+func TestSnapshotFillsQuota(t *testing.T) {
 	const mega = 1 << 20
 	t.Parallel()
 	c := clusters.Prod()
@@ -36,7 +36,7 @@ func TestWhichSnapshotsLeaveNoRoom(t *testing.T) {
 		want        bool
 	}{
 		{"small, and no alarm", mega, 32 * mega, snapshot(), false},
-		{"an alarm of a member that is no more", mega, 32 * mega, snapshot(0xa1), true},
+		{"an alarm of a former member", mega, 32 * mega, snapshot(0xa1), true},
 		{"as large as the quota", 32 * mega, 32 * mega, snapshot(), true},
 		{"the same, with a larger quota", 32 * mega, 64 * mega, snapshot(), false},
 	} {
@@ -47,7 +47,7 @@ func TestWhichSnapshotsLeaveNoRoom(t *testing.T) {
 	}
 }
 
-// fullAndLost is the backup of a cluster that takes no write, and of which all is lost.
+// fullAndLost backs up a cluster at its quota, then loses all its hosts.
 func fullAndLost(t *testing.T, dir string, kept int64) scenario.LostCluster {
 	t.Helper()
 	return scenario.LoseAll(t, clusters.Prod(), dir, func(w *sim.World) { w.Bloat(33*scenario.Mega, 33*scenario.Mega, kept, 32*scenario.Mega, "cp-2") })
@@ -71,9 +71,8 @@ func TestRestoreOfAFullDatabaseOntoOtherHostsStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// TestWhatIsTooLargeForTheQuotaOfOtherHosts stops before kubeadm would wait in vain, and
-// goes on with a larger quota.
-func TestWhatIsTooLargeForTheQuotaOfOtherHosts(t *testing.T) {
+// The restore fails before kubeadm would time out, and resumes with a larger quota.
+func TestRestoreToNewHostsAboveQuota(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
 	lost := fullAndLost(t, dirs[0], 33*scenario.Mega)

@@ -35,10 +35,10 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 		if err != nil || plan.NoChanges() {
 			t.Fatalf("the plan: %v", err)
 		}
-		for _, text := range []string{"onto     cp-1, cp-7, cp-8, which are bare: cp-1 starts etcd", "nodes    cp-1, cp-2, cp-3, w-1 of the backup", "198.51.100.21, 198.51.100.22, 198.51.100.23) have to stay off",
+		for _, text := range []string{"onto     cp-1, cp-7, cp-8, which are bare: cp-1 starts etcd", "nodes    cp-1, cp-2, cp-3, w-1 from the backup", "198.51.100.21, 198.51.100.22, 198.51.100.23) have to stay off",
 			"all old hosts must be off (198.51.100.21, 198.51.100.22, 198.51.100.23, 198.51.100.31)"} {
 			if !strings.Contains(told, text) {
-				t.Errorf("%q is not said:\n%s", text, told)
+				t.Errorf("output lacks %q:\n%s", text, told)
 			}
 		}
 		for _, call := range w.Trace() {
@@ -55,7 +55,7 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 			t.Errorf("%q", bad)
 		}
 		if text := strings.Join(said, "\n"); !strings.Contains(text, "lost      all that was written between") || !strings.Contains(text, "nodes     deleted the backup's Nodes: cp-1, cp-2, cp-3, w-1") {
-			t.Errorf("what was lost is not said:\n%s", text)
+			t.Errorf("output lacks the data loss:\n%s", text)
 		}
 		if tally, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], nil, nil); err != nil || tally.Changed > 0 {
 			t.Errorf("apply after it changed %d, error %v", tally.Changed, err)
@@ -82,9 +82,8 @@ func TestRestoreOntoOtherHostsStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// TestAHalfRestoredClusterIsMadeByNothingElse has no other verb make an empty
-// cluster, or go on, of what a broken restore left; reset takes it back.
-func TestAHalfRestoredClusterIsMadeByNothingElse(t *testing.T) {
+// apply and recover refuse the hosts. reset cleans them.
+func TestInterruptedRestoreToNewHostsBlocksOtherVerbs(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
@@ -132,8 +131,8 @@ func TestAHalfRestoredClusterIsMadeByNothingElse(t *testing.T) {
 	}
 }
 
-// TestTheHostOfTheFirstMemberIsLostHalfWay has what is advised then lead to the end.
-func TestTheHostOfTheFirstMemberIsLostHalfWay(t *testing.T) {
+// TestSeedIsLostDuringRestore follows the error's advice until the cluster is restored.
+func TestSeedIsLostDuringRestore(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
@@ -146,7 +145,7 @@ func TestTheHostOfTheFirstMemberIsLostHalfWay(t *testing.T) {
 		t.Run(at.Name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
-				w.Slow, w.Stored = true, w.API.Clone() // else what the first try has written would be left
+				w.Slow, w.Stored = true, w.API.Clone() // discards the first attempt's writes
 				cut := at
 				cut.When, cut.Fault = sim.After, sim.Dies
 				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, &cut, nil); err == nil || !w.Struck() {
@@ -172,9 +171,9 @@ func TestTheHostOfTheFirstMemberIsLostHalfWay(t *testing.T) {
 	}
 }
 
-// TestANoteOfARestoreThatWasGivenUpHarmsNoOtherCluster has a host of a first try,
-// which broke off, join the inventory of the cluster that another try has made.
-func TestANoteOfARestoreThatWasGivenUpHarmsNoOtherCluster(t *testing.T) {
+// A host from an interrupted first attempt is added to the cluster that a second attempt
+// restored.
+func TestAbandonedNoteHarmsNoOtherCluster(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
@@ -190,7 +189,7 @@ func TestANoteOfARestoreThatWasGivenUpHarmsNoOtherCluster(t *testing.T) {
 		}
 		w.Back()
 		left := w.Host("cp-8").Files[layout.RestoreFile]
-		w.Wipe(c, "cp-8") // it is away while the other try comes to its end
+		w.Wipe(c, "cp-8") // it is away while the other try finishes
 		if _, err := scenario.RestoreAll(t.Context(), w, others, dirs[0], lost.Options, nil, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -231,8 +230,7 @@ func TestANoteOfARestoreThatWasGivenUpHarmsNoOtherCluster(t *testing.T) {
 	})
 }
 
-// onlyHost is the inventory that the refusal of a note that is left advises: one
-// master and no other host.
+// onlyHost returns an inventory with only the named master, as the error advises for reset.
 func onlyHost(t *testing.T, c *inventory.Cluster, name string) *inventory.Cluster {
 	t.Helper()
 	ih, _ := c.HostByName(name)

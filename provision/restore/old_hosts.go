@@ -26,10 +26,10 @@ import (
 // maxParallelPortProbes is how many ports one host probes at a time.
 const maxParallelPortProbes = 32
 
-// requireOldClusterOff fails while a new master can reach any part of the old cluster. An old member
-// or API server would mean two clusters with one identity. An old kubelet would kill its
-// pods when its Node is deleted, or run them alongside their replacements. Members and API
-// servers are recognised by their CA; kubelet certificates are self-signed.
+// requireOldClusterOff fails while a new master can reach any part of the old cluster. An
+// old member or API server would mean two clusters with one identity. An old kubelet would
+// kill its pods when its Node is deleted, or run them alongside their replacements. Members
+// and API servers are recognised by their CA; kubelet certificates are self-signed.
 func (r *newHostsRestore) requireOldClusterOff(ctx context.Context) error {
 	etcdCA, clusterCA := x509.NewCertPool(), x509.NewCertPool()
 	etcdCA.AppendCertsFromPEM(r.BackupSecrets.CA.EtcdCAPEM())
@@ -94,8 +94,9 @@ func (r *newHostsRestore) probeOldCluster(ctx context.Context, addresses []strin
 	return seen, err
 }
 
-// servesOldCluster reports whether the listener presents a certificate signed by ca, whatever its
-// name or age. A hanging listener counts too: a frozen member can resume with its data.
+// servesOldCluster reports whether the listener presents a certificate signed by ca,
+// whatever its name or age. A hanging listener counts too: a frozen member can resume with
+// its data.
 func servesOldCluster(ctx context.Context, d kube.Dialer, at string, ca *x509.CertPool) (how string, is bool) {
 	if ca == nil {
 		return "", true

@@ -24,8 +24,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// TestARestoreOntoOtherHostsIsRefusedBeforeAnyIsChanged has every reason once.
-func TestARestoreOntoOtherHostsIsRefusedBeforeAnyIsChanged(t *testing.T) {
+func TestRestoreToNewHostsRefusesBeforeAnyChange(t *testing.T) {
 	t.Parallel()
 	dirs, others := scenario.BaseDirs(t), scenario.BaseDirs(t)
 	before := clusters.Prod()
@@ -41,7 +40,7 @@ func TestARestoreOntoOtherHostsIsRefusedBeforeAnyIsChanged(t *testing.T) {
 	}{
 		{"nothing that opens the keys", func(_ *testing.T, _ *sim.World, _ *inventory.Cluster, o *restore.Options) { o.Openers = nil },
 			"the same command with a way to decrypt keys.tar.age"},
-		{"another's identity", func(t *testing.T, _ *sim.World, _ *inventory.Cluster, o *restore.Options) {
+		{"the wrong identity", func(t *testing.T, _ *sim.World, _ *inventory.Cluster, o *restore.Options) {
 			var err error
 			if o.Openers, err = backup.LoadIdentities(stranger, ""); err != nil {
 				t.Fatal(err)
@@ -53,7 +52,7 @@ func TestARestoreOntoOtherHostsIsRefusedBeforeAnyIsChanged(t *testing.T) {
 		{"another CA in the inventory", func(_ *testing.T, _ *sim.World, c *inventory.Cluster, _ *restore.Options) {
 			c.Spec.PKI.Directory = others[1] + "/pki"
 		}, "does not match the backup"},
-		{"a version two minors further", func(_ *testing.T, _ *sim.World, c *inventory.Cluster, o *restore.Options) {
+		{"an older minor version", func(_ *testing.T, _ *sim.World, c *inventory.Cluster, o *restore.Options) {
 			c.Spec.Kubernetes.Version, c.Spec.Software.Bundle = clusters.OlderVersion, "older.tar"
 		}, "the backup is from Kubernetes v1.36.3, but the inventory specifies v1.35.4"},
 		{"one master of the cluster among them", func(_ *testing.T, w *sim.World, _ *inventory.Cluster, _ *restore.Options) {
@@ -63,10 +62,10 @@ func TestARestoreOntoOtherHostsIsRefusedBeforeAnyIsChanged(t *testing.T) {
 			w.Host("w-1").Put(layout.MarkerFile, 0o644, `{"cluster":"prod","caSHA256":"`+lost.CA+`"}`)
 		}, "w-1 belong to a cluster prod already"},
 		{"a master of the lost cluster that serves", func(t *testing.T, w *sim.World, _ *inventory.Cluster, _ *restore.Options) {
-			w.Strangers = map[string]sim.Stranger{former + ":2379": {Shows: shownBy(t, dirs[0], "etcd/ca", former, time.Now().Add(time.Hour))}}
+			w.Strangers = map[string]sim.Stranger{former + ":2379": {Shows: serverCertificate(t, dirs[0], "etcd/ca", former, time.Now().Add(time.Hour))}}
 		}, "cp-8 reaches " + former + ":2379: clients would get conflicting answers"},
 		{"one whose certificate has expired, and is for another name", func(t *testing.T, w *sim.World, _ *inventory.Cluster, _ *restore.Options) {
-			w.Strangers = map[string]sim.Stranger{former + ":6443": {Shows: shownBy(t, dirs[0], "ca", "198.51.100.9", time.Now().Add(-time.Second))}}
+			w.Strangers = map[string]sim.Stranger{former + ":6443": {Shows: serverCertificate(t, dirs[0], "ca", "198.51.100.9", time.Now().Add(-time.Second))}}
 		}, "cp-8 reaches " + former + ":6443: clients would get conflicting answers"},
 		{"one that hangs", func(_ *testing.T, w *sim.World, _ *inventory.Cluster, _ *restore.Options) {
 			w.Strangers = map[string]sim.Stranger{former + ":2380": {Hangs: true}}
@@ -102,8 +101,8 @@ func TestARestoreOntoOtherHostsIsRefusedBeforeAnyIsChanged(t *testing.T) {
 	}
 }
 
-// shownBy is the certificate of a server, signed by a CA of the set in dir.
-func shownBy(t *testing.T, dir, ca, address string, until time.Time) *tls.Certificate {
+// serverCertificate returns a certificate signed by a CA of the set in dir.
+func serverCertificate(t *testing.T, dir, ca, address string, until time.Time) *tls.Certificate {
 	t.Helper()
 	signer, err := tls.LoadX509KeyPair(filepath.Join(dir, "pki", ca+".crt"), filepath.Join(dir, "pki", ca+".key"))
 	if err != nil {
@@ -121,9 +120,7 @@ func shownBy(t *testing.T, dir, ca, address string, until time.Time) *tls.Certif
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// TestWhatHasTakenTheAddressesOfLostMastersIsNoneOfThem has the lost masters'
-// addresses given to others meanwhile.
-func TestWhatHasTakenTheAddressesOfLostMastersIsNoneOfThem(t *testing.T) {
+func TestUnrelatedServersAtOldAddressesAreIgnored(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
 	before := clusters.Prod()
@@ -137,9 +134,9 @@ func TestWhatHasTakenTheAddressesOfLostMastersIsNoneOfThem(t *testing.T) {
 		}
 		valid := time.Now().Add(time.Hour)
 		w.Strangers = map[string]sim.Stranger{
-			address(0, "6443"): {Shows: shownBy(t, dirs[1], "ca", "198.51.100.21", valid)},
-			address(0, "2379"): {Shows: shownBy(t, dirs[1], "etcd/ca", "198.51.100.21", valid)},
-			address(1, "6443"): {Shows: shownBy(t, dirs[0], "etcd/ca", "198.51.100.22", valid)}, // the right set's wrong CA
+			address(0, "6443"): {Shows: serverCertificate(t, dirs[1], "ca", "198.51.100.21", valid)},
+			address(0, "2379"): {Shows: serverCertificate(t, dirs[1], "etcd/ca", "198.51.100.21", valid)},
+			address(1, "6443"): {Shows: serverCertificate(t, dirs[0], "etcd/ca", "198.51.100.22", valid)}, // the right set's wrong CA
 			address(2, "2380"): {Plain: true},
 		}
 		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, nil, nil); err != nil {

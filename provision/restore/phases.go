@@ -84,7 +84,10 @@ func (r *InPlace) tryControllers() phase.Phase {
 			return client.TryControllers(ctx, image, inventory.HostNames(r.Cluster.Nodes()), phase.Sayer(ctx), phase.Teller(ctx))
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeObject, Name: "a Deployment in a namespace of its own", Text: "made, scaled and deleted again"}}, nil
+			return []phase.Change{{
+				Kind: phase.ChangeObject, Name: "a Deployment in a namespace of its own",
+				Text: "made, scaled and deleted again",
+			}}, nil
 		},
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// fullAndBackedUp is a cluster that takes no write, of which so much is needed, and a
-// backup of it.
+// fullAndBackedUp returns a cluster at its quota with kept bytes of live data, and its
+// backup.
 func fullAndBackedUp(t *testing.T, c *inventory.Cluster, dir string, kept int64, alarmed ...string) (*sim.State, string) {
 	t.Helper()
 	start, from := scenario.BackedUpCluster(t, c, dir)
@@ -38,9 +38,8 @@ func TestRestoreOfAFullDatabaseStoppedAnywhere(t *testing.T) {
 	restoreOfAFullDatabase(t).Everywhere(t)
 }
 
-// TestALeaderIsCutOffBeforeItsFullDatabaseIsWrittenAnew: it is defragmented when it is
-// back, not while its vote is missing.
-func TestALeaderIsCutOffBeforeItsFullDatabaseIsWrittenAnew(t *testing.T) {
+// Defragmentation waits until the member votes again.
+func TestLeaderIsIsolatedBeforeDefragmentation(t *testing.T) {
 	t.Parallel()
 	restoreOfAFullDatabase(t).StruckAt(t, func(trace []sim.Call) []sim.Cut {
 		return slices.DeleteFunc(scenario.FaultsOf(trace)[sim.Isolates], func(c sim.Cut) bool { return c.Name != "etcd move leader" })
@@ -57,9 +56,9 @@ func restoreOfAFullDatabase(t *testing.T) scenario.Workflow {
 	return f
 }
 
-// TestRestoreOfWhatIsTooLargeForTheQuota: compacted and defragmented it has no room
-// still; a larger quota in the inventory gives it some, and the same command goes on.
-func TestRestoreOfWhatIsTooLargeForTheQuota(t *testing.T) {
+// The database stays full after compaction and defragmentation. The same command resumes
+// once the inventory raises the quota.
+func TestRestoreAboveQuota(t *testing.T) {
 	t.Parallel()
 	for says, alarmed := range map[string][]string{"with an alarm": {"cp-2"}, "without one": nil} {
 		t.Run(says, func(t *testing.T) {
@@ -87,8 +86,7 @@ func TestRestoreOfWhatIsTooLargeForTheQuota(t *testing.T) {
 	}
 }
 
-// TestAQuotaThatWasRaisedByHandIsSaidToBeLost before anybody agrees.
-func TestAQuotaThatWasRaisedByHandIsSaidToBeLost(t *testing.T) {
+func TestPlanWarnsOfLoweredQuota(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -109,8 +107,8 @@ func TestAQuotaThatWasRaisedByHandIsSaidToBeLost(t *testing.T) {
 	})
 }
 
-// TestARestoreThatFillsUpWhileItServes is half done, and its cluster serves: the chore
-// that takes the alarm back is not refused then.
+// The restore is unfinished but its cluster serves, so `etcd alarms disarm` must be
+// allowed.
 func TestARestoreThatFillsUpWhileItServes(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -129,7 +127,7 @@ func TestARestoreThatFillsUpWhileItServes(t *testing.T) {
 		if !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
-		w.Bloat(33*scenario.Mega, 33*scenario.Mega, 32*scenario.Mega, 32*scenario.Mega, "cp-1", "cp-2") // and more than may stay
+		w.Bloat(33*scenario.Mega, 33*scenario.Mega, 32*scenario.Mega, 32*scenario.Mega, "cp-1", "cp-2") // too much live data to free
 		_, err = scenario.RestoreAll(t.Context(), w, small, dirs[0], restore.Options{From: from}, nil, nil)
 		var refused *quorum.Error
 		if !errors.As(err, &refused) || !strings.Contains(refused.Run, "delete unneeded objects") || !strings.Contains(refused.Run, "ha-install etcd alarms disarm") {

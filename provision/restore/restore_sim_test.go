@@ -44,7 +44,7 @@ func TestRestoreInTheSimulator(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		led := []string{"kube-controller-manager", "kube-scheduler"}
-		for _, component := range led { // by one that will not be there to give it back
+		for _, component := range led { // the holder will never release the lease
 			w.API.Set("leases", "kube-system", component, kubeapi.Object{"spec": kubeapi.Object{"holderIdentity": "of-before_x"}})
 		}
 		var said []string
@@ -57,11 +57,11 @@ func TestRestoreInTheSimulator(t *testing.T) {
 		}
 		for _, component := range led {
 			if spec := w.API.Get("leases", "kube-system", component)["spec"].(kubeapi.Object); spec["holderIdentity"] == "of-before_x" {
-				t.Errorf("%s: who starts waits for the leader of before", component)
+				t.Errorf("%s: the old leader still holds the lease", component)
 			}
 		}
 		if text := strings.Join(said, "\n"); !strings.Contains(text, "lost      all that was written between") || !strings.Contains(text, ": 0 revisions") || !strings.Contains(text, "is kept as "+layout.EtcdMemberDir+".ha-install-") {
-			t.Errorf("what was lost and kept is not said:\n%s", text)
+			t.Errorf("output lacks the lost or kept data:\n%s", text)
 		}
 		before, err := backup.In(w.TempDir(), "prod").List()
 		if err != nil || len(before) != 1 {
@@ -111,7 +111,7 @@ func withoutData(t *testing.T, c *inventory.Cluster, start *sim.State) *sim.Stat
 	return state
 }
 
-func TestRestoreWhereAllDataAreLostStoppedAnywhere(t *testing.T) {
+func TestRestoreAfterTotalDataLossStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -120,7 +120,7 @@ func TestRestoreWhereAllDataAreLostStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// TestFault13ARestoreIsRefusedBeforeAnythingStops has every reason once.
+// TestFault13ARestoreIsRefusedBeforeAnythingStops has one row for each reason.
 func TestFault13ARestoreIsRefusedBeforeAnythingStops(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -146,7 +146,7 @@ func TestFault13ARestoreIsRefusedBeforeAnythingStops(t *testing.T) {
 		prepare func(t *testing.T, w *sim.World, c *inventory.Cluster) (from string)
 		want    string
 	}{
-		{"a snapshot without its end", func(t *testing.T, _ *sim.World, _ *inventory.Cluster) string {
+		{"a truncated snapshot", func(t *testing.T, _ *sim.World, _ *inventory.Cluster) string {
 			return damaged(t, func(d []byte) []byte { return d[:len(d)-512] })
 		}, "snapshot-truncated"},
 		{"an empty snapshot", func(t *testing.T, _ *sim.World, _ *inventory.Cluster) string {
@@ -205,7 +205,7 @@ func TestFault13ARestoreIsRefusedBeforeAnythingStops(t *testing.T) {
 	}
 }
 
-func TestNothingElseRunsWhileARestoreIsHalfDone(t *testing.T) {
+func TestInterruptedRestoreBlocksOtherVerbs(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
@@ -240,13 +240,12 @@ func TestNothingElseRunsWhileARestoreIsHalfDone(t *testing.T) {
 			t.Errorf("reset: %v", err)
 		}
 		if _, left := w.Host("cp-1").Files[layout.RestoreFile]; left {
-			t.Error("after a reset cp-1 still bears the note")
+			t.Error("after a reset cp-1 still has the note")
 		}
 	})
 }
 
-// TestNoNewClusterStartsBesideAStrayEtcd has an etcd of the cluster before come to
-// life when all data have been exchanged, which nothing that was stopped explains.
+// An etcd of the old cluster starts unexpectedly after all masters have swapped their data.
 func TestNoNewClusterStartsBesideAStrayEtcd(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
@@ -266,7 +265,7 @@ func TestNoNewClusterStartsBesideAStrayEtcd(t *testing.T) {
 		_, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil)
 		w.Watch(nil)
 		if err == nil || !strings.Contains(err.Error(), "cp-3: a running etcd has other data open than the restored data") {
-			t.Fatalf("it went on: %v", err)
+			t.Fatalf("want a refusal, got %v", err)
 		}
 		if token, _ := w.Restored(); token != "" {
 			t.Error("the new cluster has started")
@@ -280,7 +279,7 @@ func TestNoNewClusterStartsBesideAStrayEtcd(t *testing.T) {
 	})
 }
 
-func TestARestoreLeavesOutAWorkerThatIsAway(t *testing.T) {
+func TestRestoreSkipsAnUnreachableWorker(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])

@@ -24,13 +24,13 @@ type Offline struct {
 // ImportInPhase is TakeInPhase for an offline snapshot. It marks the backup as taken
 // without quorum.
 func ImportInPhase(ctx context.Context, s *session.Session, o Options, from Offline) (Result, error) {
-	b := NewClusterJob(s, o)
-	return b.runInPhase(ctx, b.Steps(func(ctx context.Context) error { return b.download(ctx, from) }))
+	b := newClusterJob(s, o)
+	return b.runInPhase(ctx, b.steps(func(ctx context.Context) error { return b.download(ctx, from) }))
 }
 
 // download writes an offline snapshot into the draft, which verifies it.
-func (b *Job) download(ctx context.Context, from Offline) error {
-	if err := b.CheckFreeSpace(from.Size); err != nil {
+func (b *job) download(ctx context.Context, from Offline) error {
+	if err := b.checkFreeSpace(from.Size); err != nil {
 		return err
 	}
 	r, w := io.Pipe()
@@ -41,16 +41,16 @@ func (b *Job) download(ctx context.Context, from Offline) error {
 	}()
 	phase.Expect(ctx, from.Size)
 	counted := phase.Count(ctx, r)
-	written, err := b.Draft.WriteSnapshot(ctx, counted, nil)
+	written, err := b.draft.WriteSnapshot(ctx, counted, nil)
 	counted.Close()
 	<-ended
 	if err != nil {
 		return failure.OnHost(from.Host, err)
 	}
-	m := &b.Manifest
+	m := &b.manifest
 	m.Snapshot, m.ClusterID, m.EtcdVersion = written, from.Cluster, from.EtcdVersion
 	m.From, m.Member = from.Host, from.Member
-	m.Verdict, m.Members = from.Verdict.State, ListMembers(from.Verdict)
+	m.Verdict, m.Members = from.Verdict.State, listMembers(from.Verdict)
 	phase.Tell(ctx, fmt.Sprintf("warning: etcd on %s did not answer, so the snapshot comes from a copy of its data. The last acknowledged writes may be missing; the backup records this", from.Host))
 	return nil
 }

@@ -22,8 +22,9 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// targetsNewHosts reports whether a restore goes to bare hosts rather than to the existing masters.
-// It decides from the state of all masters, or from the note of an interrupted run.
+// targetsNewHosts reports whether a restore goes to bare hosts rather than to the existing
+// masters. It decides from the state of all masters, or from the note of an interrupted
+// run.
 func targetsNewHosts(c *inventory.Cluster, seen map[string]state.Master) (bool, error) {
 	if err := state.RejectAbandonedRestore(c, seen); err != nil {
 		return false, err
@@ -95,8 +96,8 @@ func ReadSnapshotCluster(file string) (snapshotCluster, error) {
 // differ.
 var networkSettings = node.ImmutableFields[1:]
 
-// validateNewHostsRestore rejects a restore that could not finish on bare hosts, before any change. It
-// joins one *ConflictError per problem. given is the inventory's CA set, or nil.
+// validateNewHostsRestore rejects a restore that could not finish on bare hosts, before any
+// change. It joins one *ConflictError per problem. given is the inventory's CA set, or nil.
 func validateNewHostsRestore(c *inventory.Cluster, m backup.Manifest, then snapshotCluster, own, given *pki.CASet) error {
 	wanted, err := kubeadm.ClusterConfiguration(c, true)
 	if err != nil {
@@ -135,7 +136,8 @@ func bundledEtcdutl(b *bundle.Bundle) string {
 	return ""
 }
 
-// oldMemberAddresses returns the addresses of the backup's members that are not in the inventory.
+// oldMemberAddresses returns the addresses of the backup's members that are not in the
+// inventory.
 func oldMemberAddresses(c *inventory.Cluster, m backup.Manifest) []string {
 	var all []string
 	for _, member := range m.Members {

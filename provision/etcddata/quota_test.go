@@ -17,9 +17,9 @@ import (
 	"github.com/ha-install/ha-install/test/etcdtest"
 )
 
-// TestRoomInRealDatabases restores snapshots of etcd that is at its quota: one that is
-// full of what nobody needs, and one that is full of what is needed.
-func TestRoomInRealDatabases(t *testing.T) {
+// TestReclaimSpaceInRealEtcd restores snapshots of an etcd at its quota, filled with either
+// old revisions or live keys.
+func TestReclaimSpaceInRealEtcd(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		says   string
@@ -39,8 +39,8 @@ func TestRoomInRealDatabases(t *testing.T) {
 			row.filler(e, t)
 			file := e.Snapshot(t, m, "cp-1")
 			e.Restore(t, file, "prod-1")
-			// What a restore leaves is not quite what etcd writes itself, and the next backup
-			// is made of it.
+			// A restored database differs slightly from one that etcd wrote. The next backup
+			// must accept it.
 			if _, _, err := backup.Inspect(t.Context(), e.Snapshot(t, m, "cp-1"), nil); err != nil {
 				t.Errorf("a snapshot of what was restored: %v", err)
 			}
@@ -62,7 +62,7 @@ func TestRoomInRealDatabases(t *testing.T) {
 			if !errors.As(err, &refused) || !strings.Contains(refused.Run, "raise quota-backend-bytes in the inventory") {
 				t.Fatalf("error %v", err)
 			}
-			e.Quota(t, 64<<20) // how much was written beyond the first one depends on the machine
+			e.Quota(t, 64<<20) // how far the writes exceeded the old quota depends on the machine
 			if err := run.Run(ctx, []phase.Stage{phase.One(r.ReclaimSpace()), phase.One(r.VerifyWrites())}); err != nil {
 				t.Errorf("with a larger quota: %v", err)
 			}

@@ -2,35 +2,15 @@ package autobackup
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
-
-// takeFreeingSpace takes the backup. If the disk is full, it prunes early and tries once more.
-// Pruning normally follows a new backup, so a full disk would otherwise stay full. freed
-// is a suffix for the run's outcome.
-func (t ScheduledRun) takeFreeingSpace(ctx context.Context, run *phase.Runner, d schedule.Decision, view schedule.View, turn *schedule.Turn, cfg *tls.Config, own []backup.Entry) (note schedule.BackupRecord, made snapshot.Result, freed string, err error) {
-	note, made, err = t.takeOrAdopt(ctx, run, d, view, turn, cfg, own)
-	var full *backup.SpaceError
-	if !errors.As(err, &full) {
-		return note, made, "", err
-	}
-	removed, freeing := t.pruneEarly(ctx, full)
-	if freeing != nil || removed == 0 {
-		return note, made, "", errors.Join(err, freeing)
-	}
-	freed = fmt.Sprintf("the disk was full, so %d of the older backups had to be removed first", removed)
-	if note, made, err = t.takeOrAdopt(ctx, run, d, view, turn, cfg, own); err != nil {
-		return note, made, "", fmt.Errorf("%s: %w", freed, err)
-	}
-	return note, made, "; " + freed, nil
-}
 
 // pruneEarly removes the backups of this cluster that the next backup would displace
 // anyway. It first verifies the ones it keeps, which include the newest intact one. It
@@ -85,4 +65,40 @@ func freesEnough(full *backup.SpaceError, without []backup.Entry) bool {
 		free += e.Manifest.Bytes()
 	}
 	return full.Needed == 0 || free >= full.Needed
+}
+
+// prune removes this cluster's backups beyond the retention count. It selects them by CA
+// set, so backups from before a restore expire too.
+func (t ScheduledRun) prune(ctx context.Context, made snapshot.Result) error {
+	return t.pruneStore(ctx, backup.In(t.Config.Directory, t.Config.Cluster), made.Path, func(m backup.Manifest) bool { return m.CASHA256 == made.Manifest.CASHA256 })
+}
+
+// pruneStore applies the retention count to the backups for which selected is true. The new
+// backup is verified and always kept. Older ones are checked only by size, so that a run
+// need not read them all.
+func (t ScheduledRun) pruneStore(ctx context.Context, store backup.Store, made string, selected func(backup.Manifest) bool) error {
+	found, err := store.List()
+	if err != nil {
+		return err
+	}
+	var all []backup.Entry
+	for _, e := range found {
+		if selected(e.Manifest) {
+			all = append(all, e)
+		}
+	}
+	decisions := backup.Decide(all, t.Config.Cluster, backup.Rule{Keep: t.Config.Keep}, t.Now(), func(e backup.Entry) bool {
+		info, err := os.Stat(filepath.Join(e.Path, backup.SnapshotFile))
+		return err == nil && info.Size() == e.Manifest.Snapshot.Bytes
+	})
+	for _, f := range decisions {
+		if !f.Remove || f.Path == made {
+			continue
+		}
+		if err := store.Remove(f.Entry); err != nil {
+			return fmt.Errorf("prune: %w", err)
+		}
+		phase.Tell(ctx, "removed "+f.Path+": "+f.Why)
+	}
+	return nil
 }

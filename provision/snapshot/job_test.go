@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
-func TestTheNextSourceOfASnapshot(t *testing.T) {
+func TestNextSnapshotSource(t *testing.T) {
 	v := quorum.Verdict{State: quorum.Pass}
 	for i, name := range []string{"cp-1", "cp-2", "cp-3"} {
 		v.Members = append(v.Members, quorum.Member{ID: quorum.MemberID(i + 1), Name: name, Host: name, Role: quorum.Voter, State: quorum.MemberHealthy, Healthy: true, Leader: i == 0})

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 )
 
-func TestWhichNoteOfAnEarlierRunCounts(t *testing.T) {
+func TestResumableAndCompletedNotes(t *testing.T) {
 	at := func(minute int) time.Time { return time.Date(2026, 11, 23, 4, minute, 0, 0, time.UTC) }
 	old := state.RestoreNote{Token: "old", SHA256: "s", Cluster: "c", Began: at(1)}
 	young := state.RestoreNote{Token: "young", SHA256: "s", Cluster: "c", Began: at(2)}
@@ -24,12 +24,12 @@ func TestWhichNoteOfAnEarlierRunCounts(t *testing.T) {
 	}{
 		{"there is none", nil, "", ""},
 		{"one master has it", map[string]state.RestoreNote{"cp-2": old}, "old", ""},
-		{"a restore was given up for another", map[string]state.RestoreNote{"cp-1": young, "cp-2": old, "cp-3": old}, "young", ""},
+		{"a restore was superseded by another", map[string]state.RestoreNote{"cp-1": young, "cp-2": old, "cp-3": old}, "young", ""},
 		{"it is of another snapshot", map[string]state.RestoreNote{"cp-1": other}, "", ""},
 		{"it is of other masters", map[string]state.RestoreNote{"cp-1": fewer}, "", ""},
 		{"the last master was not told that all is done", map[string]state.RestoreNote{"cp-1": done, "cp-2": done, "cp-3": young}, "young", ""},
 		{"all is done", map[string]state.RestoreNote{"cp-1": done, "cp-2": done, "cp-3": done}, "", "young"},
-		{"all is done, but a master was set up anew", map[string]state.RestoreNote{"cp-1": done, "cp-2": done}, "", ""},
+		{"all is done, but a master was reinstalled", map[string]state.RestoreNote{"cp-1": done, "cp-2": done}, "", ""},
 	} {
 		token := func(n *state.RestoreNote) string {
 			if n == nil {
@@ -38,7 +38,7 @@ func TestWhichNoteOfAnEarlierRunCounts(t *testing.T) {
 			return n.Token
 		}
 		if got := token(resumableNote(test.notes, "s", "c")); got != test.adopted {
-			t.Errorf("%s: %q is taken up, want %q", test.says, got, test.adopted)
+			t.Errorf("%s: %q is resumed, want %q", test.says, got, test.adopted)
 		}
 		if got := token(completedNote(test.notes, 3, "s")); got != test.completed {
 			t.Errorf("%s: %q is done, want %q", test.says, got, test.completed)
@@ -46,7 +46,7 @@ func TestWhichNoteOfAnEarlierRunCounts(t *testing.T) {
 	}
 }
 
-func TestWhichVersionsARestoreReads(t *testing.T) {
+func TestCheckBackupVersions(t *testing.T) {
 	source := func(etcdVersion, kubernetes string) etcddata.Source {
 		return etcddata.Source{Manifest: backup.Manifest{EtcdVersion: etcdVersion, KubernetesVersion: kubernetes}}
 	}
@@ -57,9 +57,9 @@ func TestWhichVersionsARestoreReads(t *testing.T) {
 		want   string // "" for none
 	}{
 		{"all the same", source("3.6.8", "v1.36.3"), state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: "3.6.8"}, Tags: map[string]string{"etcd": "3.6.8-0", "kube-apiserver": "v1.36.3"}}, ""},
-		{"the backup is of the minor before", source("3.5.24", "v1.35.4"), state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: "3.6.8"}, Tags: map[string]string{"etcd": "3.6.8-0", "kube-apiserver": "v1.36.3"}}, ""},
-		{"the backup is of a newer etcd", source("3.7.0", "v1.36.3"), state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: "3.6.8"}}, "the backup is from etcd 3.7.0"},
-		{"the backup is of a newer Kubernetes", source("3.6.8", "v1.37.0"), state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: "3.6.8"}, Tags: map[string]string{"kube-apiserver": "v1.36.3"}}, "the backup is from Kubernetes v1.37.0"},
+		{"the backup is from the minor before", source("3.5.24", "v1.35.4"), state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: "3.6.8"}, Tags: map[string]string{"etcd": "3.6.8-0", "kube-apiserver": "v1.36.3"}}, ""},
+		{"the backup is from a newer etcd", source("3.7.0", "v1.36.3"), state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: "3.6.8"}}, "the backup is from etcd 3.7.0"},
+		{"the backup is from a newer Kubernetes", source("3.6.8", "v1.37.0"), state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: "3.6.8"}, Tags: map[string]string{"kube-apiserver": "v1.36.3"}}, "the backup is from Kubernetes v1.37.0"},
 		{"two minors lie between", source("3.6.8", "v1.34.4"), state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: "3.6.8"}, Tags: map[string]string{"kube-apiserver": "v1.36.3"}}, "the backup is from Kubernetes v1.34.4"},
 		{"the tool is another minor's", source("3.6.8", ""), state.Master{RestoreFacts: state.RestoreFacts{Etcdutl: "3.6.8"}, Tags: map[string]string{"etcd": "3.5.24-0"}}, "has etcdutl 3.6.8 and runs etcd 3.5.24-0"},
 		{"no tool", source("3.6.8", ""), state.Master{}, "has no etcdutl"},

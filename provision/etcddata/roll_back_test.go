@@ -10,8 +10,8 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 )
 
-// TestDataThatWereMovedAsideAreFoundAgain runs the scripts themselves.
-func TestDataThatWereMovedAsideAreFoundAgain(t *testing.T) {
+// TestRollBackScriptFindsOldData runs the real scripts in a temporary directory.
+func TestRollBackScriptFindsOldData(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	run := func(script string, args ...string) string {
@@ -41,7 +41,7 @@ func TestDataThatWereMovedAsideAreFoundAgain(t *testing.T) {
 	if run(MarkKeptScript, "prod-2"); there("etcd/member/" + state.KeptMark) {
 		t.Error("an empty database is marked")
 	}
-	put("etcd/member/wal/0.wal", "of now")
+	put("etcd/member/wal/0.wal", "current")
 	run(MarkKeptScript, "prod-2")
 	if err := os.Rename(dir+"/etcd/member", dir+"/etcd/member.ha-install-2"); err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestDataThatWereMovedAsideAreFoundAgain(t *testing.T) {
 	put("kubernetes/kept/etcd.yaml", "")
 	put("kubernetes/manifests/other.yaml", "")
 	run(RollBackScript, dir+"/kubernetes/kept", "prod-2")
-	if data, err := os.ReadFile(dir + "/etcd/member/wal/0.wal"); string(data) != "of now" || !there("kubernetes/manifests/etcd.yaml") || !there("etcd/member.ha-install-1") {
+	if data, err := os.ReadFile(dir + "/etcd/member/wal/0.wal"); string(data) != "current" || !there("kubernetes/manifests/etcd.yaml") || !there("etcd/member.ha-install-1") {
 		t.Errorf("data %q, %v", data, err)
 	}
 }

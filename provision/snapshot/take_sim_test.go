@@ -51,7 +51,7 @@ func TestBackupOfAClusterChangesNothing(t *testing.T) {
 	})
 }
 
-func TestBackupWithoutSealSaysWhatThatMeans(t *testing.T) {
+func TestBackupWithoutKeysWarns(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	start := scenario.Finished(t, c, c)
@@ -92,7 +92,7 @@ func TestBackupWithoutQuorumIsLabelled(t *testing.T) {
 			t.Errorf("%+v", m)
 		}
 		if !strings.Contains(strings.Join(said, "\n"), "the latest acknowledged writes may be missing") {
-			t.Errorf("not said: %q", said)
+			t.Errorf("missing warning: %q", said)
 		}
 		if bad := scenario.Stored(t.Context(), o.Directory, 1, identity); bad != "" {
 			t.Error(bad)
@@ -100,9 +100,8 @@ func TestBackupWithoutQuorumIsLabelled(t *testing.T) {
 	})
 }
 
-// TestBackupThroughEveryFault has one fault at each call that a backup makes:
-// it comes to a whole backup all the same, or fails and leaves those before it
-// as they were; the next one then comes to its end.
+// TestBackupThroughEveryFault injects a fault at each call. The backup either completes, or
+// fails and leaves earlier backups intact. The next backup succeeds.
 func TestBackupThroughEveryFault(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
@@ -142,7 +141,7 @@ func TestBackupThroughEveryFault(t *testing.T) {
 						sent = e.Transfer
 					}
 				})
-				if err == nil && (sent == nil || sent.Total > 1<<20) { // what one member said that it has
+				if err == nil && (sent == nil || sent.Total > 1<<20) { // the size that a single member announced
 					t.Errorf("%s: %+v", cut, sent)
 				}
 				switch {
@@ -208,8 +207,8 @@ func TestBackupWithinAnotherWorkflow(t *testing.T) {
 	})
 }
 
-// TestBackupStaysWhenACopyFails: hosts of paper give no SFTP, so no copy comes
-// about; the backup is there, whole, and the error says what to run.
+// Simulated hosts have no SFTP, so every copy fails. The backup stays intact, and the error
+// says what to run.
 func TestBackupStaysWhenACopyFails(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()

@@ -14,8 +14,7 @@ import (
 	"github.com/ha-install/ha-install/test/casets"
 )
 
-// TestAMasterReadsItsOwnSecrets: what a turn puts into a backup is what `backup
-// create` reads over SSH, of the same files.
+// A scheduled backup reads the same files locally that `backup create` reads over SSH.
 func TestAMasterReadsItsOwnSecrets(t *testing.T) {
 	t.Parallel()
 	sets, err := casets.Pair()

@@ -1,0 +1,45 @@
+package autobackup
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// localFiles reads files on the local machine.
+type localFiles struct{ root string }
+
+func (l localFiles) ReadFile(_ context.Context, path string) ([]byte, error) {
+	return os.ReadFile(filepath.Join(l.root, path))
+}
+
+// localMaster is the local master as the source of a backup.
+type localMaster struct {
+	localFiles
+	cluster string
+}
+
+func (m localMaster) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
+	return node.ReadSecrets(ctx, m, m.cluster)
+}
+
+func (m localMaster) CAFingerprint(ctx context.Context) string {
+	seen, err := state.ReadMarker(ctx, m)
+	if err != nil || seen.Cluster != m.cluster {
+		return ""
+	}
+	return seen.CASHA256
+}
+
+func (m localMaster) RunningVersion(ctx context.Context, _ string) string {
+	pod, err := m.ReadFile(ctx, layout.APIServerManifest)
+	if err != nil {
+		return ""
+	}
+	v, _ := state.ImageVersion(layout.APIServerManifest, pod)
+	return v
+}

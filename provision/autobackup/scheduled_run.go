@@ -1,0 +1,59 @@
+package autobackup
+
+import (
+	"context"
+	"crypto/tls"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// ScheduledRun is one run of the backup timer on a master.
+type ScheduledRun struct {
+	Config  templates.BackupConfig
+	Version string // of the program
+	State   string // path of the file that records the outcome
+
+	// Overrides for tests; leave them zero on a real master.
+	Root     string // prefix for the paths of the cluster's files
+	Endpoint string // of this master's etcd
+	Room     func(needed int64) error
+	Now      func() time.Time
+	Receiver func(master string) string // the address at which a master receives copies
+}
+
+const (
+	localEtcdURL = "https://127.0.0.1:2379"
+	// backupHeadroom is the number of bytes that a backup must leave free. etcd usually shares
+	// the disk.
+	backupHeadroom = 1 << 30
+)
+
+func (t ScheduledRun) master() localMaster { return localMaster{localFiles{t.Root}, t.Config.Cluster} }
+
+func (t ScheduledRun) endpoint() string {
+	if t.Endpoint != "" {
+		return t.Endpoint
+	}
+	return localEtcdURL
+}
+
+func (t ScheduledRun) open(ctx context.Context) (*schedule.Records, *tls.Config, error) {
+	cfg, err := session.EtcdClientTLS(ctx, t.master())
+	if err != nil {
+		return nil, nil, err
+	}
+	records, err := schedule.Open(ctx, t.endpoint(), cfg)
+	return records, cfg, err
+}
+
+// LoadScheduledRun reads the configuration of a scheduled run on a master.
+func LoadScheduledRun(config, version string) (ScheduledRun, error) {
+	c, err := schedule.ReadConfig(config)
+	return ScheduledRun{Config: c, Version: version, State: templates.BackupStatePath}, err
+}
+
+// ScheduledRunConfig is the path of a scheduled run's configuration on a master.
+const ScheduledRunConfig = templates.BackupConfigPath

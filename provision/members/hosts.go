@@ -1,0 +1,41 @@
+package members
+
+import (
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/node"
+)
+
+// remainingHosts returns the cluster without the leaving hosts. Hosts of the inventory
+// that have not joined yet do not count as remaining.
+func remainingHosts(all *node.Kit, leaving []string, lost ...inventory.Host) *node.Kit {
+	s := all.Only(func(ih inventory.Host) bool {
+		return !slices.Contains(leaving, ih.Name) && all.Facts[ih.Name].Marker.Cluster == all.Cluster.Metadata.Name
+	}, lost...)
+	return &node.Kit{Session: s, Facts: all.Facts, StartingPoint: all.StartingPoint}
+}
+
+// Removable checks from the inventory alone that a host can be removed.
+func Removable(c *inventory.Cluster, name string) error {
+	_, err := FindRemovable(c, name)
+	return err
+}
+
+// FindRemovable returns the named host if the cluster can run without it.
+func FindRemovable(c *inventory.Cluster, name string) (inventory.Host, error) {
+	ih, ok := c.HostByName(name)
+	switch {
+	case !ok:
+		return ih, &failure.ConflictError{What: "the inventory has no host " + name + c.SuggestHost(name), Why: "a host must stay in the inventory until it is removed from the cluster",
+			Run: "if you deleted its entry, put it back, then the same command again"}
+	case ih.Role == inventory.RoleLoadBalancer:
+		return ih, &failure.ConflictError{What: name + " is a balancer", Why: "it has no etcd member and no Node",
+			Run: "once the other balancers hold the endpoint, remove it from the inventory and power it off; then ha-install apply INVENTORY"}
+	case ih.Role == inventory.RoleControlPlane && len(c.ControlPlanes()) == 1:
+		return ih, &failure.ConflictError{What: name + " is the last master", Why: "without it there is no cluster",
+			Run: "add other masters first. Only to take the whole cluster down: ha-install reset INVENTORY"}
+	}
+	return ih, nil
+}

@@ -1,0 +1,36 @@
+package members
+
+import (
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/snapshot"
+)
+
+// RemoveOptions selects the host to remove and the acceptable disruption.
+type RemoveOptions struct {
+	Host string // must still be in the inventory
+	// DrainTimeout bounds pod eviction; 0 means node.DefaultDrainTimeout.
+	DrainTimeout time.Duration
+	// DeleteUnmanaged allows deleting pods that no controller will recreate.
+	DeleteUnmanaged bool
+	// Force accepts a cluster that tolerates no master failure afterwards.
+	Force bool
+	// Backup says where to save the snapshot taken first. Removing a worker takes none.
+	Backup snapshot.Options
+}
+
+// removal is one run of `ha-install remove`. It works with two views of the
+// cluster, on the same connections and under the same lock: one with the host
+// and one without.
+type removal struct {
+	current *node.Kit // all hosts, with the leaving one
+	RemoveOptions
+	leaving   inventory.Host
+	remaining *node.Kit     // the remaining hosts
+	member    quorum.Member // the host's; ID 0 when it has none
+	node      bool          // its Node is in the API
+	owned     bool          // it has this cluster's ownership marker, so we may clean it
+}

@@ -1,6 +1,0 @@
-package recovery
-
-// For the simulator tests, which cannot be in this package.
-const (
-	OfflineDir = offlineDir
-)

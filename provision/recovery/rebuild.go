@@ -1,0 +1,141 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/restore"
+	"github.com/ha-install/ha-install/provision/snapshot"
+)
+
+// rebuild rebuilds the cluster from one snapshot on the remaining masters.
+func (rc *recovery) rebuild(ctx context.Context, run *phase.Runner) error {
+	from := rc.facts.backup
+	if rc.way == WaySurvivor {
+		if err := run.Run(ctx, []phase.Stage{phase.One(rc.snapshotSurvivor(&from))}); err != nil {
+			return err
+		}
+	}
+	if len(rc.offline)+len(rc.offlineErrs) > 0 {
+		if err := run.Run(ctx, rc.removeOfflineSnapshots()); err != nil {
+			return err
+		}
+	}
+	r, err := rc.prepareRestore(ctx, from)
+	if err != nil {
+		return err
+	}
+	if err := r.Begin(ctx); err != nil {
+		return err
+	}
+	return run.Run(ctx, r.Stages())
+}
+
+// participates reports whether a host takes part in the rebuild. A master does if it is
+// reachable and intact or, when resuming, if the interrupted recovery included it.
+func (rc *recovery) participates(ih inventory.Host) bool {
+	m := rc.seen[ih.Name]
+	switch {
+	case ih.Role != inventory.RoleControlPlane:
+		return true
+	case rc.way == WayFinish:
+		return rc.note.Includes(ih) && !slices.Contains(rc.facts.excluded, ih.Name)
+	}
+	return m.MissingFile == "" && m.Marker.CASHA256 != ""
+}
+
+// prepareRestore returns a restore for the remaining masters.
+func (rc *recovery) prepareRestore(ctx context.Context, from string) (*restore.InPlace, error) {
+	o := restore.Options{From: from, Expected: rc.Expected, Again: true, Backup: rc.Backup}
+	if rc.way == WayFinish {
+		return rc.restoreFromSource(etcddata.SourceOfNote(*rc.note), o), nil
+	}
+	source, err := etcddata.VerifiedSource(ctx, o.From, o.Expected, rc.Cluster.Metadata.Name)
+	if err != nil {
+		return nil, err
+	}
+	return rc.restoreFromSource(source, o), nil
+}
+
+func (rc *recovery) restoreFromSource(source etcddata.Source, o restore.Options) *restore.InPlace {
+	here := rc.Only(rc.participates)
+	r := &restore.InPlace{
+		Rebuild: &etcddata.Rebuild{Kit: &node.Kit{Session: here}, Source: source},
+		Options: o, Verb: "recover", FullCluster: rc.fullInventory, SourceIsCurrent: rc.way == WaySurvivor, Lost: rc.Lost, BeforeStop: rc.fenceOldCluster,
+	}
+	if len(rc.facts.excluded) > 0 {
+		r.PartialResume, r.BeforeStop = rc.note, rc.fenceExcluded
+		here.ExpectMembers(rc.fullInventory)
+	}
+	for _, ih := range rc.fullInventory.Spec.Hosts {
+		if _, in := here.Cluster.HostByName(ih.Name); !in {
+			r.Skipped = append(r.Skipped, ih.Name)
+		}
+	}
+	return r
+}
+
+// snapshotSurvivor takes the snapshot of the most advanced survivor.
+func (rc *recovery) snapshotSurvivor(into *string) phase.Phase {
+	return phase.Phase{Name: "survivor", Do: func(ctx context.Context) error {
+		var b snapshot.Result
+		var err error
+		if d := rc.bestOfflineSnapshot(); d != nil {
+			b, err = rc.backupFromOffline(ctx, *d)
+		} else {
+			b, err = snapshot.TakeInPhase(ctx, rc.Session, rc.Backup.BeforeRepair())
+		}
+		*into = b.Path
+		if err != nil && ctx.Err() == nil {
+			return fmt.Errorf("%w\n%s", phase.Join(append(rc.offlineErrs, err)...), rc.noSurvivorAdvice())
+		}
+		return err
+	}, Explain: func(context.Context) ([]phase.Change, error) {
+		return []phase.Change{{
+			Kind: phase.ChangeRun, Name: "snapshot",
+			Text: "of the most advanced member, to " + rc.Backup.Directory,
+		}}, nil
+	}}
+}
+
+// noSurvivorAdvice lists the options left when no survivor's data is readable.
+func (rc *recovery) noSurvivorAdvice() string {
+	if rc.facts.backup == "" {
+		return "nothing was rebuilt, and all data is unchanged; there is no intact backup"
+	}
+	return fmt.Sprintf("nothing was rebuilt, and all data is unchanged\nto abandon that data: --way backup rebuilds the cluster from %s and loses all writes after %s", rc.facts.backup, rc.best.Time.UTC().Format(time.DateTime+"Z"))
+}
+
+// predictRestore returns the restore to plan. If the snapshot does not exist yet, it uses the
+// status of the source member instead.
+func (rc *recovery) predictRestore(ctx context.Context) (*restore.InPlace, error) {
+	switch rc.way {
+	case WayBackup:
+		return rc.prepareRestore(ctx, rc.facts.backup)
+	case WayFinish:
+		return rc.prepareRestore(ctx, "")
+	}
+	m := backup.Manifest{Cluster: rc.Cluster.Metadata.Name, Time: time.Now()}
+	for _, seen := range rc.seen { // fallback if the source member reports no version
+		m.EtcdVersion = cmp.Or(m.EtcdVersion, seen.Etcdutl)
+	}
+	source := etcddata.Source{Dir: rc.Backup.Directory}
+	if sources, err := quorum.SnapshotSources(rc.verdict); err == nil {
+		best := sources[0]
+		source.Size, m.EtcdVersion = best.DBSize, best.Version
+		if best.Inputs != nil && best.Inputs.Last != nil {
+			m.ClusterID, m.Snapshot.Revision = best.Inputs.Last.ClusterID, best.Inputs.Last.Revision
+		}
+	}
+	source.Manifest = m
+	return rc.restoreFromSource(source, restore.Options{Again: true, Backup: rc.Backup}), nil
+}

@@ -1,0 +1,95 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// bringBack starts the members that are only stopped.
+func (rc *recovery) bringBack() []phase.Stage {
+	return append(rc.rollBack(rc.facts.oldQuorum || rc.facts.canRollBack), rc.restartUnresponsive()...)
+}
+
+// restartUnresponsive restarts the kubelet on masters that have data but whose etcd does
+// not answer. For a rebuild, etcd only needs to run: takeOfflineSnapshots can snapshot it
+// without quorum.
+func (rc *recovery) restartUnresponsive() []phase.Stage {
+	silent := rc.unresponsive()
+	if rc.way == WaySurvivor {
+		silent = slices.DeleteFunc(silent, func(ih inventory.Host) bool { return rc.seen[ih.Name].Runs["etcd"] })
+	}
+	if len(silent) == 0 {
+		return nil
+	}
+	return []phase.Stage{phase.InParallel(silent, func(ih inventory.Host) phase.Phase {
+		return phase.Phase{
+			Name: "wake", Host: ih.Name,
+			Do: func(ctx context.Context) error {
+				h, err := rc.Host(ih.Name)
+				if err != nil {
+					return err
+				}
+				commands := [][]string{{"systemctl", "restart", "kubelet.service"}}
+				if rc.way == WayBringBack { // delete the offline snapshot of an interrupted run
+					commands = append(commands, []string{"rm", "-rf", offlineDir})
+				}
+				if err := system.RunAll(ctx, h, commands...); err != nil {
+					return err
+				}
+				waiting, cancel := context.WithTimeout(ctx, etcdWakeTimeout)
+				defer cancel()
+				if err := phase.Wait(waiting, rc.etcdAnswersAlone(ih)); err != nil {
+					phase.Tell(ctx, fmt.Sprintf("%s: etcd does not come up with its existing data: %v", ih.Name, err))
+				}
+				return ctx.Err()
+			},
+			Explain: func(context.Context) ([]phase.Change, error) {
+				return []phase.Change{{Kind: phase.ChangeRestart, Name: "kubelet", Text: "which starts etcd with the data that are there"}}, nil
+			},
+		}
+	})}
+}
+
+// etcdWakeTimeout is how long an etcd may take to come up alone.
+const etcdWakeTimeout = 2 * time.Minute
+
+// etcdAnswersAlone waits until a host's etcd answers. For WaySurvivor it gives up early: an etcd
+// that runs but stays silent is waiting for quorum.
+func (rc *recovery) etcdAnswersAlone(ih inventory.Host) phase.Check {
+	serves := gate.EtcdServes(rc.Session, ih)
+	var since time.Time
+	return phase.Check{Name: serves.Name, Run: func(ctx context.Context) error {
+		err := serves.Run(ctx)
+		if err == nil || rc.way != WaySurvivor {
+			return err
+		}
+		h, failed := rc.Host(ih.Name)
+		if failed != nil {
+			return failed
+		}
+		f, failed := state.ProbeRestoreFacts(ctx, ih, h)
+		switch {
+		case failed != nil:
+			return failed
+		case !f.Runs["etcd"]:
+			since = time.Time{}
+		case since.IsZero():
+			since = time.Now()
+		case time.Since(since) > aloneBudget:
+			return phase.Final(errors.New("it runs but does not answer: it has had no quorum since it started"))
+		}
+		return err
+	}}
+}
+
+// aloneBudget is how long an etcd that needs no peers may take to answer.
+const aloneBudget = 10 * time.Second

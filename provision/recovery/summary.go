@@ -1,0 +1,74 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// summary describes the observed state, the chosen way and the expected data loss.
+func (rc *recovery) summary() string {
+	var b strings.Builder
+	for _, m := range rc.facts.masters {
+		fmt.Fprintf(&b, "%-9s%s\n", m.name, m)
+	}
+	if rc.facts.backup != "" {
+		fmt.Fprintf(&b, "backup   %s: revision %d, of %s\n", rc.facts.backup, rc.best.Snapshot.Revision, rc.best.Time.UTC().Format(time.DateTime+"Z"))
+	} else {
+		fmt.Fprintf(&b, "backup   none intact in %s\n", rc.Backup.Directory)
+	}
+	fmt.Fprintf(&b, "way      %s: %s", cmp.Or(string(rc.way), "none"), rc.why)
+	switch rc.way {
+	case WaySurvivor:
+		b.WriteString("\nlost     nothing that the survivor knows to be committed. If another master was the etcd leader, writes acknowledged in the last heartbeat (0.1 s) may be missing. If the survivor went offline before the others, all later writes are missing")
+		if len(rc.unresponsive()) > 0 {
+			b.WriteString("\n         A restarted etcd does not answer. Recovery uses its whole log, so unacknowledged writes may be applied too")
+		}
+	case WayBackup:
+		fmt.Fprintf(&b, "\nlost     %s", etcddata.LossOf(rc.best, rc.verdict, time.Now()))
+	}
+	if away := inventory.HostNames(rc.unreachableHosts()); len(away) > 0 && rc.excludesUnreachable() {
+		fmt.Fprintf(&b, "\nwarning  %s cannot be reached. If they are only off, power them on instead: then no data is lost.", strings.Join(away, ", "))
+		b.WriteString("\n         They must not serve after the cluster is rebuilt: the balancers will exclude them, and they cannot rejoin with their data")
+		if rc.fullInventory.Spec.LoadBalancer.Mode == inventory.BalancerExternal {
+			b.WriteString("\n         Configure your external balancer to send clients only to the remaining masters")
+		}
+	}
+	if rc.excludesUnreachable() {
+		for _, w := range etcddata.LoweredQuotaWarnings(rc.fullInventory, rc.verdict) {
+			b.WriteString("\nwarning  " + w)
+		}
+	}
+	if names := rc.unconfirmedLost(); len(names) > 0 {
+		fmt.Fprintf(&b, "\nneeds    --lost %s: confirms that they are off and will stay off", strings.Join(inventory.HostNames(rc.unreachableHosts()), ","))
+	}
+	return b.String()
+}
+
+// summaryData is the machine-readable summary.
+func (rc *recovery) summaryData() phase.Data {
+	type master struct {
+		Name     string `json:"name"`
+		Seen     string `json:"seen"`
+		Revision int64  `json:"revision,omitempty"`
+	}
+	var masters []master
+	for _, m := range rc.facts.masters {
+		masters = append(masters, master{m.name, m.String(), m.revision})
+	}
+	return phase.Data{"recover": map[string]any{
+		"way": cmp.Or(rc.way, "none"), "why": rc.why, "masters": masters,
+		"backup": rc.facts.backup, "away": inventory.HostNames(rc.unreachableHosts()),
+	}}
+}
+
+// announce reports the summary as a phase with the given name.
+func (rc *recovery) announce(ctx context.Context, run *phase.Runner, name string) error {
+	return run.Run(ctx, []phase.Stage{phase.One(phase.Announce(name, rc.summary(), rc.summaryData()))})
+}

@@ -1,0 +1,165 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/status"
+)
+
+// InPlace rebuilds etcd on all masters of its session from one snapshot and starts the
+// control plane on it. The old data is kept beside the new.
+type InPlace struct {
+	*etcddata.Rebuild
+	Options
+	Verb       string
+	etcdBefore quorum.Verdict // the state of etcd before the restore
+	// Resumed is set if the note comes from an interrupted run.
+	Resumed bool
+	// restored is the note of an earlier run that finished, or nil.
+	restored        *state.RestoreNote
+	Skipped         []string                     // hosts that are left out
+	FullCluster     *inventory.Cluster           // including the skipped hosts
+	SourceIsCurrent bool                         // the source is a snapshot of the current data
+	Lost            []string                     // hosts that the operator declared lost
+	BeforeStop      func(*InPlace) []phase.Stage // stages to run before anything stops; may be nil
+}
+
+// newInPlace verifies the backup and narrows the session to the reachable hosts.
+func newInPlace(ctx context.Context, s *session.Session, o Options) (*InPlace, error) {
+	o.Expected.CASHA256 = snapshot.CAFingerprint(ctx, s)
+	source, err := etcddata.VerifiedSource(ctx, o.From, o.Expected, s.Cluster.Metadata.Name)
+	if err != nil {
+		return nil, err
+	}
+	return &InPlace{
+		Rebuild: &etcddata.Rebuild{Kit: &node.Kit{Session: s.ConnectedSubset()}, Source: source},
+		Options: o, Verb: "restore", Skipped: slices.Sorted(maps.Keys(s.Down())), FullCluster: s.Cluster,
+	}, nil
+}
+
+// Begin inspects the masters and rejects an impossible restore before anything stops.
+func (r *InPlace) Begin(ctx context.Context) (err error) {
+	if r.Seen, err = r.ReadMasters(ctx); err != nil {
+		return err
+	}
+	if err := status.RequireValidCertificates(ctx, r.Session, r.Cluster.ControlPlanes(), inventory.NotIn(r.Cluster, r.FullCluster.Spec.Hosts)); err != nil {
+		return err
+	}
+	r.etcdBefore = r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, Inputs: true})
+	notes := map[string]state.RestoreNote{}
+	for name, m := range r.Seen {
+		if m.Note != nil {
+			notes[name] = *m.Note
+		}
+	}
+	cluster := initialClusterOf(r.Cluster)
+	if !r.Again {
+		r.restored = completedNote(notes, len(r.Cluster.ControlPlanes()), r.Source.Sum)
+	}
+	if r.PartialResume != nil {
+		r.Note, r.Resumed = *r.PartialResume, true
+	} else if n := resumableNote(notes, r.Source.Sum, cluster); n != nil {
+		r.Resumed = true
+		if r.Note, err = n.Resume(r.Cluster, r.Seen); err != nil {
+			return err
+		}
+	} else {
+		r.Note = r.newNote(notes, cluster)
+	}
+	return checkRestorable(r.Cluster, r.Source, r.Seen, r.Note.Token)
+}
+
+// newNote builds the note that this run writes to the masters before it stops anything.
+func (r *InPlace) newNote(notes map[string]state.RestoreNote, cluster string) state.RestoreNote {
+	at := time.Now().UTC().Truncate(time.Second)
+	revision, before := etcddata.NewestRevision(r.etcdBefore)
+	if r.SourceIsCurrent && revision == 0 { // no member answers: take the cluster ID from the snapshot
+		before = r.Source.Manifest.ClusterID
+	}
+	highest := revision
+	for _, n := range notes { // from earlier clusters that can no longer be queried
+		highest = max(highest, n.Revision)
+	}
+	m := r.Source.Manifest
+	bump := etcddata.RevisionBump(m.Snapshot.Revision, highest)
+	return state.RestoreNote{
+		Token: state.NewClusterToken(r.Cluster.Metadata.Name), Verb: r.Verb, From: r.Source.Dir, By: r.Operation.Operator,
+		SHA256: r.Source.Sum, Bytes: r.Source.Size, Manifest: m, Bump: bump, Cluster: cluster,
+		Lost: r.Lost, Before: before, Revision: m.Snapshot.Revision + bump, Loss: etcddata.LossOf(m, r.etcdBefore, at), Began: state.NextNoteTime(r.Seen),
+	}
+}
+
+// initialClusterOf returns etcd's --initial-cluster value for all masters.
+func initialClusterOf(c *inventory.Cluster) string {
+	var parts []string
+	for _, ih := range c.ControlPlanes() {
+		parts = append(parts, ih.Name+"="+layout.PeerURL(ih))
+	}
+	return strings.Join(parts, ",")
+}
+
+// summary returns what the operator must know before confirming.
+func (r *InPlace) summary() string {
+	m := r.Source.Manifest
+	var b strings.Builder
+	fmt.Fprintf(&b, "backup   %s: revision %d, %d keys, taken %s", r.Source.Dir, m.Snapshot.Revision, m.Snapshot.Keys, m.Time.UTC().Format(time.DateTime+"Z"))
+	if !m.Quorum {
+		b.WriteString("; taken WITHOUT QUORUM: the last acknowledged writes may be missing")
+	}
+	switch {
+	case r.restored != nil:
+		fmt.Fprintf(&b, "\nrestored already, at %s; nothing to do (use --again to repeat the restore)", r.restored.Began.Format(time.DateTime+"Z"))
+		return b.String()
+	case r.Resumed:
+		fmt.Fprintf(&b, "\nresumes  the run that %s started at %s", r.Note.By, r.Note.Began.Format(time.DateTime+"Z"))
+	}
+	fmt.Fprintf(&b, "\nlost     %s", r.Note.Loss)
+	fmt.Fprintf(&b, "\nkept     the current data, beside the new data on each master")
+	if !r.Resumed && snapshot.Possible(r.etcdBefore) {
+		b.WriteString(", and a backup of it on this machine")
+	}
+	for _, w := range append(memberWarnings(r.Cluster, m), etcddata.LoweredQuotaWarnings(r.Cluster, r.etcdBefore)...) {
+		b.WriteString("\nwarning  " + w)
+	}
+	for _, name := range r.Skipped {
+		b.WriteString("\nwarning  " + name + " cannot be reached and is left out")
+	}
+	fmt.Fprintf(&b, "\noutage   no API server runs on any master during the restore; pods keep running")
+	return b.String()
+}
+
+// memberWarnings describes how the backup's members differ from the inventory's
+// masters. These are only warnings, because a restore recreates every member.
+func memberWarnings(c *inventory.Cluster, m backup.Manifest) []string {
+	then := map[string]bool{}
+	for _, member := range m.Members {
+		then[member.PeerURL] = true
+	}
+	var all []string
+	for _, ih := range c.ControlPlanes() {
+		if !then[layout.PeerURL(ih)] {
+			all = append(all, ih.Name+" was not a member when the backup was taken; it becomes one")
+		}
+		delete(then, layout.PeerURL(ih))
+	}
+	for _, url := range slices.Sorted(maps.Keys(then)) {
+		all = append(all, "the member at "+url+" is not a master in the inventory; the backup contains its Node, so delete that Node afterwards")
+	}
+	return all
+}

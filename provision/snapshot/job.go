@@ -1,0 +1,174 @@
+package snapshot
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// job is a backup in progress.
+type job struct {
+	Source
+	members  *etcd.Members
+	options  Options
+	store    backup.Store
+	draft    *backup.Draft // nil until begin
+	began    time.Time
+	manifest backup.Manifest
+	result   Result
+}
+
+func newClusterJob(s *session.Session, o Options) *job {
+	return newJob(overSSH{s}, s.Etcd, s.Cluster.Metadata.Name, s.Operation.Version, o)
+}
+
+func newJob(of Source, members *etcd.Members, cluster, version string, o Options) *job {
+	return &job{
+		Source: of, members: members, options: o,
+		store: backup.In(o.Directory, cluster), began: time.Now(),
+		manifest: backup.Manifest{Cluster: cluster, Program: version, Scheduled: o.Scheduled},
+	}
+}
+
+// close removes an uncommitted draft.
+func (b *job) close() {
+	if b.draft != nil {
+		_ = b.draft.Close() // on failure, the next backup removes it
+	}
+}
+
+// steps lists the steps of a backup. snapshot writes the snapshot into the draft.
+func (b *job) steps(snapshot func(context.Context) error) []phase.Phase {
+	return []phase.Phase{
+		{Name: "begin", Do: b.begin},
+		{Name: "snapshot", Do: snapshot},
+		{Name: "keys", Do: b.keys},
+		{Name: "keep", Do: b.commit},
+	}
+}
+
+// runAsPhases reports each step as a phase. It returns a committed backup even if a later
+// step fails.
+func (b *job) runAsPhases(ctx context.Context, run *phase.Runner, steps []phase.Phase) (Result, error) {
+	defer b.close()
+	var stages []phase.Stage
+	for _, step := range steps {
+		stages = append(stages, phase.One(step))
+	}
+	err := run.Run(ctx, stages)
+	return b.result, err
+}
+
+// runInPhase reports all steps under the caller's phase.
+func (b *job) runInPhase(ctx context.Context, steps []phase.Phase) (Result, error) {
+	defer b.close()
+	for _, step := range steps {
+		if err := step.Do(ctx); err != nil {
+			return Result{}, err
+		}
+	}
+	return b.result, nil
+}
+
+// begin removes the drafts of interrupted runs and creates a new one.
+func (b *job) begin(ctx context.Context) error {
+	swept, err := b.store.Sweep()
+	if err != nil {
+		return err
+	}
+	for _, dir := range swept.Removed {
+		phase.Tell(ctx, "removed "+dir+": left by an interrupted run")
+	}
+	for _, dir := range swept.Held {
+		phase.Tell(ctx, dir+": in use by another run; this run takes its own backup")
+	}
+	for _, dir := range swept.Strange {
+		phase.Tell(ctx, "warning: "+dir+" looks like an interrupted backup, but contains other files; it was left alone")
+	}
+	b.draft, err = b.store.Begin(b.began)
+	return err
+}
+
+// checkFreeSpace checks that there is free space to back up a database of dbSize bytes.
+func (b *job) checkFreeSpace(dbSize int64) error {
+	room := b.options.Room
+	if room == nil {
+		room = b.store.CheckSpace
+	}
+	return room(backupSpaceNeeded(dbSize) + b.options.Spare)
+}
+
+// backupSpaceNeeded estimates the bytes needed to back up a database of dbSize bytes.
+func backupSpaceNeeded(dbSize int64) int64 { return dbSize + dbSize/10 + 1<<20 }
+
+func listMembers(v quorum.Verdict) []backup.Member {
+	members := []backup.Member{}
+	for _, m := range v.Members {
+		if m.Role != quorum.NoRole {
+			members = append(members, backup.Member{ID: m.ID, Name: m.Name, PeerURL: m.PeerURL, Role: m.Role, State: m.State})
+		}
+	}
+	return members
+}
+
+// NoKeysWarning is the warning for a backup without keys.
+const NoKeysWarning = `warning: the backup holds no keys: neither the CA set nor the encryption-at-rest key
+you can restore it only while one of these masters still has its /etc/kubernetes; if all
+masters are lost, the cluster's certificates cannot be renewed and its Secrets cannot be read
+list age recipients in spec.backup.recipients, or give --recipient, --recipients-file or --passphrase-file,
+to include the keys, encrypted`
+
+// keys adds the CA set and the encryption-at-rest key to the backup, encrypted.
+func (b *job) keys(ctx context.Context) error {
+	b.manifest.KubernetesVersion = b.RunningVersion(ctx, b.manifest.From)
+	if b.options.Seal.None() {
+		phase.Tell(ctx, NoKeysWarning)
+		b.manifest.CASHA256 = b.CAFingerprint(ctx)
+		return nil
+	}
+	found, err := b.CommonSecrets(ctx)
+	if err != nil && ctx.Err() == nil && b.options.keysOptional {
+		phase.Tell(ctx, fmt.Sprintf("warning: the backup holds no keys, because reading them failed: %v", err))
+		b.manifest.CASHA256 = b.CAFingerprint(ctx)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	b.manifest.CASHA256 = found.CA.Fingerprint()
+	k, err := b.draft.WriteKeys(append(found.CA.Files(), templates.EncryptionFile(found.Encryption)), b.options.Seal)
+	if err == nil {
+		b.manifest.Keys = &k
+	}
+	return err
+}
+
+// commit commits the draft under its final name.
+func (b *job) commit(ctx context.Context) error {
+	b.manifest.Took = units.Seconds(time.Since(b.began).Round(time.Millisecond))
+	if b.options.Sure != nil {
+		if err := b.options.Sure(ctx); err != nil {
+			return err
+		}
+	}
+	path, err := b.draft.Commit(b.manifest)
+	if err != nil {
+		return err
+	}
+	e := backup.Read(path)
+	if e.Err != nil {
+		return fmt.Errorf("%s: %w", filepath.Join(path, backup.ManifestFile), e.Err)
+	}
+	b.result = Result{Path: path, Manifest: e.Manifest}
+	phase.TellData(ctx, b.result.String(), phase.Data{"backup": b.result})
+	return nil
+}

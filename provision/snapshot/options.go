@@ -1,0 +1,33 @@
+package snapshot
+
+import (
+	"context"
+
+	"github.com/ha-install/ha-install/provision/backup"
+)
+
+// Options set where a backup is stored and who can decrypt its keys.
+type Options struct {
+	Directory string      // local; holds one subdirectory per cluster
+	Seal      backup.Seal // if empty, the backup omits the keys
+	// keysOptional omits the keys instead of failing when they cannot be read.
+	keysOptional bool
+	Copies       CopyOptions // where to send copies
+	// Spare is the number of bytes to leave free for other users of the disk.
+	Spare int64
+	// Room replaces the free space check in tests.
+	Room func(needed int64) error
+	// Prefer names the host to snapshot first, if its member is a healthy follower.
+	Prefer string
+	// Scheduled marks the backup as scheduled in its manifest.
+	Scheduled bool
+	// Sure, if set, runs just before the backup is committed. An error discards the backup.
+	Sure func(context.Context) error
+}
+
+// BeforeRepair makes the keys optional. Before a repair the snapshot is what matters, and
+// unreadable keys must not block it.
+func (o Options) BeforeRepair() Options {
+	o.keysOptional = true
+	return o
+}
