@@ -96,7 +96,7 @@ func (s *scripted) serve(t *testing.T) *Members {
 }
 
 // Replies get lost, so only the member list shows whether a change took effect.
-func TestTheListDecidesWhatBecameOfAChange(t *testing.T) {
+func TestMemberListDecidesTheResultOfAChange(t *testing.T) {
 	lost := status.Error(codes.Unavailable, "the leader went away")
 	first := &pb.Member{ID: 1, Name: "cp-1", PeerURLs: []string{peer1}}
 	second := func(learner bool) []*pb.Member {
@@ -123,10 +123,10 @@ func TestTheListDecidesWhatBecameOfAChange(t *testing.T) {
 		{"not added, and the answer was lost: once more", []*pb.Member{first}, []bool{false, true}, []error{lost, nil}, add, 2, nil},
 		{"not removed, and the answer was lost: once more", second(false), []bool{false, true}, []error{lost, nil}, remove, 2, nil},
 		{"not promoted, not in sync: until it is", second(true), []bool{false, false, true}, []error{rpctypes.ErrGRPCMemberNotLearner, lost, nil}, promote, 3, nil},
-		{"an answer of success that is not in the list is none", []*pb.Member{first}, []bool{false, true}, []error{nil, nil}, add, 2, nil},
-		{"already so: nothing is asked", second(true), []bool{true}, []error{nil}, add, 0, nil},
-		{"refused for good, and not there", []*pb.Member{first}, []bool{false}, []error{rpctypes.ErrGRPCTooManyLearners}, add, 1, rpctypes.ErrTooManyLearners},
-		{"never, as long as there is time", []*pb.Member{first}, []bool{false}, []error{lost}, add, -1, context.DeadlineExceeded},
+		{"a success that the list does not show is retried", []*pb.Member{first}, []bool{false, true}, []error{nil, nil}, add, 2, nil},
+		{"already a member: no request is sent", second(true), []bool{true}, []error{nil}, add, 0, nil},
+		{"a permanent refusal is not retried", []*pb.Member{first}, []bool{false}, []error{rpctypes.ErrGRPCTooManyLearners}, add, 1, rpctypes.ErrTooManyLearners},
+		{"retries end at the deadline", []*pb.Member{first}, []bool{false}, []error{lost}, add, -1, context.DeadlineExceeded},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()

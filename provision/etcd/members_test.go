@@ -30,7 +30,7 @@ func TestHostsThatNeverAnswer(t *testing.T) {
 	began := time.Now()
 	v := m.Probe(context.Background(), Options{})
 	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("a look took %s", took)
+		t.Errorf("the probe took %s", took)
 	}
 	if v.State != quorum.Unknown || v.Voters != 2 || v.Healthy != 0 {
 		t.Errorf("%s %s %v", v.State, v.Numbers, v.Reasons)
@@ -66,7 +66,7 @@ func TestAClosedSetOfMembersAnswersNothing(t *testing.T) {
 	m := NewMembers(nil, nil)
 	m.Close()
 	if v := m.Probe(context.Background(), Options{}); v.State != quorum.Unknown {
-		t.Errorf("nothing to look at: %s", v.State)
+		t.Errorf("without targets: %s", v.State)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()

@@ -11,7 +11,7 @@ import (
 	"github.com/ha-install/ha-install/test/proxied"
 )
 
-// The first connection is made before gRPC has a say, so the test waits for the second.
+// The first connection is dialled outside gRPC, so the test waits for the second.
 func TestTunnelsIgnoreProxies(t *testing.T) {
 	proxied.Run(t, func() {
 		var dials atomic.Int32

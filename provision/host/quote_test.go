@@ -73,7 +73,7 @@ func TestBrief(t *testing.T) {
 		{"a script of one line", []string{"sh", "-c", "exit 1"}, "sh -c 'exit 1'"},
 		{"other arguments with lines in them", []string{"printf", "a\nb"}, "printf 'a b'"},
 		{"no sums", []string{"test", strings.Repeat("0a", 32), "f"}, "test <sha256> f"},
-		{"what is long, up to its middle", []string{strings.Repeat("é", 200)}, "'" + strings.Repeat("é", 149) + "..."},
+		{"a long command is truncated", []string{strings.Repeat("é", 200)}, "'" + strings.Repeat("é", 149) + "..."},
 	} {
 		if got := Brief(row.argv); got != row.want {
 			t.Errorf("%s: %s, wanted %s", row.name, got, row.want)

@@ -31,7 +31,7 @@ func TestAddon(t *testing.T) {
 		waiting     string
 	}{
 		{"CoreDNS runs", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 3, UpdatedReplicas: 2, AvailableReplicas: 2}), ""},
-		{"nobody has seen the new one", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 2, UpdatedReplicas: 2, AvailableReplicas: 2}), "Deployment coredns: no controller has seen the change yet"},
+		{"no controller has seen the change", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 2, UpdatedReplicas: 2, AvailableReplicas: 2}), "Deployment coredns: no controller has seen the change yet"},
 		{"one pod is of the old kind", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 3, UpdatedReplicas: 1, AvailableReplicas: 2}), "Deployment coredns: of 2 pods, 1 are updated and 2 are available"},
 		{"one pod is not available", CoreDNS, deployment(appsv1.DeploymentStatus{ObservedGeneration: 3, UpdatedReplicas: 2, AvailableReplicas: 1}), "Deployment coredns: of 2 pods, 2 are updated and 1 are available"},
 		{"kube-proxy runs", KubeProxy, daemons(appsv1.DaemonSetStatus{ObservedGeneration: 3, DesiredNumberScheduled: 4, UpdatedNumberScheduled: 4, NumberAvailable: 4}), ""},
@@ -76,10 +76,10 @@ func TestStaleProxies(t *testing.T) {
 		{"started together", changed(1), []int{1, 1}, false},
 		{"a Node that joined later", changed(1), []int{1, 5}, false},
 		{"changed since", changed(1, 3), []int{1, 5}, true},
-		{"changed since, by the one who is named first", changed(3, 1), []int{2, 5}, true},
-		{"changed, and all exchanged", changed(1, 3), []int{4, 5}, false},
+		{"changed since, by the first field manager", changed(3, 1), []int{2, 5}, true},
+		{"changed, and all pods were replaced", changed(1, 3), []int{4, 5}, false},
 		{"one was not started yet", changed(3), []int{5, 0}, false},
-		{"nobody knows when", changed(), []int{1}, false},
+		{"the time of the change is unknown", changed(), []int{1}, false},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {

@@ -55,7 +55,7 @@ func TestBudgets(t *testing.T) {
 	}
 }
 
-// TestBudgetsAreSorted has lists in an order that API servers happen not to give.
+// The input is unsorted, although API servers happen to sort their lists.
 func TestBudgetsAreSorted(t *testing.T) {
 	labels := map[string]string{"app": "web"}
 	var budgets []policyv1.PodDisruptionBudget
@@ -77,7 +77,7 @@ func TestBudgetsAreSorted(t *testing.T) {
 	}
 }
 
-func TestNever(t *testing.T) {
+func TestNeverAllows(t *testing.T) {
 	number := func(n int32) *intstr.IntOrString { return new(intstr.FromInt32(n)) }
 	share := func(s string) *intstr.IntOrString { return new(intstr.FromString(s)) }
 	for _, row := range []struct {
@@ -87,21 +87,21 @@ func TestNever(t *testing.T) {
 		stale             bool // the controller has not seen this specification
 		want              bool
 	}{
-		{"none may be away", nil, number(0), 3, 3, false, true},
-		{"no share may be away", nil, share("0%"), 3, 3, false, true},
-		{"none may be away, not seen yet", nil, number(0), 0, 0, true, true},
-		{"one may be away", nil, number(1), 2, 3, false, false},
-		{"a hundredth may be away, which is one", nil, share("1%"), 2, 3, false, false},
-		{"all must be there", share("100%"), nil, 3, 3, false, true},
-		{"all must be there, not seen yet", share("100%"), nil, 0, 0, true, true},
-		{"nine of ten parts of three are three", share("90%"), nil, 3, 3, false, true},
-		{"half must be there", share("50%"), nil, 2, 3, false, false},
-		{"as many as there are", number(3), nil, 3, 3, false, true},
-		{"more than there are", number(5), nil, 5, 3, false, true},
-		{"fewer than there are", number(2), nil, 2, 3, false, false},
-		{"as many as there were, not seen yet", number(1), nil, 3, 3, true, false},
+		{"maxUnavailable 0", nil, number(0), 3, 3, false, true},
+		{"maxUnavailable 0 percent", nil, share("0%"), 3, 3, false, true},
+		{"maxUnavailable 0, stale status", nil, number(0), 0, 0, true, true},
+		{"maxUnavailable 1", nil, number(1), 2, 3, false, false},
+		{"maxUnavailable 1 percent rounds up to one pod", nil, share("1%"), 2, 3, false, false},
+		{"minAvailable 100 percent", share("100%"), nil, 3, 3, false, true},
+		{"minAvailable 100 percent, stale status", share("100%"), nil, 0, 0, true, true},
+		{"minAvailable 90 percent rounds up to all three", share("90%"), nil, 3, 3, false, true},
+		{"minAvailable 50 percent", share("50%"), nil, 2, 3, false, false},
+		{"minAvailable equals the pod count", number(3), nil, 3, 3, false, true},
+		{"minAvailable above the pod count", number(5), nil, 5, 3, false, true},
+		{"minAvailable below the pod count", number(2), nil, 2, 3, false, false},
+		{"minAvailable was lowered, stale status", number(1), nil, 3, 3, true, false},
 		{"no pods are expected", number(1), nil, 1, 0, false, false},
-		{"nothing is said", nil, nil, 0, 3, false, false},
+		{"no limit is set", nil, nil, 0, 3, false, false},
 	} {
 		b := &policyv1.PodDisruptionBudget{
 			ObjectMeta: metav1.ObjectMeta{Generation: 2},

@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-func TestCordonIsTakenBackByWhoMadeIt(t *testing.T) {
+func TestOnlyTheOwnerRemovesACordon(t *testing.T) {
 	for _, row := range []struct {
 		name          string
 		noted         string // by whom the Node is cordoned before
@@ -20,12 +20,12 @@ func TestCordonIsTakenBackByWhoMadeIt(t *testing.T) {
 		byAfter       string
 		closedAfter   bool
 	}{
-		{"ours comes and goes", "", false, "upgrade", "upgrade", true, true, "", false},
+		{"ours is set and removed", "", false, "upgrade", "upgrade", true, true, "", false},
 		{"an operator's stays as it is", "", true, "upgrade", "", true, false, "", true},
 		{"of an earlier run of ours", "upgrade", true, "upgrade", "upgrade", true, true, "", false},
 		{"another operation's stays its own", "replace", true, "upgrade", "replace", true, false, "replace", true},
-		{"another operation's that somebody took back", "replace", false, "upgrade", "upgrade", true, true, "", false},
-		{"ours that somebody took back", "upgrade", false, "", "upgrade", false, true, "", false},
+		{"another operation's, uncordoned by hand", "replace", false, "upgrade", "upgrade", true, true, "", false},
+		{"ours, uncordoned by hand", "upgrade", false, "", "upgrade", false, true, "", false},
 		{"nothing there", "", false, "", "", false, false, "", false},
 		{"an operator's, and we never cordoned", "", true, "", "", true, false, "", true},
 	} {

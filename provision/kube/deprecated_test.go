@@ -28,7 +28,7 @@ func TestDeprecatedUse(t *testing.T) {
 	if used, err := client.DeprecatedUse(t.Context()); len(used) > 0 || err != nil {
 		t.Errorf("of a server that nobody asked: %v, %v", used, err)
 	}
-	// Buckets of the real ones are long.
+	// Real metrics have very long lines.
 	api.Metrics = someUse + "apiserver_long{le=\"" + strings.Repeat("x", 100_000) + "\"} 1\n"
 	want := []DeprecatedAPI{
 		{"", "v1", "endpoints", "", ""},

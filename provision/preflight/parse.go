@@ -133,6 +133,25 @@ func (p *parser) listLine(key, value string) {
 		f.ReadOnly = append(f.ReadOnly, value)
 	case "disk":
 		f.Disks = appendDisk(f.Disks, value)
+	case "file":
+		f.Files = append(f.Files, value)
+	case "ca":
+		if data, err := base64.StdEncoding.DecodeString(value); err == nil && len(data) > 0 {
+			f.CA = Fingerprint(data)
+		}
+	case "journal":
+		f.Journal = journalCluster(value)
+	case "runtime":
+		f.Runtimes = append(f.Runtimes, value)
+	default:
+		p.networkLine(key, value)
+	}
+}
+
+// networkLine parses the repeatable keys about addresses, ports, firewalls and DNS.
+func (p *parser) networkLine(key, value string) {
+	f := &p.f
+	switch key {
 	case "addr":
 		f.Addresses = appendAddress(f.Addresses, value)
 	case "fib":
@@ -151,16 +170,6 @@ func (p *parser) listLine(key, value string) {
 		if s := strings.SplitN(value, " ", 3); len(s) == 3 {
 			p.sockets[s[0]] = fmt.Sprintf("%s (pid %s)", s[2], s[1])
 		}
-	case "file":
-		f.Files = append(f.Files, value)
-	case "ca":
-		if data, err := base64.StdEncoding.DecodeString(value); err == nil && len(data) > 0 {
-			f.CA = Fingerprint(data)
-		}
-	case "journal":
-		f.Journal = journalCluster(value)
-	case "runtime":
-		f.Runtimes = append(f.Runtimes, value)
 	case "firewall":
 		p.firewalls[value] = true
 	case "ufw":

@@ -163,13 +163,7 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 	errs := &tail{max: stderrKept}
 	gate := &writeGate{}
 	defer gate.shut()
-	s.Stdout, s.Stderr = gate.to(&out), gate.to(errs)
-	if x.stdout != nil {
-		s.Stdout = gate.to(x.stdout)
-	}
-	if x.stderr != nil {
-		s.Stderr = gate.to(io.MultiWriter(errs, x.stderr))
-	}
+	x.attachOutput(s, gate, &out, errs)
 	if err := feed(s, x.stdin); err != nil {
 		release()
 		return nil, err
@@ -202,6 +196,18 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 		return nil, errTooLarge
 	}
 	return out.kept.Bytes(), nil
+}
+
+// attachOutput sends the output of s through gate. x.stdout replaces out; x.stderr gets a
+// copy of errs.
+func (x execution) attachOutput(s *ssh.Session, gate *writeGate, out, errs io.Writer) {
+	s.Stdout, s.Stderr = gate.to(out), gate.to(errs)
+	if x.stdout != nil {
+		s.Stdout = gate.to(x.stdout)
+	}
+	if x.stderr != nil {
+		s.Stderr = gate.to(io.MultiWriter(errs, x.stderr))
+	}
 }
 
 // maxOutput limits the bytes of a file or of command output that are read into memory. It
