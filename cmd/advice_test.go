@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -14,6 +15,15 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/liveness"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 var (
@@ -38,7 +48,7 @@ func tryCommands(t *testing.T, where, text string) (tried int) {
 	return tried
 }
 
-// parseAdvice gives the command that the words begin with to the real parser.
+// parseAdvice runs the command at the start of words through the real parser.
 func parseAdvice(words []string) error {
 	root := newRoot()
 	c, rest, _ := root.Find(words)
@@ -146,5 +156,40 @@ func TestAdviceThatCannotRunIsFound(t *testing.T) {
 		if parseAdvice(strings.Fields(line)) == nil {
 			t.Errorf("ha-install %s passes", line)
 		}
+	}
+}
+
+func TestAdviceForErrors(t *testing.T) {
+	in := func(err error) error {
+		return phase.Join(errors.New("x"), &phase.Error{Phase: "cp-1: init", Part: "do", Err: err})
+	}
+	rows := []struct {
+		name string
+		err  error
+		want string
+	}{
+		{"a refusal has its own advice", in(&quorum.Error{}), ""},
+		{"a live master has its own advice", in(&liveness.AliveError{}), ""},
+		{"a host key error has its own advice", &session.UnreachableError{Err: &host.HostKeyError{}}, ""},
+		{"what preflight found", in(&preflight.Failure{}), "ignoreErrors"},
+		{"no key was accepted", &session.UnreachableError{Err: &host.AuthError{}}, "identityFiles"},
+		{"a penalized host is not dead", &session.UnreachableError{Err: &host.UnreachableError{Err: host.ErrPenalized}, Run: "replace it"}, "PerSourcePenaltyExemptList"},
+		{"a host that does not answer", &session.UnreachableError{Err: &host.UnreachableError{Err: errors.New("x")}}, "firewall"},
+		{"a full disk", in(&host.NoSpaceError{}), "free disk space"},
+		{"kubeadm", in(&kubehost.StepError{}), "/var/lib/ha-install/steps"},
+		{"a gate that did not pass", in(errors.New("boom")), "run the same command again"},
+		{"a command on a host", in(&host.RunError{}), "run the same command again"},
+		{"a lost connection", host.ErrConnectionLost, "run the same command again"},
+		{"a wrong command line", &exitcode.UsageError{Err: errors.New("x")}, ""},
+		{"anything else", errors.New("x"), ""},
+	}
+	for _, row := range rows {
+		if got := exitcode.AdviceFor(row.err); !strings.Contains(got, row.want) || (row.want == "") != (got == "") {
+			t.Errorf("%s: %q, wanted %q in it", row.name, got, row.want)
+		}
+	}
+	file := writeInventory(t, nil)
+	if _, _, errOut := run(t, "", "apply", file); !strings.Contains(errOut, "\n  next: check that the host is up") {
+		t.Errorf("the output has no advice:\n%s", errOut)
 	}
 }

@@ -9,13 +9,11 @@ import (
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/provision/apply"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
 )
 
 func newApply() *cobra.Command {
 	var flags progress.RunFlags
-	var agreed approval.PlanApproval
+	var approve approval.PlanApproval
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "apply INVENTORY",
 		Short: "Install the cluster, or update it to match the inventory",
@@ -38,8 +36,8 @@ Without a terminal it does not ask. --plan FILE runs a plan saved by
   ha-install apply --plan plan.json inventory.yaml`,
 	})
 	flags.Add(c)
-	c.Flags().BoolVar(&agreed.Yes, "yes", false, "do not ask for confirmation")
-	c.Flags().StringVar(&agreed.File, "plan", "", "run this saved plan; refuse if it is out of date")
+	c.Flags().BoolVar(&approve.Yes, "yes", false, "do not ask for confirmation")
+	c.Flags().StringVar(&approve.File, "plan", "", "run this saved plan; refuse if it is out of date")
 	_ = c.MarkFlagFilename("plan", "json") // cannot fail: the flag exists
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -47,22 +45,11 @@ Without a terminal it does not ask. --plan FILE runs a plan saved by
 		if err != nil {
 			return err
 		}
-		report, err := flags.Begin(c, cluster, "nothing to change")
-		if err != nil {
-			return err
+		task := approval.Task{
+			Workflow: apply.Workflow(), Cluster: cluster, Base: base, Flags: flags,
+			Unchanged: "nothing to change",
 		}
-		site, err := cli.ConnectToChange(c, cluster, base, args)
-		if err != nil {
-			return report.EndEarly(c, err)
-		}
-		defer site.Close()
-		agreed.MakePlan = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
-			return apply.Workflow().Plan(c.Context(), site, nil)
-		}
-		err = agreed.ConfirmAndRun(c, site, flags, report, func(plan *session.Plan, run *phase.Runner) error {
-			return apply.Workflow().Run(c.Context(), site, plan, run)
-		})
-		if err != nil {
+		if err := approve.Run(c, args, task); err != nil {
 			return err
 		}
 		if flags.Output == "text" {

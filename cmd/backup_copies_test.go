@@ -23,7 +23,7 @@ func copyTo(t *testing.T, s *sshd.Server, dir string) (file, url string) {
 	return writeInventory(t, func(text string) string { return strings.Replace(text, "  hosts:\n", place, 1) }), url
 }
 
-func TestBackupCopiesGoAndComeBack(t *testing.T) {
+func TestBackupCopyListFetchAndPrune(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	there := t.TempDir()
 	file, url := copyTo(t, s, there)
@@ -112,7 +112,7 @@ func TestBackupCopyFails(t *testing.T) {
 	}
 }
 
-func TestBootWantsABundle(t *testing.T) {
+func TestBootRequiresABundle(t *testing.T) {
 	made := putBackup(t, writeInventory(t, nil), time.Now(), "")
 	for _, args := range [][]string{{"--boot", made}, {"--bundle", "x", made}, {"--namespaces", made}} {
 		if code, _, errOut := run(t, "", append([]string{"backup", "verify"}, args...)...); code != exitcode.Usage || !strings.Contains(errOut, "--boot") {

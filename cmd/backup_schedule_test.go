@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
-func TestBackupScheduleIsShownAndTheTurnIsNot(t *testing.T) {
+func TestBackupHelpHidesInternalVerbs(t *testing.T) {
 	code, out, _ := run(t, "", "backup", "--help")
 	if code != 0 || !strings.Contains(out, "  schedule ") || strings.Contains(out, "  turn ") || strings.Contains(out, "  receive ") {
 		t.Errorf("exit %d\n%s", code, out)
@@ -42,7 +42,7 @@ func TestTurnWithoutConfigurationSaysSo(t *testing.T) {
 	}
 }
 
-// TestReceiveTakesItsConnectionFromStdin, as systemd hands it over, and nothing else.
+// systemd passes the accepted socket as standard input.
 func TestReceiveTakesItsConnectionFromStdin(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "backup.json")
 	if err := os.WriteFile(config, []byte(`{"cluster":"lab","everyNanoseconds":60000000000,"keep":7,"directory":"/b","copies":[{"to":"masters:///var/b"}]}`), 0o600); err != nil {

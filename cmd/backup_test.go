@@ -184,15 +184,15 @@ func TestBackupCommandLines(t *testing.T) {
 		code int
 		says string
 	}{
-		{"two kinds of seal", []string{"create", "--recipients-file", recipients, "--passphrase-file", recipients, file}, exitcode.Usage, "passphrase-file"},
-		{"a recipient that is none", []string{"create", "--recipient", "age1nobody", file}, exitcode.Usage, "recipient number 1 is not an age recipient (age1...)"},
+		{"both recipients and a passphrase", []string{"create", "--recipients-file", recipients, "--passphrase-file", recipients, file}, exitcode.Usage, "passphrase-file"},
+		{"an invalid recipient", []string{"create", "--recipient", "age1nobody", file}, exitcode.Usage, "recipient number 1 is not an age recipient (age1...)"},
 		{"a passphrase on the command line", []string{"create", "--passphrase", "secret", file}, exitcode.Usage, "unknown flag: --passphrase"},
 		{"an empty passphrase", []string{"create", "--passphrase-file", empty, file}, exitcode.Usage, "is empty; nothing was backed up"},
 		{"no inventory", []string{"create"}, exitcode.Usage, "takes one inventory file"},
 		{"hosts that do not answer", []string{"create", file}, exitcode.Unknown, "snapshot: refused: no voter can provide a snapshot"},
 		{"nothing to keep", []string{"prune", file}, exitcode.Usage, "keep"},
 		{"a negative number", []string{"prune", "--keep", "-1", file}, exitcode.Usage, "nothing was deleted"},
-		{"a directory and a directory", []string{"list", "--directory", "x", t.TempDir()}, exitcode.Usage, "is a directory already"},
+		{"--directory with a directory argument", []string{"list", "--directory", "x", t.TempDir()}, exitcode.Usage, "is a directory already"},
 		{"no such verb", []string{"restore"}, exitcode.Usage, "unknown command"},
 	} {
 		code, _, errOut := run(t, "", append([]string{"backup"}, tt.args...)...)

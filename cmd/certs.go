@@ -2,23 +2,17 @@ package cmd
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
-	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/cmd/tables"
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 )
-
-// defaultWithin is the default of --within: a certificate that expires sooner is due.
-const defaultWithin = 30 * 24 * time.Hour
 
 func newCerts() *cobra.Command {
 	c := &cobra.Command{Use: "certs", Short: "Check and renew the certificates of all hosts"}
@@ -48,8 +42,8 @@ Otherwise it is 5 if a host is unreachable.
   ha-install certs check --within 60d -o json inventory.yaml`,
 	}
 	c.Flags().Var(&within, "within", "report a certificate as due if it expires within this time: 30d, 12h")
-	take := func(ctx context.Context, site *session.Session) status.Certificates {
-		return status.CollectCertificates(ctx, site, time.Duration(within))
+	take := func(ctx context.Context, s *session.Session) status.Certificates {
+		return status.CollectCertificates(ctx, s, time.Duration(within))
 	}
 	return cli.ReadOnlyVerb(c, take, tables.RenderCerts, func(all status.Certificates) error {
 		switch {
@@ -71,24 +65,3 @@ changes its meaning, not for new fields.
            notAfter, state, changed (modification time), renewal (kubeadm's name
            for it), process (its reader), served (address, serial, notAfter, error,
            same: it matches the file), restart (why the process needs a restart)`
-
-// dayDuration is a duration that also understands days: "30d".
-type dayDuration time.Duration
-
-func (d *dayDuration) Set(text string) error {
-	n, unit := 0, ""
-	if _, err := fmt.Sscanf(text, "%d%s", &n, &unit); err == nil && unit == "d" && n >= 0 {
-		*d = dayDuration(time.Duration(n) * 24 * time.Hour)
-		return nil
-	}
-	v, err := time.ParseDuration(text)
-	if err != nil || v < 0 {
-		return errors.New("want a number of days (30d) or a duration (12h)")
-	}
-	*d = dayDuration(v)
-	return nil
-}
-
-func (d *dayDuration) Type() string { return "duration" }
-
-func (d *dayDuration) String() string { return format.Days(time.Duration(*d)) }

@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"net"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -10,9 +9,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/renew"
-	"github.com/ha-install/ha-install/provision/session"
 )
 
 const renewHelp = `renew reissues the certificates that are due (see --within), or all with --all. It
@@ -48,12 +45,10 @@ resume; after a finished run it changes nothing.`
 
 // renewFlags are the flags of certs renew.
 type renewFlags struct {
-	run      progress.RunFlags
-	agreed   approval.PlanApproval
-	planOnly bool // --plan
-	within   dayDuration
-	all      bool
-	lost     []string
+	task   approval.TaskFlags
+	within dayDuration
+	all    bool
+	lost   []string
 }
 
 func newCertsRenew() *cobra.Command {
@@ -67,15 +62,12 @@ func newCertsRenew() *cobra.Command {
   ha-install certs renew --lost cp-2,w-1 inventory.yaml
   ha-install certs renew --within 90d --yes inventory.yaml`,
 	})
-	flags.run.Add(c)
+	flags.task.Add(c)
 	c.Flags().Var(&flags.within, "within", "renew certificates that expire within this time: 30d, 12h")
 	c.Flags().BoolVar(&flags.all, "all", false, "renew every certificate, whenever it expires")
 	c.MarkFlagsMutuallyExclusive("within", "all")
 	cli.LostFlag(c, &flags.lost, "unreachable hosts that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer)
-	c.Flags().BoolVar(&flags.planOnly, "plan", false, "only show the plan; change nothing")
-	c.Flags().BoolVar(&flags.agreed.Yes, "yes", false, "do not ask for confirmation")
-	c.MarkFlagsMutuallyExclusive("yes", "plan")
-	c.RunE = func(c *cobra.Command, args []string) error { return flags.renew(c, args) }
+	c.RunE = flags.renew
 	return c
 }
 
@@ -88,26 +80,9 @@ func (f *renewFlags) renew(c *cobra.Command, args []string) error {
 	if cluster, o.Lost, err = renew.Target(cluster, f.lost); err != nil {
 		return err
 	}
-	if f.planOnly {
-		return approval.PlanOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
-			site.Operator = &net.Dialer{}
-			return renew.Workflow(o).Plan(c.Context(), site, tell)
-		})
-	}
-	report, err := f.run.Begin(c, cluster, "nothing to renew: no certificate expires within "+f.within.String()+", and every process uses its current files")
-	if err != nil {
-		return err
-	}
-	site, err := cli.ConnectToChange(c, cluster, base, args)
-	if err != nil {
-		return report.EndEarly(c, err)
-	}
-	defer site.Close()
-	site.Operator = &net.Dialer{}
-	f.agreed.MakePlan = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
-		return renew.Workflow(o).Plan(c.Context(), site, nil)
-	}
-	return f.agreed.ConfirmAndRun(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
-		return renew.Workflow(o).Run(c.Context(), site, plan, run)
+	return f.task.Run(c, args, approval.Task{
+		Workflow: cli.WithLocalProbes(renew.Workflow(o)), Cluster: cluster, Base: base,
+		Unchanged: "nothing to renew: no certificate expires within " + f.within.String() +
+			", and every process uses its current files",
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/format"
 )
 
-func TestCertsOfHostsOutOfReach(t *testing.T) {
+func TestCertsOfUnreachableHosts(t *testing.T) {
 	file := writeInventory(t, nil)
 	code, out, errOut := run(t, "", "certs", "check", file)
 	if code != exitcode.Unreachable || errOut != "" || !strings.Contains(out, "0 certificates on 0 of 5 hosts") || !strings.Contains(out, "\n  cp-3: ") {

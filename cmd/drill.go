@@ -86,7 +86,7 @@ func newDrill() *cobra.Command {
   ha-install drill --scenario master,balancer --max-write-gap 3s --confirm prod inventory.yaml`,
 	})
 	flags.add(c)
-	c.RunE = func(c *cobra.Command, args []string) error { return flags.run(c, args) }
+	c.RunE = flags.run
 	return c
 }
 
@@ -165,13 +165,13 @@ func (f *drillFlags) runScenarios(c *cobra.Command, cluster *inventory.Cluster, 
 	if f.output == "json" {
 		out = c.ErrOrStderr()
 	}
-	site, err := cli.ConnectToChange(c, cluster, base, args)
+	s, err := cli.ConnectToChange(c, cluster, base, args)
 	if err != nil {
 		return drill.Report{}, err
 	}
-	defer site.Close()
-	site.Operator = &net.Dialer{}
-	return drill.Run(c.Context(), site, o, &phase.Runner{Events: progress.PlainEvents(out, f.verbose), Stop: cli.StopSignal(c.Context())})
+	defer s.Close()
+	s.Operator = &net.Dialer{}
+	return drill.Run(c.Context(), s, o, &phase.Runner{Events: progress.PlainEvents(out, f.verbose), Stop: cli.StopSignal(c.Context())})
 }
 
 func (f *drillFlags) save(r drill.Report) error {

@@ -7,7 +7,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
-func TestDrillOfWhatIsNot(t *testing.T) {
+func TestDrillUsageErrors(t *testing.T) {
 	file := writeInventory(t, nil)
 	for _, row := range []struct{ name, says, flag, value string }{
 		{"no such scenario", "meteorite", "--scenario", "meteorite"},

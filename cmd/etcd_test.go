@@ -6,7 +6,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
-func TestEtcdOfHostsOutOfReach(t *testing.T) {
+func TestEtcdOfUnreachableHosts(t *testing.T) {
 	file := writeInventory(t, nil)
 	for _, args := range [][]string{{"etcd", "members", file}, {"etcd", "alarms", "list", file}} {
 		if code, _, errOut := run(t, "", args...); code != exitcode.Unknown {

@@ -67,13 +67,13 @@ func TestFilesThatTheInventoryNames(t *testing.T) {
 			}
 		}, []string{":16:50: spec.network.cni.manifests[0]: ", ":16:60: spec.network.cni.manifests[1]: "},
 			[]string{":7:22: spec.software.bundle: ", ":8:60: spec.ssh.identityFiles[0]: ", ":8:112: spec.ssh.bastion.identityFiles[0]: ", ":15:20: spec.pki.directory: pki: no CA set"}},
-		{"each is something else", func(t *testing.T, dir string) {
+		{"all are invalid", func(t *testing.T, dir string) {
 			for _, name := range []string{"bundle.tar", "pki/ca.key", "pki/etcd/ca.crt", "one.yaml", "known"} {
 				putFile(t, filepath.Join(dir, name), "something else")
 			}
 			os.Remove(filepath.Join(dir, "pki/sa.pub"))
 			putFile(t, filepath.Join(dir, "two.yaml"), "# nothing\n")
-		}, []string{"spec.software.bundle: bundle", "pki: ca.crt: its key ca.key", "pki: etcd/ca.crt: no certificate", "pki: incomplete CA set: missing sa.pub", "one.yaml: document 1", "two.yaml: no object", ":8:133: spec.ssh.knownHosts[0]: known hosts: "}, nil},
+		}, []string{"spec.software.bundle: bundle", "pki: ca.crt: its key ca.key", "pki: etcd/ca.crt: no certificate", "pki: incomplete CA set: missing sa.pub", "one.yaml: document 1", "two.yaml: the file contains no objects", ":8:133: spec.ssh.knownHosts[0]: known hosts: "}, nil},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
@@ -102,15 +102,15 @@ func TestFilesThatTheInventoryNames(t *testing.T) {
 	}
 }
 
-// TestFilesAreLookedAtBesideOtherErrors: one run reports both field and file errors.
-func TestFilesAreLookedAtBesideOtherErrors(t *testing.T) {
+// One run reports both field and file errors.
+func TestFileErrorsAreReportedWithFieldErrors(t *testing.T) {
 	file := writeInventory(t, func(s string) string {
 		return strings.Replace(withFiles(s), "version: v1.36.3", "version: v1.2.3", 1)
 	})
 	putFile(t, filepath.Join(filepath.Dir(file), "two.yaml"), "# nothing\n")
 	for _, verb := range []string{"validate", "apply"} {
 		code, _, errOut := run(t, "", verb, file)
-		for _, want := range []string{"v1.2.3 is too old", "two.yaml: no object", "spec.pki.directory: "} {
+		for _, want := range []string{"v1.2.3 is too old", "two.yaml: the file contains no objects", "spec.pki.directory: "} {
 			if code != exitcode.Invalid || strings.Count(errOut, want) != 1 {
 				t.Errorf("%s: exit code %d, want %q once:\n%s", verb, code, want, errOut)
 			}
@@ -131,13 +131,13 @@ func wantValidated(t *testing.T, file string, errors, warnings []string) {
 	}
 	for _, want := range errors {
 		if !strings.Contains(errOut, want) {
-			t.Errorf("%q is not said:\n%s", want, errOut)
+			t.Errorf("the output lacks %q:\n%s", want, errOut)
 		}
 	}
 	for _, want := range warnings {
 		place, rest, _ := strings.Cut(want, ": ")
 		if !strings.Contains(errOut, place+": warning: "+rest) {
-			t.Errorf("%q is no warning:\n%s", want, errOut)
+			t.Errorf("%q is not a warning:\n%s", want, errOut)
 		}
 	}
 	_, out, _ := run(t, "", "validate", "-o", "json", file)
@@ -150,7 +150,7 @@ func wantValidated(t *testing.T, file string, errors, warnings []string) {
 	}
 	for _, issue := range v.Issues {
 		if issue.Line == 0 || issue.Path == "" {
-			t.Errorf("it has no place: %+v", issue)
+			t.Errorf("the issue has no position: %+v", issue)
 		}
 	}
 }

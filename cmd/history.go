@@ -29,12 +29,12 @@ connections died. The next apply resumes from the current state.`,
 	})
 	cli.OutputFlag(c, &output, "text", "json")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		site, err := cli.ConnectReadOnly(c, args[0])
+		s, err := cli.ConnectReadOnly(c, args[0])
 		if err != nil {
 			return err
 		}
-		defer site.Close()
-		all, err := history.List(c.Context(), site)
+		defer s.Close()
+		all, err := history.List(c.Context(), s)
 		if err != nil {
 			return err
 		}
@@ -65,16 +65,16 @@ func newHistoryShow() *cobra.Command {
 	cli.OutputFlag(c, &output, "text", "json")
 	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "show the output of long commands too (kubeadm)")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		site, err := cli.ConnectReadOnly(c, args[0])
+		s, err := cli.ConnectReadOnly(c, args[0])
 		if err != nil {
 			return err
 		}
-		defer site.Close()
-		id, err := whichOperation(c.Context(), site, args[1:])
+		defer s.Close()
+		id, err := whichOperation(c.Context(), s, args[1:])
 		if err != nil {
 			return err
 		}
-		p, err := history.Show(c.Context(), site, id)
+		p, err := history.Show(c.Context(), s, id)
 		if err != nil {
 			return err
 		}
@@ -88,11 +88,11 @@ func newHistoryShow() *cobra.Command {
 }
 
 // whichOperation returns the given operation ID, or else the newest.
-func whichOperation(ctx context.Context, site *session.Session, named []string) (string, error) {
+func whichOperation(ctx context.Context, s *session.Session, named []string) (string, error) {
 	if len(named) > 0 {
 		return named[0], nil
 	}
-	all, err := history.List(ctx, site)
+	all, err := history.List(ctx, s)
 	if err != nil {
 		return "", err
 	}

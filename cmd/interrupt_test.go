@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/approval"
 	"github.com/ha-install/ha-install/cmd/cli"
 )
 
-// TestNoQuestionHoldsAnInterruptUp: an interrupt ends every prompt, although its
-// read still blocks.
-func TestNoQuestionHoldsAnInterruptUp(t *testing.T) {
+// The blocked read cannot be canceled, so the prompt must not wait for it.
+func TestInterruptEndsEveryPrompt(t *testing.T) {
 	silence, typist := io.Pipe()
 	defer typist.Close()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -26,7 +26,7 @@ func TestNoQuestionHoldsAnInterruptUp(t *testing.T) {
 	if err := cli.ConfirmName(c, "prod", "", "takes all down"); !errors.Is(err, context.Canceled) {
 		t.Errorf("the cluster's name: %v", err)
 	}
-	if err := (hostVerb{names: []string{"cp-1"}}).promptForNames(c); !errors.Is(err, context.Canceled) {
+	if err := (approval.HostApproval{Hosts: []string{"cp-1"}}).Run(c, nil, approval.Task{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("a host's name: %v", err)
 	}
 	if _, err := cli.ReadInventory(c, "-"); !errors.Is(err, context.Canceled) {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
@@ -25,15 +24,7 @@ const (
 	maxUserTTL     = 7 * 24 * time.Hour
 )
 
-func newKubeconfigUser() *cobra.Command {
-	var file string
-	var groups []string
-	var overwrite bool
-	ttl := dayDuration(defaultUserTTL)
-	c := &cobra.Command{
-		Use:   "user NAME INVENTORY",
-		Short: "Write a kubeconfig with a short-lived certificate for a user",
-		Long: `user issues a client certificate for a user and the given groups, and writes it as
+const kubeconfigUserHelp = `user issues a client certificate for a user and the given groups, and writes it as
 a kubeconfig, mode 0600. It grants no permissions; role bindings do that. A
 certificate cannot be revoked, so keep --ttl short.
 
@@ -44,16 +35,21 @@ and stored only in the file. The file is written after the endpoint has accepted
 the certificate. An existing file is overwritten only if you confirm.
 
 Names that start with "system:" or "kubeadm:" are reserved and refused. For the
-administrator's kubeconfig, use "ha-install kubeconfig".`,
+administrator's kubeconfig, use "ha-install kubeconfig".`
+
+func newKubeconfigUser() *cobra.Command {
+	var file string
+	var groups []string
+	var overwrite bool
+	ttl := dayDuration(defaultUserTTL)
+	c := &cobra.Command{
+		Use:   "user NAME INVENTORY",
+		Short: "Write a kubeconfig with a short-lived certificate for a user",
+		Long:  kubeconfigUserHelp,
 		Example: `  ha-install kubeconfig user jane --group developers --ttl 8h inventory.yaml
   ha-install kubeconfig user ci --file - inventory.yaml`,
-		Args: cli.UsageArgs(cobra.ExactArgs(2)),
-		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-			if len(args) == 0 {
-				return nil, cobra.ShellCompDirectiveNoFileComp
-			}
-			return []string{"yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
-		},
+		Args:              cli.UsageArgs(cobra.ExactArgs(2)),
+		ValidArgsFunction: nameThenInventory,
 	}
 	c.Flags().StringArrayVar(&groups, "group", nil, "a group of the user; repeatable")
 	c.Flags().Var(&ttl, "ttl", "certificate lifetime, 10m to 7d")
@@ -76,31 +72,26 @@ administrator's kubeconfig, use "ha-install kubeconfig".`,
 				return err
 			}
 		}
-		site := session.ConnectAsync(c.Context(), cluster, base, session.SSH)
-		defer site.Close()
-		issued, err := kubeconfig.ForUser(c.Context(), site, user, groups, time.Duration(ttl))
+		s := session.ConnectAsync(c.Context(), cluster, base, session.SSH)
+		defer s.Close()
+		issued, err := kubeconfig.ForUser(c.Context(), s, user, groups, time.Duration(ttl))
 		if err != nil {
 			return err
 		}
-		data, err := clientcmd.Write(*issued.Config)
-		if err != nil {
-			return err
-		}
-		if file == "-" {
-			_, err = c.OutOrStdout().Write(data)
-			return err
-		}
-		write := cli.WriteNewFile
-		if overwrite {
-			write = cli.WriteFile
-		}
-		if err := write(file, data); err != nil {
+		if err := writeKubeconfig(c, file, issued.Config, overwrite); err != nil || file == "-" {
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "%s: user %s until %s\n", file, user, issued.NotAfter.Local().Format(time.DateTime))
 		return nil
 	}
 	return c
+}
+
+func nameThenInventory(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) == 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return []string{"yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
 }
 
 // mayOverwrite asks whether to overwrite an existing file, and refuses without a

@@ -36,7 +36,7 @@ func TestCheckUser(t *testing.T) {
 	}
 }
 
-func TestKubeconfigUserIsAWrongCommandLine(t *testing.T) {
+func TestKubeconfigUserErrors(t *testing.T) {
 	file := writeInventory(t, nil)
 	for _, args := range [][]string{{"kubeconfig", "user", file}, {"kubeconfig", "user", "system:admin", file}, {"kubeconfig", "user", "--ttl", "1m", "jane", file}} {
 		if code, _, errOut := run(t, "", args...); code != exitcode.Usage {
@@ -48,7 +48,7 @@ func TestKubeconfigUserIsAWrongCommandLine(t *testing.T) {
 	}
 }
 
-func TestKubeconfigUserWritesOverNothing(t *testing.T) {
+func TestKubeconfigUserKeepsAnExistingFile(t *testing.T) {
 	inventory, file := writeInventory(t, nil), filepath.Join(t.TempDir(), "jane")
 	if err := os.WriteFile(file, []byte("dear"), 0o644); err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestKubeconfigUserWritesOverNothing(t *testing.T) {
 	}
 	// The file may also appear while the certificate is being signed.
 	if err := cli.WriteNewFile(file, []byte("new")); !errors.Is(err, fs.ErrExist) {
-		t.Errorf("a file that is there was no obstacle: %v", err)
+		t.Errorf("want ErrExist for an existing file: %v", err)
 	}
 	if data, err := os.ReadFile(file); err != nil || string(data) != "dear" {
 		t.Errorf("the file has %q, %v", data, err)

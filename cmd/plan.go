@@ -13,8 +13,8 @@ import (
 )
 
 func newPlan() *cobra.Command {
-	var output, out string
-	var verbose bool
+	var flags progress.RunFlags
+	var out string
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "plan INVENTORY",
 		Short: "Show what apply would do; nothing is changed",
@@ -31,26 +31,32 @@ exits with the same code as apply.`,
   ha-install plan --out plan.json inventory.yaml
   ha-install apply --plan plan.json inventory.yaml`,
 	})
-	cli.OutputFlag(c, &output, "text", "json")
+	cli.OutputFlag(c, &flags.Output, "text", "json")
 	c.Flags().StringVar(&out, "out", "", "also save the plan to this file, for apply --plan")
 	_ = c.MarkFlagFilename("out", "json") // cannot fail: the flag exists
-	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show the content of new files, and completed steps")
+	c.Flags().BoolVarP(&flags.Verbose, "verbose", "v", false, "also show the content of new files, and completed steps")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cluster, base, err := cli.LoadToApply(c, args[0])
 		if err != nil {
 			return err
 		}
-		return approval.PlanOnly(c, cluster, base, progress.RunFlags{Output: output, Verbose: verbose}, func(site *session.Session, tell func(string)) (session.Plan, error) {
-			plan, err := apply.Workflow().Plan(c.Context(), site, tell)
-			if err != nil || out == "" {
-				return plan, err
-			}
-			data, err := json.MarshalIndent(plan, "", "  ")
-			if err != nil {
-				return plan, err
-			}
-			return plan, cli.WriteFile(out, append(data, '\n'))
-		})
+		task := approval.Task{Workflow: apply.Workflow(), Cluster: cluster, Base: base, Flags: flags}
+		plan, err := task.Plan(c)
+		if err == nil && out != "" {
+			err = savePlan(out, plan)
+		}
+		if err != nil {
+			return err
+		}
+		return approval.ShowPlan(c, plan, flags)
 	}
 	return c
+}
+
+func savePlan(file string, plan session.Plan) error {
+	data, err := json.MarshalIndent(plan, "", "  ")
+	if err != nil {
+		return err
+	}
+	return cli.WriteFile(file, append(data, '\n'))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
-func TestPlanOfHostsOutOfReach(t *testing.T) {
+func TestPlanOfUnreachableHosts(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "plan.json")
 	code, _, errOut := run(t, "", "plan", "--out", out, writeInventory(t, nil))
 	if code != exitcode.Unreachable || !strings.Contains(errOut, "cp-3") {
@@ -23,7 +23,7 @@ func TestPlanOfHostsOutOfReach(t *testing.T) {
 	}
 }
 
-func TestApplyRefusesWhatIsNoPlan(t *testing.T) {
+func TestApplyRefusesAnInvalidPlan(t *testing.T) {
 	rows := []struct{ name, content, want string }{
 		{"not JSON", "plan", "not a plan"},
 		{"JSON of something else", `{"kind": "Cluster"}`, "not a plan"},
@@ -46,7 +46,7 @@ func TestApplyRefusesWhatIsNoPlan(t *testing.T) {
 	}
 }
 
-func TestAnswerIsYesOrNothingHappens(t *testing.T) {
+func TestReadLine(t *testing.T) {
 	for answer, want := range map[string]string{"yes\n": "yes", " yes \n": "yes", "y\n": "y"} {
 		if got, err := cli.ReadLine(t.Context(), strings.NewReader(answer)); err != nil || got != want {
 			t.Errorf("%q: %q, %v", answer, got, err)
@@ -68,7 +68,7 @@ func TestAnswerIsYesOrNothingHappens(t *testing.T) {
 	}
 }
 
-func TestAgain(t *testing.T) {
+func TestResumeCommand(t *testing.T) {
 	rows := map[string][]string{
 		"ha-install apply inventory.yaml":          {"apply", "--plan", "plan.json", "inventory.yaml"},
 		"ha-install apply --yes inventory.yaml":    {"apply", "--yes", "inventory.yaml"},

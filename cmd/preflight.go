@@ -28,17 +28,17 @@ measures that before it changes anything else.`,
 		if err != nil {
 			return err
 		}
-		site := cli.Connect(c, cluster, base)
-		defer site.Close()
-		site.SetReadOnly()
-		software, err := inputs.OpenBundle(site)
+		s := cli.Connect(c, cluster, base)
+		defer s.Close()
+		s.SetReadOnly()
+		software, err := inputs.OpenBundle(s)
 		if err != nil { // the other checks still work
 			fmt.Fprintln(c.ErrOrStderr(), "warning: skipping the bundle's host requirements:", err)
 		}
 		if software != nil {
 			defer software.Close()
 		}
-		report := node.PreflightReport(c.Context(), site, software)
+		report := node.PreflightReport(c.Context(), s, software)
 		if output == "json" {
 			if err := json.NewEncoder(c.OutOrStdout()).Encode(report); err != nil {
 				return err

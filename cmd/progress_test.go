@@ -11,7 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-func TestLiveIsRefusedWhereItCannotBe(t *testing.T) {
+func TestProgressFlagErrors(t *testing.T) {
 	file := writeInventory(t, nil)
 	for want, args := range map[string][]string{
 		"standard output is not a terminal":           {"apply", "--progress", "live", file},
@@ -50,7 +50,7 @@ func TestTheReportIsWrittenWhenHostsAreUnreachable(t *testing.T) {
 	}
 }
 
-func TestAReportThatCannotBeWrittenIsSaidAtOnce(t *testing.T) {
+func TestUnwritableReportFailsEarly(t *testing.T) {
 	for _, file := range []string{t.TempDir(), filepath.Join(t.TempDir(), "no", "run.html")} {
 		code, _, errOut := run(t, "", "apply", "--report", file, writeInventory(t, nil))
 		if code != exitcode.Usage || !strings.Contains(errOut, "--report: ") || !strings.Contains(errOut, "nothing was changed") {

@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -12,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -82,15 +82,13 @@ func newRecover() *cobra.Command {
 			return err
 		}
 		return flags.rebuild(c, cluster, base, args, "rebuilds etcd on the remaining masters, or removes the old cluster from masters that came back",
-			func(site *session.Session, tell func(string)) (session.Plan, error) {
-				site.Operator = &net.Dialer{}
-				plan, chosen, err := recovery.Plan(c.Context(), site, o, tell)
+			func(ctx context.Context, s *session.Session, tell func(string)) (session.Plan, error) {
+				s.Operator = &net.Dialer{}
+				plan, chosen, err := recovery.Plan(ctx, s, o, tell)
 				o.Agreed = &chosen
 				return plan, err
 			},
-			func(site *session.Session, run *phase.Runner) error {
-				return recovery.Workflow(o).Run(c.Context(), site, nil, run)
-			})
+			func() session.Workflow { return recovery.Workflow(o) })
 	}
 	return c
 }

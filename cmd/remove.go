@@ -3,11 +3,8 @@ package cmd
 import (
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -19,8 +16,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/node"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
 )
 
 const removeHelp = `remove removes a running master or worker from the cluster and resets the host. Keep
@@ -52,8 +47,7 @@ A failure stops the run. Run the same command again to resume.`
 // removeFlags are the flags of remove.
 type removeFlags struct {
 	run      progress.RunFlags
-	confirm  string
-	planOnly bool
+	approve  approval.HostApproval
 	snapshot backupcmd.SnapshotFlags
 	dead     bool
 	options  members.RemoveOptions
@@ -81,9 +75,9 @@ func newRemove() *cobra.Command {
 	}
 	f.run.Add(c)
 	flags := c.Flags()
-	flags.BoolVar(&f.planOnly, "plan", false, "only show the plan; change nothing")
+	flags.BoolVar(&f.approve.PlanOnly, "plan", false, "only show the plan; change nothing")
 	flags.BoolVar(&f.dead, "dead", false, "the hosts are dead and have no replacement")
-	flags.StringVar(&f.confirm, "confirm", "", "confirm with the host's name instead of typing it; separate several with commas")
+	flags.StringVar(&f.approve.Confirm, "confirm", "", "confirm with the host's name instead of typing it; separate several with commas")
 	c.MarkFlagsMutuallyExclusive("confirm", "plan")
 	f.snapshot.Add(c)
 	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", node.DefaultDrainTimeout, "how long to wait for the node to drain")
@@ -92,7 +86,7 @@ func newRemove() *cobra.Command {
 	for _, liveOnly := range []string{"drain-timeout", "delete-unmanaged-pods", "force"} {
 		c.MarkFlagsMutuallyExclusive("dead", liveOnly)
 	}
-	c.RunE = func(c *cobra.Command, args []string) error { return f.remove(c, args) }
+	c.RunE = f.remove
 	return c
 }
 
@@ -114,16 +108,10 @@ func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 		return err
 	}
 	f.options.Host = args[1]
-	plan := func(site *session.Session, tell func(string)) (session.Plan, error) {
-		return members.Remove(f.options).Plan(c.Context(), site, tell)
-	}
-	verb := hostVerb{run: f.run, names: args[1:], what: "removes " + args[1] + " from the cluster", confirm: f.confirm, plan: plan,
-		none: args[1] + " is not part of the cluster: nothing to remove"}
-	if f.planOnly {
-		return approval.PlanOnly(c, cluster, base, f.run, plan)
-	}
-	return verb.confirmAndRun(c, args, cluster, base, func(site *session.Session, plan *session.Plan, run *phase.Runner) error {
-		return members.Remove(f.options).Run(c.Context(), site, plan, run)
+	f.approve.Hosts, f.approve.What = args[1:], "removes "+args[1]+" from the cluster"
+	return f.approve.Run(c, args, approval.Task{
+		Workflow: members.Remove(f.options), Cluster: cluster, Base: base, Flags: f.run,
+		Unchanged: args[1] + " is not part of the cluster: nothing to remove",
 	})
 }
 
@@ -135,110 +123,9 @@ func (f *removeFlags) removeDead(c *cobra.Command, args []string, cluster *inven
 		return err
 	}
 	options.Backup = f.options.Backup
-	verb := hostVerb{run: f.run, names: dead, what: describeReplacement(dead, options.With), confirm: f.confirm,
-		none: "nothing is left of " + strings.Join(dead, ", ") + " in the cluster"}
-	return verb.replaceLost(c, args, target, base, options, f.planOnly)
-}
-
-// hostVerb is a verb that the operator confirms by typing the names of its hosts.
-type hostVerb struct {
-	run     progress.RunFlags
-	names   []string
-	what    string // "removes cp-4 from the cluster"
-	none    string // the message for a run that changes nothing
-	confirm string // the value of --confirm
-	plan    func(site *session.Session, tell func(string)) (session.Plan, error)
-}
-
-// confirmAndRun calls do once the host names are confirmed. On a terminal it shows the
-// plan before the prompt.
-func (v hostVerb) confirmAndRun(c *cobra.Command, args []string, cluster *inventory.Cluster, base string, do func(*session.Session, *session.Plan, *phase.Runner) error) error {
-	if v.confirm == "" && !cli.OnTerminal(c) {
-		if err := v.promptForNames(c); err != nil {
-			return err
-		}
-	} else if v.confirm != "" && !v.named(v.confirm) {
-		return v.wrongName(v.confirm)
-	}
-	report, err := v.run.Begin(c, cluster, v.none)
-	if err != nil {
-		return err
-	}
-	site, err := cli.ConnectToChange(c, cluster, base, args)
-	if err != nil {
-		return report.EndEarly(c, err)
-	}
-	defer site.Close()
-	run := &phase.Runner{Events: report.Event, Stop: cli.StopSignal(c.Context())}
-	var agreed *session.Plan
-	if v.confirm == "" && cli.OnTerminal(c) {
-		plan, err := v.approvePlan(c, site)
-		var usage *exitcode.UsageError
-		if errors.As(err, &usage) {
-			return err
-		}
-		if err != nil {
-			return report.End(c, err, run.Tally)
-		}
-		agreed = &plan
-		report.RestartClock()
-	}
-	return report.End(c, do(site, agreed, run), run.Tally)
-}
-
-// approvePlan shows the plan and, unless it is empty, prompts for the host names.
-func (v hostVerb) approvePlan(c *cobra.Command, site *session.Session) (session.Plan, error) {
-	if err := approval.AwaitSteps(c, site); err != nil {
-		return session.Plan{}, err
-	}
-	plan, err := v.plan(site, nil)
-	if err != nil {
-		return plan, err
-	}
-	shown := io.Writer(c.OutOrStdout())
-	if v.run.Output == "json" || !cli.IsTerminal(shown) {
-		shown = c.ErrOrStderr()
-	}
-	approval.RenderPlan(shown, plan, v.run.Verbose)
-	if plan.NoChanges() {
-		return plan, nil
-	}
-	return plan, v.promptForNames(c)
-}
-
-// name is the text that the operator must type.
-func (v hostVerb) name() string { return strings.Join(v.names, ",") }
-
-// named reports whether given lists exactly the verb's hosts, in any order.
-func (v hostVerb) named(given string) bool {
-	return sameNames(strings.FieldsFunc(given, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }), v.names)
-}
-
-// sameNames reports whether a and b hold the same names, in any order.
-func sameNames(a, b []string) bool {
-	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
-}
-
-// promptForNames prompts for the host names.
-func (v hostVerb) promptForNames(c *cobra.Command) error {
-	whose := "host's name"
-	if len(v.names) > 1 {
-		whose = "hosts' names"
-	}
-	fmt.Fprintf(c.ErrOrStderr(), "This %s. Type the %s (%s) to continue: ", v.what, whose, v.name())
-	typed, err := cli.ReadName(c, "--confirm "+v.name())
-	if err != nil {
-		return err
-	}
-	if !v.named(typed) {
-		return v.wrongName(typed)
-	}
-	return nil
-}
-
-func (v hostVerb) wrongName(given string) error {
-	if len(v.names) > 1 {
-		return &exitcode.UsageError{Err: fmt.Errorf("%q are not the names of the hosts, %q; nothing was changed", given, v.name())}
-	}
-	return &exitcode.UsageError{Err: fmt.Errorf("%q is not the name of the host, %q; nothing was changed", given, v.name())}
+	f.approve.Hosts, f.approve.What = dead, describeReplacement(dead, options.With)
+	return f.approve.Run(c, args, approval.Task{
+		Workflow: cli.WithLocalProbes(members.Replace(options)), Cluster: target, Base: base, Flags: f.run,
+		Unchanged: "nothing is left of " + strings.Join(dead, ", ") + " in the cluster",
+	})
 }

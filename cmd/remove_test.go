@@ -26,11 +26,11 @@ func TestRemoveAsksForTheHostsName(t *testing.T) {
 		{"the cluster's name typed", "prod\n", []string{"remove", file, "cp-3"}, `"prod" is not the name of the host, "cp-3"`},
 		{"another host's name given", "", []string{"remove", "--confirm", "cp-2", file, "cp-3"}, `"cp-2" is not the name of the host`},
 		{"no time to drain", "", []string{"remove", "--confirm", "cp-3", "--drain-timeout", "0s", file, "cp-3"}, "--drain-timeout 0s"},
-		{"two that live", "", []string{"remove", file, "cp-2", "cp-3"}, "one at a time; only --dead accepts several hosts"},
+		{"two running hosts", "", []string{"remove", file, "cp-2", "cp-3"}, "one at a time; only --dead accepts several hosts"},
 		{"two that are dead, one typed", "cp-2\n", []string{"remove", "--dead", file, "cp-2", "cp-3"}, `"cp-2" are not the names of the hosts, "cp-2,cp-3"`},
 		{"two that are dead, nothing typed", "", []string{"remove", "--dead", file, "cp-2", "cp-3"}, "--confirm cp-2,cp-3"},
-		{"what the dead have no use for", "", []string{"remove", "--dead", "--force", file, "cp-3"}, "none of the others can be"},
-		{"a plan that is agreed to", "", []string{"remove", "--confirm", "cp-3", "--plan", file, "cp-3"}, "none of the others can be"},
+		{"--force with --dead", "", []string{"remove", "--dead", "--force", file, "cp-3"}, "none of the others can be"},
+		{"--confirm with --plan", "", []string{"remove", "--confirm", "cp-3", "--plan", file, "cp-3"}, "none of the others can be"},
 	}
 	for _, row := range rows {
 		code, _, errOut := run(t, row.in, row.args...)
@@ -54,7 +54,7 @@ func TestRemoveAsksForTheHostsName(t *testing.T) {
 	}
 }
 
-func TestReplaceIsToldWhoComes(t *testing.T) {
+func TestReplaceChecksItsHosts(t *testing.T) {
 	file := writeInventory(t, nil)
 	rows := []struct {
 		name string
@@ -66,8 +66,8 @@ func TestReplaceIsToldWhoComes(t *testing.T) {
 		{"a host that the inventory does not have", []string{"--with", "cp-4", "--confirm", "cp-3", file, "cp-3"}, exitcode.Invalid, "add its lines with role control-plane"},
 		{"a balancer that is lost", []string{"--confirm", "lb-1", file, "lb-1"}, exitcode.Invalid, "no master lb-1"},
 		{"another name", []string{"--confirm", "cp-2", file, "cp-3"}, exitcode.Usage, `"cp-2" is not the name of the host`},
-		{"nobody in its place", []string{"--confirm", "cp-3", file, "cp-3"}, exitcode.Invalid, "--with NEWHOST"},
-		{"nobody in its place, planned", []string{"--plan", file, "cp-3"}, exitcode.Invalid, "--with NEWHOST"},
+		{"no replacement", []string{"--confirm", "cp-3", file, "cp-3"}, exitcode.Invalid, "--with NEWHOST"},
+		{"no replacement, with --plan", []string{"--plan", file, "cp-3"}, exitcode.Invalid, "--with NEWHOST"},
 	}
 	for _, row := range rows {
 		if code, _, errOut := run(t, "", append([]string{"replace"}, row.args...)...); code != row.code || !strings.Contains(errOut, row.want) {
@@ -76,7 +76,7 @@ func TestReplaceIsToldWhoComes(t *testing.T) {
 	}
 }
 
-func TestWhatIsReplaced(t *testing.T) {
+func TestDescribeReplacement(t *testing.T) {
 	rows := []struct{ lost, with, want string }{
 		{"cp-2", "cp-2", "rejoins cp-2, which has lost its data"},
 		{"cp-2", "cp-4", "replaces cp-2, which is off and stays off, with cp-4"},

@@ -2,7 +2,6 @@ package cmd
 
 import (
 	"errors"
-	"net"
 	"slices"
 	"strings"
 
@@ -15,8 +14,6 @@ import (
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/members"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
 )
 
 const replaceHelp = `replace replaces a permanently lost master. That may be any master, including the
@@ -51,9 +48,8 @@ A failure stops the run. Run the same command again to resume.`
 // replaceFlags are the flags of replace.
 type replaceFlags struct {
 	run      progress.RunFlags
-	confirm  string
+	approve  approval.HostApproval
 	with     []string
-	planOnly bool
 	snapshot backupcmd.SnapshotFlags
 }
 
@@ -78,17 +74,17 @@ func newReplace() *cobra.Command {
 		}
 		return cli.HostNames(args[0], []inventory.Role{inventory.RoleControlPlane}), cobra.ShellCompDirectiveNoFileComp
 	}) // cannot fail: the flag exists
-	flags.BoolVar(&f.planOnly, "plan", false, "only show the plan; change nothing")
-	flags.StringVar(&f.confirm, "confirm", "", "confirm with the lost host's name instead of typing it; separate several with commas")
+	flags.BoolVar(&f.approve.PlanOnly, "plan", false, "only show the plan; change nothing")
+	flags.StringVar(&f.approve.Confirm, "confirm", "", "confirm with the lost host's name instead of typing it; separate several with commas")
 	c.MarkFlagsMutuallyExclusive("confirm", "plan")
 	f.snapshot.Add(c)
-	c.RunE = func(c *cobra.Command, args []string) error { return f.replace(c, args) }
+	c.RunE = f.replace
 	return c
 }
 
 func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	lost := args[1:]
-	if sameNames(f.with, lost) {
+	if approval.SameNames(f.with, lost) {
 		return &exitcode.UsageError{Err: errors.New("--with names the lost host itself; leave it out if the host returns under the same name")}
 	}
 	cluster, base, err := cli.LoadToApply(c, args[0])
@@ -102,9 +98,11 @@ func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	if options.Backup, err = f.snapshot.Options(cluster, base); err != nil {
 		return err
 	}
-	verb := hostVerb{run: f.run, names: lost, what: describeReplacement(lost, options.With), confirm: f.confirm,
-		none: "nothing to replace: " + strings.Join(options.With, ", ") + " already replaced " + strings.Join(lost, ", ")}
-	return verb.replaceLost(c, args, target, base, options, f.planOnly)
+	f.approve.Hosts, f.approve.What = lost, describeReplacement(lost, options.With)
+	return f.approve.Run(c, args, approval.Task{
+		Workflow: cli.WithLocalProbes(members.Replace(options)), Cluster: target, Base: base, Flags: f.run,
+		Unchanged: "nothing to replace: " + strings.Join(options.With, ", ") + " already replaced " + strings.Join(lost, ", "),
+	})
 }
 
 // describeReplacement describes a replacement for the confirmation prompt.
@@ -129,19 +127,4 @@ func describeReplacement(lost, with []string) string {
 		back = append(back, "removes "+gone+" from the cluster")
 	}
 	return strings.Join(back, ", and ")
-}
-
-// replaceLost replaces or removes lost hosts, or only shows the plan.
-func (v hostVerb) replaceLost(c *cobra.Command, args []string, target *inventory.Cluster, base string, options members.ReplaceOptions, only bool) error {
-	v.plan = func(site *session.Session, tell func(string)) (session.Plan, error) {
-		site.Operator = &net.Dialer{}
-		return members.Replace(options).Plan(c.Context(), site, tell)
-	}
-	if only {
-		return approval.PlanOnly(c, target, base, v.run, v.plan)
-	}
-	return v.confirmAndRun(c, args, target, base, func(site *session.Session, plan *session.Plan, run *phase.Runner) error {
-		site.Operator = &net.Dialer{}
-		return members.Replace(options).Run(c.Context(), site, plan, run)
-	})
 }

@@ -3,10 +3,10 @@ package cmd
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/approval"
 	"github.com/ha-install/ha-install/cmd/backupcmd"
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/progress"
-	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/reset"
 )
 
@@ -44,17 +44,10 @@ another reason, such as a full local disk, reset stops. --no-backup skips the ba
 		if err := cli.ConfirmName(c, cluster.Metadata.Name, confirm, "removes the cluster from all its hosts"); err != nil {
 			return err
 		}
-		report, err := flags.Begin(c, cluster, "nothing was taken down: no host in the inventory is marked as part of cluster "+cluster.Metadata.Name)
-		if err != nil {
-			return err
-		}
-		site, err := cli.ConnectToChange(c, cluster, base, args)
-		if err != nil {
-			return report.EndEarly(c, err)
-		}
-		defer site.Close()
-		run := &phase.Runner{Events: report.Event, Stop: cli.StopSignal(c.Context())}
-		return report.End(c, reset.Workflow(options).Run(c.Context(), site, nil, run), run.Tally)
+		return approval.Task{
+			Workflow: reset.Workflow(options), Cluster: cluster, Base: base, Flags: flags,
+			Unchanged: "nothing was taken down: no host in the inventory is marked as part of cluster " + cluster.Metadata.Name,
+		}.Run(c, args)
 	}
 	return c
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 )
 
-func TestWhatRestoreAndRecoverAreCalledWith(t *testing.T) {
+func TestRestoreAndRecoverUsageErrors(t *testing.T) {
 	file := writeInventory(t, nil)
 	for _, test := range []struct {
 		args []string

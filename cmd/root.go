@@ -21,9 +21,6 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Version is set by the build.
-var Version = "development"
-
 // Execute runs one command line and returns the exit code.
 func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
 	klog.SetOutput(io.Discard) // keep client-go's log out of the output
@@ -100,23 +97,14 @@ before and after every change.
 		}
 		return nil
 	}
-	root.AddCommand(newInit(), newValidate(), newSchema(), newPreflight(), newPlan(), newApply(), newUpgrade(), newRemove(), newReplace(), newStatus(), newVersions(), newVersion(), newCerts(), newEtcd(), newHistory(), newKubeconfig(), newDrill(), backupcmd.New(), newRestore(), newRecover(), newReset(), newBundle())
+	root.AddCommand(
+		newInit(), newValidate(), newSchema(), newBundle(), newVersion(),
+		newPreflight(), newPlan(), newApply(), newUpgrade(), newRemove(), newReplace(), newReset(),
+		newStatus(), newVersions(), newHistory(), newKubeconfig(), newCerts(), newEtcd(), newDrill(),
+		backupcmd.New(), newRestore(), newRecover(),
+	)
 	cli.Group(root)
 	return root
-}
-
-func newVersion() *cobra.Command {
-	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version of ha-install itself",
-		Args: func(c *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return &exitcode.UsageError{Err: errors.New("version takes no argument; `ha-install versions INVENTORY` shows what is on the hosts")}
-			}
-			return nil
-		},
-		Run: func(c *cobra.Command, _ []string) { fmt.Fprintf(c.OutOrStdout(), "ha-install version %s\n", Version) },
-	}
 }
 
 // strictHelp makes cobra's help and completion verbs reject unknown arguments. Call

@@ -67,8 +67,7 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// TestEveryVerbHelps walks all verbs there are.
-func TestEveryVerbHelps(t *testing.T) {
+func TestEveryVerbHasHelp(t *testing.T) {
 	var walk func(c *cobra.Command, path []string)
 	walk = func(c *cobra.Command, path []string) {
 		code, out, errOut := run(t, "", append(path, "--help")...)
@@ -136,7 +135,7 @@ func TestValidate(t *testing.T) {
 }
 
 // One run must report all errors.
-func TestEveryKindOfFaultIsToldAtOnce(t *testing.T) {
+func TestEveryKindOfFaultIsReportedAtOnce(t *testing.T) {
 	file := writeInventory(t, func(s string) string {
 		return strings.Replace(s, "v1.36.3", "v1.36.x", 1) + `  loadBalancer: {vip: "2001:db8::10"}
   kubeadm:
@@ -157,7 +156,7 @@ func TestEveryKindOfFaultIsToldAtOnce(t *testing.T) {
 	}
 }
 
-func TestAHostThatIsNotThereIsNoneToRemove(t *testing.T) {
+func TestRemoveRefusesAnUnknownHost(t *testing.T) {
 	file := writeInventory(t, nil)
 	if code, _, errOut := run(t, "", "remove", file, "cp-9"); code != exitcode.Invalid || !strings.Contains(errOut, "the inventory has no host cp-9") {
 		t.Errorf("exit code %d, %s", code, errOut)

@@ -53,14 +53,14 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 		if err != nil {
 			return err
 		}
-		site := session.ConnectWithin(c.Context(), cluster, base, session.SSH, timeout)
-		site.Operator = &net.Dialer{}
-		defer site.Close()
+		s := session.ConnectWithin(c.Context(), cluster, base, session.SSH, timeout)
+		s.Operator = &net.Dialer{}
+		defer s.Close()
 		view := tables.NewStatusView(c.OutOrStdout(), output == "json", watch)
 		if watch {
-			return watchStatus(c.Context(), site, view, interval)
+			return watchStatus(c.Context(), s, view, interval)
 		}
-		st := status.Collect(c.Context(), site)
+		st := status.Collect(c.Context(), s)
 		if err := view.Show(st); err != nil {
 			return err
 		}
@@ -71,10 +71,10 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 
 // watchStatus shows the status repeatedly until ctx ends, and returns the last
 // verdict as an error. It redials disconnected hosts in the background.
-func watchStatus(ctx context.Context, site *session.Session, view *tables.StatusView, interval time.Duration) error {
+func watchStatus(ctx context.Context, s *session.Session, view *tables.StatusView, interval time.Duration) error {
 	last := quorum.Unknown
 	for {
-		st := status.Collect(ctx, site)
+		st := status.Collect(ctx, s)
 		if ctx.Err() != nil { // discard the interrupted round
 			return exitcode.StatusError(last)
 		}
@@ -89,7 +89,7 @@ func watchStatus(ctx context.Context, site *session.Session, view *tables.Status
 			return exitcode.StatusError(last)
 		case <-pause.C:
 		}
-		site.Redial(ctx)
+		s.Redial(ctx)
 	}
 }
 

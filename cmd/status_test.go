@@ -7,7 +7,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
-func TestStatusRefusesAnIntervalOfNothing(t *testing.T) {
+func TestStatusIntervalErrors(t *testing.T) {
 	if code, _, errOut := run(t, "", "status", "--interval", "5s", writeInventory(t, nil)); code != exitcode.Usage || !strings.Contains(errOut, "--watch") {
 		t.Errorf("--interval without --watch: exit code %d: %s", code, errOut)
 	}

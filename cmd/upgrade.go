@@ -14,9 +14,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/node"
-	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
-	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/upgrade"
 )
 
@@ -46,11 +44,9 @@ A failure stops the run before the next host. Run the same command again to resu
 
 // upgradeFlags are the flags of upgrade.
 type upgradeFlags struct {
-	run           progress.RunFlags
-	agreed        approval.PlanApproval
+	task          approval.TaskFlags
 	to, bundle    string
 	before, after string // hook programs
-	planOnly      bool   // --plan
 	snapshot      backupcmd.SnapshotFlags
 	options       upgrade.Options
 }
@@ -66,19 +62,16 @@ func newUpgrade() *cobra.Command {
   ha-install upgrade --to v1.36.3 --bundle ha-install-bundle-v1.36.3-amd64.tar inventory.yaml`,
 	})
 	flags.add(c)
-	c.RunE = func(c *cobra.Command, args []string) error { return flags.upgrade(c, args) }
+	c.RunE = flags.upgrade
 	return c
 }
 
 func (f *upgradeFlags) add(c *cobra.Command) {
-	f.run.Add(c)
+	f.task.Add(c)
 	flags := c.Flags()
 	flags.StringVar(&f.to, "to", "", "the target version, instead of the inventory's: v1.36.3")
 	flags.StringVar(&f.bundle, "bundle", "", "the bundle of that version, instead of the inventory's")
 	_ = c.MarkFlagFilename("bundle", "tar") // cannot fail: the flag exists
-	flags.BoolVar(&f.planOnly, "plan", false, "only show the plan; change nothing")
-	flags.BoolVar(&f.agreed.Yes, "yes", false, "do not ask for confirmation")
-	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	f.snapshot.Add(c)
 	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", node.DefaultDrainTimeout, "how long to wait for each node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
@@ -100,33 +93,14 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	if f.options.Backup, err = f.snapshot.Options(cluster, base); err != nil {
 		return err
 	}
-	if f.planOnly {
-		return approval.PlanOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
-			if err := site.RequireAll(); err != nil {
-				return session.Plan{}, err
-			}
-			return upgrade.Workflow(f.options).Plan(c.Context(), site, tell)
-		})
-	}
-	report, err := f.run.Begin(c, cluster, "nothing to upgrade: everything runs "+cluster.Spec.Kubernetes.Version)
-	if err != nil {
-		return err
-	}
-	site, err := cli.ConnectToChange(c, cluster, base, args)
-	if err != nil {
-		return report.EndEarly(c, err)
-	}
-	defer site.Close()
-	f.agreed.MakePlan = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
-		return upgrade.Workflow(f.options).Plan(c.Context(), site, nil)
-	}
-	err = f.agreed.ConfirmAndRun(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
-		return upgrade.Workflow(f.options).Run(c.Context(), site, plan, run)
+	err = f.task.Run(c, args, approval.Task{
+		Workflow: upgrade.Workflow(f.options), Cluster: cluster, Base: base,
+		Unchanged: "nothing to upgrade: everything runs " + cluster.Spec.Kubernetes.Version,
 	})
-	if err != nil {
+	if err != nil || f.task.PlanOnly() {
 		return err
 	}
-	if f.run.Output == "text" && f.to != "" {
+	if f.task.Output == "text" && f.to != "" {
 		fmt.Fprintf(c.OutOrStdout(), "\nset spec.kubernetes.version: %s (and spec.software.bundle) in %s: it still has the old version\n", f.to, args[0])
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
-func TestVersionsOfHostsOutOfReach(t *testing.T) {
+func TestVersionsOfUnreachableHosts(t *testing.T) {
 	file := writeInventory(t, nil)
 	code, out, errOut := run(t, "", "versions", file)
 	if code != exitcode.Unreachable || errOut != "" || !strings.Contains(out, "no control plane was seen; the bundle brings v1.36.3; not seen: cp-1, cp-2, cp-3\n") {
@@ -16,7 +16,7 @@ func TestVersionsOfHostsOutOfReach(t *testing.T) {
 	}
 	for _, name := range []string{"lb-1", "cp-3"} {
 		if !strings.Contains(out, "\n  "+name+": ") {
-			t.Errorf("%s: not said why it was not reached:\n%s", name, out)
+			t.Errorf("%s: the connection error is missing:\n%s", name, out)
 		}
 	}
 	code, out, _ = run(t, "", "versions", "-o", "json", file)

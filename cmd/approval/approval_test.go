@@ -36,16 +36,16 @@ func examplePlan() session.Plan {
 	}}}
 }
 
-func TestPlanInWords(t *testing.T) {
+func TestRenderPlan(t *testing.T) {
 	for file, verbose := range map[string]bool{"plan.txt": false, "plan-verbose.txt": true} {
 		var out bytes.Buffer
-		RenderPlan(&out, examplePlan(), verbose)
+		renderPlan(&out, examplePlan(), verbose)
 		golden.Check(t, file, out.Bytes())
 	}
 	var out bytes.Buffer
 	done := examplePlan()
 	done.Steps = done.Steps[:2]
-	RenderPlan(&out, done, false)
+	renderPlan(&out, done, false)
 	if want := "nothing to do for cluster prod\n"; out.String() != want {
 		t.Errorf("said %q", out.String())
 	}
@@ -62,8 +62,8 @@ func TestAskIsForChangesOnly(t *testing.T) {
 		asked  bool
 	}{
 		{"yes agrees", examplePlan(), "yes\n", nil, true},
-		{"anything else does not", examplePlan(), "ok\n", exitcode.ErrDeclined, true},
-		{"nor does silence", examplePlan(), "", exitcode.ErrDeclined, true},
+		{"any other answer declines", examplePlan(), "ok\n", exitcode.ErrDeclined, true},
+		{"no answer declines", examplePlan(), "", exitcode.ErrDeclined, true},
 		{"nothing to do needs no answer", nothing, "", nil, false},
 	}
 	for _, row := range rows {
@@ -85,7 +85,7 @@ func TestNobodyIsAskedWithoutATerminal(t *testing.T) {
 	c := &cobra.Command{}
 	c.SetContext(t.Context())
 	for _, a := range []PlanApproval{{terminal: false}, {Yes: true, terminal: true}} {
-		if plan, err := a.plan(c, nil, nil); plan != nil || err != nil {
+		if plan, err := a.approve(c, Task{}, nil); plan != nil || err != nil {
 			t.Errorf("%+v: %v, %v", a, plan, err)
 		}
 	}

@@ -7,6 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
@@ -18,8 +22,8 @@ type planGroup struct {
 	hosts []string
 }
 
-// RenderPlan prints a plan as text. Completed steps appear only if verbose is set.
-func RenderPlan(w io.Writer, p session.Plan, verbose bool) {
+// renderPlan prints a plan as text. Completed steps appear only if verbose is set.
+func renderPlan(w io.Writer, p session.Plan, verbose bool) {
 	if p.NoChanges() {
 		fmt.Fprintf(w, "nothing to do for cluster %s\n", p.Cluster)
 		if !verbose {
@@ -74,7 +78,11 @@ func sameStep(a, b phase.PlannedStep) bool {
 }
 
 func renderGroup(w io.Writer, g planGroup, verbose bool) {
-	word := map[phase.State]string{phase.ToChange: "", phase.NotKnown: "  not known yet: it waits for " + strings.Join(g.WaitsFor, ", "), phase.AlreadyDone: "  done", phase.GateOnly: "  check only"}[g.State]
+	word := map[phase.State]string{
+		phase.NotKnown:    "  not known yet: it waits for " + strings.Join(g.WaitsFor, ", "),
+		phase.AlreadyDone: "  done",
+		phase.GateOnly:    "  check only",
+	}[g.State]
 	fmt.Fprintf(w, "\n%s%s\n", strings.TrimRight(g.Phase+"  "+strings.Join(g.hosts, ", "), " "), word)
 	if g.State == phase.NotKnown && len(g.Changes) > 0 {
 		fmt.Fprintln(w, "  at most:")
@@ -132,4 +140,19 @@ func renderRestarts(w io.Writer, steps []phase.PlannedStep) {
 	if len(lines) > 0 {
 		fmt.Fprintf(w, "\nrestarts, in this order:\n%s\n", strings.Join(lines, "\n"))
 	}
+}
+
+// ShowPlan prints a plan, and returns ErrChanges if it has changes.
+func ShowPlan(c *cobra.Command, plan session.Plan, flags progress.RunFlags) error {
+	if flags.Output == "json" {
+		if err := json.NewEncoder(c.OutOrStdout()).Encode(plan); err != nil {
+			return err
+		}
+	} else {
+		renderPlan(c.OutOrStdout(), plan, flags.Verbose)
+	}
+	if !plan.NoChanges() {
+		return &exitcode.ReportedError{Err: exitcode.ErrChanges}
+	}
+	return nil
 }

@@ -1,53 +1,102 @@
 package approval
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/cmd/progress"
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
-// TaskFlags are the flags of an etcd maintenance verb.
-type TaskFlags struct {
-	run      progress.RunFlags
-	agreed   PlanApproval
-	planOnly bool // --plan
+// Task is a workflow with the cluster to run it on.
+type Task struct {
+	Workflow  session.Workflow
+	Cluster   *inventory.Cluster
+	Base      string // the inventory's directory
+	Flags     progress.RunFlags
+	Unchanged string // the message for a run that changes nothing
 }
 
-func (f *TaskFlags) Add(c *cobra.Command) {
-	f.run.Add(c)
-	c.Flags().BoolVar(&f.planOnly, "plan", false, "only show the plan; change nothing")
-	c.Flags().BoolVar(&f.agreed.Yes, "yes", false, "do not ask for confirmation")
-	c.MarkFlagsMutuallyExclusive("yes", "plan")
-}
+// An approver returns the plan that the operator approved, or nil if any plan is approved.
+type approver func(*cobra.Command, Task, *session.Session) (*session.Plan, error)
 
-// Do plans the task, gets it approved and runs it. none is the message for a run
-// that changes nothing.
-func (f *TaskFlags) Do(c *cobra.Command, args []string, chore session.Workflow, none string) error {
-	cluster, base, err := cli.Load(c, args[0])
+// Run connects, runs the workflow without asking, and reports the result.
+func (t Task) Run(c *cobra.Command, args []string) error { return t.run(c, args, nil) }
+
+// run is like Run, but first calls approve unless it is nil. A declined plan or a
+// mistyped name produces no report.
+func (t Task) run(c *cobra.Command, args []string, approve approver) error {
+	report, err := t.Flags.Begin(c, t.Cluster, t.Unchanged)
 	if err != nil {
 		return err
 	}
-	if f.planOnly {
-		return PlanOnly(c, cluster, base, f.run, func(site *session.Session, tell func(string)) (session.Plan, error) {
-			return chore.Plan(c.Context(), site, tell)
-		})
-	}
-	report, err := f.run.Begin(c, cluster, none)
-	if err != nil {
-		return err
-	}
-	site, err := cli.ConnectToChange(c, cluster, base, args)
+	s, err := cli.ConnectToChange(c, t.Cluster, t.Base, args)
 	if err != nil {
 		return report.EndEarly(c, err)
 	}
-	defer site.Close()
-	f.agreed.MakePlan = func(c *cobra.Command, site *session.Session) (session.Plan, error) {
-		return chore.Plan(c.Context(), site, nil)
+	defer s.Close()
+	var plan *session.Plan
+	if approve != nil {
+		plan, err = approve(c, t, s)
 	}
-	return f.agreed.ConfirmAndRun(c, site, f.run, report, func(plan *session.Plan, run *phase.Runner) error {
-		return chore.Run(c.Context(), site, plan, run)
-	})
+	var mistyped *exitcode.UsageError
+	switch {
+	case errors.Is(err, exitcode.ErrDeclined), errors.As(err, &mistyped):
+		return err
+	case err != nil:
+		return report.EndEarly(c, err)
+	case plan != nil:
+		report.RestartClock()
+	}
+	run := &phase.Runner{Events: report.Event, Stop: cli.StopSignal(c.Context())}
+	return report.End(c, t.Workflow.Run(c.Context(), s, plan, run), run.Tally)
+}
+
+// Plan connects and builds the plan. Text output shows notices as they arrive.
+func (t Task) Plan(c *cobra.Command) (session.Plan, error) {
+	s := cli.Connect(c, t.Cluster, t.Base)
+	defer s.Close()
+	if t.Flags.Output == "json" {
+		return t.plan(c, s, nil)
+	}
+	return t.plan(c, s, func(text string) { fmt.Fprintln(c.OutOrStdout(), format.IndentBlock(text)) })
+}
+
+// planOnly implements --plan.
+func (t Task) planOnly(c *cobra.Command) error {
+	plan, err := t.Plan(c)
+	if err != nil {
+		return err
+	}
+	return ShowPlan(c, plan, t.Flags)
+}
+
+// preview builds the plan and shows it on the terminal, even if stdout is redirected.
+func (t Task) preview(c *cobra.Command, s *session.Session) (session.Plan, error) {
+	plan, err := t.plan(c, s, nil)
+	if err != nil {
+		return plan, err
+	}
+	out := c.OutOrStdout()
+	if t.Flags.Output == "json" || !cli.IsTerminal(out) {
+		out = c.ErrOrStderr()
+	}
+	renderPlan(out, plan, t.Flags.Verbose)
+	return plan, nil
+}
+
+// plan waits for remote steps that a killed run left running, then builds the plan.
+func (t Task) plan(c *cobra.Command, s *session.Session, tell func(string)) (session.Plan, error) {
+	waiting := func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }
+	if err := session.AwaitSteps(c.Context(), s, waiting); err != nil {
+		return session.Plan{}, err
+	}
+	return t.Workflow.Plan(c.Context(), s, tell)
 }

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"path/filepath"
 
-	agelib "filippo.io/age"
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
 )
 
@@ -54,12 +52,11 @@ func (f *bootFlags) bundlePath(cluster *inventory.Cluster, base string) (string,
 }
 
 // testRestore runs the test restore and prints its progress to standard error.
-func (f *bootFlags) testRestore(c *cobra.Command, e backup.Entry, bundle string, openers []agelib.Identity) (boot.Result, error) {
-	r, err := boot.Boot(c.Context(), boot.Options{Backup: e, Bundle: bundle, Openers: openers, Tell: func(text string) {
-		fmt.Fprintln(c.ErrOrStderr(), text)
-	}})
+func testRestore(c *cobra.Command, o boot.Options) (boot.Result, error) {
+	o.Tell = func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }
+	r, err := boot.Boot(c.Context(), o)
 	if err != nil {
-		return r, fmt.Errorf("boot %s: %w", e.Path, err)
+		return r, fmt.Errorf("boot %s: %w", o.Backup.Path, err)
 	}
 	return r, nil
 }

@@ -1,9 +1,12 @@
 package backupcmd
 
 import (
+	"time"
+
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
 	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/units"
 )
 
 // ListOutput is the output of `backup list -o json`.
@@ -36,4 +39,40 @@ type CopyOutput struct {
 // FetchOutput is the output of `backup fetch -o json`.
 type FetchOutput struct {
 	Backup backup.Report `json:"backup"`
+}
+
+// BackupRow is one backup in `list -o json`.
+type BackupRow struct {
+	Path     string        `json:"path"`
+	Cluster  string        `json:"cluster,omitempty"`
+	Time     time.Time     `json:"time,omitzero"`
+	Age      units.Seconds `json:"ageSeconds"`
+	Bytes    int64         `json:"bytes"`
+	Revision int64         `json:"revision"`
+	Keys     int64         `json:"keys"`
+	Quorum   bool          `json:"quorum"`
+	// Secrets is true if the backup includes the CA set and the encryption key.
+	Secrets  bool      `json:"secrets"`
+	Verified time.Time `json:"verified,omitzero"`
+	Err      string    `json:"error,omitempty"` // why the manifest is invalid
+}
+
+// PrunedRow is the result of pruning for one backup.
+type PrunedRow struct {
+	Path string `json:"path"`
+	Fate string `json:"fate"` // "kept", "deleted" or "would be deleted"; "left" when deleting failed
+	Why  string `json:"why"`
+}
+
+// LocationRow is one location in `list --copies -o json`.
+type LocationRow struct {
+	Place   string      `json:"place"`
+	Err     string      `json:"error,omitempty"`
+	Backups []BackupRow `json:"backups"`
+}
+
+// prunedCopyRow is the result of pruning for one copy.
+type prunedCopyRow struct {
+	Place string `json:"place"`
+	PrunedRow
 }

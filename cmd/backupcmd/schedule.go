@@ -15,13 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-func newBackupSchedule() *cobra.Command {
-	var f approval.TaskFlags
-	var off bool
-	c := cli.InventoryArg(&cobra.Command{
-		Use:   "schedule INVENTORY",
-		Short: "Turn scheduled etcd backups on the masters on or off",
-		Long: `schedule installs this program and a systemd timer on every master, as configured
+const scheduleHelp = `schedule installs this program and a systemd timer on every master, as configured
 in the inventory:
 
   spec:
@@ -62,7 +56,15 @@ A second run only updates credentials that have changed. --off removes the timer
 program and credentials, and keeps backups and copies. If the inventory sets
 spec.backup.schedule, apply also installs the timers, so a new master gets one.
 
-` + cli.InterruptHelp + "\n\n" + progress.EventHelp,
+` + cli.InterruptHelp + "\n\n" + progress.EventHelp
+
+func newBackupSchedule() *cobra.Command {
+	var f approval.TaskFlags
+	var off bool
+	c := cli.InventoryArg(&cobra.Command{
+		Use:   "schedule INVENTORY",
+		Short: "Turn scheduled etcd backups on the masters on or off",
+		Long:  scheduleHelp,
 		Example: `  ha-install backup schedule --plan inventory.yaml
   ha-install backup schedule inventory.yaml
   ha-install backup schedule --off inventory.yaml`,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/user"
 	"strings"
@@ -52,12 +53,22 @@ func Operation(c *cobra.Command, cluster *inventory.Cluster, args []string) sess
 
 // ConnectToChange connects to the hosts for a verb that changes them.
 func ConnectToChange(c *cobra.Command, cluster *inventory.Cluster, base string, args []string) (*session.Session, error) {
-	site, err := session.ConnectToChange(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), session.SSH))
+	s, err := session.ConnectToChange(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), session.SSH))
 	if err != nil {
 		return nil, err
 	}
-	site.Operation = Operation(c, cluster, args)
-	return site, nil
+	s.Operation = Operation(c, cluster, args)
+	return s, nil
+}
+
+// WithLocalProbes lets w probe hosts and the endpoint from this machine too.
+func WithLocalProbes(w session.Workflow) session.Workflow {
+	open := w.Open
+	w.Open = func(ctx context.Context, s *session.Session) (session.Job, error) {
+		s.Operator = &net.Dialer{}
+		return open(ctx, s)
+	}
+	return w
 }
 
 // operator returns "user@machine", with a placeholder for an unknown part.

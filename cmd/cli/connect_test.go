@@ -14,7 +14,7 @@ import (
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
-func TestHostsThatAreWaitedForAreNamed(t *testing.T) {
+func TestSlowDialsAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		dial := func(_ context.Context, _ *inventory.Cluster, h inventory.Host, _ string) (host.Host, error) {

@@ -18,7 +18,7 @@ type interrupts struct {
 
 type interruptsKey struct{}
 
-// Interruptible returns a context that lets Execute react to signals. It calls
+// Interruptible returns a context that lets cmd.Execute react to signals. It calls
 // release when the next signal should kill the process as usual.
 func Interruptible(ctx context.Context, signals <-chan os.Signal, release func()) context.Context {
 	ctx, cancel := context.WithCancel(ctx)

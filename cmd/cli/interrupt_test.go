@@ -16,8 +16,8 @@ func TestSignals(t *testing.T) {
 	}{
 		{"without a signal nothing ends", true, 0, false, false, false},
 		{"the first one asks a run to stop", true, 1, true, false, false},
-		{"the second one ends its waiting, and the third is the system's", true, 2, true, true, true},
-		{"where nothing is changed the first one ends it", false, 1, true, true, true},
+		{"the second one cancels the run and restores default handling", true, 2, true, true, true},
+		{"the first one cancels a read-only verb", false, 1, true, true, true},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
@@ -52,6 +52,6 @@ func TestSignals(t *testing.T) {
 		})
 	}
 	if StopSignal(t.Context()) != nil {
-		t.Error("a context without signals heeds them")
+		t.Error("a context without signals has a stop signal")
 	}
 }

@@ -23,32 +23,32 @@ import (
 // contacting a host. It also returns the inventory's directory. Warnings go to
 // standard error.
 func Load(c *cobra.Command, file string) (*inventory.Cluster, string, error) {
-	site, err := loadInventory(c, file, nil, false)
+	s, err := loadInventory(c, file, nil, false)
 	if err != nil {
 		return nil, "", err
 	}
-	return site.Cluster, site.BaseDir, nil
+	return s.Cluster, s.BaseDir, nil
 }
 
-// LoadToApply is like load, but also checks the files that the inventory refers to.
+// LoadToApply is like Load, but also checks the files that the inventory refers to.
 func LoadToApply(c *cobra.Command, file string) (*inventory.Cluster, string, error) {
 	return LoadWithOverride(c, file, nil)
 }
 
 // LoadWithOverride is like LoadToApply, but first applies change to the parsed inventory.
 func LoadWithOverride(c *cobra.Command, file string, change func(*inventory.Cluster) error) (*inventory.Cluster, string, error) {
-	site, err := loadInventory(c, file, change, true)
+	s, err := loadInventory(c, file, change, true)
 	if err != nil {
 		return nil, "", err
 	}
-	for _, w := range inputs.Warnings(site) {
+	for _, w := range inputs.Warnings(s) {
 		fmt.Fprintln(c.ErrOrStderr(), w)
 	}
-	absent, wrong := inputs.CheckFiles(site)
+	absent, wrong := inputs.CheckFiles(s)
 	if err := inventory.Join(append(absent, wrong...)...); err != nil {
 		return nil, "", &exitcode.InvalidError{Err: err}
 	}
-	return site.Cluster, site.BaseDir, nil
+	return s.Cluster, s.BaseDir, nil
 }
 
 // loadInventory reads and validates an inventory. If files is set, the error for an
@@ -78,16 +78,16 @@ func loadInventory(c *cobra.Command, file string, change func(*inventory.Cluster
 			return nil, err
 		}
 	}
-	site := &session.Session{Cluster: cluster, BaseDir: base}
+	s := &session.Session{Cluster: cluster, BaseDir: base}
 	if files {
-		for _, w := range inputs.ManifestWarnings(site) {
+		for _, w := range inputs.ManifestWarnings(s) {
 			fmt.Fprintln(c.ErrOrStderr(), w)
 		}
 	}
-	if err := inputs.ValidateRendered(site); err != nil {
+	if err := inputs.ValidateRendered(s); err != nil {
 		return nil, &exitcode.InvalidError{Err: err}
 	}
-	return site, nil
+	return s, nil
 }
 
 // ReadInventory reads the file, or standard input for "-".
@@ -112,7 +112,7 @@ func ReadInventory(c *cobra.Command, file string) ([]byte, error) {
 func parse(file string, data []byte) (*inventory.Cluster, []inventory.Issue, error) {
 	cluster, warnings, err := inventory.Parse(file, data)
 	if wrong := (*inventory.Errors)(nil); errors.As(err, &wrong) && wrong.Read != nil {
-		err = phase.Join(err, inputs.ValidateFields((&session.Session{Cluster: wrong.Read})))
+		err = phase.Join(err, inputs.ValidateFields(&session.Session{Cluster: wrong.Read}))
 	}
 	return cluster, warnings, err
 }
@@ -131,7 +131,7 @@ func fileIssues(err error, file string) (absent, wrong []inventory.Issue) {
 	told := func(i inventory.Issue) bool {
 		return slices.ContainsFunc(bad.Issues, func(o inventory.Issue) bool { return o.Path == i.Path })
 	}
-	absent, wrong = inputs.CheckFiles((&session.Session{Cluster: bad.Read, BaseDir: base}))
+	absent, wrong = inputs.CheckFiles(&session.Session{Cluster: bad.Read, BaseDir: base})
 	return slices.DeleteFunc(absent, told), slices.DeleteFunc(wrong, told)
 }
 
@@ -156,19 +156,19 @@ func CheckInventory(file string, data []byte) (*inventory.Cluster, Validation, e
 	if err != nil {
 		return nil, v, v.add(err)
 	}
-	site := &session.Session{Cluster: cluster, BaseDir: base}
-	absent, wrong := inputs.CheckFiles(site)
+	s := &session.Session{Cluster: cluster, BaseDir: base}
+	absent, wrong := inputs.CheckFiles(s)
 	v.warn(absent)
-	v.warn(inputs.ManifestWarnings(site))
-	v.warn(inputs.Warnings(site))
-	err = v.add(inputs.ValidateRendered(site), inventory.Join(wrong...))
+	v.warn(inputs.ManifestWarnings(s))
+	v.warn(inputs.Warnings(s))
+	err = v.add(inputs.ValidateRendered(s), inventory.Join(wrong...))
 	return cluster, v, err
 }
 
 // warn records issues as warnings. A missing file, for example, may exist on the
 // machine that runs apply.
-func (v *Validation) warn(absent []inventory.Issue) {
-	for _, issue := range absent {
+func (v *Validation) warn(issues []inventory.Issue) {
+	for _, issue := range issues {
 		issue.Warning = true
 		v.Issues = append(v.Issues, issue)
 	}

@@ -78,6 +78,7 @@ func OnTerminal(c *cobra.Command) bool {
 	return IsTerminal(c.InOrStdin()) && IsTerminal(c.ErrOrStderr())
 }
 
+// IsTerminal reports whether stream is a file that is a terminal.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))

@@ -17,12 +17,12 @@ func ReadOnlyVerb[T any](c *cobra.Command, take func(context.Context, *session.S
 	InventoryArg(c)
 	OutputFlag(c, &output, "text", "json")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		site, err := ConnectReadOnly(c, args[0])
+		s, err := ConnectReadOnly(c, args[0])
 		if err != nil {
 			return err
 		}
-		defer site.Close()
-		seen := take(c.Context(), site)
+		defer s.Close()
+		seen := take(c.Context(), s)
 		if output == "json" {
 			err = format.WriteJSON(c.OutOrStdout(), seen)
 		} else {

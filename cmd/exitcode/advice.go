@@ -17,40 +17,27 @@ import (
 
 // AdviceFor returns advice for an error that carries none itself, or "".
 func AdviceFor(err error) string {
-	var (
-		quorum      *quorum.Error     // carries its own advice
-		bad         *inventory.Errors // carries its own advice
-		failure     *preflight.Failure
-		key         *host.HostKeyError
-		sudo        *host.SudoError
-		auth        *host.AuthError
-		unreachable *host.UnreachableError
-		space       *host.NoSpaceError
-		step        *kubehost.StepError
-		phased      *phase.Error
-		full        *backup.SpaceError // carries its own advice
-		alive       *liveness.AliveError
-		copies      *snapshot.CopiesError // carries its own advice
-		away        *session.UnreachableError
-	)
+	var away *session.UnreachableError
 	switch {
-	case errors.As(err, &quorum), errors.As(err, &bad), errors.As(err, &key), errors.As(err, &sudo), errors.As(err, &full), errors.As(err, &alive), errors.As(err, &copies):
+	case is[*quorum.Error](err), is[*inventory.Errors](err), is[*host.HostKeyError](err),
+		is[*host.SudoError](err), is[*backup.SpaceError](err), is[*liveness.AliveError](err),
+		is[*snapshot.CopiesError](err): // these carry their own advice
 		return ""
-	case errors.As(err, &failure):
+	case is[*preflight.Failure](err):
 		return "fix the errors or list them in spec.preflight.ignoreErrors, then run the same command again; nothing was changed"
-	case errors.As(err, &auth):
+	case is[*host.AuthError](err):
 		return "name a key that the host accepts in spec.ssh.identityFiles, or load it into the SSH agent"
 	case errors.Is(err, host.ErrPenalized):
 		return host.PenaltyRemedy
 	case errors.As(err, &away) && away.Run != "":
 		return away.Run
-	case errors.As(err, &unreachable):
+	case is[*host.UnreachableError](err):
 		return "check that the host is up, and check its address, port, bastion and firewall; `ha-install preflight INVENTORY` tests all hosts and changes nothing"
-	case errors.As(err, &space):
+	case is[*host.NoSpaceError](err):
 		return "free disk space on the host, then run the same command again to resume"
-	case errors.As(err, &step):
+	case is[*kubehost.StepError](err):
 		return "read the command's output in /var/lib/ha-install/steps on the host; fix the cause, then run the same command again to resume"
-	case errors.As(err, &phased), isHostError(err), isConnectionError(err):
+	case is[*phase.Error](err), isHostError(err), isConnectionError(err):
 		return "fix the cause, then run the same command again to resume"
 	}
 	return ""

@@ -69,35 +69,6 @@ const Help = `Exit codes:
   64   invalid command line
   130  interrupted, or stopped at a safe point`
 
-// ErrChanges means that a plan has changes.
-var ErrChanges = errors.New("there is something to do")
-
-// UsageError is an invalid command line.
-type UsageError struct{ Err error }
-
-func (e *UsageError) Error() string { return e.Err.Error() }
-
-func (e *UsageError) Unwrap() error { return e.Err }
-
-// InvalidError is an inventory that is missing, invalid, or rejected by kubeadm.
-type InvalidError struct{ Err error }
-
-func (e *InvalidError) Error() string { return e.Err.Error() }
-
-func (e *InvalidError) Unwrap() error { return e.Err }
-
-// ReportedError wraps an error that the verb has already printed. It only sets the exit code.
-type ReportedError struct{ Err error }
-
-func (e *ReportedError) Error() string { return e.Err.Error() }
-
-func (e *ReportedError) Unwrap() error { return e.Err }
-
-// verdictError carries a verdict to the exit code.
-type verdictError struct{ state quorum.State }
-
-func (e *verdictError) Error() string { return "verdict: " + string(e.state) }
-
 // OfRun is the exit code of a run that ended with err.
 func OfRun(ctx context.Context, err error) int {
 	if IsInterrupted(ctx, err) {
@@ -114,61 +85,44 @@ func IsInterrupted(ctx context.Context, err error) bool {
 // Of maps a non-nil error to its exit code. The first matching case wins.
 func Of(err error) int {
 	var (
-		usage       *UsageError
-		bad         *inventory.Errors
-		invalid     *InvalidError
-		failed      *preflight.Failure
-		unreachable *session.UnreachableError
-		step        *kubehost.StepError
-		quorum      *quorum.Error
-		conflict    *failure.ConflictError
-		verdict     *verdictError
-		locked      *session.LockedError
-		fenced      *host.FencedError
-		unled       *gate.NoLeaderError
-		moved       *session.StalePlanError
-		stopped     *phase.StoppedError
-		notWhole    *gate.UnhealthyError
-		balancer    *endpoint.BalancerError
-		drain       *kube.DrainError
-		alive       *liveness.AliveError
-		damaged     *backup.DamagedError
-		copies      *snapshot.CopiesError
+		refused   *quorum.Error
+		verdict   *verdictError
+		unhealthy *gate.UnhealthyError
 	)
 	switch {
-	case errors.As(err, &usage):
+	case is[*UsageError](err):
 		return Usage
-	case errors.As(err, &damaged):
+	case is[*backup.DamagedError](err):
 		return Damaged
-	case errors.As(err, &copies), errors.Is(err, ErrCopies):
+	case is[*snapshot.CopiesError](err), errors.Is(err, ErrCopies):
 		return Copies
-	case errors.As(err, &locked):
+	case is[*session.LockedError](err):
 		return Locked
-	case errors.As(err, &fenced):
+	case is[*host.FencedError](err):
 		return Fenced
-	case errors.As(err, &bad), errors.As(err, &invalid), errors.As(err, &conflict):
+	case is[*inventory.Errors](err), is[*InvalidError](err), is[*failure.ConflictError](err):
 		return Invalid
-	case errors.As(err, &failed), errors.As(err, &balancer):
+	case is[*preflight.Failure](err), is[*endpoint.BalancerError](err):
 		return Preflight
-	case errors.As(err, &drain):
+	case is[*kube.DrainError](err):
 		return Drain
-	case errors.As(err, &alive):
+	case is[*liveness.AliveError](err):
 		return Degraded
-	case errors.As(err, &unreachable), isConnectionError(err):
+	case is[*session.UnreachableError](err), isConnectionError(err):
 		return Unreachable
-	case errors.As(err, &quorum):
-		return verdictCode(quorum.Verdict.State)
+	case errors.As(err, &refused):
+		return verdictCode(refused.Verdict.State)
 	case errors.As(err, &verdict):
 		return verdictCode(verdict.state)
-	case errors.As(err, &notWhole):
-		return verdictCode(notWhole.State)
-	case errors.As(err, &unled):
+	case errors.As(err, &unhealthy):
+		return verdictCode(unhealthy.State)
+	case is[*gate.NoLeaderError](err):
 		return Degraded
-	case errors.As(err, &step), isHostError(err):
+	case is[*kubehost.StepError](err), isHostError(err):
 		return Step
 	case errors.Is(err, ErrChanges), errors.Is(err, ErrDeclined):
 		return Changes
-	case errors.As(err, &moved):
+	case is[*session.StalePlanError](err):
 		return Moved
 	case errors.Is(err, ErrDrill):
 		return Drill
@@ -176,34 +130,26 @@ func Of(err error) int {
 		return Damaged
 	case errors.Is(err, ErrExpiry):
 		return Expiry
-	case errors.Is(err, context.Canceled), errors.As(err, &stopped):
+	case errors.Is(err, context.Canceled), is[*phase.StoppedError](err):
 		return Interrupted
 	default:
 		return Other
 	}
 }
 
+// is reports whether err wraps an error of type E.
+func is[E error](err error) bool { return errors.As(err, new(E)) }
+
 // isConnectionError reports whether err is an SSH connection, host key, login or sudo error.
 func isConnectionError(err error) bool {
-	var (
-		unreachable *host.UnreachableError
-		key         *host.HostKeyError
-		auth        *host.AuthError
-		sudo        *host.SudoError
-	)
-	return errors.As(err, &unreachable) || errors.As(err, &key) || errors.As(err, &auth) || errors.As(err, &sudo) || errors.Is(err, host.ErrConnectionLost)
+	return is[*host.UnreachableError](err) || is[*host.HostKeyError](err) ||
+		is[*host.AuthError](err) || is[*host.SudoError](err) || errors.Is(err, host.ErrConnectionLost)
 }
 
 // isHostError reports whether err is a failure on a host.
 func isHostError(err error) bool {
-	var (
-		run    *host.RunError
-		reboot *host.RebootError
-		lost   *host.StepLostError
-		space  *host.NoSpaceError
-		dead   *kubehost.KubeletError
-	)
-	return errors.As(err, &run) || errors.As(err, &reboot) || errors.As(err, &lost) || errors.As(err, &space) || errors.As(err, &dead)
+	return is[*host.RunError](err) || is[*host.RebootError](err) || is[*host.StepLostError](err) ||
+		is[*host.NoSpaceError](err) || is[*kubehost.KubeletError](err)
 }
 
 func verdictCode(s quorum.State) int {
@@ -217,27 +163,4 @@ func verdictCode(s quorum.State) int {
 	default: // PASS too: a step was refused although all are healthy
 		return Degraded
 	}
-}
-
-// ErrDeclined means that the operator did not answer yes.
-var ErrDeclined = errors.New("not confirmed; nothing was changed")
-
-// ErrDamaged means that verification found damage.
-var ErrDamaged = errors.New("a backup is damaged")
-
-// ErrCopies marks a failure at a copy location. Its text starts the message.
-var ErrCopies = errors.New("a copy location")
-
-// ErrDrill means that a drill scenario failed.
-var ErrDrill = errors.New("a scenario of the drill did not pass")
-
-// ErrExpiry means that certs check found an expired or expiring certificate.
-var ErrExpiry = errors.New("a certificate has expired, or is about to")
-
-// StatusError turns a printed verdict into an error that sets the exit code; nil for PASS.
-func StatusError(s quorum.State) error {
-	if s == quorum.Pass {
-		return nil
-	}
-	return &ReportedError{Err: &verdictError{state: s}}
 }

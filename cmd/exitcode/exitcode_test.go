@@ -90,7 +90,7 @@ func TestDrillThatDidNotPassHasItsExitCode(t *testing.T) {
 		t.Errorf("exit %d", code)
 	}
 	if code := Of(&gate.UnhealthyError{State: quorum.Degraded}); code != Degraded {
-		t.Errorf("on a cluster that is not whole: exit %d", code)
+		t.Errorf("on an unhealthy cluster: exit %d", code)
 	}
 }
 

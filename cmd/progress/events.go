@@ -142,12 +142,12 @@ func summarize(phases []phaseSummary, e phase.Event) []phaseSummary {
 	return phases
 }
 
-// jsonLines prints a run as JSON lines.
+// jsonLines prints a run as JSON lines. It ignores write errors: a closed pipe must
+// not abort a run.
 type jsonLines struct{ enc *json.Encoder }
 
 func newJSONLines(out io.Writer) *jsonLines { return &jsonLines{json.NewEncoder(out)} }
 
-// Write errors are ignored: a closed pipe must not abort a run.
 func (j *jsonLines) begin(h RunHead) { _ = j.enc.Encode(h) }
 
 func (j *jsonLines) event(e phase.Event) { _ = j.enc.Encode(e) }

@@ -3,8 +3,10 @@ package progress
 import (
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -35,3 +37,73 @@ func sent(t *phase.Transfer) string {
 
 // waitNoticeDelay is how long a phase runs before its waiting is shown.
 const waitNoticeDelay = 2 * time.Second
+
+func (p *plain) begin(RunHead) { p.waits = map[string]string{} }
+
+func (p *plain) event(e phase.Event) {
+	p.print(p.line(e))
+}
+
+func (p *plain) print(line string) {
+	if line != "" {
+		fmt.Fprintln(p.out, line)
+	}
+}
+
+// line formats an event; "" if the event is not shown.
+func (p *plain) line(e phase.Event) string {
+	who := e.Phase
+	if e.Host != "" {
+		who = e.Host + " " + e.Phase
+	}
+	at := e.Time.Local().Format(time.TimeOnly)
+	row := func(colour, word, text string) string {
+		word = paint(p.color, colour, fmt.Sprintf("%-8s", word))
+		return strings.TrimRight(fmt.Sprintf("%s  %s %-26s %s", at, word, who, text), " ")
+	}
+	switch e.Kind {
+	case phase.Finished:
+		return row(green, "ok", format.ShortDuration(e.Elapsed)+sent(e.Transfer))
+	case phase.Skipped:
+		return row(dim, "already", format.ShortDuration(e.Elapsed))
+	case phase.Failed:
+		return row(red, "FAILED", format.ShortDuration(e.Elapsed)+sent(e.Transfer))
+	case phase.Waiting:
+		// Short waits are not worth a line.
+		if e.Elapsed.Duration() > waitNoticeDelay && p.waits[who] != e.Message {
+			p.waits[who] = e.Message
+			return row(yellow, "...", "waiting for "+format.FirstLine(e.Message))
+		}
+	case phase.Stopped:
+		return row(yellow, "stopped", e.Message)
+	case phase.Stopping:
+		return fmt.Sprintf("%s  %-8s %s", at, "stop", e.Message)
+	case phase.Undoing:
+		return row(yellow, "undo", "after: "+e.Message)
+	case phase.Output:
+		if p.lines {
+			return row("", "", "| "+e.Message)
+		}
+	case phase.Notice:
+		return "\n" + format.IndentBlock(e.Message)
+	}
+	return ""
+}
+
+// end prints the phase times of a successful run. The caller prints errors.
+func (p *plain) end(s RunSummary) {
+	if s.Result != resultOK {
+		return
+	}
+	if s.Changed == 0 {
+		fmt.Fprintf(p.out, "\n%s (%s)\n", p.none, format.ShortDuration(s.Elapsed))
+		return
+	}
+	fmt.Fprintf(p.out, "\n%-14s %-6s %s\n", "PHASE", "RUNS", "TIME")
+	for _, of := range s.Phases {
+		if of.Changed > 0 {
+			fmt.Fprintf(p.out, "%-14s %-6d %s\n", of.Phase, of.Runs, format.ShortDuration(of.Elapsed))
+		}
+	}
+	fmt.Fprintf(p.out, "\ndone: %d steps changed something, %d already up to date (%s)\n", s.Changed, s.Unchanged, format.ShortDuration(s.Elapsed))
+}

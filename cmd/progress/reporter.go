@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"strings"
+	"io"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
-	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
@@ -26,6 +27,7 @@ type RunFlags struct {
 	debug    bool
 }
 
+// Add adds the flags to c.
 func (f *RunFlags) Add(c *cobra.Command) {
 	cli.OutputFlag(c, &f.Output, "text", "json")
 	cli.ChoiceFlag(c, &f.progress, "progress", "", "progress display (auto is live on a terminal)", progressAuto, progressLive, progressPlain)
@@ -140,72 +142,19 @@ func (r *Reporter) save() error {
 	return nil
 }
 
-func (p *plain) begin(RunHead) { p.waits = map[string]string{} }
-
-func (p *plain) event(e phase.Event) {
-	p.print(p.line(e))
-}
-
-func (p *plain) print(line string) {
-	if line != "" {
-		fmt.Fprintln(p.out, line)
+// terminal returns the terminal for the live view, or nil if the view is not to be used.
+func (f *RunFlags) terminal(out io.Writer) (*os.File, error) {
+	file, _ := out.(*os.File)
+	able := file != nil && term.IsTerminal(int(file.Fd())) && os.Getenv("TERM") != "" && os.Getenv("TERM") != "dumb"
+	switch {
+	case f.progress == progressLive && f.Output == "json":
+		return nil, &exitcode.UsageError{Err: errors.New("--progress live and -o json cannot be used together")}
+	case f.progress == progressLive && f.debug:
+		return nil, &exitcode.UsageError{Err: errors.New("--progress live and --debug cannot be used together")}
+	case f.progress == progressLive && !able:
+		return nil, &exitcode.UsageError{Err: errors.New("--progress live: standard output is not a terminal with cursor control; use --progress plain")}
+	case f.progress == progressPlain || f.debug || f.Output == "json" || !able:
+		return nil, nil
 	}
-}
-
-// line formats an event; "" if the event is not shown.
-func (p *plain) line(e phase.Event) string {
-	who := e.Phase
-	if e.Host != "" {
-		who = e.Host + " " + e.Phase
-	}
-	at := e.Time.Local().Format(time.TimeOnly)
-	row := func(colour, word, text string) string {
-		word = paint(p.color, colour, fmt.Sprintf("%-8s", word))
-		return strings.TrimRight(fmt.Sprintf("%s  %s %-26s %s", at, word, who, text), " ")
-	}
-	switch e.Kind {
-	case phase.Finished:
-		return row(green, "ok", format.ShortDuration(e.Elapsed)+sent(e.Transfer))
-	case phase.Skipped:
-		return row(dim, "already", format.ShortDuration(e.Elapsed))
-	case phase.Failed:
-		return row(red, "FAILED", format.ShortDuration(e.Elapsed)+sent(e.Transfer))
-	case phase.Waiting:
-		// Short waits are not worth a line.
-		if e.Elapsed.Duration() > waitNoticeDelay && p.waits[who] != e.Message {
-			p.waits[who] = e.Message
-			return row(yellow, "...", "waiting for "+format.FirstLine(e.Message))
-		}
-	case phase.Stopped:
-		return row(yellow, "stopped", e.Message)
-	case phase.Stopping:
-		return fmt.Sprintf("%s  %-8s %s", at, "stop", e.Message)
-	case phase.Undoing:
-		return row(yellow, "undo", "after: "+e.Message)
-	case phase.Output:
-		if p.lines {
-			return row("", "", "| "+e.Message)
-		}
-	case phase.Notice:
-		return "\n" + format.IndentBlock(e.Message)
-	}
-	return ""
-}
-
-// end prints the phase times of a successful run. The caller prints errors.
-func (p *plain) end(s RunSummary) {
-	if s.Result != resultOK {
-		return
-	}
-	if s.Changed == 0 {
-		fmt.Fprintf(p.out, "\n%s (%s)\n", p.none, format.ShortDuration(s.Elapsed))
-		return
-	}
-	fmt.Fprintf(p.out, "\n%-14s %-6s %s\n", "PHASE", "RUNS", "TIME")
-	for _, of := range s.Phases {
-		if of.Changed > 0 {
-			fmt.Fprintf(p.out, "%-14s %-6d %s\n", of.Phase, of.Runs, format.ShortDuration(of.Elapsed))
-		}
-	}
-	fmt.Fprintf(p.out, "\ndone: %d steps changed something, %d already up to date (%s)\n", s.Changed, s.Unchanged, format.ShortDuration(s.Elapsed))
+	return file, nil
 }

@@ -123,7 +123,7 @@ func TestReporterJSONIsOneEventALine(t *testing.T) {
 	}
 }
 
-func TestAnInterruptIsNoFailure(t *testing.T) {
+func TestInterruptIsNotAFailure(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	c := &cobra.Command{Use: "apply"}

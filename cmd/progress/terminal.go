@@ -1,17 +1,11 @@
 package progress
 
 import (
-	"errors"
-	"io"
 	"os"
 	"strings"
-
-	"golang.org/x/term"
-
-	"github.com/ha-install/ha-install/cmd/exitcode"
 )
 
-// glyphs are the glyphs of the live view.
+// glyphs are the spinner, bar and ellipsis characters of the live view.
 type glyphs struct {
 	spinner          []string
 	full, empty, cut string
@@ -54,23 +48,6 @@ const (
 	progressLive  = "live"
 	progressPlain = "plain"
 )
-
-// terminal returns the terminal for the live view, or nil if the view is not to be used.
-func (f *RunFlags) terminal(out io.Writer) (*os.File, error) {
-	file, _ := out.(*os.File)
-	able := file != nil && term.IsTerminal(int(file.Fd())) && os.Getenv("TERM") != "" && os.Getenv("TERM") != "dumb"
-	switch {
-	case f.progress == progressLive && f.Output == "json":
-		return nil, &exitcode.UsageError{Err: errors.New("--progress live and -o json cannot be used together")}
-	case f.progress == progressLive && f.debug:
-		return nil, &exitcode.UsageError{Err: errors.New("--progress live and --debug cannot be used together")}
-	case f.progress == progressLive && !able:
-		return nil, &exitcode.UsageError{Err: errors.New("--progress live: standard output is not a terminal with cursor control; use --progress plain")}
-	case f.progress == progressPlain || f.debug || f.Output == "json" || !able:
-		return nil, nil
-	}
-	return file, nil
-}
 
 // colourful follows https://no-color.org.
 func colourful() bool { return os.Getenv("NO_COLOR") == "" }

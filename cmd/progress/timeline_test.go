@@ -109,7 +109,7 @@ func TestTimelineEscapesEverything(t *testing.T) {
 	page := rendered(t, hostile())
 	for _, out := range []string{"<script", "<img", `src="`, `" style="x`, "url("} {
 		if strings.Contains(page, out) {
-			t.Errorf("%q got out", out)
+			t.Errorf("%q is not escaped", out)
 		}
 	}
 	if n := strings.Count(page, "&lt;script"); n < 15 {
@@ -123,7 +123,7 @@ func TestTimelineEscapesEverything(t *testing.T) {
 	}
 }
 
-func TestTimelineOfNothing(t *testing.T) {
+func TestTimelineWithoutEvents(t *testing.T) {
 	run := hostile()
 	run.Events, run.Summary.Phases, run.Summary.Error = nil, nil, "cp-1: connection refused"
 	page := rendered(t, run)
@@ -132,7 +132,7 @@ func TestTimelineOfNothing(t *testing.T) {
 	}
 }
 
-func TestTheReportIsWrittenWhateverTheEnd(t *testing.T) {
+func TestReportIsWrittenOnSuccessAndFailure(t *testing.T) {
 	for name, end := range map[string]error{"ok": nil, "failed": errors.New("cp-1: init: boom")} {
 		file := filepath.Join(t.TempDir(), "run.html")
 		shown(t, RunFlags{Output: "json", report: file}, oneRun, phase.Tally{Changed: 3}, end)

@@ -73,7 +73,7 @@ func TestDrillPage(t *testing.T) {
 		}
 	}
 	if n := bytes.Count(out.Bytes(), []byte("<svg")); n != 2 {
-		t.Errorf("%d charts, want one for each scenario that was played", n)
+		t.Errorf("%d charts, want one for each scenario that ran", n)
 	}
 }
 

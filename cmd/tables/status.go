@@ -9,7 +9,6 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status"
 )
@@ -100,15 +99,6 @@ func nonQuorumWarnings(st status.Status) []string {
 	return left
 }
 
-func renderList(out io.Writer, head string, lines []string) {
-	if len(lines) > 0 {
-		fmt.Fprintf(out, "\n%s:\n", head)
-	}
-	for _, l := range lines {
-		fmt.Fprintf(out, "  %s\n", format.Indent(l))
-	}
-}
-
 func renderHosts(out io.Writer, st status.Status) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "HOST\tROLE\tSSH\tAPISERVER\tCONTROLLER\tSCHEDULER\tKUBELET\tNODE\tVERSION\tUP\tCLOCK\tDISK\tFIRST EXPIRY")
@@ -173,20 +163,6 @@ func renderBackends(out io.Writer, st status.Status) error {
 		}
 	}
 	return w.Flush()
-}
-
-// healthCell shortens a health result to a table cell. The details appear below the table.
-func healthCell(s string) string {
-	switch {
-	case s == "ok":
-		return "ok"
-	case s == "":
-		return "-"
-	case strings.Contains(s, host.TunnelsForbidden):
-		return "not asked"
-	default:
-		return "DOWN"
-	}
 }
 
 // componentCell is a component's table cell: its health, or else its pod's state. A star

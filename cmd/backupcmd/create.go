@@ -1,0 +1,78 @@
+package backupcmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/progress"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+)
+
+const createHelp = `create takes a snapshot over SSH from a healthy follower, or from the leader if
+no follower is healthy. If the member fails meanwhile, create tries another.
+It then verifies the snapshot:
+
+  - the SHA-256 of the file on disk matches the one that etcd sent
+  - the database opens and can be read to the end
+  - the hash of its data matches the hash that the running members report
+
+Without quorum, create uses the most up-to-date member that answers. It labels
+such a backup, because the last acknowledged writes may be missing.
+
+The CA set and the encryption-at-rest key are encrypted with age, for
+spec.backup.recipients or for the recipients or passphrase given by flags. If
+there are none, create omits the keys and warns you.
+
+create takes no lock. It writes nothing on the hosts except requested copies.
+
+` + copiesHelp + `
+
+` + backupHelp + `
+
+` + progress.EventHelp
+
+func newBackupCreate() *cobra.Command {
+	var flags progress.RunFlags
+	var encryption EncryptionFlags
+	var directory string
+	var copyTo CopyFlags
+	c := cli.InventoryArg(&cobra.Command{
+		Use:   "create INVENTORY",
+		Short: "Take a backup; no host is changed",
+		Long:  createHelp,
+		Example: `  ha-install backup create --recipients-file admins.txt inventory.yaml
+  ha-install backup create --passphrase-file ~/.backup-passphrase --directory /srv/backups inventory.yaml
+  ha-install backup create --recipients-file admins.txt --copy-to sftp://backup@nas/srv/backups inventory.yaml`,
+	})
+	flags.Add(c)
+	encryption.Add(c)
+	directoryFlag(c, &directory)
+	copyTo.add(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		cluster, base, err := cli.Load(c, args[0])
+		if err != nil {
+			return err
+		}
+		seal, err := encryption.Seal(cluster)
+		if err != nil {
+			return err
+		}
+		copies, err := copyTo.locations(cluster)
+		if err != nil {
+			return err
+		}
+		report, err := flags.Begin(c, cluster, "nothing was backed up")
+		if err != nil {
+			return err
+		}
+		s := session.ConnectAsync(c.Context(), cluster, base, session.SSH)
+		defer s.Close()
+		s.Operation = cli.Operation(c, cluster, args)
+		run := &phase.Runner{Events: report.Event}
+		_, err = snapshot.Take(c.Context(), s, snapshot.Options{Directory: BackupDirectory(base, directory), Seal: seal, Copies: copies}, run)
+		return report.End(c, err, run.Tally)
+	}
+	return c
+}

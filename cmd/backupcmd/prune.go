@@ -1,0 +1,151 @@
+package backupcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"path/filepath"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/format"
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/snapshot"
+)
+
+func newBackupPrune() *cobra.Command {
+	var output, directory string
+	var keep, days int
+	var dry bool
+	var copyTo CopyFlags
+	c := cli.InventoryArg(&cobra.Command{
+		Use:   "prune INVENTORY",
+		Short: "Delete old backups, but never the newest intact one",
+		Long: `prune deletes the cluster's backups that neither --keep nor --keep-days retains.
+It prints the result and the reason for each backup.
+
+A backup counts as kept only if it passes verification now. A damaged backup is
+deleted only if it is older than the kept ones. The newest intact backup is always
+kept; if none is intact, nothing is deleted. prune deletes a directory only if its
+manifest names this cluster and it holds no other files.
+
+The same rule applies separately at each location in spec.backup.copies and
+--copy-to. There, prune verifies the newest copy by reading all of it, and keeps it.`,
+		Example: `  ha-install backup prune --keep 7 --keep-days 30 inventory.yaml
+  ha-install backup prune --keep 3 --dry-run inventory.yaml`,
+	})
+	cli.OutputFlag(c, &output, "text", "json")
+	directoryFlag(c, &directory)
+	c.Flags().IntVar(&keep, "keep", 0, "keep this many of the newest backups")
+	c.Flags().IntVar(&days, "keep-days", 0, "keep backups younger than this many days")
+	c.Flags().BoolVar(&dry, "dry-run", false, "only show what would be deleted")
+	c.MarkFlagsOneRequired("keep", "keep-days")
+	copyTo.add(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if keep < 0 || days < 0 || keep+days == 0 {
+			return &exitcode.UsageError{Err: errors.New("--keep and --keep-days: want a number above 0; nothing was deleted")}
+		}
+		cluster, base, err := cli.Load(c, args[0])
+		if err != nil {
+			return err
+		}
+		store := backup.In(BackupDirectory(base, directory), cluster.Metadata.Name)
+		rule := backup.Rule{Keep: keep, Younger: time.Duration(days) * 24 * time.Hour}
+		fates, err := store.PlanPrune(c.Context(), cluster.Metadata.Name, rule, time.Now())
+		if err != nil {
+			return err
+		}
+		elsewhere, err := copyTo.locations(cluster)
+		if err != nil {
+			return err
+		}
+		rows, err := prune(store, fates, dry)
+		copied, failed := pruneCopies(c, cluster, base, elsewhere, rule, dry)
+		err = errors.Join(err, failed)
+		if output == "json" {
+			return errors.Join(err, format.WriteJSON(c.OutOrStdout(), PruneOutput{Directory: store.Dir(), DryRun: dry, Backups: rows, Copies: copied}))
+		}
+		return errors.Join(err, renderPruned(c.OutOrStdout(), store.Dir(), rows), renderPrunedCopies(c.OutOrStdout(), copied))
+	}
+	return c
+}
+
+// prune deletes oldest first, so that an interrupted run leaves the newer backups.
+func prune(store backup.Store, fates []backup.PruneDecision, dry bool) ([]PrunedRow, error) {
+	rows := make([]PrunedRow, len(fates))
+	var failed error
+	for i := len(fates) - 1; i >= 0; i-- {
+		f := fates[i]
+		rows[i] = PrunedRow{Path: f.Path, Fate: "kept", Why: f.Why}
+		switch {
+		case !f.Remove:
+		case dry:
+			rows[i].Fate = "would be deleted"
+		default:
+			rows[i].Fate = "deleted"
+			if err := store.Remove(f.Entry); err != nil {
+				rows[i].Fate, rows[i].Why = "left", err.Error()
+				failed = errors.Join(failed, err)
+			}
+		}
+	}
+	return rows, failed
+}
+
+func renderPruned(out io.Writer, where string, rows []PrunedRow) error {
+	if len(rows) == 0 {
+		_, err := fmt.Fprintf(out, "no backup in %s\n", where)
+		return err
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "BACKUP\tRESULT\tWHY")
+	for _, r := range rows {
+		fmt.Fprintf(w, "%s\t%s\t%s\n", filepath.Base(r.Path), r.Fate, r.Why)
+	}
+	return w.Flush()
+}
+
+// pruneCopies applies the retention rule at every copy location.
+func pruneCopies(c *cobra.Command, cluster *inventory.Cluster, base string, o snapshot.CopyOptions, rule backup.Rule, dry bool) ([]prunedCopyRow, error) {
+	s, end := connectForCopies(c.Context(), cluster, base, o)
+	defer end()
+	rows := []prunedCopyRow{}
+	var failed error
+	for _, p := range snapshot.PruneCopies(c.Context(), s, o, rule, time.Now(), dry) {
+		if p.Err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%w was not pruned: %w", exitcode.ErrCopies, p.Err))
+		}
+		if p.Path == "" {
+			continue
+		}
+		row := prunedCopyRow{p.Place, PrunedRow{Path: p.Path, Fate: "kept", Why: p.Why}}
+		switch {
+		case p.Err != nil:
+			row.Fate, row.Why = "left", p.Err.Error()
+		case p.Remove && dry:
+			row.Fate = "would be deleted"
+		case p.Remove:
+			row.Fate = "deleted"
+		}
+		rows = append(rows, row)
+	}
+	return rows, failed
+}
+
+func renderPrunedCopies(out io.Writer, rows []prunedCopyRow) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "\nCOPY\tRESULT\tWHY\tLOCATION")
+	for _, r := range rows {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", path.Base(r.Path), r.Fate, r.Why, r.Place)
+	}
+	return w.Flush()
+}

@@ -1,0 +1,179 @@
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/format"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/boot"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+const verifyHelp = `verify repeats all checks of "create" on local backups. It reports:
+
+  - a missing or edited manifest
+  - a snapshot that is empty, truncated, swapped or altered by even one bit
+  - a database that is unreadable or does not match the manifest
+  - missing or altered keys
+  - a backup of another cluster
+
+Given an inventory, it checks the newest backup, or all with --all. It compares the
+CA fingerprint with that of the reachable masters, unless you pass --offline. Given
+a backup or a directory of backups, it checks them all and contacts no host.
+
+--identity or --passphrase-file decrypts the keys in memory. They must hold this
+cluster's complete CA set and the encryption-at-rest key. Without these flags,
+verify only compares their checksum.
+
+` + bootHelp + `
+
+The exit code is 15 if a backup is damaged.`
+
+func newBackupVerify() *cobra.Command {
+	var output, directory, identity, phrase string
+	var all, offline bool
+	var boots bootFlags
+	c := inventoryOrBackups(&cobra.Command{
+		Use:   "verify INVENTORY|DIRECTORY",
+		Short: "Check that backups are intact",
+		Long:  verifyHelp,
+		Example: `  ha-install backup verify inventory.yaml
+  ha-install backup verify --boot --identity key.txt inventory.yaml
+  ha-install backup verify --identity key.txt /srv/backups/prod/2026-11-23T04-05-06Z`,
+	})
+	cli.OutputFlag(c, &output, "text", "json")
+	directoryFlag(c, &directory)
+	c.Flags().BoolVar(&all, "all", false, "verify all backups of the inventory's cluster, not only the newest")
+	c.Flags().BoolVar(&offline, "offline", false, "do not contact any host")
+	c.Flags().StringVar(&identity, "identity", "", "decrypt and check the keys with the age identities (AGE-SECRET-KEY-1...) in this file")
+	c.Flags().StringVar(&phrase, "passphrase-file", "", "decrypt and check the keys with the passphrase in the first line of this file")
+	boots.add(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		openers, err := backup.LoadIdentities(identity, phrase)
+		if err != nil {
+			return &exitcode.UsageError{Err: err}
+		}
+		f, err := findBackups(c, args[0], directory)
+		if err == nil {
+			err = f.requireAny()
+		}
+		if err != nil {
+			return err
+		}
+		bundle, err := boots.bundlePath(f.cluster, f.base)
+		if err != nil {
+			return err
+		}
+		want := backup.Expected{Openers: openers}
+		if f.cluster != nil {
+			want.Cluster = f.cluster.Metadata.Name
+			if !all {
+				f.all = f.all[:1]
+			}
+			if !offline {
+				want.CASHA256 = fingerprint(c, f)
+			}
+		}
+		reports, err := verifyAll(c.Context(), f.all, want)
+		if err != nil {
+			return err
+		}
+		return reportVerified(c, output, reports, boots, boot.Options{Backup: f.all[0], Bundle: bundle, Openers: openers})
+	}
+	return c
+}
+
+// reportVerified prints the reports. With --boot it test-restores the newest backup, if
+// that is intact. It returns ErrDamaged if any backup is damaged.
+func reportVerified(c *cobra.Command, output string, reports []backup.Report, boots bootFlags, newest boot.Options) error {
+	out, result := c.OutOrStdout(), VerifyOutput{Backups: reports}
+	if output != "json" {
+		renderVerified(out, reports)
+	}
+	if boots.on && reports[0].Whole {
+		r, err := testRestore(c, newest)
+		if err == nil && output != "json" {
+			_, err = fmt.Fprintln(out)
+			err = errors.Join(err, r.Write(out, boots.namespaces))
+		}
+		if err != nil {
+			return err
+		}
+		result.Boot = &r
+	}
+	if output == "json" {
+		if err := format.WriteJSON(out, result); err != nil {
+			return err
+		}
+	}
+	for _, r := range reports {
+		if !r.Whole {
+			return &exitcode.ReportedError{Err: exitcode.ErrDamaged}
+		}
+	}
+	return nil
+}
+
+// fingerprint asks the masters for their CA fingerprint. If none answers, it warns
+// and returns "".
+func fingerprint(c *cobra.Command, f backupSet) string {
+	s := session.ConnectAsync(c.Context(), f.cluster, f.base, session.SSH)
+	defer s.Close()
+	sum := snapshot.CAFingerprint(c.Context(), s)
+	if sum == "" {
+		fmt.Fprintln(c.ErrOrStderr(), "warning: no master reported its CA fingerprint; only the cluster name ties the backup to this cluster")
+	}
+	return sum
+}
+
+func verifyAll(ctx context.Context, all []backup.Entry, want backup.Expected) ([]backup.Report, error) {
+	reports := make([]backup.Report, 0, len(all))
+	for _, e := range all {
+		r, err := backup.Verify(ctx, e.Path, want)
+		if err != nil {
+			return nil, err
+		}
+		reports = append(reports, r)
+	}
+	return reports, nil
+}
+
+func renderVerified(out io.Writer, reports []backup.Report) {
+	for _, r := range reports {
+		if r.Whole {
+			fmt.Fprintf(out, "intact   %s  %s\n", r.Path, verifiedSummary(r))
+			continue
+		}
+		fmt.Fprintf(out, "DAMAGED  %s\n", r.Path)
+		for _, d := range r.Damage {
+			fmt.Fprintf(out, "         %-18s  %s\n", d.Kind, d.What)
+		}
+	}
+}
+
+// verifiedSummary describes what was verified in an intact backup.
+func verifiedSummary(r backup.Report) string {
+	s := r.Manifest.Snapshot
+	text := fmt.Sprintf("%s, revision %d, %d keys", units.Bytes(s.Bytes), s.Revision, s.Keys)
+	if s.Hash != nil {
+		text += ", hash matched the members"
+	}
+	switch {
+	case r.Manifest.Keys == nil:
+		text += "; holds no secrets"
+	case r.Opened:
+		text += "; secrets decrypted, CA matches"
+	default:
+		text += "; secrets encrypted, not decrypted"
+	}
+	return fmt.Sprintf("%s (%s)", text, format.ShortDuration(r.Took))
+}
