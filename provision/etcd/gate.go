@@ -10,7 +10,7 @@ import (
 
 const gatePoll = 500 * time.Millisecond
 
-// Gate probes until w holds, and returns the last verdict. It fails with *Error when
+// Gate probes until w holds, and returns the last verdict. It fails with *quorum.Error when
 // budget expires, or at once if waiting cannot help: a ghost, a stray learner, SPLIT, an
 // alarm, or an operation that recovery would not allow. On a healthy cluster it takes one
 // election timeout, or one probe if recent samples exist.

@@ -38,7 +38,7 @@ type SnapshotStream struct {
 	idle   *time.Timer
 }
 
-// Snapshot streams a snapshot from the member on an inventory host; SnapshotSources picks
+// Snapshot streams a snapshot from the member on an inventory host; quorum.SnapshotSources picks
 // the host. It works without quorum. It fails when no data arrives for snapshotIdle, or
 // when ctx ends.
 func (m *Members) Snapshot(ctx context.Context, host string) (*SnapshotStream, error) {

@@ -9,7 +9,8 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
-// MemberStatus returns the status of the member on an inventory host, using only that host's connection.
+// MemberStatus returns the status of the member on an inventory host, using only
+// that host's connection.
 func (m *Members) MemberStatus(ctx context.Context, host string) (quorum.Status, error) {
 	at := slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == host })
 	if at < 0 {

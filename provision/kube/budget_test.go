@@ -15,14 +15,14 @@ import (
 func TestBudgets(t *testing.T) {
 	api, client := newShop(t)
 	api.Set("namespaces", "", "other", kubeapi.Object{})
-	owned(api, "web-2", "w-2", "ReplicaSet/web")
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
-	owned(api, "web-3", "", "ReplicaSet/web") // waits for a node
-	owned(api, "free-1", "w-1", "ReplicaSet/free")
-	owned(api, "far-1", "w-2", "ReplicaSet/far")
-	owned(api, "logs-1", "w-1", "DaemonSet/logs")
-	owned(api, "job-1", "w-1", "Job/job", func(p *corev1.Pod) { p.Status.Phase = corev1.PodSucceeded })
-	owned(api, "static-1", "w-1", "", func(p *corev1.Pod) { p.Annotations = map[string]string{corev1.MirrorPodAnnotationKey: "x"} })
+	setPod(api, "web-2", "w-2", "ReplicaSet/web")
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "web-3", "", "ReplicaSet/web") // waits for a node
+	setPod(api, "free-1", "w-1", "ReplicaSet/free")
+	setPod(api, "far-1", "w-2", "ReplicaSet/far")
+	setPod(api, "logs-1", "w-1", "DaemonSet/logs")
+	setPod(api, "job-1", "w-1", "Job/job", func(p *corev1.Pod) { p.Status.Phase = corev1.PodSucceeded })
+	setPod(api, "static-1", "w-1", "", func(p *corev1.Pod) { p.Annotations = map[string]string{corev1.MirrorPodAnnotationKey: "x"} })
 	setBudget(api, "web", "web", 0, 1, 2, 3)
 	setBudget(api, "free", "free", 1, 2, 1, 2)
 	setBudget(api, "far", "far", 0, 1, 1, 1)

@@ -73,7 +73,8 @@ func (c *Client) Drain(ctx context.Context, node string, o DrainOptions) error {
 	}
 }
 
-// UnmanagedPods returns a Node's pods that no controller would recreate. They block a Drain without Force.
+// UnmanagedPods returns a Node's pods that no controller would recreate.
+// They block a Drain without Force.
 func (c *Client) UnmanagedPods(ctx context.Context, node string) ([]BlockedPod, error) {
 	d := &drainer{Client: c, node: node}
 	_, err := d.listPods(ctx)

@@ -20,9 +20,9 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// owned stores a running pod of a controller ("ReplicaSet/web", "" for none) in
+// setPod stores a running pod of a controller ("ReplicaSet/web", "" for none) in
 // the namespace shop, with the label app=NAME up to its first dash.
-func owned(api *kubeapi.Server, name, node, owner string, change ...func(*corev1.Pod)) {
+func setPod(api *kubeapi.Server, name, node, owner string, change ...func(*corev1.Pod)) {
 	app, _, _ := strings.Cut(name, "-")
 	p := corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": app}},
@@ -85,14 +85,14 @@ func TestDrainMovesOnlyWhatMayMove(t *testing.T) {
 	phase := func(to corev1.PodPhase) func(*corev1.Pod) {
 		return func(p *corev1.Pod) { p.Status.Phase = to }
 	}
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
-	owned(api, "web-2", "w-2", "ReplicaSet/web")
-	owned(api, "cache-1", "w-1", "StatefulSet/cache", keep)
-	owned(api, "new-1", "w-1", "ReplicaSet/new", phase(corev1.PodPending))
-	owned(api, "logs-1", "w-1", "DaemonSet/logs", keep)
-	owned(api, "static-1", "w-1", "", func(p *corev1.Pod) { p.Annotations = map[string]string{corev1.MirrorPodAnnotationKey: "x"} })
-	owned(api, "done-1", "w-1", "", phase(corev1.PodSucceeded))
-	owned(api, "failed-1", "w-1", "ReplicaSet/failed", phase(corev1.PodFailed))
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "web-2", "w-2", "ReplicaSet/web")
+	setPod(api, "cache-1", "w-1", "StatefulSet/cache", keep)
+	setPod(api, "new-1", "w-1", "ReplicaSet/new", phase(corev1.PodPending))
+	setPod(api, "logs-1", "w-1", "DaemonSet/logs", keep)
+	setPod(api, "static-1", "w-1", "", func(p *corev1.Pod) { p.Annotations = map[string]string{corev1.MirrorPodAnnotationKey: "x"} })
+	setPod(api, "done-1", "w-1", "", phase(corev1.PodSucceeded))
+	setPod(api, "failed-1", "w-1", "ReplicaSet/failed", phase(corev1.PodFailed))
 	var said []string
 	if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second, Say: lines(&said)}); err != nil {
 		t.Fatal(err)
@@ -110,25 +110,25 @@ func TestDrainMovesOnlyWhatMayMove(t *testing.T) {
 
 func TestDrainRefusesToLosePods(t *testing.T) {
 	t.Parallel()
-	orphan := func(api *kubeapi.Server) { owned(api, "logs-1", "w-1", "DaemonSet/logs") } // there is no such DaemonSet
+	orphan := func(api *kubeapi.Server) { setPod(api, "logs-1", "w-1", "DaemonSet/logs") } // there is no such DaemonSet
 	for _, row := range []struct {
 		name string
 		set  func(*kubeapi.Server)
 		want string
 	}{
-		{"no controller", func(api *kubeapi.Server) { owned(api, "one", "w-1", "") }, "shop/one : no controller would recreate it elsewhere"},
+		{"no controller", func(api *kubeapi.Server) { setPod(api, "one", "w-1", "") }, "shop/one : no controller would recreate it elsewhere"},
 		{"a DaemonSet that is gone", orphan, "shop/logs-1 : its DaemonSet logs is gone, and no controller would recreate it"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			api, client := newShop(t)
-			owned(api, "web-1", "w-1", "ReplicaSet/web")
+			setPod(api, "web-1", "w-1", "ReplicaSet/web")
 			row.set(api)
 			began := time.Now()
 			err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second})
 			wantDrainError(t, err, row.want)
 			if names := api.Names("pods"); len(names) != 2 || time.Since(began) > 3*time.Second {
-				t.Errorf("left %q after %s: nothing was to be evicted, at once", names, time.Since(began))
+				t.Errorf("left %q after %s: want an immediate refusal without evictions", names, time.Since(began))
 			}
 			if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second, Force: true}); err != nil {
 				t.Error(err)
@@ -140,21 +140,21 @@ func TestDrainRefusesToLosePods(t *testing.T) {
 	}
 }
 
-func TestDrainLetsEndWhatIsEnding(t *testing.T) {
+func TestDrainWaitsForTerminatingPods(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
-	owned(api, "one", "w-1", "", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
+	setPod(api, "one", "w-1", "", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
 	api.Set("pods", "shop", "one", api.Get("pods", "shop", "one"))
 	if err := client.CoreV1().Pods("shop").Delete(t.Context(), "one", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 1500 * time.Millisecond})
 	wantDrainError(t, err, "shop/one : is still terminating")
-	owned(api, "web-1", "w-2", "ReplicaSet/web", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
+	setPod(api, "web-1", "w-2", "ReplicaSet/web", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
 	err = client.Drain(within(t, 10*time.Second), "w-2", DrainOptions{Timeout: 1500 * time.Millisecond})
-	var late *DrainError // evicted in the first round, seen to be ending in the second
+	var late *DrainError // evicted in the first round, terminating in the second
 	if !errors.As(err, &late) || len(late.Pods) != 1 || late.Pods[0].Why != "is still terminating" {
-		t.Errorf("evicted, and ending: %v", err)
+		t.Errorf("evicted and terminating: %v", err)
 	}
 	gone := time.AfterFunc(500*time.Millisecond, func() { api.Remove("pods", "shop", "one") })
 	defer gone.Stop()
@@ -172,9 +172,9 @@ const webNeeds2 = "the disruption budget web needs 2 healthy pods and has 2 curr
 func TestDrainWaitsForABudget(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
-	owned(api, "web-2", "w-1", "ReplicaSet/web")
-	owned(api, "other-1", "w-1", "ReplicaSet/other")
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "web-2", "w-1", "ReplicaSet/web")
+	setPod(api, "other-1", "w-1", "ReplicaSet/other")
 	setBudget(api, "web", "web", 0, 2, 2, 2)
 	setBudget(api, "stranger", "elsewhere", 0, 0, 0, 0)
 	var said []string
@@ -182,7 +182,7 @@ func TestDrainWaitsForABudget(t *testing.T) {
 	err := client.Drain(within(t, 10*time.Second), "w-1", o)
 	wantDrainError(t, err, "shop/web-1 web: "+webNeeds2, "shop/web-2 web: "+webNeeds2)
 	if names := api.Names("pods"); len(names) != 2 {
-		t.Errorf("left %q: what no budget holds was to be evicted", names)
+		t.Errorf("left %q: pods without a budget must be evicted", names)
 	}
 	held := slices.DeleteFunc(said, func(s string) bool { return !strings.Contains(s, "held back") })
 	if want := []string{"shop/web-1 is held back: " + webNeeds2, "shop/web-2 is held back: " + webNeeds2}; !slices.Equal(held, want) {
@@ -209,7 +209,7 @@ func TestDrainWaitsForABudget(t *testing.T) {
 func TestDrainNamesEveryBudgetOfAPod(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
 	setBudget(api, "b", "web", 1, 2, 1, 2)
 	setBudget(api, "a", "web", 1, 2, 1, 2)
 	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 1500 * time.Millisecond})
@@ -219,7 +219,7 @@ func TestDrainNamesEveryBudgetOfAPod(t *testing.T) {
 func TestDrainEndsWithItsContext(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
 	setBudget(api, "web", "web", 0, 2, 2, 2)
 	ctx, cancel := context.WithCancelCause(within(t, 10*time.Second))
 	why := errors.New("the operator has stopped it")
@@ -237,15 +237,15 @@ func TestDrainIsNotFooledByPodsThatComeBack(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
 	anywhere := func(p *corev1.Pod) { p.Spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}} }
-	owned(api, "agent-1", "w-1", "ReplicaSet/agent", anywhere)
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "agent-1", "w-1", "ReplicaSet/agent", anywhere)
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
 	api.React = func(verb, resource, _, name string) {
 		switch {
 		case verb != http.MethodDelete:
 		case name == "agent-1": // the scheduler puts it back: it tolerates the cordon
-			owned(api, "agent-2", "w-1", "ReplicaSet/agent", anywhere)
+			setPod(api, "agent-2", "w-1", "ReplicaSet/agent", anywhere)
 		case name == "web-1": // the scheduler had not heard of the cordon yet
-			owned(api, "web-2", "w-1", "ReplicaSet/web")
+			setPod(api, "web-2", "w-1", "ReplicaSet/web")
 		}
 	}
 	if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 6 * time.Second}); err != nil {
@@ -265,9 +265,9 @@ func TestToleratesCordon(t *testing.T) {
 		{"everything", corev1.Toleration{Operator: corev1.TolerationOpExists}, true},
 		{"the cordon", corev1.Toleration{Key: "node.kubernetes.io/unschedulable", Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule}, true},
 		{"the cordon, by its empty value", corev1.Toleration{Key: "node.kubernetes.io/unschedulable"}, true},
-		{"the cordon with a value that it has not", corev1.Toleration{Key: "node.kubernetes.io/unschedulable", Value: "x"}, false},
+		{"the cordon's key with another value", corev1.Toleration{Key: "node.kubernetes.io/unschedulable", Value: "x"}, false},
 		{"another taint", corev1.Toleration{Key: "node-role.kubernetes.io/control-plane", Operator: corev1.TolerationOpExists}, false},
-		{"only to stay", corev1.Toleration{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute}, false},
+		{"NoExecute only", corev1.Toleration{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute}, false},
 	} {
 		if got := toleratesCordon(&corev1.Pod{Spec: corev1.PodSpec{Tolerations: []corev1.Toleration{row.t}}}); got != row.want {
 			t.Errorf("%s: %t", row.name, got)
@@ -275,10 +275,10 @@ func TestToleratesCordon(t *testing.T) {
 	}
 }
 
-func TestEvictionSparesANamesake(t *testing.T) {
+func TestEvictionSparesANewPodOfTheSameName(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
-	owned(api, "db-0", "w-2", "StatefulSet/db")
+	setPod(api, "db-0", "w-2", "StatefulSet/db")
 	d := &drainer{Client: client}
 	err := d.evict(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db-0", UID: "of-the-one-before"}})
 	if !apierrors.IsConflict(err) || len(api.Names("pods")) != 1 {
@@ -290,7 +290,7 @@ func TestDrainOfARunThatLostItsLock(t *testing.T) {
 	t.Parallel()
 	lost := errors.New("the lock is another's")
 	api, client := newGuardedAPI(t, func(context.Context) error { return lost })
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
 	began := time.Now()
 	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second})
 	if !errors.Is(err, lost) || len(api.Names("pods")) != 1 || time.Since(began) > time.Second {
@@ -301,7 +301,7 @@ func TestDrainOfARunThatLostItsLock(t *testing.T) {
 func TestDrainOutlivesAnAPIServerThatFails(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
 	api.Fail("GET pods", http.StatusServiceUnavailable)
 	api.Fail("POST pods/eviction", http.StatusInternalServerError)
 	var said []string
@@ -313,16 +313,16 @@ func TestDrainOutlivesAnAPIServerThatFails(t *testing.T) {
 	}
 	api.Fail("GET pods", http.StatusForbidden)
 	if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second}); !apierrors.IsForbidden(err) {
-		t.Errorf("of one that may not ask: %v", err)
+		t.Errorf("without permission: %v", err)
 	}
 }
 
 // The pods are deleted, or replaced under the same name, just before their eviction.
-func TestDrainSaysNothingOfPodsThatWentAlready(t *testing.T) {
+func TestDrainIgnoresPodsThatAreAlreadyGone(t *testing.T) {
 	t.Parallel()
 	for _, code := range []int{http.StatusNotFound, http.StatusConflict} {
 		api, client := newShop(t)
-		owned(api, "web-1", "w-1", "ReplicaSet/web")
+		setPod(api, "web-1", "w-1", "ReplicaSet/web")
 		api.Fail("POST pods/eviction", code)
 		var said []string
 		if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second, Say: lines(&said)}); err != nil {
@@ -334,45 +334,45 @@ func TestDrainSaysNothingOfPodsThatWentAlready(t *testing.T) {
 	}
 }
 
-func TestDrainForgetsWhatIsOver(t *testing.T) {
+func TestDrainForgetsATransientError(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
 	setBudget(api, "web", "web", 0, 2, 2, 2)
 	api.Fail("GET pods", http.StatusServiceUnavailable)
 	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 2500 * time.Millisecond})
 	wantDrainError(t, err, "shop/web-1 web: "+webNeeds2)
 	if strings.Contains(err.Error(), "made to fail") {
-		t.Errorf("an answer that came in the end: %v", err)
+		t.Errorf("a transient error is reported: %v", err)
 	}
 }
 
 // A request that the drain's timeout cuts short is not an API failure.
-func TestTheEndOfADrainIsNoFailureOfTheAPI(t *testing.T) {
+func TestDrainTimeoutIsNotAnAPIFailure(t *testing.T) {
 	cut, dead := errors.New("rate limiter: deadline"), errors.New("connection refused")
 	for _, row := range []struct {
 		name   string
-		begun  bool
+		listed bool
 		failed []error
 		want   error
 	}{
-		{"all looks were answered", true, nil, nil},
-		{"the last look was cut short", true, []error{cut}, nil},
+		{"every list succeeded", true, nil, nil},
+		{"the last list was cut short", true, []error{cut}, nil},
 		{"the API was gone for a while", true, []error{dead, cut}, dead},
-		{"no look was ever answered", false, []error{dead}, dead},
-		{"no look came to an end", false, nil, nil},
+		{"no list succeeded", false, []error{dead}, dead},
+		{"no list finished", false, nil, nil},
 	} {
-		err := (&drainer{node: "w-1", listed: row.begun, failed: row.failed}).timeoutError()
+		err := (&drainer{node: "w-1", listed: row.listed, failed: row.failed}).timeoutError()
 		if got := errors.Unwrap(err); got != row.want {
 			t.Errorf("%s: %v", row.name, got)
 		}
 	}
 }
 
-func TestDrainThatNeverHearsOfThePods(t *testing.T) {
+func TestDrainThatCannotListPods(t *testing.T) {
 	t.Parallel()
 	api, client := newShop(t)
-	owned(api, "web-1", "w-1", "ReplicaSet/web")
+	setPod(api, "web-1", "w-1", "ReplicaSet/web")
 	seen := 0
 	client.before = func(context.Context) error { // called before each round
 		seen++
@@ -402,7 +402,7 @@ func TestDrainErrorSaysWhatToRun(t *testing.T) {
 			`w-1: not drained within 1m0s: 1 pod left
   shop/web-1: This pod has more than one PodDisruptionBudget.
   see ` + "`kubectl -n shop describe poddisruptionbudget a`" + `: add replicas or relax the budget, then run the same command again`},
-		{"an end that lasts", DrainError{Node: "w-1", After: time.Minute, Pods: []BlockedPod{{"shop", "db-0", "", "is still terminating, with a grace period of 600 s"}}},
+		{"a long grace period", DrainError{Node: "w-1", After: time.Minute, Pods: []BlockedPod{{"shop", "db-0", "", "is still terminating, with a grace period of 600 s"}}},
 			`w-1: not drained within 1m0s: 1 pod left
   shop/db-0: is still terminating, with a grace period of 600 s
   see ` + "`kubectl -n shop describe pod db-0`" + `, then run the same command again`},

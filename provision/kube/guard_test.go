@@ -10,7 +10,7 @@ import (
 )
 
 // A run that has lost its lock may read, but not write.
-func TestChangesAskBefore(t *testing.T) {
+func TestGuardBlocksWritesOnly(t *testing.T) {
 	lost := errors.New("the lock is another's")
 	api, client := newGuardedAPI(t, func(context.Context) error { return lost })
 	setNode(api, "cp-1", "", nil)
@@ -24,7 +24,7 @@ func TestChangesAskBefore(t *testing.T) {
 		t.Errorf("a deletion: %v", err)
 	}
 	if err := client.NodeReady(t.Context(), "cp-1"); err != nil {
-		t.Errorf("looking is free: %v", err)
+		t.Errorf("a read was blocked: %v", err)
 	}
 	if secrets := api.Names("secrets"); len(secrets) > 0 {
 		t.Errorf("secrets %q", secrets)
@@ -40,7 +40,7 @@ func (late) Timeout() bool { return true }
 
 func (late) Temporary() bool { return true }
 
-func TestATokenIsTriedAgainWhenAnAnswerIsLate(t *testing.T) {
+func TestTokenCreationRetriesTimeouts(t *testing.T) {
 	for _, row := range []struct{ lateFor, tries int }{{0, 1}, {2, 3}, {9, 3}} {
 		asked := 0
 		_, client := newGuardedAPI(t, func(context.Context) error {

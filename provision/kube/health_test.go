@@ -27,7 +27,7 @@ func TestReadyzNamesWhatIsNotReady(t *testing.T) {
 	wantError(t, err, client.Server+": not ready: etcd, poststarthook/rbac/bootstrap-roles")
 }
 
-func TestWhoWasReadyLatelyIsNotAskedAgain(t *testing.T) {
+func TestReadyzCached(t *testing.T) {
 	api, client := newAPI(t)
 	api.NotReady("etcd")
 	wantError(t, client.ReadyzCached(t.Context()), "not ready: etcd")
@@ -52,7 +52,7 @@ func TestReadyzOfAServerThatIsGone(t *testing.T) {
 
 var master = map[string]string{controlPlaneLabel: ""}
 
-func TestColumn(t *testing.T) {
+func TestControlPlaneRunning(t *testing.T) {
 	rows := []struct {
 		name  string
 		given func(*kubeapi.Server)
@@ -64,7 +64,7 @@ func TestColumn(t *testing.T) {
 			setNode(api, "cp-1", "", master)
 			setControlPlane(api, "cp-1", "ready", "ready", "ready", "ready")
 		}, ""},
-		{"a NotReady Node does not matter to its column", func(api *kubeapi.Server) {
+		{"a NotReady Node does not affect its components", func(api *kubeapi.Server) {
 			setNode(api, "cp-1", "no network", master)
 			setControlPlane(api, "cp-1", "ready", "ready", "ready", "ready")
 		}, ""},
@@ -163,8 +163,8 @@ func TestLeaders(t *testing.T) {
 		}, "kube-controller-manager cp-2, kube-scheduler cp-1", ""},
 		{"no lease yet", func(api *kubeapi.Server) { setLease(api, "kube-controller-manager", "cp-2_0f1e", 0) },
 			"kube-controller-manager cp-2", `kube-scheduler: leases.coordination.k8s.io "kube-scheduler" not found`},
-		{"a lease that was given back", func(api *kubeapi.Server) { setLease(api, "kube-controller-manager", "", 0) }, "", "kube-controller-manager: nobody leads"},
-		{"a lease that ran out", func(api *kubeapi.Server) {
+		{"a released lease", func(api *kubeapi.Server) { setLease(api, "kube-controller-manager", "", 0) }, "", "kube-controller-manager: nobody leads"},
+		{"an expired lease", func(api *kubeapi.Server) {
 			setLease(api, "kube-controller-manager", "cp-3_0f1e", time.Minute)
 			setLease(api, "kube-scheduler", "cp-1_a2b3", time.Second)
 		}, "kube-controller-manager cp-3, kube-scheduler cp-1", "kube-controller-manager: last leader cp-3 has not renewed for 1m0s"},
@@ -237,7 +237,7 @@ func TestKubeletHealthz(t *testing.T) {
 	wantError(t, KubeletHealthz(t.Context(), d), "refused")
 }
 
-func TestColumnIsOfTheWantedImages(t *testing.T) {
+func TestControlPlaneHasImages(t *testing.T) {
 	wanted := map[string]string{"etcd": "3.6.8-0", "kube-apiserver": "v1.36.3", "kube-controller-manager": "v1.36.3", "kube-scheduler": "v1.36.3"}
 	rows := []struct {
 		name             string
@@ -263,7 +263,7 @@ func TestColumnIsOfTheWantedImages(t *testing.T) {
 					}
 				}
 				for _, node := range []string{"cp-1", "cp-2"} {
-					if node == "cp-2" { // another master's are no concern
+					if node == "cp-2" { // another master's pods do not count
 						image = "registry.k8s.io/" + component + ":older"
 					}
 					api.Set("pods", metav1.NamespaceSystem, component+"-"+node, corev1.Pod{
@@ -280,7 +280,7 @@ func TestColumnIsOfTheWantedImages(t *testing.T) {
 	}
 }
 
-func TestKubeletIs(t *testing.T) {
+func TestKubeletHasVersion(t *testing.T) {
 	api, client := newAPI(t)
 	var n corev1.Node
 	n.Status.NodeInfo.KubeletVersion = "v1.35.4"

@@ -23,7 +23,7 @@ func newAPI(t *testing.T) (*kubeapi.Server, *Client) {
 	return newGuardedAPI(t, nil)
 }
 
-// newGuardedAPI has the client ask before each change.
+// newGuardedAPI is like newAPI, but the client calls before ahead of each write.
 func newGuardedAPI(t *testing.T, before func(context.Context) error) (*kubeapi.Server, *Client) {
 	t.Helper()
 	api := kubeapi.New()

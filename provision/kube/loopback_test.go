@@ -31,14 +31,14 @@ func (a to) DialContext(ctx context.Context, network, _ string) (net.Conn, error
 	return (&net.Dialer{}).DialContext(ctx, network, string(a))
 }
 
-func TestComponentsSayHowTheyAre(t *testing.T) {
+func TestComponentHealth(t *testing.T) {
 	for _, row := range []struct {
 		name, body, want string
 		code             int
 	}{
-		{"well", "ok", "", http.StatusOK},
-		{"a part is not", "[+]ping ok\n[-]leaderElection failed: reason withheld\nhealthz check failed\n", "500 Internal Server Error: leaderElection", http.StatusInternalServerError},
-		{"it says nothing that we know", "go away", "403 Forbidden: go away", http.StatusForbidden},
+		{"healthy", "ok", "", http.StatusOK},
+		{"one check fails", "[+]ping ok\n[-]leaderElection failed: reason withheld\nhealthz check failed\n", "500 Internal Server Error: leaderElection", http.StatusInternalServerError},
+		{"an unknown response", "go away", "403 Forbidden: go away", http.StatusForbidden},
 	} {
 		asked := map[string]int{}
 		s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -62,7 +62,7 @@ func TestComponentsSayHowTheyAre(t *testing.T) {
 }
 
 // Only the kubelet's own probes make a pod ready.
-func TestWhatRunsIsAskedAsItsKubeletDoes(t *testing.T) {
+func TestProbeControlPlaneUsesTheKubeletsProbes(t *testing.T) {
 	for _, row := range []struct {
 		name, state string
 		clients     tls.ClientAuthType // what the component requires of clients
@@ -70,8 +70,8 @@ func TestWhatRunsIsAskedAsItsKubeletDoes(t *testing.T) {
 		asked, want string
 	}{
 		{"it answers", "running", tls.NoClientCert, 200, "/livez /readyz", ""},
-		{"it has not heard of all there is", "running", tls.NoClientCert, 500, "/livez", "kube-scheduler-cp-1 does not answer its kubelet's probes: 500 Internal Server Error: informer-sync"},
-		{"it answers those with a certificate, which kubelets have not", "running", tls.RequireAnyClientCert, 200, "", "does not answer its kubelet's probes: "},
+		{"its informers have not synced", "running", tls.NoClientCert, 500, "/livez", "kube-scheduler-cp-1 does not answer its kubelet's probes: 500 Internal Server Error: informer-sync"},
+		{"it requires a client certificate, which the kubelet does not send", "running", tls.RequireAnyClientCert, 200, "", "does not answer its kubelet's probes: "},
 		{"its kubelet has found it ready", "ready", tls.NoClientCert, 500, "", ""},
 	} {
 		var asked []string
@@ -98,7 +98,7 @@ func TestWhatRunsIsAskedAsItsKubeletDoes(t *testing.T) {
 	}
 }
 
-func TestWhereKubeletsProbe(t *testing.T) {
+func TestProbeURL(t *testing.T) {
 	pod := &corev1.Pod{Status: corev1.PodStatus{PodIP: "2001:db8::21"}}
 	container := &corev1.Container{Ports: []corev1.ContainerPort{{Name: "other", ContainerPort: 1}, {Name: "probe-port", ContainerPort: 2381}}}
 	for want, get := range map[string]corev1.HTTPGetAction{
@@ -111,8 +111,8 @@ func TestWhereKubeletsProbe(t *testing.T) {
 	}
 }
 
-func TestOwnMadeCertificateHasToHoldTogether(t *testing.T) {
-	own, stranger := selfMade(t), selfMade(t)
+func TestSelfSignedChainMustBeConsistent(t *testing.T) {
+	own, stranger := selfSignedRoot(t), selfSignedRoot(t)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -141,8 +141,8 @@ func TestOwnMadeCertificateHasToHoldTogether(t *testing.T) {
 	}
 }
 
-// selfMade is a root that was made two years ago.
-func selfMade(t *testing.T) tls.Certificate {
+// selfSignedRoot returns an expired self-signed root.
+func selfSignedRoot(t *testing.T) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

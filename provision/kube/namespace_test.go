@@ -13,13 +13,13 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// toldNothing fails the test on any notice.
-func toldNothing(t *testing.T) func(string) {
+// noNotices fails the test on any notice.
+func noNotices(t *testing.T) func(string) {
 	return func(text string) { t.Errorf("told: %s", text) }
 }
 
-// passing are the namespaces of a purpose, by name.
-func passing(api *kubeapi.Server, purpose string) (names []string) {
+// tempNamespaces lists the temporary namespaces of a purpose.
+func tempNamespaces(api *kubeapi.Server, purpose string) (names []string) {
 	for _, name := range api.Names("namespaces") {
 		if name = strings.TrimPrefix(name, "/"); strings.HasPrefix(name, purpose) {
 			names = append(names, name)
@@ -28,8 +28,8 @@ func passing(api *kubeapi.Server, purpose string) (names []string) {
 	return names
 }
 
-// endless keeps namespaces Terminating forever, as when an aggregated API service is down.
-func endless(api *kubeapi.Server, purpose string) {
+// keepTerminating keeps namespaces Terminating forever, as when an aggregated API service is down.
+func keepTerminating(api *kubeapi.Server, purpose string) {
 	react := api.React
 	api.React = func(verb, resource, namespace, name string) {
 		if react != nil {
@@ -38,7 +38,7 @@ func endless(api *kubeapi.Server, purpose string) {
 		if verb != "POST" || resource != "namespaces" {
 			return
 		}
-		for _, name := range passing(api, purpose) {
+		for _, name := range tempNamespaces(api, purpose) {
 			o := api.Get("namespaces", "", name)
 			if meta := o["metadata"].(kubeapi.Object); meta["finalizers"] == nil {
 				meta["finalizers"] = []string{"kubernetes"}
@@ -76,17 +76,17 @@ func deployments(api *kubeapi.Server) {
 }
 
 // A Terminating namespace is reported, but blocks neither this run nor the next.
-func TestATrialEndsBeforeItsNamespace(t *testing.T) {
+func TestTrialDoesNotWaitForItsNamespace(t *testing.T) {
 	api, client := newAPI(t)
 	deployments(api)
-	endless(api, trialNamespace)
+	keepTerminating(api, trialNamespace)
 	for run := range 2 {
 		var told []string
 		err := client.TryControllers(within(t, 20*time.Second), "", nil, func(string) {}, func(text string) { told = append(told, text) })
 		if err != nil {
 			t.Fatal(err)
 		}
-		there := passing(api, trialNamespace)
+		there := tempNamespaces(api, trialNamespace)
 		if len(there) != run+1 {
 			t.Errorf("run %d: %q", run, there)
 		}
@@ -118,9 +118,9 @@ func TestATrialLeavesNothing(t *testing.T) {
 			api.Set("namespaces", "", trialNamespace, kubeapi.Object{}) // left by an older version
 			api.Set("namespaces", "", trialNamespace+"-abcde", kubeapi.Object{"metadata": kubeapi.Object{"labels": kubeapi.Object{TempNamespaceLabel: trialNamespace}}})
 			api.Set("namespaces", "", trialNamespace+"-of-users", kubeapi.Object{})
-			err := client.TryControllers(within(t, 2*time.Second), "", nil, func(string) {}, toldNothing(t))
+			err := client.TryControllers(within(t, 2*time.Second), "", nil, func(string) {}, noNotices(t))
 			wantError(t, err, row.want)
-			if left := passing(api, trialNamespace); !slices.Equal(left, []string{trialNamespace + "-of-users"}) {
+			if left := tempNamespaces(api, trialNamespace); !slices.Equal(left, []string{trialNamespace + "-of-users"}) {
 				t.Errorf("left: %q", left)
 			}
 		})
@@ -128,11 +128,11 @@ func TestATrialLeavesNothing(t *testing.T) {
 }
 
 // A Terminating namespace does not block the probe either.
-func TestAProbeEndsBeforeItsNamespace(t *testing.T) {
+func TestProbeDoesNotWaitForItsNamespace(t *testing.T) {
 	api, client := newAPI(t)
 	setNode(api, "cp-1", "", nil)
 	controllers(api, []string{"cp-1"}, "")
-	endless(api, probeNamespace)
+	keepTerminating(api, probeNamespace)
 	for range 2 {
 		told := ""
 		if err := client.ProbeDataPath(within(t, 20*time.Second), dataPath(func(text string) { told += text })); err != nil {
@@ -144,15 +144,15 @@ func TestAProbeEndsBeforeItsNamespace(t *testing.T) {
 	}
 }
 
-// TestTheDeletionIsTriedAgain: a balancer may have moved just then.
-func TestTheDeletionIsTriedAgain(t *testing.T) {
+// The virtual IP may have moved at that moment.
+func TestNamespaceDeletionIsRetried(t *testing.T) {
 	api, client := newAPI(t)
 	name, err := client.CreateTempNamespace(t.Context(), trialNamespace)
 	if err != nil {
 		t.Fatal(err)
 	}
 	api.Fail("DELETE namespaces", http.StatusInternalServerError)
-	if err := client.DeleteTempNamespace(t.Context(), name, 0, toldNothing(t)); err != nil || len(passing(api, trialNamespace)) != 0 {
-		t.Errorf("%v; left: %q", err, passing(api, trialNamespace))
+	if err := client.DeleteTempNamespace(t.Context(), name, 0, noNotices(t)); err != nil || len(tempNamespaces(api, trialNamespace)) != 0 {
+		t.Errorf("%v; left: %q", err, tempNamespaces(api, trialNamespace))
 	}
 }

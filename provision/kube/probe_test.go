@@ -14,8 +14,8 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// controllers plays the parts of Kubernetes that the probe waits for: a pod on
-// each node, an address for the Service, an end for each asking pod.
+// controllers fakes what the probe waits for: it starts a pod on each node and
+// finishes each client pod. Requests to URLs that contain unreached fail.
 func controllers(api *kubeapi.Server, nodes []string, unreached string) {
 	api.React = func(verb, resource, namespace, name string) {
 		switch {
@@ -88,10 +88,10 @@ func TestProbeQuotesTheLastEventOfAPodThatDoesNotStart(t *testing.T) {
 			api.Set("events", namespace, fmt.Sprint("p.", age), e)
 		}
 	}
-	wantError(t, client.ProbeDataPath(t.Context(), dataPath(toldNothing(t))), `w-1 (ContainerCreating; last event: failed to find plugin "cilium-cni")`)
+	wantError(t, client.ProbeDataPath(t.Context(), dataPath(noNotices(t))), `w-1 (ContainerCreating; last event: failed to find plugin "cilium-cni")`)
 }
 
-func TestProbeAsksEveryWayAndCleansUp(t *testing.T) {
+func TestProbeTriesEveryPathAndCleansUp(t *testing.T) {
 	api, client := newAPI(t)
 	nodes := []string{"cp-1", "cp-2", "w-1"}
 	for _, n := range nodes {
@@ -110,7 +110,7 @@ func TestProbeAsksEveryWayAndCleansUp(t *testing.T) {
 		}
 	}
 	api.Set("namespaces", "", probeNamespace, kubeapi.Object{}) // of a run that was killed
-	if err := client.ProbeDataPath(within(t, 20*time.Second), dataPath(toldNothing(t))); err != nil {
+	if err := client.ProbeDataPath(within(t, 20*time.Second), dataPath(noNotices(t))); err != nil {
 		t.Fatal(err)
 	}
 	for i, node := range nodes {
@@ -129,13 +129,13 @@ func TestProbeAsksEveryWayAndCleansUp(t *testing.T) {
 	}
 }
 
-func TestProbeNamesTheWayThatIsCut(t *testing.T) {
+func TestProbeNamesTheBrokenPath(t *testing.T) {
 	api, client := newAPI(t)
 	for _, n := range []string{"cp-1", "w-1"} {
 		setNode(api, n, "", nil)
 	}
 	controllers(api, []string{"cp-1", "w-1"}, "local") // the Service's name
-	err := client.ProbeDataPath(within(t, 2*time.Second), dataPath(toldNothing(t)))
+	err := client.ProbeDataPath(within(t, 2*time.Second), dataPath(noNotices(t)))
 	for _, node := range []string{"cp-1", "w-1"} {
 		wantError(t, err, node+": addresses work, but names do not resolve")
 		wantError(t, err, node+": get http://probe.ha-install-verify-")
@@ -144,7 +144,7 @@ func TestProbeNamesTheWayThatIsCut(t *testing.T) {
 		t.Errorf("it blames a pod's address too: %v", err)
 	}
 	controllers(api, []string{"cp-1", "w-1"}, "10.244.1.2")
-	err = client.ProbeDataPath(within(t, 2*time.Second), dataPath(toldNothing(t)))
+	err = client.ProbeDataPath(within(t, 2*time.Second), dataPath(noNotices(t)))
 	wantError(t, err, "cp-1: get http://10.244.1.2:8080: i/o timeout (the pod on w-1)")
 	wantError(t, err, "cp-1: pods are not reached by their addresses")
 	if strings.Contains(fmt.Sprint(err), "w-1: get") {
@@ -161,7 +161,7 @@ func TestProbeSaysWhichNodeHasNoPod(t *testing.T) {
 		setNode(api, n, "", nil)
 	}
 	controllers(api, []string{"cp-1"}, "")
-	err := client.ProbeDataPath(within(t, 2*time.Second), dataPath(toldNothing(t)))
+	err := client.ProbeDataPath(within(t, 2*time.Second), dataPath(noNotices(t)))
 	wantError(t, err, "1 pods on 2 nodes")
 }
 

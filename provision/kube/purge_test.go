@@ -12,7 +12,7 @@ import (
 )
 
 // The scheduler sees all Nodes as Ready, and a DaemonSet ignores cordons.
-func TestPodsOfLostNodesGoToNoOtherLostOne(t *testing.T) {
+func TestPurgedPodsAvoidOtherLostNodes(t *testing.T) {
 	api, client := newAPI(t)
 	for _, name := range []string{"w-1", "w-2", "w-3"} {
 		setNode(api, name, "", nil)
@@ -22,7 +22,7 @@ func TestPodsOfLostNodesGoToNoOtherLostOne(t *testing.T) {
 		api.Set("csinodes", "", name, kubeapi.Object{})
 		api.Set("volumeattachments", "", "csi-"+name, storagev1.VolumeAttachment{Spec: storagev1.VolumeAttachmentSpec{NodeName: name}})
 	}
-	var anew []string // where recreated pods are bound
+	var boundTo []string // where recreated pods are bound
 	api.React = func(verb, resource, _, name string) {
 		if verb != "DELETE" || resource != "pods" {
 			return
@@ -36,7 +36,7 @@ func TestPodsOfLostNodesGoToNoOtherLostOne(t *testing.T) {
 		for _, node := range api.Names("nodes") {
 			spec, _ := api.Get("nodes", "", strings.TrimPrefix(node, "/"))["spec"].(kubeapi.Object)
 			if spec["unschedulable"] != true {
-				anew = append(anew, node)
+				boundTo = append(boundTo, node)
 				return
 			}
 		}
@@ -45,8 +45,8 @@ func TestPodsOfLostNodesGoToNoOtherLostOne(t *testing.T) {
 	if err := client.PurgeNodes(t.Context(), []string{"w-1", "w-2"}, "restore", func(name string) { told = append(told, name) }); err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(anew, []string{"/w-3", "/w-3"}) || !slices.Equal(told, []string{"w-1", "w-2"}) {
-		t.Errorf("pods are made anew on %q, told %q", anew, told)
+	if !slices.Equal(boundTo, []string{"/w-3", "/w-3"}) || !slices.Equal(told, []string{"w-1", "w-2"}) {
+		t.Errorf("pods are recreated on %q, told %q", boundTo, told)
 	}
 	for resource, want := range map[string][]string{"nodes": {"/w-3"}, "pods": {"default/daemon-w-3", "default/of-w-3"}, "leases": {NodeLeases + "/w-3"}, "csinodes": {"/w-3"}, "volumeattachments": {"/csi-w-3"}} {
 		if left := api.Names(resource); !slices.Equal(left, want) {

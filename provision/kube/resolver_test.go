@@ -8,7 +8,7 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-func TestForgetResolver(t *testing.T) {
+func TestUnsetResolvConf(t *testing.T) {
 	for name, row := range map[string]struct{ is, want string }{
 		"of a master with systemd-resolved": {"maxPods: 110\nresolvConf: /run/systemd/resolve/resolv.conf\nrotateCertificates: true\n", "maxPods: 110\nrotateCertificates: true\n"},
 		"as the first line":                 {"resolvConf: /run/systemd/resolve/resolv.conf\nrotateCertificates: true\n", "rotateCertificates: true\n"},

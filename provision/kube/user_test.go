@@ -22,9 +22,9 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// signs plays the controller-manager: what is approved for clients is signed, or
-// ends as the condition says.
-func signs(t *testing.T, api *kubeapi.Server, ends certificatesv1.RequestConditionType) {
+// fakeSigner fakes the controller-manager. It signs approved client requests, or gives
+// them the condition ends if that is set.
+func fakeSigner(t *testing.T, api *kubeapi.Server, ends certificatesv1.RequestConditionType) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -71,7 +71,7 @@ func signs(t *testing.T, api *kubeapi.Server, ends certificatesv1.RequestConditi
 
 func TestIssueUser(t *testing.T) {
 	api, client := newAPI(t)
-	signs(t, api, "")
+	fakeSigner(t, api, "")
 	cert, key, err := client.IssueUser(t.Context(), "jane", []string{"developers", "oncall"}, 8*time.Hour)
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestIssueUser(t *testing.T) {
 
 func TestIssueUserThatIsNotSigned(t *testing.T) {
 	api, client := newAPI(t)
-	signs(t, api, certificatesv1.CertificateFailed)
+	fakeSigner(t, api, certificatesv1.CertificateFailed)
 	_, _, err := client.IssueUser(t.Context(), "jane", nil, time.Hour)
 	if err == nil || !strings.Contains(err.Error(), "client certificate of jane: Failed: no such signer") {
 		t.Errorf("error %v", err)
@@ -109,7 +109,7 @@ func TestIssueUserThatIsNotSigned(t *testing.T) {
 		t.Errorf("requests are left: %q", left)
 	}
 	// No key leaves this process.
-	signs(t, api, "")
+	fakeSigner(t, api, "")
 	if _, key, err := client.IssueUser(t.Context(), "joe", nil, time.Hour); err != nil || strings.Contains(api.Snapshot(), base64.StdEncoding.EncodeToString(key)) {
 		t.Errorf("the key was sent, or error %v", err)
 	}

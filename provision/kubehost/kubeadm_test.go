@@ -13,15 +13,14 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// stepHost knows steps only: which were begun and the state of the newest's
-// unit. Everything else is a nil pointer.
+// stepHost fakes only steps and the state of their units. Any other method panics.
 type stepHost struct {
 	host.Host
-	begun  []string
-	states map[string]string // by unit
-	result host.StepResult
-	err    error
-	ran    []host.Step
+	started []string
+	states  map[string]string // by unit
+	result  host.StepResult
+	err     error
+	ran     []host.Step
 }
 
 func (h *stepHost) Name() string { return "cp-1" }
@@ -29,10 +28,10 @@ func (h *stepHost) Name() string { return "cp-1" }
 func (h *stepHost) Query(_ context.Context, argv ...string) ([]byte, error) {
 	switch argv[0] {
 	case "find":
-		if len(h.begun) == 0 {
+		if len(h.started) == 0 {
 			return nil, &host.RunError{Host: "cp-1", Argv: argv, Code: 1, Stderr: "No such file or directory"}
 		}
-		return []byte(strings.Join(h.begun, "\n")), nil
+		return []byte(strings.Join(h.started, "\n")), nil
 	case "systemctl":
 		state, ok := h.states[argv[len(argv)-1]]
 		if !ok {
@@ -51,7 +50,7 @@ func (h *stepHost) Step(_ context.Context, s host.Step) (host.StepResult, error)
 func TestStepNames(t *testing.T) {
 	rows := []struct {
 		name    string
-		begun   []string
+		started []string
 		states  map[string]string
 		step    string
 		want    string
@@ -68,7 +67,7 @@ func TestStepNames(t *testing.T) {
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
-			h := &stepHost{begun: row.begun, states: row.states}
+			h := &stepHost{started: row.started, states: row.states}
 			got, err := nextStep(t.Context(), h, row.step)
 			if err != nil || got != row.want {
 				t.Errorf("%q, %v; wanted %q", got, err, row.want)
@@ -127,8 +126,8 @@ func TestStepThatWasLostKeepsItsCause(t *testing.T) {
 }
 
 func TestStepsThatCannotBeListed(t *testing.T) {
-	h := &stepHost{begun: []string{"kubeadm-init-1"}} // no state: systemctl fails
+	h := &stepHost{started: []string{"kubeadm-init-1"}} // no state: systemctl fails
 	if err := Kubeadm(t.Context(), h, "init", nil); err == nil || len(h.ran) > 0 {
-		t.Errorf("error %v, ran %d: a step must not be begun blindly", err, len(h.ran))
+		t.Errorf("error %v, ran %d: a step must not start blindly", err, len(h.ran))
 	}
 }

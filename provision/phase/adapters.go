@@ -10,6 +10,7 @@ func Sayer(ctx context.Context) func(string) {
 	return func(line string) { Say(ctx, line) }
 }
 
+// Teller returns a function that reports notices under ctx's phase.
 func Teller(ctx context.Context) func(string) {
 	return func(text string) { Tell(ctx, text) }
 }

@@ -25,6 +25,7 @@ const (
 	WithheldGenerated = "drawn by the run itself"
 )
 
+// Explains returns a Phase.Explain that always reports c.
 func Explains(c Change) func(context.Context) ([]Change, error) {
 	return func(context.Context) ([]Change, error) { return []Change{c}, nil }
 }

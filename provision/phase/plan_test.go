@@ -23,8 +23,8 @@ func planned(t *testing.T, name, host string, done bool, after ...string) Phase 
 	}
 }
 
-// told is a plan as lines: "cp-1: join change /join".
-func told(p Plan) []string {
+// planLines is a plan as lines: "cp-1: join change /join".
+func planLines(p Plan) []string {
 	var lines []string
 	for _, s := range p.Steps {
 		line := s.ID() + " " + string(s.State)
@@ -43,7 +43,7 @@ func TestPlan(t *testing.T) {
 	gate := func(err error) Phase {
 		return Phase{Name: "verify", Gate: []Check{{Name: "all", Run: func(context.Context) error { return Final(err) }}}}
 	}
-	foresee := func(p Phase, s State) Phase {
+	predict := func(p Phase, s State) Phase {
 		p.Foresee = func(_ context.Context, pending []string) (State, []Change, error) {
 			return s, []Change{{Name: "because of " + strings.Join(pending, "+")}}, nil
 		}
@@ -77,11 +77,11 @@ func TestPlan(t *testing.T) {
 			[]string{"init change /init", "join unknown after init"}, false},
 		{"phases at the same time do not wait for each other", []Stage{InParallel([]string{"init", "join"}, func(n string) Phase { return planned(t, n, "", false, "init") })},
 			[]string{"init change /init", "join change /join"}, false},
-		{"what can be foreseen is", []Stage{One(planned(t, "init", "", false)), One(foresee(planned(t, "join", "cp-2", true, "init"), ToChange)), One(planned(t, "labels", "cp-2", true, "join"))},
+		{"a prediction is used", []Stage{One(planned(t, "init", "", false)), One(predict(planned(t, "join", "cp-2", true, "init"), ToChange)), One(planned(t, "labels", "cp-2", true, "join"))},
 			[]string{"init change /init", "cp-2: join change because of init", "cp-2: labels unknown after cp-2: join"}, false},
-		{"what is foreseen to be done needs nothing", []Stage{One(planned(t, "init", "", false)), One(foresee(planned(t, "labels", "cp-2", false, "init"), AlreadyDone)), One(planned(t, "x", "cp-2", true, "labels"))},
+		{"a phase predicted as done blocks nothing", []Stage{One(planned(t, "init", "", false)), One(predict(planned(t, "labels", "cp-2", false, "init"), AlreadyDone)), One(planned(t, "x", "cp-2", true, "labels"))},
 			[]string{"init change /init", "cp-2: labels done", "cp-2: x done"}, false},
-		{"what is possible is shown though it is not known", []Stage{One(planned(t, "init", "", false)), One(foresee(planned(t, "images", "cp-2", false, "init"), NotKnown))},
+		{"what is possible is shown though it is not known", []Stage{One(planned(t, "init", "", false)), One(predict(planned(t, "images", "cp-2", false, "init"), NotKnown))},
 			[]string{"init change /init", "cp-2: images unknown because of init after init"}, false},
 		{"a gate is asked while nothing has changed", []Stage{One(planned(t, "claim", "", true)), One(gate(errBoom))}, nil, true},
 		{"a gate after a change is left for the run", []Stage{One(planned(t, "claim", "", false)), One(gate(errBoom))}, []string{"claim change /claim", "verify gate"}, false},
@@ -98,29 +98,29 @@ func TestPlan(t *testing.T) {
 			if row.err {
 				return
 			}
-			if diff := cmp.Diff(row.want, told(plan)); diff != "" {
+			if diff := cmp.Diff(row.want, planLines(plan)); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-// TestPlanRunsWhatIsLocal: what a run would keep in memory is there for what follows.
-func TestPlanRunsWhatIsLocal(t *testing.T) {
+// Later phases need what a local phase keeps in memory.
+func TestPlanRunsLocalPhases(t *testing.T) {
 	key := ""
 	secrets := Phase{Name: "secrets", Local: true, Do: func(context.Context) error { key = "drawn"; return nil }}
 	push := planned(t, "push", "cp-1", false)
 	push.Explain = func(context.Context) ([]Change, error) { return []Change{{Name: key}}, nil }
 	plan, err := Planner{}.Make(t.Context(), []Stage{One(secrets), One(push)})
-	if want := []string{"secrets change", "cp-1: push change drawn"}; err != nil || !slices.Equal(told(plan), want) {
-		t.Errorf("%q, %v", told(plan), err)
+	if want := []string{"secrets change", "cp-1: push change drawn"}; err != nil || !slices.Equal(planLines(plan), want) {
+		t.Errorf("%q, %v", planLines(plan), err)
 	}
 }
 
 func TestPlanSkipsGatesWhenTold(t *testing.T) {
 	plan, err := Planner{SkipGates: true}.Make(t.Context(), []Stage{One(Phase{Name: "preflight", Gate: []Check{{Name: "all", Run: failing}}})})
 	if err != nil || !plan.NoChanges() || plan.Count(GateOnly) != 1 {
-		t.Errorf("%q, %v", told(plan), err)
+		t.Errorf("%q, %v", planLines(plan), err)
 	}
 }
 

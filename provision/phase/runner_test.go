@@ -66,7 +66,7 @@ func collect(ctx context.Context, r *Runner, stages ...Stage) ([]Event, error) {
 	r.Events = func(e Event) { events = append(events, e) }
 	err := r.Run(ctx, stages)
 	if len(events) == 0 || events[0].Kind != Workflow {
-		return nil, errors.New("the run does not begin with what is to come")
+		return nil, errors.New("the run does not begin with a workflow event")
 	}
 	return events[1:], err
 }
@@ -91,13 +91,13 @@ func TestRunnerParts(t *testing.T) {
 	}{
 		{"a phase that is not done runs in order", &script{done: &no}, "done needs do gate", "started finished", "", Tally{Changed: 1}},
 		{"without Done it always runs", &script{}, "needs do gate", "started finished", "", Tally{Changed: 1}},
-		{"a done phase skips Do and its needs, and still proves its gate", &script{done: &yes}, "done gate", "started skipped", "", Tally{Skipped: 1}},
+		{"a done phase skips Do and its prerequisites, and still proves its gate", &script{done: &yes}, "done gate", "started skipped", "", Tally{Skipped: 1}},
 		{"a phase without Do is only its gate", &script{noDo: true}, "gate", "started skipped", "", Tally{Skipped: 1}},
-		{"a need that is not met keeps Do from running", &script{done: &no, needs: errBoom}, "done needs", "started failed", "needs", Tally{}},
+		{"an unmet prerequisite keeps Do from running", &script{done: &no, needs: errBoom}, "done needs", "started failed", "needs", Tally{}},
 		{"a Done that cannot tell stops the phase", &script{doneErr: errBoom}, "done", "started failed", "done", Tally{}},
 		{"a Do that fails is undone, and its gate not asked", &script{do: errBoom}, "needs do undo", "started undoing failed", "do", Tally{}},
 		{"a Do that fails without an Undo", &script{do: errBoom, noUndo: true}, "needs do", "started failed", "do", Tally{}},
-		{"a gate that fails freezes: nothing is undone", &script{gate: Final(errBoom)}, "needs do gate", "started failed", "gate", Tally{}},
+		{"a failed gate undoes nothing", &script{gate: Final(errBoom)}, "needs do gate", "started failed", "gate", Tally{}},
 		{"a gate that fails after a skip", &script{done: &yes, gate: Final(errBoom)}, "done gate", "started failed", "gate", Tally{}},
 	}
 	for _, row := range rows {
@@ -152,7 +152,7 @@ func TestUndoOutlivesAnInterrupt(t *testing.T) {
 	}
 }
 
-func TestUndoThatFailsIsSaidBesideItsCause(t *testing.T) {
+func TestFailedUndoIsReportedWithItsCause(t *testing.T) {
 	undo := errors.New("no way back")
 	_, err := collect(t.Context(), &Runner{}, One((&script{do: errBoom, undo: undo}).phase("join", "")))
 	if !errors.Is(err, errBoom) || !errors.Is(err, undo) || !strings.Contains(err.Error(), "roll back: no way back") {
@@ -171,7 +171,7 @@ func TestGateIsPolledUntilItPasses(t *testing.T) {
 			return nil
 		}}}}
 		if _, err := collect(t.Context(), &Runner{}, One(p)); err != nil || asked != 4 {
-			t.Errorf("error %v after %d questions", err, asked)
+			t.Errorf("error %v after %d polls", err, asked)
 		}
 		if took := time.Since(began); took != 3*pollEvery {
 			t.Errorf("took %s, wanted three pauses", took)
@@ -179,7 +179,7 @@ func TestGateIsPolledUntilItPasses(t *testing.T) {
 	})
 }
 
-func TestALongWaitAsksLessOften(t *testing.T) {
+func TestLongWaitPollsLessOften(t *testing.T) {
 	for _, given := range []time.Duration{0, 250 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			asked, last := 0, time.Now()
@@ -212,7 +212,7 @@ func TestFinalAnswerStopsPolling(t *testing.T) {
 		t.Errorf("asked %d times, error %v", asked, err)
 	}
 	if Final(nil) != nil {
-		t.Error("Final makes an error of nothing")
+		t.Error("Final(nil) is not nil")
 	}
 }
 
@@ -280,8 +280,8 @@ func TestSerialStageStopsAtTheFirstError(t *testing.T) {
 	}
 }
 
-// TestPhasesInTurnNeverOverlap is what keeps membership changes one at a time.
-func TestPhasesInTurnNeverOverlap(t *testing.T) {
+// This keeps membership changes one at a time.
+func TestSequentialPhasesNeverOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var now atomic.Int32
 		work := func(context.Context) error {
@@ -348,7 +348,7 @@ func TestEventsOfLongCommands(t *testing.T) {
 	Say(t.Context(), "outside of a phase nobody listens, and nothing happens")
 }
 
-func TestWaitSaysWhatItSawBeforeItsLimitCutALookShort(t *testing.T) {
+func TestCanceledWaitReportsThePreviousResult(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	asked := 0
 	err := Wait(ctx, Check{Name: "dpkg", Run: func(ctx context.Context) error {
@@ -363,7 +363,7 @@ func TestWaitSaysWhatItSawBeforeItsLimitCutALookShort(t *testing.T) {
 	}
 }
 
-func TestWaitSaysWhatItSawOnceForEachAnswer(t *testing.T) {
+func TestWaitReportsEachNewResultOnce(t *testing.T) {
 	answers := []string{"1 of 3", "1 of 3", "2 of 3"}
 	var said []string
 	ctx := withEmitter(t.Context(), func(e Event) { said = append(said, string(e.Kind)+" "+e.Message) })
@@ -380,9 +380,8 @@ func TestWaitSaysWhatItSawOnceForEachAnswer(t *testing.T) {
 	}
 }
 
-// TestWaitSaysAgainWhatStaysTheSame: a terminal shows only waits of phases that have run for a
-// while, and has passed over the first time.
-func TestWaitSaysAgainWhatStaysTheSame(t *testing.T) {
+// Plain output hides waits early in a phase, so it may have dropped the first event.
+func TestWaitRepeatsAnUnchangedResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var said []time.Duration
 		began := time.Now()

@@ -22,7 +22,7 @@ func stopped(t *testing.T, after time.Duration, stages ...Stage) (events []Event
 	return events, time.Since(began), err
 }
 
-// lasting takes its time and ends early only with its context.
+// lasting returns a function that takes d, unless its context ends first.
 func lasting(d time.Duration) func(context.Context) error {
 	return func(ctx context.Context) error {
 		select {
@@ -40,7 +40,7 @@ func TestStopAtTheNextSafePoint(t *testing.T) {
 	const stopAt = time.Minute
 	no := func(context.Context) (bool, error) { return false, nil }
 	slowDone := func(ctx context.Context) (bool, error) { return false, lasting(time.Hour)(ctx) }
-	never := One(Phase{Name: "never", Do: func(context.Context) error { t.Error("a phase was begun after the stop"); return nil }})
+	never := One(Phase{Name: "never", Do: func(context.Context) error { t.Error("a phase started after the stop"); return nil }})
 	rows := []struct {
 		name  string
 		stage Stage
@@ -48,21 +48,21 @@ func TestStopAtTheNextSafePoint(t *testing.T) {
 		ended []string
 		took  time.Duration
 	}{
-		{"a Do that is under way ends, and its gate passes", One(Phase{Name: "join", Host: "cp-2", Do: lasting(3 * time.Minute)}),
+		{"a running Do finishes, and its gate passes", One(Phase{Name: "join", Host: "cp-2", Do: lasting(3 * time.Minute)}),
 			map[string]string{}, []string{"cp-2: join"}, 3 * time.Minute},
-		{"after a Do its gate has a moment, not its whole time", One(Phase{Name: "join", Host: "cp-2", Do: lasting(3 * time.Minute), Gate: []Check{{Name: "quorum", Run: failing}}, GateTimeout: time.Hour}),
+		{"after a Do, its gate gets only the grace period", One(Phase{Name: "join", Host: "cp-2", Do: lasting(3 * time.Minute), Gate: []Check{{Name: "quorum", Run: failing}}, GateTimeout: time.Hour}),
 			map[string]string{"cp-2: join": AfterDo}, []string{}, 3*time.Minute + stopGrace},
 		{"a gate that is being polled is given up soon", One(Phase{Name: "join", Host: "cp-2", Do: lasting(0), Gate: []Check{{Name: "quorum", Run: failing}}, GateTimeout: time.Hour}),
 			map[string]string{"cp-2: join": AfterDo}, []string{}, stopAt + stopGrace},
-		{"one question of a gate that hangs is given up, too", One(Phase{Name: "join", Host: "cp-2", Do: lasting(0), Gate: []Check{{Name: "quorum", Run: lasting(time.Hour)}}, GateTimeout: time.Hour}),
+		{"a hanging gate check is canceled too", One(Phase{Name: "join", Host: "cp-2", Do: lasting(0), Gate: []Check{{Name: "quorum", Run: lasting(time.Hour)}}, GateTimeout: time.Hour}),
 			map[string]string{"cp-2: join": AfterDo}, []string{}, stopAt + stopGrace},
-		{"a phase that only looks stops at once", One(Phase{Name: "verify", Gate: []Check{{Name: "all", Run: failing}}, GateTimeout: time.Hour}),
+		{"a phase that only checks stops at once", One(Phase{Name: "verify", Gate: []Check{{Name: "all", Run: failing}}, GateTimeout: time.Hour}),
 			map[string]string{"verify": WhileChecking}, []string{}, stopAt},
-		{"a Done that takes long is given up, and Do is not begun", One(Phase{Name: "join", Done: slowDone, Do: failing}),
+		{"a slow Done is canceled, and Do does not start", One(Phase{Name: "join", Done: slowDone, Do: failing}),
 			map[string]string{"join": BeforeDo}, []string{}, stopAt},
-		{"a Done that answers in spite of it does not begin its Do", One(Phase{Name: "join", Done: func(context.Context) (bool, error) { <-time.After(2 * time.Minute); return false, nil }, Do: failing}),
+		{"Do does not start after a Done that ignores the stop", One(Phase{Name: "join", Done: func(context.Context) (bool, error) { <-time.After(2 * time.Minute); return false, nil }, Do: failing}),
 			map[string]string{"join": BeforeDo}, []string{}, 2 * time.Minute},
-		{"a need that takes long is given up, and Do is not begun", One(Phase{Name: "join", Done: no, Needs: []Check{{Name: "the endpoint", Run: lasting(time.Hour)}}, Do: failing}),
+		{"a prerequisite that hangs is canceled, and Do does not start", One(Phase{Name: "join", Done: no, Needs: []Check{{Name: "the endpoint", Run: lasting(time.Hour)}}, Do: failing}),
 			map[string]string{"join": BeforeDo}, []string{}, stopAt},
 		{"in a parallel stage each ends in its own way", Together(One(Phase{Name: "init", Do: lasting(2 * time.Minute)}), One(Phase{Name: "look", Done: slowDone, Do: failing})),
 			map[string]string{"look": BeforeDo}, []string{"init"}, 2 * time.Minute},
@@ -70,9 +70,9 @@ func TestStopAtTheNextSafePoint(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				// The need that hangs would otherwise meet its own bound in the same instant.
+				// The hanging prerequisite would otherwise time out at the same instant.
 				at := stopAt
-				if strings.HasPrefix(row.name, "a need") {
+				if strings.HasPrefix(row.name, "a prerequisite") {
 					at -= time.Second
 					row.took -= time.Second
 				}
@@ -101,7 +101,7 @@ func TestStopAtTheNextSafePoint(t *testing.T) {
 	}
 }
 
-func TestStopSaysWhereItStands(t *testing.T) {
+func TestStopReportsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		quick := func(host string) Phase { return Phase{Name: "software", Host: host, Do: lasting(0)} }
 		slow := func(host string) Phase {
@@ -129,7 +129,7 @@ func TestStopDoesNotHideAFailure(t *testing.T) {
 	})
 }
 
-func TestStopAfterTheLastPhaseIsNoStop(t *testing.T) {
+func TestStopDuringTheLastPhaseIsSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if _, took, err := stopped(t, time.Minute, One(Phase{Name: "verify", Do: lasting(time.Hour)})); err != nil || took != time.Hour {
 			t.Errorf("error %v after %s", err, took)

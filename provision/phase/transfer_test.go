@@ -118,7 +118,7 @@ func TestNothingSentIsNoTransfer(t *testing.T) {
 	}
 }
 
-func TestARunBeginsWithWhatIsToCome(t *testing.T) {
+func TestRunStartsWithTheWorkflowEvent(t *testing.T) {
 	host := func(name string) Phase { return Phase{Name: "software", Host: name} }
 	var first Event
 	r := Runner{Events: func(e Event) {

@@ -34,7 +34,7 @@ func TestDecideConnection(t *testing.T) {
 			CheckConnection, "PerSourcePenalties", "PerSourcePenaltyExemptList"},
 		{"the host is down", &host.UnreachableError{Host: "cp-1", Address: "10.0.0.21:22", Err: errors.New("i/o timeout")},
 			CheckConnection, "no answer from 10.0.0.21:22: i/o timeout", "is up"},
-		{"anything else loses the name that has a column", errors.New("cp-1: odd\nthing"), CheckConnection, "odd thing", ""},
+		{"any other error drops the host name", errors.New("cp-1: odd\nthing"), CheckConnection, "odd thing", ""},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {

@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -13,17 +12,9 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"net/netip"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/crypto/ssh"
-
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/units"
-	"github.com/ha-install/ha-install/test/golden"
 )
 
 func TestParseFacts(t *testing.T) {
@@ -55,7 +46,7 @@ func TestParseFacts(t *testing.T) {
 		t.Errorf("a truncated answer: %v", err)
 	}
 	if _, err := parseFacts([]byte("clock_begin=\nclock_end=\n"), sent, sent); err == nil {
-		t.Error("a host without a clock was believed")
+		t.Error("facts without a clock were accepted")
 	}
 }
 
@@ -90,7 +81,7 @@ func TestFingerprintIsOfTheCertificate(t *testing.T) {
 		t.Error("the same certificate in another file has another fingerprint")
 	}
 	if Fingerprint([]byte("a")) == Fingerprint([]byte("b")) || len(Fingerprint(nil)) != 64 {
-		t.Error("bytes without a certificate do not stand for themselves")
+		t.Error("data without a certificate must be hashed as it is")
 	}
 }
 
@@ -113,144 +104,6 @@ func FuzzParseFacts(f *testing.F) {
 		}
 		decideAcrossHosts(all)
 	})
-}
-
-func TestFsyncThresholds(t *testing.T) {
-	rows := []struct {
-		name   string
-		slow   int    // of 100 writes
-		each   string // how long these take, in s
-		want   Severity
-		within time.Duration
-	}{
-		{"all quick", 0, "", OK, time.Millisecond},
-		{"one outlier of 100 is allowed", 1, "0.9", OK, time.Millisecond},
-		{"two slow ones are the p99", 2, "0.02", Warning, 20 * time.Millisecond},
-		{"two very slow ones are a burst", 2, "0.9", Warning, 900 * time.Millisecond},
-		{"a disk that cannot carry etcd", 50, "0.2", Error, 200 * time.Millisecond},
-		{"dd writes small times with an exponent", 100, "9.1e-05", OK, 91 * time.Microsecond},
-	}
-	for _, row := range rows {
-		t.Run(row.name, func(t *testing.T) {
-			var b strings.Builder
-			for i := range 100 {
-				s := "0.001"
-				if i < row.slow {
-					s = row.each
-				}
-				fmt.Fprintf(&b, "1+0 records in\n2300 bytes (2.3 kB, 2.2 KiB) copied, %s s, 1 MB/s\n", s)
-			}
-			f, err := parseFsync([]byte(b.String()))
-			if err != nil || f.Samples != 100 || f.P99 != row.within {
-				t.Fatalf("%+v, %v", f, err)
-			}
-			if v := decideFsync(f); v[0].Severity != row.want {
-				t.Errorf("%+v", v)
-			}
-		})
-	}
-	if _, err := parseFsync([]byte("dd: failed to open: Read-only file system")); err == nil {
-		t.Error("no times were taken for a measurement")
-	}
-}
-
-func TestSlowDiskIsMeasuredAgain(t *testing.T) {
-	calls := 0
-	probe := func(_ context.Context, name string, _ host.Command) ([]byte, error) {
-		calls++
-		return fmt.Appendf(nil, "copied, %v s,", []float64{0.5, 0.4, 0.002}[calls-1]), nil
-	}
-	if v := measureFsync(t.Context(), probe, testCluster(), "cp-1"); v[0].Severity != OK || calls != 3 {
-		t.Errorf("%+v after %d runs", v, calls)
-	}
-}
-
-func TestClassify(t *testing.T) {
-	rows := []struct {
-		name string
-		err  error
-		want dialResult
-	}{
-		{"a refusal from the system", fmt.Errorf("cp-1: dial: %w", syscall.ECONNREFUSED), refused},
-		{"a refusal from OpenSSH", &ssh.OpenChannelError{Reason: ssh.ConnectionFailed, Message: "Connection refused"}, refused},
-		{"no route", &ssh.OpenChannelError{Reason: ssh.ConnectionFailed, Message: "No route to host"}, silent},
-		{"forwarding forbidden", fmt.Errorf("cp-1: %w", &ssh.OpenChannelError{Reason: ssh.Prohibited, Message: "open failed"}), prohibited},
-		{"time is up", context.DeadlineExceeded, silent},
-	}
-	for _, row := range rows {
-		t.Run(row.name, func(t *testing.T) {
-			if got := classify(row.err); got != row.want {
-				t.Errorf("got %d, wanted %d", got, row.want)
-			}
-		})
-	}
-}
-
-func TestPairsAreTheClustersConnections(t *testing.T) {
-	c := testCluster()
-	count := map[string]int{}
-	for _, d := range pairs(c, func(name string) bool { return name != "cp-3" }) {
-		count[d.from+">"+d.to]++
-		if d.from == "cp-3" || d.to == "cp-3" {
-			t.Errorf("dials %s > %s", d.from, d.to)
-		}
-	}
-	if count["cp-1>cp-2"] != 4 || count["cp-2>w-1"] != 1 || count["lb-1>cp-1"] != 1 || count["w-1>cp-2"] != 1 || count["cp-1>lb-1"] != 1 || count["w-1>lb-1"] != 1 {
-		t.Errorf("%v", count)
-	}
-}
-
-// A link that loses a packet is not a firewall.
-func TestSilenceIsAskedTwice(t *testing.T) {
-	c, calls := testCluster(), 0
-	hosts := map[string]host.Reader{"cp-1": local{t: t, name: "cp-1", dial: func(string) error {
-		if calls++; calls == 1 {
-			return context.DeadlineExceeded
-		}
-		return syscall.ECONNREFUSED
-	}}}
-	got := dialAll(t.Context(), hosts, []dial{{from: "cp-1", to: "cp-2"}}, time.Second)
-	if got[0].answer != refused || calls != 2 {
-		t.Errorf("%+v after %d dials", got, calls)
-	}
-	if p := problems(decideReach(c, got)); p != "" {
-		t.Error(p)
-	}
-}
-
-func TestDecideReach(t *testing.T) {
-	c := testCluster()
-	d := func(from, to string, port uint16, a dialResult) dial {
-		return dial{from: from, to: to, address: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.22"), port), answer: a}
-	}
-	got := decideReach(c, []dial{
-		d("cp-1", "cp-2", 2379, silent), d("cp-1", "cp-2", 2380, silent), d("cp-1", "cp-3", 2379, refused),
-		d("cp-2", "cp-1", 2379, prohibited), d("lb-1", "cp-1", 6443, connected),
-	})
-	if p := problems(got); p != "Reachability error, Tunnels error" {
-		t.Errorf("%s\n%+v", p, got)
-	}
-	if want := "no answer from cp-2 (10.0.0.22) on TCP 2379, 2380"; got[1].Host != "cp-1" || got[1].Seen != want {
-		t.Errorf("%+v", got[1])
-	}
-}
-
-func TestRender(t *testing.T) {
-	r := Report{Hosts: 6, Took: units.Seconds(1234 * time.Millisecond), Findings: []Finding{
-		{Host: "", Check: CheckEndpoint, Severity: Error, Seen: "something already answers at 10.0.0.10:6443", Wanted: "an unused address", Fix: "choose another VIP, or stop what answers"},
-		{Host: "lb-1", Check: CheckFirewall, Severity: Warning, Seen: "ufw is active", Wanted: "open: TCP 6443", Fix: "allow them"},
-		{Host: "lb-2", Check: CheckFirewall, Severity: Warning, Seen: "ufw is active", Wanted: "open: TCP 6443", Fix: "allow them"},
-		{Host: "cp-1", Check: CheckMemory, Severity: Error, Seen: "1024 MB", Wanted: "1700 MB or more on a master", Fix: "add memory"},
-		{Host: "cp-2", Check: CheckMemory, Severity: OK, Seen: "4000 MB"},
-		{Host: "cp-3", Check: CheckSwap, Severity: Warning, Ignored: true, Seen: "on: /dev/sda2", Wanted: "no swap", Fix: "swapoff -a"},
-		{Host: "w-1", Check: CheckConnection, Severity: Error, Seen: "dial tcp 10.0.0.31:22: i/o timeout", Wanted: "a root shell over SSH"},
-	}}
-	var b strings.Builder
-	if err := r.Render(&b); err != nil {
-		t.Fatal(err)
-	}
-	golden.Check(t, "report.txt", []byte(b.String()))
-	golden.Check(t, "report-error.txt", []byte(r.Err().Error()+"\n"))
 }
 
 func TestEtcdDirFollowsRawFields(t *testing.T) {

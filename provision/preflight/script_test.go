@@ -246,9 +246,8 @@ func (l latecomer) Query(ctx context.Context, argv ...string) ([]byte, error) {
 	return out, err
 }
 
-// TestAVIPThatIsJustTakenIsNotAStrangers has keepalived take the VIP between
-// the facts and the question who answers there.
-func TestAVIPThatIsJustTakenIsNotAStrangers(t *testing.T) {
+// keepalived takes the VIP after the facts are gathered, but before the endpoint is probed.
+func TestVIPTakenDuringPreflightIsOurs(t *testing.T) {
 	c := testCluster()
 	at := func(address string) error {
 		if strings.HasPrefix(address, "10.0.0.10:") {

@@ -41,8 +41,8 @@ func TestParseAdvert(t *testing.T) {
 		{"version 3, as keepalived sends it", unhex(t, "45c0002000040000ff70af9ac63364c9e000001231336401001e341bc63364d2"), "198.51.100.201 224.0.0.18 v3 51 100 [198.51.100.210]"},
 		{"version 2 with two addresses", v2, "10.0.0.77 224.0.0.18 v2 7 100 [10.0.0.1 10.0.0.2]"},
 		{"a header with options", options, "10.0.0.77 224.0.0.18 v3 51 200 [10.0.0.10]"},
-		{"a frame that was filled up", padded, "10.0.0.77 224.0.0.18 v3 51 200 [10.0.0.10]"},
-		{"CARP: a count that is none", packet(from, group, slices.Concat([]byte{0x21, 9, 0, 7, 0, 1, 0, 0}, make([]byte, 28))...), "10.0.0.77 224.0.0.18 v2 9 0 []"},
+		{"a padded frame", padded, "10.0.0.77 224.0.0.18 v3 51 200 [10.0.0.10]"},
+		{"CARP: the count field has another meaning", packet(from, group, slices.Concat([]byte{0x21, 9, 0, 7, 0, 1, 0, 0}, make([]byte, 28))...), "10.0.0.77 224.0.0.18 v2 9 0 []"},
 		{"more addresses announced than there are", changed(23, 9), "10.0.0.77 224.0.0.18 v3 51 200 []"},
 		{"not VRRP", changed(9, 6), "none"},
 		{"IPv6", changed(0, 0x65), "none"},
@@ -84,11 +84,11 @@ func FuzzParseAdvert(f *testing.F) {
 	})
 }
 
-func TestParseHeard(t *testing.T) {
+func TestParseVRRPCapture(t *testing.T) {
 	advert := hex.EncodeToString(packet("10.0.0.77", "10.0.0.11", 0x31, 51, 200, 0, 0, 30, 0, 0))
 	for _, tt := range []struct{ name, out, want string }{
 		{"silence", "end\n", "0 false"},
-		{"one packet, and one that is none", advert + "\nff\nend\n", "1 false"},
+		{"one valid and one invalid packet", advert + "\nff\nend\n", "1 false"},
 		{"in use already", "known\nend\n", "0 true"},
 		{"cut off", advert + "\n", "the output is truncated"},
 		{"prose", "perl: warning: Setting locale failed.\nend\n", "invalid byte"},
@@ -124,13 +124,13 @@ func TestDecideRouterID(t *testing.T) {
 		{"silence is fine", vrrpCapture{host: "lb-1"}, "", "nobody else announced 51 within 1.5s"},
 		{"the other balancer may announce it", heardOf("10.0.0.12", 51, "10.0.0.10"), "", "nobody else"},
 		{"the other balancer, by another address of its own", heardOf("10.0.0.112", 51, "10.0.0.10"), "", "nobody else"},
-		{"a master that balances until now may", heardOf("10.0.0.21", 51, "10.0.0.10"), "", "nobody else"},
+		{"a master that was a balancer may announce it", heardOf("10.0.0.21", 51, "10.0.0.10"), "", "nobody else"},
 		{"a stranger with our ID is refused", heardOf("10.0.0.77", 51, "10.0.0.9"), "VirtualRouterID error", "10.0.0.77 announces router ID 51 (VRRP version 3, priority 200, for 10.0.0.9)"},
 		{"a worker with our ID is refused by name", heardOf("10.0.0.31", 51, "10.0.0.9"), "VirtualRouterID error", "w-1 (10.0.0.31) announces router ID 51"},
 		{"a stranger with another ID is fine, and told", heardOf("10.0.0.77", 52, "10.0.0.9"), "", "nobody else announced 51 within 1.5s, others have 52"},
 		{"our VIP under another ID is refused", heardOf("10.0.0.77", 52, "10.0.0.10"), "VirtualRouterID error", "router ID 52"},
 		{"a link that cannot be listened to is a warning", vrrpCapture{host: "lb-1", err: errors.New("packet socket: Operation not permitted")}, "VirtualRouterID warning", "Operation not permitted"},
-		{"no perl is another check's", vrrpCapture{host: "lb-1", err: &host.RunError{Host: "lb-1", Argv: []string{"perl"}, Code: 127}}, "", ""},
+		{"another check reports a missing perl", vrrpCapture{host: "lb-1", err: &host.RunError{Host: "lb-1", Argv: []string{"perl"}, Code: 127}}, "", ""},
 		{"an ID that is in use was not listened for", vrrpCapture{host: "lb-1", known: true}, "", "51, in use by this cluster"},
 	}
 	for _, tt := range tests {
@@ -154,14 +154,14 @@ func TestDecideRouterID(t *testing.T) {
 			}
 			for _, f := range got {
 				if f.Severity != OK && (f.Wanted == "" || f.Fix == "") {
-					t.Errorf("no way out: %+v", f)
+					t.Errorf("no remedy: %+v", f)
 				}
 			}
 		})
 	}
 }
 
-// Who balances is listened for, and nobody where the balancer is the user's.
+// Only balancers capture VRRP, and no host does with an external balancer.
 func TestListenAsksBalancers(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -197,9 +197,8 @@ type silentLink struct{ local }
 
 func (silentLink) Query(context.Context, ...string) ([]byte, error) { return []byte("end\n"), nil }
 
-// The script itself hears an advert that comes over loopback, and nothing else
-// than VRRP. Whoever may not listen is told so.
-func TestVRRPScriptHears(t *testing.T) {
+// The script captures only VRRP packets, here on loopback. It reports missing privileges.
+func TestVRRPScriptCapturesAdverts(t *testing.T) {
 	script := exec.CommandContext(t.Context(), "perl", "-e", vrrpScript, "1.5", "127.0.0.1", "", "0")
 	var out, complaints strings.Builder
 	script.Stdout, script.Stderr = &out, &complaints

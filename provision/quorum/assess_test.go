@@ -26,10 +26,10 @@ func TestAssess(t *testing.T) {
 		{"two voters have quorum and can lose none", 2, nil, Degraded, 2, 0, 0, "", ""},
 		{"a dead voter of three leaves quorum without reserve", 3, []fault{dead(3)}, Degraded, 2, 0, 3, MemberDead, "2379 refused from cp-3 for 3m0s"},
 		{"a powered-off voter is dead when the others confirm it", 3, []fault{poweredOff(3)}, Degraded, 2, 0, 3, MemberDead, "ssh: timeout; 2379 refused from cp-1, cp-2 for 3m10s"},
-		{"a voter that nobody else could look at is unreachable, not dead", 3, []fault{unseen(3)}, Degraded, 2, 0, 3, MemberUnreachable, "ssh: no route to host"},
-		{"a timeout seen from a host that works is a witness", 3, []fault{silence(3, time.Minute,
+		{"a voter that no other host could probe is unreachable, not dead", 3, []fault{unseen(3)}, Degraded, 2, 0, 3, MemberUnreachable, "ssh: no route to host"},
+		{"a timeout seen from a working host is evidence", 3, []fault{silence(3, time.Minute,
 			Attempt{Via: "cp-3", Outcome: TimedOut, Err: "timeout"}, Attempt{Via: "cp-1", Outcome: TimedOut})}, Degraded, 2, 0, 3, MemberDead, "ssh: timeout; 2379 timed out from cp-1 for 1m0s"},
-		{"timeouts seen from hosts that do not work are none", 3, []fault{
+		{"timeouts seen from broken hosts are not evidence", 3, []fault{
 			silence(2, time.Minute, Attempt{Via: "cp-2", Outcome: TimedOut, Err: "timeout"}, Attempt{Via: "cp-3", Outcome: TimedOut}),
 			silence(3, time.Minute, Attempt{Via: "cp-3", Outcome: TimedOut, Err: "timeout"}, Attempt{Via: "cp-2", Outcome: TimedOut}),
 			silence(1, time.Minute, Attempt{Via: "cp-1", Outcome: VantageDown, Err: "no route"}, Attempt{Via: "cp-2", Outcome: TimedOut}),
@@ -48,7 +48,7 @@ func TestAssess(t *testing.T) {
 		{"nobody knows which cluster it should be: they hang", 3, []fault{preRestore(1), preRestore(2), preRestore(3), noWrite}, Unknown, 0, -2, 3, MemberHung, ""},
 		{"another leader in one sample may be an election", 3, []fault{edit(3, func(v *View) { v.Last.Leader, v.Last.Term = 3, 8 })}, Unknown, 2, 0, 3, MemberIsolated, "follows leader 3 at term 8"},
 		{"another leader in two samples is SPLIT", 3, []fault{edit(3, func(v *View) { v.Last.Leader, v.Last.Term = 3, 8 }), history("leader:cp-3")}, Split, 2, 0, 0, "", ""},
-		{"who follows the leader, and has applied nothing since it was elected, is behind and not split", 3, []fault{edit(3, func(v *View) { v.Last.Term = 6 }), history("leader:cp-3")}, Degraded, 2, 0, 3, MemberLagging, "its last entry has term 6, the current term is 7"},
+		{"a follower with no entry of the current term is lagging, not split", 3, []fault{edit(3, func(v *View) { v.Last.Term = 6 }), history("leader:cp-3")}, Degraded, 2, 0, 3, MemberLagging, "its last entry has term 6, the current term is 7"},
 		{"a leader that alone has applied an entry of its term is the leader", 3, []fault{edit(1, func(v *View) { v.Last.Term = 8 })}, Unknown, 1, -1, 1, MemberHealthy, ""},
 		{"another list in one sample may be a change under way", 3, []fault{edit(3, func(v *View) { v.Local = listOf(2) })}, Unknown, 2, 0, 3, MemberDiverged, "its member list differs: 1, 2"},
 		{"another list in two samples is SPLIT", 3, []fault{edit(3, func(v *View) { v.Local = listOf(2) }), history("list:cp-3")}, Split, 2, 0, 0, "", ""},
@@ -69,7 +69,7 @@ func TestAssess(t *testing.T) {
 		{"three that follow three leaders may be an election", 3, []fault{following(1, 1, 8), following(2, 2, 9), following(3, 3, 10)}, Unknown, 1, -1, 1, MemberIsolated, ""},
 		{"a voter whose local read fails is failing", 3, []fault{edit(2, func(v *View) { v.Serializable.Err = "I/O error" })}, Degraded, 2, 0, 2, MemberFailing, "local read: I/O error"},
 		{"a read that was not made is not a success", 3, []fault{edit(2, func(v *View) { v.Linearizable = Read{} })}, Degraded, 2, 0, 2, MemberIsolated, "not asked"},
-		{"an alarm makes only its bearer unhealthy", 3, []fault{alarm(2, "NOSPACE")}, Degraded, 2, 0, 2, MemberAlarm, "NOSPACE alarm of member 2"},
+		{"an alarm makes only its member unhealthy", 3, []fault{alarm(2, "NOSPACE")}, Degraded, 2, 0, 2, MemberAlarm, "NOSPACE alarm of member 2"},
 		{"alarms of a majority leave no quorum of healthy voters", 3, []fault{alarm(1, "NOSPACE"), alarm(2, "NOSPACE")}, NoQuorum, 1, -1, 1, MemberAlarm, ""},
 		{"a CORRUPT alarm is SPLIT and names the odd one", 3, []fault{alarm(3, "CORRUPT")}, Split, 2, 0, 3, MemberDiverged, "cp-3 (3) has diverged"},
 		{"equal hashes pass", 3, []fault{hashesOf(5, 5, 5)}, Pass, 3, 1, 0, "", ""},
@@ -82,17 +82,17 @@ func TestAssess(t *testing.T) {
 		{"a dead member's hash is not waited for", 3, []fault{hashesOf(5, 5), dead(3)}, Degraded, 2, 0, 0, "", ""},
 		{"a ghost voter counts in the denominator", 3, []fault{extra(Listed{ID: 9, Name: "old", PeerURLs: []string{peerURL(9)}}, false)}, Degraded, 3, 0, 4, MemberDead, "member 9 at https://10.0.0.9:2380 is on no host of the inventory"},
 		{"a voter that never started counts in the denominator", 3, []fault{extra(Listed{ID: 9, PeerURLs: []string{peerURL(4)}}, true)}, Degraded, 3, 0, 4, MemberUnnamed, "never started"},
-		{"a learner does not count, and is out of place", 4, []fault{learnerAt(4, 61042)}, Degraded, 3, 1, 4, MemberLearner, "caught up"},
+		{"a learner does not count, and degrades the cluster", 4, []fault{learnerAt(4, 61042)}, Degraded, 3, 1, 4, MemberLearner, "caught up"},
 		{"a learner behind the leader is lagging", 4, []fault{learnerAt(4, 100)}, Degraded, 3, 1, 4, MemberLagging, "cp-4 is a learner (member 4)"},
-		{"a ghost that is healthy is out of place all the same", 3, []fault{noHost(3)}, Degraded, 3, 1, 3, MemberHealthy, "cp-3 is a ghost voter (member 3)"},
-		{"an alarm is out of place even where one vote could be lost", 5, []fault{alarm(2, "NOSPACE")}, Degraded, 4, 1, 2, MemberAlarm, "NOSPACE alarm of cp-2"},
-		{"an alarm of a member that died is one still", 5, []fault{dead(5), alarm(5, "NOSPACE")}, Degraded, 4, 1, 5, MemberDead, "NOSPACE alarm of cp-5"},
-		{"one that never started is out of place even where one vote could be lost", 5, []fault{extra(Listed{ID: 9, PeerURLs: []string{peerURL(6)}}, true)}, Degraded, 5, 1, 6, MemberUnnamed, "cp-6 was added and never started"},
+		{"a healthy ghost degrades the cluster", 3, []fault{noHost(3)}, Degraded, 3, 1, 3, MemberHealthy, "cp-3 is a ghost voter (member 3)"},
+		{"an alarm degrades a cluster that can lose a voter", 5, []fault{alarm(2, "NOSPACE")}, Degraded, 4, 1, 2, MemberAlarm, "NOSPACE alarm of cp-2"},
+		{"a dead member's alarm still counts", 5, []fault{dead(5), alarm(5, "NOSPACE")}, Degraded, 4, 1, 5, MemberDead, "NOSPACE alarm of cp-5"},
+		{"an unstarted member degrades a cluster that can lose a voter", 5, []fault{extra(Listed{ID: 9, PeerURLs: []string{peerURL(6)}}, true)}, Degraded, 5, 1, 6, MemberUnnamed, "cp-6 was added and never started"},
 		{"a learner that never started counts in no denominator", 3, []fault{extra(Listed{ID: 9, Learner: true, PeerURLs: []string{peerURL(4)}}, true)}, Degraded, 3, 1, 4, MemberUnnamed, "cp-4 is a learner"},
 		{"a learner of another cluster is SPLIT", 4, []fault{learnerAt(4, 61042), edit(4, func(v *View) { v.Last.ClusterID = 9 })}, Split, 3, 1, 4, MemberForeign, "cp-4 serves cluster 9"},
 		{"a failed write without an alarm proves nothing", 3, []fault{func(o *Observation) { o.Write = &Write{Err: "timeout"} }}, Unknown, 3, 1, 0, "", "write probe: timeout"},
 		{"no write at all proves nothing", 3, []fault{func(o *Observation) { o.Write = nil }}, Unknown, 3, 1, 0, "", "no write was tried"},
-		{"a read-only look needs no write", 3, []fault{func(o *Observation) { o.Write, o.ReadOnly = nil, true }}, Pass, 3, 1, 0, "", ""},
+		{"a read-only probe needs no write", 3, []fault{func(o *Observation) { o.Write, o.ReadOnly = nil, true }}, Pass, 3, 1, 0, "", ""},
 		{"alarms that are not known prove nothing", 3, []fault{func(o *Observation) { o.AlarmErr = "timeout" }}, Unknown, 3, 1, 0, "", "alarms are not known"},
 		{"SSH down but etcd seen through another host is healthy", 3, []fault{edit(3, func(v *View) {
 			v.Via = "cp-1"
@@ -113,11 +113,11 @@ func TestAssess(t *testing.T) {
 		{"a slow read warns", 3, []fault{edit(2, func(v *View) { v.Linearizable.Latency = units.Seconds(150 * time.Millisecond) })}, Pass, 3, 1, 2, MemberHealthy, "cp-2: a linearizable read took 150ms"},
 		{"a slow disk warns", 3, []fault{edit(2, func(v *View) { v.FsyncP99 = units.Seconds(64 * time.Millisecond) })}, Pass, 3, 1, 2, MemberHealthy, "cp-2: the disk is slow"},
 		{"a database at 80 % of its quota warns", 3, []fault{edit(2, func(v *View) { v.Last.DBSize = 7 << 30 })}, Pass, 3, 1, 0, "", "cp-2: the database fills 88 % of its quota"},
-		{"a host that is no member yet is absent", 2, []fault{func(o *Observation) {
+		{"a host that is not a member yet is absent", 2, []fault{func(o *Observation) {
 			o.Hosts = append(o.Hosts, Host{Name: "cp-3", PeerURL: peerURL(3)})
 			o.Views = append(o.Views, View{Host: "cp-3", PeerURL: peerURL(3), Attempts: []Attempt{{Via: "cp-3", Outcome: Refused}}})
 		}}, Degraded, 2, 0, 3, MemberAbsent, "not in the member list"},
-		{"a host that is no member but serves etcd is SPLIT", 2, []fault{func(o *Observation) {
+		{"a host that is not a member but serves etcd is SPLIT", 2, []fault{func(o *Observation) {
 			o.Hosts = append(o.Hosts, Host{Name: "cp-3", PeerURL: peerURL(3)})
 			v := healthyView(3, listOf(1))
 			v.Last.ClusterID = 99
@@ -159,11 +159,11 @@ func TestStability(t *testing.T) {
 		history []Sample
 		want    time.Duration
 	}{
-		{"the first look proves no stability", nil, 0},
+		{"the first probe proves no stability", nil, 0},
 		{"equal samples span the time between them", []Sample{at(3*time.Second, 1, 7), at(time.Second, 1, 7)}, 3 * time.Second},
-		{"another term in between starts anew", []Sample{at(3*time.Second, 1, 7), at(2*time.Second, 1, 6), at(time.Second, 1, 7)}, time.Second},
+		{"another term in between restarts the count", []Sample{at(3*time.Second, 1, 7), at(2*time.Second, 1, 6), at(time.Second, 1, 7)}, time.Second},
 		{"another leader just before is not stable", []Sample{at(3*time.Second, 1, 7), at(time.Second, 2, 7)}, 0},
-		{"a look without a leader in between starts anew", []Sample{at(3*time.Second, 1, 7), at(time.Second, 0, 0)}, 0},
+		{"a leaderless probe in between restarts the count", []Sample{at(3*time.Second, 1, 7), at(time.Second, 0, 0)}, 0},
 		{"old samples do not count", []Sample{at(time.Hour, 1, 7)}, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -177,7 +177,7 @@ func TestStability(t *testing.T) {
 }
 
 // The first probe may have hit an election.
-func TestWhenAnotherLookIsWorthIt(t *testing.T) {
+func TestMayBeChanging(t *testing.T) {
 	for name, tt := range map[string]struct {
 		with fault
 		want bool

@@ -11,8 +11,8 @@ import (
 type condition struct {
 	name  string
 	fault func(i int) fault
-	// loud ones contradict the rest: SPLIT, or UNKNOWN until it is certain.
-	loud bool
+	// contradicting ones contradict the rest: SPLIT, or UNKNOWN until it is certain.
+	contradicting bool
 	// sure is a vote that is proven to be lost when another has no leader.
 	sure bool
 }
@@ -20,7 +20,7 @@ type condition struct {
 var conditions = []condition{
 	{"healthy", func(int) fault { return func(*Observation) {} }, false, false},
 	{"lagging", func(i int) fault { return edit(i, func(v *View) { v.Last.AppliedIndex-- }) }, false, false},
-	{"of the term before", func(i int) fault { return edit(i, func(v *View) { v.Last.Term--; v.Last.AppliedIndex-- }) }, false, false},
+	{"previous term", func(i int) fault { return edit(i, func(v *View) { v.Last.Term--; v.Last.AppliedIndex-- }) }, false, false},
 	{"late", late, false, false},
 	{"leaderless", leaderless, false, true},
 	{"failing", func(i int) fault { return edit(i, func(v *View) { v.Serializable.Err = "I/O error" }) }, false, true},
@@ -30,18 +30,18 @@ var conditions = []condition{
 	{"dead", dead, false, true},
 	{"other list", func(i int) fault { return edit(i, func(v *View) { v.Local = listOf(9) }) }, true, false},
 	{"other leader", func(i int) fault { return following(i, 99, 9) }, true, false},
-	{"of before", preRestore, false, true},
+	{"pre-restore", preRestore, false, true},
 	{"foreign", func(i int) fault { return edit(i, func(v *View) { v.Last.ClusterID = MemberID(900 + i) }) }, true, false},
 }
 
-// oddity is a fault other than a voter's condition.
-type oddity struct {
+// anomaly is a fault other than a voter's condition.
+type anomaly struct {
 	name  string
 	fault func(n int) fault
 	votes int // that it adds to the denominator
 }
 
-var oddities = []oddity{
+var anomalies = []anomaly{
 	{"none", func(int) fault { return func(*Observation) {} }, 0},
 	{"learner", func(n int) fault { return hostedLearner(n + 1) }, 0},
 	{"ghost", func(int) fault { return extra(Listed{ID: 90, Name: "old", PeerURLs: []string{peerURL(90)}}, false) }, 1},
@@ -63,27 +63,27 @@ func hostedLearner(i int) fault {
 	}
 }
 
-// picture is one enumerated cluster.
-type picture struct {
+// clusterCase is one enumerated cluster.
+type clusterCase struct {
 	of []int // by voter: its condition
 	f  int
 }
 
-func (p picture) String() string {
-	s := oddities[p.f].name + ":"
+func (p clusterCase) String() string {
+	s := anomalies[p.f].name + ":"
 	for _, c := range p.of {
 		s += " " + conditions[c].name
 	}
 	return s
 }
 
-func (p picture) assess() Verdict {
+func (p clusterCase) assess() Verdict {
 	n := len(p.of)
 	var faults []fault
 	for i, c := range p.of {
 		faults = append(faults, conditions[c].fault(i+1))
 	}
-	o := observed(n, oddities[p.f].fault(n))
+	o := observed(n, anomalies[p.f].fault(n))
 	if p.f > 4 { // as in status: no failed write reveals the alarm
 		o.Write, o.ReadOnly = nil, true
 	}
@@ -93,18 +93,18 @@ func (p picture) assess() Verdict {
 	return Assess(o)
 }
 
-// pictures calls f with every multiset of conditions of n voters, each with
-// every oddity.
-func pictures(n int, f func(picture)) {
+// eachCase calls f with every multiset of conditions of n voters, each with
+// every anomaly.
+func eachCase(n int, f func(clusterCase)) {
 	var grow func(of []int)
 	grow = func(of []int) {
 		if len(of) == n {
-			some := oddities
+			some := anomalies
 			if n == 5 { // five times as many as all smaller ones together
-				some = oddities[:2]
+				some = anomalies[:2]
 			}
 			for k := range some {
-				f(picture{slices.Clone(of), k})
+				f(clusterCase{slices.Clone(of), k})
 			}
 			return
 		}
@@ -131,12 +131,12 @@ func rank(s State) int {
 }
 
 // TestEveryCluster enumerates all clusters of one to five voters with all conditions and
-// oddities. It checks the invariants of each verdict and projection.
+// anomalies. It checks the invariants of each verdict and projection.
 func TestEveryCluster(t *testing.T) {
 	seen := map[State]int{}
 	tried, allowed := 0, 0
 	for n := 1; n <= 5; n++ {
-		pictures(n, func(p picture) {
+		eachCase(n, func(p clusterCase) {
 			v := p.assess()
 			seen[v.State]++
 			tried++
@@ -162,19 +162,19 @@ func TestEveryCluster(t *testing.T) {
 }
 
 // verdictHolds returns the invariants that a verdict violates.
-func verdictHolds(p picture, v Verdict) (broken []string) {
+func verdictHolds(p clusterCase, v Verdict) (broken []string) {
 	say := func(bad bool, text string, args ...any) {
 		if bad {
 			broken = append(broken, fmt.Sprintf(text, args...))
 		}
 	}
-	healthy, loud, sure, mute := 0, 0, 0, 0
+	healthy, contradicting, sure, mute := 0, 0, 0, 0
 	answering := 0
-	if oddities[p.f].name == "learner" {
+	if anomalies[p.f].name == "learner" {
 		answering = 1
 	}
 	for _, c := range p.of {
-		if !slices.Contains([]string{"hung", "unverified", "unreachable", "dead", "of before"}, conditions[c].name) {
+		if !slices.Contains([]string{"hung", "unverified", "unreachable", "dead", "pre-restore"}, conditions[c].name) {
 			answering++
 		}
 	}
@@ -184,9 +184,9 @@ func verdictHolds(p picture, v Verdict) (broken []string) {
 			if p.f != 4 || i != 0 {
 				healthy++
 			}
-		case conditions[c].loud:
-			loud++
-		case c == 0 && !(oddities[p.f].name == "NOSPACE of the first" && i == 0):
+		case conditions[c].contradicting:
+			contradicting++
+		case c == 0 && !(anomalies[p.f].name == "NOSPACE of the first" && i == 0):
 			healthy++
 		}
 		if conditions[c].sure {
@@ -197,19 +197,19 @@ func verdictHolds(p picture, v Verdict) (broken []string) {
 		}
 	}
 	outOfPlace := p.f >= 1 && p.f <= 5
-	say(v.State == Pass && outOfPlace, "PASS with %s", oddities[p.f].name)
+	say(v.State == Pass && outOfPlace, "PASS with %s", anomalies[p.f].name)
 	say(v.State == Pass && v.CanLose < 1, "PASS and can lose none")
 	say(v.State.HasQuorum() && !v.Holds(), "quorum without a majority of all voters")
 	say(v.State.HasQuorum() && !v.Proven, "quorum from a list that was not read through quorum")
 	say(v.State.HasQuorum() && p.f == 6, "quorum with alarms that are not known")
-	say(v.State.HasQuorum() && loud > 0, "quorum although members contradict each other")
+	say(v.State.HasQuorum() && contradicting > 0, "quorum although members contradict each other")
 	say(v.State == NoQuorum && v.Holds(), "NO QUORUM with a healthy majority")
 	say(v.State == NoQuorum && mute == len(p.of) && p.f < 2, "NO QUORUM, and nobody said anything")
-	say(v.State == Split && loud == 0, "SPLIT, and nobody contradicts")
+	say(v.State == Split && contradicting == 0, "SPLIT, and nobody contradicts")
 	say(v.State != Pass && len(v.Reasons) == 0, "no reason is given")
 	say(v.Quorum != v.Voters/2+1 || v.CanLose != v.Healthy-v.Quorum, "arithmetic")
-	if v.Proven && loud == 0 {
-		voters := len(p.of) + oddities[p.f].votes
+	if v.Proven && contradicting == 0 {
+		voters := len(p.of) + anomalies[p.f].votes
 		say(v.Voters != voters, "%d voters, want all %d", v.Voters, voters)
 		say(v.Healthy != healthy, "%d healthy, want %d", v.Healthy, healthy)
 	}
@@ -221,20 +221,20 @@ func verdictHolds(p picture, v Verdict) (broken []string) {
 
 // monotonic makes each voter worse in turn: a healthy one gets every condition, and one
 // that contradicts no other dies.
-func monotonic(p picture, v Verdict) (broken []string) {
+func monotonic(p clusterCase, v Verdict) (broken []string) {
 	for i, c := range p.of {
 		if i > 1 && p.of[i-1] == c { // one like it was tried, a leader and a follower
 			continue
 		}
 		for to := range conditions {
-			worse := c == 0 && to != 0 || !conditions[c].loud && conditions[to].name == "dead"
+			worse := c == 0 && to != 0 || !conditions[c].contradicting && conditions[to].name == "dead"
 			if len(p.of) > 3 && to%3 != 2 { // sample every third: late, unverified, dead, pre-restore
 				continue
 			}
 			if !worse || i == 0 && p.f == 4 { // the alarm would vanish with its member's row
 				continue
 			}
-			q := picture{slices.Clone(p.of), p.f}
+			q := clusterCase{slices.Clone(p.of), p.f}
 			q.of[i] = to
 			if w := q.assess(); rank(w.State) < rank(v.State) {
 				broken = append(broken, fmt.Sprintf("with %s %s it would be %s", name(i+1), conditions[to].name, w.State))
@@ -289,7 +289,7 @@ func projectionHolds(v Verdict, d Decision) string {
 	case d.After.Holds() == outage:
 		return fmt.Sprintf("after: %s", d.After)
 	case d.Op.Kind == OpAddLearner && v.Healthy < v.Voters:
-		return "a learner would be added beside a sick voter"
+		return "a learner would be added beside an unhealthy voter"
 	case d.Op.Kind != OpSnapshot && d.Op.Kind != OpRemoveDead && d.Op.Kind != OpRemoveLearner && len(v.Alarms) > 0 && !d.Forced:
 		return "allowed under an alarm"
 	}

@@ -57,7 +57,7 @@ func healthyView(i int, list []Listed) View {
 	}
 }
 
-// silence makes a member unanswering, with what each vantage point saw.
+// silence makes a member stop answering. attempts are what each vantage point saw.
 func silence(i int, since time.Duration, attempts ...Attempt) fault {
 	return func(o *Observation) {
 		v := &o.Views[i-1]
@@ -76,7 +76,7 @@ func poweredOff(i int) fault {
 		Attempt{Via: name(i%3 + 1), Outcome: Refused}, Attempt{Via: name((i+1)%3 + 1), Outcome: Refused})
 }
 
-// unseen: SSH fails and there is nobody else to look from.
+// unseen: SSH fails and no other host can probe it.
 func unseen(i int) fault {
 	return silence(i, time.Second, Attempt{Via: name(i), Outcome: VantageDown, Err: "no route to host"})
 }
@@ -202,7 +202,7 @@ func following(i int, leader MemberID, term uint64) fault {
 	return edit(i, func(v *View) { v.Last.Leader, v.Last.Term = leader, term })
 }
 
-// noHost takes a member's host out of the inventory.
+// noHost removes a member's host from the inventory.
 func noHost(i int) fault {
 	return func(o *Observation) {
 		o.Hosts = slices.Delete(slices.Clone(o.Hosts), i-1, i)

@@ -83,7 +83,7 @@ func TestProject(t *testing.T) {
 		{"1 of 1: force does not defragment the only one", 1, nil, force(Operation{Kind: OpDefragment, ID: 1}), false, "", "0 of 1 voters would be healthy", true},
 		{"beside a learner nothing is defragmented", 4, []fault{learnerAt(4, 61042)}, defragment, false, "", "cp-4 is a learner", true},
 		{"at 96 % of the quota defragmenting is the remedy", 3, []fault{full}, defragment, true, "", "", false},
-		{"a NOSPACE alarm needs more than defragmenting its bearer", 3, []fault{alarm(3, "NOSPACE")}, defragment, false, "", "NOSPACE alarm of cp-3", true},
+		{"a NOSPACE alarm needs more than defragmenting its member", 3, []fault{alarm(3, "NOSPACE")}, defragment, false, "", "NOSPACE alarm of cp-3", true},
 
 		{"3 of 3: a snapshot is allowed", 3, nil, snapshot, true, "voters 3  quorum 2  healthy 3  can lose 1", "snapshot", false},
 		{"2 of 3: a snapshot is allowed and labelled", 3, []fault{dead(3)}, snapshot, true, "", "labelled DEGRADED", false},
@@ -115,7 +115,7 @@ func TestProject(t *testing.T) {
 	}
 }
 
-// TestForceIsNamedWhereItIsAFlag: only the verb that removes a live master has one.
+// Only the verb that removes a live master has --force.
 func TestForceIsNamedWhereItIsAFlag(t *testing.T) {
 	v := Assess(observed(5, alarm(5, "NOSPACE")))
 	for kind, named := range map[OpKind]bool{OpRemoveLive: true, OpRestart: false} {
@@ -126,9 +126,8 @@ func TestForceIsNamedWhereItIsAFlag(t *testing.T) {
 	}
 }
 
-// TestRemovalsInTurn projects each on what the one before it leaves, whatever the
-// order, and keeps quorum in between.
-func TestRemovalsInTurn(t *testing.T) {
+// Each removal is projected on the result of the previous one, and keeps quorum.
+func TestProjectRemovals(t *testing.T) {
 	out := func(ids ...MemberID) []Operation {
 		var ops []Operation
 		for _, id := range ids {

@@ -25,28 +25,6 @@ func NewFileServer(r io.Reader, w io.WriteCloser, patience time.Duration, abort 
 	return &FileServer{Client: c, watchdog: o, end: func() {}}, nil
 }
 
-type readAhead struct {
-	*io.PipeReader
-	file  *sftp.File
-	ended chan struct{}
-}
-
-// fill copies src to dst, with an fsync after each full chunk.
-func fill(c *sftp.Client, dst *sftp.File, src io.Reader) error {
-	_, flushes := c.HasExtension("fsync@openssh.com")
-	for {
-		n, err := dst.ReadFromWithConcurrency(io.LimitReader(src, FlushEach), sftpInFlight)
-		if err != nil || n < FlushEach {
-			return err
-		}
-		if flushes {
-			if err := dst.Sync(); err != nil {
-				return err
-			}
-		}
-	}
-}
-
 // sftpInFlight is the number of concurrent 32 KiB requests: enough for 40 MB/s at a round
 // trip of 100 ms.
 const sftpInFlight = 128
@@ -60,9 +38,22 @@ func (f *FileServer) WithClose(end func()) *FileServer {
 	return &FileServer{Client: f.Client, watchdog: f.watchdog, end: end}
 }
 
-// Fill copies src to dst with concurrent requests. The caller must sync the last chunk to
-// make it durable.
-func (f *FileServer) Fill(dst *sftp.File, src io.Reader) error { return fill(f.Client, dst, src) }
+// Fill copies src to dst with concurrent requests, and syncs each full chunk. The caller
+// must sync the last chunk to make it durable.
+func (f *FileServer) Fill(dst *sftp.File, src io.Reader) error {
+	_, flushes := f.HasExtension("fsync@openssh.com")
+	for {
+		n, err := dst.ReadFromWithConcurrency(io.LimitReader(src, FlushEach), sftpInFlight)
+		if err != nil || n < FlushEach {
+			return err
+		}
+		if flushes {
+			if err := dst.Sync(); err != nil {
+				return err
+			}
+		}
+	}
+}
 
 // ReadAhead reads a file with concurrent requests, to avoid a round trip every 32 KiB.
 func (f *FileServer) ReadAhead(name string) (io.ReadCloser, error) {
@@ -83,10 +74,16 @@ func (f *FileServer) ReadAhead(name string) (io.ReadCloser, error) {
 // Explain adds the cause to an error of this client if the server had stopped answering.
 func (f *FileServer) Explain(err error) error { return f.watchdog.explain(err) }
 
-// Close closes a connection that DialFiles opened. A host's own connection stays open.
+// Close calls the function given to WithClose, if any. It does not close the shared client.
 func (f *FileServer) Close() error {
 	f.end()
 	return nil
+}
+
+type readAhead struct {
+	*io.PipeReader
+	file  *sftp.File
+	ended chan struct{}
 }
 
 func (r *readAhead) Close() error {

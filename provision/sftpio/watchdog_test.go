@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestPacketsAreCountedHoweverTheyCome(t *testing.T) {
+func TestPacketsAreCountedAcrossReads(t *testing.T) {
 	t.Parallel()
 	var stream []byte
 	for _, length := range []int{1, 9, 300, 5} {

@@ -164,6 +164,7 @@ func take(held *[]ssh.Signer, pub ssh.PublicKey) ssh.Signer {
 	return s
 }
 
+// ReadPublic reads a public key file. It returns nil if the file is missing or invalid.
 func ReadPublic(path string) ssh.PublicKey {
 	raw, err := readKey(path)
 	if err != nil {

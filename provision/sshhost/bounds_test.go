@@ -11,7 +11,7 @@ type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
-func TestWhatHasNoEndIsNotKept(t *testing.T) {
+func TestEndlessOutputIsBounded(t *testing.T) {
 	t.Parallel()
 	if _, _, err := readUntil(zeros{}, "mark", 3); !errors.Is(err, errTooLarge) {
 		t.Errorf("by a shell: %v", err)

@@ -12,7 +12,7 @@ import (
 
 // Content is synced before the rename, and the rename before Upload returns. After a power
 // loss the host has the old file or the new one, never an empty one.
-func TestFilesAreOnTheDiskBeforeTheirNames(t *testing.T) {
+func TestCommitSyncsAroundTheRename(t *testing.T) {
 	dir, tools := t.TempDir(), t.TempDir()
 	log := filepath.Join(tools, "log")
 	for _, tool := range []string{"sync", "mv"} {

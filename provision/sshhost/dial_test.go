@@ -258,7 +258,7 @@ func TestBastion(t *testing.T) {
 	}
 }
 
-func TestQueryGoesOverToANewConnection(t *testing.T) {
+func TestQueryIsRetriedOnANewConnection(t *testing.T) {
 	h, s := dial(t, sshd.Options{}, "root")
 	s.Drop()
 	if out := must[[]byte](t)(h.Query(testContext(t), "echo", "hi")); string(out) != "hi\n" {

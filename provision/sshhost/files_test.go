@@ -226,7 +226,7 @@ func readsFiles(t *testing.T, h *SSH) {
 		t.Fatal(err)
 	}
 	if _, err := h.ReadFile(ctx, name+"-link"); err == nil || errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a link that leads nowhere: %v", err)
+		t.Errorf("a dangling link: %v", err)
 	}
 }
 
@@ -357,7 +357,7 @@ func TestStatOfThousandsOfPaths(t *testing.T) {
 	}
 }
 
-func TestOnlyMissingLetsNoOtherComplaintPass(t *testing.T) {
+func TestOnlyMissingRejectsOtherErrors(t *testing.T) {
 	for stderr, ok := range map[string]bool{
 		"": true,
 		"stat: cannot statx '/a': No such file or directory\nstat: cannot statx '/b/c': Not a directory\n":                          true,

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-install/ha-install/test/sshd"
 )
 
-func TestOpenReadsAFileAsItComes(t *testing.T) {
+func TestOpenStreamsAFile(t *testing.T) {
 	t.Parallel()
 	h, _ := dial(t, sshd.Options{}, "root")
 	want := bytes.Repeat([]byte("0123456789abcdef"), 20_000) // more than one request

@@ -15,7 +15,7 @@ import (
 )
 
 // An etcd on the same disk waits for all unsynced data.
-func TestABigFileGoesToTheDiskInParts(t *testing.T) {
+func TestLargeFileIsSyncedInParts(t *testing.T) {
 	server := exec.CommandContext(t.Context(), "/usr/lib/openssh/sftp-server")
 	in := must[io.WriteCloser](t)(server.StdinPipe())
 	out := must[io.Reader](t)(server.StdoutPipe())

@@ -37,7 +37,7 @@ func TestKeyFilesAsEditorsSaveThem(t *testing.T) {
 			}
 			after := must[sshconn.Credentials](t)(sshconn.ExportCredentials(cfg))
 			if _, err := ssh.ParsePrivateKey(after.Identities[0]); err != nil || string(after.KnownHosts) != string(before.KnownHosts) {
-				t.Errorf("carried %q, %v", after.KnownHosts, err)
+				t.Errorf("exported %q, %v", after.KnownHosts, err)
 			}
 			write(t, known, save("# comment\n"+readString(t, other)))
 			var key *host.HostKeyError

@@ -37,14 +37,14 @@ func operators(t testing.TB, n int) ([]*SSH, *sshd.Server) {
 	return all, s
 }
 
-func who(operation string) host.Holder {
+func holderOf(operation string) host.Holder {
 	return host.Holder{Operation: operation, Command: "ha-install apply x.yaml", Operator: operation + "@laptop", PID: 4711, Since: time.Unix(1700000000, 0).UTC()}
 }
 
-// locked takes a host and raises its epoch.
+// locked locks a host and raises its epoch.
 func locked(t testing.TB, h *SSH, operation, epoch string, hooks host.LockHooks) host.Lock {
 	t.Helper()
-	l := must[host.Lock](t)(h.Lock(testContext(t), who(operation), hooks))
+	l := must[host.Lock](t)(h.Lock(testContext(t), holderOf(operation), hooks))
 	if err := l.Raise(testContext(t), epoch); err != nil {
 		t.Fatal(err)
 	}
@@ -52,12 +52,12 @@ func locked(t testing.TB, h *SSH, operation, epoch string, hooks host.LockHooks)
 	return l
 }
 
-// awaitLock takes a host as soon as it is free and says how long that took.
+// awaitLock locks a host as soon as it is free, and returns how long that took.
 func awaitLock(t testing.TB, h *SSH, operation string) (host.Lock, time.Duration) {
 	t.Helper()
 	began := time.Now()
 	for {
-		l, err := h.Lock(testContext(t), who(operation), host.LockHooks{})
+		l, err := h.Lock(testContext(t), holderOf(operation), host.LockHooks{})
 		var busy *host.BusyError
 		if err == nil {
 			t.Cleanup(l.Release)
@@ -70,20 +70,20 @@ func awaitLock(t testing.TB, h *SSH, operation string) (host.Lock, time.Duration
 	}
 }
 
-func TestASecondOperatorIsRefusedAtOnceAndToldWhoHoldsTheHost(t *testing.T) {
+func TestSecondOperatorIsRefusedAndToldTheHolder(t *testing.T) {
 	h, _ := operators(t, 2)
 	first := locked(t, h[0], "one", "1.one", host.LockHooks{})
 	if first.Epoch() != "0" || !first.Fresh() {
 		t.Errorf("epoch %q, fresh %t", first.Epoch(), first.Fresh())
 	}
-	if by := must[*host.BusyError](t)(h[1].Holder(testContext(t))); by == nil || by.Holder != who("one") {
+	if by := must[*host.BusyError](t)(h[1].Holder(testContext(t))); by == nil || by.Holder != holderOf("one") {
 		t.Errorf("the holder is %+v", by)
 	}
 	time.Sleep(1100 * time.Millisecond)
 	began := time.Now()
-	_, err := h[1].Lock(testContext(t), who("two"), host.LockHooks{})
+	_, err := h[1].Lock(testContext(t), holderOf("two"), host.LockHooks{})
 	var busy *host.BusyError
-	if !errors.As(err, &busy) || busy.Holder != who("one") || busy.Host != "cp-1" || busy.Age < time.Second {
+	if !errors.As(err, &busy) || busy.Holder != holderOf("one") || busy.Host != "cp-1" || busy.Age < time.Second {
 		t.Errorf("%v: %+v", err, busy)
 	}
 	if took := time.Since(began); took > time.Second {
@@ -93,7 +93,7 @@ func TestASecondOperatorIsRefusedAtOnceAndToldWhoHoldsTheHost(t *testing.T) {
 	if by := must[*host.BusyError](t)(h[1].Holder(testContext(t))); by != nil {
 		t.Errorf("after its release it is held by %+v", by)
 	}
-	second := must[host.Lock](t)(h[1].Lock(testContext(t), who("two"), host.LockHooks{})) // at once
+	second := must[host.Lock](t)(h[1].Lock(testContext(t), holderOf("two"), host.LockHooks{})) // at once
 	defer second.Release()
 	if second.Epoch() != "1.one" {
 		t.Errorf("the epoch is %q: it must outlive its holder", second.Epoch())
@@ -121,13 +121,13 @@ func TestALockEndsWithItsHolder(t *testing.T) {
 	}
 }
 
-func TestOfManyAtOnceOneWins(t *testing.T) {
+func TestOneOfManyConcurrentLocksWins(t *testing.T) {
 	h, _ := operators(t, 6)
 	var won atomic.Int32
 	var all sync.WaitGroup
 	for i, one := range h {
 		all.Go(func() {
-			_, err := one.Lock(testContext(t), who(fmt.Sprint("op-", i)), host.LockHooks{})
+			_, err := one.Lock(testContext(t), holderOf(fmt.Sprint("op-", i)), host.LockHooks{})
 			var busy *host.BusyError
 			switch {
 			case err == nil:
@@ -143,8 +143,8 @@ func TestOfManyAtOnceOneWins(t *testing.T) {
 	}
 }
 
-// ways are all the ways to change a host; each leaves a trace in dir.
-func ways(ctx context.Context, h *SSH, dir string) map[string]error {
+// tryEveryChange tries every method that changes a host; each leaves a trace in dir.
+func tryEveryChange(ctx context.Context, h *SSH, dir string) map[string]error {
 	did := map[string]error{}
 	_, did["Run"] = h.Run(ctx, host.Command{Argv: []string{"touch", dir + "/run"}})
 	_, did["Run with input"] = h.Run(ctx, host.Command{Argv: []string{"tee", dir + "/fed"}, Stdin: strings.NewReader("x")})
@@ -154,9 +154,8 @@ func ways(ctx context.Context, h *SSH, dir string) map[string]error {
 	return did
 }
 
-// TestASleeperThatWakesUpCanDoNothing is the fence: every way to change a host
-// is refused once another operation has raised the epoch.
-func TestASleeperThatWakesUpCanDoNothing(t *testing.T) {
+// The host rejects every change once another operation has raised the epoch.
+func TestFrozenHolderIsFenced(t *testing.T) {
 	ctx := testContext(t)
 	h, s := operators(t, 1)
 	sleeper := newProcess(t, h[0], s)
@@ -180,7 +179,7 @@ func TestASleeperThatWakesUpCanDoNothing(t *testing.T) {
 	if len(left) != 1 || left[0].Name() != "precious" {
 		t.Errorf("the sleeper changed something: %v", left)
 	}
-	for way, err := range ways(ctx, h[0], sleeper.dir) {
+	for way, err := range tryEveryChange(ctx, h[0], sleeper.dir) {
 		if err != nil {
 			t.Errorf("the new holder: %s: %v", way, err)
 		}
@@ -188,7 +187,7 @@ func TestASleeperThatWakesUpCanDoNothing(t *testing.T) {
 }
 
 // Another operation raises the epoch during the transfer. The file must not be installed.
-func TestAnUploadThatATakeoverOvertakes(t *testing.T) {
+func TestUploadIsFencedDuringTheTransfer(t *testing.T) {
 	ctx := testContext(t)
 	h, _ := operators(t, 2)
 	first := locked(t, h[0], "one", "1.one", host.LockHooks{})
@@ -202,7 +201,7 @@ func TestAnUploadThatATakeoverOvertakes(t *testing.T) {
 		},
 	})
 	var fenced *host.FencedError
-	if !errors.As(err, &fenced) || fenced.By != who("two") {
+	if !errors.As(err, &fenced) || fenced.By != holderOf("two") {
 		t.Errorf("%v", err)
 	}
 	if _, err := os.Stat(name); err == nil {
@@ -224,7 +223,7 @@ func TestALostConnectionTakesTheLockAgain(t *testing.T) {
 	}
 	time.Sleep(3 * time.Second) // longer than the last heartbeat is valid
 	if !l.Fresh() {
-		t.Error("it has no fresh word of its lock")
+		t.Error("the lock has no fresh heartbeat")
 	}
 	if _, err := h[0].Run(testContext(t), host.Command{Argv: []string{"true"}}); err != nil {
 		t.Error(err)
@@ -235,7 +234,7 @@ func TestALostConnectionTakesTheLockAgain(t *testing.T) {
 func holds(h *SSH, operation string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	l, err := h.Lock(ctx, who("looker"), host.LockHooks{})
+	l, err := h.Lock(ctx, holderOf("looker"), host.LockHooks{})
 	if err == nil {
 		l.Release()
 		return false
@@ -250,14 +249,14 @@ func TestASessionThatIsCutOffIsTakenOver(t *testing.T) {
 	h, s := operators(t, 1)
 	newProcess(t, h[0], s).signal(t, syscall.SIGSTOP)
 	began := time.Now()
-	l, err := h[0].Lock(testContext(t), who("one"), host.LockHooks{})
+	l, err := h[0].Lock(testContext(t), holderOf("one"), host.LockHooks{})
 	if err != nil || l.Epoch() != "1.one" || time.Since(began) > 2*time.Second {
 		t.Fatalf("after %s: %v", time.Since(began), err)
 	}
 	l.Release()
 }
 
-func TestANewHolderWaitsForWhatIsUnderWay(t *testing.T) {
+func TestNewHolderWaitsForRunningCommands(t *testing.T) {
 	ctx := testContext(t)
 	h, _ := operators(t, 2)
 	first := locked(t, h[0], "one", "1.one", host.LockHooks{})
@@ -281,14 +280,14 @@ func TestANewHolderWaitsForWhatIsUnderWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(dir + "/ended"); err != nil {
-		t.Error("the epoch was raised while a command of the last one was at work")
+		t.Error("the epoch was raised while the previous holder's command ran")
 	}
 	ends := map[bool]int{}
 	for range 2 {
 		ends[<-done == nil]++
 	}
 	if ends[true] != 1 || ends[false] != 1 {
-		t.Errorf("one is to end by itself, and the other, which waits for its frozen operator, to be ended: %v", ends)
+		t.Errorf("want one command finished, and the one that waits for input killed: %v", ends)
 	}
 }
 
@@ -300,13 +299,13 @@ func awaitFile(t testing.TB, name string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s did not come", name)
+			t.Fatalf("%s did not appear", name)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
-func TestAHostThatWasSetUpAnewRefuses(t *testing.T) {
+func TestReinstalledHostRejectsChanges(t *testing.T) {
 	h, _ := operators(t, 1)
 	locked(t, h[0], "one", "1.one", host.LockHooks{})
 	if err := os.RemoveAll(h[0].lockDir); err != nil {
@@ -318,7 +317,7 @@ func TestAHostThatWasSetUpAnewRefuses(t *testing.T) {
 	}
 }
 
-func TestBeforeIsAskedAndItsAnswerObeyed(t *testing.T) {
+func TestBeforeHookCanRejectAChange(t *testing.T) {
 	h, _ := operators(t, 1)
 	no := errors.New("not now")
 	locked(t, h[0], "one", "1.one", host.LockHooks{Before: func(context.Context) error { return no }})
@@ -327,7 +326,7 @@ func TestBeforeIsAskedAndItsAnswerObeyed(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if _, err := os.Stat(name); err == nil {
-		t.Error("it was done all the same")
+		t.Error("the command ran anyway")
 	}
 }
 

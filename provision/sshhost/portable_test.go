@@ -15,8 +15,8 @@ import (
 	"github.com/ha-install/ha-install/test/sshd"
 )
 
-// TestCarry logs in with only the exported credentials, for each way to know a host key.
-func TestCarry(t *testing.T) {
+// TestExportCredentials logs in with only the exported credentials, for each way to know a host key.
+func TestExportCredentials(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	address := net.JoinHostPort(s.Host(), strconv.Itoa(s.Port()))
 	key, err := os.ReadFile(s.KnownHosts(t))
@@ -48,7 +48,7 @@ func TestCarry(t *testing.T) {
 				t.Fatal(err)
 			}
 			if strings.Contains(string(p.KnownHosts), "other") || strings.Contains(strings.Join(row.lines, ""), "@revoked") != strings.Contains(string(p.KnownHosts), "@revoked") {
-				t.Errorf("carried:\n%s", p.KnownHosts)
+				t.Errorf("exported:\n%s", p.KnownHosts)
 			}
 			there := sshconn.Config{Name: "nas", Address: s.Host(), Port: s.Port(), User: "backup", IdentitiesOnly: true,
 				KnownHosts: []string{tempFile(t, "carried", string(p.KnownHosts))}, IdentityFiles: []sshconn.Identity{{Path: tempFile(t, "id", string(p.Identities[0])), Required: true}}}
@@ -61,8 +61,8 @@ func TestCarry(t *testing.T) {
 	}
 }
 
-// TestCarryRefuses what would not work elsewhere.
-func TestCarryRefuses(t *testing.T) {
+// Credentials that would not work on another machine are refused.
+func TestExportCredentialsRefuses(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	good := sshconn.Config{Name: "nas", Address: s.Host(), Port: s.Port(), KnownHosts: []string{s.KnownHosts(t)}, IdentityFiles: []sshconn.Identity{{Path: s.KeyFile, Required: true}}}
 	for why, change := range map[string]func(*sshconn.Config){

@@ -29,8 +29,8 @@ type process struct {
 // operatorEnv makes the test binary run as such a process.
 const operatorEnv = "HA_INSTALL_TEST_OPERATOR"
 
-// orders configure the process.
-type orders struct {
+// processConfig configures the process.
+type processConfig struct {
 	Config                        sshconn.Config
 	StepsDir, LockDir, JournalDir string
 	Dir                           string
@@ -39,7 +39,7 @@ type orders struct {
 
 func newProcess(t testing.TB, like *SSH, s *sshd.Server) *process {
 	t.Helper()
-	o := orders{configFor(t, s, "ops"), like.stepsDir, like.lockDir, like.journalDir, t.TempDir(), like.lockExpiry}
+	o := processConfig{configFor(t, s, "ops"), like.stepsDir, like.lockDir, like.journalDir, t.TempDir(), like.lockExpiry}
 	text := must[[]byte](t)(json.Marshal(o))
 	p := &process{cmd: exec.Command(os.Args[0], "-test.run=^TestOperatorProcess$"), dir: o.Dir}
 	p.cmd.Env = append(os.Environ(), operatorEnv+"="+string(text))
@@ -80,13 +80,13 @@ func (p *process) act(t testing.TB) map[string]string {
 	return said
 }
 
-// TestOperatorProcess is the process; there is nothing to test without orders.
+// TestOperatorProcess is the process; there is nothing to test without operatorEnv.
 func TestOperatorProcess(t *testing.T) {
 	text := os.Getenv(operatorEnv)
 	if text == "" {
 		return
 	}
-	var o orders
+	var o processConfig
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestOperatorProcess(t *testing.T) {
 			fmt.Println("told:", e)
 		case <-time.After(10 * time.Second):
 		}
-		for way, err := range ways(testContext(t), h, o.Dir) {
+		for way, err := range tryEveryChange(testContext(t), h, o.Dir) {
 			fmt.Printf("%s: %v\n", way, err)
 		}
 		fmt.Println(".")

@@ -173,7 +173,7 @@ func TestOpenSSHCommandsFilesAndTunnels(t *testing.T) {
 	}
 }
 
-func TestOpenSSHHasManySessionsButPermitsFew(t *testing.T) {
+func TestOpenSSHSessionLimit(t *testing.T) {
 	for _, limit := range []int{10, 2} {
 		h, err := Dial(testContext(t), openSSH(t, fmt.Sprint("MaxSessions ", limit)))
 		if err != nil {
@@ -215,7 +215,7 @@ func TestOpenSSHKnownByOneKeyTypeOnly(t *testing.T) {
 	var key *host.HostKeyError
 	if !errors.As(err, &key) || !key.Changed() || key.Fingerprint != ssh.FingerprintSHA256(hostKey("host.pub")) ||
 		key.Known[0].Where != cfg.KnownHosts[0]+":1" {
-		t.Errorf("a host that is known by a type it has not: %v", err)
+		t.Errorf("a host known only by a key type that it lacks: %v", err)
 	}
 }
 
@@ -297,7 +297,7 @@ func TestOpenSSHWithADiskThatHangs(t *testing.T) {
 		t.Errorf("after %s: %v", took, err)
 	}
 	if _, err := f.Stat(dir); err == nil {
-		t.Error("it is asked all the same")
+		t.Error("a request after the timeout succeeded")
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
-func TestCommandLineRefusesWhatCannotBeSaid(t *testing.T) {
+func TestCommandLineRejectsInvalidCommands(t *testing.T) {
 	h := &SSH{cfg: sshconn.Config{Name: "cp-1", User: "root"}}
 	for name, c := range map[string]host.Command{
 		"no command":                    {},

@@ -17,8 +17,8 @@ import (
 	"github.com/ha-install/ha-install/test/sshd"
 )
 
-// TestOneShellAnswersQuestions compares a pooled shell's results with those of Run.
-func TestOneShellAnswersQuestions(t *testing.T) {
+// TestOneShellAnswersQueries compares a pooled shell's results with those of Run.
+func TestOneShellAnswersQueries(t *testing.T) {
 	all := make([]byte, 256)
 	for i := range all {
 		all[i] = byte(i)
@@ -26,7 +26,7 @@ func TestOneShellAnswersQuestions(t *testing.T) {
 	for _, user := range []string{"root", "ops"} {
 		h, s := dial(t, sshd.Options{}, user)
 		before := len(s.Commands())
-		questions := [][]string{
+		queries := [][]string{
 			{"true"},
 			{"printf", "no newline"},
 			{"sh", "-c", `head -c 300000 /dev/zero; printf '\1\0\377'`},
@@ -38,7 +38,7 @@ func TestOneShellAnswersQuestions(t *testing.T) {
 			{"sh", "-c", "no-such-command"},
 			{"sh", "-c", `printf %s "$1" | od -An -v -tx1`, "sh", string(all[1:128])},
 		}
-		for _, argv := range questions {
+		for _, argv := range queries {
 			out, err := h.Query(testContext(t), argv...)
 			if n := len(s.Commands()) - before; n != 0 {
 				t.Errorf("%s: %q began %d sessions", user, argv, n)
@@ -52,7 +52,7 @@ func TestOneShellAnswersQuestions(t *testing.T) {
 	}
 }
 
-func TestQuestionsAtTheSameTimeDoNotMix(t *testing.T) {
+func TestConcurrentQueriesDoNotMix(t *testing.T) {
 	h, s := dial(t, sshd.Options{}, "ops")
 	var g errgroup.Group
 	for i := range 100 {
@@ -69,12 +69,12 @@ func TestQuestionsAtTheSameTimeDoNotMix(t *testing.T) {
 		t.Error(err)
 	}
 	if n := len(s.Commands()); n > 60 {
-		t.Errorf("100 questions began %d sessions", n)
+		t.Errorf("100 queries began %d sessions", n)
 	}
 }
 
 // Queries wait for a busy shell rather than log in again, unless that shell is stuck.
-func TestQuestionsStandInLine(t *testing.T) {
+func TestQueriesWaitForABusyShell(t *testing.T) {
 	h, s := dial(t, sshd.Options{}, "ops")
 	sessions := must[*link](t)(h.link(testContext(t))).sessions
 	loginTakes := func(d time.Duration) {
@@ -92,7 +92,7 @@ func TestQuestionsStandInLine(t *testing.T) {
 		t.Error(err)
 	}
 	if n := len(s.Commands()) - before; n != 0 {
-		t.Fatalf("30 questions took %d logins", n)
+		t.Fatalf("30 queries took %d logins", n)
 	}
 	hangs, stop := context.WithCancel(testContext(t))
 	defer stop()
@@ -105,7 +105,7 @@ func TestQuestionsStandInLine(t *testing.T) {
 	loginTakes(50 * time.Millisecond)
 	must[[]byte](t)(h.Query(testContext(t), "true"))
 	if n := len(s.Commands()) - before; n != 1 {
-		t.Errorf("a question behind one that hangs took %d logins", n)
+		t.Errorf("a query behind one that hangs took %d logins", n)
 	}
 	// No query waits for shells that have exited.
 	stop()
@@ -114,7 +114,7 @@ func TestQuestionsStandInLine(t *testing.T) {
 	must[[]byte](t)(h.Query(testContext(t), "true"))
 }
 
-func TestAShellThatWasEndedWhileItWaited(t *testing.T) {
+func TestKilledIdleShellIsReplaced(t *testing.T) {
 	h, _ := dial(t, sshd.Options{}, "root")
 	out := must[[]byte](t)(h.Query(testContext(t), "sh", "-c", "echo $PPID"))
 	must[[]byte](t)(h.Run(testContext(t), host.Command{Argv: []string{"kill", "-9", strings.TrimSpace(string(out))}}))
@@ -129,7 +129,7 @@ func TestAShellThatWasEndedWhileItWaited(t *testing.T) {
 	}
 }
 
-func TestLateOutputIsNoAnswer(t *testing.T) {
+func TestLateOutputIsDiscarded(t *testing.T) {
 	h, _ := dial(t, sshd.Options{}, "ops")
 	late := filepath.Join(t.TempDir(), "late")
 	must[[]byte](t)(h.Query(testContext(t), "sh", "-c", `{ sleep 0.3; echo late; echo late >&2; touch "$0"; } & echo first`, late))
@@ -140,7 +140,7 @@ func TestLateOutputIsNoAnswer(t *testing.T) {
 }
 
 // A ForceCommand may consume all input, or print something and exit.
-func TestNoShellBehindACommandOfSshd(t *testing.T) {
+func TestQueriesWithForceCommand(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	wrapper := filepath.Join(t.TempDir(), "wrapper")
 	write(t, wrapper, "#!/bin/sh\ncat >/dev/null\nexec sh -c \"$SSH_ORIGINAL_COMMAND\"\n")
@@ -162,7 +162,7 @@ func TestNoShellBehindACommandOfSshd(t *testing.T) {
 
 // sshd allows three sessions and two are long-lived, like the lock and SFTP. Shells and
 // commands must share the third.
-func TestShellsMakeRoom(t *testing.T) {
+func TestIdleShellsFreeTheirSessions(t *testing.T) {
 	h := must[*SSH](t)(Dial(testContext(t), openSSH(t, "MaxSessions 3")))
 	defer h.Close()
 	h.reads.Store(fewReads) // SFTP reads all others

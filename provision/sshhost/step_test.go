@@ -33,7 +33,7 @@ func TestStepGivesOutputAndResult(t *testing.T) {
 	}
 }
 
-func TestStepThatFailsGivesItsCodeAndItsLastWords(t *testing.T) {
+func TestFailedStepReturnsItsCodeAndOutput(t *testing.T) {
 	h, _ := dial(t, sshd.Options{}, "root")
 	for id, c := range map[string]struct {
 		argv   []string
@@ -72,7 +72,7 @@ func TestStepRunsOnceForAnID(t *testing.T) {
 	wantFile(t, count, "run\n", 0o644)
 }
 
-func TestStepGoesOnWhenTheConnectionDrops(t *testing.T) {
+func TestStepSurvivesDroppedConnections(t *testing.T) {
 	h, s := dial(t, sshd.Options{}, "ops")
 	gate := filepath.Join(t.TempDir(), "gate")
 	var lines []string
@@ -142,7 +142,7 @@ func TestStepThatLeftNoResult(t *testing.T) {
 	}
 }
 
-func TestStepPromptly(t *testing.T) {
+func TestStepReturnsPromptly(t *testing.T) {
 	h, _ := dial(t, sshd.Options{}, "root")
 	began := time.Now()
 	if _, err := h.Step(testContext(t), host.Step{ID: "quick", Argv: []string{"sleep", "0.2"}}); err != nil {

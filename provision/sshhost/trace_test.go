@@ -51,7 +51,7 @@ func TestEveryCommandIsTracedWithoutItsContent(t *testing.T) {
 		t.Errorf("%+v", tr)
 	}
 	if _, err := h.Query(ctx, "sh", "-c", "exit 7"); err == nil {
-		t.Error("exit 7 is no error")
+		t.Error("exit 7 returned no error")
 	}
 	if tr := g.find(t, "exit 7"); tr.Code != 7 || tr.Err != nil {
 		t.Errorf("%+v", tr)

@@ -106,18 +106,18 @@ var hostRows = []hostRow{
 		f.OS["VERSION_ID"] = "13"
 		o.Distributions = []string{"debian 12", "debian 13"}
 	}, "", ""},
-	{"the needs of one file system are summed", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) { setDisk(f, 4373, 5000) }, "Disk error", "4373 MB free"},
+	{"the requirements on one file system are summed", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) { setDisk(f, 4373, 5000) }, "Disk error", "4373 MB free"},
 	{"exactly the sum is enough", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) { setDisk(f, 4374, 5000) }, "", ""},
 	{"less than 15 % free makes the kubelet delete images", "w-1", func(_ *inventory.Cluster, f *Facts, _ *Options) { setDisk(f, 14000, 100000) }, "Disk warning", "14000 MB"},
 	{"a master of this cluster has its images already", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) { setDisk(f, 1000, 5000); f.Journal = "lab" }, "", ""},
 	{"a small disk under etcd alone is named", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) {
 		f.Disks[1].Mount, f.Disks[1].AvailMB = "/var/lib/etcd", 500
 	}, "Disk error", "on /var/lib/etcd"},
-	{"a running master keeps room for an exchange of its files", "cp-1", func(_ *inventory.Cluster, f *Facts, o *Options) {
+	{"a running master needs free space to stage its files", "cp-1", func(_ *inventory.Cluster, f *Facts, o *Options) {
 		f.Disks[4].Mount, f.Disks[4].SizeMB, f.Disks[4].AvailMB = "/etc/kubernetes", 64, StagingMB-1
 		o.Ours = func(string) bool { return true }
 	}, "Disk error", "31 MB free of 64 on /etc/kubernetes"},
-	{"and needs no more", "cp-1", func(_ *inventory.Cluster, f *Facts, o *Options) {
+	{"the staging space is enough for a running master", "cp-1", func(_ *inventory.Cluster, f *Facts, o *Options) {
 		f.Disks[4].Mount, f.Disks[4].SizeMB, f.Disks[4].AvailMB = "/etc/kubernetes", 64, StagingMB
 		o.Ours = func(string) bool { return true }
 	}, "", ""},
@@ -200,7 +200,7 @@ var hostRows = []hostRow{
 		onMasters(c)
 		f.Listeners = []Listener{{Port: 8443, Process: "nginx (pid 7)"}}
 	}, "Ports error", "8443 by nginx (pid 7)"},
-	{"the endpoint's port on a master beside dedicated balancers is nobody's business", "cp-1", func(c *inventory.Cluster, f *Facts, _ *Options) {
+	{"the endpoint's port on a master beside dedicated balancers is ignored", "cp-1", func(c *inventory.Cluster, f *Facts, _ *Options) {
 		c.Spec.Endpoint.Port = 8443
 		f.Listeners = []Listener{{Port: 8443, Process: "nginx (pid 7)"}}
 	}, "", ""},
@@ -216,7 +216,7 @@ var hostRows = []hostRow{
 		f.Listeners = []Listener{{Port: 6443, Process: "kube-apiserver (pid 7)"}, {Port: 10257, Process: "kube-controller (pid 8)"}}
 		f.Journal = "lab"
 	}, "", ""},
-	{"a stranger on a port of this cluster's host is refused", "lb-1", func(_ *inventory.Cluster, f *Facts, _ *Options) {
+	{"a foreign process on a port of this cluster's host is refused", "lb-1", func(_ *inventory.Cluster, f *Facts, _ *Options) {
 		f.Listeners = []Listener{{Port: 6443, Process: "nginx (pid 7)"}}
 		f.Journal = "lab"
 	}, "Ports error", "nginx"},
@@ -251,14 +251,14 @@ var hostRows = []hostRow{
 		f.Files, f.CA = []string{"/etc/kubernetes/pki/ca.crt", "/var/lib/etcd/member"}, strings.Repeat("a", 64)
 		o.CAFingerprint = f.CA
 	}, "", ""},
-	{"our journal makes a half-built host ours", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) {
+	{"our journal makes a partly installed host ours", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) {
 		f.Files, f.CA, f.Journal = []string{"/etc/kubernetes/pki/ca.crt"}, strings.Repeat("a", 64), "lab"
 	}, "", ""},
 	{"the caller can say that a host is ours", "cp-1", func(_ *inventory.Cluster, f *Facts, o *Options) {
 		f.Files = []string{"/var/lib/etcd/member"}
 		o.Ours = func(name string) bool { return name == "cp-1" }
 	}, "", ""},
-	{"what packages ship and what we moved aside is no cluster", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) {
+	{"packaged files and files moved aside are not a cluster", "cp-1", func(_ *inventory.Cluster, f *Facts, _ *Options) {
 		f.Files = []string{"/etc/kubernetes/manifests/.kubelet-keep", "/etc/kubernetes/pki/ca.crt.ha-install-20261122T140000Z"}
 	}, "", ""},
 	{"files on a balancer are a warning", "lb-1", func(_ *inventory.Cluster, f *Facts, _ *Options) { f.Files = []string{"/etc/kubernetes/admin.conf"} }, "ForeignFiles warning", "admin.conf"},
@@ -270,7 +270,6 @@ func setDisk(f *Facts, avail, size int64) {
 	}
 }
 
-// TestDistributionsOfTheBundleAreNamed is the refusal in full, for what to look for.
 func TestDistributionsOfTheBundleAreNamed(t *testing.T) {
 	c := testCluster()
 	f := healthy(hostNamed(c, "w-1"))
@@ -300,7 +299,7 @@ func TestDecideHost(t *testing.T) {
 					t.Errorf("seen %q, wanted %q in it", v.Seen, row.seen)
 				}
 				if v.Wanted == "" || v.Fix == "" {
-					t.Errorf("no way out: %+v", v)
+					t.Errorf("no remedy: %+v", v)
 				}
 				return
 			}

@@ -12,14 +12,14 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-func TestDecideBetween(t *testing.T) {
+func TestDecideAcrossHosts(t *testing.T) {
 	rows := []struct {
 		name   string
 		change func(f map[string]*Facts, o *Options)
 		want   string
 		seen   string
 	}{
-		{"six hosts of their own", func(map[string]*Facts, *Options) {}, "", ""},
+		{"six distinct hosts", func(map[string]*Facts, *Options) {}, "", ""},
 		{"two clones with one machine ID", func(f map[string]*Facts, _ *Options) { f["cp-2"].MachineID = f["cp-1"].MachineID },
 			"MachineID error, MachineID error", "also on cp-2"},
 		{"two entries that lead to one machine", func(f map[string]*Facts, _ *Options) {
@@ -31,7 +31,7 @@ func TestDecideBetween(t *testing.T) {
 			"ProductUUID error, ProductUUID error", "also on cp-2"},
 		{"two hosts with one MAC address", func(f map[string]*Facts, _ *Options) { f["cp-2"].MACs = f["cp-1"].MACs },
 			"MACAddress error, MACAddress error", "also on cp-2"},
-		{"containers of one machine share its UUID and its fate", func(f map[string]*Facts, _ *Options) {
+		{"containers of one machine share its UUID", func(f map[string]*Facts, _ *Options) {
 			for _, name := range []string{"cp-1", "cp-2"} {
 				f[name].Container, f[name].BootID, f[name].ProductUUID = "lxc", "boot", "uuid"
 			}
