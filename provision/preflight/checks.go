@@ -56,17 +56,6 @@ const (
 	CheckFsync            = "Fsync"
 )
 
-// Names returns the checks that ignoreErrors can name, in the report's order.
-func Names() []string {
-	var names []string
-	for _, n := range order {
-		if !slices.Contains(unignorable, n) {
-			names = append(names, n)
-		}
-	}
-	return names
-}
-
 // unignorable lists the checks that a host must pass to be usable at all, and the
 // checks that protect other clusters.
 var unignorable = []string{CheckConnection, CheckHostKey, CheckLogin, CheckSudo, CheckFacts, CheckForeignFiles, CheckClusterCA}

@@ -11,7 +11,7 @@ import (
 type condition struct {
 	name  string
 	fault func(i int) fault
-	// contradicting ones contradict the rest: SPLIT, or UNKNOWN until it is certain.
+	// contradicting voters make the cluster SPLIT, or UNKNOWN until it is certain.
 	contradicting bool
 	// sure is a vote that is proven to be lost when another has no leader.
 	sure bool
