@@ -28,7 +28,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// bundleFile is the bundle of the lab, of the newest release.
+// bundleFile returns the lab's bundle for the newest release.
 func bundleFile(t *testing.T) string {
 	t.Helper()
 	cache := os.Getenv("HA_INSTALL_CACHE")
@@ -212,7 +212,7 @@ func TestBootCountsWhatWasBackedUp(t *testing.T) {
 		if err := d.unpack(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(d.dir.at("data"), nil, 0o600); err != nil { // where a directory has to be
+		if err := os.WriteFile(d.dir.at("data"), nil, 0o600); err != nil { // etcd needs a directory here
 			t.Fatal(err)
 		}
 		var failed *Error
@@ -226,7 +226,7 @@ func TestBootCountsWhatWasBackedUp(t *testing.T) {
 	}
 }
 
-// TestMain is the program that killed kills.
+// TestMain also serves as the child process for killed.
 func TestMain(m *testing.M) {
 	if spec := os.Getenv("BOOT_TEST"); spec != "" {
 		var o Options
@@ -240,8 +240,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// killed ends a boot with a SIGKILL while both components run: they go with it,
-// and the next boot removes what it left.
+// killed sends SIGKILL to a boot while both components run. They must exit with it, and the
+// next boot must remove its files.
 func killed(t *testing.T, e backup.Entry, bundle, in string) {
 	spec, err := json.Marshal(map[string]any{"Backup": map[string]any{"Path": e.Path}, "Bundle": bundle, "Scratch": in})
 	if err != nil {

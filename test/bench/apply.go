@@ -18,8 +18,8 @@ import (
 
 // run is one run of the program.
 type run struct {
-	took   time.Duration // from its start to its end, as its user waits
-	memory int64         // bytes: the most that was resident
+	took   time.Duration // wall-clock time
+	memory int64         // peak resident bytes
 	events []phase.Event
 }
 
@@ -45,8 +45,8 @@ func runProgram(ctx context.Context, binary string, log io.Writer, args ...strin
 	if err != nil {
 		return r, fmt.Errorf("ha-install %s: %w: %s", args[0], err, bytes.TrimSpace(complaints.Bytes()))
 	}
-	// Linux counts in KiB. What a process had before its exec counts too, which
-	// is this program's own memory: much less than the installer's.
+	// Linux reports KiB. The figure includes this program's memory before the exec, which is
+	// much less than the installer's.
 	if usage, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
 		r.memory = usage.Maxrss << 10
 	}
@@ -54,7 +54,7 @@ func runProgram(ctx context.Context, binary string, log io.Writer, args ...strin
 	return r, err
 }
 
-// readEvents decodes one event a line and leaves out what is of no phase.
+// readEvents decodes one event a line and drops those without a phase.
 func readEvents(output io.Reader) ([]phase.Event, error) {
 	var events []phase.Event
 	lines := bufio.NewScanner(output)
@@ -71,13 +71,13 @@ func readEvents(output io.Reader) ([]phase.Event, error) {
 	return events, lines.Err()
 }
 
-// cluster is the cluster phase: from when the first master's init or another's
-// preparation began, whichever was first, to the end of the last master's join.
+// cluster times the control plane's creation: from the first init or prepare phase to the end
+// of the last master's join.
 type cluster struct {
 	whole time.Duration
 	steps []step
-	// secrets is what apply does ahead of it and kubeadm init within: making
-	// the CA set and taking it to the masters.
+	// secrets is the time to create and distribute the CA set. Apply does that beforehand;
+	// kubeadm does it during init.
 	secrets time.Duration
 }
 
@@ -110,8 +110,7 @@ func clusterPhase(events []phase.Event, masters []string) (cluster, error) {
 	return c, nil
 }
 
-// spans are the phases in the order in which they began. Masters and workers
-// both join; theirs are two.
+// spans returns the phases in start order. Master and worker joins are separate spans.
 func spans(events []phase.Event, masters []string) []span {
 	var all []span
 	for _, e := range events {

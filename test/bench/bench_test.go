@@ -15,12 +15,12 @@ import (
 
 var masters = []string{"cp-1", "cp-2", "cp-3"}
 
-// at is a moment so many seconds into a run.
+// at returns the time that many seconds into a run.
 func at(seconds float64) time.Time {
 	return time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).Add(time.Duration(seconds * float64(time.Second)))
 }
 
-// events is a run in short: "12.5 finished join cp-2".
+// events parses shorthand such as "12.5 finished join cp-2".
 func events(t *testing.T, lines ...string) []phase.Event {
 	t.Helper()
 	var all []phase.Event
@@ -116,7 +116,7 @@ func TestReadSteps(t *testing.T) {
 		t.Errorf("steps = %v, want %v", steps, want)
 	}
 	if _, err := readSteps(strings.NewReader("step init cp-1\n"), now); err == nil {
-		t.Error("a script that stopped half way was measured")
+		t.Error("an interrupted script was measured")
 	}
 }
 
@@ -151,7 +151,7 @@ func TestParseTicks(t *testing.T) {
 		t.Errorf("busy = %v, want 0.7: 70 of 100 ticks, waiting for a disk being idle", got)
 	}
 	if _, err := parseTicks("intr 5\n"); err == nil {
-		t.Error("another file was understood")
+		t.Error("invalid input was accepted")
 	}
 }
 
@@ -190,6 +190,6 @@ func TestMarkdown(t *testing.T) {
 	got.Reset()
 	r.unplugged = false
 	if r.markdown(&got); strings.Contains(got.String(), "plug") {
-		t.Errorf("it tells of leaders that were left alone:\n%s", got.String())
+		t.Errorf("the report shows failovers although none was measured:\n%s", got.String())
 	}
 }

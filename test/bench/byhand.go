@@ -35,21 +35,18 @@ var verifiedCheck = regexp.MustCompile(`verify required ca-file \S+ verifyhost \
 // balancerFiles are what `ha-install reset` moves away from a balancer.
 var balancerFiles = []string{"/etc/haproxy/haproxy.cfg", "/etc/keepalived/keepalived.conf"}
 
-// byHand makes control planes by the documented commands, on hosts that
-// `ha-install apply` has prepared and `ha-install reset` has left: software,
-// images, containerd and kernel settings are there. So are the balancers, with
-// ha-install's own short check intervals, so that nobody waits for them; only
-// the verification of the API servers' certificates is left out, as in the
-// documentation. Its API servers have less to do: no audit log, no encryption
-// at rest. Nobody proves its quorum.
+// byHand builds control planes with kubeadm's documented commands. It uses hosts after apply
+// and reset, so software, images and kernel settings are in place. The balancers keep
+// ha-install's short check intervals but, as in the documentation, do not verify certificates.
+// This side does less work: no audit log, no encryption at rest and no quorum checks.
 type byHand struct {
 	lab       *lab.Lab
 	dir       string
 	balancers map[string]map[string]string // host -> path -> content
 }
 
-// newByHand keeps the balancers' configuration of a cluster that is up, for
-// both sides to have the same.
+// newByHand saves the running cluster's balancer configuration, so that both sides use the
+// same.
 func newByHand(ctx context.Context, l *lab.Lab, dir string) (*byHand, error) {
 	b := &byHand{lab: l, dir: dir, balancers: map[string]map[string]string{}}
 	for _, name := range named(l, "load-balancer") {
@@ -65,7 +62,7 @@ func newByHand(ctx context.Context, l *lab.Lab, dir string) (*byHand, error) {
 	return b, writeSSHConfig(l, b.sshConfig())
 }
 
-// writeSSHConfig writes what lets ssh in to the hosts by their names.
+// writeSSHConfig writes an ssh_config that reaches the hosts by name.
 func writeSSHConfig(l *lab.Lab, path string) error {
 	var config strings.Builder
 	for _, h := range l.Hosts {
@@ -77,9 +74,9 @@ func writeSSHConfig(l *lab.Lab, path string) error {
 
 func (b *byHand) sshConfig() string { return filepath.Join(b.dir, "ssh_config") }
 
-// prepare puts back what apply prepares and reset takes: the balancers, the
-// kubelet's unit, and kubeadm's configuration on the first master. None of it
-// is timed. The marker lets `ha-install reset` clean up after both sides.
+// prepare restores what reset removed: the balancers, the kubelet's unit, and kubeadm's
+// configuration on the first master. It is not timed. The ownership marker lets `ha-install
+// reset` clean up after both sides.
 func (b *byHand) prepare(ctx context.Context) error {
 	var config strings.Builder
 	err := kubeadmTemplate.Execute(&config, map[string]string{"Version": lab.DefaultVersion, "Endpoint": b.lab.VIP + ":6443"})
@@ -132,7 +129,7 @@ type step struct {
 	took time.Duration
 }
 
-// run times the script and its steps, and proves that three masters came of it.
+// run times the script's steps and checks that all masters joined.
 func (b *byHand) run(ctx context.Context, log io.Writer) ([]step, error) {
 	masters := named(b.lab, "control-plane")
 	steps, err := runScript(ctx, log, byHandScript, append([]string{"byhand.sh", b.sshConfig()}, masters...)...)
@@ -208,7 +205,7 @@ func readSteps(output io.Reader, now func() time.Time) ([]step, error) {
 	return nil, errors.Join(errors.New("it stopped before its end"), lines.Err())
 }
 
-// named are the hosts of a role that the lab's own inventory has.
+// named returns the hosts with a role in the lab's default inventory.
 func named(l *lab.Lab, role string) []string {
 	var names []string
 	for _, h := range l.Hosts {

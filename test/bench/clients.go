@@ -20,20 +20,18 @@ import (
 const (
 	writesASecond = 20
 	requestLimit  = time.Second
-	// patientLimit is for the operator's machine, which is all hosts here.
+	// patientLimit allows for all hosts sharing one machine.
 	patientLimit = 3 * time.Second
-	// steadySeconds is how long writes have to come through, second by second,
-	// until a failover counts as over.
+	// steadySeconds is how long writes must succeed before a failover counts as finished.
 	steadySeconds = 10
-	// failoverPatience is more than client-go needs at the most to give up a
-	// connection that was left hanging: 30 s of silence, and 15 s for a ping.
+	// failoverPatience exceeds the time that client-go needs to drop a hung connection: 30 s
+	// of silence plus 15 s for a ping.
 	failoverPatience = 2 * time.Minute
 )
 
-// clients write while a master dies: one with new connections, and a
-// long-lived one that is connected to that master. Were it connected to another
-// one it would see the election alone, and a few rounds would tell how the
-// balancer's dice fell.
+// clients write while a master fails. One opens new connections; the other stays connected to
+// that master. On another master it would see only the election, and the results would depend
+// on the balancer's choice.
 type clients struct{ fresh, lasting *probe.Probe }
 
 // startClients starts both and waits until they write steadily. The master's
@@ -51,9 +49,8 @@ func startClients(ctx context.Context, endpoint *rest.Config, certificate []byte
 	return cs, nil
 }
 
-// startPatient starts both as ordinary users of a cluster in which nothing is
-// meant to fail: a request has time, and a client that keeps its connection does
-// what a server's Retry-After says, as client-go does by itself.
+// startPatient starts both as ordinary clients: requests have a longer timeout, and the
+// long-lived client honours Retry-After, as client-go does.
 func startPatient(ctx context.Context, endpoint *rest.Config) (clients, error) {
 	var cs clients
 	for _, kind := range []probe.Kind{probe.NewConnection, probe.LongLived} {
@@ -78,7 +75,7 @@ func startPatient(ctx context.Context, endpoint *rest.Config) (clients, error) {
 // connect starts long-lived clients until the balancer has sent one to the API
 // server with the certificate, and it has stayed there.
 func (cs *clients) connect(ctx context.Context, endpoint *rest.Config, certificate []byte) error {
-	const tries = 30 // of a round robin over three, which others turn as well
+	const tries = 30 // other clients also advance the round robin
 	for range tries {
 		lasting, seen, err := startLasting(ctx, endpoint)
 		if err != nil {
@@ -116,7 +113,7 @@ func startLasting(ctx context.Context, endpoint *rest.Config) (*probe.Probe, *an
 	return p, seen, nil
 }
 
-// answering notes who has answered last, by the certificate.
+// answering records the certificate of the server that answered last.
 type answering struct {
 	mu          sync.Mutex
 	certificate []byte // PEM, as kubeadm keeps it
@@ -155,8 +152,7 @@ func (cs clients) awaitSteady(ctx context.Context, seconds int) error {
 	return both.Wait()
 }
 
-// steady counts the seconds in a row in which every write came through, or all
-// but what a busy machine delays.
+// steady waits for consecutive seconds at the full write rate, with slack for a busy machine.
 func steady(ctx context.Context, p *probe.Probe, seconds int) error {
 	for inARow := 0; inARow < seconds; {
 		second, cancel := context.WithTimeout(ctx, 1250*time.Millisecond)
@@ -174,7 +170,7 @@ func steady(ctx context.Context, p *probe.Probe, seconds int) error {
 	return nil
 }
 
-// stop reads back what was written, takes it away, and reports.
+// stop verifies and deletes the writes, and returns the reports.
 func (cs clients) stop(ctx context.Context) (fresh, lasting probe.Report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()

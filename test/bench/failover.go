@@ -22,7 +22,7 @@ import (
 // failover is what clients saw when the plug of etcd's leader was pulled.
 type failover struct {
 	master  string
-	found   time.Duration // from its death to when the balancer with the VIP called it dead
+	found   time.Duration // from the power cut until the VIP's holder marked it down
 	fresh   probe.Report  // of the client with new connections
 	lasting probe.Report  // of the long-lived client, which was connected to that master
 }
@@ -32,8 +32,8 @@ func (f failover) lost() int {
 	return len(f.fresh.Lost) + len(f.fresh.Backwards) + len(f.lasting.Lost) + len(f.lasting.Backwards)
 }
 
-// failover pulls the plug of etcd's leader in the cluster that stands, and boots
-// it again when clients write steadily; the next reset takes both away.
+// failover cuts the power of etcd's leader, and boots it again once clients write steadily.
+// The next reset removes the cluster.
 //
 // With new connections, the gap is about one etcd election on either side; only the
 // number of failed writes differs. The long-lived client is connected to the master
@@ -85,9 +85,8 @@ func (b *bench) failover(ctx context.Context, name string) (f failover, err erro
 	return f, err
 }
 
-// death is when the master died, whose plug was pulled between two moments: with
-// the last write that its long-lived client had acknowledged, where that one's
-// longest gap is the one of the death.
+// death estimates when the master lost power, between began and ended. It uses the last write
+// before the long-lived client's longest gap, if that falls in the interval.
 func death(began, ended, lastWrite time.Time) time.Time {
 	if lastWrite.Before(began) || lastWrite.After(ended) {
 		return began
@@ -95,7 +94,7 @@ func death(began, ended, lastWrite time.Time) time.Time {
 	return lastWrite
 }
 
-// endpoint is the administrator's own way in.
+// endpoint returns the administrator's client configuration.
 func (b *bench) endpoint(ctx context.Context) (*rest.Config, error) {
 	kubeconfig, err := b.lab.Exec(ctx, b.result.masters[0], "cat", "/etc/kubernetes/admin.conf")
 	if err != nil {
@@ -104,8 +103,7 @@ func (b *bench) endpoint(ctx context.Context) (*rest.Config, error) {
 	return clientcmd.RESTConfigFromKubeConfig(kubeconfig)
 }
 
-// foundDead asks a balancer's journal how long after the given time HAProxy
-// called the master dead.
+// foundDead reads from a balancer's journal how long HAProxy took to mark the master down.
 func (b *bench) foundDead(ctx context.Context, balancer, master string, since time.Time) (time.Duration, error) {
 	journal, err := b.lab.Exec(ctx, balancer, "journalctl", "--unit", "haproxy.service", "--since", fmt.Sprintf("@%d", since.Unix()),
 		"--output", "short-unix", "--quiet", "--no-pager")
@@ -119,8 +117,8 @@ func (b *bench) foundDead(ctx context.Context, balancer, master string, since ti
 	return at.Sub(since), nil
 }
 
-// calledDead finds when HAProxy first called the master dead after the given
-// time, in a journal whose lines begin with seconds since 1970.
+// calledDead returns when HAProxy first marked the master down after the given time. The
+// journal's lines start with Unix timestamps.
 func calledDead(journal, master string, after time.Time) (time.Time, error) {
 	said := fmt.Sprintf("Server %s/%s is DOWN", templates.HAProxyBackend, master)
 	lines := bufio.NewScanner(strings.NewReader(journal))

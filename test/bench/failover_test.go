@@ -67,7 +67,7 @@ func TestDeath(t *testing.T) {
 	}
 }
 
-// aWhole is what status says of a whole cluster, as far as it is read here.
+// aWhole is the relevant part of a healthy cluster's status.
 const aWhole = `{
 	"quorum": {"state": "PASS", "leader": "cp-2", "numbers": {"voters": 3, "healthy": 3}},
 	"hosts": [
@@ -114,7 +114,7 @@ func TestPlainHAProxy(t *testing.T) {
 	golden.Check(t, "haproxy.cfg", []byte(config))
 	haproxy, err := exec.LookPath("haproxy")
 	if err != nil {
-		return // the golden file was seen by one
+		return // without HAProxy, only the golden file is checked
 	}
 	path := filepath.Join(t.TempDir(), "haproxy.cfg")
 	if err := os.WriteFile(path, []byte(config), 0o600); err != nil {
@@ -133,7 +133,7 @@ func TestAnswering(t *testing.T) {
 	client := server.Client()
 	client.Transport = seen.wrap(client.Transport)
 	if seen.last() != nil {
-		t.Error("it knows who answers before anybody was asked")
+		t.Error("a certificate was recorded before any request")
 	}
 	response, err := client.Get(server.URL)
 	if err != nil {

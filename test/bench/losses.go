@@ -20,30 +20,30 @@ import (
 )
 
 const (
-	// largeDatabase is what is written into etcd before a backup of it is timed,
-	// in objects of that size.
+	// largeDatabase is the number of bytes written before the timed backup, in objects of
+	// largeObject bytes.
 	largeDatabase = 500 << 20
 	largeObject   = 512 << 10
 	writersAtOnce = 4
-	// looks is how often `status` is asked while nothing else goes on.
+	// looks is how often `status` is timed on an idle cluster.
 	looks = 5
 )
 
-// losses is what it takes to keep a cluster's data, and to come back from a loss.
+// losses holds the timings of backup, restore and replace.
 type losses struct {
-	replace run // of a master that was installed anew
+	replace run // of a reinstalled master
 	backup  run
 	bytes   int64           // of the snapshot
-	quiet   []time.Duration // what `status` takes
-	during  []time.Duration // what it takes while that backup is made
-	restore run             // of it, on the same masters
-	busy    float64         // the machine before
+	quiet   []time.Duration // `status` on an idle cluster
+	during  []time.Duration // `status` during the backup
+	restore run             // of that backup, on the same masters
+	busy    float64         // CPU utilization beforehand
 }
 
 // throughput is bytes a second of the whole command.
 func (l losses) throughput() float64 { return float64(l.bytes) / l.backup.took.Seconds() }
 
-// slower is by which factor `status` is slower during a backup, by the medians.
+// slower returns the ratio of the median `status` times with and without a running backup.
 func (l losses) slower() float64 {
 	_, quiet, _ := spread(inSeconds(l.quiet))
 	_, during, _ := spread(inSeconds(l.during))
@@ -58,8 +58,8 @@ func inSeconds(all []time.Duration) []float64 {
 	return values
 }
 
-// lose makes a cluster on bare hosts, replaces a master that has lost all, and
-// backs a large database up and restores it.
+// lose installs a cluster, replaces a reinstalled master, then backs up and restores a large
+// database.
 func (b *bench) lose(ctx context.Context) error {
 	if err := b.fromBare(ctx); err != nil {
 		return err
@@ -108,7 +108,7 @@ func (b *bench) logged(ctx context.Context, args ...string) (run, error) {
 	return runProgram(ctx, b.binary, log, args...)
 }
 
-// replaceAnew installs the second master anew, and has it replaced by itself.
+// replaceAnew reinstalls the second master and replaces it under the same name.
 func (b *bench) replaceAnew(ctx context.Context) (run, error) {
 	if _, err := b.awaitWhole(ctx); err != nil {
 		return run{}, err
@@ -156,7 +156,7 @@ func (b *bench) enlarge(ctx context.Context) error {
 			noise := make([]byte, largeObject)
 			_, _ = rand.Read(noise) // never fails
 			object := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("large-%d", i)}, BinaryData: map[string][]byte{"noise": noise}}
-			return retry.OnError(retry.DefaultBackoff, again, func() error { // a request may time out under so many
+			return retry.OnError(retry.DefaultBackoff, again, func() error { // a request may time out under this load
 				_, err := client.CoreV1().ConfigMaps(metav1.NamespaceDefault).Create(ctx, object, metav1.CreateOptions{})
 				if apierrors.IsAlreadyExists(err) {
 					return nil
@@ -191,7 +191,7 @@ func (b *bench) backUp(ctx context.Context, l *losses, directory string) error {
 			return errors.Join(err, <-done)
 		}
 		select {
-		case err := <-done: // the last look was not all within it
+		case err := <-done: // the last status outlasted the backup
 			if err == nil && len(l.during) == 0 {
 				err = errors.New("the backup was over before status was; there is nothing to compare")
 			}
@@ -205,7 +205,7 @@ func (b *bench) backUp(ctx context.Context, l *losses, directory string) error {
 	}
 }
 
-// look is how long `status` takes.
+// look times one `status`.
 func (b *bench) look(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
 	_, err := b.lookAround(ctx)

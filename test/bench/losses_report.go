@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// losing is the table on backups, a restore and a replacement, and those on where
-// the time of the last two went.
+// losing writes the table for backup, restore and replace, and the phases of the last two.
 func (r result) losing(w io.Writer) {
 	l := *r.losses
 	_, quiet, _ := spread(inSeconds(l.quiet))
@@ -27,10 +26,10 @@ func (r result) losing(w io.Writer) {
 	r.spent(w, "replace", l.replace)
 }
 
-// longPhase is what is worth a line.
+// longPhase is the shortest phase that gets a row.
 const longPhase = time.Second
 
-// spent shows the phases of a run that took their time.
+// spent writes the table of a run's long phases.
 func (r result) spent(w io.Writer, verb string, of run) {
 	fmt.Fprintf(w, "\n| phase of `%s`, of a second or more | runs | time |\n|---|---:|---:|\n", verb)
 	for _, s := range spans(of.events, r.masters) {

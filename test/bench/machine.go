@@ -10,14 +10,13 @@ import (
 	"time"
 )
 
-// Figures are worth nothing on a busy machine, so that each run waits for it
-// to be calm, for so long at most.
+// Load distorts the figures, so each run waits up to calmPatience for an idle machine.
 const (
 	calm         = 0.25 // of all cores
 	calmPatience = 30 * time.Second
 )
 
-// machine says what the figures were taken on.
+// machine describes this machine's hardware.
 func machine() string {
 	model := "unknown processor"
 	if v := field("/proc/cpuinfo", "model name"); v != "" {
@@ -54,8 +53,8 @@ func load() string {
 	return first
 }
 
-// settle waits until the machine is calm and returns which part of it was busy
-// in the last second; above calm when patience ran out.
+// settle waits for an idle machine and returns the last second's CPU utilization. The result
+// exceeds calm if the wait timed out.
 func settle(ctx context.Context) (float64, error) {
 	deadline := time.Now().Add(calmPatience)
 	before, err := processor()

@@ -65,9 +65,8 @@ type bench struct {
 	result result
 }
 
-// measure makes the cluster so many times on each side, and upgrades it so many
-// times; none leaves that part out. Losses are suffered once, or not at all. unplug
-// pulls the plug of each made cluster's leader.
+// measure installs rounds times and upgrades rides times on each side; zero skips that part.
+// lose adds backup, restore and replace. unplug adds a failover to each installed cluster.
 func measure(ctx context.Context, rounds, rides int, lose, unplug bool) error {
 	l, err := lab.Open()
 	if err != nil {
@@ -91,13 +90,13 @@ func measure(ctx context.Context, rounds, rides int, lose, unplug bool) error {
 	}
 	var failed error
 	if lose {
-		failed = b.lose(ctx) // what was measured before is shown all the same
+		failed = b.lose(ctx) // earlier results are printed even if this fails
 	}
 	b.result.markdown(os.Stdout)
 	return errors.Join(failed, b.result.lost())
 }
 
-// clusters compares the ways to make one.
+// clusters compares the two ways to install a cluster.
 func (b *bench) clusters(ctx context.Context, rounds int) error {
 	if err := b.fromBare(ctx); err != nil {
 		return err
@@ -116,7 +115,7 @@ func program(l *lab.Lab) string {
 	return filepath.Join(l.Root, "bin", "ha-install")
 }
 
-// fromBare times the whole way.
+// fromBare times an apply on bare hosts.
 func (b *bench) fromBare(ctx context.Context) error {
 	if _, err := b.bare(ctx); err != nil {
 		return err
@@ -233,7 +232,7 @@ func (b *bench) pair(ctx context.Context, hand *byHand, round int) (pair, error)
 	return p, err
 }
 
-// before waits for a calm machine and notes how calm it was.
+// before waits for an idle machine and records its load.
 func (b *bench) before(ctx context.Context, p *pair, side int) (err error) {
 	p.busy[side], err = settle(ctx)
 	p.load[side] = load()
@@ -251,8 +250,8 @@ func (b *bench) apply(ctx context.Context, name string) (run, error) {
 	return r, err
 }
 
-// reset brings the hosts back to prepared ones without a cluster. It moves
-// aside what a cluster leaves; a bench leaves many, so they are deleted here.
+// reset removes the cluster and leaves the hosts prepared. It deletes the directories that
+// were moved aside, which would pile up.
 func (b *bench) reset(ctx context.Context) error {
 	log, err := os.Create(filepath.Join(b.dir, "reset.json"))
 	if err != nil {

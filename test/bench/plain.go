@@ -27,9 +27,9 @@ func plainHAProxy(masters []lab.Host) (string, error) {
 	return out.String(), err
 }
 
-// plain puts a plain HAProxy in front of the cluster that was made by hand. It
-// comes after the making, which is timed with the same checks on both sides.
-// HAProxy is restarted: a reload would leave connections to the old one.
+// plain puts a plain HAProxy in front of the hand-made cluster. It runs after the install,
+// which is timed with the same checks on both sides. It restarts HAProxy, because a reload
+// would leave connections on the old process.
 func (b *byHand) plain(ctx context.Context) error {
 	masters, err := b.lab.Select(named(b.lab, "control-plane")...)
 	if err != nil {

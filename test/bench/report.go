@@ -40,9 +40,9 @@ type result struct {
 	pairs   []pair
 	rides   []rides
 	losses  *losses // nil: not measured
-	memory  int64   // bytes, the most of all runs
+	memory  int64   // peak bytes over all runs
 
-	unplugged bool // each cluster of the pairs has lost its leader
+	unplugged bool // failovers were measured
 }
 
 // markdown writes the tables for cmd/docs/measured.md.
@@ -59,7 +59,7 @@ func (r result) markdown(w io.Writer) {
 	}
 }
 
-// clusters are the tables on making a cluster and on its first failover.
+// clusters writes the tables for the install and the failover.
 func (r result) clusters(w io.Writer) {
 	var hand, apply, with, ratios []float64
 	for _, p := range r.pairs {
@@ -95,7 +95,7 @@ func row(w io.Writer, what, format string, values []float64) {
 	fmt.Fprintf(w, "| %s | "+format+" | "+format+" | "+format+" | %d |\n", what, low, middle, high, len(values))
 }
 
-// spread is the least, the median and the most of at least one value.
+// spread returns the minimum, median and maximum of a non-empty list.
 func spread(values []float64) (low, middle, high float64) {
 	sorted := slices.Sorted(slices.Values(values))
 	n := len(sorted)
@@ -128,7 +128,7 @@ func (r result) phases(w io.Writer) {
 	fmt.Fprintf(w, "| all, with connecting | | %s |\n", seconds(r.bare.took))
 }
 
-// failovers is the table on what clients see of a master's death.
+// failovers writes the table of what clients saw when a master failed.
 func (r result) failovers(w io.Writer) {
 	fmt.Fprintln(w, "\n| The plug of etcd's leader pulled | min | median | max | runs |\n|---|---:|---:|---:|---:|")
 	gap := func(p probe.Report) float64 { return p.LongestGap.Seconds() }
@@ -136,7 +136,7 @@ func (r result) failovers(w io.Writer) {
 	for _, fact := range []struct {
 		what, format string
 		figure       func(failover) float64
-		compared     bool // run by run; a count may be nothing
+		compared     bool // show ratios; not for counts, which may be zero
 	}{
 		{"Longest time without a write, new connections", "%.1f s", func(f failover) float64 { return gap(f.fresh) }, true},
 		{"Longest time without a write, a long-lived client of that master", "%.1f s", func(f failover) float64 { return gap(f.lasting) }, true},
@@ -172,8 +172,7 @@ func (r result) roundsOff(w io.Writer) {
 // failed reads "3 of 280".
 func failed(r probe.Report) string { return fmt.Sprintf("%d of %d", len(r.Failures), r.Attempts) }
 
-// lost is an error when a cluster of either side lost acknowledged writes: how
-// fast it was is worth nothing then.
+// lost returns an error if either side lost acknowledged writes, which voids the timings.
 func (r result) lost() error {
 	for i, p := range r.pairs {
 		for side, way := range []string{"by hand", "by apply"} {

@@ -14,8 +14,8 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// standing is what is needed here of `ha-install status -o json`, which asks
-// each host and so knows a cluster that was made by hand just as well.
+// standing is the relevant part of `ha-install status -o json`. Status queries each host, so
+// it also works on a hand-made cluster.
 type standing struct {
 	Quorum struct {
 		State   string
@@ -29,8 +29,8 @@ type standing struct {
 	}
 }
 
-// lookAround asks once. The exit code is a verdict on more than is asked for
-// here: a cluster that was made by hand has no network and no worker.
+// lookAround runs status once. It ignores the exit code, because a hand-made cluster has no
+// pod network and no worker.
 func (b *bench) lookAround(ctx context.Context) (standing, error) {
 	var s standing
 	cmd := exec.CommandContext(ctx, b.binary, "status", "--output", "json", b.lab.Inventory())
@@ -48,9 +48,8 @@ func (b *bench) lookAround(ctx context.Context) (standing, error) {
 	return s, nil
 }
 
-// whole says what is missing: all masters vote and are healthy, their API
-// servers are ready, every balancer sends clients to each of them, and one of the
-// balancers has the VIP.
+// whole returns an error unless all masters are healthy voters with ready API servers, every
+// balancer routes to each of them, and a balancer holds the VIP.
 func (s standing) whole(masters, balancers []string) error {
 	var missing []string
 	if n := s.Quorum.Numbers; s.Quorum.State != "PASS" || n.Voters != len(masters) || n.Healthy != len(masters) || s.Quorum.Leader == "" {
@@ -97,7 +96,7 @@ func (s standing) holder() string {
 	return ""
 }
 
-// awaitWhole waits until nothing is missing.
+// awaitWhole waits until the cluster is healthy.
 func (b *bench) awaitWhole(ctx context.Context) (standing, error) {
 	var last standing
 	err := lab.Await(ctx, "the cluster to be whole", 2*time.Minute, func(ctx context.Context) error {

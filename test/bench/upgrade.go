@@ -23,13 +23,13 @@ import (
 //go:embed upgrade.sh
 var upgradeScript string
 
-// ride is one upgrade of a cluster that clients write to all the while.
+// ride is one upgrade under write load.
 type ride struct {
 	masters        []step        // in the order in which they were upgraded
-	span           time.Duration // from when the first of them began to when the last had ended
+	span           time.Duration // from the first master's start to the last one's end
 	whole          time.Duration // of the command, or of the script
 	fresh, lasting probe.Report  // of the client with new connections, of the long-lived one
-	busy           float64       // the machine before
+	busy           float64       // CPU utilization beforehand
 	load           string
 }
 
@@ -63,8 +63,7 @@ func (b *bench) upgrades(ctx context.Context, rounds int) error {
 	return nil
 }
 
-// ride makes a cluster of the older release, has it prepared, where that is
-// wanted, and upgrades it under clients.
+// ride installs the older release, calls prepare if set, and upgrades under write load.
 func (b *bench) ride(ctx context.Context, name string, prepare func(context.Context) error, upgrade func(context.Context, *os.File) (ride, error)) (r ride, err error) {
 	if err := b.older(ctx, name); err != nil {
 		return r, err
@@ -113,7 +112,7 @@ func (b *bench) ride(ctx context.Context, name string, prepare func(context.Cont
 	return r, nil
 }
 
-// older makes bare hosts a cluster of the older release.
+// older installs the older release on bare hosts.
 func (b *bench) older(ctx context.Context, name string) error {
 	hosts, err := b.bare(ctx)
 	if err != nil {
@@ -136,8 +135,7 @@ func (b *bench) older(ctx context.Context, name string) error {
 
 func (b *bench) olderInventory() string { return filepath.Join(b.dir, "older.yaml") }
 
-// upgraded wants all that was asked for: the masters run the new release and the
-// cluster is whole.
+// upgraded checks that the masters run the new release and the cluster is healthy.
 func (b *bench) upgraded(ctx context.Context) error {
 	versions, err := b.lab.Exec(ctx, b.result.masters[0], "kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf",
 		"get", "nodes", "--selector", "node-role.kubernetes.io/control-plane", "--output", "jsonpath={.items[*].status.nodeInfo.kubeletVersion}")
@@ -159,7 +157,7 @@ const (
 	turnEnds   = "uncordon"
 )
 
-// handBinaries is where the operator by hand has put the new programs.
+// handBinaries holds the new binaries for the manual upgrade.
 const handBinaries = "/root/" + lab.DefaultVersion
 
 // upgradeByHand times the documented commands on the masters.
@@ -177,11 +175,11 @@ func (b *bench) upgradeByHand(ctx context.Context, log *os.File) (ride, error) {
 	return ride{masters: steps, span: took, whole: took}, nil
 }
 
-// programs are what the documentation has one upgrade on a control plane's host.
+// programs are the binaries that the documentation upgrades on a control plane node.
 var programs = []string{"kubeadm", "kubelet", "kubectl"}
 
-// bring imports the new release's images on all nodes and copies its programs:
-// what `ha-install upgrade` does within its time.
+// bring copies the new images and binaries to all nodes. `ha-install upgrade` does this within
+// its measured time.
 func (b *bench) bring(ctx context.Context) error {
 	newer, err := bundle.Open(b.lab.Bundle(lab.DefaultVersion))
 	if err != nil {
@@ -226,9 +224,8 @@ func (b *bench) upgrade(ctx context.Context, log *os.File) (ride, error) {
 	return u, err
 }
 
-// mastersTurns are the masters in the order in which they were upgraded, each
-// from when it began to leave the balancers to when it was back, and the time
-// from the first one's beginning to the last one's end.
+// mastersTurns returns each master's time from drain to uncordon, in upgrade order, and the
+// time from the first start to the last end.
 func mastersTurns(events []phase.Event, masters []string) ([]step, time.Duration, error) {
 	var turns []step
 	var began, first, last time.Time

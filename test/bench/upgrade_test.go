@@ -49,7 +49,7 @@ func TestARunThatFoundAMasterUpgradedIsNotMeasured(t *testing.T) {
 func TestAcknowledgedWritesThatAnUpgradeLostAreAnError(t *testing.T) {
 	u := rides{hand: ride{fresh: probe.Report{Lost: []int{7}}}}
 	if err := (result{rides: []rides{u}}).lost(); err == nil {
-		t.Error("a measurement of an upgrade that lost a write is no error")
+		t.Error("want an error for an upgrade that lost a write")
 	}
 	if err := (result{rides: []rides{{}}}).lost(); err != nil {
 		t.Error(err)

@@ -14,7 +14,7 @@ import (
 // View holds the browser's settings.
 type View struct {
 	Width int  // of the window, in CSS pixels
-	Dark  bool // what the user prefers
+	Dark  bool // prefers-color-scheme
 }
 
 // Bar is one step of the timeline, as it is drawn.
@@ -46,7 +46,7 @@ type Chart struct {
 	Points        []int   // of each line
 	Failures      int     // red marks
 	Marks         []string
-	Outside       int // what is drawn beyond its edges
+	Outside       int // number of elements drawn outside the chart
 }
 
 // Seen is what the browser shows of a report.

@@ -39,7 +39,7 @@ func lookAt(t *testing.T, file string, v View) Seen {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if dir := os.Getenv("HA_INSTALL_PICTURES"); dir != "" { // to look at by eye
+	if dir := os.Getenv("HA_INSTALL_PICTURES"); dir != "" { // for visual inspection
 		name := strings.NewReplacer("/", "-", " ", "-").Replace(t.Name()) + ".png"
 		if err := os.WriteFile(filepath.Join(dir, name), picture, 0o644); err != nil {
 			t.Error(err)
@@ -72,7 +72,7 @@ func TestReportInABrowser(t *testing.T) {
 	}
 }
 
-// checkPage is what holds for every report.
+// checkPage makes the checks that apply to every report.
 func checkPage(t *testing.T, seen Seen) {
 	t.Helper()
 	if len(seen.Requests) > 0 || len(seen.Complaints) > 0 {

@@ -60,7 +60,7 @@ func TestTheBrowserSeesAWrongDrill(t *testing.T) {
 			t.Fatal(err)
 		}
 		if bad := CompareDrill(lookAt(t, file, View{Width: 1280}), drilled(t)); len(bad) == 0 {
-			t.Errorf("%s that is wrong was not seen", name)
+			t.Errorf("the comparison missed %s that was altered", name)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Run is what `-o json` says of a run.
+// Run is the `-o json` output of a run.
 type Run struct {
 	Events  []phase.Event
 	Summary struct {
@@ -91,9 +91,9 @@ func Compare(seen Seen, run Run) []string {
 	return bad
 }
 
-// wrong compares what is drawn of a bar with its time.
+// wrong compares a bar's geometry with its duration.
 func (b Bar) wrong(track, whole float64) []string {
-	want := math.Max(b.Seconds/whole*track, 2) // what is short is drawn two pixels wide
+	want := math.Max(b.Seconds/whole*track, 2) // bars are at least two pixels wide
 	if !near(b.Width, want, 2+track/100) || b.Height < 20 || b.Left < -1 || b.Left+b.Width > track+3 {
 		return []string{fmt.Sprintf("the bar of %s %s is %.1f pixels of %.1f wide from %.1f on, for %.2f s of %.2f s", b.Host, b.Phase, b.Width, track, b.Left, b.Seconds, whole)}
 	}

@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// advertise sends VRRP adverts from a raw socket, with the TTL that they are to
-// have: $1 destination, $2 the message in hex, $3 how often, $4 seconds between.
+// advertise sends VRRP adverts from a raw socket, with the required TTL. Arguments: the
+// destination, the message in hex, the count, and the interval in seconds.
 const advertise = `use Socket;
 my ($to, $message, $times, $pause) = @ARGV;
 socket my $s, PF_INET, SOCK_RAW, 112 or die $!;
 setsockopt $s, 0, $_, pack "i", 255 or die $! for 2, 33;
 for (1 .. $times) { send $s, pack("H*", $message), 0, pack_sockaddr_in(0, inet_aton($to)) or die $!; select undef, undef, undef, $pause }`
 
-// advert is a VRRP message of version 3 that keepalived takes for a good one.
+// advert returns a VRRPv3 message that keepalived considers valid.
 func advert(from, to string, routerID, priority byte, vip string) string {
 	source, destination := netip.MustParseAddr(from).AsSlice(), netip.MustParseAddr(to).AsSlice()
 	m := append([]byte{0x31, routerID, priority, 1, 0, 100, 0, 0}, netip.MustParseAddr(vip).AsSlice()...)
@@ -54,8 +54,8 @@ func advertising(t *testing.T, host, to string, routerID byte, vip string) {
 	})
 }
 
-// strangersAdverts has a worker announce the VIP to both balancers with more
-// than they have: the VIP stays where it is, on one host, and the endpoint answers.
+// strangersAdverts has a worker announce the VIP to both balancers with a higher priority. The
+// VIP must stay on its holder, and the endpoint must keep answering.
 func strangersAdverts(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -81,8 +81,8 @@ func strangersAdverts(t *testing.T) {
 	ps.stop(t, stranger+" announcing the VIP")
 }
 
-// refuseRouterID has a worker announce the router ID of the inventory as a
-// router does, and the VIP to one balancer as a forgotten one does.
+// refuseRouterID has a worker imitate a router with the inventory's router ID, and then a
+// forgotten balancer that announces the VIP.
 func refuseRouterID(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	t.Run("the router ID", func(t *testing.T) {

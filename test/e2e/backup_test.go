@@ -18,9 +18,8 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// backups takes one of the running cluster while it is written to, and proves
-// it; then etcd's leader changes under one, one is killed, one finds its disk full, and
-// one is damaged.
+// backups takes and verifies a backup under write load. It then tries a leader change, a kill,
+// a full disk and a damaged snapshot.
 func backups(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, time.Minute)
@@ -69,7 +68,7 @@ func backups(t *testing.T) {
 		again := ha(t, create...)
 		again.want(t, 0)
 		if !strings.Contains(again.stdout, "removed "+left[0]) {
-			t.Errorf("what the killed one left is not said:\n%s", again.tail())
+			t.Errorf("the run does not report removing the killed run's files:\n%s", again.tail())
 		}
 		if left, err := filepath.Glob(filepath.Join(dir, clusterName, ".*")); err != nil || len(left) > 0 {
 			t.Errorf("left behind: %v, %v", left, err)
@@ -93,8 +92,8 @@ func backups(t *testing.T) {
 	t.Run("damaged", func(t *testing.T) { damaged(t, made, path, dir, verify) })
 }
 
-// leaderChanges has each member lead etcd in turn while a snapshot is on its way, the one
-// that gives it among them. The program's time is stopped meanwhile.
+// leaderChanges pauses the program during a snapshot transfer and moves leadership to each
+// member in turn, including the snapshot's source.
 func leaderChanges(t *testing.T, path string) {
 	store, members := t.TempDir(), listedMembers(t)
 	s, _ := statusOf(t, path)
@@ -121,7 +120,7 @@ func leaderChanges(t *testing.T, path string) {
 	made := backedUp(t, r)
 	t.Logf("the leader changed when %s of %s had come from %s", units.Bytes(came), units.Bytes(made.Manifest.Snapshot.Bytes), made.Manifest.From)
 	if came == 0 {
-		t.Error("no snapshot was seen on its way")
+		t.Error("no snapshot transfer was observed")
 	}
 	ha(t, "backup", "verify", made.Path).want(t, 0)
 	if left, err := filepath.Glob(filepath.Join(store, clusterName, ".*")); err != nil || len(left) > 0 {
@@ -129,7 +128,7 @@ func leaderChanges(t *testing.T, path string) {
 	}
 }
 
-// partOfSnapshot is how much of one has come to a directory of backups, in bytes.
+// partOfSnapshot returns how many bytes of a snapshot have reached the backup directory.
 func partOfSnapshot(store string) int64 {
 	files, _ := filepath.Glob(filepath.Join(store, clusterName, ".*.part", backup.SnapshotFile+".part"))
 	for _, file := range files {
@@ -140,8 +139,8 @@ func partOfSnapshot(store string) int64 {
 	return 0
 }
 
-// damaged flips a bit, and wants it named, by a command that asks no host too;
-// pruning does not count what is damaged.
+// damaged flips a bit. Verify must report it, even without an inventory, and prune must not
+// count the damaged backup as kept.
 func damaged(t *testing.T, made backedUpAs, path, dir string, verify []string) {
 	file := filepath.Join(made.Path, backup.SnapshotFile)
 	data, err := os.ReadFile(file)
@@ -166,7 +165,7 @@ func damaged(t *testing.T, made backedUpAs, path, dir string, verify []string) {
 	ha(t, verify...).want(t, 0)
 }
 
-// backedUpAs is what `backup create -o json` tells of what it has made.
+// backedUpAs is the backup that `backup create -o json` reports.
 type backedUpAs struct {
 	Path     string
 	Manifest backup.Manifest
@@ -183,11 +182,11 @@ func backedUp(t *testing.T, r result) backedUpAs {
 			return *e.Data.Backup
 		}
 	}
-	t.Fatalf("no event tells the backup\n%s", r.tail())
+	t.Fatalf("no event reports the backup\n%s", r.tail())
 	return backedUpAs{}
 }
 
-// copiesOnMasters sends a backup to every master, and has it back.
+// copiesOnMasters copies a backup to every master and fetches it again.
 func copiesOnMasters(t *testing.T, made backedUpAs, dir, path string) {
 	const place = "masters:///tmp/ha-install-backups-e2e"
 	name := filepath.Base(made.Path)
@@ -203,7 +202,7 @@ func copiesOnMasters(t *testing.T, made backedUpAs, dir, path string) {
 	}
 }
 
-// booted starts what was backed up on this machine, and finds the cluster in it.
+// booted boots the backup on this machine and checks that it holds the cluster's objects.
 func booted(t *testing.T, args []string) {
 	r := ha(t, args...)
 	r.want(t, 0)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// restartBalancers starts both balancers anew, one after the other, that with
-// the VIP first: it has to move twice.
+// restartBalancers power-cycles both balancers in turn. The VIP's holder goes first, so the
+// VIP moves twice.
 func restartBalancers(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -22,7 +22,7 @@ func restartBalancers(t *testing.T) {
 	ps := startProbes(t, kubeconfig)
 	for _, host := range order {
 		if now := vipHolder(t, path); now != host {
-			t.Errorf("before %s starts anew, %s holds the VIP", host, now)
+			t.Errorf("before %s restarts, %s holds the VIP", host, now)
 		}
 		power(t, host, false)
 		power(t, host, true)
@@ -35,8 +35,8 @@ func restartBalancers(t *testing.T) {
 	}
 }
 
-// badConfiguration makes HAProxy refuse what apply would give it: the user that
-// it shall run as is called otherwise on this host. What runs has to go on.
+// badConfiguration renames HAProxy's user, so that HAProxy rejects the configuration from
+// apply. The running HAProxy must keep serving.
 func badConfiguration(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -62,7 +62,7 @@ func badConfiguration(t *testing.T) {
 	rename("haproxy-renamed", "haproxy")
 	ha(t, "apply", path).want(t, 0)
 	if now := shell(t, holder, serves); strings.Contains(now, byHand) {
-		t.Errorf("the file is as it was, with HAProxy's user back:\n%s", now)
+		t.Errorf("apply did not rewrite the file after HAProxy's user was restored:\n%s", now)
 	}
 	ps.await(t, 40, time.Minute)
 	for _, report := range ps.stop(t, "a configuration that HAProxy refuses") {

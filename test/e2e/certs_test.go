@@ -35,7 +35,7 @@ type certificate struct {
 	}
 }
 
-// certificatesOf are all rows of `certs check`, which ends with that code.
+// certificatesOf returns all rows of `certs check` and checks its exit code.
 func certificatesOf(t *testing.T, path string, code int) []certificate {
 	t.Helper()
 	r := ha(t, "certs", "check", "-o", "json", path)
@@ -59,7 +59,7 @@ func certificatesOf(t *testing.T, path string, code int) []certificate {
 	return rows
 }
 
-// wantInUse wants every process to use what lies in its files, and nothing to be due.
+// wantInUse checks that every process uses its current certificate files and that none is due.
 func wantInUse(t *testing.T, path string) {
 	t.Helper()
 	rows := certificatesOf(t, path, 0)
@@ -86,7 +86,7 @@ func put(t *testing.T, host, file string, content []byte) {
 	shell(t, host, fmt.Sprintf("umask 077; echo %s | base64 -d >%s", base64.StdEncoding.EncodeToString(content), file))
 }
 
-// resigned is a certificate like the one in text, which ends then, with a new key.
+// resigned returns a copy of the certificate in text, with a new key, that expires at end.
 func resigned(t *testing.T, host, ca string, text []byte, end time.Time) (cert, key []byte) {
 	t.Helper()
 	parse := func(text []byte) *x509.Certificate {
@@ -125,8 +125,8 @@ func resigned(t *testing.T, host, ca string, text []byte, end time.Time) (cert, 
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER})
 }
 
-// expire gives a certificate of a master an end: one of kubeadm's by its name for
-// `kubeadm certs renew`, or "kubelet".
+// expire sets the expiry of a master's certificate. The name is one that `kubeadm certs renew`
+// accepts, or "kubelet".
 func expire(t *testing.T, host, name string, end time.Time) {
 	t.Helper()
 	const kubelet = "/var/lib/kubelet/pki/kubelet-client-current.pem"
@@ -164,17 +164,16 @@ func expire(t *testing.T, host, name string, end time.Time) {
 	}
 }
 
-// startAnew ends all that a master runs; its kubelet starts it with the files as
-// they are.
+// startAnew kills a node's control plane components. The kubelet restarts them with the
+// current files.
 const startAnew = `systemctl stop kubelet
 for p in /proc/[0-9]*; do
 	case "$(cat $p/comm 2>/dev/null)" in kube-apiserver|kube-controller|kube-scheduler|etcd) kill -KILL "${p#/proc/}" ;; esac
 done
 systemctl start kubelet --no-block`
 
-// expiring looks at all certificates, renews one under clients that must not
-// notice, and then those of all masters, which have expired with the API and
-// quorum gone.
+// expiring checks all certificates and renews one without disturbing clients. It then renews
+// all masters' expired certificates while the API and quorum are down.
 func expiring(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -186,7 +185,7 @@ func expiring(t *testing.T) {
 func renewOne(t *testing.T, path string) {
 	ids, kubeconfig := memberIDs(t, masters), kubeconfigOf(t, path)
 	expire(t, "cp-2", "etcd-peer", time.Now().Add(24*time.Hour))
-	// a kubelet signs what it shows with a CA of such a name, and forgets that
+	// A kubelet signs its serving certificate with a throwaway CA named like this.
 	shell(t, "w-1", `cd /var/lib/kubelet/pki && openssl req -x509 -newkey rsa:2048 -nodes -days 1 -subj /CN=w-1-ca@1 -addext subjectAltName=DNS:w-1 \
 		-keyout kubelet.key -out kubelet.crt 2>/dev/null`)
 	before := certificatesOf(t, path, 17)
@@ -226,7 +225,7 @@ func renewExpired(t *testing.T, path string) {
 			want++
 		}
 	}
-	if least := 3 * (10 + 1); want < least { // super-admin.conf is on the master that the cluster was made on, if it is there yet
+	if least := 3 * (10 + 1); want < least { // only the first master has super-admin.conf, unless it was replaced
 		t.Errorf("%d certificates can be renewed, want %d", want, least)
 	}
 	for _, host := range masters {
@@ -257,7 +256,7 @@ func renewExpired(t *testing.T, path string) {
 	wantInUse(t, path)
 	wantRenewed(t, before)
 	if got := kubectl(t, "get", "configmap", "kept-over-expiry", "-n", "default", "-o", "jsonpath={.data.a}"); got != "b" {
-		t.Errorf("what was written before is %q", got)
+		t.Errorf("the value written before the expiry is now %q", got)
 	}
 	kubectl(t, "delete", "configmap", "kept-over-expiry", "-n", "default")
 	if now := memberIDs(t, masters); now != ids {
@@ -267,6 +266,6 @@ func renewExpired(t *testing.T, path string) {
 		t.Errorf("the second run changed %d steps", n)
 	}
 	if n := ha(t, "apply", "-o", "json", path).changed(t); n != 0 {
-		t.Errorf("apply after it changed %d steps", n)
+		t.Errorf("apply afterwards changed %d steps", n)
 	}
 }

@@ -28,17 +28,17 @@ type result struct {
 	stdout string
 	stderr string
 	took   time.Duration
-	at     []time.Duration // when each line of stdout came
+	at     []time.Duration // when each line of stdout arrived
 }
 
-// ha runs the program to its end.
+// ha runs the program and waits for it to exit.
 func ha(t *testing.T, args ...string) result {
 	t.Helper()
 	return haWatched(t, nil, args...)
 }
 
-// haWatched runs the program and hands on each line of its standard output as
-// it comes; when the function returns true, the program is killed at once.
+// haWatched runs the program and passes each line of stdout to kill. It kills the program as
+// soon as kill returns true.
 func haWatched(t *testing.T, kill func(line string) bool, args ...string) result {
 	t.Helper()
 	return haActing(t, func(line string, program *os.Process) {
@@ -51,9 +51,8 @@ func haWatched(t *testing.T, kill func(line string) bool, args ...string) result
 	}, args...)
 }
 
-// haActing runs the program and calls the function for each line of its
-// standard output as it comes. While the function acts, no line is read; the
-// program goes on.
+// haActing runs the program and calls act for each line of stdout. While act runs, the program
+// continues but its output is not read.
 func haActing(t *testing.T, act func(line string, program *os.Process), args ...string) result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), cliLimit)
@@ -90,7 +89,7 @@ func haActing(t *testing.T, act func(line string, program *os.Process), args ...
 		t.Fatalf("ha-install %s: %v", strings.Join(args, " "), err)
 	}
 	if ctx.Err() != nil {
-		t.Fatalf("ha-install %s: no end after %s\n%s", strings.Join(args, " "), cliLimit, r.tail())
+		t.Fatalf("ha-install %s: still running after %s\n%s", strings.Join(args, " "), cliLimit, r.tail())
 	}
 	return r
 }
@@ -108,7 +107,7 @@ func (r result) want(t *testing.T, code int, texts ...string) {
 	}
 }
 
-// tail is what a failed test shows of a run.
+// tail returns the end of the output, for failure messages.
 func (r result) tail() string {
 	lines := strings.Split(strings.TrimSpace(r.stdout), "\n")
 	const shown = 40
@@ -137,12 +136,12 @@ func parseEvent(t *testing.T, line string) event {
 	t.Helper()
 	var e event
 	if err := json.Unmarshal([]byte(line), &e); err != nil {
-		t.Errorf("%q is no event: %v", line, err)
+		t.Errorf("%q is not an event: %v", line, err)
 	}
 	return e
 }
 
-// changed is how many steps a finished run says that it has changed.
+// changed returns the number of changed steps from the run's summary.
 func (r result) changed(t *testing.T) int {
 	t.Helper()
 	all := r.events(t)
@@ -199,14 +198,14 @@ type hostStatus struct {
 	HoldsVIP                                  bool
 }
 
-// statusOf asks patiently: whoever asks so wants to know, however slow the machine is.
+// statusOf runs status with a long timeout, to get a full answer on a slow machine.
 func statusOf(t *testing.T, inventory string) (status, result) {
 	t.Helper()
 	return askStatus(t, inventory, "--timeout", "15s")
 }
 
-// promptStatus asks as users do. Whatever is dead, the answer comes in time; where the
-// machine is too slow for all that lives to be heard in it, a patient one must be right.
+// promptStatus runs status with the default timeout. It must answer in time, whatever is down.
+// If a slow machine makes the answer wrong, a retry with a long timeout must be right.
 func promptStatus(t *testing.T, inventory string, wrong func(status, result) []string) (status, result) {
 	t.Helper()
 	s, r := askStatus(t, inventory)
@@ -239,8 +238,8 @@ func askStatus(t *testing.T, inventory string, flags ...string) (status, result)
 	return s, r
 }
 
-// faultless is nil when all masters vote, all columns, kubelets and nodes are
-// well and every master answers at the endpoint.
+// faultless returns nil when all masters vote and answer at the endpoint, and all control
+// plane components, kubelets and nodes are healthy.
 func (s status) faultless() error {
 	var bad []string
 	masters := 0
@@ -300,7 +299,7 @@ func awaitFaultless(t *testing.T, inventory string, limit time.Duration) time.Du
 			return time.Since(began)
 		}
 		if time.Since(began) > limit {
-			t.Fatalf("not whole after %s: %v\n%s", limit, err, r.tail())
+			t.Fatalf("not healthy after %s: %v\n%s", limit, err, r.tail())
 		}
 		time.Sleep(time.Second)
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// conflicts has apply meet a finished cluster with inventories that cannot be
-// of it, and compares all hosts before and after.
+// conflicts applies inventories that contradict the running cluster, and checks that no host
+// changes.
 func conflicts(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

@@ -17,9 +17,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 )
 
-// crewManifest is a workload as a user has it who cares: replicas on several
-// hosts, some of which are masters, a budget for disruptions, a probe, and a
-// goodbye that is longer than the news of it takes to every host.
+// crewManifest is a well-configured workload: replicas spread over workers and masters, a
+// disruption budget and a readiness probe. Its graceful shutdown outlasts the propagation of
+// endpoint changes.
 const crewManifest = `apiVersion: apps/v1
 kind: Deployment
 metadata: {name: crew, namespace: default}
@@ -56,8 +56,8 @@ const (
 	crewPort   = "30080"
 )
 
-// crew is that workload, watched: it is asked ten times a second, each time by a
-// new connection to the worker's port, and its ready pods are counted.
+// crew monitors that workload. It counts the ready pods and sends ten requests a second to the
+// worker's node port, each on a new connection.
 type crew struct {
 	client *kubernetes.Clientset
 	stop   func()
@@ -66,7 +66,7 @@ type crew struct {
 	requests int
 	failures []string
 	counts   int
-	least    int // ready pods that are not on their way out
+	least    int // minimum of ready pods that are not terminating
 	leastAt  time.Time
 }
 
@@ -97,7 +97,7 @@ func applyManifest(t *testing.T, name, documents string) {
 	kubectl(t, "apply", "-f", file)
 }
 
-// deleteManifest takes them back.
+// deleteManifest deletes what applyManifest created.
 func deleteManifest(t *testing.T, name string) {
 	t.Helper()
 	file := "/root/" + name + ".yaml"
@@ -105,8 +105,8 @@ func deleteManifest(t *testing.T, name string) {
 	onHost(t, "cp-1", "rm", file)
 }
 
-// every begins a call at each tick, whether those before it have ended or not,
-// and returns when all have.
+// every starts a call at each tick, without waiting for earlier calls. It returns once ctx is
+// done and all calls have finished.
 func every(ctx context.Context, tick time.Duration, call func()) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
@@ -146,7 +146,7 @@ func (c *crew) count() {
 	defer cancel()
 	pods, err := c.client.CoreV1().Pods(metav1.NamespaceDefault).List(ctx, metav1.ListOptions{LabelSelector: "app=crew"})
 	if err != nil {
-		return // the probes say what the endpoint does not answer
+		return // the probes report endpoint failures
 	}
 	ready := 0
 	for _, p := range pods.Items {
@@ -171,9 +171,9 @@ func podReady(p corev1.Pod) bool {
 	return false
 }
 
-// end stops the watch and judges: the budget was kept, and hardly anybody who asked
-// was turned away. (A pod that goes while no controller-manager leads, for 15 s after
-// the one that led has ended, is asked until another one does.)
+// end stops monitoring and checks that the budget held and at most 1 % of requests failed.
+// Some may fail: for 15 s after the leading controller-manager exits, a deleted pod still
+// receives traffic.
 func (c *crew) end(t *testing.T, what string) {
 	t.Helper()
 	c.stop()

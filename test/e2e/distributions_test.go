@@ -13,13 +13,11 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// otherHosts are a master with Ubuntu and a worker with another Debian than the
-// rest of the lab, and what their packages have in their versions.
+// otherHosts maps the hosts with other distributions to a marker in their package versions.
 var otherHosts = map[string]string{"cp-6": "ubuntu", "w-3": "deb13"}
 
-// otherDistribution has hosts of other distributions join the running cluster,
-// as when the operating system of a cluster is renewed host by host, and takes
-// them out again.
+// otherDistribution joins hosts with other distributions, as in a rolling OS replacement, and
+// removes them again.
 func otherDistribution(t *testing.T) {
 	others := []string{"cp-6", "w-3"}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -45,7 +43,7 @@ func otherDistribution(t *testing.T) {
 	wantWhole(t, grown, append(slices.Clone(masters), "cp-6"), "w-1", "w-3")
 	for host, made := range otherHosts {
 		if v := onHost(t, host, "dpkg-query", "-W", "-f", "${Version}", "runc"); !strings.Contains(v, made) {
-			t.Errorf("%s has runc %s, which is not of its own distribution", host, v)
+			t.Errorf("%s has runc %s from another distribution", host, v)
 		}
 	}
 	through(t, grown, "remove of w-3", nil, "remove", "--confirm", "w-3", grown, "w-3")

@@ -16,11 +16,11 @@ import (
 	"github.com/ha-install/ha-install/test/browser"
 )
 
-// masterGap is the longest time without an acknowledged write that a whole
-// master may cost here; raw kubeadm behind plain HAProxy took 3.3 s.
+// masterGap is the longest write gap allowed when a master fails. Plain kubeadm behind plain
+// HAProxy takes 3.3 s.
 const masterGap = 2500 * time.Millisecond
 
-// drills plays every scenario on the running cluster, and counts.
+// drills runs every scenario on the cluster and checks the measurements.
 func drills(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -33,7 +33,7 @@ func drills(t *testing.T) {
 	for _, s := range report.Scenarios {
 		gap := s.WriteGap().Duration()
 		taken, _ := s.TakenOver()
-		t.Logf("%-18s on %s: longest write gap %s, moved %s, taken over after %s, whole %s after the repair", s.Scenario, s.Host,
+		t.Logf("%-18s on %s: longest write gap %s, moved %s, taken over after %s, healthy %s after the repair", s.Scenario, s.Host,
 			gap.Round(10*time.Millisecond), s.Moved, taken, s.Recovered)
 		if s.Verdict != drill.Pass || s.Lost() != 0 {
 			t.Errorf("%s: %s, %d acknowledged writes lost: %q", s.Scenario, s.Verdict, s.Lost(), s.Reasons)
@@ -41,7 +41,7 @@ func drills(t *testing.T) {
 		for _, c := range s.Clients {
 			t.Logf("%-18s %s: %d of %d writes failed, %d of %d reads; write gap %s, read outage %s", s.Scenario, c.Kind, c.FailedWrites, c.Writes, c.FailedReads, c.Reads, c.WriteGap, c.ReadOutage)
 			if c.Writes < 200 || c.Reads < 200 {
-				t.Errorf("%s: the client with %s has hardly asked: %d writes, %d reads", s.Scenario, c.Kind, c.Writes, c.Reads)
+				t.Errorf("%s: the client with %s sent too few requests: %d writes, %d reads", s.Scenario, c.Kind, c.Writes, c.Reads)
 			}
 		}
 		if w := s.Workload; w == nil || w.Failed != 0 || w.Requests < 100 {
@@ -75,8 +75,8 @@ func drills(t *testing.T) {
 	}
 }
 
-// played is the report of a drill that came to its end, whatever its verdict:
-// the reasons of one that failed are in there.
+// played returns the report of a finished drill. It fails the test, with the reasons, for each
+// scenario that did not pass.
 func played(t *testing.T, r result) drill.Report {
 	t.Helper()
 	report := drillReport(t, r)
@@ -100,8 +100,7 @@ func drillReport(t *testing.T, r result) drill.Report {
 	return report
 }
 
-// drillWithPower takes the power of a whole master away by commands of the
-// operator's, and gives it back.
+// drillWithPower powers a master off and on through the operator's hooks.
 func drillWithPower(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 4*time.Minute)
@@ -117,7 +116,7 @@ func drillWithPower(t *testing.T) {
 		}
 		return file
 	}
-	// A host without power says nothing any more: no connection of its is closed.
+	// Drop all packets first: a host that loses power does not close its connections.
 	const off = `pid=$(lxc-info --name "$name" --pid --no-humanize)
 for to in INPUT OUTPUT; do nsenter --target "$pid" --net iptables --wait --table mangle --insert "$to" --jump DROP; done
 exec lxc-stop --kill --name "$name"
@@ -127,10 +126,10 @@ exec lxc-stop --kill --name "$name"
 	report := played(t, ha(t, "drill", "--confirm", clusterName, "-o", "json", "--scenario", "master",
 		"--power-off-hook", hook("off", off), "--power-on-hook", hook("on", on), path))
 	if len(report.Scenarios) != 1 {
-		t.Fatalf("%d scenarios were played", len(report.Scenarios))
+		t.Fatalf("%d scenarios ran", len(report.Scenarios))
 	}
 	s := report.Scenarios[0]
-	t.Logf("%s without power: longest write gap %s, moved %s, whole %s after it came back; %+v", s.Host, s.WriteGap(), s.Moved, s.Recovered, s.Takeovers)
+	t.Logf("%s without power: longest write gap %s, moved %s, healthy %s after it came back; %+v", s.Host, s.WriteGap(), s.Moved, s.Recovered, s.Takeovers)
 	if gap := s.WriteGap().Duration(); s.Verdict != drill.Pass || s.Lost() != 0 || s.Moved == 0 || gap > masterGap {
 		t.Errorf("%s, %d lost, no write for %s, moved %s: %q", s.Verdict, s.Lost(), gap, s.Moved, s.Reasons)
 	}
@@ -146,7 +145,7 @@ func lookAtDrill(t *testing.T, file string, r drill.Report) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if dir := os.Getenv("HA_INSTALL_PICTURES"); dir != "" { // to look at by eye
+		if dir := os.Getenv("HA_INSTALL_PICTURES"); dir != "" { // for visual inspection
 			if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("drill-%d.png", width)), picture, 0o644); err != nil {
 				t.Error(err)
 			}
@@ -174,7 +173,7 @@ func wantNoMarks(t *testing.T) {
 	t.Helper()
 	for host, left := range onEach(t, baseHosts, marksOfDrill) {
 		if left != "" {
-			t.Errorf("%s: what a drill has done is there:\n%s", host, left)
+			t.Errorf("%s: the drill's fault is still in place:\n%s", host, left)
 		}
 	}
 }
@@ -182,8 +181,8 @@ func wantNoMarks(t *testing.T) {
 // selfRepair is how long a host may take to undo an injection whose operator died.
 const selfRepair = 15 * time.Second
 
-// drillsKilled kills the program (SIGKILL) in the middle of a scenario: the host
-// undoes it, and the cluster is whole again without anybody.
+// drillsKilled sends SIGKILL in the middle of each scenario. The host must undo the fault, and
+// the cluster must recover unattended.
 func drillsKilled(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	for _, name := range drill.Names() {
@@ -219,13 +218,13 @@ func drillsKilled(t *testing.T) {
 			}
 			undone := time.Since(killed)
 			awaitFaultless(t, path, 4*time.Minute)
-			t.Logf("%s: undone %s after the kill, whole after %s", name, undone.Round(100*time.Millisecond), time.Since(killed).Round(time.Second))
+			t.Logf("%s: undone %s after the kill, healthy after %s", name, undone.Round(100*time.Millisecond), time.Since(killed).Round(time.Second))
 		})
 		if t.Failed() {
 			return
 		}
 	}
-	// The next drill finds a whole cluster, and what the killed ones have left in it goes.
+	// The next drill finds a healthy cluster and cleans up after the killed ones.
 	ha(t, "drill", "--confirm", clusterName, "--scenario", "apiserver", path).want(t, 0)
 	if left := kubectl(t, "get", "namespaces", "-o", "name"); strings.Contains(left, "drill") {
 		t.Errorf("the drill's namespace is left:\n%s", left)

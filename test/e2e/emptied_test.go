@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// forgetful is how long masters without their data may try to come back: kubelets
-// start etcd again at once, after 10 s and after 20 s.
+// forgetful is how long masters without data get to attempt a rejoin. Kubelets restart etcd at
+// once, after 10 s and after 20 s.
 const forgetful = 15 * time.Second
 
-// emptied is fault 10 on two masters at once, one of them the first, whose etcd has made
-// the cluster. Were they to come back as who they were, they would be a majority that
-// knows nothing of what it has acknowledged, and the third would have to forget it, too.
-// So they have to stay away until they have their data again, or are replaced.
+// emptied (fault 10) empties the data directories of two masters, including the one that
+// bootstrapped the cluster. If they rejoined under their old IDs, they would form a majority
+// that lacks acknowledged writes, and the third would lose those too. They must stay out until
+// their data is back or they are replaced.
 func emptied(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 2*time.Minute)
@@ -27,7 +27,7 @@ func emptied(t *testing.T) {
 	onEach(t, masters[:2], fmt.Sprintf(swapData, "mv /var/lib/etcd/member "+heldData))
 	for began := time.Now(); time.Since(began) < forgetful; {
 		if s, r := statusOf(t, path); s.Quorum.State == "PASS" || s.Quorum.State == "DEGRADED" { // on a busy machine it may be UNKNOWN
-			t.Errorf("%s after the data of two masters were gone: %s\n%s", time.Since(began).Round(time.Second), s.Quorum.State, r.stdout)
+			t.Errorf("%s after two masters lost their data: %s\n%s", time.Since(began).Round(time.Second), s.Quorum.State, r.stdout)
 			break
 		}
 	}
@@ -42,7 +42,7 @@ func emptied(t *testing.T) {
 	whole := awaitFaultless(t, path, 3*time.Minute)
 	ps.await(t, 40, time.Minute)
 	ps.readBack(t, "two masters without their data for a while")
-	t.Logf("whole again %s after they had them back", whole.Round(100*time.Millisecond))
+	t.Logf("healthy %s after their data was put back", whole.Round(100*time.Millisecond))
 	if now := memberIDs(t, masters); now != ids {
 		t.Errorf("the members were\n%s\nand are\n%s", ids, now)
 	}

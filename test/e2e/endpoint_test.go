@@ -60,8 +60,8 @@ func wantNodes(t *testing.T, inventory string, want []string) {
 	}
 }
 
-// servedFingerprint is that of the certificate served to a new connection.
-// Whose it is, is what the caller compares.
+// servedFingerprint returns the fingerprint of the certificate served to a new connection. The
+// caller checks it.
 func servedFingerprint(address string) (string, error) {
 	dialer := &net.Dialer{Timeout: 5 * time.Second}
 	conn, err := tls.DialWithDialer(dialer, "tcp", address, &tls.Config{InsecureSkipVerify: true}) // nothing is sent
@@ -72,7 +72,7 @@ func servedFingerprint(address string) (string, error) {
 	return fmt.Sprintf("%x", sha256.Sum256(conn.ConnectionState().PeerCertificates[0].Raw)), nil
 }
 
-// fingerprint is that of a certificate in a file.
+// fingerprint returns the fingerprint of a PEM certificate.
 func fingerprint(t *testing.T, file string) string {
 	t.Helper()
 	block, _ := pem.Decode([]byte(file))

@@ -35,8 +35,8 @@ func membersOf(t *testing.T, path string) members {
 	return m
 }
 
-// etcdMembers looks at members, and has leadership go round under clients: to each
-// by name, to whoever is best, and to who leads already. No write is dropped.
+// etcdMembers lists the members and moves leadership under load: to each master by name, to
+// the best follower, and to the current leader. No write may fail.
 func etcdMembers(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -53,7 +53,7 @@ func etcdMembers(t *testing.T) {
 		t.Errorf("no alarm: %s\n%s", r.stdout, r.tail())
 	}
 	ha(t, "etcd", "move-leader", path, "w-1").want(t, 3, "w-1 is not a master in the inventory")
-	// Two rounds, since a hand-over that drops writes does so for milliseconds only.
+	// Two rounds, because a faulty transfer drops writes for milliseconds only.
 	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
 	moves, before := 0, now.Leader
 	for _, to := range slices.Concat(masters, masters, []string{"", ""}) {
@@ -75,7 +75,7 @@ func etcdMembers(t *testing.T) {
 		before = after
 	}
 	if r := ha(t, "etcd", "move-leader", "-o", "json", path, before); r.code != 0 || r.changed(t) != 0 {
-		t.Errorf("to who leads already: %s", r.tail())
+		t.Errorf("moving leadership to the current leader: %s", r.tail())
 	}
 	if moves < 7 {
 		t.Errorf("%d moves, want 7 or more", moves)

@@ -20,16 +20,15 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// usersBalancer is in no inventory of this part: on it the test runs the
-// balancer that is the user's own.
+// usersBalancer is the host that runs the user's own balancer. It is not in the inventory.
 const usersBalancer = "lb-1"
 
-// usersName is what the user's DNS calls the balancer: here the hosts' own files of names.
+// usersName is the balancer's DNS name, resolved through /etc/hosts.
 const usersName = "api.lab.test"
 
 // ownBalancer is a configuration of HAProxy as a user may write it.
 type ownBalancer struct {
-	servers string // for everybody
+	servers string // default backends
 	self    string // for connections from cp-1; "" for the same
 }
 
@@ -55,7 +54,7 @@ frontend other
     tcp-request content reject
 `
 
-// serveScript starts the balancer anew with a configuration.
+// serveScript restarts the balancer with a configuration.
 const serveScript = `set -e
 printf '%s' "$1" >/root/own/haproxy.cfg
 haproxy -c -q -f /root/own/haproxy.cfg
@@ -71,7 +70,7 @@ func (o ownBalancer) serve(t *testing.T) {
 	onHost(t, usersBalancer, "sh", "-c", serveScript, "sh", fmt.Sprintf(haproxyConfig, addressOf(t, "cp-1"), o.servers, o.self))
 }
 
-// servers are backends that are checked as they should be.
+// servers returns backend lines with proper health checks.
 func servers(t *testing.T, hosts ...string) string {
 	t.Helper()
 	var b strings.Builder
@@ -81,10 +80,10 @@ func servers(t *testing.T, hosts ...string) string {
 	return b.String()
 }
 
-// otherServer is a backend that nobody checks, and that is no API server.
+// otherServer is a backend without a health check that is not an API server.
 const otherServer = "    server other 127.0.0.1:7443\n"
 
-// shows has the other backend serve with a certificate in the user's directory.
+// shows makes otherServer present the named certificate from dir.
 func shows(t *testing.T, dir, name string) {
 	t.Helper()
 	pem := readFile(t, filepath.Join(dir, name+".crt")) + readFile(t, filepath.Join(dir, name+".key"))
@@ -129,9 +128,8 @@ func externally(t *testing.T, endpoint, ca string, more ...string) string {
 	})
 }
 
-// externalBalancer makes a cluster behind a balancer that the test runs, by its name, and
-// lets it grow through one that is not fit for that: found before anything is
-// changed.
+// externalBalancer installs a cluster behind the user's balancer, addressed by name. It then
+// tries to add a master through misconfigured balancers. Apply must refuse before any change.
 func externalBalancer(t *testing.T) {
 	bareWithSpare(t)
 	dir := usersCA(t)

@@ -43,7 +43,7 @@ func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config))
 	return ps
 }
 
-// await waits until both have written so many times more.
+// await waits until each probe has made that many more writes.
 func (ps probes) await(t *testing.T, writes int, limit time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -55,22 +55,21 @@ func (ps probes) await(t *testing.T, writes int, limit time.Duration) {
 	}
 }
 
-// stop reads back what was written, judges it and takes it away, of both at once:
-// the API removes 150 objects a second.
+// stop verifies and deletes the probes' writes, and checks the longest gap. It handles both
+// probes in parallel, because the API deletes only 150 objects a second.
 func (ps probes) stop(t *testing.T, what string) []probe.Report {
 	t.Helper()
 	reports := ps.readBack(t, what)
 	for _, report := range reports {
 		if report.LongestGap > gapLimit {
-			t.Errorf("%s: no write came through for %s, want %s at most", what, report.LongestGap, gapLimit)
+			t.Errorf("%s: no write succeeded for %s, want %s at most", what, report.LongestGap, gapLimit)
 		}
 	}
 	return reports
 }
 
-// readBack is stop for an outage that was meant: however long it took, nothing
-// that was acknowledged is lost. Long parts leave tens of thousands of objects, of
-// which the API takes away a hundred a second.
+// readBack is stop for an intended outage: any gap is allowed, but no acknowledged write may
+// be lost. Long parts leave tens of thousands of objects, which take minutes to delete.
 func (ps probes) readBack(t *testing.T, what string) []probe.Report {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
@@ -93,8 +92,8 @@ func (ps probes) readBack(t *testing.T, what string) []probe.Report {
 	return reports
 }
 
-// powerOffMasters pulls the plug of a worker and of each master in turn, while both
-// probes write and pods look names up, and puts it back.
+// powerOffMasters power-cycles a worker and each master in turn, while both probes write and
+// pods resolve names.
 func powerOffMasters(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -133,10 +132,9 @@ func powerOffMasters(t *testing.T) {
 	}
 }
 
-// powerOffAllMasters is fault 34: all masters lose their power at once, under clients
-// that write, and have it back. Nobody does anything else: they wait for their quorum, and
-// are who they were, with all that they have acknowledged. (What a process has written is
-// kept by the lab's machine, flushed or not.)
+// powerOffAllMasters (fault 34) power-cycles all masters at once under write load. They must
+// regain quorum unattended, with the same IDs and all acknowledged writes. The lab's machine
+// keeps unflushed writes, so this does not test fsync.
 func powerOffAllMasters(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -162,14 +160,14 @@ func powerOffAllMasters(t *testing.T) {
 		t.Errorf("it was cluster %s, and is %s", before.Quorum.ClusterID, after.Quorum.ClusterID)
 	}
 	if r := ha(t, "apply", "-o", "json", path); r.code != 0 || r.changed(t) != 0 {
-		t.Errorf("apply after it: exit %d\n%s", r.code, r.tail())
+		t.Errorf("apply afterwards: exit %d\n%s", r.code, r.tail())
 	}
 }
 
 // together does something to all of the hosts at the same time.
 func together(t *testing.T, hosts []string, do func(ctx context.Context, host string) error) {
 	t.Helper()
-	var all errgroup.Group // one that fails does not stop the others half way
+	var all errgroup.Group // one failure does not cancel the others
 	for _, host := range hosts {
 		all.Go(func() error { return do(t.Context(), host) })
 	}
@@ -210,7 +208,7 @@ func vipHolderIn(s status) string {
 	return ""
 }
 
-// heal takes back whatever a test that went wrong has left.
+// heal undoes any faults that a failed test left.
 func heal(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)

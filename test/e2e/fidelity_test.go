@@ -44,12 +44,12 @@ func sceneOn(t *testing.T, path, name string) *fidelity.Scene {
 	return &fidelity.Scene{T: t, Cluster: c, Dial: dial, Host: dial(name), Pause: time.Sleep}
 }
 
-// forget takes away what claims left on a host.
+// forget removes the files that fidelity checks left on a host.
 func forget(t *testing.T, name string) {
 	shell(t, name, "rm -rf /var/lib/ha-install/fidelity* /var/lib/ha-install/steps/fidelity-*")
 }
 
-// bareHosts plays the claims about bare hosts on a spare one.
+// bareHosts runs the fidelity checks for bare hosts on a spare host.
 func bareHosts(t *testing.T) {
 	hostLab(t)
 	recreate(t, hostUnderTest)
@@ -57,19 +57,19 @@ func bareHosts(t *testing.T) {
 	fidelity.Check(t.Context(), s, slices.Concat(fidelity.Bare(), fidelity.Facts()))
 }
 
-// madeCluster plays the claims about a finished cluster, and compares what an
-// apply has left with what it leaves in the simulator.
+// madeCluster runs the fidelity checks for a running cluster, and compares the state after
+// apply with the simulator's.
 func madeCluster(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	compareState(t, "applied", true)
 	fidelity.Check(t.Context(), sceneOn(t, path, "cp-1"), fidelity.Master())
-	awaitFaultless(t, path, time.Minute) // a member was away
+	awaitFaultless(t, path, time.Minute) // a member was down
 	fidelity.Check(t.Context(), sceneOn(t, path, "lb-1"), fidelity.Balancer())
 	forget(t, "cp-1")
 	forget(t, "lb-1")
 }
 
-// resetHosts does so for hosts after a reset.
+// resetHosts runs the fidelity checks for hosts after a reset.
 func resetHosts(t *testing.T) {
 	compareState(t, "reset", false)
 	fidelity.Check(t.Context(), sceneOn(t, writeInventory(t, nil, nil), "cp-1"), fidelity.Reset())

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// onHost runs a command as root on a host, past its sshd.
+// onHost runs a command as root on a host, without SSH.
 func onHost(t *testing.T, host string, argv ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -63,12 +63,11 @@ func askHosts(hosts []string, script string) (map[string]string, error) {
 	return answers, failed
 }
 
-// bareFootprint is everything on a host that an installer could change:
-// files by mode, size, owner and time of change, units, kernel settings and
-// addresses. Units are enabled and masked by links in /etc and /run, and systemd,
-// asked for them all, would read every one. What logins and time itself change is
-// left out, and so are the times of directories, which a file that came and went
-// changes. The lock and the journal are there after a refusal, too.
+// bareFootprint lists everything that an installer could change on a host: files (mode, size,
+// owner, mtime), units, kernel settings and addresses. It reads unit state from the links in
+// /etc and /run, because systemd would load every unit. It omits what logins and time change,
+// and directory mtimes, which temporary files change. It also omits the lock and the journal,
+// which even a refused run writes.
 const bareFootprint = `set -u
 find /etc /opt /root /usr /var/lib /var/cache /home -xdev \
 	\( -path /var/lib/ha-install/lock -o -path /var/lib/ha-install/journal -o -path /var/lib/systemd -o -path /var/lib/private -o -path /usr/share \) -prune -o \
@@ -81,9 +80,8 @@ ip -oneline -4 address show | awk '{print $2, $4}'
 exit 0
 `
 
-// clusterFootprint is what a second apply must find and leave as it is:
-// configuration with its times, the steps that were run, containers and their
-// processes.
+// clusterFootprint lists what a second apply must not change: configuration files and their
+// times, step records, containers and their processes.
 const clusterFootprint = `set -u
 find /etc/kubernetes /etc/haproxy /etc/keepalived /etc/containerd /etc/cni /etc/systemd /etc/sysctl.d /etc/modules-load.d /etc/crictl.yaml \
 	/usr/local/bin /opt/cni /var/lib/ha-install /var/lib/kubelet/config.yaml /var/lib/kubelet/kubeadm-flags.env \

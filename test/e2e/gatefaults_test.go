@@ -18,11 +18,11 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// ghostURL is where no host of the lab is.
+// ghostURL is a peer URL that belongs to no lab host.
 const ghostURL = "https://198.51.100.99:2380"
 
-// fault9 has a member listed that is on no host: first a learner, then a
-// voter. Nobody joins then, and the command that the refusal shows mends it.
+// fault9 adds a member that has no host: first a learner, then a voter. Apply must refuse to
+// join a master, and the command that it prints must fix the problem.
 func fault9(t *testing.T) {
 	for _, role := range []string{"learner", "voter"} {
 		args := []string{"member", "add", "ghost", "--peer-urls", ghostURL}
@@ -49,7 +49,7 @@ func fault9(t *testing.T) {
 	memberIDs(t, masters)
 }
 
-// removeGhost is for a test that went wrong.
+// removeGhost cleans up after a failed test.
 func removeGhost(t *testing.T) {
 	for _, m := range listedMembers(t) {
 		if m.peerURL == ghostURL {
@@ -63,8 +63,8 @@ const (
 	schedulerAside    = "/root/kube-scheduler.yaml"
 )
 
-// fault20 takes the schedulers away, on one master first, then on all: status
-// names them, and nobody joins.
+// fault20 stops one scheduler, which status must report, and then all, which must block a
+// join.
 func fault20(t *testing.T) {
 	path := with(t, "cp-4")
 	take := func(host string) {
@@ -123,9 +123,9 @@ const (
 	operatorCut = 20 * time.Second
 )
 
-// faults7and2 adds a master while first etcd's leader is cut off from the other
-// members, and then, between the add and the promotion, the operator from the
-// joiner, and from all hosts. One and the same run comes through.
+// faults7and2 adds a master through three partitions, in a single run. First etcd's leader is
+// cut off from the other members. Then, before the promotion, the operator is cut off from the
+// joiner, and later from all hosts.
 func faults7and2(t *testing.T) {
 	path := with(t, "cp-4")
 	s, _ := statusOf(t, writeInventory(t, nil, nil))
@@ -134,7 +134,7 @@ func faults7and2(t *testing.T) {
 	var learner string
 	moments := map[string]func(*os.Process){
 		"started": func(installer *os.Process) {
-			// The learner is added within half a second: the cut is to come before.
+			// The learner is added within half a second, and the cut must come first.
 			stopped := installer.Signal(syscall.SIGSTOP)
 			undo := cutAll(t, leader, others, 2380)
 			if err := errors.Join(stopped, installer.Signal(syscall.SIGCONT)); err != nil {
@@ -150,7 +150,7 @@ func faults7and2(t *testing.T) {
 		},
 		"Creating static Pod manifest for local etcd": func(*os.Process) {
 			if m := memberAt(t, "cp-4"); m == nil || !m.learner {
-				t.Errorf("cp-4 is no learner when its etcd starts: %+v", m)
+				t.Errorf("cp-4 is not a learner when its etcd starts: %+v", m)
 			} else {
 				learner = m.id
 			}
@@ -179,7 +179,7 @@ func faults7and2(t *testing.T) {
 	}, "apply", "-o", "json", path)
 	r.want(t, 0)
 	if len(moments) > 0 {
-		t.Errorf("faults that never came: %d", len(moments))
+		t.Errorf("%d faults were never triggered", len(moments))
 	}
 	waited := slices.ContainsFunc(r.events(t), func(e event) bool {
 		return e.Phase == "join" && e.Host == "cp-4" && e.Kind == "waiting" && strings.Contains(e.Message, leader)
@@ -193,7 +193,7 @@ func faults7and2(t *testing.T) {
 		t.Errorf("cp-4 was learner %s when it was cut off, and is %+v: it joined twice", learner, m)
 	}
 	if now := memberIDs(t, four); !containsLines(now, before) {
-		t.Errorf("the members of before are not all there:\n%s\nnow:\n%s", before, now)
+		t.Errorf("some original members are missing; before:\n%s\nnow:\n%s", before, now)
 	}
 	steps := shell(t, "cp-4", "ls /var/lib/ha-install/steps | grep -c column-start")
 	t.Logf("through three cuts in %s; column-start was run %s times on cp-4 in all", r.took.Round(100*time.Millisecond), steps)

@@ -11,10 +11,8 @@ import (
 	"time"
 )
 
-// grow adds two masters and a worker to the running cluster, through most of
-// what can befall a join. Each row finds the lab as the one before left it, and
-// goes on from there whatever that is: a join that was spoilt is taken back or
-// taken up by the next.
+// grow adds two masters and a worker while injecting faults into the joins. Each row starts
+// from the state that the previous row left, and rolls back or resumes its failed join.
 func grow(t *testing.T) {
 	rows := []struct {
 		name string
@@ -41,17 +39,17 @@ func grow(t *testing.T) {
 		t.Run(row.name, row.run)
 	}
 	if now := memberIDs(t, allMasters); !containsLines(now, before) {
-		t.Errorf("the members of before are not all there:\n%s\nnow:\n%s", before, now)
+		t.Errorf("some original members are missing; before:\n%s\nnow:\n%s", before, now)
 	}
 }
 
-// with is the lab's inventory with more hosts than its own.
+// with writes the lab's inventory with additional hosts.
 func with(t *testing.T, more ...string) string {
 	t.Helper()
 	return writeInventory(t, slices.Concat(baseHosts, more), nil)
 }
 
-// grown is what must hold when all have joined.
+// grown checks the cluster after all hosts have joined.
 func grown(t *testing.T) {
 	path := with(t, moreHosts...)
 	wantWhole(t, path, allMasters, "w-1", "w-2")
@@ -86,20 +84,19 @@ func memberAt(t *testing.T, host string) *listedMember {
 	return nil
 }
 
-// wantTakenBack wants a join to have left nothing: not a member, and no
-// control plane on the host.
+// wantTakenBack checks that a rolled-back join left no member and no control plane.
 func wantTakenBack(t *testing.T, host string, before string) {
 	t.Helper()
 	if now := memberIDs(t, masters); now != before {
 		t.Errorf("members before:\n%s\nafter:\n%s", before, now)
 	}
 	if left := shell(t, host, "ls /etc/kubernetes/manifests /var/lib/etcd/member 2>/dev/null; exit 0"); left != "" {
-		t.Errorf("%s: left of a join that was taken back: %s", host, left)
+		t.Errorf("%s: left after the join was rolled back: %s", host, left)
 	}
 }
 
-// refusedOnCluster runs apply and wants it refused, with no member and nothing
-// on the hosts of the running cluster changed, nor on the newcomers.
+// refusedOnCluster checks that apply refuses without changing the members, the masters or the
+// newcomer.
 func refusedOnCluster(t *testing.T, path string, newcomer string, code int, texts ...string) result {
 	t.Helper()
 	members := etcdctl(t, "cp-1", "member", "list")

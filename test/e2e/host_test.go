@@ -22,7 +22,7 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// hostUnderTest is a spare of the lab: what happens to it harms no cluster.
+// hostUnderTest is a spare host, so these tests cannot harm a cluster.
 const hostUnderTest = "w-2"
 
 func hostLab(t *testing.T) *lab.Lab {
@@ -194,7 +194,7 @@ func TestHostFullDisk(t *testing.T) {
 	}
 	t.Log(err)
 	if got, err := h.ReadFile(ctx, small.Path); err != nil || string(got) != "small" {
-		t.Errorf("the file before it: %.20q, %v", got, err)
+		t.Errorf("the previous file: %.20q, %v", got, err)
 	}
 	if left, err := h.Query(ctx, "ls", "-A", dir); err != nil || string(left) != "f\n" {
 		t.Errorf("left: %q, %v", left, err)
@@ -278,7 +278,7 @@ func TestHostKeyIsVerifiedThroughSSHD(t *testing.T) {
 	}
 }
 
-// line is a TCP line to a host that can be cut.
+// line is a TCP proxy whose connections a test can drop.
 type line struct {
 	listener net.Listener
 	mu       sync.Mutex

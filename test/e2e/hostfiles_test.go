@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// otherPeoplesFiles has apply meet somebody's HAProxy, keepalived and edits on a
-// running cluster, and follows the printed way out.
+// otherPeoplesFiles runs apply on hosts with foreign HAProxy and keepalived configuration and
+// manual edits, then follows the printed advice.
 func otherPeoplesFiles(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, time.Minute)

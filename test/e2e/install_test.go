@@ -16,8 +16,7 @@ import (
 
 var masters = []string{"cp-1", "cp-2", "cp-3"}
 
-// install brings bare hosts to a verified cluster, and then asks the hosts
-// themselves, not the installer, what has become of them.
+// install builds a cluster on bare hosts, then verifies it directly on the hosts.
 func install(t *testing.T) {
 	recreate(t, baseHosts...)
 	path := writeInventory(t, nil, nil)
@@ -36,9 +35,9 @@ func install(t *testing.T) {
 		if len(s.Leaders) != 2 {
 			t.Errorf("leaders %v, want one of each of two components", s.Leaders)
 		}
-		for _, l := range s.Leaders { // it was the last to be hardened, which gives its leases back
+		for _, l := range s.Leaders { // the first master is hardened last, which releases its leases
 			if l.Node == masters[0] {
-				t.Errorf("%s is led by %s, whose API server was started anew beneath it", l.Component, l.Node)
+				t.Errorf("%s is led by %s, although its API server was restarted", l.Component, l.Node)
 			}
 		}
 	})
@@ -58,13 +57,13 @@ func install(t *testing.T) {
 const dpkgAtWork = `use Fcntl; open(my $f, ">>", "/var/lib/dpkg/lock-frontend") or die; my $l = pack("s s l! l! i", F_WRLCK, 0, 0, 0, 0);
 fcntl($f, F_SETLK, $l) or die; sleep 25`
 
-// lockDpkg has a dpkg at work on a host, as after a first boot.
+// lockDpkg simulates a running dpkg, as after a first boot.
 func lockDpkg(t *testing.T, host string) {
 	t.Helper()
 	shell(t, host, "systemd-run --quiet --collect --unit e2e-dpkg perl -e '"+dpkgAtWork+"'")
 }
 
-// wantDpkgAwaited wants a run to have waited for it.
+// wantDpkgAwaited checks that the run waited for dpkg's lock.
 func wantDpkgAwaited(t *testing.T, host string, r result) {
 	t.Helper()
 	for _, e := range r.events(t) {
@@ -72,11 +71,11 @@ func wantDpkgAwaited(t *testing.T, host string, r result) {
 			return
 		}
 	}
-	t.Errorf("nothing waited for the dpkg that was at work on %s", host)
+	t.Errorf("the run did not wait for dpkg's lock on %s", host)
 }
 
-// oneOfTwo has two operators begin on bare hosts at the same moment: one makes
-// the cluster, the other is refused at once and has changed nothing.
+// oneOfTwo starts two applies on bare hosts at once. One must build the cluster. The other
+// must be refused before it changes anything.
 func oneOfTwo(t *testing.T, path string) result {
 	t.Helper()
 	var both [2]result
@@ -138,7 +137,7 @@ func memberIDs(t *testing.T, masters []string) string {
 		}
 	}
 	if len(lists) != 1 {
-		t.Errorf("members disagree about who they are: %v", slices.Collect(maps.Keys(lists)))
+		t.Errorf("the members' lists differ: %v", slices.Collect(maps.Keys(lists)))
 	}
 	return slices.Sorted(maps.Keys(lists))[0]
 }
@@ -212,12 +211,11 @@ func wantBackendsAt(t *testing.T, endpoint string, masters []string) {
 		seen[print] = true
 	}
 	if !maps.Equal(want, seen) {
-		t.Errorf("at the endpoint answer %v, want the masters' %v", slices.Sorted(maps.Keys(seen)), slices.Sorted(maps.Keys(want)))
+		t.Errorf("the endpoint serves %v, want the masters' %v", slices.Sorted(maps.Keys(seen)), slices.Sorted(maps.Keys(want)))
 	}
 }
 
-// wantDataPathProven wants this run to have had pods on every node reach each
-// other.
+// wantDataPathProven checks that the run tested pod connectivity between all nodes.
 func wantDataPathProven(t *testing.T, r result) {
 	t.Helper()
 	for _, e := range r.events(t) {
@@ -230,17 +228,16 @@ func wantDataPathProven(t *testing.T, r result) {
 
 const existing = "--initial-cluster-state=existing"
 
-// wantRotating wants kubelets that have read the certificate that they renew themselves,
-// not the one that they first started with.
+// wantRotating checks that kubelets use their rotating certificate instead of the initial one.
 func wantRotating(t *testing.T, masters []string) {
 	t.Helper()
 	for _, host := range masters {
 		files := shell(t, host, "sed -n 's/^ *client-certificate.*: //p' /etc/kubernetes/kubelet.conf")
 		if files != "/var/lib/kubelet/pki/kubelet-client-current.pem" {
-			t.Errorf("%s: its kubelet shows %.60q", host, files)
+			t.Errorf("%s: its kubelet uses %.60q", host, files)
 		}
 		if started := shell(t, host, `[ "$(date -d "$(systemctl show --property ExecMainStartTimestamp --value kubelet)" +%s)" -ge "$(stat -c %Y /etc/kubernetes/kubelet.conf)" ] && echo after; exit 0`); started != "after" {
-			t.Errorf("%s: its kubelet runs since before it was told to read that one", host)
+			t.Errorf("%s: its kubelet was not restarted after kubelet.conf changed", host)
 		}
 	}
 }
@@ -257,12 +254,12 @@ func wantExisting(t *testing.T, masters []string) {
 		}
 		initial := shell(t, host, `for p in /proc/[0-9]*; do [ "$(cat $p/comm 2>/dev/null)" = etcd ] && tr '\0' '\n' <$p/cmdline | grep -e --initial-cluster=; done; exit 0`)
 		if !strings.HasPrefix(initial, "--initial-cluster="+host+"=") || strings.Contains(initial, ",") {
-			t.Errorf("%s: its etcd runs with %q, want it to name itself alone: without data it would ask the others who it is", host, initial)
+			t.Errorf("%s: its etcd runs with %q, want only itself: without data it would rejoin under its old ID", host, initial)
 		}
 	}
 	config := kubectl(t, "-n", "kube-system", "get", "configmap", "kubeadm-config", "-o", "yaml")
 	if !strings.Contains(config, "initial-cluster-state") || !strings.Contains(config, "existing") {
-		t.Errorf("kubeadm-config does not remember %s:\n%s", existing, config)
+		t.Errorf("kubeadm-config lacks %s:\n%s", existing, config)
 	}
 }
 
@@ -298,8 +295,8 @@ func wantEncryption(t *testing.T) {
 	}
 }
 
-// wantNothingShown looks for secrets wherever the run may have left or shown
-// them. That the search can find them is seen where they belong.
+// wantNothingShown searches the run's output, command lines and logs for secrets. It first
+// checks that enough secrets were collected for the search to be meaningful.
 func wantNothingShown(t *testing.T, w *watcher, r result) {
 	secrets := w.secretsOf(t, masters)
 	const joins = 1 // the worker's: masters sign their own certificates
@@ -320,7 +317,7 @@ func wantNothingShown(t *testing.T, w *watcher, r result) {
 	wantNoSecret(t, "the event stream", r.stdout, secrets)
 	wantNoSecret(t, "standard error", r.stderr, secrets)
 	wantNoSecretOnHosts(t, baseHosts, secrets)
-	// the documents of kubeadm stay on the hosts: they hold none either, and no token is left
+	// The kubeadm documents stay on the hosts, but the one with the token must be gone.
 	for host, left := range onEach(t, masters, "ls /"+discoveryFile+" 2>/dev/null; exit 0") {
 		if left != "" {
 			t.Errorf("%s: %s is left", host, left)

@@ -17,15 +17,14 @@ import (
 	"github.com/ha-install/ha-install/test/fault"
 )
 
-// cutAll cuts one off from all the others on a port, at once, and returns what
-// heals it.
+// cutAll blocks a port between one host and the others, and returns the undo function.
 func cutAll(t *testing.T, one string, others []string, port int) func() {
 	t.Helper()
 	return injectAll(t, others, func(ctx context.Context, other string) (fault.Undo, error) { return inject.Cut(ctx, one, other, port) })
 }
 
-// injectAll makes a fault on every host and returns what takes them back, which
-// happens at the end of the test at the latest.
+// injectAll injects a fault on every host and returns the undo function, which also runs when
+// the test ends.
 func injectAll(t *testing.T, hosts []string, make func(context.Context, string) (fault.Undo, error)) func() {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -52,17 +51,17 @@ func injectAll(t *testing.T, hosts []string, make func(context.Context, string) 
 	return heal
 }
 
-// firstAt is when a run told something first.
+// firstAt returns the time of the first matching event.
 func firstAt(t *testing.T, r result, match func(event) bool) time.Duration {
 	t.Helper()
 	if i := slices.IndexFunc(r.events(t), match); i >= 0 {
 		return r.at[i]
 	}
-	t.Fatalf("the run never came there\n%s", r.tail())
+	t.Fatalf("the run has no matching event\n%s", r.tail())
 	return 0
 }
 
-// promptly is how soon a run has to end after what can only fail.
+// promptly is how soon a run must exit after a permanent failure.
 const promptly = 20 * time.Second
 
 // fault35 makes the directory of Kubernetes' files read-only on the joiner.
@@ -77,20 +76,19 @@ func fault35(t *testing.T) {
 	firstAt(t, r, func(e event) bool { failed = e; return e.Kind == "failed" && e.Host == "cp-4" })
 	began := firstAt(t, r, func(e event) bool { return e.Kind == "started" && e.Phase == failed.Phase && e.Host == "cp-4" })
 	if took := r.took - began; took > promptly {
-		t.Errorf("it ended %s after it met the read-only disk, want %s at most", took, promptly)
+		t.Errorf("the run exited %s after it hit the read-only disk, want %s at most", took, promptly)
 	}
 	t.Logf("a read-only disk: %s", r.stderr)
 	undo()
 	wantTakenBack(t, "cp-4", before)
 }
 
-// partPattern is the temporary name of a file of the CA set that is on its way.
+// partPattern matches the temporary files of a CA set upload.
 const partPattern = "etc/kubernetes/pki/.*.ha-install-part"
 
-// fault33 cuts the connection to the joiner while the files of the CA set are
-// on their way: the installer's time stops at the first byte, its sessions on
-// the host end, and then it goes on. No partial file may be in place, and the
-// run repeats the push.
+// fault33 drops the connection to the joiner during the CA set upload. It pauses the installer
+// at the first byte, ends its SSH sessions and resumes it. No partial file may be in place,
+// and the run must repeat the upload.
 func fault33(t *testing.T) {
 	root := rootOf(t, "cp-4")
 	cut := false
@@ -100,7 +98,7 @@ func fault33(t *testing.T) {
 			return
 		}
 		if ended(e) {
-			program.Kill() // what comes after is for others to test
+			program.Kill() // other rows test the later phases
 		}
 		if e.Kind != "started" {
 			return
@@ -120,7 +118,7 @@ func fault33(t *testing.T) {
 	}
 	r := haActing(t, act, "apply", "-o", "json", with(t, "cp-4"))
 	if !cut {
-		t.Errorf("no file of the CA set was seen on its way to cp-4")
+		t.Errorf("no CA set upload to cp-4 was observed")
 	}
 	if r.code != -1 {
 		t.Errorf("the run whose push was cut did not repeat it: exit %d\n%s", r.code, r.tail())
@@ -131,8 +129,7 @@ func fault33(t *testing.T) {
 	}
 }
 
-// wantNoPartialCA wants every file of the CA set that is in place on a host to
-// be whole.
+// wantNoPartialCA checks that every CA file in place on the host is complete.
 func wantNoPartialCA(t *testing.T, host string) {
 	t.Helper()
 	const sums = `cd /etc/kubernetes/pki 2>/dev/null && sha256sum ca.* front-proxy-ca.* sa.* etcd/ca.* 2>/dev/null; ls -A . etcd 2>/dev/null | grep -c ha-install-part; exit 0`
@@ -152,17 +149,17 @@ printf '[Service]\nExecStart=\nExecStart=/bin/false\n' >/etc/systemd/system/kube
 
 const mendKubelet = `rm -rf /etc/systemd/system/kubelet.service.d/99-broken.conf && systemctl daemon-reload`
 
-// fault22 has a kubelet that never starts on the joiner: the learner is removed
-// by its ID, the host cleaned, and the voters of before go on.
+// fault22 breaks the joiner's kubelet. Apply must remove the learner by its ID, clean the host
+// and keep the original voters.
 func fault22(t *testing.T) {
 	before := memberIDs(t, masters)
 	shell(t, "cp-4", brokenKubelet)
 	t.Cleanup(func() { shell(t, "cp-4", mendKubelet) })
 	r := ha(t, "apply", "-o", "json", with(t, "cp-4"))
 	r.want(t, 6, "cp-4", "the kubelet does not start", "journalctl -u kubelet")
-	t.Logf("a kubelet that never starts: taken back after %s: %s", r.took.Round(100*time.Millisecond), r.stderr)
+	t.Logf("a kubelet that never starts: rolled back after %s: %s", r.took.Round(100*time.Millisecond), r.stderr)
 	if !slices.ContainsFunc(r.events(t), func(e event) bool { return e.Kind == "undoing" && e.Phase == "join" }) {
-		t.Errorf("it was never undone\n%s", r.tail())
+		t.Errorf("the join was not rolled back\n%s", r.tail())
 	}
 	wantTakenBack(t, "cp-4", before)
 }
@@ -196,10 +193,9 @@ func fault8(t *testing.T) {
 // lossy is the share of packets that a bad network loses.
 const lossy = 0.3
 
-// faults3and28 kills the installer between the add and the promotion of the
-// last master; the next run, made as by another operator, finishes that join
-// with the same member. Then the worker joins, in the long suite while it loses
-// 30 % of all packets, those of SSH among them.
+// faults3and28 kills the installer between adding and promoting the last master. The next run
+// must finish the join with the same member. Then the worker joins; in the long suite it loses
+// 30 % of all packets, including SSH.
 func faults3and28(t *testing.T) {
 	path := with(t, moreHosts...)
 	killedAt(t, path, "join", "Creating static Pod manifest for local etcd")
@@ -216,7 +212,7 @@ func faults3and28(t *testing.T) {
 	if now := memberAt(t, "cp-5"); now == nil || now.learner || now.id != m.id {
 		t.Errorf("cp-5 was learner %s when the installer was killed, and is now %+v", m.id, now)
 	}
-	if r.code != 0 { // honest, and the next run comes through
+	if r.code != 0 { // packet loss may fail a run, but the next must succeed
 		r = ha(t, "apply", "-o", "json", path)
 	}
 	r.want(t, 0)

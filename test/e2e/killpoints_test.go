@@ -32,9 +32,9 @@ func (p killPoint) String() string {
 	return "at the end of " + name
 }
 
-// kill runs the program until it comes to the point. A phase may be shorter than in the
-// run that the point was taken from, because an earlier one did a part of it: then its end
-// is the moment, or the run would go on and pass the points that come after this one.
+// kill runs the program and kills it at the point. A partly completed phase may be shorter
+// than in the reference run. The kill then happens at its end, so that the run does not pass
+// later points.
 func (p killPoint) kill(t *testing.T, args ...string) result {
 	t.Helper()
 	return haActing(t, func(line string, program *os.Process) {
@@ -42,7 +42,7 @@ func (p killPoint) kill(t *testing.T, args ...string) result {
 		if json.Unmarshal([]byte(line), &e) != nil || e.Phase != p.phase || e.Host != p.host {
 			return
 		}
-		kill := func() { _ = program.Kill() } // one that has ended needs none
+		kill := func() { _ = program.Kill() } // it may have exited
 		if ended(e) {
 			kill()
 		} else if p.inside && e.Kind == "started" {
@@ -77,10 +77,8 @@ func spansOf(t *testing.T, r result) []span {
 	return spans
 }
 
-// killPoints derives from an undisturbed run where the runs of a chain are to
-// be killed, in order: at every boundary between phases (of a phase that runs
-// on many hosts at once, when one host has ended and others have not, or as
-// the last one ends).
+// killPoints returns one point for each phase boundary of an undisturbed run, in order. For a
+// phase that runs in parallel, it picks the end on a random host.
 func killPoints(spans []span, random *rand.Rand) []killPoint {
 	var points []killPoint
 	for len(spans) > 0 {
@@ -95,8 +93,8 @@ func killPoints(spans []span, random *rand.Rand) []killPoint {
 	return points
 }
 
-// killsInside picks moments inside phases, each phase as likely as it is long,
-// and puts them before the end of the same phase.
+// killsInside adds random moments inside phases, weighted by duration. Each goes before the
+// point at the end of its phase.
 func killsInside(points []killPoint, spans []span, random *rand.Rand, count int) []killPoint {
 	var whole time.Duration
 	for _, s := range spans {
@@ -118,8 +116,7 @@ func killsInside(points []killPoint, spans []span, random *rand.Rand, count int)
 	return points
 }
 
-// everyNth keeps one of each n points that follow each other, always the same one
-// of them, which is left to chance.
+// everyNth keeps every nth point, from a random offset.
 func everyNth(points []killPoint, n int, random *rand.Rand) []killPoint {
 	var kept []killPoint
 	for i := random.IntN(n); i < len(points); i += n {
@@ -128,8 +125,7 @@ func everyNth(points []killPoint, n int, random *rand.Rand) []killPoint {
 	return kept
 }
 
-// seeded is the source of what a test leaves to chance; its seed is logged,
-// and HA_INSTALL_E2E_SEED brings a run back.
+// seeded returns a random source and logs its seed. HA_INSTALL_E2E_SEED reproduces a run.
 func seeded(t *testing.T) *rand.Rand {
 	t.Helper()
 	seed := uint64(time.Now().UnixNano())
@@ -143,13 +139,12 @@ func seeded(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 0))
 }
 
-// mostKills bounds a chain of kills that gets nowhere.
+// mostKills bounds a chain of kills that makes no progress.
 const mostKills = 80
 
-// killedAtEveryEnd runs the program again and again, and kills each run at the end
-// of a phase, on a host, at which none was killed before: every run gets one step
-// further than the one before, until one comes through, which is returned. Fewer
-// kills than least fail the test.
+// killedAtEveryEnd reruns the program until it succeeds, and returns that run. It kills each
+// run at the end of the first step where none was killed before. Fewer than least kills fail
+// the test.
 func killedAtEveryEnd(t *testing.T, least int, args ...string) (last result) {
 	t.Helper()
 	seen, began := map[[2]string]bool{}, time.Now()
@@ -164,7 +159,7 @@ func killedAtEveryEnd(t *testing.T, least int, args ...string) (last result) {
 			return true
 		}, args...)
 		if last.code == 0 {
-			t.Logf("%s came through in %s after %d kills, all in %s", args[0], last.took.Round(100*time.Millisecond), killed, time.Since(began).Round(time.Second))
+			t.Logf("%s succeeded in %s after %d kills, all in %s", args[0], last.took.Round(100*time.Millisecond), killed, time.Since(began).Round(time.Second))
 			if killed < least {
 				t.Errorf("only %d runs were killed, want %d or more", killed, least)
 			}

@@ -13,18 +13,18 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// undisturbed is what an apply from bare hosts to a verified cluster did and
-// left, with nobody killing it; the part "install" fills it in.
+// undisturbed holds the output and final state of an uninterrupted apply on bare hosts. The
+// part "install" fills it in.
 var undisturbed struct {
 	run   result
 	state map[string]string
 }
 
-// olderLeft: there is a whole cluster of the older release, left by killed runs.
+// olderLeft is true when fault3 has left a healthy cluster of the older release.
 var olderLeft bool
 
-// needUndisturbed makes such a run where no part before has; its cluster is on the
-// hosts then.
+// needUndisturbed fills in undisturbed if no earlier part did. It reports whether it built a
+// cluster to do so.
 func needUndisturbed(t *testing.T) (made bool) {
 	t.Helper()
 	if undisturbed.state != nil {
@@ -38,23 +38,19 @@ func needUndisturbed(t *testing.T) (made bool) {
 	return true
 }
 
-// leastKills is how many runs of the chain are killed at the least, and sampled
-// of how many points that are next to each other one is taken but in e2e-long.
+// leastKills is the minimum number of kill points. The short suite uses one in every sampled.
 const (
 	leastKills = 20
 	sampled    = 3
 )
 
-// killsInsidePhases is how many of them are killed at moments left to chance.
+// killsInsidePhases is the number of kills at random moments.
 const killsInsidePhases = 3
 
-// fault3 installs on bare hosts (but for e2e-long, on those that a reset has left, on
-// which apply must work again) with an installer that is killed (SIGKILL, as
-// a crash would) at every boundary of its phases and inside some, or, but for
-// e2e-long, at every third of these points, chance says which: run after run
-// takes up what the one before left, until one comes through. What has come of it
-// must be what an undisturbed run makes; but for e2e-long it is of the release that
-// upgrades start from, and is compared when it has been upgraded.
+// fault3 installs a cluster while sending SIGKILL at every phase boundary and inside some
+// phases. Each run resumes the previous one, and the result must equal an undisturbed install.
+// The short suite starts from reset hosts and uses every third point. It installs the older
+// release and leaves the comparison until after the upgrade.
 func fault3(t *testing.T) {
 	if made := needUndisturbed(t); made || *long {
 		recreate(t, baseHosts...)
@@ -82,7 +78,7 @@ func fault3(t *testing.T) {
 	var h heirlooms
 	for _, p := range points {
 		r := p.kill(t, "apply", "-o", "json", path)
-		if r.code == 0 && p.inside { // it was over before the moment came
+		if r.code == 0 && p.inside { // the run finished before the kill
 			continue
 		}
 		if r.code != -1 {
@@ -108,9 +104,8 @@ func fault3(t *testing.T) {
 	}
 }
 
-// wantWhole wants a cluster of these masters and workers with nothing left
-// undone: voters, nodes, backends, one CA set, no token, and nothing for one
-// more apply to do.
+// wantWhole checks that the cluster is complete: voters, nodes, backends, one CA set, no
+// token, and nothing for another apply to do.
 func wantWhole(t *testing.T, path string, masters []string, workers ...string) {
 	t.Helper()
 	wantMembers(t, masters)
@@ -131,15 +126,13 @@ func wantUndisturbed(t *testing.T) {
 	wantSame(t, "compared with an undisturbed run", undisturbed.state, lasting(t))
 }
 
-// heirlooms are what no run may replace once an earlier one has made it: the
-// ID of a voter, a key of the CA set.
+// heirlooms are the values that must never change once created: voter IDs and CA keys.
 type heirlooms struct{ seen map[string]string }
 
-// caKeys prints the sums of the keys of the CA set that are there.
+// caKeys prints the checksums of the existing CA keys.
 const caKeys = `cd /etc/kubernetes/pki 2>/dev/null && sha256sum ca.key front-proxy-ca.key sa.key etcd/ca.key 2>/dev/null; exit 0`
 
-// look reads the heirlooms that are there by now and compares them with those
-// that were seen before. It also wants one learner at most.
+// look compares the current values with those seen earlier, and allows at most one learner.
 func (h *heirlooms) look(t *testing.T) {
 	t.Helper()
 	if h.seen == nil {
@@ -208,14 +201,13 @@ func killedAt(t *testing.T, path, phase, text string) result {
 		return json.Unmarshal([]byte(line), &e) == nil && e.Phase == phase && e.Kind == "output" && strings.Contains(e.Message, text)
 	}, "apply", "-o", "json", path)
 	if r.code != -1 {
-		t.Fatalf("it was not killed: phase %q never said %q; exit %d\n%s", phase, text, r.code, r.tail())
+		t.Fatalf("the run was not killed: phase %q never said %q; exit %d\n%s", phase, text, r.code, r.tail())
 	}
 	return r
 }
 
-// killedOnce kills the installer once at each of the most dangerous moments,
-// and then lets one run go on undisturbed. (The one between the add of a member
-// and its promotion is with the joins, in "grow".)
+// killedOnce kills the installer at each of the riskiest moments, then lets the next run
+// finish. The part "grow" covers the moment between adding and promoting a member.
 func killedOnce(t *testing.T) {
 	needUndisturbed(t)
 	t.Run("in the middle of init", func(t *testing.T) {
@@ -229,7 +221,7 @@ func killedOnce(t *testing.T) {
 		path := writeInventory(t, nil, nil)
 		p := killPoint{phase: "harden-etcd", host: "cp-1", inside: true, after: hardenMoment}
 		if r := p.kill(t, "apply", "-o", "json", path); r.code != -1 {
-			t.Fatalf("it was not killed %s\n%s", p, r.tail())
+			t.Fatalf("the run was not killed %s\n%s", p, r.tail())
 		}
 		comesThrough(t, path)
 	})
@@ -251,10 +243,10 @@ func comesThrough(t *testing.T, path string) {
 	t.Helper()
 	r := ha(t, "apply", "-o", "json", path)
 	r.want(t, 0)
-	t.Logf("the next run came through in %s, %d steps", r.took.Round(100*time.Millisecond), r.changed(t))
+	t.Logf("the next run succeeded in %s, %d steps", r.took.Round(100*time.Millisecond), r.changed(t))
 }
 
-// soften takes back what harden-etcd did on a master.
+// soften undoes harden-etcd on a master.
 func soften(t *testing.T, host string) {
 	t.Helper()
 	shell(t, host, `systemctl stop kubelet && sed -i '/`+existing+`/d' /etc/kubernetes/manifests/etcd.yaml && systemctl start kubelet`)

@@ -8,14 +8,11 @@ import (
 	"testing"
 )
 
-// lastingFootprint is what two clusters made of the same inventory have in
-// common: files with their modes, owners and contents, units, and the
-// processes of the control plane. Left out are contents that every cluster has
-// of its own (keys, certificates, kubeconfigs), the records of steps, what was
-// moved aside, and the mode of a directory that containerd makes after a reset.
-// Processes are looked at twice: one that begins another has two of its name for a
-// moment.
-// The part of a file that an upload left would show.
+// lastingFootprint lists what two clusters from the same inventory share: files (mode, owner,
+// content), units and control plane processes. A leftover partial upload would show. It omits
+// the content of keys, certificates and kubeconfigs, step records, files moved aside, and the
+// mode of a directory that containerd creates after a reset. It samples processes twice,
+// because a forking process briefly appears twice.
 const lastingFootprint = `set -u
 cd /
 find etc/kubernetes etc/haproxy etc/keepalived etc/containerd etc/cni etc/systemd/system etc/sysctl.d etc/modules-load.d etc/crictl.yaml \
@@ -35,12 +32,11 @@ done 2>/dev/null; }
 exit 0
 `
 
-// lasting is that footprint of every host, and under "cluster" what the API
-// has: nodes with their roles and taints, and the names of all that kubeadm,
-// the network and the installer make.
+// lasting returns each host's footprint. The key "cluster" holds the nodes' labels and taints,
+// and the names of the objects that kubeadm, the pod network and the installer create.
 func lasting(t *testing.T) map[string]string {
 	t.Helper()
-	awaitProbePodsGone(t) // what ends by itself is not to last
+	awaitProbePodsGone(t) // they are temporary
 	all := maps.Clone(onEach(t, baseHosts, lastingFootprint))
 	all["cluster"] = strings.Join([]string{
 		kubectl(t, "get", "nodes", "-o", `jsonpath={range .items[*]}{.metadata.name} {.metadata.labels} {.spec.taints}{"\n"}{end}`),

@@ -18,9 +18,8 @@ var (
 	allMasters = []string{"cp-1", "cp-2", "cp-3", "cp-4", "cp-5"}
 )
 
-// reset takes the cluster off all hosts: refused without its name, and with it
-// nothing of the cluster runs, what may be dear is moved aside, and a backup is here
-// that those whom the inventory names can open.
+// reset checks that a reset needs the cluster's name, stops everything, and moves keys and
+// data aside. It must leave a backup that the inventory's recipients can decrypt.
 func reset(t *testing.T) {
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -46,7 +45,7 @@ func reset(t *testing.T) {
 	r.want(t, 0)
 	made := backedUp(t, r)
 	if v := ha(t, "backup", "verify", "--identity", identity, made.Path); v.code != 0 || !strings.Contains(v.stdout, "secrets decrypted, CA matches") || !made.Manifest.Quorum {
-		t.Errorf("the backup from before: exit %d, %+v\n%s", v.code, made.Manifest, v.tail())
+		t.Errorf("the backup taken by reset: exit %d, %+v\n%s", v.code, made.Manifest, v.tail())
 	}
 	wantSame(t, "the process of containerd", running, onEach(t, allHosts, containerd))
 	t.Logf("reset of nine hosts in %s", r.took.Round(100*time.Millisecond))

@@ -19,7 +19,7 @@ import (
 	"time"
 )
 
-// program is a run of the program that goes on beside the test.
+// program is a background run of ha-install.
 type program struct {
 	cmd    *exec.Cmd
 	args   []string
@@ -29,7 +29,7 @@ type program struct {
 	read   chan struct{} // closed at the end of its output
 }
 
-// start runs the program until its output has a line with the text, and lets it go on.
+// start runs the program in the background and returns once it prints the text.
 func start(t *testing.T, text string, args ...string) *program {
 	t.Helper()
 	p := &program{cmd: command(context.Background(), args...), args: args, began: time.Now(), read: make(chan struct{})}
@@ -83,7 +83,7 @@ func (p *program) end(t *testing.T) result {
 	return r
 }
 
-// me is what the program calls its operator.
+// me returns the operator's name as the program reports it.
 func me(t *testing.T) string {
 	t.Helper()
 	u, err := user.Current()
@@ -101,11 +101,11 @@ const (
 	inPreflight = `"kind":"started","phase":"preflight"`
 	// atOnce is how long a refusal may take.
 	atOnce = 5 * time.Second
-	// expiry is how long a host waits for a sign of life of its holder.
+	// expiry is how long a host waits for a heartbeat from the lock's holder.
 	expiry = 15 * time.Second
 )
 
-// lockAndHistory has several operators at one cluster.
+// lockAndHistory runs concurrent operations on one cluster.
 func lockAndHistory(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, time.Minute)
@@ -140,13 +140,13 @@ func lockAndHistory(t *testing.T) {
 		if waited > expiry {
 			t.Errorf("the lock was free after %s, want %s or less", waited, expiry)
 		}
-		t.Logf("kill -9: the next one came through after %s", waited.Round(10*time.Millisecond))
+		t.Logf("kill -9: the next one succeeded after %s", waited.Round(10*time.Millisecond))
 		wantPast(t, path, "done", "broke off")
 	})
 	t.Run("the holder is frozen, and wakes up after another took over", func(t *testing.T) { wokenUp(t, path) })
 }
 
-// whenFree applies until it is not refused any more, and says how long it was.
+// whenFree retries apply until the lock is free, and returns how long it waited.
 func whenFree(t *testing.T, path string) (time.Duration, result) {
 	t.Helper()
 	began := time.Now()
@@ -164,7 +164,8 @@ func whenFree(t *testing.T, path string) (time.Duration, result) {
 	}
 }
 
-// wokenUp freezes an operator who was about to change a worker's labels.
+// wokenUp freezes a run that is about to label a worker, and resumes it after another run has
+// taken the lock.
 func wokenUp(t *testing.T, path string) {
 	const label = "ha-install.io/e2e-frozen"
 	changed := withLabel(t, label)
@@ -207,7 +208,7 @@ func pastOf(t *testing.T, path string) []past {
 	return list.Operations
 }
 
-// wantPast wants the newest operations to have ended so, and one of them to be shown.
+// wantPast checks the results of the newest operations, and `history show` for the first.
 func wantPast(t *testing.T, path string, results ...string) {
 	t.Helper()
 	list := pastOf(t, path)

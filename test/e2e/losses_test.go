@@ -12,11 +12,10 @@ import (
 	"time"
 )
 
-// twoOfFiveLost takes the power of two of five masters at once, one of them etcd's
-// leader, while both probes write. With nobody to come in their place they are taken
-// out, by a run that is killed half way and the next one; then one is installed anew,
-// the other powered on as it was and cleaned, and both join again. It begins and ends
-// with the lab's five masters, which it makes where they are not there.
+// twoOfFiveLost powers off two of five masters, including etcd's leader, under write load. It
+// removes them without replacements; the first run is killed and the second finishes. One host
+// is then reinstalled, the other is powered on and cleaned, and both rejoin. The part first
+// grows the cluster to five masters if necessary.
 func twoOfFiveLost(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -40,7 +39,7 @@ func twoOfFiveLost(t *testing.T) {
 		return json.Unmarshal([]byte(line), &e) == nil && e.Kind == "finished" && e.Phase == "remove-member"
 	}
 	if r := haWatched(t, firstOut, command...); r.code != -1 {
-		t.Fatalf("it was not killed when the first member was out, it ended with exit %d\n%s", r.code, r.tail())
+		t.Fatalf("the run was not killed after the first member's removal: exit %d\n%s", r.code, r.tail())
 	}
 	r := ha(t, command...)
 	ps.await(t, 40, time.Minute)

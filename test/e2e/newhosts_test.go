@@ -18,9 +18,8 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// The hosts that a lost cluster comes back on, by their names in the lab, and what
-// the inventory calls them: the first has an old name at another address, cp-3's
-// machine comes as another one.
+// The lab hosts to restore onto, and their names in the inventory. cp-4 reuses an old name at
+// a new address; cp-3 reuses an old address under a new name.
 var (
 	otherMasters = []string{"cp-4", "cp-5", "cp-3"}
 	otherNames   = map[string]string{"cp-4": "cp-1", "cp-3": "cp-9"}
@@ -29,8 +28,8 @@ var (
 // otherVIP is an endpoint that the cluster in the backup does not know.
 const otherVIP = "198.51.100.99"
 
-// restoredElsewhere loses all hosts of a cluster but for its backup, and has it
-// made anew on bare ones, with other addresses, names and endpoint.
+// restoredElsewhere loses all hosts and restores the backup to bare hosts with other
+// addresses, names and endpoint.
 func restoredElsewhere(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -69,13 +68,13 @@ func restoredElsewhere(t *testing.T) {
 	})
 	restore := []string{"restore", "--confirm", clusterName, "--backup-directory", store, "--from", filepath.Base(made.Path), "--identity", identity, "-o", "json", after}
 	recreate(t, append([]string{"lb-1", "lb-2", "cp-3"}, moreHosts...)...)
-	ha(t, restore...).want(t, 3, "masters of the cluster in the backup still serve", "Nodes of the cluster in the backup still run") // cp-1, cp-2 and w-1 are on yet
+	ha(t, restore...).want(t, 3, "masters of the cluster in the backup still serve", "Nodes of the cluster in the backup still run") // cp-1, cp-2 and w-1 are still on
 	for _, host := range []string{"cp-1", "cp-2", "w-1"} {
 		if err := theLab.PowerOff(t.Context(), host); err != nil {
 			t.Fatal(err)
 		}
 	}
-	t.Cleanup(func() { recreate(t, slices.Concat(baseHosts, moreHosts)...) }) // who comes next finds none of it
+	t.Cleanup(func() { recreate(t, slices.Concat(baseHosts, moreHosts)...) }) // leave bare hosts for the next part
 	ha(t, "restore", "--confirm", clusterName, "--backup-directory", store, "--from", filepath.Base(made.Path), after).want(t, 3, "keys.tar.age", "--identity")
 	shown := ha(t, "restore", "--plan", "--backup-directory", store, "--from", filepath.Base(made.Path), "--identity", identity, after)
 	shown.want(t, 2)
@@ -84,20 +83,20 @@ func restoredElsewhere(t *testing.T) {
 			t.Errorf("the plan lacks %q:\n%s", text, shown.stdout)
 		}
 	}
-	t.Logf("the plan of it:\n%s", shown.tail())
+	t.Logf("the plan:\n%s", shown.tail())
 
 	killed := haWatched(t, func(line string) bool {
 		return strings.Contains(line, `"started"`) && strings.Contains(line, `"exchange"`)
 	}, restore...)
 	if killed.code != -1 {
-		t.Fatalf("it was not killed: exit %d\n%s", killed.code, killed.tail())
+		t.Fatalf("the run was not killed: exit %d\n%s", killed.code, killed.tail())
 	}
 	ha(t, "apply", "--yes", after).want(t, 3, "a restore of the cluster was interrupted", "with the same --identity")
 	const least = 16 // hosts prepared, the first member, lost Nodes, three joins, what follows
 	killedAtEveryEnd(t, least, restore...)
 	wantElsewhere(t, after, old, ca)
 	if again := ha(t, "apply", "-o", "json", after); again.code != 0 || again.changed(t) != 0 {
-		t.Errorf("apply after it: exit %d, %d changed\n%s", again.code, again.changed(t), again.tail())
+		t.Errorf("apply afterwards: exit %d, %d changed\n%s", again.code, again.changed(t), again.tail())
 	}
 	if again := ha(t, restore...); again.code != 0 || again.changed(t) != 0 {
 		t.Errorf("a second restore: exit %d, %d changed\n%s", again.code, again.changed(t), again.tail())
@@ -105,8 +104,8 @@ func restoredElsewhere(t *testing.T) {
 	t.Run("fault 12: masters of before come back", func(t *testing.T) { comeBackElsewhere(t, after) })
 }
 
-// comeBackElsewhere powers masters of the lost cluster on again, which have its quorum and
-// its CA: they serve what they had, to nobody, and the new cluster is as it was.
+// comeBackElsewhere powers two old masters on. They have quorum and the same CA, but must get
+// no clients and must not affect the new cluster.
 func comeBackElsewhere(t *testing.T, path string) {
 	nodes := []string{"kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf", "get", "nodes", "-o", "name"}
 	members, named := etcdctl(t, "cp-4", "member", "list"), onHost(t, "cp-4", nodes...)
@@ -133,7 +132,7 @@ func comeBackElsewhere(t *testing.T, path string) {
 	awaitFaultless(t, path, time.Minute)
 }
 
-// wantElsewhere looks at what was restored, through the new endpoint alone.
+// wantElsewhere checks the restored cluster through the new endpoint.
 func wantElsewhere(t *testing.T, path, old, ca string) {
 	t.Helper()
 	kube := func(args ...string) string {
@@ -142,7 +141,7 @@ func wantElsewhere(t *testing.T, path, old, ca string) {
 	awaitFaultless(t, path, 2*time.Minute)
 	for host, sum := range onEach(t, otherMasters, "sha256sum </etc/kubernetes/pki/ca.crt") {
 		if sum != ca {
-			t.Errorf("%s has another CA than the cluster before", host)
+			t.Errorf("%s does not have the old cluster's CA", host)
 		}
 	}
 	if n := kube("get", "configmap", "counter", "-o", "jsonpath={.data.n}"); n != "41" {
@@ -152,7 +151,7 @@ func wantElsewhere(t *testing.T, path, old, ca string) {
 		t.Errorf("the secret is %q", word)
 	}
 	if names := kube("get", "configmaps", "-o", "name"); strings.Contains(names, "after-backup") {
-		t.Errorf("what was made after the backup is there:\n%s", names)
+		t.Errorf("an object created after the backup exists:\n%s", names)
 	}
 	nodes := strings.Fields(kube("get", "nodes", "-o", `jsonpath={range .items[*]}{.metadata.name}={.status.addresses[?(@.type=="InternalIP")].address}={.metadata.annotations.flannel\.alpha\.coreos\.com/public-ip} {end}`))
 	slices.Sort(nodes)
@@ -164,18 +163,18 @@ func wantElsewhere(t *testing.T, path, old, ca string) {
 	wantOwnNetworks(t, kube)
 	for _, pod := range strings.Fields(kube("get", "pods", "-A", "-o", "jsonpath={range .items[*]}{.metadata.namespace}/{.metadata.name}={.spec.nodeName}={.metadata.creationTimestamp}={.metadata.deletionTimestamp} {end}")) {
 		if on := strings.Split(pod, "=")[1]; !slices.Contains([]string{"cp-1", "cp-5", "cp-9", "w-2"}, on) {
-			t.Errorf("a pod is bound to a Node of before: %s", pod)
+			t.Errorf("a pod is bound to an old Node: %s", pod)
 		}
 	}
 	for _, of := range []string{"-n kube-system get configmap kubeadm-config", "-n kube-system get configmap kube-proxy", "-n kube-public get configmap cluster-info"} {
 		if text := kube(append(strings.Fields(of), "-o", "yaml")...); !strings.Contains(text, otherVIP) || strings.Contains(text, theLab.VIP+":") {
-			t.Errorf("%s has not the new endpoint alone:\n%s", of, text)
+			t.Errorf("%s must name only the new endpoint:\n%s", of, text)
 		}
 	}
 	if got := kube("get", "endpointslices", "kubernetes", "-o", "jsonpath={.endpoints[*].addresses[*]}"); strings.Contains(got, "198.51.100.21") || len(strings.Fields(got)) != 3 {
 		t.Errorf("the Service kubernetes leads to %s", got)
 	}
-	// An administrator of before is one still, at the new endpoint.
+	// The old administrator credentials must work at the new endpoint.
 	data, err := os.ReadFile(old)
 	if err != nil {
 		t.Fatal(err)
@@ -187,13 +186,13 @@ func wantElsewhere(t *testing.T, path, old, ca string) {
 	}
 	for host, kept := range onEach(t, otherMasters, `ls -d /var/lib/etcd/restore-* /var/lib/ha-install/restore 2>/dev/null; exit 0`) {
 		if kept != "" {
-			t.Errorf("%s: left are\n%s", host, kept)
+			t.Errorf("%s: leftover files:\n%s", host, kept)
 		}
 	}
 }
 
-// wantOwnNetworks has each pod's address lie in the network of its Node of now: a
-// bridge that was made for the Node of before would give others.
+// wantOwnNetworks checks that each pod's address is in its Node's current pod CIDR. A bridge
+// created for the old Node would assign other addresses.
 func wantOwnNetworks(t *testing.T, kube func(...string) string) {
 	t.Helper()
 	networks := map[string]netip.Prefix{}

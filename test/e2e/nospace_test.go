@@ -22,17 +22,16 @@ import (
 
 const (
 	mega = 1 << 20
-	// pageful is what the filler writes at once: an object may have a megabyte.
+	// pageful is the size of one write in bytes, below the 1 MiB limit of an object.
 	pageful = 900 << 10
 	// room is how much the cluster may write until its lowered quota is reached.
 	room = 24 * mega
-	// spaceExceeded is etcd's word for it, as the API hands it on.
+	// spaceExceeded is etcd's quota error, as the API server relays it.
 	spaceExceeded = "database space exceeded"
 )
 
-// etcdNoSpace has etcd's databases be mostly free room, and then as full as they
-// may be, on real disks: what the program does about either, what clients see of it,
-// and what a kill in the middle leaves.
+// etcdNoSpace tests fragmented and then full databases on real disks: the repair, its effect
+// on clients, and kills during it.
 func etcdNoSpace(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -43,12 +42,12 @@ func etcdNoSpace(t *testing.T) {
 	f.remove(t)
 	wantMembers(t, masters)
 	if n := ha(t, "apply", "-o", "json", path).changed(t); n != 0 {
-		t.Errorf("apply after it changed %d steps", n)
+		t.Errorf("apply afterwards changed %d steps", n)
 	}
 }
 
-// filler writes one large object over and over again: the history of it fills
-// databases, and compacting frees all but the last of it.
+// filler rewrites one large object repeatedly. Its history fills the databases until they are
+// compacted.
 type filler struct {
 	client     *kubernetes.Clientset
 	kubeconfig string
@@ -70,12 +69,12 @@ func newFiller(t *testing.T, kubeconfig string) *filler {
 	f := &filler{client, kubeconfig}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	_ = client.CoreV1().ConfigMaps(metav1.NamespaceDefault).Delete(ctx, fillerName, metav1.DeleteOptions{}) // of a suite that was killed
+	_ = client.CoreV1().ConfigMaps(metav1.NamespaceDefault).Delete(ctx, fillerName, metav1.DeleteOptions{}) // left by a killed suite
 	object := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: fillerName}}
 	if _, err := client.CoreV1().ConfigMaps(metav1.NamespaceDefault).Create(ctx, object, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { // of a test that went wrong; deleting works with an alarm, too
+	t.Cleanup(func() { // after a failure; deletion works even under an alarm
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		_ = client.CoreV1().ConfigMaps(metav1.NamespaceDefault).Delete(ctx, fillerName, metav1.DeleteOptions{})
@@ -83,7 +82,7 @@ func newFiller(t *testing.T, kubeconfig string) *filler {
 	return f
 }
 
-// write makes so many writes, or those up to the first error, which it returns.
+// write rewrites the object that many times, stopping at the first error.
 func (f *filler) write(t *testing.T, times int) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -122,7 +121,7 @@ func membersNow(t *testing.T, path string) members {
 	return m
 }
 
-// sizes tells databases in megabytes.
+// sizes formats the database sizes in MiB.
 func (m members) sizes() string {
 	var all []string
 	for _, one := range m.Members {
@@ -131,8 +130,7 @@ func (m members) sizes() string {
 	return strings.Join(all, ", ") + " MiB"
 }
 
-// bloat writes so many megabytes and has all members free them inside their
-// databases.
+// bloat writes and compacts that many megabytes, leaving free space inside every database.
 func bloat(t *testing.T, path string, f *filler, megabytes int) {
 	t.Helper()
 	if err := f.write(t, megabytes*mega/pageful); err != nil {
@@ -149,12 +147,12 @@ func bloat(t *testing.T, path string, f *filler, megabytes int) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("what was compacted is not free: %s", now.sizes())
+			t.Fatalf("compaction freed too little: %s", now.sizes())
 		}
 	}
 }
 
-// wantTight wants no database to have much free room.
+// wantTight checks that no database has much free space.
 func wantTight(t *testing.T, now members) {
 	t.Helper()
 	for _, m := range now.Members {
@@ -182,7 +180,7 @@ func freeRoom(t *testing.T, path string, f *filler) {
 		}
 	}
 	if len(turns) != len(masters) || turns[len(turns)-1] != before.Leader {
-		t.Errorf("turns of %q, %s led before", turns, before.Leader)
+		t.Errorf("defragmented in the order %q, want all masters with the leader %s last", turns, before.Leader)
 	}
 	if n := ha(t, "etcd", "defragment", "--yes", "-o", "json", path).changed(t); n != 0 {
 		t.Errorf("the second run changed %d steps", n)
@@ -190,8 +188,7 @@ func freeRoom(t *testing.T, path string, f *filler) {
 	awaitFaultless(t, path, time.Minute)
 }
 
-// endOf is the moment in which the nth phase of that name has ended; beginOf, in
-// which it has begun.
+// endOf matches the end of the nth phase with that name. beginOf matches its start.
 func endOf(phase string, nth int) func(line string) bool {
 	return func(line string) bool {
 		var e event
@@ -212,8 +209,7 @@ func beginOf(phase string, nth int) func(line string) bool {
 	}
 }
 
-// leftMoment is when a phase that has begun has taken its master from behind the
-// balancers, more or less.
+// leftMoment is roughly how long a phase takes to drain its master from the balancers.
 const leftMoment = 1200 * time.Millisecond
 
 func inside(begun func(string) bool) func(string) bool {
@@ -226,11 +222,11 @@ func inside(begun func(string) bool) func(string) bool {
 	}
 }
 
-// killedThere kills a run there; a run that came to its end is an error.
+// killedThere kills a run at the matching line. The test fails if the run finishes first.
 func killedThere(t *testing.T, there func(string) bool, args ...string) {
 	t.Helper()
 	if r := haWatched(t, there, args...); r.code != -1 {
-		t.Fatalf("it was not killed: exit %d\n%s", r.code, r.tail())
+		t.Fatalf("the run was not killed: exit %d\n%s", r.code, r.tail())
 	}
 }
 
@@ -246,8 +242,8 @@ func defragmentKilled(t *testing.T, path string, f *filler) {
 	awaitFaultless(t, path, time.Minute)
 }
 
-// newQuota ends what a master runs, with that quota for its etcd: as when one has
-// edited the manifest. The manifest that was there is kept beside.
+// newQuota stops the kubelet and sets the quota in etcd's manifest. It saves the original for
+// oldQuota.
 const newQuota = `set -e
 kept=/root/etcd-manifest.kept manifest=/etc/kubernetes/manifests/etcd.yaml
 cp -p $manifest $kept
@@ -280,7 +276,7 @@ func noSpace(t *testing.T, path string, f *filler) {
 		awaitFaultless(t, path, 6*time.Minute)
 		for host, sum := range onEach(t, masters, "sha256sum /etc/kubernetes/manifests/etcd.yaml") {
 			if sum != manifests[host] {
-				t.Errorf("%s: etcd's manifest is not as it was", host)
+				t.Errorf("%s: etcd's manifest was not restored", host)
 			}
 		}
 	})
@@ -295,7 +291,7 @@ func noSpace(t *testing.T, path string, f *filler) {
 	t.Run("is mended by runs that are killed", func(t *testing.T) { mendedByKilledRuns(t, path, f) })
 }
 
-// fillUp writes until etcd takes nothing more, and wants the alarm to be known.
+// fillUp writes until etcd rejects writes, and checks that the alarm is reported.
 func fillUp(t *testing.T, path string, f *filler) members {
 	t.Helper()
 	if err := f.write(t, 4*room/pageful); err == nil || !strings.Contains(err.Error(), spaceExceeded) {
@@ -323,7 +319,7 @@ func fullAndMended(t *testing.T, path string, f *filler) {
 	if alone := ha(t, "etcd", "defragment", "--yes", path); alone.code != r.code || !strings.Contains(alone.stderr, "ha-install etcd alarms disarm") {
 		t.Errorf("defragment alone: exit %d, want %d as of status\n%s", alone.code, r.code, alone.tail())
 	}
-	kubectl(t, "delete", "configmap", "made-before", "-n", "default") // which needs no room
+	kubectl(t, "delete", "configmap", "made-before", "-n", "default") // deletion needs no free space
 	plan := ha(t, "etcd", "alarms", "disarm", "--plan", path)
 	plan.want(t, 2)
 	for _, want := range []string{"\ncompact", "\ndefragment  cp-1", "\ndefragment  cp-2", "\ndefragment  cp-3", "\ndisarm"} {
@@ -347,13 +343,13 @@ func fullAndMended(t *testing.T, path string, f *filler) {
 		}
 	}
 	if refused == 0 {
-		t.Error("no probe's write was refused for want of room")
+		t.Error("no probe write was rejected for lack of space")
 	}
 	wantMended(t, path, full)
 	awaitFaultless(t, path, 6*time.Minute) // controller-manager and scheduler could not renew their leases, and ended
 }
 
-// wantMended wants the alarms gone and the databases smaller, and writes to go.
+// wantMended checks that the alarms are cleared, the databases are smaller and writes succeed.
 func wantMended(t *testing.T, path string, full members) {
 	t.Helper()
 	ha(t, "etcd", "alarms", "list", path).want(t, 0)

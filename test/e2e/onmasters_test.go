@@ -14,11 +14,10 @@ import (
 	"github.com/ha-install/ha-install/provision/drill"
 )
 
-// The endpoint where the masters balance: their API servers have 6443 themselves.
+// mastersPort is the endpoint's port when the masters balance; their API servers use 6443.
 const mastersPort = "8443"
 
-// balancing is the lab's inventory of the given hosts in one of the modes, at a
-// port that both can have.
+// balancing writes an inventory in the given balancer mode, with a port that suits both modes.
 func balancing(t *testing.T, mode string, hosts ...string) string {
 	t.Helper()
 	return writeInventory(t, hosts, func(d document) {
@@ -27,9 +26,8 @@ func balancing(t *testing.T, mode string, hosts ...string) string {
 	})
 }
 
-// balancerOnMasters makes a cluster whose masters balance, of bare hosts, pulls
-// the plug of the one that holds the VIP, replaces the one that does, lets a fourth master join, hands the
-// VIP over to hosts of their own and back, and takes it all down.
+// balancerOnMasters installs a cluster whose masters balance. It powers off and replaces the
+// VIP's holder, adds a master, moves the VIP to dedicated hosts and back, and resets.
 func balancerOnMasters(t *testing.T) {
 	bareWithSpare(t)
 	path := writeInventory(t, slices.Concat(masters, []string{"w-1"}), func(d document) {
@@ -60,12 +58,12 @@ func balancerOnMasters(t *testing.T) {
 	t.Run("reset", func(t *testing.T) { resetOnMasters(t, path, both) })
 }
 
-// drillsOnMasters plays what is otherwise where the masters balance: a whole
-// master takes its balancer with it, and the VIP's holder is a master.
+// drillsOnMasters runs the scenarios that differ in this mode: a master fails together with
+// its balancer, and the VIP's holder is a master.
 func drillsOnMasters(t *testing.T, path string) {
 	report := played(t, ha(t, "drill", "--confirm", clusterName, "-o", "json", "--scenario", "master,balancer", path))
 	if len(report.Scenarios) != 2 {
-		t.Errorf("%d scenarios were played", len(report.Scenarios))
+		t.Errorf("%d scenarios ran", len(report.Scenarios))
 	}
 	for _, s := range report.Scenarios {
 		t.Logf("%s on %s: longest write gap %s", s.Scenario, s.Host, s.WriteGap())
@@ -75,7 +73,7 @@ func drillsOnMasters(t *testing.T, path string) {
 	}
 }
 
-// handOver has apply let other hosts balance, under both probes.
+// handOver moves balancing to other hosts while both probes write.
 func handOver(t *testing.T, path string, balancers, masters []string) {
 	ps := startProbes(t, kubeconfigOf(t, path))
 	plan := ha(t, "plan", path)
@@ -113,8 +111,8 @@ func bareWithSpare(t *testing.T) {
 	recreate(t, append(slices.Clone(baseHosts), "cp-4")...)
 }
 
-// wantBalanced wants a whole cluster at its endpoint, one balancer that holds
-// the VIP, a backend and a peer of each on all, and nothing left to do.
+// wantBalanced checks for a healthy cluster, exactly one VIP holder, all backends and peers on
+// every balancer, and nothing left for apply to do.
 func wantBalanced(t *testing.T, path string, balancers, masters []string) {
 	t.Helper()
 	awaitFaultless(t, path, 2*time.Minute)
@@ -137,7 +135,7 @@ func wantBalanced(t *testing.T, path string, balancers, masters []string) {
 	for host, config := range onEach(t, balancers, "cat /etc/haproxy/haproxy.cfg /etc/keepalived/keepalived.conf") {
 		for _, master := range masters {
 			if !strings.Contains(config, "server "+master+" "+addressOf(t, master)+":6443\n") {
-				t.Errorf("%s does not send anybody to %s", host, master)
+				t.Errorf("%s has no backend for %s", host, master)
 			}
 		}
 		for _, other := range append(slices.Clone(baseHosts), masters...) {
@@ -150,7 +148,7 @@ func wantBalanced(t *testing.T, path string, balancers, masters []string) {
 	text := ha(t, "status", path).stdout
 	for _, host := range balancers {
 		if !strings.Contains(text, "\n"+host+"      ok   ok       ok ") {
-			t.Errorf("status does not show %s as a balancer that is well:\n%s", host, text)
+			t.Errorf("status does not show %s as a healthy balancer:\n%s", host, text)
 		}
 	}
 	if n := ha(t, "apply", "-o", "json", path).changed(t); n != 0 {
@@ -158,7 +156,7 @@ func wantBalanced(t *testing.T, path string, balancers, masters []string) {
 	}
 }
 
-// powerOffHolder takes with one plug the VIP, a balancer, an API server and a vote.
+// powerOffHolder loses the VIP, a balancer, an API server and a voter at once.
 func powerOffHolder(t *testing.T, path string) {
 	s, _ := statusOf(t, path)
 	holder := vipHolderIn(s)
@@ -177,14 +175,14 @@ func powerOffHolder(t *testing.T, path string) {
 	ps.stop(t, what)
 }
 
-// replaceHolder has the master that held the VIP be installed anew, and replaced.
+// replaceHolder reinstalls and replaces the master that holds the VIP.
 func replaceHolder(t *testing.T, path string) {
 	holder := vipHolder(t, path)
 	old := memberIDs(t, masters)
 	through(t, path, "replace of "+holder+", which held the VIP", func() { bareAgain(t, holder) }, "replace", "--confirm", holder, path, holder)
 	wantBalanced(t, path, masters, masters)
 	if now := memberIDs(t, masters); now == old {
-		t.Errorf("the members are those of before:\n%s", now)
+		t.Errorf("the members did not change:\n%s", now)
 	}
 }
 

@@ -11,10 +11,9 @@ import (
 	"syscall"
 )
 
-// command is the program as its operator runs it: on a machine of his own. In the
-// suite's session it would share one part of the processor with the suite's clients,
-// a quarter of a host's, and begin seconds late whenever hosts are busy. It is
-// interrupted when the suite dies.
+// command runs the program in its own session, as if on the operator's machine. In the suite's
+// session it would share a quarter of a host's CPU weight with the test clients, and start
+// seconds late under load. It receives SIGINT when the suite dies.
 func command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGINT}
@@ -24,9 +23,8 @@ func command(ctx context.Context, args ...string) *exec.Cmd {
 // hostsWeight is a session's nice value that comes nearest to the weight of a lab host.
 const hostsWeight = "-6"
 
-// begin starts a command and gives its session the weight of a host; not that of a
-// drill, whose clients are in the program. Kernels without weights for sessions have a
-// file less; there it stays as it is.
+// begin starts a command and gives its session the CPU weight of a host. Drills are exempt,
+// because their clients run inside the program. Without autogroups the weight is unchanged.
 func begin(cmd *exec.Cmd) error {
 	if err := cmd.Start(); err != nil || slices.Contains(cmd.Args, "drill") {
 		return err

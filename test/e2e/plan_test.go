@@ -31,7 +31,7 @@ type planned struct {
 	}
 }
 
-// in are the steps in a state: "cp-2: join".
+// in returns the steps in a state, such as "cp-2: join".
 func (p planned) in(state string) []string {
 	var ids []string
 	for _, s := range p.Steps {
@@ -60,7 +60,7 @@ func (p planned) figures() []string {
 	return all
 }
 
-// planOf runs plan, and wants the hosts as they were before, by the footprint.
+// planOf runs plan and checks that the hosts' footprints do not change.
 func planOf(t *testing.T, code int, hosts []string, footprint, path string, args ...string) (planned, result) {
 	t.Helper()
 	before := onEach(t, hosts, footprint)
@@ -119,8 +119,8 @@ func etcdRevision(t *testing.T, host string) string {
 	return fmt.Sprint(answer[0].Status.Header.Revision + 1)
 }
 
-// planFinished plans where nothing is to do, and where two masters and a
-// worker more are wanted; neither leaves a trace on hosts or in etcd.
+// planFinished plans with nothing to do, then with two more masters and a worker. Neither plan
+// may write to the hosts or etcd.
 func planFinished(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitProbePodsGone(t)
@@ -158,22 +158,22 @@ func planFinished(t *testing.T) {
 	for _, host := range []string{"cp-1: ", "cp-2: ", "cp-3: ", "w-1: "} {
 		for _, id := range p.in("change") {
 			if strings.HasPrefix(id, host) {
-				t.Errorf("%s would change, though its host is as it should be", id)
+				t.Errorf("%s would change, although its host is up to date", id)
 			}
 		}
 	}
 	if writes := ownWrites(t, "cp-1", from); writes != "" {
 		t.Errorf("plans wrote to etcd:\n%s", writes)
 	}
-	// The same question sees what an apply writes, or it would prove nothing.
+	// As a control, the same query must see the writes of an apply.
 	ha(t, "apply", path).want(t, 0)
 	if ownWrites(t, "cp-1", from) == "" {
 		t.Error("an apply has written none of our keys: the test looks in the wrong place")
 	}
 }
 
-// stoppedAndPlanned makes a cluster by a plan, asks it to stop in the middle,
-// goes on, and grows it by another plan, on bare hosts.
+// stoppedAndPlanned installs from a saved plan, interrupts and resumes the run, then adds a
+// worker from another plan.
 func stoppedAndPlanned(t *testing.T) {
 	recreate(t, baseHosts...)
 	small := writeInventory(t, []string{"lb-1", "lb-2", "cp-1", "cp-2", "cp-3"}, nil)
@@ -195,7 +195,7 @@ func stoppedAndPlanned(t *testing.T) {
 	}, "apply", "-o", "json", "--plan", file, small)
 	r.want(t, 130, "stopped at a safe point", "ended:", "left:", "join (cp-2, cp-3)", "ha-install apply -o json "+small)
 	if strings.Contains(r.stderr, "--plan") {
-		t.Errorf("it says to run the same plan again, which does not hold any more:\n%s", r.stderr)
+		t.Errorf("the advice repeats --plan, although the plan is out of date:\n%s", r.stderr)
 	}
 	for _, e := range r.events(t) {
 		if e.Phase == "join" {
@@ -203,12 +203,12 @@ func stoppedAndPlanned(t *testing.T) {
 		}
 	}
 	if up := shell(t, "cp-1", "ls /etc/kubernetes/manifests"); !strings.Contains(up, "etcd.yaml") {
-		t.Errorf("the init that was under way was not finished: %q", up)
+		t.Errorf("the running init was not finished: %q", up)
 	}
 	ha(t, "apply", "--plan", file, small).want(t, 9, "cp-1: claim: to change then, done now")
 	half, _ := planOf(t, 2, masters, clusterFootprint, small)
 	if got := half.figures(); len(got) != 2 || !strings.HasPrefix(got[0], "cp-2: voters 1>2") {
-		t.Errorf("what is left of a stopped run: %q", got)
+		t.Errorf("membership changes left after the stop: %q", got)
 	}
 	ha(t, "apply", small).want(t, 0)
 	wantMembers(t, masters)

@@ -58,7 +58,7 @@ func applyUntil(t *testing.T, path, text string) result {
 	return r
 }
 
-// brokenPods makes ordinary faults of hosts, and reads what apply and status say.
+// brokenPods injects common host faults and checks the diagnoses of apply and status.
 func brokenPods(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	forgetProof := func() {

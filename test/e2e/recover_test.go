@@ -12,7 +12,7 @@ import (
 // survivor is the master that is left; kubectl runs there.
 const survivor = "cp-1"
 
-// recovers loses quorum in the ways that there are, and comes back by what loses least.
+// recovers tests each kind of quorum loss, recovered by the way that loses the least data.
 func recovers(t *testing.T) {
 	t.Run("what is only stopped", broughtBack)
 	t.Run("two of three are lost", fromASurvivor)
@@ -49,7 +49,7 @@ func broughtBack(t *testing.T) {
 	}
 }
 
-// fromTheBackup takes etcd's data from all masters, whose kubelets go on starting etcd.
+// fromTheBackup deletes etcd's data on all masters, while the kubelets keep restarting etcd.
 func fromTheBackup(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -72,15 +72,15 @@ func fromTheBackup(t *testing.T) {
 	const least = 5
 	killedAtEveryEnd(t, least, append(recovery, "--confirm", clusterName, "-o", "json", path)...)
 	if names := kubectl(t, "get", "configmaps", "-o", "name"); !strings.Contains(names, "before-backup") || strings.Contains(names, "after-backup") {
-		t.Errorf("recovered are\n%s", names)
+		t.Errorf("ConfigMaps after the recovery:\n%s", names)
 	}
 	deleteConfigMap(t, "before-backup")
 	wantWhole(t, path, masters, "w-1")
 }
 
-// fromASurvivor loses two of three masters while clients write, has the one that is
-// left make a cluster of its own, powers the others on again, which must not
-// merge, and has them join: no acknowledged write is lost on the way.
+// fromASurvivor loses two of three masters under write load and rebuilds the cluster on the
+// third. The others come back, must not merge, and then rejoin. No acknowledged write may be
+// lost.
 func fromASurvivor(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -88,14 +88,14 @@ func fromASurvivor(t *testing.T) {
 	store := t.TempDir()
 	ha(t, "recover", "--backup-directory", store, "--way", "survivor", "--confirm", clusterName, path).want(t, 3, "has its quorum")
 	if r := ha(t, "recover", "--backup-directory", store, "--confirm", clusterName, "-o", "json", path); r.code != 0 || r.changed(t) != 0 {
-		t.Errorf("on a cluster that is well: exit %d, %d changed\n%s", r.code, r.changed(t), r.tail())
+		t.Errorf("on a healthy cluster: exit %d, %d changed\n%s", r.code, r.changed(t), r.tail())
 	}
 	ps := startProbes(t, kubeconfigOf(t, path))
 	others := []string{"cp-2", "cp-3"}
 	recovery := func(args ...string) []string {
 		return append([]string{"recover", "--backup-directory", store}, append(args, path)...)
 	}
-	// One after the other: what was acknowledged last is on the survivor.
+	// Stop them in turn, so that the survivor has the last acknowledged write.
 	turnOff(t, "cp-3")
 	onEach(t, []string{"cp-2"}, `systemctl stop kubelet ssh; for p in /proc/[0-9]*; do [ "$(cat $p/comm 2>/dev/null)" = etcd ] && kill -9 ${p#/proc/}; done; exit 0`)
 	word := []string{"--lost", strings.Join(others, ","), "--confirm", clusterName, "-o", "json"}
@@ -108,7 +108,7 @@ func fromASurvivor(t *testing.T) {
 			t.Errorf("exit %d, want %q in\n%s", plan.code, want, plan.tail())
 		}
 	}
-	t.Logf("the plan of it:\n%s", plan.stdout)
+	t.Logf("the plan:\n%s", plan.stdout)
 	ha(t, recovery("--confirm", clusterName)...).want(t, 3, "cp-2, cp-3 cannot be reached, and may still run")
 	ha(t, "apply", "--yes", path).want(t, 5) // it needs all hosts
 	const least = 4                          // stopped, exchanged, etcd started, the rest
@@ -122,13 +122,13 @@ func fromASurvivor(t *testing.T) {
 	wantMembers(t, []string{survivor})
 	seen := ha(t, "status", path)
 	for began := time.Now(); seen.code != 12 && time.Since(began) < time.Minute; time.Sleep(time.Second) {
-		seen = ha(t, "status", path) // hosts that boot may not answer within what a status takes
+		seen = ha(t, "status", path) // booting hosts may miss the status timeout
 	}
 	if seen.code != 12 {
 		t.Errorf("members of two clusters run, and status ends with %d\n%s", seen.code, seen.tail())
 	}
 	ha(t, "apply", "--yes", path).want(t, 12)
-	ps.await(t, 20, time.Minute) // the balancers send nobody to the other two
+	ps.await(t, 20, time.Minute) // the balancers send no clients to the other two
 
 	if plan := ha(t, recovery("--plan")...); plan.code != 2 || !strings.Contains(plan.stdout, "way      clean: cp-2, cp-3 came back") {
 		t.Errorf("exit %d of the plan when they came back\n%s", plan.code, plan.tail())
@@ -142,7 +142,7 @@ func fromASurvivor(t *testing.T) {
 	ps.readBack(t, "a recovery from a survivor that runs")
 }
 
-// turnOff takes a host's power until it is given back.
+// turnOff powers a host off until turnOn or the end of the test.
 func turnOff(t *testing.T, host string) {
 	t.Helper()
 	undo, err := inject.PowerOff(t.Context(), host)
@@ -161,10 +161,9 @@ func turnOn(t *testing.T, hosts ...string) {
 	}
 }
 
-// fromARebootedSurvivor takes the power of all masters and gives it back to one: its
-// etcd runs and answers nobody, and there is no backup. The cluster is made of its data.
-// It led at the end, alone for a while, so that it knows all to be committed that was
-// acknowledged.
+// fromARebootedSurvivor powers all masters off and one back on. Its etcd runs but does not
+// answer, and there is no backup, so recovery must use its data directory. It was the last
+// leader, so it knows that all acknowledged writes are committed.
 func fromARebootedSurvivor(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -190,7 +189,7 @@ func fromARebootedSurvivor(t *testing.T) {
 	wantMembers(t, []string{survivor})
 	ps.await(t, 20, time.Minute)
 	if kept := shell(t, survivor, `[ ! -e /var/lib/etcd/survivor ] && cd "$(ls -d /var/lib/etcd/member.ha-install-* | tail -n 1)/wal" && ls *.wal`); kept != data {
-		t.Errorf("the survivor's data were\n%s\nkept are\n%s", data, kept)
+		t.Errorf("the survivor's WAL files were\n%s\nbut the kept ones are\n%s", data, kept)
 	}
 
 	turnOn(t, others...)

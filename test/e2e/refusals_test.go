@@ -19,8 +19,7 @@ import (
 	"github.com/ha-install/ha-install/test/fault"
 )
 
-// refusals has apply meet hosts that it must not touch, and compares all hosts
-// before and after.
+// refusals runs apply where it must refuse, and checks that no host changes.
 func refusals(t *testing.T) {
 	recreate(t, baseHosts...)
 	rows := []struct {
@@ -57,7 +56,7 @@ func refused(t *testing.T, inventory string, code int, texts ...string) result {
 	return r
 }
 
-// logins counts the SSH logins that a host has ever let in.
+// logins counts the SSH logins that a host has accepted.
 const logins = `journalctl --quiet --no-pager -t sshd | grep -c Accepted; exit 0`
 
 func refuseInventory(t *testing.T) {
@@ -233,9 +232,8 @@ func refuseSameMachine(t *testing.T) {
 	refused(t, writeInventory(t, nil, nil), 4, "cp-1", "cp-3", "/etc/machine-id", id)
 }
 
-// refuseClock has the clock of one host be wrong by more and more: at 10 s
-// preflight warns, from a minute on it refuses. All hosts share the clock of
-// one machine, so a script stands before the host's own date.
+// refuseClock skews one host's clock. Preflight warns at 10 s and refuses from one minute. All
+// lab hosts share one clock, so a script shadows the host's date command.
 func refuseClock(t *testing.T) {
 	const shim = "/usr/local/bin/date"
 	wrong := func(seconds string) {

@@ -15,9 +15,8 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 )
 
-// wantRelease wants the whole cluster to run a release: kubelets, static pods as
-// they are written and as they run, kube-proxy, CoreDNS, and what kubeadm
-// remembers.
+// wantRelease checks the version of kubelets, static pods (manifests and running), kube-proxy,
+// CoreDNS and kubeadm-config.
 func wantRelease(t *testing.T, version string, masters []string, workers ...string) {
 	t.Helper()
 	wantKubelets(t, version, append(slices.Clone(masters), workers...)...)
@@ -29,7 +28,7 @@ func wantRelease(t *testing.T, version string, masters []string, workers ...stri
 		"kube-proxy": {"daemonset/kube-proxy"}, "coredns": {"daemonset/coredns-local"},
 	} {
 		if image := kubectl(t, "-n", "kube-system", "get", argv[0], "-o", "jsonpath={.spec.template.spec.containers[0].image}"); image != images[what] {
-			t.Errorf("%s is of the image %s, want %s", what, image, images[what])
+			t.Errorf("%s uses the image %s, want %s", what, image, images[what])
 		}
 		kubectl(t, "-n", "kube-system", "rollout", "status", argv[0], "--timeout=50s")
 	}
@@ -60,13 +59,13 @@ func nodesNow(t *testing.T) []string {
 	return slices.Sorted(slices.Values(strings.Split(strings.TrimSuffix(text, "|"), "|")))
 }
 
-// versionOf is a node's kubelet's.
+// versionOf returns a node's kubelet version.
 func versionOf(t *testing.T, node string) string {
 	t.Helper()
 	return kubectl(t, "get", "node", node, "-o", "jsonpath={.status.nodeInfo.kubeletVersion}")
 }
 
-// imagesOf are the references of a release's images by their last name.
+// imagesOf returns a release's image references, keyed by base name.
 func imagesOf(t *testing.T, version string) map[string]string {
 	t.Helper()
 	b, err := bundle.Open(theLab.Bundle(version))
@@ -84,8 +83,8 @@ func imagesOf(t *testing.T, version string) map[string]string {
 
 var column = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"}
 
-// wantColumn wants a master's four static pods to be of the images, in their
-// manifests and as the kubelet says that they run.
+// wantColumn checks the images of a node's control plane components, both in the manifests and
+// in the running pods.
 func wantColumn(t *testing.T, host string, images map[string]string) {
 	t.Helper()
 	for _, component := range column {
@@ -140,8 +139,8 @@ func leavesOf(t *testing.T, hosts []string) map[string]map[string]*x509.Certific
 	return all
 }
 
-// wantRenewed wants every certificate to be a new one, of the same names as
-// before, for a year.
+// wantRenewed checks that every certificate is new, has the same names and is valid for a
+// year.
 func wantRenewed(t *testing.T, before map[string]map[string]*x509.Certificate) {
 	t.Helper()
 	for host, old := range before {
@@ -156,13 +155,13 @@ func wantRenewed(t *testing.T, before map[string]map[string]*x509.Certificate) {
 			case certified(is) != certified(was):
 				t.Errorf("%s: %s was for %s, and is now for %s", host, name, certified(was), certified(is))
 			case time.Until(is.NotAfter) < 360*24*time.Hour || time.Now().Before(is.NotBefore):
-				t.Errorf("%s: %s holds from %s to %s", host, name, is.NotBefore, is.NotAfter)
+				t.Errorf("%s: %s is valid from %s to %s", host, name, is.NotBefore, is.NotAfter)
 			}
 		}
 	}
 }
 
-// certified is what a certificate is for.
+// certified formats a certificate's subject, names, usages and issuer.
 func certified(c *x509.Certificate) string {
 	return fmt.Sprint(c.Subject, c.DNSNames, c.IPAddresses, c.ExtKeyUsage, " by ", c.Issuer)
 }

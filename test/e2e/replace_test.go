@@ -12,12 +12,11 @@ import (
 	"time"
 )
 
-// newcomer is the spare that comes in the place of the first master.
+// newcomer is the spare host that replaces the first master.
 const newcomer = "cp-4"
 
-// replaced loses each of the masters once, the first one included, and takes a
-// live one out and in again, while both probes write. Each row begins and ends
-// with the lab's own cluster, whole.
+// replaced replaces each master once, and removes and rejoins a live one, while both probes
+// write. Each row starts and ends with the lab's default cluster, healthy.
 func replaced(t *testing.T) {
 	rows := []struct {
 		name string
@@ -37,7 +36,7 @@ func replaced(t *testing.T) {
 	}
 }
 
-// place is the inventory of the lab with the newcomer in the place of a master.
+// place writes the lab's inventory with the newcomer and without the named master.
 func place(t *testing.T, without string, edit func(document)) string {
 	t.Helper()
 	hosts := slices.DeleteFunc(append(slices.Clone(baseHosts), newcomer), func(h string) bool { return h == without })
@@ -55,8 +54,7 @@ func bareSpare(t *testing.T) {
 	bareAgain(t, newcomer)
 }
 
-// bareAgain makes one host bare and leaves all others as they are, those that
-// are off among them.
+// bareAgain recreates one host. Unlike recreate, it leaves powered-off hosts off.
 func bareAgain(t *testing.T, host string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -69,14 +67,14 @@ func bareAgain(t *testing.T, host string) {
 	}
 }
 
-// through runs the program to its end while both probes write, and tells what
-// each of its longer steps took.
+// through runs the program while both probes write, and logs the durations of its longer
+// steps.
 func through(t *testing.T, path, what string, lose func(), args ...string) result {
 	t.Helper()
 	return throughBy(t, path, what, lose, func(args ...string) result { return ha(t, args...) }, args...)
 }
 
-// throughBy leaves it to the caller how the program runs, once or more often.
+// throughBy is through with a custom run function, which may run the program several times.
 func throughBy(t *testing.T, path, what string, lose func(), run func(args ...string) result, args ...string) result {
 	t.Helper()
 	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
@@ -84,7 +82,7 @@ func throughBy(t *testing.T, path, what string, lose func(), run func(args ...st
 		lose()
 	}
 	args = append(args, "-o", "json")
-	if args[0] != "apply" { // which takes none
+	if args[0] != "apply" { // apply takes no backup
 		args = append(args, "--backup-directory", t.TempDir())
 	}
 	r := run(args...)
@@ -100,7 +98,7 @@ func throughBy(t *testing.T, path, what string, lose func(), run func(args ...st
 	return r
 }
 
-// hungIsNotReplaced: its ports are open, although nothing answers.
+// hungIsNotReplaced checks that replace refuses a hung master whose ports are still open.
 func hungIsNotReplaced(t *testing.T) {
 	bareSpare(t)
 	whole := writeInventory(t, nil, nil)
@@ -131,7 +129,7 @@ func replacedByAnother(t *testing.T) {
 			t.Fatal(err)
 		}
 	}, func(args ...string) result {
-		const least = 6 // the old one out, the new one prepared, its column, its join, what follows
+		const least = 6 // removal, preparation, control plane components, join, later phases
 		return killedAtEveryEnd(t, least, args...)
 	}, "replace", "--confirm", "cp-1", "--with", newcomer, place(t, "", nil), "cp-1")
 	now := []string{"cp-2", "cp-3", newcomer}
@@ -141,7 +139,7 @@ func replacedByAnother(t *testing.T) {
 	wantBackends(t, now)
 	wantEqualCA(t, now)
 	if n := ha(t, "apply", "-o", "json", after).changed(t); n != 0 {
-		t.Errorf("an apply after it changed %d steps", n)
+		t.Errorf("an apply afterwards changed %d steps", n)
 	}
 
 	bareAgain(t, "cp-1")
@@ -153,8 +151,8 @@ func replacedByAnother(t *testing.T) {
 	wantWhole(t, whole, masters, "w-1")
 }
 
-// newHostKey gives a host another SSH host key, as one that was installed anew
-// has, and prints it; oldHostKey takes that back.
+// newHostKey changes a host's SSH key, as a reinstall would, and prints it. oldHostKey
+// restores the original.
 const (
 	newHostKey = `cd /etc/ssh && mv ssh_host_ed25519_key /root/host_key && ssh-keygen -q -t ed25519 -N '' -f new_key && mv new_key ssh_host_ed25519_key &&
 systemctl restart ssh && cut -d' ' -f1,2 new_key.pub`
@@ -180,12 +178,12 @@ func replacedAnew(t *testing.T) {
 	wantAnother(t, pinned, old)
 }
 
-// wantAnother wants a whole cluster in which one member is another one.
+// wantAnother checks that the cluster is healthy and that its members have changed.
 func wantAnother(t *testing.T, path, old string) {
 	t.Helper()
 	awaitFaultless(t, path, 2*time.Minute)
 	if ids := memberIDs(t, masters); ids == old {
-		t.Errorf("the members are those of before:\n%s", ids)
+		t.Errorf("the members did not change:\n%s", ids)
 	}
 	wantWhole(t, path, masters, "w-1")
 }
@@ -200,7 +198,8 @@ func replacedWithoutData(t *testing.T) {
 	wantAnother(t, path, old)
 }
 
-// replacedOfBefore goes the way out that gates name of an etcd of another cluster.
+// replacedOfBefore follows the advice for an etcd from another cluster: it replaces the
+// master.
 func replacedOfBefore(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -220,8 +219,7 @@ func replacedOfBefore(t *testing.T) {
 	wantAnother(t, path, old)
 }
 
-// removedAndJoined takes a worker out, then the master that leads etcd, and has one apply
-// join both again.
+// removedAndJoined removes a worker and then etcd's leader, and rejoins both with one apply.
 func removedAndJoined(t *testing.T) {
 	const worker = "w-1"
 	whole := writeInventory(t, nil, nil)
@@ -236,13 +234,13 @@ func removedAndJoined(t *testing.T) {
 	r := through(t, whole, "apply with "+worker+" and "+leader+" again", nil, "apply", whole)
 	for _, host := range []string{worker, leader} {
 		if !strings.Contains(r.stdout, host+" was removed by ha-install remove") {
-			t.Errorf("apply does not say that %s was taken out\n%s", host, r.tail())
+			t.Errorf("apply does not say that %s was removed\n%s", host, r.tail())
 		}
 	}
 	wantWhole(t, whole, masters, worker)
 }
 
-// wantCleaned wants nothing of a cluster to be in place on a host that was taken out.
+// wantCleaned checks that a removed host has no cluster files in place and no running kubelet.
 func wantCleaned(t *testing.T, host string) {
 	t.Helper()
 	left := shell(t, host, "ls -d /etc/kubernetes/pki /var/lib/etcd/member /var/lib/kubelet/config.yaml 2>/dev/null; systemctl is-active kubelet; exit 0")

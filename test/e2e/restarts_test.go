@@ -32,18 +32,15 @@ func plannedRestarts(t *testing.T) {
 	}
 }
 
-// asTheyAre has the probes be no harder than clients are: one that keeps its
-// connection may send a request just before it hears that it has to go, and is
-// answered "shutting down, retry after 1 s", which client-go does by itself. One
-// with a new connection never meets an API server that leaves. 3 s is for the
-// operator's machine, which is all hosts here.
+// asTheyAre makes the probes behave like real clients. A long-lived client may reach an API
+// server that is shutting down, and retries after 1 s as client-go does. A new connection
+// never reaches one. The 3 s timeout allows for all hosts sharing one machine.
 func asTheyAre(c *probe.Config) {
 	c.Patient = c.Kind == probe.LongLived
 	c.Timeout = 3 * time.Second
 }
 
-// unnoticed wants the probes to have seen nothing; else it shows what the
-// balancers thought of the masters.
+// unnoticed checks that no request failed. Otherwise it logs the balancers' backend changes.
 func (ps probes) unnoticed(t *testing.T, what string) {
 	t.Helper()
 	ps.await(t, 40, time.Minute)
@@ -79,7 +76,7 @@ func plannedRestart(t *testing.T, path, kubeconfig, host string) {
 	awaitFaultless(t, path, time.Minute)
 }
 
-// awaitSoft waits until the kubelet has put the softened manifest into force.
+// awaitSoft waits until etcd runs with the manifest that soften wrote.
 func awaitSoft(t *testing.T, path, host string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

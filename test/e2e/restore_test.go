@@ -12,8 +12,8 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 )
 
-// restores takes etcd back to a backup: refused with every damage while the
-// cluster goes on, then with all data directories lost.
+// restores checks that damaged backups are refused without an outage, then restores after all
+// data directories are lost.
 func restores(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -27,7 +27,7 @@ func restores(t *testing.T) {
 	t.Run("all data lost", func(t *testing.T) { allDataLost(t, path, store, made) })
 }
 
-// makeConfigMap makes one of that name anew, deleteConfigMap deletes it.
+// makeConfigMap creates or recreates a ConfigMap.
 func makeConfigMap(t *testing.T, name string) {
 	t.Helper()
 	deleteConfigMap(t, name)
@@ -39,8 +39,7 @@ func deleteConfigMap(t *testing.T, name string) {
 	kubectl(t, "delete", "configmap", name, "--ignore-not-found")
 }
 
-// damagedNotRestored wants each kind of a corrupt snapshot named, and nothing
-// stopped: etcd's processes are the same after it.
+// damagedNotRestored checks that restore names each kind of damage and stops no process.
 func damagedNotRestored(t *testing.T, path, store, good string) {
 	const running = `for p in /proc/[0-9]*; do read -r n <$p/comm && case $n in etcd|kube-apiserver|kubelet) echo "$n ${p#/proc/}";; esac; done 2>/dev/null; cat /var/lib/ha-install/restore.json 2>/dev/null; exit 0`
 	before := onEach(t, masters, running)
@@ -70,8 +69,8 @@ func damagedNotRestored(t *testing.T, path, store, good string) {
 	wantSame(t, "refused restores", before, onEach(t, masters, running))
 }
 
-// allDataLost takes etcd's data from all masters, as broken disks do, and has
-// the backup restored by runs of which all but the last are killed.
+// allDataLost deletes etcd's data on all masters and restores the backup. Every run but the
+// last is killed.
 func allDataLost(t *testing.T, path, store string, made backedUpAs) {
 	makeConfigMap(t, "after-backup")
 	onEach(t, masters, `systemctl stop kubelet; for p in /proc/[0-9]*; do [ "$(cat $p/comm 2>/dev/null)" = etcd ] && kill -9 ${p#/proc/}; done; rm -rf /var/lib/etcd/member; systemctl start kubelet`)
@@ -81,19 +80,19 @@ func allDataLost(t *testing.T, path, store string, made backedUpAs) {
 		return strings.Contains(line, `"started"`) && strings.Contains(line, `"exchange"`)
 	}, restore...)
 	if killed.code != -1 {
-		t.Fatalf("it was not killed: exit %d\n%s", killed.code, killed.tail())
+		t.Fatalf("the run was not killed: exit %d\n%s", killed.code, killed.tail())
 	}
 	ha(t, "apply", "--yes", path).want(t, 3, "a restore of the cluster was interrupted", "ha-install restore INVENTORY --from "+made.Path)
 	const least = 6 // exchanged, etcd, API servers, controllers, the worker, tried, finished
 	killedAtEveryEnd(t, least, restore...)
 	t.Logf("all data lost, restored from %d bytes in %s, with apply's refusal", made.Manifest.Snapshot.Bytes, time.Since(began).Round(time.Second))
 	if names := kubectl(t, "get", "configmaps", "-o", "name"); !strings.Contains(names, "before-backup") || strings.Contains(names, "after-backup") {
-		t.Errorf("restored are\n%s", names)
+		t.Errorf("ConfigMaps after the restore:\n%s", names)
 	}
 	wantMembers(t, masters)
 	for host, kept := range onEach(t, masters, `ls -d /var/lib/etcd/* /var/lib/ha-install/restore /etc/kubernetes/ha-install-restore 2>/dev/null; exit 0`) {
 		if strings.Contains(kept, "restore") {
-			t.Errorf("%s: left are\n%s", host, kept)
+			t.Errorf("%s: leftover files:\n%s", host, kept)
 		}
 	}
 	deleteConfigMap(t, "before-backup")
@@ -101,7 +100,7 @@ func allDataLost(t *testing.T, path, store string, made backedUpAs) {
 		t.Errorf("a second restore changed something:\n%s", tally.tail())
 	}
 	awaitFaultless(t, path, time.Minute)
-	if again := ha(t, "apply", "--yes", "-o", "json", path); again.code != 0 || again.changed(t) > 1 { // the data path is proved anew when it is noted otherwise
-		t.Errorf("apply after it: exit %d, %d changed\n%s", again.code, again.changed(t), again.tail())
+	if again := ha(t, "apply", "--yes", "-o", "json", path); again.code != 0 || again.changed(t) > 1 { // the data path is rechecked if its record differs
+		t.Errorf("apply afterwards: exit %d, %d changed\n%s", again.code, again.changed(t), again.tail())
 	}
 }

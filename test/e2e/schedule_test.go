@@ -20,7 +20,7 @@ import (
 	"github.com/ha-install/ha-install/test/s3server"
 )
 
-// Besides to masters, copies go to a host's SFTP server and to S3 storage on this machine.
+// Copies go to the masters, a host's SFTP server and S3 storage on this machine.
 const (
 	sftpHost     = "w-1"
 	copiesAtHost = "/home/vagrant/copies"
@@ -33,11 +33,9 @@ const (
 	copyDir        = "/var/backups/ha-install"
 )
 
-// backupsBySchedule has the masters back etcd up by themselves every two minutes: one
-// backup in a period and no more, also with a master off; status tells its age, and
-// what lies on a master proves to be whole, with the cluster's keys in it. Each lies on
-// the other masters, too, also on one that was off when it was made, on an SFTP server
-// and in S3 storage.
+// backupsBySchedule schedules a backup every two minutes. Each period must get exactly one,
+// even with a master off. Status must report its age, and it must verify, including its keys.
+// Copies must reach SFTP, S3 and the other masters, even one that was off at the time.
 func backupsBySchedule(t *testing.T) {
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -51,14 +49,14 @@ func backupsBySchedule(t *testing.T) {
 	path := writeInventory(t, nil, func(d document) {
 		ssh := maps.Clone(d.ssh())
 		user := ssh["user"].(string)
-		delete(ssh, "user") // it stands in the URL
+		delete(ssh, "user") // the URL has it
 		d.spec()["backup"] = map[string]any{"schedule": schedulePeriod.String(), "keep": 3, "recipients": []string{id.Recipient().String()},
 			"copies": []map[string]any{{"to": "masters://" + copyDir},
 				{"to": "sftp://" + user + "@" + addressOf(t, sftpHost) + copiesAtHost, "ssh": ssh},
 				{"to": "s3://backups/of", "endpoint": bucket.Endpoint, "credentialsFile": bucket.CredentialsFile, "caFile": bucket.CAFile}}}
 	})
 	awaitFaultless(t, path, time.Minute)
-	t.Cleanup(func() { // whatever went wrong: no timer is left for the parts that follow
+	t.Cleanup(func() { // leave no timer for later parts, even after a failure
 		ha(t, "backup", "schedule", "--off", "--yes", path)
 		_, _ = askHosts(masters, "rm -rf /var/lib/ha-install/backups "+copyDir)
 		_, _ = askHosts([]string{sftpHost}, "rm -rf "+copiesAtHost)
@@ -99,7 +97,7 @@ func backupsBySchedule(t *testing.T) {
 	t.Run("a master off", func(t *testing.T) { scheduledWithout(t, path) })
 	t.Run("killed", scheduledKilled)
 
-	// With three to keep on each master and two minutes between, none has more.
+	// No master may keep more than three backups.
 	for _, dir := range []string{onMasters, copyDir + "/" + clusterName} {
 		for name, out := range onEach(t, masters, "ls "+dir+" 2>/dev/null | wc -l; stat -c %a "+dir+" 2>/dev/null; exit 0") {
 			if fields := strings.Fields(out); len(fields) > 0 && (fields[0] > "3" || len(fields) > 1 && fields[1] != "700") {
@@ -115,15 +113,15 @@ func backupsBySchedule(t *testing.T) {
 		}
 	}
 	if len(kept) == 0 {
-		t.Error("--off has taken the backups away")
+		t.Error("--off deleted the backups")
 	}
 	if again := ha(t, "backup", "schedule", "--off", "-o", "json", path); again.code != 0 || again.changed(t) != 0 {
 		t.Errorf("--off again: exit %d\n%s", again.code, again.tail())
 	}
 }
 
-// scheduledWithout powers the master off that has the next turn: another one makes the
-// backup of its period, after the grace.
+// scheduledWithout powers off the master that is due next. Another master must take that
+// backup after the grace period.
 func scheduledWithout(t *testing.T, path string) {
 	period := time.Now().Add(20 * time.Second).Truncate(schedulePeriod).Add(schedulePeriod)
 	off := turnOf(period)
@@ -157,7 +155,7 @@ func scheduledWithout(t *testing.T, path string) {
 	t.Logf("%s made it, %s into the period", made[0].Host, made[0].Time.Sub(period))
 	awaitFaultless(t, path, 3*time.Minute)
 	awaitCopied(t, made[0])
-	// The one that was off looks by itself again, and makes none of a period that has its backup.
+	// The returning master must not repeat the backup of the period that it missed.
 	n := len(scheduledOn(t, masters))
 	onePerPeriod(t, awaitScheduled(t, masters, n+1, schedulePeriod+time.Minute))
 	if made := in(scheduledOn(t, masters)); len(made) > 1 {
@@ -176,8 +174,8 @@ while [ "$(date +%s)" -lt "$end" ]; do
 	sleep 0.05
 done`
 
-// scheduledKilled kills the program in the middle: the same period has its backup all
-// the same, and nothing is left of the one that died.
+// scheduledKilled kills a scheduled backup midway. Backups must continue, at most one a
+// period.
 func scheduledKilled(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
@@ -193,23 +191,23 @@ func scheduledKilled(t *testing.T) {
 	case name := <-killed:
 		t.Logf("killed on %s at %s", name, time.Now().UTC().Format(time.TimeOnly))
 	case <-ctx.Done():
-		t.Fatalf("no backup was met under way\n%v", scheduleLogs(masters))
+		t.Fatalf("no running backup was observed\n%v", scheduleLogs(masters))
 	}
-	// The others are still there to kill the one who follows; it is killed, too, at most.
+	// The kill scripts on the other masters still run, so the next attempt may be killed too.
 	onePerPeriod(t, awaitScheduled(t, masters, len(scheduledOn(t, masters))+1, 2*schedulePeriod))
 	if left := onEach(t, masters, "ls -d "+onMasters+"/.*.part 2>/dev/null; exit 0"); strings.Join(slices.Collect(maps.Values(left)), "") != "" {
 		t.Logf("under way, or left until that master's next turn: %v", left)
 	}
 }
 
-// scheduledBackup is one that lies on a master.
+// scheduledBackup is a backup stored on a master.
 type scheduledBackup struct {
 	Host string
 	Path string
 	Time time.Time
 }
 
-// scheduledOn are the whole backups on masters, the oldest first.
+// scheduledOn lists the finished backups on the hosts, oldest first.
 func scheduledOn(t *testing.T, hosts []string) []scheduledBackup {
 	t.Helper()
 	var all []scheduledBackup
@@ -227,7 +225,7 @@ func scheduledOn(t *testing.T, hosts []string) []scheduledBackup {
 	return all
 }
 
-// scheduleLogs are what hosts say of their timers, one after the other.
+// scheduleLogs returns each host's timer state and logs.
 func scheduleLogs(hosts []string) string {
 	var all strings.Builder
 	said, _ := askHosts(hosts, "cat /var/lib/ha-install/backup-state.json; systemctl list-timers --all hainstall-backup.timer --no-pager; systemctl status hainstall-backup.service --no-pager; journalctl -u hainstall-backup.service -n 40 --no-pager; exit 0")
@@ -237,8 +235,7 @@ func scheduleLogs(hosts []string) string {
 	return all.String()
 }
 
-// awaitScheduled waits until there are so many; what retention removes meanwhile is
-// counted, too.
+// awaitScheduled waits until it has seen n backups, including those pruned meanwhile.
 func awaitScheduled(t *testing.T, hosts []string, n int, within time.Duration) []scheduledBackup {
 	t.Helper()
 	seen := map[string]scheduledBackup{}
@@ -263,7 +260,7 @@ func awaitScheduled(t *testing.T, hosts []string, n int, within time.Duration) [
 	return all
 }
 
-// onePerPeriod wants no two of the same period.
+// onePerPeriod checks that no period has two backups.
 func onePerPeriod(t *testing.T, all []scheduledBackup) {
 	t.Helper()
 	var periods []string
@@ -279,7 +276,7 @@ func onePerPeriod(t *testing.T, all []scheduledBackup) {
 	t.Logf("periods: %s", strings.Join(periods, ", "))
 }
 
-// awaitCopied waits until a backup lies on all masters but its own.
+// awaitCopied waits until all other masters have a copy of the backup.
 func awaitCopied(t *testing.T, b scheduledBackup) {
 	t.Helper()
 	others := slices.DeleteFunc(slices.Clone(masters), func(m string) bool { return m == b.Host })
@@ -291,13 +288,13 @@ func awaitCopied(t *testing.T, b scheduledBackup) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s of %s lies on %q alone\n%s", b.Path, b.Host, there, scheduleLogs(masters))
+			t.Fatalf("%s from %s was copied only to %q\n%s", b.Path, b.Host, there, scheduleLogs(masters))
 		}
 		time.Sleep(2 * time.Second)
 	}
 }
 
-// copiedToOthers finds the copies of a backup as an operator would, and brings one here.
+// copiedToOthers lists a backup's copies and fetches one, as an operator would.
 func copiedToOthers(t *testing.T, path string, b scheduledBackup, identity string) {
 	t.Helper()
 	awaitCopied(t, b)
@@ -328,13 +325,13 @@ func copiedToOthers(t *testing.T, path string, b scheduledBackup, identity strin
 	}
 }
 
-// turnOf is whose turn a period is.
+// turnOf returns the master that is due in a period.
 func turnOf(period time.Time) string {
 	return masters[period.Unix()/int64(schedulePeriod/time.Second)%int64(len(masters))]
 }
 
-// verifyScheduled fetches a backup, as an operator would, and proves it with the
-// identity that opens its keys; on the master itself the program proves it, too.
+// verifyScheduled verifies a backup on its master, then downloads it and verifies it with the
+// identity that decrypts its keys.
 func verifyScheduled(t *testing.T, b scheduledBackup, identity string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)

@@ -11,8 +11,7 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// settings gives a running cluster fields of the inventory that it was made without, and
-// takes them back, one master at a time and unnoticed both times.
+// settings rolls out new kubeadm settings and then reverts them. Clients must notice neither.
 func settings(t *testing.T) {
 	plain := writeInventory(t, nil, nil)
 	changed := writeInventory(t, nil, func(d document) {
@@ -22,7 +21,7 @@ func settings(t *testing.T) {
 				"certSANs":  []any{"api.example.com"},
 				"extraArgs": []any{map[string]any{"name": "max-requests-inflight", "value": "800"}},
 			}},
-			"kubeletConfiguration": map[string]any{ // the second is one that kubelets do not start with unless it is helped
+			"kubeletConfiguration": map[string]any{ // a kubelet cannot simply restart with a new cpuManagerPolicy
 				"maxPods": 200, "cpuManagerPolicy": "static", "kubeReserved": map[string]any{"cpu": "200m"},
 			},
 			"kubeProxyConfiguration": map[string]any{"iptables": map[string]any{"minSyncPeriod": "2s"}},
@@ -78,7 +77,7 @@ func settings(t *testing.T) {
 	wantRelease(t, lab.DefaultVersion, masters, "w-1")
 }
 
-// runningSettings asks what runs on a node, not its files.
+// runningSettings reads the settings from a node's processes instead of its files.
 const runningSettings = `set -u
 bash -c 'exec 3<>/dev/tcp/127.0.0.1/10249 && printf "GET /configz HTTP/1.0\r\n\r\n" >&3 && cat <&3' | grep -q '"minSyncPeriod":"2s"' && echo kube-proxy 2s
 if [ -e /etc/kubernetes/admin.conf ]; then

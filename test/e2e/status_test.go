@@ -26,13 +26,12 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// statusLimit tells an answer in time from one that waits for the dead. That it comes
-// within five seconds is proven by a false clock (TestStatusAnswersInTime); here all
-// hosts share a machine that may be slow.
+// statusLimit detects a status that waits for dead hosts. It is generous because all hosts
+// share one machine. TestStatusAnswersInTime checks the five-second promise on a fake clock.
 const statusLimit = 9 * time.Second
 
-// statusWithFaults asks a whole cluster, and one that loses hosts, members,
-// API servers and quorum: the right verdict, the right names, in time.
+// statusWithFaults checks the verdict, the names and the speed of status while the cluster
+// loses hosts, members, API servers and quorum.
 func statusWithFaults(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -55,9 +54,9 @@ func statusWhole(t *testing.T, path string) {
 		}
 	}
 	if strings.Contains(r.stdout, "problems:") || t.Failed() {
-		t.Errorf("status of a whole cluster:\n%s", r.stdout)
+		t.Errorf("status of a healthy cluster:\n%s", r.stdout)
 	}
-	t.Logf("status of a whole cluster: %s", r.took.Round(10*time.Millisecond))
+	t.Logf("status of a healthy cluster: %s", r.took.Round(10*time.Millisecond))
 	s, _ := promptStatus(t, path, func(s status, _ result) []string {
 		if err := s.faultless(); err != nil {
 			return []string{err.Error()}
@@ -78,14 +77,13 @@ func statusWhole(t *testing.T, path string) {
 	}
 	for _, op := range s.Operations {
 		if !op.Allowed {
-			t.Errorf("%s %s is refused in a whole cluster", op.Op.Kind, op.Op.Host)
+			t.Errorf("%s %s is refused in a healthy cluster", op.Op.Kind, op.Op.Host)
 		}
 	}
 }
 
-// awaitTheirLeader waits until the masters but the one that is away have a leader
-// among themselves: it may have been the one, and while they elect, UNKNOWN is
-// the right answer.
+// awaitTheirLeader waits until the remaining masters have elected a leader. During an
+// election, status correctly reports UNKNOWN.
 func awaitTheirLeader(t *testing.T, away string) {
 	t.Helper()
 	left := slices.DeleteFunc([]string{"cp-1", "cp-2", "cp-3"}, func(host string) bool { return host == away })
@@ -114,7 +112,7 @@ func awaitTheirLeader(t *testing.T, away string) {
 	}
 }
 
-// statusMasterOff watches a master go and come back, beside asking once.
+// statusMasterOff power-cycles a master and checks both status and status --watch.
 func statusMasterOff(t *testing.T, path string) {
 	watching := startWatch(t, path)
 	watching.await(t, "a first round", func(status) bool { return true })
@@ -140,7 +138,7 @@ func statusMasterOff(t *testing.T, path string) {
 		t.Error("history knows of no operation while cp-2 is off")
 	}
 	power(t, "cp-2", true)
-	t.Logf("cp-2 was whole again %s after its boot", awaitFaultless(t, path, 3*time.Minute).Round(time.Second))
+	t.Logf("cp-2 was healthy again %s after its boot", awaitFaultless(t, path, 3*time.Minute).Round(time.Second))
 	watching.await(t, "cp-2 back", func(s status) bool { return s.Quorum.State == "PASS" && s.faultless() == nil })
 	watching.end(t)
 }
@@ -169,12 +167,12 @@ func statusMasterHangs(t *testing.T, path string) {
 	if err := thaw(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("cp-1 was whole again %s after", awaitFaultless(t, path, 3*time.Minute).Round(time.Second))
+	t.Logf("cp-1 was healthy again %s after", awaitFaultless(t, path, 3*time.Minute).Round(time.Second))
 }
 
-// statusEtcdStopped ends etcd alone, while SSH and the API server's process go
-// on. The kubelet is stopped meanwhile, or it would start etcd again; it is
-// not restarted: one that starts beside a dead etcd takes minutes.
+// statusEtcdStopped kills only etcd; SSH and the API server keep running. The kubelet is
+// frozen so that it does not restart etcd. Restarting a kubelet beside a dead etcd would take
+// minutes.
 func statusEtcdStopped(t *testing.T, path string) {
 	const host = "cp-3"
 	frozenKubelets(t, host)
@@ -189,7 +187,7 @@ func statusEtcdStopped(t *testing.T, path string) {
 		return wrong
 	}))
 	signal(t, "CONT", "^kubelet --", host)
-	t.Logf("etcd was whole again %s after", awaitFaultless(t, path, 3*time.Minute).Round(time.Second))
+	t.Logf("etcd was healthy again %s after", awaitFaultless(t, path, 3*time.Minute).Round(time.Second))
 }
 
 // statusAlarm raises an alarm as a full database would.
@@ -235,8 +233,8 @@ func statusAlarm(t *testing.T, path string) {
 	awaitFaultless(t, path, 3*time.Minute)
 }
 
-// statusNoAPI ends all API servers, and keeps the kubelets from starting new
-// ones. The votes are seen all the same, and what else runs.
+// statusNoAPI kills all API servers and keeps the kubelets from restarting them. Status must
+// still report etcd and the other components.
 func statusNoAPI(t *testing.T, path string) {
 	names := startLookups(t)
 	defer names.watch(t, "all API servers stopped")()
@@ -260,7 +258,7 @@ func statusNoAPI(t *testing.T, path string) {
 		return wrong
 	})
 	signal(t, "CONT", "^kubelet --", masters...)
-	t.Logf("whole again %s after", awaitFaultless(t, path, 4*time.Minute).Round(time.Second))
+	t.Logf("healthy again %s after", awaitFaultless(t, path, 4*time.Minute).Round(time.Second))
 }
 
 func statusNoQuorum(t *testing.T, path string) {
@@ -275,9 +273,8 @@ func statusNoQuorum(t *testing.T, path string) {
 	}
 	power(t, "cp-1", true)
 	power(t, "cp-2", true)
-	// An API server without quorum is restarted by its kubelet, with longer and
-	// longer pauses; the kubelet's reach five minutes.
-	t.Logf("whole again %s after both booted", awaitFaultless(t, path, 6*time.Minute).Round(time.Second))
+	// Without quorum the kubelet restarts the API server with a backoff of up to five minutes.
+	t.Logf("healthy again %s after both booted", awaitFaultless(t, path, 6*time.Minute).Round(time.Second))
 }
 
 // signal sends a signal to processes of each of the hosts.
@@ -290,8 +287,7 @@ func signal(t *testing.T, name, pattern string, hosts ...string) {
 	}
 }
 
-// frozenKubelets keeps kubelets from starting what dies, until the test ends
-// or lets them go on.
+// frozenKubelets keeps kubelets from restarting pods, until SIGCONT or the end of the test.
 func frozenKubelets(t *testing.T, hosts ...string) {
 	t.Helper()
 	signal(t, "STOP", "^kubelet --", hosts...)
@@ -329,7 +325,7 @@ func etcdClient(t *testing.T, host string) *clientv3.Client {
 	return client
 }
 
-// changed says that the round saw something become so.
+// changed reports whether this round saw the given change.
 func (s status) changed(what, to string) bool {
 	for _, c := range s.Changes {
 		if c.What == what && c.To == to {
@@ -339,7 +335,7 @@ func (s status) changed(what, to string) bool {
 	return false
 }
 
-// statusWatch is a `status --watch` under way, and the rounds that it has shown.
+// statusWatch is a running `status --watch` and the rounds that it has printed.
 type statusWatch struct {
 	cmd    *exec.Cmd
 	rounds chan status
@@ -355,11 +351,11 @@ func startWatch(t *testing.T, path string) *statusWatch {
 		t.Fatal(err)
 	}
 	go func() { w.ended <- w.cmd.Wait() }()
-	t.Cleanup(func() { _ = w.cmd.Process.Kill() }) // it has ended when all went well
+	t.Cleanup(func() { _ = w.cmd.Process.Kill() }) // normally it has already exited
 	return w
 }
 
-// roundReader takes each line for a round.
+// roundReader decodes each line as one round.
 type roundReader struct {
 	t      *testing.T
 	rounds chan<- status
@@ -375,7 +371,7 @@ func (r *roundReader) Write(p []byte) (int, error) {
 		}
 		var s status
 		if err := json.Unmarshal(line, &s); err != nil {
-			r.t.Errorf("%.200q is no round: %v", line, err)
+			r.t.Errorf("%.200q is not a status round: %v", line, err)
 		}
 		r.rounds <- s
 		r.part = rest
@@ -421,8 +417,7 @@ func (w *statusWatch) end(t *testing.T) {
 	}
 }
 
-// degraded is what is wrong with a status of three masters of which one is sick, and
-// what more has to say.
+// degraded returns a check for three masters with one unhealthy, extended by more.
 func degraded(sick string, more func(status) []string) func(status, result) []string {
 	return func(s status, r result) []string {
 		wrong := verdict(10, "DEGRADED", sick)(s, r)
@@ -433,7 +428,7 @@ func degraded(sick string, more func(status) []string) func(status, result) []st
 	}
 }
 
-// verdict is what is wrong with a status: its exit code, its state, and who is healthy.
+// verdict returns a check of the exit code, the state and the members' health.
 func verdict(code int, state string, sick ...string) func(status, result) []string {
 	return func(s status, r result) (wrong []string) {
 		if r.code != code || s.Quorum.State != state {

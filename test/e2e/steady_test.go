@@ -68,8 +68,8 @@ func wantDemo(t *testing.T) {
 // readyNode is a line of `kubectl get nodes`.
 var readyNode = regexp.MustCompile(`(?m)^[a-z0-9-]+ +Ready +`)
 
-// awaitProbePodsGone waits for the pods of the data path's proof: the apply
-// that ran them has deleted them, and did not wait for their last words.
+// awaitProbePodsGone waits for the data path check's pods to terminate. Apply deletes them
+// without waiting.
 func awaitProbePodsGone(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -85,7 +85,7 @@ func awaitProbePodsGone(t *testing.T) {
 	}
 }
 
-// power pulls the plug of a host, or puts it back.
+// power cuts or restores a host's power.
 func power(t *testing.T, host string, on bool) {
 	t.Helper()
 	var err error

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal is a run of the program by somebody who sits at a terminal.
+// terminal is a run of the program on a pseudo-terminal.
 type terminal struct {
 	ptm, tty *os.File
 	cmd      *exec.Cmd
@@ -58,7 +58,7 @@ func atTerminal(t *testing.T, args ...string) *terminal {
 	return x
 }
 
-// Write is what the program shows.
+// Write records the program's output.
 func (x *terminal) Write(p []byte) (int, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -88,8 +88,7 @@ func (x *terminal) types(t *testing.T, keys string) {
 	}
 }
 
-// end waits for the end of the program, wants that exit code, and a terminal
-// that is as it was before.
+// end waits for the program, then checks its exit code and that it restored the terminal.
 func (x *terminal) end(t *testing.T, code int) {
 	t.Helper()
 	err := x.cmd.Wait()
@@ -118,8 +117,8 @@ func (x *terminal) end(t *testing.T, code int) {
 	}
 }
 
-// askedOnTerminal has an operator at a terminal asked: the plan is shown, no
-// is no, yes is done, and Ctrl-C stops at the next safe point.
+// askedOnTerminal checks the confirmation prompt: it shows the plan, "no" changes nothing,
+// "yes" applies, and Ctrl-C stops at the next safe point.
 func askedOnTerminal(t *testing.T) {
 	const label, question = "ha-install.io/e2e-asked", "Type yes to continue: "
 	path := withLabel(t, label)
@@ -134,7 +133,7 @@ func askedOnTerminal(t *testing.T) {
 	x.types(t, "no\n")
 	x.end(t, 2)
 	if labelled() {
-		t.Error("it went on after a no")
+		t.Error("apply continued after the answer no")
 	}
 
 	x = atTerminal(t, "apply", path)
@@ -144,7 +143,7 @@ func askedOnTerminal(t *testing.T) {
 	x.types(t, "\x03")
 	x.end(t, 130)
 	if text := x.shown(); !strings.Contains(text, "stop") {
-		t.Errorf("nothing is said of the stop:\n%s", text)
+		t.Errorf("the output does not mention the stop:\n%s", text)
 	}
 
 	x = atTerminal(t, "apply", path)
@@ -152,7 +151,7 @@ func askedOnTerminal(t *testing.T) {
 	x.types(t, "yes\n")
 	x.end(t, 0)
 	if !labelled() {
-		t.Error("a yes was not done")
+		t.Error("apply did not set the label after the answer yes")
 	}
 	kubectl(t, "label", "node", "w-1", label+"-")
 }

@@ -12,8 +12,8 @@ import (
 // otherAddress is free in the lab's network.
 const otherAddress = "198.51.100.199"
 
-// breakOffWithAnotherEndpoint leaves hosts as a first run does that had a wrong endpoint, and
-// whose first master lost its power while kubeadm made certificates.
+// breakOffWithAnotherEndpoint starts an install with a wrong endpoint, and powers the first
+// master off while kubeadm creates certificates.
 func breakOffWithAnotherEndpoint(t *testing.T, release string) {
 	t.Helper()
 	wrong := writeInventoryOf(t, release, nil, func(d document) { d.spec()["endpoint"].(map[string]any)["host"] = otherAddress })
@@ -32,17 +32,17 @@ func breakOffWithAnotherEndpoint(t *testing.T, release string) {
 	}
 	turnOn(t, "cp-1")
 	if made := shell(t, "cp-1", "ls /etc/kubernetes/pki /etc/kubernetes/manifests 2>/dev/null; exit 0"); !strings.Contains(made, "apiserver.crt") || strings.Contains(made, "etcd.yaml") {
-		t.Fatalf("cp-1 was to have certificates, and no etcd yet:\n%s", made)
+		t.Fatalf("want certificates but no etcd on cp-1, got:\n%s", made)
 	}
 }
 
-// wantOneEndpoint wants nothing of the other address in what masters run with.
+// wantOneEndpoint checks that the masters' certificates and kubeconfigs lack otherAddress.
 func wantOneEndpoint(t *testing.T) {
 	t.Helper()
 	const names = `openssl x509 -in /etc/kubernetes/pki/apiserver.crt -noout -ext subjectAltName; grep -h server: /etc/kubernetes/*.conf`
 	for host, text := range onEach(t, masters, names) {
 		if strings.Contains(text, otherAddress) || !strings.Contains(text, "server: https://") {
-			t.Errorf("%s: the endpoint of a run that broke off is left:\n%s", host, text)
+			t.Errorf("%s: the interrupted run's endpoint remains:\n%s", host, text)
 		}
 	}
 }

@@ -15,9 +15,8 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// older makes bare hosts a cluster of the release that upgrades start from, or takes
-// the one that fault 3 has left, and returns inventories of it and of the lab's own
-// release.
+// older installs the older release, or reuses the cluster that fault3 left. It returns
+// inventories for the older and the default release.
 func older(t *testing.T) (before, after string) {
 	t.Helper()
 	before, after = writeInventoryOf(t, lab.OlderVersion, nil, nil), writeInventory(t, nil, nil)
@@ -32,10 +31,9 @@ func older(t *testing.T) (before, after string) {
 	return before, after
 }
 
-// upgradeUnnoticed takes a cluster one minor further under clients that write
-// and a workload with a budget, none of which may notice, nor that the installer
-// is killed half way and runs again; and then asks the hosts themselves what has
-// become of them.
+// upgradeUnnoticed upgrades by one minor version, and kills and reruns the installer midway.
+// Writing clients and a workload with a disruption budget must not notice. It then verifies
+// the result directly on the hosts.
 func upgradeUnnoticed(t *testing.T) {
 	needUndisturbed(t)
 	before, after := older(t)
@@ -79,10 +77,9 @@ func upgradeUnnoticed(t *testing.T) {
 	t.Run("nothing is left to do", func(t *testing.T) { nothingLeft(t, after) })
 }
 
-// inTurnLast has an upgrade give each host, for its turn, a smaller share of this
-// machine's processors than all others have. What a master's restart costs is its own
-// affair where masters are machines; here it would keep waiting those that serve. An
-// installer that is killed leaves a host so: the function returned makes all equal again.
+// inTurnLast adds hooks that lower each host's CPU share during its upgrade. The lab's hosts
+// share one machine, so a restarting master would slow down the others. A killed installer
+// leaves the share low; allEqual restores it.
 func inTurnLast(t *testing.T, upgrade ...string) (args []string, allEqual func()) {
 	t.Helper()
 	dir := t.TempDir()
@@ -108,9 +105,8 @@ func inTurnLast(t *testing.T, upgrade ...string) (args []string, allEqual func()
 	return append(upgrade, "--before-host", less, "--after-host", equal), allEqual
 }
 
-// wantAsNew wants the hosts as an installation of the new release leaves them, but
-// for two things: the copies of before, and what etcd's manifest says of the
-// members that there were when this one joined, which kubeadm writes anew.
+// wantAsNew compares the hosts with a fresh install of the new release. It ignores the
+// pre-upgrade copies, and etcd's manifest, whose initial member list kubeadm rewrites.
 func wantAsNew(t *testing.T) {
 	t.Helper()
 	const kept, etcds = "var/lib/ha-install/before d 700 root", "  etc/kubernetes/manifests/etcd.yaml"
@@ -126,14 +122,14 @@ func wantAsNew(t *testing.T) {
 	wantSame(t, "compared with an installation of "+lab.DefaultVersion, made, is)
 }
 
-// onlyUpgradeIsMeant has apply meet an inventory with the newer release.
+// onlyUpgradeIsMeant checks that apply refuses a newer release and points to upgrade.
 func onlyUpgradeIsMeant(t *testing.T, after string) {
 	unchanged(t, "a refused apply", func() {
 		ha(t, "apply", "--yes", after).want(t, 3, lab.OlderVersion, lab.DefaultVersion, "ha-install upgrade")
 	})
 }
 
-// planOfUpgrade wants the sequence, and nothing done.
+// planOfUpgrade checks that the plan shows the order and changes nothing.
 func planOfUpgrade(t *testing.T, after string) {
 	s, _ := statusOf(t, after)
 	var r result
@@ -153,7 +149,7 @@ func planOfUpgrade(t *testing.T, after string) {
 	}
 }
 
-// nothingLeft wants another upgrade, and an apply, to find all as it should be.
+// nothingLeft checks that another upgrade and an apply change nothing.
 func nothingLeft(t *testing.T, after string) {
 	unchanged(t, "a second upgrade", func() {
 		r := ha(t, "upgrade", "--yes", after)

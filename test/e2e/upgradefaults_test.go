@@ -16,10 +16,9 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// upgradeThroughFaults upgrades a cluster through one trouble after the other:
-// each stops the run with the cluster in a supported state, and the next run goes
-// on from what it finds, until one comes through. Clients that write see none of
-// it, but for the death of an etcd.
+// upgradeThroughFaults injects one fault after another into an upgrade. Each must stop the run
+// in a supported state, from which the next run resumes. Clients may notice only the loss of
+// an etcd member.
 func upgradeThroughFaults(t *testing.T) {
 	before, after := older(t)
 	kubeconfig := kubeconfigOf(t, before)
@@ -59,14 +58,13 @@ func upgradeThroughFaults(t *testing.T) {
 	nothingLeft(t, after)
 }
 
-// slowFsync is what each fsync of etcd takes more on a slow disk: thirty times what
-// status warns of, and more than an API server calls ready at all times.
+// slowFsync is the delay added to each of etcd's fsyncs. It is thirty times the warning
+// threshold of status, and enough to fail some API server readiness checks.
 const slowFsync = 300 * time.Millisecond
 
-// upgradeBesideASlowDisk (fault 16) upgrades a cluster in which one follower's disk is
-// slow. Either all comes through, or it stops before it exchanges a master that the
-// slow one would have to stand in for, and says whose fault it is; the next run
-// finishes when the disk is well. Nothing that was acknowledged is lost.
+// upgradeBesideASlowDisk (fault 16) upgrades while one follower's disk is slow. The run either
+// succeeds, or names the slow host and stops before quorum would depend on it. The next run
+// finishes once the disk has recovered. No acknowledged write may be lost.
 func upgradeBesideASlowDisk(t *testing.T) {
 	before, after := older(t)
 	s, _ := statusOf(t, before)
@@ -99,12 +97,11 @@ func upgradeBesideASlowDisk(t *testing.T) {
 	}
 }
 
-// heldData is where a master's etcd data of before a restore wait for it to be over.
+// heldData keeps a master's etcd data from before a restore.
 const heldData = "/root/held-member"
 
-// swapData stops a master's etcd and gives it other data, or sets some aside; the
-// kubelet starts it again. The API server is ended with it: beside one that hangs, the
-// kubelet takes two minutes.
+// swapData stops a master's etcd, runs a command on its data, and lets the kubelet restart it.
+// It kills the API server too, because a hung one delays the kubelet by two minutes.
 const swapData = `set -eu
 systemctl stop kubelet
 pkill -KILL -x kube-apiserver || true
@@ -114,8 +111,8 @@ while pgrep -x etcd >/dev/null; do sleep 0.1; done
 systemctl start kubelet
 `
 
-// restoredBefore restores a cluster from a backup of its own, keeps what the etcd of
-// one follower had before, and returns that master's name.
+// restoredBefore saves one follower's etcd data, then backs up and restores the cluster. It
+// returns the follower's name.
 func restoredBefore(t *testing.T, path string) string {
 	t.Helper()
 	s, _ := statusOf(t, path)
@@ -132,15 +129,15 @@ func restoredBefore(t *testing.T, path string) string {
 	return stale
 }
 
-// etcdOfBefore has the etcd of a master come back with its data of before a restore: it
-// is of another cluster, merges with nobody, and no upgrade begins beside it.
+// etcdOfBefore restarts an etcd with its data from before a restore. That member belongs to
+// another cluster: it must not merge, and it must block the upgrade.
 func etcdOfBefore(t *testing.T, after, stale string) {
 	shell(t, stale, fmt.Sprintf(swapData, "mv /var/lib/etcd/member /root/member-of-now; cp -a "+heldData+" /var/lib/etcd/member"))
 	shell(t, stale, "timeout 60 sh -c 'until pgrep -x etcd >/dev/null; do sleep 0.2; done'")
 	r := ha(t, "upgrade", "--yes", after)
 	t.Logf("refused after %s: exit %d: %s", r.took.Round(100*time.Millisecond), r.code, r.stderr)
 	if r.code == 0 || !strings.Contains(r.stderr, stale+" is foreign") || !strings.Contains(r.stderr, "replace") {
-		t.Errorf("exit %d; want it to stop, to say what %s is, and what brings it back\n%s", r.code, stale, r.tail())
+		t.Errorf("exit %d; want a refusal that calls %s foreign and suggests replace\n%s", r.code, stale, r.tail())
 	}
 	s, _ := statusOf(t, after)
 	for _, m := range s.Quorum.Members {
@@ -156,7 +153,7 @@ func etcdOfBefore(t *testing.T, after, stale string) {
 	wantMembers(t, masters)
 }
 
-// editedConfig changes what kubeadm remembers behind the installer's back.
+// editedConfig edits the kubeadm-config ConfigMap by hand.
 func editedConfig(t *testing.T, after string) {
 	const was, is = `value: "100"`, `value: "200"` // of audit-log-maxsize
 	edit := func(from, to string) {
@@ -171,7 +168,7 @@ func editedConfig(t *testing.T, after string) {
 		}
 		for _, text := range []string{"kubeadm-config", "-" + is, "+" + was} {
 			if said := strings.ReplaceAll(r.stdout+r.stderr, " ", ""); !strings.Contains(said, strings.ReplaceAll(text, " ", "")) {
-				t.Errorf("it does not say %q\n%s", text, r.tail())
+				t.Errorf("the output does not say %q\n%s", text, r.tail())
 			}
 		}
 	})
@@ -184,9 +181,8 @@ func kubectlShell(t *testing.T, script string) string {
 	return shell(t, "cp-1", "k='kubectl --kubeconfig /etc/kubernetes/admin.conf'; "+script)
 }
 
-// hook writes a program that does something on this machine before the n-th host
-// is touched, whose name is in $1, and returns its path and that of a file with
-// the names of all hosts that it was called for, one a line.
+// hook writes a local script that runs does for the nth host, with the host's name in $1. It
+// returns the script's path and a file that lists every host it was called for.
 func hook(t *testing.T, n int, does string) (program, called string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -198,7 +194,7 @@ func hook(t *testing.T, n int, does string) (program, called string) {
 	return program, called
 }
 
-// inHost is a shell's command that runs one inside the host whose name is in a variable.
+// inHost returns a shell command that runs command in the host named by the variable.
 func inHost(variable, command string) string {
 	return `lxc-attach --name "ha-lab-$` + variable + `" --clear-env --set-var PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin -- ` + command
 }
@@ -209,11 +205,10 @@ func namesIn(t *testing.T, called string) []string {
 	return strings.Fields(readFile(t, called))
 }
 
-// heldAside is where a manifest waits whose pod is to be down.
+// heldAside keeps the manifest of a stopped static pod.
 const heldAside = "/root/held.yaml"
 
-// etcdDownElsewhere takes the etcd of a master that is not the first to go, just
-// before the first goes.
+// etcdDownElsewhere stops another master's etcd just before the first master's upgrade.
 func etcdDownElsewhere(t *testing.T, after string) {
 	down := downElsewhere(t, after, "etcd")
 	if text := "voters 3, quorum 2, healthy 2, can lose 0"; !strings.Contains(down.stdout+down.stderr, text) {
@@ -221,7 +216,7 @@ func etcdDownElsewhere(t *testing.T, after string) {
 	}
 }
 
-// apiServerDownElsewhere takes the API server of such a master.
+// apiServerDownElsewhere does the same with the API server.
 func apiServerDownElsewhere(t *testing.T, after string) {
 	down := downElsewhere(t, after, "kube-apiserver")
 	if text := "apiserver https://"; !strings.Contains(down.stderr, text) {
@@ -229,9 +224,9 @@ func apiServerDownElsewhere(t *testing.T, after string) {
 	}
 }
 
-// downElsewhere takes a component of the master that leads etcd, which is the last
-// to go, just before the first goes, and wants the upgrade to stop before it
-// exchanges anything. The component is back afterwards.
+// downElsewhere stops a component on etcd's leader, which is upgraded last, just before the
+// first master's turn. The upgrade must stop before it replaces anything. The component is
+// restored afterwards.
 func downElsewhere(t *testing.T, after, component string) result {
 	s, _ := statusOf(t, after)
 	down, manifest := s.Quorum.Leader, "/etc/kubernetes/manifests/"+component+".yaml"
@@ -247,8 +242,8 @@ func downElsewhere(t *testing.T, after, component string) result {
 	return r
 }
 
-// wantUntouched wants every node to be of the older release still, and waits until
-// the cluster is whole.
+// wantUntouched checks that every node still runs the older release, and waits until the
+// cluster is healthy.
 func wantUntouched(t *testing.T, after string) {
 	t.Helper()
 	for _, node := range append(slices.Clone(masters), "w-1") {
@@ -262,8 +257,8 @@ func wantUntouched(t *testing.T, after string) {
 	}
 }
 
-// leaderCutOff cuts the master that leads etcd off from the others when the first
-// master's turn begins: nothing may be exchanged while one of the three is away.
+// leaderCutOff partitions etcd's leader when the first master's turn begins. The upgrade must
+// replace nothing while one of three members is unreachable.
 func leaderCutOff(t *testing.T, after string) {
 	s, _ := statusOf(t, after)
 	leader := s.Quorum.Leader
@@ -286,15 +281,15 @@ func leaderCutOff(t *testing.T, after string) {
 // kubernetesFiles is a directory that an upgrade stages new files in.
 const kubernetesFiles = "/etc/kubernetes"
 
-// smallKubernetesFiles makes it a small file system on every master, with more room
-// than an upgrade asks for, and returns what takes that back.
+// smallKubernetesFiles mounts a small but sufficient file system there on every master, and
+// returns the undo function.
 func smallKubernetesFiles(t *testing.T) func() {
 	return injectAll(t, masters, func(ctx context.Context, host string) (fault.Undo, error) {
 		return inject.Shrink(ctx, host, kubernetesFiles, 64<<20)
 	})
 }
 
-// fullDisk has one master with too little room: it is said before any is touched.
+// fullDisk leaves one master too little free space. The upgrade must refuse before any change.
 func fullDisk(t *testing.T, after string) {
 	defer smallKubernetesFiles(t)()
 	const full = "cp-2"
@@ -306,8 +301,8 @@ func fullDisk(t *testing.T, after string) {
 	})
 }
 
-// diskFills takes that room away when the first master's turn has begun: nothing of
-// it is exchanged, and what was staged does not stay.
+// diskFills fills the disk after the first master's turn has started. The upgrade must replace
+// nothing and remove its staged files.
 func diskFills(t *testing.T, after string) {
 	defer smallKubernetesFiles(t)()
 	program, called := hook(t, 1, "host=$1\n"+inHost("host", "fallocate --length 40M "+kubernetesFiles+"/.ha-lab-filler"))
@@ -319,26 +314,25 @@ func diskFills(t *testing.T, after string) {
 	}
 	for _, text := range []string{names[0], "no room", kubernetesFiles, "nothing was exchanged"} {
 		if !strings.Contains(r.stderr, text) {
-			t.Errorf("it does not say %q\n%s", text, r.tail())
+			t.Errorf("the output does not say %q\n%s", text, r.tail())
 		}
 	}
 	t.Logf("stopped at %s after %s: exit %d: %s", names[0], r.took.Round(100*time.Millisecond), r.code, r.stderr)
 	wantSame(t, "an upgrade that found no room", before, onEach(t, masters, kubernetesFootprint))
 }
 
-// kubernetesFootprint are a master's files of Kubernetes, without that of the fault.
+// kubernetesFootprint prints the checksums of a master's Kubernetes files, except the filler.
 const kubernetesFootprint = `cd ` + kubernetesFiles + ` && find . -type f ! -name .ha-lab-filler | sort | xargs sha256sum`
 
-// otherImage puts an image that has no API server in it under the name of the new
-// one on the second master, after all images have been checked: it is seen before
-// anything of that master is stopped.
+// otherImage tags a wrong image as the new API server on the second master, after the initial
+// image check. The upgrade must notice before it stops anything there.
 func otherImage(t *testing.T, after string) {
 	image := imagesOf(t, lab.DefaultVersion)["kube-apiserver"]
 	program, called := hook(t, 2, "host=$1\n"+inHost("host", "ctr -n k8s.io images tag --force ha-install.test/echo:2 "+image))
 	r := ha(t, "upgrade", "--yes", "--before-host", program, after)
 	names := stoppedAtTheSecond(t, r, called)
 	if text := r.stdout + r.stderr; !strings.Contains(text, names[1]+" had "+image) {
-		t.Errorf("it does not say what is missing\n%s", r.tail())
+		t.Errorf("the output does not say what is missing\n%s", r.tail())
 	}
 	wantColumn(t, names[1], imagesOf(t, lab.OlderVersion))
 }
@@ -363,8 +357,8 @@ func stoppedAtTheSecond(t *testing.T, r result, called string) (names []string) 
 	return names
 }
 
-// apiServerDoesNotStart puts a file where the second master to go keeps the
-// directory of its audit logs. The first has gone in the run before.
+// apiServerDoesNotStart replaces the second master's audit log directory with a file. The
+// previous run upgraded the first master.
 func apiServerDoesNotStart(t *testing.T, after string) {
 	const logs = "/var/log/kubernetes/audit"
 	program, called := hook(t, 1, "host=$1\n"+inHost("host", "mv "+logs+" "+logs+".held")+"\n"+inHost("host", "touch "+logs))
@@ -375,7 +369,7 @@ func apiServerDoesNotStart(t *testing.T, after string) {
 	}
 	t.Logf("stopped at %s after %s: exit %d", names[0], r.took.Round(100*time.Millisecond), r.code)
 	if text := r.stdout + r.stderr; !strings.Contains(text, names[0]) || !strings.Contains(text, "apiserver") {
-		t.Errorf("it does not say whose API server does not start\n%s", r.tail())
+		t.Errorf("the output does not say whose API server does not start\n%s", r.tail())
 	}
 	left := 0
 	for _, m := range masters {
@@ -430,7 +424,7 @@ func imageGone(t *testing.T, after string) {
 	}
 	for _, text := range []string{"w-1", "default/stuck-", "stuck-budget"} {
 		if !strings.Contains(r.stdout+r.stderr, text) {
-			t.Errorf("it does not say %q\n%s", text, r.tail())
+			t.Errorf("the output does not say %q\n%s", text, r.tail())
 		}
 	}
 	t.Logf("stopped at a blocked drain after %s: exit %d", r.took.Round(100*time.Millisecond), r.code)
@@ -438,5 +432,5 @@ func imageGone(t *testing.T, after string) {
 	deleteManifest(t, "stuck")
 	r = ha(t, "upgrade", "--yes", after)
 	r.want(t, 0)
-	t.Logf("the next run came through in %s", r.took.Round(100*time.Millisecond))
+	t.Logf("the next run succeeded in %s", r.took.Round(100*time.Millisecond))
 }

@@ -33,11 +33,11 @@ func upgradeKilled(t *testing.T) {
 // turnPhases are what happens to one master before the next one is touched.
 var turnPhases = []string{"drain", "upgrade", "readmit", "uncordon"}
 
-// killedInAMastersTurn runs an upgrade and kills it at the end of a phase of a
-// master's turn that is left to chance; the first to go is spared.
+// killedInAMastersTurn kills an upgrade at the end of a random phase of a master's turn, after
+// the first master.
 func killedInAMastersTurn(t *testing.T, upgrade ...string) {
 	t.Helper()
-	var turn []string // masters of which a phase has begun, in order
+	var turn []string // masters whose turn has started, in order
 	left := 1 + seeded(t).IntN(len(turnPhases))
 	var at event
 	r := haWatched(t, func(line string) bool {
@@ -55,7 +55,7 @@ func killedInAMastersTurn(t *testing.T, upgrade ...string) {
 		return left == 0
 	}, upgrade...)
 	if r.code != -1 {
-		t.Fatalf("it was not killed; exit %d\n%s", r.code, r.tail())
+		t.Fatalf("the run was not killed; exit %d\n%s", r.code, r.tail())
 	}
 	t.Logf("killed at the end of %s %s, after %s", at.Host, at.Phase, r.took.Round(100*time.Millisecond))
 }

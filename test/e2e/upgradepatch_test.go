@@ -50,8 +50,8 @@ func upgradeByAPatch(t *testing.T) {
 	t.Run("packages of the balancers", func(t *testing.T) { olderPackages(t, after, kubeconfig) })
 }
 
-// olderPackages has dpkg believe that the balancers have an older HAProxy, and
-// keepalived too: the next upgrade brings the bundle's, the VIP's holder last.
+// olderPackages makes dpkg report older versions of HAProxy and keepalived. The upgrade must
+// install the bundle's versions, on the VIP's holder last.
 func olderPackages(t *testing.T, path, kubeconfig string) {
 	const versions = `dpkg-query -W -f '${Package} ${Version}\n' haproxy keepalived`
 	holder := vipHolder(t, path)

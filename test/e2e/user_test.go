@@ -15,8 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// kubeconfigOfAUser wants the cluster to know the user by the certificate, with no
-// right but those of anybody, and nothing to be left of the request.
+// kubeconfigOfAUser checks that the certificate authenticates the user, grants no extra
+// rights, and leaves no signing request behind.
 func kubeconfigOfAUser(t *testing.T) {
 	path, file := writeInventory(t, nil, nil), filepath.Join(t.TempDir(), "jane")
 	ha(t, "kubeconfig", "user", "jane", "--group", "developers", "--group", "oncall", "--ttl", "1h", "--file", file, path).want(t, 0)

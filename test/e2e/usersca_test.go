@@ -41,8 +41,7 @@ func openssl(t *testing.T, dir, args string) {
 	}
 }
 
-// usersCA makes a set as a company would with its own tools, no two of its
-// keys of one kind, and returns the directory.
+// usersCA creates a CA set with openssl, using mixed key types, and returns its directory.
 func usersCA(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -90,8 +89,8 @@ func wantGivenCA(t *testing.T, dir string, masters []string) {
 	wantEqualCA(t, masters)
 }
 
-// refuseFiles gives a CA set and manifests in which everything is wrong that
-// can be: all of it is said at once, and no host is asked.
+// refuseFiles supplies a broken CA set and broken manifests. Apply must report all errors at
+// once, without connecting to a host.
 func refuseFiles(t *testing.T) {
 	dir := usersCA(t)
 	openssl(t, dir, "genpkey -algorithm RSA -out ca.key")

@@ -28,7 +28,7 @@ import (
 // bastionHost is the only host that the operator reaches in some parts.
 const bastionHost = "lb-1"
 
-// throughBastion has all hosts reached through one, which is reached directly.
+// throughBastion edits an inventory to reach all other hosts through bastionHost.
 func throughBastion(t *testing.T, key ssh.PublicKey) func(document) {
 	t.Helper()
 	h, err := theLab.Host(bastionHost)
@@ -45,7 +45,7 @@ func throughBastion(t *testing.T, key ssh.PublicKey) func(document) {
 	}
 }
 
-// refuseBastionKey pins another key for the bastion than it has.
+// refuseBastionKey pins a wrong host key for the bastion.
 func refuseBastionKey(t *testing.T) {
 	public, _, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -59,11 +59,11 @@ func refuseBastionKey(t *testing.T) {
 	r := refused(t, writeInventory(t, nil, throughBastion(t, other)), 5, said,
 		ssh.FingerprintSHA256(other), ssh.FingerprintSHA256(hostKey(t, bastionHost)))
 	if n := strings.Count(r.stderr, said); n != 1 {
-		t.Errorf("it is said %d times, want once for the bastion:\n%s", n, r.stderr)
+		t.Errorf("the error appears %d times, want once for the bastion:\n%s", n, r.stderr)
 	}
 }
 
-// cutAllButBastion takes the operator's direct way to every host but one.
+// cutAllButBastion blocks the operator's direct SSH access to every host but the bastion.
 func cutAllButBastion(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -91,7 +91,7 @@ func cutAllButBastion(t *testing.T) {
 			t.Fatalf("%s is reached directly: the cut does not hold", name)
 		}
 		if late := net.Error(nil); !errors.As(err, &late) || !late.Timeout() {
-			t.Fatalf("%s: %v, want silence", name, err)
+			t.Fatalf("%s: %v, want a timeout", name, err)
 		}
 	}
 }
@@ -108,9 +108,8 @@ data:
       {"type": "portmap", "capabilities": {"portMappings": true}}]}
 `
 
-// usersNetwork is a pod network as a user keeps it in files, of an inventory's
-// networks: flannel, which here puts the runtime's file on the hosts itself.
-// The DaemonSet is the last of its documents, and apart.
+// usersNetwork returns user-supplied manifests for the inventory's pod network: a flannel that
+// installs its own CNI configuration. It returns the DaemonSet separately.
 func usersNetwork(t *testing.T, path string) (common, daemonSet string) {
 	t.Helper()
 	c, _, err := inventory.Parse(path, []byte(readFile(t, path)))
@@ -143,8 +142,7 @@ func usersNetwork(t *testing.T, path string) (common, daemonSet string) {
 	return string(stream[:cut]) + conflist, string(last)
 }
 
-// variants installs once more, this time with what is the user's own: the CA
-// set, the manifests of the pod network, and a bastion as the only way in.
+// variants reinstalls through a bastion, with the user's own CA set and pod network manifests.
 func variants(t *testing.T) {
 	ha(t, "reset", "--confirm", clusterName, writeInventory(t, nil, nil)).want(t, 0)
 	dir := usersCA(t)
@@ -205,8 +203,8 @@ func wantSigned(t *testing.T, dir string) {
 	}
 }
 
-// trial makes the smallest cluster, one master behind one balancer, and leaves
-// its pod network to the user; then once more, of the software that the hosts have.
+// trial installs the smallest cluster: one master, one balancer and no pod network. It then
+// reinstalls with the software already on the hosts.
 func trial(t *testing.T) {
 	smallest := func(d document) {
 		d["metadata"] = map[string]any{"name": "trial"}
@@ -239,7 +237,7 @@ func trial(t *testing.T) {
 		t.Errorf("status does not say what the node lacks:\n%s", s.stdout)
 	}
 
-	// the user installs his own
+	// The user installs a pod network.
 	const onMaster, admin = "/root/network.yaml", "/etc/kubernetes/admin.conf"
 	common, daemonSet := usersNetwork(t, path)
 	onHost(t, "cp-4", "sh", "-c", `printf '%s' "$1" >"$2"`, "sh", common+"---\n"+daemonSet, onMaster)
@@ -260,5 +258,5 @@ func trial(t *testing.T) {
 	if s, r := statusOf(t, installed); s.Quorum.State != "DEGRADED" && s.Quorum.State != "PASS" {
 		t.Errorf("%s\n%s", s.Quorum.State, r.tail())
 	}
-	recreate(t, hosts...) // what follows needs the machine
+	recreate(t, hosts...) // free the machine for later parts
 }

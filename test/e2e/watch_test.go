@@ -19,10 +19,9 @@ import (
 	"time"
 )
 
-// watcher sees what any user of a host could see while the installer runs:
-// the command line of every process. The hosts' processes are in this
-// machine's own /proc, so one look shows all hosts, and the installer too. It
-// also reads the token of each join out of the file that holds it meanwhile.
+// watcher samples all command lines, which any user on a host could read. This machine's /proc
+// shows the processes of all hosts and the installer. It also collects each join token from
+// the discovery file.
 type watcher struct {
 	stop   func()
 	mu     sync.Mutex
@@ -30,7 +29,7 @@ type watcher struct {
 	tokens map[string]bool
 }
 
-// sampleEvery bounds how short a process may live unseen.
+// sampleEvery is the sampling interval. Shorter-lived processes may be missed.
 const sampleEvery = 100 * time.Millisecond
 
 // discoveryFile holds the token of a join, on the host that joins.
@@ -121,8 +120,8 @@ func (w *watcher) secretsOf(t *testing.T, masters []string) []secret {
 
 var yamlSecret = regexp.MustCompile(`(?m)(?:client-key-data|secret): *([A-Za-z0-9+/=]{40,})$`)
 
-// secretTexts are the telling parts of a file: long enough to be of one key
-// only, and within one line, since a log may have cut or indented the rest.
+// secretTexts returns a fragment of each secret in a file. It is long enough to be unique, and
+// fits one line because a log may truncate or indent the rest.
 func secretTexts(data []byte) []string {
 	var texts []string
 	for rest := data; ; {
@@ -143,7 +142,7 @@ func secretTexts(data []byte) []string {
 	return texts
 }
 
-// anySecret matches what no log has a reason to hold, whosever it is.
+// anySecret matches any private key or bootstrap token.
 var anySecret = regexp.MustCompile(`-----BEGIN [A-Z ]*PRIVATE KEY-----|\btoken[:=" ]+[a-z0-9]{6}\.[a-z0-9]{16}\b`)
 
 // secretIn names a secret that the text holds; "" is none.
@@ -164,7 +163,7 @@ func wantNoSecret(t *testing.T, where, text string, secrets []secret) {
 	}
 }
 
-// The search must find what it is made to find, or its silence means nothing.
+// A search that finds no secrets proves nothing unless it finds planted ones.
 func TestSecretsAreFoundWhereTheyAre(t *testing.T) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
