@@ -2,12 +2,9 @@ package scenario
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -20,85 +17,43 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-var (
-	everywhereFlag = flag.Bool("everywhere", false, "kill the installer at every point of every workflow, not at a sample of them, and try -cuts other faults of each kind")
-	cutsFlag       = flag.Int("cuts", 4, "with -everywhere, faults tried of each kind and workflow; 0 tries all")
-	SeedFlag       = flag.Uint64("seed", 1, "what samples are drawn with")
-	callsFlag      = flag.String("calls", "", "only kills after, and faults of, calls of which the name has this in it: 'lease end'")
-)
-
-// Everywhere says whether all points are tried, and how many other faults of each
-// kind. HA_INSTALL_EVERYWHERE=N stands for -everywhere -cuts N: go test remembers
-// what runs without flags of ours came to, as long as the variables that a test
-// has read (a test, and not what is before it) stay the same.
-func Everywhere() (bool, int) {
-	if n, err := strconv.Atoi(os.Getenv("HA_INSTALL_EVERYWHERE")); err == nil {
-		return true, n
-	}
-	return *everywhereFlag, *cutsFlag
-}
-
-// FewPoints is how many points of a workflow are tried without -everywhere.
-const FewPoints = 10
-
-// Some are all of what can be tried, or without -everywhere a few: the middles of
-// equal parts, as the very first is what every undisturbed run begins with.
-func Some[T any](all []T) []T {
-	if everything, _ := Everywhere(); everything || len(all) <= FewPoints {
-		return all
-	}
-	few := make([]T, FewPoints)
-	for i := range few {
-		few[i] = all[(2*i+1)*len(all)/(2*FewPoints)]
-	}
-	return few
-}
-
-// Tries is how many faults of each kind are tried.
-func Tries() int {
-	if all, cuts := Everywhere(); all {
-		return cuts
-	}
-	return 1
-}
-
-// RunBudget is more than any run takes by the hosts' clocks.
+// RunBudget is the timeout of one run, in simulated time.
 const RunBudget = 2 * time.Hour
 
-// Workflow is one thing that the program does, to be stopped anywhere.
+// Workflow describes a command to interrupt, and how to check the result of rerunning it.
 type Workflow struct {
 	Name    string
 	Cluster *inventory.Cluster
 	Start   *sim.State
-	// Run is the program. again is not the first try: it has other CA files to give.
+	// Run runs the command. again is set on a rerun, which may offer another CA set.
 	Run func(ctx context.Context, w *sim.World, again bool, cut *sim.Cut) error
-	// Wrong says what is not as it has to be when all is done, "" for nothing.
+	// Wrong describes what is wrong with the final world, or returns "". It may be nil.
 	Wrong func(w *sim.World) string
-	// Then has to work after it; asked after a kill.
+	// Then is an optional follow-up that must succeed after a kill and a rerun.
 	Then func(ctx context.Context, w *sim.World) error
-	// About narrows the points and faults to the calls that it is about; nil: all.
+	// About selects the calls at which to kill or inject faults; nil selects all.
 	About func(sim.Call) bool
 }
 
-// World is where the workflow begins.
+// World resumes s with realistic delays.
 func (f Workflow) World(t *testing.T, s *sim.State) *sim.World {
 	w := s.World(t, f.Cluster)
 	w.Slow = true
 	return w
 }
 
-// Point is a world that a killed installer leaves.
+// Point is the state that a killed installer leaves behind.
 type Point struct {
 	Story string
 	State *sim.State
-	later time.Duration // until somebody runs it again
+	later time.Duration // delay before the rerun
 }
 
-// muchLater is when whatever a run has set to end by itself is over.
+// muchLater outlasts every timer that a run leaves on the hosts.
 const muchLater = 15 * time.Minute
 
-// Undisturbed runs the workflow once and returns what it called, what it left,
-// and every world in between.
+// Undisturbed runs the workflow without faults. It returns the calls, a snapshot of the final
+// world, and every kill point.
 func (f Workflow) Undisturbed(t *testing.T) (trace []sim.Call, want string, points []Point) {
 	t.Helper()
 	fakeclock.Run(t, func(t *testing.T) {
@@ -112,18 +67,18 @@ func (f Workflow) Undisturbed(t *testing.T) (trace []sim.Call, want string, poin
 		if err := f.Run(t.Context(), w, false, nil); err != nil {
 			t.Fatal(err)
 		}
-		trace, want = slices.DeleteFunc(w.Trace(), func(c sim.Call) bool { return f.About != nil && !f.About(c) }), f.seen(w)
-		if bad := f.bad(w); bad != "" {
+		trace, want = slices.DeleteFunc(w.Trace(), func(c sim.Call) bool { return f.About != nil && !f.About(c) }), f.snapshot(w)
+		if bad := f.problems(w); bad != "" {
 			t.Fatalf("an undisturbed run: %s", bad)
 		}
 	})
 	return trace, want, points
 }
 
-// seen is what two worlds are compared by.
-func (f Workflow) seen(w *sim.World) string { return ofAnyRun(w.Snapshot(SameKind)) }
+// snapshot returns the text by which two final worlds are compared.
+func (f Workflow) snapshot(w *sim.World) string { return normalize(w.Snapshot(SameKind)) }
 
-func (f Workflow) bad(w *sim.World) string {
+func (f Workflow) problems(w *sim.World) string {
 	bad := append(w.Broken(), w.Lost()...)
 	if f.Wrong != nil {
 		if text := f.Wrong(w); text != "" {
@@ -133,18 +88,18 @@ func (f Workflow) bad(w *sim.World) string {
 	return strings.Join(bad, "; ")
 }
 
-// converges runs the workflow again and says what is wrong, "" for nothing.
-func (f Workflow) converges(ctx context.Context, w *sim.World, want string) string {
+// rerun runs the workflow again and describes what is wrong, or returns "".
+func (f Workflow) rerun(ctx context.Context, w *sim.World, want string) string {
 	if err := f.Run(ctx, w, true, nil); err != nil {
 		return "the second run: " + err.Error()
 	}
-	if got := f.seen(w); got != want {
+	if got := f.snapshot(w); got != want {
 		return "the end differs from an undisturbed run's (-want +got):\n" + cmp.Diff(strings.Split(want, "\n"), strings.Split(got, "\n"))
 	}
-	return f.bad(w)
+	return f.problems(w)
 }
 
-func (f Workflow) after(ctx context.Context, w *sim.World, bad string) string {
+func (f Workflow) followUp(ctx context.Context, w *sim.World, bad string) string {
 	if bad != "" || f.Then == nil {
 		return bad
 	}
@@ -154,21 +109,21 @@ func (f Workflow) after(ctx context.Context, w *sim.World, bad string) string {
 	return ""
 }
 
-// Killed goes on from what the installer left when it was killed.
+// Killed reruns the workflow from a kill point and expects the snapshot want.
 func (f Workflow) Killed(t *testing.T, p Point, want string) {
 	fakeclock.Run(t, func(t *testing.T) {
 		time.Sleep(p.later)
 		ctx, cancel := context.WithTimeout(t.Context(), RunBudget)
 		defer cancel()
 		w := f.World(t, p.State)
-		if bad := f.after(ctx, w, f.converges(ctx, w, want)); bad != "" {
+		if bad := f.followUp(ctx, w, f.rerun(ctx, w, want)); bad != "" {
 			t.Errorf("%s, run again after %s: %s", p.Story, p.later, bad)
 		}
 	})
 }
 
-// CutAt runs the workflow into a fault, waits until all hosts are back, and
-// runs it again.
+// CutAt runs the workflow into a fault, waits for the hosts to recover, and reruns it. It
+// reports whether the run reached the fault.
 func (f Workflow) CutAt(t *testing.T, cut sim.Cut, want string) (struck bool) {
 	fakeclock.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), RunBudget)
@@ -177,20 +132,20 @@ func (f Workflow) CutAt(t *testing.T, cut sim.Cut, want string) (struck bool) {
 		err := f.Run(ctx, w, false, &cut)
 		struck = w.Struck()
 		if err == nil {
-			if bad := f.bad(w); bad != "" {
-				t.Errorf("%s: the first run said that all is done: %s", cut, bad)
+			if bad := f.problems(w); bad != "" {
+				t.Errorf("%s: the first run reported success: %s", cut, bad)
 			}
 		}
 		w.Back()
-		if bad := f.converges(ctx, w, want); bad != "" {
+		if bad := f.rerun(ctx, w, want); bad != "" {
 			t.Errorf("%s: %s\n(the first run: %v)", cut, bad, err)
 		}
 	})
 	return struck
 }
 
-// FaultsOf are the faults that a trace allows, by kind. Reads are polled, and
-// only their first and last call can be told again.
+// FaultsOf returns the possible faults of a trace, by kind. Reads are polled a varying number
+// of times, so only the first and the last are cut.
 func FaultsOf(trace []sim.Call) map[sim.Fault][]sim.Cut {
 	all := map[sim.Fault][]sim.Cut{}
 	add := func(c sim.Call, when sim.When, faults ...sim.Fault) {
@@ -222,23 +177,11 @@ func FaultsOf(trace []sim.Call) map[sim.Fault][]sim.Cut {
 	return all
 }
 
-// Sample draws n of the cuts, 0 for all.
-func Sample(cuts []sim.Cut, n int) []sim.Cut {
-	if n == 0 || len(cuts) <= n {
-		return cuts
-	}
-	random, drawn := rand.New(rand.NewPCG(*SeedFlag, uint64(len(cuts)))), slices.Clone(cuts)
-	random.Shuffle(len(drawn), func(i, j int) { drawn[i], drawn[j] = drawn[j], drawn[i] })
-	return drawn[:n]
-}
-
-// shards is how many cut runs go on at once.
+// shards is the number of interrupted runs that execute in parallel.
 const shards = 3
 
-// Everywhere stops the workflow at every point at which a kill -9 can leave
-// another world, to be run again at once or, every other time, much later; and at a
-// sample of its calls in every other way. Without the flag of the same name it is
-// content with a few.
+// Everywhere kills the workflow after every change and reruns it, alternately at once and much
+// later. It also injects a sample of the other faults. Without -everywhere it tries only a few.
 func (f Workflow) Everywhere(t *testing.T) {
 	if about := f.About; *callsFlag != "" {
 		f.About = func(c sim.Call) bool { return strings.Contains(c.Name, *callsFlag) && (about == nil || about(c)) }
@@ -285,7 +228,7 @@ func (f Workflow) Everywhere(t *testing.T) {
 	t.Log(told)
 }
 
-// Walk kills run after run, each at any point of it, until one is let through.
+// Walk kills several successive runs at random points, then checks that one more run finishes.
 func (f Workflow) Walk(t *testing.T, random *rand.Rand, kills int) {
 	t.Helper()
 	_, want, _ := f.Undisturbed(t)
@@ -306,4 +249,23 @@ func (f Workflow) Walk(t *testing.T, random *rand.Rand, kills int) {
 		})
 	}
 	f.Killed(t, Point{Story: strings.Join(story, ", then "), State: state}, want)
+}
+
+// StruckAt injects the faults that cuts derives from a trace, one per run, or a sample of them
+// without -everywhere. It fails the test if a run does not reach its fault.
+func (f Workflow) StruckAt(t *testing.T, cuts func(trace []sim.Call) []sim.Cut) {
+	t.Helper()
+	trace, want, _ := f.Undisturbed(t)
+	all := cuts(trace)
+	if len(all) == 0 {
+		t.Fatal("no call to cut")
+	}
+	for _, cut := range Sample(all, FewUnless(len(all))) {
+		t.Run(cut.String(), func(t *testing.T) {
+			if !f.CutAt(t, cut, want) {
+				t.Errorf("the run did not reach the call")
+			}
+		})
+	}
+	t.Logf("%s: %d faults", f.Name, len(all))
 }

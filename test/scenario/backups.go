@@ -9,23 +9,15 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// BackUp is `ha-install backup create`.
-func BackUp(ctx context.Context, w *sim.World, c *inventory.Cluster, o snapshot.Options, cut *sim.Cut, say func(phase.Event)) (snapshot.Result, error) {
-	ctx = w.Begin(ctx, cut)
-	site := session.ConnectAsync(ctx, c, "", w.Dial)
-	defer site.Close()
-	return snapshot.Take(ctx, site, o, &phase.Runner{Events: say})
-}
+// BackupsIn returns options that store backups in the world's temporary directory.
+func BackupsIn(w *sim.World) snapshot.Options { return snapshot.Options{Directory: w.TempDir()} }
 
-// Sealed is a Seal for a new identity, which is in the file.
+// Sealed returns a Seal for a new age identity, and the path of the identity file.
 func Sealed(t *testing.T) (backup.Seal, string) {
 	t.Helper()
 	id, err := age.GenerateX25519Identity()
@@ -43,8 +35,8 @@ func Sealed(t *testing.T) (backup.Seal, string) {
 	return seal, file
 }
 
-// Stored says what is wrong with a directory of backups, "" for nothing: n
-// whole ones are wanted and nothing beside them.
+// Stored returns "" if dir holds n valid backups and nothing else. Otherwise it describes the
+// problem.
 func Stored(ctx context.Context, dir string, n int, identity string) string {
 	all, err := backup.In(dir, "prod").List()
 	if err != nil || len(all) != n {

@@ -1,0 +1,59 @@
+package scenario
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// SameKind returns a placeholder for a file that contains random keys or IDs, else "". Pass it
+// to World.Snapshot to compare two worlds.
+func SameKind(p string) string {
+	switch {
+	case strings.HasPrefix(p, "/etc/kubernetes/") && strings.HasSuffix(p, ".conf"):
+		return "a kubeconfig"
+	case strings.HasPrefix(p, certs.KubeletDir):
+		return "a kubelet's certificate"
+	case strings.HasPrefix(p, layout.EtcdMemberDir):
+		return "a member's data"
+	case p == layout.RestoreFile:
+		return "a restore's note"
+	}
+	return secretPlaceholder(p)
+}
+
+// secretPlaceholder returns a placeholder for a file of cluster-wide random data, else "".
+func secretPlaceholder(p string) string {
+	switch {
+	case strings.HasPrefix(p, kubehost.PKIDir+"/"), p == templates.HAProxyCAPath:
+		return "of the CA set"
+	case p == templates.EncryptionConfigPath:
+		return "the encryption key"
+	case p == layout.MarkerFile:
+		return "the cluster's marker"
+	}
+	return ""
+}
+
+// normalize drops from a snapshot what varies between runs: step records, files that were moved
+// aside, restart times and lease holders.
+func normalize(snapshot string) string {
+	var kept []string
+	for line := range strings.Lines(snapshot) {
+		if before, _, held := strings.Cut(line, `"holderIdentity"`); held {
+			line = before + "\n"
+		}
+		line = restartedAt.ReplaceAllString(line, "restarted")
+		if !strings.Contains(line, "/var/lib/ha-install/steps/") && !strings.Contains(line, ".ha-install-") && !strings.Contains(line, layout.PreUpgradeRoot+"/certs-") {
+			kept = append(kept, line)
+		}
+	}
+	return strings.Join(kept, "")
+}
+
+// restartedAt matches the annotation of a rollout restart.
+var restartedAt = regexp.MustCompile(`"kubectl.kubernetes.io/restartedAt":"[^"]*"`)

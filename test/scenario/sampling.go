@@ -1,0 +1,73 @@
+package scenario
+
+import (
+	"flag"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// Test flags that select the kill points and faults.
+var (
+	everywhereFlag = flag.Bool("everywhere", false, "try every kill point, and -cuts faults of each other kind")
+	cutsFlag       = flag.Int("cuts", 4, "with -everywhere, faults tried of each kind and workflow; 0 tries all")
+	SeedFlag       = flag.Uint64("seed", 1, "random seed for sampling")
+	callsFlag      = flag.String("calls", "", "interrupt only calls whose name contains this text, such as 'lease end'")
+)
+
+// Everywhere reports whether to try every kill point, and how many faults of each kind.
+//
+// HA_INSTALL_EVERYWHERE=N means -everywhere -cuts N. Unlike custom flags, it lets go test cache
+// the results. The cache only sees variables read during a test, so do not read it at init
+// time.
+func Everywhere() (bool, int) {
+	if n, err := strconv.Atoi(os.Getenv("HA_INSTALL_EVERYWHERE")); err == nil {
+		return true, n
+	}
+	return *everywhereFlag, *cutsFlag
+}
+
+// FewPoints is the number of kill points tried without -everywhere.
+const FewPoints = 10
+
+// Some returns all with -everywhere, else FewPoints evenly spaced elements. It takes the middle
+// of each interval, because every undisturbed run already covers the first point.
+func Some[T any](all []T) []T {
+	if everything, _ := Everywhere(); everything || len(all) <= FewPoints {
+		return all
+	}
+	few := make([]T, FewPoints)
+	for i := range few {
+		few[i] = all[(2*i+1)*len(all)/(2*FewPoints)]
+	}
+	return few
+}
+
+// FewUnless returns n with -everywhere, else at most 4.
+func FewUnless(n int) int {
+	if all, _ := Everywhere(); all {
+		return n
+	}
+	return min(n, 4)
+}
+
+// Tries returns the number of faults to try of each kind; 0 means all.
+func Tries() int {
+	if all, cuts := Everywhere(); all {
+		return cuts
+	}
+	return 1
+}
+
+// Sample draws n cuts at random by -seed; 0 returns all.
+func Sample(cuts []sim.Cut, n int) []sim.Cut {
+	if n == 0 || len(cuts) <= n {
+		return cuts
+	}
+	random, drawn := rand.New(rand.NewPCG(*SeedFlag, uint64(len(cuts)))), slices.Clone(cuts)
+	random.Shuffle(len(drawn), func(i, j int) { drawn[i], drawn[j] = drawn[j], drawn[i] })
+	return drawn[:n]
+}
