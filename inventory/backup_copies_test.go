@@ -61,7 +61,7 @@ f:38:63: spec.backup.copies[10].colour: unknown field; known here: to, ssh, endp
 	}
 }
 
-// TestCopiesByMasters: with a schedule masters send, with nothing of this machine's.
+// With a schedule the masters send the copies, so they cannot use this machine's defaults.
 func TestCopiesByMasters(t *testing.T) {
 	for name, of := range map[string]struct{ entries, want string }{
 		"all kinds": {`[{to: sftp://backup@nas/x/y, ssh: {identityFiles: [id]}}, {to: s3://bucket/x}, {to: masters:///var/backups}]`, ""},

@@ -39,6 +39,6 @@ func TestBackupDefaults(t *testing.T) {
 		t.Errorf("of an inventory without: %+v", b)
 	}
 	if strings.Contains(string(schemaBytes(t)), "backupSource") {
-		t.Error("the schema has what is no field")
+		t.Error("the schema exposes an internal field")
 	}
 }

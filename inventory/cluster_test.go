@@ -80,7 +80,7 @@ func TestExternalModeHasNoKeepalived(t *testing.T) {
 	}
 }
 
-func TestWhoBalances(t *testing.T) {
+func TestBalancersByMode(t *testing.T) {
 	const mode = "  loadBalancer: {mode: masters}\n"
 	masters := mustParse(t, "f", edit(t, base, hostsOfBase, mode+mastersOfBase))
 	want := LoadBalancer{Mode: BalancerMasters, VIP: "192.0.2.10", VirtualRouterID: 51}
@@ -99,7 +99,7 @@ func TestWhoBalances(t *testing.T) {
 		ofAMaster []Role
 	}{
 		{"the masters", masters, []string{"cp-1", "cp-2", "cp-3"}, []Role{RoleControlPlane, RoleLoadBalancer}},
-		{"hosts of their own", dedicated, []string{"lb-1", "lb-2"}, []Role{RoleControlPlane}},
+		{"dedicated hosts", dedicated, []string{"lb-1", "lb-2"}, []Role{RoleControlPlane}},
 		{"somebody else", external, nil, []Role{RoleControlPlane}},
 	} {
 		if diff := cmp.Diff(row.want, names(row.c.Balancers())); diff != "" {
@@ -121,7 +121,7 @@ func TestMasterIsControlPlane(t *testing.T) {
 	}
 }
 
-func TestNoTaintsIsNotTheDefaultTaints(t *testing.T) {
+func TestEmptyTaintsOverrideTheDefault(t *testing.T) {
 	c := mustParse(t, "f", edit(t, base, "role: control-plane\n", "role: control-plane\n      taints: []\n"))
 	if got := c.Spec.Hosts[0].Taints; got == nil || len(got) != 0 {
 		t.Errorf("taints: [] became %#v", got)
@@ -152,9 +152,9 @@ func TestEffectiveSSH(t *testing.T) {
 		host Host
 		want SSH
 	}{
-		{"a host with nothing of its own", find(t, c, "cp-1"), common},
+		{"a host that overrides nothing", find(t, c, "cp-1"), common},
 		{"a host that is reached directly", find(t, c, "lb-1"), direct},
-		{"a host with all of its own", Host{SSH: SSH{
+		{"a host that overrides everything", Host{SSH: SSH{
 			User: "root", Port: 22, IdentityFiles: []string{"own"}, Agent: new(true), KnownHosts: []string{"/own"},
 			HostKeys: []string{"key"}, Sudo: &no, Bastion: &Bastion{Address: "other"},
 		}}, own},
@@ -176,7 +176,7 @@ func find(t *testing.T, c *Cluster, name string) Host {
 	return h
 }
 
-func TestRawFieldsAreWhatJSONMakesOfThem(t *testing.T) {
+func TestRawFieldsHaveJSONTypes(t *testing.T) {
 	const raw = `  kubeadm:
     kubeletConfiguration: {a: 1, b: 1.5, c: true, d: ~, e: [x, {f: "1"}], g: 2026-01-02, h: 'no', <<: {a: 2, i: 3}}
   software:
@@ -194,7 +194,7 @@ func TestRawFieldsAreWhatJSONMakesOfThem(t *testing.T) {
 	}
 }
 
-func TestLaterChecksReportPlacesToo(t *testing.T) {
+func TestLaterChecksReportPositions(t *testing.T) {
 	const raw = "  kubeadm:\n    clusterConfiguration:\n      apiServer:\n        certSANs: [a, b]\n  software:\n"
 	c := mustParse(t, "f", edit(t, base, "  software:\n", raw))
 	const path = "spec.kubeadm.clusterConfiguration"

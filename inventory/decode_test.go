@@ -2,7 +2,7 @@ package inventory
 
 import "testing"
 
-// TestTypes: fields are known, there once, and of their type.
+// TestTypes covers unknown, duplicate and mistyped fields.
 func TestTypes(t *testing.T) {
 	for _, r := range []row{
 		{
@@ -27,7 +27,7 @@ func TestTypes(t *testing.T) {
 			want: `f:9:5: spec.endpoint.Host: unknown field; did you mean host?`,
 		},
 		{
-			name: "a fault in a duplicate section is told too",
+			name: "an error in a duplicate section is reported too",
 			old:  "  hosts:\n", with: `  endpoint: {host: 192.0.2.10}
   ssh: {port: 0}
   ssh: {port: 1}
@@ -219,7 +219,7 @@ f:10:28: spec.ssh.identityFiles[1]: an empty item; fill it in or remove the "-"`
 			want: `f:10:15: spec.ssh.user: the text begins or ends with a space; write "debian"`,
 		},
 		{
-			name: "a key that is no text", old: "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
+			name: "a key that is not a string", old: "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       labels: {1: a}
 `,
 			want: `f:13:16: spec.hosts[0].labels: want text as a key, found the number 1; quote it`,
@@ -270,7 +270,7 @@ f:10:28: spec.ssh.identityFiles[1]: an empty item; fill it in or remove the "-"`
 			want: `f:13:20: spec.hosts[0].labels.<<: want a section to merge in, found the text "a"; write <<: *name`,
 		},
 		{
-			name: "a fault in what two aliases share is told once",
+			name: "an error shared by two aliases is reported once",
 			old: `      role: control-plane
     - name: cp-2
       address: 192.0.2.12
@@ -310,7 +310,7 @@ f:10:28: spec.ssh.identityFiles[1]: an empty item; fill it in or remove the "-"`
 			want: `f:27:31: spec.kubeadm.clusterConfiguration.a: 0644 is not a plain decimal number; a leading 0 means octal to some YAML parsers: write 644, or the octal value in decimal, or quote it when it is text`,
 		},
 		{
-			name: "raw: a number that JSON has not", old: "  software:\n", with: `  kubeadm:
+			name: "raw: a number that JSON cannot represent", old: "  software:\n", with: `  kubeadm:
     clusterConfiguration: {a: .nan}
   software:
 `,

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// FuzzParse holds for any bytes: no panic; an *Errors or a Cluster; every issue
-// has a place inside the file and is one line.
+// FuzzParse checks that any input yields a Cluster or *Errors without panicking. Every issue
+// must be one line, with a position inside the file.
 func FuzzParse(f *testing.F) {
 	many, err := os.ReadFile("testdata/many-errors.yaml")
 	if err != nil {

@@ -43,7 +43,7 @@ const mastersOfBase = `  hosts:
       role: control-plane
 `
 
-// hostsWith is another section of hosts: n control planes and two balancers.
+// hostsWith returns a hosts section with n masters and two balancers.
 func hostsWith(n int) string {
 	text := "  hosts:\n"
 	for i := range 2 {
@@ -55,7 +55,7 @@ func hostsWith(n int) string {
 	return text
 }
 
-// edit replaces the first old by new, which must be there.
+// edit replaces the first occurrence of old, which must exist.
 func edit(t *testing.T, text, old, with string) string {
 	t.Helper()
 	if old == "" {
@@ -67,7 +67,7 @@ func edit(t *testing.T, text, old, with string) string {
 	return strings.Replace(text, old, with, 1)
 }
 
-// report is what Parse says, warnings first, one line each.
+// report formats the result of Parse, one issue per line, warnings first.
 func report(warnings []Issue, err error) string {
 	var lines []string
 	for _, w := range warnings {
@@ -79,7 +79,7 @@ func report(warnings []Issue, err error) string {
 	return strings.Join(lines, "\n")
 }
 
-// row edits base (old "" replaces all of it) and says what Parse must tell.
+// row is an edit of base and the report expected for it. An empty old replaces all of base.
 type row struct{ name, old, with, want string }
 
 func (r row) run(t *testing.T) {

@@ -2,7 +2,7 @@ package inventory
 
 import "testing"
 
-// TestText: what is no YAML, or no single document of ours, is said with its place.
+// TestText checks that invalid YAML and unexpected documents are reported with a position.
 func TestText(t *testing.T) {
 	for _, r := range []row{
 		{

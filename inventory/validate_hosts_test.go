@@ -2,7 +2,7 @@ package inventory
 
 import "testing"
 
-// TestHosts: what each host needs.
+// TestHosts covers the validation of each host.
 func TestHosts(t *testing.T) {
 	for _, r := range []row{
 		{
@@ -10,7 +10,7 @@ func TestHosts(t *testing.T) {
 			want: `f:11:7: spec.hosts[0].name: missing; name the host; it becomes the Node's name`,
 		},
 		{
-			name: "a name that is no DNS label", old: "name: cp-1", with: "name: cp_1",
+			name: "a name that is not a DNS label", old: "name: cp-1", with: "name: cp_1",
 			want: `f:11:13: spec.hosts[0].name: "cp_1" is not a host name; want a-z, 0-9 and "-", with or without a domain: cp-1 or cp-1.example.com`,
 		},
 		{
@@ -49,7 +49,7 @@ func TestHosts(t *testing.T) {
 			want: `f:24:16: spec.hosts[4].address: the same as spec.hosts[3].address (line 21); every host needs its own`,
 		},
 		{
-			name: "an address that is nothing", old: "address: 192.0.2.11", with: "address: 192.0.2.300",
+			name: "an invalid address", old: "address: 192.0.2.11", with: "address: 192.0.2.300",
 			want: `f:12:16: spec.hosts[0].address: "192.0.2.300" is neither an IP address nor a DNS name; want one such as 192.0.2.11 or cp-1.example.com`,
 		},
 		{
@@ -89,7 +89,7 @@ func TestHosts(t *testing.T) {
 			want: `f:12:16: spec.hosts[0].address: ::ffff:192.0.2.11 is an IPv4 address in IPv6 form; want an address that this machine can reach`,
 		},
 		{
-			name: "a taint that is no section",
+			name: "a taint that is not a section",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       taints: [a, {key: a, effect: NoSchedule}]
 `,
@@ -160,14 +160,14 @@ func TestHosts(t *testing.T) {
 f:24:7: spec.hosts[3].taints: a load-balancer host is not a Node; remove it`,
 		},
 		{
-			name: "a label's key that is none",
+			name: "an invalid label's key",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       labels: {a/b/c: x}
 `,
 			want: `f:13:23: spec.hosts[0].labels["a/b/c"]: "a/b/c" is not a valid label key; want [DNS name/]name, such as example.com/rack: at most 63 of letters, digits, "-", "_", "." after the "/"`,
 		},
 		{
-			name: "a label's value that is none",
+			name: "an invalid label's value",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       labels: {a: "x y"}
 `,
@@ -189,7 +189,7 @@ f:24:7: spec.hosts[3].taints: a load-balancer host is not a Node; remove it`,
 f:13:16: spec.hosts[0].taints[0].effect: missing; want one of NoSchedule, PreferNoSchedule, NoExecute`,
 		},
 		{
-			name: "a taint's key and value that are none",
+			name: "an invalid taint key and value",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       taints: [{key: a b, value: c d, effect: NoExecute}]
 `,
@@ -197,7 +197,7 @@ f:13:16: spec.hosts[0].taints[0].effect: missing; want one of NoSchedule, Prefer
 f:13:34: spec.hosts[0].taints[0].value: "c d" is not a valid taint value; want at most 63 of letters, digits, "-", "_", "."`,
 		},
 		{
-			name: "a taint's effect that is none",
+			name: "an invalid taint's effect",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       taints: [{key: a, effect: NoSchedul}]
 `,
@@ -214,7 +214,7 @@ f:13:34: spec.hosts[0].taints[0].value: "c d" is not a valid taint value; want a
       taints: []
 `},
 		{
-			name: "a user that is none", old: "  hosts:\n", with: `  ssh: {user: a@b}
+			name: "an invalid user", old: "  hosts:\n", with: `  ssh: {user: a@b}
   hosts:
 `,
 			want: `f:10:15: spec.ssh.user: "a@b" is not a valid user name; want a name such as debian`,
@@ -260,7 +260,7 @@ f:13:34: spec.hosts[0].taints[0].value: "c d" is not a valid taint value; want a
       ssh: {hostKeys: [ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIC5GlJnXFZmRCWJ4uEkuZLJ3zDmYPXLw9f4DqCtVQuQY cp-1]}
 `},
 		{
-			name: "a host key that is none",
+			name: "an invalid host key",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       ssh: {hostKeys: [ssh-ed25519 AAAA]}
 `,

@@ -2,7 +2,7 @@ package inventory
 
 import "testing"
 
-// TestNetwork: endpoint, balancer and networks fit together.
+// TestNetwork checks that the endpoint, balancer and networks are consistent.
 func TestNetwork(t *testing.T) {
 	for _, r := range []row{
 		{
@@ -12,7 +12,7 @@ func TestNetwork(t *testing.T) {
 			want: `f:5:1: spec.endpoint.host: missing; want the virtual IP address, or the DNS name of the balancer`,
 		},
 		{
-			name: "an endpoint that is nothing", old: "host: 192.0.2.10", with: "host: https://k8s",
+			name: "an invalid endpoint", old: "host: 192.0.2.10", with: "host: https://k8s",
 			want: `f:9:11: spec.endpoint.host: "https://k8s" is neither an IP address nor a DNS name; want the bare name or address, without the scheme`,
 		},
 		{
@@ -88,7 +88,7 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 		},
 		{name: "an endpoint by name with a VIP", old: "host: 192.0.2.10", with: "host: k8s.example.com\n  loadBalancer: {vip: 192.0.2.10}"},
 		{
-			name: "a VIP that is no address", old: "host: 192.0.2.10", with: "host: k8s.example.com\n  loadBalancer: {vip: k8s}",
+			name: "a VIP that is not an address", old: "host: 192.0.2.10", with: "host: k8s.example.com\n  loadBalancer: {vip: k8s}",
 			want: `f:10:23: spec.loadBalancer.vip: "k8s" is not an IP address; want one such as 192.0.2.11`,
 		},
 		{
@@ -145,13 +145,13 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 			want: `f:10:35: spec.loadBalancer.virtualRouterID: 256 is out of range; want 1 to 255, one that no other VRRP on this network uses`,
 		},
 		{
-			name: "an interface that is none", old: "  hosts:\n", with: `  loadBalancer: {interface: eth0 eth1}
+			name: "an invalid interface", old: "  hosts:\n", with: `  loadBalancer: {interface: eth0 eth1}
   hosts:
 `,
 			want: `f:10:29: spec.loadBalancer.interface: "eth0 eth1" is not a valid interface name; want a name such as eth0`,
 		},
 		{
-			name: "a network that is none", old: "  software:\n", with: `  network: {podCIDR: 10.244.0.0}
+			name: "an invalid network", old: "  software:\n", with: `  network: {podCIDR: 10.244.0.0}
   software:
 `,
 			want: `f:26:22: spec.network.podCIDR: "10.244.0.0" is not a network; want one such as 10.244.0.0/16`,
@@ -264,7 +264,7 @@ f:24:16: spec.hosts[4].address: 192.0.2.22 is inside the pod network 192.0.0.0/1
 			want: `f:13:24: spec.hosts[0].internalAddress: 10.244.3.4 is inside the pod network 10.244.0.0/16, the default of spec.network.podCIDR; choose pod and service networks that contain no host`,
 		},
 		{
-			name: "a domain that is none", old: "  software:\n", with: `  network: {dnsDomain: Cluster.Local}
+			name: "an invalid domain", old: "  software:\n", with: `  network: {dnsDomain: Cluster.Local}
   software:
 `,
 			want: `f:26:24: spec.network.dnsDomain: "Cluster.Local" is not a DNS domain; want one such as cluster.local`,
@@ -300,7 +300,7 @@ f:24:16: spec.hosts[4].address: 192.0.2.22 is inside the pod network 192.0.0.0/1
 			want: `f:26:28: spec.network.cni.backend: "hostgw2" is not known; did you mean host-gw?`,
 		},
 		{
-			name: "a backend of no flannel", old: "  software:\n", with: `  network: {cni: {plugin: none, backend: vxlan}}
+			name: "a backend without flannel", old: "  software:\n", with: `  network: {cni: {plugin: none, backend: vxlan}}
   software:
 `,
 			want: `f:26:42: spec.network.cni.backend: only flannel has a backend, and plugin is none; set plugin: flannel, or remove it`,

@@ -2,7 +2,8 @@ package inventory
 
 import "testing"
 
-// TestRaw: raw fields that the installer sets itself are refused, with the field to use.
+// TestRaw checks that raw fields which the installer owns are rejected, naming the field to
+// use.
 func TestRaw(t *testing.T) {
 	for _, r := range []row{
 		{
@@ -101,7 +102,7 @@ f:30:41: spec.kubeadm.clusterConfiguration.etcd.local.extraArgs[0].name: listen-
 f:11:32: spec.containerd.grpc.address: address is set by the installer; remove it: kubelets, kubeadm and the installer use containerd's own socket`,
 		},
 		{
-			name: "a mode that kube-proxy has not", old: "  hosts:\n", with: `  kubeadm: {kubeProxyConfiguration: {mode: ebpf}}
+			name: "an unknown kube-proxy mode", old: "  hosts:\n", with: `  kubeadm: {kubeProxyConfiguration: {mode: ebpf}}
   hosts:
 `,
 			want: `f:10:44: spec.kubeadm.kubeProxyConfiguration.mode: "ebpf" is not known; want one of iptables, ipvs, nftables`,

@@ -2,7 +2,7 @@ package inventory
 
 import "testing"
 
-// TestCluster: what the whole cluster needs.
+// TestCluster covers cluster-wide validation.
 func TestCluster(t *testing.T) {
 	for _, r := range []row{
 		{
@@ -12,7 +12,7 @@ func TestCluster(t *testing.T) {
 			want: `f:1:1: metadata.name: missing; name the cluster; commands that delete data ask for it`,
 		},
 		{
-			name: "a name that is no DNS label", old: "name: lab", with: "name: Lab.example",
+			name: "a name that is not a DNS label", old: "name: lab", with: "name: Lab.example",
 			want: `f:4:9: metadata.name: "Lab.example" is not a DNS label; want at most 63 of a-z, 0-9 and "-", beginning and ending with a letter or digit`,
 		},
 		{
@@ -170,7 +170,7 @@ f:10:85: spec.loadBalancer.virtualRouterID: an external balancer is not set up, 
 			want: `f:10:30: spec.preflight.ignoreErrors[0]: "all" would also hide fatal problems: files of another cluster, full disks, wrong clocks; name the checks, as preflight prints them`,
 		},
 		{
-			name: "an ignored error that is no name", old: "  hosts:\n", with: `  preflight: {ignoreErrors: ["Memory=1", ""]}
+			name: "an ignored error that is not a name", old: "  hosts:\n", with: `  preflight: {ignoreErrors: ["Memory=1", ""]}
   hosts:
 `,
 			want: `f:10:30: spec.preflight.ignoreErrors[0]: "Memory=1" is not the name of a check; want a name as preflight prints it, such as SystemVerification

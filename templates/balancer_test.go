@@ -39,7 +39,7 @@ func caPEM(t *testing.T) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// program finds a program that the tests can do without, in sbin too.
+// program finds an optional program, also searching sbin.
 func program(t *testing.T, name string) string {
 	t.Helper()
 	for _, candidate := range []string{name, "/usr/sbin/" + name} {
@@ -51,8 +51,8 @@ func program(t *testing.T, name string) string {
 	return ""
 }
 
-// writeAll lays the files under dir and returns where each went; paths inside
-// the configurations are turned to where their files lie.
+// writeAll writes the files under dir, rewrites the paths inside them to match, and returns
+// their locations.
 func writeAll(t *testing.T, dir string, list []File) map[string]string {
 	t.Helper()
 	at := map[string]string{}
@@ -114,9 +114,9 @@ func TestBalancerProgramsAcceptTheirFiles(t *testing.T) {
 	}
 }
 
-// What keepalived listens to: each peer by address, and only adverts that no
-// router has passed on. A host alone listens to nobody, not to everybody.
-func TestKeepalivedHearsItsPeersAlone(t *testing.T) {
+// keepalived accepts only unrouted adverts from its peers' addresses. A host without peers must
+// accept none.
+func TestKeepalivedAcceptsOnlyItsPeers(t *testing.T) {
 	alone := clusters.Prod()
 	alone.Spec.Hosts = append(alone.Spec.Hosts[:1:1], alone.Spec.Hosts[2:]...)
 	six := clusters.Prod()
@@ -158,7 +158,7 @@ func TestKeepalivedHearsItsPeersAlone(t *testing.T) {
 	}
 }
 
-// multicastInterface is one that keepalived will work on: it looks.
+// multicastInterface returns a real interface, because keepalived checks it.
 func multicastInterface(t *testing.T) string {
 	t.Helper()
 	interfaces, err := net.Interfaces()

@@ -21,7 +21,7 @@ func TestBackupFiles(t *testing.T) {
 	goldenFiles(t, "files-backup.txt", files)
 }
 
-// TestBackupFilesForCopies: all kinds of places, with their keys in files of their own.
+// This covers every kind of location. Credentials go into separate files.
 func TestBackupFilesForCopies(t *testing.T) {
 	c := clusters.Prod()
 	c.Spec.Backup = inventory.Backup{Schedule: "6h", Keep: 7, Copies: []inventory.BackupCopy{
@@ -57,7 +57,7 @@ func TestBackupFilesForCopies(t *testing.T) {
 	}
 }
 
-// TestTicks: several looks fit into the shortest period, with all masters' turns.
+// The shortest period must fit several timer ticks and every master's turn.
 func TestTicks(t *testing.T) {
 	for every, want := range map[time.Duration]time.Duration{
 		time.Minute: 5 * time.Second, 2 * time.Minute: 10 * time.Second, 10 * time.Minute: 30 * time.Second,
@@ -65,7 +65,7 @@ func TestTicks(t *testing.T) {
 	} {
 		c := BackupConfig{Every: every}
 		if got := c.Tick(); got != want || 2*c.Grace() >= every {
-			t.Errorf("%s: a look every %s, want %s; grace %s", every, got, want, c.Grace())
+			t.Errorf("%s: a tick every %s, want %s; grace %s", every, got, want, c.Grace())
 		}
 		files, err := BackupFiles(&inventory.Cluster{Spec: inventory.Spec{Backup: inventory.Backup{Schedule: every.String(), Keep: 1}}}, inventory.Host{}, nil)
 		if err != nil || !strings.Contains(string(files[2].Content), "OnCalendar=*:") {

@@ -20,7 +20,7 @@ var (
 	t0 = time.Date(2026, 11, 23, 4, 5, 6, 0, time.UTC)
 )
 
-// database is one of so many revisions, and two members.
+// database returns a database with the given number of revisions and two members.
 func database(t testing.TB, revisions int64) []byte {
 	return snapdb.Database(t, revisions, 0xa1, 0xb2)
 }
@@ -36,7 +36,7 @@ func keyFiles(t testing.TB) (*pki.CASet, []templates.File) {
 	return set, append(set.Files(), templates.EncryptionFile([]byte("kind: EncryptionConfiguration\n")))
 }
 
-// passphrase is a file with one.
+// passphrase writes a passphrase file and returns its path.
 func passphrase(t testing.TB, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "passphrase")
@@ -46,8 +46,8 @@ func passphrase(t testing.TB, text string) string {
 	return file
 }
 
-// made makes a whole backup with sealed keys, unless the Seal is none.
-func made(t testing.TB, dir string, at time.Time, s Seal) Entry {
+// newBackup creates a valid backup. It includes sealed keys unless the Seal is zero.
+func newBackup(t testing.TB, dir string, at time.Time, s Seal) Entry {
 	t.Helper()
 	d, err := In(dir, "prod").Begin(at)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 
 const pageSize = 4096
 
-// inspect ends the tests where reading takes a gigabyte: it would not end by itself.
+// inspect reads a database. It aborts the tests at a gigabyte of memory, which indicates an
+// endless loop.
 func inspect(t *testing.T, file string) error {
 	done := make(chan error, 1)
 	go func() {
@@ -33,8 +34,8 @@ func inspect(t *testing.T, file string) error {
 	}
 }
 
-// written is a file with a database.
-func written(t *testing.T, database []byte) string {
+// writeDatabase writes a database to a file and returns its path.
+func writeDatabase(t *testing.T, database []byte) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "db")
 	if err := os.WriteFile(file, database, 0o600); err != nil {
@@ -43,7 +44,7 @@ func written(t *testing.T, database []byte) string {
 	return file
 }
 
-// branch is where a page of that kind begins.
+// branch returns the bytes from the start of a branch page.
 func branch(t *testing.T, database []byte) []byte {
 	t.Helper()
 	for at := 2 * pageSize; at < len(database); at += pageSize {
@@ -55,10 +56,10 @@ func branch(t *testing.T, database []byte) []byte {
 	return nil
 }
 
-func TestPagesThatLeadNowhere(t *testing.T) {
+func TestInvalidPageReferences(t *testing.T) {
 	t.Parallel()
 	good := database(t, 60)
-	if err := inspect(t, written(t, good)); err != nil {
+	if err := inspect(t, writeDatabase(t, good)); err != nil {
 		t.Fatal(err)
 	}
 	below := func(page []byte, i int) []byte { return page[headerLen+i*elementLen+8:][:8] }
@@ -75,14 +76,14 @@ func TestPagesThatLeadNowhere(t *testing.T) {
 	} {
 		bad := bytes.Clone(good)
 		damage(branch(t, bad))
-		if err := inspect(t, written(t, bad)); !errors.Is(err, errDatabaseDamaged) {
+		if err := inspect(t, writeDatabase(t, bad)); !errors.Is(err, errDatabaseDamaged) {
 			t.Errorf("a page that leads %s: %v", name, err)
 		}
 	}
 }
 
-// TestAWayWithoutAnEnd has pages that each lead to the next one, and never back.
-func TestAWayWithoutAnEnd(t *testing.T) {
+// The pages form a very long chain without a cycle.
+func TestOverlongPageChain(t *testing.T) {
 	t.Parallel()
 	const size = 64
 	chain := func(branches int) tree {
@@ -102,16 +103,15 @@ func TestAWayWithoutAnEnd(t *testing.T) {
 		t.Error(err)
 	}
 	if err := chain(maxDepth + 1).check(0); err == nil {
-		t.Error("a way that is longer than any is followed")
+		t.Error("an overlong page chain was followed")
 	}
 }
 
-// TestEachByteThatLeadsToAPage damages what stands at the beginning of pages, with the
-// buckets that are small enough to lie among their names.
-func TestEachByteThatLeadsToAPage(t *testing.T) {
+// This damages each byte at the start of the pages, including inline buckets.
+func TestDamagedPageHeaders(t *testing.T) {
 	t.Parallel()
 	good := database(t, 60)
-	f, err := os.OpenFile(written(t, good), os.O_WRONLY, 0)
+	f, err := os.OpenFile(writeDatabase(t, good), os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,13 +32,13 @@ func TestRecordsAreTheNewestOfTheirKeys(t *testing.T) {
 	}
 }
 
-// TestABucketAmongRecordsIsDamage: one bit makes a record one, whose value nobody reads.
+// One flipped bit turns a record into a bucket, whose value would be skipped.
 func TestABucketAmongRecordsIsDamage(t *testing.T) {
 	t.Parallel()
 	data := database(t, 5)
 	page := data[bytes.Index(data, recordName(3))/pageSize*pageSize:]
 	order.PutUint32(page[headerLen+2*elementLen:], bucketElement)
-	file := written(t, data)
+	file := writeDatabase(t, data)
 	if _, _, err := Inspect(bg, file, nil); !errors.Is(err, errDatabaseDamaged) || !strings.Contains(err.Error(), "revision 3: it has no value") {
 		t.Error(err)
 	}

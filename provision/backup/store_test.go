@@ -14,11 +14,11 @@ import (
 	"github.com/ha-install/ha-install/test/snapdb"
 )
 
-func TestABackupIsPrivateAndAppearsWhole(t *testing.T) {
+func TestBackupIsPrivateAndAtomic(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "backups")
 	seal, _ := recipient(t)
-	e := made(t, dir, t0, seal)
+	e := newBackup(t, dir, t0, seal)
 	if want := filepath.Join(dir, "prod", "2026-11-23T04-05-06Z"); e.Path != want {
 		t.Errorf("%s, want %s", e.Path, want)
 	}
@@ -39,19 +39,19 @@ func TestABackupIsPrivateAndAppearsWhole(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	// Two in the same second are two.
-	if again := made(t, dir, t0, Seal{}); filepath.Base(again.Path) != "2026-11-23T04-05-07Z" {
+	// Two backups in the same second get distinct names.
+	if again := newBackup(t, dir, t0, Seal{}); filepath.Base(again.Path) != "2026-11-23T04-05-07Z" {
 		t.Error(again.Path)
 	}
 	all, err := In(dir, "prod").List()
 	if err != nil || len(all) != 2 || all[0].Path < all[1].Path || all[0].Err != nil {
 		t.Errorf("%v, %+v", err, all)
 	}
-	// The first one goes: one more of that second is not older than the other.
+	// After the first is removed, a third from that second must not sort before the second.
 	if err := In(dir, "prod").Remove(all[1]); err != nil {
 		t.Error(err)
 	}
-	if third := made(t, dir, t0, Seal{}); filepath.Base(third.Path) != "2026-11-23T04-05-08Z" {
+	if third := newBackup(t, dir, t0, Seal{}); filepath.Base(third.Path) != "2026-11-23T04-05-08Z" {
 		t.Error(third.Path)
 	}
 	if none, err := In(dir, "other").List(); err != nil || len(none) != 0 {
@@ -59,8 +59,8 @@ func TestABackupIsPrivateAndAppearsWhole(t *testing.T) {
 	}
 }
 
-// died leaves what a process leaves that is killed while it makes a backup.
-func died(t *testing.T, s Store, at time.Time) string {
+// abandonedDraft leaves the draft of a process that was killed during a backup.
+func abandonedDraft(t *testing.T, s Store, at time.Time) string {
 	t.Helper()
 	d, err := s.Begin(at)
 	if err != nil {
@@ -74,17 +74,17 @@ func died(t *testing.T, s Store, at time.Time) string {
 		t.Fatal(err)
 	}
 	f.Close()
-	d.lock.Close() // with the process
+	d.lock.Close() // as the process's exit would
 	return d.Dir()
 }
 
-func TestSweepTakesWhatTheDeadHaveLeftAndNothingElse(t *testing.T) {
+func TestSweepRemovesOnlyAbandonedDrafts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := In(dir, "prod")
-	whole := made(t, dir, t0, Seal{})
-	left := died(t, s, t0.Add(time.Hour))
-	strange := died(t, s, t0.Add(2*time.Hour))
+	whole := newBackup(t, dir, t0, Seal{})
+	left := abandonedDraft(t, s, t0.Add(time.Hour))
+	strange := abandonedDraft(t, s, t0.Add(2*time.Hour))
 	if err := os.WriteFile(filepath.Join(strange, "notes.txt"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestSweepTakesWhatTheDeadHaveLeftAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestAFullDiskIsOurOwn(t *testing.T) {
+func TestFullDiskIsALocalError(t *testing.T) {
 	t.Parallel()
 	full := &fs.PathError{Op: "write", Path: "x", Err: syscall.ENOSPC}
 	var space *SpaceError
@@ -142,7 +142,7 @@ func TestAFullDiskIsOurOwn(t *testing.T) {
 	if err := s.CheckSpace(1 << 60); !errors.As(err, &space) || space.Free <= 0 || space.Needed != 1<<60 {
 		t.Errorf("%v", err)
 	}
-	// /dev/full takes no byte: what is written there is told from what is read.
+	// Writes to /dev/full fail. That must be distinguishable from a read error.
 	d, err := s.Begin(t0)
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestPrune(t *testing.T) {
 		name string
 		all  []Entry // the newest first
 		rule Rule
-		want string // one letter for each: k stays, r goes
+		want string // one letter each: k is kept, r is removed
 	}{
 		{"the two newest of four stay", []Entry{row(1, 0), row(2, 0), row(3, 0), row(4, 0)}, Rule{Keep: 2}, "kkrr"},
 		{"fewer than are to be kept", []Entry{row(1, 0)}, Rule{Keep: 2}, "k"},
@@ -190,9 +190,9 @@ func TestPrune(t *testing.T) {
 		{"all are old: the newest stays", []Entry{row(20*day, 0), row(30*day, 0)}, Rule{Younger: 7 * day}, "kr"},
 		{"a damaged one is not counted", []Entry{row(1, damaged), row(2, 0), row(3, 0), row(4, 0)}, Rule{Keep: 2}, "kkkr"},
 		{"an old damaged one goes", []Entry{row(1, 0), row(2, damaged), row(3, 0)}, Rule{Keep: 1}, "krr"},
-		{"the last whole one stays, however old", []Entry{row(1*day, damaged), row(2*day, damaged), row(30*day, 0), row(31*day, 0)}, Rule{Younger: 7 * day}, "kkkr"},
-		{"none is whole: all stay", []Entry{row(20*day, damaged), row(30*day, damaged)}, Rule{Keep: 1}, "kk"},
-		{"whose manifest was edited is not ours to remove", []Entry{row(1, 0), row(2, edited), row(3, 0)}, Rule{Keep: 1}, "kkr"},
+		{"the last valid one stays, however old", []Entry{row(1*day, damaged), row(2*day, damaged), row(30*day, 0), row(31*day, 0)}, Rule{Younger: 7 * day}, "kkkr"},
+		{"none is valid: all stay", []Entry{row(20*day, damaged), row(30*day, damaged)}, Rule{Keep: 1}, "kk"},
+		{"one with an edited manifest stays", []Entry{row(1, 0), row(2, edited), row(3, 0)}, Rule{Keep: 1}, "kkr"},
 		{"another cluster's stays", []Entry{row(1, 0), row(2, foreign), row(3, 0)}, Rule{Keep: 1}, "kkr"},
 		{"another cluster's is not counted", []Entry{row(1, foreign), row(2, 0), row(3, 0)}, Rule{Keep: 1}, "kkr"},
 	} {
@@ -213,11 +213,11 @@ func TestPrune(t *testing.T) {
 	}
 }
 
-func TestRemoveTakesABackupAndNothingElse(t *testing.T) {
+func TestRemoveDeletesOnlyBackups(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := In(dir, "prod")
-	one, two := made(t, dir, t0, Seal{}), made(t, dir, t0.Add(time.Hour), Seal{})
+	one, two := newBackup(t, dir, t0, Seal{}), newBackup(t, dir, t0.Add(time.Hour), Seal{})
 	notes := filepath.Join(two.Path, "notes.txt")
 	if err := os.WriteFile(notes, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -238,6 +238,6 @@ func TestRemoveTakesABackupAndNothingElse(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Remove(Read(two.Path)); err == nil {
-		t.Error("one that nothing proves to be ours was removed")
+		t.Error("a backup of unproven ownership was removed")
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/test/snapdb"
 )
 
-// recipient is a Seal for a new identity, which opens it.
+// recipient returns a Seal and the new identity that opens it.
 func recipient(t testing.TB) (Seal, age.Identity) {
 	t.Helper()
 	id, err := age.GenerateX25519Identity()
@@ -75,7 +75,7 @@ func TestFault13VerifyNamesEveryDamage(t *testing.T) {
 		{"the snapshot is empty", change(SnapshotFile, func([]byte) []byte { return nil }), Expected{}, "snapshot-empty", "no bytes"},
 		{"one bit is flipped", change(SnapshotFile, flip(9000)), Expected{}, "snapshot-altered", "do not match the SHA-256"},
 		{"one bit of the trailer is flipped", change(SnapshotFile, func(b []byte) []byte { return flip(len(b) - 1)(b) }), Expected{}, "snapshot-altered", ""},
-		{"something is behind it", change(SnapshotFile, func(b []byte) []byte { return append(b, 0) }), Expected{}, "snapshot-altered", "1 more than expected"},
+		{"it has trailing data", change(SnapshotFile, func(b []byte) []byte { return append(b, 0) }), Expected{}, "snapshot-altered", "1 more than expected"},
 		{"it is the snapshot of another time", change(SnapshotFile, func([]byte) []byte { return other }), Expected{}, "snapshot-foreign", "intact, but is not the snapshot"},
 		{"there is no snapshot", gone(SnapshotFile), Expected{}, "snapshot-missing", ""},
 		{"a broken database with a good SHA-256 is in its place", change(SnapshotFile, func([]byte) []byte { return snapdb.Sent(broken) }), Expected{}, "snapshot-foreign", ""},
@@ -96,7 +96,7 @@ func TestFault13VerifyNamesEveryDamage(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			e := made(t, t.TempDir(), time.Now(), seal)
+			e := newBackup(t, t.TempDir(), time.Now(), seal)
 			tt.damage(t, e.Path)
 			tt.want.Openers = []age.Identity{id}
 			r, err := Verify(bg, e.Path, tt.want)
@@ -123,9 +123,8 @@ func TestFault13VerifyNamesEveryDamage(t *testing.T) {
 	}
 }
 
-// A database that is broken under its own SHA-256 is refused before the backup
-// has a name.
-func TestABrokenDatabaseIsNoBackup(t *testing.T) {
+// A corrupt database with a valid SHA-256 is rejected before the backup gets its final name.
+func TestCorruptDatabaseIsRejected(t *testing.T) {
 	t.Parallel()
 	good := database(t, 50)
 	edit := func(f func(b []byte)) []byte { b := bytes.Clone(good); f(b); return snapdb.Sent(b) }
@@ -135,12 +134,12 @@ func TestABrokenDatabaseIsNoBackup(t *testing.T) {
 		data []byte
 		says string
 	}{
-		{"its pages are of no kind", edit(func(b []byte) {
+		{"its pages have an invalid type", edit(func(b []byte) {
 			for i := 2 * 4096; i < len(b); i += 4096 {
 				copy(b[i+8:], "no page")
 			}
 		}), "database is damaged"},
-		{"both its heads are damaged", edit(func(b []byte) { b[30] ^= 1; b[4096+30] ^= 1 }), "database is damaged"},
+		{"both meta pages are damaged", edit(func(b []byte) { b[30] ^= 1; b[4096+30] ^= 1 }), "database is damaged"},
 		{"its end was lost on the way", append(bytes.Clone(good[:len(good)-4096]), sum[:]...), "snapshot is damaged"},
 		{"nothing came", nil, "hold no database"},
 	} {
@@ -165,7 +164,7 @@ func TestABrokenDatabaseIsNoBackup(t *testing.T) {
 }
 
 // What a member sends must be what the voters have agreed on.
-func TestASnapshotIsHeldAgainstTheVotersHash(t *testing.T) {
+func TestASnapshotIsComparedWithTheVotersHash(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name string
@@ -192,7 +191,7 @@ func TestASnapshotIsHeldAgainstTheVotersHash(t *testing.T) {
 	}
 }
 
-func TestKeysOpenOnlyForTheirs(t *testing.T) {
+func TestKeysOpenOnlyForRecipients(t *testing.T) {
 	t.Parallel()
 	one, id := recipient(t)
 	_, stranger := recipient(t)
@@ -223,7 +222,7 @@ func TestKeysOpenOnlyForTheirs(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			e := made(t, t.TempDir(), time.Now(), tt.seal)
+			e := newBackup(t, t.TempDir(), time.Now(), tt.seal)
 			sealed, err := os.ReadFile(filepath.Join(e.Path, KeysFile))
 			if err != nil || bytes.Contains(sealed, []byte("PRIVATE KEY")) {
 				t.Fatalf("the archive is not encrypted: %v", err)
@@ -249,7 +248,7 @@ func TestKeysOpenOnlyForTheirs(t *testing.T) {
 		})
 	}
 	for name, f := range map[string]func() (Seal, error){
-		"a recipient that is none":  func() (Seal, error) { return SealFor([]string{"age1nobody"}, "", "") },
+		"an invalid recipient":      func() (Seal, error) { return SealFor([]string{"age1nobody"}, "", "") },
 		"a secret key as recipient": func() (Seal, error) { return SealFor([]string{id.(*age.X25519Identity).String()}, "", "") },
 		"a passphrase and recipients": func() (Seal, error) {
 			return SealFor([]string{id.(*age.X25519Identity).Recipient().String()}, "", passphrase(t, "x"))
@@ -265,19 +264,19 @@ func TestKeysOpenOnlyForTheirs(t *testing.T) {
 	}
 }
 
-// TestKeysWithoutMeasure has an archive whose one file is a hole of 4 GB: it is
-// sealed by whoever knows the recipients, which the manifest names.
-func TestKeysWithoutMeasure(t *testing.T) {
+// The archive holds one sparse file of 4 GB. Anyone can seal one, because the manifest names
+// the recipients.
+func TestOversizedKeysAreRejected(t *testing.T) {
 	t.Parallel()
 	one, id := recipient(t)
 	header := make([]byte, 512)
 	octal := func(at, digits int, n int64) { copy(header[at:], fmt.Sprintf("%0*o", digits, n)) }
 	copy(header, "etc/hole")
 	octal(100, 7, 0o600)
-	octal(124, 11, 0) // what the archive has of it
+	octal(124, 11, 0) // stored size
 	header[156] = 'S' // a sparse file, as GNU's tar writes it
 	copy(header[257:], "ustar  \x00")
-	octal(386, 11, 1<<32) // its one piece is at its end, and empty
+	octal(386, 11, 1<<32) // one empty extent at the end
 	octal(398, 11, 0)
 	octal(483, 11, 1<<32)
 	copy(header[148:], "        ")

@@ -37,8 +37,8 @@ func TestResultTables(t *testing.T) {
 	golden.Check(t, "namespaces.txt", []byte(spaces.String()))
 }
 
-// TestCounting counts what an API server of paper serves: in pages, without what
-// it has made itself, and with what it cannot give.
+// TestCounting counts the objects of a fake API server. It covers paging, objects that the
+// server creates itself, and unreadable resources.
 func TestCounting(t *testing.T) {
 	began := time.Now()
 	old, young := metav1.NewTime(began.Add(-time.Hour)), metav1.NewTime(began.Add(time.Minute))

@@ -58,7 +58,7 @@ func open(t *testing.T, path string) *Bundle {
 	return b
 }
 
-func TestWhatIsWrittenIsRead(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	b := open(t, create(t))
 	if err := b.Verify(context.Background(), nil); err != nil {
 		t.Fatal(err)
@@ -297,7 +297,7 @@ func TestADamagedBundleIsRefused(t *testing.T) {
 	}
 }
 
-// TestPackagesOfOlderBundles: they named one distribution for all, or none.
+// Older bundles name one distribution for all packages, or none.
 func TestPackagesOfOlderBundles(t *testing.T) {
 	for _, row := range []struct {
 		named string
@@ -332,7 +332,7 @@ func TestDistribution(t *testing.T) {
 	for release, want := range map[string]string{
 		"PRETTY_NAME=\"Debian GNU/Linux 13 (trixie)\"\nVERSION_ID=\"13\"\nID=debian\n": "debian 13",
 		"NAME='Ubuntu'\nVERSION_ID='24.04'\nID=ubuntu\nID_LIKE=debian":                 "ubuntu 24.04",
-		"ID=debian\n": "debian", // nothing was released of it yet
+		"ID=debian\n": "debian", // an unreleased version
 	} {
 		if got := Distribution([]byte(release)); got != want {
 			t.Errorf("%q is %q, want %q", release, got, want)

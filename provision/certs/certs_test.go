@@ -18,8 +18,8 @@ import (
 
 var today = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
-// made is a certificate of its own that ends then.
-func made(t *testing.T, serial int64, end time.Time) (*x509.Certificate, []byte) {
+// newCertificate returns a self-signed certificate that expires at end.
+func newCertificate(t *testing.T, serial int64, end time.Time) (*x509.Certificate, []byte) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -42,9 +42,9 @@ func made(t *testing.T, serial int64, end time.Time) (*x509.Certificate, []byte)
 
 func server() File { return leaves[0] }
 
-func TestListSaysWhatACertificateIs(t *testing.T) {
-	c, text := made(t, 0xabc, today.Add(10*24*time.Hour))
-	_, chain := made(t, 2, today.Add(time.Hour))
+func TestListDescribesCertificates(t *testing.T) {
+	c, text := newCertificate(t, 0xabc, today.Add(10*24*time.Hour))
+	_, chain := newCertificate(t, 2, today.Add(time.Hour))
 	seen := Seen{Files: map[string]Found{
 		server().Path:                    {PEM: append(text, chain...), Changed: today},
 		confDir + "/kubelet.conf":        {PEM: []byte("\n")},
@@ -83,15 +83,15 @@ func TestStates(t *testing.T) {
 		"nothing asked for":         {today.Add(time.Second), today, 0, Good},
 		"not valid yet":             {today.Add(time.Hour), today.Add(-2 * time.Hour), 0, Expired},
 	} {
-		c, _ := made(t, 1, row.end)
+		c, _ := newCertificate(t, 1, row.end)
 		if got := stateOf(c, row.now, row.within); got != row.want {
 			t.Errorf("%s: %s, want %s", name, got, row.want)
 		}
 	}
 }
 
-func TestAProcessThatIsOlderThanItsFileHasToBeRestarted(t *testing.T) {
-	_, text := made(t, 1, today.Add(time.Hour))
+func TestProcessOlderThanItsCertificateNeedsRestart(t *testing.T) {
+	_, text := newCertificate(t, 1, today.Add(time.Hour))
 	for name, row := range map[string]struct {
 		began map[string]time.Time
 		want  bool
@@ -110,9 +110,9 @@ func TestAProcessThatIsOlderThanItsFileHasToBeRestarted(t *testing.T) {
 	}
 }
 
-func TestWhatIsServedIsComparedWithTheFile(t *testing.T) {
-	own, text := made(t, 1, today.Add(48*time.Hour))
-	other, _ := made(t, 2, today.Add(-time.Minute))
+func TestServedCertificateIsComparedWithTheFile(t *testing.T) {
+	own, text := newCertificate(t, 1, today.Add(48*time.Hour))
+	other, _ := newCertificate(t, 2, today.Add(-time.Minute))
 	list := func() Certificate {
 		all, _ := List([]File{server()}, Seen{Files: map[string]Found{server().Path: {PEM: text, Changed: today}}}, today, 0)
 		return all[0]
@@ -134,7 +134,7 @@ func TestWhatIsServedIsComparedWithTheFile(t *testing.T) {
 	}
 }
 
-func TestWhereCertificatesLie(t *testing.T) {
+func TestCertificatePaths(t *testing.T) {
 	for name, row := range map[string]struct {
 		files     []File
 		has, none string

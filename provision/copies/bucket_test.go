@@ -22,8 +22,8 @@ func s3At(s *s3server.Server, to string) inventory.BackupCopy {
 	return inventory.BackupCopy{To: to, Endpoint: s.Endpoint, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile}
 }
 
-// TestS3 is all that happens at a place, on a real server, and what goes wrong
-// there. The backup is large enough to go in pieces.
+// TestS3 covers every operation and its failures on a real server. The backup is large enough
+// for a multipart upload.
 func TestS3(t *testing.T) {
 	s := s3server.New(t, "backups") // built with the tester's own caches
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
@@ -32,7 +32,7 @@ func TestS3(t *testing.T) {
 	roundTrip(t, p, 20<<20)
 	t.Run("without a prefix", func(t *testing.T) {
 		p := opens(t, s3At(s, "s3://backups"))
-		if _, err := p.Send(bg, made(t, t.TempDir(), aday, 0)); err != nil {
+		if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0)); err != nil {
 			t.Fatal(err)
 		}
 		if found, err := p.List(bg, "prod"); err != nil || len(found) != 1 {
@@ -61,7 +61,7 @@ func TestS3(t *testing.T) {
 	})
 	t.Run("no such bucket", func(t *testing.T) {
 		p := opens(t, s3At(s, "s3://nobodys/x"))
-		if _, err := p.Send(bg, made(t, t.TempDir(), aday, 0)); err == nil || !strings.Contains(err.Error(), "there is no bucket nobodys") {
+		if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0)); err == nil || !strings.Contains(err.Error(), "there is no bucket nobodys") {
 			t.Errorf("%v", err)
 		}
 		if _, err := p.List(bg, "prod"); err == nil || !strings.Contains(err.Error(), "there is no bucket nobodys") {
@@ -73,7 +73,7 @@ func TestS3(t *testing.T) {
 		c.CredentialsFile = ""
 		t.Setenv("AWS_ACCESS_KEY_ID", s.AccessKey)
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "hunter2hunter2")
-		_, err := opens(t, c).Send(bg, made(t, t.TempDir(), aday, 0))
+		_, err := opens(t, c).Send(bg, newBackup(t, t.TempDir(), aday, 0))
 		if err == nil || !strings.Contains(err.Error(), "refuses the credentials of AWS_ACCESS_KEY_ID") || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%v", err)
 		}
@@ -113,7 +113,7 @@ func TestS3(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	})
-	t.Run("a certificate of nobody known", func(t *testing.T) {
+	t.Run("an untrusted certificate", func(t *testing.T) {
 		c := s3At(s, "s3://backups/x")
 		c.CAFile = ""
 		if _, err := opens(t, c).List(bg, "prod"); err == nil || !strings.Contains(err.Error(), "certificate") {
@@ -122,12 +122,12 @@ func TestS3(t *testing.T) {
 	})
 	t.Run("the line is cut", func(t *testing.T) {
 		p := opens(t, s3At(s, "s3://backups/cut"))
-		e := made(t, t.TempDir(), aday, 20<<20)
+		e := newBackup(t, t.TempDir(), aday, 20<<20)
 		s.DropAfter(5 << 20)
 		_, err := p.Send(bg, e)
 		s.DropAfter(0)
 		if err == nil {
-			t.Fatal("it was sent over a line that was cut")
+			t.Fatal("the upload succeeded over a dropped connection")
 		}
 		t.Log(err)
 		if found, err := p.List(bg, "prod"); err != nil || len(found) != 0 {
@@ -146,8 +146,8 @@ func TestS3(t *testing.T) {
 	})
 }
 
-// TestAStorageThatFallsSilent is given up, on a false clock, and not while something moves.
-func TestAStorageThatFallsSilent(t *testing.T) {
+// A stalled transfer times out, and one that makes progress does not.
+func TestStalledTransferTimesOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()

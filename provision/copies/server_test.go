@@ -25,15 +25,15 @@ var bg = context.Background()
 
 var aday = time.Date(2026, 11, 23, 4, 5, 6, 0, time.UTC)
 
-// made makes a whole backup of cluster prod in a directory, of so many bytes or more.
-func made(t testing.TB, dir string, at time.Time, bytesAtLeast int) backup.Entry {
+// newBackup creates a valid backup of the cluster prod in dir.
+func newBackup(t testing.TB, dir string, at time.Time, bytesAtLeast int) backup.Entry {
 	t.Helper()
 	d, err := backup.In(dir, "prod").Begin(at)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	revision := max(int64(50), int64(bytesAtLeast/500)) // a record is a little more
+	revision := max(int64(50), int64(bytesAtLeast/500)) // a record is slightly over 500 bytes
 	s, err := d.WriteSnapshot(bg, bytes.NewReader(snapdb.Sent(snapdb.Database(t, revision, 1))), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func made(t testing.TB, dir string, at time.Time, bytesAtLeast int) backup.Entry
 	return backup.Read(path)
 }
 
-// sftpAt is a place on a server that is known by its key.
+// sftpAt returns a location on the server, with its host key trusted.
 func sftpAt(t testing.TB, s *sshd.Server, dir string) inventory.BackupCopy {
 	t.Helper()
 	off := false
@@ -68,17 +68,16 @@ func opens(t testing.TB, c inventory.BackupCopy) *Place {
 	return p
 }
 
-// roundTrip sends a backup to a place, lists it, has it fetched elsewhere, and
-// removes it; it is the same for all kinds of places.
+// roundTrip sends, lists, fetches and removes a backup at any kind of location.
 func roundTrip(t *testing.T, p *Place, size int) {
-	e := made(t, t.TempDir(), aday, size)
+	e := newBackup(t, t.TempDir(), aday, size)
 	if there, err := p.Send(bg, e); err != nil || there {
 		t.Fatalf("there %v, %v", there, err)
 	}
 	if there, err := p.Send(bg, e); err != nil || !there {
 		t.Errorf("sent again: there %v, %v", there, err)
 	}
-	newer := made(t, t.TempDir(), aday.Add(time.Hour), 0)
+	newer := newBackup(t, t.TempDir(), aday.Add(time.Hour), 0)
 	if _, err := p.Send(bg, newer); err != nil {
 		t.Fatal(err)
 	}
@@ -95,14 +94,14 @@ func roundTrip(t *testing.T, p *Place, size int) {
 		t.Errorf("another cluster's: %v, %v", other, err)
 	}
 	here := t.TempDir()
-	for range 2 { // the second time it is here
+	for range 2 { // the second fetch finds the local copy
 		r, err := p.Fetch(bg, found[1].Dir, here, backup.Expected{Cluster: "prod"})
 		if err != nil || !r.Whole || r.Path != filepath.Join(here, "prod", backup.Name(aday)) {
 			t.Fatalf("%+v, %v", r, err)
 		}
 	}
 	// Another backup of the same name is never written over.
-	second := made(t, t.TempDir(), aday.Add(time.Hour), size)
+	second := newBackup(t, t.TempDir(), aday.Add(time.Hour), size)
 	if second.Manifest.Digest != newer.Manifest.Digest {
 		if _, err := p.Send(bg, second); err == nil || !strings.Contains(err.Error(), "another backup") {
 			t.Errorf("%v", err)
@@ -124,8 +123,8 @@ func TestSFTP(t *testing.T) {
 	}
 }
 
-// TestOnHost is a directory on a host of the cluster, over its own connection, which
-// "backup create" opens for reading.
+// TestOnHost copies to a cluster host over the connection that "backup create" opens for
+// reading.
 func TestOnHost(t *testing.T) {
 	s := sshd.New(t, sshd.Options{Shims: sshd.Shims(t)})
 	h, err := sshhost.Dial(bg, sshconn.Config{Name: "cp-1", Address: s.Host(), Port: s.Port(), User: "root",
@@ -149,12 +148,12 @@ func TestOnHost(t *testing.T) {
 	}
 }
 
-// TestSFTPCut cuts the line at several points of a sending; nothing appears under
-// the name of the backup, and the next attempt clears up and finishes.
+// TestSFTPCut drops the connection at several points of an upload. No partial backup appears,
+// and the next attempt cleans up and finishes.
 func TestSFTPCut(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	dir := t.TempDir()
-	e := made(t, t.TempDir(), aday, 1<<20)
+	e := newBackup(t, t.TempDir(), aday, 1<<20)
 	for _, after := range []int64{6_000, 300_000, 1_000_000} {
 		p := opens(t, sftpAt(t, s, dir))
 		s.DropAfter(after)
@@ -181,11 +180,11 @@ func TestSFTPCut(t *testing.T) {
 	}
 }
 
-// TestSFTPFetchCut cuts the line while a copy comes: nothing appears here.
+// TestSFTPFetchCut drops the connection during a download. No partial backup appears.
 func TestSFTPFetchCut(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	p := opens(t, sftpAt(t, s, t.TempDir()))
-	e := made(t, t.TempDir(), aday, 1<<20)
+	e := newBackup(t, t.TempDir(), aday, 1<<20)
 	if _, err := p.Send(bg, e); err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +192,7 @@ func TestSFTPFetchCut(t *testing.T) {
 	p = opens(t, sftpAt(t, s, strings.TrimSuffix(p.files.(*server).root, "/")))
 	s.DropAfter(1500)
 	if _, err := p.Fetch(bg, "prod/"+backup.Name(aday), here, backup.Expected{}); err == nil {
-		t.Error("a copy came over a line that was cut")
+		t.Error("the download succeeded over a dropped connection")
 	}
 	if left, err := os.ReadDir(filepath.Join(here, "prod")); err == nil && len(left) > 0 {
 		t.Errorf("left behind: %v", left)
@@ -204,7 +203,7 @@ func TestSFTPDiskFull(t *testing.T) {
 	s := sshd.New(t, sshd.Options{Room: 200_000})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	_, err := p.Send(bg, made(t, t.TempDir(), aday, 1<<20))
+	_, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20))
 	if err == nil || !strings.Contains(err.Error(), "no space left") {
 		t.Errorf("%v", err)
 	}
@@ -226,13 +225,13 @@ func TestSFTPHostKeyIsVerified(t *testing.T) {
 	}
 }
 
-// TestSFTPDamage flips a byte in a copy: it is found by reading, never fetched,
-// and not written over.
+// TestSFTPDamage flips a byte in a copy. Verification finds it, and the copy is neither fetched
+// nor overwritten.
 func TestSFTPDamage(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	e := made(t, t.TempDir(), aday, 0)
+	e := newBackup(t, t.TempDir(), aday, 0)
 	if _, err := p.Send(bg, e); err != nil {
 		t.Fatal(err)
 	}
@@ -261,13 +260,12 @@ func TestSFTPDamage(t *testing.T) {
 	}
 }
 
-// TestSFTPRots sends to a disk that keeps other bytes than it was given: it is found
-// when the copy is read back, and none appears.
-func TestSFTPRots(t *testing.T) {
+// The disk silently corrupts writes. Reading the copy back detects that, and no backup appears.
+func TestSFTPSilentCorruption(t *testing.T) {
 	s := sshd.New(t, sshd.Options{Rots: true})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	if _, err := p.Send(bg, made(t, t.TempDir(), aday, 0)); err == nil || !strings.Contains(err.Error(), "differs from the original when read back") {
+	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0)); err == nil || !strings.Contains(err.Error(), "differs from the original when read back") {
 		t.Errorf("%v", err)
 	}
 	if left, err := os.ReadDir(filepath.Join(dir, "prod")); err != nil || len(left) != 0 {
@@ -275,15 +273,15 @@ func TestSFTPRots(t *testing.T) {
 	}
 }
 
-// TestSFTPOtherContents puts the snapshot of another backup, whole in itself, into a copy.
+// TestSFTPOtherContents replaces a copy's snapshot with a valid one from another backup.
 func TestSFTPOtherContents(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	if _, err := p.Send(bg, made(t, t.TempDir(), aday, 0)); err != nil {
+	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0)); err != nil {
 		t.Fatal(err)
 	}
-	other := filepath.Join(made(t, t.TempDir(), aday, 1<<20).Path, backup.SnapshotFile)
+	other := filepath.Join(newBackup(t, t.TempDir(), aday, 1<<20).Path, backup.SnapshotFile)
 	if err := os.Rename(other, filepath.Join(dir, "prod", backup.Name(aday), backup.SnapshotFile)); err != nil {
 		t.Fatal(err)
 	}
@@ -315,7 +313,7 @@ func TestSFTPSweeps(t *testing.T) {
 			}
 		}
 	}
-	if _, err := opens(t, sftpAt(t, s, dir)).Send(bg, made(t, t.TempDir(), aday, 0)); err != nil {
+	if _, err := opens(t, sftpAt(t, s, dir)).Send(bg, newBackup(t, t.TempDir(), aday, 0)); err != nil {
 		t.Fatal(err)
 	}
 	left, err := filepath.Glob(filepath.Join(dir, "prod", ".*.part"))
@@ -324,8 +322,8 @@ func TestSFTPSweeps(t *testing.T) {
 	}
 }
 
-// TestSFTPDiskHangs has the server's disk stop in the middle: sshd still answers, and
-// nobody would ever hear the end of it.
+// The server's disk hangs mid-upload while sshd still answers, so only a timeout can end the
+// upload.
 func TestSFTPDiskHangs(t *testing.T) {
 	t.Parallel()
 	s := sshd.New(t, sshd.Options{Room: 200_000, Hangs: true})
@@ -340,19 +338,18 @@ func TestSFTPDiskHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	if _, err := p.Send(bg, made(t, t.TempDir(), aday, 1<<20)); err == nil || !strings.Contains(err.Error(), "has not answered for 2s") {
+	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20)); err == nil || !strings.Contains(err.Error(), "has not answered for 2s") {
 		t.Errorf("%v", err)
 	}
 }
 
-// TestSFTPFetchTrustsNoManifest: neither where it says that it belongs, nor how long it
-// says that its parts are.
+// A fetch trusts neither the manifest's destination nor its sizes.
 func TestSFTPFetchTrustsNoManifest(t *testing.T) {
 	t.Parallel()
 	s := sshd.New(t, sshd.Options{})
 	dir, here := t.TempDir(), t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	e := made(t, t.TempDir(), aday, 0)
+	e := newBackup(t, t.TempDir(), aday, 0)
 	if _, err := p.Send(bg, e); err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/ha-install/ha-install/test/golden"
 )
 
-// show is what HAProxy 2.6 said of servers in each of their states.
+// show returns recorded HAProxy 2.6 output with servers in each state.
 func show(t *testing.T) []byte {
 	t.Helper()
 	data, err := os.ReadFile("testdata/show-2.6.txt")
@@ -42,15 +42,15 @@ func TestParseRealOutput(t *testing.T) {
 	}
 }
 
-func TestParseComplains(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	whole := string(show(t))
 	for _, row := range []struct{ name, out, backend, want string }{
 		{"nothing", "", "kube-apiserver", "0 replies"},
-		{"an order that it does not know", "Unknown command: 'show servers state'\n", "kube-apiserver", "cannot understand"},
+		{"an unknown command", "Unknown command: 'show servers state'\n", "kube-apiserver", "cannot understand"},
 		{"cut off after the first answer", whole[:strings.Index(whole, "\n\n")], "kube-apiserver", "1 replies"},
 		{"another backend", whole, "web", `no backend "web"`},
 		{"a column is gone", strings.Replace(whole, ",check_status,", ",other,", 1), "kube-apiserver", "has no check_status"},
-		{"a state that is no number", strings.Replace(whole, "cp-2 127.0.0.1 2 8 ", "cp-2 127.0.0.1 2 x ", 1), "kube-apiserver", "the state of cp-2"},
+		{"a state that is not a number", strings.Replace(whole, "cp-2 127.0.0.1 2 8 ", "cp-2 127.0.0.1 2 x ", 1), "kube-apiserver", "the state of cp-2"},
 	} {
 		if _, err := Parse([]byte(row.out), row.backend); err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%s: error %v, wanted %q", row.name, err, row.want)
@@ -69,9 +69,9 @@ func TestState(t *testing.T) {
 		{"one check has failed, one more is wanted", "UP 1/2", 0, Up, true},
 		{"one check has passed, one more is wanted", "DOWN 1/2", 0, Down, false},
 		{"it is not checked", "no check", 0, Up, true},
-		{"it has announced its end", "NOLB", 0, Leaving, true},
+		{"it is shutting down", "NOLB", 0, Leaving, true},
 		{"drained, and its checks pass", "DRAIN", 8, Drained, true},
-		{"drained, and it has announced its end", "NOLB", 8, Drained, true},
+		{"drained, and shutting down", "NOLB", 8, Drained, true},
 		{"drained, and down", "DOWN", 8, Drained, false},
 		{"drained by its agent", "DRAIN (agent)", 0, Drained, true},
 		{"disabled", "MAINT", 1, Stopped, false},
@@ -120,8 +120,7 @@ func TestMayDrain(t *testing.T) {
 	}
 }
 
-// TestTheScriptSurvivesATimer: systemd expands some signs in the command of a
-// unit.
+// systemd expands some characters in a unit's command, so the script must avoid them.
 func TestTheScriptSurvivesATimer(t *testing.T) {
 	if strings.ContainsAny(askScript, "$%") {
 		t.Errorf("systemd would expand what is in it: %s", askScript)

@@ -24,7 +24,7 @@ import (
 
 var today = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 
-// sets are two sets for all tests; making keys takes long.
+// sets are shared by all tests, because key generation is slow.
 var sets = func() (made [2]*CASet) {
 	for i := range made {
 		var err error
@@ -154,7 +154,7 @@ func TestLoadTellsAbsentFromBroken(t *testing.T) {
 	}
 }
 
-func TestLoadTakesOtherKeys(t *testing.T) {
+func TestLoadAcceptsOtherKeyTypes(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -183,7 +183,7 @@ func TestLoadTakesOtherKeys(t *testing.T) {
 	}
 }
 
-func TestLoadWantsARootAlone(t *testing.T) {
+func TestLoadRequiresASingleRoot(t *testing.T) {
 	root, between := sets[1].ca, sets[0]
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "department CA"},

@@ -40,11 +40,11 @@ type fakeAPI struct {
 	failLists int
 	// failRemovals makes the first removals answer 500.
 	failRemovals int
-	// cutRemovals, unless 0, is after how many objects each removal is given up.
+	// cutRemovals, is the number of objects after which each removal aborts; 0 means never.
 	cutRemovals int
 	// removalTakes is how long each removal takes.
 	removalTakes time.Duration
-	// copies are stored beside each write: many objects, without the time to write them.
+	// copies is the number of extra objects stored with each write, to create many quickly.
 	copies   int
 	removals int
 	// removing are the removals under way, mostRemoving the most there were at a time.
@@ -77,7 +77,7 @@ func newFakeAPI(t *testing.T, behave func(n int) behaviour) *fakeAPI {
 	return f
 }
 
-// now makes it behave otherwise from now on.
+// now changes how later writes behave.
 func (f *fakeAPI) now(behave func(n int) behaviour) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

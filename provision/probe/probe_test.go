@@ -225,7 +225,7 @@ func TestReadsThatHangAreFailuresOfReadsAlone(t *testing.T) {
 	}
 }
 
-func TestAReadThatDoesNotFindWhatWasAcknowledgedIsStale(t *testing.T) {
+func TestReadThatMissesAnAcknowledgedWriteIsStale(t *testing.T) {
 	if r := reading(t, newFakeAPI(t, always(forget)), 40); r.Reads.Stale == 0 || r.Reads.Stale != r.Reads.Attempts {
 		t.Errorf("reads %+v, want all of them stale", r.Reads)
 	}
@@ -262,8 +262,8 @@ func TestAllOfManyObjectsAreRemoved(t *testing.T) {
 	}
 }
 
-// writeAndRemove has a probe write 20 times and take that back, with so much patience
-// for a removal of which nothing comes.
+// writeAndRemove makes 20 writes and removes the objects. patience is how long the removal may
+// stall.
 func writeAndRemove(t *testing.T, api *fakeAPI, patience time.Duration) error {
 	t.Helper()
 	p, err := probe.Start(t.Context(), probe.Config{REST: api.rest(), Rate: 200, RemovePatience: patience})
@@ -277,11 +277,10 @@ func writeAndRemove(t *testing.T, api *fakeAPI, patience time.Duration) error {
 	return err
 }
 
-// A probe that has written for a quarter of an hour leaves more than goes within
-// any fixed time.
-func TestARemovalThatGoesOnIsNotGivenUp(t *testing.T) {
+// A long probe leaves too many objects to remove within a fixed timeout.
+func TestSlowRemovalContinues(t *testing.T) {
 	api := newFakeAPI(t, always(store))
-	api.copies, api.removalTakes = 250, 600*time.Millisecond // two pages for each who removes
+	api.copies, api.removalTakes = 250, 600*time.Millisecond // two pages per worker
 	if err := writeAndRemove(t, api, time.Second); err != nil || len(api.objects) > 0 {
 		t.Errorf("%d objects are left: %v", len(api.objects), err)
 	}
@@ -290,26 +289,25 @@ func TestARemovalThatGoesOnIsNotGivenUp(t *testing.T) {
 	}
 }
 
-// On a busy machine an API server may never be done with a page in time, and yet
-// remove some of it each time.
-func TestARemovalThatIsAlwaysCutOffIsNotGivenUp(t *testing.T) {
+// A busy API server may time out on every page and still remove part of it.
+func TestInterruptedRemovalContinues(t *testing.T) {
 	api := newFakeAPI(t, always(store))
-	api.copies, api.cutRemovals = 15, 10 // four times for each who removes, half a second apart
+	api.copies, api.cutRemovals = 15, 10 // four tries per worker, half a second apart
 	if err := writeAndRemove(t, api, time.Second); err != nil || len(api.objects) > 0 {
 		t.Errorf("%d objects are left: %v", len(api.objects), err)
 	}
 }
 
-// One that stands still is.
-func TestARemovalThatStandsStillIsGivenUp(t *testing.T) {
+// Only a removal that makes no progress times out.
+func TestStalledRemovalTimesOut(t *testing.T) {
 	api := newFakeAPI(t, always(store))
 	api.failRemovals = 1 << 20
 	if err := writeAndRemove(t, api, 100*time.Millisecond); err == nil {
-		t.Error("a removal of which nothing comes ends without an error")
+		t.Error("a stalled removal returned no error")
 	}
 }
 
-func TestWhatCannotBeRemovedIsNamed(t *testing.T) {
+func TestLeftoverObjectsAreReported(t *testing.T) {
 	api := newFakeAPI(t, always(store))
 	api.failRemovals = 1 << 20
 	p, err := probe.Start(t.Context(), probe.Config{REST: api.rest(), Rate: 200})

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestWhatIsKeptForTheChartIsBounded(t *testing.T) {
+func TestChartSamplesAreBounded(t *testing.T) {
 	var r record
 	for range maxSamples + 5 {
 		r.sample(Sample{})
@@ -84,7 +84,7 @@ func TestBackwards(t *testing.T) {
 	}
 }
 
-func TestALongOutageMakesNoLongText(t *testing.T) {
+func TestLongOutageHasAShortSummary(t *testing.T) {
 	r := Report{Failures: make([]Failure, maxFailuresShown+30)}
 	for i := range r.Failures {
 		r.Failures[i] = Failure{Number: i, At: time.Unix(int64(i), 0), Err: errors.New("no answer")}

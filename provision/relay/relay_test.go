@@ -27,8 +27,8 @@ import (
 
 var aday = time.Date(2026, 11, 23, 4, 5, 6, 0, time.UTC)
 
-// made makes a whole backup of a cluster.
-func made(t *testing.T, cluster, ca string, at time.Time) backup.Entry {
+// newBackup creates a valid backup of a cluster.
+func newBackup(t *testing.T, cluster, ca string, at time.Time) backup.Entry {
 	t.Helper()
 	d, err := backup.In(t.TempDir(), cluster).Begin(at)
 	if err != nil {
@@ -92,7 +92,7 @@ func (a *authority) config(use x509.ExtKeyUsage) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, RootCAs: pool, ClientCAs: pool}
 }
 
-// master is a receiver that listens, one connection after the other.
+// master is a receiver that serves one connection at a time.
 type master struct {
 	Receiver
 	address string
@@ -126,7 +126,7 @@ func listen(t *testing.T, a *authority, change func(*Receiver)) *master {
 	return m
 }
 
-// has are the names in the cluster's directory of copies.
+// has lists the cluster's directory of copies.
 func (m *master) has(t *testing.T) string {
 	t.Helper()
 	found, err := os.ReadDir(filepath.Join(m.dir, "prod"))
@@ -151,7 +151,7 @@ func TestACopyOnAnotherMaster(t *testing.T) {
 			return nil
 		}
 	})
-	e := made(t, "prod", "ours", aday)
+	e := newBackup(t, "prod", "ours", aday)
 	for _, again := range []bool{false, true} {
 		if there, err := Send(t.Context(), m.address, a.config(x509.ExtKeyUsageClientAuth), m.dir, e); err != nil || there != again {
 			t.Fatalf("there %v, want %v: %v", there, again, err)
@@ -162,7 +162,7 @@ func TestACopyOnAnotherMaster(t *testing.T) {
 		t.Errorf("%+v, %v; there %s, kept %q", r, err, m.has(t), kept)
 	}
 	var untidy *PruneError
-	if _, err := Send(t.Context(), m.address, a.config(x509.ExtKeyUsageClientAuth), m.dir, made(t, "prod", "ours", aday.Add(time.Hour))); !errors.As(err, &untidy) || !strings.Contains(err.Error(), "no right to remove") {
+	if _, err := Send(t.Context(), m.address, a.config(x509.ExtKeyUsageClientAuth), m.dir, newBackup(t, "prod", "ours", aday.Add(time.Hour))); !errors.As(err, &untidy) || !strings.Contains(err.Error(), "no right to remove") {
 		t.Errorf("retention that failed: %v", err)
 	}
 	if info, err := os.Stat(filepath.Join(m.dir, "prod")); err != nil || info.Mode().Perm() != 0o700 {
@@ -170,18 +170,18 @@ func TestACopyOnAnotherMaster(t *testing.T) {
 	}
 }
 
-// TestAMasterRefuses what is not a whole backup of its own cluster, for one of its
-// directories; nothing of it is left.
+// A master accepts only a valid backup of its own cluster, into a configured directory. A
+// rejected one leaves nothing behind.
 func TestAMasterRefuses(t *testing.T) {
 	a := newAuthority(t)
-	e := made(t, "prod", "ours", aday)
-	damaged := made(t, "prod", "ours", aday)
+	e := newBackup(t, "prod", "ours", aday)
+	damaged := newBackup(t, "prod", "ours", aday)
 	alter(t, filepath.Join(damaged.Path, backup.SnapshotFile))
-	short := made(t, "prod", "ours", aday)
+	short := newBackup(t, "prod", "ours", aday)
 	if err := os.Truncate(filepath.Join(short.Path, backup.SnapshotFile), 4096); err != nil {
 		t.Fatal(err)
 	}
-	edited := made(t, "prod", "ours", aday)
+	edited := newBackup(t, "prod", "ours", aday)
 	alter(t, filepath.Join(edited.Path, backup.ManifestFile))
 	for name, row := range map[string]struct {
 		e    backup.Entry
@@ -189,8 +189,8 @@ func TestAMasterRefuses(t *testing.T) {
 		room int64
 		why  string
 	}{
-		"of another cluster":              {made(t, "test", "ours", aday), "", 0, `it belongs to cluster "test"`},
-		"of a cluster with other keys":    {made(t, "prod", "theirs", aday), "", 0, "the CA differs"},
+		"of another cluster":              {newBackup(t, "test", "ours", aday), "", 0, `it belongs to cluster "test"`},
+		"of a cluster with other keys":    {newBackup(t, "prod", "theirs", aday), "", 0, "the CA differs"},
 		"into a directory of its own":     {e, "/etc", 0, `"/etc" is not a directory for copies on this master`},
 		"into a directory beside":         {e, "+/../x", 0, "is not a directory for copies on this master"},
 		"damaged on the way":              {damaged, "", 0, "failed verification"},
@@ -209,7 +209,7 @@ func TestAMasterRefuses(t *testing.T) {
 				t.Errorf("%v, want %q", err, row.why)
 			}
 			if ended := <-m.ended; ended == nil {
-				t.Error("the master says that all is well")
+				t.Error("the receiver reported success")
 			}
 			if left := m.has(t); left != "" {
 				t.Errorf("left: %s", left)
@@ -230,10 +230,10 @@ func alter(t *testing.T, file string) {
 	}
 }
 
-func TestNothingThereIsWrittenOver(t *testing.T) {
+func TestExistingCopyIsNotOverwritten(t *testing.T) {
 	a := newAuthority(t)
 	m := listen(t, a, nil)
-	e := made(t, "prod", "ours", aday)
+	e := newBackup(t, "prod", "ours", aday)
 	send := func(e backup.Entry) error {
 		_, err := Send(t.Context(), m.address, a.config(x509.ExtKeyUsageClientAuth), m.dir, e)
 		return err
@@ -241,7 +241,7 @@ func TestNothingThereIsWrittenOver(t *testing.T) {
 	if err := send(e); err != nil {
 		t.Fatal(err)
 	}
-	second := made(t, "prod", "ours", aday)
+	second := newBackup(t, "prod", "ours", aday)
 	d, err := backup.In(t.TempDir(), "prod").Begin(aday)
 	if err != nil {
 		t.Fatal(err)
@@ -269,11 +269,10 @@ func TestNothingThereIsWrittenOver(t *testing.T) {
 	}
 }
 
-// TestOnlyTheCAsOwnMaySend: strangers get no further than the handshake, and what is
-// not of etcd's CA is sent nothing.
-func TestOnlyTheCAsOwnMaySend(t *testing.T) {
+// Both sender and receiver need a certificate from etcd's CA.
+func TestMutualTLSIsRequired(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
-	e := made(t, "prod", "ours", aday)
+	e := newBackup(t, "prod", "ours", aday)
 	m := listen(t, ours, nil)
 	stranger := theirs.config(x509.ExtKeyUsageClientAuth)
 	stranger.RootCAs = ours.config(x509.ExtKeyUsageClientAuth).RootCAs
@@ -303,12 +302,11 @@ func TestOnlyTheCAsOwnMaySend(t *testing.T) {
 	}
 }
 
-// TestALineThatBreaks on the way leaves nothing under the backup's name, and no draft;
-// the next one goes through.
-func TestALineThatBreaks(t *testing.T) {
+// A dropped connection leaves neither a backup nor a draft. The next attempt succeeds.
+func TestDroppedConnection(t *testing.T) {
 	a := newAuthority(t)
 	m := listen(t, a, nil)
-	e := made(t, "prod", "ours", aday)
+	e := newBackup(t, "prod", "ours", aday)
 	cfg := a.config(x509.ExtKeyUsageClientAuth)
 	cfg.ServerName, cfg.NextProtos = "127.0.0.1", []string{protocol}
 	raw, err := os.ReadFile(filepath.Join(e.Path, backup.ManifestFile))
@@ -340,8 +338,8 @@ func TestALineThatBreaks(t *testing.T) {
 	}
 }
 
-// TestALongHello is not listened to.
-func TestALongHello(t *testing.T) {
+// The receiver limits the size of the hello message.
+func TestOversizedHelloIsRejected(t *testing.T) {
 	a := newAuthority(t)
 	m := listen(t, a, nil)
 	cfg := a.config(x509.ExtKeyUsageClientAuth)
@@ -358,7 +356,7 @@ func TestALongHello(t *testing.T) {
 	}
 }
 
-// TestSizesAreBounded also where a manifest was made by hand.
+// The size limits also apply to a forged manifest.
 func TestSizesAreBounded(t *testing.T) {
 	r := Receiver{Cluster: "prod", Directories: []string{"/b"}}
 	for _, bytes := range []int64{-1, 0, maxPartBytes + 1} {

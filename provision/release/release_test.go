@@ -73,7 +73,7 @@ func TestKind(t *testing.T) {
 	}{
 		{"nothing to do", "v1.36.3", "v1.36.3", Same, ""},
 		{"the next patch", "v1.36.2", "v1.36.3", Patch, ""},
-		{"patches may be passed over", "v1.36.1", "v1.36.12", Patch, ""},
+		{"patches may be skipped", "v1.36.1", "v1.36.12", Patch, ""},
 		{"the next minor", "v1.35.4", "v1.36.3", Minor, ""},
 		{"the next minor with a lower patch", "v1.35.9", "v1.36.0", Minor, ""},
 		{"over a hundred", "v1.99.0", "v1.100.0", Minor, ""},

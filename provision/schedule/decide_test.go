@@ -33,18 +33,18 @@ func TestDecide(t *testing.T) {
 	}{
 		{"the first master of a period makes its backup at once", "00:00:00", "cp-3", three, nil, nil, Make, "00:00:00", "the period since 2026-11-23T00:00:00Z has no backup yet"},
 		{"the next one waits for it", "00:00:00", "cp-1", three, nil, nil, Wait, "00:00:00", "it is the turn of cp-3; cp-1 would follow at 2026-11-23T00:15:00Z"},
-		{"and the one after that longer", "00:29:59", "cp-2", three, nil, nil, Wait, "00:00:00", "it is the turn of cp-3; cp-2 would follow at 2026-11-23T00:30:00Z"},
-		{"when the first has not come, the next one follows", "00:15:00", "cp-1", three, nil, nil, Make, "00:00:00", ""},
-		{"when two have not come, the third does", "00:30:00", "cp-2", three, nil, nil, Make, "00:00:00", ""},
+		{"the third master waits longer", "00:29:59", "cp-2", three, nil, nil, Wait, "00:00:00", "it is the turn of cp-3; cp-2 would follow at 2026-11-23T00:30:00Z"},
+		{"the second master takes over from the first", "00:15:00", "cp-1", three, nil, nil, Make, "00:00:00", ""},
+		{"the third master takes over from both", "00:30:00", "cp-2", three, nil, nil, Make, "00:00:00", ""},
 		{"late is better than never", "05:59:59", "cp-2", three, nil, nil, Make, "00:00:00", ""},
 		{"the next period is the next master's", "06:00:00", "cp-1", three, on("00:00:00"), nil, Make, "06:00:00", ""},
 		{"not that of the one that had the last", "06:00:00", "cp-3", three, on("00:00:00"), nil, Wait, "06:00:00", "it is the turn of cp-1; cp-3 would follow at 2026-11-23T06:30:00Z"},
 		{"a period that has its backup needs none", "11:00:00", "cp-1", three, on("06:00:00"), nil, Nothing, "06:00:00", "the period since 2026-11-23T06:00:00Z has its backup, on cp-9"},
 		{"one of a shorter schedule from before counts", "11:00:00", "cp-1", three, on("09:00:00"), nil, Nothing, "06:00:00", ""},
 		{"a clock that is a little behind finds the next period's", "05:59:59", "cp-2", three, on("06:00:00"), nil, Nothing, "00:00:00", ""},
-		{"a record of the far future ends nothing", "06:00:00", "cp-1", three, on("23:00:00"), nil, Make, "06:00:00", ""},
-		{"what was made and not put on record is found", "06:30:00", "cp-2", three, on("00:00:00"), []time.Time{at("06:10:00"), at("00:00:01")}, Adopt, "06:00:00", "it was made at 2026-11-23T06:10:00Z and is not recorded"},
-		{"one on record is not put there again, be its period another", "06:30:00", "cp-2", three, made("00:00:00", "06:10:00"), []time.Time{at("06:10:00")}, Nothing, "06:00:00", "it was made at 2026-11-23T06:10:00Z and recorded"},
+		{"a record from the far future does not stop backups", "06:00:00", "cp-1", three, on("23:00:00"), nil, Make, "06:00:00", ""},
+		{"an unrecorded backup is found", "06:30:00", "cp-2", three, on("00:00:00"), []time.Time{at("06:10:00"), at("00:00:01")}, Adopt, "06:00:00", "it was made at 2026-11-23T06:10:00Z and is not recorded"},
+		{"a recorded backup is not recorded again, even for another period", "06:30:00", "cp-2", three, made("00:00:00", "06:10:00"), []time.Time{at("06:10:00")}, Nothing, "06:00:00", "it was made at 2026-11-23T06:10:00Z and recorded"},
 		{"what another master made at that time is not this one's", "06:30:00", "cp-3", three, made("00:00:00", "06:10:00"), []time.Time{at("06:10:00")}, Adopt, "06:00:00", ""},
 		{"one of the period before is not this one's", "06:00:00", "cp-1", three, on("00:00:00"), []time.Time{at("05:59:59")}, Make, "06:00:00", ""},
 		{"a learner waits", "06:00:00", "cp-4", three, nil, nil, Wait, "06:00:00", "cp-4 is not a voter"},
@@ -59,7 +59,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// TestEachPeriodHasOneFirstMaster goes through many: by turns, and never two at once.
+// The first master rotates over the periods, and there is exactly one in each.
 func TestEachPeriodHasOneFirstMaster(t *testing.T) {
 	masters := []string{"cp-2", "cp-3", "cp-1"}
 	now, last := time.Date(2026, 11, 23, 0, 0, 0, 0, time.UTC), ""
@@ -83,9 +83,9 @@ func TestEachPeriodHasOneFirstMaster(t *testing.T) {
 	}
 }
 
-// TestARecordThatGaveWayIsNotPutBack: a master whose clock is far off puts its own in
-// place of it, and the two would take turns at that with each look.
-func TestARecordThatGaveWayIsNotPutBack(t *testing.T) {
+// A master with a skewed clock replaces the record. Restoring it would make the two masters
+// overwrite each other at every tick.
+func TestSupersededRecordIsNotRestored(t *testing.T) {
 	now := time.Date(2026, 11, 23, 6, 30, 0, 0, time.UTC)
 	own := now.Add(-10 * time.Minute)
 	for name, last := range map[string]*BackupRecord{

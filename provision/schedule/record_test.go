@@ -36,7 +36,7 @@ func TestStateIsKept(t *testing.T) {
 	}
 }
 
-func TestConfigIsLookedAt(t *testing.T) {
+func TestConfigIsValidated(t *testing.T) {
 	for name, row := range map[string]struct{ text, why string }{
 		"whole":      {`{"cluster":"lab","everyNanoseconds":60000000000,"keep":7,"directory":"/b"}`, ""},
 		"no keep":    {`{"cluster":"lab","everyNanoseconds":60000000000,"directory":"/b"}`, "number to keep"},

@@ -12,8 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 )
 
-// aMaster is what the script has printed on a master and on a balancer of the
-// lab, with the other manifests and most of this one left out.
+// aMaster is the script's output from a lab master and balancer, with the manifests shortened.
 const aMaster = `program=kubelet
 | Kubernetes v1.36.3
 program=kubeadm
@@ -102,7 +101,7 @@ func TestPodTag(t *testing.T) {
 	}
 }
 
-// TestScriptInAShell runs the script with programs of a directory's.
+// TestScriptInAShell runs the script against stub programs.
 func TestScriptInAShell(t *testing.T) {
 	dir := t.TempDir()
 	program := func(name, text string) {
@@ -115,7 +114,7 @@ func TestScriptInAShell(t *testing.T) {
 	program("kubectl", `[ "$*" = "version --client" ] && printf 'Client Version: v1.36.2\nKustomize Version: v5.8.1\n'`)
 	program("haproxy", `[ "$*" = -v ] && echo HAProxy version 2.6.12-1+deb12u4 2026/05/04`)
 	program("keepalived", `[ "$*" = --version ] && printf 'Keepalived v2.2.7\n\na\nb\nc 9.9.9\n' >&2`)
-	program("runc", `cat; exit 1`) // reads nothing of ours
+	program("runc", `cat; exit 1`) // must not consume the script's input
 	for _, tool := range []string{"sh", "sed", "cat"} {
 		at, err := exec.LookPath(tool)
 		if err != nil {

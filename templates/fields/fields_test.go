@@ -20,7 +20,7 @@ func TestMerge(t *testing.T) {
 		{"null removes", object{"a": 1, "b": object{"c": 1, "d": 2}}, object{"a": nil, "b": object{"c": nil}}, object{"b": object{"d": 2}}},
 		{"objects are merged", object{"a": object{"x": 1, "y": 2}}, object{"a": object{"y": 3}}, object{"a": object{"x": 1, "y": 3}}},
 		{"a plain list is replaced", object{"a": list{1, 2}}, object{"a": list{3}}, object{"a": list{3}}},
-		{"an empty list is said on purpose", object{"extraArgs": list{arg("a", "1")}}, object{"extraArgs": list{}}, object{"extraArgs": list{}}},
+		{"an empty list is explicit", object{"extraArgs": list{arg("a", "1")}}, object{"extraArgs": list{}}, object{"extraArgs": list{}}},
 		{"named things are merged by name", object{"extraArgs": list{arg("a", "1"), arg("b", "2")}}, object{"extraArgs": list{arg("b", "3"), arg("c", "4")}}, object{"extraArgs": list{arg("a", "1"), arg("b", "3"), arg("c", "4")}}},
 		{"a flag may be given twice", object{"extraArgs": list{arg("a", "1")}}, object{"extraArgs": list{arg("a", "2"), arg("a", "3")}}, object{"extraArgs": list{arg("a", "2"), arg("a", "3")}}},
 		{"names of certificates are added", object{"certSANs": list{"a", "b"}}, object{"certSANs": list{"b", "c"}}, object{"certSANs": list{"a", "b", "c"}}},

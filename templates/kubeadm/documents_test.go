@@ -49,8 +49,8 @@ func TestGoldens(t *testing.T) {
 	}
 }
 
-// Validate asks about a plain init alone.
-func TestKubeadmTakesWhatItIsGiven(t *testing.T) {
+// Validate covers only a plain init, so check the other documents here.
+func TestKubeadmAcceptsTheDocuments(t *testing.T) {
 	for _, c := range []*inventory.Cluster{clusters.Prod(), clusters.Containers()} {
 		for _, o := range []Init{{}, {EtcdExisting: true}, {EtcdExisting: true, InitialCluster: "cp-1=https://198.51.100.21:2380,cp-2=https://198.51.100.22:2380"}} {
 			for _, ih := range c.ControlPlanes() {
@@ -84,8 +84,8 @@ func TestNodesUseTheirInternalAddresses(t *testing.T) {
 	}
 }
 
-// The pause image is named where kubeadm is not linked.
-func TestPauseIsKubeadms(t *testing.T) {
+// The pause image is duplicated for packages that do not link kubeadm.
+func TestPauseImageMatchesKubeadm(t *testing.T) {
 	if templates.NewestPause != constants.PauseVersion {
 		t.Errorf("templates.NewestPause is %s, kubeadm's PauseVersion %s", templates.NewestPause, constants.PauseVersion)
 	}

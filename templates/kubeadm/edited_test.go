@@ -31,7 +31,7 @@ func TestEdits(t *testing.T) {
 		{"another mode", KubeProxyGroup, []string{`mode: ""`, "mode: ipvs"}, []string{"mode: ipvs, will be unset"}},
 		{"another value than the inventory's", KubeProxyGroup, []string{"tcpCloseWaitTimeout: 1m0s", "tcpCloseWaitTimeout: 90s"},
 			[]string{"conntrack.tcpCloseWaitTimeout: 90s, will be 1m0s"}},
-		{"the same value in other words", KubeProxyGroup, []string{"tcpCloseWaitTimeout: 1m0s", "tcpCloseWaitTimeout: 60s"}, nil},
+		{"the same value spelled differently", KubeProxyGroup, []string{"tcpCloseWaitTimeout: 1m0s", "tcpCloseWaitTimeout: 60s"}, nil},
 		{"the inventory has more", KubeProxyGroup, []string{"tcpCloseWaitTimeout: 1m0s", "tcpCloseWaitTimeout: null"}, nil},
 		{"fields that kubeadm does not know", KubeProxyGroup, []string{"kind: KubeProxy", "newer:\n  field: [a, b]\nolder: 0\nkind: KubeProxy"}, []string{"newer.field: [a b], will be unset"}},
 		{"two edits", KubeletGroup, []string{"staticPodPath: /etc/kubernetes/manifests", "staticPodPath: /elsewhere\nmaxPods: 250"},
@@ -62,6 +62,6 @@ func TestEdits(t *testing.T) {
 		})
 	}
 	if _, err := Edits(c, KubeletGroup, []byte("- no\n  document")); err == nil {
-		t.Error("what is no document is not refused")
+		t.Error("an invalid document was accepted")
 	}
 }

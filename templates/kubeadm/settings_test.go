@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
-func TestMade(t *testing.T) {
+func TestMatchesDocuments(t *testing.T) {
 	c := clusters.Prod()
 	c.Spec.Kubeadm.ClusterConfiguration = map[string]any{"apiServer": map[string]any{"certSANs": []any{"api.example.com"}}}
 	given, err := InitDocuments(c, c.ControlPlanes()[1], Init{EtcdExisting: true})
@@ -51,7 +51,7 @@ func TestMade(t *testing.T) {
 	}
 }
 
-func TestOwed(t *testing.T) {
+func TestPendingChanges(t *testing.T) {
 	c := clusters.Prod()
 	running, err := stored(c, KubeletGroup)
 	if err != nil {

@@ -42,14 +42,14 @@ func TestUnmet(t *testing.T) {
 		before, written string // the inventory's fields when the cluster was made, and now
 		want            []string
 	}{
-		{"what kubeadm writes in other words", KubeletGroup, "same", `{maxPods: 200, nodeStatusUpdateFrequency: 60s, containerLogMaxSize: 50Mi, rotateCertificates: false,
+		{"values that kubeadm normalizes", KubeletGroup, "same", `{maxPods: 200, nodeStatusUpdateFrequency: 60s, containerLogMaxSize: 50Mi, rotateCertificates: false,
 			staticPodPath: null, reservedMemory: [{numaNode: 0, limits: {memory: 1024Mi}}], logging: {options: {json: {infoBufferSize: 1024Ki}}}}`, nil},
 		{"defaults", "", "same", `{imageRepository: "", dns: null, encryptionAlgorithm: null, apiServer: {certSANs: [api.example.com], extraArgs: [{name: v, value: "2"}, {name: profiling, value: "false"}],
 			extraVolumes: [{name: a, hostPath: /a, mountPath: /a, readOnly: false}]}, etcd: {local: {extraArgs: [{name: heartbeat-interval, value: "200"}]}}}`, nil},
 		{"of kube-proxy", KubeProxyGroup, "same", `{mode: nftables, conntrack: {min: 0, tcpCloseWaitTimeout: 60s}}`, nil},
 		{"other values", KubeletGroup, `{maxPods: 110}`, `{maxPods: 200, nodeStatusUpdateFrequency: 20s, featureGates: {NodeSwap: false}, evictionHard: {memory.available: 200Mi}}`,
 			[]string{"spec.evictionHard.memory.available", "spec.featureGates.NodeSwap", "spec.maxPods", "spec.nodeStatusUpdateFrequency"}},
-		{"a quantity in other words", KubeletGroup, `{reservedMemory: [{numaNode: 0, limits: {memory: 1Gi}}]}`, `{reservedMemory: [{numaNode: 0, limits: {memory: 1024Mi}}]}`, nil},
+		{"a quantity spelled differently", KubeletGroup, `{reservedMemory: [{numaNode: 0, limits: {memory: 1Gi}}]}`, `{reservedMemory: [{numaNode: 0, limits: {memory: 1024Mi}}]}`, nil},
 		{"another quantity", KubeletGroup, `{reservedMemory: [{numaNode: 0, limits: {memory: 1Gi}}]}`, `{reservedMemory: [{numaNode: 0, limits: {memory: 2Gi}}]}`, []string{"spec.reservedMemory[0]"}},
 		{"an argument, a name", "", `{apiServer: {extraArgs: [{name: v, value: "2"}]}}`, `{apiServer: {certSANs: [api.example.com], extraArgs: [{name: v, value: "4"}, {name: max-requests-inflight, value: "800"}]}}`,
 			[]string{"spec.apiServer.certSANs[api.example.com]", "spec.apiServer.extraArgs[max-requests-inflight]", "spec.apiServer.extraArgs[v]"}},

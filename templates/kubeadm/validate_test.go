@@ -48,10 +48,10 @@ func TestValidateRefuses(t *testing.T) {
 			c.Spec.Kubeadm.ClusterConfiguration = map[string]any{"dnz": map[string]any{}, "etcd": map[string]any{"locall": 1}}
 		}, []string{`unknown field "dnz"`, `unknown field "etcd.locall"`}},
 		{"a wrong type", raw("apiServer", map[string]any{"certSANs": "x"}), []string{"spec.kubeadm.clusterConfiguration: apiServer.certSANs is a string, want a list of strings"}},
-		{"a field of the kubelet that is none", func(c *inventory.Cluster) {
+		{"an unknown kubelet field", func(c *inventory.Cluster) {
 			c.Spec.Kubeadm.KubeletConfiguration = map[string]any{"maxPod": 5}
 		}, []string{`spec.kubeadm.kubeletConfiguration: unknown field "maxPod"`}},
-		{"a field of kube-proxy that is none", func(c *inventory.Cluster) {
+		{"an unknown kube-proxy field", func(c *inventory.Cluster) {
 			c.Spec.Kubeadm.KubeProxyConfiguration = map[string]any{"conntrack": map[string]any{"maxx": 5}}
 		}, []string{`spec.kubeadm.kubeProxyConfiguration: unknown field "conntrack.maxx"`}},
 		{"another kind", raw("kind", "InitConfiguration"), []string{"kind is InitConfiguration, want ClusterConfiguration"}},
@@ -68,7 +68,7 @@ func TestValidateRefuses(t *testing.T) {
 			c.Spec.Hosts[3].Name, c.Spec.Hosts[5].Name = "CP_2", "W_1"
 		}, []string{"CP_2: kubeadm refuses", "W_1: kubeadm refuses", "nodeRegistration.name"}},
 		{"a backend that flannel has but we do not offer", func(c *inventory.Cluster) { c.Spec.Network.CNI.Backend = "udp" }, []string{`spec.network.cni.backend "udp": want vxlan or host-gw`}},
-		{"a VIP that is no address", func(c *inventory.Cluster) { c.Spec.LoadBalancer.VIP = "lb.example.org" }, []string{"spec.loadBalancer.vip"}},
+		{"a VIP that is not an address", func(c *inventory.Cluster) { c.Spec.LoadBalancer.VIP = "lb.example.org" }, []string{"spec.loadBalancer.vip"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -103,7 +103,7 @@ func TestDocumentsRefuseTheWrongHost(t *testing.T) {
 	}
 }
 
-// kubeadm's code logs through klog; a library must not talk on its own.
+// kubeadm logs through klog, which must not reach the user's terminal.
 func TestNothingIsLogged(t *testing.T) {
 	stderr := os.Stderr
 	r, w, err := os.Pipe()

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Pair are made once: keys take long to draw.
+// Pair returns two CA sets. They are generated once, because key generation is slow.
 var Pair = sync.OnceValues(func() ([2]*pki.CASet, error) {
 	var sets [2]*pki.CASet
 	for i := range sets {
@@ -28,9 +28,8 @@ var Pair = sync.OnceValues(func() ([2]*pki.CASet, error) {
 	return sets, nil
 })
 
-// quickCASet is a user's, with elliptic keys: simulated hosts have thousands of
-// certificates signed, and with RSA, as the CAs of ours have it, a tenth of the
-// tests' time went into that.
+// quickCASet returns a CA set with ECDSA keys. Simulated hosts sign thousands of certificates,
+// which takes a tenth of the test time with RSA.
 func quickCASet(now time.Time) (*pki.CASet, error) {
 	set, err := pki.New(now)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package clusters has the inventories that tests of several packages begin with.
+// Package clusters provides the inventories that tests share.
 package clusters
 
 import (
@@ -15,10 +15,10 @@ var (
 	containers []byte
 )
 
-// Prod has two balancers, three masters and a worker; each call is a new one.
+// Prod returns a new inventory with two balancers, three masters and a worker.
 func Prod() *inventory.Cluster { return parse("prod.yaml", prod) }
 
-// Containers is a cluster on containers, with every raw field that these need.
+// Containers returns an inventory with the raw kubeadm fields that container hosts need.
 func Containers() *inventory.Cluster { return parse("containers.yaml", containers) }
 
 func parse(name string, text []byte) *inventory.Cluster {
@@ -29,13 +29,13 @@ func parse(name string, text []byte) *inventory.Cluster {
 	return c
 }
 
-// OnMasters has the masters balance, and no other host.
+// OnMasters moves the balancer onto the masters and drops the balancer hosts. It modifies c.
 func OnMasters(c *inventory.Cluster) {
 	c.Spec.LoadBalancer.Mode, c.Spec.Endpoint.Port = inventory.BalancerMasters, inventory.DefaultMastersPort
 	c.Spec.Hosts = append(c.ControlPlanes(), c.Workers()...)
 }
 
-// Host is the host of that name, which must be there.
+// Host returns the named host, or panics.
 func Host(c *inventory.Cluster, name string) inventory.Host {
 	h, ok := c.HostByName(name)
 	if !ok {

@@ -6,7 +6,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// BalancedOnMasters is c with the balancer on the masters, and no other host for it.
+// BalancedOnMasters is like OnMasters, but returns a copy and keeps the order of the hosts.
 func BalancedOnMasters(c *inventory.Cluster) *inventory.Cluster {
 	on := *c
 	on.Spec.LoadBalancer.Mode, on.Spec.Endpoint.Port = inventory.BalancerMasters, inventory.DefaultMastersPort
@@ -14,7 +14,7 @@ func BalancedOnMasters(c *inventory.Cluster) *inventory.Cluster {
 	return &on
 }
 
-// The versions that tests upgrade between; the first has a bundle of its own name.
+// The versions that tests upgrade between.
 const (
 	WantedVersion = "v1.36.3"
 	OlderVersion  = "v1.35.4"

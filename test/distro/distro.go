@@ -1,6 +1,5 @@
-// Package distro tells where the packages of a distribution come from, and what
-// the bundles are called that have them. A distribution is named by the codename
-// of its release ("trixie").
+// Package distro finds a distribution's package sources and names its bundles. A distribution
+// is identified by its codename, such as "trixie".
 package distro
 
 import (
@@ -32,17 +31,15 @@ func Own() (string, error) {
 // targets are the arguments with which apt-get prints what sources reads.
 var targets = []string{"indextargets", "--format", "$(ORIGIN)\t$(REPO_URI)\t$(RELEASE)\t$(COMPONENT)", "Created-By: Packages"}
 
-// ubuntu are the releases of Ubuntu that are taken for such on a machine of Debian's.
+// ubuntu lists the codenames that a Debian machine recognizes as Ubuntu.
 var ubuntu = []string{"jammy", "noble"}
 
 //go:embed ubuntu.sh
 var ubuntuSources string
 
-// Sources are the package sources of a release, as lines of sources.list: those
-// that this machine has for its own release, with the other's name, so that
-// wherever this machine gets its packages from, the others come from there too.
-// For a release of Ubuntu a machine of Debian's asks Ubuntu's archive, and installs
-// the keys that sign it. aptGet runs apt-get, whose lists are there.
+// Sources returns sources.list lines for a release, using this machine's mirrors. For Ubuntu on
+// a Debian machine it uses Ubuntu's archive and installs its keyring. aptGet runs apt-get,
+// whose lists must already be fetched.
 func Sources(ctx context.Context, release string, aptGet func(ctx context.Context, args ...string) (string, error)) ([]string, error) {
 	own, err := Own()
 	if err != nil {
@@ -72,8 +69,8 @@ var keyrings = map[string]string{
 	"Ubuntu": "/usr/share/keyrings/ubuntu-archive-keyring.gpg",
 }
 
-// sources are those that apt-get printed for the own release, with the other's
-// name; those of somebody else are left out.
+// sources rewrites apt-get's targets from the machine's release to another. It drops
+// third-party sources.
 func sources(targets, own, release string) ([]string, error) {
 	var lines []string
 	seen := map[string]bool{}
@@ -101,8 +98,8 @@ func sources(targets, own, release string) ([]string, error) {
 	return lines, nil
 }
 
-// BundleName is the file name of a bundle. It tells the distributions that there
-// are packages for, where they are others than this machine's own.
+// BundleName returns a bundle's file name. The name lists the distributions if they differ from
+// this machine's.
 func BundleName(version, arch string, distributions ...string) string {
 	var parts []string
 	for _, d := range distributions {

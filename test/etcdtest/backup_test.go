@@ -19,8 +19,8 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
-// history makes a cluster's data: keys that were changed, deleted and made
-// anew, with and without a compaction. It returns how many keys there are.
+// history writes, deletes and recreates keys, optionally with a compaction. It returns the
+// number of keys.
 func (c *Cluster) history(t *testing.T, compact bool) int64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(bg, 20*time.Second)
@@ -36,7 +36,7 @@ func (c *Cluster) history(t *testing.T, compact bool) int64 {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if compact && i == 42 { // up to the very revision of a deletion, whose record stays
+			if compact && i == 42 { // compact exactly at a deletion, whose tombstone stays
 				if _, err := cl.Compact(ctx, r.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
 					t.Fatal(err)
 				}
@@ -50,7 +50,7 @@ func (c *Cluster) history(t *testing.T, compact bool) int64 {
 	return n.Count
 }
 
-// take makes a backup of the cluster from a follower, as far as etcd goes.
+// take backs up etcd from a follower.
 func take(t *testing.T, c *Cluster, m *etcd.Members, dir string) (string, backup.Manifest) {
 	t.Helper()
 	return takeAs(t, c, m, dir, time.Now(), func(*backup.Manifest) {})
@@ -118,9 +118,8 @@ func TestBackupOfARealCluster(t *testing.T) {
 	}
 }
 
-// What was compacted after the hash was told cannot be compared with it any
-// more, and must not be taken for a difference.
-func TestBackupOfWhatWasCompactedMeanwhile(t *testing.T) {
+// A compaction after hashing makes the hash incomparable. That must not count as a mismatch.
+func TestBackupWithConcurrentCompaction(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
 	m := c.Connect()
@@ -147,9 +146,8 @@ func TestBackupOfWhatWasCompactedMeanwhile(t *testing.T) {
 	}
 }
 
-// TestBackupOfAMemberWhoseDiskLies: the database differs from what the voters
-// agree on, with a good SHA-256 over it.
-func TestBackupOfAMemberWhoseDiskLies(t *testing.T) {
+// The database has a valid SHA-256 but differs from what the voters agree on.
+func TestBackupOfASilentlyCorruptMember(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
 	m := c.Connect()
@@ -181,9 +179,8 @@ func TestBackupOfAMemberWhoseDiskLies(t *testing.T) {
 	}
 }
 
-// TestDamagedPagesOfADatabase damages pages of a database behind its SHA-256,
-// as a disk of the member would: reading must end in an error or in the same
-// contents, never in a crash.
+// Pages are damaged before the SHA-256 is computed, as by a bad disk. Reading must fail or
+// return the same contents, and never crash.
 func TestDamagedPagesOfADatabase(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
@@ -217,7 +214,7 @@ func TestDamagedPagesOfADatabase(t *testing.T) {
 	}
 }
 
-// large writes more than what connections hold on the way.
+// large writes more data than the connections can buffer.
 func (c *Cluster) large(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(bg, 30*time.Second)
@@ -230,7 +227,7 @@ func (c *Cluster) large(t *testing.T) {
 	}
 }
 
-// during is a snapshot in the middle of which something happens.
+// during triggers an event in the middle of a snapshot.
 type during struct {
 	*etcd.SnapshotStream
 	left int // bytes before it does
@@ -289,8 +286,8 @@ func TestBackupWhileTheLeaderChanges(t *testing.T) {
 	}
 }
 
-// A member that dies in the middle is an error of the source, whatever has
-// come of it by then, and the next member gives a whole one.
+// A member that dies mid-stream is a source error. The next member provides a complete
+// snapshot.
 func TestBackupFromAMemberThatDies(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)

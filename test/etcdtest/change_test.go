@@ -103,9 +103,8 @@ func TestFault9GhostVoterIsRefusedAtOnceAndRemovedByID(t *testing.T) {
 	}
 }
 
-// TestChangesAskBefore has a run that has lost its lock: it may look, and
-// change nothing.
-func TestChangesAskBefore(t *testing.T) {
+// A run that has lost its lock may read but not change anything.
+func TestChangesRequireTheLock(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
 	c.Ready(c.Connect())
@@ -197,8 +196,8 @@ func snapshot(t *testing.T, m *etcd.Members, host string, w io.Writer) etcd.Snap
 	return info
 }
 
-// TestTwoOfFiveLost: etcd adds nobody until both are off the list, and then two
-// join, one at a time. What is left to lose is right in every state in between.
+// etcd adds no member until both lost ones are removed. Two then join, one at a time. The fault
+// tolerance must be correct at every stage.
 func TestTwoOfFiveLost(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 5)
@@ -242,7 +241,7 @@ func TestTwoOfFiveLost(t *testing.T) {
 		if d := quorum.Project(m.Probe(bg, etcd.Options{}), op); d.Allowed || !strings.Contains(d.Reason, "the minimum is 2m0s") || d.After.String() != after {
 			t.Errorf("before it is proven dead: allowed %t, %s; after %s", d.Allowed, d.Reason, d.After)
 		}
-		op.Kind = quorum.OpRemoveLive // nobody waits for two minutes here; the arithmetic is the same
+		op.Kind = quorum.OpRemoveLive // same arithmetic, without the two-minute wait
 		if _, err := m.Do(bg, op, quorum.Want{}, 20*time.Second); err != nil {
 			t.Fatal(err)
 		}

@@ -82,9 +82,8 @@ func (c *Cluster) begin() {
 	}
 }
 
-// Anew stops all members and has them begin again as another cluster, with a token
-// of its own and empty directories, as a restore does. It returns where each member's
-// data of before are.
+// Anew restarts all members as a new cluster, with a new token and empty directories. It
+// returns each member's old data directory.
 func (c *Cluster) Anew(token string) (before map[string]string) {
 	c.t.Helper()
 	before = map[string]string{}
@@ -144,11 +143,11 @@ func (m *Member) StartAlone() error {
 // Restart starts a stopped member again as it was.
 func (m *Member) Restart() error { return m.start() }
 
-// Stop ends the member abruptly enough: its ports refuse afterwards.
+// Stop stops the member abruptly. Its ports then refuse connections.
 func (m *Member) Stop() {
 	if m.etcd != nil {
-		// A member that is killed takes its connections with it. In process it
-		// does not, and panics when it is asked for its status half closed.
+		// Drop its connections, as a killed process does. An embedded etcd panics on a status
+		// request while closing.
 		m.c.Net.end(m, true)
 		<-time.After(50 * time.Millisecond)
 		m.etcd.Server.HardStop() // no leadership transfer: as a killed process

@@ -92,9 +92,9 @@ func (c *Cluster) tamper(t testing.TB, m *Member, from, to string) {
 	}
 }
 
-// makeRoom does what the remedy for a NOSPACE alarm says: compact, defragment
+// freeSpace does what the remedy for a NOSPACE alarm says: compact, defragment
 // each member, disarm.
-func (c *Cluster) makeRoom(t testing.TB, m *etcd.Members) {
+func (c *Cluster) freeSpace(t testing.TB, m *etcd.Members) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -103,13 +103,13 @@ func (c *Cluster) makeRoom(t testing.TB, m *etcd.Members) {
 		t.Fatal(err)
 	}
 	revision := last.Header.Revision
-	for range 2 { // the second time as after a run that was killed
+	for range 2 { // the second pass simulates a rerun after a kill
 		if err := m.Compact(ctx, revision); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := m.Compact(ctx, revision+1_000_000); err == nil {
-		t.Error("what is to come was compacted")
+		t.Error("a future revision was compacted")
 	}
 	for _, one := range c.Members {
 		before, err := m.MemberStatus(ctx, one.Name)

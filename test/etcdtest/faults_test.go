@@ -25,7 +25,7 @@ func row(t *testing.T, v quorum.Verdict, name string) quorum.Member {
 	return quorum.Member{}
 }
 
-// eventually looks until the verdict is as wanted.
+// eventually polls until ok accepts the verdict.
 func eventually(t *testing.T, m *etcd.Members, within time.Duration, what string, ok func(quorum.Verdict) bool) quorum.Verdict {
 	t.Helper()
 	began := time.Now()
@@ -71,7 +71,7 @@ func TestFault4EtcdKilled(t *testing.T) {
 	began := time.Now()
 	v = m.Probe(bg, etcd.Options{})
 	if took := time.Since(began); took > 4*time.Second {
-		t.Errorf("a look without quorum took %s", took)
+		t.Errorf("a probe without quorum took %s", took)
 	}
 	if _, err := m.Gate(bg, quorum.Want{}, time.Second); !errors.As(err, &q) || q.Verdict.State != quorum.NoQuorum {
 		t.Errorf("gate without quorum: %v", err)
@@ -103,8 +103,8 @@ func TestFault23HungMemberIsFoundAndDelaysNobody(t *testing.T) {
 	eventually(t, m, 5*time.Second, "thawed", func(v quorum.Verdict) bool { return v.State == quorum.Pass })
 }
 
-// A leader that hangs does not say how far it is. Its followers are asked one after the other
-// where the machine is busy, and the first is not behind for what was written in between.
+// A hung leader does not report its index. A busy machine queries the followers in sequence,
+// and writes in between must not make the first appear to lag.
 func TestFault23FollowersOfAHungLeaderAreNotBehind(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
@@ -116,10 +116,10 @@ func TestFault23FollowersOfAHungLeaderAreNotBehind(t *testing.T) {
 	}
 	c.Net.Freeze(c.Member(leader))
 	c.Net.Freeze(late)
-	m.Forget(late.Name) // it is to be asked only when it can answer
+	m.Forget(late.Name) // query it only once it can answer
 	var write sync.WaitGroup
 	write.Go(func() {
-		time.Sleep(300 * time.Millisecond) // the other one has told all by now
+		time.Sleep(300 * time.Millisecond) // the other follower has answered by now
 		c.put(t, "/registry/between", "x")
 		c.Net.Thaw(late)
 	})
@@ -164,7 +164,7 @@ func TestSSHDownIsNotEtcdDown(t *testing.T) {
 	}
 }
 
-func TestForeignCertificateIsSaidSo(t *testing.T) {
+func TestForeignCertificateIsReported(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
 	stranger := newPKI(t)
@@ -198,9 +198,9 @@ func TestAnotherClusterOnAHostIsSplit(t *testing.T) {
 	t.Log(err)
 }
 
-// The etcd of one master comes back with its data of before a restore: it merges with
-// nobody, serves nobody, and is told from one that hangs.
-func TestFault12AMemberOfBeforeARestoreIsForeign(t *testing.T) {
+// A member returns with its data from before a restore. It must not join or serve, and must be
+// distinguished from a hung member.
+func TestFault12PreRestoreMemberIsForeign(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
 	m := c.Connect()
@@ -217,7 +217,7 @@ func TestFault12AMemberOfBeforeARestoreIsForeign(t *testing.T) {
 	if err := old.Restart(); err != nil {
 		t.Fatal(err)
 	}
-	// On a busy machine a single look may find the others slow, too.
+	// On a busy machine a single probe may find the others slow, too.
 	v := eventually(t, m, 15*time.Second, "foreign", func(v quorum.Verdict) bool {
 		return row(t, v, "cp-3").State == quorum.MemberForeign && v.Healthy == 2
 	})
@@ -230,9 +230,9 @@ func TestFault12AMemberOfBeforeARestoreIsForeign(t *testing.T) {
 	began := time.Now()
 	var q *quorum.Error
 	if _, err := m.Gate(bg, quorum.Want{AllHealthy: true}, time.Minute); !errors.As(err, &q) || time.Since(began) > 20*time.Second || !strings.Contains(q.Run, "replace INVENTORY cp-3") {
-		t.Errorf("a gate that no waiting opens: after %s, %v", time.Since(began), err)
+		t.Errorf("want the gate to fail at once: after %s, %v", time.Since(began), err)
 	}
-	// With its own data again it is one of them, and all have the same.
+	// With the current data it rejoins, and all members agree.
 	old.Stop()
 	old.Dir = before["cp-3"]
 	if err := old.Restart(); err != nil {
@@ -276,9 +276,9 @@ func TestFault24NoSpaceAlarm(t *testing.T) {
 		t.Errorf("%s (%s) is not named:\n%s", bearer.Name, one, all)
 	}
 	if err := quorum.Project(v, quorum.Operation{Kind: quorum.OpDefragment, PeerURL: bearer.PeerURL}).Err(v); err == nil || !strings.Contains(err.Error(), "ha-install etcd alarms disarm") {
-		t.Errorf("to defragment its bearer alone: %v", err)
+		t.Errorf("defragmenting only the alarmed member: %v", err)
 	}
-	// What is done about it has gates that take everything into account but this.
+	// The gates of the remedy tolerate the alarm and check everything else.
 	despite := quorum.Want{AllHealthy: true, NoSpace: true, Op: &quorum.Operation{Kind: quorum.OpDefragment, PeerURL: bearer.PeerURL}}
 	if now, err := m.Gate(bg, despite, 10*time.Second); err != nil || !strings.Contains(strings.Join(now.Warnings, "\n"), "no write is accepted") {
 		t.Errorf("%v, warnings %q", err, now.Warnings)
@@ -286,7 +286,7 @@ func TestFault24NoSpaceAlarm(t *testing.T) {
 	if _, err := m.Gate(bg, quorum.Want{AllHealthy: true}, time.Second); err == nil {
 		t.Error("a gate that does not know of the alarm passes")
 	}
-	c.makeRoom(t, m)
+	c.freeSpace(t, m)
 	if now := c.Ready(m); now.State != quorum.Pass || len(now.Alarms) != 0 {
 		t.Errorf("after the remedy that was shown: %s, alarms %v", now.State, now.Alarms)
 	}
@@ -311,7 +311,7 @@ func TestFault25DivergedData(t *testing.T) {
 	}
 	t.Log(err)
 	if text := err.Error(); !strings.Contains(text, "cp-2") || strings.Contains(text, "cp-1") || strings.Contains(text, "cp-3") {
-		t.Errorf("the odd one is not the one that is named: %s", text)
+		t.Errorf("want only the diverged member named: %s", text)
 	}
 	for _, d := range quorum.Projections(v) {
 		d.Op.Force = true

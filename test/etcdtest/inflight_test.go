@@ -9,9 +9,9 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
-// The leader is killed at several moments around a change of membership. What
-// became of the request nobody knows: the change has to list again, and decide
-// by what is there. Either it is done, once, or it is an error and not done.
+// The leader is killed at several points of a membership change, so the request's outcome is
+// unknown. The change must list the members again. It either succeeds exactly once, or fails
+// without effect.
 func TestFault21LeaderDiesDuringAChange(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]inFlight{"add": {prepare: nothing, change: add, done: listed},
@@ -70,7 +70,7 @@ func (f inFlight) run(t *testing.T, after time.Duration) {
 		again, cancel := context.WithTimeout(bg, 10*time.Second)
 		defer cancel()
 		if err := f.change(again, m, newcomer, id); err != nil {
-			t.Errorf("once more is no success: %v", err)
+			t.Errorf("repeating the change failed: %v", err)
 		}
 	}
 }

@@ -10,9 +10,8 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
-// TestJudgeIsRightAndInTime is what a status asks, with a new view of the
-// cluster as a process that has just begun: the right verdict within the time
-// that it has, whatever does not answer.
+// Like status, this judges the cluster over fresh connections. The verdict must be correct and
+// on time, whichever members do not answer.
 func TestJudgeIsRightAndInTime(t *testing.T) {
 	t.Parallel()
 	const budget = 4200 * time.Millisecond
@@ -20,7 +19,7 @@ func TestJudgeIsRightAndInTime(t *testing.T) {
 		name  string
 		fault func(c *Cluster, leader, second, third *Member)
 		state quorum.State
-		is    quorum.MemberState // of the one or two that it hit
+		is    quorum.MemberState // of the affected members
 		hit   int
 	}{
 		{"all is well", func(*Cluster, *Member, *Member, *Member) {}, quorum.Pass, "", 0},
@@ -48,7 +47,7 @@ func TestJudgeIsRightAndInTime(t *testing.T) {
 			}
 			row.fault(c, leader, others[0], others[1])
 			if !strings.HasSuffix(row.name, "just now") {
-				time.Sleep(3 * time.Second) // an election ends in it
+				time.Sleep(3 * time.Second) // long enough for an election
 			}
 			ctx, cancel := context.WithTimeout(bg, budget)
 			defer cancel()

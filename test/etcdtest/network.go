@@ -27,11 +27,11 @@ type Network struct {
 	open   map[*freezable]bool
 }
 
-// retransmission is what a lost packet costs: TCP's shortest wait for an answer.
+// retransmission is the delay of a lost packet: TCP's minimum retransmission timeout.
 const retransmission = 200 * time.Millisecond
 
-// Lose makes that part of what members answer come a retransmission late, or
-// two when that is lost too, and so on.
+// Lose simulates packet loss. That fraction of responses is delayed by a retransmission, which
+// may itself be lost.
 func (n *Network) Lose(part float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -42,7 +42,7 @@ func newNetwork() *Network {
 	return &Network{down: map[string]bool{}, frozen: map[string]chan struct{}{}, off: map[string]bool{}, ended: map[string]bool{}, open: map[*freezable]bool{}}
 }
 
-// PowerOff stops a member and its host: nobody who dials either gets an answer.
+// PowerOff stops a member and its host. Dials to either time out.
 func (c *Cluster) PowerOff(m *Member) {
 	m.Stop()
 	c.Net.mu.Lock()
@@ -161,13 +161,12 @@ func (f *freezable) Close() error {
 	return f.Conn.Close()
 }
 
-// nextPort counts up below the range from which the kernel takes ports for
-// outgoing connections, from a start of this process's own.
+// nextPort counts up from a per-process start, below the kernel's ephemeral range.
 var nextPort atomic.Int32
 
 func init() { nextPort.Store(10_000 + int32(os.Getpid()%400)*50) }
 
-// freePort is an address that nobody listens on, and that nobody is given again.
+// freePort returns an unused address, and never the same one twice.
 func freePort(t testing.TB) string {
 	t.Helper()
 	for range 1000 {

@@ -6,13 +6,13 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 )
 
-// Cut parts a member from all others, both ways: its clients still reach it.
+// Cut partitions a member from its peers in both directions. Clients still reach it.
 func (c *Cluster) Cut(t testing.TB, m *Member) {
 	t.Helper()
 	c.eachOther(m, func(a, b *Member) { a.etcd.Server.CutPeer(types.ID(b.ID())) })
 }
 
-// Mend takes Cut back.
+// Mend undoes Cut.
 func (c *Cluster) Mend(m *Member) {
 	c.eachOther(m, func(a, b *Member) { a.etcd.Server.MendPeer(types.ID(b.ID())) })
 }
@@ -27,8 +27,8 @@ func (c *Cluster) eachOther(m *Member, f func(a, b *Member)) {
 	}
 }
 
-// Mute lets a member hear the others, but nothing of what it says reaches them.
+// Mute drops the member's outgoing raft messages.
 func (m *Member) Mute() { m.etcd.Server.PauseSending() }
 
-// Unmute takes Mute back.
+// Unmute undoes Mute.
 func (m *Member) Unmute() { m.etcd.Server.ResumeSending() }

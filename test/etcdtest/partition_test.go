@@ -12,9 +12,9 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
-// A leader that is cut off keeps calling itself the leader for a while. The
-// gate must not pass before the others have a leader of their own, for longer
-// than an election takes, and nothing may be done that needs the one cut off.
+// A partitioned leader reports itself as leader for a while. The gate must wait until the
+// others have had a leader for longer than an election takes. It must reject operations that
+// need the partitioned member.
 func TestFault7LeaderIsCutOff(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
@@ -126,8 +126,7 @@ func TestFault11TwoOfThreeLost(t *testing.T) {
 	}
 }
 
-// Half a member: it hears the leader and follows it, but what it says does not
-// get out, so that nothing it is asked through quorum can be answered.
+// The member receives from the leader but cannot send, so its quorum reads fail.
 func TestFault28OneWayCut(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)

@@ -21,9 +21,8 @@ func (c *Cluster) Fill(t testing.TB) {
 	c.fill(t)
 }
 
-// FillWithKeys does so with keys of which none is superfluous. Many are written at
-// once: etcd looks at its quota before it writes, so that more is in the database in the
-// end than fits, however fast the machine is.
+// FillWithKeys fills etcd with keys that compaction cannot free. It writes concurrently: etcd
+// checks the quota before each write, so the database overshoots it on any machine.
 func (c *Cluster) FillWithKeys(t testing.TB) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -46,7 +45,7 @@ func (c *Cluster) FillWithKeys(t testing.TB) {
 	}
 }
 
-// Quota starts all members again, with another one.
+// Quota restarts all members with a new quota.
 func (c *Cluster) Quota(t testing.TB, bytes int64) {
 	t.Helper()
 	c.quota = bytes
@@ -60,7 +59,7 @@ func (c *Cluster) Quota(t testing.TB, bytes int64) {
 	}
 }
 
-// Snapshot writes one of a member into a file of the test.
+// Snapshot saves a member's snapshot to a temporary file and returns its path.
 func (c *Cluster) Snapshot(t testing.TB, m *etcd.Members, name string) string {
 	t.Helper()
 	stream, err := m.Snapshot(context.Background(), name)
@@ -82,8 +81,8 @@ func (c *Cluster) Snapshot(t testing.TB, m *etcd.Members, name string) string {
 	return file
 }
 
-// Restore has all members begin again as another cluster, with data that etcdutl has
-// made of a snapshot as a restore has it made.
+// Restore restarts all members as a new cluster from a snapshot, using etcdutl as the product
+// does.
 func (c *Cluster) Restore(t testing.TB, snapshot, token string) {
 	t.Helper()
 	tool := etcdutl(t)
@@ -118,8 +117,8 @@ var (
 	toolBuilt string
 )
 
-// etcdutl is built of the module that the lab's is built of, into the directory of the
-// test that first asks. Others link it into theirs: it has to be there when that one ends.
+// etcdutl builds the tool from the lab's pinned module, in the first caller's directory. Other
+// tests link it into theirs, so that it outlives that test.
 func etcdutl(t testing.TB) string {
 	t.Helper()
 	tool.Lock()

@@ -16,11 +16,10 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
-// TestASurvivorThatWasRestartedTellsByACopy is what `recover` stands on where one
-// master of three came back after a power cut: its etcd answers nobody, and a copy
-// of its data, started as a cluster of one, has all that was acknowledged, under the
-// ID of the cluster that it is of. The data themselves stay as they are.
-func TestASurvivorThatWasRestartedTellsByACopy(t *testing.T) {
+// `recover` relies on this when one master of three returns after a power cut. Its etcd does
+// not answer. A copy of its data, started as a cluster of one, has every acknowledged write and
+// the same cluster ID. The original data is unchanged.
+func TestRestartedSurvivorIsReadFromACopy(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
 	m := c.Connect()

@@ -6,13 +6,12 @@ import (
 	"time"
 )
 
-// Run runs f where the clock is false: hosts take the time of real ones,
-// and no test waits for them.
+// Run runs f in a synctest bubble whose clock starts at the current time.
 func Run(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	now := time.Now()
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(now)) // a bubble begins in 2000, before our certificates do
+		time.Sleep(time.Until(now)) // a bubble starts in 2000, before the certificates are valid
 		f(t)
 	})
 }

@@ -38,8 +38,8 @@ func (i *Injector) CutOneWay(ctx context.Context, from, to string, port int) (Un
 	return i.drop(ctx, from, to, port)
 }
 
-// Lose drops that share (0.3: 30 %) of what two hosts send each other over any
-// port, each packet by its own throw of the dice and each way by itself.
+// Lose drops a random share (0.3 is 30%) of the packets between two hosts, independently in
+// each direction.
 func (i *Injector) Lose(ctx context.Context, a, b string, share float64) (Undo, error) {
 	if share <= 0 || share >= 1 {
 		return nil, fmt.Errorf("lose packets between %s and %s: a share of %g is not between 0 and 1", a, b, share)
@@ -126,7 +126,7 @@ func (i *Injector) ensureChain(ctx context.Context, host string) error {
 
 var hooks = []string{"INPUT", "OUTPUT", "FORWARD"}
 
-// deleteRules takes rules back that may be gone already, or whose host is off.
+// deleteRules removes rules. It tolerates missing rules and a host that is off.
 func (i *Injector) deleteRules(ctx context.Context, host string, rules [][]string) error {
 	state, err := i.lab.State(ctx, host)
 	if err != nil || (state != lab.StateRunning && state != lab.StateFrozen) {

@@ -17,17 +17,15 @@ const source = "ha-lab-small"
 // MaxSmallFilesystem bounds what Shrink may take: it is memory of the machine.
 const MaxSmallFilesystem = 512 << 20
 
-// Shrink lays a file system of so many bytes over the directory, with a copy
-// of what is in it. (Every host's root lies on the machine's one disk; filling
-// that would stop them all.) Processes that have files open there keep the old
-// ones: shrink first, start them after. Undo unmounts it, and with it goes
-// whatever was written since.
+// Shrink mounts a file system of size bytes over the directory, with a copy of its contents.
+// The hosts share one disk, so filling that would stop them all. Open files stay on the old
+// file system: shrink before starting processes. Undo unmounts it and discards later writes.
 func (i *Injector) Shrink(ctx context.Context, host, dir string, size int64) (Undo, error) {
 	if size <= 0 || size > MaxSmallFilesystem {
 		return nil, fmt.Errorf("%s: shrink %s: %d bytes is not between 1 and %d", host, dir, size, int64(MaxSmallFilesystem))
 	}
 	dir = path.Clean(dir)
-	// Filled aside and moved into place: the copy must come from what it hides.
+	// Populate it elsewhere and then move it, because the mount hides the source.
 	aside := "/run/ha-lab-" + strings.ReplaceAll(strings.Trim(dir, "/"), "/", "-")
 	steps := [][]string{
 		{"mkdir", "--parents", dir, aside},
@@ -63,8 +61,7 @@ func (i *Injector) ReadOnly(ctx context.Context, host, dir string) (Undo, error)
 // readOnlySize is enough for a copy of any directory of configuration.
 const readOnlySize = 64 << 20
 
-// Fill takes all the space of a directory that Shrink has made small, but for
-// the bytes to leave free. Undo gives it back.
+// Fill fills a directory from Shrink until leave bytes remain. Undo frees the space.
 func (i *Injector) Fill(ctx context.Context, host, dir string, leave int64) (Undo, error) {
 	dir = path.Clean(dir)
 	out, err := i.lab.Exec(ctx, host, "findmnt", "--noheadings", "--output", "SOURCE", "--mountpoint", dir)

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// Undo takes a fault back. Calling it again is no error.
+// Undo reverts a fault. It is idempotent.
 type Undo func(context.Context) error
 
 // Injector injects faults into the hosts of one lab.
@@ -24,9 +24,8 @@ type Injector struct{ lab *lab.Lab }
 // New returns an injector for the lab.
 func New(l *lab.Lab) *Injector { return &Injector{lab: l} }
 
-// PowerOff ends a host at once. Its network outlives its processes by an
-// instant, in which its kernel closes their connections: others hear of it.
-// Undo boots it and waits for a login.
+// PowerOff kills a host. Its kernel still closes the connections, so peers notice. Undo boots
+// it and waits for a login.
 func (i *Injector) PowerOff(ctx context.Context, host string) (Undo, error) {
 	if err := i.lab.PowerOff(ctx, host); err != nil {
 		return nil, err
@@ -34,8 +33,8 @@ func (i *Injector) PowerOff(ctx context.Context, host string) (Undo, error) {
 	return func(ctx context.Context) error { return i.lab.PowerOn(ctx, host) }, nil
 }
 
-// Unplug ends a host as a pulled plug does: nobody hears of it, connections
-// just go silent. Undo boots it and waits for a login.
+// Unplug kills a host without closing its connections, which go silent. Undo boots it and waits
+// for a login.
 func (i *Injector) Unplug(ctx context.Context, host string) (Undo, error) {
 	if err := i.ensureChain(ctx, host); err != nil {
 		return nil, err
@@ -78,10 +77,9 @@ func (i *Injector) thaw(ctx context.Context, host string) error {
 	return nil
 }
 
-// Kill sends the signal ("KILL", "STOP", "TERM") to every process of the host,
-// those in its pods too, whose command line matches the pattern (a regular
-// expression, as pgrep -f takes it), and returns how many they were. None is
-// an error: a fault that hit nothing proves nothing.
+// Kill signals ("KILL", "STOP", "TERM") the host's processes that match a pgrep -f pattern,
+// including those in pods. It returns their number. No match is an error, because such a fault
+// proves nothing.
 func (i *Injector) Kill(ctx context.Context, host, signal, pattern string) (int, error) {
 	out, err := i.lab.Exec(ctx, host, "pkill", "--echo", "--signal", signal, "--full", pattern)
 	var exit *lab.RunError
@@ -94,15 +92,14 @@ func (i *Injector) Kill(ctx context.Context, host, signal, pattern string) (int,
 	return strings.Count(string(out), "\n"), nil
 }
 
-// DropSSH ends every SSH session on the host at once and returns how many
-// server processes it killed; sshd goes on listening. What the sessions had
-// started is left to itself, as after a cut line. No session is an error.
+// DropSSH kills every SSH session on the host and returns the number of processes killed. sshd
+// and the sessions' children keep running. It fails if there is no session.
 func (i *Injector) DropSSH(ctx context.Context, host string) (int, error) {
 	return i.Kill(ctx, host, "KILL", `^sshd: [^/]`) // the listener is "sshd: /usr/sbin/sshd ..."
 }
 
-// Heal takes back, on every host that exists, whatever a killed test left:
-// frozen processes, cut connections, powered-off hosts, small file systems.
+// Heal reverts what a killed test left on any host: frozen processes, cut connections,
+// power-offs and small file systems.
 func (i *Injector) Heal(ctx context.Context) error {
 	var problems *multierror.Error
 	for _, h := range i.lab.Hosts {

@@ -242,7 +242,7 @@ func TestKillSaysWhenItHitNothing(t *testing.T) {
 	}
 }
 
-// writer syncs a file over and over again, and says how often in another one.
+// writer syncs a file in a loop and writes the count to another file.
 const writer = `use IO::Handle; open(my $f, ">", "/root/written"); while (1) { print $f "x"; $f->flush; $f->sync; $n++; open(my $c, ">", "/run/synced.new"); print $c $n; close $c; rename "/run/synced.new", "/run/synced"; }`
 
 func TestSlowDiskDelaysEachFsyncAndUndoEndsThat(t *testing.T) {

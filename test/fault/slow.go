@@ -18,10 +18,9 @@ import (
 // tracePoll is how often SlowDisk looks for processes that were started since.
 const tracePoll = 200 * time.Millisecond
 
-// SlowDisk has each fsync of the host's processes of that name (as in /proc/PID/comm)
-// take so much longer, as on a disk that is worn or shared, those of processes that are
-// started later as well. It traces them: every other system call takes some
-// microseconds more, too. Undo lets them go on as before. No process is an error.
+// SlowDisk delays each fsync of the host's processes with that name (/proc/PID/comm), including
+// future ones. It traces them, which adds microseconds to other system calls. Undo detaches. It
+// fails if no process matches.
 func (i *Injector) SlowDisk(ctx context.Context, host, process string, by time.Duration) (Undo, error) {
 	h, err := i.lab.Host(host)
 	if err != nil {
@@ -63,7 +62,7 @@ func (i *Injector) SlowDisk(ctx context.Context, host, process string, by time.D
 			case <-tracing.Done():
 				return
 			case <-tick.C:
-				_ = trace() // a process may end while it is looked at
+				_ = trace() // a process may exit meanwhile
 			}
 		}
 	})
@@ -75,7 +74,7 @@ func (i *Injector) SlowDisk(ctx context.Context, host, process string, by time.D
 	}, nil
 }
 
-// processesOf are the processes of a name inside a container, by this machine's numbers.
+// processesOf returns this machine's PIDs for the named processes in a container.
 func processesOf(container, name string) ([]int, error) {
 	all, err := filepath.Glob("/proc/[0-9]*/comm")
 	if err != nil {
@@ -100,8 +99,8 @@ func processesOf(container, name string) ([]int, error) {
 	return pids, nil
 }
 
-// inContainer tells by a process' control groups. LXC numbers a container's group
-// ("lxc.payload.NAME-1") where one of an earlier start is left.
+// inContainer checks a process's cgroups. LXC adds a suffix ("lxc.payload.NAME-1") if an
+// earlier start left its group behind.
 func inContainer(groups, container string) bool {
 	for line := range strings.Lines(groups) {
 		for part := range strings.SplitSeq(strings.TrimSpace(line), "/") {

@@ -14,10 +14,10 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// scratch is where claims about files are played.
+// scratch is the working directory of the claims about files.
 const scratch = "/var/lib/ha-install/fidelity"
 
-// Bare are claims about a host on which nothing was installed.
+// Bare returns the claims about a host with nothing installed.
 func Bare() []Claim { return slices.Concat(files(), locks(), steps(), units()) }
 
 func files() []Claim {
@@ -163,7 +163,7 @@ func locks() []Claim {
 	}
 }
 
-// The steps that claims are played with; a simulated host is taught them.
+// Step scripts that the claims use. Register them with simulated hosts.
 const (
 	StepDone  = "echo done"
 	StepFails = "echo it broke; exit 1"

@@ -1,8 +1,7 @@
-// Package fidelity holds what the simulator's fakes have in common with real
-// hosts. A Claim is one behaviour, played through the interfaces that the
-// product itself uses: `make test` plays all of them on simulated hosts, `make
-// e2e` on real ones, and both must come out as Want says. State does the same
-// for what a whole apply leaves on every host.
+// Package fidelity checks that simulated hosts behave like real ones. A Claim exercises one
+// behaviour through the product's own interfaces. `make test` runs the claims on simulated
+// hosts and `make e2e` on real ones; both must yield Want. State compares what a whole apply
+// leaves on each host.
 package fidelity
 
 import (
@@ -29,12 +28,12 @@ import (
 // Claim is one behaviour of hosts.
 type Claim struct {
 	Says  string   // what hosts do, in words
-	Fakes []string // the beginnings of sim.Call.Name that it speaks for
+	Fakes []string // prefixes of the sim.Call names that it covers
 	Play  func(context.Context, *Scene) string
-	Want  string // what was seen, in both worlds
+	Want  string // the result on both simulated and real hosts
 }
 
-// Scene is where claims are played: one host, simulated or real.
+// Scene is the host, simulated or real, on which claims run.
 type Scene struct {
 	T       testing.TB
 	Cluster *inventory.Cluster
@@ -46,10 +45,10 @@ type Scene struct {
 	Pause func(time.Duration)
 }
 
-// limit is for one claim, on a busy machine.
+// limit is the timeout of one claim, sized for a busy machine.
 const limit = time.Minute
 
-// Check plays claims one after the other.
+// Check runs the claims in order.
 func Check(ctx context.Context, s *Scene, claims []Claim) {
 	s.T.Helper()
 	for _, c := range claims {
@@ -61,7 +60,7 @@ func Check(ctx context.Context, s *Scene, claims []Claim) {
 	}
 }
 
-// Covered says whether any claim speaks for a call of that name.
+// Covered reports whether any claim covers the named call.
 func Covered(claims []Claim, name string) bool {
 	for _, c := range claims {
 		for _, f := range c.Fakes {
@@ -73,7 +72,7 @@ func Covered(claims []Claim, name string) bool {
 	return false
 }
 
-// seen is how a call ended, in a word.
+// seen summarizes a call's outcome.
 func seen(err error) string {
 	var run *host.RunError
 	var busy *host.BusyError
@@ -98,7 +97,7 @@ func seen(err error) string {
 	return err.Error()
 }
 
-// run makes a change, and asks a question.
+// run runs a writing command and returns its outcome.
 func (s *Scene) run(ctx context.Context, argv ...string) string {
 	_, err := s.Host.Run(ctx, host.Command{Argv: argv})
 	return seen(err)
@@ -109,7 +108,7 @@ func (s *Scene) query(ctx context.Context, argv ...string) (string, string) {
 	return strings.TrimSpace(string(out)), seen(err)
 }
 
-// answers are the answers to several questions, each with how it ended.
+// answers runs several queries and returns their outputs and outcomes.
 func (s *Scene) answers(ctx context.Context, questions ...[]string) string {
 	var all []string
 	for _, q := range questions {
@@ -122,7 +121,7 @@ func (s *Scene) answers(ctx context.Context, questions ...[]string) string {
 	return strings.Join(all, ", ")
 }
 
-// ends are the ends of several changes, made one after the other.
+// ends runs several writing commands and returns their outcomes.
 func (s *Scene) ends(ctx context.Context, changes ...[]string) string {
 	var all []string
 	for _, argv := range changes {

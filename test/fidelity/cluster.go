@@ -24,8 +24,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Master are claims about a master of a finished cluster of three. What they
-// change in etcd and in the API, they take back.
+// Master returns the claims about a master in a cluster of three. They undo their changes to
+// etcd and the API.
 func Master() []Claim {
 	return slices.Concat(nodes(), members(), care(), objects(), moving(), fences())
 }
@@ -68,7 +68,7 @@ func nodes() []Claim {
 	}
 }
 
-// refused is etcd's reason, by the name of its error.
+// refused returns a short name for an etcd error.
 func refused(err error) string {
 	for name, known := range map[string]error{
 		"peer URL exists": rpctypes.ErrPeerURLExist, "too many learners": rpctypes.ErrTooManyLearners, "not ready": rpctypes.ErrMemberLearnerNotReady,
@@ -82,7 +82,7 @@ func refused(err error) string {
 	return seen(err)
 }
 
-// nobody is where no etcd is.
+// nobody is a peer URL at which no etcd listens.
 const nobody = "https://198.51.100.250:2380"
 
 func members() []Claim {
@@ -180,7 +180,7 @@ func members() []Claim {
 		{"one learner is taken at a time, without a name, and promoted only when it has caught up", []string{"etcd add", "etcd promote", "etcd remove"}, func(ctx context.Context, s *Scene) string {
 			c := s.etcd(ctx)
 			r, err := c.MemberAddAsLearner(ctx, []string{nobody})
-			for refused(err) == "unhealthy" && ctx.Err() == nil { // of a voter that was connected a moment ago
+			for refused(err) == "unhealthy" && ctx.Err() == nil { // a voter connected only recently
 				s.Pause(time.Second)
 				r, err = c.MemberAddAsLearner(ctx, []string{nobody})
 			}
@@ -201,8 +201,7 @@ func members() []Claim {
 	}
 }
 
-// objects are claims about an API server. They are played in a namespace of
-// their own, which they take away.
+// objects returns the claims about an API server. They use a temporary namespace.
 func objects() []Claim {
 	const ns = "ha-install-fidelity"
 	in := func(f func(context.Context, *Scene, *kube.Client) string) func(context.Context, *Scene) string {
@@ -331,7 +330,7 @@ func reason(err error) string {
 	return seen(err)
 }
 
-// Reset are claims about a host from which a cluster was taken.
+// Reset returns the claims about a host after a reset.
 func Reset() []Claim {
 	return []Claim{
 		podNetworkEnds(),
@@ -352,7 +351,7 @@ func Reset() []Claim {
 	}
 }
 
-// Balancer are claims about a balancer of a finished cluster.
+// Balancer returns the claims about a balancer of an installed cluster.
 func Balancer() []Claim {
 	return []Claim{
 		{"HAProxy says whether it could work from a file", []string{"haproxy"}, func(ctx context.Context, s *Scene) string {

@@ -24,13 +24,12 @@ func (r *recorder) Query(ctx context.Context, argv ...string) ([]byte, error) {
 	return out, err
 }
 
-// facts are the names of what a simulated host tells to preflight. A real host
-// tells more; what a container cannot tell (its firmware's UUID, the modules and
-// the controllers of its kernel) is not among them.
+// facts names what a simulated host reports to preflight. It omits what a container cannot
+// report: the firmware UUID, kernel modules and cgroup controllers.
 var facts = strings.Fields(`addr boot_id cgroup_fs clock_begin clock_end cores disk hostname kernel mac machine
 	machine_id memory_kb os resolv resolv_conf sysctl_net/ipv4/ip_forward systemd tool`)
 
-// Facts are claims about what preflight reads of a bare host.
+// Facts returns the claims about what preflight reads from a bare host.
 func Facts() []Claim {
 	return []Claim{{"a host tells its facts, each under its name", []string{"sh ... ha-install-facts", "sh ... ha-install-fsync"}, func(ctx context.Context, s *Scene) string {
 		r := &recorder{Host: s.Host}

@@ -11,8 +11,8 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 )
 
-// Scripts that claims about a master's etcd are played with. Their first argument
-// tells its process from others; that of PutBack is where its data are.
+// Scripts for the claims about a master's etcd. The first argument identifies etcd's process;
+// for PutBack it is the data directory.
 const (
 	EtcdStand = kubehost.ProcessFunction + kubehost.HoldsFunction + `stand='none runs'
 for p in $(processes etcd "$1"); do
@@ -20,8 +20,8 @@ for p in $(processes etcd "$1"); do
 done
 echo "$stand"
 `
-	// EndEtcd ends the API server before: beside one that goes on, the kubelet needs
-	// two minutes to bring etcd up. Its second argument tells that one's process.
+	// EndEtcd kills the API server first, which its second argument identifies. Otherwise the
+	// kubelet takes two minutes to restart etcd.
 	EndEtcd = kubehost.ProcessFunction + `kill -s KILL $(processes kube-apiserver "$2") $(processes etcd "$1")
 while [ -n "$(processes etcd "$1")" ]; do sleep 0.1; done
 `
@@ -29,8 +29,8 @@ while [ -n "$(processes etcd "$1")" ]; do sleep 0.1; done
 `
 )
 
-// fences are claims about what a restore stands on: which etcd runs, with which
-// data, while there is no kubelet. A member is away for it, and comes back.
+// fences returns the claims that a restore relies on: which etcd runs with which data while the
+// kubelet is stopped. They stop one member temporarily.
 func fences() []Claim {
 	return []Claim{{"an etcd goes on with data that are moved, and once it has ended no data bring it back but a kubelet does",
 		[]string{"systemctl stop", "systemctl start", "move aside"}, leftAlone,

@@ -7,7 +7,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 )
 
-// Scripts that the claim about a Node's pod network is played with.
+// Scripts for the claim about a Node's pod network.
 const (
 	MakeBridge = `set -eu
 ip link add cni0 type bridge

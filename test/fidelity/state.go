@@ -30,23 +30,22 @@ var Units = []string{"containerd.service", "kubelet.service", "haproxy.service",
 // Kinds are the resources whose objects are compared.
 var Kinds = []string{"namespaces", "nodes", "configmaps", "daemonsets", "serviceaccounts", "leases"}
 
-// Hosts are the lines of hosts alone, without those of etcd and the API.
+// Hosts returns only the lines about hosts, without etcd and the API.
 func (s State) Hosts() State {
 	return slices.DeleteFunc(slices.Clone(s), func(line string) bool {
 		return strings.HasPrefix(line, "member ") || strings.HasPrefix(line, "object ")
 	})
 }
 
-// attempt is the number of a step: how often one was tried is no difference.
+// attempt matches a step's attempt number, which comparisons ignore.
 var attempt = regexp.MustCompile(`-[0-9]+$`)
 
 var movedAside = regexp.MustCompile(`\.ha-install-[0-9TZ]+`)
 
-// file is the name under which a file is compared; "" for one that is not.
-// What etcd and the records of steps are made of is their own business, and a
-// moved path is told by its old name.
+// file returns the name under which a file is compared, or "" to skip it. The layout inside
+// etcd's data and step records is ignored. A moved file keeps its old name.
 func file(p string) string {
-	if strings.HasPrefix(p, hostfiles.KeptDir+"/") { // depends on all that the host went through
+	if strings.HasPrefix(p, hostfiles.KeptDir+"/") { // depends on the host's history
 		return ""
 	}
 	if i := movedAside.FindStringIndex(p); i != nil {
@@ -71,7 +70,7 @@ func file(p string) string {
 	return ""
 }
 
-// Files are the lines of a host's files, by path their mode as %04o.
+// Files returns the lines for a host's files. modes maps each path to its mode as %04o.
 func Files(name string, modes map[string]string) State {
 	lines := map[string]bool{}
 	for p, mode := range modes {
@@ -131,8 +130,8 @@ func Object(kind, name string, o kubeapi.Object) string {
 	return line
 }
 
-// Compare says what is in only one of the two. Simulated hosts leave out what
-// no decision looks at: those lines of real ones are beyond it.
+// Compare returns the lines that only one state has. It ignores details of real hosts that the
+// simulator omits because no decision reads them.
 func (s State) Compare(real State) (missing, more []string) {
 	for _, line := range s {
 		if !slices.Contains(real, line) {

@@ -13,11 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 )
 
-// evict is POST pods/NAME/eviction, as far as budgets go: a pod that runs and
-// that one PodDisruptionBudget guards is deleted only while the budget's status
-// allows it, which counts down; more than one budget is an error. Nothing here
-// makes the status of a budget out of its specification and the pods: that is
-// the disruption controller's, for whoever plays the controllers.
+// evict handles POST pods/NAME/eviction. A running pod under a PodDisruptionBudget is deleted
+// only if the budget's status allows it, which uses up one disruption. Several matching budgets
+// are an error. The test must set the status, as the disruption controller would.
 func (s *Server) evict(w http.ResponseWriter, r *http.Request, at key) bool {
 	body, err := read(r)
 	if err != nil {
@@ -101,8 +99,8 @@ func evicted(r *http.Request) (key, bool) {
 	return parse(path)
 }
 
-// ending says that the object has finalizers: it is marked, and stays until
-// whoever has set them removes it.
+// ending marks an object with finalizers as terminating and reports whether it has any. The
+// test must remove such an object.
 func (s *Server) ending(at key) bool {
 	o := copied(s.objects[at])
 	if o == nil {

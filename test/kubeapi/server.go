@@ -34,9 +34,9 @@ type Server struct {
 
 	mu      sync.Mutex
 	objects map[key]Object          // what is stored is never changed
-	texts   map[key]json.RawMessage // of those that were asked for
+	texts   map[key]json.RawMessage // cached JSON encodings
 	version int
-	notOK   []string // parts of /readyz that are not
+	notOK   []string // failing checks of /readyz
 	fail    map[string]int
 }
 
@@ -72,8 +72,8 @@ func (s *Server) Clear() {
 	s.objects, s.texts = empty.objects, empty.texts
 }
 
-// Snapshot is the objects as lines of text, without what is drawn at random or
-// counted. Of pods there are the names only.
+// Snapshot returns the objects as text, without random values and counters. It lists pods by
+// name only.
 func (s *Server) Snapshot() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -292,7 +292,7 @@ func parse(path string) (key, bool) {
 	if len(parts) > 1 {
 		k.name = parts[1]
 	}
-	// An approval is of the whole object.
+	// An approval updates the whole object.
 	return k, len(parts) < 3 || len(parts) == 3 && k.resource == "certificatesigningrequests" && parts[2] == "approval"
 }
 
@@ -379,7 +379,7 @@ func (s *Server) create(w http.ResponseWriter, at key, body Object) bool {
 	return true
 }
 
-// delete takes a namespace's objects with it.
+// delete removes an object, or a namespace with its contents.
 func (s *Server) delete(at key) {
 	if s.ending(at) {
 		return

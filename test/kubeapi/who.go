@@ -2,7 +2,7 @@ package kubeapi
 
 import "net/http"
 
-// whoAmI tells a client who its certificate says that it is. Nothing is stored.
+// whoAmI returns the identity in the client's certificate. It stores nothing.
 func whoAmI(w http.ResponseWriter, r *http.Request) {
 	user := Object{"username": "system:anonymous", "groups": []string{"system:unauthenticated"}}
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {

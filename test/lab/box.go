@@ -13,7 +13,7 @@ import (
 	"github.com/ha-install/ha-install/test/distro"
 )
 
-// boxFormat changes when this file makes a different box of the same recipe.
+// boxFormat must change whenever this file builds a different box from the same recipe.
 const boxFormat = "2"
 
 // box is the box of one recipe and distribution, in the cache.
@@ -39,7 +39,7 @@ func (l *Lab) box(distribution string) (box, error) {
 	return box{name: boxPrefix + name, dir: filepath.Join(l.Cache, "lab", "box-"+name), distribution: distribution}, nil
 }
 
-// ensureBox builds the box of the checkout's recipe, or finds it built.
+// ensureBox builds the box unless it is cached.
 func (l *Lab) ensureBox(ctx context.Context, log io.Writer, distribution string) (box, error) {
 	b, err := l.box(distribution)
 	if err != nil {
@@ -101,8 +101,7 @@ func (l *Lab) buildBox(ctx context.Context, b box, sources []string) error {
 	return err
 }
 
-// recipeSum is a short hash of everything that decides what is in a box, but for
-// its distribution.
+// recipeSum hashes every input of a box except its distribution.
 func (l *Lab) recipeSum() (string, error) {
 	h := sha256.New()
 	fmt.Fprintf(h, "format %s\n", boxFormat)
@@ -130,8 +129,7 @@ func (l *Lab) boxPackages() ([]string, error) {
 	return out, nil
 }
 
-// aptSources returns the package sources of a distribution as sources.list lines:
-// wherever this machine gets its packages from, the hosts' come from there too.
+// aptSources returns a distribution's sources.list lines, using this machine's mirrors.
 func aptSources(ctx context.Context, distribution string) ([]string, error) {
 	if _, err := Run(ctx, "apt-get", "update", "--quiet"); err != nil {
 		return nil, fmt.Errorf("lab: refresh the package lists: %w", err)

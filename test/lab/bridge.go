@@ -11,15 +11,15 @@ import (
 	"strings"
 )
 
-// readyKernel does for the hosts what containers cannot do for themselves: their
-// kernel is the machine's. Where it is in vain, preflight says what is missing.
+// readyKernel prepares the shared kernel, which containers cannot do. If it fails, preflight
+// reports what is missing.
 func readyKernel(ctx context.Context, log io.Writer) {
 	if _, err := exec.LookPath("modprobe"); err == nil {
 		if _, err := Run(ctx, "modprobe", "--all", "--quiet", "overlay", "br_netfilter", "vxlan"); err != nil {
 			fmt.Fprintln(log, "lab: load the hosts' kernel modules:", err)
 		}
 	}
-	// Six kubelets and containerds of one user take more than the 128 that are usual.
+	// Six kubelets and containerds under one user exceed the default of 128.
 	const limit, enough = "/proc/sys/fs/inotify/max_user_instances", 1024
 	text, err := os.ReadFile(limit)
 	if has, e := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && e == nil && has < enough {
@@ -56,11 +56,10 @@ func (l *Lab) ensureBridge(ctx context.Context) error {
 	return l.allowBridged(ctx)
 }
 
-// unplugTheDead takes ports off the bridge that no container has any more: a host
-// whose keeper was killed with it leaves its network behind while a connection of
-// its waits for an answer, and that network takes the next host's packets, under
-// the same address.
-func (l *Lab) unplugTheDead(ctx context.Context) error {
+// removeOrphanPorts removes bridge ports that belong to no container. A host killed with its
+// monitor leaves its network namespace behind while a connection lingers. That namespace would
+// take the packets of the next host with the same address.
+func (l *Lab) removeOrphanPorts(ctx context.Context) error {
 	ports, err := filepath.Glob(filepath.Join("/sys/class/net", l.Bridge, "brif", "*"))
 	if err != nil || len(ports) == 0 {
 		return err
@@ -118,7 +117,7 @@ func (l *Lab) bridgedRule(action string) []string {
 	return []string{"iptables", "-w", action, "FORWARD", "-i", l.Bridge, "-o", l.Bridge, "-j", "ACCEPT"}
 }
 
-// removeBridge takes back what ensureBridge made; nothing there is no error.
+// removeBridge undoes ensureBridge. It is idempotent.
 func (l *Lab) removeBridge(ctx context.Context) error {
 	for {
 		if _, err := Run(ctx, l.bridgedRule("-D")...); err != nil {

@@ -97,8 +97,8 @@ func (l *Lab) writeHostFiles(h Host, login ssh.PublicKey) (ssh.PublicKey, error)
 	return public, nil
 }
 
-// ensureKey returns the public half of the OpenSSH key at path, made when it
-// is not there, with the public half beside it in path.pub.
+// ensureKey returns the public key of the OpenSSH key at path. It creates path and path.pub if
+// needed.
 func ensureKey(path, comment string) (ssh.PublicKey, error) {
 	raw, err := os.ReadFile(path)
 	if err == nil {

@@ -25,7 +25,7 @@ const (
 	StateAbsent  State = "ABSENT"
 )
 
-// State says whether the host is on.
+// State reports whether the host is on.
 func (l *Lab) State(ctx context.Context, host string) (State, error) {
 	h, err := l.Host(host)
 	if err != nil {
@@ -45,7 +45,7 @@ func (l *Lab) State(ctx context.Context, host string) (State, error) {
 	return State(strings.TrimSpace(string(out))), nil
 }
 
-// PowerOff ends the host at once, without a word to its processes.
+// PowerOff kills the host without a graceful shutdown.
 func (l *Lab) PowerOff(ctx context.Context, host string) error {
 	h, err := l.Host(host)
 	if err != nil {
@@ -150,7 +150,7 @@ func (l *Lab) AwaitLogin(ctx context.Context, host string, limit time.Duration) 
 	if err != nil {
 		return err
 	}
-	patience := 3 * time.Second // more with each try: an emulated machine takes longer for the keys alone
+	patience := 3 * time.Second // grows with each try: key exchange is slow under emulation
 	return Await(ctx, "a login on "+host, limit, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
@@ -186,7 +186,7 @@ func tryLogin(ctx context.Context, address string, config *ssh.ClientConfig) err
 		return err
 	}
 	defer conn.Close()
-	// The ssh package knows no context; a closed connection ends it.
+	// The ssh package takes no context, so cancel by closing the connection.
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	c, channels, requests, err := ssh.NewClientConn(conn, address, config)
 	if err != nil {

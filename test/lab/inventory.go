@@ -54,7 +54,7 @@ func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	return nil
 }
 
-// cgroupV1 says whether this machine, hence its containers, has the old hierarchies.
+// cgroupV1 reports whether this machine, hence its containers, has the old hierarchies.
 func cgroupV1() bool {
 	_, err := os.Stat("/sys/fs/cgroup/cgroup.controllers")
 	return err != nil

@@ -25,8 +25,8 @@ type Host struct {
 	Role    string `json:"role"`   // as in an inventory
 	Memory  int    `json:"memory"` // MiB; virtual machines only
 	Spare   bool   `json:"spare"`  // started only by name
-	// Distribution is the release that it runs, by its codename ("trixie"); in the
-	// table "" for the lab's.
+	// Distribution is the release's codename ("trixie"); "" in the table means the lab's
+	// default.
 	Distribution string `json:"distribution"`
 }
 
@@ -62,12 +62,12 @@ type Lab struct {
 	BootLimit time.Duration
 }
 
-// Open finds the repository that holds the working directory and reads its
-// table of hosts. HA_INSTALL_LAB_DIR and HA_INSTALL_CACHE override where the
-// lab's state (.lab at the root) and the cache (~/.cache/ha-install) lie,
-// HA_INSTALL_LAB_PROVIDER the provider (lxc), HA_INSTALL_LAB_DISTRIBUTION what
-// the hosts run (this machine's), HA_INSTALL_LAB_BOOT_LIMIT how long one may take to
-// boot (1m, and 5m of a virtual machine; one that is emulated takes more).
+// Open finds the repository around the working directory and reads its table of hosts.
+//
+// HA_INSTALL_LAB_DIR overrides the state directory (.lab at the root), and HA_INSTALL_CACHE the
+// cache (~/.cache/ha-install). HA_INSTALL_LAB_PROVIDER sets the provider (lxc), and
+// HA_INSTALL_LAB_DISTRIBUTION the hosts' release (this machine's). HA_INSTALL_LAB_BOOT_LIMIT
+// sets the boot timeout (1m, or 5m for virtual machines; emulated ones need more).
 func Open() (*Lab, error) {
 	root, err := repositoryRoot()
 	if err != nil {
@@ -171,8 +171,8 @@ func (l *Lab) KnownHosts() string { return filepath.Join(l.Dir, "known_hosts") }
 // Inventory describes the lab without its spares.
 func (l *Lab) Inventory() string { return filepath.Join(l.Dir, "inventory.yaml") }
 
-// Bundle is where the test software's bundle of a Kubernetes version lies. Hosts
-// that run something else than this machine want one that was built for it.
+// Bundle returns the path of the test bundle for a Kubernetes version and the hosts'
+// distributions.
 func (l *Lab) Bundle(version string, hosts ...Host) string {
 	all := []string{l.Distribution}
 	for _, h := range hosts {

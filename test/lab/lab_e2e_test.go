@@ -90,8 +90,7 @@ func TestASecondUpChangesNothing(t *testing.T) {
 	}
 }
 
-// TestUpUnplugsAHostThatIsGone, whose network is still there with an address that
-// another host has now.
+// A dead host's network still holds an address that now belongs to another host.
 func TestUpUnplugsAHostThatIsGone(t *testing.T) {
 	const port, link = "ha-lab-gone", "/sys/class/net/ha-lab-gone"
 	ctx := t.Context()

@@ -104,7 +104,7 @@ func TestItsInventoryIsValid(t *testing.T) {
 	}
 }
 
-func TestHostsOfAnotherDistributionWantABundleForIt(t *testing.T) {
+func TestBundleMatchesHostDistribution(t *testing.T) {
 	t.Setenv("HA_INSTALL_LAB_DISTRIBUTION", "bookworm")
 	l := open(t)
 	for want, hosts := range map[string][]string{
@@ -139,7 +139,7 @@ func TestVirtualMachinesNeedNoneOfTheContainersSettings(t *testing.T) {
 	}
 }
 
-func TestHowLongAHostMayTakeToBoot(t *testing.T) {
+func TestBootLimit(t *testing.T) {
 	for _, row := range []struct {
 		provider, given string
 		want            time.Duration // 0: refused

@@ -56,22 +56,21 @@ func lastLines(s string, n int) string {
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// Exec runs a command as root inside a host, past the network and sshd, and
-// returns its standard output. A non-zero exit is a *RunError.
+// Exec runs a command as root inside a host, bypassing the network and sshd, and returns its
+// standard output. A non-zero exit is a *RunError.
 func (l *Lab) Exec(ctx context.Context, host string, argv ...string) ([]byte, error) {
 	return l.attach(ctx, host, nil, argv...)
 }
 
-// Send writes what it reads to a file inside a host, the way Exec goes.
+// Send writes content to a file inside a host, bypassing the network as Exec does.
 func (l *Lab) Send(ctx context.Context, host, path string, content io.Reader) error {
 	_, err := l.attach(ctx, host, content, "sh", "-c", `mkdir -p "$(dirname "$1")" && cat >"$1"`, "sh", path)
 	return err
 }
 
-// onlyThere runs a command where /etc/hostname is the first argument. lxc-attach has
-// come out on this machine itself when the host ended in that moment, and what tests
-// do to hosts was done to it.
-const onlyThere = `[ "$(cat /etc/hostname)" = "$0" ] || { echo "this is not $0" >&2; exit 1; }; exec "$@"`
+// hostnameGuard runs a command only if /etc/hostname equals the first argument. If the container
+// stops at that moment, lxc-attach can run the command on this machine instead.
+const hostnameGuard = `[ "$(cat /etc/hostname)" = "$0" ] || { echo "this is not $0" >&2; exit 1; }; exec "$@"`
 
 func (l *Lab) attach(ctx context.Context, host string, stdin io.Reader, argv ...string) ([]byte, error) {
 	h, err := l.Host(host)
@@ -81,7 +80,7 @@ func (l *Lab) attach(ctx context.Context, host string, stdin io.Reader, argv ...
 	attach := []string{
 		"lxc-attach", "--name", h.Container(), "--clear-env",
 		"--set-var", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-		"--set-var", "HOME=/root", "--", "sh", "-c", onlyThere, h.Name,
+		"--set-var", "HOME=/root", "--", "sh", "-c", hostnameGuard, h.Name,
 	}
 	out, err := run(ctx, nil, stdin, append(attach, argv...)...)
 	if err != nil {
@@ -107,8 +106,8 @@ func (l *Lab) PID(ctx context.Context, host string) (string, error) {
 	return pid, nil
 }
 
-// Await asks check every 100 ms until it returns nil; its last error is part
-// of the error when the deadline comes first. What completes "waiting for ...".
+// Await polls check every 100 ms until it returns nil. A timeout includes the last error. what
+// completes the phrase "waiting for ...".
 func Await(ctx context.Context, what string, limit time.Duration, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

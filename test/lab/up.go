@@ -51,7 +51,7 @@ func (l *Lab) Up(ctx context.Context, log io.Writer, wanted ...string) error {
 	if err := l.ensureBridge(ctx); err != nil {
 		return err
 	}
-	if err := l.unplugTheDead(ctx); err != nil {
+	if err := l.removeOrphanPorts(ctx); err != nil {
 		return err
 	}
 	if err := l.writeFiles(); err != nil {
@@ -98,7 +98,7 @@ func (l *Lab) awaitLogins(ctx context.Context, hosts []Host) error {
 	return group.Wait()
 }
 
-// distributionsOf are those that the hosts run, each once.
+// distributionsOf returns the hosts' unique distributions.
 func distributionsOf(hosts []Host) []string {
 	var all []string
 	for _, h := range hosts {
@@ -122,8 +122,8 @@ func (l *Lab) boxes() (string, error) {
 	return all.String(), nil
 }
 
-// takeOver removes containers that this checkout's Vagrant did not make of
-// these boxes, and thaws those that a killed test left frozen.
+// takeOver removes containers from another checkout or box, and thaws those that a killed test
+// left frozen.
 func (l *Lab) takeOver(ctx context.Context, log io.Writer) error {
 	stamp := filepath.Join(l.Dir, "box")
 	boxes, err := l.boxes()
@@ -203,8 +203,7 @@ func (l *Lab) Down(ctx context.Context) error {
 	return l.removeFiles()
 }
 
-// isIntact says whether no killed command left the container half removed or
-// half made bare.
+// isIntact reports whether the container is free of an interrupted removal or Recreate.
 func isIntact(ctx context.Context, container string) (bool, error) {
 	path, err := containersPath(ctx)
 	if err != nil {
@@ -216,8 +215,8 @@ func isIntact(ctx context.Context, container string) (bool, error) {
 	return gone != nil && config == nil && recreating != nil, nil
 }
 
-// startsFromHere says whether the hook that the container starts with is this
-// directory's: one of a checkout that was moved or copied names a path that may be gone.
+// startsFromHere reports whether the container's start hook is in this directory. After a
+// checkout moves, the hook's path may be gone.
 func (l *Lab) startsFromHere(ctx context.Context, container string) bool {
 	path, err := containersPath(ctx)
 	if err != nil {
@@ -230,7 +229,7 @@ func (l *Lab) startsFromHere(ctx context.Context, container string) bool {
 	return onlyHook(string(config), filepath.Join(l.Dir, "pre-start"))
 }
 
-// onlyHook says whether each of a configuration's pre-start hooks is that program.
+// onlyHook reports whether each of a configuration's pre-start hooks is that program.
 func onlyHook(config, program string) bool {
 	found := false
 	for line := range strings.Lines(config) {
@@ -272,9 +271,8 @@ func destroy(ctx context.Context, container string) error {
 	if err != nil {
 		return err
 	}
-	// Not lxc-destroy: it refuses a container whose config was half written.
-	// Renamed first, so that nobody who is killed here leaves half a host that
-	// looks like a whole one.
+	// lxc-destroy rejects a partly written config. Rename first, so that an interrupted removal
+	// does not look like an intact host.
 	gone := filepath.Join(path, "."+container)
 	if err := os.RemoveAll(gone); err != nil {
 		return fmt.Errorf("lab: remove what is left of %s: %w", container, err)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestWhatVagrantSaysOfVirtualMachines(t *testing.T) {
+func TestMachineStates(t *testing.T) {
 	const status = `1797894434,lb-1,metadata,provider,libvirt
 1797894437,lb-1,provider-name,libvirt
 1797894437,lb-1,state,running

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// vagrant runs Vagrant on this lab: its own home in the cache (boxes), its
-// state in the lab's directory, no question to any update server.
+// vagrant runs Vagrant with its home in the cache, its state in the lab's directory, and update
+// checks off.
 func (l *Lab) vagrant(ctx context.Context, args ...string) ([]byte, error) {
 	env := []string{
 		"VAGRANT_CWD=" + l.source(),
@@ -30,7 +30,7 @@ func (l *Lab) vagrant(ctx context.Context, args ...string) ([]byte, error) {
 		env = append(env, "HA_INSTALL_LAB_BOX="+strings.TrimSuffix(b.name, l.Distribution), "HA_INSTALL_LAB_DISTRIBUTION="+l.Distribution)
 	}
 	out, err := run(ctx, env, nil, append([]string{"vagrant"}, args...)...)
-	if failed := (*RunError)(nil); errors.As(err, &failed) { // what a provisioner said went there
+	if failed := (*RunError)(nil); errors.As(err, &failed) { // include the provisioner's output
 		failed.Stderr = lastLines(string(out), 20) + "\n" + failed.Stderr
 	}
 	return out, err
@@ -49,7 +49,7 @@ func (l *Lab) addBox(ctx context.Context, b box) error {
 	return nil
 }
 
-// knownToVagrant says whether Vagrant's state of this lab made the container.
+// knownToVagrant reports whether Vagrant's state of this lab made the container.
 func (l *Lab) knownToVagrant(h Host) bool {
 	id, err := os.ReadFile(filepath.Join(l.Dir, "vagrant", "machines", h.Name, "lxc", "id"))
 	return err == nil && strings.TrimSpace(string(id)) == h.Container()
@@ -72,7 +72,7 @@ func (l *Lab) upMachines(ctx context.Context, log io.Writer, hosts []Host) error
 	return l.WriteInventory(l.Inventory(), InventoryOptions{})
 }
 
-// States says of every host whether it is on, by its name.
+// States returns every host's state, by name.
 func (l *Lab) States(ctx context.Context) (map[string]State, error) {
 	if l.Provider != providerLXC {
 		out, err := l.vagrant(ctx, "status", "--machine-readable")
@@ -112,8 +112,8 @@ func machineStates(status string) map[string]State {
 	return states
 }
 
-// OnlyContainers is an error where the hosts are virtual machines: what cuts, freezes and
-// makes bare works on containers, and would find those of another lab.
+// OnlyContainers returns an error if the hosts are virtual machines. Faults and Recreate act on
+// containers, and would hit those of another lab.
 func (l *Lab) OnlyContainers() error {
 	if l.Provider == providerLXC {
 		return nil

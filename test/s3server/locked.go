@@ -12,7 +12,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// noChecksum is Amazon's answer to an upload without one.
+// noChecksum is Amazon's response to an upload without a checksum.
 const noChecksum = `<Error><Code>InvalidRequest</Code><Message>Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters</Message></Error>`
 
 // Locked makes a bucket whose objects nobody can delete for a day, and returns an

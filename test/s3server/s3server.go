@@ -1,7 +1,6 @@
-// Package s3server runs a real S3-compatible server, Versity's gateway, for a
-// test: over TLS, on loopback, with its objects in the test's directory. It is
-// built from its own pinned module, which keeps what it needs out of ours, once
-// for all tests of a machine.
+// Package s3server runs Versity's S3 gateway for a test, over TLS on loopback, with objects in
+// a temporary directory. It is built once per machine from a separate pinned module, which
+// keeps its dependencies out of ours.
 package s3server
 
 import (
@@ -30,7 +29,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// Server is a running server, with a line to it that can be cut.
+// Server is a running gateway behind a proxy that can drop connections.
 type Server struct {
 	Endpoint        string // https://address:port
 	CAFile          string
@@ -89,7 +88,7 @@ func NewAt(t testing.TB, address, bucket string) *Server {
 // DropAfter(0).
 func (s *Server) DropAfter(n int64) { s.line.budget.Store(n) }
 
-// makeBucket waits for the server on the way.
+// makeBucket creates a bucket, retrying until the server is up.
 func (s *Server) makeBucket(t testing.TB, name string) {
 	t.Helper()
 	ca, err := os.ReadFile(s.CAFile)
@@ -121,7 +120,7 @@ func (s *Server) makeBucket(t testing.TB, name string) {
 	}
 }
 
-// build compiles the server, or finds that it has been.
+// build compiles the server unless it is cached.
 func build(t testing.TB) string {
 	t.Helper()
 	source := sourceDir(t)
@@ -162,7 +161,7 @@ func build(t testing.TB) string {
 	return binary
 }
 
-// certificate makes a self-signed one for an address.
+// certificate writes a self-signed certificate for an address.
 func certificate(t testing.TB, address, certFile, keyFile string) {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -220,7 +219,7 @@ func free(t testing.TB) string {
 	return l.Addr().String()
 }
 
-// line passes connections on to the server.
+// line is the TCP proxy in front of the server.
 type line struct {
 	l      net.Listener
 	budget atomic.Int64 // bytes until all is cut; 0: never

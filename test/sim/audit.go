@@ -8,23 +8,23 @@ import (
 	"slices"
 )
 
-// audit is what may never happen, looked for after every change.
+// audit holds the state of the invariant checks that run after every change.
 type audit struct {
 	broken []string
-	quorum bool   // there was one when it was last looked at
-	held   bool   // so was the VIP
-	ca     string // the set that a master held whole, with the encryption key
+	quorum bool   // etcd had quorum at the last check
+	held   bool   // a host held the VIP at the last check
+	ca     string // the complete CA set that a master held with the encryption key
 	at     string
 }
 
-// caFiles are what all masters have in common.
+// caFiles are identical on all masters.
 var caFiles = [...]string{
 	pkiDir + "/ca.crt", pkiDir + "/ca.key", pkiDir + "/etcd/ca.crt", pkiDir + "/etcd/ca.key",
 	pkiDir + "/front-proxy-ca.crt", pkiDir + "/front-proxy-ca.key", pkiDir + "/sa.pub", pkiDir + "/sa.key",
 	"/etc/kubernetes/apiserver/encryption.yaml",
 }
 
-// Broken is what no run may ever do.
+// Broken returns the invariant violations so far.
 func (w *World) Broken() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -55,16 +55,16 @@ func (w *World) inspect(act string) {
 	w.inspectVIP(act)
 }
 
-// inspectDeletion wants that no kubelet runs whose Node is deleted: it would make
-// its pods' mirrors anew, and go on with the Node's network.
+// inspectDeletion requires that a deleted Node's kubelet has stopped. A running one would
+// recreate its mirror pods and keep the Node's pod network.
 func (w *World) inspectDeletion(node string) {
 	if h := w.hosts[node]; h != nil && !h.off && h.active("kubelet.service") && w.nodeUID(node) != "" {
 		w.accuse("the Node of %s is deleted while its kubelet runs", node)
 	}
 }
 
-// inspectVIP wants that all hosts that run keepalived know each other, for
-// two that do not may both hold the virtual address, and that it is not given up.
+// inspectVIP requires that the VIP stays up and that all running keepalived instances are
+// peers. Otherwise two could hold the VIP.
 func (w *World) inspectVIP(act string) {
 	all := slices.DeleteFunc(w.sorted(), func(h *Host) bool { return !h.keepalived() })
 	for _, h := range all {
@@ -80,13 +80,13 @@ func (w *World) inspectVIP(act string) {
 	}
 }
 
-// expected forgets a quorum, and a VIP, that a fault has taken.
-func (w *World) expected() {
+// acceptLosses accepts a loss of quorum or of the VIP that a fault caused.
+func (w *World) acceptLosses() {
 	w.audits.quorum = w.quorate()
 	w.audits.held = slices.ContainsFunc(w.sorted(), (*Host).keepalived)
 }
 
-// inspectCA wants that a set that a master once held whole is never replaced.
+// inspectCA requires that a complete CA set is never replaced.
 func (w *World) inspectCA(act string) {
 	anywhere := false
 	for _, h := range w.sorted() {
@@ -104,11 +104,11 @@ func (w *World) inspectCA(act string) {
 		}
 	}
 	if !anywhere && !w.anyData() {
-		w.audits.ca = "" // reset: the next cluster is another one
+		w.audits.ca = "" // after a reset, the next cluster may have a new set
 	}
 }
 
-// caSet tells the host's set from others; "" while it is not whole.
+// caSet identifies the host's CA set, or returns "" if it is incomplete.
 func (h *Host) caSet() string {
 	var files [len(caFiles)]*byte
 	for i, p := range caFiles {
@@ -116,10 +116,10 @@ func (h *Host) caSet() string {
 		if !ok {
 			return ""
 		}
-		files[i] = f.begins()
+		files[i] = f.contentKey()
 	}
 	set, known := h.w.sets[files]
-	if !known { // it is looked at after each change
+	if !known { // cached, because this runs after every change
 		digest := sha256.New()
 		for _, p := range caFiles {
 			digest.Write(h.Files[p].Content)

@@ -23,7 +23,7 @@ import (
 // leaf is a certificate that kubeadm makes.
 type leaf struct {
 	name string // for `kubeadm certs renew`
-	path string // without its ending, below the pki directory; empty for a kubeconfig
+	path string // relative to the pki directory, without extension; empty for a kubeconfig
 	ca   string
 	cn   string // of a kubeconfig's client
 	orgs []string
@@ -46,18 +46,18 @@ func (l leaf) file() string {
 	return pkiDir + l.path + ".crt"
 }
 
-// kubeletClient is the certificate that a kubelet was given; on a real host a link
-// to the newest.
+// kubeletClient is the kubelet's client certificate. On a real host it is a symlink to the
+// newest one.
 const kubeletClient = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 
-// kubeletServer is what a kubelet shows and has made itself; in the simulation it is
-// there only once it has been made to expire, and not made again.
+// kubeletServer is the kubelet's self-signed serving certificate. The simulator creates it only
+// when a test expires it, and never regenerates it.
 const kubeletServer = "/var/lib/kubelet/pki/kubelet"
 
-// lifetime is how long a certificate is valid that is made now.
+// lifetime is the validity of a new certificate.
 const lifetime = 365 * 24 * time.Hour
 
-// write makes a leaf anew.
+// write issues a leaf certificate and stores it.
 func (h *Host) write(l leaf, end time.Time) {
 	cn := l.cn
 	if cn == "" {
@@ -72,8 +72,8 @@ func (h *Host) write(l leaf, end time.Time) {
 	h.Put(pkiDir+l.path+".key", 0o600, key)
 }
 
-// nameAPI is `kubeadm init phase certs apiserver` where there was none: for the names
-// that the documents have.
+// nameAPI simulates `kubeadm init phase certs apiserver`. It issues a missing certificate for
+// the names in the configuration.
 func (h *Host) nameAPI(config string) error {
 	var of v1beta4.ClusterConfiguration
 	if err := yaml.Unmarshal([]byte(h.document(config, "ClusterConfiguration")), &of); err != nil {
@@ -85,7 +85,7 @@ func (h *Host) nameAPI(config string) error {
 	return nil
 }
 
-// Renew is `kubeadm certs renew` of one certificate, which must be there.
+// Renew simulates `kubeadm certs renew` for one existing certificate.
 func (h *Host) Renew(name string) error {
 	i := slices.IndexFunc(leaves, func(l leaf) bool { return l.name == name })
 	if i < 0 {
@@ -99,8 +99,8 @@ func (h *Host) Renew(name string) error {
 	return nil
 }
 
-// Expire replaces certificates of a master, by their names for kubeadm, by ones
-// that end then; without names all of them and its kubelet's.
+// Expire reissues a master's certificates so that they expire at end. It takes kubeadm's names.
+// Without names it reissues all, including the kubelet's.
 func (h *Host) Expire(end time.Time, names ...string) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
@@ -117,7 +117,7 @@ func (h *Host) Expire(end time.Time, names ...string) {
 		h.Put(kubeletServer+".crt", 0o644, cert)
 		h.Put(kubeletServer+".key", 0o600, key)
 	}
-	h.podsRead = h.sums("/etc/kubernetes") // as if it had been so for a year
+	h.podsRead = h.sums("/etc/kubernetes") // the pods already use these certificates
 }
 
 // enrolKubelet gives a kubelet its client certificate, with the CA of any master.
@@ -131,7 +131,7 @@ func (h *Host) enrolKubelet(end time.Time) {
 	}
 }
 
-// selfSigned is a kubelet's own certificate: it signs it with a CA that it forgets.
+// selfSigned returns a kubelet's serving certificate, signed by a throwaway CA.
 func selfSigned(name string, end time.Time) (cert, key string) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -149,9 +149,8 @@ func selfSigned(name string, end time.Time) (cert, key string) {
 	return encoded(der, private)
 }
 
-// AdoptKubelet puts a staged certificate, if any, into the kubelet's place, moves the
-// one that it shows away if that is named, and restarts it, if it runs or is to run: how is
-// systemctl's "restart" or "try-restart".
+// AdoptKubelet installs the staged client certificate and moves the serving certificate away,
+// each if given. It then restarts the kubelet; how is "restart" or "try-restart".
 func (h *Host) AdoptKubelet(staged, how, server string) []func() error {
 	return []func() error{
 		func() error {
@@ -182,8 +181,8 @@ func (h *Host) AdoptKubelet(staged, how, server string) []func() error {
 	}
 }
 
-// RestartColumn ends the static pods with the kubelet stopped, and starts it. Without
-// etcd that one goes on, with the files that it has read at its start.
+// RestartColumn stops the kubelet and the static pods, then starts the kubelet. If etcd is
+// false, etcd keeps running with the files it read at startup.
 func (h *Host) RestartColumn(etcd bool) []func() error {
 	return []func() error{
 		func() error { h.halt("kubelet.service"); return nil },
@@ -205,7 +204,7 @@ func (h *Host) RestartColumn(etcd bool) []func() error {
 	}
 }
 
-// ofEtcd are the files that etcd has read, of those that pods have, or the others.
+// ofEtcd filters the files that the pods have read: etcd's if own is set, else the others.
 func ofEtcd(read string, own bool) string {
 	var b strings.Builder
 	for line := range strings.Lines(read) {
@@ -216,20 +215,20 @@ func ofEtcd(read string, own bool) string {
 	return b.String()
 }
 
-// valid says whether the first certificate in a file is valid now; what is none is
-// not judged.
+// valid reports whether the first certificate in a file is valid now. A file without one
+// passes.
 func (h *Host) valid(path string) bool {
 	f := h.Files[path]
-	end, known := h.w.ends[f.begins()]
+	end, known := h.w.ends[f.contentKey()]
 	if !known {
-		end = endOf(f.Content)
-		h.w.ends[f.begins()] = end
+		end = expiryOf(f.Content)
+		h.w.ends[f.contentKey()] = end
 	}
 	return end.IsZero() || time.Now().Before(end)
 }
 
-// endOf is until when the first certificate is valid, in PEM or in a kubeconfig; zero for none.
-func endOf(content []byte) time.Time {
+// expiryOf returns the expiry of the first certificate in PEM or a kubeconfig, or the zero time.
+func expiryOf(content []byte) time.Time {
 	block, _ := pem.Decode(content)
 	if block == nil {
 		config, err := clientcmd.Load(content)
@@ -248,8 +247,9 @@ func endOf(content []byte) time.Time {
 	return time.Time{}
 }
 
-// Certificates answers the script that asks for certificates: "file=PATH" and
-// "process=LABEL NAME ARGUMENT". What pods have not read is newer than they are.
+// Certificates answers status.CertificatesScript, whose arguments are "file=PATH" and
+// "process=LABEL NAME ARGUMENT". A file that the pods have not read appears newer than they
+// are.
 func (h *Host) Certificates(args []string) []byte {
 	const began = 1_700_000_000
 	var b strings.Builder
@@ -273,7 +273,7 @@ func (h *Host) Certificates(args []string) []byte {
 	return []byte(b.String())
 }
 
-// kubeconfig is one with a client's certificate in it.
+// kubeconfig returns a kubeconfig with an embedded client certificate.
 func (h *Host) kubeconfig(cert, key string) string {
 	encode := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	return fmt.Sprintf(`apiVersion: v1

@@ -22,7 +22,7 @@ const (
 // unitKind is what a unit needs to start, and what it reads when it does.
 type unitKind struct {
 	needs  []string // files
-	from   string   // or the package that brings it
+	from   string   // or the package that provides it
 	config string   // a directory
 }
 
@@ -39,7 +39,7 @@ func unitKinds() map[string]unitKind {
 	}
 }
 
-// failure is a command that ran and exited with a code other than 0.
+// failure returns the error of a command that exited with a non-zero code.
 func (h *Host) failure(argv []string, code int, stderr string) error {
 	return &host.RunError{Host: h.name, Argv: argv, Code: code, Stderr: stderr}
 }
@@ -50,7 +50,7 @@ func (h *Host) unknown(argv []string) error {
 	return h.failure(argv, 127, text)
 }
 
-// Run is host.Writer's.
+// Run implements host.Writer.
 func (h *Host) Run(ctx context.Context, cmd host.Command) (out []byte, err error) {
 	argv := cmd.Argv
 	if cmd.Stdout != nil {
@@ -70,8 +70,7 @@ func (h *Host) Run(ctx context.Context, cmd host.Command) (out []byte, err error
 	return out, err
 }
 
-// talk is a script that is talked to while it runs. It is cut off, if it is, before
-// the first word.
+// talk runs an interactive script. A cut takes effect before any input or output.
 func (h *Host) talk(ctx context.Context, cmd host.Command) error {
 	talk, known := h.w.talks[cmd.Argv[min(2, len(cmd.Argv)-1)]]
 	if !known {
@@ -83,7 +82,7 @@ func (h *Host) talk(ctx context.Context, cmd host.Command) error {
 	return talk(h, cmd.Argv[min(4, len(cmd.Argv)):], cmd.Stdin, cmd.Stdout)
 }
 
-// name is a command without the text of its scripts.
+// name returns the call name of a command, without the text of its scripts.
 func name(argv []string) string {
 	argv = slices.DeleteFunc(slices.Clone(argv), func(a string) bool { return len(argv) > 5 && strings.Contains(a, "\nprint while") })
 	if argv[0] == "perl" {
@@ -194,13 +193,13 @@ func (h *Host) install(argv []string, file string) error {
 	return nil
 }
 
-// hasContainerd says whether containerd's programs are there.
+// hasContainerd reports whether containerd's programs are there.
 func (h *Host) hasContainerd() bool {
 	_, ok := h.Files["/usr/local/bin/containerd"]
 	return ok
 }
 
-// ctr is the complaint of containerd's client when it cannot work.
+// ctr returns the error of containerd's client, or nil if it would work.
 func (h *Host) ctr(argv []string) error {
 	switch {
 	case !h.hasContainerd():
@@ -281,7 +280,7 @@ func (h *Host) systemctl(argv []string) error {
 	return nil
 }
 
-// exists says whether systemd knows the unit.
+// exists reports whether systemd knows the unit.
 func (h *Host) exists(unit string) (unitKind, bool) {
 	kind, known := h.w.units[unit]
 	if !known {
@@ -303,11 +302,11 @@ func (h *Host) start(argv []string, unit string) error {
 	}
 	u := h.unit(unit)
 	if unit == "kubelet.service" && h.KubeletDies > 0 {
-		u.Active, u.Runs = false, "" // systemctl start is a success all the same
+		u.Active, u.Runs = false, "" // systemctl start still succeeds
 		return nil
 	}
 	if _, configured := h.Files["/var/lib/kubelet/config.yaml"]; unit == "kubelet.service" && !configured {
-		return nil // systemd starts it, and starts it again
+		return nil // systemd keeps restarting it
 	}
 	h.waits = h.waits || unit == "kubelet.service" && !h.etcdProcess()
 	u.Active, u.Runs = true, h.sums(kind.config)
@@ -329,7 +328,7 @@ func (h *Host) enable(argv []string, unit string) error {
 	return nil
 }
 
-// halt stops a unit. What the kubelet started goes on without it.
+// halt stops a unit. Containers outlive the kubelet.
 func (h *Host) halt(unit string) {
 	if u := h.Units[unit]; u != nil {
 		h.orphans = h.orphans || unit == "kubelet.service" && u.Active
@@ -344,8 +343,8 @@ func (h *Host) unit(name string) *Unit {
 	return h.Units[name]
 }
 
-// sums are the files below a directory with their sums: what a daemon that
-// read it now would know.
+// sums lists the files under a directory with their checksums, to record what a daemon has
+// read.
 func (h *Host) sums(dir string) string {
 	var b strings.Builder
 	for _, p := range h.under(dir) {
@@ -356,7 +355,7 @@ func (h *Host) sums(dir string) string {
 	return b.String()
 }
 
-// Query is host.Reader's.
+// Query implements host.Reader.
 func (h *Host) Query(ctx context.Context, argv ...string) (out []byte, err error) {
 	err = h.call(ctx, name(argv), false, 1, once(func() (err error) { out, err = h.query(argv); return err }))
 	return out, err
@@ -373,7 +372,7 @@ func (h *Host) query(argv []string) ([]byte, error) {
 			fmt.Fprintf(&b, "%s %s\n", name, status)
 		}
 	case line == "uname -n":
-		fmt.Fprintln(&b, h.calls())
+		fmt.Fprintln(&b, h.hostname())
 	case line == "ctr -n k8s.io images ls":
 		if err := h.ctr(argv); err != nil {
 			return nil, err
@@ -422,7 +421,7 @@ func (h *Host) query(argv []string) ([]byte, error) {
 	return []byte(b.String()), nil
 }
 
-// runsStep says whether the unit is that of a step under way.
+// runsStep reports whether the unit belongs to a running step.
 func (h *Host) runsStep(unit string) bool {
 	id, ok := strings.CutPrefix(strings.TrimSuffix(unit, ".service"), "ha-install-")
 	return ok && h.steps[id] != nil

@@ -22,8 +22,8 @@ func replicas(deployment kubeapi.Object) int {
 	return 1
 }
 
-// deploy keeps the wanted pods for each Deployment, none for one that is gone, and
-// makes pods ready that nobody else looks after.
+// deploy reconciles the pods of each Deployment, deletes orphaned ones, and marks unmanaged
+// pods ready.
 func deploy(api *kubeapi.Server, namespace string) {
 	wanted := map[string]int{}
 	for _, name := range api.Names("deployments") {
@@ -56,38 +56,37 @@ func deploy(api *kubeapi.Server, namespace string) {
 	}
 	for of, more := range wanted {
 		has := replicas(api.Get("deployments", namespace, of)) - more
-		for i := range more { // at one moment of a false clock there may be two
+		for i := range more { // two may be created at the same instant of the fake clock
 			ready(fmt.Sprintf("%s-replica-%d-%d", of, time.Now().UnixNano(), has+i), map[string]string{"app": of})
 		}
 	}
 }
 
-// succeed has another master's controllers take over what those of a host led
-// that is gone, if there is any.
-func (w *World) succeed(gone *Host) {
+// moveLeases moves a lost host's controller leases to another master, if there is one.
+func (w *World) moveLeases(gone *Host) {
 	heirs := slices.DeleteFunc(w.up(), func(h *Host) bool { return h == gone })
 	for _, component := range []string{"kube-controller-manager", "kube-scheduler"} {
 		lease := w.API.Get("leases", "kube-system", component)
 		spec, _ := lease["spec"].(kubeapi.Object)
-		if len(heirs) == 0 || spec["holderIdentity"] != gone.calls()+"_x" {
+		if len(heirs) == 0 || spec["holderIdentity"] != gone.hostname()+"_x" {
 			continue
 		}
-		w.API.Set("leases", "kube-system", component, kubeapi.Object{"spec": kubeapi.Object{"holderIdentity": heirs[0].calls() + "_x", "renewTime": spec["renewTime"]}})
+		w.API.Set("leases", "kube-system", component, kubeapi.Object{"spec": kubeapi.Object{"holderIdentity": heirs[0].hostname() + "_x", "renewTime": spec["renewTime"]}})
 	}
 }
 
-// mirror says whether the pod is a kubelet's static one.
+// mirror reports whether the pod mirrors a static pod.
 func mirror(api *kubeapi.Server, namespace, name string) bool {
 	var p corev1.Pod
 	typed(api.Get("pods", namespace, name), &p)
 	return p.Annotations[corev1.MirrorPodAnnotationKey] != ""
 }
 
-// control plays Kubernetes' controllers and kubelets for pods: those of a
-// DaemonSet are ready at once, those made by hand succeed, and budgets are counted.
+// control simulates the controllers and kubelets. DaemonSet pods become ready at once, bare
+// pods succeed, and disruption budgets get a status.
 func control(api *kubeapi.Server) {
 	api.React = func(verb, resource, namespace, _ string) {
-		if (resource == "deployments" || resource == "pods") && namespace != metav1.NamespaceSystem { // whose addons are there, and that is all
+		if (resource == "deployments" || resource == "pods") && namespace != metav1.NamespaceSystem { // addons are not reconciled
 			deploy(api, namespace)
 		}
 		if resource == "deployments" || resource == "pods" || resource == "poddisruptionbudgets" {

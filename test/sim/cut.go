@@ -24,16 +24,16 @@ func (w When) String() string { return [...]string{"before", "half way through",
 // Fault is what happens at a Cut.
 type Fault int
 
-// The faults. Hosts that go away come back by themselves.
+// The faults. An affected host recovers by itself.
 const (
-	Dies     Fault = iota // the installer: nothing reaches any host afterwards
-	Fails                 // this call alone; of a step, the waiting for it
-	Loses                 // the connection to the host, for some time
-	Reboots               // the host loses its power and starts again
-	EtcdDies              // the host's etcd, until its kubelet starts it again
-	Isolates              // the host's etcd is cut off from the others for some time
-	Breaks                // the host's disk takes no more writes
-	Slays                 // the shell of a step, with all that it runs: no trap is heard
+	Dies     Fault = iota // the installer is killed: no further call reaches a host
+	Fails                 // this call fails; for a step, only the wait fails
+	Loses                 // the connection to the host drops for a while
+	Reboots               // the host loses power and boots again
+	EtcdDies              // the host's etcd dies until the kubelet restarts it
+	Isolates              // the host's etcd is partitioned for a while
+	Breaks                // the host's disk rejects writes
+	Slays                 // a step's shell and its children get SIGKILL: no trap runs
 )
 
 func (f Fault) String() string {
@@ -47,9 +47,9 @@ const (
 	etcdBackOff  = 10 * time.Second
 	isolation    = 20 * time.Second
 	electionTime = time.Second
-	etcdRestart  = 2 * time.Second // a static pod's container, by its kubelet
+	etcdRestart  = 2 * time.Second // until the kubelet restarts a static pod
 	actTime      = time.Second     // one act of a step
-	connected    = 5 * time.Second // what etcd wants of its voters before it adds a member
+	connected    = 5 * time.Second // voters must be connected this long before etcd adds a member
 )
 
 // Cut is one fault at the Nth call (from 1) of that name to a host.
@@ -59,7 +59,7 @@ type Cut struct {
 	Nth   int
 	When  When
 	Fault Fault
-	// Victim is the host that suffers it; the one that is called when empty.
+	// Victim is the host that the fault affects; default: the called host.
 	Victim string
 }
 
@@ -78,12 +78,11 @@ type Call struct {
 	Name   string
 	Nth    int // from 1, by host and name
 	Writes bool
-	Parts  int // what can be half done has more than one
+	Parts  int // more than one if the call can be interrupted midway
 }
 
-// Moment is a point at which the world has just changed: Part of Parts of a
-// call has had its effect. Keep gives the world as it is then, and must be
-// called before Watch's function returns.
+// Moment is the point just after one part of a call took effect. Keep captures the world there,
+// and must be called before the Watch callback returns.
 type Moment struct {
 	Call
 	Part int
@@ -97,7 +96,7 @@ func (m Moment) String() string {
 // Watch calls f at every Moment of the runs that follow, under the world's lock.
 func (w *World) Watch(f func(Moment)) { w.watch = f }
 
-// after is how long something takes, or no time at all.
+// after returns d in a Slow world, else 0.
 func (w *World) after(d time.Duration) time.Duration {
 	if w.Slow {
 		return d
@@ -105,8 +104,7 @@ func (w *World) after(d time.Duration) time.Duration {
 	return 0
 }
 
-// call accounts for one remote call and makes its effect, all of it or as much
-// as the cut lets through: part is asked for each of its parts in turn.
+// call records a remote call and applies its parts in order, as far as the cut allows.
 func (h *Host) call(ctx context.Context, name string, writes bool, parts int, part func(i int) error) error {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
@@ -120,8 +118,8 @@ func (h *Host) call(ctx context.Context, name string, writes bool, parts int, pa
 	return h.account(name, writes, parts, part)
 }
 
-// claim is call for what takes the lock itself.
-func (h *Host) claim(ctx context.Context, name string, take func() error) error {
+// lockCall is like call, for the calls that acquire the lock.
+func (h *Host) lockCall(ctx context.Context, name string, take func() error) error {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	if err := h.reach(ctx); err != nil {
@@ -130,7 +128,7 @@ func (h *Host) claim(ctx context.Context, name string, take func() error) error 
 	return h.account(name, true, 1, once(take))
 }
 
-// reach says why nothing can be asked of the host now.
+// reach returns an error if the host is unreachable.
 func (h *Host) reach(ctx context.Context) error {
 	switch {
 	case h.w.dead:
@@ -143,10 +141,10 @@ func (h *Host) reach(ctx context.Context) error {
 	return nil
 }
 
-// lost says that the connection to the host is.
+// lost reports whether the connection to the host is down.
 func (h *Host) lost() bool { return time.Now().Before(h.lostUntil) }
 
-// served is call for a request that comes through a tunnel.
+// served is like call, for a request through a tunnel.
 func (h *Host) served(ctx context.Context, name string, writes bool, serve func() error) error {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
@@ -159,14 +157,14 @@ func (h *Host) served(ctx context.Context, name string, writes bool, serve func(
 	return h.account(name, writes, 1, once(serve))
 }
 
-// account is call under the lock.
+// account does the work of call. The caller holds the world's lock.
 func (h *Host) account(name string, writes bool, parts int, part func(i int) error) error {
 	w := h.w
 	of := [2]string{h.name, name}
 	w.counts[of]++
 	c := Call{h.name, name, w.counts[of], writes, parts}
 	w.trace = append(w.trace, c)
-	cut := w.strikes(c)
+	cut := w.dueCut(c)
 	upTo := parts
 	if cut != nil {
 		upTo = map[When]int{Before: 0, Half: parts / 2, After: parts}[cut.When]
@@ -178,9 +176,9 @@ func (h *Host) account(name string, writes bool, parts int, part func(i int) err
 		victim := *cut
 		victim.Host, victim.Victim, cut = cut.Victim, "", nil
 		if victim.When == Before {
-			_ = w.hosts[victim.Host].suffer(victim) // the call itself is not disturbed
+			_ = w.hosts[victim.Host].applyFault(victim) // the call itself is not disturbed
 		} else {
-			defer func() { _ = w.hosts[victim.Host].suffer(victim) }()
+			defer func() { _ = w.hosts[victim.Host].applyFault(victim) }()
 		}
 		upTo = parts
 	}
@@ -196,13 +194,13 @@ func (h *Host) account(name string, writes bool, parts int, part func(i int) err
 		}
 	}
 	if cut != nil {
-		return h.suffer(*cut)
+		return h.applyFault(*cut)
 	}
 	return nil
 }
 
-// strikes takes the cut that is due at a call.
-func (w *World) strikes(c Call) *Cut {
+// dueCut consumes and returns the cut that is due at a call, if any.
+func (w *World) dueCut(c Call) *Cut {
 	if w.cut == nil || w.cut.Host != c.Host || w.cut.Name != c.Name || w.cut.Nth != c.Nth {
 		return nil
 	}
@@ -211,7 +209,7 @@ func (w *World) strikes(c Call) *Cut {
 	return cut
 }
 
-// changed looks at the world after each effect.
+// changed checks the invariants and notifies the watcher after each effect.
 func (w *World) changed(c Call, part int) {
 	w.inspect(fmt.Sprintf("%q on %s", c.Name, c.Host))
 	if w.watch != nil {
@@ -219,8 +217,8 @@ func (w *World) changed(c Call, part int) {
 	}
 }
 
-// suffer is what becomes of the host, and the error of the call.
-func (h *Host) suffer(cut Cut) error {
+// applyFault applies a fault to the host and returns the call's error.
+func (h *Host) applyFault(cut Cut) error {
 	lost := fmt.Errorf("%s: %s: %w", h.name, cut.Name, host.ErrConnectionLost)
 	h.w.faulted = true
 	switch cut.Fault {
@@ -237,17 +235,17 @@ func (h *Host) suffer(cut Cut) error {
 		h.closeTunnels()
 	case Isolates:
 		h.isolated, h.isolatedUntil = time.Now(), time.Now().Add(isolation)
-		if cut.When == After { // its answer comes all the same
+		if cut.When == After { // the response still arrives
 			return nil
 		}
 	case Slays:
-		return errSlain
+		return errStepKilled
 	case Breaks:
 		return fmt.Errorf("%s: %s: %w", h.name, cut.Name, syscall.EROFS)
 	}
-	h.w.expected() // what the fault costs in votes is no act of ours
+	h.w.acceptLosses() // votes lost to the fault are no violation
 	return lost
 }
 
-// once is the effect of a call that is made whole or not at all.
+// once adapts f to an atomic call of one part.
 func once(f func() error) func(int) error { return func(int) error { return f() } }

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/test/snapdb"
 )
 
-// HashKV is of the same records that a snapshot holds.
+// HashKV hashes the same records that a snapshot holds.
 func (s *etcdServer) HashKV(ctx context.Context, q *pb.HashKVRequest) (r *pb.HashKVResponse, err error) {
 	err = s.with(ctx, "hash", false, false, func(head *pb.ResponseHeader, _ *member) error {
 		upTo := s.h.w.etcd.revision
@@ -29,8 +29,7 @@ func (s *etcdServer) HashKV(ctx context.Context, q *pb.HashKVRequest) (r *pb.Has
 	return r, err
 }
 
-// pieceSize is how much of a snapshot goes out in one message; the host may be
-// struck between any two.
+// pieceSize is the size of one snapshot message. A fault may occur between any two.
 const pieceSize = 16 << 10
 
 // Snapshot streams a real database with its SHA-256.
@@ -56,18 +55,18 @@ func (s *etcdServer) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_Snaps
 	return nil
 }
 
-// database is the member's own, as it goes out; the world is locked.
+// database returns the member's snapshot as streamed. The caller holds the world's lock.
 func (h *Host) database() []byte {
 	e := h.w.etcd
 	var ids []uint64
 	for _, m := range e.members {
 		ids = append(ids, m.id)
 	}
-	return snapdb.Sent(snapdb.DatabaseWith(h.w.t, max(e.revision, 1), h.w.stored(), e.space.full, ids...)) // one of nothing is none
+	return snapdb.Sent(snapdb.DatabaseWith(h.w.t, max(e.revision, 1), h.w.stored(), e.space.full, ids...)) // an empty database is not a valid snapshot
 }
 
-// stored are the objects that a snapshot holds as API servers store them: the
-// Nodes and kubeadm's configuration, where they are asked for.
+// stored returns the Nodes and kubeadm's configuration in storage encoding, if SnapshotObjects
+// is set.
 func (w *World) stored() []snapdb.Object {
 	if !w.SnapshotObjects {
 		return nil

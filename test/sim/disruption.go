@@ -13,9 +13,8 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// countDisruptions plays the disruption controller: it says in the status of a
-// namespace's budgets how many of their pods may go. As many pods are expected
-// as there are.
+// countDisruptions simulates the disruption controller for one namespace. It takes the number
+// of existing pods as the expected count.
 func countDisruptions(api *kubeapi.Server, namespace string) {
 	for _, name := range api.Names("poddisruptionbudgets") {
 		name, here := strings.CutPrefix(name, namespace+"/")
@@ -75,7 +74,7 @@ func ready(p *corev1.Pod) bool {
 	return false
 }
 
-// typed reads an object of the API.
+// typed decodes an API object into a typed value.
 func typed(o kubeapi.Object, into any) {
 	data, err := json.Marshal(o)
 	if err == nil {

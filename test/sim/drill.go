@@ -7,29 +7,29 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// failure is an injection of a drill. It lasts as long as the process that holds
-// the host for an operator, and no longer than its limit.
+// failure is a fault that a drill injected. It ends when the host's lock is released or its
+// time limit expires.
 type failure struct {
 	kind, process string
-	units         []string // that it has ended
+	units         []string // units that it stopped
 	until         time.Time
 	by            *lock
 	dropped       bool // balancers have ended the sessions with its API server
 }
 
 const (
-	failurePoll = 200 * time.Millisecond // how often its unit looks after the holder
+	failurePoll = 200 * time.Millisecond // how often its unit checks the lock holder
 	leaseTime   = 15 * time.Second       // of the scheduler and the controller-manager
 )
 
-// Struck says whether a drill's injection is on the host.
+// Struck reports whether a drill's fault is active on the host.
 func (h *Host) Struck() bool {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	return h.failing != nil
 }
 
-// Strike begins an injection; see the product's script for its arguments.
+// Strike injects a drill's fault. See drill.StartCommand for the arguments.
 func (h *Host) Strike(args []string, limit time.Duration) error {
 	if h.failing != nil {
 		return h.failure(args, 1, "an earlier injection is not undone")
@@ -58,7 +58,7 @@ func (h *Host) Strike(args []string, limit time.Duration) error {
 	return nil
 }
 
-// hold is the injection's unit.
+// hold simulates the systemd unit that maintains the fault.
 func (h *Host) hold(f *failure) {
 	for began := time.Now(); ; {
 		<-time.After(failurePoll)
@@ -82,7 +82,7 @@ func (h *Host) hold(f *failure) {
 	}
 }
 
-// Mend ends the injection and says whether there was one.
+// Mend ends a drill's fault and reports whether there was one.
 func (h *Host) Mend() bool {
 	was := h.failing != nil
 	h.mend()
@@ -103,13 +103,13 @@ func (h *Host) mend() {
 	}
 }
 
-// hit says whether a component of the host is away.
+// hit reports whether the fault affects a component.
 func (h *Host) hit(component string) bool {
 	f := h.failing
 	return f != nil && (f.kind == "master" || f.process != "" && strings.HasPrefix(component, f.process) || component == "kubelet" && f.kind == "component")
 }
 
-// loseLeases gives the leases of what is away to somebody else.
+// loseLeases moves the leases of the affected components to another master.
 func (h *Host) loseLeases(f *failure) {
 	for _, component := range []string{"kube-scheduler", "kube-controller-manager"} {
 		lease := h.w.API.Get("leases", "kube-system", component)
@@ -117,12 +117,12 @@ func (h *Host) loseLeases(f *failure) {
 			continue
 		}
 		spec := lease["spec"].(kubeapi.Object)
-		if holder, _ := spec["holderIdentity"].(string); !strings.HasPrefix(holder, h.calls()+"_") {
+		if holder, _ := spec["holderIdentity"].(string); !strings.HasPrefix(holder, h.hostname()+"_") {
 			continue
 		}
 		for _, other := range h.w.sorted() {
 			if other != h && other.apiUp() {
-				spec["holderIdentity"] = other.calls() + "_y"
+				spec["holderIdentity"] = other.hostname() + "_y"
 				h.w.API.Set("leases", "kube-system", component, lease)
 				break
 			}

@@ -30,20 +30,19 @@ type etcdState struct {
 	revision int64
 	term     uint64
 	lead     uint64    // the leader, while it runs
-	electAt  time.Time // when those who lost their leader have another one
-	leases   int       // that were ever granted
-	token    string    // of the restore that made it; "" for none
-	bump     string    // by how much it was to raise revisions, which are not raised here
+	electAt  time.Time // when the current election finishes
+	leases   int       // total granted
+	token    string    // token of the restore that created the cluster, or ""
+	bump     string    // requested revision bump; recorded, not applied
 
-	unpacked int               // how often data were made of a snapshot
-	made     map[uint64]string // which of them each member of now has voted with
+	unpacked int               // number of data directories unpacked from snapshots
+	made     map[uint64]string // the unpacked directory that each member has voted with
 
 	compacted int64 // up to this revision
 	space     space
 }
 
-// Leases counts the leases that etcd has ever granted: one for each write that
-// proves that it takes any.
+// Leases counts the leases that etcd has granted. Each write probe grants one.
 func (w *World) Leases() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,7 +71,7 @@ func (e etcdState) votes() []string {
 	return votes
 }
 
-// cluster is its ID.
+// cluster returns the cluster ID.
 func (e etcdState) cluster() uint64 {
 	if e.token != "" {
 		return idOf(e.token, "")
@@ -80,7 +79,7 @@ func (e etcdState) cluster() uint64 {
 	return 0x14bfbf98aabbccdd
 }
 
-// data is the ID of the member whose data lie in their place; "" for none.
+// data returns the member ID in the host's data directory, or "".
 func (h *Host) data() string { return string(h.Files[memberDir+"/id"].Content) }
 
 func (h *Host) listed() *member {
@@ -92,11 +91,11 @@ func (h *Host) listed() *member {
 	return nil
 }
 
-// serving is the member that answers clients on the host; nil when none does. One
-// that has seen no quorum since it started answers nobody.
+// serving returns the member that answers clients on the host, or nil. A member does not answer
+// until it has seen quorum once after starting.
 func (h *Host) serving() *member {
 	m := h.running()
-	if h.w.together(); h.waits {
+	if h.w.connectedVoters(); h.waits {
 		return nil
 	}
 	return m
@@ -116,7 +115,7 @@ func (h *Host) active(unit string) bool {
 	return u != nil && u.Active
 }
 
-// at is the host of a member; nil for a ghost's.
+// at returns a member's host, or nil for a member from AddGhost.
 func (w *World) at(m *member) *Host {
 	for _, h := range w.hosts {
 		if h.peerURL == m.peerURL {
@@ -126,11 +125,11 @@ func (w *World) at(m *member) *Host {
 	return nil
 }
 
-// cutOff says that the host's etcd does not hear the others.
+// cutOff reports whether the host's etcd is partitioned.
 func (h *Host) cutOff() bool { return time.Now().Before(h.isolatedUntil) }
 
-// together are the voters that run and hear each other, of how many there are.
-func (w *World) together() (up []*member, voters int) {
+// connectedVoters returns the running, connected voters and the total number of voters.
+func (w *World) connectedVoters() (up []*member, voters int) {
 	for _, m := range w.etcd.members {
 		if !m.learner {
 			voters++
@@ -159,15 +158,15 @@ func (w *World) together() (up []*member, voters int) {
 }
 
 func (w *World) quorate() bool {
-	up, voters := w.together()
+	up, voters := w.connectedVoters()
 	return voters > 0 && len(up) >= voters/2+1
 }
 
-// leader is who leads the majority. When it goes without handing over, the
-// others need some time to elect another one.
+// leader returns the majority's leader. If it stops without moving leadership, an election
+// takes time.
 func (w *World) leader() *member {
 	e := &w.etcd
-	up, voters := w.together()
+	up, voters := w.connectedVoters()
 	if voters == 0 || len(up) < voters/2+1 {
 		e.lead = 0
 		return nil
@@ -195,14 +194,14 @@ func (w *World) leader() *member {
 	return up[0]
 }
 
-// leader is who leads as far as the host's own member knows. One that is cut
-// off finds out by and by that it leads nobody.
+// leader returns the leader according to the host's member. A partitioned leader steps down
+// after a delay.
 func (h *Host) leader() *member {
 	if !h.cutOff() {
 		return h.w.leader()
 	}
 	m := h.serving()
-	if _, voters := h.w.together(); m == nil || voters < 2 {
+	if _, voters := h.w.connectedVoters(); m == nil || voters < 2 {
 		return h.w.leader()
 	}
 	if m.id == h.w.etcd.lead && time.Since(h.isolated) < electionTime {
@@ -211,10 +210,9 @@ func (h *Host) leader() *member {
 	return nil
 }
 
-// settled says whether every voter has been there long enough for a change of
-// members.
+// settled reports whether all voters have been connected long enough for a membership change.
 func (w *World) settled() bool {
-	up, voters := w.together()
+	up, voters := w.connectedVoters()
 	if len(up) < voters {
 		return false
 	}
@@ -238,8 +236,8 @@ type etcdServer struct {
 	h *Host
 }
 
-// with runs f under the world's lock, when the member runs and, if it is
-// wanted, has a leader. It is a call to the host, which may be cut.
+// with runs f under the world's lock, as a call that may be cut. The member must be running,
+// and must have a leader if quorum is set.
 func (s *etcdServer) with(ctx context.Context, what string, writes, quorum bool, f func(*pb.ResponseHeader, *member) error) error {
 	return s.h.served(ctx, "etcd "+what, writes, func() error {
 		m, leader := s.h.serving(), s.h.leader()
@@ -328,7 +326,7 @@ func (s *etcdServer) MemberPromote(ctx context.Context, q *pb.MemberPromoteReque
 			}
 			m.learner = false
 			if h := s.h.w.at(m); !h.BacksOff {
-				h.register() // its API server has an etcd that serves
+				h.register() // its etcd now serves its API server
 			}
 			r = &pb.MemberPromoteResponse{Header: head, Members: s.list()}
 			return nil
@@ -361,7 +359,7 @@ func (s *etcdServer) MoveLeader(ctx context.Context, q *pb.MoveLeaderRequest) (r
 		if e.lead != m.id {
 			return rpctypes.ErrGRPCNotLeader
 		}
-		up, _ := s.h.w.together()
+		up, _ := s.h.w.connectedVoters()
 		if !slices.ContainsFunc(up, func(m *member) bool { return m.id == q.TargetID }) {
 			return rpctypes.ErrGRPCBadLeaderTransferee
 		}

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// startEtcd is what the kubelet does with the manifest: etcd starts from its
-// data, or as the member that is listed for it, or makes a cluster of one.
+// startEtcd simulates the kubelet starting etcd. etcd resumes from its data, joins as a listed
+// member, or bootstraps a cluster of one.
 func (h *Host) startEtcd() {
 	manifest, ok := h.Files[etcdManifest]
 	if !ok {
 		return
 	}
-	if h.etcdHas == "" { // one that runs goes on with the data that it has open
+	if h.etcdHas == "" { // a running etcd keeps the data that it has open
 		h.etcdHas = h.data()
 	}
 	if h.Mute {
@@ -22,7 +22,7 @@ func (h *Host) startEtcd() {
 	defer func() { h.etcdRuns = string(manifest.Content) }()
 	h.adopt()
 	if len(h.under(memberDir)) > 0 {
-		if h.etcdRuns != "" && h.etcdRuns != string(manifest.Content) { // it ends in good order, and starts again
+		if h.etcdRuns != "" && h.etcdRuns != string(manifest.Content) { // a graceful restart
 			h.etcdBack = time.Now().Add(h.w.after(etcdRestart))
 		}
 		return
@@ -32,16 +32,16 @@ func (h *Host) startEtcd() {
 	_, initial, _ := strings.Cut(string(manifest.Content), "--initial-cluster=")
 	initial, _, _ = strings.Cut(initial, "\n")
 	alone := !strings.Contains(initial, ",")
-	if !existing && !h.w.anyData() && len(e.members) > 0 { // all of it was reset
+	if !existing && !h.w.anyData() && len(e.members) > 0 { // the whole cluster was reset
 		*e = etcdState{next: e.next, term: e.term}
 		h.w.API.Clear()
 	}
 	listed := h.listed()
 	switch {
 	case listed != nil && fmt.Sprint(listed.id) == h.lostData:
-		return // it ends again and again
+		return // etcd crash-loops
 	case existing && alone:
-		return // etcd exits: it knows nothing, and nobody whom it could ask
+		return // etcd exits: it has no data and no peer to ask
 	case listed != nil && listed.name != "" && existing:
 		h.w.accuse("%s votes under its old ID and has forgotten all", h.name)
 		return
@@ -51,7 +51,7 @@ func (h *Host) startEtcd() {
 		h.w.t.Errorf("sim: %s: etcd starts without data as a member that had some", h.name)
 		return
 	case existing:
-		return // etcd exits: it is in nobody's list
+		return // etcd exits: it is not in the member list
 	default:
 		if len(e.members) > 0 {
 			h.w.t.Errorf("sim: %s: a second cluster is made", h.name)

@@ -8,9 +8,8 @@ import (
 	"time"
 )
 
-// HoldsVIP says whether the host has the virtual address: whoever runs
-// keepalived with a configuration of ours and hears of nobody before him in the
-// alphabet. Hosts that are not each other's peers all have it, and so has one that is Deaf.
+// HoldsVIP reports whether the host has the VIP. Among keepalived peers, the first by name
+// holds it. A host that hears no peer holds it too.
 func (h *Host) HoldsVIP() bool {
 	if !h.keepalived() {
 		return false
@@ -23,9 +22,8 @@ func (h *Host) HoldsVIP() bool {
 	return true
 }
 
-// hear answers the preflight's script that listens on the link: the adverts that
-// a test has let be there, unless keepalived has the router ID asked for. What
-// the balancers send each other is not simulated, nor that listening takes time.
+// hear answers preflight's VRRP listener with the test's packets, unless keepalived already
+// uses the router ID. Adverts between balancers and the listening time are not simulated.
 func (h *Host) hear(argv []string) ([]byte, error) {
 	config, own := string(h.Files["/etc/keepalived/keepalived.conf"].Content), "    virtual_router_id "+argv[6]+"\n"
 	if strings.HasPrefix(config, "# Written by ha-install ") && strings.Contains(config, own) {
@@ -41,20 +39,19 @@ func (h *Host) hear(argv []string) ([]byte, error) {
 	return []byte(b.String() + "end\n"), nil
 }
 
-// announcesTo says that keepalived on the other host listens to this one's.
+// announcesTo reports whether keepalived on h accepts this unit's adverts.
 func (u *Unit) announcesTo(h *Host) bool {
 	return slices.Contains(u.peers, h.address) && u.router == h.Units["keepalived.service"].router
 }
 
-// peersIn are the addresses that keepalived announces the VIP to, and the
-// router ID by which it does.
+// peersIn returns the unicast peers and router ID of a keepalived configuration.
 func peersIn(config string) (peers []string, router string) {
 	_, id, _ := strings.Cut(config, "virtual_router_id ")
 	router, _, _ = strings.Cut(id, "\n")
 	_, after, _ := strings.Cut(config, "unicast_peer {")
 	list, _, _ := strings.Cut(after, "}")
 	for line := range strings.Lines(list) {
-		if fields := strings.Fields(line); len(fields) > 0 { // what follows is what is wanted of its adverts
+		if fields := strings.Fields(line); len(fields) > 0 { // options follow the address
 			peers = append(peers, fields[0])
 		}
 	}
@@ -74,9 +71,9 @@ func (h *Host) facts(args []string) []byte {
 	stamp := func() string { return fmt.Sprintf("%.9f", float64(time.Now().UnixNano())/1e9) }
 	etcd := args[0]
 	say("clock_begin=%s", stamp())
-	say("kernel=Linux\nmachine=x86_64\nhostname=%s\ncores=4\nmemory_kb=8000000\nsystemd=1", h.calls())
+	say("kernel=Linux\nmachine=x86_64\nhostname=%s\ncores=4\nmemory_kb=8000000\nsystemd=1", h.hostname())
 	release := "ID=debian\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\""
-	if own, ok := h.Files["/etc/os-release"]; ok { // of a test about distributions
+	if own, ok := h.Files["/etc/os-release"]; ok { // set by tests of distributions
 		release = strings.TrimSpace(string(own.Content))
 	}
 	say("os=%s", strings.ReplaceAll(release, "\n", "\nos="))
@@ -105,7 +102,7 @@ func (h *Host) facts(args []string) []byte {
 	return []byte(b.String())
 }
 
-// Glance answers the status's script: "disk=DIRECTORY" and "cert=FILE".
+// Glance answers status.HostProbeScript, whose arguments are "disk=DIRECTORY" and "cert=FILE".
 func (h *Host) Glance(args []string) []byte {
 	var b strings.Builder
 	say := func(format string, v ...any) { fmt.Fprintf(&b, format+"\n", v...) }
@@ -128,7 +125,7 @@ func (h *Host) Glance(args []string) []byte {
 	return []byte(b.String())
 }
 
-// certificatesIn is what sed makes of PEM and of a kubeconfig.
+// certificatesIn extracts certificates from PEM or a kubeconfig, as the script's sed does.
 func certificatesIn(content string) string {
 	var b strings.Builder
 	const begin, end = "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----\n"

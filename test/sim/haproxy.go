@@ -14,8 +14,7 @@ const (
 	haproxySocket = "/run/haproxy/admin.sock"
 )
 
-// askHAProxy is the client of the admin socket that is sent as a script: its
-// arguments are the socket and the orders.
+// askHAProxy simulates the admin socket client. Its arguments are the socket and the commands.
 func (h *Host) askHAProxy(argv []string) ([]byte, error) {
 	socket, orders := argv[3], argv[4]
 	if socket != haproxySocket || !h.active(haproxyUnit) {
@@ -30,7 +29,7 @@ func (h *Host) askHAProxy(argv []string) ([]byte, error) {
 			b.WriteString("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state\n")
 			for i, s := range h.backends() {
 				admin := 0
-				if h.sendsNobodyTo(s.name) {
+				if h.isDrained(s.name) {
 					admin = 8
 				}
 				fmt.Fprintf(&b, "3 kube-apiserver %d %s %s 2 %d\n", i+1, s.name, s.address, admin)
@@ -41,7 +40,7 @@ func (h *Host) askHAProxy(argv []string) ([]byte, error) {
 				status, check := "DOWN", "L4CON,,Connection refused"
 				if s.apiServes() {
 					status, check = "UP", "L7OK,200,"
-					if h.sendsNobodyTo(s.name) {
+					if h.isDrained(s.name) {
 						status = "DRAIN"
 					}
 				}
@@ -66,12 +65,11 @@ func (h *Host) backends() []*Host {
 	return slices.DeleteFunc(all, func(s *Host) bool { return s == nil })
 }
 
-// Drain is the script that has HAProxy send nobody new to a server: the name of
-// its timer, seconds, the client, the socket, the order, and the one that takes
-// it back.
+// Drain answers haproxy.DrainScript. The arguments are the timer's name, seconds, the client,
+// the socket, the command and its undo command.
 func (h *Host) Drain(args []string) ([]byte, error) { return h.order(args, true) }
 
-// Enable is the script that takes that back, with the same arguments.
+// Enable answers haproxy.EnableScript, with the same arguments as Drain.
 func (h *Host) Enable(args []string) ([]byte, error) { return h.order(args, false) }
 
 func (h *Host) order(args []string, drain bool) ([]byte, error) {
@@ -109,22 +107,20 @@ func (h *Host) order(args []string, drain bool) ([]byte, error) {
 	return []byte("\n"), nil
 }
 
-// sendsNobodyTo says whether the server is drained, and its timer has not yet
-// taken that back.
-func (h *Host) sendsNobodyTo(server string) bool {
+// isDrained reports whether the server is drained and its undo timer has not fired.
+func (h *Host) isDrained(server string) bool {
 	back, timed := h.enables[server]
 	return h.drained[server] && (!timed || time.Now().Before(back))
 }
 
-// Drained are the servers that a balancer sends nobody new to, as
-// "balancer server".
+// Drained returns the drained servers, each as "balancer server".
 func (w *World) Drained() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var all []string
 	for _, h := range w.sorted() {
 		for _, s := range h.backends() {
-			if h.sendsNobodyTo(s.name) {
+			if h.isDrained(s.name) {
 				all = append(all, h.name+" "+s.name)
 			}
 		}
@@ -132,19 +128,18 @@ func (w *World) Drained() []string {
 	return all
 }
 
-// out says whether any balancer sends nobody new to the host.
+// out reports whether any balancer has drained the host.
 func (w *World) out(name string) bool {
 	for _, h := range w.hosts {
-		if h.sendsNobodyTo(name) {
+		if h.isDrained(name) {
 			return true
 		}
 	}
 	return false
 }
 
-// inspectDrain wants the others to be there for the clients of a server that
-// is drained, but those that were destroyed. What a fault of this run has taken away is
-// nobody's fault.
+// inspectDrain requires that the other API servers are available when one is drained. It
+// excuses destroyed hosts and the effects of an injected fault.
 func (w *World) inspectDrain(server string) {
 	if !slices.ContainsFunc(w.up(), func(h *Host) bool { return h.name != server }) && !w.faulted {
 		w.accuse("%s is drained, and no other API server is there", server)

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Hold stops the host's API server when it reads "hold ...", for so many seconds at
-// most, and lets it go on when it reads another line and at the end. It says
-// "ready", and each line when it has done so.
+// Hold answers controlplane.PauseAPIServerScript. The line "hold ..." pauses the API server for
+// at most the given seconds. Any other line or EOF resumes it. It prints "ready", then echoes
+// each line once handled.
 func (h *Host) Hold(seconds string, in io.Reader, out io.Writer) error {
 	most, err := strconv.ParseFloat(seconds, 64)
 	if err != nil || !h.is(h.apiUp) {
@@ -42,8 +42,7 @@ func (h *Host) until(at time.Time) {
 	h.held = at
 }
 
-// mayDrop counts a hand-over of etcd's leadership in which an API server may
-// propose what etcd drops.
+// mayDrop counts a leadership transfer during which etcd could drop an API server's write.
 func (w *World) mayDrop() {
 	for _, h := range w.up() {
 		if !h.held.After(time.Now()) {
@@ -53,7 +52,7 @@ func (w *World) mayDrop() {
 	}
 }
 
-// Held are the hosts whose API server is held now.
+// Held returns the hosts whose API server is paused.
 func (w *World) Held() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -29,8 +29,9 @@ type File struct {
 	Content []byte
 }
 
-// begins tells contents apart without reading them: they are replaced, never changed. nil for none.
-func (f File) begins() *byte {
+// contentKey returns the address of the content as a cache key, or nil if empty. Contents are
+// replaced, never modified.
+func (f File) contentKey() *byte {
 	if len(f.Content) == 0 {
 		return nil
 	}
@@ -42,67 +43,64 @@ func (f File) sum() string {
 	return hex.EncodeToString(digest[:])
 }
 
-// Host is one machine. Its fields are for a test to prepare and to look at
-// while no run is under way.
+// Host is one machine. A test may read and set its fields between runs.
 type Host struct {
 	Files           map[string]File
 	Packages        map[string]string // name -> dpkg's status
-	PackageVersions map[string]string // by name; "" of those that came otherwise
+	PackageVersions map[string]string // by name; "" if not installed from a bundle
 	Units           map[string]*Unit
 	Images          map[string]string // reference -> digest
 	Sysctls         string            // what sysctl --system last read
 	Reloaded        string            // the unit files that systemd last read
 	Rules           int               // packet filter rules of a pod network
-	Bridge          string            // the UID of the Node whose pod network it has; "" while there is none
+	Bridge          string            // UID of the Node whose pod network is set up, or ""
 	Aside           []string          // what was moved aside, by its old name
-	// Lost is what was deleted or overwritten although it may hold a
-	// cluster's data or keys. It must stay empty.
+	// Lost lists deleted or overwritten files that may hold cluster data or keys. It must stay
+	// empty.
 	Lost []string
-	// Calls is what the host calls itself; default: what the inventory does.
+	// Calls is the hostname; default: the name in the inventory.
 	Calls string
 	// Down makes every dial to a port of the host fail silently.
 	Down bool
-	// Clock is by how much the host's clock is ahead; Filled is how much of its
-	// disks, of 40 GB with a quarter in use, is in use besides, in KiB.
+	// Clock is how far the host's clock is ahead. Filled is extra disk usage in KiB, on a 40 GB
+	// disk that is a quarter full.
 	Clock  time.Duration
 	Filled int
-	// StepFails makes the step of that ID end with code 1, although it did all.
+	// StepFails is the ID of a step that does all its work and then exits with 1.
 	StepFails string
-	// KubeletDies is how often systemd has started a kubelet anew that does not
-	// start; 0 for one that does.
+	// KubeletDies is the restart count of a crash-looping kubelet; 0 for a healthy one.
 	KubeletDies int
-	// BacksOff is a kubelet that does not see its API server come up until it is started anew.
+	// BacksOff makes the kubelet miss that its API server is up, until the kubelet restarts.
 	BacksOff bool
 	// ReadOnly makes every write fail, as a broken disk does.
 	ReadOnly bool
-	// Mute keeps etcd from starting: the kubelet never gets it up.
+	// Mute keeps etcd from starting.
 	Mute bool
-	// DpkgLocked is how often dpkg finds that another one is at work.
+	// DpkgLocked is the number of dpkg calls that find its lock taken.
 	DpkgLocked int
 	// DoesNotStart is a version whose API server never comes up on the host.
 	DoesNotStart string
-	// NoEtcdutl is a host on which etcd's tool for its files is missing.
+	// NoEtcdutl simulates a missing etcdutl.
 	NoEtcdutl bool
-	// Unreadable are data that no etcd opens; Lags is by how many revisions those of
-	// the host are behind the others.
+	// Unreadable makes etcd fail to open the host's data. Lags is how many revisions that data
+	// is behind.
 	Unreadable bool
 	Lags       int64
 	// Behind keeps a learner from ever catching up with the leader.
 	Behind bool
-	// Deaf is a host whose keepalived hears no other: a firewall drops VRRP.
+	// Deaf simulates a firewall that drops incoming VRRP.
 	Deaf bool
-	// Unsynced is a master whose scheduler runs and never gets ready.
+	// Unsynced keeps the running scheduler from becoming ready.
 	Unsynced bool
 
-	// Carries are the VRRP packets on the host's link, from the IP header on.
+	// Carries holds the VRRP packets on the host's link, starting at the IP header.
 	Carries [][]byte
 
-	// Epoch is what the lock's fence on the host says; Journals are the lines
-	// that operations noted, by their IDs.
+	// Epoch is the lock's fencing epoch. Journals holds the journal lines by operation ID.
 	Epoch    string
 	Journals map[string][]string
 
-	holder  *lock       // who holds the host; nil for nobody
+	holder  *lock       // nil if unlocked
 	by      host.Holder // who raised the epoch
 	w       *World
 	name    string
@@ -111,32 +109,32 @@ type Host struct {
 	servers map[string]*bufconn.Listener
 	tunnels map[*tunnel]bool
 
-	turn      int                  // of the balancer
-	drained   map[string]bool      // servers that HAProxy sends nobody new to
-	enables   map[string]time.Time // when a timer takes that back, by server
+	turn      int                  // round-robin position
+	drained   map[string]bool      // servers that HAProxy has drained
+	enables   map[string]time.Time // when a timer re-enables each server
 	off       bool                 // no power
-	gone      bool                 // and for good
-	lostData  string               // the ID of the member whose data were taken away
+	gone      bool                 // permanently off
+	lostData  string               // ID of the member whose data was wiped
 	boots     int
-	lostUntil time.Time // the connection to it
+	lostUntil time.Time // when the connection returns
 	steps     map[string]*step
-	// unfollowed are steps whose next look is answered with a lost connection.
+	// unfollowed holds the steps whose next poll loses the connection.
 	unfollowed map[string]bool
 
-	failing       *failure  // what a drill has done to it; nil for nothing
+	failing       *failure  // a drill's active fault, or nil
 	orphans       bool      // its containers run without their kubelet
-	apiEnded      bool      // its API server was ended while there was no kubelet
-	held          time.Time // until when its API server is stopped for a hand-over
+	apiEnded      bool      // its API server stopped while the kubelet was down
+	held          time.Time // when the paused API server resumes
 	etcdHas       string    // the ID of the data that its etcd has open; "" while none runs
 	etcdRuns      string    // the manifest that etcd was started from
 	apiRuns       string    // the version that the API server was started in
 	podsRead      string    // the files of /etc/kubernetes as they were when the pods began
 	kubeletRuns   string    // the version that the kubelet was started in
-	etcdBack      time.Time // until then it does not serve
-	etcdUp        time.Time // since then it does; zero: for long
+	etcdBack      time.Time // etcd does not serve before this time
+	etcdUp        time.Time // when etcd began to serve; zero: long ago
 	waits         bool      // its etcd has seen no quorum since it started
-	unheard       bool      // its etcd ended without handing over
-	isolated      time.Time // its etcd was cut off from the others
+	unheard       bool      // its etcd stopped without moving leadership
+	isolated      time.Time // when its etcd was partitioned
 	isolatedUntil time.Time
 }
 
@@ -160,7 +158,7 @@ func newHost(w *World, ih inventory.Host) *Host {
 // Name is the host's name in the inventory.
 func (h *Host) Name() string { return h.name }
 
-// Close does nothing: connections are not what is simulated.
+// Close does nothing.
 func (h *Host) Close() error { return nil }
 
 // Put writes a file without a remote call, for preparing a host.
@@ -168,7 +166,7 @@ func (h *Host) Put(path string, mode fs.FileMode, content string) {
 	h.Files[path] = File{mode, []byte(content)}
 }
 
-// ReadFile is host.Reader's.
+// ReadFile implements host.Reader.
 func (h *Host) ReadFile(ctx context.Context, path string) (data []byte, err error) {
 	err = h.call(ctx, "read "+path, false, 1, once(func() error {
 		f, ok := h.Files[path]
@@ -181,7 +179,7 @@ func (h *Host) ReadFile(ctx context.Context, path string) (data []byte, err erro
 	return data, err
 }
 
-// Stat is host.Reader's; a directory is there when something is in it.
+// Stat implements host.Reader. A directory exists if it contains a file.
 func (h *Host) Stat(ctx context.Context, paths ...string) (seen map[string]host.FileInfo, err error) {
 	seen = map[string]host.FileInfo{}
 	err = h.call(ctx, "stat "+strings.Join(paths, " "), false, 1, once(func() error {
@@ -212,14 +210,14 @@ func (h *Host) under(path string) []string {
 	return found
 }
 
-// Upload is host.Writer's.
+// Upload implements host.Writer.
 func (h *Host) Upload(ctx context.Context, f host.File) (bool, error) {
 	changed, err := h.UploadAll(ctx, []host.File{f})
 	return len(changed) > 0, err
 }
 
-// UploadAll puts files in place in their order; cut half way, the first half
-// of them is new and the rest is old, but none is torn.
+// UploadAll writes files in order. A cut midway leaves the first half new and the rest old, but
+// no partial file.
 func (h *Host) UploadAll(ctx context.Context, files []host.File) (changed []string, err error) {
 	names := make([]string, len(files))
 	contents := make([][]byte, len(files))
@@ -260,8 +258,8 @@ func readAll(f host.File) ([]byte, error) {
 	return data, err
 }
 
-// precious says whether losing the file could lose a cluster: etcd's data, and
-// keys once there is any.
+// precious reports whether losing the file could lose the cluster: etcd data, and keys once
+// such data exists.
 func (h *Host) precious(path string) bool {
 	if strings.HasPrefix(path, etcdDir+"/") {
 		return !strings.HasPrefix(path, survivorDir+"/") && !strings.HasPrefix(path, etcdDir+"/restore-") // copies
@@ -269,7 +267,7 @@ func (h *Host) precious(path string) bool {
 	return strings.HasPrefix(path, pkiDir+"/") && h.w.anyData()
 }
 
-// anyData says whether any host holds etcd data.
+// anyData reports whether any host holds etcd data.
 func (w *World) anyData() bool {
 	for _, h := range w.hosts {
 		if len(h.under(etcdDir)) > 0 {
@@ -279,7 +277,7 @@ func (w *World) anyData() bool {
 	return false
 }
 
-// MoveAside is host.Writer's.
+// MoveAside implements host.Writer.
 func (h *Host) MoveAside(ctx context.Context, path string) (to string, err error) {
 	err = h.call(ctx, "move aside "+path, true, 1, once(func() error {
 		found := h.under(path)
@@ -292,7 +290,7 @@ func (h *Host) MoveAside(ctx context.Context, path string) (to string, err error
 			h.Files[to+strings.TrimPrefix(p, path)] = h.Files[p]
 			delete(h.Files, p)
 		}
-		if path == templates.CNIConfigDir { // containerd watches it, and ends when it is gone
+		if path == templates.CNIConfigDir { // containerd exits when this directory disappears
 			if u := h.Units["containerd.service"]; u != nil {
 				u.Active = false
 			}
@@ -324,11 +322,11 @@ func (h *Host) remove(path string) {
 	}
 }
 
-// calls is the host's own name.
-func (h *Host) calls() string { return cmp.Or(h.Calls, h.name) }
+// hostname returns the hostname.
+func (h *Host) hostname() string { return cmp.Or(h.Calls, h.name) }
 
-// DialContext leads to what listens there. It refuses at once where nothing
-// does; a host that is down and an address that nobody has do not answer.
+// DialContext connects to a simulated service. A closed port refuses at once. A host that is
+// down or an unassigned address times out.
 func (h *Host) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -338,7 +336,7 @@ func (h *Host) DialContext(ctx context.Context, _, address string) (net.Conn, er
 		return nil, err
 	}
 	at, to, err := h.route(ip, port)
-	if err == syscall.ETIMEDOUT && h.w.Slow { // nobody says no
+	if err == syscall.ETIMEDOUT && h.w.Slow { // no reply at all
 		select {
 		case <-ctx.Done():
 		case <-time.After(noAnswer):
@@ -354,7 +352,7 @@ func (h *Host) DialContext(ctx context.Context, _, address string) (net.Conn, er
 	return t, nil
 }
 
-// noAnswer is when a host gives up an address that nobody has.
+// noAnswer is the connect timeout for an unassigned address.
 const noAnswer = 3 * time.Second
 
 // route finds the host and the service that a connection from here ends at.
@@ -377,7 +375,7 @@ func (h *Host) route(ip, port string) (*Host, *bufconn.Listener, error) {
 	}
 	for _, other := range h.w.hosts {
 		if ip == h.w.vip && other.HoldsVIP() {
-			if at := h.w.behind(h); at != nil {
+			if at := h.w.nextBackend(h); at != nil {
 				return at, at.service("6443"), nil
 			}
 			return nil, nil, syscall.ECONNREFUSED

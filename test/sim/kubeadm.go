@@ -15,7 +15,7 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// Certs is `kubeadm init phase certs all`: what is there stays.
+// Certs simulates `kubeadm init phase certs all`. It keeps existing certificates.
 func (h *Host) Certs() error {
 	for _, ca := range []string{"/ca", "/etcd/ca", "/front-proxy-ca", "/sa"} {
 		if _, ok := h.Files[pkiDir+ca+".key"]; !ok {
@@ -25,7 +25,7 @@ func (h *Host) Certs() error {
 	return h.make(func(l leaf) bool { return l.path != "" })
 }
 
-// Kubeconfigs is `kubeadm init phase kubeconfig` for all that a master has.
+// Kubeconfigs simulates `kubeadm init phase kubeconfig` for all that a master has.
 func (h *Host) Kubeconfigs() error {
 	if _, ok := h.Files["/etc/kubernetes/kubelet.conf"]; !ok {
 		h.Put("/etc/kubernetes/kubelet.conf", 0o600, "a kubeconfig")
@@ -33,7 +33,7 @@ func (h *Host) Kubeconfigs() error {
 	return h.make(func(l leaf) bool { return l.path == "" })
 }
 
-// make writes the leaves that are wanted and not there.
+// make issues the wanted certificates that are missing.
 func (h *Host) make(wanted func(leaf) bool) error {
 	for _, l := range leaves {
 		_, has := h.Files[l.file()]
@@ -47,13 +47,13 @@ func (h *Host) make(wanted func(leaf) bool) error {
 	return nil
 }
 
-// KubeletStart is `kubeadm init phase kubelet-start`.
+// KubeletStart simulates `kubeadm init phase kubelet-start`.
 func (h *Host) KubeletStart(config string) error {
 	return h.startKubelet(h.document(config, "KubeletConfiguration"))
 }
 
-// startKubelet has a kubelet run, with its configuration, what the manifests say. It
-// registers its Node, as soon as there is an API server.
+// startKubelet configures and starts the kubelet. It registers its Node once an API server is
+// up.
 func (h *Host) startKubelet(configuration string) error {
 	h.Put("/var/lib/kubelet/config.yaml", 0o644, configuration)
 	if _, ok := h.Files[kubeletClient]; !ok {
@@ -66,7 +66,7 @@ func (h *Host) startKubelet(configuration string) error {
 func (h *Host) startPods() {
 	h.kubeletRuns = h.programVersion("kubelet")
 	h.apiRuns = imageTag(h.Files["/etc/kubernetes/manifests/kube-apiserver.yaml"].Content)
-	if h.apiEnded || h.podsRead == "" { // pods that were left alone go on with what they have
+	if h.apiEnded || h.podsRead == "" { // running pods keep the files that they read
 		h.podsRead = h.sums("/etc/kubernetes")
 	}
 	h.orphans, h.apiEnded = false, false
@@ -92,7 +92,7 @@ func (h *Host) register() {
 		runDaemons(h.w.API)
 	}
 	h.reportKubelet()
-	if h.Bridge == "" { // else flannel goes on with what is there
+	if h.Bridge == "" { // otherwise flannel keeps the existing bridge
 		h.Bridge = h.w.nodeUID(h.name)
 	}
 	for _, path := range h.under("/etc/kubernetes/manifests") {
@@ -108,14 +108,14 @@ func (h *Host) register() {
 	}
 }
 
-// nodeUID tells a Node from one that bears its name later; "" for none.
+// nodeUID returns the Node's UID, or "" if there is no such Node.
 func (w *World) nodeUID(name string) string {
 	meta, _ := w.API.Get("nodes", "", name)["metadata"].(kubeapi.Object)
 	uid, _ := meta["uid"].(string)
 	return uid
 }
 
-// reportKubelet has the Node say which kubelet runs.
+// reportKubelet records the kubelet's version in its Node.
 func (h *Host) reportKubelet() {
 	node := h.w.API.Get("nodes", "", h.name)
 	status, _ := node["status"].(kubeapi.Object)
@@ -124,7 +124,7 @@ func (h *Host) reportKubelet() {
 	h.w.API.Set("nodes", "", h.name, node)
 }
 
-// Mark is mark-control-plane, the last act of a master's making.
+// Mark simulates mark-control-plane, the last phase of joining a master.
 func (h *Host) Mark() error {
 	if !h.apiUp() {
 		return h.failure([]string{"kubeadm"}, 1, "the API server does not answer")
@@ -160,7 +160,7 @@ func (h *Host) kubeadmInit(argv []string) []func() error {
 	}
 }
 
-// initPreflight is kubeadm's complaint about what an earlier init left.
+// initPreflight fails as kubeadm does on the leftovers of an earlier init.
 func (h *Host) initPreflight(argv []string) error {
 	ignored := ""
 	if i := slices.Index(argv, "--ignore-preflight-errors"); i > 0 {
@@ -187,7 +187,7 @@ func (h *Host) UploadConfig(config string) error {
 	return h.UploadKubelet(config)
 }
 
-// UploadKubelet is `kubeadm init phase upload-config kubelet`.
+// UploadKubelet simulates `kubeadm init phase upload-config kubelet`.
 func (h *Host) UploadKubelet(config string) error {
 	h.store("kubelet-config", "kubelet", config, "KubeletConfiguration")
 	return nil
@@ -210,7 +210,7 @@ func (h *Host) InitToken(config string) error {
 	return nil
 }
 
-// Addons is `kubeadm init phase addon all`, the last thing that init makes.
+// Addons simulates `kubeadm init phase addon all`, the last thing that init makes.
 func (h *Host) Addons(config string) error {
 	for _, name := range []string{"coredns", "kube-proxy"} {
 		if err := h.Addon(config, name); err != nil {
@@ -223,12 +223,12 @@ func (h *Host) Addons(config string) error {
 	return nil
 }
 
-// lead has the host's controller-manager or scheduler hold its lease.
+// lead gives the host's controller-manager or scheduler the leader lease.
 func (h *Host) lead(component string) {
-	h.w.API.Set("leases", "kube-system", component, kubeapi.Object{"spec": kubeapi.Object{"holderIdentity": h.calls() + "_x", "renewTime": "2999-01-01T00:00:00.000000Z"}})
+	h.w.API.Set("leases", "kube-system", component, kubeapi.Object{"spec": kubeapi.Object{"holderIdentity": h.hostname() + "_x", "renewTime": "2999-01-01T00:00:00.000000Z"}})
 }
 
-// Addon is `kubeadm init phase addon` for one of them. Its pods run at once.
+// Addon simulates `kubeadm init phase addon` for one of them. Its pods run at once.
 func (h *Host) Addon(config, name string) error {
 	version := h.versionIn(config)
 	pods := corev1.PodSpec{Containers: []corev1.Container{{Name: name, Image: "registry.k8s.io/" + name + ":" + version}}}
@@ -253,8 +253,8 @@ func (h *Host) Addon(config, name string) error {
 	return nil
 }
 
-// kubeadmJoin is kubeadm join of a worker: with the file for discovery and a
-// token that is in the API.
+// kubeadmJoin simulates a worker's join. It requires the discovery file and a token that the
+// API knows.
 func (h *Host) kubeadmJoin(argv []string) []func() error {
 	return []func() error{func() error { return h.discover(argv) }, func() error { return h.startKubelet(h.forKubelets()) }}
 }
@@ -281,7 +281,7 @@ func (h *Host) discover(argv []string) error {
 	return nil
 }
 
-// kubeadmReset ends the containers, then takes the files off.
+// kubeadmReset stops the containers, then removes the files.
 func (h *Host) kubeadmReset() []func() error {
 	remove := func(paths ...string) func() error {
 		return func() error {
@@ -296,7 +296,7 @@ func (h *Host) kubeadmReset() []func() error {
 			h.halt("kubelet.service")
 			h.orphans, h.apiEnded, h.waits, h.etcdHas, h.etcdRuns = false, false, false, "", ""
 			h.apiRuns, h.kubeletRuns, h.podsRead = "", "", ""
-			h.w.succeed(h)
+			h.w.moveLeases(h)
 			return nil
 		},
 		remove("/etc/kubernetes/manifests", pkiDir),
@@ -306,7 +306,7 @@ func (h *Host) kubeadmReset() []func() error {
 	}
 }
 
-// Settle is how a learner gets the manifests that stay, once it has data.
+// Settle writes a learner's final manifests once it has data.
 func (h *Host) Settle(config string) []func() error {
 	return []func() error{
 		func() error { h.halt("kubelet.service"); return nil },
@@ -318,15 +318,15 @@ func (h *Host) Settle(config string) []func() error {
 	}
 }
 
-// forKubelets is the configuration that the cluster has for all of them.
+// forKubelets returns the cluster-wide kubelet configuration.
 func (h *Host) forKubelets() string {
 	data, _ := h.w.API.Get("configmaps", "kube-system", "kubelet-config")["data"].(kubeapi.Object)
 	config, _ := data["kubelet"].(string)
 	return config
 }
 
-// Swap puts a staged manifest of etcd in place of another one, with the kubelet
-// stopped and the API server and etcd ended meanwhile.
+// Swap replaces etcd's manifest with a staged one while the kubelet, API server and etcd are
+// stopped.
 func (h *Host) Swap(staged, at string) []func() error {
 	return []func() error{
 		func() error { h.halt("kubelet.service"); return nil },

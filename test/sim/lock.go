@@ -10,8 +10,8 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
-// connection is one run's way to a host: what it changes is checked against
-// the epoch that it has raised, as on a real host.
+// connection is one run's connection to a host. Its writes are fenced by the epoch it raised,
+// as on a real host.
 type connection struct {
 	*Host
 	lock *lock
@@ -28,11 +28,11 @@ type lock struct {
 	asleep bool // no heartbeat is acknowledged
 }
 
-// Lock is host.Locker's.
+// Lock implements host.Locker.
 func (c *connection) Lock(ctx context.Context, who host.Holder, hooks host.LockHooks) (host.Lock, error) {
 	h := c.Host
 	l := &lock{c: c, who: who, hooks: hooks, began: time.Now()}
-	err := h.claim(ctx, "lock", func() error {
+	err := h.lockCall(ctx, "lock", func() error {
 		if h.holder != nil {
 			return &host.BusyError{Host: h.name, Holder: h.holder.who, Age: time.Since(h.holder.began)}
 		}
@@ -46,7 +46,7 @@ func (c *connection) Lock(ctx context.Context, who host.Holder, hooks host.LockH
 	return l, nil
 }
 
-// Holder is host.Locker's.
+// Holder implements host.Locker.
 func (c *connection) Holder(ctx context.Context) (by *host.BusyError, err error) {
 	err = c.call(ctx, "who holds the lock", false, 1, once(func() error {
 		if h := c.holder; h != nil {
@@ -57,8 +57,8 @@ func (c *connection) Holder(ctx context.Context) (by *host.BusyError, err error)
 	return by, err
 }
 
-// ReadFile is host.Reader's; the journals are not among the host's files, so
-// that two worlds can be compared.
+// ReadFile implements host.Reader. Journals are kept apart from Files so that worlds can be
+// compared.
 func (c *connection) ReadFile(ctx context.Context, path string) (data []byte, err error) {
 	id, found := strings.CutPrefix(path, host.JournalDir+"/")
 	if !found {
@@ -75,13 +75,13 @@ func (c *connection) ReadFile(ctx context.Context, path string) (data []byte, er
 	return data, err
 }
 
-// Epoch is host.Lock's.
+// Epoch implements host.Lock.
 func (l *lock) Epoch() string { return l.found }
 
-// Raise is host.Lock's.
+// Raise implements host.Lock.
 func (l *lock) Raise(ctx context.Context, epoch string) error {
 	h := l.c.Host
-	return h.claim(ctx, "raise", func() error {
+	return h.lockCall(ctx, "raise", func() error {
 		if h.holder != l {
 			h.w.t.Errorf("sim: %s: the epoch is raised by one who does not hold the host", h.name)
 		}
@@ -90,14 +90,14 @@ func (l *lock) Raise(ctx context.Context, epoch string) error {
 	})
 }
 
-// Fresh is host.Lock's.
+// Fresh implements host.Lock.
 func (l *lock) Fresh() bool {
 	l.c.w.mu.Lock()
 	defer l.c.w.mu.Unlock()
 	return !l.asleep && l.c.holder == l && !l.c.off && !l.c.lost()
 }
 
-// Note is host.Lock's.
+// Note implements host.Lock.
 func (l *lock) Note(n int, line string, _ bool) {
 	w := l.c.w
 	w.mu.Lock()
@@ -107,14 +107,14 @@ func (l *lock) Note(n int, line string, _ bool) {
 	}
 	w.mu.Unlock()
 	if !dead && l.hooks.Noted != nil {
-		go l.hooks.Noted(n) // as a real host does, from elsewhere
+		go l.hooks.Noted(n) // asynchronously, as on a real host
 	}
 }
 
-// Flush is host.Lock's.
+// Flush implements host.Lock.
 func (l *lock) Flush(context.Context) error { return nil }
 
-// Release is host.Lock's.
+// Release implements host.Lock.
 func (l *lock) Release() {
 	l.c.w.mu.Lock()
 	defer l.c.w.mu.Unlock()
@@ -123,7 +123,7 @@ func (l *lock) Release() {
 	}
 }
 
-// Freeze has every operation that runs now sleep: its locks expire.
+// Freeze suspends every running operation, so that its locks expire.
 func (w *World) Freeze() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -136,8 +136,8 @@ func (w *World) Freeze() {
 	}
 }
 
-// Wake has those that sleep ask for their locks again, as a lost connection
-// does: who finds another epoch is told, who finds the host held stays stale.
+// Wake makes frozen operations reacquire their locks. One that finds a new epoch is fenced. One
+// that finds the host locked stays stale.
 func (w *World) Wake() {
 	w.mu.Lock()
 	sleepers := w.asleep
@@ -157,7 +157,7 @@ func (w *World) Wake() {
 	}
 }
 
-// markFenced tells the operation, which may ask the world, which may be locked.
+// markFenced notifies the operation asynchronously, because its hook may need the world's lock.
 func (l *lock) markFenced(e *host.FencedError) {
 	if f := l.hooks.Fenced; f != nil {
 		go f(e)
@@ -174,7 +174,7 @@ func (c *connection) Close() error {
 
 type lockKey struct{}
 
-// under is asked before a change, and marks it as made under the lock.
+// under runs before a write and marks the context as holding the lock.
 func (c *connection) under(ctx context.Context) (context.Context, error) {
 	if c.lock == nil {
 		return ctx, nil
@@ -187,8 +187,8 @@ func (c *connection) under(ctx context.Context) (context.Context, error) {
 	return context.WithValue(ctx, lockKey{}, c.lock), nil
 }
 
-// fenced is the check that a host makes with each change. A change without a
-// lock, while another holds the host, is a defect of ours.
+// fenced is the host's check of each write. Writing without the lock while another run holds it
+// is a product bug.
 func (h *Host) fenced(ctx context.Context, name string, writes bool) error {
 	l, _ := ctx.Value(lockKey{}).(*lock)
 	switch {
@@ -203,7 +203,7 @@ func (h *Host) fenced(ctx context.Context, name string, writes bool) error {
 	return nil
 }
 
-// Run is host.Writer's.
+// Run implements host.Writer.
 func (c *connection) Run(ctx context.Context, cmd host.Command) ([]byte, error) {
 	ctx, err := c.under(ctx)
 	if err != nil {
@@ -212,7 +212,7 @@ func (c *connection) Run(ctx context.Context, cmd host.Command) ([]byte, error) 
 	return c.Host.Run(ctx, cmd)
 }
 
-// Upload is host.Writer's.
+// Upload implements host.Writer.
 func (c *connection) Upload(ctx context.Context, f host.File) (bool, error) {
 	changed, err := c.UploadAll(ctx, []host.File{f})
 	return len(changed) > 0, err
@@ -227,7 +227,7 @@ func (c *connection) UploadAll(ctx context.Context, files []host.File) ([]string
 	return c.Host.UploadAll(ctx, files)
 }
 
-// MoveAside is host.Writer's.
+// MoveAside implements host.Writer.
 func (c *connection) MoveAside(ctx context.Context, path string) (string, error) {
 	ctx, err := c.under(ctx)
 	if err != nil {
@@ -236,7 +236,7 @@ func (c *connection) MoveAside(ctx context.Context, path string) (string, error)
 	return c.Host.MoveAside(ctx, path)
 }
 
-// Step is host.Writer's.
+// Step implements host.Writer.
 func (c *connection) Step(ctx context.Context, s host.Step) (host.StepResult, error) {
 	ctx, err := c.under(ctx)
 	if err != nil {

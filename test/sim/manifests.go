@@ -17,7 +17,7 @@ func (h *Host) Manifests(config string) error {
 	return h.ControlPlane(config)
 }
 
-// EtcdManifest is `kubeadm init phase etcd local`.
+// EtcdManifest simulates `kubeadm init phase etcd local`.
 func (h *Host) EtcdManifest(config string) error {
 	command := []string{"etcd", "--name=" + h.name}
 	document := string(h.Files[config].Content)
@@ -42,7 +42,7 @@ func etcdArg(document, name string) string {
 	return value
 }
 
-// ControlPlane is `kubeadm init phase control-plane all`.
+// ControlPlane simulates `kubeadm init phase control-plane all`.
 func (h *Host) ControlPlane(config string) error {
 	var of v1beta4.ClusterConfiguration
 	if err := yaml.Unmarshal([]byte(h.document(config, "ClusterConfiguration")), &of); err != nil {
@@ -62,8 +62,8 @@ func (h *Host) ControlPlane(config string) error {
 	return nil
 }
 
-// versionIn is the version of Kubernetes in one of kubeadm's configurations. A
-// kubeadm of another version refuses it.
+// versionIn returns the Kubernetes version in a kubeadm configuration. kubeadm must have the
+// same version.
 func (h *Host) versionIn(config string) string {
 	_, version, _ := strings.Cut(string(h.Files[config].Content), "kubernetesVersion: ")
 	version, _, _ = strings.Cut(version, "\n")
@@ -108,7 +108,7 @@ func (h *Host) EtcdCommand() []byte {
 	return []byte(strings.Join(pod.Spec.Containers[0].Command, " ") + "\n")
 }
 
-// document is the one of a kind in a file of kubeadm's; "" for none.
+// document returns the document of the given kind from a kubeadm configuration, or "".
 func (h *Host) document(config, kind string) string {
 	for document := range strings.SplitSeq(string(h.Files[config].Content), "---\n") {
 		if strings.Contains(document, "kind: "+kind+"\n") {
@@ -118,7 +118,7 @@ func (h *Host) document(config, kind string) string {
 	return ""
 }
 
-// Keep has documents for kubeadm stay under another name.
+// Keep stores a copy of a kubeadm configuration under another name.
 func (h *Host) Keep(config, name string) error {
 	h.Put("/var/lib/ha-install/kubeadm/"+name, 0o600, string(h.Files[config].Content))
 	return nil

@@ -8,10 +8,10 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// Outside is a balancer that nobody of the hosts runs: it leads each host to
-// the API servers that are up in turn.
+// Outside is an external load balancer. It routes each host round-robin to the live API
+// servers.
 type Outside struct {
-	// NoHairpin loses the connections of a host to itself.
+	// NoHairpin drops connections that would return to the calling host.
 	NoHairpin bool
 	// Other is one more backend, which serves with this certificate; nil for none.
 	Other *tls.Certificate
@@ -19,10 +19,10 @@ type Outside struct {
 	Without string
 }
 
-// Stranger is somebody in the hosts' network who is none of them: one of the three.
+// Stranger is a foreign server on the hosts' network. Set exactly one field.
 type Stranger struct {
-	Plain bool             // answers, and knows nothing of TLS
-	Hangs bool             // takes connections, and says nothing
+	Plain bool             // answers without TLS
+	Hangs bool             // accepts connections and never answers
 	Shows *tls.Certificate // serves with this certificate
 }
 

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// powerOff takes the host's power away; it starts again by itself. What only
-// ran is gone, what was written is not.
+// powerOff cuts the host's power until it reboots. Processes die and files survive.
 func (h *Host) powerOff() {
 	h.endPower()
 	h.w.going.Go(func() {
@@ -21,8 +20,7 @@ func (h *Host) powerOff() {
 	})
 }
 
-// Destroy takes a host's power away for good. What its components led is led by
-// others when it returns.
+// Destroy powers a host off permanently. It returns once other masters hold its leases.
 func (w *World) Destroy(name string) {
 	w.mu.Lock()
 	h := w.hosts[name]
@@ -32,7 +30,7 @@ func (w *World) Destroy(name string) {
 	w.Succeed(name)
 }
 
-// PowerOn starts a host again that was destroyed, as it was.
+// PowerOn boots a destroyed host with its old disk.
 func (w *World) PowerOn(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -41,18 +39,16 @@ func (w *World) PowerOn(name string) {
 	h.boot()
 }
 
-// Succeed waits until others lead what the components of a host have led that
-// do not run any more.
+// Succeed waits until other masters take over the leases of a host's stopped components.
 func (w *World) Succeed(name string) {
 	<-time.After(w.after(leaseTime))
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.succeed(w.hosts[name])
-	w.expected()
+	w.moveLeases(w.hosts[name])
+	w.acceptLosses()
 }
 
-// WipeData takes etcd's data away under a master whose kubelet goes on trying to
-// start it.
+// WipeData deletes a master's etcd data while its kubelet keeps restarting etcd.
 func (w *World) WipeData(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -64,8 +60,7 @@ func (w *World) WipeData(name string) {
 	h.closeTunnels()
 }
 
-// Restore puts a file of a host in place while a run is under way. A kubelet that
-// goes on trying to start etcd finds it.
+// Restore writes a file during a run. The kubelet's next attempt to start etcd sees it.
 func (w *World) Restore(name, path, content string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -99,10 +94,10 @@ func (h *Host) boot() {
 	h.Sysctls, h.Reloaded = h.sums("/etc/sysctl.d"), h.sums("/etc/systemd/system")
 	for _, unit := range slices.Sorted(maps.Keys(h.Units)) {
 		if h.Units[unit].Enabled || unit == "systemd-modules-load.service" {
-			_ = h.start(nil, unit) // systemd goes on without it
+			_ = h.start(nil, unit) // a failed unit does not stop the boot
 		}
 	}
-	h.w.expected()
+	h.w.acceptLosses()
 }
 
 func (h *Host) bootID() string {
@@ -112,8 +107,8 @@ func (h *Host) bootID() string {
 	return fmt.Sprintf("boot-%s-%d", h.name, h.boots)
 }
 
-// Back waits until every host is up, connected and whole again; a broken disk
-// is replaced by one that holds the same.
+// Back waits until every host is up and connected. It repairs broken disks, keeping their
+// contents.
 func (w *World) Back() {
 	w.mu.Lock()
 	for _, h := range w.hosts {

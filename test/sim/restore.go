@@ -8,28 +8,28 @@ import (
 	"strings"
 )
 
-// What a restore's scripts work with; the product has the same names in them.
+// Paths that must match those in the product's restore scripts.
 const (
 	restoreMark   = "/ha-install-restore"
 	keptMark      = "/ha-install-kept"
 	memberDir     = etcdDir + "/member"
 	emptyDB       = memberDir + "/snap/db"
 	manifestsDir  = "/etc/kubernetes/manifests/"
-	initialInMark = "/initial-cluster" // a fake's: real etcd keeps it in its database
-	madeMark      = "/made"            // a fake's: which data these are, of all that were made of a snapshot
+	initialInMark = "/initial-cluster" // simulator only: real etcd keeps this in its database
+	madeMark      = "/made"            // simulator only: identifies one unpacking of a snapshot
 )
 
-// columns are the components of a control plane.
-var columns = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"}
+// controlPlaneComponents are the components of a control plane.
+var controlPlaneComponents = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"}
 
-// idOf is the ID that etcd makes of a new member's token and name.
+// idOf derives a new member's ID from the cluster token and its name.
 func idOf(token, name string) uint64 {
 	sum := fnv.New64a()
 	fmt.Fprint(sum, token, name)
 	return sum.Sum64()
 }
 
-// RestoreFacts is what a master says before and during a restore.
+// RestoreFacts answers state.RestoreProbeScript.
 func (h *Host) RestoreFacts() []byte {
 	var b strings.Builder
 	version := "3.6.8"
@@ -43,7 +43,7 @@ func (h *Host) RestoreFacts() []byte {
 		state = "active"
 	}
 	fmt.Fprintln(&b, "kubelet", state)
-	for _, c := range columns {
+	for _, c := range controlPlaneComponents {
 		if _, ok := h.Files[manifestsDir+c+".yaml"]; ok {
 			fmt.Fprintln(&b, "manifest", c)
 		}
@@ -74,13 +74,13 @@ func (h *Host) RestoreFacts() []byte {
 	return []byte(b.String())
 }
 
-// etcdProcess says that some etcd runs on the host, of whichever cluster.
+// etcdProcess reports whether an etcd of any cluster runs on the host.
 func (h *Host) etcdProcess() bool {
 	_, manifest := h.Files[etcdManifest]
 	return h.etcdHas != "" && !h.off && !h.Mute && (h.orphans || manifest && h.active("kubelet.service"))
 }
 
-// Unpack makes a new member's data of a snapshot, beside those of now.
+// Unpack creates a new member's data from a snapshot, beside the current data.
 func (h *Host) Unpack(snapshot, token, name, cluster, bump string) []func() error {
 	dir := etcdDir + "/restore-" + token
 	return []func() error{
@@ -118,7 +118,7 @@ func (h *Host) Rename(from, to string) {
 	}
 }
 
-// StopColumn ends a control plane and keeps it from coming back.
+// StopColumn stops the control plane components and keeps them from restarting.
 func (h *Host) StopColumn(kept string) []func() error {
 	acts := []func() error{func() error { h.halt("kubelet.service"); return nil }}
 	for _, c := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"} {
@@ -130,14 +130,14 @@ func (h *Host) StopColumn(kept string) []func() error {
 	)
 }
 
-// MarkKept marks a member's data that are about to be moved aside.
+// MarkKept marks member data that is about to be moved aside.
 func (h *Host) MarkKept(token string) {
 	if h.data() != "" {
 		h.Put(memberDir+keptMark, 0o600, token)
 	}
 }
 
-// kept are the directories that bear such a mark and were moved aside.
+// kept returns the marked directories that were moved aside.
 func (h *Host) kept() []string {
 	var all []string
 	for _, p := range slices.Sorted(maps.Keys(h.Files)) {
@@ -148,8 +148,7 @@ func (h *Host) kept() []string {
 	return all
 }
 
-// TakeBack gives the data of that mark, if any, and static pods their place again, and
-// starts the kubelet.
+// TakeBack puts back the marked data, if any, and the static pods. It then starts the kubelet.
 func (h *Host) TakeBack(kept, mark string) error {
 	for _, dir := range h.kept() {
 		if mark != "" && string(h.Files[dir+keptMark].Content) == mark {
@@ -160,13 +159,13 @@ func (h *Host) TakeBack(kept, mark string) error {
 			break
 		}
 	}
-	for _, c := range columns {
+	for _, c := range controlPlaneComponents {
 		h.Rename(kept+"/"+c+".yaml", manifestsDir+c+".yaml")
 	}
 	return h.start([]string{"systemctl", "start", "kubelet"}, "kubelet.service")
 }
 
-// ExchangeData gives unpacked data their place.
+// ExchangeData moves the unpacked data into place.
 func (h *Host) ExchangeData(token string) error {
 	if len(h.under(memberDir)) > 0 {
 		return h.failure([]string{"sh"}, 1, memberDir+" is still there")
@@ -179,8 +178,7 @@ func (h *Host) ExchangeData(token string) error {
 	return nil
 }
 
-// StartEtcdAlone writes etcd's static pod and starts the kubelet with it. An etcd that
-// runs is ended before.
+// StartEtcdAlone stops any running etcd, writes its manifest and starts the kubelet.
 func (h *Host) StartEtcdAlone(config string) []func() error {
 	return []func() error{
 		func() error { h.halt("kubelet.service"); return nil },
@@ -213,7 +211,7 @@ func (h *Host) Place(config, kept string, names []string) []func() error {
 			}
 			if name == "apiserver" {
 				h.apiEnded, h.apiRuns = false, imageTag(h.Files[at].Content)
-			} else if h.w.API.Get("leases", "kube-system", "kube-"+name) == nil { // nobody led at last
+			} else if h.w.API.Get("leases", "kube-system", "kube-"+name) == nil { // the lease had no holder
 				h.lead("kube-" + name)
 			}
 			h.register()
@@ -223,8 +221,7 @@ func (h *Host) Place(config, kept string, names []string) []func() error {
 	return acts
 }
 
-// adopt makes the data that a restore has made those of the cluster, when the
-// first of its members starts with them: it is another cluster than that before.
+// adopt switches the world to the restored cluster when its first member starts.
 func (h *Host) adopt() {
 	mark, ok := h.Files[memberDir+restoreMark]
 	token := string(mark.Content)
@@ -254,8 +251,8 @@ func (h *Host) adopt() {
 	}
 }
 
-// vote accuses a member that starts with other data than it has voted with: it has
-// forgotten what it promised.
+// vote records a violation if a member starts with data other than it voted with. Raft forbids
+// forgetting a vote.
 func (h *Host) vote() {
 	m, with := h.listed(), string(h.Files[memberDir+madeMark].Content)
 	if m == nil || h.data() != fmt.Sprint(m.id) || with == "" {
@@ -267,7 +264,7 @@ func (h *Host) vote() {
 	h.w.etcd.made[m.id] = with
 }
 
-// Foreign are the hosts on which an etcd runs that is of no cluster of now.
+// Foreign returns the hosts that run an etcd outside the current cluster.
 func (w *World) Foreign() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -281,9 +278,8 @@ func (w *World) Foreign() []string {
 	return all
 }
 
-// LoseData takes a host's etcd data, as a broken disk does; its etcd ends, and what
-// the kubelet starts of it does so as well: it finds no data, and makes an empty
-// database before it says so.
+// LoseData deletes a host's etcd data, as a broken disk does. etcd then crash-loops and leaves
+// an empty database.
 func (w *World) LoseData(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -295,7 +291,7 @@ func (w *World) LoseData(name string) {
 	if h.active("kubelet.service") {
 		h.Put(emptyDB, 0o600, "")
 	}
-	w.expected()
+	w.acceptLosses()
 }
 
 // EndEtcd kills the host's etcd.
@@ -304,7 +300,7 @@ func (h *Host) EndEtcd() { h.etcdHas = "" }
 // EndAPI kills the host's API server.
 func (h *Host) EndAPI() { h.apiEnded = true }
 
-// EtcdStand says whether an etcd runs on the host, and with which data.
+// EtcdStand reports whether an etcd runs on the host, and with which data.
 func (h *Host) EtcdStand() string {
 	switch {
 	case !h.etcdProcess():
@@ -315,11 +311,10 @@ func (h *Host) EtcdStand() string {
 	return "runs with what is there"
 }
 
-// Haunt has a stray etcd of a cluster before run on the host, without a kubelet.
+// Haunt runs a stray etcd of an earlier cluster on the host, without a kubelet.
 func (h *Host) Haunt() { h.etcdHas, h.orphans = "stray", true }
 
-// Restored is the token of the restore that made the cluster, and by how much it
-// was to raise revisions.
+// Restored returns the token and revision bump of the restore that created the cluster.
 func (w *World) Restored() (token, bump string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// checkTurn is the program that makes scheduled backups, asked whether it could.
+// checkTurn simulates the self-check of the scheduled backup program.
 func (h *Host) checkTurn(argv []string) error {
 	program, there := h.Files[argv[0]]
 	switch _, configured := h.Files[templates.BackupConfigPath]; {
@@ -24,7 +24,7 @@ func (h *Host) checkTurn(argv []string) error {
 	return nil
 }
 
-// Schedule is what a host says of scheduled backups.
+// Schedule answers status.ScheduleStatusScript.
 func (h *Host) Schedule() []byte {
 	config, there := h.Files[templates.BackupConfigPath]
 	if !there {

@@ -28,11 +28,11 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// buffer is what a connection in memory holds: without any, TLS on both ends
-// would wait for the other to read.
+// buffer is the capacity of an in-memory connection. Unbuffered, both TLS peers would block on
+// writing.
 const buffer = 16 << 10
 
-// service is what a port of a host leads to; nil when nothing listens.
+// service returns the listener on a port, or nil.
 func (h *Host) service(port string) *bufconn.Listener {
 	switch port {
 	case "2379":
@@ -90,8 +90,7 @@ func (h *Host) server(name string, start func(*bufconn.Listener)) *bufconn.Liste
 	return h.servers[name]
 }
 
-// apiUp says whether the host's API server runs: it needs its etcd, and that
-// one a leader.
+// apiUp reports whether the host's API server runs. That requires a local etcd with a leader.
 func (h *Host) apiUp() bool {
 	_, manifest := h.Files["/etc/kubernetes/manifests/kube-apiserver.yaml"]
 	m := h.serving()
@@ -100,7 +99,7 @@ func (h *Host) apiUp() bool {
 }
 
 func (h *Host) newEtcd(p *bufconn.Listener) {
-	server := grpc.NewServer(grpc.NumStreamWorkers(4), // a goroutine for each request would have to grow its stack each time
+	server := grpc.NewServer(grpc.NumStreamWorkers(4), // reused goroutines keep their grown stacks
 		grpc.Creds(credentials.NewTLS(h.serverTLS(pkiDir+"/etcd/server", pkiDir+"/etcd/ca.crt"))))
 	s := &etcdServer{h: h}
 	pb.RegisterClusterServer(server, s)
@@ -124,8 +123,8 @@ func (h *Host) newAPI(p *bufconn.Listener) {
 	}), h.serverTLS(pkiDir+"/apiserver", pkiDir+"/ca.crt"))
 }
 
-// answer serves one request; what changes something is a call to the host,
-// which may be cut. A server whose etcd has no leader fails.
+// answer serves one API request. A write is a call that may be cut. Requests fail while etcd
+// has no leader.
 func (h *Host) answer(w http.ResponseWriter, r *http.Request) error {
 	serve := func() error {
 		if !h.apiUp() {
@@ -154,7 +153,7 @@ func (h *Host) answer(w http.ResponseWriter, r *http.Request) error {
 	return h.served(r.Context(), name, writes, serve)
 }
 
-// withoutNames takes what is drawn at random out of a path.
+// withoutNames strips random names from a path.
 func withoutNames(path string) string {
 	before, _, found := strings.Cut(path, "/bootstrap-token-")
 	if found {
@@ -173,13 +172,13 @@ func (h *Host) serveHTTP(p *bufconn.Listener, handler http.Handler, config *tls.
 	h.w.t.Cleanup(func() { server.Close() })
 }
 
-// serverTLS reads certificates anew for each connection, as they are on disk.
+// serverTLS uses the certificates that are on disk at each connection.
 func (h *Host) serverTLS(pair, ca string) *tls.Config {
 	return &tls.Config{NextProtos: []string{"h2"}, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		h.w.mu.Lock()
 		defer h.w.mu.Unlock()
 		cert, key, roots := h.Files[pair+".crt"], h.Files[pair+".key"], h.Files[ca]
-		files := [3]*byte{cert.begins(), key.begins(), roots.begins()}
+		files := [3]*byte{cert.contentKey(), key.contentKey(), roots.contentKey()}
 		if config := h.w.tls[files]; config != nil {
 			return config, nil
 		}
@@ -195,8 +194,7 @@ func (h *Host) serverTLS(pair, ca string) *tls.Config {
 	}}
 }
 
-// issueUntil signs a certificate with a CA that is on the host, for all the names
-// by which the host is asked.
+// issueUntil signs a certificate for all the host's names with a CA on the host.
 func (h *Host) issueUntil(end time.Time, ca, cn string, orgs ...string) (cert, key string) {
 	return h.issueFor(nil, end, ca, cn, orgs...)
 }
@@ -237,8 +235,8 @@ func encoded(certificate []byte, private *ecdsa.PrivateKey) (cert, key string) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})), string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER}))
 }
 
-// behind is the next API server behind the balancers, in turn for each host.
-func (w *World) behind(from *Host) *Host {
+// nextBackend picks the next API server behind the balancers, round-robin for each client host.
+func (w *World) nextBackend(from *Host) *Host {
 	balancer := false
 	for _, h := range w.hosts {
 		balancer = balancer || h.keepalived() && h.active("haproxy.service") && strings.Contains(h.Units["haproxy.service"].Runs, "haproxy.cfg")
@@ -251,7 +249,7 @@ func (w *World) behind(from *Host) *Host {
 	return up[from.turn%len(up)]
 }
 
-// apiServes says whether the API server runs with a certificate that clients accept.
+// apiServes reports whether the API server runs with a certificate that clients accept.
 func (h *Host) apiServes() bool { return h.apiUp() && h.valid(pkiDir+"/apiserver.crt") }
 
 // up are the hosts whose API server serves.

@@ -1,12 +1,13 @@
-// Package sim has hosts that exist in memory only: files, packages, systemd
-// units, images and steps, behind the same interface as hosts over SSH. They
-// keep state and are strict: a command that they do not know fails the test.
+// Package sim simulates hosts in memory: files, packages, systemd units, images and steps,
+// behind the same interface as SSH hosts. They keep state and are strict: an unknown command
+// fails the test.
 //
-// Every call that reaches a host, and every request that goes through a tunnel
-// to its etcd or its API server, may be cut (Cut), and the world can be kept as
-// it is after any of them (Watch), as a kill -9 would leave it. It is made for
-// testing/synctest: with Slow, hosts take the time that real ones do, which
-// costs nothing where the clock is false.
+// A [Cut] injects a fault at any call to a host, its etcd or its API server. [World.Watch]
+// captures the world after any change, as kill -9 would leave it. With Slow, operations take
+// realistic time, which is free under testing/synctest.
+//
+// A step is a long command that runs detached on a host. It consists of acts, and a fault may
+// occur between any two. Package fidelity compares the simulator with real hosts.
 package sim
 
 import (
@@ -28,10 +29,10 @@ import (
 type World struct {
 	// Slow makes hosts take the time that real ones take.
 	Slow bool
-	// MayEnd allows that the cluster loses its quorum: for a reset.
+	// MayEnd allows the cluster to lose quorum, as in a reset or restore.
 	MayEnd bool
-	// Exposed counts the hand-overs of etcd's leadership in which an API server
-	// could have lost a write: it was not held.
+	// Exposed counts the leadership transfers during which an unpaused API server could have
+	// lost a write.
 	Exposed int
 	// MayLeave are the names of voters that may be removed.
 	MayLeave []string
@@ -39,12 +40,11 @@ type World struct {
 	SharedDNS string
 	// PodsCut names nodes whose pods do not reach each other.
 	PodsCut []string
-	// Strangers answer who are none of the hosts, by their addresses with ports.
+	// Strangers are foreign servers, by address and port.
 	Strangers map[string]Stranger
-	// SnapshotObjects has snapshots hold what a restore onto other hosts reads.
+	// SnapshotObjects makes snapshots include the objects that a restore to new hosts reads.
 	SnapshotObjects bool
-	// Stored are the objects of the snapshot that restores are made of; nil where
-	// those of now are left to stand for them.
+	// Stored holds the objects that a restore brings back; nil keeps the current ones.
 	Stored *kubeapi.Server
 	// Outside is the user's own balancer, at the endpoint's address; nil where
 	// the hosts balance.
@@ -68,7 +68,7 @@ type World struct {
 	units   map[string]unitKind
 	script  map[string]Script
 	talks   map[string]Talk
-	ends    map[*byte]time.Time            // until when certificates are valid, by their files' contents
+	ends    map[*byte]time.Time            // certificate expiry, cached by file content
 	sets    map[[len(caFiles)]*byte]string // of CA files, by their contents
 	tls     map[[3]*byte]*tls.Config       // of servers, by their certificate, key and CA
 	steps   map[string]StepScript
@@ -77,18 +77,17 @@ type World struct {
 	audits  audit
 	asleep  []*lock
 	ended   bool
-	going   sync.WaitGroup // what hosts do by themselves
+	going   sync.WaitGroup // background work of the hosts
 }
 
 // Script stands in for a shell script that the product sends, under its exact
 // text. It runs under the world's lock.
 type Script func(h *Host, args []string) ([]byte, error)
 
-// Talk is what such a script does with what it is told on the way.
+// Talk stands in for an interactive script.
 type Talk func(h *Host, args []string, in io.Reader, out io.Writer) error
 
-// StepScript is a script that is sent as a step: its acts, between any two of
-// which the host may lose its power.
+// StepScript stands in for a script that runs as a step, and returns its acts.
 type StepScript func(h *Host, args []string) []func() error
 
 // New makes one bare Debian host for each host of the inventory.
@@ -105,7 +104,7 @@ func New(t testing.TB, c *inventory.Cluster) *World {
 	return w
 }
 
-// end stops what hosts still do by themselves: a bubble waits for nobody.
+// end stops the hosts' background work, which must not outlive a synctest bubble.
 func (w *World) end() {
 	w.mu.Lock()
 	w.ended = true
@@ -113,13 +112,13 @@ func (w *World) end() {
 	w.going.Wait()
 }
 
-// Script teaches every host a script.
+// Script registers a script on every host.
 func (w *World) Script(text string, s Script) { w.script[text] = s }
 
-// Talk teaches every host a script that is talked to while it runs.
+// Talk registers an interactive script on every host.
 func (w *World) Talk(text string, t Talk) { w.talks[text] = t }
 
-// StepScript teaches every host a script that is sent as a step.
+// StepScript registers a step's script on every host.
 func (w *World) StepScript(text string, s StepScript) { w.steps[text] = s }
 
 // TempDir is a directory on the operator's machine, the same for all runs.
@@ -130,7 +129,7 @@ func (w *World) TempDir() string {
 	return w.temp
 }
 
-// Host is the host of that name, for a test to look at and to prepare.
+// Host returns the named host.
 func (w *World) Host(name string) *Host {
 	h, ok := w.hosts[name]
 	if !ok {
@@ -139,7 +138,7 @@ func (w *World) Host(name string) *Host {
 	return h
 }
 
-// Dial is a provision.Dial.
+// Dial is a session.Dial.
 func (w *World) Dial(_ context.Context, _ *inventory.Cluster, ih inventory.Host, _ string) (host.Host, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -154,21 +153,21 @@ func (h *Host) unreachable() error {
 	return &host.UnreachableError{Host: h.name, Address: h.address + ":22", Err: syscall.ETIMEDOUT}
 }
 
-// Begin starts a run of the installer: counts begin anew, and the fault, if
-// any, strikes once. The context ends when the installer dies.
+// Begin starts a run of the installer. It resets the call counts and arms the cut, if any. The
+// returned context ends when the installer dies.
 func (w *World) Begin(ctx context.Context, cut *Cut) context.Context {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ctx, w.stop = context.WithCancel(ctx)
 	w.counts, w.trace, w.cut, w.dead, w.faulted = map[[2]string]int{}, nil, cut, false, false
-	for _, h := range w.hosts { // an earlier run has ended, or died and its locks with it
+	for _, h := range w.hosts { // release the locks of earlier runs
 		h.holder, h.unfollowed = nil, nil
 	}
-	w.expected() // what a test did to the hosts is no act of ours
+	w.acceptLosses() // damage done by the test is no violation
 	return ctx
 }
 
-// Struck says whether the cut of this run was reached.
+// Struck reports whether the cut of this run was reached.
 func (w *World) Struck() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -196,7 +195,7 @@ func (w *World) AddGhost(address string) {
 	w.etcd.members = append(w.etcd.members, &member{id: 0xdead<<48 | 1, name: "ghost", peerURL: "https://" + address + ":2380"})
 }
 
-// Wipe makes a host bare again, as one that was set up anew under its old name.
+// Wipe makes a host bare again, as if it were reinstalled.
 func (w *World) Wipe(c *inventory.Cluster, name string) {
 	ih, _ := c.HostByName(name)
 	w.mu.Lock()
@@ -207,7 +206,7 @@ func (w *World) Wipe(c *inventory.Cluster, name string) {
 	old.servers, old.tunnels = servers, tunnels
 }
 
-// Lost is all that was deleted or overwritten although it was precious.
+// Lost lists the cluster data and keys that were deleted or overwritten.
 func (w *World) Lost() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

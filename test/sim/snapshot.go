@@ -34,7 +34,7 @@ func (w *World) Snapshot(same func(path string) string) string {
 			line("image %s %s", i, h.Images[i])
 		}
 		for _, p := range slices.Sorted(maps.Keys(h.drained)) {
-			if !h.sendsNobodyTo(p) { // its time was over
+			if !h.isDrained(p) { // the drain has expired
 				continue
 			}
 			line("sends nobody to %s", p)
@@ -44,16 +44,16 @@ func (w *World) Snapshot(same func(path string) string) string {
 	for _, m := range w.etcd.votes() {
 		fmt.Fprintf(&b, "member %s\n", m)
 	}
-	b.WriteString(w.withoutTheGone(w.API.Snapshot()))
+	b.WriteString(w.withoutLostHolders(w.API.Snapshot()))
 	return b.String()
 }
 
-// withoutTheGone leaves out who led last where that one leads no more: of
-// masters that go at once, chance says which.
-func (w *World) withoutTheGone(objects string) string {
+// withoutLostHolders omits lease holders that are gone. If masters stop together, the last holder
+// is random.
+func (w *World) withoutLostHolders(objects string) string {
 	var b strings.Builder
 	for line := range strings.Lines(objects) {
-		leads := func(h *Host) bool { return strings.Contains(line, `"holderIdentity":"`+h.calls()+`_`) }
+		leads := func(h *Host) bool { return strings.Contains(line, `"holderIdentity":"`+h.hostname()+`_`) }
 		if name, _, _ := strings.Cut(line, " {"); strings.HasPrefix(name, "object leases kube-system/kube-") && !slices.ContainsFunc(w.up(), leads) {
 			line = name + " led by nobody\n"
 		}
@@ -62,7 +62,7 @@ func (w *World) withoutTheGone(objects string) string {
 	return b.String()
 }
 
-// stale says whether a running unit works from what is on disk now.
+// stale reports whether a running unit works from what is on disk now.
 func (h *Host) stale(unit string) string {
 	if u := h.Units[unit]; u.Active && u.Runs != h.sums(h.w.units[unit].config) {
 		return "runs an old configuration"

@@ -16,9 +16,8 @@ import (
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
-// State is a world at rest: all that its hosts keep, and the steps that are
-// under way on them. It does not change, and any number of worlds can go on
-// from it.
+// State is an immutable copy of a world, including its running steps. Any number of worlds can
+// resume from it.
 type State struct {
 	mayEnd bool
 	hosts  map[string]*Host
@@ -30,7 +29,7 @@ type State struct {
 	steps  map[string]StepScript
 }
 
-// Keep is the world as it is now.
+// Keep captures the current state.
 func (w *World) Keep() *State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -56,16 +55,15 @@ func (s *State) Steps() int {
 	return n
 }
 
-// Differs says what a run that goes on from here finds otherwise than one that goes on
-// from another state; "" for nothing. It compares all that is kept but what no run goes
-// by: names of operations and what they noted, and what was moved aside. same maps the
-// contents that may differ (keys) to a name.
+// Differs describes the differences between two states that a run could observe, or returns "".
+// It ignores operation IDs, journals and files moved aside. same maps files with random content
+// to placeholders.
 func (s *State) Differs(other *State, same func(path string) string) string {
 	everything := cmp.Exporter(func(reflect.Type) bool { return true })
 	return cmp.Diff(s.found(same), other.found(same), everything)
 }
 
-// found is what there is to find, with names for what may differ.
+// found returns the observable state, with placeholders for random content.
 func (s *State) found(same func(path string) string) map[string]any {
 	etcd := s.etcd.clone()
 	etcd.leases = 0 // only tests count them
@@ -74,7 +72,7 @@ func (s *State) found(same func(path string) string) map[string]any {
 	for name, from := range s.hosts {
 		h := &Host{name: name}
 		h.take(from)
-		h.Epoch, _, _ = strings.Cut(h.Epoch, ".") // then comes who raised it
+		h.Epoch, _, _ = strings.Cut(h.Epoch, ".") // drop the operation ID
 		h.by, h.Journals, h.Aside = host.Holder{}, nil, nil
 		h.podsRead = from.read(from.podsRead, same)
 		for _, u := range h.Units {
@@ -92,8 +90,8 @@ func (s *State) found(same func(path string) string) map[string]any {
 	return all
 }
 
-// read names what may differ in what a daemon has read, lines of a path and a sum, and
-// says whether that is what lies there now.
+// read puts placeholders into a daemon's list of paths and checksums, and notes whether the
+// files are still current.
 func (h *Host) read(sums string, same func(path string) string) string {
 	var b strings.Builder
 	for line := range strings.Lines(sums) {
@@ -106,8 +104,8 @@ func (h *Host) read(sums string, same func(path string) string) string {
 	return b.String()
 }
 
-// World goes on from the state: steps that were under way go on, hosts that
-// were away are back. Hosts of the inventory that the state does not have are bare.
+// World resumes the state. Running steps continue and unreachable hosts are back. Inventory
+// hosts that the state lacks are bare.
 func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
 	w := New(t, c)
 	w.etcd, w.API, w.audits, w.script, w.talks, w.steps = s.etcd.clone(), s.api.Clone(), s.audits, s.script, s.talks, s.steps
@@ -118,14 +116,14 @@ func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
 			o.take(h)
 		}
 	}
-	w.MayEnd = s.mayEnd && s.Steps() > 0 // they go on before any run says so
+	w.MayEnd = s.mayEnd && s.Steps() > 0 // steps resume before a run can set it
 	w.etcd.electAt = time.Time{}
 	for _, h := range w.sorted() {
 		h.etcdUp = time.Time{}
 		if h.off && !h.gone {
 			h.boot()
 		}
-		if f := h.failing; f != nil { // whoever held the host is gone
+		if f := h.failing; f != nil { // the lock holder is gone
 			f.by = nil
 			w.going.Go(func() { h.hold(f) })
 		}
@@ -136,7 +134,7 @@ func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
 	return w
 }
 
-// take copies what a host keeps.
+// take copies a host's persistent state.
 func (h *Host) take(from *Host) {
 	h.Files, h.Packages, h.Images = maps.Clone(from.Files), maps.Clone(from.Packages), maps.Clone(from.Images)
 	h.PackageVersions = maps.Clone(from.PackageVersions)

@@ -18,11 +18,10 @@ type step struct {
 	next int // the act that comes next
 }
 
-// poll is how often a waiting installer looks after its step.
+// poll is how often the installer checks a running step.
 const poll = 20 * time.Millisecond
 
-// Step begins a long command, or finds it begun, and waits for its end. It
-// goes on without us.
+// Step starts a detached command, or attaches to it, and waits until it finishes.
 func (h *Host) Step(ctx context.Context, s host.Step) (result host.StepResult, err error) {
 	result.Began = time.Now()
 	dir := stepsDir + "/" + s.ID
@@ -70,7 +69,7 @@ func cutLast(s, sep string) (string, string, bool) {
 	return s[:i], s[i+len(sep):], true
 }
 
-// follow looks after a step once.
+// follow polls a step once.
 func (h *Host) follow(ctx context.Context, s host.Step, result *host.StepResult) (ended bool, err error) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
@@ -82,7 +81,7 @@ func (h *Host) follow(ctx context.Context, s host.Step, result *host.StepResult)
 	if err := h.reach(ctx); err != nil {
 		var away *host.UnreachableError
 		if errors.As(err, &away) {
-			return false, nil // patience
+			return false, nil // keep waiting
 		}
 		return false, err
 	}
@@ -107,8 +106,7 @@ func (h *Host) follow(ctx context.Context, s host.Step, result *host.StepResult)
 	return true, &host.StepLostError{Host: h.name, Step: s.ID, Dir: dir}
 }
 
-// proceed makes the acts of a step, one after the other, until it has ended or
-// the host lost its power.
+// proceed runs a step's acts until it finishes or the host loses power.
 func (h *Host) proceed(s *step) {
 	for {
 		<-time.After(h.w.after(actTime))
@@ -121,8 +119,7 @@ func (h *Host) proceed(s *step) {
 	}
 }
 
-// act makes the next act of a step and says whether there is another one. An
-// act is a point where things can be cut, too.
+// act runs a step's next act, which may be cut, and reports whether another follows.
 func (h *Host) act(s *step) bool {
 	acts := h.acts(s.argv)
 	if s.next == len(acts) {
@@ -143,15 +140,15 @@ func (h *Host) act(s *step) bool {
 		h.trapped(s)
 		h.ended(s, run.Code, run.Stderr+"\n")
 		return false
-	case errors.Is(err, errSlain):
+	case errors.Is(err, errStepKilled):
 		h.ended(s, 137, "Killed\n")
 		return false
-	case errors.Is(err, host.ErrConnectionLost): // what the cut did to the host is done
+	case errors.Is(err, host.ErrConnectionLost): // the cut has already taken effect
 		if h.unfollowed == nil {
 			h.unfollowed = map[string]bool{}
 		}
 		h.unfollowed[s.id] = !h.off && !h.lost()
-		if !made { // only who waits is cut off: no script goes on without one of its acts
+		if !made { // only the installer is cut off: the script skips no act
 			s.next--
 		}
 	case err != nil: // its disk is broken: no result either
@@ -162,13 +159,13 @@ func (h *Host) act(s *step) bool {
 	return h.steps[s.id] == s
 }
 
-// errSlain ends a step by a signal that no shell can trap.
-var errSlain = errors.New("killed")
+// errStepKilled ends a step by a signal that no shell can trap.
+var errStepKilled = errors.New("killed")
 
-// trapped does what a script that broke off has set a trap for.
+// trapped runs the exit trap of a failed script.
 func (h *Host) trapped(s *step) {
 	if len(s.argv) > 2 && strings.Contains(s.argv[2], "trap 'systemctl start kubelet.service' EXIT") {
-		_ = h.start(nil, "kubelet.service") // a shell does not look at what its trap came to
+		_ = h.start(nil, "kubelet.service") // the shell ignores the trap's result
 	}
 }
 
@@ -188,7 +185,7 @@ func (h *Host) acts(argv []string) []func() error {
 	switch {
 	case argv[0] == "sh" && len(argv) > 3 && h.w.steps[argv[2]] != nil:
 		return h.w.steps[argv[2]](h, argv[4:])
-	case argv[0] == "sh" && len(argv) > 4 && strings.Contains(argv[2], "exec kubeadm"): // where there is one
+	case argv[0] == "sh" && len(argv) > 4 && strings.Contains(argv[2], "exec kubeadm"): // runs kubeadm if it is installed
 		if h.Files["/usr/local/bin/kubeadm"].Mode == 0 {
 			return nil
 		}

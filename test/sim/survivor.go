@@ -4,8 +4,7 @@ import "fmt"
 
 const survivorDir = etcdDir + "/survivor"
 
-// Reboot takes a host's power and gives it back at once: what only ran is gone, and
-// its etcd answers nobody before it has seen a quorum.
+// Reboot power-cycles a host instantly. Its etcd does not answer until it has seen quorum.
 func (w *World) Reboot(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -14,8 +13,7 @@ func (w *World) Reboot(name string) {
 	h.boot()
 }
 
-// ReadData takes a snapshot of a copy of the host's data, with etcd and its kubelet
-// ended.
+// ReadData stops etcd and the kubelet, and takes a snapshot from a copy of the data.
 func (h *Host) ReadData() []func() error {
 	fail := func(why string) error { return h.failure([]string{"sh"}, 1, why) }
 	return []func() error{

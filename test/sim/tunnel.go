@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// backlog is a connection that the server takes when somebody speaks on it. Most are
-// closed before: whoever looks for open ports only wants to know that there is one.
+// backlog is a connection that the server accepts only on first use. Most are port checks that
+// close without sending anything.
 type backlog struct {
 	to   *bufconn.Listener
 	once sync.Once

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Exchange is what a master's upgrade does: certificates, then with the kubelet
-// stopped binaries and manifests, and the kubelet again.
+// Exchange upgrades a master. It renews certificates, stops the kubelet, replaces binaries and
+// manifests, and starts the kubelet.
 func (h *Host) Exchange(config, staged string, restart bool) []func() error {
 	acts := []func() error{
 		func() error { return h.beside(staged) },
@@ -31,7 +31,7 @@ func (h *Host) Exchange(config, staged string, restart bool) []func() error {
 	)
 }
 
-// exchanging is the note of an exchange that is under way.
+// exchanging marks an upgrade in progress.
 const exchanging = "/var/lib/ha-install/owed/upgrade"
 
 func (h *Host) note() error {
@@ -44,7 +44,7 @@ func (h *Host) unnote() error {
 	return nil
 }
 
-// ExchangeWorker is what a worker's upgrade does.
+// ExchangeWorker upgrades a worker.
 func (h *Host) ExchangeWorker(staged string, restart bool) []func() error {
 	begun := false
 	acts := []func() error{
@@ -70,7 +70,7 @@ func (h *Host) ExchangeWorker(staged string, restart bool) []func() error {
 	return append(acts, func() error { return h.start(nil, "kubelet.service") }, h.unnote)
 }
 
-// renew is `kubeadm certs renew all`.
+// renew simulates `kubeadm certs renew all`.
 func (h *Host) renew() error {
 	for _, l := range leaves {
 		h.write(l, time.Now().Add(lifetime))
@@ -81,7 +81,7 @@ func (h *Host) renew() error {
 // besideSuffix is what new binaries are called beside the old ones.
 const besideSuffix = ".ha-install"
 
-// beside copies what is staged to where it will be needed.
+// beside copies the staged binaries next to their destinations.
 func (h *Host) beside(staged string) error {
 	for _, path := range h.under(staged) {
 		f := h.Files[path]
@@ -90,7 +90,7 @@ func (h *Host) beside(staged string) error {
 	return nil
 }
 
-// settle gives what is staged its own name.
+// settle renames the staged binaries into place.
 func (h *Host) settle(staged string) error {
 	for _, path := range h.under(staged) {
 		at := strings.TrimPrefix(path, staged)
@@ -119,8 +119,8 @@ func (h *Host) Copy(from, to string) error {
 // Runs are the versions of the API server and the kubelet that the host runs.
 func (h *Host) Runs() (apiServer, kubelet string) { return h.apiRuns, h.kubeletRuns }
 
-// Older are those of "name version ..." that the host has in an older version;
-// the simulator's versions are single digits.
+// Older takes "name version" pairs and returns the packages installed in an older version.
+// Simulated versions are single digits.
 func (h *Host) Older(args []string) []byte {
 	var out []byte
 	for i := 0; i+1 < len(args); i += 2 {

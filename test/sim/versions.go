@@ -5,17 +5,15 @@ import (
 	"strings"
 )
 
-// fromPackages are the programs that packages bring, and what they say when they
-// are asked for their version.
+// fromPackages maps packaged programs to their version output.
 var fromPackages = map[string]string{
 	"runc":       "runc version 1.1.5+ds1\ncommit: 1.1.5+ds1-1+deb12u1\nspec: 1.0.2-dev",
 	"haproxy":    "HAProxy version 2.6.12-1+deb12u4 2026/10/17 - https://haproxy.org/\nStatus: long-term supported branch",
 	"keepalived": "Keepalived v2.2.7 (01/16,2022)\n\nCopyright(C) 2001-2022 Alexandre Cassen",
 }
 
-// Versions is what provision/versions asks: the named programs, each in the
-// words of the real one, and the manifests of static pods. A program of a test's
-// bundle may end in its version ("the program kubelet v1.35.4").
+// Versions answers versions.Script with each program's realistic output and the static pod
+// manifests. A test program's content may end in its version: "the program kubelet v1.35.4".
 func (h *Host) Versions(programs []string) []byte {
 	var b strings.Builder
 	say := func(head, text string) {

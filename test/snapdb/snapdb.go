@@ -1,5 +1,4 @@
-// Package snapdb makes snapshots as etcd streams them, of few small records, for
-// tests that need the bytes and no etcd.
+// Package snapdb builds small etcd snapshots without running etcd.
 package snapdb
 
 import (
@@ -37,7 +36,7 @@ func recordOf(revision int64, o Object) (name, value []byte) {
 	return name, value
 }
 
-// HashKV is what members say that hold the records up to a revision.
+// HashKV returns the hash that a member reports for the records up to a revision.
 func HashKV(revision int64) uint32 {
 	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	sum.Write([]byte("key"))
@@ -55,8 +54,8 @@ func Database(t testing.TB, revision int64, members ...uint64) []byte {
 	return DatabaseWith(t, revision, nil, nil, members...)
 }
 
-// DatabaseWith has objects besides, each in a revision of its own after those, and
-// NOSPACE alarms of the members that are full.
+// DatabaseWith is like Database, but adds objects, each in its own later revision, and NOSPACE
+// alarms for the members in full.
 func DatabaseWith(t testing.TB, revision int64, objects []Object, full []uint64, members ...uint64) []byte {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
@@ -113,7 +112,7 @@ func DatabaseWith(t testing.TB, revision int64, objects []Object, full []uint64,
 	return out.Bytes()
 }
 
-// Sent is a database with its SHA-256 behind it.
+// Sent appends the SHA-256 to a database, as etcd's snapshot stream does.
 func Sent(database []byte) []byte {
 	sum := sha256.Sum256(database)
 	return append(bytes.Clone(database), sum[:]...)

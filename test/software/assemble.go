@@ -29,7 +29,7 @@ func (w *workshop) bundle(ctx context.Context, r release, out string, distributi
 	if err != nil {
 		return err
 	}
-	// Images are the same whatever distributions there are packages for.
+	// Images do not depend on the selected distributions.
 	root, err := w.iptablesRoot(ctx, own)
 	if err != nil {
 		return err
@@ -63,8 +63,7 @@ func (w *workshop) bundle(ctx context.Context, r release, out string, distributi
 	return w.checkImages(ctx, r, p, out)
 }
 
-// parts builds the release's components, the slowest first. What another
-// release has in the same version is found built.
+// parts builds the release's components, slowest first. Releases share cached components.
 func (w *workshop) parts(ctx context.Context, r release) (parts, error) {
 	var p parts
 	for _, step := range p.steps(r) {
@@ -77,7 +76,7 @@ func (w *workshop) parts(ctx context.Context, r release) (parts, error) {
 	return p, nil
 }
 
-// binaries are the executables that lie on the hosts themselves.
+// binaries returns the executables that are installed on the hosts.
 func binaries(p parts) []bundle.Source {
 	var sources []bundle.Source
 	add := func(b built, kind bundle.Kind, dir string, roles []inventory.Role, names ...string) {
@@ -96,7 +95,7 @@ func binaries(p parts) []bundle.Source {
 	return sources
 }
 
-// packages are those of all distributions.
+// packages returns the packages of all distributions.
 func (w *workshop) packages(ctx context.Context, own *apt, distributions []string) ([]bundle.Source, error) {
 	if len(distributions) == 0 {
 		return packageSources(ctx, own)
@@ -116,8 +115,7 @@ func (w *workshop) packages(ctx context.Context, own *apt, distributions []strin
 	return all, nil
 }
 
-// packageSources are a distribution's debs of all roles; one that two roles need
-// is there once.
+// packageSources returns a distribution's debs for all roles, without duplicates.
 func packageSources(ctx context.Context, a *apt) ([]bundle.Source, error) {
 	onNodes, err := a.packages(ctx, true, nodePackages)
 	if err != nil {
@@ -153,7 +151,7 @@ func packageSources(ctx context.Context, a *apt) ([]bundle.Source, error) {
 	return sources, nil
 }
 
-// checkVersions runs what can be run here and compares what it says it is.
+// checkVersions checks the versions that the built programs report.
 func (w *workshop) checkVersions(ctx context.Context, r release, p parts) error {
 	for _, c := range []struct {
 		want string
@@ -179,8 +177,7 @@ func (w *workshop) checkVersions(ctx context.Context, r release, p parts) error 
 	return nil
 }
 
-// checkImages asks the release's own kubeadm what it wants and looks for it in
-// the finished bundle.
+// checkImages checks that the bundle has every image that the release's kubeadm lists.
 func (w *workshop) checkImages(ctx context.Context, r release, p parts, file string) error {
 	out, err := output(ctx, "", p.kubernetes.file("kubeadm"), "config", "images", "list", "--kubernetes-version", r.kubernetes)
 	if err != nil {

@@ -30,8 +30,8 @@ var (
 // deb is a package of the distribution.
 type deb struct{ name, version, arch, file string }
 
-// apt asks the package sources of one distribution with a state of its own, so
-// that neither root's rights nor what is installed here matter.
+// apt queries one distribution's sources with private state. It needs no root and ignores
+// installed packages.
 type apt struct {
 	dir, debs string
 	options   []string // what differs from the machine's configuration
@@ -67,8 +67,8 @@ func (a *apt) run(ctx context.Context, dir, command string, args ...string) (str
 	return capture(cmd)
 }
 
-// query is run for a question whose answer depends on the lists alone; it is
-// kept beside them, as apt takes a second for each.
+// query is like run, but caches the answer beside the lists, because each apt call takes a
+// second.
 func (a *apt) query(ctx context.Context, command string, args ...string) (string, error) {
 	lists, err := os.ReadDir(filepath.Join(a.dir, "lists"))
 	if err != nil {
@@ -99,9 +99,8 @@ func (a *apt) query(ctx context.Context, command string, args ...string) (string
 	})
 }
 
-// packages returns the debs that the names need, downloaded, without those that
-// a bare host has if onBare. Lists that have grown old fail the download: they
-// are fetched again, once.
+// packages downloads the named packages and their dependencies. onBare omits those that a bare
+// host has. Stale lists fail the download, so it updates them and retries once.
 func (a *apt) packages(ctx context.Context, onBare bool, names []string) ([]deb, error) {
 	debs, err := a.fetch(ctx, onBare, names)
 	if err == nil || ctx.Err() != nil {
@@ -118,8 +117,8 @@ func (a *apt) packages(ctx context.Context, onBare bool, names []string) ([]deb,
 	return debs, nil
 }
 
-// update fetches the lists. An error tells of any source that could not be read,
-// which is not necessarily one that we need: it matters where the next question fails.
+// update fetches the lists. Its error may concern an unused source, so it matters only if the
+// next query fails.
 func (a *apt) update(ctx context.Context) error {
 	a.say("apt-get update")
 	_, err := a.run(ctx, "", "apt-get", "-o", "APT::Update::Error-Mode=any", "update")
@@ -268,9 +267,8 @@ func (w *workshop) iptablesRoot(ctx context.Context, a *apt) (string, error) {
 	})
 }
 
-// mergedRoot are the links to below /usr by which programs find their loader where
-// packages have everything there, as from Debian 13 and Ubuntu 24.04 on. A host
-// gets them from its base-files.
+// mergedRoot returns the links into /usr through which programs find their loader on Debian 13,
+// Ubuntu 24.04 and later. A host gets them from base-files.
 func mergedRoot(seen map[string]bool) []string {
 	return slices.DeleteFunc([]string{"lib", "lib64"}, func(name string) bool { return seen[name+"/"] || !seen["usr/"+name+"/"] })
 }

@@ -28,8 +28,8 @@ func (n *names) Set(name string) error {
 	return nil
 }
 
-// ownApt asks the machine's configured package sources. The release is in the
-// name of what is kept: lists from before the machine's own upgrade are not asked.
+// ownApt uses the machine's package sources. Its cache is named after the release, so an OS
+// upgrade invalidates it.
 func (w *workshop) ownApt() (*apt, error) {
 	codename, err := distro.Own()
 	if err != nil {
@@ -38,9 +38,8 @@ func (w *workshop) ownApt() (*apt, error) {
 	return newApt(filepath.Join(w.cache, "apt-"+codename), filepath.Join(w.cache, "debs"), w.say)
 }
 
-// aptOf asks the package sources of a distribution: the release's codename, for
-// which the machine's own sources are asked, or a file of apt sources. Nothing of
-// it has to be installed here.
+// aptOf uses a distribution's package sources, given as a codename or a file of apt sources. A
+// codename uses this machine's mirrors.
 func (w *workshop) aptOf(ctx context.Context, own *apt, distribution string) (*apt, error) {
 	codename, err := distro.Own()
 	if err != nil || distribution == codename {
@@ -59,7 +58,7 @@ func (w *workshop) aptOf(ctx context.Context, own *apt, distribution string) (*a
 	} else {
 		err = own.sourcesOf(ctx, distribution, file)
 	}
-	// What this machine prefers, and its other architectures, are its own.
+	// Ignore this machine's preferences and foreign architectures.
 	a.options = []string{
 		"-o", "Dir::Etc::sourcelist=" + file, "-o", "Dir::Etc::sourceparts=/dev/null",
 		"-o", "Dir::Etc::preferences=/dev/null", "-o", "Dir::Etc::preferencesparts=/dev/null", "-o", "APT::Default-Release=",
@@ -70,7 +69,7 @@ func (w *workshop) aptOf(ctx context.Context, own *apt, distribution string) (*a
 
 // sourcesOf writes the sources of another release to a file.
 func (a *apt) sourcesOf(ctx context.Context, release, file string) error {
-	if _, err := a.essential(ctx); err != nil { // whose sources they are stands in the lists
+	if _, err := a.essential(ctx); err != nil { // the lists name each source's origin
 		updateErr := a.update(ctx)
 		if _, err := a.essential(ctx); err != nil {
 			return errors.Join(err, updateErr)
@@ -85,8 +84,7 @@ func (a *apt) sourcesOf(ctx context.Context, release, file string) error {
 	return os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o644)
 }
 
-// release is the name that hosts of the distribution give themselves, which its
-// package base-files brings.
+// release returns the distribution's own name, from its base-files package.
 func (a *apt) release(ctx context.Context) (string, error) {
 	all, err := a.closure(ctx, []string{"base-files"})
 	if err != nil {

@@ -19,13 +19,13 @@ import (
 type built struct {
 	component
 	dir string
-	key string // of everything that went into it
+	key string // hash of all inputs
 }
 
 // file is the path of one command.
 func (b built) file(name string) string { return filepath.Join(b.dir, name) }
 
-// build compiles the component, or finds that it has been.
+// build compiles the component unless it is cached.
 func (w *workshop) build(ctx context.Context, c component) (built, error) {
 	key, err := w.key(c)
 	if err != nil {
@@ -60,9 +60,8 @@ func (w *workshop) builtIn(c component, key string) string {
 	return filepath.Join(w.cache, "bin", fmt.Sprintf("%s-%s-%s", filepath.Base(c.dir), c.version, key[:12]))
 }
 
-// fetchAhead has the modules of all that is not built yet downloaded, while the
-// first of it compiles: the one waits for the network, the other for the
-// processor. What goes wrong here goes wrong again in the build, which says so.
+// fetchAhead downloads the modules of unbuilt components while the first one compiles. It
+// ignores errors, which the build will report.
 func (w *workshop) fetchAhead(ctx context.Context, releases []release) {
 	for _, r := range releases {
 		for _, s := range new(parts).steps(r) {
@@ -99,8 +98,8 @@ func (w *workshop) compile(ctx context.Context, c component, out string) error {
 	return err
 }
 
-// leaveOut copies the component's module into tmp, with an empty package in the
-// place of the one that is left out, and returns a go.mod that takes the copy.
+// leaveOut copies the component's module into tmp with the excluded package emptied, and
+// returns a go.mod that uses the copy.
 func (w *workshop) leaveOut(ctx context.Context, c component, tmp string) (string, error) {
 	said, err := capture(w.command(ctx, c, "list", "-find", "-f", "{{.Module.Path}}\n{{.Module.Dir}}\n{{.Dir}}", c.without))
 	if err != nil {

@@ -160,7 +160,7 @@ func capture(cmd *exec.Cmd) (string, error) {
 	return out.String(), nil
 }
 
-// writeFile puts what write gives into a file that appears whole or not at all.
+// writeFile writes a file atomically.
 func writeFile(path string, write func(io.Writer) error) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
 	if err != nil {

@@ -17,8 +17,8 @@ type release struct {
 	etcdTag    string // of the image
 	coredns    string // module version, without the v
 	pauseTag   string // of the image
-	// modules is the directory of its go.mod, "" for that of its minor. Such a
-	// release is built only when it is named: for the upgrade by a patch.
+	// modules is the directory of its go.mod; "" uses that of its minor version. A release that
+	// sets it is built only on request, for the patch upgrade test.
 	modules string
 }
 
@@ -61,7 +61,7 @@ type component struct {
 	dir      string // below test/software
 	version  string
 	nested   bool     // has a go.mod of its own
-	packages []string // built to files named by their last element, but for rename
+	packages []string // each output is named after the last element, unless renamed
 	rename   map[string]string
 	vars     []string // -X
 	without  string   // a package that is left out

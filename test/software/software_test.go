@@ -35,8 +35,8 @@ Conf libc6 (2.36-9 Debian:12.15/oldstable [amd64])
 	}
 }
 
-// TestAptSaysWhichSourceIsAway, where it would only miss the package.
-func TestAptSaysWhichSourceIsAway(t *testing.T) {
+// The error must name the unreachable source, not just the missing package.
+func TestAptNamesTheUnreachableSource(t *testing.T) {
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestMergedRoot(t *testing.T) {
 	}
 }
 
-func TestNamesOfWhatIsBuilt(t *testing.T) {
+func TestComponentFileNames(t *testing.T) {
 	r := releases[0]
 	for _, c := range []struct {
 		of   component
@@ -116,14 +116,14 @@ func TestWhatTwoReleasesShareIsBuiltOnce(t *testing.T) {
 	}
 	// containerd, two sets of CNI plugins, flannel, kube-router and the probe
 	const shared = 6
-	each := len(new(parts).steps(releases[0])) - shared // of every release its own
+	each := len(new(parts).steps(releases[0])) - shared // components specific to one release
 	if want := shared + len(releases)*each; len(places) != want {
 		t.Errorf("%d releases are built from %d components, want %d: %v", len(releases), len(places), want, sortedKeys(places))
 	}
 }
 
-// TestSharedModulesAreCompiledOnce, which needs them in one version. What etcd and
-// Kubernetes are made of is left as it is released.
+// Components share compiled modules only if they pin the same version. etcd and Kubernetes keep
+// their released dependencies.
 func TestSharedModulesAreCompiledOnce(t *testing.T) {
 	pinned := regexp.MustCompile(`(?m)^\s+(\S+) (v\S+)( // indirect)?$`)
 	first := map[string][2]string{} // by module: a component, and the version there
@@ -146,8 +146,7 @@ func TestSharedModulesAreCompiledOnce(t *testing.T) {
 	}
 }
 
-// TestAnImageIsMadeOnce also holds its archive to what the import needs: the
-// name's annotation, and blobs under their own sums.
+// This also checks what an import needs: the name annotation, and blobs stored by digest.
 func TestAnImageIsMadeOnce(t *testing.T) {
 	w := &workshop{cache: t.TempDir(), arch: "amd64", log: io.Discard}
 	if err := os.Mkdir(filepath.Join(w.cache, "images"), 0o755); err != nil {

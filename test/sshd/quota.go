@@ -10,12 +10,11 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// quota are the machine's own files on a file system that takes only so many
-// bytes more; what is removed gives none back. One that rots keeps a bit of each
-// write other than it was told, and says nothing.
+// quota serves real files with a limit on the bytes written. Deleting frees nothing. It can
+// also silently corrupt writes.
 type quota struct {
 	left  atomic.Int64
-	hangs chan struct{} // what has no room waits until it is closed; nil: it is refused
+	hangs chan struct{} // writes over the limit block until it closes; nil: they fail
 	rots  bool
 }
 
@@ -23,10 +22,10 @@ func (q *quota) handlers() sftp.Handlers {
 	return sftp.Handlers{FileGet: q, FilePut: q, FileCmd: q, FileList: q}
 }
 
-// Fileread is sftp.FileReader's.
+// Fileread implements sftp.FileReader.
 func (q *quota) Fileread(r *sftp.Request) (io.ReaderAt, error) { return os.Open(r.Filepath) }
 
-// Filewrite is sftp.FileWriter's.
+// Filewrite implements sftp.FileWriter.
 func (q *quota) Filewrite(r *sftp.Request) (io.WriterAt, error) {
 	flags := os.O_WRONLY | os.O_CREATE
 	if r.Pflags().Excl {
@@ -58,7 +57,7 @@ func (l *limited) WriteAt(p []byte, off int64) (int, error) {
 	return l.File.WriteAt(p, off)
 }
 
-// Filecmd is sftp.FileCmder's.
+// Filecmd implements sftp.FileCmder.
 func (q *quota) Filecmd(r *sftp.Request) error {
 	switch r.Method {
 	case "Setstat":
@@ -73,7 +72,7 @@ func (q *quota) Filecmd(r *sftp.Request) error {
 	return sftp.ErrSSHFxOpUnsupported
 }
 
-// Filelist is sftp.FileLister's.
+// Filelist implements sftp.FileLister.
 func (q *quota) Filelist(r *sftp.Request) (sftp.ListerAt, error) {
 	if r.Method == "Stat" {
 		info, err := os.Stat(r.Filepath)

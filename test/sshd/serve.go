@@ -116,7 +116,7 @@ func (s *Server) run(ch ssh.Channel, line string) {
 	cmd := exec.Command("/bin/sh", "-c", s.shimmed(line))
 	cmd.Env = append(os.Environ(), "PATH="+s.path())
 	cmd.Stdout, cmd.Stderr = ch, ch.Stderr()
-	stdin, err := cmd.StdinPipe() // not cmd.Stdin: the end of the command would wait for the end of its input
+	stdin, err := cmd.StdinPipe() // with cmd.Stdin, Wait would block until the input ends
 	if err == nil {
 		err = cmd.Start()
 	}

@@ -31,7 +31,7 @@ func Shims(t testing.TB) string {
 	return dir
 }
 
-// FailSudo makes the sudo of a directory of shims say message and end with 1.
+// FailSudo makes the sudo shim in dir print message and exit with 1.
 func FailSudo(t testing.TB, dir, message string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, "sudo.message"), []byte(message+"\n"), 0o644); err != nil {

@@ -1,6 +1,6 @@
-// Package sshd is an SSH and SFTP server inside the test's process, with
-// faults to order. Commands that it is sent really run, with /bin/sh, as the
-// test's user; paths are the machine's own, so tests stay in temporary directories.
+// Package sshd is an in-process SSH and SFTP server with injectable faults. It really runs
+// commands, with /bin/sh as the test's user. Paths are real too, so tests must stay in
+// temporary directories.
 package sshd
 
 import (
@@ -28,11 +28,11 @@ type Options struct {
 	MaxSessions   int          // sessions at a time on a connection; 0: any number
 	RefuseTunnels bool         // as AllowTcpForwarding no
 	Greeting      string       // printed before every command's output, as a noisy .bashrc does
-	// Room is how many bytes the SFTP subsystem takes before the file system is
-	// full, which it does not tell before; 0: as many as there is room for.
+	// Room is how many bytes SFTP accepts before the disk is full, without warning; 0 is
+	// unlimited.
 	Room  int64
-	Hangs bool // where the room ends, the disk answers no more, instead of being full
-	Rots  bool // of each write that the SFTP subsystem takes, the disk keeps a bit otherwise
+	Hangs bool // writes beyond Room hang instead of failing
+	Rots  bool // each SFTP write silently flips a bit
 }
 
 // Server listens on a loopback address until the test ends.
@@ -90,7 +90,7 @@ func (s *Server) Close() {
 	s.Drop()
 }
 
-// Host and Port are where the server listens.
+// Host is the address that the server listens on.
 func (s *Server) Host() string { return "127.0.0.1" }
 
 // Port is the server's TCP port.
@@ -137,7 +137,7 @@ func (s *Server) OnRun(f func(command string)) {
 	s.onRun = f
 }
 
-// Drop cuts every connection, as a broken line does; new ones are welcome.
+// Drop closes every connection. The server still accepts new ones.
 func (s *Server) Drop() {
 	for _, c := range s.live() {
 		c.Close()

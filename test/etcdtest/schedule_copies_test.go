@@ -21,15 +21,15 @@ import (
 
 const copyDir = "/var/backups/ha-install"
 
-// copied is a schedule whose backups go to an SFTP server and to the other masters,
-// each of which listens as systemd has it listen.
+// copied is a schedule that copies backups to an SFTP server and to the other masters. Each
+// master listens as under socket activation.
 type copied struct {
 	*turns
 	at   string // the directory on the server
-	sftp string // its place
+	sftp string // its URL
 
 	mu   sync.Mutex
-	deaf map[string]bool // masters that nobody reaches
+	deaf map[string]bool // unreachable masters
 }
 
 func copiesOf(t *testing.T, c *Cluster, server *sshd.Server) *copied {
@@ -89,8 +89,8 @@ func (s *copied) hear(name string, hears bool) {
 	s.deaf[name] = !hears
 }
 
-// wholeIn are the whole copies in a directory, by name, the newest first.
-func wholeIn(t *testing.T, dir string) []string {
+// validCopies returns the names of the valid copies in a directory, newest first.
+func validCopies(t *testing.T, dir string) []string {
 	t.Helper()
 	all, err := backup.In(dir, "prod").List()
 	if err != nil {
@@ -110,15 +110,14 @@ func wholeIn(t *testing.T, dir string) []string {
 
 func (s *copied) onMaster(name string) []string {
 	s.t.Helper()
-	return wholeIn(s.t, filepath.Join(s.of[name].Root, copyDir))
+	return validCopies(s.t, filepath.Join(s.of[name].Root, copyDir))
 }
 
-// makes has a master make the backup of a new period, named after another second of the
-// real clock than what was made before.
+// makes has a master take the backup of a new period, in a new second of the real clock.
 func (s *copied) makes(name string) (string, error) {
 	s.t.Helper()
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
-	s.now = s.now.Truncate(s.every).Add(s.every + s.every/2) // late: nobody waits, and a quarter more is still the same period
+	s.now = s.now.Truncate(s.every).Add(s.every + s.every/2) // past the grace times, with over a quarter period left
 	outcome, err := s.take(name)
 	path, made := strings.CutPrefix(outcome, "made ")
 	if !made {
@@ -136,38 +135,38 @@ func (s *copied) state(name string) schedule.State {
 	return st
 }
 
-// TestScheduledBackupsAreCopied: to all places, each at once; what failed is told, kept
-// in mind, and mended by a later look; the places keep so many of their own.
+// Backups are copied to every location at once. A failure is reported, recorded and retried
+// later. Each location applies its own retention.
 func TestScheduledBackupsAreCopied(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
 	c.Ready(c.Connect())
 	c.history(t, false)
 	s := copiesOf(t, c, sshd.New(t, sshd.Options{}))
-	// An operator's own, older than all, at a place: retention does not touch it.
+	// Retention must spare a manual backup, even the oldest.
 	theirs, _ := take(t, c, c.Connect(), s.at)
 
 	s.hear("cp-3", false)
 	name, err := s.makes("cp-1")
 	const onThree = "masters://" + copyDir + " on cp-3"
 	if err == nil || !strings.Contains(err.Error(), "1 of 3 copies") || !strings.Contains(err.Error(), onThree) {
-		t.Errorf("with a deaf master: %v", err)
+		t.Errorf("with an unreachable master: %v", err)
 	}
-	if !slices.Contains(wholeIn(t, s.at), name) || !slices.Equal(s.onMaster("cp-2"), []string{name}) || len(s.onMaster("cp-3")) != 0 || len(s.onMaster("cp-1")) != 0 {
-		t.Errorf("%s lies at %q, %q, %q", name, wholeIn(t, s.at), s.onMaster("cp-2"), s.onMaster("cp-3"))
+	if !slices.Contains(validCopies(t, s.at), name) || !slices.Equal(s.onMaster("cp-2"), []string{name}) || len(s.onMaster("cp-3")) != 0 || len(s.onMaster("cp-1")) != 0 {
+		t.Errorf("%s lies at %q, %q, %q", name, validCopies(t, s.at), s.onMaster("cp-2"), s.onMaster("cp-3"))
 	}
 	st := s.state("cp-1")
 	if st.Err == "" || st.Sent == nil || st.Sent.Backup != name || !st.Sent.At(name, s.sftp) || st.Sent.At(name, onThree) || len(st.Sent.Copies) != 3 {
 		t.Errorf("%+v", st.Sent)
 	}
-	// All masters know where it lies, and where not, also when its own is gone.
+	// Every master knows which locations have the backup, even without the original.
 	if _, err := s.take("cp-2"); err != nil {
 		t.Error(err)
 	}
 	if last := s.state("cp-2").Last; last == nil || last.Host != "cp-1" || len(last.Copies) != 3 || last.Copies[2].Place != onThree || last.Copies[2].Err == "" {
 		t.Errorf("on record: %+v", last)
 	}
-	// At once it is not tried again, nor is what went well forgotten.
+	// There is no immediate retry, and successful copies stay recorded.
 	s.hear("cp-3", true)
 	if _, err := s.take("cp-1"); err != nil || len(s.onMaster("cp-3")) != 0 {
 		t.Errorf("%v, cp-3 has %q", err, s.onMaster("cp-3"))
@@ -183,7 +182,7 @@ func TestScheduledBackupsAreCopied(t *testing.T) {
 		t.Errorf("%+v", st.Sent)
 	}
 
-	// A place that is none any more is neither tried nor told of.
+	// A removed location is neither tried nor reported.
 	gone := s.of["cp-1"]
 	gone.Config.Copies = gone.Config.Copies[:1]
 	s.of["cp-1"], gone = gone, s.of["cp-1"]
@@ -200,7 +199,7 @@ func TestScheduledBackupsAreCopied(t *testing.T) {
 		}
 		names = append([]string{name}, names...)
 	}
-	if at := wholeIn(t, s.at); len(at) != 3 || !slices.Equal(at[:2], names[:2]) || at[2] != filepath.Base(theirs) {
+	if at := validCopies(t, s.at); len(at) != 3 || !slices.Equal(at[:2], names[:2]) || at[2] != filepath.Base(theirs) {
 		t.Errorf("the server keeps %q of %q, and %s of an operator", at, names, filepath.Base(theirs))
 	}
 	if at := s.onMaster("cp-3"); !slices.Equal(at, names[:2]) {
@@ -211,8 +210,7 @@ func TestScheduledBackupsAreCopied(t *testing.T) {
 	}
 }
 
-// TestTheTurnEndsBeforeCopies: a server that takes its time holds no lease, and a
-// period has one backup all the same.
+// A slow copy does not hold the lease, and the period still gets one backup.
 func TestTheTurnEndsBeforeCopies(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
@@ -229,7 +227,7 @@ func TestTheTurnEndsBeforeCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer records.Close()
-	l, err := net.Listen("tcp", "127.0.0.1:0") // takes connections, and says nothing
+	l, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never answers
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,7 +252,7 @@ func TestTheTurnEndsBeforeCopies(t *testing.T) {
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
-	if s.whole() != 1 {
+	if s.countValid() != 1 {
 		t.Error("the backup is gone")
 	}
 }

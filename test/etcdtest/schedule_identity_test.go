@@ -12,7 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/schedule"
 )
 
-// mark has a master belong to a cluster with that CA set.
+// mark writes a master's ownership marker with the given CA set.
 func (s *turns) mark(name, ca string) {
 	s.t.Helper()
 	file := filepath.Join(s.of[name].Root, "var/lib/ha-install/cluster.json")
@@ -24,7 +24,7 @@ func (s *turns) mark(name, ca string) {
 	}
 }
 
-// records are those of the cluster.
+// records returns the cluster's backup records.
 func (s *turns) records() *schedule.Records {
 	s.t.Helper()
 	cfg, err := s.c.pki.client(bg)
@@ -39,7 +39,7 @@ func (s *turns) records() *schedule.Records {
 	return r
 }
 
-// record puts a backup on record, as one made in a turn.
+// record records a backup as a scheduled run does.
 func (s *turns) record(n schedule.BackupRecord) {
 	s.t.Helper()
 	r := s.records()
@@ -57,8 +57,8 @@ func (s *turns) record(n schedule.BackupRecord) {
 	}
 }
 
-// there are the names of a master's backups, the newest first.
-func (s *turns) there(name string) (names []string) {
+// backupNames returns the names of a master's backups, newest first.
+func (s *turns) backupNames(name string) (names []string) {
 	s.t.Helper()
 	all, err := backup.In(s.of[name].Config.Directory, "prod").List()
 	if err != nil {
@@ -70,8 +70,8 @@ func (s *turns) there(name string) (names []string) {
 	return names
 }
 
-// TestABackupSoonAfterARestore: what a restored etcd has on record, and what lies on the
-// masters, is of the cluster before by its ID. It stays until its time to go has come.
+// After a restore, existing records and backups have the old cluster ID. Normal retention
+// applies to them.
 func TestABackupSoonAfterARestore(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
@@ -99,14 +99,14 @@ func TestABackupSoonAfterARestore(t *testing.T) {
 		t.Errorf("again in the same period: %q, %v", again, err)
 	}
 	// Two are to be kept, whichever cluster ID they have.
-	if got := s.there("cp-1"); len(got) != 2 || got[1] != filepath.Base(newer) || s.whole() != 2 {
+	if got := s.backupNames("cp-1"); len(got) != 2 || got[1] != filepath.Base(newer) || s.countValid() != 2 {
 		t.Errorf("left: %q; before there were %q, %q", got, older, newer)
 	}
 }
 
-// TestABackupOfANamesakeIsLeftAlone: a cluster that was reset leaves its backups, and
-// the next one of its name on the same master has the same cluster ID.
-func TestABackupOfANamesakeIsLeftAlone(t *testing.T) {
+// A reset keeps the backups. A new cluster with the same name on the same master gets the same
+// cluster ID, and must not touch them.
+func TestBackupsOfAnEarlierClusterAreKept(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
 	m := c.Connect()
@@ -138,19 +138,19 @@ func TestABackupOfANamesakeIsLeftAlone(t *testing.T) {
 			t.Errorf("%s was removed", other)
 		}
 	}
-	if got := s.there("cp-1"); len(got) != len(others)+2 {
+	if got := s.backupNames("cp-1"); len(got) != len(others)+2 {
 		t.Errorf("left: %q, want two of this cluster beside %q", got, others)
 	}
 }
 
-// TestClocksFarApart: each makes its own, once in a period, and puts it on record once.
+// Each master takes its own backup once per period and records it once.
 func TestClocksFarApart(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
 	c.Ready(c.Connect())
 	c.history(t, false)
 	s := scheduleOf(t, c)
-	s.every = 24 * time.Hour // backups are named after the real clock, which goes on
+	s.every = 24 * time.Hour // backup names use the real clock, which keeps running
 	s.now = time.Now().UTC().Truncate(s.every).Add(s.every - time.Minute)
 	for name, turn := range s.of {
 		if turn.Config.Every = s.every; name != "cp-1" {
@@ -171,6 +171,6 @@ func TestClocksFarApart(t *testing.T) {
 		}
 	}
 	if times["cp-1"] != 1 || times["cp-2"]+times["cp-3"] != 1 {
-		t.Errorf("so many made, or read through and put on record: %v", times)
+		t.Errorf("backups taken or adopted: %v", times)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/ha-install/ha-install/provision/versions"
 )
 
-// moving are claims about what an upgrade asks for, and about moving pods. They
-// are played in a namespace of their own, which they take away.
+// moving returns the claims about upgrade queries and evictions. They use a temporary
+// namespace.
 func moving() []Claim {
 	return []Claim{
 		{"a master says which versions it has", []string{"sh ... ha-install-versions"}, func(ctx context.Context, s *Scene) string {
@@ -80,8 +80,8 @@ func moving() []Claim {
 	}
 }
 
-// evictions asks for the eviction of a pod that a budget guards, of a namesake,
-// and of the pod when there is no budget any more.
+// evictions evicts a pod under a disruption budget, another pod of the same name, and the pod
+// after the budget is deleted.
 func evictions(ctx context.Context, s *Scene) string {
 	c, w := s.api(ctx), kube.Workload{Name: "guarded"}
 	images, _ := s.query(ctx, "ctr", "-n", "k8s.io", "images", "ls")

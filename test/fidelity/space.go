@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// care are claims about what makes room in etcd's databases.
+// care returns the claims about freeing space in etcd.
 func care() []Claim {
 	return []Claim{
 		{"what is compacted is compacted once, and what is to come not yet", []string{"etcd compact"}, func(ctx context.Context, s *Scene) string {

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/test/golden"
 )
 
-func TestManyErrorsAreToldAtOnce(t *testing.T) {
+func TestManyErrorsAreReportedTogether(t *testing.T) {
 	data, err := os.ReadFile("testdata/many-errors.yaml")
 	if err != nil {
 		t.Fatal(err)

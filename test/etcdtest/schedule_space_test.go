@@ -11,11 +11,11 @@ import (
 	"github.com/ha-install/ha-install/provision/schedule"
 )
 
-// disk is full with so many backups on it.
+// disk is full once it holds a given number of backups.
 type disk struct {
 	dir   string
 	holds int
-	mute  bool // it does not say how much is free
+	mute  bool // it does not report free space
 }
 
 func (d disk) room(needed int64) error {
@@ -33,8 +33,8 @@ func (d disk) room(needed int64) error {
 	return &backup.LocalError{Err: full}
 }
 
-// TestAFullDiskMakesRoomForTheNext: as many as are to be kept fill it.
-func TestAFullDiskMakesRoomForTheNext(t *testing.T) {
+// The retained backups fill the disk, so one must go before the next fits.
+func TestBackupFreesSpaceOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
 	m := c.Connect()
@@ -45,18 +45,18 @@ func TestAFullDiskMakesRoomForTheNext(t *testing.T) {
 		name    string
 		keep    int
 		there   int
-		damaged int // of them, the newest ones: a bit
+		damaged int // how many of the newest have a flipped bit
 		disk    disk
 		made    bool
 		want    string // of the outcome, or the error
 		left    int
 	}{
-		{"the oldest goes", 3, 3, 0, disk{holds: 3}, true, went, 3},
-		{"what is whole stays, not what is damaged", 2, 3, 1, disk{mute: true}, false, went + ": ", 2},
-		{"the last one never goes", 1, 1, 0, disk{holds: 1}, false, full, 1},
-		{"none goes that is to be kept", 3, 2, 0, disk{holds: 2}, false, full, 2},
+		{"the oldest is removed", 3, 3, 0, disk{holds: 3}, true, went, 3},
+		{"valid backups are kept before damaged ones", 2, 3, 1, disk{mute: true}, false, went + ": ", 2},
+		{"the last one is never removed", 1, 1, 0, disk{holds: 1}, false, full, 1},
+		{"retained backups are not removed", 3, 2, 0, disk{holds: 2}, false, full, 2},
 		{"nor of few", 3, 1, 0, disk{holds: 1}, false, full, 1},
-		{"none goes in vain", 3, 3, 0, disk{holds: 1}, false, full, 3},
+		{"none is removed if that would not help", 3, 3, 0, disk{holds: 1}, false, full, 3},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s := scheduleOf(t, c)
@@ -86,13 +86,13 @@ func TestAFullDiskMakesRoomForTheNext(t *testing.T) {
 			if state, err := schedule.ReadState(turn.State); err != nil || state.Outcome+state.Err != said {
 				t.Errorf("the state says %+v, %v", state, err)
 			}
-			if left := s.there("cp-1"); len(left) != row.left {
+			if left := s.backupNames("cp-1"); len(left) != row.left {
 				t.Errorf("left: %q, want %d", left, row.left)
 			}
 			if backup.Read(newestWhole).Err != nil {
-				t.Errorf("%s, the newest that is whole, is gone", newestWhole)
+				t.Errorf("the newest valid backup, %s, is gone", newestWhole)
 			}
-			// Each backup takes a turn, and the cluster is that of all rows.
+			// All rows share the cluster, so clear the record of the last backup.
 			if _, err := c.client(t).Delete(bg, "/ha-install/backup/last"); err != nil {
 				t.Fatal(err)
 			}

@@ -19,8 +19,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// turns are the masters' turns to make scheduled backups, each with files of its own.
-// Their clock stands still until a test moves it.
+// turns runs scheduled backups for several masters, each with its own files. Only the test
+// advances their clock.
 type turns struct {
 	t     *testing.T
 	c     *Cluster
@@ -60,14 +60,14 @@ func scheduleOf(t *testing.T, c *Cluster) *turns {
 	return s
 }
 
-// take is one look of a master.
+// take runs one master's scheduled check.
 func (s *turns) take(name string) (string, error) {
 	ctx, cancel := context.WithTimeout(bg, 40*time.Second)
 	defer cancel()
 	return s.of[name].Run(ctx, &phase.Runner{})
 }
 
-// all has all masters look at once, as timers that were started together do.
+// all runs the masters' checks concurrently, as synchronized timers do.
 func (s *turns) all(names ...string) map[string]string {
 	s.t.Helper()
 	var mu sync.Mutex
@@ -88,8 +88,8 @@ func (s *turns) all(names ...string) map[string]string {
 	return said
 }
 
-// whole counts the whole backups of all masters.
-func (s *turns) whole() int {
+// countValid counts the valid backups on all masters.
+func (s *turns) countValid() int {
 	s.t.Helper()
 	n := 0
 	for name, turn := range s.of {
@@ -126,11 +126,11 @@ func TestEachPeriodHasOneBackup(t *testing.T) {
 	c.Ready(c.Connect())
 	c.history(t, false)
 	s := scheduleOf(t, c)
-	s.now = s.now.Add(s.every - time.Minute) // late: nobody waits for anybody any more
+	s.now = s.now.Add(s.every - time.Minute) // late in the period: every grace time has passed
 	said := s.all("cp-1", "cp-2", "cp-3")
 	first := made(said)
-	if len(first) != 1 || s.whole() != 1 {
-		t.Fatalf("%d backups: %q", s.whole(), said)
+	if len(first) != 1 || s.countValid() != 1 {
+		t.Fatalf("%d backups: %q", s.countValid(), said)
 	}
 	if said := s.all("cp-1", "cp-2", "cp-3"); len(made(said)) != 0 || !strings.Contains(said["cp-1"], "has its backup, on "+first[0]) {
 		t.Errorf("again in the same period: %q", said)
@@ -141,7 +141,7 @@ func TestEachPeriodHasOneBackup(t *testing.T) {
 			t.Errorf("%s knows %+v, %v", name, state, err)
 		}
 	}
-	// One is down when its turn comes; the next one follows after the grace, not before.
+	// One master is down at its turn. The next takes over only after the grace time.
 	s.now = s.now.Truncate(s.every).Add(s.every)
 	turn, up := "", []string{}
 	for _, m := range c.Members {
@@ -158,7 +158,7 @@ func TestEachPeriodHasOneBackup(t *testing.T) {
 		t.Errorf("%s is down: %q", turn, said)
 	}
 	s.now = s.now.Add(s.of[turn].Config.Grace())
-	if said := s.all(up...); len(made(said)) != 1 || s.whole() != 2 {
+	if said := s.all(up...); len(made(said)) != 1 || s.countValid() != 2 {
 		t.Errorf("%s is down, after the grace: %q", turn, said)
 	}
 	if _, err := s.take(turn); err == nil {
@@ -169,7 +169,7 @@ func TestEachPeriodHasOneBackup(t *testing.T) {
 	}
 }
 
-// eventuallyQuorum waits until a master can look through quorum.
+// eventuallyQuorum waits until a master can do a quorum read.
 func eventuallyQuorum(t *testing.T, s *turns, name string) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)
@@ -186,7 +186,7 @@ func eventuallyQuorum(t *testing.T, s *turns, name string) {
 	}
 }
 
-func TestABackupThatIsNotOnRecordIsAdopted(t *testing.T) {
+func TestUnrecordedBackupIsAdopted(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
 	m := c.Connect()
@@ -194,20 +194,20 @@ func TestABackupThatIsNotOnRecordIsAdopted(t *testing.T) {
 	c.history(t, false)
 	s := scheduleOf(t, c)
 	s.now = time.Now().UTC()
-	path, _ := take(t, c, m, s.of["cp-1"].Config.Directory) // and killed before it was put on record
-	if outcome, err := s.take("cp-1"); err != nil || outcome != "made "+path || s.whole() != 1 {
+	path, _ := take(t, c, m, s.of["cp-1"].Config.Directory) // as if killed before recording it
+	if outcome, err := s.take("cp-1"); err != nil || outcome != "made "+path || s.countValid() != 1 {
 		t.Errorf("%q, %v", outcome, err)
 	}
 }
 
-func TestOnlySoManyAreKept(t *testing.T) {
+func TestRetentionLimitsBackups(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
 	c.Ready(c.Connect())
 	c.history(t, false)
 	s := scheduleOf(t, c)
 	last := ""
-	for range 4 { // each named after the real clock, a second later than the one before at least
+	for range 4 { // names use the real clock, so they must be a second apart
 		outcome, err := s.take("cp-1")
 		if err != nil || !strings.HasPrefix(outcome, "made ") {
 			t.Fatalf("%q, %v", outcome, err)
@@ -215,7 +215,7 @@ func TestOnlySoManyAreKept(t *testing.T) {
 		last = strings.TrimPrefix(outcome, "made ")
 		s.now = s.now.Add(2 * s.every)
 	}
-	if n := s.whole(); n != 2 {
+	if n := s.countValid(); n != 2 {
 		t.Errorf("%d are kept, want 2", n)
 	}
 	if backup.Read(last).Err != nil {
@@ -223,8 +223,8 @@ func TestOnlySoManyAreKept(t *testing.T) {
 	}
 }
 
-// TestAFrozenMasterLosesItsTurn has one silent until its lease is over: another takes
-// the turn, and what the first one does when it wakes up changes nothing.
+// A master freezes until its lease expires, and another takes over. The first must change
+// nothing when it resumes.
 func TestAFrozenMasterLosesItsTurn(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
@@ -256,7 +256,7 @@ func TestAFrozenMasterLosesItsTurn(t *testing.T) {
 	if err := first.Held(working); err != nil {
 		t.Error(err)
 	}
-	first.End(bg) // as its lease does
+	first.End(bg) // as if its lease expired
 	if err := first.Held(bg); !errors.Is(err, schedule.ErrLost) {
 		t.Errorf("held after its end: %v", err)
 	}

@@ -12,17 +12,17 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// database is how much one member's has, in bytes.
+// database holds the sizes of one member's database, in bytes.
 type database struct{ size, inUse int64 }
 
-// What databases have unless Bloat said otherwise.
+// Default sizes, which Bloat overrides.
 const (
 	plainSize  = 1 << 20
 	plainInUse = plainSize / 2
 	plainQuota = 8 << 30
 )
 
-// space is what etcd's members have written, and may write.
+// space models etcd's database sizes, quota and alarms.
 type space struct {
 	dbs   map[uint64]database // by member
 	quota int64               // 0: plainQuota
@@ -50,7 +50,7 @@ func (s space) most() int64 {
 	return plainQuota
 }
 
-// exceeded says that the next write is refused: of an alarm, or as it raises one.
+// exceeded reports whether the next write fails, because an alarm is active or would be raised.
 func (s space) exceeded() bool {
 	for _, d := range s.dbs {
 		if d.size >= s.most() {
@@ -60,8 +60,8 @@ func (s space) exceeded() bool {
 	return len(s.full) > 0
 }
 
-// restored is what new members have of a snapshot: the size of what was there, and
-// the alarms, of members that are no more.
+// restored returns the state that new members inherit from a snapshot: its size and the old
+// members' alarms.
 func (s space) restored(members []*member) space {
 	size := database{plainSize, plainInUse}
 	for _, d := range s.dbs {
@@ -77,7 +77,7 @@ func (s space) restored(members []*member) space {
 	return s
 }
 
-// quotaIn is etcd's in one of kubeadm's configurations.
+// quotaIn returns etcd's quota from a kubeadm configuration.
 func (h *Host) quotaIn(config string) int64 {
 	found := quotaArgument.FindSubmatch(h.Files[config].Content)
 	if found == nil {
@@ -89,9 +89,8 @@ func (h *Host) quotaIn(config string) int64 {
 
 var quotaArgument = regexp.MustCompile(`name: quota-backend-bytes\s+value: "(\d+)"`)
 
-// Bloat gives every member a database of that many bytes, of which so many hold
-// data and kept are needed, under a quota; alarmed are the hosts whose member has
-// raised a NOSPACE alarm.
+// Bloat sets every database's size, the part in use, the part that survives compaction, and the
+// quota, all in bytes. The members on the alarmed hosts raise NOSPACE.
 func (w *World) Bloat(size, inUse, kept, quota int64, alarmed ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -105,7 +104,7 @@ func (w *World) Bloat(size, inUse, kept, quota int64, alarmed ...string) {
 	}
 }
 
-// Corrupt has the member on a host raise a CORRUPT alarm.
+// Corrupt raises a CORRUPT alarm for the member on a host.
 func (w *World) Corrupt(host string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,7 +115,7 @@ func (w *World) Corrupt(host string) {
 	}
 }
 
-// Databases are the sizes of the members' databases in bytes, by host.
+// Databases returns the database sizes in bytes, by host.
 func (w *World) Databases() map[string]int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -127,14 +126,14 @@ func (w *World) Databases() map[string]int64 {
 	return sizes
 }
 
-// Alarms is how many alarms are raised.
+// Alarms returns the number of active alarms.
 func (w *World) Alarms() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.etcd.space.full)
 }
 
-// Leader is the host whose etcd leads; "" for none.
+// Leader returns the host of etcd's leader, or "".
 func (w *World) Leader() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -147,10 +146,10 @@ func (w *World) Leader() string {
 func (s *etcdServer) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (r *pb.DefragmentResponse, err error) {
 	err = s.with(ctx, "defragment", true, false, func(head *pb.ResponseHeader, m *member) error {
 		w := s.h.w
-		if up, voters := w.together(); len(up) < voters {
+		if up, voters := w.connectedVoters(); len(up) < voters {
 			w.accuse("%s was defragmented while a voter was away", m.name)
 		}
-		if _, voters := w.together(); voters > 1 && w.leader() == m {
+		if _, voters := w.connectedVoters(); voters > 1 && w.leader() == m {
 			w.accuse("%s was defragmented while it led", m.name)
 		}
 		if s.h.apiUp() && !w.out(m.name) {
@@ -195,8 +194,8 @@ func (s *etcdServer) Compact(ctx context.Context, q *pb.CompactionRequest) (r *p
 	return r, err
 }
 
-// Alarm lists alarms, or takes one back. Where the database is still as full, the
-// next write would raise it again.
+// Alarm lists or disarms alarms. If the database is still full, the next write would raise the
+// alarm again.
 func (s *etcdServer) Alarm(ctx context.Context, q *pb.AlarmRequest) (r *pb.AlarmResponse, err error) {
 	what, writes := "alarms", false
 	if q.Action == pb.AlarmRequest_DEACTIVATE {
@@ -236,8 +235,7 @@ func (s *etcdServer) noSpace() error {
 	return nil
 }
 
-// needsSpace says that a request of the API writes what etcd refuses while an alarm
-// is raised: it takes deletions.
+// needsSpace reports whether a NOSPACE alarm blocks an API request. Deletions still succeed.
 func needsSpace(r *http.Request) bool {
 	return r.Method != http.MethodGet && r.Method != http.MethodDelete && r.URL.Query().Get("dryRun") == ""
 }
