@@ -90,7 +90,7 @@ func TestALostAcknowledgedWriteIsNamed(t *testing.T) {
 
 func TestARefusedWriteIsAFailureAndIsNotTriedAgain(t *testing.T) {
 	api := newFakeAPI(t, at(unavailable, 4))
-	r := observe(t, api, probe.NewConnection, 8)
+	r := observeAt(t, api, probe.NewConnection, 20, 8) // faster, handshakes time out on a busy machine
 	if len(r.Failures) != 1 || r.Failures[0].Number != 4 || !apierrors.IsServiceUnavailable(r.Failures[0].Err) {
 		t.Fatalf("failures %v, want write 4 with its 503", r.Failures)
 	}
