@@ -54,7 +54,7 @@ func registerClaimScripts(w *sim.World) {
 		wait := func() error { return nil }
 		return []func() error{wait, wait, wait, wait}
 	})
-	w.Script(fidelity.EtcdStand, func(h *sim.Host, _ []string) ([]byte, error) { return []byte(h.EtcdStand() + "\n"), nil })
+	w.Script(fidelity.EtcdStand, func(h *sim.Host, _ []string) ([]byte, error) { return []byte(h.EtcdState() + "\n"), nil })
 	w.Script(fidelity.EndEtcd, func(h *sim.Host, _ []string) ([]byte, error) {
 		h.EndAPI()
 		h.EndEtcd()
@@ -91,7 +91,7 @@ func TestSimulatedClustersMatchRealOnes(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
 		w.Slow = true
-		scenario.Running(t, w, c, dirs[0])
+		scenario.MustApply(t, w, c, dirs[0])
 		golden.Check(t, "fidelity/applied.golden", lines(fidelity.Simulated(w, c)))
 		registerClaimScripts(w)
 		w.Begin(t.Context(), nil)
@@ -100,8 +100,8 @@ func TestSimulatedClustersMatchRealOnes(t *testing.T) {
 	})
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
-		w.Slow, w.MayEnd = true, true
-		scenario.Running(t, w, c, dirs[0])
+		w.Slow, w.MayLoseQuorum = true, true
+		scenario.MustApply(t, w, c, dirs[0])
 		if err := scenario.ResetAll(t.Context(), w, c, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -128,27 +128,27 @@ var attempt = regexp.MustCompile(`-[0-9]+$`)
 // comparison of states must cover each one.
 func TestEveryFakeIsCompared(t *testing.T) {
 	t.Parallel()
-	three, dirs := scenario.Dressed(t), scenario.BaseDirs(t)
+	three, dirs := scenario.LabeledCluster(t), scenario.BaseDirs(t)
 	five := scenario.FiveMasters(three)
 	copied := scenario.CopiedEvery(t, scenario.WithoutCA(five), "6h")
 	calls := map[string]bool{}
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, five)
-		w.Slow, w.MayEnd = true, true
+		w.Slow, w.MayLoseQuorum = true, true
 		note := func() {
 			for _, c := range w.Trace() {
 				calls[attempt.ReplaceAllString(c.Name, "")] = true
 			}
 		}
-		scenario.Running(t, w, three, dirs[0])
+		scenario.MustApply(t, w, three, dirs[0])
 		note()
-		scenario.Running(t, w, five, dirs[0])
+		scenario.MustApply(t, w, five, dirs[0])
 		note()
 		if _, err := scenario.DrillAll(t.Context(), w, five, dirs[0], &phase.Runner{}, "etcd"); err != nil {
 			t.Fatal(err)
 		}
 		note()
-		scenario.Full(w)
+		scenario.FillEtcd(w)
 		if _, _, err := scenario.RunWorkflow(t.Context(), w, scenario.WithoutCA(five), maintain.DisarmAlarms(), nil); err != nil {
 			t.Fatal(err)
 		}
@@ -185,7 +185,7 @@ func TestEveryFakeIsCompared(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, three)
 		w.Slow = true
-		scenario.Running(t, w, scenario.OfOlder(three), dirs[0])
+		scenario.MustApply(t, w, scenario.AtOlderVersion(three), dirs[0])
 		if _, err := scenario.UpgradeAll(t.Context(), w, scenario.WithoutCA(three), dirs[0], nil); err != nil {
 			t.Fatal(err)
 		}
@@ -193,11 +193,11 @@ func TestEveryFakeIsCompared(t *testing.T) {
 			calls[attempt.ReplaceAllString(c.Name, "")] = true
 		}
 	})
-	four := scenario.AndOneMore(three)
+	four := scenario.FourMasters(three)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, four)
 		w.Slow = true
-		scenario.Running(t, w, three, dirs[0])
+		scenario.MustApply(t, w, three, dirs[0])
 		w.Destroy("cp-3")
 		if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(four), dirs[0], "cp-3", "cp-4", nil); err != nil {
 			t.Fatal(err)
@@ -206,7 +206,7 @@ func TestEveryFakeIsCompared(t *testing.T) {
 			calls[attempt.ReplaceAllString(c.Name, "")] = true
 		}
 	})
-	lost, c := scenario.LoseAll(t, three, dirs[0]), scenario.Elsewhere(t)
+	lost, c := scenario.LoseAll(t, three, dirs[0]), scenario.NewHostsCluster(t)
 	other := lost.Onto(t, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := other.World(t, c)

@@ -53,7 +53,7 @@ func TestApplyRefusesSomebodyElsesBalancer(t *testing.T) {
 func TestNoWorkflowDropsAnAddedFrontend(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Loss(t, c, c, dirs[0], func(w *sim.World) { appendTo(w.Host("lb-2"), templates.HAProxyConfigPath, shopFrontend) })
+	start := scenario.StateAfterLoss(t, c, c, dirs[0], func(w *sim.World) { appendTo(w.Host("lb-2"), templates.HAProxyConfigPath, shopFrontend) })
 	for name, run := range map[string]func(context.Context, *sim.World) (phase.Tally, error){
 		"apply": func(ctx context.Context, w *sim.World) (phase.Tally, error) {
 			return scenario.ApplyAll(ctx, w, c, dirs[0], nil, nil)
@@ -63,12 +63,12 @@ func TestNoWorkflowDropsAnAddedFrontend(t *testing.T) {
 		},
 		"remove --dead": func(ctx context.Context, w *sim.World) (phase.Tally, error) {
 			w.Destroy("cp-3")
-			return scenario.RemoveDead(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.Named("cp-3"), nil)
+			return scenario.RemoveDead(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.NameList("cp-3"), nil)
 		},
 		"recover": func(ctx context.Context, w *sim.World) (phase.Tally, error) {
 			w.Slow = true
-			scenario.Lost(w, "cp-2", "cp-3")
-			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, nil)
+			scenario.LoseMasters(w, "cp-2", "cp-3")
+			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, nil)
 			if strings.Contains(string(w.Host("lb-1").Files[templates.HAProxyConfigPath].Content), "server cp-2") {
 				return phase.Tally{}, err // its snapshot counts as a change, and alters nothing
 			}
@@ -112,11 +112,11 @@ func TestOtherPeoplesFilesSurviveAClustersLife(t *testing.T) {
 		appendTo(worker, templates.KeepalivedPath, shopVRRP)
 		edit("w-1", templates.ContainerdConfigPath, "/etc/crictl.yaml", "/etc/systemd/system/containerd.service", "/usr/local/bin/containerd", templates.FlannelConflistPath)
 		edit("lb-1", templates.KeepalivedCheckPath, templates.HAProxyCAPath)
-		scenario.Running(t, w, scenario.OfOlder(c), dirs[0])
+		scenario.MustApply(t, w, scenario.AtOlderVersion(c), dirs[0])
 
 		edit("lb-1", templates.HAProxyConfigPath)
 		edit("cp-2", templates.AuditPolicyPath)
-		scenario.Running(t, w, scenario.OfOlder(c), dirs[0])
+		scenario.MustApply(t, w, scenario.AtOlderVersion(c), dirs[0])
 
 		edit("w-1", templates.ContainerdConfigPath, kubehost.KubeletConfig, "/var/lib/kubelet/seccomp/audit.json")
 		appendTo(lb, templates.HAProxyConfigPath, shopFrontend) // no obstacle to an upgrade
@@ -125,7 +125,7 @@ func TestOtherPeoplesFilesSurviveAClustersLife(t *testing.T) {
 		}
 
 		lb.Put(templates.HAProxyConfigPath, 0o644, shopFrontend)
-		w.MayEnd = true
+		w.MayLoseQuorum = true
 		if err := scenario.ResetAll(t.Context(), w, c, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -143,10 +143,10 @@ func TestOtherPeoplesFilesSurviveAClustersLife(t *testing.T) {
 func TestReplaceProvesARemovalWithoutTheNewHost(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	four := scenario.AndOneMore(three)
+	four := scenario.FourMasters(three)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, four)
-		scenario.Running(t, w, three, dirs[0])
+		scenario.MustApply(t, w, three, dirs[0])
 		w.Destroy("cp-3")
 		if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(four), dirs[0], "cp-3", "cp-4", nil); err != nil {
 			t.Fatal(err)

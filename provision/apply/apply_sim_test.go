@@ -42,7 +42,7 @@ func TestApplyInstallsThreeMastersAndIsIdempotent(t *testing.T) {
 	if diff := cmp.Diff(before, w.Snapshot(nil)); diff != "" {
 		t.Errorf("a second apply changed hosts (-before +after):\n%s", diff)
 	}
-	if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
+	if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
 		t.Errorf("%q", bad)
 	}
 }

@@ -38,7 +38,7 @@ func TestApplyReloadsAuthentication(t *testing.T) {
 	t.Parallel()
 	const url = "https://login.example.com"
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start, good, bad := scenario.Finished(t, c, c), withIssuer(c, url), withIssuer(c, "https://login.invalid")
+	start, good, bad := scenario.InstalledState(t, c, c), withIssuer(c, url), withIssuer(c, "https://login.invalid")
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		plan := fmt.Sprint(scenario.ComparePlan(t.Context(), t, "a new issuer", w, good, dirs[0]))
@@ -67,12 +67,12 @@ func TestApplyReloadsAuthentication(t *testing.T) {
 				h.Put(apply.PreviousAuthentication, 0o600, string(h.Files[file.Path].Content))
 				h.Put(file.Path, file.Mode, string(file.Content))
 			}
-			if _, err := scenario.Changing(t.Context(), w, bad, dirs[0]); err == nil || !strings.Contains(err.Error(), "logs kube-apiserver-cp-1") {
+			if _, err := scenario.ApplyChanges(t.Context(), w, bad, dirs[0]); err == nil || !strings.Contains(err.Error(), "logs kube-apiserver-cp-1") {
 				t.Errorf("an issuer that does not answer, interrupted %t: %v", interrupted, err)
 			}
 			wantIssuer(t, w, c, url)
 		}
-		if changed, err := scenario.Changing(t.Context(), w, good, dirs[0]); err != nil || len(changed) > 0 {
+		if changed, err := scenario.ApplyChanges(t.Context(), w, good, dirs[0]); err != nil || len(changed) > 0 {
 			t.Errorf("a second apply changed %q, error %v", changed, err)
 		}
 	})

@@ -51,7 +51,7 @@ func TestEachHostGetsItsOwnDistributionsPackages(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
 		setDistributions(w, c, "lb-2", "cp-3", "w-1")
-		if _, err := scenario.ApplyAll(t.Context(), w, scenario.OfOlder(c), dirs[0], nil, nil); err != nil {
+		if _, err := scenario.ApplyAll(t.Context(), w, scenario.AtOlderVersion(c), dirs[0], nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(map[string]string{"lb-1": "1.12", "lb-2": "1.13", "cp-1": "1.12", "cp-2": "1.12", "cp-3": "1.13", "w-1": "1.13"}, packagesOn(w, c)); diff != "" {

@@ -43,8 +43,8 @@ func TestHostNamesWithADomain(t *testing.T) {
 	c, dir := withDomains(t), scenario.BaseDirs(t)[0]
 	fakeclock.Run(t, func(t *testing.T) {
 		w, ctx, masters := scenario.NewWorld(t, c), t.Context(), inventory.HostNames(c.ControlPlanes())
-		w.Host(masters[1]).Calls, w.Host(masters[2]).Calls = "cp", "last"
-		scenario.Running(t, w, scenario.OfOlder(c), dir)
+		w.Host(masters[1]).Hostname, w.Host(masters[2]).Hostname = "cp", "last"
+		scenario.MustApply(t, w, scenario.AtOlderVersion(c), dir)
 		for _, name := range masters {
 			if !strings.Contains(strings.Join(w.Votes(), ","), name+" voter") {
 				t.Errorf("no member %s in %q", name, w.Votes())
@@ -53,12 +53,12 @@ func TestHostNamesWithADomain(t *testing.T) {
 				t.Errorf("HAProxy has no server %s", name)
 			}
 		}
-		scenario.ComesThrough(t, w, c, dir)
+		scenario.MustUpgrade(t, w, c, dir)
 		if _, err := scenario.RenewAll(ctx, w, scenario.WithoutCA(c), renew.Options{All: true}, nil); err != nil {
 			t.Fatal(err)
 		}
-		if tally, err := scenario.ApplyAll(ctx, w, c, dir, nil, nil); err != nil || tally.Changed != 0 || scenario.Joined(w, c) != "" {
-			t.Errorf("a second apply changed %d phases: %v %s", tally.Changed, err, scenario.Joined(w, c))
+		if tally, err := scenario.ApplyAll(ctx, w, c, dir, nil, nil); err != nil || tally.Changed != 0 || scenario.NotJoined(w, c) != "" {
+			t.Errorf("a second apply changed %d phases: %v %s", tally.Changed, err, scenario.NotJoined(w, c))
 		}
 		sess := session.Connect(w.Begin(ctx, nil), c, dir, w.Dial)
 		if st := status.Collect(ctx, sess); len(st.Problems) > 0 {
@@ -83,7 +83,7 @@ func TestANewNameOfARunningNodeIsRefused(t *testing.T) {
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
-		scenario.Running(t, w, c, dir)
+		scenario.MustApply(t, w, c, dir)
 		for i, suffix := range map[int]string{3: ".example.com", 5: "-new"} {
 			renamed, before := clusters.Prod(), w.Snapshot(nil)
 			renamed.Spec.Hosts[i].Name += suffix

@@ -18,7 +18,7 @@ func TestSettingsThatARunningClusterLacksAreNamed(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	c.Spec.Kubeadm.KubeletConfiguration = map[string]any{"maxPods": 200}
 	c.Spec.Kubeadm.ClusterConfiguration = map[string]any{"apiServer": map[string]any{"extraArgs": []any{map[string]any{"name": "profiling", "value": "false"}}}}
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	changed := *scenario.WithoutCA(c)
 	changed.Spec.Kubeadm.KubeletConfiguration = map[string]any{"maxPods": 250}
 	changed.Spec.Kubeadm.KubeProxyConfiguration = map[string]any{"mode": "secret-mode"}

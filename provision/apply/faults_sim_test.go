@@ -28,7 +28,7 @@ func scaleOut(t *testing.T) scenario.Workflow {
 	t.Helper()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	five := scenario.FiveMasters(three)
-	return scenario.Applying("apply from 3 to 5 masters", five, scenario.Finished(t, three, five), dirs)
+	return scenario.Applying("apply from 3 to 5 masters", five, scenario.InstalledState(t, three, five), dirs)
 }
 
 // changesOfMembers returns the faults before and after each membership change.
@@ -77,7 +77,7 @@ func TestFault6NoBalancerIsLeft(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := f.World(t, f.Start)
-				w.MayEnd = true // the test itself takes the VIP down
+				w.MayLoseQuorum = true // the test itself takes the VIP down
 				before := w.Votes()
 				row.lose(w)
 				err := f.Run(t.Context(), w, true, nil)
@@ -92,8 +92,8 @@ func TestFault6NoBalancerIsLeft(t *testing.T) {
 						t.Errorf("error %v, want %q", err, text)
 					}
 				}
-				if votes := w.Votes(); !slices.Equal(votes, before) || len(w.Broken()) > 0 {
-					t.Errorf("members %q, %q", votes, w.Broken())
+				if votes := w.Votes(); !slices.Equal(votes, before) || len(w.Violations()) > 0 {
+					t.Errorf("members %q, %q", votes, w.Violations())
 				}
 				sess := session.ConnectAsync(w.Begin(t.Context(), nil), clusters.Prod(), "", w.Dial)
 				defer sess.Close()
@@ -108,7 +108,7 @@ func TestFault6NoBalancerIsLeft(t *testing.T) {
 // The run leaves the minority alone and continues once the term is stable.
 func TestFault7LeaderCutOffAroundEachChangeOfMembers(t *testing.T) {
 	t.Parallel()
-	scaleOut(t).StruckAt(t, func(trace []sim.Call) []sim.Cut {
+	scaleOut(t).InjectFaults(t, func(trace []sim.Call) []sim.Cut {
 		return changesOfMembers(trace, []string{"", "cp-2"}, sim.Isolates)
 	})
 }
@@ -117,7 +117,7 @@ func TestFault7LeaderCutOffAroundEachChangeOfMembers(t *testing.T) {
 func TestFault21LeaderDiesInEachChangeOfMembers(t *testing.T) {
 	t.Parallel()
 	f := scaleOut(t)
-	f.StruckAt(t, func(trace []sim.Call) []sim.Cut {
+	f.InjectFaults(t, func(trace []sim.Call) []sim.Cut {
 		return changesOfMembers(trace, []string{""}, sim.EtcdDies, sim.Reboots)
 	})
 }
@@ -135,9 +135,9 @@ func TestFault21LeaderDiesInTheRemovalOfALearner(t *testing.T) {
 				interrupted = m.Keep()
 			}
 		})
-		scenario.Running(t, w, c, dirs[0])
+		scenario.MustApply(t, w, c, dirs[0])
 	})
-	scenario.Applying("apply after a join that added a learner", c, interrupted, dirs).StruckAt(t, func(trace []sim.Call) []sim.Cut {
+	scenario.Applying("apply after a join that added a learner", c, interrupted, dirs).InjectFaults(t, func(trace []sim.Call) []sim.Cut {
 		return slices.DeleteFunc(changesOfMembers(trace, []string{""}, sim.EtcdDies, sim.Reboots), func(c sim.Cut) bool { return c.Name != "etcd remove" })
 	})
 }
@@ -147,7 +147,7 @@ func TestFault21LeaderDiesInTheRemovalOfALearner(t *testing.T) {
 func TestFault8HostRebootsInItsJoin(t *testing.T) {
 	t.Parallel()
 	f := scaleOut(t)
-	f.StruckAt(t, func(trace []sim.Call) []sim.Cut {
+	f.InjectFaults(t, func(trace []sim.Call) []sim.Cut {
 		cuts := changesOfMembers(trace, []string{"cp-4"}, sim.Reboots)
 		for _, c := range trace {
 			if c.Host == "cp-4" && strings.Contains(c.Name, " of column-") {
@@ -168,16 +168,16 @@ func TestFault2ConnectionDropsInTheJoin(t *testing.T) {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := scenario.NewWorld(t, c)
 			w.Slow = true
-			cut := sim.Cut{Host: "cp-2", Name: act, Nth: 1, When: sim.After, Fault: sim.Loses}
-			if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], &cut, nil); err != nil || !w.Struck() {
-				t.Errorf("%s: struck %t, %v", cut, w.Struck(), err)
+			cut := sim.Cut{Host: "cp-2", Name: act, Nth: 1, When: sim.After, Fault: sim.Disconnects}
+			if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], &cut, nil); err != nil || !w.CutReached() {
+				t.Errorf("%s: struck %t, %v", cut, w.CutReached(), err)
 			}
 			for p := range w.Host("cp-2").Files {
 				if strings.Contains(p, "column-start-2") || strings.Contains(p, "column-settle-2") || strings.Contains(p, "column-finish-2") {
 					t.Errorf("%s: %s: a step was run twice", cut, p)
 				}
 			}
-			if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+			if bad := append(w.Violations(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
 				t.Errorf("%s: %q", cut, bad)
 			}
 		})
@@ -200,8 +200,8 @@ func TestFault9GhostVoter(t *testing.T) {
 		if took := time.Since(began); took > time.Minute {
 			t.Errorf("it took %s to say so", took)
 		}
-		if votes := w.Votes(); !slices.Equal(votes, before) || len(w.Broken()) > 0 {
-			t.Errorf("members %q, %q", votes, w.Broken())
+		if votes := w.Votes(); !slices.Equal(votes, before) || len(w.Violations()) > 0 {
+			t.Errorf("members %q, %q", votes, w.Violations())
 		}
 	})
 }
@@ -215,7 +215,7 @@ func TestFault22PromoteTimesOut(t *testing.T) {
 
 func TestFault22KubeletNeverStarts(t *testing.T) {
 	t.Parallel()
-	neverJoins(t, func(h *sim.Host, broken bool) { h.Mute = broken })
+	neverJoins(t, func(h *sim.Host, broken bool) { h.EtcdDown = broken })
 }
 
 func neverJoins(t *testing.T, set func(h *sim.Host, broken bool)) {
@@ -243,7 +243,7 @@ func neverJoins(t *testing.T, set func(h *sim.Host, broken bool)) {
 		if scenario.FingerprintOn(h) == "" {
 			t.Errorf("the host has no CA set any more")
 		}
-		if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
+		if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
 			t.Errorf("%q", bad)
 		}
 		set(h, false)
@@ -260,7 +260,7 @@ func neverJoins(t *testing.T, set func(h *sim.Host, broken bool)) {
 func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := preparing("apply up to kubeadm init", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
+	f := preparing("apply up to kubeadm init", c, scenario.BuildState(t, c, func(*testing.T, *sim.World) {}), dirs)
 	f.About = func(c sim.Call) bool { return strings.HasPrefix(c.Name, "upload "+kubehost.PKIDir) }
 	_, want, points := f.Undisturbed(t)
 	if len(points) < 3*8 {
@@ -274,8 +274,8 @@ func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
 	for _, file := range sets[0].Files() {
 		whole[string(file.Content)] = true
 	}
-	for i := range scenario.FewUnless(len(points)) {
-		p := points[i*len(points)/scenario.FewUnless(len(points))]
+	for i := range scenario.SampleSize(len(points)) {
+		p := points[i*len(points)/scenario.SampleSize(len(points))]
 		fakeclock.Run(t, func(t *testing.T) {
 			w := f.World(t, p.State)
 			for _, ih := range c.ControlPlanes() {
@@ -286,7 +286,7 @@ func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
 				}
 			}
 		})
-		f.Killed(t, p, want)
+		f.ResumeFrom(t, p, want)
 	}
 }
 
@@ -294,15 +294,15 @@ func TestFault33PushOfTheCACutHalfWay(t *testing.T) {
 func TestFault35DiskTurnsReadOnly(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := scenario.Applying("apply on bare hosts", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
+	f := scenario.Applying("apply on bare hosts", c, scenario.BuildState(t, c, func(*testing.T, *sim.World) {}), dirs)
 	trace, _, _ := f.Undisturbed(t)
 	var cuts []sim.Cut
 	for _, c := range trace {
 		if c.Writes && c.Name != "lock" && c.Name != "raise" && !strings.HasPrefix(c.Name, "etcd ") && !strings.Contains(c.Name, "/api") {
-			cuts = append(cuts, sim.Cut{Host: c.Host, Name: c.Name, Nth: c.Nth, Fault: sim.Breaks})
+			cuts = append(cuts, sim.Cut{Host: c.Host, Name: c.Name, Nth: c.Nth, Fault: sim.BreaksDisk})
 		}
 	}
-	for _, cut := range scenario.Sample(cuts, 4*scenario.Tries()) {
+	for _, cut := range scenario.Sample(cuts, 4*scenario.FaultsPerKind()) {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := f.World(t, f.Start)
 			calls, began := 0, time.Time{}
@@ -313,8 +313,8 @@ func TestFault35DiskTurnsReadOnly(t *testing.T) {
 			})
 			began = time.Now()
 			err := f.Run(t.Context(), w, false, &cut)
-			if err == nil || !w.Struck() || !strings.Contains(err.Error(), cut.Host) {
-				t.Errorf("%s: struck %t, error %v", cut, w.Struck(), err)
+			if err == nil || !w.CutReached() || !strings.Contains(err.Error(), cut.Host) {
+				t.Errorf("%s: struck %t, error %v", cut, w.CutReached(), err)
 			}
 			for _, c := range w.Trace() {
 				if c.Host == cut.Host && c.Name == cut.Name {
@@ -326,15 +326,15 @@ func TestFault35DiskTurnsReadOnly(t *testing.T) {
 			}
 		})
 	}
-	t.Logf("%d of %d writes tried", min(len(cuts), 4*scenario.Tries()), len(cuts))
+	t.Logf("%d of %d writes tried", min(len(cuts), 4*scenario.FaultsPerKind()), len(cuts))
 }
 
 // reset cleans up after an apply that was killed at any point. Then apply creates a cluster.
 func TestResetAfterAKilledApply(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	_, _, points := scenario.Applying("apply on bare hosts", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs).Undisturbed(t)
-	every := max(1, len(points)/(5*scenario.Tries()))
+	_, _, points := scenario.Applying("apply on bare hosts", c, scenario.BuildState(t, c, func(*testing.T, *sim.World) {}), dirs).Undisturbed(t)
+	every := max(1, len(points)/(5*scenario.FaultsPerKind()))
 	tried := 0
 	for i := every / 2; i < len(points); i += every {
 		tried++

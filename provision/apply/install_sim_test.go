@@ -40,9 +40,9 @@ func TestApplyJoinsWhatIsAddedToTheInventory(t *testing.T) {
 		five.Spec.Hosts = append(five.Spec.Hosts, inventory.Host{Name: name, Address: address, InternalAddress: address, Role: role})
 	}
 	w := scenario.NewWorld(t, five)
-	scenario.Running(t, w, three, dirs[0])
+	scenario.MustApply(t, w, three, dirs[0])
 	ca := scenario.FingerprintOn(w.Host("cp-1"))
-	scenario.Running(t, w, scenario.WithoutCA(five), dirs[1])
+	scenario.MustApply(t, w, scenario.WithoutCA(five), dirs[1])
 	want := []string{"cp-1 voter", "cp-2 voter", "cp-3 voter", "cp-4 voter", "cp-5 voter"}
 	if diff := cmp.Diff(want, w.Votes()); diff != "" {
 		t.Errorf("members (-want +got):\n%s", diff)
@@ -55,7 +55,7 @@ func TestApplyJoinsWhatIsAddedToTheInventory(t *testing.T) {
 	if nodes := w.API.Names("nodes"); !slices.Contains(nodes, "/w-2") {
 		t.Errorf("nodes: %q", nodes)
 	}
-	if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
+	if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
 		t.Errorf("%q", bad)
 	}
 }
@@ -92,7 +92,7 @@ func TestApplyRefuses(t *testing.T) {
 			t.Parallel()
 			c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 			w := scenario.NewWorld(t, c)
-			scenario.Running(t, w, c, dirs[0])
+			scenario.MustApply(t, w, c, dirs[0])
 			row.change(w, c)
 			before, data := w.Votes(), dataOf(w, c)
 			ctx, cancel := context.WithTimeout(context.Background(), row.wait)
@@ -107,7 +107,7 @@ func TestApplyRefuses(t *testing.T) {
 			if diff := cmp.Diff(data, dataOf(w, c)); diff != "" {
 				t.Errorf("a host's data changed (-before +after):\n%s", diff)
 			}
-			if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
+			if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
 				t.Errorf("%q", bad)
 			}
 		})
@@ -156,11 +156,11 @@ func TestFailedJoinRemovesItsLearner(t *testing.T) {
 	if !slices.Contains(w.Host("cp-2").Aside, kubehost.EtcdDir) {
 		t.Errorf("moved aside on cp-2: %q", w.Host("cp-2").Aside)
 	}
-	scenario.Running(t, w, scenario.WithoutCA(c), dirs[1])
+	scenario.MustApply(t, w, scenario.WithoutCA(c), dirs[1])
 	if votes := w.Votes(); len(votes) != 3 || votes[1] != "cp-2 voter" {
 		t.Errorf("members %q", votes)
 	}
-	if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
+	if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
 		t.Errorf("%q", bad)
 	}
 }
@@ -180,11 +180,11 @@ func TestKubeletThatNeverStartsCostsOnlyItsOwnJoin(t *testing.T) {
 		t.Errorf("members %q: want the earlier voters and no learner", votes)
 	}
 	w.Host("cp-3").KubeletDies = 0
-	scenario.Running(t, w, scenario.WithoutCA(c), dirs[1])
+	scenario.MustApply(t, w, scenario.WithoutCA(c), dirs[1])
 	if votes := w.Votes(); len(votes) != 3 || votes[2] != "cp-3 voter" {
 		t.Errorf("members %q", votes)
 	}
-	if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
+	if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
 		t.Errorf("%q", bad)
 	}
 }
@@ -196,7 +196,7 @@ func TestNoHostJoinsWhileAComponentHasNoLeader(t *testing.T) {
 	more := clusters.Prod()
 	more.Spec.Hosts = append(more.Spec.Hosts, inventory.Host{Name: "w-2", Address: "198.51.100.42", InternalAddress: "198.51.100.42", Role: inventory.RoleWorker})
 	w := scenario.NewWorld(t, more)
-	scenario.Running(t, w, c, dirs[0])
+	scenario.MustApply(t, w, c, dirs[0])
 	lease := func(renewed string) {
 		w.API.Set("leases", "kube-system", "kube-scheduler", kubeapi.Object{"spec": kubeapi.Object{"holderIdentity": "cp-1_x", "renewTime": renewed}})
 	}
@@ -217,14 +217,14 @@ func TestNoHostJoinsWhileAComponentHasNoLeader(t *testing.T) {
 		t.Errorf("w-2 had %d files, now %d: want it untouched", before, now)
 	}
 	lease("2999-01-01T00:00:00.000000Z")
-	scenario.Running(t, w, scenario.WithoutCA(more), dirs[1])
+	scenario.MustApply(t, w, scenario.WithoutCA(more), dirs[1])
 }
 
 // A lease that is renewed between two probes is held, however old it is by the local clock.
 func TestLeaderCheckToleratesClockSkew(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		k := &node.Kit{Session: session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)}
@@ -266,7 +266,7 @@ func TestInitThatFailsIsRunAgain(t *testing.T) {
 		t.Error("kubeadm init failed, apply did not")
 	}
 	ca := scenario.FingerprintOn(w.Host("cp-1"))
-	scenario.Running(t, w, scenario.WithoutCA(c), dirs[1])
+	scenario.MustApply(t, w, scenario.WithoutCA(c), dirs[1])
 	if scenario.FingerprintOn(w.Host("cp-3")) != ca || len(w.Votes()) != 3 {
 		t.Errorf("members %q, the CA kept: %t", w.Votes(), scenario.FingerprintOn(w.Host("cp-3")) == ca)
 	}
@@ -323,7 +323,7 @@ func TestStatusOfARunningCluster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)
-	scenario.Running(t, w, c, dirs[0])
+	scenario.MustApply(t, w, c, dirs[0])
 	take := func() status.Status {
 		sess := session.ConnectAsync(w.Begin(context.Background(), nil), c, "", w.Dial)
 		defer sess.Close()

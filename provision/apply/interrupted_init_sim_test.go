@@ -44,16 +44,16 @@ func TestNewSettingsAfterAnInterruptedApply(t *testing.T) {
 				w.Slow = true
 				cut := row.killed
 				cut.Nth, cut.When, cut.Fault = 1, sim.After, sim.Reboots // otherwise kubeadm keeps running
-				if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], &cut, nil); err == nil || !w.Struck() {
+				if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], &cut, nil); err == nil || !w.CutReached() {
 					t.Fatalf("it was not killed: %v", err)
 				}
-				w.Back()
+				w.WaitForHosts()
 				if len(row.remade) > 0 { // and killed between a certificate and its key
 					cut := sim.Cut{Host: "cp-2", Name: "move aside " + kubehost.PKIDir + "/apiserver.crt", Nth: 1, When: sim.After, Fault: sim.Dies}
-					if _, err := scenario.ApplyAll(t.Context(), w, &corrected, dirs[0], &cut, nil); err == nil || !w.Struck() {
+					if _, err := scenario.ApplyAll(t.Context(), w, &corrected, dirs[0], &cut, nil); err == nil || !w.CutReached() {
 						t.Fatalf("it was not killed again: %v", err)
 					}
-					w.Back()
+					w.WaitForHosts()
 				}
 				_, err := scenario.ApplyAll(t.Context(), w, &corrected, dirs[0], nil, nil)
 				if row.refused != "" {
@@ -66,7 +66,7 @@ func TestNewSettingsAfterAnInterruptedApply(t *testing.T) {
 						t.Errorf("with the earlier settings: %v", err)
 					}
 					w = before.World(t, c) // try the error's other remedy
-					w.MayEnd = true
+					w.MayLoseQuorum = true
 					if err := scenario.ResetAll(t.Context(), w, &corrected, nil); err != nil {
 						t.Fatalf("reset with the new settings: %v", err)
 					}
@@ -85,7 +85,7 @@ func TestNewSettingsAfterAnInterruptedApply(t *testing.T) {
 						}
 					}
 				}
-				if bad := w.Broken(); len(bad) > 0 {
+				if bad := w.Violations(); len(bad) > 0 {
 					t.Errorf("%q", bad)
 				}
 			})
@@ -98,7 +98,7 @@ func TestNewSettingsAfterAnInterruptedApply(t *testing.T) {
 func TestAWorkersFilesAreNotStale(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	master := scenario.WithoutCA(c)
 	master.Spec.Hosts = slices.Clone(c.Spec.Hosts)
 	i := slices.IndexFunc(master.Spec.Hosts, func(h inventory.Host) bool { return h.Name == "w-1" })
@@ -120,7 +120,7 @@ func TestAWorkersFilesAreNotStale(t *testing.T) {
 // The backup's data is on the first new host before kubeadm has created anything there.
 func TestNewSettingsAfterAnInterruptedRestore(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
+	c, dirs := scenario.NewHostsCluster(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
 	start := lost.Onto(t, c)
 	corrected := *c
@@ -129,10 +129,10 @@ func TestNewSettingsAfterAnInterruptedRestore(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		cut := sim.Cut{Host: "cp-1", Name: "act 3 of kubeadm-init-1", Nth: 1, When: sim.After, Fault: sim.Reboots}
-		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, &cut, nil); err == nil || !w.Struck() {
+		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, &cut, nil); err == nil || !w.CutReached() {
 			t.Fatalf("it was not interrupted: %v", err)
 		}
-		w.Back()
+		w.WaitForHosts()
 		_, err := scenario.RestoreAll(t.Context(), w, &corrected, dirs[0], lost.Options, nil, nil)
 		if aside := w.Host("cp-1").Aside; !slices.Contains(aside, kubehost.PKIDir+"/apiserver.crt") || !slices.Contains(aside, kubehost.PKIDir+"/apiserver.key") {
 			t.Errorf("cp-1 keeps the certificate for the old endpoint; moved aside: %q (%v)", aside, err)

@@ -26,13 +26,13 @@ func preparing(name string, c *inventory.Cluster, start *sim.State, dirs [2]stri
 	return scenario.Workflow{
 		Name: name, Cluster: c, Start: start,
 		Run: func(ctx context.Context, w *sim.World, again bool, cut *sim.Cut) error {
-			with, dir := scenario.Given(w, c, dirs, again)
+			with, dir := scenario.RunInputs(w, c, dirs, again)
 			_, err := scenario.Prepare(ctx, w, with, dir, cut)
 			return err
 		},
 		Wrong: func(w *sim.World) string { return strings.Join(scenario.UnequalSecrets(w, c), "; ") },
 		Then: func(ctx context.Context, w *sim.World) error {
-			with, dir := scenario.Given(w, c, dirs, true)
+			with, dir := scenario.RunInputs(w, c, dirs, true)
 			tally, err := scenario.Prepare(ctx, w, with, dir, nil)
 			if err != nil || tally.Changed > 0 {
 				return fmt.Errorf("the third run changed %d phases, error %w", tally.Changed, err)
@@ -45,13 +45,13 @@ func preparing(name string, c *inventory.Cluster, start *sim.State, dirs [2]stri
 func TestPreparingBareHostsStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	preparing("apply on bare hosts, up to kubeadm init", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs).Everywhere(t)
+	preparing("apply on bare hosts, up to kubeadm init", c, scenario.BuildState(t, c, func(*testing.T, *sim.World) {}), dirs).Everywhere(t)
 }
 
 func TestPreparingWhereAMasterHasDataStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) { withMember(t, w, c, dirs) })
+	start := scenario.BuildState(t, c, func(t *testing.T, w *sim.World) { withMember(t, w, c, dirs) })
 	f := preparing("apply where one of three masters has data already, up to kubeadm init", scenario.WithoutCA(c), start, dirs)
 	f.About = func(c sim.Call) bool {
 		return strings.Contains(c.Name, "/etc/kubernetes") || strings.Contains(c.Name, "cluster.json")
@@ -61,8 +61,8 @@ func TestPreparingWhereAMasterHasDataStoppedAnywhere(t *testing.T) {
 
 func TestApplyFromInitOnStoppedAnywhere(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.Dressed(t), scenario.BaseDirs(t)
-	start := scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
+	c, dirs := scenario.LabeledCluster(t), scenario.BaseDirs(t)
+	start := scenario.BuildState(t, c, func(t *testing.T, w *sim.World) {
 		if _, err := scenario.Prepare(t.Context(), w, c, dirs[0], nil); err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestApplyFromInitOnStoppedAnywhere(t *testing.T) {
 func TestApplyOnAFinishedClusterStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := scenario.Applying("apply on a finished cluster", c, scenario.Finished(t, c, c), dirs)
+	f := scenario.Applying("apply on a finished cluster", c, scenario.InstalledState(t, c, c), dirs)
 	f.Everywhere(t)
 }
 
@@ -83,7 +83,7 @@ func TestScaleOutStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	five := scenario.FiveMasters(three)
-	f := scenario.Applying("apply from 3 to 5 masters and another worker", five, scenario.Finished(t, three, five), dirs)
+	f := scenario.Applying("apply from 3 to 5 masters and another worker", five, scenario.InstalledState(t, three, five), dirs)
 	f.About = func(c sim.Call) bool { // cp-5 joins as cp-4 does
 		return c.Host == "cp-4" || c.Host == "w-2" || strings.HasPrefix(c.Name, "etcd ") || strings.Contains(c.Name, "/api")
 	}
@@ -94,10 +94,10 @@ func TestScaleOutStoppedAnywhere(t *testing.T) {
 func TestChangedInventoryStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	before, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	c := scenario.Dressed(t)
+	c := scenario.LabeledCluster(t)
 	c.Spec.LoadBalancer.VirtualRouterID = 77 // keepalived's
 	c.Spec.Containerd = map[string]any{"debug": map[string]any{"level": "info"}}
-	f := scenario.Applying("apply of a changed inventory", c, scenario.Finished(t, before, c), dirs)
+	f := scenario.Applying("apply of a changed inventory", c, scenario.InstalledState(t, before, c), dirs)
 	f.About = scenario.NotTheLock
 	f.Wrong = func(w *sim.World) string {
 		if text := w.Snapshot(nil); strings.Contains(text, "old configuration") || !strings.Contains(text, `"site":"east"`) {
@@ -121,7 +121,7 @@ func TestResumedJoinStoppedAnywhere(t *testing.T) {
 				starts = append(starts, scenario.Point{Story: m.Name, State: m.Keep()})
 			}
 		})
-		scenario.Running(t, w, c, dirs[0])
+		scenario.MustApply(t, w, c, dirs[0])
 	})
 	starts = slices.DeleteFunc(starts, func(p scenario.Point) bool { return p.State.Steps() > 0 }) // running steps finish by themselves
 	for _, step := range []string{controlplane.StepStart, controlplane.StepSettle} {
@@ -131,7 +131,7 @@ func TestResumedJoinStoppedAnywhere(t *testing.T) {
 		}
 	}
 	for i, p := range starts {
-		alike := slices.IndexFunc(starts[:i], func(o scenario.Point) bool { return o.State.Differs(p.State, scenario.SameKind) == "" })
+		alike := slices.IndexFunc(starts[:i], func(o scenario.Point) bool { return o.State.Differs(p.State, scenario.Placeholder) == "" })
 		if alike >= 0 { // a rolled-back join always leaves the same state
 			t.Logf("%s: the same state as after %s", p.Story, starts[alike].Story)
 			continue
@@ -146,7 +146,7 @@ func TestResumedJoinStoppedAnywhere(t *testing.T) {
 func TestStatesDiffer(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	after := func(f func(t *testing.T, w *sim.World)) string {
 		var state *sim.State
 		fakeclock.Run(t, func(t *testing.T) {
@@ -154,7 +154,7 @@ func TestStatesDiffer(t *testing.T) {
 			f(t, w)
 			state = w.Keep()
 		})
-		return start.Differs(state, scenario.SameKind)
+		return start.Differs(state, scenario.Placeholder)
 	}
 	for what, f := range map[string]func(t *testing.T, w *sim.World){
 		"an API server that ended": func(_ *testing.T, w *sim.World) { w.Host("cp-2").EndAPI() },
@@ -180,27 +180,27 @@ func ofTheJoin(c sim.Call) bool {
 
 // rebooted returns the state after a run failed because the joining host lost power.
 func rebooted(t *testing.T, c *inventory.Cluster, dirs [2]string, act string) *sim.State {
-	return scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
+	return scenario.BuildState(t, c, func(t *testing.T, w *sim.World) {
 		cut := sim.Cut{Host: "cp-2", Name: act, Nth: 1, When: sim.After, Fault: sim.Reboots}
 		if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], &cut, nil); err == nil {
 			t.Errorf("a reboot in the join was not noticed")
 		}
-		w.Back()
+		w.WaitForHosts()
 	})
 }
 
 func TestResetStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	scenario.Resetting("reset", c, scenario.Finished(t, c, c), dirs).Everywhere(t)
+	scenario.Resetting("reset", c, scenario.InstalledState(t, c, c), dirs).Everywhere(t)
 }
 
 // Each run is killed at a random point of the remaining work, until one finishes.
 func TestManyKillsInARow(t *testing.T) {
 	t.Parallel()
-	walks, kills := 2*scenario.Tries(), 5
+	walks, kills := 2*scenario.FaultsPerKind(), 5
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := scenario.Applying("apply on bare hosts", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
+	f := scenario.Applying("apply on bare hosts", c, scenario.BuildState(t, c, func(*testing.T, *sim.World) {}), dirs)
 	for walk := range walks {
 		f.Walk(t, rand.New(rand.NewPCG(*scenario.SeedFlag, uint64(walk))), kills)
 	}

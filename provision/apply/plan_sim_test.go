@@ -51,9 +51,9 @@ func TestPlanOfBareHostsIsWhatApplyDoes(t *testing.T) {
 func TestPlanAfterAnInterruptedApply(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := scenario.Applying("apply on bare hosts", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
+	f := scenario.Applying("apply on bare hosts", c, scenario.BuildState(t, c, func(*testing.T, *sim.World) {}), dirs)
 	_, _, points := f.Undisturbed(t)
-	for _, p := range scenario.Some(points) {
+	for _, p := range scenario.SamplePoints(points) {
 		if p.State.Steps() > 0 {
 			continue // apply waits for running steps and a plan does not, so they see different states
 		}
@@ -63,7 +63,7 @@ func TestPlanAfterAnInterruptedApply(t *testing.T) {
 			scenario.ComparePlan(ctx, t, p.Story, f.World(t, p.State), c, dirs[0])
 		})
 	}
-	t.Logf("plan where an apply was killed: at %d of %d points", len(scenario.Some(points)), len(points))
+	t.Logf("plan where an apply was killed: at %d of %d points", len(scenario.SamplePoints(points)), len(points))
 }
 
 func TestPlanNeverShowsASecret(t *testing.T) {

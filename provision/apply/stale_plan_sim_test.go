@@ -29,7 +29,7 @@ func TestPlanOfAChangeIsWhatApplyDoes(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, c)
 	small := only(c, "lb-1", "lb-2", "cp-1", "cp-2")
-	if _, err := scenario.Changing(t.Context(), w, small, dirs[0]); err != nil {
+	if _, err := scenario.ApplyChanges(t.Context(), w, small, dirs[0]); err != nil {
 		t.Fatal(err)
 	}
 	rows := []struct {

@@ -16,7 +16,7 @@ import (
 func TestNodesThatTheInventoryDoesNotHaveAreNamed(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	for _, row := range []struct{ gone, want string }{{"w-1", "does not have them: w-1\n"}, {"", ""}} {
 		fakeclock.Run(t, func(t *testing.T) {
 			var told []string
@@ -39,12 +39,12 @@ func TestTwoBalancersThatHoldTheVIPAreNotCalledDone(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
 		w.Slow = true
-		w.Host("lb-2").Deaf = true
+		w.Host("lb-2").DropsVRRP = true
 		_, err := scenario.ApplyAll(t.Context(), w, c, scenario.BaseDirs(t)[0], nil, nil)
 		if err == nil || !strings.Contains(err.Error(), "lb-1 and lb-2 hold the VIP at once") || !strings.Contains(err.Error(), "112") {
 			t.Errorf("error %v", err)
 		}
-		w.Host("lb-2").Deaf = false
+		w.Host("lb-2").DropsVRRP = false
 		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), scenario.BaseDirs(t)[1], nil, nil); err != nil {
 			t.Errorf("fixed: %v", err)
 		}
@@ -54,7 +54,7 @@ func TestTwoBalancersThatHoldTheVIPAreNotCalledDone(t *testing.T) {
 func TestAClusterIsDoneWhenPodsCanStart(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	for _, row := range []struct {
 		name  string
 		given func(*sim.World)

@@ -31,7 +31,7 @@ func fewerCopies(c *inventory.Cluster) *inventory.Cluster {
 func TestScheduleWithCopiesStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.CopiedEvery(t, scenario.WithoutCA(clusters.Prod()), "6h")
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	f := scenario.Maintaining("backup schedule, with copies", c, start, autobackup.Install(), func(w *sim.World) string { return unscheduled(w, c) })
 	f.Then = func(ctx context.Context, w *sim.World) error {
 		tally, _, err := scenario.RunWorkflow(ctx, w, c, autobackup.Install(), nil)
@@ -80,7 +80,7 @@ func TestChangedKeysAreRenewed(t *testing.T) {
 func TestPlanOfCopies(t *testing.T) {
 	t.Parallel()
 	c := scenario.CopiedEvery(t, scenario.WithoutCA(clusters.Prod()), "6h")
-	plain, before := scenario.Finished(t, clusters.Prod(), clusters.Prod()), scenario.WithSchedule(t, c)
+	plain, before := scenario.InstalledState(t, clusters.Prod(), clusters.Prod()), scenario.WithSchedule(t, c)
 	plan := func(t *testing.T, start *sim.State, c *inventory.Cluster) (seen []string, text string) {
 		w := start.World(t, c)
 		ctx := w.Begin(t.Context(), nil)
@@ -112,7 +112,7 @@ func TestPlanOfCopies(t *testing.T) {
 				t.Errorf("the plan lacks %q:\n%s", want, strings.Join(seen, "\n"))
 			}
 		}
-		if strings.Contains(text, scenario.ASecretKey) || strings.Contains(text, "PRIVATE KEY") {
+		if strings.Contains(text, scenario.FakeSecretKey) || strings.Contains(text, "PRIVATE KEY") {
 			t.Error("the plan shows a key")
 		}
 	})
@@ -130,7 +130,7 @@ func TestPlanOfCopies(t *testing.T) {
 func TestCopiesThatMastersCannotMakeAreRefused(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.CopiedEvery(t, scenario.WithoutCA(clusters.Prod()), "6h"), scenario.BaseDirs(t)
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	for name, change := range map[string]func(*inventory.Cluster){
 		"the host key of 127.0.0.1 is not known here": func(c *inventory.Cluster) { c.Spec.Backup.Copies[0].SSH.KnownHosts = []string{"/nonexistent"} },
 		"no credentials in /nonexistent":              func(c *inventory.Cluster) { c.Spec.Backup.Copies[1].CredentialsFile = "/nonexistent" },

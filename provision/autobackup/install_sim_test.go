@@ -54,7 +54,7 @@ func unscheduled(w *sim.World, c *inventory.Cluster) string {
 		} else if up && !strings.Contains(socket.Runs, templates.ReceiveSocket) {
 			bad = append(bad, ih.Name+": the socket was not restarted with its files")
 		}
-		if string(h.Files[templates.BackupProgram].Content) != string(scenario.ElfHead()) {
+		if string(h.Files[templates.BackupProgram].Content) != string(scenario.ELFHeader()) {
 			bad = append(bad, ih.Name+" does not have the program")
 		}
 		u := h.Units[templates.BackupTimer]
@@ -98,7 +98,7 @@ func stillScheduled(w *sim.World, c *inventory.Cluster) string {
 func TestScheduleStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h")
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	f := scenario.Maintaining("backup schedule", c, start, autobackup.Install(), func(w *sim.World) string { return unscheduled(w, c) })
 	f.Then = func(ctx context.Context, w *sim.World) error {
 		tally, _, err := scenario.RunWorkflow(ctx, w, c, autobackup.Install(), nil)
@@ -131,10 +131,10 @@ func TestResetRemovesTheScheduleAndKeepsBackups(t *testing.T) {
 	f := scenario.Workflow{
 		Name: "reset of masters that make backups", Cluster: c, Start: start,
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
-			w.MayEnd = true
+			w.MayLoseQuorum = true
 			return scenario.ResetAll(ctx, w, c, cut)
 		},
-		Wrong: func(w *sim.World) string { return scenario.AfterReset(w, c) + stillScheduled(w, c) },
+		Wrong: func(w *sim.World) string { return scenario.NotReset(w, c) + stillScheduled(w, c) },
 		About: func(c sim.Call) bool { return strings.Contains(c.Name, "backup") },
 	}
 	f.Everywhere(t)
@@ -147,11 +147,11 @@ func TestApplyBringsTheScheduleToNewMasters(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, five)
 		w.Slow = true
-		scenario.Running(t, w, scenario.BackedUpEvery(three, "6h"), dirs[0])
+		scenario.MustApply(t, w, scenario.BackedUpEvery(three, "6h"), dirs[0])
 		if bad := unscheduled(w, scenario.BackedUpEvery(three, "6h")); bad != "" {
 			t.Fatal(bad)
 		}
-		scenario.Running(t, w, five, dirs[0])
+		scenario.MustApply(t, w, five, dirs[0])
 		if bad := unscheduled(w, five); bad != "" {
 			t.Error(bad)
 		}
@@ -165,7 +165,7 @@ func TestSchedulePlanAndRefusals(t *testing.T) {
 	t.Parallel()
 	plain := scenario.WithoutCA(clusters.Prod())
 	c := scenario.BackedUpEvery(plain, "6h")
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		var conflict *failure.ConflictError
@@ -196,13 +196,13 @@ func TestSchedulePlanAndRefusals(t *testing.T) {
 func TestOnlyAProgramThatRunsAnywhereIsSent(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	linked := append(scenario.ElfHead(), make([]byte, 56)...)
+	linked := append(scenario.ELFHeader(), make([]byte, 56)...)
 	linked[32], linked[56], linked[64] = 64, 1, 3 // one program header: PT_INTERP
 	for name, row := range map[string]struct {
 		content []byte
 		why     string
 	}{
-		"good":   {scenario.ElfHead(), ""},
+		"good":   {scenario.ELFHeader(), ""},
 		"script": {[]byte("#!/bin/sh\n"), "not a Linux executable"},
 		"linked": {linked, "dynamically linked"},
 	} {

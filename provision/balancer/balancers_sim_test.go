@@ -21,17 +21,17 @@ func TestBalancerOnMastersStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)
 	five := scenario.FiveMasters(c)
-	bare := scenario.Applying("apply on bare hosts, the balancer on the masters", c, scenario.MadeBy(t, c, func(*testing.T, *sim.World) {}), dirs)
-	bare.About = scenario.OfTheBalancer
+	bare := scenario.Applying("apply on bare hosts, the balancer on the masters", c, scenario.BuildState(t, c, func(*testing.T, *sim.World) {}), dirs)
+	bare.About = scenario.IsBalancerCall
 	bare.Wrong = func(w *sim.World) string { return scenario.Unfinished(w, c) + unbalanced(w, c) }
 	t.Run("apply", bare.Everywhere)
-	grown := scenario.Applying("apply from 3 to 5 masters that balance", five, scenario.Finished(t, c, five), dirs)
-	grown.About = scenario.OfTheBalancer
+	grown := scenario.Applying("apply from 3 to 5 masters that balance", five, scenario.InstalledState(t, c, five), dirs)
+	grown.About = scenario.IsBalancerCall
 	grown.Wrong = func(w *sim.World) string { return scenario.Unfinished(w, five) + unbalanced(w, five) }
 	t.Run("grow", grown.Everywhere)
-	gone := scenario.Resetting("reset of masters that balance", c, scenario.Finished(t, c, c), dirs)
+	gone := scenario.Resetting("reset of masters that balance", c, scenario.InstalledState(t, c, c), dirs)
 	gone.About = func(call sim.Call) bool {
-		return scenario.OfTheBalancer(call) || strings.HasPrefix(call.Name, "move aside /etc/")
+		return scenario.IsBalancerCall(call) || strings.HasPrefix(call.Name, "move aside /etc/")
 	}
 	t.Run("reset", gone.Everywhere)
 }
@@ -57,8 +57,8 @@ func TestSwitchOfBalancersStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	dirs := scenario.BaseDirs(t)
 	for name, row := range switches(t) {
-		f := scenario.Applying("switch of the balancers "+name, row.to, scenario.Finished(t, row.from, row.to), dirs)
-		f.About = scenario.OfTheBalancer
+		f := scenario.Applying("switch of the balancers "+name, row.to, scenario.InstalledState(t, row.from, row.to), dirs)
+		f.About = scenario.IsBalancerCall
 		f.Wrong = func(w *sim.World) string {
 			return scenario.Unfinished(w, row.to) + unbalanced(w, row.to) + stillBalancing(w, row.to)
 		}
@@ -122,8 +122,8 @@ func unbalanced(w *sim.World, c *inventory.Cluster) string {
 func TestHardeningStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
-		scenario.Running(t, w, c, dirs[0])
+	start := scenario.BuildState(t, c, func(t *testing.T, w *sim.World) {
+		scenario.MustApply(t, w, c, dirs[0])
 		unharden(w, "cp-1")
 		unharden(w, "cp-3")
 	})
@@ -146,7 +146,7 @@ func TestPlanOfASwitchOfBalancers(t *testing.T) {
 	dirs := scenario.BaseDirs(t)
 	for name, row := range switches(t) {
 		t.Run(name, func(t *testing.T) {
-			start := scenario.Finished(t, row.from, row.to)
+			start := scenario.InstalledState(t, row.from, row.to)
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, row.to)
 				if plan := scenario.ComparePlan(t.Context(), t, name, w, row.to, dirs[0]); plan.NoChanges() {
@@ -171,7 +171,7 @@ func TestDroppedBalancerIsReported(t *testing.T) {
 		{"one removed", c, less, "198.51.100.12 was a balancer and is no longer in the inventory"},
 		{"one added", less, c, ""},
 	} {
-		start := scenario.Finished(t, row.before, c)
+		start := scenario.InstalledState(t, row.before, c)
 		fakeclock.Run(t, func(t *testing.T) {
 			var told []string
 			_, err := scenario.ApplyAll(t.Context(), start.World(t, c), scenario.WithoutCA(row.now), dirs[0], nil, func(e phase.Event) {

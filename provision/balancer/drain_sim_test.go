@@ -39,7 +39,7 @@ func drained(t *testing.T, w *sim.World, c *inventory.Cluster) {
 func TestApplyReadmitsDrainedMasters(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -49,7 +49,7 @@ func TestApplyReadmitsDrainedMasters(t *testing.T) {
 		if err != nil || tally.Changed != 3 { // readmit, harden, readmit
 			t.Errorf("%d phases changed something, error %v", tally.Changed, err)
 		}
-		if out := append(w.Drained(), w.Broken()...); len(out) > 0 {
+		if out := append(w.Drained(), w.Violations()...); len(out) > 0 {
 			t.Errorf("%q", out)
 		}
 	})
@@ -58,7 +58,7 @@ func TestApplyReadmitsDrainedMasters(t *testing.T) {
 func TestStatusSaysWhatIsDrained(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -81,7 +81,7 @@ func TestStatusSaysWhatIsDrained(t *testing.T) {
 func TestNoDrainWhileAnotherMasterIsDown(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -102,7 +102,7 @@ func TestNoDrainWhileAnotherMasterIsDown(t *testing.T) {
 func TestTakeOutMovesLeadershipAndDrains(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -134,7 +134,7 @@ func TestTakeOutMovesLeadershipAndDrains(t *testing.T) {
 func TestNoAPIServerWritesWhileEtcdHasNoLeader(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -145,12 +145,12 @@ func TestNoAPIServerWritesWhileEtcdHasNoLeader(t *testing.T) {
 			defer s.Close()
 			leader := leaderOf(t, s)
 			ih, _ := c.HostByName(leader)
-			before := w.Exposed
+			before := w.UnpausedTransfers
 			if err := controlplane.MoveLeadershipFrom(t.Context(), s, ih); err != nil {
 				t.Fatal(err)
 			}
-			if now := leaderOf(t, s); now == leader || w.Exposed-before != exposed {
-				t.Errorf("leadership moved from %s to %s; writes were at risk %d times, want %d", leader, now, w.Exposed-before, exposed)
+			if now := leaderOf(t, s); now == leader || w.UnpausedTransfers-before != exposed {
+				t.Errorf("leadership moved from %s to %s; writes were at risk %d times, want %d", leader, now, w.UnpausedTransfers-before, exposed)
 			}
 			if held := w.Held(); len(held) > 0 && slow == 0 {
 				t.Errorf("still paused: %q", held)

@@ -16,8 +16,8 @@ func TestManifestThatListsPeersIsHardened(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	const alone = "--initial-cluster=cp-2=https://198.51.100.22:2380"
-	start := scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
-		scenario.Running(t, w, c, dirs[0])
+	start := scenario.BuildState(t, c, func(t *testing.T, w *sim.World) {
+		scenario.MustApply(t, w, c, dirs[0])
 		h := w.Host("cp-2")
 		manifest := string(h.Files[layout.EtcdManifest].Content)
 		if !strings.Contains(manifest, alone+"\n") {
@@ -46,7 +46,7 @@ func TestManifestThatListsPeersIsHardened(t *testing.T) {
 				if manifest := string(w.Host("cp-2").Files[layout.EtcdManifest].Content); !strings.Contains(manifest, alone+"\n") {
 					t.Errorf("it still lists peers:\n%s", manifest)
 				}
-				if wrong := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(wrong, "") != "" {
+				if wrong := append(w.Violations(), scenario.Unfinished(w, c)); strings.Join(wrong, "") != "" {
 					t.Errorf("%q", wrong)
 				}
 			})

@@ -15,7 +15,7 @@ func TestKubeletInBackOffIsRestarted(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
 		w.Host("cp-3").BacksOff = true
-		scenario.Running(t, w, c, dirs[0])
+		scenario.MustApply(t, w, c, dirs[0])
 		if wrong := scenario.Unfinished(w, c); wrong != "" {
 			t.Error(wrong)
 		}

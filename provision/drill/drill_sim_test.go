@@ -22,7 +22,7 @@ import (
 func leftovers(w *sim.World, c *inventory.Cluster) string {
 	var left []string
 	for _, ih := range c.Spec.Hosts {
-		if w.Host(ih.Name).Struck() {
+		if w.Host(ih.Name).HasFault() {
 			left = append(left, ih.Name+" is struck")
 		}
 	}
@@ -31,7 +31,7 @@ func leftovers(w *sim.World, c *inventory.Cluster) string {
 			left = append(left, name)
 		}
 	}
-	return strings.Join(append(left, w.Broken()...), "; ")
+	return strings.Join(append(left, w.Violations()...), "; ")
 }
 
 // Kubernetes does not finish deleting a namespace while an aggregated API service is down. The
@@ -39,7 +39,7 @@ func leftovers(w *sim.World, c *inventory.Cluster) string {
 func TestDrillEndsBeforeItsNamespace(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -71,7 +71,7 @@ func TestDrillEndsBeforeItsNamespace(t *testing.T) {
 func TestDrillRunsEveryScenario(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -123,7 +123,7 @@ func wantTakeovers(t *testing.T, s drill.Result) {
 func TestDrillKilledAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	for _, name := range []string{"etcd", "master", "partition", "balancer"} {
 		t.Run(name, func(t *testing.T) {
 			var points []scenario.Point
@@ -172,11 +172,11 @@ func TestDrillKilledAnywhere(t *testing.T) {
 func TestDrillIsRefusedWithoutASpareVoter(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		w.Host("cp-3").Mute = true // its etcd does not run
+		w.Host("cp-3").EtcdDown = true // its etcd does not run
 		var struck []string
 		w.Watch(func(m sim.Moment) {
 			if strings.HasPrefix(m.Name, "sh ") {
@@ -196,7 +196,7 @@ func TestDrillIsRefusedWithoutASpareVoter(t *testing.T) {
 func TestDrillEndsAtASafePoint(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	rows := []struct {
 		name string
 		hard bool // the second interrupt, too

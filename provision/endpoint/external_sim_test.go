@@ -105,7 +105,7 @@ func TestExternalBalancerIsCheckedBeforeJoins(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, five)
 		w.Slow, w.Outside = true, &sim.Outside{}
-		scenario.Running(t, w, c, dirs[0])
+		scenario.MustApply(t, w, c, dirs[0])
 		for _, row := range rows {
 			w.Outside = &row.outside
 			w.Begin(t.Context(), nil)
@@ -120,7 +120,7 @@ func TestExternalBalancerIsCheckedBeforeJoins(t *testing.T) {
 			}
 		}
 		w.Outside = &sim.Outside{}
-		scenario.Running(t, w, five, dirs[1])
+		scenario.MustApply(t, w, five, dirs[1])
 		if bad := scenario.Unfinished(w, five); bad != "" {
 			t.Error(bad)
 		}
@@ -158,7 +158,7 @@ func TestExternalBalancerOfANewCluster(t *testing.T) {
 			t.Errorf("members (-want +got):\n%s", diff)
 		}
 		w.Outside = &sim.Outside{}
-		scenario.Running(t, w, scenario.WithoutCA(c), dirs[1])
+		scenario.MustApply(t, w, scenario.WithoutCA(c), dirs[1])
 		if bad := scenario.Unfinished(w, c); bad != "" {
 			t.Error(bad)
 		}

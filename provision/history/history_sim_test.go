@@ -53,7 +53,7 @@ func TestListShowsFinishedAndInterruptedOperations(t *testing.T) {
 	if _, err := scenario.ApplyAll(context.Background(), w, c, dirs[0], nil, nil); err == nil {
 		t.Fatal("the run with a failing step succeeded")
 	}
-	scenario.Running(t, w, c, dirs[0])
+	scenario.MustApply(t, w, c, dirs[0])
 	for _, down := range [][]string{nil, {"cp-1"}, {"cp-2", "cp-3"}} {
 		all := historyOf(t, w, c, down...)
 		var got []string

@@ -68,7 +68,7 @@ func signing(t *testing.T, w *sim.World, as string) {
 func TestUserKubeconfigIsKnownAtTheEndpoint(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	for name, row := range map[string]struct {
 		damage func(w *sim.World)
 		as     string

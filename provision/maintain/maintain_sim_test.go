@@ -23,26 +23,26 @@ import (
 )
 
 // bloated makes the databases consist mostly of free space.
-func bloated(w *sim.World) { w.Bloat(100*scenario.Mega, 20*scenario.Mega, 20*scenario.Mega, 0) }
+func bloated(w *sim.World) { w.Bloat(100*scenario.MiB, 20*scenario.MiB, 20*scenario.MiB, 0) }
 
 func TestDefragmentStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), bloated)
-	scenario.Maintaining("etcd defragment", c, start, maintain.Defragment(false), func(w *sim.World) string { return scenario.Largest(w, 20*scenario.Mega) }).Everywhere(t)
+	start := scenario.ModifiedState(t, clusters.Prod(), bloated)
+	scenario.Maintaining("etcd defragment", c, start, maintain.Defragment(false), func(w *sim.World) string { return scenario.OversizedDatabase(w, 20*scenario.MiB) }).Everywhere(t)
 }
 
 func TestDisarmStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), scenario.Full)
-	scenario.Maintaining("etcd alarms disarm", c, start, maintain.DisarmAlarms(), scenario.WithoutAlarms).Everywhere(t)
+	start := scenario.ModifiedState(t, clusters.Prod(), scenario.FillEtcd)
+	scenario.Maintaining("etcd alarms disarm", c, start, maintain.DisarmAlarms(), scenario.SpaceNotFreed).Everywhere(t)
 }
 
 func TestMoveLeaderStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	to := ""
 	fakeclock.Run(t, func(t *testing.T) {
 		if w := start.World(t, c); w.Leader() != "cp-3" {
@@ -63,7 +63,7 @@ func TestMoveLeaderStoppedAnywhere(t *testing.T) {
 func TestDefragmentReportsSizesAndSkipsSmallGains(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	plain := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	plain := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	for name, row := range map[string]struct {
 		bloat   func(*sim.World)
 		all     bool
@@ -73,9 +73,9 @@ func TestDefragmentReportsSizesAndSkipsSmallGains(t *testing.T) {
 		"much is free":                           {bloated, false, 6, []string{"cp-1: the database had 105 MB, it has 21 MB", "cp-2: the database had", "cp-3: the database had"}},
 		"almost nothing is free":                 {func(*sim.World) {}, false, 0, []string{"cp-1: the database has 1.0 MB, of which 524 kB are free: left as it is (--all does it anyway)"}},
 		"with --all":                             {func(*sim.World) {}, true, 6, []string{"cp-3: the database had 1.0 MB, it has 524 kB"}},
-		"many bytes are free, but a small share": {func(w *sim.World) { w.Bloat(1000*scenario.Mega, 900*scenario.Mega, 900*scenario.Mega, 0) }, false, 0, []string{"left as it is"}},
-		"a tenth, and it is nearly at its quota": {func(w *sim.World) { w.Bloat(95*scenario.Mega, 84*scenario.Mega, 84*scenario.Mega, 100*scenario.Mega) }, false, 6, nil},
-		"nearly at its quota":                    {func(w *sim.World) { w.Bloat(99*scenario.Mega, 20*scenario.Mega, 20*scenario.Mega, 100*scenario.Mega) }, false, 6, nil},
+		"many bytes are free, but a small share": {func(w *sim.World) { w.Bloat(1000*scenario.MiB, 900*scenario.MiB, 900*scenario.MiB, 0) }, false, 0, []string{"left as it is"}},
+		"a tenth, and it is nearly at its quota": {func(w *sim.World) { w.Bloat(95*scenario.MiB, 84*scenario.MiB, 84*scenario.MiB, 100*scenario.MiB) }, false, 6, nil},
+		"nearly at its quota":                    {func(w *sim.World) { w.Bloat(99*scenario.MiB, 20*scenario.MiB, 20*scenario.MiB, 100*scenario.MiB) }, false, 6, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
@@ -90,7 +90,7 @@ func TestDefragmentReportsSizesAndSkipsSmallGains(t *testing.T) {
 						t.Errorf("%q is not in:\n%s", want, said)
 					}
 				}
-				if bad := append(w.Broken(), w.Drained()...); len(bad) > 0 {
+				if bad := append(w.Violations(), w.Drained()...); len(bad) > 0 {
 					t.Errorf("%q", bad)
 				}
 			})
@@ -101,8 +101,8 @@ func TestDefragmentReportsSizesAndSkipsSmallGains(t *testing.T) {
 func TestDisarmRefusesIfNoSpaceWasFreed(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) {
-		w.Bloat(33*scenario.Mega, 32*scenario.Mega, 31*scenario.Mega, 32*scenario.Mega, "cp-2")
+	start := scenario.ModifiedState(t, clusters.Prod(), func(w *sim.World) {
+		w.Bloat(33*scenario.MiB, 32*scenario.MiB, 31*scenario.MiB, 32*scenario.MiB, "cp-2")
 	})
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
@@ -111,11 +111,11 @@ func TestDisarmRefusesIfNoSpaceWasFreed(t *testing.T) {
 		if !errors.As(err, &refused) || !strings.Contains(refused.Reason, "still has 33 MB of a quota of 34 MB") || !strings.Contains(refused.Run, "delete") {
 			t.Errorf("error %v", err)
 		}
-		if bad := append(w.Broken(), w.Drained()...); w.Alarms() != 1 || len(bad) > 0 {
+		if bad := append(w.Violations(), w.Drained()...); w.Alarms() != 1 || len(bad) > 0 {
 			t.Errorf("%d alarms, %q", w.Alarms(), bad)
 		}
 		// After the operator deletes unneeded objects, the same command finishes.
-		w.Bloat(33*scenario.Mega, 31*scenario.Mega, 3*scenario.Mega, 32*scenario.Mega, "cp-2")
+		w.Bloat(33*scenario.MiB, 31*scenario.MiB, 3*scenario.MiB, 32*scenario.MiB, "cp-2")
 		tally, said, err := scenario.RunWorkflow(t.Context(), w, c, maintain.DisarmAlarms(), nil)
 		if err != nil || w.Alarms() != 0 || !strings.Contains(said, "cp-2: the database had 35 MB, it has 3.1 MB") {
 			t.Errorf("changed %d, %d alarms, error %v\n%s", tally.Changed, w.Alarms(), err, said)
@@ -127,7 +127,7 @@ func TestDisarmRefusesIfNoSpaceWasFreed(t *testing.T) {
 func TestDisarmResumes(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), scenario.Full)
+	start := scenario.ModifiedState(t, clusters.Prod(), scenario.FillEtcd)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		last := w.Leader() // the leader is defragmented last
@@ -136,8 +136,8 @@ func TestDisarmResumes(t *testing.T) {
 			t.Errorf("%d alarms, drained %q, error %v", w.Alarms(), w.Drained(), err)
 		}
 		_, _, err = scenario.RunWorkflow(t.Context(), w, c, maintain.DisarmAlarms(), nil)
-		if text := scenario.WithoutAlarms(w); err != nil || text != "" || len(w.Broken()) > 0 {
-			t.Errorf("%s, %q, error %v", text, w.Broken(), err)
+		if text := scenario.SpaceNotFreed(w); err != nil || text != "" || len(w.Violations()) > 0 {
+			t.Errorf("%s, %q, error %v", text, w.Violations(), err)
 		}
 		turns := map[string]int{}
 		for _, call := range w.Trace() {
@@ -154,7 +154,7 @@ func TestDisarmResumes(t *testing.T) {
 func TestAlarmsThatAreNotForThisVerb(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), scenario.Full)
+	start := scenario.ModifiedState(t, clusters.Prod(), scenario.FillEtcd)
 	for name, row := range map[string]struct {
 		workflow session.Workflow
 		corrupt  string
@@ -177,7 +177,7 @@ func TestAlarmsThatAreNotForThisVerb(t *testing.T) {
 						t.Errorf("%q is not in: %v", want, err)
 					}
 				}
-				if bad := append(w.Broken(), w.Drained()...); !maps.Equal(w.Databases(), before) || w.Alarms() != 2 || len(bad) > 0 {
+				if bad := append(w.Violations(), w.Drained()...); !maps.Equal(w.Databases(), before) || w.Alarms() != 2 || len(bad) > 0 {
 					t.Errorf("%v, %d alarms, %q", w.Databases(), w.Alarms(), bad)
 				}
 			})
@@ -188,14 +188,14 @@ func TestAlarmsThatAreNotForThisVerb(t *testing.T) {
 func TestMaintenanceIsRefusedWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), bloated)
+	start := scenario.ModifiedState(t, clusters.Prod(), bloated)
 	for name, what := range map[string]session.Workflow{"defragment": maintain.Defragment(false), "move-leader": maintain.MoveLeader("cp-3")} {
 		t.Run(name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
 				w.Slow = true
 				for _, host := range []string{"cp-2", "cp-3"} {
-					w.Host(host).Mute = true
+					w.Host(host).EtcdDown = true
 				}
 				before := w.Databases()
 				var noQuorum *quorum.Error
@@ -204,8 +204,8 @@ func TestMaintenanceIsRefusedWithoutQuorum(t *testing.T) {
 				if !errors.As(err, &noQuorum) && !errors.As(err, &unhealthy) {
 					t.Errorf("error %v", err)
 				}
-				if now := w.Databases(); fmt.Sprint(now) != fmt.Sprint(before) || len(w.Broken()) > 0 || len(w.Drained()) > 0 {
-					t.Errorf("%v, %q, %q", now, w.Broken(), w.Drained())
+				if now := w.Databases(); fmt.Sprint(now) != fmt.Sprint(before) || len(w.Violations()) > 0 || len(w.Drained()) > 0 {
+					t.Errorf("%v, %q, %q", now, w.Violations(), w.Drained())
 				}
 			})
 		})
@@ -215,7 +215,7 @@ func TestMaintenanceIsRefusedWithoutQuorum(t *testing.T) {
 func TestMoveLeaderChoosesAndRefuses(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		before := w.Leader()
@@ -238,7 +238,7 @@ func TestMoveLeaderChoosesAndRefuses(t *testing.T) {
 func TestMaintenanceIsPlanned(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	plain := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	plain := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	for name, row := range map[string]struct {
 		workflow session.Workflow
 		bloat    func(*sim.World)
@@ -246,7 +246,7 @@ func TestMaintenanceIsPlanned(t *testing.T) {
 	}{
 		"defragment":            {maintain.Defragment(false), bloated, []string{"cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit"}},
 		"nothing to defragment": {maintain.Defragment(false), func(*sim.World) {}, nil},
-		"disarm":                {maintain.DisarmAlarms(), scenario.Full, []string{"compact", "cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit", "disarm"}},
+		"disarm":                {maintain.DisarmAlarms(), scenario.FillEtcd, []string{"compact", "cp-1: defragment", "cp-1: readmit", "cp-2: defragment", "cp-2: readmit", "cp-3: defragment", "cp-3: readmit", "disarm"}},
 		"no alarm to disarm":    {maintain.DisarmAlarms(), bloated, nil},
 		"move-leader":           {maintain.MoveLeader(""), bloated, []string{"move-leader"}},
 	} {
@@ -271,8 +271,8 @@ func TestMaintenanceIsPlanned(t *testing.T) {
 func TestMembersAreListedWithDatabasesAndAlarms(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) {
-		w.Bloat(33*scenario.Mega, 20*scenario.Mega, 20*scenario.Mega, 32*scenario.Mega, "cp-3")
+	start := scenario.ModifiedState(t, clusters.Prod(), func(w *sim.World) {
+		w.Bloat(33*scenario.MiB, 20*scenario.MiB, 20*scenario.MiB, 32*scenario.MiB, "cp-3")
 	})
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
@@ -283,7 +283,7 @@ func TestMembersAreListedWithDatabasesAndAlarms(t *testing.T) {
 			t.Errorf("%+v", all)
 		}
 		for i, m := range all.Members {
-			if m.Host != fmt.Sprintf("cp-%d", i+1) || m.DBSize != 33*scenario.Mega || m.DBInUse != 20*scenario.Mega || m.DBQuota != 32*scenario.Mega || m.Behind != 0 || (len(m.Alarms) == 1) != (m.Host == "cp-3") {
+			if m.Host != fmt.Sprintf("cp-%d", i+1) || m.DBSize != 33*scenario.MiB || m.DBInUse != 20*scenario.MiB || m.DBQuota != 32*scenario.MiB || m.Behind != 0 || (len(m.Alarms) == 1) != (m.Host == "cp-3") {
 				t.Errorf("%+v", m)
 			}
 		}
@@ -293,14 +293,14 @@ func TestMembersAreListedWithDatabasesAndAlarms(t *testing.T) {
 func TestMoveLeaderIsRefusedWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	for name, to := range map[string]string{"to one that is not there": "cp-3", "to any": "", "to the one that is left": "cp-1"} {
 		t.Run(name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
 				w.Slow = true
 				for _, host := range []string{"cp-2", "cp-3"} {
-					w.Host(host).Mute = true
+					w.Host(host).EtcdDown = true
 				}
 				var noQuorum *quorum.Error
 				var unhealthy *gate.UnhealthyError
@@ -320,7 +320,7 @@ func TestMoveLeaderIsRefusedWithoutQuorum(t *testing.T) {
 func TestMoveLeaderIsPlanned(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		for to, want := range map[string]string{"": "move-leader", w.Leader(): ""} {
@@ -337,7 +337,7 @@ func TestMoveLeaderIsPlanned(t *testing.T) {
 func TestMembersIncludeAnUnreachableHost(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Destroy("cp-2")

@@ -24,7 +24,7 @@ func TestLossesRefused(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
 	seven := andTwoMore(five)
-	start := scenario.Finished(t, five, seven)
+	start := scenario.InstalledState(t, five, seven)
 	rows := []struct {
 		name       string
 		dead       []string // really
@@ -46,7 +46,7 @@ func TestLossesRefused(t *testing.T) {
 			t.Parallel()
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, seven)
-				w.Slow, w.MayEnd = true, true // the test itself may break quorum
+				w.Slow, w.MayLoseQuorum = true, true // the test itself may break quorum
 				scenario.Destroy(w, row.dead)
 				before := w.Votes()
 				began := time.Now()
@@ -104,7 +104,7 @@ func afterCall(t *testing.T, w *sim.World, name string, f func()) {
 func TestDeadMasterReturnsDuringRemoval(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
-	start := scenario.Loss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
+	start := scenario.StateAfterLoss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
 	for _, stays := range []bool{true, false} {
 		t.Run(fmt.Sprint("and stays: ", stays), func(t *testing.T) {
 			t.Parallel()
@@ -125,8 +125,8 @@ func TestDeadMasterReturnsDuringRemoval(t *testing.T) {
 					dead = twoDead
 					w.Destroy("cp-4")
 				}
-				if _, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(five), dirs[0], dead, nil); err != nil || leftovers(w, five, dead) != "" || len(w.Broken()) > 0 {
-					t.Errorf("once more: error %v, %s, %q", err, leftovers(w, five, dead), w.Broken())
+				if _, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(five), dirs[0], dead, nil); err != nil || leftovers(w, five, dead) != "" || len(w.Violations()) > 0 {
+					t.Errorf("once more: error %v, %s, %q", err, leftovers(w, five, dead), w.Violations())
 				}
 			})
 		})
@@ -138,13 +138,13 @@ func TestDeadMasterReturnsDuringRemoval(t *testing.T) {
 func TestAThirdMasterDies(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
-	start := scenario.Loss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
+	start := scenario.StateAfterLoss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
 	for _, at := range []string{"lock", "etcd remove"} {
 		t.Run(at, func(t *testing.T) {
 			t.Parallel()
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, five)
-				w.Slow, w.MayEnd = true, true // the test itself may break quorum
+				w.Slow, w.MayLoseQuorum = true, true // the test itself may break quorum
 				afterCall(t, w, at, func() {
 					time.Sleep(time.Minute * time.Duration(map[string]int{"lock": 1}[at]))
 					w.Destroy("cp-5")

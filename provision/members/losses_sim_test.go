@@ -43,8 +43,8 @@ func andTwoMore(five *inventory.Cluster) *inventory.Cluster {
 
 // leftovers lists what the cluster still has of removed hosts.
 func leftovers(w *sim.World, c *inventory.Cluster, names []string) string {
-	less := scenario.LessHosts(c, names)
-	wrong := scenario.Joined(w, less)
+	less := scenario.WithoutHosts(c, names)
+	wrong := scenario.NotJoined(w, less)
 	if noted := noted(w); !strings.HasSuffix(noted, ", ended") {
 		wrong += "; noted: " + noted
 	}
@@ -98,7 +98,7 @@ func removingDead(name string, dead []string, c *inventory.Cluster, start *sim.S
 			if _, err := scenario.ApplyAll(ctx, w, scenario.WithoutCA(c), dirs[0], nil, nil); err != nil {
 				return fmt.Errorf("apply with %q powered on again: %w", dead, err)
 			}
-			if bad := append(w.Broken(), scenario.Joined(w, c)); strings.Join(bad, "") != "" {
+			if bad := append(w.Violations(), scenario.NotJoined(w, c)); strings.Join(bad, "") != "" {
 				return fmt.Errorf("apply with %q powered on again: %q", dead, bad)
 			}
 			return nil
@@ -114,13 +114,13 @@ func TestReplaceOfTwoOfFiveStoppedAnywhere(t *testing.T) {
 	newcomers := []string{"cp-6", "cp-7"}
 	scenario.Workflow{
 		Name: "replace of two of five masters, dead, by two others", Cluster: seven,
-		Start: scenario.Loss(t, five, seven, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) }),
+		Start: scenario.StateAfterLoss(t, five, seven, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) }),
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 			_, err := scenario.ReplaceHosts(ctx, w, scenario.WithoutCA(seven), dirs[0], twoDead, newcomers, cut)
 			return err
 		},
 		Wrong: func(w *sim.World) string {
-			wrong := scenario.Joined(w, scenario.LessHosts(seven, twoDead))
+			wrong := scenario.NotJoined(w, scenario.WithoutHosts(seven, twoDead))
 			if noted := noted(w); !strings.HasSuffix(noted, ", ended") {
 				wrong += "; noted: " + noted
 			}
@@ -135,7 +135,7 @@ func TestReplaceOfTwoOfFiveByOneOfThemStoppedAnywhere(t *testing.T) {
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
 	scenario.Workflow{
 		Name: "replace of two of five masters: one was reinstalled, the other is dead for good", Cluster: five,
-		Start: scenario.Loss(t, five, five, dirs[0], func(w *sim.World) {
+		Start: scenario.StateAfterLoss(t, five, five, dirs[0], func(w *sim.World) {
 			scenario.Destroy(w, twoDead)
 			w.Wipe(five, twoDead[1])
 		}),
@@ -143,7 +143,7 @@ func TestReplaceOfTwoOfFiveByOneOfThemStoppedAnywhere(t *testing.T) {
 			_, err := scenario.ReplaceHosts(ctx, w, scenario.WithoutCA(five), dirs[0], twoDead, twoDead[1:], cut)
 			return err
 		},
-		Wrong: func(w *sim.World) string { return scenario.Joined(w, inventory.WithoutHost(five, twoDead[0])) },
+		Wrong: func(w *sim.World) string { return scenario.NotJoined(w, inventory.WithoutHost(five, twoDead[0])) },
 		About: func(c sim.Call) bool { return scenario.NotTheLock(c) && c.Writes },
 	}.Everywhere(t)
 }
@@ -151,16 +151,16 @@ func TestReplaceOfTwoOfFiveByOneOfThemStoppedAnywhere(t *testing.T) {
 func TestRemoveOfTwoDeadStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
-	start := scenario.Loss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
+	start := scenario.StateAfterLoss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
 	removingDead("remove of two of five masters, dead", twoDead, five, start, dirs).Everywhere(t)
 }
 
 func TestRemoveOfTwoDeadThatBalancedStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	five, dirs := clusters.BalancedOnMasters(fiveOnly(clusters.Prod())), scenario.BaseDirs(t)
-	start := scenario.Loss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
+	start := scenario.StateAfterLoss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
 	f := removingDead("remove of two dead masters that balanced, one with the VIP", twoDead, five, start, dirs)
-	f.About, f.Then = scenario.OfTheBalancer, nil
+	f.About, f.Then = scenario.IsBalancerCall, nil
 	f.Everywhere(t)
 }
 
@@ -168,7 +168,7 @@ func TestRemoveDeadReportsFaultTolerance(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	five := fiveOnly(three)
-	starts := map[*inventory.Cluster]*sim.State{three: scenario.Finished(t, three, three), five: scenario.Finished(t, five, five)}
+	starts := map[*inventory.Cluster]*sim.State{three: scenario.InstalledState(t, three, three), five: scenario.InstalledState(t, five, five)}
 	for _, row := range []struct {
 		name string
 		c    *inventory.Cluster
@@ -202,8 +202,8 @@ func TestRemoveDeadReportsFaultTolerance(t *testing.T) {
 						t.Errorf("the plan does not say %q, or warns: %s", want, text)
 					}
 				}
-				if _, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(row.c), dirs[0], row.dead, nil); err != nil || leftovers(w, row.c, row.dead) != "" || len(w.Broken()) > 0 {
-					t.Errorf("error %v, %s, %q", err, leftovers(w, row.c, row.dead), w.Broken())
+				if _, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(row.c), dirs[0], row.dead, nil); err != nil || leftovers(w, row.c, row.dead) != "" || len(w.Violations()) > 0 {
+					t.Errorf("error %v, %s, %q", err, leftovers(w, row.c, row.dead), w.Violations())
 				}
 				if tally, err := scenario.RemoveDead(t.Context(), w, scenario.WithoutCA(row.c), dirs[0], row.dead, nil); err != nil || tally.Changed > 0 {
 					t.Errorf("a second time: changed %d, error %v", tally.Changed, err)
@@ -217,7 +217,7 @@ func TestRemoveDeadReportsFaultTolerance(t *testing.T) {
 func TestPlanOfTwoRemovals(t *testing.T) {
 	t.Parallel()
 	five, dirs := fiveOnly(clusters.Prod()), scenario.BaseDirs(t)
-	start := scenario.Loss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
+	start := scenario.StateAfterLoss(t, five, five, dirs[0], func(w *sim.World) { scenario.Destroy(w, twoDead) })
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, five)
 		w.Slow = true

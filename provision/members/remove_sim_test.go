@@ -37,7 +37,7 @@ func removing(name, host string, c *inventory.Cluster, start *sim.State, dirs [2
 			if _, err := scenario.ApplyAll(ctx, w, scenario.WithoutCA(c), dirs[0], nil, nil); err != nil {
 				return fmt.Errorf("apply with %s still in the inventory: %w", host, err)
 			}
-			if bad := append(w.Broken(), scenario.Joined(w, c)); strings.Join(bad, "") != "" {
+			if bad := append(w.Violations(), scenario.NotJoined(w, c)); strings.Join(bad, "") != "" {
 				return fmt.Errorf("apply with %s still in the inventory: %q", host, bad)
 			}
 			return nil
@@ -98,7 +98,7 @@ func notRemoved(w *sim.World, c *inventory.Cluster, name string) []string {
 func TestRemoveStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	for _, host := range []string{"cp-1", "w-1"} {
 		t.Run(host, func(t *testing.T) {
 			f := removing("remove "+host, host, c, start, dirs)
@@ -111,15 +111,15 @@ func TestRemoveStoppedAnywhere(t *testing.T) {
 func TestRemoveOfAMasterThatBalancesStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)
-	f := removing("remove of a master that balances", "cp-1", c, scenario.Finished(t, c, c), dirs)
-	f.About = scenario.OfTheBalancer
+	f := removing("remove of a master that balances", "cp-1", c, scenario.InstalledState(t, c, c), dirs)
+	f.About = scenario.IsBalancerCall
 	f.Everywhere(t)
 }
 
 func TestRemoveChangesNothingASecondTime(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -146,8 +146,8 @@ func TestRemoveChangesNothingASecondTime(t *testing.T) {
 		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, say); err != nil || len(told) != 1 || !strings.HasPrefix(told[0], "cp-2 was removed") {
 			t.Errorf("apply with its lines: error %v, told %q", err, told)
 		}
-		if text := scenario.Joined(w, c); text != "" || len(w.Broken()) > 0 {
-			t.Error(text, w.Broken())
+		if text := scenario.NotJoined(w, c); text != "" || len(w.Violations()) > 0 {
+			t.Error(text, w.Violations())
 		}
 	})
 }
@@ -155,7 +155,7 @@ func TestRemoveChangesNothingASecondTime(t *testing.T) {
 func TestRemoveRefuses(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	rows := []struct {
 		name    string
 		host    string
@@ -164,10 +164,10 @@ func TestRemoveRefuses(t *testing.T) {
 		want    []string
 	}{
 		{"no fault tolerance afterwards", "cp-3", false, nil, []string{"can lose 1 now, and none afterwards", "after it: voters 2, quorum 2, healthy 2, can lose 0", "--force"}},
-		{"a live one while another is dead", "cp-3", true, func(w *sim.World) { w.Host("cp-1").Mute = true }, []string{"1 of 2 voters would be healthy, 2 are needed"}},
+		{"a live one while another is dead", "cp-3", true, func(w *sim.World) { w.Host("cp-1").EtcdDown = true }, []string{"1 of 2 voters would be healthy, 2 are needed"}},
 		{"a balancer", "lb-1", true, nil, []string{"lb-1 is a balancer"}},
 		{"an unknown name", "cp-9", true, nil, []string{"no host cp-9"}},
-		{"no quorum", "cp-3", true, func(w *sim.World) { w.Host("cp-1").Mute, w.Host("cp-2").Mute = true, true }, []string{"no quorum"}},
+		{"no quorum", "cp-3", true, func(w *sim.World) { w.Host("cp-1").EtcdDown, w.Host("cp-2").EtcdDown = true, true }, []string{"no quorum"}},
 		{"an unknown host on the network", "w-1", true, func(w *sim.World) { w.AddGhost("198.51.100.99") }, []string{"ghost voter"}},
 	}
 	for _, row := range rows {
@@ -177,7 +177,7 @@ func TestRemoveRefuses(t *testing.T) {
 				w := start.World(t, c)
 				w.Slow = true
 				if row.prepare != nil {
-					w.MayEnd = true // the test itself may break quorum
+					w.MayLoseQuorum = true // the test itself may break quorum
 					row.prepare(w)
 				}
 				before := w.Snapshot(nil)
@@ -203,10 +203,10 @@ func TestRemoveRefuses(t *testing.T) {
 func TestPlanOfARemovalIsWhatItDoes(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := removing("remove", "cp-1", c, scenario.Finished(t, c, c), dirs)
+	f := removing("remove", "cp-1", c, scenario.InstalledState(t, c, c), dirs)
 	f.About = scenario.NotTheLock
 	_, _, points := f.Undisturbed(t)
-	for _, p := range scenario.Some(points) {
+	for _, p := range scenario.SamplePoints(points) {
 		if p.State.Steps() > 0 {
 			continue
 		}
@@ -241,7 +241,7 @@ func TestPlanOfARemovalIsWhatItDoes(t *testing.T) {
 func TestRemoveKeepsAVIPHolder(t *testing.T) {
 	t.Parallel()
 	c := clusters.BalancedOnMasters(clusters.Prod())
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -254,7 +254,7 @@ func TestRemoveKeepsAVIPHolder(t *testing.T) {
 			}
 		}
 		_, err := scenario.RemoveHost(t.Context(), w, scenario.WithoutCA(c), members.RemoveOptions{Host: holder.Name, Force: true}, nil)
-		if bad := w.Broken(); err == nil || !strings.Contains(err.Error(), "keepalived") || len(bad) > 0 || !holds(holder) {
+		if bad := w.Violations(); err == nil || !strings.Contains(err.Error(), "keepalived") || len(bad) > 0 || !holds(holder) {
 			t.Errorf("error %v; %s holds the VIP: %v; %q", err, holder.Name, holds(holder), bad)
 		}
 	})

@@ -39,7 +39,7 @@ func replacing(name, lost, with string, c *inventory.Cluster, start *sim.State, 
 			return err
 		},
 		Wrong: func(w *sim.World) string {
-			wrong := scenario.Joined(w, whole)
+			wrong := scenario.NotJoined(w, whole)
 			if noted := noted(w); !strings.HasSuffix(noted, ", ended") {
 				wrong += "; noted: " + noted
 			}
@@ -61,8 +61,8 @@ func noted(w *sim.World) string {
 func TestReplaceByAnotherHostStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	four := scenario.AndOneMore(three)
-	start := scenario.Loss(t, three, four, dirs[0], func(w *sim.World) { w.Destroy("cp-1") })
+	four := scenario.FourMasters(three)
+	start := scenario.StateAfterLoss(t, three, four, dirs[0], func(w *sim.World) { w.Destroy("cp-1") })
 	f := replacing("replace of the first master, dead, by another host", "cp-1", "cp-4", four, start, dirs)
 	f.About = func(c sim.Call) bool { return scenario.NotTheLock(c) && c.Host != "cp-4" } // apply's tests cover the join
 	f.Everywhere(t)
@@ -71,7 +71,7 @@ func TestReplaceByAnotherHostStoppedAnywhere(t *testing.T) {
 func TestReplaceByTheSameHostStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Loss(t, c, c, dirs[0], func(w *sim.World) {
+	start := scenario.StateAfterLoss(t, c, c, dirs[0], func(w *sim.World) {
 		w.Destroy("cp-1")
 		w.Wipe(c, "cp-1")
 	})
@@ -81,9 +81,9 @@ func TestReplaceByTheSameHostStoppedAnywhere(t *testing.T) {
 func TestReplaceOfWipedDataStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Loss(t, c, c, dirs[0], func(w *sim.World) {
+	start := scenario.StateAfterLoss(t, c, c, dirs[0], func(w *sim.World) {
 		w.WipeData("cp-2")
-		w.Succeed("cp-2")
+		w.FailOverLeases("cp-2")
 	})
 	replacing("replace of a master without its data", "cp-2", "", c, start, dirs).Everywhere(t)
 }
@@ -91,10 +91,10 @@ func TestReplaceOfWipedDataStoppedAnywhere(t *testing.T) {
 func TestReplaceOfTheVIPsHolderStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)
-	four := scenario.AndOneMore(three)
-	start := scenario.Loss(t, three, four, dirs[0], func(w *sim.World) { w.Destroy("cp-1") })
+	four := scenario.FourMasters(three)
+	start := scenario.StateAfterLoss(t, three, four, dirs[0], func(w *sim.World) { w.Destroy("cp-1") })
 	f := replacing("replace of a dead master that held the VIP", "cp-1", "cp-4", four, start, dirs)
-	f.About = scenario.OfTheBalancer
+	f.About = scenario.IsBalancerCall
 	f.Everywhere(t)
 }
 
@@ -107,8 +107,8 @@ func renewLease(w *sim.World, node string) {
 func TestReplaceRefuses(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	four := scenario.AndOneMore(three)
-	start := scenario.Finished(t, three, four)
+	four := scenario.FourMasters(three)
+	start := scenario.InstalledState(t, three, four)
 	rows := []struct {
 		name       string
 		lost, with string
@@ -117,7 +117,7 @@ func TestReplaceRefuses(t *testing.T) {
 	}{
 		{"one that lives", "cp-2", "cp-4", nil, []string{"cp-2 is not dead", "cp-1: port 2379 is open", "ha-install remove"}},
 		{"one that lives, by itself", "cp-2", "", nil, []string{"cp-2 is not lost", "has its etcd data"}},
-		{"one whose etcd alone is down", "cp-2", "cp-4", func(_ *testing.T, w *sim.World) { w.Host("cp-2").Mute = true }, []string{"port 2379 refuses connections, so the host is up"}},
+		{"one whose etcd alone is down", "cp-2", "cp-4", func(_ *testing.T, w *sim.World) { w.Host("cp-2").EtcdDown = true }, []string{"port 2379 refuses connections, so the host is up"}},
 		{"one whose kubelet renews its lease", "cp-2", "cp-4", func(t *testing.T, w *sim.World) {
 			renewLease(w, "cp-2")
 			w.Destroy("cp-2")
@@ -135,9 +135,9 @@ func TestReplaceRefuses(t *testing.T) {
 		}, []string{"its kubelet has renewed its Node's lease"}},
 		{"one that is dead, without a replacement", "cp-2", "", func(_ *testing.T, w *sim.World) { w.Destroy("cp-2") }, []string{"cannot be reached", "--with NEWHOST"}},
 		{"two that are dead", "cp-2", "cp-4", func(_ *testing.T, w *sim.World) {
-			w.MayEnd = true
+			w.MayLoseQuorum = true
 			w.Destroy("cp-2")
-			w.Host("cp-3").Mute = true
+			w.Host("cp-3").EtcdDown = true
 		}, []string{"NO QUORUM", "ha-install recover"}},
 		{"a worker", "w-1", "cp-4", nil, []string{"no master w-1"}},
 		{"by a worker", "cp-2", "w-1", nil, []string{"no master w-1", "an additional master"}},
@@ -174,7 +174,7 @@ func TestReplaceRefuses(t *testing.T) {
 func TestReplaceOfAnEtcdThatDoesNotComeUp(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	for name, comesUp := range map[string]bool{"never": false, "after a minute": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -201,8 +201,8 @@ func TestReplaceOfAnEtcdThatDoesNotComeUp(t *testing.T) {
 				switch {
 				case comesUp && !errors.As(err, &alive), comesUp && !slices.Equal(w.Votes(), votes):
 					t.Errorf("error %v, members %q", err, w.Votes())
-				case !comesUp && (err != nil || scenario.Joined(w, c) != "" || len(w.Lost()) > 0):
-					t.Errorf("error %v, %s, lost %q", err, scenario.Joined(w, c), w.Lost())
+				case !comesUp && (err != nil || scenario.NotJoined(w, c) != "" || len(w.Lost()) > 0):
+					t.Errorf("error %v, %s, lost %q", err, scenario.NotJoined(w, c), w.Lost())
 				}
 			})
 		})
@@ -213,8 +213,8 @@ func TestReplaceOfAnEtcdThatDoesNotComeUp(t *testing.T) {
 func TestReplaceProbesForTwoMinutes(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	four := scenario.AndOneMore(three)
-	start := scenario.Loss(t, three, four, dirs[0], func(w *sim.World) { w.Destroy("cp-3") })
+	four := scenario.FourMasters(three)
+	start := scenario.StateAfterLoss(t, three, four, dirs[0], func(w *sim.World) { w.Destroy("cp-3") })
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, four)
 		w.Slow = true
@@ -252,12 +252,12 @@ func TestReplaceProbesForTwoMinutes(t *testing.T) {
 func TestPlanOfAReplacement(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	four := scenario.AndOneMore(three)
-	start := scenario.Loss(t, three, four, dirs[0], func(w *sim.World) { w.Destroy("cp-3") })
+	four := scenario.FourMasters(three)
+	start := scenario.StateAfterLoss(t, three, four, dirs[0], func(w *sim.World) { w.Destroy("cp-3") })
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, four)
 		w.Slow = true
-		target, o, err := members.ReplaceTarget(scenario.WithoutCA(four), scenario.Named("cp-3"), scenario.Named("cp-4"))
+		target, o, err := members.ReplaceTarget(scenario.WithoutCA(four), scenario.NameList("cp-3"), scenario.NameList("cp-4"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -289,7 +289,7 @@ func corruptData(w *sim.World) {
 func TestReplaceAgainAfterApplyFinishedTheJoin(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -298,10 +298,10 @@ func TestReplaceAgainAfterApplyFinishedTheJoin(t *testing.T) {
 		if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", &cut); err == nil {
 			t.Fatal("it was not killed")
 		}
-		scenario.Running(t, w, scenario.WithoutCA(c), dirs[0])
+		scenario.MustApply(t, w, scenario.WithoutCA(c), dirs[0])
 		corruptData(w)
-		if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", nil); err != nil || scenario.Joined(w, c) != "" {
-			t.Errorf("error %v, %s", err, scenario.Joined(w, c))
+		if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", nil); err != nil || scenario.NotJoined(w, c) != "" {
+			t.Errorf("error %v, %s", err, scenario.NotJoined(w, c))
 		}
 	})
 }
@@ -309,15 +309,15 @@ func TestReplaceAgainAfterApplyFinishedTheJoin(t *testing.T) {
 func TestReplaceTheSameMasterTwice(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		for n := range 2 {
 			corruptData(w)
 			tally, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", nil)
-			if err != nil || scenario.Joined(w, c) != "" {
-				t.Errorf("replacement %d: changed %d, error %v, %s, noted %q", n+1, tally.Changed, err, scenario.Joined(w, c), noted(w))
+			if err != nil || scenario.NotJoined(w, c) != "" {
+				t.Errorf("replacement %d: changed %d, error %v, %s, noted %q", n+1, tally.Changed, err, scenario.NotJoined(w, c), noted(w))
 			}
 		}
 	})
@@ -327,12 +327,12 @@ func TestReplaceTheSameMasterTwice(t *testing.T) {
 func TestReplaceInterruptedBeforeFence(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		corruptData(w)
-		target, o, err := members.ReplaceTarget(scenario.WithoutCA(c), scenario.Named("cp-2"), nil)
+		target, o, err := members.ReplaceTarget(scenario.WithoutCA(c), scenario.NameList("cp-2"), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -352,8 +352,8 @@ func TestReplaceInterruptedBeforeFence(t *testing.T) {
 		}
 		sess.Close()
 		tally, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-2", "", nil)
-		if err != nil || scenario.Joined(w, c) != "" {
-			t.Errorf("the second run: changed %d, error %v, %s, noted %q", tally.Changed, err, scenario.Joined(w, c), noted(w))
+		if err != nil || scenario.NotJoined(w, c) != "" {
+			t.Errorf("the second run: changed %d, error %v, %s, noted %q", tally.Changed, err, scenario.NotJoined(w, c), noted(w))
 		}
 	})
 }

@@ -32,7 +32,7 @@ func (f firewalled) Query(ctx context.Context, argv ...string) ([]byte, error) {
 func TestDataPathSaysEarlyWhatItWaitsForAndWhy(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true

@@ -70,7 +70,7 @@ func dnsReplicas(w *sim.World) string {
 func TestUpgradeMovesLookupsBeforeItDrains(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
-	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	start := scenario.InstalledState(t, scenario.AtOlderVersion(c), c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -103,7 +103,7 @@ func TestUpgradeMovesLookupsBeforeItDrains(t *testing.T) {
 func TestTheDeploymentStaysUntilEveryNodeHasItsPod(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -118,7 +118,7 @@ func TestTheDeploymentStaysUntilEveryNodeHasItsPod(t *testing.T) {
 func TestApplyBringsADeletedDaemonSetBack(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -133,7 +133,7 @@ func TestApplyBringsADeletedDaemonSetBack(t *testing.T) {
 func TestDrillFailsOnKubeadmsDNSAndApplyFixesIt(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -160,7 +160,7 @@ func TestRestoreEndsWithLocalDNS(t *testing.T) {
 	start, from := scenario.BackedUpCluster(t, c, dir)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		w.Slow, w.MayEnd = true, true
+		w.Slow, w.MayLoseQuorum = true, true
 		withKubeadmsDNS(w)
 		if _, err := scenario.RestoreAll(t.Context(), w, c, dir, restore.Options{From: from, Backup: scenario.BackupsIn(w)}, nil, nil); err != nil {
 			t.Fatal(err)
@@ -172,7 +172,7 @@ func TestRestoreEndsWithLocalDNS(t *testing.T) {
 func TestUpgradeRefusesToLoseACorefile(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
-	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	start := scenario.InstalledState(t, scenario.AtOlderVersion(c), c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -196,7 +196,7 @@ func TestUpgradeRefusesToLoseACorefile(t *testing.T) {
 func TestNodesWhosePodsAreCutOffDoNotPass(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow, w.PodsCut = true, []string{"cp-2", "w-1"}
@@ -213,7 +213,7 @@ func TestNodesWhosePodsAreCutOffDoNotPass(t *testing.T) {
 func TestPoliciesOfARunningClusterFollowTheInventory(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true

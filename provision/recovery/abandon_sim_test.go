@@ -23,7 +23,7 @@ func requireRollBack(t *testing.T, w *sim.World, c *inventory.Cluster, dir strin
 	if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, w.Dial, o, nil, nil); err != nil {
 		t.Fatal(err)
 	}
-	if bad := append(w.Broken(), notRolledBack(w, c)); strings.Join(bad, "") != "" {
+	if bad := append(w.Violations(), notRolledBack(w, c)); strings.Join(bad, "") != "" {
 		t.Errorf("%q", bad)
 	}
 	if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, w.Dial, recovery.Options{}, nil, nil); err != nil || tally.Changed > 0 {
@@ -39,10 +39,10 @@ func requireRollBack(t *testing.T, w *sim.World, c *inventory.Cluster, dir strin
 func killAfterSurvivorStops(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) {
 	t.Helper()
 	cut := sim.Cut{Host: "cp-1", Name: "step restore-stop-1", Nth: 1, When: sim.After, Fault: sim.Dies}
-	if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, &cut, nil); err == nil || !w.Struck() {
+	if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, &cut, nil); err == nil || !w.CutReached() {
 		t.Fatalf("it was not killed: %v", err)
 	}
-	w.Back()
+	w.WaitForHosts()
 	powerOn(w, "cp-2", "cp-3")
 }
 
@@ -53,7 +53,7 @@ func TestRecoverKeepsOldClusterWithQuorum(t *testing.T) {
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
 	started := func(w *sim.World, names ...string) {
 		for _, name := range names {
-			if err := w.Host(name).TakeBack(layout.ParkedManifestDir, ""); err != nil {
+			if err := w.Host(name).RollBack(layout.ParkedManifestDir, ""); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -63,30 +63,30 @@ func TestRecoverKeepsOldClusterWithQuorum(t *testing.T) {
 		begin func(t *testing.T, w *sim.World)
 	}{
 		{"a recovery has stopped the survivor, and the others get power again", func(t *testing.T, w *sim.World) {
-			scenario.Lost(w, "cp-2", "cp-3")
+			scenario.LoseMasters(w, "cp-2", "cp-3")
 			killAfterSurvivorStops(t, w, c, dirs[0])
 		}},
 		{"a restore has stopped all, and two run again", func(t *testing.T, w *sim.World) {
-			scenario.KilledAt(t, w, c, dirs[0], from, "exchange")
+			scenario.KillRestoreAt(t, w, c, dirs[0], from, "exchange")
 			started(w, "cp-1", "cp-2")
 		}},
 		{"a restore has given all new data, and two run again with their old data", func(t *testing.T, w *sim.World) {
-			scenario.KilledAt(t, w, c, dirs[0], from, "start-etcd")
+			scenario.KillRestoreAt(t, w, c, dirs[0], from, "start-etcd")
 			for _, name := range []string{"cp-1", "cp-2"} {
 				h := w.Host(name)
 				h.Rename(layout.EtcdMemberDir, "/root/new")
 				token := strings.Fields(strings.SplitN(string(h.RestoreFacts()), "\nkept ", 2)[1])[0]
-				if err := h.TakeBack(layout.ParkedManifestDir, token); err != nil {
+				if err := h.RollBack(layout.ParkedManifestDir, token); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}},
 		{"a restore has stopped one", func(t *testing.T, w *sim.World) {
-			scenario.KilledAt(t, w, c, dirs[0], from, "exchange")
+			scenario.KillRestoreAt(t, w, c, dirs[0], from, "exchange")
 			started(w, "cp-2", "cp-3")
 		}},
 		{"a restore has stopped nothing", func(t *testing.T, w *sim.World) {
-			scenario.KilledAt(t, w, c, dirs[0], from, "unpack")
+			scenario.KillRestoreAt(t, w, c, dirs[0], from, "unpack")
 		}},
 	} {
 		for _, way := range []recovery.Way{recovery.WayNone, recovery.WayBringBack} {
@@ -111,7 +111,7 @@ func TestBringBackRollsBackARestore(t *testing.T) {
 		t.Run(at, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
-				scenario.KilledAt(t, w, c, dirs[0], from, at)
+				scenario.KillRestoreAt(t, w, c, dirs[0], from, at)
 				requireRollBack(t, w, c, dirs[0], recovery.Options{Way: recovery.WayBringBack})
 				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil || scenario.NotRestored(w, c) != "" {
 					t.Errorf("a restore after it: %v, %s", err, scenario.NotRestored(w, c))
@@ -122,7 +122,7 @@ func TestBringBackRollsBackARestore(t *testing.T) {
 	t.Run("too late", func(t *testing.T) {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
-			scenario.KilledAt(t, w, c, dirs[0], from, "start-api")
+			scenario.KillRestoreAt(t, w, c, dirs[0], from, "start-api")
 			tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{Way: recovery.WayBringBack}, nil, nil)
 			if err == nil || !strings.Contains(err.Error(), "can no longer be rolled back") || tally.Changed > 0 {
 				t.Errorf("changed %d, error %v", tally.Changed, err)
@@ -141,7 +141,7 @@ func TestMasterReturnsFromAbandonedRestore(t *testing.T) {
 			t.Run(last, func(t *testing.T) {
 				fakeclock.Run(t, func(t *testing.T) {
 					w := start.World(t, c)
-					scenario.KilledAt(t, w, c, dirs[0], from, "exchange")
+					scenario.KillRestoreAt(t, w, c, dirs[0], from, "exchange")
 					h := w.Host("cp-3")
 					var token string
 					for p := range h.Files {
@@ -154,12 +154,12 @@ func TestMasterReturnsFromAbandonedRestore(t *testing.T) {
 					}
 					h.Rename(layout.EtcdMemberDir, layout.EtcdMemberDir+".ha-install-before")
 					if last == "sh ..." {
-						if err := h.ExchangeData(token); err != nil {
+						if err := h.SwapData(token); err != nil {
 							t.Fatal(err)
 						}
 					}
-					scenario.Lost(w, "cp-3")
-					if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{}, nil, nil); err != nil {
+					scenario.LoseMasters(w, "cp-3")
+					if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1", "cp-2"), recovery.Options{}, nil, nil); err != nil {
 						t.Fatal(err)
 					}
 					powerOn(w, "cp-3")
@@ -177,7 +177,7 @@ func TestMasterReturnsFromAbandonedRestore(t *testing.T) {
 					if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-3", "", nil); err != nil {
 						t.Fatalf("replace: %v", err)
 					}
-					if bad := append(w.Broken(), scenario.Joined(w, c)); strings.Join(bad, "") != "" {
+					if bad := append(w.Violations(), scenario.NotJoined(w, c)); strings.Join(bad, "") != "" {
 						t.Errorf("%q", bad)
 					}
 				})
@@ -195,7 +195,7 @@ func TestRestoreRollBackStoppedAnywhere(t *testing.T) {
 	var state *sim.State
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		scenario.KilledAt(t, w, c, dirs[0], from, "start-etcd")
+		scenario.KillRestoreAt(t, w, c, dirs[0], from, "start-etcd")
 		w.Begin(t.Context(), nil)
 		state = w.Keep()
 	})
@@ -218,11 +218,11 @@ func TestAbandonedRestoreIsNeverResumed(t *testing.T) {
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		scenario.KilledAt(t, w, c, dirs[0], from, "start-etcd")
-		scenario.Lost(w, "cp-3")
+		scenario.KillRestoreAt(t, w, c, dirs[0], from, "start-etcd")
+		scenario.LoseMasters(w, "cp-3")
 		ctx, kill := context.WithCancel(t.Context())
 		defer kill()
-		_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{Way: recovery.WayBringBack}, nil, func(e phase.Event) {
+		_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1", "cp-2"), recovery.Options{Way: recovery.WayBringBack}, nil, func(e phase.Event) {
 			if e.Kind == phase.Started && e.Phase == "quorum" {
 				kill()
 			}

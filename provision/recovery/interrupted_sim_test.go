@@ -31,16 +31,16 @@ func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 			t.Run(at+", the lost one "+end, func(t *testing.T) {
 				fakeclock.Run(t, func(t *testing.T) {
 					w := start.World(t, c)
-					scenario.KilledAt(t, w, c, dirs[0], from, at)
+					scenario.KillRestoreAt(t, w, c, dirs[0], from, at)
 					token, _ := w.Restored()
-					dial := scenario.OnlyMasters(w, "cp-1", "cp-2")
+					dial := scenario.DialOnlyMasters(w, "cp-1", "cp-2")
 					if end == "bare" {
 						w.Wipe(c, "cp-3")
 						dial = w.Dial
 					} else {
-						scenario.Lost(w, "cp-3")
+						scenario.LoseMasters(w, "cp-3")
 					}
-					scenario.Succeeded(w, "cp-3", "cp-1")
+					scenario.MoveLeases(w, "cp-3", "cp-1")
 					if end == "replaced" {
 						for _, way := range []recovery.Way{recovery.WayBackup, recovery.WaySurvivor} {
 							_, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], dial, recovery.Options{Way: way, Lost: []string{"cp-3"}, Backup: store}, nil, nil)
@@ -60,7 +60,7 @@ func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 					if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], dial, recovery.Options{Backup: store}, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
 						t.Fatal(err)
 					}
-					if bad := scenario.DoneOnTwo(w, token); bad != "" {
+					if bad := scenario.NotRestoredOnTwo(w, token); bad != "" {
 						t.Error(bad)
 					}
 					if text := strings.Join(said, "\n"); !strings.Contains(text, "ha-install replace INVENTORY cp-3") {
@@ -81,7 +81,7 @@ func TestAMasterIsLostBeforeARestoreIsFinished(t *testing.T) {
 					if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-3", "", nil); err != nil {
 						t.Fatalf("replace: %v", err)
 					}
-					if bad := scenario.Joined(w, c); bad != "" {
+					if bad := scenario.NotJoined(w, c); bad != "" {
 						t.Error(bad)
 					}
 				})
@@ -98,19 +98,19 @@ func TestFinishWithoutALostMasterStoppedAnywhere(t *testing.T) {
 	token := ""
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		scenario.KilledAt(t, w, c, dirs[0], from, "start-api")
+		scenario.KillRestoreAt(t, w, c, dirs[0], from, "start-api")
 		token, _ = w.Restored()
-		scenario.Lost(w, "cp-3")
+		scenario.LoseMasters(w, "cp-3")
 		w.Begin(t.Context(), nil)
 		state = w.Keep()
 	})
 	f := scenario.Workflow{
 		Name: "recover that finishes a restore without a lost master", Cluster: c, Start: state,
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
-			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{}, cut, nil)
+			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1", "cp-2"), recovery.Options{}, cut, nil)
 			return err
 		},
-		Wrong: func(w *sim.World) string { return scenario.DoneOnTwo(w, token) },
+		Wrong: func(w *sim.World) string { return scenario.NotRestoredOnTwo(w, token) },
 		About: scenario.NotTheLock,
 	}
 	f.Everywhere(t)
@@ -121,7 +121,7 @@ func TestFinishWithoutALostMasterStoppedAnywhere(t *testing.T) {
 func TestRecoverOfAFullCluster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Aged(t, c, scenario.Full)
+	start := scenario.ModifiedState(t, c, scenario.FillEtcd)
 	for _, way := range []recovery.Way{recovery.WayNone, recovery.WaySurvivor, recovery.WayBringBack} {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
@@ -142,12 +142,12 @@ func TestRecoverOfAFullCluster(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		scenario.Lost(w, "cp-3")
-		two := scenario.OnlyMasters(w, "cp-1", "cp-2")
+		scenario.LoseMasters(w, "cp-3")
+		two := scenario.DialOnlyMasters(w, "cp-1", "cp-2")
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], two, recovery.Options{Lost: []string{"cp-3"}}, nil, nil); err == nil || !strings.Contains(err.Error(), "ha-install recover --way survivor --lost cp-3") {
 			t.Errorf("with cp-3 away: %v", err)
 		}
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(scenario.WithQuota(c, 32*scenario.Mega)), dirs[0], two, recovery.Options{Way: recovery.WaySurvivor, Lost: []string{"cp-3"}}, nil, nil); err != nil || w.Alarms() != 0 {
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(scenario.WithQuota(c, 32*scenario.MiB)), dirs[0], two, recovery.Options{Way: recovery.WaySurvivor, Lost: []string{"cp-3"}}, nil, nil); err != nil || w.Alarms() != 0 {
 			t.Errorf("the way that was named: %d alarms, error %v", w.Alarms(), err)
 		}
 		if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter", "cp-2 voter"}) {
@@ -163,10 +163,10 @@ func TestRebuildIsRefusedIfQuorumReturns(t *testing.T) {
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		scenario.KilledAt(t, w, c, dirs[0], from, "try-controllers")
+		scenario.KillRestoreAt(t, w, c, dirs[0], from, "try-controllers")
 		token, _ := w.Restored()
-		scenario.Lost(w, "cp-3")
-		scenario.Succeeded(w, "cp-3", "cp-1")
+		scenario.LoseMasters(w, "cp-3")
+		scenario.MoveLeases(w, "cp-3", "cp-1")
 		kubelets := func(run bool) {
 			for _, name := range []string{"cp-1", "cp-2"} {
 				w.Host(name).Units["kubelet.service"].Active = run
@@ -174,7 +174,7 @@ func TestRebuildIsRefusedIfQuorumReturns(t *testing.T) {
 		}
 		kubelets(false)
 		o := recovery.Options{Way: recovery.WayBackup, Lost: []string{"cp-3"}, Backup: snapshot.Options{Directory: from[:strings.LastIndex(from, "/prod/")]}}
-		_, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), o, nil, func(e phase.Event) {
+		_, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1", "cp-2"), o, nil, func(e phase.Event) {
 			if e.Kind == phase.Started && e.Phase == "push" {
 				kubelets(true)
 			}

@@ -22,7 +22,7 @@ import (
 func TestRecoverIgnoresNoteOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -34,9 +34,9 @@ func TestRecoverIgnoresNoteOfAnotherCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Host("cp-1").Put(layout.RestoreFile, 0o600, string(note))
-		scenario.Lost(w, "cp-2", "cp-3")
+		scenario.LoseMasters(w, "cp-2", "cp-3")
 		var said []string
-		_, err = scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, func(e phase.Event) { said = append(said, e.Message) })
+		_, err = scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, func(e phase.Event) { said = append(said, e.Message) })
 		if text := strings.Join(said, "\n"); err != nil || !strings.Contains(text, "way      survivor") {
 			t.Errorf("%v\n%s", err, text)
 		}
@@ -48,14 +48,14 @@ func TestRecoverIgnoresNoteOfAnotherCluster(t *testing.T) {
 func TestRecoverStopsTheBalancerOfAFencedMaster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		scenario.Lost(w, "cp-3")
+		scenario.LoseMasters(w, "cp-3")
 		delete(w.Host("cp-2").Files, "/etc/kubernetes/scheduler.conf")
-		w.Host("cp-2").Mute = true
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{Lost: []string{"cp-3"}}, nil, nil); err != nil {
+		w.Host("cp-2").EtcdDown = true
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1", "cp-2"), recovery.Options{Lost: []string{"cp-3"}}, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"cp-1", "cp-2"} {
@@ -83,7 +83,7 @@ func TestBalancersThatComeBackDoNotGetTheVIP(t *testing.T) {
 			}
 			return n
 		}
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, nil); err != nil {
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		const withoutBackend = -50
@@ -97,7 +97,7 @@ func TestBalancersThatComeBackDoNotGetTheVIP(t *testing.T) {
 		if one, two, three := priority("cp-1"), priority("cp-2"), priority("cp-3"); one != two || two != three {
 			t.Errorf("priorities %d, %d, %d", one, two, three)
 		}
-		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+		if bad := append(w.Violations(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
 		}
 	})

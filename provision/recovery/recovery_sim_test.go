@@ -22,16 +22,16 @@ import (
 // powerOn undoes scenario.Lost.
 func powerOn(w *sim.World, names ...string) {
 	for _, name := range names {
-		w.Host(name).Down, w.Host(name).Mute = false, false
+		w.Host(name).Down, w.Host(name).EtcdDown = false, false
 	}
 }
 
 // twoLost returns a cluster that has lost cp-2 and cp-3.
 func twoLost(t *testing.T, c *inventory.Cluster, dir string) *sim.State {
 	t.Helper()
-	return scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
-		scenario.Running(t, w, c, dir)
-		scenario.Lost(w, "cp-2", "cp-3")
+	return scenario.BuildState(t, c, func(t *testing.T, w *sim.World) {
+		scenario.MustApply(t, w, c, dir)
+		scenario.LoseMasters(w, "cp-2", "cp-3")
 	})
 }
 
@@ -41,10 +41,10 @@ func TestRecoverFromASurvivorStoppedAnywhere(t *testing.T) {
 	f := scenario.Workflow{
 		Name: "recover from one master of three", Cluster: c, Start: twoLost(t, c, dirs[0]),
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
-			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, cut, nil)
+			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, cut, nil)
 			return err
 		},
-		Wrong: scenario.OnlyOne,
+		Wrong: scenario.NotRecovered,
 		About: scenario.NotTheLock,
 	}
 	f.Everywhere(t)
@@ -59,10 +59,10 @@ func TestThreeVotersAfterALostQuorum(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		scenario.Planned(t, w, c, dirs[0], scenario.OnlyMasters(w, "cp-1"), "way      survivor")
+		scenario.CheckRecoveryPlan(t, w, c, dirs[0], scenario.DialOnlyMasters(w, "cp-1"), "way      survivor")
 		var said []string
 		say := func(e phase.Event) { said = append(said, e.Message) }
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, say); err != nil {
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, say); err != nil {
 			t.Fatal(err)
 		}
 		text := strings.Join(said, "\n")
@@ -71,10 +71,10 @@ func TestThreeVotersAfterALostQuorum(t *testing.T) {
 				t.Errorf("output lacks %q:\n%s", want, text)
 			}
 		}
-		if bad := scenario.OnlyOne(w); bad != "" {
+		if bad := scenario.NotRecovered(w); bad != "" {
 			t.Error(bad)
 		}
-		if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, nil); err != nil || tally.Changed > 0 {
+		if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, nil); err != nil || tally.Changed > 0 {
 			t.Errorf("a second recovery changed %d, error %v", tally.Changed, err)
 		}
 
@@ -85,11 +85,11 @@ func TestThreeVotersAfterALostQuorum(t *testing.T) {
 		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil); err == nil {
 			t.Error("apply succeeded although members of two clusters run")
 		}
-		scenario.Planned(t, w, c, dirs[0], w.Dial, "way      clean: cp-2, cp-3 came back")
+		scenario.CheckRecoveryPlan(t, w, c, dirs[0], w.Dial, "way      clean: cp-2, cp-3 came back")
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+		if bad := append(w.Violations(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
 		}
 		if aside := w.Host("cp-2").Aside; !slices.Contains(aside, "/var/lib/etcd") {
@@ -114,7 +114,7 @@ func TestRecoverAfterDataLoss(t *testing.T) {
 		t.Run(test.says, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
-				w.Slow, w.MayEnd = true, true
+				w.Slow, w.MayLoseQuorum = true, true
 				for _, name := range test.lost {
 					w.LoseData(name)
 				}
@@ -129,7 +129,7 @@ func TestRecoverAfterDataLoss(t *testing.T) {
 				if text := strings.Join(said, "\n"); !strings.Contains(text, test.way) {
 					t.Errorf("output lacks %q:\n%s", test.way, text)
 				}
-				if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
+				if bad := append(w.Violations(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
 					t.Errorf("%q", bad)
 				}
 			})
@@ -140,10 +140,10 @@ func TestRecoverAfterDataLoss(t *testing.T) {
 func TestMembersThatOnlyStoppedAreBroughtBack(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		w.Slow, w.MayEnd = true, true
+		w.Slow, w.MayLoseQuorum = true, true
 		for _, name := range []string{"cp-1", "cp-2", "cp-3"} {
 			w.Host(name).Units["kubelet.service"].Active = false
 		}
@@ -181,8 +181,8 @@ func TestRecoverRequiresLostHostsToBeConfirmed(t *testing.T) {
 		{says: "--lost names one of two", o: recovery.Options{Lost: []string{"cp-2"}}, want: "cp-3 cannot be reached, and may still run"},
 		{says: "--lost names one that answers", o: recovery.Options{Lost: []string{"cp-1", "cp-2", "cp-3"}}, want: "cp-1 is not lost"},
 		{says: "--lost names a host that is not there", o: recovery.Options{Lost: []string{"cp-2", "cp-3", "cp-9"}}, want: "no master or balancer cp-9"},
-		{says: "a lost one is seen by the others", o: scenario.Cp1Left, prepare: func(w *sim.World) { w.Host("cp-2").Down = false }, want: "cp-2 is not dead"},
-		{says: "another way was approved", o: recovery.Options{Lost: scenario.Cp1Left.Lost, Agreed: new(recovery.Way)}, want: `the way was "", now it is "survivor"`},
+		{says: "a lost one is seen by the others", o: scenario.OnlyCP1Survives, prepare: func(w *sim.World) { w.Host("cp-2").Down = false }, want: "cp-2 is not dead"},
+		{says: "another way was approved", o: recovery.Options{Lost: scenario.OnlyCP1Survives.Lost, Agreed: new(recovery.Way)}, want: `the way was "", now it is "survivor"`},
 	} {
 		t.Run(test.says, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
@@ -191,7 +191,7 @@ func TestRecoverRequiresLostHostsToBeConfirmed(t *testing.T) {
 				if test.prepare != nil {
 					test.prepare(w)
 				}
-				tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), test.o, nil, nil)
+				tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), test.o, nil, nil)
 				if err == nil || !strings.Contains(err.Error(), test.want) || tally.Changed > 0 {
 					t.Errorf("%d changed, error %v, want %q", tally.Changed, err, test.want)
 				}
@@ -207,17 +207,17 @@ func TestRecoverRequiresLostHostsToBeConfirmed(t *testing.T) {
 func TestReachableOldMembersAreFenced(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
-		scenario.Lost(w, "cp-3")
+		scenario.LoseMasters(w, "cp-3")
 		delete(w.Host("cp-2").Files, "/etc/kubernetes/scheduler.conf")
-		w.Host("cp-2").Mute = true
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), recovery.Options{Lost: []string{"cp-3"}}, nil, nil); err != nil {
+		w.Host("cp-2").EtcdDown = true
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1", "cp-2"), recovery.Options{Lost: []string{"cp-3"}}, nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		if bad := scenario.OnlyOne(w); bad != "" {
+		if bad := scenario.NotRecovered(w); bad != "" {
 			t.Error(bad)
 		}
 		left := w.Host("cp-2")
@@ -228,7 +228,7 @@ func TestReachableOldMembersAreFenced(t *testing.T) {
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+		if bad := append(w.Violations(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
 		}
 	})
@@ -244,7 +244,7 @@ func TestRecoveryIsAbandonedWhenLostMastersReturn(t *testing.T) {
 		w.Slow = true
 		ctx, kill := context.WithCancel(t.Context())
 		defer kill()
-		_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, func(e phase.Event) {
+		_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, func(e phase.Event) {
 			if e.Kind == phase.Started && e.Phase == "stop" {
 				kill()
 			}
@@ -257,7 +257,7 @@ func TestRecoveryIsAbandonedWhenLostMastersReturn(t *testing.T) {
 		if config := string(w.Host("lb-1").Files["/etc/haproxy/haproxy.cfg"].Content); strings.Contains(config, "server cp-2") {
 			t.Error("clients are sent to a master that is lost while the recovery is interrupted")
 		}
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, scenario.Cp1Left, nil, nil); err != nil {
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, scenario.OnlyCP1Survives, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		if config := string(w.Host("lb-1").Files["/etc/haproxy/haproxy.cfg"].Content); !strings.Contains(config, "server cp-2") {
@@ -281,10 +281,10 @@ func TestRecoverStartsAStoppedSurvivor(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		w.Host("cp-1").Units["kubelet.service"].Active = false
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, nil, nil); err != nil {
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		if bad := scenario.OnlyOne(w); bad != "" {
+		if bad := scenario.NotRecovered(w); bad != "" {
 			t.Error(bad)
 		}
 		// The new cluster's etcd stops, and the old masters return.
@@ -293,7 +293,7 @@ func TestRecoverStartsAStoppedSurvivor(t *testing.T) {
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+		if bad := append(w.Violations(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
 		}
 	})

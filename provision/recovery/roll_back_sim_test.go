@@ -27,19 +27,19 @@ func interruptedWithoutCP3(t *testing.T, start *sim.State, c *inventory.Cluster,
 		w := start.World(t, c)
 		w.Slow = true
 		cut := sim.Cut{Host: "cp-1", Name: last, Nth: 1, When: sim.After, Fault: sim.Dies}
-		if _, err := scenario.RestoreAll(t.Context(), w, c, dir, restore.Options{From: from}, &cut, nil); err == nil || !w.Struck() {
+		if _, err := scenario.RestoreAll(t.Context(), w, c, dir, restore.Options{From: from}, &cut, nil); err == nil || !w.CutReached() {
 			t.Fatalf("it was not killed: %v", err)
 		}
-		w.Back()
+		w.WaitForHosts()
 		for _, ih := range c.ControlPlanes()[1:] { // as if the restore had not stopped them yet
 			if h := w.Host(ih.Name); strings.Contains(last, "stop") && !h.Units["kubelet.service"].Active {
-				if err := h.TakeBack(layout.ParkedManifestDir, ""); err != nil {
+				if err := h.RollBack(layout.ParkedManifestDir, ""); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		scenario.Lost(w, "cp-3")
-		scenario.Succeeded(w, "cp-3", "cp-2")
+		scenario.LoseMasters(w, "cp-3")
+		scenario.MoveLeases(w, "cp-3", "cp-2")
 		w.Begin(t.Context(), nil)
 		state = w.Keep()
 	})
@@ -65,7 +65,7 @@ func notRolledBack(w *sim.World, c *inventory.Cluster, lost ...string) string {
 				wrong = append(wrong, ih.Name+" has no "+component)
 			}
 		}
-		if stand := h.EtcdStand(); stand == "runs with other data" { // none runs on a host that reboots in the last moment
+		if stand := h.EtcdState(); stand == "runs with other data" { // none runs on a host that reboots in the last moment
 			wrong = append(wrong, ih.Name+": its etcd "+stand)
 		}
 	}
@@ -92,11 +92,11 @@ func TestRestoreThatCannotResumeIsRolledBack(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
 				w.Slow = true
-				rest := scenario.Without(w, "cp-3")
+				rest := scenario.DialWithout(w, "cp-3")
 				if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], rest, recovery.Options{}, nil, nil); err != nil {
 					t.Fatal(err)
 				}
-				if bad := append(w.Broken(), notRolledBack(w, c, "cp-3")); strings.Join(bad, "") != "" {
+				if bad := append(w.Violations(), notRolledBack(w, c, "cp-3")); strings.Join(bad, "") != "" {
 					t.Errorf("%q", bad)
 				}
 				if tally, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], rest, recovery.Options{}, nil, nil); err != nil || tally.Changed > 0 {
@@ -106,7 +106,7 @@ func TestRestoreThatCannotResumeIsRolledBack(t *testing.T) {
 				if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, nil); err != nil {
 					t.Fatal(err)
 				}
-				if bad := append(w.Broken(), notRolledBack(w, c)); strings.Join(bad, "") != "" {
+				if bad := append(w.Violations(), notRolledBack(w, c)); strings.Join(bad, "") != "" {
 					t.Errorf("with cp-3: %q", bad)
 				}
 				if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil, nil); err != nil {
@@ -119,7 +119,7 @@ func TestRestoreThatCannotResumeIsRolledBack(t *testing.T) {
 			f := scenario.Workflow{
 				Name: "rollback of a restore: " + row.says, Cluster: c, Start: start,
 				Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
-					_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.Without(w, "cp-3"), recovery.Options{}, cut, nil)
+					_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.DialWithout(w, "cp-3"), recovery.Options{}, cut, nil)
 					return err
 				},
 				Wrong: func(w *sim.World) string { return notRolledBack(w, c, "cp-3") },
@@ -140,11 +140,11 @@ func TestSupersededNoteIsNotResumed(t *testing.T) {
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		scenario.KilledAt(t, w, c, dirs[0], from, "exchange")
-		scenario.Lost(w, "cp-3")
+		scenario.KillRestoreAt(t, w, c, dirs[0], from, "exchange")
+		scenario.LoseMasters(w, "cp-3")
 		o := recovery.Options{Way: recovery.WayBackup, Lost: []string{"cp-3"}, Backup: snapshot.Options{Directory: from[:strings.LastIndex(from, "/prod/")]}}
 		time.Sleep(time.Minute)
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), o, nil, nil); err != nil {
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1", "cp-2"), o, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		token, _ := w.Restored()
@@ -155,7 +155,7 @@ func TestSupersededNoteIsNotResumed(t *testing.T) {
 		if now, _ := w.Restored(); now != token {
 			t.Errorf("what was written since is lost: the cluster is of restore %s, it was of %s", now, token)
 		}
-		if bad := append(w.Broken(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
+		if bad := append(w.Violations(), scenario.Unfinished(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
 		}
 	})

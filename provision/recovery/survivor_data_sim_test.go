@@ -21,14 +21,14 @@ import (
 // do not answer.
 func afterPowerCut(t *testing.T, c *inventory.Cluster, dir string, came ...string) *sim.State {
 	t.Helper()
-	return scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
-		scenario.Running(t, w, c, dir)
-		w.MayEnd = true
+	return scenario.BuildState(t, c, func(t *testing.T, w *sim.World) {
+		scenario.MustApply(t, w, c, dir)
+		w.MayLoseQuorum = true
 		for _, ih := range c.ControlPlanes() {
 			if slices.Contains(came, ih.Name) {
 				continue
 			}
-			scenario.Lost(w, ih.Name)
+			scenario.LoseMasters(w, ih.Name)
 		}
 		for _, name := range came {
 			w.Reboot(name)
@@ -42,7 +42,7 @@ func TestRecoverFromASurvivorThatWasRebootedStoppedAnywhere(t *testing.T) {
 	f := scenario.Workflow{
 		Name: "recover from one master of three that was rebooted", Cluster: c, Start: afterPowerCut(t, c, dirs[0], "cp-1"),
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
-			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), scenario.Cp1Left, cut, nil)
+			_, err := scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, cut, nil)
 			return err
 		},
 		Wrong: func(w *sim.World) string {
@@ -51,7 +51,7 @@ func TestRecoverFromASurvivorThatWasRebootedStoppedAnywhere(t *testing.T) {
 					return p + " was left"
 				}
 			}
-			return scenario.OnlyOne(w)
+			return scenario.NotRecovered(w)
 		},
 		About: scenario.NotTheLock,
 	}
@@ -88,12 +88,12 @@ func TestTheSurvivorWasRebooted(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
 				w.Slow = true
-				scenario.Lost(w, "cp-2", "cp-3")
+				scenario.LoseMasters(w, "cp-2", "cp-3")
 				w.Reboot("cp-1")
-				o := scenario.Cp1Left
+				o := scenario.OnlyCP1Survives
 				test.prepare(t, w, &o)
 				var said []string
-				_, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1"), o, nil, func(e phase.Event) { said = append(said, e.Message) })
+				_, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), o, nil, func(e phase.Event) { said = append(said, e.Message) })
 				text := strings.Join(said, "\n")
 				for _, want := range test.said {
 					if !strings.Contains(text, want) {
@@ -109,7 +109,7 @@ func TestTheSurvivorWasRebooted(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%v\n%s", err, text)
 				}
-				if bad := scenario.OnlyOne(w); bad != "" {
+				if bad := scenario.NotRecovered(w); bad != "" {
 					t.Error(bad)
 				}
 			})
@@ -120,7 +120,7 @@ func TestTheSurvivorWasRebooted(t *testing.T) {
 // TestTheMostAdvancedOfTwoThatWereRebooted: two of five came back, and neither answers.
 func TestTheMostAdvancedOfTwoThatWereRebooted(t *testing.T) {
 	t.Parallel()
-	three, dirs := scenario.Dressed(t), scenario.BaseDirs(t)
+	three, dirs := scenario.LabeledCluster(t), scenario.BaseDirs(t)
 	c := scenario.FiveMasters(three)
 	start := afterPowerCut(t, c, dirs[0], "cp-1", "cp-2")
 	fakeclock.Run(t, func(t *testing.T) {
@@ -128,7 +128,7 @@ func TestTheMostAdvancedOfTwoThatWereRebooted(t *testing.T) {
 		w.Slow = true
 		w.Host("cp-1").Lags = 1
 		o := recovery.Options{Lost: []string{"cp-3", "cp-4", "cp-5"}, Backup: snapshot.Options{Directory: t.TempDir()}}
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.OnlyMasters(w, "cp-1", "cp-2"), o, nil, nil); err != nil {
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1", "cp-2"), o, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		all, err := backup.In(o.Backup.Directory, c.Metadata.Name).List()

@@ -22,8 +22,8 @@ func TestExpiredCertificatesAreRenewedBeforeARecovery(t *testing.T) {
 	start, from := scenario.BackedUpCluster(t, clusters.Prod(), dirs[0])
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		w.Slow, w.MayEnd = true, true
-		scenario.Late(w)
+		w.Slow, w.MayLoseQuorum = true, true
+		scenario.ExpireCertificates(w)
 		refused := func(what string, err error) {
 			var conflict *failure.ConflictError
 			if !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "ha-install certs renew INVENTORY") || !strings.Contains(conflict.What, "cp-1, cp-2, cp-3") {
@@ -53,22 +53,22 @@ func TestExpiredCertificatesAreRenewedBeforeARecovery(t *testing.T) {
 func TestRenewWithTooFewMastersForQuorum(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
-	start := scenario.Aged(t, clusters.Prod(), expiredAndLost("cp-2", "cp-3"))
+	start := scenario.ModifiedState(t, clusters.Prod(), expiredAndLost("cp-2", "cp-3"))
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		w.Slow, w.MayEnd = true, true
+		w.Slow, w.MayLoseQuorum = true, true
 		var conflict *failure.ConflictError
-		if _, err := scenario.RecoverAll(t.Context(), w, c, dirs[0], w.Dial, scenario.Cp1Left, nil, nil); !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "certs renew INVENTORY, with --lost cp-2,cp-3") {
+		if _, err := scenario.RecoverAll(t.Context(), w, c, dirs[0], w.Dial, scenario.OnlyCP1Survives, nil, nil); !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "certs renew INVENTORY, with --lost cp-2,cp-3") {
 			t.Errorf("recover before it: %v", err)
 		}
 		for range 2 { // the second time there is nothing to renew
 			var noQuorum *quorum.Error
-			if _, err := renewWithout(t.Context(), w, c, scenario.Cp1Left.Lost, nil, nil); !errors.As(err, &noQuorum) || !strings.Contains(noQuorum.Run, "ha-install recover --lost cp-2,cp-3") {
+			if _, err := renewWithout(t.Context(), w, c, scenario.OnlyCP1Survives.Lost, nil, nil); !errors.As(err, &noQuorum) || !strings.Contains(noQuorum.Run, "ha-install recover --lost cp-2,cp-3") {
 				t.Errorf("error %v", err)
 			}
 		}
-		if _, err := scenario.RecoverAll(t.Context(), w, c, dirs[0], w.Dial, scenario.Cp1Left, nil, nil); err != nil || scenario.OnlyOne(w) != "" {
-			t.Errorf("recover after it: %v; %s", err, scenario.OnlyOne(w))
+		if _, err := scenario.RecoverAll(t.Context(), w, c, dirs[0], w.Dial, scenario.OnlyCP1Survives, nil, nil); err != nil || scenario.NotRecovered(w) != "" {
+			t.Errorf("recover after it: %v; %s", err, scenario.NotRecovered(w))
 		}
 	})
 }

@@ -37,8 +37,8 @@ func renewWithout(ctx context.Context, w *sim.World, c *inventory.Cluster, lost 
 // expiredAndLost expires the certificates of all masters and destroys the named hosts.
 func expiredAndLost(names ...string) func(*sim.World) {
 	return func(w *sim.World) {
-		w.MayEnd = true
-		scenario.Late(w)
+		w.MayLoseQuorum = true
+		scenario.ExpireCertificates(w)
 		scenario.Destroy(w, names)
 	}
 }
@@ -47,7 +47,7 @@ func expiredAndLost(names ...string) func(*sim.World) {
 // Their etcd need not have restarted.
 func renewedWithout(w *sim.World, c *inventory.Cluster, lost ...string) string {
 	var wrong []string
-	left := scenario.LessHosts(c, lost)
+	left := scenario.WithoutHosts(c, lost)
 	for _, h := range scenario.CertificatesOf(context.Background(), w, left).Hosts {
 		for _, c := range h.Certificates {
 			if c.State != certs.Good || c.Restart != "" && c.Process != certs.Etcd || c.Served != nil && !c.Served.Same {
@@ -70,7 +70,7 @@ func TestRenewingWithoutALostMasterStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
 	scenario.Workflow{
-		Name: "certs renew where all have expired and a master is lost", Cluster: c, Start: scenario.Aged(t, clusters.Prod(), expiredAndLost("cp-2")),
+		Name: "certs renew where all have expired and a master is lost", Cluster: c, Start: scenario.ModifiedState(t, clusters.Prod(), expiredAndLost("cp-2")),
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 			_, err := renewWithout(ctx, w, c, []string{"cp-2"}, cut, nil)
 			return err
@@ -81,7 +81,7 @@ func TestRenewingWithoutALostMasterStoppedAnywhere(t *testing.T) {
 			if _, err := scenario.RenewAll(ctx, w, c, renew.Options{Within: scenario.Month}, nil); err != nil {
 				return fmt.Errorf("with cp-2 powered on again: %w", err)
 			}
-			if bad := append(w.Broken(), notRenewed(w, c)); strings.Join(bad, "") != "" {
+			if bad := append(w.Violations(), notRenewed(w, c)); strings.Join(bad, "") != "" {
 				return fmt.Errorf("with cp-2 powered on again: %q", bad)
 			}
 			return nil
@@ -104,7 +104,7 @@ func TestRenewSkipsLostHosts(t *testing.T) {
 		{"a master and a balancer", expiredAndLost("cp-3", "lb-1"), []string{"cp-3", "lb-1"}, "balancer is permanently lost (lb-1)"},
 		{"a master, and nothing has expired yet", func(w *sim.World) { expireSoon(w); scenario.Destroy(w, []string{"cp-1"}) }, []string{"cp-1"}, "ha-install remove --dead INVENTORY cp-1"},
 	} {
-		start := scenario.Aged(t, clusters.Prod(), row.age)
+		start := scenario.ModifiedState(t, clusters.Prod(), row.age)
 		t.Run(row.name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
@@ -120,7 +120,7 @@ func TestRenewSkipsLostHosts(t *testing.T) {
 				if text := strings.Join(said, "\n"); !strings.Contains(text, row.want) {
 					t.Errorf("%q is not said:\n%s", row.want, text)
 				}
-				if bad := append(w.Broken(), renewedWithout(w, c, row.lost...)); strings.Join(bad, "") != "" {
+				if bad := append(w.Violations(), renewedWithout(w, c, row.lost...)); strings.Join(bad, "") != "" {
 					t.Errorf("%q", bad)
 				}
 				if tally, err := renewWithout(t.Context(), w, c, row.lost, nil, nil); err != nil || tally.Changed > 0 {
@@ -134,7 +134,7 @@ func TestRenewSkipsLostHosts(t *testing.T) {
 func TestRenewRefusesWhatIsNotLost(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), scenario.Late)
+	start := scenario.ModifiedState(t, clusters.Prod(), scenario.ExpireCertificates)
 	for lost, want := range map[string]string{"cp-2": "cp-2 is not dead", "cp-9": "no host cp-9", "cp-1,cp-2,cp-3": "no master is left"} {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
@@ -157,18 +157,18 @@ func TestRenewingDuringAnInterruptedRestoreStoppedAnywhere(t *testing.T) {
 	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, clusters.Prod(), dirs[0])
 	for _, at := range []string{"push", "exchange", "quorum"} {
-		state := scenario.MadeBy(t, c, func(*testing.T, *sim.World) {})
+		state := scenario.BuildState(t, c, func(*testing.T, *sim.World) {})
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
-			scenario.KilledAt(t, w, c, dirs[0], from, at)
-			scenario.Late(w)
+			scenario.KillRestoreAt(t, w, c, dirs[0], from, at)
+			scenario.ExpireCertificates(w)
 			w.Begin(t.Context(), nil)
 			state = w.Keep()
 		})
 		f := scenario.Workflow{
 			Name: "certs renew where a restore was killed at " + at + " and all have expired", Cluster: c, Start: state,
 			Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
-				w.MayEnd = true
+				w.MayLoseQuorum = true
 				_, err := scenario.RenewAll(ctx, w, c, renew.Options{Within: scenario.Month}, cut)
 				var conflict *failure.ConflictError
 				if errors.As(err, &conflict) && strings.Contains(conflict.What, "was interrupted") && strings.Contains(conflict.Run, "ha-install restore INVENTORY") {
@@ -201,7 +201,7 @@ func TestRenewingDuringAnInterruptedRestoreStoppedAnywhere(t *testing.T) {
 		// Kubelets are stopped, and stay so; a reboot would start them.
 		_, want, points := f.Undisturbed(t)
 		for i := 0; i < len(points); i += max(1, len(points)/scenario.FewPoints) {
-			f.Killed(t, points[i], want)
+			f.ResumeFrom(t, points[i], want)
 		}
 	}
 }
@@ -210,7 +210,7 @@ func TestRenewingDuringAnInterruptedRestoreStoppedAnywhere(t *testing.T) {
 func TestRenewalWithoutALostMasterIsPlanned(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) { expireSoon(w); scenario.Destroy(w, []string{"cp-1"}) })
+	start := scenario.ModifiedState(t, clusters.Prod(), func(w *sim.World) { expireSoon(w); scenario.Destroy(w, []string{"cp-1"}) })
 	target, gone, err := renew.Target(c, []string{"cp-1"})
 	if err != nil {
 		t.Fatal(err)

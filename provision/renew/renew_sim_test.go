@@ -27,7 +27,7 @@ func notRenewed(w *sim.World, c *inventory.Cluster) string {
 	if text := scenario.Unfinished(w, c); text != "" {
 		wrong = append(wrong, text)
 	}
-	w.Back()
+	w.WaitForHosts()
 	all := scenario.CertificatesOf(context.Background(), w, c)
 	if err := all.Err(); err != nil {
 		return err.Error()
@@ -70,13 +70,13 @@ func expireSoon(w *sim.World) {
 func TestRenewingStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	renewing("certs renew where some are due", c, scenario.Aged(t, clusters.Prod(), expireSoon)).Everywhere(t)
+	renewing("certs renew where some are due", c, scenario.ModifiedState(t, clusters.Prod(), expireSoon)).Everywhere(t)
 }
 
 func TestFault18RenewingWhatHasExpiredStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	renewing("certs renew where all have expired", c, scenario.Aged(t, clusters.Prod(), scenario.Late)).Everywhere(t)
+	renewing("certs renew where all have expired", c, scenario.ModifiedState(t, clusters.Prod(), scenario.ExpireCertificates)).Everywhere(t)
 }
 
 // serials are the serial numbers of all certificates, by host and file.
@@ -93,7 +93,7 @@ func serials(w *sim.World, c *inventory.Cluster) map[string]string {
 func TestRenewRenewsWhatIsDueAndNothingElse(t *testing.T) {
 	t.Parallel()
 	c, dirs := scenario.WithoutCA(clusters.Prod()), scenario.BaseDirs(t)
-	start := scenario.Aged(t, clusters.Prod(), expireSoon)
+	start := scenario.ModifiedState(t, clusters.Prod(), expireSoon)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -112,7 +112,7 @@ func TestRenewRenewsWhatIsDueAndNothingElse(t *testing.T) {
 		if !slices.Equal(changed, want) {
 			t.Errorf("renewed %q, want %q", changed, want)
 		}
-		if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 || notRenewed(w, c) != "" {
+		if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 || notRenewed(w, c) != "" {
 			t.Errorf("%q; %s", bad, notRenewed(w, c))
 		}
 		kept := false
@@ -134,7 +134,7 @@ func TestRenewRenewsWhatIsDueAndNothingElse(t *testing.T) {
 func TestRenewAllRenewsEachOnce(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -149,7 +149,7 @@ func TestRenewAllRenewsEachOnce(t *testing.T) {
 				t.Errorf("%s: the same %t", name, same)
 			}
 		}
-		if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 || notRenewed(w, c) != "" {
+		if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 || notRenewed(w, c) != "" {
 			t.Errorf("%q; %s", bad, notRenewed(w, c))
 		}
 	})
@@ -159,7 +159,7 @@ func TestRenewAllRenewsEachOnce(t *testing.T) {
 func TestRenewRestartsWhatHasNotReadItsFiles(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Finished(t, clusters.Prod(), clusters.Prod())
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -187,7 +187,7 @@ func TestRenewRestartsWhatHasNotReadItsFiles(t *testing.T) {
 func TestRenewStartsEtcdWhereThereIsNoQuorum(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), func(w *sim.World) {
+	start := scenario.ModifiedState(t, clusters.Prod(), func(w *sim.World) {
 		for _, name := range []string{"cp-1", "cp-2", "cp-3"} {
 			w.Host(name).Expire(time.Now().Add(-time.Minute), "etcd-server", "etcd-peer", "etcd-healthcheck-client")
 		}
@@ -199,7 +199,7 @@ func TestRenewStartsEtcdWhereThereIsNoQuorum(t *testing.T) {
 		if _, err := scenario.RenewAll(t.Context(), w, c, renew.Options{Within: scenario.Month}, nil); err != nil {
 			t.Fatal(err)
 		}
-		if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 || notRenewed(w, c) != "" {
+		if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 || notRenewed(w, c) != "" {
 			t.Errorf("%q; %s", bad, notRenewed(w, c))
 		}
 	})
@@ -213,11 +213,11 @@ func TestRenewIsPlanned(t *testing.T) {
 		want []string
 	}{
 		"some are due": {expireSoon, []string{"kubelet w-1", "renew cp-2", "readmit cp-2", "renew cp-3", "readmit cp-3"}},
-		"all have expired": {scenario.Late, []string{"certificates cp-1", "certificates cp-2", "certificates cp-3", "kubelet cp-1", "kubelet cp-2", "kubelet cp-3", "revive ",
+		"all have expired": {scenario.ExpireCertificates, []string{"certificates cp-1", "certificates cp-2", "certificates cp-3", "kubelet cp-1", "kubelet cp-2", "kubelet cp-3", "revive ",
 			"renew cp-1", "renew cp-2", "renew cp-3"}},
 		"nothing": {func(*sim.World) {}, nil},
 	} {
-		start := scenario.Aged(t, clusters.Prod(), f.age)
+		start := scenario.ModifiedState(t, clusters.Prod(), f.age)
 		t.Run(name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
@@ -254,12 +254,15 @@ func TestRenewIsPlanned(t *testing.T) {
 func TestRenewRefuses(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())
-	start := scenario.Aged(t, clusters.Prod(), expireSoon)
+	start := scenario.ModifiedState(t, clusters.Prod(), expireSoon)
 	for name, row := range map[string]struct {
 		change func(*sim.World)
 		want   string
 	}{
-		"a member is down":               {func(w *sim.World) { w.Host("cp-1").Mute = true; w.Host("cp-1").Units["kubelet.service"].Active = false }, "cp-1"},
+		"a member is down": {func(w *sim.World) {
+			w.Host("cp-1").EtcdDown = true
+			w.Host("cp-1").Units["kubelet.service"].Active = false
+		}, "cp-1"},
 		"a host has no ownership marker": {func(w *sim.World) { delete(w.Host("cp-1").Files, layout.MarkerFile) }, "cp-1 is not part of a running cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -288,7 +291,7 @@ func TestRenewRefuses(t *testing.T) {
 func TestRenewOfTwoMasters(t *testing.T) {
 	t.Parallel()
 	three := clusters.Prod()
-	two := scenario.LessHosts(three, []string{"cp-3"})
+	two := scenario.WithoutHosts(three, []string{"cp-3"})
 	for _, row := range []struct {
 		name string
 		age  func(*sim.World)
@@ -302,7 +305,7 @@ func TestRenewOfTwoMasters(t *testing.T) {
 			}
 		}, "the certificates are new, but some processes have not loaded them", true},
 	} {
-		start := scenario.Aged(t, two, row.age)
+		start := scenario.ModifiedState(t, two, row.age)
 		t.Run(row.name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				c := scenario.WithoutCA(two)

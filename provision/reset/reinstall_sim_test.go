@@ -44,7 +44,7 @@ func TestResetKeepsDataAndApplyWorksAgain(t *testing.T) {
 		if err := scenario.ResetAll(t.Context(), w, c, nil); err != nil {
 			t.Fatal(err)
 		}
-		if bad := scenario.AfterReset(w, c); bad != "" {
+		if bad := scenario.NotReset(w, c); bad != "" {
 			t.Error(bad)
 		}
 		if _, err := scenario.Prepare(context.Background(), w, c, dirs[1], nil); err != nil {

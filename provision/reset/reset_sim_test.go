@@ -34,8 +34,8 @@ func touchedHosts(w *sim.World, c *inventory.Cluster) string {
 func TestResetTakesABackupFirst(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
-	seal, identity := scenario.Sealed(t)
+	start := scenario.InstalledState(t, c, c)
+	seal, identity := scenario.NewSeal(t)
 	notADirectory := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(notADirectory, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func TestResetTakesABackupFirst(t *testing.T) {
 		{name: "no local free space", o: reset.Options{Backup: snapshot.Options{Room: full}}, says: "--no-backup to reset without a backup", stops: true},
 		{name: "no local free space and no quorum", o: reset.Options{Backup: snapshot.Options{Room: full}}, mute: []string{"cp-1", "cp-3"}, says: "nothing was taken down", stops: true},
 		{name: "no local directory", o: reset.Options{Backup: snapshot.Options{Directory: notADirectory}}, says: "--no-backup to reset without a backup", stops: true},
-		{name: "all certificates have expired, so etcd cannot be queried", before: scenario.Late, says: "ha-install certs renew", stops: true},
+		{name: "all certificates have expired, so etcd cannot be queried", before: scenario.ExpireCertificates, says: "ha-install certs renew", stops: true},
 		{name: "two masters have different keys", before: func(w *sim.World) {
 			w.Host("cp-2").Put(templates.EncryptionConfigPath, 0o600, "other")
 		}, keyless: true, says: "the backup holds no keys, because reading them failed"},
@@ -71,9 +71,9 @@ func TestResetTakesABackupFirst(t *testing.T) {
 	} {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
-			w.Slow, w.MayEnd = true, true
+			w.Slow, w.MayLoseQuorum = true, true
 			for _, name := range row.mute {
-				w.Host(name).Mute = true
+				w.Host(name).EtcdDown = true
 			}
 			if row.before != nil {
 				row.before(w)
@@ -87,7 +87,7 @@ func TestResetTakesABackupFirst(t *testing.T) {
 			if text := said + fmt.Sprint(err); (err != nil) != row.stops || !strings.Contains(text, row.says) {
 				t.Errorf("%s: %s", row.name, text)
 			}
-			bad := scenario.AfterReset(w, c)
+			bad := scenario.NotReset(w, c)
 			if row.stops {
 				bad = touchedHosts(w, c)
 			}
@@ -97,7 +97,7 @@ func TestResetTakesABackupFirst(t *testing.T) {
 				return
 			}
 			if row.backups > 0 {
-				bad += scenario.Stored(t.Context(), dir, row.backups, identity)
+				bad += scenario.BackupProblems(t.Context(), dir, row.backups, identity)
 			} else if all, err := backup.In(dir, "prod").List(); len(all) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
 				bad += fmt.Sprintf("%d backups, %v", len(all), err)
 			}
@@ -112,14 +112,14 @@ func TestResetTakesABackupFirst(t *testing.T) {
 func TestNoBackupOfWhatAResetHasLeft(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := scenario.Resetting("reset", c, scenario.Finished(t, c, c), dirs)
+	f := scenario.Resetting("reset", c, scenario.InstalledState(t, c, c), dirs)
 	_, _, points := f.Undisturbed(t)
 	taken, left := 0, 0
-	every := max(1, len(points)/(8*scenario.Tries()))
+	every := max(1, len(points)/(8*scenario.FaultsPerKind()))
 	for i := 0; i < len(points); i += every {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := f.World(t, points[i].State)
-			w.MayEnd = true
+			w.MayLoseQuorum = true
 			gone, marked := 0, 0
 			for _, ih := range c.ControlPlanes() {
 				files := w.Host(ih.Name).Files

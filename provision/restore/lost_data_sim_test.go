@@ -23,11 +23,11 @@ import (
 // data.
 func killAndLoseData(t *testing.T, w *sim.World, c *inventory.Cluster, dir, from, at string, names ...string) (token string) {
 	t.Helper()
-	scenario.KilledAt(t, w, c, dir, from, at)
+	scenario.KillRestoreAt(t, w, c, dir, from, at)
 	token, _ = w.Restored()
 	for _, name := range names {
 		w.LoseData(name)
-		scenario.Succeeded(w, name, "cp-1")
+		scenario.MoveLeases(w, name, "cp-1")
 	}
 	return token
 }
@@ -46,7 +46,7 @@ func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil {
 					t.Fatal(err)
 				}
-				if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
+				if bad := append(w.Violations(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
 					t.Errorf("%q", bad)
 				}
 				if now, _ := w.Restored(); now == before {
@@ -69,7 +69,7 @@ func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 				if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
 					t.Fatalf("recover: %v", err)
 				}
-				if bad := append(w.Broken(), scenario.DoneOnTwo(w, token)); strings.Join(bad, "") != "" {
+				if bad := append(w.Violations(), scenario.NotRestoredOnTwo(w, token)); strings.Join(bad, "") != "" {
 					t.Errorf("%q", bad)
 				}
 				if text := strings.Join(said, "\n"); !strings.Contains(text, "ha-install replace INVENTORY cp-3") {
@@ -78,7 +78,7 @@ func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 				if _, err := scenario.ReplaceHost(t.Context(), w, scenario.WithoutCA(c), dirs[0], "cp-3", "", nil); err != nil {
 					t.Fatalf("replace: %v", err)
 				}
-				if bad := append(w.Broken(), scenario.Joined(w, c)); strings.Join(bad, "") != "" {
+				if bad := append(w.Violations(), scenario.NotJoined(w, c)); strings.Join(bad, "") != "" {
 					t.Errorf("%q", bad)
 				}
 			})
@@ -95,7 +95,7 @@ func TestAMasterLosesItsDataBeforeARestoreIsFinished(t *testing.T) {
 			if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], w.Dial, recovery.Options{}, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
 				t.Fatalf("recover: %v", err)
 			}
-			if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
+			if bad := append(w.Violations(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
 				t.Errorf("%q", bad)
 			}
 			if now, _ := w.Restored(); now == before || !strings.Contains(strings.Join(said, "\n"), "way      survivor: cp-1 has its data") {
@@ -132,7 +132,7 @@ func TestResumeAfterDataLossStoppedAnywhere(t *testing.T) {
 			return err
 		},
 		Wrong: func(w *sim.World) string {
-			wrong := scenario.DoneOnTwo(w, token)
+			wrong := scenario.NotRestoredOnTwo(w, token)
 			if _, noted := w.Host("cp-3").Files[layout.RestoreFile]; noted || slices.Contains(w.Foreign(), "cp-3") {
 				wrong += "; cp-3 still takes part"
 			}

@@ -50,13 +50,13 @@ func TestSnapshotFillsQuota(t *testing.T) {
 // fullAndLost backs up a cluster at its quota, then loses all its hosts.
 func fullAndLost(t *testing.T, dir string, kept int64) scenario.LostCluster {
 	t.Helper()
-	return scenario.LoseAll(t, clusters.Prod(), dir, func(w *sim.World) { w.Bloat(33*scenario.Mega, 33*scenario.Mega, kept, 32*scenario.Mega, "cp-2") })
+	return scenario.LoseAll(t, clusters.Prod(), dir, func(w *sim.World) { w.Bloat(33*scenario.MiB, 33*scenario.MiB, kept, 32*scenario.MiB, "cp-2") })
 }
 
 func TestRestoreOfAFullDatabaseOntoOtherHostsStoppedAnywhere(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.WithQuota(scenario.Elsewhere(t), 32*scenario.Mega), scenario.BaseDirs(t)
-	lost := fullAndLost(t, dirs[0], 5*scenario.Mega)
+	c, dirs := scenario.WithQuota(scenario.NewHostsCluster(t), 32*scenario.MiB), scenario.BaseDirs(t)
+	lost := fullAndLost(t, dirs[0], 5*scenario.MiB)
 	f := scenario.Workflow{
 		Name: "restore of a full database onto other hosts", Cluster: c, Start: lost.Onto(t, c),
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
@@ -64,7 +64,7 @@ func TestRestoreOfAFullDatabaseOntoOtherHostsStoppedAnywhere(t *testing.T) {
 			return err
 		},
 		Wrong: func(w *sim.World) string {
-			return strings.TrimSpace(lost.NotRestored(w, c) + " " + scenario.WithoutAlarms(w))
+			return strings.TrimSpace(lost.NotRestored(w, c) + " " + scenario.SpaceNotFreed(w))
 		},
 		About: scenario.NotTheLock,
 	}
@@ -74,24 +74,24 @@ func TestRestoreOfAFullDatabaseOntoOtherHostsStoppedAnywhere(t *testing.T) {
 // The restore fails before kubeadm would time out, and resumes with a larger quota.
 func TestRestoreToNewHostsAboveQuota(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
-	lost := fullAndLost(t, dirs[0], 33*scenario.Mega)
+	c, dirs := scenario.NewHostsCluster(t), scenario.BaseDirs(t)
+	lost := fullAndLost(t, dirs[0], 33*scenario.MiB)
 	start := lost.Onto(t, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		for range 2 {
-			_, err := scenario.RestoreAll(t.Context(), w, scenario.WithQuota(c, 32*scenario.Mega), dirs[0], lost.Options, nil, nil)
+			_, err := scenario.RestoreAll(t.Context(), w, scenario.WithQuota(c, 32*scenario.MiB), dirs[0], lost.Options, nil, nil)
 			var refused *quorum.Error
 			if !errors.As(err, &refused) || !strings.Contains(refused.Run, "raise quota-backend-bytes in the inventory") {
 				t.Fatalf("error %v", err)
 			}
 		}
-		larger := scenario.WithQuota(c, 64*scenario.Mega)
+		larger := scenario.WithQuota(c, 64*scenario.MiB)
 		if _, err := scenario.RestoreAll(t.Context(), w, larger, dirs[0], lost.Options, nil, nil); err != nil {
 			t.Fatalf("with a larger quota: %v", err)
 		}
-		if bad := append(w.Broken(), lost.NotRestored(w, larger)); strings.Join(bad, "") != "" || w.Alarms() != 0 {
+		if bad := append(w.Violations(), lost.NotRestored(w, larger)); strings.Join(bad, "") != "" || w.Alarms() != 0 {
 			t.Errorf("%q, %d alarms", bad, w.Alarms())
 		}
 	})

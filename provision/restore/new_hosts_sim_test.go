@@ -23,7 +23,7 @@ import (
 
 func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
+	c, dirs := scenario.NewHostsCluster(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
 	start := lost.Onto(t, c)
 	fakeclock.Run(t, func(t *testing.T) {
@@ -51,7 +51,7 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
 			t.Fatal(err)
 		}
-		if bad := append(w.Broken(), lost.NotRestored(w, c)); strings.Join(bad, "") != "" {
+		if bad := append(w.Violations(), lost.NotRestored(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
 		}
 		if text := strings.Join(said, "\n"); !strings.Contains(text, "lost      all that was written between") || !strings.Contains(text, "nodes     deleted the backup's Nodes: cp-1, cp-2, cp-3, w-1") {
@@ -68,7 +68,7 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 
 func TestRestoreOntoOtherHostsStoppedAnywhere(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
+	c, dirs := scenario.NewHostsCluster(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
 	f := scenario.Workflow{
 		Name: "restore onto other hosts", Cluster: c, Start: lost.Onto(t, c),
@@ -85,7 +85,7 @@ func TestRestoreOntoOtherHostsStoppedAnywhere(t *testing.T) {
 // apply and recover refuse the hosts. reset cleans them.
 func TestInterruptedRestoreToNewHostsBlocksOtherVerbs(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
+	c, dirs := scenario.NewHostsCluster(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
 	start := lost.Onto(t, c)
 	for _, at := range []sim.Cut{
@@ -100,10 +100,10 @@ func TestInterruptedRestoreToNewHostsBlocksOtherVerbs(t *testing.T) {
 				w.Slow = true
 				cut := at
 				cut.When, cut.Fault = sim.After, sim.Dies
-				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, &cut, nil); err == nil || !w.Struck() {
+				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, &cut, nil); err == nil || !w.CutReached() {
 					t.Fatalf("it was not killed: %v", err)
 				}
-				w.Back()
+				w.WaitForHosts()
 				for verb, run := range map[string]func() error{
 					"apply": func() error { _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], nil, nil); return err },
 					"recover": func() error {
@@ -116,7 +116,7 @@ func TestInterruptedRestoreToNewHostsBlocksOtherVerbs(t *testing.T) {
 						t.Errorf("%s: %v", verb, err)
 					}
 				}
-				w.MayEnd = true
+				w.MayLoseQuorum = true
 				if err := scenario.ResetAll(t.Context(), w, c, nil); err != nil {
 					t.Fatalf("reset: %v", err)
 				}
@@ -134,7 +134,7 @@ func TestInterruptedRestoreToNewHostsBlocksOtherVerbs(t *testing.T) {
 // TestSeedIsLostDuringRestore follows the error's advice until the cluster is restored.
 func TestSeedIsLostDuringRestore(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
+	c, dirs := scenario.NewHostsCluster(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
 	start, less := lost.Onto(t, c), inventory.WithoutHost(c, "cp-1")
 	for _, at := range []sim.Cut{
@@ -148,10 +148,10 @@ func TestSeedIsLostDuringRestore(t *testing.T) {
 				w.Slow, w.Stored = true, w.API.Clone() // discards the first attempt's writes
 				cut := at
 				cut.When, cut.Fault = sim.After, sim.Dies
-				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, &cut, nil); err == nil || !w.Struck() {
+				if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, &cut, nil); err == nil || !w.CutReached() {
 					t.Fatalf("it was not killed: %v", err)
 				}
-				w.Back()
+				w.WaitForHosts()
 				w.Destroy("cp-1")
 				var conflict *failure.ConflictError
 				if _, err := scenario.RestoreAll(t.Context(), w, less, dirs[0], lost.Options, nil, nil); !errors.As(err, &conflict) || !strings.Contains(conflict.Run, "stays off, run ha-install reset INVENTORY") {
@@ -175,7 +175,7 @@ func TestSeedIsLostDuringRestore(t *testing.T) {
 // restored.
 func TestAbandonedNoteHarmsNoOtherCluster(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
+	c, dirs := scenario.NewHostsCluster(t), scenario.BaseDirs(t)
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
 	start := lost.Onto(t, c)
 	others := inventory.WithoutHost(c, "cp-8")
@@ -184,10 +184,10 @@ func TestAbandonedNoteHarmsNoOtherCluster(t *testing.T) {
 		w.Slow = true
 		only := onlyHost(t, c, "cp-8")
 		cut := sim.Cut{Host: "cp-8", Name: "step kubeadm-init-1", Nth: 1, When: sim.After, Fault: sim.Dies}
-		if _, err := scenario.RestoreAll(t.Context(), w, only, dirs[0], lost.Options, &cut, nil); err == nil || !w.Struck() {
+		if _, err := scenario.RestoreAll(t.Context(), w, only, dirs[0], lost.Options, &cut, nil); err == nil || !w.CutReached() {
 			t.Fatalf("the first try was not killed: %v", err)
 		}
-		w.Back()
+		w.WaitForHosts()
 		left := w.Host("cp-8").Files[layout.RestoreFile]
 		w.Wipe(c, "cp-8") // it is away while the other try finishes
 		if _, err := scenario.RestoreAll(t.Context(), w, others, dirs[0], lost.Options, nil, nil); err != nil {
@@ -224,8 +224,8 @@ func TestAbandonedNoteHarmsNoOtherCluster(t *testing.T) {
 		if _, err := scenario.ApplyAll(t.Context(), w, c, dirs[0], nil, nil); err != nil {
 			t.Fatalf("apply after that: %v", err)
 		}
-		if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter", "cp-7 voter", "cp-8 voter"}) || len(w.Broken()) > 0 {
-			t.Errorf("%q, %q", votes, w.Broken())
+		if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter", "cp-7 voter", "cp-8 voter"}) || len(w.Violations()) > 0 {
+			t.Errorf("%q, %q", votes, w.Violations())
 		}
 	})
 }

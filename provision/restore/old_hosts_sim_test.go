@@ -31,8 +31,8 @@ func TestRestoreToNewHostsRefusesBeforeAnyChange(t *testing.T) {
 	former := before.ControlPlanes()[1].IP().String()
 	worker := before.Workers()[0].IP().String()
 	lost := scenario.LoseAll(t, before, dirs[0])
-	start := lost.Onto(t, scenario.Elsewhere(t))
-	_, stranger := scenario.Sealed(t)
+	start := lost.Onto(t, scenario.NewHostsCluster(t))
+	_, stranger := scenario.NewSeal(t)
 	for _, test := range []struct {
 		name    string
 		prepare func(t *testing.T, w *sim.World, c *inventory.Cluster, o *restore.Options)
@@ -82,7 +82,7 @@ func TestRestoreToNewHostsRefusesBeforeAnyChange(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
-				c, o := scenario.Elsewhere(t), lost.Options
+				c, o := scenario.NewHostsCluster(t), lost.Options
 				w := start.World(t, c)
 				test.prepare(t, w, c, &o)
 				before := w.Snapshot(nil)
@@ -122,7 +122,7 @@ func serverCertificate(t *testing.T, dir, ca, address string, until time.Time) *
 
 func TestUnrelatedServersAtOldAddressesAreIgnored(t *testing.T) {
 	t.Parallel()
-	c, dirs := scenario.Elsewhere(t), scenario.BaseDirs(t)
+	c, dirs := scenario.NewHostsCluster(t), scenario.BaseDirs(t)
 	before := clusters.Prod()
 	lost := scenario.LoseAll(t, before, dirs[0])
 	start := lost.Onto(t, c)

@@ -52,7 +52,7 @@ func TestRestoreInTheSimulator(t *testing.T) {
 		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], o, nil, func(e phase.Event) { said = append(said, e.Message) }); err != nil {
 			t.Fatal(err)
 		}
-		if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
+		if bad := append(w.Violations(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
 		}
 		for _, component := range led {
@@ -102,7 +102,7 @@ func withoutData(t *testing.T, c *inventory.Cluster, start *sim.State) *sim.Stat
 	var state *sim.State
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		w.MayEnd = true
+		w.MayLoseQuorum = true
 		for _, ih := range c.ControlPlanes() {
 			w.LoseData(ih.Name)
 		}
@@ -213,10 +213,10 @@ func TestInterruptedRestoreBlocksOtherVerbs(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		cut := sim.Cut{Host: "cp-2", Name: "step restore-stop-1", Nth: 1, When: sim.After, Fault: sim.Dies}
-		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, &cut, nil); err == nil || !w.Struck() {
+		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, &cut, nil); err == nil || !w.CutReached() {
 			t.Fatalf("it was not killed: %v", err)
 		}
-		w.Back()
+		w.WaitForHosts()
 		sess := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)
 		if said := strings.Join(status.Collect(t.Context(), sess).Problems, "\n"); !strings.Contains(said, "a restore is unfinished, started by ") || !strings.Contains(said, "(cp-1, cp-2, cp-3)") || !strings.Contains(said, "ha-install restore INVENTORY --from "+from) {
 			t.Errorf("status does not say it:\n%s", said)
@@ -259,7 +259,7 @@ func TestNoNewClusterStartsBesideAStrayEtcd(t *testing.T) {
 				return
 			}
 			if exchanged[m.Host] = true; len(exchanged) == 3 {
-				w.Host("cp-3").Haunt()
+				w.Host("cp-3").RunStrayEtcd()
 			}
 		})
 		_, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil)
@@ -273,7 +273,7 @@ func TestNoNewClusterStartsBesideAStrayEtcd(t *testing.T) {
 		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil {
 			t.Fatalf("the second run: %v", err)
 		}
-		if bad := append(w.Broken(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
+		if bad := append(w.Violations(), scenario.NotRestored(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
 		}
 	})
@@ -285,9 +285,9 @@ func TestRestoreSkipsAnUnreachableWorker(t *testing.T) {
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		w.Slow, w.MayEnd = true, true
+		w.Slow, w.MayLoseQuorum = true, true
 		ctx := w.Begin(t.Context(), nil)
-		sess := session.Connect(ctx, c, dirs[0], scenario.Without(w, "w-1"))
+		sess := session.Connect(ctx, c, dirs[0], scenario.DialWithout(w, "w-1"))
 		defer sess.Close()
 		var told string
 		plan, err := restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Plan(ctx, sess, func(text string) { told = text })
@@ -306,7 +306,7 @@ func TestRestoreSkipsAnUnreachableWorker(t *testing.T) {
 			t.Error(bad)
 		}
 		ctx = w.Begin(t.Context(), nil)
-		lame := session.Connect(ctx, c, dirs[0], scenario.Without(w, "cp-2"))
+		lame := session.Connect(ctx, c, dirs[0], scenario.DialWithout(w, "cp-2"))
 		defer lame.Close()
 		var away *session.UnreachableError
 		if err := restore.Workflow(restore.Options{From: from}).Run(ctx, lame, nil, &phase.Runner{}); !errors.As(err, &away) {

@@ -22,8 +22,8 @@ func TestHostnameMayDifferFromInventoryName(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := scenario.NewWorld(t, c)
 				w.Slow = true
-				w.Host("cp-1").Calls = hostname
-				scenario.Running(t, w, c, dirs[0])
+				w.Host("cp-1").Hostname = hostname
+				scenario.MustApply(t, w, c, dirs[0])
 				ctx := w.Begin(t.Context(), nil)
 				s := session.Connect(ctx, c, dirs[0], w.Dial)
 				defer s.Close()

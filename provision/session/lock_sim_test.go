@@ -59,7 +59,7 @@ func TestOneOfTwoSimultaneousAppliesWins(t *testing.T) {
 			t.Errorf("%s does not have the winner's CA set", ih.Name)
 		}
 	}
-	if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
+	if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
 		t.Errorf("%q", bad)
 	}
 }
@@ -99,7 +99,7 @@ func TestFrozenOperatorIsFencedAfterTakeover(t *testing.T) {
 			if after := w.Snapshot(nil); after != before || strings.Join(w.Votes(), ",") != votes {
 				t.Error("the frozen operator changed something")
 			}
-			if bad := append(w.Broken(), w.Lost()...); len(bad) > 0 {
+			if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
 				t.Errorf("%q", bad)
 			}
 		})

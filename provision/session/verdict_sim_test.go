@@ -20,7 +20,7 @@ import (
 func TestQuorumIsProbedAroundEachChange(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		ctx := w.Begin(t.Context(), nil)

@@ -23,8 +23,8 @@ import (
 func TestBackupOfAClusterChangesNothing(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
-	seal, identity := scenario.Sealed(t)
+	start := scenario.InstalledState(t, c, c)
+	seal, identity := scenario.NewSeal(t)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		before := w.Snapshot(nil)
@@ -33,7 +33,7 @@ func TestBackupOfAClusterChangesNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if bad := scenario.Stored(t.Context(), o.Directory, 1, identity); bad != "" {
+		if bad := scenario.BackupProblems(t.Context(), o.Directory, 1, identity); bad != "" {
 			t.Error(bad)
 		}
 		m := b.Manifest
@@ -54,7 +54,7 @@ func TestBackupOfAClusterChangesNothing(t *testing.T) {
 func TestBackupWithoutKeysWarns(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		var said []string
@@ -74,13 +74,13 @@ func TestBackupWithoutKeysWarns(t *testing.T) {
 func TestBackupWithoutQuorumIsLabelled(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
-	seal, identity := scenario.Sealed(t)
+	start := scenario.InstalledState(t, c, c)
+	seal, identity := scenario.NewSeal(t)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
-		w.MayEnd = true
+		w.MayLoseQuorum = true
 		for _, name := range []string{"cp-1", "cp-3"} {
-			w.Host(name).Mute = true
+			w.Host(name).EtcdDown = true
 		}
 		var said []string
 		o := snapshot.Options{Directory: t.TempDir(), Seal: seal}
@@ -94,7 +94,7 @@ func TestBackupWithoutQuorumIsLabelled(t *testing.T) {
 		if !strings.Contains(strings.Join(said, "\n"), "the latest acknowledged writes may be missing") {
 			t.Errorf("missing warning: %q", said)
 		}
-		if bad := scenario.Stored(t.Context(), o.Directory, 1, identity); bad != "" {
+		if bad := scenario.BackupProblems(t.Context(), o.Directory, 1, identity); bad != "" {
 			t.Error(bad)
 		}
 	})
@@ -105,8 +105,8 @@ func TestBackupWithoutQuorumIsLabelled(t *testing.T) {
 func TestBackupThroughEveryFault(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
-	seal, identity := scenario.Sealed(t)
+	start := scenario.InstalledState(t, c, c)
+	seal, identity := scenario.NewSeal(t)
 	var trace []sim.Call
 	var from string
 	fakeclock.Run(t, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestBackupThroughEveryFault(t *testing.T) {
 			tried++
 			continue
 		}
-		for _, f := range []sim.Fault{sim.Dies, sim.Fails, sim.Loses, sim.Reboots, sim.EtcdDies, sim.Isolates} {
+		for _, f := range []sim.Fault{sim.Dies, sim.Fails, sim.Disconnects, sim.Reboots, sim.EtcdDies, sim.Isolates} {
 			cut := sim.Cut{Host: call.Host, Name: call.Name, Nth: call.Nth, When: sim.Before, Fault: f}
 			tried++
 			fakeclock.Run(t, func(t *testing.T) {
@@ -153,14 +153,14 @@ func TestBackupThroughEveryFault(t *testing.T) {
 				case call.Name == "etcd snapshot" && b.Manifest.From != from:
 					others++
 				}
-				if bad := scenario.Stored(t.Context(), o.Directory, want, identity); bad != "" {
+				if bad := scenario.BackupProblems(t.Context(), o.Directory, want, identity); bad != "" {
 					t.Errorf("%s: %s", cut, bad)
 				}
-				w.Back()
+				w.WaitForHosts()
 				if _, err := scenario.BackUp(t.Context(), w, c, o, nil, nil); err != nil {
 					t.Errorf("%s: the next one: %v", cut, err)
 				}
-				if bad := scenario.Stored(t.Context(), o.Directory, want+1, identity); bad != "" {
+				if bad := scenario.BackupProblems(t.Context(), o.Directory, want+1, identity); bad != "" {
 					t.Errorf("%s: the next one: %s", cut, bad)
 				}
 			})
@@ -175,8 +175,8 @@ func TestBackupThroughEveryFault(t *testing.T) {
 func TestBackupWithinAnotherWorkflow(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
-	seal, identity := scenario.Sealed(t)
+	start := scenario.InstalledState(t, c, c)
+	seal, identity := scenario.NewSeal(t)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		ctx := w.Begin(t.Context(), nil)
@@ -197,7 +197,7 @@ func TestBackupWithinAnotherWorkflow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if bad := scenario.Stored(ctx, o.Directory, 1, identity); bad != "" {
+		if bad := scenario.BackupProblems(ctx, o.Directory, 1, identity); bad != "" {
 			t.Error(bad)
 		}
 		last := events[len(events)-1]
@@ -212,8 +212,8 @@ func TestBackupWithinAnotherWorkflow(t *testing.T) {
 func TestBackupStaysWhenACopyFails(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
-	seal, identity := scenario.Sealed(t)
+	start := scenario.InstalledState(t, c, c)
+	seal, identity := scenario.NewSeal(t)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		o := snapshot.Options{Directory: t.TempDir(), Seal: seal}
@@ -228,7 +228,7 @@ func TestBackupStaysWhenACopyFails(t *testing.T) {
 				t.Errorf("%v does not name %s", failed.Failed[i], name)
 			}
 		}
-		if wrong := scenario.Stored(t.Context(), o.Directory, 1, identity); wrong != "" {
+		if wrong := scenario.BackupProblems(t.Context(), o.Directory, 1, identity); wrong != "" {
 			t.Error(wrong)
 		}
 	})

@@ -31,7 +31,7 @@ func row(t *testing.T, all status.Certificates, host, file string) certs.Certifi
 func TestCertificatesOfACluster(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		all := scenario.CertificatesOf(t.Context(), w, c)
@@ -61,7 +61,7 @@ func TestCertificatesOfACluster(t *testing.T) {
 func TestCertificatesAreSeenWhateverIsDown(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Host("cp-2").Units["kubelet.service"].Active = false // no quorum, no API

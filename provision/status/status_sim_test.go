@@ -25,7 +25,7 @@ func TestFault29AStaleBackendIsNamed(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	w := scenario.NewWorld(t, scenario.FiveMasters(c))
-	scenario.Running(t, w, c, dirs[0])
+	scenario.MustApply(t, w, c, dirs[0])
 	lb := w.Host("lb-2")
 	stale := lb.Files[templates.HAProxyConfigPath]
 	stale.Content = append(slices.Clone(stale.Content), "    server cp-4 198.51.100.40:6443\n"...)
@@ -38,7 +38,7 @@ func TestFault29AStaleBackendIsNamed(t *testing.T) {
 	if said := problems(); !strings.HasPrefix(said, "lb-2: backend cp-4 is not a master in the inventory, and is DOWN for ") || strings.Contains(said, "\n") {
 		t.Errorf("problems:\n%s", said)
 	}
-	scenario.Running(t, w, scenario.WithoutCA(c), dirs[1])
+	scenario.MustApply(t, w, scenario.WithoutCA(c), dirs[1])
 	if said := problems(); said != "" {
 		t.Errorf("after apply:\n%s", said)
 	}
@@ -50,7 +50,7 @@ func TestASlowLoginIsNoFault(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		c := clusters.Prod()
 		w := scenario.NewWorld(t, c)
-		scenario.Running(t, w, c, scenario.BaseDirs(t)[0])
+		scenario.MustApply(t, w, c, scenario.BaseDirs(t)[0])
 		ctx, cancel := context.WithCancel(w.Begin(context.Background(), nil))
 		defer cancel()
 		after := map[string]time.Duration{"cp-1": 100 * time.Millisecond}
@@ -106,7 +106,7 @@ func TestStatusAnswersInTime(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		c := clusters.Prod()
 		w := scenario.NewWorld(t, c)
-		scenario.Running(t, w, c, scenario.BaseDirs(t)[0])
+		scenario.MustApply(t, w, c, scenario.BaseDirs(t)[0])
 		for _, row := range []struct {
 			name        string
 			off, silent []string

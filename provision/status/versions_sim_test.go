@@ -44,7 +44,7 @@ func TestVersionsOfACluster(t *testing.T) {
 		if v.State != status.VersionsNone || v.Err() != nil || len(v.Hosts[2].Pods)+len(v.Hosts[2].Programs) > 0 {
 			t.Errorf("of bare hosts: %s, %v, %v", v.State, v.Err(), v.Hosts[2])
 		}
-		scenario.Running(t, w, c, dirs[0])
+		scenario.MustApply(t, w, c, dirs[0])
 		node := w.API.Get("nodes", "", "w-1")
 		node["status"].(map[string]any)["nodeInfo"] = map[string]any{"kubeletVersion": "v1.36.3"}
 		w.API.Set("nodes", "", "w-1", node)

@@ -25,7 +25,7 @@ import (
 func TestUpgradeWhereAnImageDoesNotStart(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	start := scenario.InstalledState(t, scenario.AtOlderVersion(c), c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -48,15 +48,15 @@ func TestUpgradeWhereAnImageDoesNotStart(t *testing.T) {
 		if out := w.Drained(); len(out) == 0 {
 			t.Errorf("a balancer sends clients to cp-2, whose API server does not start")
 		}
-		before, broken := len(touched), len(w.Broken())
+		before, broken := len(touched), len(w.Violations())
 		if err := scenario.UpgradeWith(t.Context(), w, scenario.WithoutCA(c), dirs[0], o); err == nil || len(touched) == before || touched[before] != "cp-2" || len(touched) > before+1 {
 			t.Errorf("the cause is still there: touched %q, error %v", touched[before:], err)
 		}
 		w.Host("cp-2").DoesNotStart = ""
 		if broken > 0 {
-			t.Errorf("%q", w.Broken())
+			t.Errorf("%q", w.Violations())
 		}
-		scenario.ComesThrough(t, w, c, dirs[0])
+		scenario.MustUpgrade(t, w, c, dirs[0])
 	})
 }
 
@@ -64,14 +64,14 @@ func TestUpgradeWhereAnImageDoesNotStart(t *testing.T) {
 func TestUpgradeResumesWhenOnlyAKubeletIsNew(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	start := scenario.InstalledState(t, scenario.AtOlderVersion(c), c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		n := w.API.Get("nodes", "", "cp-3")
 		n["status"].(map[string]any)["nodeInfo"].(map[string]any)["kubeletVersion"] = clusters.WantedVersion
 		w.API.Set("nodes", "", "cp-3", n)
-		scenario.ComesThrough(t, w, c, dirs[0])
+		scenario.MustUpgrade(t, w, c, dirs[0])
 	})
 }
 
@@ -80,11 +80,11 @@ func TestUpgradeResumesWhenOnlyAKubeletIsNew(t *testing.T) {
 func TestUpgradeWhoseScriptIsKilled(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := upgrading("upgrade", c, scenario.Finished(t, scenario.OfOlder(c), c), dirs)
+	f := upgrading("upgrade", c, scenario.InstalledState(t, scenario.AtOlderVersion(c), c), dirs)
 	f.About = scenario.NotTheLock
 	trace, want, _ := f.Undisturbed(t)
 	tried := 0
-	for _, cut := range scenario.FaultsOf(trace)[sim.Slays] {
+	for _, cut := range scenario.FaultsOf(trace)[sim.KillsStep] {
 		if cut.Host == "cp-2" && strings.Contains(cut.Name, upgrade.StepUpgrade) || cut.Host == "w-1" && strings.Contains(cut.Name, upgrade.StepWorker) {
 			f.CutAt(t, cut, want)
 			tried++
@@ -99,17 +99,17 @@ func TestUpgradeWhoseScriptIsKilled(t *testing.T) {
 func TestUpgradeAfterADiskWasFull(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	start := scenario.InstalledState(t, scenario.AtOlderVersion(c), c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		for _, of := range []string{"kube-apiserver", "kube-scheduler"} {
 			w.Host("cp-3").Put(kubehost.ManifestDir+"/"+of+".yaml", 0o600, "")
 		}
-		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(scenario.OfOlder(c)), dirs[0], nil, nil); err == nil || !strings.Contains(err.Error(), "cp-3: "+layout.APIServerManifest) {
+		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(scenario.AtOlderVersion(c)), dirs[0], nil, nil); err == nil || !strings.Contains(err.Error(), "cp-3: "+layout.APIServerManifest) {
 			t.Errorf("apply: %v", err)
 		}
-		scenario.ComesThrough(t, w, c, dirs[0])
+		scenario.MustUpgrade(t, w, c, dirs[0])
 	})
 }
 
@@ -117,7 +117,7 @@ func TestUpgradeAfterADiskWasFull(t *testing.T) {
 func TestApplyRefusesAnInterruptedUpgrade(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	for _, name := range []string{"cp-2", "w-1"} {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
@@ -139,7 +139,7 @@ func TestApplyRefusesAnInterruptedUpgrade(t *testing.T) {
 func TestUpgradeStopsBeforeTheNextMaster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	start := scenario.InstalledState(t, scenario.AtOlderVersion(c), c)
 	for _, row := range []struct {
 		name  string
 		spoil func(w *sim.World, host string)
@@ -186,7 +186,7 @@ func TestUpgradeStopsBeforeTheNextMaster(t *testing.T) {
 func TestMasterGate(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	have, older := scenario.Finished(t, c, c), scenario.Finished(t, scenario.OfOlder(c), c)
+	have, older := scenario.InstalledState(t, c, c), scenario.InstalledState(t, scenario.AtOlderVersion(c), c)
 	const node, scheduler = "cp-2", "kube-scheduler"
 	rows := []struct {
 		name  string

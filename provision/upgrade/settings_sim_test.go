@@ -62,20 +62,20 @@ func withoutSettings(w *sim.World, c *inventory.Cluster) []string {
 func TestUpgradeAppliesSettings(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start, changed := scenario.Finished(t, c, c), withSettings(c)
+	start, changed := scenario.InstalledState(t, c, c), withSettings(c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		if tally, err := scenario.UpgradeAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil); err != nil || tally.Changed > 0 {
 			t.Fatalf("an upgrade without changes changed %d, error %v", tally.Changed, err)
 		}
-		scenario.ComesThrough(t, w, changed, dirs[0])
+		scenario.MustUpgrade(t, w, changed, dirs[0])
 		if lack := withoutSettings(w, c); lack != nil {
 			t.Errorf("%q", lack)
 		}
 		if tally, err := scenario.UpgradeAll(t.Context(), w, scenario.WithoutCA(changed), dirs[0], nil); err != nil || tally.Changed > 0 {
 			t.Errorf("a second upgrade changed %d, error %v", tally.Changed, err)
 		}
-		scenario.ComesThrough(t, w, c, dirs[0])
+		scenario.MustUpgrade(t, w, c, dirs[0])
 		if lack := withoutSettings(w, c); len(lack) != len(c.Nodes())+2*len(c.ControlPlanes())+3 {
 			t.Errorf("after reverting, only these lost the settings: %q", lack)
 		}
@@ -86,13 +86,13 @@ func TestUpgradeAppliesSettings(t *testing.T) {
 func TestUpgradeKnowsItsOwnSettings(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		for _, mode := range []string{"ipvs", "nftables", ""} {
 			changed := *c
 			changed.Spec.Kubeadm.KubeProxyConfiguration = map[string]any{"mode": mode}
-			scenario.ComesThrough(t, w, &changed, dirs[0])
+			scenario.MustUpgrade(t, w, &changed, dirs[0])
 			data, _ := w.API.Get("configmaps", "kube-system", "kube-proxy")["data"].(kubeapi.Object)
 			if text := fmt.Sprint(data["config.conf"]); !strings.Contains(text, "mode: "+mode) && mode != "" {
 				t.Errorf("want the mode %q in %s", mode, text)
@@ -107,7 +107,7 @@ func TestUpgradeIgnoresOldDocuments(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	before := *c
 	before.Spec.Kubeadm.KubeletConfiguration = map[string]any{"maxPods": 150}
-	start := scenario.Finished(t, &before, c)
+	start := scenario.InstalledState(t, &before, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		h := w.Host("cp-1")
@@ -116,7 +116,7 @@ func TestUpgradeIgnoresOldDocuments(t *testing.T) {
 		if !strings.Contains(text, "v1beta1") {
 			t.Fatalf("no version of kubeadm's API in\n%s", text)
 		}
-		scenario.ComesThrough(t, w, withSettings(c), dirs[0])
+		scenario.MustUpgrade(t, w, withSettings(c), dirs[0])
 	})
 }
 
@@ -141,7 +141,7 @@ func TestInvalidatesCheckpoints(t *testing.T) {
 		{"interrupted without a static policy", "maxPods: 110", true, map[string]any{"maxPods": 110}, false},
 	}
 	c := clusters.Prod()
-	start := scenario.Finished(t, c, c)
+	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		for _, tt := range tests {
@@ -167,9 +167,9 @@ func TestUpgradeOfSettingsStoppedAnywhere(t *testing.T) {
 	before.Spec.Kubeadm.KubeletConfiguration = map[string]any{"maxPods": 150}
 	before.Spec.Kubeadm.ClusterConfiguration = map[string]any{"apiServer": map[string]any{"extraArgs": []any{
 		map[string]any{"name": "max-requests-inflight", "value": "500"}, map[string]any{"name": "event-ttl", "value": "2h"}}}}
-	start := scenario.MadeBy(t, c, func(t *testing.T, w *sim.World) {
-		scenario.Running(t, w, c, dirs[0])
-		scenario.ComesThrough(t, w, before, dirs[0])
+	start := scenario.BuildState(t, c, func(t *testing.T, w *sim.World) {
+		scenario.MustApply(t, w, c, dirs[0])
+		scenario.MustUpgrade(t, w, before, dirs[0])
 	})
 	f := upgrading("upgrade that brings settings", changed, start, dirs)
 	f.About = scenario.NotTheLock

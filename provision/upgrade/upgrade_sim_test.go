@@ -36,7 +36,7 @@ func upgrading(name string, c *inventory.Cluster, start *sim.State, dirs [2]stri
 func TestUpgradeInTheSimulator(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	start := scenario.Finished(t, scenario.OfOlder(c), c)
+	start := scenario.InstalledState(t, scenario.AtOlderVersion(c), c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
@@ -44,7 +44,7 @@ func TestUpgradeInTheSimulator(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if bad := append(w.Broken(), scenario.NotUpgraded(w, c)...); len(bad) > 0 {
+		if bad := append(w.Violations(), scenario.NotUpgraded(w, c)...); len(bad) > 0 {
 			t.Errorf("after %d changes: %q", tally.Changed, bad)
 		}
 		if tally, err = scenario.UpgradeAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], nil); err != nil || tally.Changed > 0 {
@@ -57,7 +57,7 @@ func TestUpgradeInTheSimulator(t *testing.T) {
 		if _, ok := w.Host("cp-2").Files[kept]; !ok {
 			t.Errorf("cp-2 has not kept %s", kept)
 		}
-		w.MayEnd = true
+		w.MayLoseQuorum = true
 		if err := scenario.ResetAll(t.Context(), w, c, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -70,7 +70,7 @@ func TestUpgradeInTheSimulator(t *testing.T) {
 func TestUpgradeStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := upgrading("upgrade", c, scenario.Finished(t, scenario.OfOlder(c), c), dirs)
+	f := upgrading("upgrade", c, scenario.InstalledState(t, scenario.AtOlderVersion(c), c), dirs)
 	f.About = scenario.NotTheLock
 	f.Everywhere(t)
 }
@@ -78,8 +78,8 @@ func TestUpgradeStoppedAnywhere(t *testing.T) {
 func TestUpgradeRefuses(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	older := scenario.OfOlder(c)
-	start := scenario.Finished(t, older, c)
+	older := scenario.AtOlderVersion(c)
+	start := scenario.InstalledState(t, older, c)
 	edit := func(from, to string) func(*sim.World) {
 		return func(w *sim.World) {
 			cm := w.API.Get("configmaps", "kube-system", layout.KubeadmConfigMap)
@@ -120,9 +120,9 @@ func TestUpgradeRefuses(t *testing.T) {
 			w.API.Set("pods", "shop", "alone", corev1.Pod{Spec: corev1.PodSpec{NodeName: "w-1"}, Status: corev1.PodStatus{Phase: corev1.PodRunning}})
 		}, []string{"w-1", "shop/alone", "no controller"}},
 		{"a broken member", c, func(w *sim.World) { w.Host("cp-2").Down = true }, []string{"cp-2"}},
-		{"fault 12: a master runs an etcd from before a restore", c, func(w *sim.World) { w.Host("cp-2").Haunt() }, []string{"cp-2", "healthy 2"}},
+		{"fault 12: a master runs an etcd from before a restore", c, func(w *sim.World) { w.Host("cp-2").RunStrayEtcd() }, []string{"cp-2", "healthy 2"}},
 		{"the same master, cordoned by an upgrade that stopped before it changed it", c, func(w *sim.World) {
-			w.Host("cp-2").Haunt()
+			w.Host("cp-2").RunStrayEtcd()
 			node := w.API.Get("nodes", "", "cp-2")
 			node["spec"] = kubeapi.Object{"unschedulable": true}
 			node["metadata"].(kubeapi.Object)["annotations"] = kubeapi.Object{kube.CordonedBy: "upgrade"}
@@ -162,10 +162,10 @@ func TestUpgradeRefuses(t *testing.T) {
 func TestPlanOfAnUpgradeIsWhatItDoes(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := upgrading("upgrade", c, scenario.Finished(t, scenario.OfOlder(c), c), dirs)
+	f := upgrading("upgrade", c, scenario.InstalledState(t, scenario.AtOlderVersion(c), c), dirs)
 	f.About = scenario.NotTheLock
 	_, _, points := f.Undisturbed(t)
-	for _, p := range scenario.Some(points) {
+	for _, p := range scenario.SamplePoints(points) {
 		if p.State.Steps() > 0 {
 			continue // an upgrade waits for running steps and a plan does not, so they see different states
 		}

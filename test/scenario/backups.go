@@ -17,8 +17,8 @@ import (
 // BackupsIn returns options that store backups in the world's temporary directory.
 func BackupsIn(w *sim.World) snapshot.Options { return snapshot.Options{Directory: w.TempDir()} }
 
-// Sealed returns a Seal for a new age identity, and the path of the identity file.
-func Sealed(t *testing.T) (backup.Seal, string) {
+// NewSeal returns a Seal for a new age identity, and the path of the identity file.
+func NewSeal(t *testing.T) (backup.Seal, string) {
 	t.Helper()
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -35,9 +35,9 @@ func Sealed(t *testing.T) (backup.Seal, string) {
 	return seal, file
 }
 
-// Stored returns "" if dir holds n valid backups and nothing else. Otherwise it describes the
+// BackupProblems returns "" if dir holds n valid backups and nothing else. Otherwise it describes the
 // problem.
-func Stored(ctx context.Context, dir string, n int, identity string) string {
+func BackupProblems(ctx context.Context, dir string, n int, identity string) string {
 	all, err := backup.In(dir, "prod").List()
 	if err != nil || len(all) != n {
 		return fmt.Sprintf("%d backups, want %d: %v", len(all), n, err)

@@ -40,8 +40,8 @@ func Unfinished(w *sim.World, c *inventory.Cluster) string {
 	return strings.Join(wrong, "; ")
 }
 
-// Joined is like Unfinished, but also reports missing Nodes.
-func Joined(w *sim.World, c *inventory.Cluster) string {
+// NotJoined is like Unfinished, but also reports missing Nodes.
+func NotJoined(w *sim.World, c *inventory.Cluster) string {
 	text := Unfinished(w, c)
 	for _, ih := range c.Nodes() {
 		if !slices.Contains(w.API.Names("nodes"), "/"+ih.Name) {
@@ -103,9 +103,9 @@ func NotRestored(w *sim.World, c *inventory.Cluster) string {
 	return strings.TrimLeft(strings.Join(wrong, "; "), "; ")
 }
 
-// DoneOnTwo describes how the world differs from a restore completed without cp-3, or returns
+// NotRestoredOnTwo describes how the world differs from a restore completed without cp-3, or returns
 // "".
-func DoneOnTwo(w *sim.World, token string) string {
+func NotRestoredOnTwo(w *sim.World, token string) string {
 	var wrong []string
 	if now, _ := w.Restored(); now != token {
 		wrong = append(wrong, fmt.Sprintf("the cluster is of restore %s, it was of %s", now, token))
@@ -127,8 +127,8 @@ func DoneOnTwo(w *sim.World, token string) string {
 	return strings.Join(wrong, "; ")
 }
 
-// OnlyOne describes how the world differs from a recovery from cp-1 alone, or returns "".
-func OnlyOne(w *sim.World) string {
+// NotRecovered describes how the world differs from a recovery from cp-1 alone, or returns "".
+func NotRecovered(w *sim.World) string {
 	var wrong []string
 	if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter"}) {
 		wrong = append(wrong, fmt.Sprintf("members %q", votes))
@@ -144,8 +144,8 @@ func OnlyOne(w *sim.World) string {
 	return strings.Join(wrong, "; ")
 }
 
-// AfterReset describes what a reset left behind or wrongly deleted, or returns "".
-func AfterReset(w *sim.World, c *inventory.Cluster) string {
+// NotReset describes what a reset left behind or wrongly deleted, or returns "".
+func NotReset(w *sim.World, c *inventory.Cluster) string {
 	var bad []string
 	for _, ih := range c.Spec.Hosts {
 		h := w.Host(ih.Name)
@@ -175,16 +175,16 @@ func AfterReset(w *sim.World, c *inventory.Cluster) string {
 	return strings.Join(append(bad, w.Lost()...), "; ")
 }
 
-// WithoutAlarms describes the alarms or unreclaimed space left after Full, or returns "".
-func WithoutAlarms(w *sim.World) string {
+// SpaceNotFreed describes the alarms or unreclaimed space left after Full, or returns "".
+func SpaceNotFreed(w *sim.World) string {
 	if n := w.Alarms(); n > 0 {
 		return fmt.Sprintf("%d alarms are left", n)
 	}
-	return Largest(w, 5*Mega)
+	return OversizedDatabase(w, 5*MiB)
 }
 
-// Largest describes a database of more than most bytes, or returns "".
-func Largest(w *sim.World, most int64) string {
+// OversizedDatabase describes a database of more than most bytes, or returns "".
+func OversizedDatabase(w *sim.World, most int64) string {
 	for name, size := range w.Databases() {
 		if size > most {
 			return fmt.Sprintf("the database of %s has %d bytes", name, size)

@@ -56,16 +56,16 @@ func ApplyAll(
 	return run.Tally(), err
 }
 
-// Running runs apply and fails the test on an error.
-func Running(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) {
+// MustApply runs apply and fails the test on an error.
+func MustApply(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) {
 	t.Helper()
 	if _, err := ApplyAll(context.Background(), w, c, dir, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// Changing runs apply and returns the IDs of the phases that changed something.
-func Changing(ctx context.Context, w *sim.World, c *inventory.Cluster, dir string) ([]string, error) {
+// ApplyChanges runs apply and returns the IDs of the phases that changed something.
+func ApplyChanges(ctx context.Context, w *sim.World, c *inventory.Cluster, dir string) ([]string, error) {
 	var ids []string
 	_, err := ApplyAll(ctx, w, c, dir, nil, func(e phase.Event) {
 		if e.Kind == phase.Finished {
@@ -119,13 +119,13 @@ func UpgradeWith(ctx context.Context, w *sim.World, c *inventory.Cluster, dir st
 	return upgrade.Workflow(o).Run(ctx, s, nil, &phase.Runner{})
 }
 
-// ComesThrough runs an upgrade and fails the test unless it completes cleanly.
-func ComesThrough(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) {
+// MustUpgrade runs an upgrade and fails the test unless it completes cleanly.
+func MustUpgrade(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) {
 	t.Helper()
 	if _, err := UpgradeAll(t.Context(), w, WithoutCA(c), dir, nil); err != nil {
 		t.Fatal(err)
 	}
-	if bad := append(w.Broken(), NotUpgraded(w, c)...); len(bad) > 0 {
+	if bad := append(w.Violations(), NotUpgraded(w, c)...); len(bad) > 0 {
 		t.Errorf("%q", bad)
 	}
 }
@@ -185,11 +185,11 @@ func RemoveDead(
 func ReplaceHost(
 	ctx context.Context, w *sim.World, c *inventory.Cluster, dir, lost, with string, cut *sim.Cut,
 ) (phase.Tally, error) {
-	return ReplaceHosts(ctx, w, c, dir, []string{lost}, Named(with), cut)
+	return ReplaceHosts(ctx, w, c, dir, []string{lost}, NameList(with), cut)
 }
 
-// Named returns a list of one name, or an empty list for "".
-func Named(name string) []string { return strings.Fields(name) }
+// NameList returns a list of one name, or an empty list for "".
+func NameList(name string) []string { return strings.Fields(name) }
 
 // ReplaceHosts runs `ha-install replace`. with and cut may be nil.
 func ReplaceHosts(
@@ -234,7 +234,7 @@ func RestoreAll(
 	ctx context.Context, w *sim.World, c *inventory.Cluster,
 	dir string, o restore.Options, cut *sim.Cut, say func(phase.Event),
 ) (phase.Tally, error) {
-	w.MayEnd = true
+	w.MayLoseQuorum = true
 	ctx = w.Begin(ctx, cut)
 	s := session.Connect(ctx, c, dir, w.Dial)
 	defer s.Close()
@@ -244,8 +244,8 @@ func RestoreAll(
 	return run.Tally(), err
 }
 
-// KilledAt runs a restore and kills it when the named phase starts.
-func KilledAt(t *testing.T, w *sim.World, c *inventory.Cluster, dir, from, name string) {
+// KillRestoreAt runs a restore and kills it when the named phase starts.
+func KillRestoreAt(t *testing.T, w *sim.World, c *inventory.Cluster, dir, from, name string) {
 	t.Helper()
 	w.Slow = true
 	ctx, kill := context.WithCancel(t.Context())
@@ -265,7 +265,7 @@ func RecoverAll(
 	ctx context.Context, w *sim.World, c *inventory.Cluster,
 	dir string, dial session.Dial, o recovery.Options, cut *sim.Cut, say func(phase.Event),
 ) (phase.Tally, error) {
-	w.MayEnd = true
+	w.MayLoseQuorum = true
 	ctx = w.Begin(ctx, cut)
 	s := session.Connect(ctx, c, dir, dial)
 	defer s.Close()
@@ -277,8 +277,8 @@ func RecoverAll(
 	return run.Tally(), err
 }
 
-// Cp1Left declares every master but cp-1 lost.
-var Cp1Left = recovery.Options{Lost: []string{"cp-2", "cp-3"}}
+// OnlyCP1Survives declares every master but cp-1 lost.
+var OnlyCP1Survives = recovery.Options{Lost: []string{"cp-2", "cp-3"}}
 
 // ResetAll runs `ha-install reset` with default options. cut may be nil.
 func ResetAll(ctx context.Context, w *sim.World, c *inventory.Cluster, cut *sim.Cut) error {

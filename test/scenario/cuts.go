@@ -76,10 +76,10 @@ func (f Workflow) Undisturbed(t *testing.T) (trace []sim.Call, want string, poin
 }
 
 // snapshot returns the text by which two final worlds are compared.
-func (f Workflow) snapshot(w *sim.World) string { return normalize(w.Snapshot(SameKind)) }
+func (f Workflow) snapshot(w *sim.World) string { return normalize(w.Snapshot(Placeholder)) }
 
 func (f Workflow) problems(w *sim.World) string {
-	bad := append(w.Broken(), w.Lost()...)
+	bad := append(w.Violations(), w.Lost()...)
 	if f.Wrong != nil {
 		if text := f.Wrong(w); text != "" {
 			bad = append(bad, text)
@@ -109,8 +109,8 @@ func (f Workflow) followUp(ctx context.Context, w *sim.World, bad string) string
 	return ""
 }
 
-// Killed reruns the workflow from a kill point and expects the snapshot want.
-func (f Workflow) Killed(t *testing.T, p Point, want string) {
+// ResumeFrom reruns the workflow from a kill point and expects the snapshot want.
+func (f Workflow) ResumeFrom(t *testing.T, p Point, want string) {
 	fakeclock.Run(t, func(t *testing.T) {
 		time.Sleep(p.later)
 		ctx, cancel := context.WithTimeout(t.Context(), RunBudget)
@@ -130,13 +130,13 @@ func (f Workflow) CutAt(t *testing.T, cut sim.Cut, want string) (struck bool) {
 		defer cancel()
 		w := f.World(t, f.Start)
 		err := f.Run(ctx, w, false, &cut)
-		struck = w.Struck()
+		struck = w.CutReached()
 		if err == nil {
 			if bad := f.problems(w); bad != "" {
 				t.Errorf("%s: the first run reported success: %s", cut, bad)
 			}
 		}
-		w.Back()
+		w.WaitForHosts()
 		if bad := f.rerun(ctx, w, want); bad != "" {
 			t.Errorf("%s: %s\n(the first run: %v)", cut, bad, err)
 		}
@@ -157,14 +157,14 @@ func FaultsOf(trace []sim.Call) map[sim.Fault][]sim.Cut {
 		if !c.Writes {
 			later := slices.ContainsFunc(trace[i+1:], func(o sim.Call) bool { return o.Host == c.Host && o.Name == c.Name })
 			if c.Nth == 1 || !later {
-				add(c, sim.Before, sim.Fails, sim.Loses, sim.Reboots)
+				add(c, sim.Before, sim.Fails, sim.Disconnects, sim.Reboots)
 			}
 			continue
 		}
-		add(c, sim.Before, sim.Fails, sim.Breaks)
-		add(c, sim.After, sim.Fails, sim.Loses, sim.Reboots)
+		add(c, sim.Before, sim.Fails, sim.BreaksDisk)
+		add(c, sim.After, sim.Fails, sim.Disconnects, sim.Reboots)
 		if strings.HasPrefix(c.Name, "act ") {
-			add(c, sim.After, sim.Slays)
+			add(c, sim.After, sim.KillsStep)
 		}
 		if c.Parts > 1 {
 			add(c, sim.Half, sim.Fails, sim.Reboots)
@@ -188,18 +188,18 @@ func (f Workflow) Everywhere(t *testing.T) {
 	}
 	trace, want, points := f.Undisturbed(t)
 	var runs []func(*testing.T)
-	kills := Some(points)
+	kills := SamplePoints(points)
 	for i, p := range kills {
 		if i%2 > 0 {
 			p.later = muchLater
 		}
-		runs = append(runs, func(t *testing.T) { f.Killed(t, p, want) })
+		runs = append(runs, func(t *testing.T) { f.ResumeFrom(t, p, want) })
 	}
 	var mu sync.Mutex
 	struck := map[sim.Fault]int{}
 	faults, told := FaultsOf(trace), fmt.Sprintf("%s: killed at %d of %d points", f.Name, len(kills), len(points))
-	for _, fault := range []sim.Fault{sim.Fails, sim.Loses, sim.Reboots, sim.EtcdDies, sim.Isolates, sim.Breaks, sim.Slays} {
-		for _, cut := range Sample(faults[fault], Tries()) {
+	for _, fault := range []sim.Fault{sim.Fails, sim.Disconnects, sim.Reboots, sim.EtcdDies, sim.Isolates, sim.BreaksDisk, sim.KillsStep} {
+		for _, cut := range Sample(faults[fault], FaultsPerKind()) {
 			runs = append(runs, func(t *testing.T) {
 				hit := f.CutAt(t, cut, want)
 				mu.Lock()
@@ -220,7 +220,7 @@ func (f Workflow) Everywhere(t *testing.T) {
 			})
 		}
 	})
-	for fault := sim.Fails; fault <= sim.Slays; fault++ {
+	for fault := sim.Fails; fault <= sim.KillsStep; fault++ {
 		if n := len(faults[fault]); n > 0 {
 			told += fmt.Sprintf("; %s: %d of %d", fault, struck[fault], n)
 		}
@@ -248,19 +248,19 @@ func (f Workflow) Walk(t *testing.T, random *rand.Rand, kills int) {
 			story = append(story, told)
 		})
 	}
-	f.Killed(t, Point{Story: strings.Join(story, ", then "), State: state}, want)
+	f.ResumeFrom(t, Point{Story: strings.Join(story, ", then "), State: state}, want)
 }
 
-// StruckAt injects the faults that cuts derives from a trace, one per run, or a sample of them
+// InjectFaults injects the faults that cuts derives from a trace, one per run, or a sample of them
 // without -everywhere. It fails the test if a run does not reach its fault.
-func (f Workflow) StruckAt(t *testing.T, cuts func(trace []sim.Call) []sim.Cut) {
+func (f Workflow) InjectFaults(t *testing.T, cuts func(trace []sim.Call) []sim.Cut) {
 	t.Helper()
 	trace, want, _ := f.Undisturbed(t)
 	all := cuts(trace)
 	if len(all) == 0 {
 		t.Fatal("no call to cut")
 	}
-	for _, cut := range Sample(all, FewUnless(len(all))) {
+	for _, cut := range Sample(all, SampleSize(len(all))) {
 		t.Run(cut.String(), func(t *testing.T) {
 			if !f.CutAt(t, cut, want) {
 				t.Errorf("the run did not reach the call")

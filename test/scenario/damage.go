@@ -18,16 +18,16 @@ func Destroy(w *sim.World, names []string) {
 	}
 }
 
-// Lost makes masters unreachable and keeps their etcd down. The cluster may lose quorum.
-func Lost(w *sim.World, names ...string) {
-	w.MayEnd = true
+// LoseMasters makes masters unreachable and keeps their etcd down. The cluster may lose quorum.
+func LoseMasters(w *sim.World, names ...string) {
+	w.MayLoseQuorum = true
 	for _, name := range names {
-		w.Host(name).Down, w.Host(name).Mute = true, true
+		w.Host(name).Down, w.Host(name).EtcdDown = true, true
 	}
 }
 
-// Succeeded moves the controller-manager and scheduler leases from one master to another.
-func Succeeded(w *sim.World, lost, by string) {
+// MoveLeases moves the controller-manager and scheduler leases from one master to another.
+func MoveLeases(w *sim.World, lost, by string) {
 	for _, component := range []string{"kube-controller-manager", "kube-scheduler"} {
 		lease := w.API.Get("leases", "kube-system", component)
 		if spec, _ := lease["spec"].(kubeapi.Object); spec["holderIdentity"] == lost+"_x" {
@@ -36,15 +36,15 @@ func Succeeded(w *sim.World, lost, by string) {
 	}
 }
 
-// Late expires the certificates of all three masters.
-func Late(w *sim.World) {
+// ExpireCertificates expires the certificates of all three masters.
+func ExpireCertificates(w *sim.World) {
 	for _, name := range []string{"cp-1", "cp-2", "cp-3"} {
 		w.Host(name).Expire(time.Now().Add(-time.Minute))
 	}
 }
 
-// Mega is one mebibyte, in bytes.
-const Mega = 1 << 20
+// MiB is one mebibyte, in bytes.
+const MiB = 1 << 20
 
-// Full fills etcd beyond its quota, with NOSPACE alarms on cp-1 and cp-3.
-func Full(w *sim.World) { w.Bloat(33*Mega, 33*Mega, 5*Mega, 32*Mega, "cp-1", "cp-3") }
+// FillEtcd fills etcd beyond its quota, with NOSPACE alarms on cp-1 and cp-3.
+func FillEtcd(w *sim.World) { w.Bloat(33*MiB, 33*MiB, 5*MiB, 32*MiB, "cp-1", "cp-3") }

@@ -13,8 +13,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// Without returns a Dial for which the named host is unreachable.
-func Without(w *sim.World, name string) session.Dial {
+// DialWithout returns a Dial for which the named host is unreachable.
+func DialWithout(w *sim.World, name string) session.Dial {
 	return func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
 		if ih.Name == name {
 			return nil, &host.UnreachableError{Host: name, Address: ih.Address + ":22", Err: os.ErrDeadlineExceeded}
@@ -23,8 +23,8 @@ func Without(w *sim.World, name string) session.Dial {
 	}
 }
 
-// OnlyMasters returns a Dial for which all masters but the named ones are unreachable.
-func OnlyMasters(w *sim.World, masters ...string) session.Dial {
+// DialOnlyMasters returns a Dial for which all masters but the named ones are unreachable.
+func DialOnlyMasters(w *sim.World, masters ...string) session.Dial {
 	return func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
 		if ih.Role == inventory.RoleControlPlane && !slices.Contains(masters, ih.Name) {
 			return nil, &host.UnreachableError{Host: ih.Name, Address: ih.Address + ":22", Err: os.ErrDeadlineExceeded}

@@ -14,11 +14,11 @@ func stubExecutable() (string, error) {
 		return "", err
 	}
 	file := filepath.Join(dir, "ha-install")
-	return file, os.WriteFile(file, ElfHead(), 0o755)
+	return file, os.WriteFile(file, ELFHeader(), 0o755)
 }
 
-// ElfHead returns a minimal ELF header for linux/amd64.
-func ElfHead() []byte {
+// ELFHeader returns a minimal ELF header for linux/amd64.
+func ELFHeader() []byte {
 	head := make([]byte, 64)
 	copy(head, "\x7fELF\x02\x01\x01")
 	head[16], head[18], head[20] = 2, 62, 1   // executable, amd64, version 1

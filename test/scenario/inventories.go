@@ -12,8 +12,8 @@ import (
 	"github.com/ha-install/ha-install/test/sshd"
 )
 
-// Dressed returns clusters.Prod with a label and a taint on every node.
-func Dressed(t *testing.T) *inventory.Cluster {
+// LabeledCluster returns clusters.Prod with a label and a taint on every node.
+func LabeledCluster(t *testing.T) *inventory.Cluster {
 	c := clusters.Prod()
 	for i := range c.Spec.Hosts {
 		if h := &c.Spec.Hosts[i]; h.Role != inventory.RoleLoadBalancer {
@@ -39,22 +39,22 @@ func FiveMasters(c *inventory.Cluster) *inventory.Cluster {
 	return &five
 }
 
-// AndOneMore returns c plus the master cp-4.
-func AndOneMore(c *inventory.Cluster) *inventory.Cluster {
+// FourMasters returns c plus the master cp-4.
+func FourMasters(c *inventory.Cluster) *inventory.Cluster {
 	return inventory.WithoutHost(inventory.WithoutHost(FiveMasters(c), "cp-5"), "w-2")
 }
 
-// LessHosts returns c without the named hosts.
-func LessHosts(c *inventory.Cluster, names []string) *inventory.Cluster {
+// WithoutHosts returns c without the named hosts.
+func WithoutHosts(c *inventory.Cluster, names []string) *inventory.Cluster {
 	for _, name := range names {
 		c = inventory.WithoutHost(c, name)
 	}
 	return c
 }
 
-// Elsewhere returns an inventory with new addresses and a new endpoint. Some hosts keep their
+// NewHostsCluster returns an inventory with new addresses and a new endpoint. Some hosts keep their
 // names.
-func Elsewhere(t *testing.T) *inventory.Cluster {
+func NewHostsCluster(t *testing.T) *inventory.Cluster {
 	t.Helper()
 	c := clusters.Prod()
 	c.Spec.PKI.Directory = ""
@@ -87,8 +87,8 @@ func WithQuota(c *inventory.Cluster, bytes int64) *inventory.Cluster {
 	return &other
 }
 
-// OfOlder returns c at clusters.OlderVersion.
-func OfOlder(c *inventory.Cluster) *inventory.Cluster {
+// AtOlderVersion returns c at clusters.OlderVersion.
+func AtOlderVersion(c *inventory.Cluster) *inventory.Cluster {
 	older := *c
 	older.Spec.Kubernetes.Version = clusters.OlderVersion
 	older.Spec.Software.Bundle = "older.tar"
@@ -102,15 +102,15 @@ func BackedUpEvery(c *inventory.Cluster, every string) *inventory.Cluster {
 	return &with
 }
 
-// ASecretKey is the fake S3 secret key that CopiedEvery configures.
-const ASecretKey = "not/a/secret/of/anybody"
+// FakeSecretKey is the fake S3 secret key that CopiedEvery configures.
+const FakeSecretKey = "not/a/secret/of/anybody"
 
 // CopiedEvery returns c with scheduled backups that are copied to SFTP, S3 and the masters.
 func CopiedEvery(t *testing.T, c *inventory.Cluster, every string) *inventory.Cluster {
 	t.Helper()
 	s := sshd.New(t, sshd.Options{})
 	keys := filepath.Join(t.TempDir(), "keys")
-	if err := os.WriteFile(keys, []byte("[default]\naws_access_key_id = tester\naws_secret_access_key = "+ASecretKey+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(keys, []byte("[default]\naws_access_key_id = tester\naws_secret_access_key = "+FakeSecretKey+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	with := BackedUpEvery(c, every)

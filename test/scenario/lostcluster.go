@@ -31,15 +31,15 @@ type LostCluster struct {
 // LoseAll installs a cluster, calls each of happens, and takes a backup that includes the keys.
 func LoseAll(t *testing.T, c *inventory.Cluster, dir string, happens ...func(*sim.World)) LostCluster {
 	t.Helper()
-	seal, identity := Sealed(t)
+	seal, identity := NewSeal(t)
 	openers, err := backup.LoadIdentities(identity, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	o, lost := snapshot.Options{Directory: t.TempDir(), Seal: seal}, LostCluster{}
-	lost.start = MadeBy(t, c, func(t *testing.T, w *sim.World) {
+	lost.start = BuildState(t, c, func(t *testing.T, w *sim.World) {
 		w.SnapshotObjects = true
-		Running(t, w, c, dir)
+		MustApply(t, w, c, dir)
 		w.API.Set("configmaps", "default", "precious", kubeapi.Object{"data": kubeapi.Object{"is": "here"}})
 		w.API.Set("pods", "kube-system", "flannel-on-w-1", corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": "flannel"}}, Spec: corev1.PodSpec{NodeName: "w-1"}})

@@ -10,9 +10,9 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// SameKind returns a placeholder for a file that contains random keys or IDs, else "". Pass it
+// Placeholder returns a placeholder for a file that contains random keys or IDs, else "". Pass it
 // to World.Snapshot to compare two worlds.
-func SameKind(p string) string {
+func Placeholder(p string) string {
 	switch {
 	case strings.HasPrefix(p, "/etc/kubernetes/") && strings.HasSuffix(p, ".conf"):
 		return "a kubeconfig"

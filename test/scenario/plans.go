@@ -68,7 +68,7 @@ func ComparePlan(
 		t.Errorf("%s: plan: %v", story, err)
 		return plan
 	}
-	changed, err := Changing(ctx, w, c, dir)
+	changed, err := ApplyChanges(ctx, w, c, dir)
 	if err != nil {
 		t.Errorf("%s: apply: %v", story, err)
 		return plan
@@ -96,8 +96,8 @@ func CompareWith(t testing.TB, story string, plan session.Plan, changed []string
 	}
 }
 
-// Planned plans a recovery. The plan must have changes, mention want, and write nothing.
-func Planned(t *testing.T, w *sim.World, c *inventory.Cluster, dir string, dial session.Dial, want string) {
+// CheckRecoveryPlan plans a recovery. The plan must have changes, mention want, and write nothing.
+func CheckRecoveryPlan(t *testing.T, w *sim.World, c *inventory.Cluster, dir string, dial session.Dial, want string) {
 	t.Helper()
 	ctx := w.Begin(t.Context(), nil)
 	s := session.Connect(ctx, WithoutCA(c), dir, dial)

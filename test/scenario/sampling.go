@@ -33,9 +33,9 @@ func Everywhere() (bool, int) {
 // FewPoints is the number of kill points tried without -everywhere.
 const FewPoints = 10
 
-// Some returns all with -everywhere, else FewPoints evenly spaced elements. It takes the middle
+// SamplePoints returns all with -everywhere, else FewPoints evenly spaced elements. It takes the middle
 // of each interval, because every undisturbed run already covers the first point.
-func Some[T any](all []T) []T {
+func SamplePoints[T any](all []T) []T {
 	if everything, _ := Everywhere(); everything || len(all) <= FewPoints {
 		return all
 	}
@@ -46,16 +46,16 @@ func Some[T any](all []T) []T {
 	return few
 }
 
-// FewUnless returns n with -everywhere, else at most 4.
-func FewUnless(n int) int {
+// SampleSize returns n with -everywhere, else at most 4.
+func SampleSize(n int) int {
 	if all, _ := Everywhere(); all {
 		return n
 	}
 	return min(n, 4)
 }
 
-// Tries returns the number of faults to try of each kind; 0 means all.
-func Tries() int {
+// FaultsPerKind returns the number of faults to try of each kind; 0 means all.
+func FaultsPerKind() int {
 	if all, cuts := Everywhere(); all {
 		return cuts
 	}

@@ -73,9 +73,9 @@ func establishedCA(w *sim.World, c *inventory.Cluster) string {
 	return ""
 }
 
-// Given returns the inventory and base directory for a first run, or for a rerun if again is
+// RunInputs returns the inventory and base directory for a first run, or for a rerun if again is
 // set. Each run offers its own CA set until the cluster has one.
-func Given(w *sim.World, c *inventory.Cluster, dirs [2]string, again bool) (*inventory.Cluster, string) {
+func RunInputs(w *sim.World, c *inventory.Cluster, dirs [2]string, again bool) (*inventory.Cluster, string) {
 	dir := dirs[0]
 	if again {
 		dir = dirs[1]

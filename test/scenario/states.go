@@ -15,8 +15,8 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-// MadeBy runs f on bare hosts under a fake clock and returns the resulting state.
-func MadeBy(t *testing.T, c *inventory.Cluster, f func(t *testing.T, w *sim.World)) *sim.State {
+// BuildState runs f on bare hosts under a fake clock and returns the resulting state.
+func BuildState(t *testing.T, c *inventory.Cluster, f func(t *testing.T, w *sim.World)) *sim.State {
 	t.Helper()
 	var state *sim.State
 	fakeclock.Run(t, func(t *testing.T) {
@@ -29,9 +29,9 @@ func MadeBy(t *testing.T, c *inventory.Cluster, f func(t *testing.T, w *sim.Worl
 	return state
 }
 
-// Finished returns a world with the hosts of c, after an apply of the inventory have. Many
+// InstalledState returns a world with the hosts of c, after an apply of the inventory have. Many
 // tests start from the same state, so it is cached.
-func Finished(t *testing.T, have, c *inventory.Cluster) *sim.State {
+func InstalledState(t *testing.T, have, c *inventory.Cluster) *sim.State {
 	t.Helper()
 	of, err := json.Marshal([]*inventory.Cluster{have, c})
 	if err != nil {
@@ -41,7 +41,7 @@ func Finished(t *testing.T, have, c *inventory.Cluster) *sim.State {
 	made := first.(*cachedState)
 	made.Do(func() {
 		dirs := BaseDirs(t)
-		made.state = MadeBy(t, c, func(t *testing.T, w *sim.World) { Running(t, w, have, dirs[0]) })
+		made.state = BuildState(t, c, func(t *testing.T, w *sim.World) { MustApply(t, w, have, dirs[0]) })
 	})
 	if made.state == nil {
 		t.Fatal("building the cluster failed: see the first test that needed it")
@@ -57,10 +57,10 @@ type cachedState struct {
 // stateCache maps the JSON of a pair of inventories to a *cachedState.
 var stateCache sync.Map
 
-// Aged returns the state of an installed cluster after f has modified it.
-func Aged(t *testing.T, c *inventory.Cluster, f func(w *sim.World)) *sim.State {
+// ModifiedState returns the state of an installed cluster after f has modified it.
+func ModifiedState(t *testing.T, c *inventory.Cluster, f func(w *sim.World)) *sim.State {
 	t.Helper()
-	start := Finished(t, c, c)
+	start := InstalledState(t, c, c)
 	var state *sim.State
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
@@ -71,11 +71,11 @@ func Aged(t *testing.T, c *inventory.Cluster, f func(w *sim.World)) *sim.State {
 	return state
 }
 
-// Loss applies have in a world with the hosts of c, calls lose, and returns the state.
-func Loss(t *testing.T, have, c *inventory.Cluster, dir string, lose func(*sim.World)) *sim.State {
+// StateAfterLoss applies have in a world with the hosts of c, calls lose, and returns the state.
+func StateAfterLoss(t *testing.T, have, c *inventory.Cluster, dir string, lose func(*sim.World)) *sim.State {
 	t.Helper()
-	return MadeBy(t, c, func(t *testing.T, w *sim.World) {
-		Running(t, w, have, dir)
+	return BuildState(t, c, func(t *testing.T, w *sim.World) {
+		MustApply(t, w, have, dir)
 		lose(w)
 	})
 }
@@ -85,8 +85,8 @@ func BackedUpCluster(t *testing.T, c *inventory.Cluster, dir string) (*sim.State
 	t.Helper()
 	o := snapshot.Options{Directory: t.TempDir()}
 	var path string
-	state := MadeBy(t, c, func(t *testing.T, w *sim.World) {
-		Running(t, w, c, dir)
+	state := BuildState(t, c, func(t *testing.T, w *sim.World) {
+		MustApply(t, w, c, dir)
 		b, err := BackUp(t.Context(), w, c, o, nil, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -99,7 +99,7 @@ func BackedUpCluster(t *testing.T, c *inventory.Cluster, dir string) (*sim.State
 // WithSchedule returns an installed cluster with scheduled backups and one backup on each
 // master.
 func WithSchedule(t *testing.T, c *inventory.Cluster) *sim.State {
-	return Aged(t, clusters.Prod(), func(w *sim.World) {
+	return ModifiedState(t, clusters.Prod(), func(w *sim.World) {
 		if _, _, err := RunWorkflow(context.Background(), w, c, autobackup.Install(), nil); err != nil {
 			t.Fatal(err)
 		}

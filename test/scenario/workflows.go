@@ -15,7 +15,7 @@ func Applying(name string, c *inventory.Cluster, start *sim.State, dirs [2]strin
 	return Workflow{
 		Name: name, Cluster: c, Start: start,
 		Run: func(ctx context.Context, w *sim.World, again bool, cut *sim.Cut) error {
-			with, dir := Given(w, c, dirs, again)
+			with, dir := RunInputs(w, c, dirs, again)
 			_, err := ApplyAll(ctx, w, with, dir, cut, nil)
 			return err
 		},
@@ -28,15 +28,15 @@ func Resetting(name string, c *inventory.Cluster, start *sim.State, dirs [2]stri
 	return Workflow{
 		Name: name, Cluster: c, Start: start,
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
-			w.MayEnd = true
+			w.MayLoseQuorum = true
 			return ResetAll(ctx, w, c, cut)
 		},
-		Wrong: func(w *sim.World) string { return AfterReset(w, c) },
+		Wrong: func(w *sim.World) string { return NotReset(w, c) },
 		Then: func(ctx context.Context, w *sim.World) error {
 			if _, err := ApplyAll(ctx, w, c, dirs[1], nil, nil); err != nil {
 				return fmt.Errorf("apply after reset: %w", err)
 			}
-			if bad := append(w.Broken(), Unfinished(w, c)); strings.Join(bad, "") != "" {
+			if bad := append(w.Violations(), Unfinished(w, c)); strings.Join(bad, "") != "" {
 				return fmt.Errorf("apply after reset: %q", bad)
 			}
 			return nil
@@ -69,8 +69,8 @@ func Maintaining(
 // workflow.
 func NotTheLock(c sim.Call) bool { return c.Name != "lock" && c.Name != "raise" }
 
-// OfTheBalancer is a Workflow.About filter for the calls that set up or stop a balancer.
-func OfTheBalancer(c sim.Call) bool {
+// IsBalancerCall is a Workflow.About filter for the calls that set up or stop a balancer.
+func IsBalancerCall(c sim.Call) bool {
 	for _, of := range []string{"haproxy", "keepalived", "owed/balancer", "dpkg"} {
 		if strings.Contains(c.Name, of) {
 			return true

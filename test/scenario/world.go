@@ -34,7 +34,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.StepScript(controlplane.StartLearnerScript, func(h *sim.Host, args []string) []func() error {
 		return []func() error{func() error { return h.EtcdManifest(args[0]) }, func() error { return h.KubeletStart(args[0]) }}
 	})
-	w.StepScript(controlplane.FinalManifestsScript, func(h *sim.Host, args []string) []func() error { return h.Settle(args[0]) })
+	w.StepScript(controlplane.FinalManifestsScript, func(h *sim.Host, args []string) []func() error { return h.FinalManifests(args[0]) })
 	teachJournals(w)
 	w.Script(hostfiles.CopyScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.Copy(args[0], args[1]) })
 	w.Script(hostfiles.PackagedScript, (*sim.Host).Conffiles)
@@ -45,10 +45,10 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.StepScript(controlplane.GracefulShutdownScript, func(*sim.Host, []string) []func() error { return nil }) // the kubelet restarts it
 	teachRestores(w)
 	w.Script(drill.StartCommand("")[2], func(h *sim.Host, args []string) ([]byte, error) {
-		return nil, h.Strike(args[5:], drill.MaxFaultDuration)
+		return nil, h.InjectFault(args[5:], drill.MaxFaultDuration)
 	})
 	w.Script(drill.EndCommand()[2], func(h *sim.Host, _ []string) ([]byte, error) {
-		if h.Mend() {
+		if h.EndFault() {
 			return []byte(drill.Held + "\n"), nil
 		}
 		return nil, nil
@@ -56,7 +56,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.Script(haproxy.DrainScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Drain(args) })
 	w.Script(haproxy.EnableScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Enable(args) })
 	w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error { return h.Hold(args[1], in, out) })
-	w.Script(status.HostProbeScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Glance(args), nil })
+	w.Script(status.HostProbeScript, func(h *sim.Host, args []string) ([]byte, error) { return h.StatusProbe(args), nil })
 	w.Script(status.ScheduleStatusScript, func(h *sim.Host, _ []string) ([]byte, error) { return h.Schedule(), nil })
 	w.Script(status.CertificatesScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Certificates(args), nil })
 	w.Script(versions.Script, func(h *sim.Host, args []string) ([]byte, error) { return h.Versions(args), nil })
@@ -80,10 +80,10 @@ func teachUpgrades(w *sim.World) {
 	w.Script(controlplane.CopyDirScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.Copy(args[0], args[1]) })
 	w.Script(upgrade.OlderPackagesScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Older(args), nil })
 	w.StepScript(upgrade.UpgradeMasterScript, func(h *sim.Host, args []string) []func() error {
-		return h.Exchange(args[0], args[1], args[5] == "restart")
+		return h.UpgradeMaster(args[0], args[1], args[5] == "restart")
 	})
 	w.StepScript(upgrade.UpgradeWorkerScript, func(h *sim.Host, args []string) []func() error {
-		return h.ExchangeWorker(args[0], args[1] == "restart")
+		return h.UpgradeWorker(args[0], args[1] == "restart")
 	})
 	w.StepScript(upgrade.UploadConfigScript, func(h *sim.Host, args []string) []func() error {
 		return []func() error{func() error { return h.UploadKubelet(args[0]) }, func() error { return h.InitToken(args[0]) }, func() error { return h.UploadConfig(args[0]) },
@@ -104,7 +104,7 @@ func teachRenewals(w *sim.World) {
 		if args[4] == renew.RenewFiles {
 			return acts
 		}
-		return append(acts, h.RestartColumn(args[2] != "")...)
+		return append(acts, h.RestartControlPlane(args[2] != "")...)
 	})
 	w.StepScript(renew.RenewKubeletScript, func(h *sim.Host, args []string) []func() error { return h.AdoptKubelet(args[0], args[3], args[4]) })
 }
@@ -112,7 +112,7 @@ func teachRenewals(w *sim.World) {
 // teachRestores registers the scripts of restore and recover.
 func teachRestores(w *sim.World) {
 	w.Script(state.RestoreProbeScript, func(h *sim.Host, _ []string) ([]byte, error) { return h.RestoreFacts(), nil })
-	w.Script(etcddata.SwapDataScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.ExchangeData(args[0]) })
+	w.Script(etcddata.SwapDataScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.SwapData(args[0]) })
 	w.Script(kubehost.RemovePodNetworkCommand()[2], func(h *sim.Host, _ []string) ([]byte, error) { h.Bridge = ""; return nil, nil })
 	w.StepScript(etcddata.UnpackScript, func(h *sim.Host, args []string) []func() error {
 		return h.Unpack(args[0], args[1], args[2], args[3], args[5])
@@ -122,9 +122,9 @@ func teachRestores(w *sim.World) {
 		_, err := out.Write(h.Files[args[0]].Content)
 		return err
 	})
-	w.Script(etcddata.RollBackScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.TakeBack(args[0], args[1]) })
+	w.Script(etcddata.RollBackScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.RollBack(args[0], args[1]) })
 	w.Script(etcddata.MarkKeptScript, func(h *sim.Host, args []string) ([]byte, error) { h.MarkKept(args[0]); return nil, nil })
-	w.StepScript(etcddata.StopControlPlaneScript, func(h *sim.Host, args []string) []func() error { return h.StopColumn(args[0]) })
+	w.StepScript(etcddata.StopControlPlaneScript, func(h *sim.Host, args []string) []func() error { return h.StopControlPlane(args[0]) })
 	w.StepScript(etcddata.StartEtcdScript, func(h *sim.Host, args []string) []func() error { return h.StartEtcdAlone(args[0]) })
 	w.StepScript(etcddata.PlaceManifestsScript, func(h *sim.Host, args []string) []func() error { return h.Place(args[0], args[1], args[2:]) })
 }

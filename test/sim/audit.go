@@ -24,8 +24,8 @@ var caFiles = [...]string{
 	"/etc/kubernetes/apiserver/encryption.yaml",
 }
 
-// Broken returns the invariant violations so far.
-func (w *World) Broken() []string {
+// Violations returns the invariant violations so far.
+func (w *World) Violations() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.audits.broken)
@@ -48,7 +48,7 @@ func (w *World) inspect(act string) {
 	}
 	had := w.audits.quorum
 	w.audits.quorum = w.quorate()
-	if had && !w.audits.quorum && !w.MayEnd {
+	if had && !w.audits.quorum && !w.MayLoseQuorum {
 		w.accuse("%s took the quorum away", act)
 	}
 	w.inspectCA(act)
@@ -75,7 +75,7 @@ func (w *World) inspectVIP(act string) {
 		}
 	}
 	had := w.audits.held
-	if w.audits.held = len(all) > 0; had && len(all) == 0 && !w.MayEnd {
+	if w.audits.held = len(all) > 0; had && len(all) == 0 && !w.MayLoseQuorum {
 		w.accuse("%s: nobody holds the VIP any more", act)
 	}
 }

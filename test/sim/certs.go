@@ -181,9 +181,9 @@ func (h *Host) AdoptKubelet(staged, how, server string) []func() error {
 	}
 }
 
-// RestartColumn stops the kubelet and the static pods, then starts the kubelet. If etcd is
+// RestartControlPlane stops the kubelet and the static pods, then starts the kubelet. If etcd is
 // false, etcd keeps running with the files it read at startup.
-func (h *Host) RestartColumn(etcd bool) []func() error {
+func (h *Host) RestartControlPlane(etcd bool) []func() error {
 	return []func() error{
 		func() error { h.halt("kubelet.service"); return nil },
 		func() error { h.apiEnded = true; return nil },

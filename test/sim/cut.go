@@ -26,14 +26,14 @@ type Fault int
 
 // The faults. An affected host recovers by itself.
 const (
-	Dies     Fault = iota // the installer is killed: no further call reaches a host
-	Fails                 // this call fails; for a step, only the wait fails
-	Loses                 // the connection to the host drops for a while
-	Reboots               // the host loses power and boots again
-	EtcdDies              // the host's etcd dies until the kubelet restarts it
-	Isolates              // the host's etcd is partitioned for a while
-	Breaks                // the host's disk rejects writes
-	Slays                 // a step's shell and its children get SIGKILL: no trap runs
+	Dies        Fault = iota // the installer is killed: no further call reaches a host
+	Fails                    // this call fails; for a step, only the wait fails
+	Disconnects              // the connection to the host drops for a while
+	Reboots                  // the host loses power and boots again
+	EtcdDies                 // the host's etcd dies until the kubelet restarts it
+	Isolates                 // the host's etcd is partitioned for a while
+	BreaksDisk               // the host's disk rejects writes
+	KillsStep                // a step's shell and its children get SIGKILL: no trap runs
 )
 
 func (f Fault) String() string {
@@ -168,7 +168,7 @@ func (h *Host) account(name string, writes bool, parts int, part func(i int) err
 	upTo := parts
 	if cut != nil {
 		upTo = map[When]int{Before: 0, Half: parts / 2, After: parts}[cut.When]
-		if cut.Fault == Breaks {
+		if cut.Fault == BreaksDisk {
 			h.ReadOnly = true
 		}
 	}
@@ -225,7 +225,7 @@ func (h *Host) applyFault(cut Cut) error {
 	case Dies:
 		h.w.dead = true
 		h.w.stop()
-	case Loses:
+	case Disconnects:
 		h.lostUntil = time.Now().Add(lossTime)
 		h.closeTunnels()
 	case Reboots:
@@ -238,9 +238,9 @@ func (h *Host) applyFault(cut Cut) error {
 		if cut.When == After { // the response still arrives
 			return nil
 		}
-	case Slays:
+	case KillsStep:
 		return errStepKilled
-	case Breaks:
+	case BreaksDisk:
 		return fmt.Errorf("%s: %s: %w", h.name, cut.Name, syscall.EROFS)
 	}
 	h.w.acceptLosses() // votes lost to the fault are no violation

@@ -22,15 +22,15 @@ const (
 	leaseTime   = 15 * time.Second       // of the scheduler and the controller-manager
 )
 
-// Struck reports whether a drill's fault is active on the host.
-func (h *Host) Struck() bool {
+// HasFault reports whether a drill's fault is active on the host.
+func (h *Host) HasFault() bool {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	return h.failing != nil
 }
 
-// Strike injects a drill's fault. See drill.StartCommand for the arguments.
-func (h *Host) Strike(args []string, limit time.Duration) error {
+// InjectFault injects a drill's fault. See drill.StartCommand for the arguments.
+func (h *Host) InjectFault(args []string, limit time.Duration) error {
 	if h.failing != nil {
 		return h.failure(args, 1, "an earlier injection is not undone")
 	}
@@ -82,8 +82,8 @@ func (h *Host) hold(f *failure) {
 	}
 }
 
-// Mend ends a drill's fault and reports whether there was one.
-func (h *Host) Mend() bool {
+// EndFault ends a drill's fault and reports whether there was one.
+func (h *Host) EndFault() bool {
 	was := h.failing != nil
 	h.mend()
 	return was

@@ -16,7 +16,7 @@ func (h *Host) startEtcd() {
 	if h.etcdHas == "" { // a running etcd keeps the data that it has open
 		h.etcdHas = h.data()
 	}
-	if h.Mute {
+	if h.EtcdDown {
 		return
 	}
 	defer func() { h.etcdRuns = string(manifest.Content) }()

@@ -15,7 +15,7 @@ func (h *Host) HoldsVIP() bool {
 		return false
 	}
 	for name, other := range h.w.hosts {
-		if name < h.name && !h.Deaf && other.keepalived() && other.Units["keepalived.service"].announcesTo(h) {
+		if name < h.name && !h.DropsVRRP && other.keepalived() && other.Units["keepalived.service"].announcesTo(h) {
 			return false
 		}
 	}
@@ -33,7 +33,7 @@ func (h *Host) hear(argv []string) ([]byte, error) {
 		return nil, h.failure(argv, 2, "no interface has "+argv[4])
 	}
 	var b strings.Builder
-	for _, packet := range h.Carries {
+	for _, packet := range h.VRRPPackets {
 		fmt.Fprintf(&b, "%x\n", packet)
 	}
 	return []byte(b.String() + "end\n"), nil
@@ -102,8 +102,8 @@ func (h *Host) facts(args []string) []byte {
 	return []byte(b.String())
 }
 
-// Glance answers status.HostProbeScript, whose arguments are "disk=DIRECTORY" and "cert=FILE".
-func (h *Host) Glance(args []string) []byte {
+// StatusProbe answers status.HostProbeScript, whose arguments are "disk=DIRECTORY" and "cert=FILE".
+func (h *Host) StatusProbe(args []string) []byte {
 	var b strings.Builder
 	say := func(format string, v ...any) { fmt.Fprintf(&b, format+"\n", v...) }
 	now := float64(time.Now().Add(h.Clock).UnixNano()) / 1e9

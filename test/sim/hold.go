@@ -46,7 +46,7 @@ func (h *Host) until(at time.Time) {
 func (w *World) mayDrop() {
 	for _, h := range w.up() {
 		if !h.held.After(time.Now()) {
-			w.Exposed++
+			w.UnpausedTransfers++
 			return
 		}
 	}

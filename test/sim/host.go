@@ -58,8 +58,8 @@ type Host struct {
 	// Lost lists deleted or overwritten files that may hold cluster data or keys. It must stay
 	// empty.
 	Lost []string
-	// Calls is the hostname; default: the name in the inventory.
-	Calls string
+	// Hostname is the hostname; default: the name in the inventory.
+	Hostname string
 	// Down makes every dial to a port of the host fail silently.
 	Down bool
 	// Clock is how far the host's clock is ahead. Filled is extra disk usage in KiB, on a 40 GB
@@ -74,8 +74,8 @@ type Host struct {
 	BacksOff bool
 	// ReadOnly makes every write fail, as a broken disk does.
 	ReadOnly bool
-	// Mute keeps etcd from starting.
-	Mute bool
+	// EtcdDown keeps etcd from starting.
+	EtcdDown bool
 	// DpkgLocked is the number of dpkg calls that find its lock taken.
 	DpkgLocked int
 	// DoesNotStart is a version whose API server never comes up on the host.
@@ -88,13 +88,13 @@ type Host struct {
 	Lags       int64
 	// Behind keeps a learner from ever catching up with the leader.
 	Behind bool
-	// Deaf simulates a firewall that drops incoming VRRP.
-	Deaf bool
+	// DropsVRRP simulates a firewall that drops incoming VRRP.
+	DropsVRRP bool
 	// Unsynced keeps the running scheduler from becoming ready.
 	Unsynced bool
 
-	// Carries holds the VRRP packets on the host's link, starting at the IP header.
-	Carries [][]byte
+	// VRRPPackets holds the VRRP packets on the host's link, starting at the IP header.
+	VRRPPackets [][]byte
 
 	// Epoch is the lock's fencing epoch. Journals holds the journal lines by operation ID.
 	Epoch    string
@@ -323,7 +323,7 @@ func (h *Host) remove(path string) {
 }
 
 // hostname returns the hostname.
-func (h *Host) hostname() string { return cmp.Or(h.Calls, h.name) }
+func (h *Host) hostname() string { return cmp.Or(h.Hostname, h.name) }
 
 // DialContext connects to a simulated service. A closed port refuses at once. A host that is
 // down or an unassigned address times out.

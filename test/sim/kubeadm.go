@@ -306,8 +306,8 @@ func (h *Host) kubeadmReset() []func() error {
 	}
 }
 
-// Settle writes a learner's final manifests once it has data.
-func (h *Host) Settle(config string) []func() error {
+// FinalManifests writes a learner's final manifests once it has data.
+func (h *Host) FinalManifests(config string) []func() error {
 	return []func() error{
 		func() error { h.halt("kubelet.service"); return nil },
 		func() error { h.EndEtcd(); return nil },

@@ -27,7 +27,7 @@ func (w *World) Destroy(name string) {
 	h.gone = true
 	h.endPower()
 	w.mu.Unlock()
-	w.Succeed(name)
+	w.FailOverLeases(name)
 }
 
 // PowerOn boots a destroyed host with its old disk.
@@ -39,8 +39,8 @@ func (w *World) PowerOn(name string) {
 	h.boot()
 }
 
-// Succeed waits until other masters take over the leases of a host's stopped components.
-func (w *World) Succeed(name string) {
+// FailOverLeases waits until other masters take over the leases of a host's stopped components.
+func (w *World) FailOverLeases(name string) {
 	<-time.After(w.after(leaseTime))
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -107,9 +107,9 @@ func (h *Host) bootID() string {
 	return fmt.Sprintf("boot-%s-%d", h.name, h.boots)
 }
 
-// Back waits until every host is up and connected. It repairs broken disks, keeping their
+// WaitForHosts waits until every host is up and connected. It repairs broken disks, keeping their
 // contents.
-func (w *World) Back() {
+func (w *World) WaitForHosts() {
 	w.mu.Lock()
 	for _, h := range w.hosts {
 		h.ReadOnly = false

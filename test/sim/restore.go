@@ -54,7 +54,7 @@ func (h *Host) RestoreFacts() []byte {
 			fmt.Fprintln(&b, "runs", c)
 		}
 	}
-	if h.EtcdStand() == "runs with other data" {
+	if h.EtcdState() == "runs with other data" {
 		fmt.Fprintln(&b, "stranger")
 	}
 	if slices.ContainsFunc(h.under(memberDir), func(p string) bool { return p != emptyDB }) {
@@ -77,7 +77,7 @@ func (h *Host) RestoreFacts() []byte {
 // etcdProcess reports whether an etcd of any cluster runs on the host.
 func (h *Host) etcdProcess() bool {
 	_, manifest := h.Files[etcdManifest]
-	return h.etcdHas != "" && !h.off && !h.Mute && (h.orphans || manifest && h.active("kubelet.service"))
+	return h.etcdHas != "" && !h.off && !h.EtcdDown && (h.orphans || manifest && h.active("kubelet.service"))
 }
 
 // Unpack creates a new member's data from a snapshot, beside the current data.
@@ -118,8 +118,8 @@ func (h *Host) Rename(from, to string) {
 	}
 }
 
-// StopColumn stops the control plane components and keeps them from restarting.
-func (h *Host) StopColumn(kept string) []func() error {
+// StopControlPlane stops the control plane components and keeps them from restarting.
+func (h *Host) StopControlPlane(kept string) []func() error {
 	acts := []func() error{func() error { h.halt("kubelet.service"); return nil }}
 	for _, c := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"} {
 		acts = append(acts, func() error { h.Rename(manifestsDir+c+".yaml", kept+"/"+c+".yaml"); return nil })
@@ -148,8 +148,8 @@ func (h *Host) kept() []string {
 	return all
 }
 
-// TakeBack puts back the marked data, if any, and the static pods. It then starts the kubelet.
-func (h *Host) TakeBack(kept, mark string) error {
+// RollBack puts back the marked data, if any, and the static pods. It then starts the kubelet.
+func (h *Host) RollBack(kept, mark string) error {
 	for _, dir := range h.kept() {
 		if mark != "" && string(h.Files[dir+keptMark].Content) == mark {
 			if len(h.under(memberDir)) > 0 {
@@ -165,8 +165,8 @@ func (h *Host) TakeBack(kept, mark string) error {
 	return h.start([]string{"systemctl", "start", "kubelet"}, "kubelet.service")
 }
 
-// ExchangeData moves the unpacked data into place.
-func (h *Host) ExchangeData(token string) error {
+// SwapData moves the unpacked data into place.
+func (h *Host) SwapData(token string) error {
 	if len(h.under(memberDir)) > 0 {
 		return h.failure([]string{"sh"}, 1, memberDir+" is still there")
 	}
@@ -300,8 +300,8 @@ func (h *Host) EndEtcd() { h.etcdHas = "" }
 // EndAPI kills the host's API server.
 func (h *Host) EndAPI() { h.apiEnded = true }
 
-// EtcdStand reports whether an etcd runs on the host, and with which data.
-func (h *Host) EtcdStand() string {
+// EtcdState reports whether an etcd runs on the host, and with which data.
+func (h *Host) EtcdState() string {
 	switch {
 	case !h.etcdProcess():
 		return "none runs"
@@ -311,8 +311,8 @@ func (h *Host) EtcdStand() string {
 	return "runs with what is there"
 }
 
-// Haunt runs a stray etcd of an earlier cluster on the host, without a kubelet.
-func (h *Host) Haunt() { h.etcdHas, h.orphans = "stray", true }
+// RunStrayEtcd runs a stray etcd of an earlier cluster on the host, without a kubelet.
+func (h *Host) RunStrayEtcd() { h.etcdHas, h.orphans = "stray", true }
 
 // Restored returns the token and revision bump of the restore that created the cluster.
 func (w *World) Restored() (token, bump string) {

@@ -29,11 +29,11 @@ import (
 type World struct {
 	// Slow makes hosts take the time that real ones take.
 	Slow bool
-	// MayEnd allows the cluster to lose quorum, as in a reset or restore.
-	MayEnd bool
-	// Exposed counts the leadership transfers during which an unpaused API server could have
+	// MayLoseQuorum allows the cluster to lose quorum, as in a reset or restore.
+	MayLoseQuorum bool
+	// UnpausedTransfers counts the leadership transfers during which an unpaused API server could have
 	// lost a write.
-	Exposed int
+	UnpausedTransfers int
 	// MayLeave are the names of voters that may be removed.
 	MayLeave []string
 	// SharedDNS names the node that answers all lookups while the DNS Service does not prefer the client's.
@@ -167,8 +167,8 @@ func (w *World) Begin(ctx context.Context, cut *Cut) context.Context {
 	return ctx
 }
 
-// Struck reports whether the cut of this run was reached.
-func (w *World) Struck() bool {
+// CutReached reports whether the cut of this run was reached.
+func (w *World) CutReached() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.cut == nil

@@ -37,7 +37,7 @@ func (w *World) Keep() *State {
 }
 
 func (w *World) freeze() *State {
-	s := &State{hosts: map[string]*Host{}, etcd: w.etcd.clone(), api: w.API.Clone(), audits: w.audits, script: w.script, talks: w.talks, steps: w.steps, mayEnd: w.MayEnd}
+	s := &State{hosts: map[string]*Host{}, etcd: w.etcd.clone(), api: w.API.Clone(), audits: w.audits, script: w.script, talks: w.talks, steps: w.steps, mayEnd: w.MayLoseQuorum}
 	s.audits.broken = slices.Clone(w.audits.broken)
 	for name, h := range w.hosts {
 		s.hosts[name] = &Host{name: name}
@@ -116,7 +116,7 @@ func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
 			o.take(h)
 		}
 	}
-	w.MayEnd = s.mayEnd && s.Steps() > 0 // steps resume before a run can set it
+	w.MayLoseQuorum = s.mayEnd && s.Steps() > 0 // steps resume before a run can set it
 	w.etcd.electAt = time.Time{}
 	for _, h := range w.sorted() {
 		h.etcdUp = time.Time{}
@@ -146,7 +146,7 @@ func (h *Host) take(from *Host) {
 		h.Journals[id] = slices.Clone(lines)
 	}
 	h.DpkgLocked, h.NoEtcdutl, h.Unreadable, h.Lags, h.waits = from.DpkgLocked, from.NoEtcdutl, from.Unreadable, from.Lags, from.waits
-	h.StepFails, h.KubeletDies, h.ReadOnly, h.Mute, h.Behind, h.Deaf = from.StepFails, from.KubeletDies, from.ReadOnly, from.Mute, from.Behind, from.Deaf
+	h.StepFails, h.KubeletDies, h.ReadOnly, h.EtcdDown, h.Behind, h.DropsVRRP = from.StepFails, from.KubeletDies, from.ReadOnly, from.EtcdDown, from.Behind, from.DropsVRRP
 	h.gone, h.lostData = from.gone, from.lostData
 	h.off, h.boots, h.orphans, h.etcdRuns, h.unheard = from.off, from.boots, from.orphans, from.etcdRuns, from.unheard
 	h.apiRuns, h.kubeletRuns, h.podsRead, h.DoesNotStart = from.apiRuns, from.kubeletRuns, from.podsRead, from.DoesNotStart

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Exchange upgrades a master. It renews certificates, stops the kubelet, replaces binaries and
+// UpgradeMaster upgrades a master. It renews certificates, stops the kubelet, replaces binaries and
 // manifests, and starts the kubelet.
-func (h *Host) Exchange(config, staged string, restart bool) []func() error {
+func (h *Host) UpgradeMaster(config, staged string, restart bool) []func() error {
 	acts := []func() error{
 		func() error { return h.beside(staged) },
 		h.renew,
@@ -44,8 +44,8 @@ func (h *Host) unnote() error {
 	return nil
 }
 
-// ExchangeWorker upgrades a worker.
-func (h *Host) ExchangeWorker(staged string, restart bool) []func() error {
+// UpgradeWorker upgrades a worker.
+func (h *Host) UpgradeWorker(staged string, restart bool) []func() error {
 	begun := false
 	acts := []func() error{
 		func() error { return h.beside(staged) },
