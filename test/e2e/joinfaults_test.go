@@ -194,7 +194,7 @@ func fault8(t *testing.T) {
 const lossy = 0.3
 
 // faults3and28 kills the installer between adding and promoting the last master. The next run
-// must finish the join with the same member. Then the worker joins; in the long suite it loses
+// must finish the join with the same member. Then the worker joins while it loses
 // 30 % of all packets, including SSH.
 func faults3and28(t *testing.T) {
 	path := with(t, moreHosts...)
@@ -203,12 +203,7 @@ func faults3and28(t *testing.T) {
 	if m == nil || !m.learner {
 		t.Fatalf("it was killed too late: cp-5 is %+v", m)
 	}
-	var r result
-	if *long {
-		r = joinThroughLoss(t, path)
-	} else {
-		r = ha(t, "apply", "-o", "json", path)
-	}
+	r := joinThroughLoss(t, path)
 	if now := memberAt(t, "cp-5"); now == nil || now.learner || now.id != m.id {
 		t.Errorf("cp-5 was learner %s when the installer was killed, and is now %+v", m.id, now)
 	}

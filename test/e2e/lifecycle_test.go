@@ -21,6 +21,10 @@ var (
 // reset checks that a reset needs the cluster's name, stops everything, and moves keys and
 // data aside. It must leave a backup that the inventory's recipients can decrypt.
 func reset(t *testing.T) {
+	hosts, controlPlanes := baseHosts, masters
+	if *long { // the cluster has grown
+		hosts, controlPlanes = allHosts, allMasters
+	}
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
@@ -29,26 +33,26 @@ func reset(t *testing.T) {
 	if err := os.WriteFile(identity, []byte(id.String()+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	path := writeInventory(t, allHosts, func(d document) {
+	path := writeInventory(t, hosts, func(d document) {
 		d.spec()["backup"] = map[string]any{"recipients": []string{id.Recipient().String()}}
 	})
 	awaitProbePodsGone(t)
-	before := onEach(t, allHosts, clusterFootprint)
+	before := onEach(t, hosts, clusterFootprint)
 	ha(t, "reset", "--confirm", "production", path).want(t, 64, "production", clusterName, "nothing was changed")
 	ha(t, "reset", path).want(t, 64, "--confirm")
 	ha(t, "reset", "--confirm", clusterName, "--backup-directory", "/dev/null", path).want(t, 1, "nothing was taken down", "--no-backup")
-	wantSame(t, "a refused reset", before, onEach(t, allHosts, clusterFootprint))
+	wantSame(t, "a refused reset", before, onEach(t, hosts, clusterFootprint))
 
 	const containerd = "systemctl show --property MainPID --value containerd.service"
-	running := onEach(t, allHosts, containerd)
+	running := onEach(t, hosts, containerd)
 	r := ha(t, "reset", "--confirm", clusterName, "-o", "json", path)
 	r.want(t, 0)
 	made := backedUp(t, r)
 	if v := ha(t, "backup", "verify", "--identity", identity, made.Path); v.code != 0 || !strings.Contains(v.stdout, "secrets decrypted, CA matches") || !made.Manifest.Quorum {
 		t.Errorf("the backup taken by reset: exit %d, %+v\n%s", v.code, made.Manifest, v.tail())
 	}
-	wantSame(t, "the process of containerd", running, onEach(t, allHosts, containerd))
-	t.Logf("reset of nine hosts in %s", r.took.Round(100*time.Millisecond))
+	wantSame(t, "the process of containerd", running, onEach(t, hosts, containerd))
+	t.Logf("reset of %d hosts in %s", len(hosts), r.took.Round(100*time.Millisecond))
 	const alive = `for p in /proc/[0-9]*; do read -r name <$p/comm && case $name in
 		kubelet|etcd|kube-apiserver|kube-controller*|kube-scheduler|kube-proxy|flanneld|coredns|haproxy|keepalived) echo "$name";; esac; done 2>/dev/null
 		ip -oneline address show | grep -o -e ' 198.51.100.10/[0-9]*' -e cni0 -e flannel.1
@@ -56,12 +60,12 @@ func reset(t *testing.T) {
 		ls /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json 2>/dev/null # what containerd takes for a network
 		mount | grep /var/lib/kubelet
 		exit 0`
-	for host, left := range onEach(t, allHosts, alive) {
+	for host, left := range onEach(t, hosts, alive) {
 		if left != "" {
 			t.Errorf("%s: left after reset:\n%s", host, left)
 		}
 	}
-	for host, kept := range onEach(t, allMasters, `ls /etc/kubernetes.ha-install-*/pki/ca.key /var/lib/etcd.ha-install-*/member/snap/db /etc/cni/net.d/*.ha-install-*`) {
+	for host, kept := range onEach(t, controlPlanes, `ls /etc/kubernetes.ha-install-*/pki/ca.key /var/lib/etcd.ha-install-*/member/snap/db /etc/cni/net.d/*.ha-install-*`) {
 		if !strings.Contains(kept, "/pki/ca.key") || !strings.Contains(kept, "/member/snap/db") || !strings.Contains(kept, "/10-flannel.conflist.ha-install-") {
 			t.Errorf("%s: moved aside is %q, want the CA's key, etcd's data and the network's configuration", host, kept)
 		}

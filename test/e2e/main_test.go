@@ -31,8 +31,7 @@ var (
 	moreHosts = []string{"cp-4", "cp-5", "w-2"}
 )
 
-// long adds the parts that would take the suite past half an hour; `make
-// e2e-long` sets it.
+// long adds the parts that are too slow for every change. `make e2e-long` sets it.
 var long = flag.Bool("long", false, "also the parts that make e2e-long adds")
 
 // clusterName is what the lab's inventory calls its cluster.
@@ -46,8 +45,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// setUp finds the program and brings up what of the lab is not up. HA_INSTALL_BIN
-// names another program than the one that `make build` made.
+// setUp finds the program and starts the lab. HA_INSTALL_BIN overrides the program
+// that `make build` made.
 func setUp(ctx context.Context) error {
 	var err error
 	if theLab, err = lab.Open(); err != nil {
@@ -62,15 +61,14 @@ func setUp(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	if err := inject.Heal(ctx); err != nil { // what a killed suite left; Up says what is wrong beyond that
+	if err := inject.Heal(ctx); err != nil { // faults left by a killed suite; Up reports anything else
 		fmt.Fprintln(os.Stderr, "e2e:", err)
 	}
 	return theLab.Up(ctx, os.Stderr)
 }
 
-// TestCluster is one story in order: each part finds the lab as the one before
-// it left it, so that nothing is installed twice without need. A single part
-// can be run (-run TestCluster/status) on a lab in which those before it ran.
+// TestCluster runs its parts in order, each on the cluster that the previous one left.
+// Most parts also run alone (-run TestCluster/status) once "install" has run.
 func TestCluster(t *testing.T) {
 	type part struct {
 		name string
@@ -118,7 +116,7 @@ func TestCluster(t *testing.T) {
 		{"other people's files", otherPeoplesFiles, false},
 		{"replace", replaced, true},
 		{"another distribution", otherDistribution, true},
-		{"grow through faults", grow, false},
+		{"grow through faults", grow, true},
 		{"two of five masters lost", twoOfFiveLost, true},
 		{"reset", reset, false},
 		{"reset hosts are as simulated", resetHosts, false},
@@ -156,7 +154,7 @@ func TestCluster(t *testing.T) {
 const lastSteps = `cd /var/lib/ha-install/steps 2>/dev/null || exit 0
 for step in $(ls -t | head -n 2); do echo "== $step"; tail -n 8 "$step/output"; done`
 
-// explain shows what the hosts have to say after a part that went wrong.
+// explain logs the status and the hosts' logs after a failed part.
 func explain(t *testing.T) {
 	t.Helper()
 	t.Logf("status now:\n%s", ha(t, "status", writeInventory(t, nil, nil)).tail())
