@@ -2,7 +2,6 @@ package host
 
 import (
 	"context"
-	"time"
 )
 
 type greetingKey struct{}
@@ -17,17 +16,5 @@ func WhenGreeted(ctx context.Context, f func()) context.Context {
 func Greeted(ctx context.Context) {
 	if f, ok := ctx.Value(greetingKey{}).(func()); ok {
 		f()
-	}
-}
-
-// Pause sleeps for d. It returns false if ctx ends first.
-func Pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
 	}
 }

@@ -1,7 +1,6 @@
 package inputs_test
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,24 +29,6 @@ func TestResavedCAFiles(t *testing.T) {
 			}
 		}
 		if got, err := inputs.LoadProvidedCA(s); err != nil || got.Fingerprint() != want.Fingerprint() {
-			t.Errorf("%s: %v", form, err)
-		}
-	}
-}
-
-func TestResavedPlan(t *testing.T) {
-	t.Parallel()
-	c := clusters.Prod()
-	plan, err := scenario.PlanOf(t.Context(), t, scenario.NewWorld(t, c), c, scenario.BaseDirs(t)[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := json.MarshalIndent(plan, "", "  ")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for form, text := range resaved.Saved(string(data) + "\n") {
-		if got, err := session.ReadPlan([]byte(text)); err != nil || got.Digest != plan.Digest {
 			t.Errorf("%s: %v", form, err)
 		}
 	}

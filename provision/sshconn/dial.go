@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // Conn is one verified, logged-in SSH connection. It does not reconnect.
@@ -86,7 +87,7 @@ func Open(ctx context.Context, cfg Config) (*Conn, error) {
 		case errors.As(err, &refused) && keys.again(refused):
 		case errors.Is(err, errKeyType) && !verify.any:
 			verify.any = true // fetch the host's actual key, to report it
-		case droppedEarly(err) && drops < dropAttempts && host.Pause(ctx, dropPause):
+		case droppedEarly(err) && drops < dropAttempts && phase.Pause(ctx, dropPause):
 			drops++
 		default:
 			return nil, err

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
 var (
@@ -167,7 +168,7 @@ func (d *heldLock) maintain(ctx context.Context, s *holdSession) {
 			return
 		case err != nil: // unreachable, or held by an operation that may still release it
 			s = nil
-			if !host.Pause(ctx, relockPause) {
+			if !phase.Pause(ctx, relockPause) {
 				return
 			}
 		default:

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // maxSessions stays below the ten that sshd permits on one connection (its
@@ -237,7 +237,7 @@ func (l *link) newSession(ctx context.Context) (s *ssh.Session, release func(), 
 		if l.sessions.refused() {
 			continue
 		}
-		if try >= reapTries || !host.Pause(ctx, reapPause) {
+		if try >= reapTries || !phase.Pause(ctx, reapPause) {
 			return nil, nil, errors.Join(errTooFewSessions, err)
 		}
 	}

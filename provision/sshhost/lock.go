@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // Epoch implements Lock.
@@ -69,7 +70,7 @@ func (d *heldLock) Flush(ctx context.Context) error {
 		if left == 0 {
 			return nil
 		}
-		if !host.Pause(ctx, flushPoll) {
+		if !phase.Pause(ctx, flushPoll) {
 			return fmt.Errorf("%s: %d lines of the journal were not written: %w", d.h.cfg.Name, left, ctx.Err())
 		}
 	}

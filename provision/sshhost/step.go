@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
@@ -59,7 +60,7 @@ func (h *SSH) Step(ctx context.Context, s host.Step) (host.StepResult, error) {
 		if ctx.Err() != nil {
 			return f.finish(stepWaitError(h.cfg.Name, s.ID, time.Since(began), ctx.Err()))
 		}
-		if !f.reached && (time.Since(last) > stepReconnectTimeout || !host.Pause(ctx, stepPause)) {
+		if !f.reached && (time.Since(last) > stepReconnectTimeout || !phase.Pause(ctx, stepPause)) {
 			return f.finish(stepWaitError(h.cfg.Name, s.ID, time.Since(began), err))
 		}
 	}
