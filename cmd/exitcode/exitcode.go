@@ -31,7 +31,7 @@ const (
 	Step        = 6
 	Locked      = 7
 	Fenced      = 8
-	Moved       = 9
+	StalePlan   = 9
 	Degraded    = 10
 	NoQuorum    = 11
 	Split       = 12
@@ -123,7 +123,7 @@ func Of(err error) int {
 	case errors.Is(err, ErrChanges), errors.Is(err, ErrDeclined):
 		return Changes
 	case is[*session.StalePlanError](err):
-		return Moved
+		return StalePlan
 	case errors.Is(err, ErrDrill):
 		return Drill
 	case errors.Is(err, ErrDamaged):

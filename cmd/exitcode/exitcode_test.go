@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -65,9 +67,14 @@ func TestExitCodes(t *testing.T) {
 }
 
 func TestEveryExitCodeIsDocumented(t *testing.T) {
-	for _, code := range []int{OK, Other, Invalid, Preflight, Unreachable, Step, Degraded, NoQuorum, Split, Unknown, Drill, Drain, Usage, Interrupted} {
-		if !strings.Contains(Help, fmt.Sprintf("\n  %-4d ", code)) {
-			t.Errorf("exit code %d is not in the help", code)
+	source, err := os.ReadFile("exitcode.go")
+	codes := regexp.MustCompile(`(?m)^\t(\w+) += (\d+)`).FindAllStringSubmatch(string(source), -1)
+	if listed := strings.Count(Help, "\n  "); err != nil || len(codes) != listed {
+		t.Errorf("%d exit codes, %d in the help: %v", len(codes), listed, err)
+	}
+	for _, code := range codes {
+		if !strings.Contains(Help, fmt.Sprintf("\n  %-4s ", code[2])) {
+			t.Errorf("exit code %s (%s) is not in the help", code[2], code[1])
 		}
 	}
 }

@@ -98,15 +98,18 @@ func drainedMasters(ctx context.Context, s *session.Session, masters []inventory
 	}), nil
 }
 
+// drainingPhases are the phases that drain a master. A plan shows a readmission only after these.
+var drainingPhases = []string{"harden-etcd", "upgrade", "renew", "defragment"}
+
 // Readmit returns a master to the balancers once its API server, queried directly, stays ready.
 func Readmit(k *node.Kit, ih inventory.Host) phase.Phase {
 	p := ReadmitMasters(k.Session, []inventory.Host{ih})
 	p.Host = ih.Name
 	p.Gate, p.GateTimeout = []phase.Check{BackendUp(k.Session, ih)}, timing.RestartTimeout
-	p.After = []string{"init", "balancer", "join", "readmit", "harden-etcd", "upgrade", "renew", "defragment"} // a balancer that is not installed yet has no drains
+	p.After = append([]string{"init", "balancer", "join", "readmit"}, drainingPhases...) // a balancer that is not installed yet has no drains
 	p.Foresee = func(_ context.Context, pending []string) (phase.State, []phase.Change, error) {
-		leaves := slices.ContainsFunc(pending, func(id string) bool {
-			return id == ih.Name+": harden-etcd" || id == ih.Name+": upgrade" || id == ih.Name+": renew" || id == ih.Name+": defragment"
+		leaves := slices.ContainsFunc(drainingPhases, func(name string) bool {
+			return slices.Contains(pending, ih.Name+": "+name)
 		})
 		if k.Established && leaves && len(k.Cluster.Balancers()) > 0 {
 			return phase.ToChange, []phase.Change{explainReadmit(k.Session, ih)}, nil

@@ -20,13 +20,13 @@ func Stages(k *node.Kit) []phase.Stage {
 	stages, balancers := changeRouterID(k, NewcomersLast(k.Cluster.Balancers(), k.Facts))
 	retiring := node.RetiringBalancers(k.Cluster, k.Facts)
 	if len(retiring) == 0 {
-		return append(stages, k.InTurn(balancers, Configure))
+		return append(stages, k.InSequence(balancers, Configure))
 	}
 	return append(stages,
-		k.InTurn(retiring, addVRRPPeers),
-		k.InTurn(balancers, Configure),
-		k.InTurn(retiring, retireReplacedBalancer),
-		k.InTurn(balancers, dropVRRPPeers),
+		k.InSequence(retiring, addVRRPPeers),
+		k.InSequence(balancers, Configure),
+		k.InSequence(retiring, retireReplacedBalancer),
+		k.InSequence(balancers, dropVRRPPeers),
 	)
 }
 
