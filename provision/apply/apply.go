@@ -60,27 +60,27 @@ func checkAndMark(k *node.Kit) []phase.Stage {
 	if k.Established {
 		stages = append(stages, phase.One(checkExistingCluster(k)))
 	}
-	return append(stages, k.AtOnce(k.Cluster.Spec.Hosts, node.MarkOwned))
+	return append(stages, k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned))
 }
 
 func prepareHosts(k *node.Kit) []phase.Stage {
 	c := k.Cluster
 	running, bare := k.SplitByInService(c.Nodes())
 	return []phase.Stage{
-		phase.Together(k.AtOnce(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
+		phase.Together(k.InParallel(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
 		phase.InParallel(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
-		k.InTurn(running, reconfigureNode),
-		k.AtOnce(c.Nodes(), node.Images),
-		k.AtOnce(c.ControlPlanes(), node.PushSecrets),
-		k.AtOnce(c.ControlPlanes(), node.MarkCAFingerprint),
-		k.AtOnce(append(c.Workers(), inventory.DedicatedBalancers(c.Spec.Hosts)...), node.MarkCAFingerprint),
+		k.InSequence(running, reconfigureNode),
+		k.InParallel(c.Nodes(), node.Images),
+		k.InParallel(c.ControlPlanes(), node.PushSecrets),
+		k.InParallel(c.ControlPlanes(), node.MarkCAFingerprint),
+		k.InParallel(append(c.Workers(), inventory.DedicatedBalancers(c.Spec.Hosts)...), node.MarkCAFingerprint),
 	}
 }
 
 // firstMaster creates the cluster if there is none. The other masters get their
 // certificates meanwhile.
 func firstMaster(k *node.Kit, hooks Hooks) []phase.Stage {
-	prepareOthers := k.AtOnce(k.JoiningMasters(), controlplane.Prepare)
+	prepareOthers := k.InParallel(k.JoiningMasters(), controlplane.Prepare)
 	if k.Established {
 		return []phase.Stage{prepareOthers}
 	}
@@ -103,8 +103,8 @@ func otherMasters(k *node.Kit) []phase.Stage {
 	masters := k.Cluster.ControlPlanes()
 	stages := []phase.Stage{
 		phase.One(podnetwork.InstallPlugin(k)), // early: pods without a network back off for 10 s or more
-		k.InTurn(k.JoiningMasters(), controlplane.Join),
-		k.AtOnce(masters, node.MarkEstablished),
+		k.InSequence(k.JoiningMasters(), controlplane.Join),
+		k.InParallel(masters, node.MarkEstablished),
 	}
 	if k.Established { // an interrupted run may have left a master drained
 		stages = append(stages, phase.One(balancer.ReadmitAll(k.Session)))
@@ -120,8 +120,8 @@ func otherMasters(k *node.Kit) []phase.Stage {
 
 func workersAndPods(k *node.Kit) []phase.Stage {
 	stages := []phase.Stage{
-		k.AtOnce(k.Cluster.Workers(), node.JoinWorker),
-		k.AtOnce(k.Cluster.Nodes(), node.Labels),
+		k.InParallel(k.Cluster.Workers(), node.JoinWorker),
+		k.InParallel(k.Cluster.Nodes(), node.Labels),
 		phase.One(node.DeleteLeftoverTokens(k.Session)),
 		phase.One(verifyAndReportUnlisted(k)),
 		phase.One(podnetwork.RollOutDNS(k.Session)), // after verify: every node has its pod network

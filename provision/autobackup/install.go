@@ -36,7 +36,7 @@ func Uninstall() session.Workflow {
 		if k.Cluster.Spec.Backup.Schedule != "" {
 			phase.Tell(ctx, "the inventory still has spec.backup.schedule: the next apply sets the timers up again")
 		}
-		return []phase.Stage{k.AtOnce(k.Cluster.ControlPlanes(), removeBackupTimer)}, nil
+		return []phase.Stage{k.InParallel(k.Cluster.ControlPlanes(), removeBackupTimer)}, nil
 	})
 }
 
@@ -46,7 +46,7 @@ func Stages(k *node.Kit) []phase.Stage {
 	if k.Cluster.Spec.Backup.Schedule == "" {
 		return nil
 	}
-	return []phase.Stage{k.InTurn(k.Cluster.ControlPlanes(), installBackupTimer)}
+	return []phase.Stage{k.InSequence(k.Cluster.ControlPlanes(), installBackupTimer)}
 }
 
 // installBackupTimer installs this program and its timer on a master.

@@ -43,9 +43,6 @@ const (
 	deletedLen = recordLen + 1
 )
 
-// errDatabaseDamaged means that a snapshot arrived intact, but etcd could not start from it.
-var errDatabaseDamaged = errors.New("its database is damaged")
-
 // Inspect opens a snapshot's database read-only, without starting etcd. It checks
 // that every bucket and record is readable and that revisions are in order. It
 // skips free pages, because bbolt's check of them can crash the process. It does

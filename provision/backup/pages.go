@@ -199,3 +199,6 @@ func (p page) appendChildren(ways []pageRef, here pageRef) ([]pageRef, error) {
 	}
 	return ways, nil
 }
+
+// errDatabaseDamaged means that a snapshot arrived intact, but etcd could not start from it.
+var errDatabaseDamaged = errors.New("its database is damaged")

@@ -306,3 +306,9 @@ func Find(dir string) ([]Entry, error) {
 	}
 	return all, nil
 }
+
+// verification records the last successful Verify.
+type verification struct {
+	At     time.Time `json:"time"`
+	Digest string    `json:"manifestSHA256"`
+}

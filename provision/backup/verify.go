@@ -84,12 +84,6 @@ type Expected struct {
 	Openers  []age.Identity // decrypt the key archive; without them only its checksum is verified
 }
 
-// verification records the last successful Verify.
-type verification struct {
-	At     time.Time `json:"time"`
-	Digest string    `json:"manifestSHA256"`
-}
-
 // Verify checks the manifest's digest, the snapshot's checksum, the database's
 // contents and the key archive. The report lists all damage. For an intact backup,
 // Verify records the time if the directory is writable.

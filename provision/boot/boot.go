@@ -35,44 +35,6 @@ type Options struct {
 	Tell    func(string)
 }
 
-// Result describes what the API server served from the backup.
-type Result struct {
-	Backup     string        `json:"backup"`
-	Kubernetes string        `json:"kubernetesVersion"` // of the API server that was started
-	Etcd       string        `json:"etcdVersion"`
-	Revision   int64         `json:"revision"` // of the backup
-	Keys       int64         `json:"keys"`     // in etcd
-	Objects    int64         `json:"objects"`  // through the API
-	Kinds      []Kind        `json:"kinds"`
-	Unread     []Unread      `json:"unread"`
-	Restore    units.Seconds `json:"restoreSeconds"` // duration of the snapshot restore
-	Ready      units.Seconds `json:"readySeconds"`   // from the API server's start until /readyz passed
-	Took       units.Seconds `json:"tookSeconds"`
-}
-
-// Unread is a resource that the API server could not list.
-type Unread struct {
-	Resource string `json:"resource"`
-	Why      string `json:"why"`
-}
-
-// Error is a component's failure, with the tail of its log.
-type Error struct {
-	Component string
-	Err       error
-	Log       string
-}
-
-func (e *Error) Error() string {
-	text := fmt.Sprintf("%s: %v", e.Component, e.Err)
-	if e.Log != "" {
-		text += "\nits last lines:\n" + e.Log
-	}
-	return text
-}
-
-func (e *Error) Unwrap() error { return e.Err }
-
 // Timeout and interval for readiness. etcd starts slowly on a large database.
 const (
 	readyBudget = 3 * time.Minute

@@ -21,15 +21,6 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// Kind is the object count of one resource.
-type Kind struct {
-	Resource string `json:"resource"` // "deployments.apps"
-	Kind     string `json:"kind"`
-	Objects  int64  `json:"objects"`
-	// Namespaces has the count per namespace; nil for cluster-scoped resources.
-	Namespaces map[string]int64 `json:"namespaces,omitempty"`
-}
-
 // objectCounter gathers what an API server serves.
 type objectCounter struct {
 	since   time.Time // newer objects come from this API server, not the backup

@@ -153,3 +153,10 @@ func hashAll(ctx context.Context, views []quorum.View, conns []*conn) {
 	}
 	wg.Wait()
 }
+
+func text(err error) string {
+	if err == nil {
+		return ""
+	}
+	return reason(err)
+}

@@ -238,10 +238,6 @@ func (m *Members) wasDown(peerURL string) bool {
 	return !m.down[quorum.NormalURL(peerURL)].IsZero()
 }
 
-func containsAny(s string, subs ...string) bool {
-	return slices.ContainsFunc(subs, func(sub string) bool { return strings.Contains(s, sub) })
-}
-
 // pause waits, or returns early with the context's error.
 func pause(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)

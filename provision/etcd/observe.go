@@ -287,10 +287,3 @@ func (m *Members) ghostView(ctx context.Context, g quorum.Listed) (quorum.View, 
 	v.DownSince = m.downSince(v.PeerURL, v.Last != nil)
 	return v, c
 }
-
-func text(err error) string {
-	if err == nil {
-		return ""
-	}
-	return reason(err)
-}

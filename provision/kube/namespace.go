@@ -99,3 +99,5 @@ func terminatingReasons(n *corev1.Namespace) string {
 	}
 	return why
 }
+
+const probePoll = 500 * time.Millisecond

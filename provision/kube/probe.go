@@ -20,7 +20,6 @@ const (
 	probeName      = "probe"
 	probePort      = 8080
 	probeBudget    = 4 * time.Minute
-	probePoll      = 500 * time.Millisecond
 )
 
 // DataPath configures ProbeDataPath.

@@ -67,7 +67,7 @@ func (r *replacement) reconfigureRemaining() []phase.Stage {
 	before.Spec.Hosts = slices.Concat(before.Spec.Hosts, r.Lost)
 	return []phase.Stage{
 		phase.One(node.EnsureSecrets(r.remaining)),
-		r.remaining.InTurn(balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.target.Facts), balancer.Configure),
+		r.remaining.InSequence(balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.target.Facts), balancer.Configure),
 		phase.One(pruneCertSANs(r.remaining, &before)),
 		phase.One(r.recordEnd()),
 		phase.One(controlplane.Verify(r.remaining)),

@@ -40,13 +40,13 @@ func Open(s *session.Session) (*Kit, error) {
 	return &Kit{Session: s, Bundle: b}, err
 }
 
-// AtOnce is a stage that runs a step on all of hosts in parallel.
-func (k *Kit) AtOnce(hosts []inventory.Host, step func(*Kit, inventory.Host) phase.Phase) phase.Stage {
+// InParallel is a stage that runs a step on all of hosts in parallel.
+func (k *Kit) InParallel(hosts []inventory.Host, step func(*Kit, inventory.Host) phase.Phase) phase.Stage {
 	return phase.InParallel(hosts, func(ih inventory.Host) phase.Phase { return step(k, ih) })
 }
 
-// InTurn is a stage that runs a step on one host at a time.
-func (k *Kit) InTurn(hosts []inventory.Host, step func(*Kit, inventory.Host) phase.Phase) phase.Stage {
+// InSequence is a stage that runs a step on one host at a time.
+func (k *Kit) InSequence(hosts []inventory.Host, step func(*Kit, inventory.Host) phase.Phase) phase.Stage {
 	return phase.InSequence(hosts, func(ih inventory.Host) phase.Phase { return step(k, ih) })
 }
 

@@ -3,6 +3,7 @@ package podnetwork
 import (
 	"context"
 	"net"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/session"
@@ -32,3 +33,6 @@ func (t hostDialer) DialContext(ctx context.Context, network, address string) (n
 	}
 	return h.DialContext(ctx, network, address)
 }
+
+// surveyTimeout outlasts one lost SYN, which is sent again after a second.
+const surveyTimeout = 2 * time.Second

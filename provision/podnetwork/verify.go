@@ -14,11 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 )
 
-const (
-	// surveyTimeout outlasts one lost SYN, which is sent again after a second.
-	surveyTimeout     = 2 * time.Second
-	verifyPodsTimeout = 3 * time.Minute
-)
+const verifyPodsTimeout = 3 * time.Minute
 
 // VerifyPods proves on every run that names resolve on each node, that nodes
 // reach each other's pods, and that the firewall runs. It changes nothing.

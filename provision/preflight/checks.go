@@ -1,9 +1,7 @@
 package preflight
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 )
@@ -70,20 +68,6 @@ var order = []string{
 	CheckReachability, CheckPodNetwork, CheckNameServers, CheckNetworkPolicy, CheckEndpointName, CheckEndpoint,
 }
 
-// verdict is a finding before it has a host and a name.
-type verdict struct {
-	Severity          Severity
-	Seen, Wanted, Fix string
-}
-
-func ok(seen string, args ...any) []verdict {
-	return []verdict{{Severity: OK, Seen: fmt.Sprintf(seen, args...)}}
-}
-
-func warn(seen, wanted, fix string) []verdict { return []verdict{{Warning, seen, wanted, fix}} }
-
-func fail(seen, wanted, fix string) []verdict { return []verdict{{Error, seen, wanted, fix}} }
-
 // hostCheck decides on one host from its facts alone. No roles means all.
 type hostCheck struct {
 	name   string
@@ -144,12 +128,4 @@ func findingsFor(host, check string, verdicts []verdict) []Finding {
 			Severity: v.Severity, Seen: v.Seen, Wanted: v.Wanted, Fix: v.Fix})
 	}
 	return findings
-}
-
-// joinUpTo joins up to n items and says how many more there are.
-func joinUpTo(items []string, n int) string {
-	if len(items) <= n {
-		return strings.Join(items, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(items[:n], ", "), len(items)-n)
 }

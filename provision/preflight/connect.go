@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -66,20 +65,3 @@ func decideHostKey(f *Finding, key *host.HostKeyError) {
 func withoutHost(text, name string) string { return strings.TrimPrefix(text, name+": ") }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
-
-// brief shortens an error to one table line and drops any script that it quotes.
-func brief(err error) string {
-	const longest = 200
-	if errors.Is(err, context.DeadlineExceeded) {
-		return "no answer in time"
-	}
-	text := err.Error()
-	var run *host.RunError
-	if errors.As(err, &run) {
-		text = fmt.Sprintf("exit code %d: %s", run.Code, run.Stderr)
-	}
-	if text = oneLine(text); len(text) > longest {
-		text = "... " + strings.ToValidUTF8(text[len(text)-longest:], "")
-	}
-	return text
-}

@@ -17,44 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// Options holds the inputs that do not come from the hosts.
-type Options struct {
-	// ConnectErrors are the hosts that could not be reached, each with its
-	// reason; they are errors of the report.
-	ConnectErrors map[string]error
-	// Arch is the bundle's GOARCH; "" when any will do.
-	Arch string
-	// Debs means that the bundle installs Debian packages. Distributions lists what
-	// they are built for ("debian 12"); empty means any.
-	Debs          bool
-	Distributions []string
-	// Software checks a host's preinstalled software; nil when a bundle is used.
-	Software func(context.Context, inventory.Host, host.Reader) error
-	// CAFingerprint is the Fingerprint of the cluster's CA, "" when there is
-	// none yet. A host that holds this CA belongs to the cluster.
-	CAFingerprint string
-	// Ours, when set, adds hosts that are known to belong to this cluster.
-	Ours func(hostName string) bool
-	// DiskProbe measures the latency of etcd's disk; nil skips that check.
-	DiskProbe Probe
-	// ListenAlways listens for foreign VRRP adverts even on balancers that already use
-	// the inventory's router ID. Listening takes listenFor.
-	ListenAlways bool
-	// NetworkPolicy means that the nodes will enforce NetworkPolicies.
-	NetworkPolicy bool
-	// Balancers refuses an HAProxy or keepalived that serves anybody else, on the
-	// hosts where apply would rewrite or stop it.
-	Balancers bool
-	// Parallel limits how many hosts are checked at once; default 32.
-	Parallel int
-}
-
-const (
-	defaultParallel = 32
-	// factsTimeout is for a host that hangs with its connection open.
-	factsTimeout = 20 * time.Second
-	probeTimeout = 40 * time.Second
-)
+const probeTimeout = 40 * time.Second
 
 //go:embed facts.sh
 var factsScript string
@@ -176,13 +139,6 @@ func probeDisks(ctx context.Context, all []checkedHost, opt *Options) []Finding 
 	}
 	_ = g.Wait() // found has the errors
 	return slices.Concat(found...)
-}
-
-func parallel(opt *Options) int {
-	if opt.Parallel > 0 {
-		return opt.Parallel
-	}
-	return defaultParallel
 }
 
 // sortFindings puts cluster-wide findings first, then sorts by inventory order and check order.

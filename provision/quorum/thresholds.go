@@ -32,19 +32,6 @@ const (
 	slowFsync = 10 * time.Millisecond  // a WAL fsync p99 above this warns
 )
 
-// Crossing is a threshold that was crossed.
-type Crossing struct {
-	Subject string  `json:"subject"` // a host, a member, or "cluster"
-	What    string  `json:"what"`
-	Value   float64 `json:"value"`
-	Unit    string  `json:"unit"` // "seconds" or "ratio"
-	Warn    float64 `json:"warn"`
-	Refuse  float64 `json:"refuse,omitempty"` // 0: it only warns
-	// Refuses says that Refuse was crossed too.
-	Refuses bool   `json:"refuses,omitempty"`
-	Text    string `json:"text"`
-}
-
 // crossings compares a member's figures with their thresholds.
 func crossings(m Member) []Crossing {
 	var cs []Crossing

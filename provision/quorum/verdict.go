@@ -208,3 +208,16 @@ func (v Verdict) only(keep func(Member) bool) []Member {
 	}
 	return out
 }
+
+// Crossing is a threshold that was crossed.
+type Crossing struct {
+	Subject string  `json:"subject"` // a host, a member, or "cluster"
+	What    string  `json:"what"`
+	Value   float64 `json:"value"`
+	Unit    string  `json:"unit"` // "seconds" or "ratio"
+	Warn    float64 `json:"warn"`
+	Refuse  float64 `json:"refuse,omitempty"` // 0: it only warns
+	// Refuses says that Refuse was crossed too.
+	Refuses bool   `json:"refuses,omitempty"`
+	Text    string `json:"text"`
+}

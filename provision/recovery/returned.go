@@ -24,8 +24,8 @@ func (rc *recovery) resetReturned() []phase.Stage {
 	}
 	return []phase.Stage{
 		phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{rc.newClusterHasQuorum(returned)}}),
-		rc.AtOnce(returned, node.Reset),
-		rc.AtOnce(returned, node.Unmark),
+		rc.InParallel(returned, node.Reset),
+		rc.InParallel(returned, node.Unmark),
 	}
 }
 

@@ -25,10 +25,10 @@ func (r *clusterReset) stages() []phase.Stage {
 	c := r.Cluster
 	return []phase.Stage{
 		phase.One(r.backup()),
-		r.AtOnce(r.owned(c.Workers()), node.Reset),
+		r.InParallel(r.owned(c.Workers()), node.Reset),
 		phase.InParallel(r.owned(c.ControlPlanes()), r.resetMaster),
-		r.AtOnce(r.owned(possibleBalancers(c)), balancer.Reset),
-		r.AtOnce(r.owned(c.Spec.Hosts), node.Unmark),
+		r.InParallel(r.owned(possibleBalancers(c)), balancer.Reset),
+		r.InParallel(r.owned(c.Spec.Hosts), node.Unmark),
 	}
 }
 

@@ -20,15 +20,6 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Operation records who runs which command. It must not contain secrets.
-type Operation struct {
-	Command         string // "ha-install apply prod.yaml"
-	Operator        string // "ops@laptop"
-	Version         string // of the program
-	InventorySHA256 string
-	ExitCode        func(error) int // of the program, for the journal; may be nil
-}
-
 // ErrReadOnly means that a plan tried to change something, which is a bug.
 var ErrReadOnly = errors.New("a read-only run tried to change the cluster")
 

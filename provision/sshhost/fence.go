@@ -2,6 +2,7 @@ package sshhost
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"strings"
 
@@ -59,4 +60,17 @@ func (f *fence) refusal(name string, err error) error {
 		f.fenced(e)
 	}
 	return e
+}
+
+func parseHolder(text string) host.Holder {
+	var who host.Holder
+	_ = json.Unmarshal([]byte(strings.TrimSpace(text)), &who) // truncated JSON gives an unknown holder
+	return who
+}
+
+func cutLast(s, sep string) (before, after string, found bool) {
+	if i := strings.LastIndex(s, sep); i >= 0 {
+		return s[:i], s[i+len(sep):], true
+	}
+	return s, "", false
 }

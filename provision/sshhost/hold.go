@@ -136,12 +136,6 @@ func (h *SSH) Holder(ctx context.Context) (*host.BusyError, error) {
 	return parseBusy(h.cfg.Name, string(out)), nil
 }
 
-func parseHolder(text string) host.Holder {
-	var who host.Holder
-	_ = json.Unmarshal([]byte(strings.TrimSpace(text)), &who) // truncated JSON gives an unknown holder
-	return who
-}
-
 // maintain keeps the lock, and reopens the session whenever it is lost.
 func (d *heldLock) maintain(ctx context.Context, s *holdSession) {
 	defer close(d.ended)
@@ -422,3 +416,11 @@ func (s *holdSession) receive(ctx context.Context) (string, error) {
 		return "", ctx.Err()
 	}
 }
+
+const (
+	// beatsToExpiry is the number of heartbeat intervals in LockExpiry. Fresh keeps the last
+	// one as a margin for latency and late timers.
+	beatsToExpiry = 5
+	// raiseTimeout is how long Raise waits for commands of an earlier holder.
+	raiseTimeout = time.Minute
+)

@@ -83,11 +83,3 @@ func (d *heldLock) Release() {
 	d.stop()
 	<-d.ended
 }
-
-const (
-	// beatsToExpiry is the number of heartbeat intervals in LockExpiry. Fresh keeps the last
-	// one as a margin for latency and late timers.
-	beatsToExpiry = 5
-	// raiseTimeout is how long Raise waits for commands of an earlier holder.
-	raiseTimeout = time.Minute
-)

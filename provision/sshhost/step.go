@@ -207,13 +207,6 @@ func (f *follower) parse(text string) error {
 	}
 }
 
-func cutLast(s, sep string) (before, after string, found bool) {
-	if i := strings.LastIndex(s, sep); i >= 0 {
-		return s[:i], s[i+len(sep):], true
-	}
-	return s, "", false
-}
-
 func seconds(s string) time.Time {
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil {

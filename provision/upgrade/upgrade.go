@@ -47,9 +47,9 @@ func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 		phase.One(u.ready()),
 		// One master at a time: unpacking loads its disk and CPU while it serves.
 		phase.InSequence(c.ControlPlanes(), u.stageBinaries),
-		u.InTurn(c.ControlPlanes(), node.Images),
+		u.InSequence(c.ControlPlanes(), node.Images),
 		phase.InParallel(c.Workers(), u.stageBinaries),
-		u.AtOnce(c.Workers(), node.Images),
+		u.InParallel(c.Workers(), node.Images),
 		phase.One(node.EnsureSecrets(u.Kit)),
 		phase.One(controlplane.StoreClusterStateExisting(u.Session)),
 		phase.InParallel(c.ControlPlanes(), u.saveKubernetesDir),
