@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-install/ha-install/provision/quorum"
 )
@@ -114,8 +115,10 @@ func parseRecord(k []byte) (r revision, deleted bool, err error) {
 
 // readRecord returns a copy of a revision's key and value. Both may be empty: a
 // restore bumps the revision with such a record.
-func readRecord(r revision, value []byte) (kv mvccpb.KeyValue, err error) {
-	if err = kv.Unmarshal(value); value == nil { // bbolt mistook the record for a bucket
+func readRecord(r revision, value []byte) (*mvccpb.KeyValue, error) {
+	kv := &mvccpb.KeyValue{}
+	err := proto.Unmarshal(value, kv)
+	if value == nil { // bbolt mistook the record for a bucket
 		err = errors.New("it has no value")
 	}
 	if err != nil {

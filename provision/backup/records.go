@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 )
 
 // Records returns the latest values of the wanted keys in a snapshot, omitting deleted
@@ -46,7 +47,7 @@ func HasNoSpaceAlarm(file string) (full bool, err error) {
 		}
 		return alarms.ForEach(func(k, _ []byte) error {
 			var a pb.AlarmMember
-			if err := a.Unmarshal(k); err != nil {
+			if err := proto.Unmarshal(k, &a); err != nil {
 				return fmt.Errorf("%w: an alarm: %w", errDatabaseDamaged, err)
 			}
 			full = full || a.Alarm == pb.AlarmType_NOSPACE

@@ -134,8 +134,8 @@ func (i Item) problems() []string {
 	if i.Size < 0 {
 		bad("size %d: want 0 or more", i.Size)
 	}
-	if i.Purpose != "" && (i.Purpose != PurposeProbe || i.Kind != KindImage) {
-		bad("purpose %q: want %q, on an image", i.Purpose, PurposeProbe)
+	if i.Purpose != "" && (i.Purpose != PurposeProbe && i.Purpose != PurposeEtcdStep || i.Kind != KindImage) {
+		bad("purpose %q: want %q or %q, on an image", i.Purpose, PurposeProbe, PurposeEtcdStep)
 	}
 	return append(found, i.kindProblems()...)
 }

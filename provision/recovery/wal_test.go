@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
 )
 
 // writeWAL writes a log with etcd's own code. The commit index lags one entry behind and
@@ -25,12 +26,16 @@ func writeWAL(t *testing.T, entries, marked uint64) string {
 	}
 	defer w.Close()
 	for i := uint64(1); i <= entries; i++ {
-		e := raftpb.Entry{Term: 7, Index: i, Data: bytes.Repeat([]byte{byte(i)}, int(i)*13)} // covers every padding
-		if err := w.Save(raftpb.HardState{Term: 7, Vote: 1<<63 + 5, Commit: min(i-1, marked)}, []raftpb.Entry{e}); err != nil {
+		e := &raftpb.Entry{Term: proto.Uint64(7), Index: proto.Uint64(i), Data: bytes.Repeat([]byte{byte(i)}, int(i)*13)} // covers every padding
+		if err := w.Save(hardState(min(i-1, marked)), []*raftpb.Entry{e}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	return dir
+}
+
+func hardState(commit uint64) *raftpb.HardState {
+	return &raftpb.HardState{Term: proto.Uint64(7), Vote: proto.Uint64(1<<63 + 5), Commit: &commit}
 }
 
 func commitWAL(t *testing.T, dir string) (string, error) {
@@ -55,13 +60,13 @@ func TestCommitWALCommitsAllEntries(t *testing.T) {
 		if out, err := commitWAL(t, dir); err != nil || out != "all of its log is marked as committed\n" {
 			t.Errorf("the second time: %q, %v", out, err)
 		}
-		w, err := wal.Open(zap.NewNop(), dir, walpb.Snapshot{})
+		w, err := wal.Open(zap.NewNop(), dir, &walpb.Snapshot{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		_, state, read, err := w.ReadAll()
 		w.Close()
-		if want := (raftpb.HardState{Term: 7, Vote: 1<<63 + 5, Commit: test.entries}); err != nil || state != want || uint64(len(read)) != test.entries {
+		if want := hardState(test.entries); err != nil || !proto.Equal(state, want) || uint64(len(read)) != test.entries {
 			t.Errorf("%d entries: etcd reads %d, state %+v, %v, want %+v", test.entries, len(read), state, err, want)
 		}
 	}

@@ -7,9 +7,26 @@ import (
 	"strings"
 )
 
-// minEtcdBefore36 is the oldest 3.5 that may be upgraded to 3.6. After older ones, 3.6
-// can see a promoted member as a learner (see etcd's 3.6 upgrade notes).
-var minEtcdBefore36 = Version{3, 5, 24}
+// etcdFloors has the oldest patch of each minor that may be upgraded to the next minor,
+// from etcd's upgrade guides. The guide for 3.6 has since moved to 3.5.26, which would
+// refuse clusters that kubeadm 1.33 made with 3.5.24.
+var etcdFloors = []Version{{3, 5, 24}, {3, 6, 11}}
+
+// EtcdFloor returns the version that every member needs before the first one gets target.
+func EtcdFloor(target Version) (floor Version, needed bool) {
+	for _, floor := range etcdFloors {
+		if floor.behind(target) == 1 {
+			return floor, true
+		}
+	}
+	return Version{}, false
+}
+
+// BelowEtcdFloor reports whether a member needs a later patch of its own minor before target.
+func BelowEtcdFloor(member, target Version) bool {
+	floor, needed := EtcdFloor(target)
+	return needed && member.behind(floor) == 0 && member.Compare(floor) < 0
+}
 
 // ParseEtcd parses an etcd version ("3.6.8") or kubeadm's image tag ("3.6.8-0").
 // It drops the image's build number.
@@ -24,8 +41,8 @@ func ParseEtcd(text string) (Version, error) {
 
 // EtcdUpgradeProblems returns the problems with upgrading etcd to a version. members maps names
 // to versions or image tags; an invalid one is a problem. A member may advance one minor
-// at most and never return to an older one. Before 3.6, all 3.5 members need 3.5.24 or
-// later; members already on 3.6 mean an interrupted upgrade. Patch downgrades are allowed,
+// at most and never return to an older one. All members need the EtcdFloor; those already
+// on the new minor mean an interrupted upgrade. Patch downgrades are allowed,
 // because a newer Kubernetes may ship an older etcd patch.
 func EtcdUpgradeProblems(members map[string]string, to string) []Problem {
 	target, err := ParseEtcd(to)
@@ -45,9 +62,10 @@ func EtcdUpgradeProblems(members map[string]string, to string) []Problem {
 		case v.behind(target) > 1:
 			problems = append(problems, Problem{what, fmt.Sprintf("%s is more than one minor ahead, and etcd upgrades one at a time", plain(target)),
 				fmt.Sprintf("upgrade to a Kubernetes that brings etcd %d.%d first", v.Major, v.Minor+1)})
-		case v.behind(target) == 1 && v.line() == minEtcdBefore36.line() && v.Compare(minEtcdBefore36) < 0:
-			problems = append(problems, Problem{what, fmt.Sprintf("every member needs %s or later before the first one gets %s", plain(minEtcdBefore36), plain(target)),
-				fmt.Sprintf("upgrade to a patch of the same Kubernetes minor that brings etcd %s or later first", plain(minEtcdBefore36))})
+		case BelowEtcdFloor(v, target):
+			floor, _ := EtcdFloor(target)
+			problems = append(problems, Problem{what, fmt.Sprintf("every member needs %s or later before the first one gets %s", plain(floor), plain(target)),
+				fmt.Sprintf("upgrade to a patch of the same Kubernetes minor that brings etcd %s or later first", plain(floor))})
 		}
 	}
 	return problems

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
 )
 
 // Object is a key with its value.
@@ -29,7 +30,7 @@ func recordOf(revision int64, o Object) (name, value []byte) {
 	binary.BigEndian.PutUint64(name, uint64(revision))
 	name[8] = '_'
 	kv := mvccpb.KeyValue{Key: o.Key, Value: o.Value, CreateRevision: revision, ModRevision: revision, Version: 1}
-	value, err := kv.Marshal()
+	value, err := proto.Marshal(&kv)
 	if err != nil {
 		panic(err)
 	}
@@ -84,7 +85,7 @@ func DatabaseWith(t testing.TB, revision int64, objects []Object, full []uint64,
 			}
 		}
 		for _, id := range full {
-			alarm, err := (&pb.AlarmMember{MemberID: id, Alarm: pb.AlarmType_NOSPACE}).Marshal()
+			alarm, err := proto.Marshal(&pb.AlarmMember{MemberID: id, Alarm: pb.AlarmType_NOSPACE})
 			if err == nil {
 				err = buckets["alarm"].Put(alarm, nil)
 			}
