@@ -11,13 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// Minors of Kubernetes 1.x: the oldest that is supported, and the newest that
-// this release was tested with.
-const (
-	oldestMinor = 33
-	testedMinor = 36
-)
-
 // validator reports what is wrong with a decoded Cluster.
 type validator struct {
 	*source
@@ -106,12 +99,12 @@ var release = regexp.MustCompile(`^v(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)\.(0|[1-9][0
 func (v *validator) kubernetes() {
 	const path = "spec.kubernetes.version"
 	version := v.c.Spec.Kubernetes.Version
-	if !v.required(path, version, fmt.Sprintf("want a release such as v1.%d.3", testedMinor)) {
+	if !v.required(path, version, "want a release such as v1.36.3") {
 		return
 	}
 	parts := release.FindStringSubmatch(version)
 	if parts == nil {
-		hint := fmt.Sprintf("want a release with all three numbers, such as v1.%d.3", testedMinor)
+		hint := "want a release with all three numbers, such as v1.36.3"
 		v.err(path, quote(version)+" is not a release of Kubernetes", hint)
 		return
 	}
@@ -122,9 +115,8 @@ func (v *validator) kubernetes() {
 		v.err(path, version+" is not a release of Kubernetes", "releases begin with v1.")
 	case minor < oldestMinor:
 		v.err(path, version+" is too old", fmt.Sprintf("want v1.%d.0 or later", oldestMinor))
-	case minor > testedMinor:
-		v.warn(path, fmt.Sprintf("%s is newer than the latest tested release (v1.%d)", version, testedMinor),
-			"look for a newer ha-install")
+	case minor > NewestTestedMinor():
+		v.warnUntested(path, version, minor)
 	}
 }
 

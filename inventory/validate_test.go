@@ -50,8 +50,14 @@ func TestCluster(t *testing.T) {
 		},
 		{name: "the oldest version", old: "v1.36.3", with: "v1.33.0"},
 		{
-			name: "a version newer than this program", old: "v1.36.3", with: "v1.37.0",
-			want: `f:7:14: warning: spec.kubernetes.version: v1.37.0 is newer than the latest tested release (v1.36); look for a newer ha-install`,
+			name: "a version newer than this program", old: "v1.36.3", with: "v1.99.0",
+			want: fmt.Sprintf(`f:7:14: warning: spec.kubernetes.version: v1.99.0 is newer than the latest tested release (v1.%d); look for a newer ha-install`, NewestTestedMinor()),
+		},
+		{name: "a new patch of a tested minor", old: "v1.36.3", with: fmt.Sprintf("v1.%d.99", NewestTestedMinor())},
+		{
+			name: "the next minor", old: "v1.36.3", with: fmt.Sprintf("v1.%d.0", NewestTestedMinor()+1),
+			want: fmt.Sprintf("f:7:14: warning: spec.kubernetes.version: v1.%d.0 is newer than the latest tested release (v1.%d); "+
+				"the next minor is expected to work, but this ha-install was tested with %s", NewestTestedMinor()+1, NewestTestedMinor(), strings.Join(TestedVersions, ", ")),
 		},
 		{
 			name: "no hosts", old: hostsOfBase, with: "  hosts: []\n",

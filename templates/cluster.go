@@ -2,6 +2,7 @@ package templates
 
 import (
 	"fmt"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/version"
 
@@ -24,8 +25,9 @@ const NewestPause = "3.10.2"
 // pauseVersions are those of older releases, by minor, where they differ.
 var pauseVersions = map[uint]string{33: "3.10", 34: "3.10.1", 35: "3.10.1"}
 
-// pauseImage is the sandbox image that kubeadm of the cluster's version wants.
-func pauseImage(c *inventory.Cluster) (string, error) {
+// pauseImage is the sandbox image that kubeadm of the cluster's version wants. A bundle
+// may be from a later release than this program knows, so a newer tag among its images wins.
+func pauseImage(c *inventory.Cluster, bundled []string) (string, error) {
 	v, err := Release(c)
 	if err != nil {
 		return "", err
@@ -33,6 +35,12 @@ func pauseImage(c *inventory.Cluster) (string, error) {
 	tag, ok := pauseVersions[v.Minor()]
 	if !ok {
 		tag = NewestPause
+	}
+	for _, image := range bundled {
+		_, other, _ := strings.Cut(image, "/pause:")
+		if v, err := version.ParseGeneric(other); err == nil && v.GreaterThan(version.MustParseGeneric(tag)) {
+			tag = other
+		}
 	}
 	repository, ok := c.Spec.Kubeadm.ClusterConfiguration["imageRepository"].(string)
 	if !ok {

@@ -10,9 +10,9 @@ import (
 )
 
 // ContainerdConfig returns config.toml in its version 3 layout (containerd 2),
-// with the user's own keys laid over it.
-func ContainerdConfig(c *inventory.Cluster) ([]byte, error) {
-	pause, err := pauseImage(c)
+// with the user's own keys laid over it. bundled are the bundle's images, if any.
+func ContainerdConfig(c *inventory.Cluster, bundled ...string) ([]byte, error) {
+	pause, err := pauseImage(c, bundled)
 	if err != nil {
 		return nil, err
 	}

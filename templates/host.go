@@ -23,11 +23,12 @@ func embedded(name, path string) File {
 
 // HostFiles returns the files that a node needs before kubeadm runs, except the CA
 // set and the encryption key. Preinstalled software keeps its own systemd units.
-func HostFiles(c *inventory.Cluster, h inventory.Host) ([]File, error) {
+// bundled are the bundle's images, if any.
+func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]File, error) {
 	if h.Role != inventory.RoleControlPlane && h.Role != inventory.RoleWorker {
 		return nil, fmt.Errorf("%s: host files: role is %s, want %s or %s", h.Name, h.Role, inventory.RoleControlPlane, inventory.RoleWorker)
 	}
-	containerd, err := ContainerdConfig(c)
+	containerd, err := ContainerdConfig(c, bundled...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", h.Name, err)
 	}

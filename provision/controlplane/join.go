@@ -17,7 +17,6 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -192,11 +191,11 @@ func rollBackJoin(ctx context.Context, k *node.Kit, ih inventory.Host, found joi
 	if err := node.Clean(ctx, h); err != nil {
 		return err
 	}
-	files, err := templates.HostFiles(k.Cluster, ih)
+	_, files, err := node.Files(k, ih)
 	if err != nil {
 		return err
 	}
-	return hostfiles.Put(ctx, h, append(hostfiles.FromTemplates(files), k.Secrets.Files()...))
+	return hostfiles.Put(ctx, h, append(files, k.Secrets.Files()...))
 }
 
 func explainJoin(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {

@@ -9,7 +9,6 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -20,7 +19,7 @@ func Configure(k *Kit, ih inventory.Host, except ...string) phase.Phase {
 	return phase.Phase{
 		Name: "configure", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, files, err := Files(k.Session, ih, except...)
+			h, files, err := Files(k, ih, except...)
 			if err != nil {
 				return false, err
 			}
@@ -31,7 +30,7 @@ func Configure(k *Kit, ih inventory.Host, except ...string) phase.Phase {
 			return system.UnitActive(ctx, h, "containerd")
 		},
 		Do: func(ctx context.Context) error {
-			h, files, err := Files(k.Session, ih, except...)
+			h, files, err := Files(k, ih, except...)
 			if err != nil {
 				return err
 			}
@@ -61,12 +60,16 @@ func Configure(k *Kit, ih inventory.Host, except ...string) phase.Phase {
 }
 
 // Files returns a node's connection and its rendered files, without the paths in except.
-func Files(s *session.Session, ih inventory.Host, except ...string) (host.Host, []host.File, error) {
-	h, err := s.Host(ih.Name)
+func Files(k *Kit, ih inventory.Host, except ...string) (host.Host, []host.File, error) {
+	h, err := k.Host(ih.Name)
 	if err != nil {
 		return nil, nil, err
 	}
-	rendered, err := templates.HostFiles(s.Cluster, ih)
+	var bundled []string
+	if k.Bundle != nil {
+		bundled = k.Bundle.Images(ih.Role)
+	}
+	rendered, err := templates.HostFiles(k.Cluster, ih, bundled...)
 	rendered = slices.DeleteFunc(rendered, func(f templates.File) bool { return slices.Contains(except, f.Path) })
 	return h, hostfiles.FromTemplates(rendered), err
 }
@@ -91,7 +94,7 @@ func validateContainerd(ctx context.Context, h host.Host, files []host.File) err
 
 // ExplainConfigure returns the plan entries of Configure.
 func ExplainConfigure(ctx context.Context, k *Kit, ih inventory.Host, except ...string) ([]phase.Change, error) {
-	h, files, err := Files(k.Session, ih, except...)
+	h, files, err := Files(k, ih, except...)
 	if err != nil {
 		return nil, err
 	}

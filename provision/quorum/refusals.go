@@ -27,10 +27,11 @@ func stateRefusal(v Verdict) *refusal {
 	}
 }
 
-// addRefusals judges adding a learner. etcd refuses adds while a voter is down, so a
-// replacement must remove the dead member first. We check health ourselves, because etcd
-// still accepts an add 1 s after a member freezes. kubeadm skips the add for a listed peer
-// URL, and the empty member then crashes with "tocommit out of range".
+// addRefusals judges adding a learner. etcd before 3.7 refuses adds while a voter is down.
+// We refuse them on every version, so a replacement must remove the dead member first.
+// We check health ourselves, because etcd still accepts an add 1 s after a member freezes.
+// kubeadm skips the add for a listed peer URL, and the empty member then crashes with
+// "tocommit out of range".
 func addRefusals(v Verdict, op Operation, m Member, listed bool) []refusal {
 	var rs []refusal
 	if listed {
@@ -46,7 +47,7 @@ func addRefusals(v Verdict, op Operation, m Member, listed bool) []refusal {
 		rs = append(rs, refusal{reason: "its etcd data directory is not known to be empty", run: "move /var/lib/etcd aside on " + op.Host})
 	}
 	if v.Healthy < v.Voters {
-		rs = append(rs, refusal{reason: "etcd adds no member while a voter is unhealthy: " + v.unhealthyVoters(), run: recoveryAdvice(v, "bring it back, or replace it first")})
+		rs = append(rs, refusal{reason: "adding a member needs every voter to be healthy: " + v.unhealthyVoters(), run: recoveryAdvice(v, "bring it back, or replace it first")})
 	}
 	return append(rs, quotaRefusals(v)...)
 }

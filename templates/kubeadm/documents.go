@@ -171,7 +171,7 @@ func localAPIEndpoint(h inventory.Host) v1beta4.APIEndpoint {
 
 func nodeRegistration(c *inventory.Cluster, h inventory.Host) v1beta4.NodeRegistrationOptions {
 	policy := corev1.PullIfNotPresent
-	if c.Spec.Software.Source == inventory.SourceBundle || c.Spec.Software.Source == "" {
+	if c.Spec.Software.Source != inventory.SourceInstalled {
 		// The bundle supplies every image. A missing one should fail at once rather than
 		// wait for a pull.
 		policy = corev1.PullNever

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	kubeadmconfig "k8s.io/kubernetes/cmd/kubeadm/app/util/config"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -56,6 +55,7 @@ func leavesOfBoth(group string, running, wanted []byte) (is, will map[string]any
 	if will, err = leavesOf(wanted); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", group, err)
 	}
+	ignoreDefaultMode(group, is, will)
 	return is, will, nil
 }
 
@@ -125,7 +125,7 @@ func stored(c *inventory.Cluster, group string) ([]byte, error) {
 
 // component returns the configuration that kubeadm derives from documents for a group.
 func component(documents []byte, group string) ([]byte, error) {
-	config, err := kubeadmconfig.BytesToInitConfiguration(documents, true)
+	config, err := load(documents)
 	if err != nil {
 		return nil, err
 	}

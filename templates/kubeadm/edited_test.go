@@ -28,7 +28,7 @@ func TestEdits(t *testing.T) {
 	}{
 		{"as kubeadm wrote it", KubeProxyGroup, nil, nil},
 		{"as kubeadm wrote it", KubeletGroup, nil, nil},
-		{"another mode", KubeProxyGroup, []string{`mode: ""`, "mode: ipvs"}, []string{"mode: ipvs, will be unset"}},
+		{"another mode", KubeProxyGroup, []string{"mode: iptables", "mode: ipvs"}, []string{"mode: ipvs, will be unset"}},
 		{"another value than the inventory's", KubeProxyGroup, []string{"tcpCloseWaitTimeout: 1m0s", "tcpCloseWaitTimeout: 90s"},
 			[]string{"conntrack.tcpCloseWaitTimeout: 90s, will be 1m0s"}},
 		{"the same value spelled differently", KubeProxyGroup, []string{"tcpCloseWaitTimeout: 1m0s", "tcpCloseWaitTimeout: 60s"}, nil},

@@ -32,6 +32,7 @@ func Unmet(c *inventory.Cluster, path string, raw map[string]any, group string, 
 	if err := yaml.Unmarshal(running, &is); err != nil {
 		return nil, fmt.Errorf("%s in the cluster: %w", path, err)
 	}
+	ignoreDefaultMode(group, is, want)
 	return unmet(path, raw, want, is), nil
 }
 

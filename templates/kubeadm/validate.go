@@ -112,6 +112,9 @@ func validateInit(c *inventory.Cluster, h inventory.Host, o Init) error {
 	if err != nil {
 		return err
 	}
+	if docs, err = withoutRemovedGates(docs); err != nil {
+		return err
+	}
 	if err := kubeadmconfig.ValidateConfig(docs, false, false); err != nil {
 		return fmt.Errorf("%s: kubeadm refuses what would be generated for init: %w", h.Name, err)
 	}

@@ -32,8 +32,12 @@ func Check(c *inventory.Cluster) (refused, warnings []inventory.Issue) {
 		k.component(etcd, doc.Etcd.Local).check(commonFlags, etcdFlags)
 	}
 	k.kubelet()
+	// The linked library knows this field, so kubeadm.CheckFields lets it pass.
+	if _, set := c.Spec.Kubeadm.KubeletConfiguration["defaultPodSysctls"]; set && release.Minor() < 37 {
+		k.refuseAt("spec.kubeadm.kubeletConfiguration.defaultPodSysctls", "a kubelet before Kubernetes 1.37 does not have this field", "remove it")
+	}
 	if c.Spec.Kubeadm.KubeProxyConfiguration["mode"] == "ipvs" {
-		k.warnAt("spec.kubeadm.kubeProxyConfiguration.mode", "kube-proxy's ipvs mode is deprecated since Kubernetes 1.35, and will be removed", "write mode: nftables")
+		k.warnAt("spec.kubeadm.kubeProxyConfiguration.mode", "kube-proxy's ipvs mode is deprecated since Kubernetes 1.35, and will be removed in 1.40", "write mode: nftables")
 	}
 	return k.refused, k.warnings
 }

@@ -1,0 +1,31 @@
+package inventory
+
+import (
+	"fmt"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/version"
+)
+
+// TestedVersions are the releases of Kubernetes that the suite ran with, oldest first.
+// A new minor changes this line. A new patch changes nothing.
+var TestedVersions = []string{"v1.35.12", "v1.36.8", "v1.37.3"}
+
+// oldestMinor does not follow TestedVersions: a cluster that works must go on working.
+const oldestMinor = 33
+
+// NewestTestedMinor is 37 if the last of TestedVersions is v1.37.3.
+func NewestTestedMinor() int {
+	return int(version.MustParseSemantic(TestedVersions[len(TestedVersions)-1]).Minor())
+}
+
+// warnUntested warns about a minor after the tested ones. The next one is expected to
+// work, because Kubernetes deprecates a flag or field before it removes it.
+func (v *validator) warnUntested(path, wanted string, minor int) {
+	tested := NewestTestedMinor()
+	hint := "look for a newer ha-install"
+	if minor == tested+1 {
+		hint = "the next minor is expected to work, but this ha-install was tested with " + strings.Join(TestedVersions, ", ")
+	}
+	v.warn(path, fmt.Sprintf("%s is newer than the latest tested release (v1.%d)", wanted, tested), hint)
+}
