@@ -27,7 +27,7 @@ func extractProgram(ctx context.Context, b *bundle.Bundle, name, to string) (str
 		switch {
 		case item.Kind == bundle.KindBinary && path.Base(item.Path) == name:
 			return item.Version, readVerified(ctx, b, item, func(r io.Reader) error { return writeProgram(to, r) })
-		case item.Kind == bundle.KindImage && imageNamed(item, name):
+		case item.Kind == bundle.KindImage && item.Purpose != bundle.PurposeEtcdStep && imageNamed(item, name):
 			dir := to + ".image"
 			defer os.RemoveAll(dir)
 			if err := readVerified(ctx, b, item, func(r io.Reader) error { return untar(r, dir) }); err != nil {

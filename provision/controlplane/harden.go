@@ -265,6 +265,12 @@ esac
 ` + StopComponentsScript + `mv -f -- "$1" "$2"
 `
 
+// RestartEtcdWith restarts a master's control plane components with a new etcd manifest.
+// TakeOut and gate.Allow must come first.
+func RestartEtcdWith(ctx context.Context, h host.Host, ih inventory.Host, manifest []byte) error {
+	return StartKubeletAfterFailure(ctx, h, replaceEtcdManifest(ctx, h, ih, manifest, "leave"))
+}
+
 // replaceEtcdManifest installs a new etcd manifest in one detached step, so that the
 // kubelet is never left stopped. shutdown is "leave" to shut the API server down gracefully,
 // or "now" to kill it.

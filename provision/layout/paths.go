@@ -20,6 +20,10 @@ const PreUpgradeRoot = StateDir + "/before"
 // UpgradeMarkerFile exists while a node's components are being replaced.
 const UpgradeMarkerFile = StateDir + "/owed/upgrade"
 
+// EtcdStepFile exists while an upgrade takes a master's etcd to an intermediate version.
+// It holds the manifest for that version.
+const EtcdStepFile = StateDir + "/owed/etcd-step"
+
 // SettingsFile holds the kubeadm documents from which a master's static pods were last
 // written. A master created by kubeadm init has none until its first upgrade;
 // kubeadm-config describes its pods instead.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -102,10 +103,7 @@ func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Ite
 		}
 	}
 	var missing []bundle.Item
-	for _, item := range k.Bundle.For(k.Cluster.SoftwareRoles(ih)...) {
-		if item.Kind != bundle.KindImage {
-			continue
-		}
+	for _, item := range wantedImages(k, ih) {
 		for _, ref := range item.Images {
 			if have[ref] == "" || item.Digests[ref] != "" && have[ref] != item.Digests[ref] {
 				missing = append(missing, item)
@@ -114,6 +112,13 @@ func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Ite
 		}
 	}
 	return missing, nil
+}
+
+// wantedImages returns the bundle's images that a host needs in this run.
+func wantedImages(k *Kit, ih inventory.Host) []bundle.Item {
+	return slices.DeleteFunc(k.Bundle.For(k.Cluster.SoftwareRoles(ih)...), func(item bundle.Item) bool {
+		return item.Kind != bundle.KindImage || item.Purpose == bundle.PurposeEtcdStep && !k.NeedsEtcdStep
+	})
 }
 
 func explainImages(items []bundle.Item) []phase.Change {
@@ -146,12 +151,7 @@ func predictImages(ctx context.Context, k *Kit, ih inventory.Host) (phase.State,
 		}
 		return phase.ToChange, explainImages(missing), nil
 	}
-	var all []bundle.Item
-	for _, item := range k.Bundle.For(k.Cluster.SoftwareRoles(ih)...) {
-		if item.Kind == bundle.KindImage {
-			all = append(all, item)
-		}
-	}
+	all := wantedImages(k, ih)
 	seen, err := h.Stat(ctx, containerdState)
 	switch {
 	case err != nil:

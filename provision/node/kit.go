@@ -24,6 +24,8 @@ type Kit struct {
 	BackupSecrets *Secrets
 	Facts         map[string]HostFacts // by host
 	renderCache   sync.Map             // cache of kubeadm documents and network manifests
+	// NeedsEtcdStep is set by an upgrade that needs the image with bundle.PurposeEtcdStep.
+	NeedsEtcdStep bool
 	StartingPoint
 	prediction
 }

@@ -215,13 +215,7 @@ func (u *clusterUpgrade) explainMaster(ctx context.Context, ih inventory.Host) (
 		}
 		changes = append(changes, pending...)
 	}
-	v := quorum.Verdict{}
-	if planned := u.PlannedEtcd(); planned != nil {
-		v = *planned
-	} else {
-		v = u.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
-	}
-	d := quorum.Project(v, gate.MemberRestart(ih))
+	d := quorum.Project(u.plannedEtcd(ctx), gate.MemberRestart(ih))
 	for _, component := range kube.Components {
 		c := phase.Change{Kind: phase.ChangeRestart, Name: component, Text: versionChange(seen.manifests[component], to)}
 		if component == "etcd" {
@@ -230,6 +224,14 @@ func (u *clusterUpgrade) explainMaster(ctx context.Context, ih inventory.Host) (
 		changes = append(changes, c)
 	}
 	return append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: versionChange(seen.kubelet, to)}), nil
+}
+
+// plannedEtcd returns the state of etcd that a plan starts from.
+func (u *clusterUpgrade) plannedEtcd(ctx context.Context) quorum.Verdict {
+	if planned := u.PlannedEtcd(); planned != nil {
+		return *planned
+	}
+	return u.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 }
 
 // readmitHealthy re-enables the masters that an interrupted run left disabled in the

@@ -9,6 +9,7 @@ type nodeUpgradeState struct {
 	cordoned         string            // the owner of our cordon, if any; see kube.Cordon
 	controlPlaneErr  error             // masters only: why the control plane is down
 	interrupted      bool              // an upgrade of this node was interrupted
+	inEtcdStep       bool              // masters only: its etcd step was interrupted
 	staleCheckpoints bool              // the kubelet's CPU or memory manager policy changes
 }
 
@@ -31,6 +32,9 @@ func (n nodeUpgradeState) inProgress(to string) bool {
 // partlyUpgraded reports whether an earlier run started replacing the node's components, which
 // may explain its current faults. A cordon alone does not count.
 func (n nodeUpgradeState) partlyUpgraded(to string) bool {
+	if n.inEtcdStep {
+		return true
+	}
 	if n.atVersion(to) {
 		return n.controlPlaneErr != nil
 	}

@@ -43,6 +43,7 @@ type clusterUpgrade struct {
 	order    []inventory.Host            // masters, the leader of etcd last
 	// balancers are the dedicated balancer hosts, the VIP holder last.
 	balancers []inventory.Host
+	etcdStep  etcdStep
 
 	due      hostCache[bool]          // whether the host needs the upgrade
 	binaries hostCache[[]bundle.Item] // the binaries to replace
@@ -79,7 +80,7 @@ func (u *clusterUpgrade) imageTag(of string) string {
 	}
 	for _, item := range u.Bundle.For(inventory.RoleControlPlane) {
 		for _, image := range item.Images {
-			if name, tag, ok := strings.Cut(path.Base(image), ":"); ok && name == of {
+			if name, tag, ok := strings.Cut(path.Base(image), ":"); ok && name == of && item.Purpose != bundle.PurposeEtcdStep {
 				return tag
 			}
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
@@ -51,6 +52,9 @@ func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 		}
 	}
 	u.order = upgradeOrder(u.Cluster, u.nodes, leader)
+	if err := u.planEtcd(ctx, leader); err != nil {
+		return err
+	}
 	balancers, err := u.vipHolderLast(ctx)
 	u.balancers = inventory.DedicatedBalancers(balancers)
 	return err
@@ -77,15 +81,14 @@ func checkUpgradable(c *inventory.Cluster, facts map[string]node.HostFacts) erro
 	}
 }
 
-// checkVersionSkew rejects a downgrade, a skipped minor version, a kubelet too far behind, and an
-// etcd version that the members cannot move to yet.
+// checkVersionSkew rejects a downgrade, a skipped minor version, and a kubelet too far behind.
 func (u *clusterUpgrade) checkVersionSkew() error {
 	to, err := release.Parse(u.Cluster.Spec.Kubernetes.Version)
 	if err != nil {
 		return err
 	}
 	var apis []release.Version
-	kubelets, members := map[string]release.Version{}, map[string]string{}
+	kubelets := map[string]release.Version{}
 	for _, ih := range u.Cluster.Nodes() {
 		seen := u.nodes[ih.Name]
 		is, err := release.Parse(seen.kubelet)
@@ -99,7 +102,6 @@ func (u *clusterUpgrade) checkVersionSkew() error {
 		}
 		for component, tag := range seen.manifests {
 			if component == "etcd" {
-				members[ih.Name] = tag
 				continue
 			}
 			v, err := release.Parse(tag)
@@ -109,10 +111,11 @@ func (u *clusterUpgrade) checkVersionSkew() error {
 			apis = append(apis, v)
 		}
 	}
-	problems := release.Skew(apis, kubelets, to)
-	if tag := u.imageTag("etcd"); tag != "" {
-		problems = append(problems, release.EtcdUpgradeProblems(members, tag)...)
-	}
+	return refuse(release.Skew(apis, kubelets, to))
+}
+
+// refuse joins one *ConflictError per problem.
+func refuse(problems []release.Problem) error {
 	var all []error
 	for _, p := range problems {
 		all = append(all, &failure.ConflictError{What: p.What, Why: p.Why, Run: p.Run})
@@ -154,6 +157,11 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 			if err != nil {
 				return err
 			}
+			marker, err := h.Stat(ctx, layout.EtcdStepFile)
+			if err != nil {
+				return err
+			}
+			s.inEtcdStep = len(marker) > 0
 			s.manifests, s.controlPlaneErr = tags, gate.ComponentsRunning(u.Session, ih).Run(ctx)
 		}
 		mu.Lock()

@@ -31,7 +31,9 @@ func Workflow(o Options) session.Workflow {
 func (u *clusterUpgrade) stages() []phase.Stage {
 	return slices.Concat(
 		u.checkAndPrepare(),
+		u.etcdStepStages(),
 		u.masterStages(),
+		u.abandonedEtcdSteps(),
 		u.addonsAndConfig(),
 		[]phase.Stage{phase.InSequence(u.balancers, u.upgradePackages)},
 		u.workerStages(),

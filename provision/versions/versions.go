@@ -154,7 +154,7 @@ func Offered(m bundle.Manifest) Set {
 		switch item.Kind {
 		case bundle.KindImage:
 			for _, image := range item.Images {
-				if name, tag := reference(image); slices.Contains(Components, name) {
+				if name, tag := reference(image); slices.Contains(Components, name) && item.Purpose != bundle.PurposeEtcdStep {
 					s.Pods[name] = tag
 				}
 			}

@@ -144,7 +144,9 @@ func TestScriptInAShell(t *testing.T) {
 func TestOffered(t *testing.T) {
 	image := func(refs ...string) bundle.Item { return bundle.Item{Kind: bundle.KindImage, Images: refs} }
 	got := Offered(bundle.Manifest{Items: []bundle.Item{
-		image("registry.k8s.io/kube-apiserver:v1.36.3"), image("registry.k8s.io/etcd:3.6.8-0"), image("registry.k8s.io/pause:3.10.2"),
+		image("registry.k8s.io/kube-apiserver:v1.36.3"), image("registry.k8s.io/etcd:3.6.8-0"),
+		{Kind: bundle.KindImage, Images: []string{"registry.k8s.io/etcd:3.5.26-0"}, Purpose: bundle.PurposeEtcdStep},
+		image("registry.k8s.io/pause:3.10.2"),
 		{Kind: bundle.KindBinary, Dest: "/usr/local/bin/kubelet", Version: "v1.36.3"}, {Kind: bundle.KindBinary, Dest: "/usr/local/bin/ctr", Version: "v2.4.2"},
 		{Kind: bundle.KindCNIPlugin, Dest: "/opt/cni/bin/runc", Version: "v9.9.9"},
 		{Kind: bundle.KindPackage, Version: "x", Package: &bundle.Package{Name: "runc", Version: "1.1.5+ds1-1+deb12u1"}},

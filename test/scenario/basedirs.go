@@ -60,8 +60,8 @@ func writeBundle(t testing.TB, file, version string) {
 }
 
 // WriteBundleFor writes a minimal bundle. distributions maps each distribution to its package
-// version.
-func WriteBundleFor(t testing.TB, file, version string, distributions map[string]string) {
+// version. images are added to the usual ones.
+func WriteBundleFor(t testing.TB, file, version string, distributions map[string]string, images ...bundle.Item) {
 	t.Helper()
 	var sources []bundle.Source
 	add := func(item bundle.Item, content string) {
@@ -78,6 +78,9 @@ func WriteBundleFor(t testing.TB, file, version string, distributions map[string
 			item.Purpose = bundle.PurposeProbe
 		}
 		add(item, "image "+ref+" "+digest)
+	}
+	for _, item := range images {
+		add(item, fmt.Sprintf("image %s sha256:%064d", item.Images[0], 0))
 	}
 	for _, p := range []struct {
 		name  string

@@ -42,7 +42,7 @@ func (s *etcdServer) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_Snaps
 				data = s.h.database()
 			}
 			end := min(i+pieceSize, len(data))
-			r = &pb.SnapshotResponse{Blob: data[i:end], RemainingBytes: uint64(len(data) - end), Version: "3.6.8"}
+			r = &pb.SnapshotResponse{Blob: data[i:end], RemainingBytes: uint64(len(data) - end), Version: s.h.EtcdVersion()}
 			return nil
 		})
 		if err == nil {

@@ -266,7 +266,7 @@ func (s *etcdServer) list() []*pb.Member {
 func (s *etcdServer) Status(ctx context.Context, _ *pb.StatusRequest) (r *pb.StatusResponse, err error) {
 	err = s.with(ctx, "status", false, false, func(head *pb.ResponseHeader, m *member) error {
 		d := s.h.w.etcd.space.of(m.id)
-		r = &pb.StatusResponse{Header: head, Version: "3.6.8", DbSize: d.size, DbSizeInUse: d.inUse, DbSizeQuota: s.h.w.etcd.space.most(),
+		r = &pb.StatusResponse{Header: head, Version: s.h.EtcdVersion(), DbSize: d.size, DbSizeInUse: d.inUse, DbSizeQuota: s.h.w.etcd.space.most(),
 			RaftTerm: head.RaftTerm, RaftIndex: 100, RaftAppliedIndex: 100, IsLearner: m.learner}
 		if l := s.h.leader(); l != nil {
 			r.Leader = l.id

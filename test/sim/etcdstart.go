@@ -21,6 +21,7 @@ func (h *Host) startEtcd() {
 	}
 	defer func() { h.etcdRuns = string(manifest.Content) }()
 	h.adopt()
+	h.inspectEtcdFloor(string(manifest.Content))
 	if len(h.under(memberDir)) > 0 {
 		if h.etcdRuns != "" && h.etcdRuns != string(manifest.Content) { // a graceful restart
 			h.etcdBack = time.Now().Add(h.w.after(etcdRestart))

@@ -28,7 +28,15 @@ func (h *Host) EtcdManifest(config string) error {
 	if members == "" {
 		members = h.name + "=" + h.peerURL
 	}
-	return h.manifest("etcd", append(command, "--initial-cluster="+members), h.versionIn(config))
+	var of v1beta4.ClusterConfiguration
+	if err := yaml.Unmarshal([]byte(h.document(config, "ClusterConfiguration")), &of); err != nil {
+		return err
+	}
+	tag := EtcdOf(h.versionIn(config)) + "-0"
+	if local := of.Etcd.Local; local != nil && local.ImageTag != "" {
+		tag = local.ImageTag
+	}
+	return h.manifest("etcd", append(command, "--initial-cluster="+members), tag)
 }
 
 // etcdArg is an argument for etcd in kubeadm's configuration; "" for none.

@@ -32,7 +32,7 @@ func idOf(token, name string) uint64 {
 // RestoreFacts answers state.RestoreProbeScript.
 func (h *Host) RestoreFacts() []byte {
 	var b strings.Builder
-	version := "3.6.8"
+	version := EtcdOf(h.programVersion("kubeadm"))
 	if h.NoEtcdutl {
 		version = ""
 	}

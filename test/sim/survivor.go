@@ -45,7 +45,7 @@ func (h *Host) ReadData() []func() error {
 		},
 		func() error {
 			h.Put(survivorDir+"/snapshot.db", 0o600, string(h.database()))
-			h.Put(survivorDir+"/status.json", 0o600, fmt.Sprintf(`[{"Endpoint":"unix://client.sock:0","Status":{"header":{"cluster_id":%d,"member_id":%s,"revision":%d,"raft_term":3},"version":"3.6.8"}}]`,
+			h.Put(survivorDir+"/status.json", 0o600, fmt.Sprintf(`[{"Endpoint":"unix://client.sock:0","Status":{"header":{"cluster_id":%d,"member_id":%s,"revision":%d,"raft_term":3},"version":"`+h.EtcdVersion()+`"}}]`,
 				h.w.etcd.cluster(), h.data(), max(h.w.etcd.revision-h.Lags, 1)))
 			return nil
 		},
