@@ -69,7 +69,7 @@ func checkBackupVersions(name string, source etcddata.Source, m state.Master) []
 	}
 	if tag := m.Tags["kube-apiserver"]; tag != "" && source.Manifest.KubernetesVersion != "" {
 		if !readsDataOf(tag, source.Manifest.KubernetesVersion) {
-			refuse(fmt.Sprintf("the backup is from Kubernetes %s, %s runs %s", source.Manifest.KubernetesVersion, name, tag), "an API server reads only data from its own minor version and the previous one",
+			refuse(fmt.Sprintf("the backup is from Kubernetes %s, %s runs %s", source.Manifest.KubernetesVersion, name, tag), whyUnreadable,
 				"use a backup from a closer version, or install the backup's version")
 		}
 	}
@@ -81,8 +81,19 @@ func checkBackupVersions(name string, source etcddata.Source, m state.Master) []
 func readsDataOf(reader, writer string) bool {
 	is, err1 := release.Parse(reader)
 	was, err2 := release.Parse(writer)
-	return err1 == nil && err2 == nil && is.Major == was.Major && (is.Minor == was.Minor || is.Minor == was.Minor+1)
+	most := 1
+	if was.Minor >= firstMinorReadTwoAhead && is.Minor <= inventory.NewestTestedMinor() {
+		most = 2
+	}
+	return err1 == nil && err2 == nil && is.Major == was.Major && is.Minor >= was.Minor && is.Minor <= was.Minor+most
 }
+
+// firstMinorReadTwoAhead is the oldest minor whose backups may skip a minor. Upstream tests
+// only the next one, so this holds only for readers that our own suite ran with. Objects
+// of alpha APIs may be unreadable after any change of minor.
+const firstMinorReadTwoAhead = 35
+
+const whyUnreadable = "an API server reads data from its own minor version and the previous one; skipping a minor is allowed only between tested versions"
 
 // checkRestoreSpace checks that a master has free space for the snapshot, unless it is unpacked.
 func checkRestoreSpace(name string, source etcddata.Source, m state.Master, token string) []error {

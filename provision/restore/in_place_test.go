@@ -74,3 +74,14 @@ func TestCheckBackupVersions(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTestedVersionsSkipAMinor(t *testing.T) {
+	for _, row := range []struct {
+		reader, writer string
+		want           bool
+	}{{"v1.37.3", "v1.35.4", true}, {"v1.38.0", "v1.35.4", false}, {"v1.99.0", "v1.97.0", false}, {"v1.99.0", "v1.98.0", true}} {
+		if readsDataOf(row.reader, row.writer) != row.want {
+			t.Errorf("%+v", row)
+		}
+	}
+}

@@ -117,7 +117,7 @@ func validateNewHostsRestore(c *inventory.Cluster, m backup.Manifest, then snaps
 		refuse("the inventory's networks differ from the backup's", strings.Join(differ, "\n     ")+"\n     the Services and Nodes in the backup have addresses in the old networks", "set these fields to what the cluster had")
 	}
 	if m.KubernetesVersion != "" && !readsDataOf(c.Spec.Kubernetes.Version, m.KubernetesVersion) {
-		refuse(fmt.Sprintf("the backup is from Kubernetes %s, but the inventory specifies %s", m.KubernetesVersion, c.Spec.Kubernetes.Version), "an API server only reads data stored by its own or the previous minor version",
+		refuse(fmt.Sprintf("the backup is from Kubernetes %s, but the inventory specifies %s", m.KubernetesVersion, c.Spec.Kubernetes.Version), whyUnreadable,
 			"set spec.kubernetes.version and the bundle to "+m.KubernetesVersion+"; upgrade afterwards")
 	}
 	return phase.Join(all...)

@@ -105,6 +105,9 @@ func (r *InPlace) report() phase.Phase {
 			}
 			fmt.Fprintf(&b, "\naway      %s: restart its kubelet when it is back", name)
 		}
+		if r.fromOtherVersion() {
+			b.WriteString("\nnext      ha-install upgrade INVENTORY: CoreDNS, kube-proxy and kubeadm's ConfigMaps have the backup's version")
+		}
 		b.WriteString("\nnext      ha-install apply INVENTORY, which applies the inventory to Nodes that are missing from the backup")
 		phase.TellData(ctx, b.String(), phase.Data{"restore": n})
 		return nil

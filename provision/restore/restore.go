@@ -62,6 +62,7 @@ func (r *InPlace) Stages() []phase.Stage {
 		phase.One(r.ReclaimSpace()),
 		phase.One(r.VerifyWrites()),
 		phase.InParallel(masters, r.StartAPI),
+	}, r.kubeletAccessStages(), []phase.Stage{
 		phase.One(afterAPIStart(r.ClearLeaderLeases())),
 		phase.InParallel(masters, r.StartControllers),
 		phase.InParallel(r.Cluster.Workers(), r.RestartKubelet),

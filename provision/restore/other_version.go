@@ -1,0 +1,35 @@
+package restore
+
+import (
+	"context"
+
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// fromOtherVersion reports whether the backup may be from another release than the hosts run.
+func (r *InPlace) fromOtherVersion() bool {
+	return !r.SourceIsCurrent && r.Source.Manifest.KubernetesVersion != r.Cluster.Spec.Kubernetes.Version
+}
+
+// kubeletAccessStages keeps `kubectl logs` and `exec` working on the data of an older release.
+// On new hosts, kubeadm init does the same.
+func (r *InPlace) kubeletAccessStages() []phase.Stage {
+	if !r.fromOtherVersion() {
+		return nil
+	}
+	return []phase.Stage{phase.One(phase.Phase{
+		Name: "kubelet-access",
+		Do: func(ctx context.Context) error {
+			client, err := r.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			return client.AllowKubeletAccess(ctx)
+		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeObject, Name: "ClusterRoleBinding " + kube.KubeletAccessBinding,
+			Text: "created if the backup lacks it; kubectl logs and exec need it",
+		}),
+	})}
+}
