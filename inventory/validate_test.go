@@ -1,6 +1,10 @@
 package inventory
 
-import "testing"
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
 
 // TestCluster covers cluster-wide validation.
 func TestCluster(t *testing.T) {

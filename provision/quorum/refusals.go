@@ -47,7 +47,7 @@ func addRefusals(v Verdict, op Operation, m Member, listed bool) []refusal {
 		rs = append(rs, refusal{reason: "its etcd data directory is not known to be empty", run: "move /var/lib/etcd aside on " + op.Host})
 	}
 	if v.Healthy < v.Voters {
-		rs = append(rs, refusal{reason: "adding a member needs every voter to be healthy: " + v.unhealthyVoters(), run: recoveryAdvice(v, "bring it back, or replace it first")})
+		rs = append(rs, refusal{reason: "adding a member is unsafe while a voter is unhealthy: " + v.unhealthyVoters(), run: recoveryAdvice(v, "bring it back, or replace it first")})
 	}
 	return append(rs, quotaRefusals(v)...)
 }

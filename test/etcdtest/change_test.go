@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/version"
+
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/quorum"
 )
@@ -190,13 +192,13 @@ func snapshot(t *testing.T, m *etcd.Members, host string, w io.Writer) etcd.Snap
 	}
 	defer s.Close()
 	info, err := etcd.VerifySnapshot(io.TeeReader(s, w))
-	if err != nil || s.Host != host || s.Version != "3.6.8" || s.Size <= 0 || s.Cluster == 0 {
+	if err != nil || s.Host != host || s.Version != version.Version || s.Size <= 0 || s.Cluster == 0 {
 		t.Errorf("%+v: %v", s, err)
 	}
 	return info
 }
 
-// etcd adds no member until both lost ones are removed. Two then join, one at a time. The fault
+// The gate adds no member until both lost ones are removed. Two then join, one at a time. The fault
 // tolerance must be correct at every stage.
 func TestTwoOfFiveLost(t *testing.T) {
 	t.Parallel()
@@ -215,13 +217,13 @@ func TestTwoOfFiveLost(t *testing.T) {
 	}
 	newcomer := c.Add("cp-6")
 	living := []etcd.Target{c.Target(c.Member("cp-2")), c.Target(c.Member("cp-3")), c.Target(c.Member("cp-5"))}
-	noneYet := func() {
+	noneYet := func(etcdRefuses bool) {
 		t.Helper()
 		add := quorum.Operation{Kind: quorum.OpAddLearner, Host: newcomer.Name, PeerURL: newcomer.PeerURL, HostEmpty: true}
 		if d := quorum.Project(m.Probe(bg, etcd.Options{}), add); d.Allowed {
 			t.Errorf("the gate would add a learner: %s", d.Reason)
 		}
-		for try := 1; ; try++ { // on a busy machine the member list alone may take as long
+		for try := 1; etcdRefuses; try++ { // on a busy machine the member list alone may take as long
 			ctx, cancel := context.WithTimeout(bg, 3*time.Second)
 			_, err := m.AddLearner(ctx, newcomer.PeerURL, newcomer.Name)
 			cancel()
@@ -235,7 +237,7 @@ func TestTwoOfFiveLost(t *testing.T) {
 	}
 	numbers("voters 5  quorum 3  healthy 3  can lose 0")
 	for i, after := range []string{"voters 4  quorum 3  healthy 3  can lose 0", "voters 3  quorum 2  healthy 3  can lose 1"} {
-		noneYet()
+		noneYet(i == 0) // etcd 3.7 itself accepts once the living would be a quorum with one more member
 		id := ids[dead[i]]
 		op := quorum.Operation{Kind: quorum.OpRemoveDead, ID: id, Fenced: true}
 		if d := quorum.Project(m.Probe(bg, etcd.Options{}), op); d.Allowed || !strings.Contains(d.Reason, "the minimum is 2m0s") || d.After.String() != after {

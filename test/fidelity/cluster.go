@@ -68,6 +68,9 @@ func nodes() []Claim {
 	}
 }
 
+// knownEtcd matches the minors of etcd that the simulator stands in for.
+var knownEtcd = regexp.MustCompile(`^3\.[67]\.`)
+
 // refused returns a short name for an etcd error.
 func refused(err error) string {
 	for name, known := range map[string]error{
@@ -110,7 +113,7 @@ func members() []Claim {
 			if err != nil {
 				return seen(err)
 			}
-			return fmt.Sprint(r.Leader != 0, r.RaftTerm > 0, r.RaftIndex >= r.RaftAppliedIndex, r.IsLearner, len(r.Errors), " ", strings.HasPrefix(r.Version, "3.6."), r.DbSizeQuota > 0)
+			return fmt.Sprint(r.Leader != 0, r.RaftTerm > 0, r.RaftIndex >= r.RaftAppliedIndex, r.IsLearner, len(r.Errors), " ", knownEtcd.MatchString(r.Version), r.DbSizeQuota > 0)
 		}, "true true true false 0 true true"},
 		{"no alarm is raised", []string{"etcd alarms"}, func(ctx context.Context, s *Scene) string {
 			r, err := s.etcd(ctx).AlarmList(ctx)
@@ -133,7 +136,7 @@ func members() []Claim {
 			}
 			defer r.Snapshot.Close()
 			info, err := etcd.VerifySnapshot(r.Snapshot)
-			return fmt.Sprint(seen(err), " ", info.Size > 4096, " ", strings.HasPrefix(r.Version, "3.6."))
+			return fmt.Sprint(seen(err), " ", info.Size > 4096, " ", knownEtcd.MatchString(r.Version))
 		}, "done true true"},
 		{"a lease is granted, bears a key and takes it along", []string{"etcd lease", "etcd lease end", "etcd probe", "etcd read"}, func(ctx context.Context, s *Scene) string {
 			c := s.etcd(ctx)
