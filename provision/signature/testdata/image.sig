@@ -1,0 +1,1 @@
+MEQCICtmpgG7tCqsCbY4VZW7+zFnmaf3v5x910qleXjiu1onAiA/IQERH1+v+ukHkMDRVvg7XOuwjM3xDANtFrKsT0qsiA==
