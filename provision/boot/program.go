@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 
 	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/registry"
 )
 
 // extractProgram extracts the named executable from the bundle, either a binary or a file
@@ -25,6 +26,7 @@ import (
 func extractProgram(ctx context.Context, b *bundle.Bundle, name, to string) (string, error) {
 	for _, item := range b.Manifest().Items {
 		switch {
+		case item.Purpose != "": // not what the cluster runs, such as an older etcd that an upgrade passes through
 		case item.Kind == bundle.KindBinary && path.Base(item.Path) == name:
 			return item.Version, readVerified(ctx, b, item, func(r io.Reader) error { return writeProgram(to, r) })
 		case item.Kind == bundle.KindImage && item.Purpose != bundle.PurposeEtcdStep && imageNamed(item, name):
@@ -104,6 +106,7 @@ func untar(r io.Reader, dir string) error {
 }
 
 // fromImage takes one program out of the layers of an unpacked image.
+// The program may be a link, such as etcd to etcd-VERSION.
 func fromImage(dir, name, to string) error {
 	index, err := layout.ImageIndexFromPath(dir)
 	if err != nil {
@@ -124,8 +127,15 @@ func fromImage(dir, name, to string) error {
 		if err != nil {
 			return err
 		}
-		if h.Typeflag == tar.TypeReg && path.Base(h.Name) == name {
+		switch {
+		case path.Base(h.Name) != name:
+		case h.Typeflag == tar.TypeReg && h.Mode&0o111 != 0:
 			return writeProgram(to, archive)
+		case h.Typeflag == tar.TypeSymlink, h.Typeflag == tar.TypeLink:
+			err := registry.ExtractFile(image, h.Name, func(r io.Reader) error { return writeProgram(to, r) })
+			if !errors.Is(err, os.ErrNotExist) { // a link to a directory is not the program
+				return err
+			}
 		}
 	}
 }
