@@ -20,6 +20,8 @@ type softwareGaps struct {
 	packages []bundle.Item
 	binaries []bundle.Item
 	tools    []string // with software.source installed: what was not found
+	// fromRepositories names the missing packages, with software.source upstream.
+	fromRepositories []string
 	// differing are binaries of a running node that differ from the bundle's. They are kept:
 	// only an upgrade replaces them, one host at a time.
 	differing []string
@@ -31,7 +33,9 @@ func (m softwareGaps) NotInstalled() error {
 }
 
 // Empty reports whether nothing is missing.
-func (m softwareGaps) Empty() bool { return len(m.packages)+len(m.binaries)+len(m.tools) == 0 }
+func (m softwareGaps) Empty() bool {
+	return len(m.packages)+len(m.fromRepositories)+len(m.binaries)+len(m.tools) == 0
+}
 
 // requiredTools lists the programs that must be installed when there is no bundle.
 var requiredTools = map[inventory.Role][]string{

@@ -2,27 +2,20 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"path"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// packageDir holds the bundle's packages on a host until dpkg installs them.
-const packageDir = layout.StateDir + "/packages"
-
-// InstallSoftware installs the bundle's packages and binaries on a host. It skips those already
+// InstallSoftware installs system packages and the bundle's binaries on a host. It skips those already
 // present with the right version or checksum.
 func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
@@ -46,8 +39,16 @@ func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
+			if err := missing.chooseSource(ctx, k, h, ih); err != nil {
+				return err
+			}
+			if len(missing.fromRepositories) > 0 {
+				if err := hostpkg.InstallFromRepositories(ctx, h, missing.fromRepositories); err != nil {
+					return err
+				}
+			}
 			phase.Expect(ctx, TotalItemSize(missing.packages)+TotalItemSize(missing.binaries))
-			if err := InstallPackages(ctx, k, h, missing.packages); err != nil {
+			if err := InstallPackages(ctx, k, h, ih, missing.packages); err != nil {
 				return err
 			}
 			files := make([]host.File, 0, len(missing.binaries))
@@ -68,20 +69,9 @@ func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGa
 	if k.Bundle == nil {
 		return MissingTools(ctx, h, k.Cluster.SoftwareRoles(ih), k.Cluster.Spec.Kubernetes.Version)
 	}
-	var m softwareGaps
-	installed, err := installedPackages(ctx, h)
+	m, err := missingPackages(ctx, k, h, ih)
 	if err != nil {
 		return m, err
-	}
-	packages, err := BundlePackagesFor(ctx, k, h, ih)
-	if err != nil {
-		return m, err
-	}
-	for _, item := range packages {
-		// An installed package is left alone, whatever its version.
-		if !installed[item.Package.Name] {
-			m.packages = append(m.packages, item)
-		}
 	}
 	var dests []string
 	items := k.Bundle.For(k.Cluster.SoftwareRoles(ih)...)
@@ -108,82 +98,6 @@ func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGa
 		}
 	}
 	return m, nil
-}
-
-// BundlePackagesFor returns the bundle's packages for a host's roles and distribution.
-// Preflight checks the distribution too, but the host may have been reinstalled since.
-func BundlePackagesFor(ctx context.Context, k *Kit, h host.Reader, ih inventory.Host) ([]bundle.Item, error) {
-	has := k.Bundle.Manifest().Distributions()
-	if len(has) == 0 {
-		return k.Bundle.Packages("", k.Cluster.SoftwareRoles(ih)...), nil
-	}
-	release, err := h.ReadFile(ctx, "/etc/os-release")
-	if err != nil {
-		return nil, err
-	}
-	is := bundle.Distribution(release)
-	if !slices.Contains(has, is) {
-		return nil, fmt.Errorf("the bundle has packages for %s, the host is %s: use a bundle that has them too", strings.Join(has, ", "), is)
-	}
-	return k.Bundle.Packages(is, k.Cluster.SoftwareRoles(ih)...), nil
-}
-
-// installedPackages are the names of the packages that dpkg has installed.
-func installedPackages(ctx context.Context, h host.Reader) (map[string]bool, error) {
-	out, err := h.Query(ctx, "dpkg-query", "-W", "-f", `${Package} ${db:Status-Status}\n`)
-	if err != nil {
-		return nil, err
-	}
-	names := map[string]bool{}
-	for line := range strings.Lines(string(out)) {
-		if name, status, _ := strings.Cut(strings.TrimSpace(line), " "); status == "installed" {
-			names[name] = true
-		}
-	}
-	return names, nil
-}
-
-// InstallPackages uploads packages and installs them with dpkg. It waits while dpkg is locked.
-func InstallPackages(ctx context.Context, k *Kit, h host.Host, items []bundle.Item) error {
-	if len(items) == 0 {
-		return nil
-	}
-	files := make([]host.File, 0, len(items))
-	// Debian starts haproxy at once, with a configuration that serves nothing;
-	// the phase "balancer" reloads it with ours.
-	argv := []string{"dpkg", "--install", "--force-confold"}
-	for _, item := range items {
-		at := path.Join(packageDir, path.Base(item.Path))
-		files = append(files, BundleFile(ctx, k, item, at, 0o644))
-		argv = append(argv, at)
-	}
-	if err := hostfiles.Put(ctx, h, files); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, dpkgLockTimeout)
-	defer cancel()
-	err := phase.Wait(ctx, phase.Check{Name: "dpkg", Run: func(ctx context.Context) error {
-		_, err := h.Run(ctx, host.Command{Argv: argv, Env: map[string]string{"DEBIAN_FRONTEND": "noninteractive"}})
-		if err == nil || dpkgIsLocked(err) {
-			return err
-		}
-		return phase.Final(err)
-	}})
-	if err != nil {
-		return fmt.Errorf("installing packages: %w", err)
-	}
-	return nil
-}
-
-// dpkgLockTimeout bounds the wait for another dpkg. A new machine often updates its
-// packages first.
-const dpkgLockTimeout = 15 * time.Minute
-
-// dpkgIsLocked reports whether dpkg exited without changes because another dpkg or apt
-// holds the lock.
-func dpkgIsLocked(err error) bool {
-	var run *host.RunError
-	return errors.As(err, &run) && run.Code == 2 && strings.Contains(run.Stderr, "locked by another process")
 }
 
 // BundleFile returns a bundle item as a file that reports its upload progress.
@@ -215,7 +129,13 @@ func explainSoftware(ctx context.Context, k *Kit, ih inventory.Host) ([]phase.Ch
 	if err != nil {
 		return nil, err
 	}
+	if err := missing.chooseSource(ctx, k, h, ih); err != nil {
+		return nil, err
+	}
 	var explained []phase.Change
+	for _, name := range missing.fromRepositories {
+		explained = append(explained, phase.Change{Kind: phase.ChangePackage, Name: name, Text: "from the host's repositories", New: true})
+	}
 	for _, item := range missing.packages {
 		explained = append(explained, phase.Change{
 			Kind: phase.ChangePackage, Name: item.Package.Name, Text: item.Package.Version,

@@ -20,18 +20,20 @@ import (
 )
 
 // OlderPackagesScript takes NAME VERSION pairs and prints the packages that are installed in an
-// older version, by dpkg's ordering.
+// older version, by dpkg's ordering. It also prints those that an interrupted dpkg left unfinished.
 const OlderPackagesScript = `while [ $# -gt 1 ]; do
-	is=$(dpkg-query -W -f '${Version}' "$1" 2>/dev/null) && [ -n "$is" ] && dpkg --compare-versions "$is" lt "$2" && echo "$1"
+	case $(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null) in half-* | unpacked | triggers-*) due=le ;; *) due=lt ;; esac
+	is=$(dpkg-query -W -f '${Version}' "$1" 2>/dev/null) && [ -n "$is" ] && dpkg --compare-versions "$is" "$due" "$2" && echo "$1"
 	shift 2
 done
 exit 0
 `
 
 // olderPackages returns the bundle's packages that a host has in an older version. Newer
-// ones from distribution updates are kept.
+// ones from distribution updates are kept. With software from upstream, package updates are
+// left to the host's administrator.
 func (u *clusterUpgrade) olderPackages(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
-	if u.Bundle == nil {
+	if u.Bundle == nil || u.Cluster.Spec.Software.Source == "upstream" {
 		return nil, nil
 	}
 	h, err := u.Host(ih.Name)
@@ -127,13 +129,13 @@ func (u *clusterUpgrade) installNewerPackages(ctx context.Context, ih inventory.
 	}
 	phase.Expect(ctx, node.TotalItemSize(older))
 	if !u.Cluster.Balances(ih) {
-		return node.InstallPackages(ctx, u.Kit, h, older)
+		return node.InstallPackages(ctx, u.Kit, h, ih, older)
 	}
 	if len(older) > 0 {
 		if err := system.RunAll(ctx, h, []string{"systemctl", "stop", "keepalived.service"}); err != nil {
 			return err
 		}
-		if err := node.InstallPackages(ctx, u.Kit, h, older); err != nil {
+		if err := node.InstallPackages(ctx, u.Kit, h, ih, older); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/history"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/recovery"
@@ -36,6 +37,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	})
 	w.StepScript(controlplane.FinalManifestsScript, func(h *sim.Host, args []string) []func() error { return h.FinalManifests(args[0]) })
 	teachJournals(w)
+	teachPackages(w)
 	w.Script(hostfiles.CopyScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.Copy(args[0], args[1]) })
 	w.Script(hostfiles.PackagedScript, (*sim.Host).Conffiles)
 	w.StepScript(controlplane.FinishJoinScript, func(h *sim.Host, _ []string) []func() error { return []func() error{h.Mark} })
@@ -73,6 +75,14 @@ func teachJournals(w *sim.World) {
 		}
 		return b.Bytes(), nil
 	})
+}
+
+// teachPackages registers the scripts that run apt and dpkg.
+func teachPackages(w *sim.World) {
+	w.Script(hostpkg.ControlsScript, (*sim.Host).Controls)
+	w.Script(hostpkg.ConfigureScript, (*sim.Host).ConfigurePending)
+	w.Script(hostpkg.RepositoriesScript, (*sim.Host).Repositories)
+	w.Script(hostpkg.AptScript, (*sim.Host).Apt)
 }
 
 // teachUpgrades registers the scripts of an upgrade.

@@ -161,38 +161,6 @@ func (h *Host) shell(argv []string) ([]byte, error) {
 	return nil, h.unknown(argv)
 }
 
-// install is dpkg on one package. Debian's packages start their service at
-// once, keepalived's only when it has a configuration.
-func (h *Host) install(argv []string, file string) error {
-	if !slices.Equal(argv[:3], []string{"dpkg", "--install", "--force-confold"}) {
-		return h.unknown(argv)
-	}
-	if h.DpkgLocked > 0 {
-		h.DpkgLocked--
-		return h.failure(argv, 2, "dpkg: error: dpkg frontend lock was locked by another process with pid 1")
-	}
-	deb, ok := h.Files[file]
-	if !ok {
-		return h.failure(argv, 2, "cannot access archive "+file)
-	}
-	name, found := strings.CutPrefix(string(deb.Content), "deb ")
-	if !found {
-		return h.failure(argv, 1, file+" is not a package")
-	}
-	name, version, _ := strings.Cut(name, " ")
-	h.Packages[name], h.PackageVersions[name] = installed, version
-	if unit := name + ".service"; h.w.units[unit].from == name {
-		h.unit(unit).Enabled = true
-	}
-	if name == "haproxy" {
-		if _, ok := h.Files["/etc/haproxy/haproxy.cfg"]; !ok {
-			h.Put("/etc/haproxy/haproxy.cfg", 0o644, packagedHAProxy)
-		}
-		return h.start(argv, "haproxy.service")
-	}
-	return nil
-}
-
 // hasContainerd reports whether containerd's programs are there.
 func (h *Host) hasContainerd() bool {
 	_, ok := h.Files["/usr/local/bin/containerd"]

@@ -1,0 +1,103 @@
+// Package hostpkg installs system packages on a host, from its repositories or from files.
+package hostpkg
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// Wanted returns the sorted names of the packages that the roles need.
+func Wanted(roles []inventory.Role) []string {
+	var names []string
+	for _, role := range roles {
+		if role == inventory.RoleLoadBalancer {
+			names = append(names, debs.BalancerPackages...)
+		} else {
+			names = append(names, debs.NodePackages...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Missing returns the names that are not completely installed.
+func Missing(ctx context.Context, h host.Reader, names []string) ([]string, error) {
+	installed, _, err := readStates(ctx, h)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return installed[name] }), nil
+}
+
+// readStates returns the installed packages, and whether dpkg has left any unfinished.
+func readStates(ctx context.Context, h host.Reader) (installed map[string]bool, unfinished bool, err error) {
+	out, err := h.Query(ctx, "dpkg-query", "-W", "-f", `${Package} ${db:Status-Status}\n`)
+	installed = map[string]bool{}
+	for line := range strings.Lines(string(out)) {
+		switch name, status, _ := strings.Cut(strings.TrimSpace(line), " "); status {
+		case "installed":
+			installed[name] = true
+		case "not-installed", "config-files":
+		default:
+			unfinished = true
+		}
+	}
+	return installed, unfinished, err
+}
+
+// ConfigureScript continues an interrupted dpkg.
+const ConfigureScript = `exec dpkg --force-confold --configure --pending`
+
+// configurePending finishes what it can. Exit code 1 means that some package must first be
+// unpacked again or get its dependencies, which the caller does next.
+func configurePending(ctx context.Context, h host.Writer) error {
+	err := run(ctx, h, "sh", "-c", ConfigureScript, "dpkg")
+	if failed, ok := errors.AsType[*host.RunError](err); ok && failed.Code == 1 {
+		return nil
+	}
+	return err
+}
+
+func run(ctx context.Context, h host.Writer, argv ...string) error {
+	_, err := h.Run(ctx, host.Command{Argv: argv, Env: map[string]string{
+		"DEBIAN_FRONTEND":     "noninteractive",
+		"LC_ALL":              "C", // isLocked reads the messages
+		"NEEDRESTART_SUSPEND": "1", // or Ubuntu restarts services, on all hosts at once
+	}})
+	return err
+}
+
+// lockTimeout bounds the wait for another dpkg. A new machine often updates its packages first.
+const lockTimeout = 15 * time.Minute
+
+// whenUnlocked repeats install while another dpkg or apt holds a lock.
+func whenUnlocked(ctx context.Context, install func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	err := phase.Wait(ctx, phase.Check{Name: "dpkg", Run: func(ctx context.Context) error {
+		err := install(ctx)
+		if isLocked(err) || ctx.Err() != nil {
+			return err
+		}
+		return phase.Final(err)
+	}})
+	if err != nil {
+		return fmt.Errorf("installing packages: %w", err)
+	}
+	return nil
+}
+
+func isLocked(err error) bool {
+	failed, ok := errors.AsType[*host.RunError](err)
+	return ok && (failed.Code == 2 && strings.Contains(failed.Stderr, " locked by ") ||
+		failed.Code == aptFailed && strings.Contains(failed.Stderr, "Could not get lock"))
+}
