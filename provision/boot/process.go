@@ -31,8 +31,7 @@ func start(in *scratch, name string, args ...string) (*process, error) {
 	p.cmd = exec.Command(in.at(name), args...)
 	p.cmd.Dir, p.cmd.Env = in.path, []string{"PATH=/usr/bin:/bin", "HOME=" + in.path, "TMPDIR=" + in.path}
 	p.cmd.Stdout, p.cmd.Stderr = out, out
-	// Setpgid keeps Ctrl-C from reaching the child. Pdeathsig kills it when this program dies.
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	p.cmd.SysProcAttr = childAttributes()
 	started := make(chan error)
 	go func() {
 		// Pdeathsig fires when the starting thread exits, so keep that thread alive.
