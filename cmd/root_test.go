@@ -98,14 +98,6 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-func TestVersion(t *testing.T) {
-	for _, asked := range []string{"version", "--version"} {
-		if code, out, _ := run(t, "", asked); code != 0 || out != "ha-install version "+Version+"\n" {
-			t.Errorf("%s: exit code %d, %q", asked, code, out)
-		}
-	}
-}
-
 func TestValidate(t *testing.T) {
 	rows := []struct {
 		name   string

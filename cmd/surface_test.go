@@ -135,6 +135,7 @@ var publicDocuments = map[string]any{
 	"output preflight":                      preflight.Report{},
 	"output status":                         status.Status{},
 	"output validate":                       cli.Validation{},
+	"output version":                        buildVersions{},
 	"output versions":                       status.Versions{},
 
 	"event":                phase.Event{},
