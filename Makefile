@@ -5,7 +5,7 @@
 SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo development)
 MODULE := github.com/ha-install/ha-install
-LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION)
+LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION) -X $(MODULE)/cmd.commit=$(shell git rev-parse HEAD 2>/dev/null)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
 # sudo's PATH lacks /usr/local/go/bin. test/go.sh may install Go in the cache.
@@ -33,6 +33,14 @@ go: # Install Go if it is missing
 
 build: go ## Build bin/ha-install
 	go build -ldflags '$(LDFLAGS)' -o bin/ha-install ./cmd/ha-install
+
+.PHONY: release test-release
+release: go ## Archives, packages, SBOMs and sums in bin/release; PLATFORMS="linux/amd64 darwin/arm64"
+	go run -ldflags=-s ./test/release $(PLATFORMS)
+
+test-release: go ## Release the last commit twice, compare, install and run it; needs root; takes PLATFORMS
+	@./test/deps.sh release
+	go test -tags e2e -count=1 -timeout 90m -v ./test/release -platforms '$(PLATFORMS)'
 
 deps: go ## Install the packages that the tests and the lab use
 	@./test/deps.sh tests lab

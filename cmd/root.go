@@ -72,6 +72,13 @@ func resumeCommand(args []string) string {
 	return host.Quote(kept)
 }
 
+// Commands returns the tree of verbs, from which a release makes man pages and completions.
+func Commands() *cobra.Command {
+	root := newRoot()
+	strictHelp(root)
+	return root
+}
+
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "ha-install",

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the packages of Debian or Ubuntu that are called, if they are not there:
-#   deps.sh [go] [tests] [lab] [browser]
+#   deps.sh [go] [tests] [lab] [browser] [release]
 # Without root it uses sudo.
 set -eu
 missing=
@@ -50,6 +50,14 @@ of_lab() {
 # Only the tests of the report's page need a browser, and not every
 # distribution has this one.
 of_browser() { need chromium /usr/bin/chromium; }
+of_release() {
+	need rpm /usr/bin/rpm
+	need qemu-user-static /usr/bin/qemu-aarch64-static
+	need man-db /usr/bin/mandb
+	need bash-completion /usr/share/bash-completion/bash_completion
+	need zsh /usr/bin/zsh
+	need fish /usr/bin/fish
+}
 for what; do "of_$what"; done
 [ -n "$missing" ] || exit 0
 
