@@ -105,7 +105,7 @@ func checkCompletions(t *testing.T, root, format string) {
 }
 
 func checkPages(t *testing.T, root string) {
-	const man = `MANWIDTH=120 LC_ALL=C man -M "$PWD/usr/share/man" "$1"`
+	const man = `MANWIDTH=2000 LC_ALL=C man -M "$PWD/usr/share/man" "$1"` // wide, so that no name is split
 	contains(t, sh(t, root, man, "ha-install"), "SYNOPSIS", "ha-install-upgrade(1)", tag)
 	contains(t, sh(t, root, man, "ha-install-backup-create"), "ha-install backup create INVENTORY", "--help")
 }
