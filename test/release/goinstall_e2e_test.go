@@ -9,7 +9,8 @@ import "testing"
 func TestGoInstall(t *testing.T) {
 	repository, dir := clone(t), t.TempDir()
 	// The user's module cache serves the dependencies, and never sees the made-up tag.
-	sh(t, repository, "go mod graph; go list -deps ./cmd/ha-install")
+	// Stamping would record the tag there.
+	sh(t, repository, "go mod graph; go list -buildvcs=false -deps ./cmd/ha-install")
 	dependencies := "file://" + sh(t, repository, "go env GOMODCACHE") + "/cache/download"
 	for name, value := range map[string]string{
 		"GOMODCACHE": dir + "/modules", "GOFLAGS": "-trimpath -modcacherw", "CGO_ENABLED": "0",
