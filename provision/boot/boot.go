@@ -93,6 +93,7 @@ func (d *drill) unpack(ctx context.Context) error {
 		return err
 	}
 	defer b.Close()
+	b.Narrow(runtime.GOARCH)
 	m := b.Manifest()
 	d.result.Kubernetes = m.KubernetesVersion
 	if m.Arch != runtime.GOARCH || runtime.GOOS != "linux" {

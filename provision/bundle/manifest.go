@@ -18,9 +18,11 @@ import (
 
 // The identity of a bundle's manifest.
 const (
-	APIVersion   = "ha-install.io/v1alpha1"
-	ManifestKind = "Bundle"
-	ManifestName = "manifest.json" // always the first entry
+	APIVersion = "ha-install.io/v1alpha1"
+	// APIVersionWithOrigins adds origins, an SBOM and several architectures.
+	APIVersionWithOrigins = "ha-install.io/v1alpha2"
+	ManifestKind          = "Bundle"
+	ManifestName          = "manifest.json" // always the first entry
 )
 
 // Manifest is the table of contents of a bundle.
@@ -28,11 +30,25 @@ type Manifest struct {
 	APIVersion        string `json:"apiVersion"`
 	Kind              string `json:"kind"`
 	KubernetesVersion string `json:"kubernetesVersion"` // "v1.36.3"
-	Arch              string `json:"arch"`              // as Go names it: "amd64"
+	Arch              string `json:"arch"`              // as Go names it: "amd64", or "amd64,arm64"
 	// Distribution applies to all packages in older bundles. Open copies it to each
 	// package and clears it.
 	Distribution string `json:"distribution,omitempty"`
 	Items        []Item `json:"items"`
+}
+
+// Architectures returns those that the bundle serves.
+func (m Manifest) Architectures() []string { return strings.Split(m.Arch, ",") }
+
+// ParseArch returns Go's name for an architecture that Go, uname or Docker names.
+func ParseArch(text string) (string, error) {
+	switch strings.TrimPrefix(strings.ToLower(text), "linux/") {
+	case "amd64", "x86_64", "x86-64", "x64":
+		return "amd64", nil
+	case "arm64", "aarch64":
+		return "arm64", nil
+	}
+	return "", fmt.Errorf("architecture %q is not supported; want amd64 or arm64", text)
 }
 
 // Distributions returns the sorted distributions that the packages name, if any.
@@ -54,12 +70,13 @@ const (
 	KindCNIPlugin Kind = "cni-plugin" // the same, only for hosts that use the plugin
 	KindImage     Kind = "image"      // an OCI archive for "ctr images import"
 	KindPackage   Kind = "package"    // a .deb
+	KindSBOM      Kind = "sbom"       // for no host
 )
 
 // PurposeProbe marks the image for the final data path check. It serves its host
-// name on port 8080 and has two commands, "lookup NAME" and "get URL...". get
-// retries each URL, and fails with one line per URL that never answers. The image
-// may also resolve $LOOKUP continuously and return the counts at POST /lookups.
+// name on port 8080. Its command "get URL..." retries each URL, and fails with one line per
+// URL that never answers. The image may also resolve $LOOKUP continuously and return the
+// counts at POST /cgi-bin/lookups or /lookups.
 const PurposeProbe = "probe"
 
 // Item is one entry of the archive.
@@ -77,7 +94,19 @@ type Item struct {
 	Images  []string          `json:"images,omitempty"`
 	Digests map[string]string `json:"digests,omitempty"`
 	Package *Package          `json:"package,omitempty"`
-	Purpose string            `json:"purpose,omitempty"` // PurposeProbe or nothing
+	Purpose string            `json:"purpose,omitempty"` // PurposeProbe, PurposeEtcdStep or nothing
+	Arch    string            `json:"arch,omitempty"`    // set only in a bundle for several
+	Origin  Origin            `json:"origin,omitzero"`
+}
+
+// Origin is the download that an item came out of.
+type Origin struct {
+	URL    string `json:"url"`              // upstream's, or an image reference
+	Mirror string `json:"mirror,omitempty"` // the server that was asked instead
+	SHA256 string `json:"sha256"`           // of the file, or of the image's index
+	// SignedBy is empty if no signature was checked.
+	SignedBy         string `json:"signedBy,omitempty"`
+	SignatureSkipped bool   `json:"signatureSkipped,omitempty"`
 }
 
 // Package identifies a .deb as dpkg does.

@@ -21,7 +21,13 @@ const manifestLimit = 16 << 20
 
 // Bundle is an open bundle. Any number of goroutines may read from it at once.
 type Bundle struct {
-	path     string
+	manifest Manifest
+	open     func(Item) (io.ReadCloser, error)
+	close    func() error
+}
+
+// tarFile is a bundle's archive.
+type tarFile struct {
 	file     *os.File
 	manifest Manifest
 	offsets  map[string]int64 // of an item's first byte, by path
@@ -34,15 +40,23 @@ func Open(path string) (*Bundle, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open bundle: %w", err)
 	}
-	b := &Bundle{path: path, file: f, offsets: map[string]int64{}}
+	b := &tarFile{file: f, offsets: map[string]int64{}}
 	if err := b.load(); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("bundle %s: %w", path, err)
 	}
-	return b, nil
+	return &Bundle{manifest: b.manifest, open: b.open, close: f.Close}, nil
 }
 
-func (b *Bundle) load() error {
+func (b *tarFile) open(item Item) (io.ReadCloser, error) {
+	offset, ok := b.offsets[item.Path]
+	if !ok {
+		return nil, fmt.Errorf("%s: not in this bundle", item.Path)
+	}
+	return io.NopCloser(io.NewSectionReader(b.file, offset, item.Size)), nil
+}
+
+func (b *tarFile) load() error {
 	info, err := b.file.Stat()
 	if err != nil {
 		return err
@@ -73,7 +87,7 @@ func (b *Bundle) load() error {
 }
 
 // index notes where each entry begins and compares the entries with the manifest.
-func (b *Bundle) index(archive *tar.Reader, section *io.SectionReader) error {
+func (b *tarFile) index(archive *tar.Reader, section *io.SectionReader) error {
 	var errs *multierror.Error
 	wanted := map[string]Item{}
 	for _, item := range b.manifest.Items {
@@ -108,7 +122,7 @@ func (b *Bundle) index(archive *tar.Reader, section *io.SectionReader) error {
 }
 
 // admit decides whether an entry may be in the archive.
-func (b *Bundle) admit(head *tar.Header, wanted map[string]Item, offset, end int64) error {
+func (b *tarFile) admit(head *tar.Header, wanted map[string]Item, offset, end int64) error {
 	item, ok := wanted[head.Name]
 	switch {
 	case !localPath(head.Name):
@@ -129,10 +143,7 @@ func (b *Bundle) admit(head *tar.Header, wanted map[string]Item, offset, end int
 }
 
 // Close closes the file; no Reader may be used after it.
-func (b *Bundle) Close() error { return b.file.Close() }
-
-// Path is the file that Open was given.
-func (b *Bundle) Path() string { return b.path }
+func (b *Bundle) Close() error { return b.close() }
 
 // Manifest returns the table of contents.
 func (b *Bundle) Manifest() Manifest { return b.manifest }
@@ -184,11 +195,11 @@ func (b *Bundle) Probe() (ref string, ok bool) {
 
 // Reader returns the item's bytes. The caller must verify the checksum.
 func (b *Bundle) Reader(item Item) io.ReadCloser {
-	offset, ok := b.offsets[item.Path]
-	if !ok {
-		return io.NopCloser(absent(item.Path))
+	r, err := b.open(item)
+	if err != nil {
+		return io.NopCloser(unreadable{err})
 	}
-	return io.NopCloser(io.NewSectionReader(b.file, offset, item.Size))
+	return r
 }
 
 // Verify checks every item's checksum and calls progress, if set, after each. The
@@ -197,7 +208,7 @@ func (b *Bundle) Verify(ctx context.Context, progress func(Item, error)) error {
 	var errs *multierror.Error
 	for _, item := range b.manifest.Items {
 		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("verify bundle %s: %w", b.path, err)
+			return fmt.Errorf("verify bundle: %w", err)
 		}
 		err := b.verify(ctx, item)
 		if progress != nil {
@@ -245,12 +256,10 @@ func (c contextReader) Read(p []byte) (int, error) {
 	return c.r.Read(p)
 }
 
-// absent is the reader of an item that the bundle does not have.
-type absent string
+// unreadable is the reader of an item that could not be opened.
+type unreadable struct{ err error }
 
-func (a absent) Read([]byte) (int, error) {
-	return 0, fmt.Errorf("%s: not in this bundle", string(a))
-}
+func (u unreadable) Read([]byte) (int, error) { return 0, u.err }
 
 // unexpectedEOF makes "EOF" say that something is missing.
 func unexpectedEOF(err error) error {

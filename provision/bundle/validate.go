@@ -27,7 +27,7 @@ var (
 	distributionPattern = regexp.MustCompile(`^([a-z0-9._-]+( [a-z0-9._-]+)?)?$`)
 
 	architectures = []string{"amd64", "arm64"}
-	kinds         = []Kind{KindBinary, KindCNIPlugin, KindImage, KindPackage}
+	kinds         = []Kind{KindBinary, KindCNIPlugin, KindImage, KindPackage, KindSBOM}
 	roles         = []inventory.Role{inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer}
 )
 
@@ -56,14 +56,16 @@ func (m Manifest) validate() error {
 	bad := func(format string, args ...any) {
 		errs = multierror.Append(errs, fmt.Errorf(ManifestName+": "+format, args...))
 	}
-	if m.APIVersion != APIVersion || m.Kind != ManifestKind {
+	if m.APIVersion != APIVersion && m.APIVersion != APIVersionWithOrigins || m.Kind != ManifestKind {
 		bad("apiVersion %q, kind %q: want %q, %q", m.APIVersion, m.Kind, APIVersion, ManifestKind)
 	}
 	if !versionPattern.MatchString(m.KubernetesVersion) {
 		bad("kubernetesVersion %q: want a version like \"v1.36.3\"", m.KubernetesVersion)
 	}
-	if !slices.Contains(architectures, m.Arch) {
-		bad("arch %q: want one of %q", m.Arch, architectures)
+	for _, arch := range m.Architectures() {
+		if !slices.Contains(architectures, arch) {
+			bad("arch %q: want one of %q", arch, architectures)
+		}
 	}
 	if len(m.Items) == 0 {
 		bad("no items")
@@ -72,6 +74,9 @@ func (m Manifest) validate() error {
 	for i, item := range m.Items {
 		for _, problem := range item.problems() {
 			bad("items[%d] %q: %s", i, item.Path, problem)
+		}
+		if item.Arch != "" && !slices.Contains(m.Architectures(), item.Arch) {
+			bad("items[%d] %q: arch %q is not the bundle's", i, item.Path, item.Arch)
 		}
 		for _, claim := range item.uniqueKeys() {
 			if owner, taken := owners[claim]; taken {
@@ -85,7 +90,7 @@ func (m Manifest) validate() error {
 
 // uniqueKeys returns the values that must be unique across items.
 func (i Item) uniqueKeys() []string {
-	claims := []string{"path " + i.Path}
+	var claims []string
 	for _, image := range i.Images {
 		claims = append(claims, "image "+image)
 	}
@@ -100,7 +105,10 @@ func (i Item) uniqueKeys() []string {
 	if i.Purpose != "" {
 		claims = append(claims, "purpose "+i.Purpose)
 	}
-	return claims
+	for n := range claims {
+		claims[n] = strings.TrimSpace(claims[n] + " " + i.Arch)
+	}
+	return append([]string{"path " + i.Path}, claims...)
 }
 
 // problems says what is wrong with the item on its own.
@@ -114,7 +122,7 @@ func (i Item) problems() []string {
 	if !slices.Contains(kinds, i.Kind) {
 		bad("kind %q: want one of %q", i.Kind, kinds)
 	}
-	if len(i.Roles) == 0 {
+	if len(i.Roles) == 0 && i.Kind != KindSBOM {
 		bad("no roles")
 	}
 	for n, role := range i.Roles {

@@ -2,6 +2,7 @@ package bundle
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,8 +12,8 @@ import (
 	"reflect"
 )
 
-// Source is an item with the bytes to write; Create fills SHA256 and Size.
-// Open is called twice and must give the same bytes both times.
+// Source is an item with the bytes to write; Create fills SHA256 and Size unless they are set.
+// Open must give the same bytes each time.
 type Source struct {
 	Item
 	Open func() (io.ReadCloser, error)
@@ -25,11 +26,11 @@ func FromFile(item Item, path string) Source {
 
 // Create writes a bundle with the items in the order given, under a temporary
 // name that becomes path only when all of it is on disk. The header's items are
-// ignored. A bundle that is already there with an equal manifest is left alone,
+// ignored. An intact bundle with an equal manifest is left alone,
 // and changed is false. The same sources give the same bytes.
 func Create(ctx context.Context, path string, header Manifest, sources []Source) (changed bool, err error) {
 	m := header
-	m.APIVersion, m.Kind, m.Items = APIVersion, ManifestKind, nil
+	m.APIVersion, m.Kind, m.Items = cmp.Or(header.APIVersion, APIVersion), ManifestKind, nil
 	for _, s := range sources {
 		item, err := s.measure(ctx)
 		if err != nil {
@@ -41,7 +42,7 @@ func Create(ctx context.Context, path string, header Manifest, sources []Source)
 		return false, fmt.Errorf("create bundle: %w", err)
 	}
 	if old, err := Open(path); err == nil {
-		same := reflect.DeepEqual(old.manifest, m)
+		same := reflect.DeepEqual(old.manifest, m) && old.Verify(ctx, nil) == nil
 		old.Close()
 		if same {
 			return false, nil
@@ -55,6 +56,9 @@ func Create(ctx context.Context, path string, header Manifest, sources []Source)
 
 func (s Source) measure(ctx context.Context) (Item, error) {
 	item := s.Item
+	if item.SHA256 != "" { // copy checks it
+		return item, nil
+	}
 	r, err := s.Open()
 	if err != nil {
 		return item, err
