@@ -3,12 +3,13 @@ package inventory
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"net/url"
 	"path"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/ha-install/ha-install/inventory/serverurl"
 )
 
 // BackupCopy is one destination for copies of backups.
@@ -126,28 +127,11 @@ func (c BackupCopy) problems() []copyProblem {
 	only(CopyS3, "credentialsFile", c.CredentialsFile != "")
 	only(CopyS3, "caFile", c.CAFile != "")
 	if p.Scheme == CopyS3 && c.Endpoint != "" {
-		if message := endpointProblem(c.Endpoint); message != "" {
+		if message := serverurl.S3Problem(c.Endpoint); message != "" {
 			all = append(all, copyProblem{"endpoint", message, "want one such as https://s3.example.com"})
 		}
 	}
 	return all
-}
-
-// endpointProblem says what is wrong with the address of an S3 storage.
-func endpointProblem(text string) string {
-	u, err := url.Parse(text)
-	switch {
-	case err != nil || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return "not the bare address of a server" // not quoted: it may hold a password
-	case u.Scheme == "http":
-		if ip, err := netip.ParseAddr(u.Hostname()); err == nil && ip.IsLoopback() || u.Hostname() == "localhost" {
-			return ""
-		}
-		return "http:// does not verify the server, so backups could be intercepted"
-	case u.Scheme != "https":
-		return quote(text) + " is not https://"
-	}
-	return ""
 }
 
 // ParseCopyTo parses a destination from the command line. It takes the inventory's

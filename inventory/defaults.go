@@ -46,7 +46,11 @@ func setDefaults(s *source, c *Cluster) {
 	if spec.Network.CNI.Plugin == CNIFlannel {
 		fill(s, "spec.network.cni.backend", &spec.Network.CNI.Backend, CNIBackendVXLAN)
 	}
-	fill(s, "spec.software.source", &spec.Software.Source, SourceBundle)
+	software := SourceUpstream
+	if s.given("spec.software.bundle") {
+		software = SourceBundle
+	}
+	fill(s, "spec.software.source", &spec.Software.Source, software)
 	if spec.Backup.Schedule != "" {
 		fill(s, "spec.backup.keep", &spec.Backup.Keep, DefaultBackupKeep)
 	}

@@ -14,7 +14,7 @@ metadata:
 
 spec:
   kubernetes:
-    version: v1.36.3 # 1.33 or later
+    version: v1.37.3 # 1.33 or later
 
   # Where clients and kubelets find the API: an unused IP address
   # (keepalived moves it between the load balancers), or a DNS name.
@@ -86,11 +86,11 @@ spec:
       # networkPolicy: enforce # or ignore; new clusters enforce, running ones stay as they are
       # manifests: [cni/operator.yaml, cni/network.yaml]
 
-  # Binaries and images: one file, pushed over SSH (path relative to this file),
-  # or "source: installed" when the hosts have them.
-  software:
-    source: bundle
-    bundle: ha-install-bundle-v1.36.3-amd64.tar
+  # Binaries and images are downloaded to this machine, verified, and pushed over SSH.
+  # Instead, name a file of "ha-install bundle create" under "bundle", or write
+  # "source: installed" when the hosts have them.
+  # software:
+  #   mirror: {files: https://mirror.example.com/files, images: registry.example.com}
 
   # Your own CA, laid out like /etc/kubernetes/pki; default: a new CA.
   # pki:

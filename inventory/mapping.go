@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // entry is one key of a mapping with its value.
@@ -103,16 +105,11 @@ func firstNames(names []string) string {
 func nearest(name string, names []string) string {
 	best, limit := "", max(len(name)/3, 1)
 	for _, candidate := range names {
-		if distance := editDistance(fold(name), fold(candidate)); distance <= limit {
+		if distance := editDistance(usertext.Fold(name), usertext.Fold(candidate)); distance <= limit {
 			best, limit = candidate, distance-1
 		}
 	}
 	return best
-}
-
-// fold normalises a name, so that pod_cidr, pod-cidr and podCIDR are equal.
-func fold(name string) string {
-	return strings.NewReplacer("_", "", "-", "").Replace(strings.ToLower(name))
 }
 
 // editDistance counts the insertions, deletions, changes and swaps of neighbours

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // extension says whether a key is the user's own, as in Compose files.
@@ -40,7 +42,7 @@ func (d *decoder) unknown(e entry, path string, names []string, all []entry) {
 		d.broken[child(path, near)] = true
 	case path == "" && e.value.Anchor != "":
 		hint = "to hold an anchor, call it " + quote("x-"+e.name)
-	case len(places) > 0 && fold(near) != fold(e.name):
+	case len(places) > 0 && usertext.Fold(near) != usertext.Fold(e.name):
 		hint = "it belongs at " + strings.Join(places, " or ")
 	case near != "":
 		hint = "did you mean " + near + "?"
@@ -52,7 +54,7 @@ func (d *decoder) unknown(e entry, path string, names []string, all []entry) {
 func placesOf(name, section string) []string {
 	var places []string
 	from, best := strings.Split(withoutIndexes(section), "."), math.MaxInt
-	for _, path := range fieldPaths()[fold(name)] {
+	for _, path := range fieldPaths()[usertext.Fold(name)] {
 		to, shared := strings.Split(parent(path), "."), 0
 		for shared < min(len(from), len(to)) && from[shared] == to[shared] {
 			shared++
@@ -80,7 +82,7 @@ var fieldPaths = sync.OnceValue(func() map[string][]string {
 		case reflect.Struct:
 			fields := fieldsOf(t)
 			for _, name := range fieldNames(t) {
-				paths[fold(name)] = append(paths[fold(name)], child(path, name))
+				paths[usertext.Fold(name)] = append(paths[usertext.Fold(name)], child(path, name))
 				walk(t.Field(fields[name]).Type, child(path, name))
 			}
 		}

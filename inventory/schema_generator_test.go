@@ -59,7 +59,7 @@ func (g *generator) structure(t reflect.Type) object {
 		if name == "" || name == "-" {
 			continue
 		}
-		if options != "omitempty" {
+		if options == "" {
 			required = append(required, name)
 		}
 		property := g.schema(field.Type)

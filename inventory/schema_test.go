@@ -120,7 +120,7 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 		reflect.TypeFor[Cluster](), reflect.TypeFor[Metadata](), reflect.TypeFor[Spec](), reflect.TypeFor[Kubernetes](),
 		reflect.TypeFor[Endpoint](), reflect.TypeFor[LoadBalancer](), reflect.TypeFor[SSH](), reflect.TypeFor[Bastion](),
 		reflect.TypeFor[Host](), reflect.TypeFor[Taint](), reflect.TypeFor[Network](), reflect.TypeFor[CNI](),
-		reflect.TypeFor[Software](), reflect.TypeFor[PKI](), reflect.TypeFor[Preflight](), reflect.TypeFor[Backup](), reflect.TypeFor[BackupCopy](), reflect.TypeFor[Kubeadm](),
+		reflect.TypeFor[Software](), reflect.TypeFor[Mirror](), reflect.TypeFor[SoftwareVersions](), reflect.TypeFor[PKI](), reflect.TypeFor[Preflight](), reflect.TypeFor[Backup](), reflect.TypeFor[BackupCopy](), reflect.TypeFor[Kubeadm](),
 		reflect.TypeFor[Authentication](), reflect.TypeFor[JWTAuthenticator](), reflect.TypeFor[Issuer](), reflect.TypeFor[ClaimValidationRule](),
 		reflect.TypeFor[ClaimMappings](), reflect.TypeFor[PrefixedClaim](), reflect.TypeFor[Claim](), reflect.TypeFor[ExtraMapping](), reflect.TypeFor[UserValidationRule](),
 	} {
@@ -150,8 +150,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got := len(defs) + 1; got != 27 {
-		t.Errorf("%d types in the schema, 27 in this test", got)
+	if got := len(defs) + 1; got != 29 {
+		t.Errorf("%d types in the schema, 29 in this test", got)
 	}
 }
 

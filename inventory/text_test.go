@@ -84,7 +84,6 @@ f:1:1: metadata.name: missing; name the cluster; commands that delete data ask f
 f:1:1: spec.kubernetes.version: missing; want a release such as v1.36.3
 f:1:1: spec.hosts: no hosts; list the machines: name, address, role
 f:1:1: spec.endpoint.host: missing; want the virtual IP address, or the DNS name of the balancer
-f:1:1: spec.software.bundle: missing; want the path of the bundle, or source: installed when the hosts have the software
 f:3:1: a second document; one file is one cluster: remove it and the "---" before it`,
 		},
 		{

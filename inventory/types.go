@@ -38,7 +38,7 @@ type Spec struct {
 	SSH          SSH          `json:"ssh,omitempty"` // defaults for every host
 	Hosts        []Host       `json:"hosts"`         // every machine of the cluster
 	Network      Network      `json:"network,omitempty"`
-	Software     Software     `json:"software"`
+	Software     Software     `json:"software,omitzero"`
 	PKI          PKI          `json:"pki,omitempty"`
 	Preflight    Preflight    `json:"preflight,omitempty"`
 	Backup       Backup       `json:"backup,omitempty"`
@@ -175,14 +175,35 @@ type CNI struct {
 type SoftwareSource string
 
 const (
+	SourceUpstream  SoftwareSource = "upstream"  // downloaded to this machine, pushed over SSH
 	SourceBundle    SoftwareSource = "bundle"    // one file, pushed over SSH
 	SourceInstalled SoftwareSource = "installed" // found on the hosts
 )
 
 // Software says where binaries and images come from.
 type Software struct {
-	Source SoftwareSource `json:"source,omitempty"` // where the software comes from; default bundle
+	Source SoftwareSource `json:"source,omitempty"` // where the software comes from; default bundle if one is named, else upstream
 	Bundle string         `json:"bundle,omitempty"` // the file; a path relative to the inventory
+	Mirror Mirror         `json:"mirror,omitzero"`  // servers to ask instead of upstream's
+	// Trust is a file of CA certificates and PGP keys that replace upstream's signers; a path
+	// relative to the inventory.
+	Trust string `json:"trust,omitempty"`
+	// SkipSignatures names the software of which only sums are checked, or "all". Every run says so.
+	SkipSignatures []string         `json:"skipSignatures,omitempty"`
+	Versions       SoftwareVersions `json:"versions,omitzero"` // instead of the tested ones
+}
+
+// Mirror names servers with copies of upstream's files and images, laid out as for Kubespray.
+type Mirror struct {
+	Files  string `json:"files,omitempty"`  // a URL that has dl.k8s.io/, github.com/ and so on below it
+	Images string `json:"images,omitempty"` // a registry that replaces the host of every image
+}
+
+// SoftwareVersions chooses releases of the software that kubeadm does not choose.
+type SoftwareVersions struct {
+	Containerd string `json:"containerd,omitempty"` // for example 2.3.8
+	Runc       string `json:"runc,omitempty"`       // for example 1.6.0
+	CNIPlugins string `json:"cniPlugins,omitempty"` // for example 1.10.0
 }
 
 // PKI lets the user bring CA files: all eight or none (cluster, front-proxy and

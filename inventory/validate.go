@@ -29,6 +29,7 @@ func validate(s *source, c *Cluster) {
 	v.network()
 	v.addressOverlaps()
 	v.software()
+	v.pki()
 	v.preflight()
 	v.copies()
 	v.backup()

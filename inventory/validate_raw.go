@@ -7,19 +7,9 @@ import (
 	"strings"
 )
 
-func (v *validator) software() {
+func (v *validator) pki() {
 	if v.given("spec.pki.directory") && v.c.Spec.PKI.Directory == "" {
 		v.err("spec.pki.directory", "an empty path", "want the directory of the CA files, or remove it to generate them")
-	}
-	const path = "spec.software"
-	s := v.c.Spec.Software
-	oneOf(v, path+".source", s.Source, SourceBundle, SourceInstalled)
-	switch {
-	case v.hasError(path + ".source"):
-	case s.Source == SourceBundle:
-		v.required(path+".bundle", s.Bundle, "want the path of the bundle, or source: installed when the hosts have the software")
-	case v.given(path + ".bundle"):
-		v.err(path+".bundle", "no bundle is used with source "+string(s.Source), "remove it, or set source: bundle")
 	}
 }
 

@@ -155,7 +155,6 @@ f:10:85: spec.loadBalancer.virtualRouterID: an external balancer is not set up, 
 			name: "no software at all", old: `  software:
     bundle: bundle.tar
 `,
-			want: `f:5:1: spec.software.bundle: missing; want the path of the bundle, or source: installed when the hosts have the software`,
 		},
 		{
 			name: "a bundle that is not used", old: "    bundle: bundle.tar\n", with: `    source: installed
@@ -165,7 +164,7 @@ f:10:85: spec.loadBalancer.virtualRouterID: an external balancer is not set up, 
 		},
 		{
 			name: "an unknown source", old: "    bundle: bundle.tar\n", with: "    source: packages\n",
-			want: `f:27:13: spec.software.source: "packages" is not known; want one of bundle, installed`,
+			want: `f:27:13: spec.software.source: "packages" is not known; want one of upstream, bundle, installed`,
 		},
 		{
 			name: "an empty PKI directory", old: "  hosts:\n", with: `  pki: {directory: ""}

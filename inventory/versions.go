@@ -9,7 +9,7 @@ import (
 
 // TestedVersions are the releases of Kubernetes that the suite ran with, oldest first.
 // A new minor changes this line. A new patch changes nothing.
-var TestedVersions = []string{"v1.35.12", "v1.36.8", "v1.37.3"}
+var TestedVersions = []string{"v1.35.4", "v1.36.3", "v1.37.3"}
 
 // oldestMinor does not follow TestedVersions: a cluster that works must go on working.
 const oldestMinor = 33
@@ -28,4 +28,13 @@ func (v *validator) warnUntested(path, wanted string, minor int) {
 		hint = "the next minor is expected to work, but this ha-install was tested with " + strings.Join(TestedVersions, ", ")
 	}
 	v.warn(path, fmt.Sprintf("%s is newer than the latest tested release (v1.%d)", wanted, tested), hint)
+}
+
+// CheckVersion says why a release, "v1.37.3", is not expected to work.
+func CheckVersion(release string) error {
+	v, err := version.ParseSemantic(release)
+	if newest := NewestTestedMinor() + 1; err != nil || v.Major() != 1 || v.Minor() < oldestMinor || int(v.Minor()) > newest {
+		return fmt.Errorf("this ha-install supports Kubernetes 1.%d to 1.%d, not %s", oldestMinor, newest, release)
+	}
+	return nil
 }

@@ -134,3 +134,20 @@ func FirstLine(data []byte) (string, error) {
 	line, _, _ := strings.Cut(fenced.ReplaceAllString(text, "$2"), "\n")
 	return strings.TrimSuffix(line, "\r"), err
 }
+
+// AnyCase reads an enum in any letter case, with or without "-" and "_".
+func AnyCase[T ~string](values ...T) func(string) string {
+	return func(text string) string {
+		for _, value := range values {
+			if Fold(text) == Fold(string(value)) {
+				return string(value)
+			}
+		}
+		return text
+	}
+}
+
+// Fold normalises a name, so that pod_cidr, pod-cidr and podCIDR are equal.
+func Fold(name string) string {
+	return strings.NewReplacer("_", "", "-", "").Replace(strings.ToLower(name))
+}
