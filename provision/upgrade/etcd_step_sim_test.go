@@ -59,7 +59,7 @@ func TestEtcdStepComesFirst(t *testing.T) {
 			t.Fatal(err, bad)
 		}
 		scenario.CompareWith(t, f.Name, plan, changed)
-		if want := strings.Fields(strings.Repeat("3.6.8 3.6.18 ", 3) + strings.Repeat("3.6.18 3.7.0 ", 3)); !slices.Equal(seen, want) {
+		if want := strings.Fields(strings.Repeat("3.6.8 3.6.18 ", 3) + strings.Repeat("3.6.18 3.7.3 ", 3)); !slices.Equal(seen, want) {
 			t.Errorf("the hooks saw %q, want %q", seen, want)
 		}
 		if moves := slices.DeleteFunc(w.Trace(), func(c sim.Call) bool { return !strings.Contains(c.Name, "move leader") }); len(moves) != 2 {
@@ -127,7 +127,7 @@ func TestEtcdStepWithoutAnImage(t *testing.T) {
 		pinned.Spec.Kubeadm.ClusterConfiguration = map[string]any{"etcd": map[string]any{"local": map[string]any{"imageTag": "3.6.11-0"}}}
 		scenario.MustUpgrade(t, w, &pinned, dir)
 		scenario.MustUpgrade(t, w, c, dir)
-		if is := w.Host("cp-2").EtcdVersion(); is != "3.7.0" {
+		if is := w.Host("cp-2").EtcdVersion(); is != "3.7.3" {
 			t.Errorf("etcd is %s", is)
 		}
 	})

@@ -51,6 +51,9 @@ func clusterConfiguration(c *inventory.Cluster, etcdArgs ...v1beta4.Arg) (map[st
 			ExtraArgs: []v1beta4.Arg{{Name: "profiling", Value: "false"}},
 		},
 	}
+	if c.Spec.Software.Source != inventory.SourceInstalled { // such hosts may have only kubeadm's images
+		doc.Etcd.Local.ImageTag = templates.EtcdTag(c.Spec.Kubernetes.Version)
+	}
 	return mergeRaw("spec.kubeadm.clusterConfiguration", doc, c.Spec.Kubeadm.ClusterConfiguration)
 }
 

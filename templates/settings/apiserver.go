@@ -57,7 +57,7 @@ func admissionFlags(c *component) {
 	if !slices.Contains(enabled, "NodeRestriction") {
 		c.warn(enable, "this replaces kubeadm's list, so a kubelet may change other nodes", "add NodeRestriction")
 	}
-	if slices.Contains(enabled, "AlwaysPullImages") && c.cluster.Spec.Software.Source == inventory.SourceBundle {
+	if slices.Contains(enabled, "AlwaysPullImages") && c.cluster.Spec.Software.Source != inventory.SourceInstalled {
 		c.warn(enable, "with AlwaysPullImages no pod starts from the bundle's images, not even DNS or the installer's probe", "remove it, or serve all of them from a registry mirror")
 	}
 }

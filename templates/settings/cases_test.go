@@ -3,6 +3,7 @@ package settings
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,7 +11,7 @@ import (
 )
 
 // releases are those of the lab's bundles, newest first.
-var releases = []string{"v1.36.3", "v1.35.4"}
+var releases = slices.SortedFunc(slices.Values(inventory.TestedVersions), func(a, b string) int { return cmp.Compare(b, a) })
 
 // setup is what an inventory sets. Flags are NAME=VALUE, separated by white space.
 type setup struct {
@@ -124,12 +125,31 @@ var working = []struct {
 	{"oidc flags without an authentication file", setup{api: "authentication-config= oidc-issuer-url=https://127.0.0.1:1 oidc-client-id=kubernetes"}},
 }
 
-// broken are settings that Check refuses.
-var broken = []struct {
+type refusal struct {
 	setup
 	we   string // part of our message
 	real string // part of the real program's failure; "" where only a whole node shows it
-}{
+}
+
+// goneIn137 are flags and gates that 1.37 or its etcd no longer has.
+var goneIn137 = []refusal{
+	{setup{api: "feature-gates=StructuredAuthenticationConfiguration=false"}, "has no feature gate", "unrecognized feature gate"},
+	{setup{etcd: "experimental-initial-corrupt-check=true"}, "has no flag", "not defined"},
+	{setup{etcd: "experimental-watch-progress-notify-interval=5s"}, "has no flag", "not defined"},
+}
+
+// in returns the refusal as a release words it.
+func (r refusal) in(release string) refusal {
+	for _, gone := range goneIn137 {
+		if gone.setup == r.setup && release >= "v1.37" {
+			return gone
+		}
+	}
+	return r
+}
+
+// broken are settings that Check refuses.
+var broken = []refusal{
 	{setup{api: "oidc-issuer-url=https://127.0.0.1:1 oidc-client-id=k"}, `audiences: ["k"]`, "mutually exclusive"},
 	{setup{api: "anonymous-auth=false"}, "already reach only /livez", "--anonymous-auth flag cannot be set"},
 	{setup{api: "anonymous_auth=true"}, "already reach only /livez", "--anonymous-auth flag cannot be set"},

@@ -36,6 +36,9 @@ func TestCatalog(t *testing.T) {
 			found.Flags[p.name] = kubernetesFlags(n.asker(t, p), hidden[p.name])
 		}
 		if !*long {
+			if catalogOf(release) == nil {
+				t.Fatal("this minor has no catalog; run with -long -record")
+			}
 			for name, flags := range found.Flags {
 				if diff := cmp.Diff(catalogOf(release).Flags[name], flags); diff != "" {
 					t.Errorf("%s (-catalog +real):\n%s", name, diff)

@@ -75,10 +75,10 @@ func newNode(t *testing.T, release string) *node {
 
 // binary finds a program that `make bundle` has built.
 func (n *node) binary(t *testing.T, name string) string {
-	dir := "k8s-*-" + n.release + "-*"
+	dir := "kubernetes-" + n.release + "-*"
 	if name == etcd.name {
 		_, tag, _ := strings.Cut(n.pod(t, name).Spec.Containers[0].Image, ":")
-		dir = "etcd-" + strings.TrimSuffix(tag, "-0") + "-*"
+		dir = "etcd-v" + strings.TrimSuffix(tag, "-0") + "-*"
 	}
 	cache := cmp.Or(os.Getenv("HA_INSTALL_CACHE"), os.Getenv("HOME")+"/.cache/ha-install")
 	found, _ := filepath.Glob(filepath.Join(cache, "bin", dir, name))

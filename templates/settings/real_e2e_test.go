@@ -65,6 +65,7 @@ func TestRefusedSettingsFail(t *testing.T) {
 	eachRelease(t, func(t *testing.T, n *node) {
 		try := func(of func(setup) string, run func(*testing.T) error) {
 			for _, row := range rows {
+				row = row.in(n.release)
 				if of(row.setup) == "" || row.real == "" {
 					continue
 				}

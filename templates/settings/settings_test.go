@@ -28,7 +28,7 @@ func TestVerdicts(t *testing.T) {
 		}
 		for _, row := range broken {
 			refused, _ := Check(row.parse(t, release))
-			wantOne(t, release+" "+row.String(), refused, row.we)
+			wantOne(t, release+" "+row.String(), refused, row.in(release).we)
 		}
 	}
 }

@@ -126,7 +126,7 @@ func TestFault23FollowersOfAHungLeaderAreNotBehind(t *testing.T) {
 	v := m.Probe(bg, etcd.Options{})
 	write.Wait()
 	if v.State != quorum.Degraded || v.Healthy != 2 {
-		t.Errorf("%s hangs: %s %s %v", leader, v.State, v.Numbers, v.Reasons)
+		t.Errorf("%s hangs: %s %s %v\n%+v", leader, v.State, v.Numbers, v.Reasons, v.Members)
 	}
 }
 

@@ -117,7 +117,7 @@ var (
 	toolBuilt string
 )
 
-// etcdutl builds the tool from the lab's pinned module, in the first caller's directory. Other
+// etcdutl builds the tool from its own pinned module, in the first caller's directory. Other
 // tests link it into theirs, so that it outlives that test.
 func etcdutl(t testing.TB) string {
 	t.Helper()
@@ -132,7 +132,7 @@ func etcdutl(t testing.TB) string {
 		t.Fatal(err)
 	}
 	build := exec.Command("go", "build", "-mod=readonly", "-trimpath", "-buildvcs=false", "-o", into, "go.etcd.io/etcd/etcdutl/v3")
-	build.Dir = filepath.Join(strings.TrimSpace(string(dir)), "test", "software", "etcd-3.6.8")
+	build.Dir = filepath.Join(strings.TrimSpace(string(dir)), "test", "etcdtest", "etcdutl")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS=")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build etcdutl: %v\n%s", err, out)

@@ -10,7 +10,7 @@ import (
 // EtcdOf returns the version of etcd that comes with a version of Kubernetes.
 func EtcdOf(kubernetes string) string {
 	if v, err := version.ParseSemantic(kubernetes); err == nil && v.Minor() >= 37 {
-		return "3.7.0"
+		return "3.7.3"
 	}
 	return "3.6.8"
 }
