@@ -36,12 +36,13 @@ var layers = []string{
 	"state",
 
 	// Leaves, which know nothing of sessions.
-	"boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
+	"upstream hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
 	"backup hostfiles sshhost",
 	"layout system sshconn",
 	"kubehost",
 	"host etcd kube",
-	"quorum phase pki certs bundle sftpio sshconfig probe release failure",
+	"registry debs quorum phase pki certs bundle sftpio sshconfig probe release failure",
+	"download signature sbom",
 	"units",
 
 	"templates/settings",
@@ -49,7 +50,7 @@ var layers = []string{
 	"templates/ templates/flannel",
 	"templates/fields templates/timing",
 	"inventory/",
-	"inventory/usertext",
+	"inventory/usertext inventory/serverurl",
 }
 
 // depths returns each package's line in layers, by directory.

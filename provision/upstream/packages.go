@@ -1,0 +1,94 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/debs"
+)
+
+// packages are those that a bare host of the distribution lacks, for every role.
+func (f *Fetcher) packages(d debs.Distribution) part {
+	return part{name: "packages for " + d.Name, changes: true, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+		options := debs.Options{Fetcher: archiveFetcher{f}, SkipSignatures: f.skips("packages")}
+		if f.settings.Trust != "" {
+			options.Keys = f.trust.Keys()
+		}
+		index, err := debs.Open(ctx, d, arch, options)
+		if errors.Is(err, debs.ErrSignature) {
+			return nil, unverified("packages", "their index", err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		wanted, roles, err := packagesByRole(index)
+		if err != nil {
+			return nil, err
+		}
+		items := make([][]bundle.Item, len(wanted))
+		all, ctx := errgroup.WithContext(ctx)
+		for i, p := range wanted {
+			all.Go(func() (err error) {
+				items[i], err = f.fetchPackage(ctx, d, p, roles[p.Name])
+				return err
+			})
+		}
+		err = all.Wait()
+		return slices.Concat(items...), err
+	}}
+}
+
+// packagesByRole returns each package once, and the roles that need it by its name.
+func packagesByRole(index *debs.Index) (all []debs.Package, roles map[string][]inventory.Role, err error) {
+	roles = map[string][]inventory.Role{}
+	for _, group := range []struct {
+		roles []inventory.Role
+		names []string
+	}{{nodes, debs.NodePackages}, {[]inventory.Role{inventory.RoleLoadBalancer}, debs.BalancerPackages}} {
+		needed, err := index.Needs(group.names)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, p := range needed {
+			if roles[p.Name] == nil {
+				all = append(all, p)
+			}
+			roles[p.Name] = append(roles[p.Name], group.roles...)
+		}
+	}
+	return all, roles, nil
+}
+
+func (f *Fetcher) fetchPackage(ctx context.Context, d debs.Distribution, p debs.Package, roles []inventory.Role) ([]bundle.Item, error) {
+	file, err := f.download(ctx, p.URL, p.SHA256, p.Size)
+	if err != nil {
+		return nil, err
+	}
+	from := bundle.Origin{URL: p.URL, Mirror: f.mirrorOfFiles(), SHA256: p.SHA256, SignatureSkipped: f.skips("packages")}
+	if !from.SignatureSkipped {
+		from.SignedBy = f.vouched(p.Signer)
+	}
+	return f.cache.storeFile(bundle.Item{
+		Path: path.Join("packages", strings.ReplaceAll(d.Name, " ", "-"), path.Base(p.URL)),
+		Kind: bundle.KindPackage, Roles: roles, Version: p.Version, Mode: 0o644, Origin: from,
+		Package: &bundle.Package{Name: p.Name, Version: p.Version, Distribution: d.Name},
+	}, file)
+}
+
+// archiveFetcher sends the requests of package debs through the mirror.
+type archiveFetcher struct{ f *Fetcher }
+
+func (a archiveFetcher) Bytes(ctx context.Context, url string) ([]byte, error) {
+	return a.f.read(ctx, url)
+}
+
+func (a archiveFetcher) File(ctx context.Context, url, sum string, size int64) (string, error) {
+	return a.f.download(ctx, url, sum, size)
+}

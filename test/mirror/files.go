@@ -1,0 +1,157 @@
+package mirror
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/signature"
+)
+
+// Architectures all get the same bytes. Only tests that run nothing use two.
+type Architectures []string
+
+// Kubernetes publishes programs as dl.k8s.io does, and advances the markers of stable releases.
+func (m *Mirror) Kubernetes(version string, all Architectures, programs Files) error {
+	files := Files{}
+	for name, content := range programs {
+		digest := sum(content)
+		sig, cert, err := m.signer.Blob(digest, signature.KubernetesFiles)
+		if err != nil {
+			return err
+		}
+		for _, arch := range all {
+			at := version + "/bin/linux/" + arch + "/" + name
+			files[at], files[at+".sha256"], files[at+".sig"], files[at+".cert"] = content, []byte(digest), sig, cert
+		}
+	}
+	v, err := release.Parse(version)
+	if err != nil {
+		return err
+	}
+	for _, marker := range []string{"stable.txt", fmt.Sprintf("stable-1.%d.txt", v.Minor)} {
+		text, _ := os.ReadFile(filepath.Join(m.dir, "files/dl.k8s.io/release", marker))
+		if old, err := release.Parse(string(text)); err != nil || old.Compare(v) < 0 {
+			files[marker] = []byte(version)
+		}
+	}
+	return m.Put("dl.k8s.io/release", files)
+}
+
+// Containerd publishes the static archive and its attestation.
+func (m *Mirror) Containerd(version string, all Architectures, programs Files) (err error) {
+	files, sums, archive := Files{}, map[string]string{}, zip(Tar("bin/", programs))
+	for _, arch := range all {
+		name := fmt.Sprintf("containerd-static-%s-linux-%s.tar.gz", version[1:], arch)
+		files[name], files[name+".sha256sum"], sums[name] = archive, namedSums(Files{name: archive}), sum(archive)
+	}
+	if files["containerd-"+version[1:]+"-attestation.intoto.jsonl"], err = m.signer.Attestation(sums, signature.Containerd(version)); err != nil {
+		return err
+	}
+	return m.Put("github.com/containerd/containerd/releases/download/"+version, files)
+}
+
+// Runc publishes the program and its clear-signed sums.
+func (m *Mirror) Runc(version string, all Architectures, programs Files) error {
+	files := Files{"runc.tar.xz": []byte("sources")}
+	for _, arch := range all {
+		files["runc."+arch] = programs["runc"]
+	}
+	signed, err := m.signer.ClearSign(namedSums(files))
+	if err != nil {
+		return err
+	}
+	files["runc.sha256sum"] = signed
+	return m.Put("github.com/opencontainers/runc/releases/download/"+version, files)
+}
+
+// CNIPlugins publishes their archive, which also holds documents.
+func (m *Mirror) CNIPlugins(version string, all Architectures, programs Files) error {
+	content := Files{"README.md": []byte("# Plugins\n")}
+	maps.Copy(content, programs)
+	files, archive := Files{}, zip(Tar("./", content))
+	for _, arch := range all {
+		name := fmt.Sprintf("cni-plugins-linux-%s-%s.tgz", arch, version)
+		files[name], files[name+".sha256"] = archive, namedSums(Files{name: archive})
+	}
+	return m.Put("github.com/containernetworking/plugins/releases/download/"+version, files)
+}
+
+// Etcd publishes its release archive.
+func (m *Mirror) Etcd(version string, all Architectures, programs Files) error {
+	files := Files{"etcd-" + version + "-windows-amd64.zip": []byte("for another system")}
+	for _, arch := range all {
+		name := fmt.Sprintf("etcd-%s-linux-%s", version, arch)
+		files[name+".tar.gz"] = zip(Tar(name+"/", programs))
+	}
+	files["SHA256SUMS"] = namedSums(files)
+	return m.Put("github.com/etcd-io/etcd/releases/download/"+version, files)
+}
+
+// Suite publishes the main component of an apt suite. archive is upstream's URL, and index is
+// the text of Packages.
+func (m *Mirror) Suite(archive, suite string, all Architectures, index string, pool Files) error {
+	files, zipped := Files{}, zip([]byte(index))
+	maps.Copy(files, pool)
+	text := fmt.Appendf(nil, "Suite: %s\nCodename: %[1]s\nDate: %s\nArchitectures: %s\nComponents: main\nSHA256:\n",
+		suite, time.Now().UTC().Format(time.RFC1123), strings.Join(all, " "))
+	for _, arch := range all {
+		name := "main/binary-" + arch + "/Packages"
+		files["dists/"+suite+"/"+name+".gz"] = zipped
+		// As on Debian's servers, the plain index is listed but not served.
+		text = fmt.Appendf(text, " %s %d %s\n %s %d %[3]s.gz\n", sum([]byte(index)), len(index), name, sum(zipped), len(zipped))
+	}
+	signed, err := m.signer.ClearSign(text)
+	if err != nil {
+		return err
+	}
+	files["dists/"+suite+"/InRelease"] = signed
+	_, dir, _ := strings.Cut(archive, "://")
+	return m.Put(dir, files)
+}
+
+func namedSums(files Files) (text []byte) {
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		text = fmt.Appendf(text, "%s  %s\n", sum(files[name]), name)
+	}
+	return text
+}
+
+// Tar packs files into dir, which ends in a slash or is "". All but documents are executable.
+// Writing to memory cannot fail.
+func Tar(dir string, files Files) []byte {
+	var buf bytes.Buffer
+	t := tar.NewWriter(&buf)
+	for i, c := range dir {
+		if c == '/' {
+			_ = t.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: dir[:i+1], Mode: 0o755})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		head := &tar.Header{Typeflag: tar.TypeReg, Name: dir + name, Mode: 0o755, Size: int64(len(files[name]))}
+		if path.Ext(name) == ".md" {
+			head.Mode = 0o644
+		}
+		_ = t.WriteHeader(head)
+		_, _ = t.Write(files[name])
+	}
+	_ = t.Close()
+	return buf.Bytes()
+}
+
+func zip(content []byte) []byte {
+	var buf bytes.Buffer
+	w, _ := gzip.NewWriterLevel(&buf, gzip.BestSpeed)
+	_, _ = w.Write(content)
+	_ = w.Close()
+	return buf.Bytes()
+}
