@@ -1,7 +1,9 @@
 package cmd
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -14,15 +16,15 @@ import (
 )
 
 func newBundle() *cobra.Command {
-	c := &cobra.Command{Use: "bundle", Short: "Inspect and verify software bundles"}
-	c.AddCommand(newBundleInspect(), newBundleVerify())
+	c := &cobra.Command{Use: "bundle", Short: "Create, inspect and verify software bundles"}
+	c.AddCommand(newBundleCreate(), newBundleInspect(), newBundleVerify())
 	cli.Group(c)
 	return c
 }
 
 func newBundleInspect() *cobra.Command {
 	var output string
-	c := &cobra.Command{Use: "inspect BUNDLE", Short: "List what a bundle holds", Args: cli.UsageArgs(cobra.ExactArgs(1))}
+	c := &cobra.Command{Use: "inspect BUNDLE", Short: "List what a bundle holds, where it came from and who signed it", Args: cli.UsageArgs(cobra.ExactArgs(1))}
 	cli.OutputFlag(c, &output, "text", "json")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		b, err := openBundle(args[0])
@@ -31,6 +33,7 @@ func newBundleInspect() *cobra.Command {
 		}
 		defer b.Close()
 		m := b.Manifest()
+		warnOfSignatures(c, m)
 		if output == "json" {
 			return format.WriteJSON(c.OutOrStdout(), m)
 		}
@@ -49,9 +52,44 @@ func newBundleInspect() *cobra.Command {
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%.1f MB\t%.12s\t%s\t%s\n", i.Kind, i.Path, i.Version, float64(i.Size)/1e6, i.SHA256, format.OrDash(distribution), strings.Join(roles, ","))
 		}
-		return w.Flush()
+		if err := w.Flush(); err != nil {
+			return err
+		}
+		return renderOrigins(c.OutOrStdout(), m)
 	}
 	return c
+}
+
+// renderOrigins lists each download with the items that came out of it.
+func renderOrigins(out io.Writer, m bundle.Manifest) error {
+	var origins []bundle.Origin
+	gave := map[bundle.Origin][]string{}
+	for _, item := range m.Items {
+		if item.Origin.URL != "" && gave[item.Origin] == nil {
+			origins = append(origins, item.Origin)
+		}
+		gave[item.Origin] = append(gave[item.Origin], item.Path)
+	}
+	var text strings.Builder
+	for _, o := range origins {
+		signer := cmp.Or(o.SignedBy, "unknown: only its sum is checked")
+		if o.SignatureSkipped {
+			signer = "NOT CHECKED, on request"
+		}
+		fmt.Fprintf(&text, "\n%s\n  sha256     %s\n  signed by  %s\n", o.URL, o.SHA256, signer)
+		if o.Mirror != "" {
+			fmt.Fprintf(&text, "  mirror     %s\n", o.Mirror)
+		}
+		fmt.Fprintf(&text, "  items      %s\n", strings.Join(gave[o], ", "))
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+func warnOfSignatures(c *cobra.Command, m bundle.Manifest) {
+	if warning := m.SignatureWarning(); warning != "" {
+		fmt.Fprintln(c.ErrOrStderr(), warning)
+	}
 }
 
 func newBundleVerify() *cobra.Command {
@@ -63,6 +101,7 @@ func newBundleVerify() *cobra.Command {
 				return err
 			}
 			defer b.Close()
+			warnOfSignatures(c, b.Manifest())
 			n := 0
 			if err := b.Verify(c.Context(), func(_ bundle.Item, err error) {
 				if err == nil {

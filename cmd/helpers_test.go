@@ -2,12 +2,15 @@ package cmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ha-install/ha-install/provision/upstream"
 )
 
 // run executes one command line, away from the tester's own configuration.
@@ -16,6 +19,9 @@ func run(t *testing.T, in string, args ...string) (code int, out, errOut string)
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("SSH_AUTH_SOCK", "")
 	t.Setenv("KUBECONFIG", "")
+	for _, name := range []string{upstream.EnvMirrorFiles, upstream.EnvMirrorImages} { // no test may ask upstream
+		t.Setenv(name, cmp.Or(os.Getenv(name), "http://127.0.0.1:1"))
+	}
 	var o, e bytes.Buffer
 	code = Execute(context.Background(), append([]string{}, args...), strings.NewReader(in), &o, &e)
 	return code, o.String(), e.String()

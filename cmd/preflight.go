@@ -31,7 +31,7 @@ measures that before it changes anything else.`,
 		s := cli.Connect(c, cluster, base)
 		defer s.Close()
 		s.SetReadOnly()
-		software, err := inputs.OpenBundle(s)
+		software, err := inputs.BundleForHosts(c.Context(), s)
 		if err != nil { // the other checks still work
 			fmt.Fprintln(c.ErrOrStderr(), "warning: skipping the bundle's host requirements:", err)
 		}

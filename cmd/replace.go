@@ -33,7 +33,7 @@ inventory first.
 
 If several masters are lost, name them all in one command. --with then lists every host
 that joins, whether new or returning under its own name. replace removes all lost
-members, one at a time, before the first join: etcd adds no member while a voter is
+members, one at a time, before the first join: no member is added while a voter is
 down. With fewer new hosts than lost ones, the cluster shrinks. With none, use
 "ha-install remove --dead".
 

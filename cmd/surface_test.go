@@ -127,6 +127,8 @@ var publicDocuments = map[string]any{
 	"output backup list":                    backupcmd.ListOutput{},
 	"output backup prune":                   backupcmd.PruneOutput{},
 	"output backup verify":                  backupcmd.VerifyOutput{},
+	"output bundle create":                  createdBundle{},
+	"output versions, without an inventory": releaseList{},
 	"output certs check":                    status.Certificates{},
 	"output drill":                          drill.Report{},
 	"output etcd members, etcd alarms list": status.EtcdMembers{},

@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -13,13 +14,15 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/node"
-	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/upgrade"
+	"github.com/ha-install/ha-install/provision/upstream"
 )
 
-const upgradeHelp = `upgrade moves a running cluster to the inventory's version (spec.kubernetes.version,
-spec.software.bundle), or to --to and --bundle. It makes one patch or minor upgrade,
+const upgradeHelp = `upgrade moves a running cluster to the inventory's version (spec.kubernetes.version),
+or to --to. Without a bundle it downloads that release. It makes one patch or minor upgrade,
 one master at a time, and then upgrades the workers. It also applies changes under
 spec.kubeadm, even if the version stays the same.
 
@@ -59,7 +62,8 @@ func newUpgrade() *cobra.Command {
 		Long:  upgradeHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install upgrade --plan inventory.yaml
   ha-install upgrade inventory.yaml
-  ha-install upgrade --to v1.36.3 --bundle ha-install-bundle-v1.36.3-amd64.tar inventory.yaml`,
+  ha-install upgrade --to 1.37 inventory.yaml
+  ha-install upgrade --to v1.37.3 --bundle ha-install-bundle-v1.37.3-amd64.tar inventory.yaml`,
 	})
 	flags.add(c)
 	c.RunE = flags.upgrade
@@ -69,7 +73,7 @@ func newUpgrade() *cobra.Command {
 func (f *upgradeFlags) add(c *cobra.Command) {
 	f.task.Add(c)
 	flags := c.Flags()
-	flags.StringVar(&f.to, "to", "", "the target version, instead of the inventory's: v1.36.3")
+	flags.StringVar(&f.to, "to", "", "the target version, instead of the inventory's: v1.37.3; without a bundle also 1.37 or stable")
 	flags.StringVar(&f.bundle, "bundle", "", "the bundle of that version, instead of the inventory's")
 	_ = c.MarkFlagFilename("bundle", "tar") // cannot fail: the flag exists
 	f.snapshot.Add(c)
@@ -86,7 +90,7 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	if err := f.check(); err != nil {
 		return &exitcode.UsageError{Err: err}
 	}
-	cluster, base, err := cli.LoadWithOverride(c, args[0], f.target)
+	cluster, base, err := cli.LoadWithOverride(c, args[0], func(s *session.Session) error { return f.target(c.Context(), s) })
 	if err != nil {
 		return err
 	}
@@ -101,7 +105,11 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 		return err
 	}
 	if f.task.Output == "text" && f.to != "" {
-		fmt.Fprintf(c.OutOrStdout(), "\nset spec.kubernetes.version: %s (and spec.software.bundle) in %s: it still has the old version\n", f.to, args[0])
+		setting := cluster.Spec.Kubernetes.Version
+		if cluster.Spec.Software.Source == inventory.SourceBundle {
+			setting += " (and spec.software.bundle)"
+		}
+		fmt.Fprintf(c.OutOrStdout(), "\nset spec.kubernetes.version: %s in %s: it still has the old version\n", setting, args[0])
 	}
 	return nil
 }
@@ -109,10 +117,11 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 // check validates the flags and resolves the hooks.
 func (f *upgradeFlags) check() (err error) {
 	if f.to != "" {
-		f.to = inventory.CanonicalVersion(f.to)
-		if _, err := release.Parse(f.to); err != nil {
+		choice, err := upstream.ParseChoice(f.to)
+		if err != nil {
 			return fmt.Errorf("--to: %w", err)
 		}
+		f.to = string(choice)
 	}
 	if f.options.DrainTimeout < time.Second {
 		return fmt.Errorf("--drain-timeout %s: want a second or more", f.options.DrainTimeout)
@@ -134,14 +143,32 @@ func (f *upgradeFlags) check() (err error) {
 }
 
 // target overrides the inventory with --to and --bundle.
-func (f *upgradeFlags) target(cluster *inventory.Cluster) error {
+func (f *upgradeFlags) target(ctx context.Context, s *session.Session) (err error) {
+	spec := &s.Cluster.Spec
+	if f.bundle != "" {
+		if spec.Software.Source == inventory.SourceUpstream {
+			spec.Software = inventory.Software{Source: inventory.SourceBundle}
+		}
+		if spec.Software.Bundle, err = filepath.Abs(f.bundle); err != nil {
+			return err
+		}
+	}
 	if f.to != "" {
-		cluster.Spec.Kubernetes.Version = f.to
+		spec.Kubernetes.Version, err = resolveTarget(ctx, s, upstream.Choice(f.to))
 	}
-	if f.bundle == "" {
-		return nil
-	}
-	at, err := filepath.Abs(f.bundle)
-	cluster.Spec.Software.Bundle = at
 	return err
+}
+
+func resolveTarget(ctx context.Context, s *session.Session, c upstream.Choice) (string, error) {
+	if c.Exact() {
+		return string(c), nil
+	}
+	if source := s.Cluster.Spec.Software.Source; source != inventory.SourceUpstream {
+		return "", &exitcode.UsageError{Err: fmt.Errorf("--to: %q is not the version of a release, like v1.37.3, which software source %s needs", c, source)}
+	}
+	fetcher, err := inputs.Upstream(s)
+	if err != nil {
+		return "", err
+	}
+	return fetcher.Resolve(ctx, c)
 }

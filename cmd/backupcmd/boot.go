@@ -10,6 +10,8 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/boot"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 const bootHelp = `--boot also test-restores the newest backup on this machine. It starts the bundle's
@@ -35,7 +37,7 @@ func (f *bootFlags) add(c *cobra.Command) {
 }
 
 // bundlePath is the bundle to boot from; "" without --boot.
-func (f *bootFlags) bundlePath(cluster *inventory.Cluster, base string) (string, error) {
+func (f *bootFlags) bundlePath(c *cobra.Command, cluster *inventory.Cluster, base string) (string, error) {
 	switch {
 	case !f.on && (f.bundle != "" || f.namespaces):
 		return "", &exitcode.UsageError{Err: errors.New("--bundle and --namespaces require --boot")}
@@ -43,6 +45,8 @@ func (f *bootFlags) bundlePath(cluster *inventory.Cluster, base string) (string,
 		return "", nil
 	case f.bundle != "":
 		return f.bundle, nil
+	case cluster != nil && cluster.Spec.Software.Source == inventory.SourceUpstream:
+		return inputs.LocalBundle(c.Context(), &session.Session{Cluster: cluster, BaseDir: base, Log: c.ErrOrStderr()})
 	case cluster == nil || cluster.Spec.Software.Bundle == "":
 		return "", &exitcode.UsageError{Err: errors.New("--boot needs a bundle with etcd and kube-apiserver; name it with --bundle")}
 	case filepath.IsAbs(cluster.Spec.Software.Bundle):

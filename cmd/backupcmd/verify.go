@@ -69,7 +69,7 @@ func newBackupVerify() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		bundle, err := boots.bundlePath(f.cluster, f.base)
+		bundle, err := boots.bundlePath(c, f.cluster, f.base)
 		if err != nil {
 			return err
 		}

@@ -21,7 +21,9 @@ import (
 
 // Connect connects to all hosts of an inventory.
 func Connect(c *cobra.Command, cluster *inventory.Cluster, base string) *session.Session {
-	return session.Connect(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), session.SSH))
+	s := session.Connect(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), session.SSH))
+	s.Log = c.ErrOrStderr()
+	return s
 }
 
 // slowDial is how long a dial may take before it is reported.
@@ -57,7 +59,7 @@ func ConnectToChange(c *cobra.Command, cluster *inventory.Cluster, base string, 
 	if err != nil {
 		return nil, err
 	}
-	s.Operation = Operation(c, cluster, args)
+	s.Operation, s.Log = Operation(c, cluster, args), c.ErrOrStderr()
 	return s, nil
 }
 

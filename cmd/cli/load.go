@@ -36,7 +36,7 @@ func LoadToApply(c *cobra.Command, file string) (*inventory.Cluster, string, err
 }
 
 // LoadWithOverride is like LoadToApply, but first applies change to the parsed inventory.
-func LoadWithOverride(c *cobra.Command, file string, change func(*inventory.Cluster) error) (*inventory.Cluster, string, error) {
+func LoadWithOverride(c *cobra.Command, file string, change func(*session.Session) error) (*inventory.Cluster, string, error) {
 	s, err := loadInventory(c, file, change, true)
 	if err != nil {
 		return nil, "", err
@@ -53,7 +53,7 @@ func LoadWithOverride(c *cobra.Command, file string, change func(*inventory.Clus
 
 // loadInventory reads and validates an inventory. If files is set, the error for an
 // invalid inventory also covers the files that it refers to.
-func loadInventory(c *cobra.Command, file string, change func(*inventory.Cluster) error, files bool) (*session.Session, error) {
+func loadInventory(c *cobra.Command, file string, change func(*session.Session) error, files bool) (*session.Session, error) {
 	data, err := ReadInventory(c, file)
 	if err != nil {
 		return nil, err
@@ -73,12 +73,12 @@ func loadInventory(c *cobra.Command, file string, change func(*inventory.Cluster
 	if err != nil {
 		return nil, err
 	}
+	s := &session.Session{Cluster: cluster, BaseDir: base, Log: c.ErrOrStderr()}
 	if change != nil {
-		if err := change(cluster); err != nil {
+		if err := change(s); err != nil {
 			return nil, err
 		}
 	}
-	s := &session.Session{Cluster: cluster, BaseDir: base}
 	if files {
 		for _, w := range inputs.ManifestWarnings(s) {
 			fmt.Fprintln(c.ErrOrStderr(), w)

@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/provision/versions"
 )
 
@@ -52,6 +54,14 @@ func RenderVersions(out io.Writer, v status.Versions, file string) error {
 	if v.Offer.Err != "" {
 		fmt.Fprintf(out, "\nthe bundle is not shown: %s\n", format.Indent(v.Offer.Err))
 	}
+	if v.UpstreamErr != "" {
+		fmt.Fprintf(out, "\nupstream's releases are not shown: %s\n", format.Indent(v.UpstreamErr))
+	} else if v.Upstream != nil {
+		fmt.Fprintln(out)
+		if err := RenderReleases(out, v.Upstream); err != nil {
+			return err
+		}
+	}
 	next := ""
 	if v.Next != "" {
 		next = ": " + host.Quote([]string{"ha-install", v.Next, file})
@@ -75,6 +85,20 @@ func renderBalancerVersions(out io.Writer, v status.Versions) error {
 	}
 	if v.Offer.Bundle && head == "" {
 		row("bundle", "", v.Offer.Set)
+	}
+	return w.Flush()
+}
+
+// RenderReleases prints upstream's releases beside the tested ones.
+func RenderReleases(out io.Writer, releases []upstream.Release) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "KUBERNETES\tUPSTREAM HAS\tTESTED WITH")
+	for _, r := range releases {
+		tested := cmp.Or(r.Tested, "none, but accepted")
+		if !r.Supported {
+			tested = "none; needs a newer ha-install"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\n", r.Minor, format.OrDash(r.Newest), tested)
 	}
 	return w.Flush()
 }

@@ -19,7 +19,7 @@ import (
 // finishes an interrupted run, or changes nothing. Every host must be reachable.
 func Workflow() session.Workflow {
 	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
-		k, err := node.Open(s)
+		k, err := node.Open(ctx, s)
 		if err != nil {
 			return session.Job{}, err
 		}

@@ -107,7 +107,7 @@ func TestAWorkersFilesAreNotStale(t *testing.T) {
 		w := start.World(t, c)
 		sess := session.Connect(w.Begin(t.Context(), nil), master, dirs[1], w.Dial)
 		defer sess.Close()
-		k, err := node.Open(sess)
+		k, err := node.Open(t.Context(), sess)
 		if err != nil {
 			t.Fatal(err)
 		}

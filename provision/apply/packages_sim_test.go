@@ -35,7 +35,7 @@ func TestPackagesWithSoftwareFromUpstream(t *testing.T) {
 				h.Put(sim.AptSources, 0o644, row.repositories)
 			}
 			ctx := w.Begin(t.Context(), nil)
-			k, err := node.Open(session.Connect(ctx, c, dirs[0], w.Dial))
+			k, err := node.Open(ctx, session.Connect(ctx, c, dirs[0], w.Dial))
 			if err != nil {
 				t.Fatal(err)
 			}

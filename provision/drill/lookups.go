@@ -74,17 +74,21 @@ func lookUpFromPod(ctx context.Context, client *kube.Client, h host.Host, w kube
 	if err != nil {
 		return nil, err
 	}
-	take := func(ctx context.Context) (Lookups, error) { return takeCounts(ctx, h, pod) }
-	_, err = take(ctx) // counting starts now
-	return take, err
+	for _, path := range []string{"/cgi-bin/lookups", "/lookups"} { // older bundles use the second
+		take := func(ctx context.Context) (Lookups, error) { return takeCounts(ctx, h, pod, path) }
+		if _, err := take(ctx); !errors.Is(err, errNoCounts) { // counting starts now
+			return take, err
+		}
+	}
+	return nil, errNoCounts
 }
 
 // takeCounts reads and resets the counts of a pod.
-func takeCounts(ctx context.Context, h host.Host, pod kube.ReadyPod) (Lookups, error) {
+func takeCounts(ctx context.Context, h host.Host, pod kube.ReadyPod, path string) (Lookups, error) {
 	counts := Lookups{Node: h.Name(), From: FromPod}
 	ctx, cancel := context.WithTimeout(ctx, podResponseTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+pod.Address+"/lookups", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+pod.Address+path, nil)
 	if err != nil {
 		return counts, err
 	}

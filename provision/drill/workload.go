@@ -259,18 +259,9 @@ func (w *workload) end(ctx context.Context) (*Workload, error) {
 // probeImage returns the bundle's HTTP probe image, which every node has. If there is
 // none, it tells the user and returns "".
 func (d *drillRun) probeImage(ctx context.Context) string {
-	b, err := inputs.OpenBundle(d.Session)
-	why := "the software is not from a bundle"
+	image, err := inputs.ProbeImage(d.Session)
 	if err != nil {
-		why = err.Error()
+		phase.Tell(ctx, "the effect on pods is not measured: "+err.Error())
 	}
-	if b != nil {
-		defer b.Close() // it was only read
-		if image, found := b.Probe(); found {
-			return image
-		}
-		why = `no image with purpose "probe" is in the bundle`
-	}
-	phase.Tell(ctx, "the effect on pods is not measured: "+why)
-	return ""
+	return image
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/provision/upstream"
 )
 
 // CheckFiles checks the local files that the inventory names: bundle, CA files, manifests, SSH
@@ -24,6 +25,7 @@ import (
 func CheckFiles(s *session.Session) (absent, wrong []inventory.Issue) {
 	f := &fileCheck{session: s}
 	f.bundle()
+	f.trust()
 	f.ca()
 	f.manifests()
 	f.ssh("spec.ssh", s.Cluster.Spec.SSH)
@@ -55,6 +57,14 @@ func (f *fileCheck) bundle() {
 	}
 	if b != nil {
 		b.Close()
+	}
+}
+
+func (f *fileCheck) trust() {
+	if file := f.session.Cluster.Spec.Software.Trust; file != "" {
+		if _, _, err := upstream.ReadTrust(f.session.Path(file)); err != nil {
+			f.add("spec.software.trust", err, "a relative path starts at the inventory's directory")
+		}
 	}
 }
 

@@ -12,12 +12,18 @@ func validateSettings(s *session.Session) error {
 	return inventory.Join(refused...)
 }
 
+// upstreamRepositories has an image, without its tag, for each imageRepository field.
+var upstreamRepositories = []string{"registry.k8s.io/kube-apiserver:", "registry.k8s.io/etcd:", "registry.k8s.io/coredns/coredns:"}
+
 // Warnings returns the settings that work, but probably not as meant. No host is touched.
 func Warnings(s *session.Session) []inventory.Issue {
 	_, warnings := settings.Check(s.Cluster)
 	if b, err := OpenBundle(s); err == nil && b != nil { // CheckFiles reports the error
 		defer b.Close()
 		warnings = append(warnings, settings.Images(s.Cluster, b.Images(inventory.RoleControlPlane))...)
+	}
+	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream {
+		warnings = append(warnings, settings.Images(s.Cluster, upstreamRepositories)...)
 	}
 	return inventory.Sorted(warnings)
 }

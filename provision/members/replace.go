@@ -47,7 +47,7 @@ func (r *replacement) surveyTarget(ctx context.Context) (err error) {
 	if len(r.With) == 0 { // nothing is installed, so mixed versions do not matter
 		return r.target.Survey(ctx)
 	}
-	if r.target, err = node.Open(r.target.Session); err != nil {
+	if r.target, err = node.Open(ctx, r.target.Session); err != nil {
 		return err
 	}
 	return r.target.FindStartingPoint(ctx)

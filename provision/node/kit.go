@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -30,12 +31,12 @@ type Kit struct {
 	prediction
 }
 
-// Open returns a kit with the inventory's bundle. Every host must be reachable.
-func Open(s *session.Session) (*Kit, error) {
+// Open returns a kit with the inventory's software. Every host must be reachable.
+func Open(ctx context.Context, s *session.Session) (*Kit, error) {
 	if err := s.RequireAll(); err != nil {
 		return nil, err
 	}
-	b, err := inputs.OpenBundle(s)
+	b, err := inputs.Software(ctx, s)
 	if b != nil {
 		s.Defer(func() { _ = b.Close() }) // it was only read
 	}

@@ -20,7 +20,7 @@ const packageDir = layout.StateDir + "/packages"
 // missingPackages finds the packages that a host lacks. An installed package is left alone,
 // whatever its version.
 func missingPackages(ctx context.Context, k *Kit, h host.Reader, ih inventory.Host) (m softwareGaps, err error) {
-	if k.Cluster.Spec.Software.Source == "upstream" {
+	if k.Cluster.Spec.Software.Source == inventory.SourceUpstream {
 		m.fromRepositories, err = hostpkg.Missing(ctx, h, hostpkg.Wanted(k.Cluster.SoftwareRoles(ih)))
 		return m, err
 	}

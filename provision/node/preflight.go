@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/upstream"
 )
 
 // PreflightReport checks, read-only, that all hosts can run the cluster. software may be nil.
@@ -45,9 +46,11 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 		}
 	}
 	cni := s.Cluster.Spec.Network.CNI
-	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{
-		New: options.CAFingerprint == "", Image: netpolicy.Image(cni, software),
-	}) == netpolicy.Install
+	firewall := netpolicy.Image(cni, software)
+	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream { // packages are fetched for each host as needed
+		options.Debs, options.Distributions, firewall = true, nil, upstream.KubeRouterImage
+	}
+	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{New: options.CAFingerprint == "", Image: firewall}) == netpolicy.Install
 	if probeDisks {
 		options.DiskProbe = func(ctx context.Context, name string, cmd host.Command) ([]byte, error) {
 			h, err := s.Host(name)
@@ -96,6 +99,9 @@ func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
 				return phase.Final(err)
 			}
 			phase.TellData(ctx, table.String(), phase.Data{"preflight": report})
+			if k.Bundle != nil && k.Bundle.Manifest().SignatureWarning() != "" {
+				phase.Tell(ctx, k.Bundle.Manifest().SignatureWarning()) // the journal keeps it
+			}
 			return phase.Final(report.Err())
 		}}},
 	}

@@ -34,7 +34,7 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 		if err := rc.requireBalancers(); err != nil {
 			return err
 		}
-		k, err := node.Open(rc.Session)
+		k, err := node.Open(ctx, rc.Session)
 		if err != nil {
 			return err
 		}

@@ -51,7 +51,7 @@ func probeNewHosts(ctx context.Context, s *session.Session) (bool, error) {
 // prepareNewHostsRestore verifies the backup, decrypts its keys and compares both with the
 // inventory. It changes no host.
 func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) (r *newHostsRestore, err error) {
-	k, err := node.Open(s)
+	k, err := node.Open(ctx, s)
 	if err != nil {
 		return nil, err
 	}

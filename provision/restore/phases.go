@@ -71,13 +71,7 @@ func (r *InPlace) tryControllers() phase.Phase {
 			if err != nil {
 				return err
 			}
-			image := r.ProbeImage()
-			if r.Bundle == nil {
-				if b, _ := inputs.OpenBundle(r.Session); b != nil { // a restore must work without it
-					image, _ = b.Probe()
-					b.Close()
-				}
-			}
+			image, _ := inputs.ProbeImage(r.Session) // a restore must work without it
 			if image == "" {
 				phase.Tell(ctx, "the test pods were only scheduled, not started: no bundle with a probe image is available")
 			}

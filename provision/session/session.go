@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"sync"
@@ -26,6 +27,8 @@ type Session struct {
 	Operation Operation
 	// Operator dials from the local machine. If nil, status does not probe the endpoint from here.
 	Operator kube.Dialer
+	// Log shows the progress of downloads, which come before the first phase. It may be nil.
+	Log io.Writer
 
 	hosts map[string]host.Host
 	down  map[string]error // unreachable hosts

@@ -17,6 +17,7 @@ func (s *Session) Only(keep func(inventory.Host) bool, lost ...inventory.Host) *
 	c.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(ih inventory.Host) bool { return !keep(ih) })
 	subset := newSession(&c, s.BaseDir)
 	subset.Operation, subset.Operator, subset.lock, subset.readOnly = s.Operation, s.Operator, s.lock, s.readOnly
+	subset.Log = s.Log
 	s.mu.Lock()
 	for _, ih := range c.Spec.Hosts {
 		if h := s.hosts[ih.Name]; h != nil {

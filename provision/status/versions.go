@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/provision/versions"
 )
 
@@ -53,6 +54,9 @@ type Versions struct {
 	Problems []release.Problem `json:"problems,omitempty"` // why it is refused
 	Offer    VersionTarget     `json:"offer"`
 	Hosts    []HostVersions    `json:"hosts"`
+	// Upstream is asked only if the software comes from there.
+	Upstream    []upstream.Release `json:"upstream,omitempty"`
+	UpstreamErr string             `json:"upstreamError,omitempty"`
 
 	down []error
 }
@@ -114,6 +118,9 @@ func CollectVersions(ctx context.Context, s *session.Session) Versions {
 		apis.Wait()
 		close(ready)
 	})
+	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream {
+		wg.Go(func() { v.Upstream, v.UpstreamErr = upstreamReleases(asked, s) })
+	}
 	nodes := nodeVersions(asked, ready)
 	wg.Wait()
 	for i := range v.Hosts {
@@ -125,6 +132,17 @@ func CollectVersions(ctx context.Context, s *session.Session) Versions {
 	return v
 }
 
+func upstreamReleases(ctx context.Context, s *session.Session) (list []upstream.Release, problem string) {
+	fetcher, err := inputs.Upstream(s)
+	if err == nil {
+		list, err = fetcher.Releases(ctx)
+	}
+	if err != nil {
+		return nil, err.Error()
+	}
+	return list, ""
+}
+
 // targetVersions returns the versions that the inventory or its bundle would install.
 func targetVersions(s *session.Session) VersionTarget {
 	o := VersionTarget{Kubernetes: s.Cluster.Spec.Kubernetes.Version}
@@ -133,6 +151,7 @@ func targetVersions(s *session.Session) VersionTarget {
 	case err != nil:
 		o.Err = err.Error()
 	case b != nil:
+		b.Narrow("") // all architectures have the same releases
 		o.Bundle, o.Set = true, versions.Offered(b.Manifest())
 		b.Close()
 	}

@@ -214,7 +214,7 @@ func TestMasterGate(t *testing.T) {
 			row.spoil(w)
 			sess := session.Connect(w.Begin(t.Context(), nil), scenario.WithoutCA(c), dirs[0], w.Dial)
 			defer sess.Close()
-			u, err := upgrade.NewUpgrade(sess, upgrade.Options{})
+			u, err := upgrade.NewUpgrade(t.Context(), sess, upgrade.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -33,7 +33,7 @@ exit 0
 // ones from distribution updates are kept. With software from upstream, package updates are
 // left to the host's administrator.
 func (u *clusterUpgrade) olderPackages(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
-	if u.Bundle == nil || u.Cluster.Spec.Software.Source == "upstream" {
+	if u.Bundle == nil || u.Cluster.Spec.Software.Source == inventory.SourceUpstream {
 		return nil, nil
 	}
 	h, err := u.Host(ih.Name)

@@ -49,8 +49,8 @@ type clusterUpgrade struct {
 	binaries hostCache[[]bundle.Item] // the binaries to replace
 }
 
-func newUpgrade(s *session.Session, o Options) (*clusterUpgrade, error) {
-	k, err := node.Open(s)
+func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpgrade, error) {
+	k, err := node.Open(ctx, s)
 	if err != nil {
 		return nil, err
 	}

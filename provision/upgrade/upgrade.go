@@ -18,8 +18,8 @@ import (
 // the workers. It resumes an interrupted run and changes nothing on an up-to-date
 // cluster.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: "upgrade", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
-		u, err := newUpgrade(s, o)
+	return session.Workflow{Verb: "upgrade", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+		u, err := newUpgrade(ctx, s, o)
 		if err != nil {
 			return session.Job{}, err
 		}

@@ -1,0 +1,183 @@
+package cmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/format"
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/provision/upstream"
+)
+
+const bundleCreateHelp = `create downloads Kubernetes and all that it needs, checks sums and signatures, and
+writes one file for a site without internet access. Name that file in
+spec.software.bundle. An interrupted download resumes.
+
+Environment:
+  HA_INSTALL_MIRROR_FILES   default of --mirror-files; may hold user:password@
+  HA_INSTALL_MIRROR_IMAGES  default of --mirror-images; logins are Docker's or Podman's
+  HA_INSTALL_TRUST          default of --trust
+  HA_INSTALL_CACHE          where downloads are kept
+  HTTPS_PROXY, NO_PROXY, SSL_CERT_FILE, SSL_CERT_DIR`
+
+type bundleCreateFlags struct {
+	kubernetes                   string
+	architectures, distributions []string
+	outputs                      []string
+	software                     inventory.Software
+}
+
+func newBundleCreate() *cobra.Command {
+	var f bundleCreateFlags
+	c := &cobra.Command{
+		Use: "create", Short: "Download and verify the software, and write it to one file", Long: bundleCreateHelp,
+		Args: cli.UsageArgs(cobra.NoArgs), RunE: f.create, ValidArgsFunction: cobra.NoFileCompletions,
+		Example: `  ha-install bundle create
+  ha-install bundle create --kubernetes 1.37 --arch amd64,arm64 --distribution noble -o site.tar`,
+	}
+	var codenames []string
+	for _, d := range debs.Distributions() {
+		codenames = append(codenames, d.Codename)
+	}
+	tested := inventory.TestedVersions[len(inventory.TestedVersions)-1]
+	flags := c.Flags()
+	flags.StringVar(&f.kubernetes, "kubernetes", tested[1:strings.LastIndex(tested, ".")], "a release (v1.37.3), the newest patch of a minor (1.37), or stable")
+	flags.StringSliceVar(&f.architectures, "arch", []string{"amd64"}, "the hosts' architectures: amd64, arm64")
+	flags.StringSliceVar(&f.distributions, "distribution", codenames, "whose packages to include, or none")
+	flags.StringArrayVarP(&f.outputs, "output", "o", nil, "the file or directory to write to; -o json prints the result as JSON, and may be given too")
+	flags.StringVar(&f.software.Mirror.Files, "mirror-files", "", "a server that has URL/dl.k8s.io/..., URL/github.com/... and so on")
+	flags.StringVar(&f.software.Mirror.Images, "mirror-images", "", "a registry that replaces the host of every image")
+	flags.StringVar(&f.software.Trust, "trust", "", "a file of CA certificates and PGP keys that replace upstream's")
+	flags.StringSliceVar(&f.software.SkipSignatures, "skip-signatures", nil, "check only the sums of these, or of all; the bundle records it")
+	flags.StringVar(&f.software.Versions.Containerd, "containerd", upstream.Containerd, "the version of containerd")
+	flags.StringVar(&f.software.Versions.Runc, "runc", upstream.Runc, "the version of runc")
+	flags.StringVar(&f.software.Versions.CNIPlugins, "cni-plugins", upstream.CNIPlugins, "the version of the CNI plugins")
+	for name, values := range map[string][]string{
+		"kubernetes": append([]string{string(upstream.Stable)}, inventory.TestedVersions...), "arch": {"amd64", "arm64"},
+		"distribution": append([]string{"none"}, codenames...), "skip-signatures": inventory.Signed,
+	} {
+		_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
+	}
+	return c
+}
+
+// createdBundle is what `bundle create -o json` prints.
+type createdBundle struct {
+	File          string   `json:"file"`
+	Bytes         int64    `json:"bytes"`
+	Kubernetes    string   `json:"kubernetes"`
+	Architectures []string `json:"architectures"`
+	Distributions []string `json:"distributions,omitempty"`
+}
+
+func (f *bundleCreateFlags) create(c *cobra.Command, _ []string) error {
+	choice, wrongChoice := upstream.ParseChoice(f.kubernetes)
+	request, wrongRequest := f.request()
+	fetcher, wrongSettings := upstream.New(upstream.Options{Software: f.software, Log: c.ErrOrStderr()})
+	err := errors.Join(wrongChoice, wrongRequest, wrongSettings)
+	if err != nil {
+		return &exitcode.UsageError{Err: err}
+	}
+	if request.Kubernetes, err = fetcher.Resolve(c.Context(), choice); err != nil {
+		return err
+	}
+	file, asJSON := f.destination(request)
+	if err := errors.Join(inventory.CheckVersion(request.Kubernetes), checkBundleFile(file)); err != nil {
+		return &exitcode.UsageError{Err: err}
+	}
+	b, err := fetcher.Fetch(c.Context(), request)
+	if err != nil {
+		return err
+	}
+	if _, err := b.Save(c.Context(), file); err != nil {
+		return err
+	}
+	info, err := os.Stat(file)
+	if err != nil {
+		return err
+	}
+	m := b.Manifest()
+	warnOfSignatures(c, m)
+	if asJSON {
+		return format.WriteJSON(c.OutOrStdout(), createdBundle{file, info.Size(), m.KubernetesVersion, m.Architectures(), m.Distributions()})
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: Kubernetes %s for linux/%s%s, %s\n", file, m.KubernetesVersion, m.Arch, packagesFor(m), units.Bytes(info.Size()))
+	return err
+}
+
+// request checks the flags and reports all that are wrong.
+func (f *bundleCreateFlags) request() (upstream.Request, error) {
+	r := upstream.Request{Flannel: true, NetworkPolicy: true}
+	var wrong []error
+	for _, text := range strings.Fields(cmp.Or(strings.TrimSpace(strings.Join(f.architectures, " ")), "amd64")) {
+		if arch, err := bundle.ParseArch(text); err != nil {
+			wrong = append(wrong, fmt.Errorf("--arch: %w", err))
+		} else if !slices.Contains(r.Architectures, arch) {
+			r.Architectures = append(r.Architectures, arch)
+		}
+	}
+	slices.Sort(r.Architectures)
+	for _, text := range f.distributions {
+		if text = strings.TrimSpace(text); text == "" || strings.EqualFold(text, "none") {
+			continue
+		}
+		if d, err := debs.ParseDistribution(text); err != nil {
+			wrong = append(wrong, fmt.Errorf("--distribution: %w", err))
+		} else if !slices.Contains(r.Distributions, d) {
+			r.Distributions = append(r.Distributions, d)
+		}
+	}
+	f.software.SkipSignatures = strings.Fields(strings.ToLower(strings.Join(f.software.SkipSignatures, " ")))
+	for _, name := range f.software.SkipSignatures {
+		if !slices.Contains(inventory.Signed, name) {
+			wrong = append(wrong, fmt.Errorf("--skip-signatures: %q is not known; want one of %s", name, strings.Join(inventory.Signed, ", ")))
+		}
+	}
+	versions := f.software.Versions.Check()
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		wrong = append(wrong, fmt.Errorf("%s: %w", name, versions[name]))
+	}
+	return r, errors.Join(wrong...)
+}
+
+// destination reads -o, which names a format on every other verb and so may do that here too.
+func (f *bundleCreateFlags) destination(r upstream.Request) (file string, asJSON bool) {
+	file = "."
+	for _, value := range f.outputs {
+		switch lower := strings.ToLower(value); lower {
+		case "json", "text":
+			asJSON = lower == "json"
+		default:
+			file = cmp.Or(value, file)
+		}
+	}
+	if info, err := os.Stat(file); err == nil && info.IsDir() {
+		file = filepath.Join(file, "ha-install-bundle-"+r.Kubernetes+"-"+strings.Join(r.Architectures, "-")+".tar")
+	}
+	return file, asJSON
+}
+
+// checkBundleFile refuses before the download. Only a bundle or an empty file may be replaced.
+func checkBundleFile(file string) error {
+	if info, err := os.Stat(file); err == nil && (info.Size() > 0 || !info.Mode().IsRegular()) {
+		old, err := bundle.Open(file)
+		if err != nil {
+			return fmt.Errorf("-o %s: the file exists and is not a bundle; remove it, or name another", file)
+		}
+		old.Close()
+	}
+	return cli.Writable(file)
+}
