@@ -76,8 +76,8 @@ test-workflows:
 test-everywhere: ## The same with every workflow killed at every point: minutes
 	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2,-run 'Anywhere|Fault|Killed|Reset')
 
-bundle: ## Build the bundles of both Kubernetes releases, or of K8S=v1.36.3, from source, cached; DISTRIBUTIONS="bookworm noble"
-	go run ./test/software $(if $(K8S),-k8s $(K8S),-all) $(addprefix -distribution ,$(DISTRIBUTIONS))
+bundle: deps ## Compile the lab's mirror and a bundle, cached; K8S=v1.36.8 DISTRIBUTIONS="bookworm noble"
+	go run ./test/software $(if $(K8S),-tested 0 -k8s $(K8S)) $(addprefix -distribution ,$(DISTRIBUTIONS))
 
 lab-up: deps bundle ## Bring up two balancers, three masters and a worker, bare
 	$(LAB) up
@@ -101,17 +101,22 @@ e2e: build browser lab-up ## The suite on real hosts, and the report's page in a
 	@./test/suite.sh -timeout 70m ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
 
 e2e-long: build browser lab-up ## The suite, and the parts that are too long for each change
-	go run ./test/software -k8s v1.36.1
+	go run ./test/software -tested 3 -k8s first-patch -k8s newest
 	go run ./test/software -distribution bookworm -distribution noble -distribution trixie
-	@./test/suite.sh -timeout 180m ./test/e2e -long
+	@./test/suite.sh -timeout 360m ./test/e2e -long
 	@./test/suite.sh -timeout 30m ./templates/settings -long
 
 demo: deps build ## Bare hosts to a verified cluster, and a look around
-	go run ./test/software
-	$(LAB) up
-	./test/demo.sh
+	@if bin/ha-install versions; then \
+		HA_INSTALL_LAB_SOFTWARE=upstream $(LAB) up && ./test/demo.sh; \
+	else \
+		echo "upstream cannot be reached: compiling its software into a local mirror"; \
+		$(LAB) up & go run ./test/software true; compiled=$$?; \
+		wait $$! && [ $$compiled = 0 ] && go run ./test/software ./test/demo.sh; \
+	fi
 
 bench: build lab-up ## Side by side with kubeadm by hand, in one run
+	go run ./test/software -tested 2
 	go run ./test/bench
 
 clean: ## Remove what was built in the checkout

@@ -19,6 +19,7 @@ of_tests() {
 	need rsync /usr/bin/rsync
 	need openssl /usr/bin/openssl
 	need sudo /usr/bin/sudo
+	need busybox-static /usr/share/lintian/overrides/busybox-static
 	need strace /usr/bin/strace
 	need util-linux /usr/bin/nsenter
 	recent_sshd
@@ -41,6 +42,9 @@ of_lab() {
 	need gcc /usr/bin/gcc
 	need libc6-dev /usr/include/netdb.h
 	need musl-tools /usr/bin/musl-gcc
+	# For runc.
+	need libseccomp-dev /usr/include/seccomp.h
+	need pkgconf /usr/bin/pkg-config
 	# Of virtual machines the provider is the user's to install.
 	[ "${HA_INSTALL_LAB_PROVIDER:-lxc}" = lxc ] || return 0
 	need lxc /usr/bin/lxc-start

@@ -158,7 +158,7 @@ const (
 )
 
 // handBinaries holds the new binaries for the manual upgrade.
-const handBinaries = "/root/" + lab.DefaultVersion
+var handBinaries = "/root/" + lab.DefaultVersion
 
 // upgradeByHand times the documented commands on the masters.
 func (b *bench) upgradeByHand(ctx context.Context, log *os.File) (ride, error) {

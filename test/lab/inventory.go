@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"text/template"
+
+	"github.com/ha-install/ha-install/inventory"
 )
 
 //go:embed inventory.yaml.tmpl
@@ -18,12 +20,19 @@ type InventoryOptions struct {
 	Version string   // default DefaultVersion
 }
 
-const (
+var (
 	// DefaultVersion is the Kubernetes release that the lab's inventory asks for.
-	DefaultVersion = "v1.36.3"
+	DefaultVersion = inventory.TestedVersions[len(inventory.TestedVersions)-1]
 	// OlderVersion is the release, one minor before it, that upgrades start from.
-	OlderVersion = "v1.35.4"
+	OlderVersion = inventory.TestedVersions[len(inventory.TestedVersions)-2]
 )
+
+// MirrorAddress is where the lab's mirror is served. It is fixed, because ha-install keeps its
+// downloads by mirror.
+const MirrorAddress = "127.0.0.1:5877"
+
+// MirrorDir holds what test/software has published.
+func (l *Lab) MirrorDir() string { return filepath.Join(l.Cache, "mirror") }
 
 // WriteInventory writes an inventory of the lab's hosts to path.
 func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
@@ -41,7 +50,8 @@ func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	var out bytes.Buffer
 	if err := tmpl.Execute(&out, map[string]any{
 		"Version": opts.Version, "VIP": l.VIP, "Key": l.Key(), "KnownHosts": l.KnownHosts(),
-		"Bundle": l.Bundle(opts.Version, hosts...), "Hosts": hosts, "Containers": l.Provider == providerLXC, "CgroupV1": cgroupV1(),
+		"Mirror": MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream",
+		"Hosts": hosts, "Containers": l.Provider == providerLXC, "CgroupV1": cgroupV1(),
 	}); err != nil {
 		return fmt.Errorf("lab: inventory template: %w", err)
 	}

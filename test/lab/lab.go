@@ -171,14 +171,9 @@ func (l *Lab) KnownHosts() string { return filepath.Join(l.Dir, "known_hosts") }
 // Inventory describes the lab without its spares.
 func (l *Lab) Inventory() string { return filepath.Join(l.Dir, "inventory.yaml") }
 
-// Bundle returns the path of the test bundle for a Kubernetes version and the hosts'
-// distributions.
-func (l *Lab) Bundle(version string, hosts ...Host) string {
-	all := []string{l.Distribution}
-	for _, h := range hosts {
-		all = append(all, h.Distribution)
-	}
-	return filepath.Join(l.Cache, "bundles", distro.BundleName(version, "amd64", all...))
+// Bundle returns the path of the test bundle for a Kubernetes version and the lab's distribution.
+func (l *Lab) Bundle(version string) string {
+	return filepath.Join(l.Cache, "bundles", distro.BundleName(version, "amd64", l.Distribution))
 }
 
 // Host returns the named row.

@@ -97,26 +97,20 @@ func TestItsInventoryIsValid(t *testing.T) {
 			if len(cluster.Spec.Hosts) != want {
 				t.Errorf("%d hosts, want %d", len(cluster.Spec.Hosts), want)
 			}
-			if opts.Version != "" && (cluster.Spec.Kubernetes.Version != opts.Version || !strings.Contains(cluster.Spec.Software.Bundle, opts.Version)) {
-				t.Errorf("version %s with bundle %s, want both %s", cluster.Spec.Kubernetes.Version, cluster.Spec.Software.Bundle, opts.Version)
+			if opts.Version != "" && cluster.Spec.Kubernetes.Version != opts.Version {
+				t.Errorf("version %s, want %s", cluster.Spec.Kubernetes.Version, opts.Version)
+			}
+			if cluster.Spec.Software.Mirror.Images != lab.MirrorAddress {
+				t.Errorf("software %+v, want the lab's mirror", cluster.Spec.Software)
 			}
 		})
 	}
 }
 
 func TestBundleMatchesHostDistribution(t *testing.T) {
-	t.Setenv("HA_INSTALL_LAB_DISTRIBUTION", "bookworm")
-	l := open(t)
-	for want, hosts := range map[string][]string{
-		distro.BundleName("v1.36.3", "amd64", "bookworm"):           nil,
-		distro.BundleName("v1.36.3", "amd64", "bookworm", "trixie"): {"cp-1", "w-3"},
-	} {
-		if err := l.WriteInventory(l.Inventory(), lab.InventoryOptions{Hosts: hosts}); err != nil {
-			t.Fatal(err)
-		}
-		if raw, err := os.ReadFile(l.Inventory()); err != nil || !strings.Contains(string(raw), "/"+want+`"`) {
-			t.Errorf("%q: %v, want %s in\n%s", hosts, err, want, raw)
-		}
+	t.Setenv("HA_INSTALL_LAB_DISTRIBUTION", "trixie")
+	if got, want := filepath.Base(open(t).Bundle("v1.36.3")), distro.BundleName("v1.36.3", "amd64", "trixie"); got != want {
+		t.Errorf("%s, want %s", got, want)
 	}
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"archive/tar"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,18 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-)
 
-// What a bare host is taken to have: Debian's essential packages and these.
-var bareHost = []string{"apt", "systemd", "systemd-sysv", "dbus", "openssh-server", "sudo", "iproute2", "ca-certificates"}
-
-// What each role needs beyond that. kubeadm's preflight wants conntrack, losetup
-// and mount; the kubelet wants the latter two for volumes; the CNI plugins want
-// iptables.
-var (
-	nodePackages     = []string{"runc", "conntrack", "iptables", "ethtool", "socat", "mount", "kmod", "procps"}
-	balancerPackages = []string{"haproxy", "keepalived", "procps"}
-	imagePackages    = []string{"iptables", "nftables", "ipset"} // in the root below kube-proxy, flannel and kube-router
+	"github.com/ha-install/ha-install/provision/debs"
 )
 
 // deb is a package of the distribution.
@@ -137,7 +126,7 @@ func (a *apt) fetch(ctx context.Context, onBare bool, names []string) ([]deb, er
 	if err != nil {
 		return nil, err
 	}
-	base := append(essential, bareHost...)
+	base := append(essential, debs.BareHost...)
 	if a.bare == nil {
 		if a.bare, err = a.closure(ctx, base); err != nil {
 			return nil, err
@@ -221,105 +210,4 @@ func (a *apt) download(ctx context.Context, debs []deb) error {
 		}
 	}
 	return nil
-}
-
-// iptablesRoot returns the tar of a root with iptables, nft and ipset and nothing else:
-// the files of the packages without documentation, and the names that Debian's
-// alternatives would make.
-func (w *workshop) iptablesRoot(ctx context.Context, a *apt) (string, error) {
-	debs, err := a.packages(ctx, false, imagePackages)
-	if err != nil {
-		return "", err
-	}
-	h := sha256.New()
-	fmt.Fprintln(h, imageFormat)
-	for _, d := range debs {
-		fmt.Fprintln(h, d.name, d.version, d.arch)
-	}
-	file := filepath.Join(w.cache, "images", "root-"+hex.EncodeToString(h.Sum(nil))[:12]+".tar.layer")
-	if _, err := os.Stat(file); err == nil {
-		return file, nil
-	}
-	return file, writeFile(file, func(out io.Writer) error {
-		t := tar.NewWriter(out)
-		seen := map[string]bool{}
-		for _, d := range debs {
-			if err := copyDeb(ctx, t, d, seen); err != nil {
-				return fmt.Errorf("%s: %w", d.name, err)
-			}
-		}
-		link := func(name, to string) error {
-			return t.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: to, Mode: 0o777})
-		}
-		for _, name := range []string{"iptables", "ip6tables"} {
-			for _, suffix := range []string{"", "-save", "-restore"} {
-				if err := link("usr/sbin/"+name+suffix, "xtables-nft-multi"); err != nil {
-					return err
-				}
-			}
-		}
-		for _, name := range mergedRoot(seen) {
-			if err := link(name, "usr/"+name); err != nil {
-				return err
-			}
-		}
-		return t.Close()
-	})
-}
-
-// mergedRoot returns the links into /usr through which programs find their loader on Debian 13,
-// Ubuntu 24.04 and later. A host gets them from base-files.
-func mergedRoot(seen map[string]bool) []string {
-	return slices.DeleteFunc([]string{"lib", "lib64"}, func(name string) bool { return seen[name+"/"] || !seen["usr/"+name+"/"] })
-}
-
-// copyDeb adds a package's files to t, leaving out what no program there reads.
-func copyDeb(ctx context.Context, t *tar.Writer, d deb, seen map[string]bool) error {
-	cmd := exec.CommandContext(ctx, "dpkg-deb", "--fsys-tarfile", d.file)
-	pipe, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	copyErr := copyTar(t, tar.NewReader(pipe), seen)
-	if copyErr != nil {
-		pipe.Close()
-	}
-	return errors.Join(copyErr, cmd.Wait())
-}
-
-func copyTar(t *tar.Writer, from *tar.Reader, seen map[string]bool) error {
-	for {
-		head, err := from.Next()
-		if errors.Is(err, io.EOF) {
-			_, err = io.Copy(io.Discard, from)
-			return err
-		}
-		if err != nil {
-			return err
-		}
-		name := strings.TrimPrefix(head.Name, "./")
-		if name == "" || seen[name] || unread(name) {
-			continue
-		}
-		seen[name] = true
-		head.Name, head.Uname, head.Gname = name, "", ""
-		if err := t.WriteHeader(head); err != nil {
-			return err
-		}
-		if _, err := io.Copy(t, from); err != nil {
-			return err
-		}
-	}
-}
-
-func unread(name string) bool {
-	for _, prefix := range []string{"usr/share/", "usr/lib/x86_64-linux-gnu/gconv/", "usr/lib/aarch64-linux-gnu/gconv/"} {
-		if strings.HasPrefix(name, prefix) {
-			return true
-		}
-	}
-	return false
 }

@@ -22,7 +22,7 @@ func (n *names) String() string { return strings.Join(*n, " ") }
 
 func (n *names) Set(name string) error {
 	if name == "" || slices.Contains(*n, name) {
-		return fmt.Errorf("want each distribution once")
+		return fmt.Errorf("want each value once")
 	}
 	*n = append(*n, name)
 	return nil

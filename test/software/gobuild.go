@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -29,25 +30,27 @@ func (b built) file(name string) string { return filepath.Join(b.dir, name) }
 func (w *workshop) build(ctx context.Context, c component) (built, error) {
 	key, err := w.key(c)
 	if err != nil {
-		return built{}, fmt.Errorf("%s: %w", c.dir, err)
+		return built{}, fmt.Errorf("%s: %w", c.name, err)
 	}
 	b := built{component: c, key: key, dir: w.builtIn(c, key)}
 	if _, err := os.Stat(b.dir); err == nil {
 		return b, nil
 	}
-	w.say("build %s %s: %s", c.dir, c.version, strings.Join(c.names(), " "))
 	tmp, err := os.MkdirTemp(filepath.Dir(b.dir), "build-*.part")
 	if err != nil {
 		return built{}, err
 	}
 	defer os.RemoveAll(tmp)
 	if err := w.compile(ctx, c, tmp); err != nil {
-		return built{}, fmt.Errorf("%s: %w", c.dir, err)
+		return built{}, fmt.Errorf("%s: %w", c.name, err)
 	}
 	for from, to := range c.rename {
 		if err := os.Rename(filepath.Join(tmp, from), filepath.Join(tmp, to)); err != nil {
 			return built{}, err
 		}
+	}
+	if err := checkVersion(ctx, c, tmp); err != nil {
+		return built{}, err
 	}
 	if err := os.Chmod(tmp, 0o755); err != nil {
 		return built{}, err
@@ -57,51 +60,57 @@ func (w *workshop) build(ctx context.Context, c component) (built, error) {
 
 // builtIn is where a component lies in the cache when it is built.
 func (w *workshop) builtIn(c component, key string) string {
-	return filepath.Join(w.cache, "bin", fmt.Sprintf("%s-%s-%s", filepath.Base(c.dir), c.version, key[:12]))
+	return filepath.Join(w.cache, "bin", fmt.Sprintf("%s-%s-%s", c.name, c.version, key[:12]))
 }
 
-// fetchAhead downloads the modules of unbuilt components while the first one compiles. It
-// ignores errors, which the build will report.
-func (w *workshop) fetchAhead(ctx context.Context, releases []release) {
-	for _, r := range releases {
-		for _, s := range new(parts).steps(r) {
-			key, err := w.key(s.what)
-			if err != nil {
-				return
-			}
-			if _, err := os.Stat(w.builtIn(s.what, key)); err == nil {
-				continue
-			}
-			if _, err := capture(w.goCommand(ctx, s.what, "list", "-deps", "-f", "")); err != nil {
-				return
-			}
-		}
+// checkVersion checks the version that the built program reports.
+func checkVersion(ctx context.Context, c component, dir string) error {
+	program, flag, asked := strings.Cut(c.says, " ")
+	if !asked {
+		return nil
 	}
+	out, err := exec.CommandContext(ctx, filepath.Join(dir, program), flag).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), strings.TrimPrefix(c.version, "v")) {
+		return fmt.Errorf("%s says %q (%v), want %s", c.says, out, err, c.version)
+	}
+	return nil
 }
 
-// compile puts the component's commands into out.
+// compile puts the component's commands into out. Components download side by side, but
+// compile one at a time: two builds would compile their shared packages twice.
 func (w *workshop) compile(ctx context.Context, c component, out string) error {
-	flags := []string{"-buildvcs=false", "-trimpath", "-ldflags", c.ldflags(), "-o", out + "/"}
-	if c.without != "" {
-		tmp, err := os.MkdirTemp("", "software-*")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(tmp)
-		modfile, err := w.leaveOut(ctx, c, tmp)
-		if err != nil {
-			return err
-		}
+	tmp, err := os.MkdirTemp("", "software-*")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(tmp)
+	dir, flags := w.source(c), []string{"-buildvcs=false", "-trimpath", "-tags=" + c.cgoTags}
+	switch {
+	case len(c.modules) > 0:
+		dir, flags = tmp, append(flags, "-mod=mod")
+		err = w.generateModule(ctx, c, tmp)
+	case c.without != "":
+		var modfile string
+		modfile, err = w.leaveOut(ctx, c, tmp)
 		flags = append(flags, "-modfile", modfile)
 	}
-	_, err := capture(w.goCommand(ctx, c, "build", flags...))
+	if err != nil {
+		return err
+	}
+	if _, err := capture(w.goCommand(ctx, c, dir, slices.Concat([]string{"list", "-deps"}, flags, c.packages)...)); err != nil {
+		return err
+	}
+	w.compiler.Lock()
+	defer w.compiler.Unlock()
+	w.say("build %s %s: %s", c.name, c.version, strings.Join(c.names(), " "))
+	_, err = capture(w.goCommand(ctx, c, dir, slices.Concat([]string{"build", "-ldflags", c.ldflags(), "-o", out + "/"}, flags, c.packages)...))
 	return err
 }
 
 // leaveOut copies the component's module into tmp with the excluded package emptied, and
 // returns a go.mod that uses the copy.
 func (w *workshop) leaveOut(ctx context.Context, c component, tmp string) (string, error) {
-	said, err := capture(w.command(ctx, c, "list", "-find", "-f", "{{.Module.Path}}\n{{.Module.Dir}}\n{{.Dir}}", c.without))
+	said, err := capture(w.goCommand(ctx, c, w.source(c), "list", "-find", "-f", "{{.Module.Path}}\n{{.Module.Dir}}\n{{.Dir}}", c.without))
 	if err != nil {
 		return "", err
 	}
@@ -135,25 +144,21 @@ func (w *workshop) leaveOut(ctx context.Context, c component, tmp string) (strin
 // collecting garbage otherwise.
 const compilersMemory = "400"
 
-// goCommand runs the go command on the component's packages.
-func (w *workshop) goCommand(ctx context.Context, c component, verb string, flags ...string) *exec.Cmd {
-	return w.command(ctx, c, verb, slices.Concat(flags, c.packages)...)
-}
-
-// command runs the go command where the component's module is. -mod=readonly: what
-// is not pinned in go.mod and go.sum does not get in.
-func (w *workshop) command(ctx context.Context, c component, verb string, arguments ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "go", append([]string{verb, "-mod=readonly"}, arguments...)...)
-	cmd.Dir = w.root
-	if c.nested {
-		cmd.Dir = w.source(c)
-	}
+func (w *workshop) goCommand(ctx context.Context, c component, dir string, arguments ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "go", arguments...)
+	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+w.arch, "GOWORK=off", "GOFLAGS=", "GOGC="+compilersMemory)
+	if c.cgoTags != "" {
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
+	}
 	return cmd
 }
 
 func (c component) ldflags() string {
 	flags := []string{"-s", "-w"}
+	if c.cgoTags != "" {
+		flags = append(flags, "-extldflags", "-static")
+	}
 	for _, v := range c.vars {
 		flags = append(flags, "-X", v)
 	}
@@ -161,15 +166,18 @@ func (c component) ldflags() string {
 }
 
 func (w *workshop) source(c component) string {
-	return filepath.Join(w.root, "test", "software", c.dir)
+	return filepath.Join(w.root, "test", "software", c.name)
 }
 
 // key hashes the version, the flags, the compiler and every file of the
-// component's directory but tests: go.mod and go.sum pin the rest.
+// component's directory but tests.
 func (w *workshop) key(c component) (string, error) {
 	h := sha256.New()
 	fmt.Fprintln(h, runtime.Version(), w.arch, c.version, c.packages, c.rename, c.ldflags())
 	err := filepath.WalkDir(w.source(c), func(path string, d fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) && len(c.modules) > 0 {
+			return nil
+		}
 		if err != nil || d.IsDir() || strings.HasSuffix(path, "_test.go") {
 			return err
 		}

@@ -1,185 +1,109 @@
-// Command software builds what the lab installs, from pinned Go modules and
-// the machine's own Debian packages, and writes it as a bundle:
+// Command software compiles what upstream publishes from Go modules, and puts it into a mirror
+// with upstream's layout. It then fetches from that mirror as ha-install does, and writes bundles.
 //
-//	go run ./test/software -k8s v1.36.3 [-out FILE]
-//	go run ./test/software -all
+//	go run ./test/software                 the lab's release
+//	go run ./test/software -k8s v1.37.1    any release that the module proxy has, or "newest"
+//	go run ./test/software -tested 2       the two newest tested releases
 //	go run ./test/software -distribution bookworm -distribution ./noble.sources
+//	go run ./test/software COMMAND...      serve the mirror while a command runs; no bundle
 //
-// Everything is kept in ${HA_INSTALL_CACHE:-~/.cache/ha-install}, keyed by
-// version, flags and module sums; a second run takes seconds. The last line of
-// standard output is the bundle's path.
+// Everything is kept in ${HA_INSTALL_CACHE:-~/.cache/ha-install}; a second run takes seconds.
 package main
 
 import (
 	"context"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"runtime"
-	"strings"
 	"syscall"
-	"time"
 
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/test/distro"
+	"github.com/ha-install/ha-install/test/lab"
 )
 
 func main() {
-	version := flag.String("k8s", releases[0].kubernetes, "Kubernetes release to bundle")
-	out := flag.String("out", "", "bundle to write (default: below the cache)")
-	all := flag.Bool("all", false, "bundle every release that the suite needs, below the cache")
-	var distributions names
-	flag.Var(&distributions, "distribution", "release whose packages are bundled (\"trixie\"), or a file of its apt sources; may be given several times (default: this machine's)")
-	list := flag.Bool("list", false, "print the known releases, newest first")
+	var versions, distributions names
+	flag.Var(&versions, "k8s", "a Kubernetes release, newest, or first-patch (of the lab's minor); may be given several times")
+	flag.Var(&distributions, "distribution", "release whose packages are published (\"trixie\"), or a file of its apt sources; may be given several times (default: this machine's)")
+	tested := flag.Int("tested", 1, "how many of the newest tested releases to add")
 	flag.Parse()
-
+	for i := range min(*tested, len(inventory.TestedVersions)) {
+		versions = append(versions, inventory.TestedVersions[len(inventory.TestedVersions)-1-i])
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if *list {
-		for _, r := range releases {
-			fmt.Println(r.kubernetes)
-		}
-		return
-	}
-	if err := run(ctx, *version, *out, *all, distributions); err != nil {
+	if err := run(ctx, versions, distributions, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "software:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, version, out string, all bool, distributions []string) error {
-	wanted, err := choose(version, all)
-	if err != nil {
-		return err
-	}
-	if all && out != "" {
-		return fmt.Errorf("-out and -all: one file cannot hold two releases")
-	}
+func run(ctx context.Context, versions, distributions, command []string) error {
 	w, err := openWorkshop(ctx)
 	if err != nil {
 		return err
 	}
 	defer w.close()
-	ahead, stop := context.WithCancel(ctx)
-	fetched := make(chan struct{})
-	go func() {
-		defer close(fetched)
-		w.fetchAhead(ahead, wanted)
-	}()
-	defer func() { stop(); <-fetched }()
-	for _, r := range wanted {
-		path := out
-		if path == "" {
-			path = filepath.Join(w.cache, "bundles", distro.BundleName(r.kubernetes, w.arch, distributions...))
+	for i, version := range versions {
+		if versions[i], err = resolve(ctx, version); err != nil {
+			return err
 		}
-		if err := w.bundle(ctx, r, path, distributions); err != nil {
-			return fmt.Errorf("%s: %w", r.kubernetes, err)
+	}
+	request := upstream.Request{Architectures: []string{w.arch}, Flannel: true, NetworkPolicy: true}
+	if request.Distributions, err = w.publishAll(ctx, versions, distributions); err != nil {
+		return err
+	}
+	server, err := w.mirror.Serve(lab.MirrorAddress)
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	if len(command) > 0 {
+		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+		return cmd.Run()
+	}
+	for _, request.Kubernetes = range versions {
+		file := filepath.Join(w.cache, "bundles", distro.BundleName(request.Kubernetes, w.arch, distributions...))
+		if err := w.bundle(ctx, request, file); err != nil {
+			return err
 		}
-		fmt.Println(path)
+		fmt.Println(file)
 	}
 	return nil
 }
 
-// workshop is where things are built.
-type workshop struct {
-	root  string // of the checkout
-	cache string
-	arch  string
-	lock  *os.File
-	began time.Time
-	log   io.Writer // progress
-}
-
-// openWorkshop finds the checkout and takes the cache's lock, so that two runs
-// do not build the same thing twice.
-func openWorkshop(ctx context.Context) (*workshop, error) {
-	root, err := output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}")
-	if err != nil {
-		return nil, err
-	}
-	cache := os.Getenv("HA_INSTALL_CACHE")
-	if cache == "" {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			return nil, err
-		}
-		cache = filepath.Join(home, ".cache", "ha-install")
-	}
-	if cache, err = filepath.Abs(cache); err != nil {
-		return nil, err
-	}
-	for _, dir := range []string{"bin", "images", "bundles"} {
-		if err := os.MkdirAll(filepath.Join(cache, dir), 0o755); err != nil {
-			return nil, err
-		}
-	}
-	w := &workshop{root: strings.TrimSpace(root), cache: cache, arch: runtime.GOARCH, began: time.Now(), log: os.Stderr}
-	if w.lock, err = os.OpenFile(filepath.Join(cache, "lock"), os.O_RDWR|os.O_CREATE, 0o644); err != nil {
-		return nil, err
-	}
-	fd := int(w.lock.Fd())
-	if syscall.Flock(fd, syscall.LOCK_EX|syscall.LOCK_NB) == nil {
-		return w, nil
-	}
-	w.say("waiting for another run that holds %s", w.lock.Name())
-	if err := syscall.Flock(fd, syscall.LOCK_EX); err != nil {
-		return nil, fmt.Errorf("lock %s: %w", w.lock.Name(), err)
-	}
-	return w, nil
-}
-
-func (w *workshop) close() { w.lock.Close() }
-
-// say reports progress.
-func (w *workshop) say(format string, args ...any) {
-	fmt.Fprintf(w.log, "[%4.0fs] %s\n", time.Since(w.began).Seconds(), fmt.Sprintf(format, args...))
-}
-
-// output runs a command in dir and returns its standard output; its standard
-// error becomes part of the error.
-func output(ctx context.Context, dir string, argv ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Dir = dir
-	return capture(cmd)
-}
-
-// capture runs cmd; a failure's error holds the command and the end of what it said.
-func capture(cmd *exec.Cmd) (string, error) {
-	var out, errs strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &errs
-	if err := cmd.Run(); err != nil {
-		said := strings.TrimSpace(errs.String())
-		if len(said) > 4000 {
-			said = "..." + said[len(said)-4000:]
-		}
-		return "", fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, said)
-	}
-	return out.String(), nil
-}
-
-// writeFile writes a file atomically.
-func writeFile(path string, write func(io.Writer) error) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
+// bundle also fills ha-install's cache, so the lab's inventory works while the mirror is not served.
+func (w *workshop) bundle(ctx context.Context, r upstream.Request, file string) error {
+	fetcher, err := upstream.New(upstream.Options{Log: w.log, Software: inventory.Software{
+		Mirror: inventory.Mirror{Files: "http://" + lab.MirrorAddress + "/files", Images: lab.MirrorAddress}, Trust: w.mirror.Trust(),
+	}})
 	if err != nil {
 		return err
 	}
-	defer func() {
+	b, err := fetcher.Fetch(ctx, r)
+	if err != nil {
+		return err
+	}
+	_, err = b.Save(ctx, file)
+	return err
+}
+
+func resolve(ctx context.Context, version string) (string, error) {
+	switch version {
+	case "first-patch":
+		return fmt.Sprintf("v1.%d.1", inventory.NewestTestedMinor()), nil
+	case "newest":
+		all, err := releasesOf(ctx, kubernetesModule)
 		if err != nil {
-			f.Close()
-			os.Remove(f.Name())
+			return "", err
 		}
-	}()
-	if err := write(f); err != nil {
-		return err
+		return all[len(all)-1], nil
 	}
-	if err := f.Chmod(0o644); err != nil {
-		return err
-	}
-	if err := f.Close(); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return inventory.CanonicalVersion(version), nil
 }

@@ -1,21 +1,15 @@
 package main
 
 import (
-	"archive/tar"
-	"bytes"
-	"context"
-	"errors"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/ha-install/ha-install/provision/bundle"
 )
 
 func TestParseSimulation(t *testing.T) {
@@ -67,143 +61,78 @@ func TestMergedRoot(t *testing.T) {
 }
 
 func TestComponentFileNames(t *testing.T) {
-	r := releases[0]
 	for _, c := range []struct {
 		of   component
 		want string
 	}{
-		{r.etcdComponent(), "server etcdctl etcdutl"},
-		{flannelComponent(), "flannel install_conf"},
+		{etcdComponent("v3.7.0"), "server etcdctl etcdutl"},
+		{flannelComponent("v1"), "flannel install_conf"},
 		{pauseComponent("1"), "pause"},
 	} {
 		if got := strings.Join(c.of.names(), " "); got != c.want {
-			t.Errorf("%s builds %q, want %q", c.of.dir, got, c.want)
+			t.Errorf("%s builds %q, want %q", c.of.name, got, c.want)
 		}
 	}
 }
 
-func TestEveryComponentOfEveryReleaseHasItsModule(t *testing.T) {
-	for _, r := range releases {
-		for _, c := range []component{r.kubernetesComponent(), r.etcdComponent(), r.corednsComponent(),
-			containerdComponent(), cniComponent(), cniFlannelComponent(), flannelComponent()} {
-			mod, err := os.ReadFile(filepath.Join(c.dir, "go.mod"))
-			if err != nil {
-				t.Error(err)
-				continue
-			}
-			if !strings.Contains(string(mod), " "+c.version+" ") {
-				t.Errorf("%s/go.mod does not pin %s", c.dir, c.version)
-			}
+func TestGeneratedModulesShareOurDependenciesWhereTheyFit(t *testing.T) {
+	const (
+		ours   = "require (\n\tgolang.org/x/net v0.58.0 // indirect\n\tk8s.io/kubernetes v1.37.3\n)\n"
+		theirs = "require (\n\tk8s.io/api v0.0.0\n\tk8s.io/utils v0.0.0-20260626114624-be93311217bd\n)\n"
+	)
+	for _, row := range []struct {
+		of           component
+		theirs, want string
+	}{
+		{kubernetesComponent("v1.37.3"), theirs, "exclude k8s.io/api v0.0.0\nrequire golang.org/x/net v0.58.0\nrequire k8s.io/kubernetes v1.37.3\nrequire k8s.io/api v0.37.3\n"},
+		{kubernetesComponent("v1.36.8"), theirs, "exclude k8s.io/api v0.0.0\nrequire k8s.io/kubernetes v1.36.8\nrequire k8s.io/api v0.36.8\n"},
+		{corednsComponent("v1.14.6"), "", "require golang.org/x/net v0.58.0\nrequire github.com/coredns/coredns v1.14.6\n"},
+	} {
+		if got := goMod(row.of, ours, row.theirs); !strings.HasSuffix(got, "\n\n"+row.want) {
+			t.Errorf("%s %s:\n%s\nwant:\n%s", row.of.name, row.of.version, got, row.want)
 		}
 	}
 }
 
-func TestWhatTwoReleasesShareIsBuiltOnce(t *testing.T) {
-	w := &workshop{root: "../..", cache: "/cache", arch: "amd64"}
-	places := map[string]bool{}
-	releases, err := choose("", true) // a patch shares more with its minor
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range releases {
-		for _, s := range new(parts).steps(r) {
-			key, err := w.key(s.what)
-			if err != nil {
-				t.Fatal(err)
-			}
-			places[w.builtIn(s.what, key)] = true
+func TestPinnedComponentsHaveTheirModules(t *testing.T) {
+	for _, p := range new(workshop).shared() {
+		if mod, err := os.ReadFile(filepath.Join(p.name, "go.mod")); len(p.modules) == 0 && !strings.Contains(string(mod), " "+p.version) {
+			t.Errorf("%s/go.mod does not pin %s (%v)", p.name, p.version, err)
 		}
-	}
-	// containerd, two sets of CNI plugins, flannel, kube-router and the probe
-	const shared = 6
-	each := len(new(parts).steps(releases[0])) - shared // components specific to one release
-	if want := shared + len(releases)*each; len(places) != want {
-		t.Errorf("%d releases are built from %d components, want %d: %v", len(releases), len(places), want, sortedKeys(places))
 	}
 }
 
-// Components share compiled modules only if they pin the same version. etcd and Kubernetes keep
-// their released dependencies.
-func TestSharedModulesAreCompiledOnce(t *testing.T) {
-	pinned := regexp.MustCompile(`(?m)^\s+(\S+) (v\S+)( // indirect)?$`)
-	first := map[string][2]string{} // by module: a component, and the version there
-	for _, c := range []component{containerdComponent(), flannelComponent(), releases[0].corednsComponent(), releases[len(releases)-1].corednsComponent()} {
-		mod, err := os.ReadFile(filepath.Join(c.dir, "go.mod"))
+// client-go takes minutes to compile, and any other version below it compiles it again.
+func TestClientGoIsCompiledOnce(t *testing.T) {
+	below := regexp.MustCompile(`(?m)^\t(k8s.io/(client-go|kube-openapi)|golang.org/x/(net|sys|text)|github.com/go-logr/logr|google.golang.org/protobuf) v\S+`)
+	pins := func(dir string) []string {
+		mod, err := os.ReadFile(filepath.Join(dir, "go.mod"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range pinned.FindAllStringSubmatch(string(mod), -1) {
-			module, version := m[1], m[2]
-			if seen, ok := first[module]; ok && seen[1] != version && version != c.version {
-				t.Errorf("%s is compiled twice: %s has %s, %s has %s; `go get` the newer one", module, seen[0], seen[1], c.dir, version)
-			} else if !ok {
-				first[module] = [2]string{c.dir, version}
-			}
-		}
+		return slices.Sorted(slices.Values(below.FindAllString(string(mod), -1)))
 	}
-	if len(first) < 100 {
-		t.Errorf("%d modules in all: the pattern misses them", len(first))
+	for _, dir := range []string{"flannel", "kube-router"} {
+		if diff := cmp.Diff(pins("../.."), pins(dir)); diff != "" || len(pins(dir)) != 7 {
+			t.Errorf("`go get` our versions in %s: %s", dir, diff)
+		}
 	}
 }
 
-// This also checks what an import needs: the name annotation, and blobs stored by digest.
-func TestAnImageIsMadeOnce(t *testing.T) {
-	w := &workshop{cache: t.TempDir(), arch: "amd64", log: io.Discard}
-	if err := os.Mkdir(filepath.Join(w.cache, "images"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	program := filepath.Join(w.cache, "echo")
-	if err := os.WriteFile(program, []byte("a program"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	img := image{ref: "ha-install.test/echo:1", version: "1", files: map[string]string{"/usr/bin/echo": program},
-		from: []built{{key: "k"}}, purpose: bundle.PurposeProbe, entrypoint: []string{"/usr/bin/echo"}}
-	file, digest, err := w.archive(context.Background(), img, "")
+func TestAComponentIsPublishedOnceForEachKey(t *testing.T) {
+	t.Setenv("HA_INSTALL_CACHE", t.TempDir())
+	w, err := openWorkshop(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, err := os.Stat(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	again, sameDigest, err := w.archive(context.Background(), img, "")
-	if err != nil || again != file || sameDigest != digest {
-		t.Fatalf("again: %s %s, %v", again, sameDigest, err)
-	}
-	if after, err := os.Stat(file); err != nil || !os.SameFile(before, after) {
-		t.Error("made twice")
-	}
-	names, index := contents(t, file)
-	if !strings.Contains(index, `"io.containerd.image.name":"ha-install.test/echo:1"`) {
-		t.Errorf("index.json = %s", index)
-	}
-	if !strings.Contains(names, "blobs/sha256/"+strings.TrimPrefix(digest, "sha256:")) {
-		t.Errorf("%s is not among %s", digest, names)
-	}
-}
-
-func contents(t *testing.T, file string) (names, index string) {
-	t.Helper()
-	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := tar.NewReader(bytes.NewReader(data))
-	for {
-		head, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return names, index
-		}
-		if err != nil {
+	defer w.close()
+	published := ""
+	for _, key := range []string{"a", "a", "b", "b"} {
+		if err := w.once("pause", key, func() error { published += key; return nil }); err != nil {
 			t.Fatal(err)
 		}
-		names += head.Name + " "
-		if head.Name == "index.json" {
-			data, err := io.ReadAll(r)
-			if err != nil {
-				t.Fatal(err)
-			}
-			index = string(data)
-		}
+	}
+	if published != "ab" {
+		t.Errorf("published %q", published)
 	}
 }
