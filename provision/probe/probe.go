@@ -42,6 +42,8 @@ type Config struct {
 	// Patient lets client-go honour Retry-After within Timeout, as it normally does.
 	// Otherwise such a response counts as a failure.
 	Patient bool
+	// Skip, if set, says whether to leave out the request of the nth tick.
+	Skip func(n int) bool
 	// RemovePatience is how long cleanup may go without progress; default 2 minutes.
 	RemovePatience time.Duration
 }
@@ -120,6 +122,9 @@ func (p *Probe) loop(ctx context.Context, request func(context.Context, int)) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		}
+		if p.config.Skip != nil && p.config.Skip(n) {
+			continue
 		}
 		// Detached from ctx, so Stop does not fail the last requests.
 		underWay.Go(func() { request(context.WithoutCancel(ctx), n) })

@@ -18,8 +18,8 @@ import (
 	"github.com/ha-install/ha-install/provision/clusterdns"
 )
 
-// cliLimit is longer than any one command of the program may take.
-const cliLimit = 9 * time.Minute
+// cliLimit ends a command that hangs. The longest is an upgrade that restarts each master twice.
+const cliLimit = 20 * time.Minute
 
 // result is one run of the program.
 type result struct {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ha-install/ha-install/test/lab"
 )
 
 // conflicts applies inventories that contradict the running cluster, and checks that no host
@@ -42,9 +44,9 @@ func conflicts(t *testing.T) {
 			d.spec()["loadBalancer"] = map[string]any{"mode": "masters"}
 		}, 3, []string{"spec.loadBalancer.mode masters, the cluster has another one", "no host of the inventory has keepalived", "leave the hosts with role load-balancer"}},
 		{"another version", baseHosts, func(d document) {
-			d.spec()["kubernetes"] = map[string]any{"version": "v1.35.4"}
+			d.spec()["kubernetes"] = map[string]any{"version": lab.OlderVersion}
 			d.spec()["software"] = map[string]any{"source": "installed"}
-		}, 3, []string{"cp-1 runs Kubernetes v1.36.3, the inventory wants v1.35.4"}},
+		}, 3, []string{"cp-1 runs Kubernetes " + lab.DefaultVersion + ", the inventory wants " + lab.OlderVersion}},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) { contradicted(t, writeInventory(t, row.hosts, row.edit), row.code, row.texts...) })

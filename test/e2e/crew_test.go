@@ -34,7 +34,7 @@ spec:
       - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: crew}}}
       containers:
       - name: echo
-        image: ha-install.test/echo:2
+        image: ` + echoImage + `
         ports: [{containerPort: 8080}]
         readinessProbe: {httpGet: {port: 8080}, periodSeconds: 1}
         lifecycle: {preStop: {sleep: {seconds: 5}}}

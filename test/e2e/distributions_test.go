@@ -13,8 +13,8 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// otherHosts maps the hosts with other distributions to a marker in their package versions.
-var otherHosts = map[string]string{"cp-6": "ubuntu", "w-3": "deb13"}
+// otherHosts maps the hosts with other distributions to their versions of socat.
+var otherHosts = map[string]string{"cp-6": "1.8.0.0-", "w-3": "1.8.0.3-"}
 
 // otherDistribution joins hosts with other distributions, as in a rolling OS replacement, and
 // removes them again.
@@ -35,15 +35,13 @@ func otherDistribution(t *testing.T) {
 	ha(t, "apply", "--yes", whole).want(t, 0)
 
 	grown := with(t, others...)
-	refusedOnCluster(t, writeInventory(t, slices.Concat(baseHosts, others), func(d document) {
-		d.spec()["software"].(map[string]any)["bundle"] = theLab.Bundle(lab.DefaultVersion)
-	}), "cp-6", 4, "cp-6", "w-3", "Ubuntu 24.04", "Debian GNU/Linux 13 (trixie)", "debian 12, which the bundle has packages for")
+	refusedOnCluster(t, writeInventory(t, slices.Concat(baseHosts, others), fromBundle(theLab.Bundle(lab.DefaultVersion))), "cp-6", 4, "cp-6", "w-3", "Ubuntu 24.04", "Debian GNU/Linux 13 (trixie)", "debian 12, which the bundle has packages for")
 	r := through(t, grown, "join of a master and a worker of other distributions", nil, "apply", grown)
 	wantDataPathProven(t, r)
 	wantWhole(t, grown, append(slices.Clone(masters), "cp-6"), "w-1", "w-3")
 	for host, made := range otherHosts {
-		if v := onHost(t, host, "dpkg-query", "-W", "-f", "${Version}", "runc"); !strings.Contains(v, made) {
-			t.Errorf("%s has runc %s from another distribution", host, v)
+		if v := onHost(t, host, "dpkg-query", "-W", "-f", "${Version}", "socat"); !strings.Contains(v, made) {
+			t.Errorf("%s has socat %s from another distribution", host, v)
 		}
 	}
 	through(t, grown, "remove of w-3", nil, "remove", "--confirm", "w-3", grown, "w-3")

@@ -29,7 +29,7 @@ func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config))
 	}
 	var ps probes
 	for _, kind := range []probe.Kind{probe.NewConnection, probe.LongLived} {
-		config := probe.Config{REST: endpoint, Rate: 20, Kind: kind}
+		config := probe.Config{REST: endpoint, Rate: 20, Kind: kind, Skip: steal.skips}
 		for _, f := range change {
 			f(&config)
 		}
@@ -93,7 +93,7 @@ func (ps probes) readBack(t *testing.T, what string) []probe.Report {
 }
 
 // powerOffMasters power-cycles a worker and each master in turn, while both probes write and
-// pods resolve names.
+// pods resolve names. The short suite takes only etcd's leader, the worst case.
 func powerOffMasters(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
@@ -107,7 +107,11 @@ func powerOffMasters(t *testing.T) {
 		power(t, "w-1", true)
 		awaitFaultless(t, path, 4*time.Minute)
 	})
-	for _, host := range masters {
+	victims := masters
+	if s, _ := statusOf(t, path); !*long {
+		victims = []string{s.Quorum.Leader}
+	}
+	for _, host := range victims {
 		t.Run(host, func(t *testing.T) {
 			defer names.watch(t, "power off "+host, host)()
 			s, _ := statusOf(t, path)

@@ -116,15 +116,6 @@ func killsInside(points []killPoint, spans []span, random *rand.Rand, count int)
 	return points
 }
 
-// everyNth keeps every nth point, from a random offset.
-func everyNth(points []killPoint, n int, random *rand.Rand) []killPoint {
-	var kept []killPoint
-	for i := random.IntN(n); i < len(points); i += n {
-		kept = append(kept, points[i])
-	}
-	return kept
-}
-
 // seeded returns a random source and logs its seed. HA_INSTALL_E2E_SEED reproduces a run.
 func seeded(t *testing.T) *rand.Rand {
 	t.Helper()

@@ -20,9 +20,6 @@ var undisturbed struct {
 	state map[string]string
 }
 
-// olderLeft is true when fault3 has left a healthy cluster of the older release.
-var olderLeft bool
-
 // needUndisturbed fills in undisturbed if no earlier part did. It reports whether it built a
 // cluster to do so.
 func needUndisturbed(t *testing.T) (made bool) {
@@ -38,41 +35,25 @@ func needUndisturbed(t *testing.T) (made bool) {
 	return true
 }
 
-// leastKills is the minimum number of kill points. The short suite uses one in every sampled.
-const (
-	leastKills = 20
-	sampled    = 3
-)
+// leastKills is the minimum number of kill points.
+const leastKills = 20
 
 // killsInsidePhases is the number of kills at random moments.
 const killsInsidePhases = 3
 
 // fault3 installs a cluster while sending SIGKILL at every phase boundary and inside some
 // phases. Each run resumes the previous one, and the result must equal an undisturbed install.
-// The short suite starts from reset hosts and uses every third point. It installs the older
-// release and leaves the comparison until after the upgrade.
 func fault3(t *testing.T) {
-	if made := needUndisturbed(t); made || *long {
-		recreate(t, baseHosts...)
-	}
+	needUndisturbed(t)
+	recreate(t, baseHosts...)
 	spans := spansOf(t, undisturbed.run)
 	random := seeded(t)
 	points := killsInside(killPoints(spans, random), spans, random, killsInsidePhases)
 	if len(points) < leastKills {
 		t.Fatalf("an undisturbed run has only %d points to kill it at, want %d: %v", len(points), leastKills, points)
 	}
-	least := leastKills
-	if !*long {
-		points, least = everyNth(points, sampled, random), leastKills/sampled
-	}
-	release := lab.OlderVersion
-	if *long {
-		release = lab.DefaultVersion
-	}
-	if !*long {
-		breakOffWithAnotherEndpoint(t, release)
-	}
-	path := writeInventoryOf(t, release, nil, nil)
+	breakOffWithAnotherEndpoint(t, lab.DefaultVersion)
+	path := writeInventory(t, nil, nil)
 	began := time.Now()
 	killed := 0
 	var h heirlooms
@@ -91,17 +72,13 @@ func fault3(t *testing.T) {
 	r := ha(t, "apply", "-o", "json", path)
 	r.want(t, 0)
 	t.Logf("bare hosts to a verified cluster, killed %d times: %s, the last run %s", killed, time.Since(began).Round(time.Second), r.took.Round(100*time.Millisecond))
-	if killed < least {
-		t.Errorf("only %d runs were killed, want %d", killed, least)
+	if killed < leastKills {
+		t.Errorf("only %d runs were killed, want %d", killed, leastKills)
 	}
 	h.look(t)
 	wantWhole(t, path, masters, "w-1")
 	wantOneEndpoint(t)
-	if *long {
-		wantUndisturbed(t)
-	} else if !t.Failed() {
-		olderLeft = true
-	}
+	wantUndisturbed(t)
 }
 
 // wantWhole checks that the cluster is complete: voters, nodes, backends, one CA set, no

@@ -13,11 +13,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/upstream"
 )
 
 const (
 	lookupsDir = "/var/tmp/lookups"
-	echoImage  = "ha-install.test/echo:2"
+	echoImage  = upstream.ProbeImage
 )
 
 var (
@@ -153,6 +155,7 @@ func (l *lookups) watch(t *testing.T, what string, off ...string) (judge func())
 		t.Logf("%s: %d lookups, %d failed or above 1 s, the slowest took %d ms", what, total, len(bad), slowest)
 		if len(bad) > 0 {
 			t.Errorf("%s:\n%s", what, strings.Join(bad[:min(len(bad), 20)], "\n"))
+			t.Log("dropped packets:", onEach(t, nodesBut(off), "conntrack -S; ip -s link show cni0"))
 		}
 	}
 }

@@ -17,12 +17,14 @@ import (
 
 	"github.com/ha-install/ha-install/test/fault"
 	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/mirror"
 )
 
 var (
-	theLab *lab.Lab
-	inject *fault.Injector
-	binary string
+	theLab    *lab.Lab
+	inject    *fault.Injector
+	binary    string
+	theMirror *mirror.Mirror
 )
 
 // The hosts of the lab's own inventory, and those that join later.
@@ -53,6 +55,13 @@ func setUp(ctx context.Context) error {
 		return err
 	}
 	inject = fault.New(theLab)
+	if theMirror, err = mirror.Open(theLab.MirrorDir()); err != nil {
+		return err
+	}
+	if _, err := theMirror.Serve(lab.MirrorAddress); err != nil { // until the suite ends
+		return err
+	}
+	go steal.watch()
 	if binary = os.Getenv("HA_INSTALL_BIN"); binary == "" {
 		binary = filepath.Join(theLab.Root, "bin", "ha-install")
 	}
@@ -77,10 +86,12 @@ func TestCluster(t *testing.T) {
 	}
 	parts := []part{
 		{"refusals", refusals, false},
+		{"a broken mirror", brokenMirror, false},
 		{"bare hosts are as simulated", bareHosts, false},
 		{"plan of bare hosts", planBare, false},
 		{"install", install, false},
 		{"second apply", secondApply, false},
+		{"a bundle from an empty cache", createdBundle, false},
 		{"a cluster is as simulated", madeCluster, false},
 		{"lock and history", lockAndHistory, false},
 		{"plan of a finished cluster", planFinished, false},
@@ -121,12 +132,14 @@ func TestCluster(t *testing.T) {
 		{"reset", reset, false},
 		{"reset hosts are as simulated", resetHosts, false},
 		{"trial", trial, true},
-		{"fault 3: installer killed along the way", fault3, false},
-		{"upgrade", upgradeUnnoticed, false},
+		{"fault 3: installer killed along the way", fault3, true},
+		{"upgrade", upgradeUnnoticed, true},
+		{"every minor in turn", everyMinor, true},
 		{"upgrade through faults", upgradeThroughFaults, true},
 		{"upgrade beside a slow disk", upgradeBesideASlowDisk, true},
 		{"upgrade killed everywhere", upgradeKilled, true},
 		{"upgrade by a patch", upgradeByAPatch, true},
+		{"packages from the hosts' repositories", ownRepositories, true},
 		{"variants", variants, true},
 		{"balancer on the masters", balancerOnMasters, true},
 		{"restore onto other hosts", restoredElsewhere, true},
@@ -137,11 +150,13 @@ func TestCluster(t *testing.T) {
 	parts = slices.DeleteFunc(parts, func(p part) bool { return p.long && !*long })
 	for _, part := range parts {
 		began := time.Now()
+		steal.worst.Store(0)
 		passed := t.Run(part.name, part.run)
 		if took := time.Since(began); took > time.Second { // else -run has left it out
 			t.Logf("%-36s %s", part.name, took.Round(100*time.Millisecond))
 		}
 		if !passed {
+			t.Logf("the hypervisor took up to %d%% of the CPU time", steal.worst.Load())
 			explain(t)
 		}
 		if !passed && part.name != "refusals" {
@@ -182,7 +197,7 @@ func writeInventory(t *testing.T, hosts []string, edit func(document)) string {
 	return writeInventoryOf(t, lab.DefaultVersion, hosts, edit)
 }
 
-// writeInventoryOf does so for a release of Kubernetes and its bundle.
+// writeInventoryOf does so for a release of Kubernetes.
 func writeInventoryOf(t *testing.T, version string, hosts []string, edit func(document)) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "inventory.yaml")

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ha-install/ha-install/test/fault"
+	"github.com/ha-install/ha-install/test/lab"
 )
 
 // refusals runs apply where it must refuse, and checks that no host changes.
@@ -66,7 +67,7 @@ func refuseInventory(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, edit := range [][2]string{
-		{"version: v1.36.3", "version: latest"},
+		{"version: " + lab.DefaultVersion, "version: latest"},
 		{"mode: dedicated", "mode: dedicatd"},
 		{"{name: cp-2, address: 198.51.100.22,", "{name: cp-1, address: 198.51.100.21,"},
 		{"serviceCIDR: 10.96.0.0/12", "serviceCIDR: 10.244.128.0/20"},

@@ -47,7 +47,7 @@ func statusWithFaults(t *testing.T) {
 func statusWhole(t *testing.T, path string) {
 	r := ha(t, "status", path)
 	r.want(t, 0)
-	for _, text := range []string{"cp-1", "cp-2", "cp-3", "w-1", "lb-1", "lb-2", "voters 3  quorum 2  healthy 3  can lose 1", "PASS", "holds it", "v1.36.3", "in 36",
+	for _, text := range []string{"cp-1", "cp-2", "cp-3", "w-1", "lb-1", "lb-2", "voters 3  quorum 2  healthy 3  can lose 1", "PASS", "holds it", lab.DefaultVersion, "in 36",
 		"restart cp-1, cp-2, cp-3", "(asked from cp-1, cp-2, cp-3)"} {
 		if !strings.Contains(r.stdout, text) {
 			t.Errorf("status lacks %q", text)

@@ -15,18 +15,15 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// older installs the older release, or reuses the cluster that fault3 left. It returns
+// older installs the older release from a bundle. It returns
 // inventories for the older and the default release.
 func older(t *testing.T) (before, after string) {
 	t.Helper()
-	before, after = writeInventoryOf(t, lab.OlderVersion, nil, nil), writeInventory(t, nil, nil)
-	if !olderLeft {
-		recreate(t, baseHosts...)
-		r := ha(t, "apply", "-o", "json", before)
-		r.want(t, 0)
-		t.Logf("bare hosts to a verified cluster of %s: %s", lab.OlderVersion, r.took.Round(100*time.Millisecond))
-	}
-	olderLeft = false
+	before, after = writeInventoryOf(t, lab.OlderVersion, nil, fromBundle(theLab.Bundle(lab.OlderVersion))), writeInventory(t, nil, nil)
+	recreate(t, baseHosts...)
+	r := ha(t, "apply", "-o", "json", before)
+	r.want(t, 0)
+	t.Logf("bare hosts to a verified cluster of %s: %s", lab.OlderVersion, r.took.Round(100*time.Millisecond))
 	awaitFaultless(t, before, time.Minute)
 	return before, after
 }
@@ -41,7 +38,7 @@ func upgradeUnnoticed(t *testing.T) {
 	t.Run("plan", func(t *testing.T) { planOfUpgrade(t, after) })
 	ids, certificates := memberIDs(t, masters), leavesOf(t, masters)
 	kubeconfig := kubeconfigOf(t, before)
-	const what = "upgrade from " + lab.OlderVersion + " to " + lab.DefaultVersion
+	what := "upgrade from " + lab.OlderVersion + " to " + lab.DefaultVersion
 	names := startLookups(t)
 	judgeLookups := names.watch(t, what)
 	crew := startCrew(t, kubeconfig)

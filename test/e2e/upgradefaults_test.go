@@ -328,7 +328,7 @@ const kubernetesFootprint = `cd ` + kubernetesFiles + ` && find . -type f ! -nam
 // image check. The upgrade must notice before it stops anything there.
 func otherImage(t *testing.T, after string) {
 	image := imagesOf(t, lab.DefaultVersion)["kube-apiserver"]
-	program, called := hook(t, 2, "host=$1\n"+inHost("host", "ctr -n k8s.io images tag --force ha-install.test/echo:2 "+image))
+	program, called := hook(t, 2, "host=$1\n"+inHost("host", "ctr -n k8s.io images tag --force "+echoImage+" "+image))
 	r := ha(t, "upgrade", "--yes", "--before-host", program, after)
 	names := stoppedAtTheSecond(t, r, called)
 	if text := r.stdout + r.stderr; !strings.Contains(text, names[1]+" had "+image) {
@@ -395,7 +395,7 @@ spec:
     metadata: {labels: {app: stuck}}
     spec:
       nodeSelector: {kubernetes.io/hostname: w-1}
-      containers: [{name: echo, image: "ha-install.test/echo:2"}]
+      containers: [{name: echo, image: "` + echoImage + `"}]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -11,8 +11,8 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// patchVersion is a release of the same minor; `make e2e-long` builds its bundle.
-const patchVersion = "v1.36.1"
+// patchVersion is an early release of the same minor; `make e2e-long` builds it.
+var patchVersion = lab.DefaultVersion[:strings.LastIndex(lab.DefaultVersion, ".")] + ".1"
 
 // upgradeByAPatch upgrades within a minor, for which no Node is drained, and then
 // the balancers' packages alone.
@@ -47,7 +47,9 @@ func upgradeByAPatch(t *testing.T) {
 		t.Errorf("members before:\n%s\nafter:\n%s", ids, now)
 	}
 	nothingLeft(t, after)
-	t.Run("packages of the balancers", func(t *testing.T) { olderPackages(t, after, kubeconfig) })
+	t.Run("packages of the balancers", func(t *testing.T) {
+		olderPackages(t, writeInventory(t, nil, fromBundle(theLab.Bundle(lab.DefaultVersion))), kubeconfig)
+	})
 }
 
 // olderPackages makes dpkg report older versions of HAProxy and keepalived. The upgrade must
