@@ -29,7 +29,7 @@ func etcdFlags(c *component) {
 		}
 		c.refuse(flag, "etcd does not start with these election times", "want election-timeout (default 1000) from 5 times heartbeat-interval (100) to 50000")
 	}
-	if c.flags != nil { // kubeadm gives older versions of etcd these flags themselves
+	if _, known := c.flags["experimental-initial-corrupt-check"]; known { // only 3.6: kubeadm sets these for 3.5, and 3.7 lacks them
 		if flag := "experimental-initial-corrupt-check"; c.has(flag) && !c.has("feature-gates") {
 			c.refuse(flag, "etcd does not start with it beside kubeadm's feature gate InitialCorruptCheck", "remove it: the check is on")
 		}
