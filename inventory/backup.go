@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 // Backup configures scheduled etcd backups and where copies go.
@@ -49,18 +51,18 @@ func (b Backup) BetweenMasters() bool {
 
 func (v *validator) backup() {
 	b := v.c.Spec.Backup
-	if v.given("spec.backup.schedule") {
+	if v.Given("spec.backup.schedule") {
 		const want = "want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds"
 		switch d, err := time.ParseDuration(b.Schedule); {
 		case err != nil:
-			v.err("spec.backup.schedule", quote(b.Schedule)+" is not a duration", want)
+			v.err("spec.backup.schedule", strictyaml.Quote(b.Schedule)+" is not a duration", want)
 		case d < shortestSchedule, d > longestSchedule, d%time.Second != 0:
 			v.err("spec.backup.schedule", b.Schedule+" is not a supported interval", want)
 		}
-	} else if v.given("spec.backup.keep") {
+	} else if v.Given("spec.backup.keep") {
 		v.err("spec.backup.keep", "has no effect without a schedule", "set spec.backup.schedule, too")
 	}
-	if v.given("spec.backup.keep") && b.Keep < 1 {
+	if v.Given("spec.backup.keep") && b.Keep < 1 {
 		v.err("spec.backup.keep", fmt.Sprintf("%d backups", b.Keep), "want 1 or more")
 	}
 	for i, r := range b.Recipients { // not quoted: it may be a secret key by mistake

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory/serverurl"
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 // BackupCopy is one destination for copies of backups.
@@ -82,7 +83,7 @@ func (c BackupCopy) destination() (CopyDestination, *copyProblem) {
 		return wrong("holds a password", "remove it: SFTP logs in with a key or an agent, S3 takes its keys from the environment or from credentialsFile")
 	}
 	if u.RawQuery != "" || u.Fragment != "" {
-		return wrong(quote(c.To)+" has a query or fragment", "remove everything from \"?\" or \"#\" on; endpoint and region are separate fields")
+		return wrong(strictyaml.Quote(c.To)+" has a query or fragment", "remove everything from \"?\" or \"#\" on; endpoint and region are separate fields")
 	}
 	p := CopyDestination{Scheme: CopyScheme(u.Scheme), User: u.User.Username(), Host: u.Hostname(), Dir: path.Clean("/" + u.Path)}
 	if port := u.Port(); port != "" {
@@ -93,19 +94,19 @@ func (c BackupCopy) destination() (CopyDestination, *copyProblem) {
 	switch p.Scheme {
 	case CopySFTP:
 		if p.Host == "" || p.Dir == "/" {
-			return wrong(quote(c.To)+" lacks a host or a directory", "want sftp://user@host:port/dir")
+			return wrong(strictyaml.Quote(c.To)+" lacks a host or a directory", "want sftp://user@host:port/dir")
 		}
 	case CopyS3:
 		if !bucketName.MatchString(p.Host) || p.User != "" || p.Port != 0 {
-			return wrong(quote(c.To)+" does not begin with a bucket's name", "want s3://bucket/prefix; the storage's address is the endpoint")
+			return wrong(strictyaml.Quote(c.To)+" does not begin with a bucket's name", "want s3://bucket/prefix; the storage's address is the endpoint")
 		}
 		p.Dir = strings.Trim(p.Dir, "/")
 	case CopyMasters:
 		if u.Host != "" || u.User != nil || strings.Count(p.Dir, "/") < 2 {
-			return wrong(quote(c.To)+" is not a directory on the control plane hosts", "want masters:///dir at least two levels deep, such as masters:///var/backups/ha-install")
+			return wrong(strictyaml.Quote(c.To)+" is not a directory on the control plane hosts", "want masters:///dir at least two levels deep, such as masters:///var/backups/ha-install")
 		}
 	default:
-		return wrong(quote(c.To)+" has an unknown scheme", copyForms)
+		return wrong(strictyaml.Quote(c.To)+" has an unknown scheme", copyForms)
 	}
 	return p, nil
 }
@@ -150,7 +151,7 @@ func ParseCopyTo(text string) (BackupCopy, error) {
 		case name == "region" && len(v) == 1:
 			c.Region = v[0]
 		default:
-			return c, fmt.Errorf("%s in the query: want endpoint and region, once each; never put keys in a URL", quote(name))
+			return c, fmt.Errorf("%s in the query: want endpoint and region, once each; never put keys in a URL", strictyaml.Quote(name))
 		}
 	}
 	for _, p := range c.problems() {
@@ -164,7 +165,7 @@ func (v *validator) copies() {
 	first := map[string]string{}
 	for i, c := range v.c.Spec.Backup.Copies {
 		at := fmt.Sprintf("spec.backup.copies[%d]", i)
-		if v.hasError(at) || !v.required(at+".to", c.To, copyForms) {
+		if v.HasError(at) || !v.required(at+".to", c.To, copyForms) {
 			continue
 		}
 		for _, p := range c.problems() {
@@ -192,7 +193,7 @@ func (v *validator) scheduledCopies() {
 	for i, c := range v.c.Spec.Backup.Copies {
 		at := fmt.Sprintf("spec.backup.copies[%d]", i)
 		place, wrong := c.destination()
-		if wrong != nil || v.hasError(at) {
+		if wrong != nil || v.HasError(at) {
 			continue
 		}
 		if place.Scheme == CopySFTP && len(c.SSH.IdentityFiles) == 0 {
@@ -217,18 +218,20 @@ func (v *validator) scheduledCopies() {
 // copySSH validates the SSH settings of a destination.
 func (v *validator) copySSH(at string, s SSH, place CopyDestination) {
 	if place.Scheme != CopySFTP {
-		if v.given(at) {
+		if v.Given(at) {
 			v.err(at, fmt.Sprintf("does not apply to %s", place.Scheme), "it belongs to sftp://")
 		}
 		return
 	}
-	for field, given := range map[string]bool{".user": s.User != "", ".port": v.given(at + ".port")} {
+	for field, given := range map[string]bool{".user": s.User != "", ".port": v.Given(at + ".port")} {
 		if given {
 			v.err(at+field, "belongs in the URL", "write sftp://user@host:port/dir, and remove it here")
 		}
 	}
-	if v.given(at + ".sudo") {
-		v.err(at+".sudo", "does not apply to SFTP", "remove it")
+	for _, field := range []string{".sudo", ".sudoPasswordFile"} {
+		if v.Given(at + field) {
+			v.err(at+field, "does not apply to SFTP", "remove it")
+		}
 	}
 	v.ssh(at, s, false)
 	v.reachable(strings.TrimSuffix(at, ".ssh")+".to", place.Host)

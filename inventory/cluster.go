@@ -97,6 +97,7 @@ func (c *Cluster) EffectiveSSH(h Host) SSH {
 	override(&s.Agent, own.Agent)
 	override(&s.Bastion, own.Bastion)
 	override(&s.Sudo, own.Sudo)
+	override(&s.SudoPasswordFile, own.SudoPasswordFile)
 	if own.IdentityFiles != nil {
 		s.IdentityFiles = own.IdentityFiles
 	}

@@ -3,6 +3,8 @@ package inventory
 import (
 	"fmt"
 	"net/netip"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 // Defaults of omitted fields.
@@ -24,7 +26,7 @@ const roleMaster Role = "master"
 // setDefaults fills omitted fields and never overwrites an invalid value. The SSH
 // user, port and sudo stay unset: they depend on ~/.ssh/config, which this
 // package does not read.
-func setDefaults(s *source, c *Cluster) {
+func setDefaults(s *strictyaml.Source, c *Cluster) {
 	spec := &c.Spec
 	fill(s, "spec.loadBalancer.mode", &spec.LoadBalancer.Mode, BalancerDedicated)
 	port := DefaultPort
@@ -47,7 +49,7 @@ func setDefaults(s *source, c *Cluster) {
 		fill(s, "spec.network.cni.backend", &spec.Network.CNI.Backend, CNIBackendVXLAN)
 	}
 	software := SourceUpstream
-	if s.given("spec.software.bundle") {
+	if s.Given("spec.software.bundle") {
 		software = SourceBundle
 	}
 	fill(s, "spec.software.source", &spec.Software.Source, software)
@@ -66,8 +68,8 @@ func setDefaults(s *source, c *Cluster) {
 }
 
 // fill sets an omitted field. An explicit 0 or "" stays, so validation rejects it.
-func fill[T any](s *source, path string, field *T, value T) {
-	if !s.given(path) {
+func fill[T any](s *strictyaml.Source, path string, field *T, value T) {
+	if !s.Given(path) {
 		*field = value
 	}
 }

@@ -30,12 +30,15 @@ spec:
     # vip: 192.0.2.10       # needed when endpoint.host is a DNS name
     # interface: eth0       # default: the one with the host's internal address
     # virtualRouterID: 51   # one that no other VRRP on this network uses
+    # frontends:            # further ports, forwarded to the workers
+    #   - {name: https, port: 443, targetPort: 30443}
 
   # How all hosts are reached; a host's own "ssh" overrides it field by field.
   # Omitted fields follow ssh's defaults and ~/.ssh/config. Host keys
   # are always verified.
   ssh:
-    user: debian # not root: sudo without a password is used
+    user: debian # not root: sudo is used
+    # sudoPasswordFile: sudo-password # or run with -K to be asked
     # port: 22
     # identityFiles: [~/.ssh/id_ed25519]
     # agent: true
@@ -83,6 +86,7 @@ spec:
     cni:
       plugin: flannel # manifests: your own, applied in order; none: you add one later
       # backend: vxlan   # flannel only; host-gw: plain routes, hosts on one layer 2 network
+      # port: 8472       # vxlan's UDP port; choose another on VMware's NSX
       # networkPolicy: enforce # or ignore; new clusters enforce, running ones stay as they are
       # manifests: [cni/operator.yaml, cni/network.yaml]
 
@@ -91,6 +95,16 @@ spec:
   # "source: installed" when the hosts have them.
   # software:
   #   mirror: {files: https://mirror.example.com/files, images: registry.example.com}
+
+  # With "manage", apply adds the cluster's rules to an active firewalld, ufw or nftables.
+  # firewall: check
+
+  # How nodes reach the images of your workloads. Each credentialsFile holds USER:PASSWORD.
+  # proxy:
+  #   http: http://proxy.example.com:3128
+  #   noProxy: [.example.com]
+  # registries:
+  #   - {name: docker.io, mirror: "https://mirror.example.com", caFile: ca.pem, credentialsFile: login}
 
   # Your own CA, laid out like /etc/kubernetes/pki; default: a new CA.
   # pki:

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 // hostName reports a name that a Node cannot have.
@@ -12,12 +14,12 @@ func (v *validator) hostName(path, name string) {
 	const most = validation.LabelValueMaxLength
 	switch usual := strings.TrimSuffix(strings.ToLower(name), "."); {
 	case strings.Contains(name, ".") && allDigits.MatchString(name):
-		v.err(path, quote(name)+" is an address, not a name", "want a name such as cp-1 or cp-1.example.com")
+		v.err(path, strictyaml.Quote(name)+" is an address, not a name", "want a name such as cp-1 or cp-1.example.com")
 	case len(usual) > most:
 		v.err(path, fmt.Sprintf("the name has %d characters, and the Node's label kubernetes.io/hostname holds %d", len(usual), most),
 			"shorten it, or leave the domain out; address may keep the full name")
 	case len(validation.IsDNS1123Subdomain(usual)) > 0:
-		v.err(path, quote(name)+" is not a host name", `want a-z, 0-9 and "-", with or without a domain: cp-1 or cp-1.example.com`)
+		v.err(path, strictyaml.Quote(name)+" is not a host name", `want a-z, 0-9 and "-", with or without a domain: cp-1 or cp-1.example.com`)
 	case usual != name:
 		v.err(path, "a Node's name has no capitals and no final dot", "write "+usual)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/test/golden"
 )
 
@@ -20,7 +21,7 @@ func TestManyErrorsAreReportedTogether(t *testing.T) {
 }
 
 func TestHugeFileIsNotRead(t *testing.T) {
-	_, _, err := Parse("f", make([]byte, maxSize+1))
+	_, _, err := Parse("f", make([]byte, strictyaml.MaxSize+1))
 	const want = "f:1:1: the file has 1048577 bytes; an inventory is at most 1048576 bytes: is it the right file?"
 	if err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)

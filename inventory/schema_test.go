@@ -9,6 +9,8 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 func schemaBytes(t *testing.T) []byte {
@@ -122,6 +124,7 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 		reflect.TypeFor[Host](), reflect.TypeFor[Taint](), reflect.TypeFor[Network](), reflect.TypeFor[CNI](),
 		reflect.TypeFor[Software](), reflect.TypeFor[Mirror](), reflect.TypeFor[SoftwareVersions](), reflect.TypeFor[PKI](), reflect.TypeFor[Preflight](), reflect.TypeFor[Backup](), reflect.TypeFor[BackupCopy](), reflect.TypeFor[Kubeadm](),
 		reflect.TypeFor[Authentication](), reflect.TypeFor[JWTAuthenticator](), reflect.TypeFor[Issuer](), reflect.TypeFor[ClaimValidationRule](),
+		reflect.TypeFor[Frontend](), reflect.TypeFor[Proxy](), reflect.TypeFor[Registry](),
 		reflect.TypeFor[ClaimMappings](), reflect.TypeFor[PrefixedClaim](), reflect.TypeFor[Claim](), reflect.TypeFor[ExtraMapping](), reflect.TypeFor[UserValidationRule](),
 	} {
 		schema, ok := defs[of.Name()].(map[string]any)
@@ -133,7 +136,7 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			continue
 		}
 		properties := schema["properties"].(map[string]any)
-		names := fieldNames(of)
+		names := strictyaml.FieldNames(of)
 		for _, name := range names {
 			property, ok := properties[name].(map[string]any)
 			if !ok {
@@ -150,8 +153,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got := len(defs) + 1; got != 29 {
-		t.Errorf("%d types in the schema, 29 in this test", got)
+	if got := len(defs) + 1; got != 32 {
+		t.Errorf("%d types in the schema, 32 in this test", got)
 	}
 }
 
@@ -165,7 +168,7 @@ func TestSchemaRulesAreUsed(t *testing.T) {
 			walk(of.Elem())
 		case reflect.Struct:
 			known[of.Name()] = true
-			fields := fieldsOf(of)
+			fields := strictyaml.FieldsOf(of)
 			for name, index := range fields {
 				known[of.Name()+"."+name] = true
 				walk(of.Field(index).Type)

@@ -19,11 +19,11 @@ func (v *validator) software() {
 	s := v.c.Spec.Software
 	oneOf(v, softwarePath+".source", s.Source, SourceUpstream, SourceBundle, SourceInstalled)
 	switch {
-	case v.hasError(softwarePath + ".source"):
+	case v.HasError(softwarePath + ".source"):
 		return
 	case s.Source == SourceBundle:
 		v.required(softwarePath+".bundle", s.Bundle, "want the path of the bundle, or source: installed when the hosts have the software")
-	case v.given(softwarePath + ".bundle"):
+	case v.Given(softwarePath + ".bundle"):
 		v.err(softwarePath+".bundle", "no bundle is used with source "+string(s.Source), "remove it, or set source: bundle")
 	}
 	if s.Source == SourceUpstream {
@@ -32,7 +32,7 @@ func (v *validator) software() {
 		return
 	}
 	for _, field := range []string{".mirror", ".trust", ".skipSignatures", ".versions"} {
-		if v.given(softwarePath + field) {
+		if v.Given(softwarePath + field) {
 			v.err(softwarePath+field, "nothing is downloaded with source "+string(s.Source), "remove it, or use source: upstream")
 		}
 	}

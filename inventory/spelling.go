@@ -1,7 +1,6 @@
 package inventory
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory/usertext"
@@ -19,6 +18,8 @@ var spellings = map[string]func(string) string{
 	"spec.network.cni.plugin":        usertext.AnyCase(CNIFlannel, CNIManifests, CNINone),
 	"spec.network.cni.backend":       usertext.AnyCase(CNIBackendVXLAN, CNIBackendHostGW),
 	"spec.network.cni.networkPolicy": canonicalNetworkPolicy,
+	"spec.firewall":                  usertext.AnyCase(FirewallCheck, FirewallManage),
+	"spec.registries[].name":         canonicalRegistry,
 	"spec.software.source":           usertext.AnyCase(SourceUpstream, SourceBundle, SourceInstalled),
 	"spec.hosts[].ssh.bastion.address": func(text string) string {
 		if strings.EqualFold(text, NoBastion) { // not usertext.AnyCase: "n-one" is a host
@@ -29,11 +30,6 @@ var spellings = map[string]func(string) string{
 	"spec.authentication.jwt[].issuer.audienceMatchPolicy": usertext.AnyCase("MatchAny"),
 	"spec.authentication.jwt[].issuer.egressSelectorType":  usertext.AnyCase("controlplane", "cluster"),
 }
-
-var listIndex = regexp.MustCompile(`\[[0-9]+\]`)
-
-// withoutIndexes turns "spec.hosts[2].role" into "spec.hosts[].role".
-func withoutIndexes(path string) string { return listIndex.ReplaceAllString(path, "[]") }
 
 func canonicalNetworkPolicy(text string) string {
 	switch strings.ToLower(text) {

@@ -2,7 +2,11 @@
 // I/O beyond the bytes it is given and never talks to a host.
 package inventory
 
-import "time"
+import (
+	"time"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
+)
 
 // The identity of the document that this package reads.
 const (
@@ -17,7 +21,7 @@ type Cluster struct {
 	Metadata   Metadata `json:"metadata"`
 	Spec       Spec     `json:"spec"`
 
-	source *source // where each value was written; nil when not made by Parse
+	source *strictyaml.Source // where each value was written; nil when not made by Parse
 	sum    string
 }
 
@@ -43,6 +47,11 @@ type Spec struct {
 	Preflight    Preflight    `json:"preflight,omitempty"`
 	Backup       Backup       `json:"backup,omitempty"`
 	Kubeadm      Kubeadm      `json:"kubeadm,omitempty"`
+	// Firewall says who opens the cluster's ports in firewalld, ufw or nftables.
+	Firewall FirewallMode `json:"firewall,omitempty"`
+	Proxy    Proxy        `json:"proxy,omitzero"`
+	// Registries says where and how containerd pulls the images of workloads.
+	Registries []Registry `json:"registries,omitempty"`
 	// Authentication lets people log in through OpenID Connect issuers.
 	Authentication Authentication `json:"authentication,omitempty"`
 	// Containerd is merged into the generated containerd configuration
@@ -80,6 +89,8 @@ type LoadBalancer struct {
 	// holds the host's internal address, found on the host.
 	Interface       string `json:"interface,omitempty"`
 	VirtualRouterID int    `json:"virtualRouterID,omitempty"` // the VRRP router ID, 1-255, unique on the network; default 51
+	// Frontends are further TCP ports that the balancers forward, such as an ingress's 80 and 443.
+	Frontends []Frontend `json:"frontends,omitempty"`
 }
 
 // SSH says how hosts are reached. Host.SSH overrides it field by field.
@@ -96,6 +107,9 @@ type SSH struct {
 	// HostKeys pins keys ("ssh-ed25519 AAAA..."); when set, known_hosts is ignored. Per host only.
 	HostKeys []string `json:"hostKeys,omitempty"`
 	Sudo     *bool    `json:"sudo,omitempty"` // become root through sudo; default: true unless the user is root
+	// SudoPasswordFile holds the password that sudo asks for, on its first line; a path
+	// relative to the inventory, or with ~/.
+	SudoPasswordFile string `json:"sudoPasswordFile,omitempty"`
 }
 
 // Bastion is a jump host; it is verified like any other host.
@@ -166,6 +180,7 @@ const (
 type CNI struct {
 	Plugin    CNIPlugin  `json:"plugin,omitempty"`    // the pod network's provider; default flannel
 	Backend   CNIBackend `json:"backend,omitempty"`   // how the embedded flannel carries packets; default vxlan
+	Port      int        `json:"port,omitempty"`      // the UDP port of vxlan; default 8472, which VMware's NSX drops
 	Manifests []string   `json:"manifests,omitempty"` // files to apply, in order; paths relative to the inventory
 	// NetworkPolicy says whether NetworkPolicies have an effect; with the embedded flannel only.
 	NetworkPolicy NetworkPolicy `json:"networkPolicy,omitempty"`

@@ -9,16 +9,18 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 // validator reports what is wrong with a decoded Cluster.
 type validator struct {
-	*source
+	*strictyaml.Source
 	c *Cluster
 }
 
-func validate(s *source, c *Cluster) {
-	v := &validator{source: s, c: c}
+func validate(s *strictyaml.Source, c *Cluster) {
+	v := &validator{Source: s, c: c}
 	v.metadata()
 	v.kubernetes()
 	v.hosts()
@@ -28,6 +30,10 @@ func validate(s *source, c *Cluster) {
 	v.ssh("spec.ssh", c.Spec.SSH, true)
 	v.network()
 	v.addressOverlaps()
+	v.frontends()
+	v.firewall()
+	v.proxy()
+	v.registries()
 	v.software()
 	v.pki()
 	v.preflight()
@@ -36,19 +42,12 @@ func validate(s *source, c *Cluster) {
 	v.raw()
 }
 
-// err reports at most one error per path, and none for an undecodable value.
-func (v *validator) err(path, message, hint string) {
-	if v.hasError(path) {
-		return
-	}
-	v.reported[path] = true
-	v.issues = append(v.issues, v.issue(path, message, hint))
-}
+func (v *validator) err(path, message, hint string) { v.Error(path, message, hint) }
 
 func (v *validator) warn(path, message, hint string) {
-	issue := v.issue(path, message, hint)
+	issue := v.Issue(path, message, hint)
 	issue.Warning = true
-	v.issues = append(v.issues, issue)
+	v.Issues = append(v.Issues, issue)
 }
 
 // required reports a missing value. It returns true if there is a value to validate.
@@ -56,7 +55,7 @@ func (v *validator) required(path, value, hint string) bool {
 	if value == "" {
 		v.err(path, "missing", hint)
 	}
-	return value != "" && !v.hasError(path)
+	return value != "" && !v.HasError(path)
 }
 
 // oneOf reports a value that is not in want.
@@ -69,15 +68,15 @@ func oneOf[T ~string](v *validator, path string, value T, want ...T) {
 		names[i] = string(w)
 	}
 	hint := "want one of " + strings.Join(names, ", ")
-	if near := nearest(string(value), names); near != "" {
+	if near := strictyaml.Nearest(string(value), names); near != "" {
 		hint = "did you mean " + near + "?"
 	}
-	v.err(path, quote(string(value))+" is not known", hint)
+	v.err(path, strictyaml.Quote(string(value))+" is not known", hint)
 }
 
 // line formats a path with its line number, for a message about another field.
 func (v *validator) line(path string) string {
-	return fmt.Sprintf("%s (line %d)", path, v.locate(path).line)
+	return fmt.Sprintf("%s (line %d)", path, v.Line(path))
 }
 
 func (v *validator) metadata() {
@@ -90,7 +89,7 @@ func (v *validator) metadata() {
 // label reports an invalid DNS label.
 func (v *validator) label(path, name string) {
 	if len(validation.IsDNS1123Label(name)) > 0 {
-		v.err(path, quote(name)+" is not a DNS label",
+		v.err(path, strictyaml.Quote(name)+" is not a DNS label",
 			"want at most 63 of a-z, 0-9 and \"-\", beginning and ending with a letter or digit")
 	}
 }
@@ -106,7 +105,7 @@ func (v *validator) kubernetes() {
 	parts := release.FindStringSubmatch(version)
 	if parts == nil {
 		hint := "want a release with all three numbers, such as v1.36.3"
-		v.err(path, quote(version)+" is not a release of Kubernetes", hint)
+		v.err(path, strictyaml.Quote(version)+" is not a release of Kubernetes", hint)
 		return
 	}
 	major, _ := strconv.Atoi(parts[1]) // too large becomes MaxInt: not 1 either
@@ -124,11 +123,11 @@ func (v *validator) kubernetes() {
 // counts validates the number of hosts in each role.
 func (v *validator) counts() {
 	for i := range v.c.Spec.Hosts {
-		if v.hasError(fmt.Sprintf("spec.hosts[%d].role", i)) {
+		if v.HasError(fmt.Sprintf("spec.hosts[%d].role", i)) {
 			return
 		}
 	}
-	if v.hasError("spec.hosts") {
+	if v.HasError("spec.hosts") {
 		return
 	}
 	const path = "spec.hosts"

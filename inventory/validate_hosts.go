@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 func (v *validator) hosts() {
@@ -17,7 +19,7 @@ func (v *validator) hosts() {
 	}
 	for i, h := range v.c.Spec.Hosts {
 		path := fmt.Sprintf("spec.hosts[%d]", i)
-		if v.hasError(path) {
+		if v.HasError(path) {
 			continue
 		}
 		v.host(path, h)
@@ -55,14 +57,14 @@ func (v *validator) unique(field string, of func(Host) string) {
 	first := map[string]string{}
 	for i, h := range v.c.Spec.Hosts {
 		path, value := fmt.Sprintf("spec.hosts[%d].%s", i, field), of(h)
-		if value == "" || v.hasError(path) {
+		if value == "" || v.HasError(path) {
 			continue
 		}
 		earlier, taken := first[value]
 		switch {
 		case !taken:
 			first[value] = path
-		case field == "internalAddress" && !v.given(path) && v.hasError(fmt.Sprintf("spec.hosts[%d].address", i)):
+		case field == "internalAddress" && !v.Given(path) && v.HasError(fmt.Sprintf("spec.hosts[%d].address", i)):
 			// It defaults to the address, which already has an error.
 		default:
 			v.err(path, "the same as "+v.line(earlier), "every host needs its own")
@@ -83,7 +85,7 @@ func (v *validator) host(path string, h Host) {
 	}
 	if h.Role == RoleLoadBalancer {
 		for _, field := range []string{".labels", ".taints"} {
-			if v.given(path + field) {
+			if v.Given(path + field) {
 				v.err(path+field, "a load-balancer host is not a Node", "remove it")
 			}
 		}
@@ -97,7 +99,7 @@ func (v *validator) internal(path string, h Host) {
 	at := path + ".internalAddress"
 	if h.InternalAddress == "" {
 		switch ip, err := netip.ParseAddr(h.Address); {
-		case h.Address == "" || v.hasError(path+".address"):
+		case h.Address == "" || v.HasError(path+".address"):
 		case err != nil:
 			v.err(at, "missing, and the address is a DNS name", "want the IP address that the cluster uses for this host")
 		default:
@@ -106,7 +108,7 @@ func (v *validator) internal(path string, h Host) {
 		}
 		return
 	}
-	if v.given(at) {
+	if v.Given(at) {
 		v.machineIP(at, h.InternalAddress)
 	}
 }
@@ -115,7 +117,7 @@ func (v *validator) internal(path string, h Host) {
 func (v *validator) machineIP(path, text string) {
 	ip, err := netip.ParseAddr(text)
 	if err != nil {
-		v.err(path, quote(text)+" is not an IP address", "want one such as 192.0.2.11")
+		v.err(path, strictyaml.Quote(text)+" is not an IP address", "want one such as 192.0.2.11")
 		return
 	}
 	if why := whyUnusable(ip); why != "" {
@@ -152,7 +154,7 @@ func (v *validator) dnsName(path, text string) {
 	case port == nil, strings.Count(text, ":") == 1:
 		hint = "want the bare name or address: a port has a field of its own"
 	}
-	v.err(path, quote(text)+" is neither an IP address nor a DNS name", hint)
+	v.err(path, strictyaml.Quote(text)+" is neither an IP address nor a DNS name", hint)
 }
 
 // ownedLabels are set by the kubelet or by kubeadm.
@@ -163,14 +165,14 @@ var ownedLabels = []string{
 
 func (v *validator) labels(path string, labels map[string]string) {
 	for key, value := range labels {
-		at := child(path, key)
+		at := strictyaml.Child(path, key)
 		switch problems := validation.IsQualifiedName(key); {
 		case len(problems) > 0:
-			v.err(at, quote(key)+" is not a valid label key", "want [DNS name/]name, such as example.com/rack: at most 63 of letters, digits, \"-\", \"_\", \".\" after the \"/\"")
+			v.err(at, strictyaml.Quote(key)+" is not a valid label key", "want [DNS name/]name, such as example.com/rack: at most 63 of letters, digits, \"-\", \"_\", \".\" after the \"/\"")
 		case slices.Contains(ownedLabels, key):
 			v.err(at, key+" is set by Kubernetes itself", "remove it")
 		case len(validation.IsValidLabelValue(value)) > 0:
-			v.err(at, quote(value)+" is not a valid label value", "want at most 63 of letters, digits, \"-\", \"_\", \".\", beginning and ending with a letter or digit")
+			v.err(at, strictyaml.Quote(value)+" is not a valid label value", "want at most 63 of letters, digits, \"-\", \"_\", \".\", beginning and ending with a letter or digit")
 		}
 	}
 }
@@ -179,15 +181,15 @@ func (v *validator) taints(path string, taints []Taint) {
 	first := map[string]string{}
 	for i, taint := range taints {
 		at := fmt.Sprintf("%s[%d]", path, i)
-		if v.hasError(at) {
+		if v.HasError(at) {
 			continue
 		}
 		if v.required(at+".key", taint.Key, "want a key such as example.com/gpu") &&
 			len(validation.IsQualifiedName(taint.Key)) > 0 {
-			v.err(at+".key", quote(taint.Key)+" is not a valid taint key", "want [DNS name/]name, such as example.com/gpu")
+			v.err(at+".key", strictyaml.Quote(taint.Key)+" is not a valid taint key", "want [DNS name/]name, such as example.com/gpu")
 		}
 		if len(validation.IsValidLabelValue(taint.Value)) > 0 {
-			v.err(at+".value", quote(taint.Value)+" is not a valid taint value", "want at most 63 of letters, digits, \"-\", \"_\", \".\"")
+			v.err(at+".value", strictyaml.Quote(taint.Value)+" is not a valid taint value", "want at most 63 of letters, digits, \"-\", \"_\", \".\"")
 		}
 		const effects = "want one of NoSchedule, PreferNoSchedule, NoExecute"
 		if v.required(at+".effect", taint.Effect, effects) {

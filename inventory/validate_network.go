@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 func (v *validator) endpoint() {
@@ -40,7 +42,7 @@ func (v *validator) endpoint() {
 		}
 	}
 	if lower != host && err != nil {
-		v.err(path, quote(host)+" has capital letters, which kubeadm refuses", "write "+lower)
+		v.err(path, strictyaml.Quote(host)+" has capital letters, which kubeadm refuses", "write "+lower)
 	}
 }
 
@@ -58,21 +60,21 @@ func (v *validator) loadBalancer() {
 	lb := v.c.Spec.LoadBalancer
 	oneOf(v, path+".mode", lb.Mode, BalancerDedicated, BalancerMasters, BalancerExternal)
 	if lb.Mode == BalancerExternal {
-		for _, field := range []string{".vip", ".interface", ".virtualRouterID"} {
-			if v.given(path + field) {
+		for _, field := range []string{".vip", ".interface", ".virtualRouterID", ".frontends"} {
+			if v.Given(path + field) {
 				v.err(path+field, "an external balancer is not set up, only checked", "remove it, or set mode: dedicated")
 			}
 		}
 		return
 	}
-	if v.given(path+".virtualRouterID") && (lb.VirtualRouterID < 1 || lb.VirtualRouterID > 255) {
+	if v.Given(path+".virtualRouterID") && (lb.VirtualRouterID < 1 || lb.VirtualRouterID > 255) {
 		v.err(path+".virtualRouterID", fmt.Sprintf("%d is out of range", lb.VirtualRouterID), "want 1 to 255, one that no other VRRP on this network uses")
 	}
 	const maxInterface = 15 // IFNAMSIZ without its NUL
 	if len(lb.Interface) > maxInterface || strings.ContainsAny(lb.Interface, " /:") {
-		v.err(path+".interface", quote(lb.Interface)+" is not a valid interface name", "want a name such as eth0")
+		v.err(path+".interface", strictyaml.Quote(lb.Interface)+" is not a valid interface name", "want a name such as eth0")
 	}
-	if (lb.Mode == BalancerDedicated || lb.Mode == BalancerMasters) && !v.hasError("spec.endpoint.host") {
+	if (lb.Mode == BalancerDedicated || lb.Mode == BalancerMasters) && !v.HasError("spec.endpoint.host") {
 		v.vip(path+".vip", lb.VIP)
 	}
 	if lb.Mode == BalancerMasters {
@@ -101,7 +103,7 @@ func (v *validator) vip(path, vip string) {
 	if host != "" && !v.required(path, vip, "endpoint.host is a DNS name: want the address behind it, for keepalived to move") {
 		return
 	}
-	if !v.given(path) {
+	if !v.Given(path) {
 		return // it defaults to the endpoint, which is already validated
 	}
 	v.machineIP(path, vip)
@@ -134,7 +136,7 @@ func (v *validator) network() {
 	}
 	if podsOK && servicesOK {
 		at, other := path+".podCIDR", path+".serviceCIDR"
-		if !v.given(at) {
+		if !v.Given(at) {
 			at, other = other, at
 		}
 		switch {
@@ -146,7 +148,7 @@ func (v *validator) network() {
 		}
 	}
 	if len(validation.IsDNS1123Subdomain(n.DNSDomain)) > 0 {
-		v.err(path+".dnsDomain", quote(n.DNSDomain)+" is not a DNS domain", "want one such as "+DefaultDNSDomain)
+		v.err(path+".dnsDomain", strictyaml.Quote(n.DNSDomain)+" is not a DNS domain", "want one such as "+DefaultDNSDomain)
 	}
 	v.cni(path+".cni", n.CNI)
 }
@@ -155,12 +157,12 @@ func (v *validator) network() {
 func (v *validator) cidr(path, text, example string) (netip.Prefix, bool) {
 	prefix, err := netip.ParsePrefix(text)
 	switch {
-	case v.hasError(path):
+	case v.HasError(path):
 		return prefix, false
 	case strings.Contains(text, ","):
 		v.err(path, "more than one network", "want one: dual stack is not supported")
 	case err != nil:
-		v.err(path, quote(text)+" is not a network", "want one such as "+example)
+		v.err(path, strictyaml.Quote(text)+" is not a network", "want one such as "+example)
 	case prefix.Addr().Is4In6():
 		v.err(path, text+" is an IPv4 network in IPv6 form", "want one such as "+example)
 	case prefix != prefix.Masked():
@@ -210,13 +212,13 @@ func (v *validator) serviceSize(path string, services netip.Prefix) {
 func (v *validator) addressOverlaps() {
 	type address struct{ path, text string }
 	addresses := []address{{"spec.endpoint.host", v.c.Spec.Endpoint.Host}}
-	if v.given("spec.loadBalancer.vip") {
+	if v.Given("spec.loadBalancer.vip") {
 		addresses = append(addresses, address{"spec.loadBalancer.vip", v.c.Spec.LoadBalancer.VIP})
 	}
 	for i, h := range v.c.Spec.Hosts {
 		path := fmt.Sprintf("spec.hosts[%d].", i)
 		addresses = append(addresses, address{path + "address", h.Address})
-		if v.given(path + "internalAddress") {
+		if v.Given(path + "internalAddress") {
 			addresses = append(addresses, address{path + "internalAddress", h.InternalAddress})
 		}
 	}
@@ -234,9 +236,9 @@ func (v *validator) addressOverlaps() {
 
 func (v *validator) within(path string, ip netip.Addr, what, cidr, field string) {
 	network, err := netip.ParsePrefix(cidr)
-	if err == nil && !v.hasError(field) && network.Contains(ip) {
+	if err == nil && !v.HasError(field) && network.Contains(ip) {
 		origin := v.line(field)
-		if !v.given(field) {
+		if !v.Given(field) {
 			origin = "the default of " + field
 		}
 		v.err(path, fmt.Sprintf("%s is inside the %s network %s, %s", ip, what, cidr, origin),
@@ -248,7 +250,7 @@ func (v *validator) within(path string, ip netip.Addr, what, cidr, field string)
 // rejects IPv6-only hosts.
 func (v *validator) families() {
 	pods, err := netip.ParsePrefix(v.c.Spec.Network.PodCIDR)
-	if err != nil || v.hasError("spec.network.podCIDR") {
+	if err != nil || v.HasError("spec.network.podCIDR") {
 		return
 	}
 	for i, h := range v.c.Spec.Hosts {
@@ -262,16 +264,19 @@ func (v *validator) families() {
 
 func (v *validator) cni(path string, cni CNI) {
 	oneOf(v, path+".plugin", cni.Plugin, CNIFlannel, CNIManifests, CNINone)
-	if v.hasError(path + ".plugin") {
+	if v.HasError(path + ".plugin") {
 		return
 	}
 	switch {
 	case cni.Plugin == CNIFlannel:
 		oneOf(v, path+".backend", cni.Backend, CNIBackendVXLAN, CNIBackendHostGW)
-	case v.given(path + ".backend"):
+	case v.Given(path + ".backend"):
 		v.err(path+".backend", "only flannel has a backend, and plugin is "+string(cni.Plugin), "set plugin: flannel, or remove it")
 	}
-	if v.given(path + ".networkPolicy") {
+	if v.port(path+".port", cni.Port); v.Given(path+".port") && cni.OverlayPort() == 0 {
+		v.err(path+".port", "only flannel's vxlan has a port", "remove it")
+	}
+	if v.Given(path + ".networkPolicy") {
 		oneOf(v, path+".networkPolicy", cni.NetworkPolicy, NetworkPolicyEnforce, NetworkPolicyIgnore)
 	}
 	if cni.NetworkPolicy == NetworkPolicyEnforce && cni.Plugin != CNIFlannel {
@@ -281,7 +286,7 @@ func (v *validator) cni(path string, cni CNI) {
 	if cni.Plugin == CNIManifests && len(cni.Manifests) == 0 {
 		v.err(path+".manifests", "missing, and plugin is manifests", "list the files to apply, in order")
 	}
-	if cni.Plugin != CNIManifests && v.given(path+".manifests") {
+	if cni.Plugin != CNIManifests && v.Given(path+".manifests") {
 		v.err(path+".manifests", "manifests are not applied with plugin "+string(cni.Plugin), "set plugin: manifests, or remove them")
 	}
 }

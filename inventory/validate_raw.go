@@ -5,10 +5,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 func (v *validator) pki() {
-	if v.given("spec.pki.directory") && v.c.Spec.PKI.Directory == "" {
+	if v.Given("spec.pki.directory") && v.c.Spec.PKI.Directory == "" {
 		v.err("spec.pki.directory", "an empty path", "want the directory of the CA files, or remove it to generate them")
 	}
 }
@@ -21,12 +23,12 @@ func (v *validator) preflight() {
 		path := fmt.Sprintf("spec.preflight.ignoreErrors[%d]", i)
 		earlier, twice := first[strings.ToLower(name)]
 		switch {
-		case v.hasError(path):
+		case v.HasError(path):
 		case strings.EqualFold(name, "all"):
 			v.err(path, "\"all\" would also hide fatal problems: files of another cluster, full disks, wrong clocks",
 				"name the checks, as preflight prints them")
 		case !checkName.MatchString(name):
-			v.err(path, quote(name)+" is not the name of a check", "want a name as preflight prints it, such as SystemVerification")
+			v.err(path, strictyaml.Quote(name)+" is not the name of a check", "want a name as preflight prints it, such as SystemVerification")
 		case twice:
 			v.warn(path, "the same as "+v.line(earlier), "remove one")
 		default:
@@ -116,7 +118,7 @@ func (v *validator) raw() {
 		v.arguments("spec.kubeadm.clusterConfiguration", k.ClusterConfiguration, of.component+".extraArgs", of.instead)
 	}
 	if mode, there := k.KubeProxyConfiguration["mode"].(string); there && !slices.Contains(proxyModes, mode) {
-		v.err("spec.kubeadm.kubeProxyConfiguration.mode", quote(mode)+" is not known", "want one of "+strings.Join(proxyModes[1:], ", "))
+		v.err("spec.kubeadm.kubeProxyConfiguration.mode", strictyaml.Quote(mode)+" is not known", "want one of "+strings.Join(proxyModes[1:], ", "))
 	}
 }
 
@@ -133,7 +135,7 @@ func (v *validator) arguments(path string, raw map[string]any, dotted string, in
 		name, _ := arg["name"].(string)
 		here := fmt.Sprintf("%s[%d].name", at, i)
 		if bare := strings.TrimLeft(name, "-"); bare != name {
-			v.err(here, quote(name)+" has dashes before it", "write "+bare)
+			v.err(here, strictyaml.Quote(name)+" has dashes before it", "write "+bare)
 		} else if hint := instead[name]; hint != "" {
 			v.err(here, name+" is set by the installer", hint)
 		}
@@ -155,7 +157,7 @@ func lookup(raw map[string]any, path, dotted string) (at string, value any) {
 	if !there {
 		return "", nil
 	}
-	at = child(path, first)
+	at = strictyaml.Child(path, first)
 	if !more {
 		return at, value
 	}

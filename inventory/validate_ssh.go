@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/ssh"
+
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 // ssh validates SSH settings. common is true for the defaults of all hosts.
@@ -13,7 +15,7 @@ func (v *validator) ssh(path string, s SSH, common bool) {
 	v.port(path+".port", s.Port)
 	v.noEmptyItems(path+".identityFiles", s.IdentityFiles)
 	v.noEmptyItems(path+".knownHosts", s.KnownHosts)
-	if common && v.given(path+".hostKeys") {
+	if common && v.Given(path+".hostKeys") {
 		v.err(path+".hostKeys", "host keys cannot be shared by all hosts",
 			"move them to the hosts (spec.hosts[].ssh.hostKeys), or list files in knownHosts")
 	} else {
@@ -37,13 +39,13 @@ func (v *validator) ssh(path string, s SSH, common bool) {
 
 func (v *validator) user(path, user string) {
 	if strings.HasPrefix(user, "-") || strings.ContainsAny(user, " \t@:/\\'\"‘’“”") {
-		v.err(path, quote(user)+" is not a valid user name", "want a name such as debian")
+		v.err(path, strictyaml.Quote(user)+" is not a valid user name", "want a name such as debian")
 	}
 }
 
 // port reports an explicit port that is out of range.
 func (v *validator) port(path string, port int) {
-	if v.given(path) && (port < 1 || port > 65535) {
+	if v.Given(path) && (port < 1 || port > 65535) {
 		v.err(path, fmt.Sprintf("%d is not a port", port), "want 1 to 65535")
 	}
 }
@@ -59,7 +61,7 @@ func (v *validator) noEmptyItems(path string, list []string) {
 
 // hostKeys validates pinned keys. It never quotes one: it may be a private key.
 func (v *validator) hostKeys(path string, keys []string) {
-	if keys != nil && len(keys) == 0 && v.given(path) {
+	if keys != nil && len(keys) == 0 && v.Given(path) {
 		v.err(path, "an empty list pins no key", "list the host's keys, or remove it to use known_hosts")
 	}
 	for i, line := range keys {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -185,7 +186,7 @@ func (v *Validation) add(errs ...error) error {
 			others = append(others, err)
 		}
 	}
-	v.Issues = inventory.Sorted(append(v.Issues, issues...))
+	v.Issues = strictyaml.Sorted(append(v.Issues, issues...))
 	if err := errors.Join(others...); err != nil {
 		v.Error = err.Error()
 	}

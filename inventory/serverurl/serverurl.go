@@ -3,6 +3,7 @@ package serverurl
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"net/url"
 	"strconv"
@@ -37,14 +38,23 @@ func ImageMirror(text string) (string, error) {
 	return u.Host + strings.TrimSuffix(u.Path, "/v2"), nil
 }
 
-// Mirror parses an address whose scheme may be missing.
-func Mirror(text string) (*url.URL, error) {
+// Parse parses the address of an HTTP server. scheme is used if it has none.
+func Parse(text, scheme string) (*url.URL, error) {
 	if text = strings.TrimSpace(text); !strings.Contains(text, "://") {
-		text = "https://" + text
+		text = scheme + "://" + text
 	}
 	u, err := url.Parse(strings.TrimRight(text, "/"))
 	if err != nil || u.Hostname() == "" || u.RawQuery+u.Fragment != "" || u.Scheme != "https" && u.Scheme != "http" {
-		return nil, errors.New("the mirror is not a server's address with an optional path")
+		return nil, errors.New("not a server's address with an optional path")
+	}
+	return u, nil
+}
+
+// Mirror parses an address whose scheme may be missing.
+func Mirror(text string) (*url.URL, error) {
+	u, err := Parse(text, "https")
+	if err != nil {
+		return nil, fmt.Errorf("the mirror is %w", err)
 	}
 	if u.Scheme == "http" && !onLoopback(u) {
 		return nil, errors.New("the mirror uses plain HTTP, which does not protect the sums of unsigned files")

@@ -2,6 +2,7 @@ package usertext
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +18,18 @@ func ReadFile(name string, decode func([]byte) ([]byte, error)) ([]byte, error) 
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return data, nil
+}
+
+// ReadSecret returns the first line of a file. Spaces around it count.
+func ReadSecret(name string) (string, error) {
+	line, err := ReadFile(name, func(data []byte) ([]byte, error) {
+		line, err := FirstLine(data)
+		if err == nil && line == "" {
+			err = errors.New("the first line is empty")
+		}
+		return []byte(line), err
+	})
+	return string(line), err
 }
 
 // CheckScript reports a script whose "#!" line the kernel would misread. The

@@ -2,6 +2,7 @@ package inputs
 
 import (
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/settings"
 )
@@ -25,5 +26,5 @@ func Warnings(s *session.Session) []inventory.Issue {
 	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream {
 		warnings = append(warnings, settings.Images(s.Cluster, upstreamRepositories)...)
 	}
-	return inventory.Sorted(warnings)
+	return strictyaml.Sorted(warnings)
 }

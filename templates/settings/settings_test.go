@@ -6,13 +6,14 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
 func wantOne(t *testing.T, about string, issues []inventory.Issue, text string) {
 	t.Helper()
-	if issues = inventory.Sorted(issues); len(issues) != 1 || !strings.Contains(issues[0].String(), text) {
+	if issues = strictyaml.Sorted(issues); len(issues) != 1 || !strings.Contains(issues[0].String(), text) {
 		t.Errorf("%s: got %v, want one issue with %q", about, issues, text)
 	}
 }

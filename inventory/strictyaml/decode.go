@@ -1,8 +1,11 @@
-package inventory
+// Package strictyaml decodes one YAML document into a struct. It reports every mistake with its
+// line, and remembers where each value was written for the checks that follow.
+package strictyaml
 
 import (
 	"fmt"
 	"reflect"
+	"sync"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -13,24 +16,41 @@ const (
 	maxNodes = 200_000
 )
 
-// decoder strictly decodes YAML nodes into Go values. It continues after an error.
-type decoder struct {
-	*source
-	nodes     int
-	depth     int
-	overLimit bool   // a limit was reached and reported
-	cni       *entry // spec.cni, if it was written
+// Format is what a document may hold beyond the fields of its struct.
+type Format struct {
+	// Spellings turn what people type into one form, by path without indexes: "hosts[].role".
+	Spellings map[string]func(string) string
+	// Aliases maps other names of sections to their paths.
+	Aliases map[string]string
+	// Multiline is the only string type that may hold line breaks.
+	Multiline reflect.Type
 }
 
-// decode fills c and reports whether the result is worth validating.
-func decode(s *source, root *yaml.Node, c *Cluster) bool {
-	d := &decoder{source: s}
-	d.marks[""] = mark{line: root.Line, column: root.Column}
-	d.value(root, reflect.ValueOf(c).Elem(), "")
-	if d.cni != nil {
-		d.shortCNI(*d.cni, &c.Spec.Network.CNI)
+// decoder strictly decodes YAML nodes into Go values. It continues after an error.
+type decoder struct {
+	*Source
+	format    Format
+	paths     func() map[string][]string // see fieldPaths
+	nodes     int
+	depth     int
+	overLimit bool             // a limit was reached and reported
+	aliased   map[string]entry // by the name that was written
+}
+
+// Decode fills into from data, and reports whether the result is worth validating.
+func Decode[T any](s *Source, data []byte, format Format, into *T) bool {
+	if s.root = document(s, data); s.root == nil {
+		return false
 	}
-	return root.Kind == yaml.MappingNode && !d.overLimit
+	v := reflect.ValueOf(into).Elem()
+	d := &decoder{Source: s, format: format, aliased: map[string]entry{}}
+	d.paths = sync.OnceValue(func() map[string][]string { return fieldPaths(v.Type()) })
+	d.marks[""] = mark{line: s.root.Line, column: s.root.Column}
+	d.value(s.root, v, "")
+	for written, e := range d.aliased {
+		d.alias(written, e, v)
+	}
+	return s.root.Kind == yaml.MappingNode && !d.overLimit
 }
 
 // enter counts a node. It returns false at a limit; the caller must then skip the node.
@@ -64,7 +84,7 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, path string) {
 	case reflect.Pointer:
 		p := reflect.New(v.Type().Elem())
 		d.value(n, p.Elem(), path)
-		if !d.hasError(path) {
+		if !d.HasError(path) {
 			v.Set(p)
 		}
 	case reflect.Struct:
@@ -80,7 +100,7 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, path string) {
 	case reflect.Bool:
 		d.boolean(n, v, path)
 	default:
-		panic("inventory: no decoding into " + v.Type().String())
+		panic("strictyaml: no decoding into " + v.Type().String())
 	}
 }
 
@@ -94,21 +114,21 @@ func resolve(n *yaml.Node) *yaml.Node {
 
 func (d *decoder) object(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.MappingNode {
-		d.wrongType(n, path, "a section with "+firstNames(fieldNames(v.Type())), "")
+		d.wrongType(n, path, "a section with "+firstNames(FieldNames(v.Type())), "")
 		return
 	}
-	fields := fieldsOf(v.Type())
-	names := fieldNames(v.Type())
+	fields := FieldsOf(v.Type())
+	names := FieldNames(v.Type())
 	entries := d.entries(n, path)
 	for _, e := range entries {
-		at := child(path, e.name)
+		at := Child(path, e.name)
 		switch index, known := fields[e.name]; {
 		case known:
 			d.recordPosition(e, at)
 			d.value(e.value, v.Field(index), at)
 		case path == "" && extension(e.name): // checked where an alias uses it
-		case at == "spec.cni":
-			d.cni = &e
+		case d.format.Aliases[at] != "":
+			d.aliased[at] = e
 		default:
 			d.unknown(e, path, names, entries)
 		}
@@ -146,7 +166,7 @@ func (d *decoder) mapping(n *yaml.Node, v reflect.Value, path string) {
 	}
 	v.Set(reflect.MakeMap(v.Type()))
 	for _, e := range d.entries(n, path) {
-		at := child(path, e.name)
+		at := Child(path, e.name)
 		d.recordPosition(e, at)
 		element := reflect.New(v.Type().Elem()).Elem()
 		if element.Kind() == reflect.Interface {

@@ -1,4 +1,4 @@
-package inventory
+package strictyaml
 
 import (
 	"fmt"
@@ -38,7 +38,7 @@ func describeNode(n *yaml.Node) string {
 	}
 	switch n.ShortTag() {
 	case "!!str", "!!timestamp":
-		return "the text " + quote(n.Value)
+		return "the text " + Quote(n.Value)
 	case "!!int", "!!float":
 		return "the number " + scalarText(n)
 	case "!!bool":
@@ -60,7 +60,8 @@ func short(s string) string {
 	return s
 }
 
-func quote(s string) string { return strconv.Quote(short(s)) }
+// Quote quotes a value for a message, and shortens a long one.
+func Quote(s string) string { return strconv.Quote(short(s)) }
 
 func (d *decoder) text(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.ScalarNode {
@@ -70,26 +71,26 @@ func (d *decoder) text(n *yaml.Node, v reflect.Value, path string) {
 	switch n.ShortTag() {
 	case "!!str", "!!timestamp":
 	case "!!int", "!!float", "!!bool":
-		if spellings[withoutIndexes(path)] != nil {
+		if d.format.Spellings[withoutIndexes(path)] != nil {
 			break // quoting 1.36 or true would not change what validation says
 		}
-		d.wrongType(n, path, "text", "quote it: "+quote(n.Value))
+		d.wrongType(n, path, "text", "quote it: "+Quote(n.Value))
 		return
 	default:
 		d.wrongType(n, path, "text", "remove the tag")
 		return
 	}
 	switch {
-	case v.Type() == reflect.TypeFor[Lines]():
+	case v.Type() == d.format.Multiline:
 	case strings.ContainsAny(n.Value, "\n\r\t"):
 		d.decodeError(n.Line, n.Column, path, "the text contains a line break or a tab", "write it on one line")
 		return
 	case strings.TrimSpace(n.Value) != n.Value:
-		d.decodeError(n.Line, n.Column, path, "the text begins or ends with a space", "write "+quote(strings.TrimSpace(n.Value)))
+		d.decodeError(n.Line, n.Column, path, "the text begins or ends with a space", "write "+Quote(strings.TrimSpace(n.Value)))
 		return
 	}
 	text := n.Value
-	if canonical := spellings[withoutIndexes(path)]; canonical != nil {
+	if canonical := d.format.Spellings[withoutIndexes(path)]; canonical != nil {
 		text = canonical(text)
 	}
 	v.SetString(text)
@@ -166,7 +167,7 @@ func (d *decoder) raw(n *yaml.Node, path string) any {
 	case yaml.MappingNode:
 		out := map[string]any{}
 		for _, e := range d.entries(n, path) {
-			at := child(path, e.name)
+			at := Child(path, e.name)
 			d.recordPosition(e, at)
 			out[e.name] = d.raw(e.value, at)
 		}
@@ -206,7 +207,7 @@ func (d *decoder) rawScalar(n *yaml.Node, path string) any {
 	case "!!str", "!!timestamp":
 		if answer, is := ambiguous(n); is && len(n.Value) > 1 && n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle|yaml.TaggedStyle) == 0 {
 			d.decodeError(n.Line, n.Column, path, scalarText(n)+" is a boolean to some YAML parsers and text to others",
-				fmt.Sprintf("write %s, or %s when it is text", answer, quote(n.Value)))
+				fmt.Sprintf("write %s, or %s when it is text", answer, Quote(n.Value)))
 		}
 		return n.Value
 	}

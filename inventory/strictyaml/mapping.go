@@ -1,4 +1,4 @@
-package inventory
+package strictyaml
 
 import (
 	"fmt"
@@ -30,7 +30,7 @@ func (d *decoder) entries(n *yaml.Node, path string) []entry {
 			continue
 		}
 		if at, twice := first[target.Value]; twice {
-			d.add(key.Line, key.Column, child(path, target.Value), "duplicate key",
+			d.add(key.Line, key.Column, Child(path, target.Value), "duplicate key",
 				fmt.Sprintf("remove one: the first is on line %d", at.Line))
 			continue
 		}
@@ -67,12 +67,12 @@ func (d *decoder) merge(n *yaml.Node, path string) []entry {
 		}
 		return all
 	}
-	d.decodeError(n.Line, n.Column, child(path, "<<"), "want a section to merge in, found "+describeNode(target), "write <<: *name")
+	d.decodeError(n.Line, n.Column, Child(path, "<<"), "want a section to merge in, found "+describeNode(target), "write <<: *name")
 	return nil
 }
 
-// fieldsOf maps the names in a document to a struct's field numbers.
-func fieldsOf(t reflect.Type) map[string]int {
+// FieldsOf maps the names in a document to a struct's field numbers.
+func FieldsOf(t reflect.Type) map[string]int {
 	fields := map[string]int{}
 	for i := range t.NumField() {
 		if name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ","); name != "" && name != "-" {
@@ -82,8 +82,8 @@ func fieldsOf(t reflect.Type) map[string]int {
 	return fields
 }
 
-// fieldNames lists the names of a struct in the order of the Go source.
-func fieldNames(t reflect.Type) []string {
+// FieldNames lists the names of a struct in the order of the Go source.
+func FieldNames(t reflect.Type) []string {
 	var names []string
 	for i := range t.NumField() {
 		if name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ","); name != "" && name != "-" {
@@ -101,8 +101,8 @@ func firstNames(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// nearest returns the name that a misspelt one was probably meant to be, or "".
-func nearest(name string, names []string) string {
+// Nearest returns the name that a misspelt one was probably meant to be, or "".
+func Nearest(name string, names []string) string {
 	best, limit := "", max(len(name)/3, 1)
 	for _, candidate := range names {
 		if distance := editDistance(usertext.Fold(name), usertext.Fold(candidate)); distance <= limit {

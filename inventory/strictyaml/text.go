@@ -1,4 +1,4 @@
-package inventory
+package strictyaml
 
 import (
 	"errors"
@@ -9,15 +9,15 @@ import (
 	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
-// maxSize bounds what is parsed; a thousand hosts with labels need a tenth of it.
-const maxSize = 1 << 20
+// MaxSize bounds what is parsed; a thousand hosts with labels need a tenth of it.
+const MaxSize = 1 << 20
 
 // document returns the root node of the only YAML document in data. If there is
 // none, it reports why and returns nil.
-func document(s *source, data []byte) *yaml.Node {
-	if len(data) > maxSize {
+func document(s *Source, data []byte) *yaml.Node {
+	if len(data) > MaxSize {
 		s.decodeError(1, 1, "", fmt.Sprintf("the file has %d bytes", len(data)),
-			fmt.Sprintf("an inventory is at most %d bytes: is it the right file?", maxSize))
+			fmt.Sprintf("an inventory is at most %d bytes: is it the right file?", MaxSize))
 		return nil
 	}
 	var docs usertext.Documents
@@ -45,23 +45,26 @@ func document(s *source, data []byte) *yaml.Node {
 	return docs[0]
 }
 
-// explainLookalikes adds the cause to errors about text that looks right, and
+// ExplainLookalikes adds the cause to errors about text that looks right, and
 // warns of such text where it passed validation.
-func explainLookalikes(s *source, root *yaml.Node) {
-	docs, causes, refused := usertext.Documents{root}, map[mark]string{}, map[mark]bool{}
+func (s *Source) ExplainLookalikes() {
+	if s.root == nil {
+		return
+	}
+	docs, causes, refused := usertext.Documents{s.root}, map[mark]string{}, map[mark]bool{}
 	docs.Scalars(func(n *yaml.Node, _ bool) {
 		causes[mark{line: n.Line, column: n.Column}] = usertext.Lookalike(n.Value)
 	})
-	for i, issue := range s.issues {
+	for i, issue := range s.Issues {
 		if at := (mark{line: issue.Line, column: issue.Column}); causes[at] != "" && !issue.Warning {
-			s.issues[i].Message += ": it contains " + causes[at]
+			s.Issues[i].Message += ": it contains " + causes[at]
 			refused[at] = true
 		}
 	}
 	_, values := docs.Pasted()
 	for _, f := range values {
 		if !refused[mark{line: f.Line, column: f.Column}] {
-			s.issues = append(s.issues, Issue{File: s.file, Line: f.Line, Column: f.Column, Message: f.Message, Hint: f.Hint, Warning: true})
+			s.Issues = append(s.Issues, Issue{File: s.file, Line: f.Line, Column: f.Column, Message: f.Message, Hint: f.Hint, Warning: true})
 		}
 	}
 }

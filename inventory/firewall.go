@@ -1,0 +1,28 @@
+package inventory
+
+import "cmp"
+
+// FirewallMode says who adds the cluster's rules to a host's active firewall.
+type FirewallMode string
+
+const (
+	FirewallCheck  FirewallMode = "check"  // you do; preflight prints what is missing; the default
+	FirewallManage FirewallMode = "manage" // apply does; it removes no rule and starts no firewall
+)
+
+// DefaultOverlayPort is the kernel's port for vxlan, which flannel uses too.
+const DefaultOverlayPort = 8472
+
+// OverlayPort returns the UDP port on which flannel tunnels, or 0 if it does not.
+func (c CNI) OverlayPort() int {
+	if cmp.Or(c.Plugin, CNIFlannel) != CNIFlannel || c.Backend == CNIBackendHostGW {
+		return 0
+	}
+	return cmp.Or(c.Port, DefaultOverlayPort)
+}
+
+func (v *validator) firewall() {
+	if v.Given("spec.firewall") {
+		oneOf(v, "spec.firewall", v.c.Spec.Firewall, FirewallCheck, FirewallManage)
+	}
+}
