@@ -35,6 +35,18 @@ const (
 
 type server struct{ Name, Address string }
 
+// FrontendPrefix begins the names of the proxies that spec.loadBalancer.frontends adds.
+const FrontendPrefix = "ha-install-"
+
+// apiConnections is how many clients the API's frontend serves at a time.
+const apiConnections = 4000
+
+type frontend struct {
+	inventory.Frontend
+	Proxy, Bind string
+	Servers     []server
+}
+
 // balancerView is what both templates see.
 type balancerView struct {
 	Cluster, Name, Address           string
@@ -42,6 +54,8 @@ type balancerView struct {
 	Interface, VIP                   string
 	HealthPort, RouterID, Priority   int
 	Servers                          []server
+	Frontends                        []frontend
+	MaxConnections, APIConnections   int
 	Peers                            []string
 	Ahead                            bool
 
@@ -122,14 +136,14 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 	view := balancerView{
 		Cluster: c.Metadata.Name, Name: h.Name, Address: h.InternalAddress,
 		Socket: HAProxySocket, Backend: HAProxyBackend, CA: HAProxyCAPath, Check: KeepalivedCheckPath,
-		// Bind all addresses, not only the VIP. A standby can then be probed, and is
-		// already listening when it takes over.
-		Bind:       net.JoinHostPort("", strconv.Itoa(c.Spec.Endpoint.Port)),
+		Bind:       bind(vip, c.Spec.Endpoint.Port),
 		Interface:  b.Interface,
 		VIP:        netip.PrefixFrom(vip, vip.BitLen()).String(),
-		HealthPort: BalancerHealthPort,
+		HealthPort: inventory.BalancerHealthPort,
 		RouterID:   c.Spec.LoadBalancer.VirtualRouterID,
 		Priority:   usualPriority, Ahead: b.Ahead,
+		Servers:        servers(c.ControlPlanes(), APIServerPort),
+		MaxConnections: apiConnections, APIConnections: apiConnections,
 
 		ConnectTimeout: timing.ConnectTimeout, CheckInterval: timing.CheckInterval,
 		CheckRetry: timing.CheckRetry, ChecksToFail: timing.ChecksToFail,
@@ -137,11 +151,9 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 	if b.Ahead {
 		view.Priority = aheadPriority
 	}
-	if vip.Is6() {
-		view.Bind = fmt.Sprintf("[::]:%d v4v6", c.Spec.Endpoint.Port)
-	}
-	for _, m := range c.ControlPlanes() {
-		view.Servers = append(view.Servers, server{m.Name, net.JoinHostPort(m.InternalAddress, strconv.Itoa(APIServerPort))})
+	for _, f := range c.Spec.LoadBalancer.Frontends {
+		view.Frontends = append(view.Frontends, frontend{f, FrontendPrefix + f.Name, bind(vip, f.Port), servers(c.Targets(f), f.NodePort())})
+		view.MaxConnections += f.Connections()
 	}
 	for _, peer := range append(c.Balancers(), b.Guests...) {
 		if peer.Name != h.Name {
@@ -157,6 +169,22 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 		}
 	}
 	return view
+}
+
+// bind listens on all addresses, not only the VIP. A standby can then be probed, and is
+// already listening when it takes over.
+func bind(vip netip.Addr, port int) string {
+	if vip.Is6() {
+		return fmt.Sprintf("[::]:%d v4v6", port)
+	}
+	return fmt.Sprintf(":%d", port)
+}
+
+func servers(hosts []inventory.Host, port int) (all []server) {
+	for _, h := range hosts {
+		all = append(all, server{h.Name, net.JoinHostPort(h.InternalAddress, strconv.Itoa(port))})
+	}
+	return all
 }
 
 func render(name string, view balancerView) ([]byte, error) {

@@ -203,7 +203,7 @@ func TestBalancerCheckScript(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			status = tt.status
-			script := strings.ReplaceAll(string(embedded("check-haproxy", "").Content), "/"+strconv.Itoa(BalancerHealthPort), "/"+tt.port)
+			script := strings.ReplaceAll(string(embedded("check-haproxy", "").Content), "/"+strconv.Itoa(inventory.BalancerHealthPort), "/"+tt.port)
 			out, err := exec.Command("bash", "-c", script, "check", tt.ask).CombinedOutput()
 			if (err == nil) != tt.want {
 				t.Errorf("got %v, want success %t\n%s", err, tt.want, out)

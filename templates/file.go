@@ -40,6 +40,9 @@ const (
 	AuditLogPath         = AuditLogDir + "/audit.log"
 	EtcdDataDir          = "/var/lib/etcd"
 
+	SysctlPath   = "/etc/sysctl.d/90-ha-install.conf"
+	NodeNamePath = "/etc/systemd/system/kubelet.service.d/11-ha-install-name.conf"
+
 	ContainerdSocket     = "unix:///run/containerd/containerd.sock"
 	ContainerdConfigPath = "/etc/containerd/config.toml"
 	RegistryConfigDir    = "/etc/containerd/certs.d"
@@ -55,7 +58,4 @@ const (
 
 	// APIServerPort is where every API server listens; the endpoint's is the balancer's.
 	APIServerPort = 6443
-	// BalancerHealthPort answers on the balancer's loopback: "/ready" is 200
-	// while at least one API server is up, 503 otherwise.
-	BalancerHealthPort = 9443
 )

@@ -34,7 +34,8 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 	}
 	list := []File{
 		embedded("modules.conf", "/etc/modules-load.d/ha-install.conf"),
-		{Path: "/etc/sysctl.d/90-ha-install.conf", Mode: 0o644, Content: sysctls(c)},
+		{Path: SysctlPath, Mode: 0o644, Content: sysctls(c)},
+		nodeName(h),
 		embedded("crictl.yaml", "/etc/crictl.yaml"),
 		{Path: ContainerdConfigPath, Mode: 0o644, Content: containerd},
 	}
@@ -56,6 +57,15 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 		list = append(list, own...)
 	}
 	return list, nil
+}
+
+// nodeName pins the Node's name, which kubeadm does only if the host has another one. It extends a
+// variable of 10-kubeadm.conf, so it also works with the units of upstream's packages.
+func nodeName(h inventory.Host) File {
+	return File{Path: NodeNamePath, Mode: 0o644, Content: fmt.Appendf(nil, `# Written by ha-install: the Node keeps its name if the host gets another.
+[Service]
+Environment="KUBELET_CONFIG_ARGS=--config=/var/lib/kubelet/config.yaml --hostname-override=%s"
+`, h.Name)}
 }
 
 // sysctls turns forwarding on. A leading dash lets a setting fail: in a

@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -59,8 +58,8 @@ func rejectUnsupported(s *session.Session) error {
 			break // the VIP defaults to the endpoint host; report it once
 		}
 	}
-	if s.Cluster.Spec.Endpoint.Port == templates.BalancerHealthPort {
-		issues = append(issues, s.Cluster.Issue("spec.endpoint.port", fmt.Sprintf("%d is taken by HAProxy's health endpoint", templates.BalancerHealthPort), "use another port, for example 6443"))
+	if s.Cluster.Spec.Endpoint.Port == inventory.BalancerHealthPort {
+		issues = append(issues, s.Cluster.Issue("spec.endpoint.port", fmt.Sprintf("%d is taken by HAProxy's health endpoint", inventory.BalancerHealthPort), "use another port, for example 6443"))
 	}
 	return inventory.Join(issues...)
 }

@@ -24,8 +24,9 @@ import (
 const Image = "ghcr.io/flannel-io/flannel:v0.28.10"
 
 const (
-	name      = "kube-flannel"
-	namespace = "kube-flannel"
+	name = "kube-flannel"
+	// Namespace holds all of flannel's objects.
+	Namespace = "kube-flannel"
 )
 
 // Manifests returns the manifests of the embedded pod network as YAML documents,
@@ -35,13 +36,13 @@ func Manifests(c *inventory.Cluster) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	meta := metav1.ObjectMeta{Name: name, Namespace: namespace, Labels: labels()}
+	meta := metav1.ObjectMeta{Name: name, Namespace: Namespace, Labels: labels()}
 	unscoped := metav1.ObjectMeta{Name: name, Labels: labels()}
 	objects := []any{
 		&corev1.Namespace{
 			TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"},
 			// It configures the host's network; "baseline" would refuse that.
-			ObjectMeta: metav1.ObjectMeta{Name: namespace, Labels: map[string]string{
+			ObjectMeta: metav1.ObjectMeta{Name: Namespace, Labels: map[string]string{
 				"pod-security.kubernetes.io/enforce": "privileged",
 				"pod-security.kubernetes.io/audit":   "privileged",
 				"pod-security.kubernetes.io/warn":    "privileged",
@@ -53,12 +54,12 @@ func Manifests(c *inventory.Cluster) ([]byte, error) {
 			TypeMeta:   metav1.TypeMeta{APIVersion: rbacv1.SchemeGroupVersion.String(), Kind: "ClusterRoleBinding"},
 			ObjectMeta: unscoped,
 			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: name},
-			Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Name: name, Namespace: namespace}},
+			Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Name: name, Namespace: Namespace}},
 		},
 		&corev1.ConfigMap{
 			TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
 			ObjectMeta: meta,
-			Data:       map[string]string{"net-conf.json": config},
+			Data:       map[string]string{ConfigKey: config},
 		},
 		daemonSet(c, meta),
 	}
@@ -75,13 +76,25 @@ func Manifests(c *inventory.Cluster) ([]byte, error) {
 
 func labels() map[string]string { return map[string]string{"app": "flannel"} }
 
+// Backend is the part of flannel's configuration that all nodes must agree on.
+type Backend struct {
+	Type inventory.CNIBackend
+	Port int `json:",omitempty"`
+}
+
+// The ConfigMap with flannel's configuration, and its key.
+const (
+	ConfigMap = name
+	ConfigKey = "net-conf.json"
+)
+
 // networkOf is flannel's own configuration.
 func networkOf(c *inventory.Cluster) (string, error) {
 	backend := backendOf(c)
 	if backend != inventory.CNIBackendVXLAN && backend != inventory.CNIBackendHostGW {
 		return "", fmt.Errorf("spec.network.cni.backend %q: want %s or %s", backend, inventory.CNIBackendVXLAN, inventory.CNIBackendHostGW)
 	}
-	config := map[string]any{"Backend": map[string]string{"Type": string(backend)}}
+	config := map[string]any{"Backend": Backend{Type: backend, Port: c.Spec.Network.CNI.Port}}
 	for _, cidr := range strings.Split(c.Spec.Network.PodCIDR, ",") {
 		prefix, err := netip.ParsePrefix(strings.TrimSpace(cidr))
 		switch {

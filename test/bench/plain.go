@@ -6,6 +6,7 @@ import (
 	_ "embed" // for the configuration
 	"text/template"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/lab"
 )
@@ -23,7 +24,7 @@ func plainHAProxy(masters []lab.Host) (string, error) {
 		Socket, Backend string
 		HealthPort      int
 		Servers         []lab.Host
-	}{templates.HAProxySocket, templates.HAProxyBackend, templates.BalancerHealthPort, masters})
+	}{templates.HAProxySocket, templates.HAProxyBackend, inventory.BalancerHealthPort, masters})
 	return out.String(), err
 }
 
