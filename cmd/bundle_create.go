@@ -17,7 +17,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/provision/upstream"
 )
@@ -48,15 +48,18 @@ func newBundleCreate() *cobra.Command {
 		Example: `  ha-install bundle create
   ha-install bundle create --kubernetes 1.37 --arch amd64,arm64 --distribution noble -o site.tar`,
 	}
-	var codenames []string
-	for _, d := range debs.Distributions() {
+	var codenames, usual []string
+	for _, d := range distribution.All() {
 		codenames = append(codenames, d.Codename)
+		if d.Family.Format == distribution.Deb { // RPMs come with all their dependencies, so only on request
+			usual = append(usual, d.Codename)
+		}
 	}
 	tested := inventory.TestedVersions[len(inventory.TestedVersions)-1]
 	flags := c.Flags()
 	flags.StringVar(&f.kubernetes, "kubernetes", tested[1:strings.LastIndex(tested, ".")], "a release (v1.37.3), the newest patch of a minor (1.37), or stable")
 	flags.StringSliceVar(&f.architectures, "arch", []string{"amd64"}, "the hosts' architectures: amd64, arm64")
-	flags.StringSliceVar(&f.distributions, "distribution", codenames, "whose packages to include, or none")
+	flags.StringSliceVar(&f.distributions, "distribution", usual, "whose packages to include: "+strings.Join(codenames, ", ")+", or none")
 	flags.StringArrayVarP(&f.outputs, "output", "o", nil, "the file or directory to write to; -o json prints the result as JSON, and may be given too")
 	flags.StringVar(&f.software.Mirror.Files, "mirror-files", "", "a server that has URL/dl.k8s.io/..., URL/github.com/... and so on")
 	flags.StringVar(&f.software.Mirror.Images, "mirror-images", "", "a registry that replaces the host of every image")
@@ -134,7 +137,7 @@ func (f *bundleCreateFlags) request() (upstream.Request, error) {
 		if text = strings.TrimSpace(text); text == "" || strings.EqualFold(text, "none") {
 			continue
 		}
-		if d, err := debs.ParseDistribution(text); err != nil {
+		if d, err := distribution.Parse(text); err != nil {
 			wrong = append(wrong, fmt.Errorf("--distribution: %w", err))
 		} else if !slices.Contains(r.Distributions, d) {
 			r.Distributions = append(r.Distributions, d)

@@ -22,6 +22,9 @@ of_tests() {
 	need busybox-static /usr/share/lintian/overrides/busybox-static
 	need strace /usr/bin/strace
 	need util-linux /usr/bin/nsenter
+	need dnf /usr/bin/dnf
+	need rpm /usr/bin/rpmbuild
+	need createrepo-c /usr/bin/createrepo_c
 	recent_sshd
 }
 # PerSourcePenalties came with OpenSSH 9.8, after Debian 12 and Ubuntu 24.04. Without such

@@ -2,6 +2,7 @@ package bundle
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -46,11 +47,21 @@ func (b *Bundle) Save(ctx context.Context, file string) (changed bool, err error
 }
 
 // Narrow hides the items of all architectures but one: arch if the bundle has it, else its first.
-func (b *Bundle) Narrow(arch string) {
-	m := &b.manifest
+func (b *Bundle) Narrow(arch string) { *b = *b.OfArch(arch) }
+
+// OfArch returns a view of the bundle as Narrow leaves it, even if b was narrowed to another architecture.
+func (b *Bundle) OfArch(arch string) *Bundle {
+	view := *b
+	view.whole = cmp.Or(b.whole, new(b.manifest))
+	view.manifest = *view.whole
+	m := &view.manifest
 	if has := m.Architectures(); !slices.Contains(has, arch) {
 		arch = has[0]
 	}
 	m.Arch = arch
 	m.Items = slices.DeleteFunc(slices.Clone(m.Items), func(item Item) bool { return item.Arch != "" && item.Arch != arch })
+	return &view
 }
+
+// Architectures returns all that the bundle serves, even if it was narrowed.
+func (b *Bundle) Architectures() []string { return cmp.Or(b.whole, &b.manifest).Architectures() }

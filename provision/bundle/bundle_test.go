@@ -328,18 +328,6 @@ func TestPackagesOfOlderBundles(t *testing.T) {
 	}
 }
 
-func TestDistribution(t *testing.T) {
-	for release, want := range map[string]string{
-		"PRETTY_NAME=\"Debian GNU/Linux 13 (trixie)\"\nVERSION_ID=\"13\"\nID=debian\n": "debian 13",
-		"NAME='Ubuntu'\nVERSION_ID='24.04'\nID=ubuntu\nID_LIKE=debian":                 "ubuntu 24.04",
-		"ID=debian\n": "debian", // an unreleased version
-	} {
-		if got := Distribution([]byte(release)); got != want {
-			t.Errorf("%q is %q, want %q", release, got, want)
-		}
-	}
-}
-
 func with(m map[string]any, key string, value any) map[string]any {
 	c := map[string]any{}
 	for k, v := range m {

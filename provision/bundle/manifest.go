@@ -69,7 +69,7 @@ const (
 	KindBinary    Kind = "binary"     // an executable, copied to Dest
 	KindCNIPlugin Kind = "cni-plugin" // the same, only for hosts that use the plugin
 	KindImage     Kind = "image"      // an OCI archive for "ctr images import"
-	KindPackage   Kind = "package"    // a .deb
+	KindPackage   Kind = "package"    // a .deb or an .rpm
 	KindSBOM      Kind = "sbom"       // for no host
 )
 
@@ -109,24 +109,12 @@ type Origin struct {
 	SignatureSkipped bool   `json:"signatureSkipped,omitempty"`
 }
 
-// Package identifies a .deb as dpkg does.
+// Package identifies a package as dpkg or rpm does.
 type Package struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
 	// Distribution is the package's target, such as "debian 12"; "" means any.
 	Distribution string `json:"distribution,omitempty"`
-}
-
-// Distribution returns ID and VERSION_ID from an os-release file: "debian 12".
-// Unreleased distributions have no VERSION_ID.
-func Distribution(osRelease []byte) string {
-	values := map[string]string{}
-	for line := range strings.Lines(string(osRelease)) {
-		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok {
-			values[key] = strings.Trim(value, `"'`)
-		}
-	}
-	return strings.TrimSpace(values["ID"] + " " + values["VERSION_ID"])
 }
 
 // For reports whether a host with the role needs the item.

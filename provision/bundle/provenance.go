@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/sbom"
 )
 
@@ -26,7 +27,7 @@ func (m Manifest) SBOM() ([]byte, error) {
 			c.Type, c.PURL = "container", fmt.Sprintf("pkg:oci/%s@sha256%%3A%s?%s", name, item.Origin.SHA256, query.Encode())
 		case KindPackage:
 			vendor, release, _ := strings.Cut(item.Package.Distribution, " ")
-			c.Type, c.PURL = "library", fmt.Sprintf("pkg:deb/%s/%s@%s?distro=%[1]s-%[4]s", vendor, url.QueryEscape(item.Package.Name), url.QueryEscape(item.Version), release)
+			c.Type, c.PURL = "library", fmt.Sprintf("pkg:%s/%s/%s@%s?distro=%[2]s-%[5]s", distribution.FormatOf(vendor), vendor, url.QueryEscape(item.Package.Name), url.QueryEscape(item.Version), release)
 		}
 		parts = append(parts, c)
 	}

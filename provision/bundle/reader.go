@@ -22,6 +22,7 @@ const manifestLimit = 16 << 20
 // Bundle is an open bundle. Any number of goroutines may read from it at once.
 type Bundle struct {
 	manifest Manifest
+	whole    *Manifest // before Narrow; nil until then
 	open     func(Item) (io.ReadCloser, error)
 	close    func() error
 }

@@ -22,7 +22,7 @@ var (
 	sumPattern     = regexp.MustCompile(`^[0-9a-f]{64}$`)
 	digestPattern  = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 	imagePattern   = regexp.MustCompile(`^[a-z0-9]([a-z0-9._/-]|:[0-9]+/)*:[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
-	packagePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
+	packagePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_+.-]+$`)
 	// distributionPattern is os-release's own: ID, then VERSION_ID if there is one.
 	distributionPattern = regexp.MustCompile(`^([a-z0-9._-]+( [a-z0-9._-]+)?)?$`)
 

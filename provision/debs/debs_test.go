@@ -18,6 +18,8 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp/clearsign"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 	"github.com/ulikunitz/xz"
+
+	"github.com/ha-install/ha-install/provision/distribution"
 )
 
 func must[T any](v T, err error) T {
@@ -27,18 +29,6 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func TestParseDistribution(t *testing.T) {
-	for text, want := range map[string]string{
-		"bookworm": "debian 12", "debian 12": "debian 12", "Debian-12": "debian 12", "debian:13": "debian 13",
-		"ubuntu24.04": "ubuntu 24.04", "debian 11": "", "": "",
-	} {
-		d, err := ParseDistribution(text)
-		if d.Name != want || want == "" && !strings.Contains(fmt.Sprint(err), "ubuntu 26.04 (resolute)") {
-			t.Errorf("%q: %v, %v", text, d, err)
-		}
-	}
-}
-
 // The files are Debian's and Ubuntu's own.
 func TestTheEmbeddedKeysVerifyRealReleases(t *testing.T) {
 	for own, other := range map[string]string{"trixie": "noble", "noble": "trixie"} {
@@ -46,12 +36,14 @@ func TestTheEmbeddedKeysVerifyRealReleases(t *testing.T) {
 		text := must(io.ReadAll(must(gzip.NewReader(bytes.NewReader(must(os.ReadFile("testdata/" + suite + ".InRelease.gz")))))))
 		block, _ := clearsign.Decode(text)
 		then := must(packet.Read(block.ArmoredSignature.Body)).(*packet.Signature).CreationTime.Add(time.Hour)
-		keysOf := func(name string) Options { return Options{Keys: must(must(ParseDistribution(name)).keys())} }
+		keysOf := func(name string) distribution.Options {
+			return distribution.Options{Keys: must(must(distribution.Parse(name)).Keys())}
+		}
 		r, err := readRelease(text, suite, keysOf(own), then)
 		if _, _, ok := r.lookUp("main/binary-arm64/Packages.xz"); err != nil || !ok || !strings.Contains(r.signer, "Archive Automatic Signing Key") {
 			t.Errorf("%s: signer %q, index listed: %t, %v", suite, r.signer, ok, err)
 		}
-		if _, err := readRelease(text, suite, keysOf(other), then); !errors.Is(err, ErrSignature) {
+		if _, err := readRelease(text, suite, keysOf(other), then); !errors.Is(err, distribution.ErrSignature) {
 			t.Errorf("%s with the keys of %s: %v", suite, other, err)
 		}
 		if _, err := readRelease(text, own, keysOf(own), then); err == nil {
@@ -96,7 +88,7 @@ func TestReadRelease(t *testing.T) {
 		{"an expired file", until(-time.Hour), true, "expired on"},
 		{"an unreadable date", text + "Valid-Until: soon\n", true, "invalid Valid-Until"},
 	} {
-		_, err := readRelease([]byte(row.file), "bookworm", Options{Keys: openpgp.EntityList{known, expired}, SkipSignatures: row.skip}, now)
+		_, err := readRelease([]byte(row.file), "bookworm", distribution.Options{Keys: openpgp.EntityList{known, expired}, SkipSignatures: row.skip}, now)
 		if !strings.Contains(fmt.Sprint(err), row.want) {
 			t.Errorf("%s: %v, want %q", row.name, err, row.want)
 		}
@@ -130,10 +122,10 @@ func (a archive) File(_ context.Context, url, sum string, size int64) (string, e
 
 func TestOpen(t *testing.T) {
 	const name = "main/binary-arm64/Packages"
-	d, key, a := Distributions()[0], newKey("test", 0), archive{t.TempDir(), map[string][]byte{}}
-	suites := d.Suites("arm64")
+	d, key, a := distribution.All()[0], newKey("test", 0), archive{t.TempDir(), map[string][]byte{}}
+	suites := d.Repositories("arm64")
 	for i, packages := range []string{"app 1.9", "", "app 1.10 + app 1.10~rc1"} {
-		text := "Codename: " + suites[i].Name + "\nSHA256:\n"
+		text := "Codename: " + suites[i].Suite + "\nSHA256:\n"
 		for _, format := range []string{".gz", ".xz"} {
 			var b bytes.Buffer
 			var w io.WriteCloser = gzip.NewWriter(&b)
@@ -142,32 +134,33 @@ func TestOpen(t *testing.T) {
 			}
 			must(io.WriteString(w, index(packages)))
 			w.Close()
-			a.files[suites[i].file(name+format)] = b.Bytes()
+			a.files[suiteFile(suites[i], name+format)] = b.Bytes()
 			text += fmt.Sprintf(" %x %d %s\n", sha256.Sum256(b.Bytes()), b.Len(), name+format)
 		}
-		a.files[suites[i].file("InRelease")] = []byte(sign(text, key))
+		a.files[suiteFile(suites[i], "InRelease")] = []byte(sign(text, key))
 	}
-	o := Options{Fetcher: a, Keys: openpgp.EntityList{key}}
-	want := Package{"app", "1.10", "https://deb.debian.org/debian-security/pool/app.deb", strings.Repeat("0", 64), describeKey(key), 7}
+	o := distribution.Options{Fetcher: a, Keys: openpgp.EntityList{key}}
+	want := distribution.Package{Name: "app", Version: "1.10", URL: "https://deb.debian.org/debian-security/pool/app.deb",
+		SHA256: strings.Repeat("0", 64), Signer: describeKey(key), Size: 7}
 	for _, format := range []string{".gz", ".xz"} {
 		if got := must(must(Open(t.Context(), d, "arm64", o)).Needs([]string{"app"})); len(got) != 1 || got[0] != want {
 			t.Errorf("%s: %+v, want %+v", format, got, want)
 		}
-		delete(a.files, suites[2].file(name+format))
+		delete(a.files, suiteFile(suites[2], name+format))
 	}
 	for arch, want := range map[string]string{"arm64": "wrong sum", "amd64": "lists no main/binary-amd64"} {
 		if _, err := Open(t.Context(), d, arch, o); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %q", arch, err, want)
 		}
 	}
-	if _, err := Open(t.Context(), d, "arm64", Options{Fetcher: a}); !errors.Is(err, ErrSignature) {
+	if _, err := Open(t.Context(), d, "arm64", distribution.Options{Fetcher: a}); !errors.Is(err, distribution.ErrSignature) {
 		t.Errorf("with the embedded keys: %v", err)
 	}
 }
 
 // needs returns the names that Needs gives, or the first line of its error.
 func needs(controls []*Control, names ...string) string {
-	x := &Index{name: "debian", packages: map[string]entry{}}
+	x := &Index{name: "debian", bareHost: distribution.All()[0].Family.BareHost, packages: map[string]entry{}}
 	x.add(controls, "URL", "")
 	packages, err := x.Needs(names)
 	if err != nil {

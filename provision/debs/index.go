@@ -1,3 +1,6 @@
+// Package debs finds Debian's and Ubuntu's packages and their dependencies without apt.
+// The archive's key signs InRelease, which has the sum of the index, which has the sum of
+// each package.
 package debs
 
 import (
@@ -10,27 +13,15 @@ import (
 	"os"
 	"time"
 
-	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ulikunitz/xz"
+
+	"github.com/ha-install/ha-install/provision/distribution"
 )
-
-// Fetcher downloads from an archive or its mirror.
-type Fetcher interface {
-	Bytes(ctx context.Context, url string) ([]byte, error)
-	// File returns a local file, whose sum and size it has verified.
-	File(ctx context.Context, url, sha256 string, size int64) (path string, err error)
-}
-
-// Options say how Open downloads and what it trusts.
-type Options struct {
-	Fetcher        Fetcher
-	Keys           openpgp.EntityList // nil: the embedded keys of the distribution's archive
-	SkipSignatures bool               // sums, codename and expiry are still checked
-}
 
 // Index holds the newest version of each package of a distribution.
 type Index struct {
 	name     string // "debian 12 (amd64)"
+	bareHost []string
 	packages map[string]entry
 }
 
@@ -40,22 +31,16 @@ type entry struct {
 }
 
 // Open downloads and verifies the indexes of a distribution's suites.
-func Open(ctx context.Context, d Distribution, arch string, o Options) (*Index, error) {
-	if o.Keys == nil {
-		var err error
-		if o.Keys, err = d.keys(); err != nil {
-			return nil, fmt.Errorf("reading the archive keys of %s: %w", d.Name, err)
-		}
-	}
-	x := &Index{name: fmt.Sprintf("%s (%s)", d.Name, arch), packages: map[string]entry{}}
-	for _, s := range d.Suites(arch) {
-		text, err := o.Fetcher.Bytes(ctx, s.file("InRelease"))
+func Open(ctx context.Context, d *distribution.Distribution, arch string, o distribution.Options) (*Index, error) {
+	x := &Index{name: fmt.Sprintf("%s (%s)", d.Name, arch), bareHost: d.Family.BareHost, packages: map[string]entry{}}
+	for _, s := range d.Repositories(arch) {
+		text, err := o.Fetcher.Bytes(ctx, suiteFile(s, "InRelease"))
 		if err != nil {
 			return nil, err
 		}
-		r, err := readRelease(text, s.Name, o, time.Now())
+		r, err := readRelease(text, s.Suite, o, time.Now())
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", s.file("InRelease"), err)
+			return nil, fmt.Errorf("%s: %w", suiteFile(s, "InRelease"), err)
 		}
 		controls, err := fetchIndex(ctx, o.Fetcher, s, r, "main/binary-"+arch+"/Packages")
 		if err != nil {
@@ -75,7 +60,7 @@ func (x *Index) add(controls []*Control, archive, signer string) {
 }
 
 // fetchIndex prefers gzip, which unpacks several times faster. A mirror may carry only xz.
-func fetchIndex(ctx context.Context, f Fetcher, s Suite, r release, name string) ([]*Control, error) {
+func fetchIndex(ctx context.Context, f distribution.Fetcher, s distribution.Repository, r release, name string) ([]*Control, error) {
 	var first error
 	for _, format := range []string{".gz", ".xz"} {
 		sum, size, ok := r.lookUp(name + format)
@@ -85,18 +70,18 @@ func fetchIndex(ctx context.Context, f Fetcher, s Suite, r release, name string)
 		if size == 0 {
 			return nil, nil
 		}
-		file, err := f.File(ctx, s.file(name+format), sum, size)
+		file, err := f.File(ctx, suiteFile(s, name+format), sum, size)
 		if err != nil {
 			first = cmp.Or(first, err)
 			continue
 		}
 		controls, err := readIndex(file, format)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", s.file(name+format), err)
+			return nil, fmt.Errorf("%s: %w", suiteFile(s, name+format), err)
 		}
 		return controls, nil
 	}
-	return nil, cmp.Or(first, fmt.Errorf("%s lists no %s.gz or .xz\nwhy: the archive does not carry this architecture", s.file("InRelease"), name))
+	return nil, cmp.Or(first, fmt.Errorf("%s lists no %s.gz or .xz\nwhy: the archive does not carry this architecture", suiteFile(s, "InRelease"), name))
 }
 
 func readIndex(file, format string) ([]*Control, error) {
@@ -115,4 +100,8 @@ func readIndex(file, format string) ([]*Control, error) {
 		return nil, err
 	}
 	return ReadControls(text)
+}
+
+func suiteFile(s distribution.Repository, name string) string {
+	return s.URL + "/dists/" + s.Suite + "/" + name
 }

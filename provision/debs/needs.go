@@ -9,17 +9,13 @@ import (
 	"strconv"
 
 	"pault.ag/go/debian/dependency"
-)
 
-// Package is a .deb to download. Signer signed its sum; it is "" if signatures were skipped.
-type Package struct {
-	Name, Version, URL, SHA256, Signer string
-	Size                               int64
-}
+	"github.com/ha-install/ha-install/provision/distribution"
+)
 
 // Needs returns the named packages and their dependencies, sorted by name. It omits what
 // a bare host has, even if it is named. Conflicts are checked later, on each host.
-func (x *Index) Needs(names []string) ([]Package, error) {
+func (x *Index) Needs(names []string) ([]distribution.Package, error) {
 	var essential []string
 	for name, e := range x.packages {
 		if e.essential == "yes" {
@@ -28,12 +24,12 @@ func (x *Index) Needs(names []string) ([]Package, error) {
 	}
 	slices.Sort(essential)
 	c := closure{Index: x}
-	_ = c.include(append(essential, BareHost...)) // hosts have these, so a mirror may lack them
+	_ = c.include(append(essential, x.bareHost...)) // hosts have these, so a mirror may lack them
 	bare := len(c.chosen)
 	if err := c.include(names); err != nil {
 		return nil, fmt.Errorf("%w\nwhy: the archive or its mirror is incomplete; update the mirror, or try again later", err)
 	}
-	var needed []Package
+	var needed []distribution.Package
 	for _, e := range c.chosen[bare:] {
 		p, err := e.download()
 		if err != nil {
@@ -41,7 +37,7 @@ func (x *Index) Needs(names []string) ([]Package, error) {
 		}
 		needed = append(needed, p)
 	}
-	slices.SortFunc(needed, func(a, b Package) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(needed, func(a, b distribution.Package) int { return cmp.Compare(a.Name, b.Name) })
 	return needed, nil
 }
 
@@ -51,12 +47,12 @@ var (
 )
 
 // download validates the fields, because callers make file names of them.
-func (e entry) download() (Package, error) {
+func (e entry) download() (distribution.Package, error) {
 	size, err := strconv.ParseInt(e.size, 10, 64)
 	if err != nil || size <= 0 || !validSum.MatchString(e.sha256) || !fs.ValidPath(e.filename) || !validWord.MatchString(e.Name+e.Version) {
-		return Package{}, fmt.Errorf("%s: package %q has an invalid Version, Filename, Size or SHA256", e.archive, e.Name)
+		return distribution.Package{}, fmt.Errorf("%s: package %q has an invalid Version, Filename, Size or SHA256", e.archive, e.Name)
 	}
-	return Package{Name: e.Name, Version: e.Version, URL: e.archive + "/" + e.filename, SHA256: e.sha256, Signer: e.signer, Size: size}, nil
+	return distribution.Package{Name: e.Name, Version: e.Version, URL: e.archive + "/" + e.filename, SHA256: e.sha256, Signer: e.signer, Size: size}, nil
 }
 
 // closure collects packages with their dependencies. Its methods continue after an error and

@@ -2,7 +2,6 @@ package debs
 
 import (
 	"bytes"
-	"embed"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,23 +13,9 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp/clearsign"
 	pgperrors "github.com/ProtonMail/go-crypto/openpgp/errors"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
+
+	"github.com/ha-install/ha-install/provision/distribution"
 )
-
-// keyrings holds the archives' public keys. Each file says which package it came from.
-//
-//go:embed keys/*.asc
-var keyrings embed.FS
-
-// ErrSignature means that no known key has validly signed an InRelease file.
-var ErrSignature = errors.New("no valid signature by the archive's keys")
-
-func (d Distribution) keys() (openpgp.EntityList, error) {
-	text, err := keyrings.ReadFile("keys/" + d.vendor() + ".asc")
-	if err != nil {
-		return nil, err
-	}
-	return openpgp.ReadArmoredKeyRing(bytes.NewReader(text))
-}
 
 // release is the content of an InRelease file.
 type release struct {
@@ -39,14 +24,14 @@ type release struct {
 }
 
 // readRelease checks an InRelease file. It ignores text outside the signed message.
-func readRelease(text []byte, suite string, o Options, now time.Time) (r release, err error) {
+func readRelease(text []byte, suite string, o distribution.Options, now time.Time) (r release, err error) {
 	block, _ := clearsign.Decode(text)
 	if block != nil {
 		text = block.Plaintext
 	}
 	if !o.SkipSignatures {
 		if r.signer, err = verify(block, o.Keys, now); err != nil {
-			return r, fmt.Errorf("%w: %w\nwhy: the server changed the file, or the archive's key is newer than this ha-install", ErrSignature, err)
+			return r, fmt.Errorf("%w: %w\nwhy: the server changed the file, or the archive's key is newer than this ha-install", distribution.ErrSignature, err)
 		}
 	}
 	var codename, alias, until, sums string

@@ -1,36 +1,22 @@
-// Package hostpkg installs system packages on a host, from its repositories or from files.
 package hostpkg
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/debs"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Wanted returns the sorted names of the packages that the roles need.
-func Wanted(roles []inventory.Role) []string {
-	var names []string
-	for _, role := range roles {
-		if role == inventory.RoleLoadBalancer {
-			names = append(names, debs.BalancerPackages...)
-		} else {
-			names = append(names, debs.NodePackages...)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
+// apt is the Manager of Debian's family.
+type apt struct{}
 
-// Missing returns the names that are not completely installed.
-func Missing(ctx context.Context, h host.Reader, names []string) ([]string, error) {
+func (apt) Missing(ctx context.Context, h host.Reader, names []string) ([]string, error) {
 	installed, _, err := readStates(ctx, h)
 	if err != nil {
 		return nil, err
@@ -101,3 +87,25 @@ func isLocked(err error) bool {
 	return ok && (failed.Code == 2 && strings.Contains(failed.Stderr, " locked by ") ||
 		failed.Code == aptFailed && strings.Contains(failed.Stderr, "Could not get lock"))
 }
+
+// OlderPackagesScript takes NAME VERSION pairs and prints the packages that are installed in an
+// older version, by dpkg's ordering. It also prints those that an interrupted dpkg left unfinished.
+const OlderPackagesScript = `while [ $# -gt 1 ]; do
+	case $(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null) in half-* | unpacked | triggers-*) due=le ;; *) due=lt ;; esac
+	is=$(dpkg-query -W -f '${Version}' "$1" 2>/dev/null) && [ -n "$is" ] && dpkg --compare-versions "$is" "$due" "$2" && echo "$1"
+	shift 2
+done
+exit 0
+`
+
+func (apt) Older(ctx context.Context, h host.Reader, versions map[string]string) ([]string, error) {
+	argv := []string{"sh", "-c", OlderPackagesScript, "sh"}
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		argv = append(argv, name, versions[name])
+	}
+	out, err := h.Query(ctx, argv...)
+	return strings.Fields(string(out)), err
+}
+
+// Required returns all: a bundle has no .deb that a bare host does not need.
+func (apt) Required(offered, _ []string) []string { return offered }

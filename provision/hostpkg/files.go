@@ -26,7 +26,7 @@ dpkg-query -W -f "$format\\n"
 // InstallFiles uploads and installs the wanted packages, and those spare ones that their
 // dependencies require. If a dependency would break, it installs nothing. It waits for dpkg's
 // lock and finishes an interrupted dpkg.
-func InstallFiles(ctx context.Context, h host.Host, wanted, spare []host.File) error {
+func (apt) InstallFiles(ctx context.Context, h host.Host, wanted, spare []host.File) error {
 	if len(wanted) == 0 {
 		return nil
 	}

@@ -41,14 +41,14 @@ func TestInstallFiles(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			r := newRoot(t)
 			r.preinstall(row.has)
-			r.expect(InstallFiles(t.Context(), r, r.build(row.wanted), r.build(row.spare)), row.refusal, row.state)
+			r.expect((apt{}).InstallFiles(t.Context(), r, r.build(row.wanted), r.build(row.spare)), row.refusal, row.state)
 		})
 	}
 }
 
 func TestSpareFilesAreUploadedOnlyIfNeeded(t *testing.T) {
 	r := newRoot(t)
-	must(t, InstallFiles(t.Context(), r, r.build("app 1"), r.build("lib 1")))
+	must(t, (apt{}).InstallFiles(t.Context(), r, r.build("app 1"), r.build("lib 1")))
 	if len(r.uploaded) != 1 {
 		t.Errorf("uploaded %q", r.uploaded)
 	}
@@ -67,7 +67,7 @@ func TestInstallFromRepositories(t *testing.T) {
 			r.preinstall("other 1")
 			r.build(row.offered)
 			r.write("etc/apt/sources.list", source(r.serve())+source(dead.URL))
-			r.expect(InstallFromRepositories(t.Context(), r, []string{"app"}), row.refusal, row.state)
+			r.expect((apt{}).InstallFromRepositories(t.Context(), r, []string{"app"}), row.refusal, row.state)
 		})
 	}
 }
@@ -77,10 +77,10 @@ func (r *root) installer(way string) func() error {
 	r.preinstall("lib 1")
 	files := r.build("app 1; Depends: lib (>= 2) + lib 2")
 	if way == "files" {
-		return func() error { return InstallFiles(r.t.Context(), r, files[:1], files[1:]) }
+		return func() error { return (apt{}).InstallFiles(r.t.Context(), r, files[:1], files[1:]) }
 	}
 	r.serve()
-	return func() error { return InstallFromRepositories(r.t.Context(), r, []string{"app"}) }
+	return func() error { return (apt{}).InstallFromRepositories(r.t.Context(), r, []string{"app"}) }
 }
 
 func TestAKilledDpkgIsFinished(t *testing.T) {
@@ -93,7 +93,7 @@ func TestAKilledDpkgIsFinished(t *testing.T) {
 				if install() == nil {
 					t.Fatal("dpkg was not killed")
 				}
-				if missing, err := Missing(t.Context(), r, []string{"app"}); err != nil || !slices.Equal(missing, []string{"app"}) {
+				if missing, err := (apt{}).Missing(t.Context(), r, []string{"app"}); err != nil || !slices.Equal(missing, []string{"app"}) {
 					t.Errorf("missing %q, %v", missing, err)
 				}
 				r.expect(install(), "", "app=1 lib=2")
@@ -146,7 +146,7 @@ func TestHasRepositories(t *testing.T) {
 	} {
 		r.write("etc/apt/sources.list", row.sources)
 		r.write("etc/apt/apt.conf.d/proxy", fmt.Sprintf("Acquire::http::Proxy %q;\n", row.proxy))
-		if got, err := HasRepositories(t.Context(), r); err != nil || got != row.want {
+		if got, err := (apt{}).HasRepositories(t.Context(), r); err != nil || got != row.want {
 			t.Errorf("%s: %t, %v", row.name, got, err)
 		}
 	}

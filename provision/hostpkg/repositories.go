@@ -33,7 +33,7 @@ done
 
 // HasRepositories reports whether the host reaches at least one of apt's sources. It changes
 // nothing, and gives up after 6 seconds.
-func HasRepositories(ctx context.Context, h host.Reader) (bool, error) {
+func (apt) HasRepositories(ctx context.Context, h host.Reader) (bool, error) {
 	out, err := h.Query(ctx, "sh", "-c", RepositoriesScript, "apt-sources")
 	return strings.TrimSpace(string(out)) == "yes", err
 }
@@ -48,7 +48,7 @@ const aptFailed = 100
 
 // InstallFromRepositories installs packages with apt, which may not remove any. It waits for
 // locks and finishes an interrupted dpkg.
-func InstallFromRepositories(ctx context.Context, h host.Host, names []string) error {
+func (apt) InstallFromRepositories(ctx context.Context, h host.Host, names []string) error {
 	err := whenUnlocked(ctx, func(ctx context.Context) error {
 		if err := configurePending(ctx, h); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ProtonMail/go-crypto/openpgp"
+	"github.com/ProtonMail/go-crypto/openpgp/armor"
 	"github.com/ProtonMail/go-crypto/openpgp/clearsign"
 	pgperrors "github.com/ProtonMail/go-crypto/openpgp/errors"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
@@ -23,16 +24,32 @@ func (t *Trust) ClearSigned(data []byte) (text []byte, signer string, err error)
 	if block == nil {
 		return nil, "", errors.New("found no clear-signed PGP message")
 	}
-	packets, err := io.ReadAll(block.ArmoredSignature.Body)
-	if err != nil {
-		return nil, "", fmt.Errorf("invalid PGP signature: %w", err)
+	if signer, err = verifyPGP(t.keys, block.Bytes, block.ArmoredSignature); err != nil {
+		return nil, "", err
 	}
-	sig, key, err := openpgp.VerifyDetachedSignature(t.keys, bytes.NewReader(block.Bytes), bytes.NewReader(packets), nil)
+	return block.Plaintext, signer, nil
+}
+
+// Detached verifies an armored signature of content, by the rules of ClearSigned.
+func Detached(keys openpgp.EntityList, content, armored []byte) (signer string, err error) {
+	block, err := armor.Decode(bytes.NewReader(armored))
+	if err != nil {
+		return "", errors.New("found no PGP signature")
+	}
+	return verifyPGP(keys, content, block)
+}
+
+func verifyPGP(keys openpgp.EntityList, content []byte, block *armor.Block) (signer string, err error) {
+	packets, err := io.ReadAll(block.Body)
+	if err != nil {
+		return "", fmt.Errorf("invalid PGP signature: %w", err)
+	}
+	sig, key, err := openpgp.VerifyDetachedSignature(keys, bytes.NewReader(content), bytes.NewReader(packets), nil)
 	switch {
 	case errors.Is(err, pgperrors.ErrUnknownIssuer):
-		return nil, "", fmt.Errorf("PGP key %s is not trusted", claimedKey(packets))
+		return "", fmt.Errorf("PGP key %s is not trusted", claimedKey(packets))
 	case key == nil:
-		return nil, "", fmt.Errorf("the signature of PGP key %s does not match the content: %w", claimedKey(packets), err)
+		return "", fmt.Errorf("the signature of PGP key %s does not match the content: %w", claimedKey(packets), err)
 	case sig.Hash.Size() < sha256.Size:
 		err = fmt.Errorf("the signature uses the weak hash %s", sig.Hash)
 	case err == nil, errors.Is(err, pgperrors.ErrKeyExpired), errors.Is(err, pgperrors.ErrSignatureExpired):
@@ -41,9 +58,9 @@ func (t *Trust) ClearSigned(data []byte) (text []byte, signer string, err error)
 		err = validWhenSigned(key, sig)
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("PGP key %s: %w", keyName(key), err)
+		return "", fmt.Errorf("PGP key %s: %w", keyName(key), err)
 	}
-	return block.Plaintext, keyName(key), nil
+	return keyName(key), nil
 }
 
 func validWhenSigned(key *openpgp.Entity, sig *packet.Signature) error {

@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -12,23 +13,21 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
+	"github.com/ha-install/ha-install/provision/rpms"
 )
 
 // packages are those that a bare host of the distribution lacks, for every role.
-func (f *Fetcher) packages(d debs.Distribution) part {
+func (f *Fetcher) packages(d *distribution.Distribution) part {
 	return part{name: "packages for " + d.Name, changes: true, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
-		options := debs.Options{Fetcher: archiveFetcher{f}, SkipSignatures: f.skips("packages")}
-		if f.settings.Trust != "" {
-			options.Keys = f.trust.Keys()
-		}
-		index, err := debs.Open(ctx, d, arch, options)
-		if errors.Is(err, debs.ErrSignature) {
+		index, err := f.openIndex(ctx, d, arch)
+		if errors.Is(err, distribution.ErrSignature) {
 			return nil, unverified("packages", "their index", err)
 		}
 		if err != nil {
 			return nil, err
 		}
-		wanted, roles, err := packagesByRole(index)
+		wanted, roles, err := packagesByRole(d.Family, index)
 		if err != nil {
 			return nil, err
 		}
@@ -45,13 +44,26 @@ func (f *Fetcher) packages(d debs.Distribution) part {
 	}}
 }
 
+func (f *Fetcher) openIndex(ctx context.Context, d *distribution.Distribution, arch string) (index distribution.Index, err error) {
+	options := distribution.Options{Fetcher: archiveFetcher{f}, SkipSignatures: f.skips("packages")}
+	if f.settings.Trust != "" {
+		options.Keys = f.trust.Keys()
+	} else if options.Keys, err = d.Keys(); err != nil {
+		return nil, fmt.Errorf("reading the archive keys of %s: %w", d.Name, err)
+	}
+	if d.Family.Format == distribution.RPM {
+		return rpms.Open(ctx, d, arch, options)
+	}
+	return debs.Open(ctx, d, arch, options)
+}
+
 // packagesByRole returns each package once, and the roles that need it by its name.
-func packagesByRole(index *debs.Index) (all []debs.Package, roles map[string][]inventory.Role, err error) {
+func packagesByRole(family *distribution.Family, index distribution.Index) (all []distribution.Package, roles map[string][]inventory.Role, err error) {
 	roles = map[string][]inventory.Role{}
 	for _, group := range []struct {
 		roles []inventory.Role
 		names []string
-	}{{nodes, debs.NodePackages}, {[]inventory.Role{inventory.RoleLoadBalancer}, debs.BalancerPackages}} {
+	}{{nodes, family.NodePackages}, {[]inventory.Role{inventory.RoleLoadBalancer}, family.BalancerPackages}} {
 		needed, err := index.Needs(group.names)
 		if err != nil {
 			return nil, nil, err
@@ -66,7 +78,7 @@ func packagesByRole(index *debs.Index) (all []debs.Package, roles map[string][]i
 	return all, roles, nil
 }
 
-func (f *Fetcher) fetchPackage(ctx context.Context, d debs.Distribution, p debs.Package, roles []inventory.Role) ([]bundle.Item, error) {
+func (f *Fetcher) fetchPackage(ctx context.Context, d *distribution.Distribution, p distribution.Package, roles []inventory.Role) ([]bundle.Item, error) {
 	file, err := f.download(ctx, p.URL, p.SHA256, p.Size)
 	if err != nil {
 		return nil, err
@@ -82,7 +94,7 @@ func (f *Fetcher) fetchPackage(ctx context.Context, d debs.Distribution, p debs.
 	}, file)
 }
 
-// archiveFetcher sends the requests of package debs through the mirror.
+// archiveFetcher sends the requests of debs and rpms through the mirror.
 type archiveFetcher struct{ f *Fetcher }
 
 func (a archiveFetcher) Bytes(ctx context.Context, url string) ([]byte, error) {

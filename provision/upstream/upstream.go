@@ -19,7 +19,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/serverurl"
 	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/download"
 	"github.com/ha-install/ha-install/provision/registry"
 	"github.com/ha-install/ha-install/provision/signature"
@@ -98,7 +98,7 @@ func ReadTrust(file string) (*signature.Trust, []byte, error) {
 type Request struct {
 	Kubernetes    string // "v1.37.3"
 	Architectures []string
-	Distributions []debs.Distribution // whose packages are wanted
+	Distributions []*distribution.Distribution // whose packages are wanted
 	Flannel       bool
 	NetworkPolicy bool
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/templates/flannel"
 	"github.com/ha-install/ha-install/test/mirror"
@@ -47,7 +47,7 @@ func fetcher(t *testing.T, skip ...string) *upstream.Fetcher {
 
 func everything(arch string) upstream.Request {
 	return upstream.Request{Kubernetes: miniature.Version, Architectures: []string{arch},
-		Distributions: debs.Distributions()[:1], Flannel: true, NetworkPolicy: true}
+		Distributions: distribution.All()[:1], Flannel: true, NetworkPolicy: true}
 }
 
 func fetch(t *testing.T, skip ...string) (*bundle.Bundle, error) {
@@ -102,7 +102,7 @@ cni-plugin/flannel
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s: %s", arch, diff)
 		}
-		if got := b.Packages("debian 12", inventory.RoleLoadBalancer); len(got) != len(debs.BalancerPackages) {
+		if got := b.Packages("debian 12", inventory.RoleLoadBalancer); len(got) != len(distribution.All()[0].Family.BalancerPackages) {
 			t.Errorf("a balancer gets %v", got)
 		}
 	}

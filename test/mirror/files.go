@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -117,6 +118,25 @@ func (m *Mirror) Suite(archive, suite string, all Architectures, index string, p
 	files["dists/"+suite+"/InRelease"] = signed
 	_, dir, _ := strings.Cut(archive, "://")
 	return m.Put(dir, files)
+}
+
+// Repository publishes a directory with repodata at upstream's URL, and signs it.
+func (m *Mirror) Repository(url, dir string) error {
+	files := Files{}
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			files[name], err = os.ReadFile(filepath.Join(dir, name))
+		}
+		return err
+	})
+	if err == nil {
+		files["repodata/repomd.xml.asc"], err = m.signer.DetachSign(files["repodata/repomd.xml"])
+	}
+	if err != nil {
+		return err
+	}
+	_, at, _ := strings.Cut(url, "://")
+	return m.Put(at, files)
 }
 
 func namedSums(files Files) (text []byte) {

@@ -21,6 +21,8 @@ import (
 
 	"github.com/ProtonMail/go-crypto/openpgp/clearsign"
 
+	"github.com/ProtonMail/go-crypto/openpgp"
+
 	"github.com/ha-install/ha-install/provision/signature"
 )
 
@@ -71,6 +73,13 @@ func (s *Signer) ClearSign(text []byte) ([]byte, error) {
 	_, err = w.Write(text)
 	err = errors.Join(err, w.Close())
 	return append(out.Bytes(), '\n'), err
+}
+
+// DetachSign returns an armored PGP signature of content.
+func (s *Signer) DetachSign(content []byte) ([]byte, error) {
+	var out bytes.Buffer
+	err := openpgp.ArmoredDetachSign(&out, s.pgp, bytes.NewReader(content), nil)
+	return out.Bytes(), err
 }
 
 // sign signs with a new key. Its certificate has already expired, as upstream's have.

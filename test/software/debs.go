@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
 )
 
 // deb is a package of the distribution.
@@ -126,7 +126,7 @@ func (a *apt) fetch(ctx context.Context, onBare bool, names []string) ([]deb, er
 	if err != nil {
 		return nil, err
 	}
-	base := append(essential, debs.BareHost...)
+	base := append(essential, distribution.Identify([]byte("ID=debian")).BareHost...)
 	if a.bare == nil {
 		if a.bare, err = a.closure(ctx, base); err != nil {
 			return nil, err

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/test/distro"
 )
 
@@ -112,7 +112,7 @@ func (a *apt) release(ctx context.Context) (string, error) {
 		}
 		if strings.TrimPrefix(head.Name, "./") == "usr/lib/os-release" {
 			text, err := io.ReadAll(t)
-			return bundle.Distribution(text), err
+			return distribution.Identify(text).Name, err
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/templates"
@@ -42,7 +42,7 @@ type image struct {
 }
 
 // publishAll fills the mirror, and returns the distributions whose packages it has.
-func (w *workshop) publishAll(ctx context.Context, versions, distributions []string) (published []debs.Distribution, err error) {
+func (w *workshop) publishAll(ctx context.Context, versions, distributions []string) (published []*distribution.Distribution, err error) {
 	own, err := w.ownApt()
 	if err != nil {
 		return nil, err

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/test/distro"
 	"github.com/ha-install/ha-install/test/mirror"
 )
 
 // publishPackages publishes an archive for each distribution, or for this machine's.
-func (w *workshop) publishPackages(ctx context.Context, own *apt, distributions []string) ([]debs.Distribution, error) {
+func (w *workshop) publishPackages(ctx context.Context, own *apt, distributions []string) ([]*distribution.Distribution, error) {
 	if len(distributions) == 0 {
 		codename, err := distro.Own()
 		if err != nil {
@@ -22,7 +22,7 @@ func (w *workshop) publishPackages(ctx context.Context, own *apt, distributions 
 		}
 		distributions = []string{codename}
 	}
-	var all []debs.Distribution
+	var all []*distribution.Distribution
 	for _, name := range distributions {
 		a, err := w.aptOf(ctx, own, name)
 		if err != nil {
@@ -41,16 +41,16 @@ var poolFile = regexp.MustCompile(`(?ms)^Package: (\S+)$.*?^Filename: (\S+)$`)
 
 // publishArchive lists all that a host will have, but holds only the files that apt says a bare
 // host lacks. So a fetch fails if ha-install's resolver wants others.
-func (w *workshop) publishArchive(ctx context.Context, a *apt) (d debs.Distribution, err error) {
-	missing, err := a.packages(ctx, true, slices.Concat(debs.NodePackages, debs.BalancerPackages))
-	if err != nil {
-		return d, err
-	}
+func (w *workshop) publishArchive(ctx context.Context, a *apt) (d *distribution.Distribution, err error) {
 	name, err := a.release(ctx)
 	if err != nil {
 		return d, err
 	}
-	if d, err = debs.ParseDistribution(name); err != nil {
+	if d, err = distribution.Parse(name); err != nil {
+		return d, err
+	}
+	missing, err := a.packages(ctx, true, slices.Concat(d.Family.NodePackages, d.Family.BalancerPackages))
+	if err != nil {
 		return d, err
 	}
 	show, files := []string{"show"}, map[string]string{}
@@ -71,8 +71,8 @@ func (w *workshop) publishArchive(ctx context.Context, a *apt) (d debs.Distribut
 				return err
 			}
 		}
-		for _, suite := range d.Suites(w.arch) {
-			if err := w.mirror.Suite(suite.URL, suite.Name, mirror.Architectures{w.arch}, index, pool); err != nil {
+		for _, suite := range d.Repositories(w.arch) {
+			if err := w.mirror.Suite(suite.URL, suite.Suite, mirror.Architectures{w.arch}, index, pool); err != nil {
 				return err
 			}
 			index, pool = "", nil // updates and security are empty

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/test/mirror"
 )
@@ -68,8 +68,12 @@ func New(t *testing.T) *mirror.Mirror {
 }
 
 func packages(m *mirror.Mirror) error {
+	d, err := distribution.Parse("bookworm")
+	if err != nil {
+		return err
+	}
 	index, pool := "", mirror.Files{}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(debs.BareHost, debs.NodePackages, debs.BalancerPackages)))) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(d.Family.BareHost, d.Family.NodePackages, d.Family.BalancerPackages)))) {
 		file, content := "pool/main/"+name+"_1_all.deb", []byte("the package "+name)
 		pool[file] = content
 		index += fmt.Sprintf("Package: %s\nVersion: 1\nArchitecture: all\nFilename: %s\nSize: %d\nSHA256: %x\n", name, file, len(content), sha256.Sum256(content))
@@ -78,9 +82,8 @@ func packages(m *mirror.Mirror) error {
 		}
 		index += "\n"
 	}
-	d, err := debs.ParseDistribution("bookworm")
-	for _, suite := range d.Suites("amd64") {
-		err = errors.Join(err, m.Suite(suite.URL, suite.Name, Both, index, pool))
+	for _, suite := range d.Repositories("amd64") {
+		err = errors.Join(err, m.Suite(suite.URL, suite.Suite, Both, index, pool))
 		index, pool = "", nil
 	}
 	return err
