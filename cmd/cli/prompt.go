@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
 // ReadLine reads one line, unless ctx ends first.
@@ -82,4 +83,33 @@ func OnTerminal(c *cobra.Command) bool {
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// SudoPasswordFlag adds -K to root and all its verbs. Call the result before a verb runs.
+func SudoPasswordFlag(root *cobra.Command) (ask func(*cobra.Command) error) {
+	wanted := root.PersistentFlags().BoolP("ask-sudo-password", "K", false, "ask once for the password that sudo wants on the hosts")
+	return func(c *cobra.Command) error {
+		if !*wanted {
+			return nil
+		}
+		if !OnTerminal(c) {
+			return &exitcode.UsageError{Err: errors.New("-K needs a terminal; set ssh.sudoPasswordFile or " + sshconn.EnvSudoPassword + " instead")}
+		}
+		typed, err := readPassword(c, "sudo password: ")
+		c.SetContext(sshconn.WithSudoPassword(c.Context(), typed))
+		return err
+	}
+}
+
+// readPassword reads from the terminal without an echo, which an interrupt must not leave off.
+func readPassword(c *cobra.Command, prompt string) (string, error) {
+	fd := int(c.InOrStdin().(*os.File).Fd())
+	before, err := term.GetState(fd)
+	if err != nil {
+		return "", err
+	}
+	fmt.Fprint(c.ErrOrStderr(), prompt)
+	typed, err := cancelable(c.Context(), func() ([]byte, error) { return term.ReadPassword(fd) })
+	fmt.Fprintln(c.ErrOrStderr())
+	return string(typed), errors.Join(err, term.Restore(fd, before))
 }

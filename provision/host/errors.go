@@ -161,12 +161,13 @@ type SudoReason string
 
 // The reasons, as SudoError prints them.
 const (
-	SudoMissing  SudoReason = "sudo is not installed"
-	SudoPassword SudoReason = "sudo asks for a password"
-	SudoDenied   SudoReason = "sudo is denied to the user"
-	SudoTTY      SudoReason = "sudo wants a terminal"
-	SudoOff      SudoReason = "the user is not root and sudo is switched off"
-	SudoOther    SudoReason = "sudo did not give root"
+	SudoMissing       SudoReason = "sudo is not installed"
+	SudoPassword      SudoReason = "sudo asks for a password"
+	SudoWrongPassword SudoReason = "sudo refused the password"
+	SudoDenied        SudoReason = "sudo is denied to the user"
+	SudoTTY           SudoReason = "sudo wants a terminal"
+	SudoOff           SudoReason = "the user is not root and sudo is switched off"
+	SudoOther         SudoReason = "sudo did not give root"
 )
 
 // SudoError means that commands cannot run as root on a host.
@@ -194,6 +195,10 @@ func (e *SudoError) Remedy() string {
 		return fmt.Sprintf("install sudo and put %s into %s, or log in as root", rule, file)
 	case SudoTTY:
 		return fmt.Sprintf("put 'Defaults:%s !requiretty' into %s", e.User, file)
+	case SudoPassword:
+		return fmt.Sprintf("add -K to type it, or set ssh.sudoPasswordFile or HA_INSTALL_SUDO_PASSWORD; or put %s into %s", rule, file)
+	case SudoWrongPassword:
+		return "check the password; a host with another one needs its own ssh.sudoPasswordFile"
 	case SudoOff:
 		return "set ssh.sudo to true, or ssh.user to root"
 	default:

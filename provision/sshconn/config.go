@@ -30,8 +30,9 @@ type Config struct {
 	HostKeys       []string // pinned keys; when set, KnownHosts is ignored
 	HostKeyAlias   string   // the name to look up in KnownHosts; default Address
 	// Sudo runs commands through sudo; nil means true unless User is root.
-	Sudo    *bool
-	Bastion *Config // jump host, which may have its own
+	Sudo         *bool
+	SudoPassword *Password // sent only if sudo asks; may be nil
+	Bastion      *Config   // jump host, which may have its own
 
 	ConnectTimeout time.Duration // for TCP and handshake together; default 15 s
 	// KeepAlive is the interval of keepalive requests; default 5 s. The connection is closed
@@ -98,7 +99,11 @@ func (s *settings) configFor(ctx context.Context, c *inventory.Cluster, h invent
 	if err != nil {
 		return Config{}, fmt.Errorf("%s: %w", h.Name, err)
 	}
-	cfg.Sudo = in.Sudo
+	if cfg.Sudo = in.Sudo; cfg.UsesSudo() {
+		if cfg.SudoPassword, err = s.sudoPassword(ctx, in.SudoPasswordFile, baseDir); err != nil {
+			return Config{}, fmt.Errorf("%s: %w", h.Name, err)
+		}
+	}
 	if len(in.IdentityFiles) > 0 {
 		cfg.IdentityFiles = s.required(in.IdentityFiles, baseDir)
 		cfg.IdentitiesOnly = false

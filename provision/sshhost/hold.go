@@ -331,7 +331,7 @@ func (h *SSH) openHold(ctx context.Context, l *link) (*holdSession, error) {
 	if err == nil {
 		var out io.Reader
 		if out, err = s.StdoutPipe(); err == nil {
-			if err = s.Start(line); err == nil {
+			if err = h.start(s, in, line); err == nil {
 				unkept := l.sessions.keep()
 				hs := &holdSession{in: in, lines: make(chan string), end: sync.OnceFunc(func() { unkept(); release() })}
 				go hs.listen(out, l.Done())

@@ -98,10 +98,10 @@ type execution struct {
 // commandLine is what sshd hands to the user's login shell.
 func (h *SSH) commandLine(argv []string, env map[string]string) (string, error) {
 	line, err := withEnv(argv, env, slices.Concat(withoutProxy, []string{searchPath, locale})...)
-	if err == nil && h.cfg.UsesSudo() {
-		line = "sudo -n -- " + line
+	if err != nil {
+		return "", err
 	}
-	return line, err
+	return h.asRoot() + line, nil
 }
 
 // withEnv is a command with its environment, quoted for a shell.
@@ -164,15 +164,11 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 	gate := &writeGate{}
 	defer gate.shut()
 	x.attachOutput(s, gate, &out, errs)
-	if err := feed(s, x.stdin); err != nil {
-		release()
-		return nil, err
-	}
 	if x.sent != nil {
 		*x.sent = true
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- s.Run(line); release() }()
+	go func() { ended <- h.runFed(s, line, x.stdin); release() }()
 	select {
 	case err = <-ended:
 	case <-ctx.Done():
@@ -229,21 +225,23 @@ func (s *outputBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// feed copies stdin in its own goroutine. With Session.Stdin, the library would wait for
-// EOF even after the command has exited.
-func feed(s *ssh.Session, stdin io.Reader) error {
-	if stdin == nil {
-		return nil
-	}
-	w, err := s.StdinPipe()
+// runFed runs line, and copies stdin, if any, in its own goroutine. With Session.Stdin, the library
+// would wait for EOF even after the command has exited.
+func (h *SSH) runFed(s *ssh.Session, line string, stdin io.Reader) error {
+	in, err := s.StdinPipe()
 	if err != nil {
 		return err
 	}
+	if err := h.start(s, in, line); err != nil {
+		return err
+	}
 	go func() {
-		_, _ = io.Copy(w, stdin) // the command may stop reading early
-		w.Close()
+		if stdin != nil {
+			_, _ = io.Copy(in, stdin) // the command may stop reading early
+		}
+		in.Close()
 	}()
-	return nil
+	return s.Wait()
 }
 
 // writeGate stops a session's goroutines from writing after the caller has returned.

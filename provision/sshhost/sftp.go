@@ -75,7 +75,7 @@ func (h *SSH) startSFTP(ctx context.Context, l *link, s *ssh.Session) (*sftpSess
 		if err != nil {
 			return nil, err
 		}
-		if err := s.Start(line); err != nil {
+		if err := h.start(s, w, line); err != nil {
 			return nil, err
 		}
 	case h.cfg.UsesSudo():

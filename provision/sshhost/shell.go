@@ -83,8 +83,14 @@ func (h *SSH) openShell(ctx context.Context, l *link) (*rootShell, error) {
 		release()
 		return nil, err
 	}
-	go func() { r.ended <- s.Run(line) }()
-	go func() { _, _ = io.WriteString(r.in, "printf %s "+mark+"\n") }() // the reader notices a failed write
+	go func() {
+		if err := h.start(s, r.in, line); err != nil {
+			r.ended <- err
+			return
+		}
+		_, _ = io.WriteString(r.in, "printf %s "+mark+"\n") // the reader notices a failed write
+		r.ended <- s.Wait()
+	}()
 	greeted := make(chan error, 1)
 	go func() {
 		before, _, err := readUntil(r.out, mark, 0)

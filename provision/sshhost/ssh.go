@@ -17,7 +17,8 @@ import (
 // SSH is a Host over one multiplexed connection, which it reopens when lost. It is safe
 // for concurrent use.
 type SSH struct {
-	cfg sshconn.Config
+	cfg          sshconn.Config
+	asksPassword bool // sudo does; set by Dial
 	// Tests override these.
 	stepsDir, lockDir, journalDir string
 	lockExpiry                    time.Duration
@@ -62,7 +63,7 @@ func Dial(ctx context.Context, cfg sshconn.Config) (*SSH, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.facts, err = h.probe(ctx, l); err != nil {
+	if h.facts, err = h.probeWithPassword(ctx, l); err != nil {
 		h.Close()
 		return nil, err
 	}

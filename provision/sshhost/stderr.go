@@ -30,6 +30,8 @@ func sudoError(name, user, stderr string) *host.SudoError {
 		e.Reason = host.SudoMissing
 	case strings.Contains(line, "sudo: a password is required"), strings.Contains(line, ": interactive authentication is required"):
 		e.Reason = host.SudoPassword
+	case strings.Contains(line, "Sorry, try again."), strings.Contains(line, " incorrect password attempt"):
+		e.Reason, e.Detail = host.SudoWrongPassword, ""
 	case strings.Contains(line, "you must have a tty"), strings.Contains(line, "sudo: a terminal is required"):
 		e.Reason = host.SudoTTY
 	case strings.Contains(line, "is not in the sudoers file"), strings.Contains(line, "is not allowed to execute"),
