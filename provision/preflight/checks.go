@@ -52,6 +52,11 @@ const (
 	CheckPodNetwork       = "PodNetwork"
 	CheckEndpoint         = "Endpoint"
 	CheckFsync            = "Fsync"
+	CheckLeftovers        = "Leftovers"
+	CheckSysctlFiles      = "SysctlFiles"
+	CheckUnattended       = "UnattendedUpgrades"
+	CheckMTU              = "MTU"
+	CheckOverlay          = "Overlay"
 )
 
 // unignorable lists the checks that a host must pass to be usable at all, and the
@@ -62,10 +67,10 @@ var unignorable = []string{CheckConnection, CheckHostKey, CheckLogin, CheckSudo,
 var order = []string{
 	CheckConnection, CheckHostKey, CheckLogin, CheckSudo, CheckFacts, CheckOS, CheckArchitecture, CheckSystemd, CheckCores, CheckMemory,
 	CheckReadOnlyRoot, CheckTools, CheckSoftware, CheckDisk, CheckInodes, CheckFsync, CheckSwap, CheckKernelModules,
-	CheckIPForward, CheckConntrack, CheckCgroups, CheckInternalAddress, CheckVIPSubnet, CheckVirtualRouterID, CheckPorts,
-	CheckForeignFiles, CheckClusterCA, CheckContainerRuntime, CheckFirewall, CheckSELinux, CheckTime,
+	CheckIPForward, CheckSysctlFiles, CheckConntrack, CheckCgroups, CheckInternalAddress, CheckVIPSubnet, CheckVirtualRouterID, CheckPorts,
+	CheckForeignFiles, CheckClusterCA, CheckContainerRuntime, CheckLeftovers, CheckUnattended, CheckFirewall, CheckSELinux, CheckTime,
 	CheckClock, CheckHostname, CheckMachineID, CheckProductUUID, CheckMACAddress, CheckTunnels,
-	CheckReachability, CheckPodNetwork, CheckNameServers, CheckNetworkPolicy, CheckEndpointName, CheckEndpoint,
+	CheckReachability, CheckMTU, CheckOverlay, CheckPodNetwork, CheckNameServers, CheckNetworkPolicy, CheckEndpointName, CheckEndpoint,
 }
 
 // hostCheck decides on one host from its facts alone. No roles means all.
@@ -100,7 +105,8 @@ var hostChecks = []hostCheck{
 	{CheckPorts, nil, decidePorts},
 	{CheckForeignFiles, nil, decideForeignFiles},
 	{CheckContainerRuntime, nodes, decideRuntime},
-	{CheckFirewall, nil, decideFirewall},
+	{CheckLeftovers, nodes, decideLeftovers},
+	{CheckSysctlFiles, nodes, decideSysctlFiles},
 	{CheckNameServers, nodes, decideNameServers},
 	{CheckNetworkPolicy, nodes, decideNetworkPolicy},
 	{CheckSELinux, nil, decideSELinux},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 )
 
 // checkedHost is a host under check: its inventory entry and its facts.
@@ -13,7 +14,7 @@ type checkedHost struct {
 	cluster *inventory.Cluster
 	opt     *Options
 	host    inventory.Host
-	facts   Facts
+	facts   hostfacts.Facts
 }
 
 func (s checkedHost) is(role inventory.Role) bool { return s.host.Role == role }
@@ -84,7 +85,7 @@ func flannel(c *inventory.Cluster) bool {
 }
 
 func vxlan(c *inventory.Cluster) bool {
-	return flannel(c) && c.Spec.Network.CNI.Backend != inventory.CNIBackendHostGW
+	return c.Spec.Network.CNI.OverlayPort() != 0
 }
 
 const defaultEtcdDir = "/var/lib/etcd"
@@ -142,27 +143,9 @@ func portsOf(c *inventory.Cluster, h inventory.Host) []int {
 	}
 	if c.Balances(h) {
 		ports = append(ports, endpointPort(c))
+		for _, f := range c.Spec.LoadBalancer.Frontends {
+			ports = append(ports, f.Port)
+		}
 	}
 	return ports
-}
-
-// openPortsOf are the ports that a firewall must let through to a host.
-func openPortsOf(c *inventory.Cluster, h inventory.Host) string {
-	var list []string
-	switch h.Role {
-	case inventory.RoleControlPlane:
-		list = []string{"TCP 6443, 2379-2380, 10250"}
-		if c.Spec.Backup.BetweenMasters() {
-			list = []string{"TCP 6443, 2378-2380, 10250"}
-		}
-	case inventory.RoleWorker:
-		list = []string{"TCP 10250"}
-	}
-	if vxlan(c) && h.Role != inventory.RoleLoadBalancer {
-		list = append(list, "UDP 8472 (flannel's vxlan)")
-	}
-	if c.Balances(h) {
-		list = append(list, "TCP "+strconv.Itoa(endpointPort(c))+" and VRRP (IP protocol 112) between the balancers")
-	}
-	return strings.Join(list, ", ")
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 )
 
 func TestDecideConnection(t *testing.T) {
@@ -48,7 +49,7 @@ func TestDecideConnection(t *testing.T) {
 }
 
 func TestBriefQuotesNoScript(t *testing.T) {
-	err := fmt.Errorf("cp-1: %w", &host.RunError{Host: "cp-1", Argv: []string{"sh", "-c", factsScript}, Code: 2, Stderr: "sh: 1:\n" + strings.Repeat("é", 300)})
+	err := fmt.Errorf("cp-1: %w", &host.RunError{Host: "cp-1", Argv: []string{"sh", "-c", hostfacts.Script}, Code: 2, Stderr: "sh: 1:\n" + strings.Repeat("é", 300)})
 	if got := brief(err); strings.Contains(got, "clock_begin") || len(got) > 210 || strings.Contains(got, "\n") {
 		t.Errorf("%q", got)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/hostfacts"
 )
 
 // decideAcrossHosts compares the hosts with each other.
@@ -14,10 +16,11 @@ func decideAcrossHosts(all []checkedHost) []Finding {
 	out = append(out, duplicates(all, CheckHostname, "its own host name", "hostnamectl set-hostname NAME",
 		func(s checkedHost) string { return strings.ToLower(s.facts.Hostname) })...)
 	out = append(out, duplicates(all, CheckMACAddress, "its own MAC address on the internal network", "give the cloned machine a new MAC address",
-		func(s checkedHost) string { return s.facts.MACs[s.facts.interfaceOf(internal(s.host))] })...)
+		func(s checkedHost) string { return s.facts.MACs[s.facts.InterfaceOf(internal(s.host))] })...)
 	out = append(out, decideProductUUIDs(all)...)
 	out = append(out, decideCAs(all)...)
 	out = append(out, decidePodNetwork(all)...)
+	out = append(out, decideUnattended(all)...)
 	return append(out, decideClocks(all)...)
 }
 
@@ -160,7 +163,7 @@ func decidePodNetwork(all []checkedHost) []Finding {
 		if !s.node() || !flannel(s.cluster) || vxlan(s.cluster) {
 			continue
 		}
-		i := slices.IndexFunc(s.facts.Addresses, func(a Address) bool { return a.Prefix.Addr() == internal(s.host) })
+		i := slices.IndexFunc(s.facts.Addresses, func(a hostfacts.Address) bool { return a.Prefix.Addr() == internal(s.host) })
 		if i < 0 {
 			continue // the InternalAddress check reports it
 		}

@@ -10,46 +10,47 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 )
 
 func TestDecideAcrossHosts(t *testing.T) {
 	rows := []struct {
 		name   string
-		change func(f map[string]*Facts, o *Options)
+		change func(f map[string]*hostfacts.Facts, o *Options)
 		want   string
 		seen   string
 	}{
-		{"six distinct hosts", func(map[string]*Facts, *Options) {}, "", ""},
-		{"two clones with one machine ID", func(f map[string]*Facts, _ *Options) { f["cp-2"].MachineID = f["cp-1"].MachineID },
+		{"six distinct hosts", func(map[string]*hostfacts.Facts, *Options) {}, "", ""},
+		{"two clones with one machine ID", func(f map[string]*hostfacts.Facts, _ *Options) { f["cp-2"].MachineID = f["cp-1"].MachineID },
 			"MachineID error, MachineID error", "also on cp-2"},
-		{"two entries that lead to one machine", func(f map[string]*Facts, _ *Options) {
+		{"two entries that lead to one machine", func(f map[string]*hostfacts.Facts, _ *Options) {
 			f["cp-2"].MachineID, f["cp-2"].BootID, f["cp-2"].Addresses = f["cp-1"].MachineID, f["cp-1"].BootID, f["cp-1"].Addresses
 		}, "MachineID error, MachineID error", "the same machine as cp-2"},
-		{"an empty machine ID", func(f map[string]*Facts, _ *Options) { f["w-1"].MachineID = "" }, "MachineID error", "empty"},
-		{"two hosts of one name", func(f map[string]*Facts, _ *Options) { f["cp-2"].Hostname = "CP-1" }, "Hostname error, Hostname error", "also on cp-2"},
-		{"two machines with one product UUID", func(f map[string]*Facts, _ *Options) { f["cp-2"].ProductUUID = f["cp-1"].ProductUUID },
+		{"an empty machine ID", func(f map[string]*hostfacts.Facts, _ *Options) { f["w-1"].MachineID = "" }, "MachineID error", "empty"},
+		{"two hosts of one name", func(f map[string]*hostfacts.Facts, _ *Options) { f["cp-2"].Hostname = "CP-1" }, "Hostname error, Hostname error", "also on cp-2"},
+		{"two machines with one product UUID", func(f map[string]*hostfacts.Facts, _ *Options) { f["cp-2"].ProductUUID = f["cp-1"].ProductUUID },
 			"ProductUUID error, ProductUUID error", "also on cp-2"},
-		{"two hosts with one MAC address", func(f map[string]*Facts, _ *Options) { f["cp-2"].MACs = f["cp-1"].MACs },
+		{"two hosts with one MAC address", func(f map[string]*hostfacts.Facts, _ *Options) { f["cp-2"].MACs = f["cp-1"].MACs },
 			"MACAddress error, MACAddress error", "also on cp-2"},
-		{"containers of one machine share its UUID", func(f map[string]*Facts, _ *Options) {
+		{"containers of one machine share its UUID", func(f map[string]*hostfacts.Facts, _ *Options) {
 			for _, name := range []string{"cp-1", "cp-2"} {
 				f[name].Container, f[name].BootID, f[name].ProductUUID = "lxc", "boot", "uuid"
 			}
 		}, "ProductUUID warning, ProductUUID warning", "same machine as cp-2"},
-		{"two CAs in one cluster", func(f map[string]*Facts, _ *Options) {
+		{"two CAs in one cluster", func(f map[string]*hostfacts.Facts, _ *Options) {
 			for _, name := range []string{"cp-1", "cp-2"} {
 				f[name].Journal, f[name].CA = "lab", strings.Repeat(name[3:], 64)
 			}
 		}, "ClusterCA error, ClusterCA error", "CA 111111111111 on cp-1"},
-		{"10 s of skew on one host", func(f map[string]*Facts, _ *Options) { f["cp-2"].ClockOffset = 10 * time.Second }, "Clock warning", "+10.000 s"},
-		{"6 minutes behind", func(f map[string]*Facts, _ *Options) { f["cp-2"].ClockOffset = -6 * time.Minute }, "Clock error", "-360.000 s"},
-		{"skew within the uncertainty", func(f map[string]*Facts, _ *Options) {
+		{"10 s of skew on one host", func(f map[string]*hostfacts.Facts, _ *Options) { f["cp-2"].ClockOffset = 10 * time.Second }, "Clock warning", "+10.000 s"},
+		{"6 minutes behind", func(f map[string]*hostfacts.Facts, _ *Options) { f["cp-2"].ClockOffset = -6 * time.Minute }, "Clock error", "-360.000 s"},
+		{"skew within the uncertainty", func(f map[string]*hostfacts.Facts, _ *Options) {
 			f["cp-2"].ClockOffset, f["cp-2"].ClockError = 900*time.Millisecond, 500*time.Millisecond
 		}, "", ""},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
-			c, opt, facts := testCluster(), Options{}, map[string]*Facts{}
+			c, opt, facts := testCluster(), Options{}, map[string]*hostfacts.Facts{}
 			for _, h := range c.Spec.Hosts {
 				f := healthy(h)
 				facts[h.Name] = &f
@@ -67,7 +68,7 @@ func TestDecideAcrossHosts(t *testing.T) {
 	}
 }
 
-func subjects(c *inventory.Cluster, opt *Options, facts map[string]*Facts) []checkedHost {
+func subjects(c *inventory.Cluster, opt *Options, facts map[string]*hostfacts.Facts) []checkedHost {
 	var all []checkedHost
 	for _, h := range c.Spec.Hosts {
 		if f := facts[h.Name]; f != nil {
@@ -79,7 +80,7 @@ func subjects(c *inventory.Cluster, opt *Options, facts map[string]*Facts) []che
 
 // When all hosts are off by the same, the operator's machine is the odd one.
 func TestClockBlamesTheOperator(t *testing.T) {
-	c, facts := testCluster(), map[string]*Facts{}
+	c, facts := testCluster(), map[string]*hostfacts.Facts{}
 	for _, h := range c.Spec.Hosts {
 		f := healthy(h)
 		f.ClockOffset = 2 * time.Hour
@@ -93,7 +94,7 @@ func TestClockBlamesTheOperator(t *testing.T) {
 }
 
 func TestHostGatewaysNeedOneLink(t *testing.T) {
-	c, facts := testCluster(), map[string]*Facts{}
+	c, facts := testCluster(), map[string]*hostfacts.Facts{}
 	c.Spec.Network.CNI.Backend = inventory.CNIBackendHostGW
 	for i, h := range c.Spec.Hosts {
 		if h.Name == "w-1" {
@@ -113,39 +114,39 @@ func TestDecideEndpoint(t *testing.T) {
 	stale := &x509.Certificate{Subject: pkix.Name{CommonName: "kube-apiserver"}, Issuer: pkix.Name{CommonName: "old"}}
 	rows := []struct {
 		name   string
-		change func(c *inventory.Cluster, f map[string]*Facts)
+		change func(c *inventory.Cluster, f map[string]*hostfacts.Facts)
 		answer dialResult
 		want   string
 	}{
 		{"nobody at the VIP before the cluster exists", nil, silent, ""},
 		{"somebody answers before the cluster exists", nil, connected, "Endpoint error"},
 		{"a refusal says that a machine holds the VIP", nil, refused, "Endpoint error"},
-		{"our own balancer holds the VIP", func(_ *inventory.Cluster, f map[string]*Facts) {
+		{"our own balancer holds the VIP", func(_ *inventory.Cluster, f map[string]*hostfacts.Facts) {
 			f["lb-1"].Journal = "lab"
-			f["lb-1"].Addresses = append(f["lb-1"].Addresses, Address{"eth0", netip.MustParsePrefix("10.0.0.10/32")})
+			f["lb-1"].Addresses = append(f["lb-1"].Addresses, hostfacts.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("10.0.0.10/32")})
 		}, connected, ""},
-		{"somebody answers while our balancers do not hold the VIP", func(_ *inventory.Cluster, f map[string]*Facts) { f["lb-1"].Journal = "lab" }, connected, "Endpoint error"},
-		{"a balancer that could not be asked may be the one", func(_ *inventory.Cluster, f map[string]*Facts) { delete(f, "lb-2") }, connected, ""},
-		{"the VIP is on a host that is not ours", func(_ *inventory.Cluster, f map[string]*Facts) {
-			f["w-1"].Addresses = append(f["w-1"].Addresses, Address{"eth0", netip.MustParsePrefix("10.0.0.10/32")})
+		{"somebody answers while our balancers do not hold the VIP", func(_ *inventory.Cluster, f map[string]*hostfacts.Facts) { f["lb-1"].Journal = "lab" }, connected, "Endpoint error"},
+		{"a balancer that could not be asked may be the one", func(_ *inventory.Cluster, f map[string]*hostfacts.Facts) { delete(f, "lb-2") }, connected, ""},
+		{"the VIP is on a host that is not ours", func(_ *inventory.Cluster, f map[string]*hostfacts.Facts) {
+			f["w-1"].Addresses = append(f["w-1"].Addresses, hostfacts.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("10.0.0.10/32")})
 		}, silent, "Endpoint error"},
-		{"a master of ours that balances holds the VIP", func(c *inventory.Cluster, f map[string]*Facts) {
+		{"a master of ours that balances holds the VIP", func(c *inventory.Cluster, f map[string]*hostfacts.Facts) {
 			onMasters(c)
 			f["cp-2"].Journal = "lab"
-			f["cp-2"].Addresses = append(f["cp-2"].Addresses, Address{"eth0", netip.MustParsePrefix("10.0.0.10/32")})
+			f["cp-2"].Addresses = append(f["cp-2"].Addresses, hostfacts.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("10.0.0.10/32")})
 		}, connected, ""},
-		{"a master that balances and could not be asked may hold the VIP", func(c *inventory.Cluster, f map[string]*Facts) {
+		{"a master that balances and could not be asked may hold the VIP", func(c *inventory.Cluster, f map[string]*hostfacts.Facts) {
 			onMasters(c)
 			delete(f, "cp-3")
 		}, connected, ""},
-		{"somebody answers although no master holds the VIP", func(c *inventory.Cluster, _ map[string]*Facts) { onMasters(c) }, connected, "Endpoint error"},
+		{"somebody answers although no master holds the VIP", func(c *inventory.Cluster, _ map[string]*hostfacts.Facts) { onMasters(c) }, connected, "Endpoint error"},
 		{"an external balancer answers", external, connected, ""},
 		{"an external balancer is silent", external, silent, "Endpoint warning"},
 		{"an external balancer leads to a stale backend before the cluster exists", external, connected, "Endpoint error"},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
-			c, facts := testCluster(), map[string]*Facts{}
+			c, facts := testCluster(), map[string]*hostfacts.Facts{}
 			for _, h := range c.Spec.Hosts {
 				f := healthy(h)
 				facts[h.Name] = &f
@@ -165,7 +166,7 @@ func TestDecideEndpoint(t *testing.T) {
 	}
 }
 
-func external(c *inventory.Cluster, _ map[string]*Facts) {
+func external(c *inventory.Cluster, _ map[string]*hostfacts.Facts) {
 	c.Spec.LoadBalancer.Mode = inventory.BalancerExternal
 }
 

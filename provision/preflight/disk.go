@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 )
 
 // diskRequirement is what must be free under a path before an install.
@@ -39,7 +40,7 @@ const imageFloorPercent = 15
 
 // fileSystemDemand is a file system and the summed requirements of its directories.
 type fileSystemDemand struct {
-	disk       Disk
+	disk       hostfacts.Disk
 	paths      []string
 	mb, inodes int64
 }
@@ -50,7 +51,7 @@ func demandByFileSystem(s checkedHost) ([]*fileSystemDemand, error) {
 	var list []*fileSystemDemand
 	at := map[string]*fileSystemDemand{}
 	for _, n := range diskRequirements(s.cluster, s.host.Role) {
-		i := slices.IndexFunc(s.facts.Disks, func(d Disk) bool { return d.Path == n.path })
+		i := slices.IndexFunc(s.facts.Disks, func(d hostfacts.Disk) bool { return d.Path == n.path })
 		if i < 0 {
 			return nil, fmt.Errorf("df did not report %s", n.path)
 		}

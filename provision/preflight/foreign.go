@@ -7,11 +7,21 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 )
 
 // filesShown bounds the list in a finding; the count says how many there are.
 const filesShown = 8
+
+// otherInstallers leave iptables rules, mounts and units that only their own commands remove.
+var otherInstallers = []struct{ name, dir, uninstall string }{
+	{"k3s", "/var/lib/rancher/k3s/agent", "k3s-agent-uninstall.sh"},
+	{"k3s", "/var/lib/rancher/k3s/server", "k3s-uninstall.sh"}, // a server has an agent too, so this comes later
+	{"RKE2", "/var/lib/rancher/rke2", "rke2-uninstall.sh"},
+	{"k0s", "/var/lib/k0s", "k0s reset"},
+	{"MicroK8s", "/var/snap/microk8s", "snap remove microk8s"},
+}
 
 // decideForeignFiles refuses hosts with another cluster's files: kubeadm join
 // uses a leftover admin.conf and then skips discovery and the CA pin, and etcd
@@ -43,6 +53,11 @@ func decideForeignFiles(s checkedHost) []verdict {
 	}
 	// A stopped cluster looks the same as an abandoned one.
 	fix := "leave the host as it is while that cluster needs it. If that cluster is gone for good, reinstall the host or move these files aside"
+	for _, d := range otherInstallers {
+		if slices.ContainsFunc(files, func(f string) bool { return strings.HasPrefix(f, d.dir) }) {
+			what, fix = "files of "+d.name+": ", "leave the host as it is while that cluster needs it. If it is gone for good, this deletes it with its data: "+d.uninstall
+		}
+	}
 	if s.is(inventory.RoleLoadBalancer) && s.facts.Journal == "" {
 		return warn(what+joinUpTo(files, filesShown), "a balancer without a control plane", fix)
 	}
@@ -68,7 +83,7 @@ func spareRunningClusters(findings []Finding, all []checkedHost) {
 }
 
 func (s checkedHost) runsAnotherCluster() bool {
-	return decideForeignFiles(s)[0].Severity != OK && slices.ContainsFunc(s.facts.Listeners, func(l Listener) bool {
+	return decideForeignFiles(s)[0].Severity != OK && slices.ContainsFunc(s.facts.Listeners, func(l hostfacts.Listener) bool {
 		return slices.Contains([]int{portAPI, portEtcdClient, portEtcdPeer, portKubelet}, l.Port)
 	})
 }
@@ -113,6 +128,10 @@ func decideRuntime(s checkedHost) []verdict {
 	if len(others) > 0 {
 		return warn("listening: "+strings.Join(others, ", "), "containerd alone",
 			"stop and disable it: two runtimes fight over /etc/cni/net.d and the pods' cgroups")
+	}
+	if n := s.facts.Containers; n > 0 && !s.ours() {
+		return warn("Docker runs "+count(n, "container"), "a host that serves only this cluster",
+			"nothing needed: they keep running. apply restarts containerd, and Docker shares the new one")
 	}
 	return ok("no other runtime")
 }

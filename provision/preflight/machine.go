@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/distribution"
 )
 
 // Minimums for a control plane node, from kubeadm's constants of the same names.
@@ -15,23 +17,20 @@ const (
 )
 
 func decideOS(s checkedHost) []verdict {
-	f := s.facts
-	name := cmp.Or(f.OS["PRETTY_NAME"], f.OS["ID"], f.Kernel, "unknown")
+	os := s.facts.OS
+	name := cmp.Or(os.Pretty, s.facts.Kernel, "unknown")
 	switch {
-	case f.Kernel != "Linux":
+	case s.facts.Kernel != "Linux":
 		return fail(name, "Linux", "use a Linux host")
-	case len(s.opt.Distributions) > 0 && !slices.Contains(s.opt.Distributions, f.distribution()):
+	case len(s.opt.Distributions) > 0 && !slices.Contains(s.opt.Distributions, os.Name):
 		return fail(name, strings.Join(s.opt.Distributions, " or ")+", which the bundle has packages for",
-			"use a bundle that has packages for "+f.distribution()+", or install the software yourself and set spec.software.source: installed")
-	case f.OS["ID"] == "debian" || f.OS["ID"] == "ubuntu":
+			"use a bundle that has packages for "+os.Name+", or install the software yourself and set spec.software.source: installed")
+	case os.Supported:
 		return ok("%s", name)
 	default:
-		return warn(name, "Debian or Ubuntu", "nothing needed if it works: other distributions are not tested")
+		return warn(name, "one of "+strings.Join(distribution.Supported(), ", "), "nothing needed if it works: other distributions are not tested")
 	}
 }
-
-// distribution is "debian 12".
-func (f Facts) distribution() string { return strings.TrimSpace(f.OS["ID"] + " " + f.OS["VERSION_ID"]) }
 
 // goarch maps uname -m to Go's names, which bundles use.
 var goarch = map[string]string{"x86_64": "amd64", "aarch64": "arm64", "arm64": "arm64",
@@ -48,8 +47,9 @@ func decideSoftware(lacks error) []verdict {
 
 func decideArchitecture(s checkedHost) []verdict {
 	arch := cmp.Or(goarch[s.facts.Machine], s.facts.Machine)
-	if want := s.opt.Arch; want != "" && arch != want {
-		return fail(arch, want+", the architecture of the bundle", "use a bundle for "+arch+", or another host")
+	if has := s.opt.Architectures; len(has) > 0 && !slices.Contains(has, arch) {
+		return fail(arch, strings.Join(has, " or ")+", the architecture of the bundle",
+			"ha-install bundle create --arch "+strings.Join(append([]string{arch}, has...), ","))
 	}
 	return ok("%s", arch)
 }
@@ -101,8 +101,8 @@ func decideTools(s checkedHost) []verdict {
 	if s.cluster.Balances(s.host) {
 		want = append(want, toolsOfBalancers...)
 	}
-	if s.opt.Debs {
-		want = append(want, "dpkg")
+	if s.opt.Packages {
+		want = slices.DeleteFunc(append(want, s.facts.OS.Manager), func(tool string) bool { return slices.Contains(s.facts.OS.Brings, tool) })
 	}
 	var missing []string
 	for _, tool := range want {
@@ -117,25 +117,11 @@ func decideTools(s checkedHost) []verdict {
 	return ok("all there")
 }
 
-func decideSwap(s checkedHost) []verdict {
-	if len(s.facts.Swaps) == 0 {
-		return ok("off")
-	}
-	seen := "on: " + strings.Join(s.facts.Swaps, ", ")
-	// The NodeSwap feature alone does not let the kubelet start: failSwapOn
-	// is true by default whatever the feature gates say.
-	if s.cluster.Spec.Kubeadm.KubeletConfiguration["failSwapOn"] == false {
-		return ok("%s, allowed by failSwapOn: false", seen)
-	}
-	return fail(seen, "no swap",
-		"swapoff -a and remove it from /etc/fstab, or set spec.kubeadm.kubeletConfiguration.failSwapOn: false")
-}
-
 // decideModules checks the modules for containerd's snapshotter and the pod network.
 // flannel exits without bridge-nf-call-iptables; other networks may not care.
 func decideModules(s checkedHost) []verdict {
 	const wanted = "loaded, built in or loadable"
-	const fix = "install the kernel's full module package (linux-modules-extra on Ubuntu)"
+	fix := s.facts.OS.Modules
 	has := s.facts.Modules
 	var out []verdict
 	if !has["overlay"] {
@@ -155,6 +141,9 @@ func decideModules(s checkedHost) []verdict {
 			v = warn("vxlan could not be detected", wanted, other+fix)
 		}
 		out = append(out, v...)
+	}
+	if mode := s.cluster.Spec.Kubeadm.KubeProxyConfiguration["mode"]; s.facts.ModulesKnown && mode != "nftables" && !(has["xt_conntrack"] && has["xt_comment"]) {
+		out = append(out, fail("the modules behind iptables are missing", wanted, "set spec.kubeadm.kubeProxyConfiguration.mode: nftables, or "+fix)...)
 	}
 	if len(out) == 0 {
 		return ok("all there")
@@ -223,6 +212,9 @@ func decideCgroups(s checkedHost) []verdict {
 }
 
 func decideSELinux(s checkedHost) []verdict {
+	if s.facts.SELinuxEnforcing && s.facts.OS.SELinux && s.opt.Packages {
+		return ok("enforcing; apply installs the policy for containers, and sets labels and booleans")
+	}
 	if s.facts.SELinuxEnforcing {
 		return warn("enforcing", "permissive, or a policy for containers", "install container-selinux, or setenforce 0")
 	}
@@ -252,7 +244,7 @@ func decideHostname(s checkedHost) []verdict {
 	var out []verdict
 	if !s.host.HasHostname(name) {
 		out = warn(name, s.host.Name+", the name in the inventory",
-			"hostnamectl set-hostname "+s.host.Name+"; the node is called "+s.host.Name+" either way")
+			"hostnamectl set-hostname "+s.host.Name+"; or leave it: after apply, the Node is called "+s.host.Name+" either way")
 	}
 	if s.facts.Nameless {
 		out = append(out, warn(name+" does not resolve on the host itself", "an answer: sudo asks on every command and may wait 5 s for it",

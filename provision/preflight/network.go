@@ -6,6 +6,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 )
 
 func decideInternalAddress(s checkedHost) []verdict {
@@ -13,7 +16,10 @@ func decideInternalAddress(s checkedHost) []verdict {
 	if !a.IsValid() {
 		return fail("no internal address in the inventory", "an IP address of the host", "set internalAddress")
 	}
-	if name := s.facts.interfaceOf(a); name != "" {
+	if name := s.facts.InterfaceOf(a); name != "" {
+		if was := s.facts.NodeIP; was.IsValid() && was != a && s.ours() && !slices.Contains(s.opt.Replaced, s.host.Name) {
+			return newAddress(s, was)
+		}
 		return ok("%s on %s", a, name)
 	}
 	var own []string
@@ -26,6 +32,16 @@ func decideInternalAddress(s checkedHost) []verdict {
 		"set internalAddress to one of them")
 }
 
+// newAddress refuses a node whose address has changed since it joined. Its certificates and its etcd member have the old one.
+func newAddress(s checkedHost, was netip.Addr) []verdict {
+	rejoin := "ha-install remove INVENTORY " + s.host.Name + ", then ha-install apply INVENTORY"
+	if s.is(inventory.RoleControlPlane) {
+		rejoin = "ha-install replace INVENTORY " + s.host.Name
+	}
+	return fail(fmt.Sprintf("it joined the cluster as %s, and the inventory says %s", was, internal(s.host)), "an address that does not change",
+		"give it "+was.String()+" again, with a DHCP reservation, or run "+rejoin)
+}
+
 // decideVIPSubnet checks that the VIP is in a subnet of keepalived's interface.
 // Otherwise clients cannot reach it.
 func decideVIPSubnet(s checkedHost) []verdict {
@@ -35,7 +51,7 @@ func decideVIPSubnet(s checkedHost) []verdict {
 	}
 	name := s.cluster.Spec.LoadBalancer.Interface
 	if name == "" {
-		name = s.facts.interfaceOf(internal(s.host))
+		name = s.facts.InterfaceOf(internal(s.host))
 	}
 	if name == "" {
 		return nil // the InternalAddress check reports it
@@ -70,7 +86,7 @@ func routedPeers(s checkedHost) []string {
 	var far []string
 	for _, peer := range s.cluster.Balancers() {
 		a := internal(peer)
-		near := slices.ContainsFunc(s.facts.Addresses, func(own Address) bool { return own.Prefix.Contains(a) })
+		near := slices.ContainsFunc(s.facts.Addresses, func(own hostfacts.Address) bool { return own.Prefix.Contains(a) })
 		if a.IsValid() && !near {
 			far = append(far, fmt.Sprintf("%s (%s)", peer.Name, a))
 		}
@@ -97,22 +113,14 @@ func decidePorts(s checkedHost) []verdict {
 }
 
 // listener finds a foreign process that listens on the port.
-func (s checkedHost) listener(port int) (Listener, bool) {
+func (s checkedHost) listener(port int) (hostfacts.Listener, bool) {
 	for _, l := range s.facts.Listeners {
 		name, _, _ := strings.Cut(l.Process, " (pid ")
 		if l.Port == port && !(s.ours() && (name == "" || slices.Contains(ownProcesses, name))) {
 			return l, true
 		}
 	}
-	return Listener{}, false
-}
-
-func decideFirewall(s checkedHost) []verdict {
-	if len(s.facts.Firewalls) == 0 {
-		return ok("neither firewalld nor ufw is active")
-	}
-	return warn(strings.Join(s.facts.Firewalls, ", ")+" is active", "open to the other hosts: "+openPortsOf(s.cluster, s.host),
-		"allow them, or stop it")
+	return hostfacts.Listener{}, false
 }
 
 func decideEndpointName(s checkedHost) []verdict {

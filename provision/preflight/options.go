@@ -13,11 +13,11 @@ type Options struct {
 	// ConnectErrors are the hosts that could not be reached, each with its
 	// reason; they are errors of the report.
 	ConnectErrors map[string]error
-	// Arch is the bundle's GOARCH; "" when any will do.
-	Arch string
-	// Debs means that the bundle installs Debian packages. Distributions lists what
+	// Architectures are the bundle's, as Go names them; empty when any will do.
+	Architectures []string
+	// Packages means that system packages are installed. Distributions lists what
 	// they are built for ("debian 12"); empty means any.
-	Debs          bool
+	Packages      bool
 	Distributions []string
 	// Software checks a host's preinstalled software; nil when a bundle is used.
 	Software func(context.Context, inventory.Host, host.Reader) error
@@ -29,13 +29,16 @@ type Options struct {
 	// DiskProbe measures the latency of etcd's disk; nil skips that check.
 	DiskProbe Probe
 	// ListenAlways listens for foreign VRRP adverts even on balancers that already use
-	// the inventory's router ID. Listening takes listenFor.
+	// the inventory's router ID. Listening takes listenFor. It also probes the links
+	// between hosts that are in the cluster already.
 	ListenAlways bool
 	// NetworkPolicy means that the nodes will enforce NetworkPolicies.
 	NetworkPolicy bool
 	// Balancers refuses an HAProxy or keepalived that serves anybody else, on the
 	// hosts where apply would rewrite or stop it.
 	Balancers bool
+	// Replaced names the hosts that are about to be cleaned and joined again.
+	Replaced []string
 	// Parallel limits how many hosts are checked at once; default 32.
 	Parallel int
 }

@@ -23,10 +23,7 @@ func resolvConf(c *inventory.Cluster) string {
 func decideNameServers(s checkedHost) []verdict {
 	const wanted = "name servers that a pod can reach"
 	const fix = "list the upstream servers in a file on every node, and name it in spec.kubeadm.kubeletConfiguration.resolvConf"
-	report := fail
-	if s.ours() { // a running cluster may have its own Corefile, and must stay repairable
-		report = warn
-	}
+	report := s.refuseIfNew // a running cluster may have its own Corefile
 	file, servers := s.facts.ResolvConf, s.facts.NameServers
 	own := slices.IndexFunc(servers, func(a netip.Addr) bool { return a.IsLoopback() || a.IsUnspecified() })
 	switch {
@@ -53,7 +50,7 @@ func decideNetworkPolicy(s checkedHost) []verdict {
 		return ok("the kernel has ipset and the iptables matches")
 	}
 	return fail("the kernel lacks "+strings.Join(missing, ", "), "the modules that enforce NetworkPolicies",
-		"install the kernel's full module package, or set spec.network.cni.networkPolicy: ignore")
+		"set spec.network.cni.networkPolicy: ignore, or "+s.facts.OS.Modules)
 }
 
 // PodObstacles lists the node settings that are known to break pods, each with its
@@ -71,7 +68,7 @@ func podObstacles(s checkedHost) []string {
 	add := func(format string, args ...any) { found = append(found, s.host.Name+": "+fmt.Sprintf(format, args...)) }
 	network := s.cluster.Spec.Network
 	for _, firewall := range s.facts.Firewalls {
-		add("%s is active; let it forward %s and %s, and open %s", firewall, network.PodCIDR, network.ServiceCIDR, openPortsOf(s.cluster, s.host))
+		add("%s is active; it must let %s and %s pass: set spec.firewall: manage, or add the rules that preflight prints", firewall, network.PodCIDR, network.ServiceCIDR)
 	}
 	// containerd takes the first file by name.
 	for _, file := range s.facts.CNIConfigs {

@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
 // workerSaying is a worker whose script printed these lines.
 func workerSaying(t *testing.T, lines ...string) checkedHost {
 	t.Helper()
-	facts, err := parseFacts([]byte("clock_begin=1\nclock_end=1\n"+strings.Join(lines, "\n")), time.Now(), time.Now())
+	facts, err := hostfacts.Parse([]byte("clock_begin=1\nclock_end=1\n"+strings.Join(lines, "\n")), time.Now(), time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +42,7 @@ func TestNameServers(t *testing.T) {
 }
 
 func TestModulesOfNetworkPolicies(t *testing.T) {
-	if !strings.Contains(factsScript, strings.Join(policyModules, " ")) {
+	if !strings.Contains(hostfacts.Script, strings.Join(policyModules, " ")) {
 		t.Error("the script does not look for all of them")
 	}
 	s := workerSaying(t, "modules_known=1", "module="+strings.Join(policyModules[1:], "\nmodule="))

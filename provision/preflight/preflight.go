@@ -5,22 +5,18 @@ package preflight
 
 import (
 	"context"
-	_ "embed"
 	"slices"
-	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
 const probeTimeout = 40 * time.Second
-
-//go:embed facts.sh
-var factsScript string
 
 // Run checks every host in the inventory. It never fails: each problem, including
 // a host without a Reader, is a finding in the report.
@@ -53,7 +49,9 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 		findings = append(findings, decideHost(s)...)
 	}
 	findings = append(findings, decideAcrossHosts(all)...)
+	between = slices.DeleteFunc(between, func(d dial) bool { return d.answer == silent && opensLater(all, d.to) })
 	findings = append(findings, decideReach(c, between)...)
+	findings = append(findings, checkLinks(ctx, all, hosts, endpoint)...)
 	findings = append(findings, decideRouterID(c, all, carried)...)
 	findings = append(findings, decideEndpoint(c, all, endpoint)...)
 	findings = append(findings, probeDisks(ctx, all, &opt)...)
@@ -65,7 +63,7 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 
 // gather asks the hosts for their facts, in one round trip each.
 func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, opt *Options) ([]checkedHost, []Finding) {
-	facts := make([]Facts, len(c.Spec.Hosts))
+	facts := make([]hostfacts.Facts, len(c.Spec.Hosts))
 	found := make([][]Finding, len(c.Spec.Hosts))
 	var g errgroup.Group
 	g.SetLimit(parallel(opt))
@@ -82,6 +80,7 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 				return nil
 			}
 			facts[i], found[i] = f, findingsFor(h.Name, CheckConnection, ok("a root shell over SSH"))
+			found[i] = append(found[i], findingsFor(h.Name, CheckFirewall, checkFirewall(ctx, checkedHost{c, opt, h, f}, reader))...)
 			if opt.Balancers {
 				found[i] = append(found[i], findingsFor(h.Name, CheckForeignFiles, checkBalancer(ctx, c.Balances(h), reader))...)
 			}
@@ -101,19 +100,10 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 	return all, slices.Concat(found...)
 }
 
-func queryFacts(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) (Facts, error) {
+func queryFacts(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) (hostfacts.Facts, error) {
 	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
 	defer cancel()
-	argv := []string{"sh", "-c", factsScript, "ha-install-facts", etcdDir(c), endpointName(c), resolvConf(c)}
-	for _, p := range portsOf(c, h) {
-		argv = append(argv, strconv.Itoa(p))
-	}
-	sent := time.Now()
-	out, err := reader.Query(ctx, argv...)
-	if err != nil {
-		return Facts{}, err
-	}
-	return parseFacts(out, sent, time.Now())
+	return hostfacts.Read(ctx, reader, hostfacts.Question{EtcdDir: etcdDir(c), Name: endpointName(c), ResolvConf: resolvConf(c), Ports: portsOf(c, h)})
 }
 
 // probeDisks measures the disks of masters that will join etcd. It skips existing members,

@@ -257,7 +257,7 @@ func decideEndpoint(c *inventory.Cluster, all []checkedHost, dials []dial) []Fin
 		return decideExternal(at, dials)
 	}
 	for _, s := range all {
-		switch name := s.facts.interfaceOf(v); {
+		switch name := s.facts.InterfaceOf(v); {
 		case name == "":
 		case s.ours():
 			return findingsFor("", CheckEndpoint, ok("%s is on %s", v, s.host.Name))
@@ -285,7 +285,7 @@ func decideEndpoint(c *inventory.Cluster, all []checkedHost, dials []dial) []Fin
 // unknownVIPHolder reports whether the VIP answers although no host's facts list it.
 func unknownVIPHolder(c *inventory.Cluster, all []checkedHost, dials []dial) bool {
 	v := vip(c)
-	if !v.IsValid() || !managed(c) || slices.ContainsFunc(all, func(s checkedHost) bool { return s.facts.interfaceOf(v) != "" }) {
+	if !v.IsValid() || !managed(c) || slices.ContainsFunc(all, func(s checkedHost) bool { return s.facts.InterfaceOf(v) != "" }) {
 		return false
 	}
 	return slices.ContainsFunc(dials, func(d dial) bool { return d.answer == connected || d.answer == refused })

@@ -96,7 +96,7 @@ func parseVRRPCapture(out []byte) (vrrpCapture, error) {
 			}
 		}
 	}
-	return vrrpCapture{}, fmt.Errorf("parse the VRRP capture: %w", errTruncated)
+	return vrrpCapture{}, errors.New("parse the VRRP capture: the output is truncated")
 }
 
 // parseAdvert parses an IPv4 packet. It returns false unless it is a VRRP advert.
@@ -191,7 +191,7 @@ func foreignAdverts(c *inventory.Cluster, all []checkedHost, h vrrpCapture) []ve
 func announcer(c *inventory.Cluster, all []checkedHost, source netip.Addr) (string, bool) {
 	may := func(h inventory.Host) bool { return h.Role != inventory.RoleWorker }
 	for _, s := range all { // multicast uses the interface's first address
-		if s.facts.has(source) {
+		if s.facts.Has(source) {
 			return fmt.Sprintf("%s (%s)", s.host.Name, source), may(s.host)
 		}
 	}

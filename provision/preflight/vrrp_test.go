@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 )
 
 // packet is an IPv4 packet with a VRRP message in it, the checksums left out:
@@ -141,7 +142,7 @@ func TestDecideRouterID(t *testing.T) {
 			for _, h := range c.Spec.Hosts {
 				s := checkedHost{cluster: c, opt: &Options{}, host: h, facts: healthy(h)}
 				if h.Name == "lb-2" {
-					s.facts.Addresses = append(s.facts.Addresses, Address{"eth0", netip.MustParsePrefix("10.0.0.112/24")})
+					s.facts.Addresses = append(s.facts.Addresses, hostfacts.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("10.0.0.112/24")})
 				}
 				all = append(all, s)
 			}

@@ -1,4 +1,4 @@
-package preflight
+package hostfacts
 
 import (
 	"bytes"
@@ -12,9 +12,12 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/distribution"
 )
 
 // errTruncated means that the output lacks its last line.
@@ -24,6 +27,7 @@ var errTruncated = errors.New("the output is truncated")
 type parser struct {
 	f          Facts
 	begin, end time.Time
+	osRelease  []byte
 	listeners  []rawListener
 	sockets    map[string]string // inode -> process
 	fib        []string
@@ -37,11 +41,11 @@ type rawListener struct {
 	inode string
 }
 
-// parseFacts reads the output of facts.sh. Sent and received are the
+// Parse reads the output of facts.sh. Sent and received are the
 // operator's clock around the query.
-func parseFacts(out []byte, sent, received time.Time) (Facts, error) {
+func Parse(out []byte, sent, received time.Time) (Facts, error) {
 	p := parser{sockets: map[string]string{}, firewalls: map[string]bool{}}
-	p.f = Facts{OS: map[string]string{}, Tools: map[string]bool{}, Sysctls: map[string]string{},
+	p.f = Facts{MTUs: map[string]int{}, Tools: map[string]bool{}, Sysctls: map[string]string{},
 		SysctlWritable: map[string]bool{}, Modules: map[string]bool{}, MACs: map[string]string{}}
 	for line := range bytes.Lines(out) {
 		key, value, ok := strings.Cut(strings.TrimRight(string(line), "\r\n"), "=")
@@ -122,9 +126,19 @@ func (p *parser) listLine(key, value string) {
 	f := &p.f
 	switch key {
 	case "os":
-		if k, v, ok := strings.Cut(value, "="); ok {
-			f.OS[k] = strings.Trim(v, `"'`)
+		p.osRelease = append(p.osRelease, value+"\n"...)
+	case "swap_at_boot":
+		f.SwapAtBoot = append(f.SwapAtBoot, value)
+	case "setting", "unknown_setting":
+		if s := strings.SplitN(value, " ", 3); len(s) == 3 {
+			f.SysctlFiles = append(f.SysctlFiles, Sysctl{File: s[0], Key: s[1], Value: s[2], Unknown: key != "setting"})
 		}
+	case "container_id":
+		f.Containers++
+	case "pod_rules":
+		f.PodRules = append(f.PodRules, value)
+	case "auto":
+		f.AutoUpgrade, f.AutoReboot = f.AutoUpgrade || value == "upgrade", f.AutoReboot || value == "reboot"
 	case "swap":
 		if fields := strings.Fields(value); len(fields) >= 5 && fields[0] != "Filename" {
 			f.Swaps = append(f.Swaps, fields[0])
@@ -164,6 +178,11 @@ func (p *parser) networkLine(key, value string) {
 		if name, mac, ok := strings.Cut(value, " "); ok {
 			f.MACs[name] = mac
 		}
+	case "mtu":
+		name, size, _ := strings.Cut(value, " ")
+		f.MTUs[name], _ = strconv.Atoi(size)
+	case "node_ip":
+		f.NodeIP, _ = netip.ParseAddr(value)
 	case "listen":
 		p.listen(value)
 	case "socket":
@@ -184,7 +203,7 @@ func (p *parser) networkLine(key, value string) {
 		}
 	case "resolved":
 		if fields := strings.Fields(value); len(fields) > 0 {
-			if a, err := netip.ParseAddr(fields[0]); err == nil && !contains(f.Resolved, a) {
+			if a, err := netip.ParseAddr(fields[0]); err == nil && !slices.Contains(f.Resolved, a) {
 				f.Resolved = append(f.Resolved, a)
 			}
 		}
@@ -213,7 +232,10 @@ func (p *parser) finish(sent, received time.Time) {
 	if p.firewalls["ufw"] && p.ufwEnabled {
 		f.Firewalls = append(f.Firewalls, "ufw")
 	}
-	f.Now = p.end
+	if p.firewalls["nftables"] && len(f.Firewalls) == 0 {
+		f.Firewalls = append(f.Firewalls, "nftables")
+	}
+	f.Now, f.OS = p.end, distribution.Identify(p.osRelease)
 	f.ClockOffset, f.ClockError = clockOffset(sent, p.begin, p.end, received)
 }
 
@@ -272,13 +294,4 @@ func Fingerprint(ca []byte) string {
 	}
 	sum := sha256.Sum256(ca)
 	return hex.EncodeToString(sum[:])
-}
-
-func contains(list []netip.Addr, a netip.Addr) bool {
-	for _, have := range list {
-		if have == a {
-			return true
-		}
-	}
-	return false
 }

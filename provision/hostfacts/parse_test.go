@@ -1,4 +1,4 @@
-package preflight
+package hostfacts
 
 import (
 	"crypto/ecdsa"
@@ -30,11 +30,11 @@ func TestParseFacts(t *testing.T) {
 		"firewall=ufw", "ufw=# comment", "ufw=ENABLED=no", "firewall=firewalld", "journal=" + journal,
 		"resolved=10.0.0.10  STREAM api", "resolved=10.0.0.10  DGRAM", "clock_end=1795356117.700000000", ""}, "\n")
 	sent := time.Unix(1795356107, 400000000) // the host is 10 s ahead; 100 ms each way
-	f, err := parseFacts([]byte(out), sent, sent.Add(400*time.Millisecond))
+	f, err := Parse([]byte(out), sent, sent.Add(400*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := fmt.Sprint(f.Kernel, f.MemoryMB, f.Cores, f.ProductUUID, f.OS["ID"], f.OS["PRETTY_NAME"], f.Swaps, f.Disks, f.Addresses,
+	got := fmt.Sprint(f.Kernel, f.MemoryMB, f.Cores, f.ProductUUID, f.OS.Name, f.OS.Pretty, f.Swaps, f.Disks, f.Addresses,
 		f.MACs, f.Listeners, f.Sysctls, f.SysctlWritable, f.Firewalls, f.Journal, f.Resolved, f.ClockOffset, f.ClockError)
 	want := "Linux2000 4 4c4c4544-00 ubuntu Ubuntu 24.04 LTS [/swap.img] [{/var/lib/etcd /mnt/with space 1024 512 65536 65000} {/ / 1024 512 0 0}] " +
 		"[{eth0 10.0.0.21/24} {eth1 fd00::2/64}] map[eth0:02:00:00:00:00:01] [{6443 :: kube-apiserver (pid 4711)} {2379 127.0.0.1 }] " +
@@ -42,10 +42,10 @@ func TestParseFacts(t *testing.T) {
 	if strings.ReplaceAll(got, " ", "") != strings.ReplaceAll(want, " ", "") {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if _, err := parseFacts([]byte(out[:len(out)-40]), sent, sent); !errors.Is(err, errTruncated) {
+	if _, err := Parse([]byte(out[:len(out)-40]), sent, sent); !errors.Is(err, errTruncated) {
 		t.Errorf("a truncated answer: %v", err)
 	}
-	if _, err := parseFacts([]byte("clock_begin=\nclock_end=\n"), sent, sent); err == nil {
+	if _, err := Parse([]byte("clock_begin=\nclock_end=\n"), sent, sent); err == nil {
 		t.Error("facts without a clock were accepted")
 	}
 }
@@ -82,37 +82,5 @@ func TestFingerprintIsOfTheCertificate(t *testing.T) {
 	}
 	if Fingerprint([]byte("a")) == Fingerprint([]byte("b")) || len(Fingerprint(nil)) != 64 {
 		t.Error("data without a certificate must be hashed as it is")
-	}
-}
-
-// Whatever a host says, it is judged without a panic.
-func FuzzParseFacts(f *testing.F) {
-	const clocks = "clock_begin=1795356117.5\nclock_end=1795356117.7\n"
-	f.Add(clocks + "disk=/ 1 2 3 4 /\naddr=2: eth0 inet 10.0.0.21/24\nlisten=6443 0100007F 1\n")
-	f.Add(clocks + "inet6=fd00 02 ff 00 80 eth0\nfib=|-- 10.0.0.1\nfib=/32 host LOCAL\nroute=eth0 0 0 0 0 0 0 FF\nca=YQ==\njournal=e30=\n")
-	c := testCluster()
-	f.Fuzz(func(t *testing.T, out string) {
-		facts, err := parseFacts([]byte(out), time.Unix(1795356117, 0), time.Unix(1795356118, 0))
-		if err != nil {
-			return
-		}
-		var all []checkedHost
-		for _, h := range c.Spec.Hosts {
-			s := checkedHost{cluster: c, opt: &Options{CAFingerprint: "x"}, host: h, facts: facts}
-			all = append(all, s)
-			decideHost(s)
-		}
-		decideAcrossHosts(all)
-	})
-}
-
-func TestEtcdDirFollowsRawFields(t *testing.T) {
-	c := testCluster()
-	if got := etcdDir(c); got != defaultEtcdDir {
-		t.Error(got)
-	}
-	c.Spec.Kubeadm.ClusterConfiguration = map[string]any{"etcd": map[string]any{"local": map[string]any{"dataDir": "/srv/etcd"}}}
-	if got := etcdDir(c); got != "/srv/etcd" {
-		t.Error(got)
 	}
 }

@@ -41,7 +41,7 @@ emit cgroup_fs "$(stat -f -c %T /sys/fs/cgroup 2>/dev/null)"
 first cgroup_controllers /sys/fs/cgroup/cgroup.controllers
 
 # A command that the product runs on hosts, or that kubeadm insists on.
-for tool in sh tar sha256sum stat env systemd-run systemctl dpkg mount losetup cp ip perl; do
+for tool in sh tar sha256sum stat env systemd-run systemctl dpkg dnf mount losetup cp ip perl; do
 	have "$tool" && emit tool "$tool"
 done
 
@@ -60,7 +60,7 @@ done
 # A module is there when loaded, built in, or when modprobe would find it.
 release=$(uname -r)
 [ -r "/lib/modules/$release/modules.dep" ] && emit modules_known 1
-for module in overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport; do
+for module in overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport xt_conntrack xt_comment; do
 	if [ -d "/sys/module/$module" ]; then
 		emit module "$module"
 	elif have modprobe && modprobe -n -q "$module" 2>/dev/null; then
@@ -94,6 +94,7 @@ fi
 for file in /sys/class/net/*/address; do
 	link=${file%/address}
 	[ -r "$file" ] && IFS= read -r mac <"$file" && emit mac "${link##*/} $mac"
+	case ${link##*/} in veth* | cali* | lxc*) ;; *) mtu=$(cat "$link/mtu") && emit mtu "${link##*/} $mtu" ;; esac
 done 2>/dev/null
 
 # Listening sockets on the ports asked for, and who holds them.
@@ -144,11 +145,50 @@ for socket in /run/containerd/containerd.sock /run/docker.sock /run/crio/crio.so
 	[ -S "$socket" ] && emit runtime "$socket"
 done
 if [ -d /run/systemd/system ] && have systemctl; then
-	for unit in firewalld ufw; do
+	for unit in firewalld ufw nftables; do
 		[ "$(systemctl is-active "$unit.service" 2>/dev/null)" = active ] && emit firewall "$unit"
 	done
 fi
 [ -r /etc/ufw/ufw.conf ] && lines ufw </etc/ufw/ufw.conf
+
+if [ -S /run/docker.sock ] && [ "$(systemctl is-active docker.service 2>/dev/null)" = active ]; then # asking would start it
+	timeout 3 docker ps -q 2>/dev/null | lines container_id
+fi
+if [ -r /var/lib/kubelet/config.yaml ]; then
+	sed -n 's/.*--node-ip=\([^" ,]*\).*/\1/p' /var/lib/kubelet/kubeadm-flags.env 2>/dev/null | lines node_ip
+elif have iptables-save; then
+	iptables-save 2>/dev/null | sed -nE 's/^:(cali|CILIUM|WEAVE|ANTREA|OVN)[-_].*/\1/p' | sort -u | lines pod_rules
+fi
+
+# What happens at the next boot, or in some night.
+if have sed; then
+	sed -nE '/noauto/d; s|^[[:space:]]*([^#[:space:]]+)[[:space:]]+[^[:space:]]+[[:space:]]+swap\>.*|\1 in /etc/fstab|p' /etc/fstab | lines swap_at_boot
+	for unit in /etc/systemd/system/*.wants/*.swap /run/systemd/generator/*.wants/dev-zram*.swap /etc/systemd/system/*.wants/zramswap.service \
+		/etc/systemd/system/*.wants/zram-config.service /etc/systemd/system/*.wants/dphys-swapfile.service; do
+		[ -L "$unit" ] && [ "$(systemctl is-enabled "${unit##*/}")" != masked ] && emit swap_at_boot "${unit##*/}"
+	done
+	for file in /etc/sysctl.d/*.conf /etc/sysctl.conf; do
+		[ -r "$file" ] && sed -nE 's/^[[:space:]]*([A-Za-z][^=[:space:]]*)[[:space:]]*=?[[:space:]]*(.*)/\1 \2/p' "$file" | while read -r key value; do
+			path=$key
+			case $key in */*) ;; *) while case $path in *.*) ;; *) false ;; esac do path=${path%%.*}/${path#*.}; done ;; esac
+			case $path in
+			net/ipv4/ip_forward | net/ipv4/conf/all/forwarding) emit setting "$file $key $value" ;;
+			*[*?]* | net/bridge/* | net/netfilter/*) ;; # these appear with a module
+			*) [ -e "/proc/sys/$path" ] || emit unknown_setting "$file $key $value" ;;
+			esac
+		done
+	done
+fi 2>/dev/null
+if have unattended-upgrade; then
+	eval "$(apt-config shell upgrade APT::Periodic::Unattended-Upgrade reboot Unattended-Upgrade::Automatic-Reboot/b)"
+	[ "${upgrade:-0}" = 0 ] || { emit auto upgrade; [ "$reboot" != true ] || emit auto reboot; }
+elif have dnf-automatic; then
+	if [ -L /etc/systemd/system/timers.target.wants/dnf-automatic-install.timer ] ||
+		{ [ -L /etc/systemd/system/timers.target.wants/dnf-automatic.timer ] && grep -qsiE '^apply_updates *= *(yes|true|1)' /etc/dnf/automatic.conf; }; then
+		emit auto upgrade
+		grep -qsE '^reboot *= *when' /etc/dnf/automatic.conf && emit auto reboot
+	fi
+fi
 
 # What pods depend on: the name servers that CoreDNS forwards to, and pod networks.
 if [ -z "$resolv" ]; then

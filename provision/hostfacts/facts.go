@@ -1,14 +1,48 @@
-package preflight
+// Package hostfacts reads in one round trip all that preflight wants to know of a host.
+package hostfacts
 
 import (
+	"context"
+	_ "embed"
 	"net/netip"
+	"strconv"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/distribution"
+	"github.com/ha-install/ha-install/provision/host"
 )
+
+// Script prints the facts.
+//
+//go:embed facts.sh
+var Script string
+
+// Question holds what the script cannot know.
+type Question struct {
+	EtcdDir    string
+	Name       string // to resolve; may be ""
+	ResolvConf string // the kubelet's; "" for kubeadm's choice
+	Ports      []int  // whose listeners are wanted
+}
+
+// Read asks a host.
+func Read(ctx context.Context, h host.Reader, q Question) (Facts, error) {
+	argv := []string{"sh", "-c", Script, "ha-install-facts", q.EtcdDir, q.Name, q.ResolvConf}
+	for _, p := range q.Ports {
+		argv = append(argv, strconv.Itoa(p))
+	}
+	sent := time.Now()
+	out, err := h.Query(ctx, argv...)
+	if err != nil {
+		return Facts{}, err
+	}
+	return Parse(out, sent, time.Now())
+}
 
 // Facts describes one host, as facts.sh reports it.
 type Facts struct {
-	Kernel, Machine, Hostname string            // uname -s, -m, -n
-	OS                        map[string]string // os-release
+	Kernel, Machine, Hostname string // uname -s, -m, -n
+	OS                        distribution.Release
 	Cores                     int
 	MemoryMB                  int64
 	Systemd                   bool   // booted with systemd as process 1
@@ -16,6 +50,7 @@ type Facts struct {
 	BootID, MachineID         string
 	ProductUUID               string // "" where the firmware has none
 	Swaps                     []string
+	SwapAtBoot                []string // what turns swap on at the next boot
 	SELinuxEnforcing          bool
 	CgroupFS                  string // "cgroup2fs" for version 2
 	CgroupControllers         []string
@@ -23,16 +58,22 @@ type Facts struct {
 	ReadOnly                  []string // paths on read-only mounts
 	Sysctls                   map[string]string
 	SysctlWritable            map[string]bool
+	SysctlFiles               []Sysctl        // in the order in which they are loaded
 	Modules                   map[string]bool // loaded, built in or loadable
 	ModulesKnown              bool            // the kernel's module lists were readable
 	Disks                     []Disk
 	Addresses                 []Address
 	MACs                      map[string]string // by interface
+	MTUs                      map[string]int    // by interface
+	NodeIP                    netip.Addr        // what the kubelet was joined with
 	Listeners                 []Listener
 	Files                     []string     // traces of a cluster
 	CA                        string       // Fingerprint of /etc/kubernetes/pki/ca.crt
 	Journal                   string       // cluster that our journal on the host names
 	Runtimes                  []string     // sockets of container runtimes
+	Containers                int          // that Docker runs
+	PodRules                  []string     // pod networks that have left iptables chains
+	AutoUpgrade, AutoReboot   bool         // the host upgrades its packages, and reboots, unattended
 	Firewalls                 []string     // active ones
 	CNIConfigs                []string     // paths
 	ResolvConf                string       // the file that the kubelet gives to CoreDNS
@@ -43,6 +84,12 @@ type Facts struct {
 	Now                       time.Time     // the host's clock
 	ClockOffset               time.Duration // host minus operator
 	ClockError                time.Duration // the uncertainty of ClockOffset
+}
+
+// Sysctl is a line of a file in sysctl.d that sets ip_forward, or a key that the kernel lacks.
+type Sysctl struct {
+	File, Key, Value string
+	Unknown          bool
 }
 
 // Disk is the file system that holds, or would hold, Path.
@@ -65,11 +112,11 @@ type Listener struct {
 	Process string // name and pid, "" when not known
 }
 
-// has reports whether the address is one of the host's own.
-func (f Facts) has(a netip.Addr) bool { return f.interfaceOf(a) != "" }
+// Has reports whether the address is one of the host's own.
+func (f Facts) Has(a netip.Addr) bool { return f.InterfaceOf(a) != "" }
 
-// interfaceOf names the interface that holds the address, or "".
-func (f Facts) interfaceOf(a netip.Addr) string {
+// InterfaceOf names the interface that holds the address, or "".
+func (f Facts) InterfaceOf(a netip.Addr) string {
 	for _, own := range f.Addresses {
 		if own.Prefix.Addr() == a {
 			return own.Interface

@@ -1,0 +1,70 @@
+// Package firewall finds the rules that a host's firewall lacks for the cluster, and the commands
+// that add them. It only ever adds, and it never reloads a firewall: that would flush the rules of kube-proxy.
+package firewall
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+)
+
+// Phase names the step that makes a Change, and its record of pending reloads.
+const Phase = "firewall"
+
+// Change adds what is missing: first the files, then the commands.
+type Change struct {
+	Files    []host.File
+	Commands [][]string
+	advice   string // replaces the commands for a person
+}
+
+// Empty reports whether nothing is missing.
+func (c Change) Empty() bool { return len(c.Commands) == 0 }
+
+// ByHand tells an administrator how to make the change.
+func (c Change) ByHand() string {
+	if c.advice != "" {
+		return c.advice
+	}
+	var lines []string
+	for _, argv := range c.Commands {
+		lines = append(lines, host.Quote(argv))
+	}
+	return "run as root: " + strings.Join(lines, "; ")
+}
+
+// ActiveScript prints the firewall that is in charge, if any, and the interface with the address $1.
+// ufw's unit is active on every Ubuntu, so its setting decides.
+const ActiveScript = `if systemctl is-active --quiet firewalld.service; then echo firewalld
+elif grep -qsi '^ENABLED=yes' /etc/ufw/ufw.conf && command -v ufw >/dev/null; then echo ufw
+elif systemctl is-active --quiet nftables.service; then echo nftables
+else exit 0
+fi
+ip -oneline address show to "$1"
+`
+
+// Missing reads a host's active firewall.
+func Missing(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h host.Reader) (Change, error) {
+	out, err := h.Query(ctx, "sh", "-c", ActiveScript, "firewall", ih.InternalAddress)
+	words := strings.Fields(string(out)) // "ufw 2: eth0 inet 198.51.100.11/24 ..."
+	if err != nil || len(words) == 0 {
+		return Change{}, err
+	}
+	if len(words) < 5 {
+		return Change{}, fmt.Errorf("no interface holds %s", ih.InternalAddress)
+	}
+	link, _, _ := strings.Cut(words[2], "@")
+	subnet, _ := netip.ParsePrefix(words[4]) // a point-to-point address has none
+	wanted := rulesFor(c, ih, subnet.Masked())
+	switch words[0] {
+	case "firewalld":
+		return firewalld(ctx, h, wanted, link, subnet.Masked())
+	case "ufw":
+		return ufw(ctx, h, wanted)
+	}
+	return nftables(ctx, h, wanted, ih.IP())
+}

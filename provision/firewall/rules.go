@@ -1,0 +1,83 @@
+package firewall
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// rules are what one host must let pass.
+type rules struct {
+	trusted []netip.Prefix // to the host, and through it in both directions
+	open    []opening
+}
+
+// opening admits one port, or VRRP.
+type opening struct {
+	from     netip.Prefix // invalid for anywhere
+	protocol string
+	port     int
+}
+
+const vrrp = "vrrp"
+
+// rulesFor opens the cluster's ports to the host's own subnet, and to each host outside it. So a
+// new host in the subnet changes no rule.
+func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r rules) {
+	open := func(from []inventory.Host, protocol string, ports ...int) {
+		for _, peer := range from {
+			source := subnet
+			if !subnet.Contains(peer.IP()) || protocol == vrrp {
+				source = netip.PrefixFrom(peer.IP(), peer.IP().BitLen())
+			}
+			for _, port := range ports {
+				if o := (opening{source, protocol, port}); peer.Name != ih.Name && !slices.Contains(r.open, o) {
+					r.open = append(r.open, o)
+				}
+			}
+		}
+	}
+	if ih.Role == inventory.RoleControlPlane {
+		open(c.Spec.Hosts, "tcp", templates.APIServerPort)
+		open(c.ControlPlanes(), "tcp", etcdClientPort, etcdPeerPort)
+		if c.Spec.Backup.BetweenMasters() {
+			open(c.ControlPlanes(), "tcp", templates.ReceivePort)
+		}
+	}
+	if ih.Role != inventory.RoleLoadBalancer {
+		r.trusted = []netip.Prefix{netip.MustParsePrefix(c.Spec.Network.PodCIDR), netip.MustParsePrefix(c.Spec.Network.ServiceCIDR)}
+		open(c.ControlPlanes(), "tcp", kubeletPort)
+		if port := c.Spec.Network.CNI.OverlayPort(); port != 0 {
+			open(c.Nodes(), "udp", port)
+		}
+	}
+	if c.Balances(ih) {
+		open(c.Balancers(), vrrp, 0)
+		r.open = append(r.open, opening{protocol: "tcp", port: c.Spec.Endpoint.Port})
+	}
+	for _, f := range c.Spec.LoadBalancer.Frontends {
+		if slices.Contains(inventory.HostNames(c.Targets(f)), ih.Name) {
+			open(c.Balancers(), "tcp", f.NodePort())
+		}
+		if c.Balances(ih) {
+			r.open = append(r.open, opening{protocol: "tcp", port: f.Port})
+		}
+	}
+	return r
+}
+
+const (
+	etcdClientPort = 2379
+	etcdPeerPort   = 2380
+	kubeletPort    = 10250
+)
+
+// source prints a single address without its length, as the firewalls list it.
+func source(p netip.Prefix) string {
+	if p.IsSingleIP() {
+		return p.Addr().String()
+	}
+	return p.String()
+}

@@ -1,0 +1,145 @@
+// Package linkprobe finds out which kinds of packets a network loses between hosts. Each host
+// sends to the others and reports what it hears. No port needs to be free, and nothing is changed.
+package linkprobe
+
+import (
+	"context"
+	"crypto/rand"
+	_ "embed"
+	"encoding/hex"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ha-install/ha-install/provision/host"
+)
+
+// Script sends and listens on one host.
+//
+//go:embed probe.pl
+var Script string
+
+// Link is one direction between two hosts, over IPv4. The other direction must be probed with it.
+type Link struct {
+	From, To    string
+	Address     netip.Addr // of To
+	MTU         int        // the smaller of the two hosts'
+	OverlayPort int        // 0 for none
+	VIP         netip.Addr // if set, From also sends with this source address
+}
+
+// Kind is a kind of packet. All but Overlay are ICMP echo requests.
+type Kind string
+
+// The kinds. The script knows their values.
+const (
+	small      Kind = "small"
+	Full       Kind = "full"
+	Fragmented Kind = "fragmented"
+	Overlay    Kind = "udp"
+	FromVIP    Kind = "vip"
+)
+
+// Loss is a kind of packet that never arrived.
+type Loss struct {
+	Link
+	Kind Kind
+}
+
+const (
+	// patience is how long a host waits for missing packets. It covers the time between the hosts' starts.
+	patience       = 2 * time.Second
+	smallSize      = 64
+	fragmentedSize = 2048
+)
+
+// Run probes the links, and those that lose something once more. A network that drops all ICMP
+// shows only its losses of Overlay.
+func Run(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]Loss, error) {
+	losses, err := round(ctx, hosts, links)
+	if err != nil || len(losses) == 0 {
+		return nil, err
+	}
+	return round(ctx, hosts, slices.DeleteFunc(slices.Clone(links), func(l Link) bool {
+		return !slices.ContainsFunc(losses, func(lost Loss) bool {
+			return lost.From == l.From && lost.To == l.To || lost.From == l.To && lost.To == l.From
+		})
+	}))
+}
+
+func round(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]Loss, error) {
+	var packets []Loss // the index is the packet's ID
+	orders := map[string][]string{}
+	for _, l := range links {
+		for _, p := range l.packets() {
+			id := len(packets)
+			packets = append(packets, Loss{l, p.kind})
+			orders[l.From] = append(orders[l.From], fmt.Sprintf("%d,%s,%s,%d,%s", id, p.kind, l.Address, p.size, p.detail))
+			orders[l.To] = append(orders[l.To], strconv.Itoa(id))
+		}
+	}
+	heard, err := exchange(ctx, hosts, orders)
+	if err != nil {
+		return nil, err
+	}
+	var losses []Loss
+	carriesICMP := false
+	for id, p := range packets {
+		switch arrived := heard[strconv.Itoa(id)]; {
+		case p.Kind == small: // each link's first
+			carriesICMP = arrived
+		case !arrived && (carriesICMP || p.Kind == Overlay):
+			losses = append(losses, p)
+		}
+	}
+	return losses, nil
+}
+
+type packet struct {
+	kind   Kind
+	size   int    // with the IP header
+	detail string // a port or a source address
+}
+
+func (l Link) packets() []packet {
+	all := []packet{{small, smallSize, ""}, {Full, min(l.MTU, 1<<16-1), ""}}
+	if l.MTU < fragmentedSize {
+		all = append(all, packet{Fragmented, fragmentedSize, ""})
+	}
+	if l.OverlayPort != 0 {
+		all = append(all, packet{Overlay, smallSize, strconv.Itoa(l.OverlayPort)})
+	}
+	if l.VIP.IsValid() {
+		all = append(all, packet{FromVIP, smallSize, l.VIP.String()})
+	}
+	return all
+}
+
+// exchange runs the script on all hosts at once, and returns the IDs that were heard.
+func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[string][]string) (map[string]bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*patience)
+	defer cancel()
+	token := make([]byte, 4) // tells this round's packets from all others
+	rand.Read(token)
+	var mu sync.Mutex
+	heard := map[string]bool{}
+	var all errgroup.Group
+	for name, own := range orders {
+		all.Go(func() error {
+			out, err := hosts[name].Query(ctx, "perl", "-e", Script, hex.EncodeToString(token), fmt.Sprint(patience.Seconds()), strings.Join(own, " "))
+			mu.Lock()
+			defer mu.Unlock()
+			for id := range strings.FieldsSeq(string(out)) {
+				heard[id] = true
+			}
+			return err
+		})
+	}
+	return heard, all.Wait()
+}

@@ -1,0 +1,123 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/linkprobe"
+)
+
+// meshHosts is how many hosts all probe each other. Beyond that, a worker probes one master and its two neighbours.
+const meshHosts = 12
+
+// checkLinks sends packets that a TCP handshake does not: large ones, flannel's, and some from the VIP.
+func checkLinks(ctx context.Context, all []checkedHost, hosts map[string]host.Reader, endpoint []dial) []Finding {
+	if len(all) < 2 {
+		return nil
+	}
+	c := all[0].cluster
+	var out []Finding
+	usable := slices.DeleteFunc(slices.Clone(all), func(s checkedHost) bool { return !internal(s.host).Is4() || s.mtu() == 0 || s.foreign() })
+	usable = slices.DeleteFunc(usable, func(s checkedHost) bool {
+		if !s.facts.Tools["perl"] && !s.ours() {
+			out = append(out, findingsFor(s.host.Name, CheckMTU, warn("its links were not probed", "perl, which sends the packets", "install perl to have them probed"))...)
+		}
+		return !s.facts.Tools["perl"]
+	})
+	// Packets from a VIP that somebody holds would draw its answers.
+	free := len(endpoint) > 0 && !slices.ContainsFunc(endpoint, func(d dial) bool { return d.answer != silent }) &&
+		!slices.ContainsFunc(all, func(s checkedHost) bool { return s.facts.Has(vip(c)) })
+	var links []linkprobe.Link
+	for _, pair := range pairsToProbe(usable) {
+		links = append(links, link(pair[0], pair[1], free, all), link(pair[1], pair[0], free, all))
+	}
+	losses, err := linkprobe.Run(ctx, hosts, links)
+	if err != nil {
+		return append(out, findingsFor("", CheckMTU, warn("some links were not probed: "+brief(err), "raw sockets for root", "check the links by hand"))...)
+	}
+	return append(out, decideLinks(usable, links, losses)...)
+}
+
+func (s checkedHost) mtu() int { return s.facts.MTUs[s.facts.InterfaceOf(internal(s.host))] }
+
+func pairsToProbe(all []checkedHost) (pairs [][2]checkedHost) {
+	masters := 0
+	for _, s := range all {
+		if s.is(inventory.RoleControlPlane) {
+			masters++
+		}
+	}
+	for i, a := range all {
+		for j := i + 1; j < len(all); j++ {
+			b := all[j]
+			near := len(all) <= meshHosts || j == i+1 || !a.is(inventory.RoleWorker) && !b.is(inventory.RoleWorker) ||
+				a.is(inventory.RoleControlPlane) && (j-i)%masters == 0 || b.is(inventory.RoleControlPlane) && (j-i)%masters == 0
+			if near && (a.opt.ListenAlways || !a.ours() || !b.ours()) {
+				pairs = append(pairs, [2]checkedHost{a, b})
+			}
+		}
+	}
+	return pairs
+}
+
+func link(from, to checkedHost, vipFree bool, all []checkedHost) linkprobe.Link {
+	c := from.cluster
+	l := linkprobe.Link{From: from.host.Name, To: to.host.Name, Address: internal(to.host), MTU: min(from.mtu(), to.mtu())}
+	if from.node() && to.node() && !opensLater(all, to.host.Name) {
+		l.OverlayPort = c.Spec.Network.CNI.OverlayPort()
+	}
+	if v := vip(c); vipFree && v.Is4() && c.Balances(from.host) && to.node() && !c.Balances(to.host) && c.Spec.LoadBalancer.Interface == "" {
+		l.VIP = v
+	}
+	return l
+}
+
+// decideLinks has one finding for each sender and kind of loss.
+func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.Loss) (out []Finding) {
+	isNew := func(name string) bool {
+		return slices.ContainsFunc(all, func(s checkedHost) bool { return s.host.Name == name && !s.ours() })
+	}
+	for _, s := range all {
+		before := len(out)
+		for _, kind := range []linkprobe.Kind{linkprobe.Full, linkprobe.Fragmented, linkprobe.Overlay, linkprobe.FromVIP} {
+			var to []string
+			var example linkprobe.Link
+			for _, l := range losses {
+				if l.From == s.host.Name && l.Kind == kind {
+					to, example = append(to, l.To), l.Link
+				}
+			}
+			if len(to) == 0 {
+				continue
+			}
+			report := warn // a running cluster must stay repairable
+			if kind != linkprobe.Fragmented && (isNew(s.host.Name) || slices.ContainsFunc(to, isNew)) {
+				report = fail
+			}
+			check, seen, wanted, fix := describeLoss(kind, example, joinUpTo(to, 4))
+			out = append(out, findingsFor(s.host.Name, check, report(seen, wanted, fix))...)
+		}
+		if len(out) == before && slices.ContainsFunc(links, func(l linkprobe.Link) bool { return l.From == s.host.Name }) {
+			out = append(out, findingsFor(s.host.Name, CheckMTU, ok("%d; no link loses large packets or flannel's", s.mtu()))...)
+		}
+	}
+	return out
+}
+
+func describeLoss(kind linkprobe.Kind, l linkprobe.Link, to string) (check, seen, wanted, fix string) {
+	switch kind {
+	case linkprobe.Full:
+		return CheckMTU, fmt.Sprintf("packets of %d bytes do not reach %s, but small ones do", l.MTU, to), "the hosts' MTU all the way: else TLS handshakes hang",
+			"a switch or tunnel between them has a smaller MTU; raise it, or lower the hosts' to it"
+	case linkprobe.Fragmented:
+		return CheckMTU, "fragmented packets do not reach " + to, "packets of 2 KB", "nothing needed unless pods send large UDP packets; a firewall between them drops fragments"
+	case linkprobe.Overlay:
+		return CheckOverlay, fmt.Sprintf("UDP port %d does not reach %s", l.OverlayPort, to), "flannel's packets between all nodes",
+			"open it in the firewalls and security groups between them. VMware's NSX drops 8472: set spec.network.cni.port: 8473 there"
+	}
+	return CheckEndpoint, fmt.Sprintf("packets from the VIP %s do not reach %s, but those from the host's own address do", l.VIP, to), "a network that lets the balancers use the VIP",
+		"the switch or cloud drops unknown addresses: allow the VIP on the balancers' ports (OpenStack: an allowed address pair), or use loadBalancer.mode external"
+}
