@@ -99,8 +99,12 @@ func balancerFiles(ctx context.Context, k *node.Kit, ih inventory.Host, guests [
 	if err != nil {
 		return nil, nil, err
 	}
+	platform, err := k.Platform(ctx, ih.Name)
+	if err != nil {
+		return nil, nil, err
+	}
 	rendered, err := templates.BalancerFiles(k.Cluster, ih, b)
-	return h, hostfiles.FromTemplates(rendered), err
+	return h, hostfiles.FromTemplates(append(rendered, platform.BalancerFiles...)), err
 }
 
 // Settings returns a balancer's connection and the values that its files are rendered from.
@@ -134,13 +138,15 @@ func InstallFiles(ctx context.Context, h host.Host, files []host.File) error {
 	}
 	commands := [][]string{
 		{"systemctl", "daemon-reload"},
-		{"sysctl", "--system"},
 		{"systemctl", "enable", "haproxy.service", "keepalived.service"},
 	}
 	for _, unit := range gate.BalancerUnits {
 		verb := "start"
 		if anyUnder(changed, unit.Dir) {
 			verb = "reload-or-restart"
+		}
+		if unit.Name == "haproxy" && verb != "start" {
+			commands = append(commands, APIServerBackend.SuperviseCommand())
 		}
 		commands = append(commands, []string{"systemctl", verb, unit.Name + ".service"})
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // Parse reads the answers to "show info", "show servers state BACKEND" and
@@ -106,18 +107,28 @@ func (v *View) stat(text, backend string, orders map[string]int64) error {
 			return value
 		}
 		name := get("svname")
-		if get("pxname") != backend || name == "FRONTEND" || name == "BACKEND" {
+		frontend, added := strings.CutPrefix(get("pxname"), templates.FrontendPrefix)
+		if get("pxname") != backend && !added || name == "FRONTEND" || name == "BACKEND" {
 			continue
 		}
 		s := Server{Name: name, Check: check(get("check_status"), get("check_code"), get("last_chk"))}
-		s.State, s.Well = state(get("status"), orders[name])
+		if s.State, s.Well = state(get("status"), orders[name]); added {
+			s.State, s.Well = state(get("status"), 0) // orders are those of the API servers
+		}
 		seconds, _ := strconv.ParseInt(get("lastchg"), 10, 64) // empty where nothing has ever changed
 		s.For = units.Seconds(time.Duration(seconds) * time.Second)
 		s.Sessions, _ = strconv.Atoi(get("scur"))
 		if err != nil {
 			return err
 		}
-		v.Servers = append(v.Servers, s)
+		if !added {
+			v.Servers = append(v.Servers, s)
+			continue
+		}
+		if v.Frontends == nil {
+			v.Frontends = map[string][]Server{}
+		}
+		v.Frontends[frontend] = append(v.Frontends[frontend], s)
 	}
 	if len(v.Servers) == 0 {
 		return fmt.Errorf("HAProxy has no backend %q", backend)

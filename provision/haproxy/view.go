@@ -24,6 +24,8 @@ type View struct {
 	Version string        `json:"version"`
 	Uptime  units.Seconds `json:"uptimeSeconds"` // since it was started or reloaded
 	Servers []Server      `json:"servers"`
+	// Frontends has the servers of the inventory's frontends, by the frontend's name.
+	Frontends map[string][]Server `json:"frontends,omitempty"`
 }
 
 // Server is one of the backend's servers.

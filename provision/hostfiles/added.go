@@ -52,7 +52,7 @@ func addedToHAProxy(all []statement) []string {
 	for _, s := range all {
 		switch {
 		case slices.Contains(haproxyServices, s.words[0]):
-			if ours, bound = slices.Contains(ourProxies, s.head()), false; !ours {
+			if ours, bound = slices.Contains(ourProxies, s.head()) || strings.HasPrefix(s.head(), "listen "+templates.FrontendPrefix), false; !ours {
 				added = append(added, s.String())
 			}
 		case ours && s.words[0] == "bind":

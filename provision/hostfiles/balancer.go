@@ -111,7 +111,7 @@ func (b Balancer) Conflicts() []Conflict {
 		case len(c.Added) > 0:
 			all = append(all, Conflict{
 				What: c.Path + " serves more than this cluster: " + strings.Join(c.Added, ", "),
-				Fix:  "move that service to another host, then delete its lines from the file",
+				Fix:  "list that port in spec.loadBalancer.frontends, or move that service to another host; then delete its lines from the file",
 			})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/templates"
@@ -76,4 +77,16 @@ func Put(ctx context.Context, h host.Host, files []host.File) error {
 	}
 	_, err := host.UploadAll(ctx, h, files)
 	return err
+}
+
+// OursScript prints the files that have our header. Its arguments are patterns.
+const OursScript = `grep -ls '^` + templates.Header + `' -- $* </dev/null; exit 0`
+
+// OursBut returns our files that match the patterns, except the wanted ones.
+func OursBut(ctx context.Context, h host.Reader, patterns []string, wanted []host.File) ([]string, error) {
+	out, err := h.Query(ctx, append([]string{"sh", "-c", OursScript, "ours"}, patterns...)...)
+	found := strings.FieldsFunc(string(out), func(r rune) bool { return r == '\n' })
+	return slices.DeleteFunc(found, func(name string) bool {
+		return slices.ContainsFunc(wanted, func(f host.File) bool { return f.Path == name })
+	}), err
 }

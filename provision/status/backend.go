@@ -1,6 +1,8 @@
 package status
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -30,6 +32,7 @@ func (c *evaluation) checkBackend(h HostStatus) {
 				h.Name, server.Name, server)
 		}
 	}
+	c.checkFrontends(h)
 	for _, master := range c.st.Hosts {
 		if _, there := h.Backend.Server(master.Name); !there && master.Role == inventory.RoleControlPlane {
 			c.problem("%s: backend %s is not configured; `ha-install apply INVENTORY` adds it", h.Name, master.Name)
@@ -39,4 +42,14 @@ func (c *evaluation) checkBackend(h HostStatus) {
 
 func (c *evaluation) isMaster(name string) bool {
 	return slices.ContainsFunc(c.st.Hosts, func(h HostStatus) bool { return h.Name == name && h.Role == inventory.RoleControlPlane })
+}
+
+// checkFrontends only warns: the ports are those of workloads, which may not be installed yet.
+func (c *evaluation) checkFrontends(h HostStatus) {
+	for _, name := range slices.Sorted(maps.Keys(h.Backend.Frontends)) {
+		servers := h.Backend.Frontends[name]
+		if !slices.ContainsFunc(servers, func(s haproxy.Server) bool { return s.State == haproxy.Up }) {
+			c.warnings = append(c.warnings, fmt.Sprintf("%s: no node answers for frontend %s: %s is %s", h.Name, name, servers[0].Name, servers[0]))
+		}
+	}
 }
