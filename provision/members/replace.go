@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -29,7 +30,7 @@ func Replace(o ReplaceOptions) session.Workflow {
 	return session.Workflow{Verb: o.verb(), Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &replacement{ReplaceOptions: o, target: &node.Kit{Session: s}}
 		for _, ih := range o.Lost {
-			r.lost = append(r.lost, &lostHost{Host: ih, sameName: o.reusesName(ih.Name)})
+			r.lost = append(r.lost, &lostHost{Host: ih, known: ih, sameName: o.reusesName(ih.Name)})
 		}
 		return session.Job{
 			Begin:   r.begin,
@@ -58,7 +59,10 @@ func (r *replacement) begin(ctx context.Context) error {
 	if err := r.surveyTarget(ctx); err != nil {
 		return err
 	}
-	r.remaining = remainingHosts(r.target, inventory.HostNames(r.Lost), r.Lost...)
+	if err := r.findMoved(ctx); err != nil {
+		return err
+	}
+	r.remaining = remainingHosts(r.target, inventory.HostNames(r.Lost), r.knownHosts()...)
 	if err := r.probeLost(ctx); err != nil {
 		return err
 	}
@@ -120,7 +124,7 @@ func (r *replacement) probeLost(ctx context.Context) error {
 	r.resumed, r.noted = r.parseNote(noted)
 	r.ended = strings.HasSuffix(noted, noteEnded)
 	for _, l := range r.lost {
-		if m, ok := v.Find(0, layout.PeerURL(l.Host)); ok && m.Role != quorum.NoRole {
+		if m, ok := v.Find(0, layout.PeerURL(l.known)); ok && m.Role != quorum.NoRole {
 			l.member = m
 		}
 		_, err := client.CoreV1().Nodes().Get(ctx, l.Name, metav1.GetOptions{})
@@ -157,6 +161,9 @@ func (r *replacement) requireLost(ctx context.Context, l *lostHost) error {
 		l.member, l.node, l.fenced = quorum.Member{}, false, true // this state belongs to the join
 		return nil
 	}
+	if l.moved() && !l.member.Healthy { // waiting cannot bring it back
+		return nil
+	}
 	if l.etcdDown = !l.member.Healthy; l.etcdDown { // an etcd without data creates the directory, then exits
 		return nil
 	}
@@ -178,7 +185,7 @@ func (r *replacement) removalStages() []phase.Stage {
 			sick = append(sick, l)
 		}
 	}
-	ready := node.Preflight(r.target)
+	ready := node.PreflightWith(r.target, preflight.Options{Balancers: true, Replaced: inventory.HostNames(r.Lost)})
 	if len(r.With) == 0 {
 		ready = r.ready()
 	}

@@ -88,6 +88,18 @@ func TestReplaceOfWipedDataStoppedAnywhere(t *testing.T) {
 	replacing("replace of a master without its data", "cp-2", "", c, start, dirs).Everywhere(t)
 }
 
+func TestReplaceAtANewAddressStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c, moved, dirs := clusters.Prod(), clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.StateAfterLoss(t, c, c, dirs[0], func(w *sim.World) {
+		w.WipeData("cp-2") // a simulated etcd would go on at any address
+		w.FailOverLeases("cp-2")
+	})
+	h := &moved.Spec.Hosts[slices.Index(inventory.HostNames(moved.Spec.Hosts), "cp-2")]
+	h.Address, h.InternalAddress = "198.51.100.42", "198.51.100.42"
+	replacing("replace of a master that has a new address", "cp-2", "", moved, start, dirs).Everywhere(t)
+}
+
 func TestReplaceOfTheVIPsHolderStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	three, dirs := clusters.BalancedOnMasters(clusters.Prod()), scenario.BaseDirs(t)

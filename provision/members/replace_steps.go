@@ -158,7 +158,7 @@ func (r *replacement) fence(l *lostHost) phase.Phase {
 // operation returns the removal of a lost member. It must be proven dead, unless we
 // control its host and it has no data to return with.
 func (l *lostHost) operation() quorum.Operation {
-	op := quorum.Operation{Kind: quorum.OpRemoveDead, Host: l.Name, ID: l.member.ID, PeerURL: layout.PeerURL(l.Host), Fenced: true}
+	op := quorum.Operation{Kind: quorum.OpRemoveDead, Host: l.Name, ID: l.member.ID, PeerURL: layout.PeerURL(l.known), Fenced: true}
 	switch {
 	case l.member.Role == quorum.Learner:
 		op.Kind = quorum.OpRemoveLearner

@@ -80,11 +80,12 @@ func (o ReplaceOptions) lostNames() string { return strings.Join(inventory.HostN
 // lostHost is a lost host and its remaining state in the cluster.
 type lostHost struct {
 	inventory.Host
-	member   quorum.Member // ID 0 when it has none
-	node     bool          // its Node is in the API
-	sameName bool          // it is replaced under its own name
-	fenced   bool          // and it has no old cluster state
-	etcdDown bool          // or it has a data directory but no running etcd
+	known    inventory.Host // with the address that etcd has, which DHCP may have changed since
+	member   quorum.Member  // ID 0 when it has none
+	node     bool           // its Node is in the API
+	sameName bool           // it is replaced under its own name
+	fenced   bool           // and it has no old cluster state
+	etcdDown bool           // or it has a data directory but no running etcd
 }
 
 // replacement is one run of `ha-install replace` or `ha-install remove --dead`. It removes

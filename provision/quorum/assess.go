@@ -207,7 +207,7 @@ func (a *assessment) row(l Listed, v *View) Member {
 		}
 	}
 	if m.Ghost {
-		m.Name = cmp.Or(l.Name, "(unnamed)")
+		m.Name, m.MovedTo = cmp.Or(l.Name, "(unnamed)"), a.newPeerURL(l.Name)
 	}
 	a.fill(&m, v)
 	m.State, m.Why = a.judge(m, l, v)
@@ -216,9 +216,27 @@ func (a *assessment) row(l Listed, v *View) Member {
 		m.Why = fmt.Sprintf("%s; answers through %s", OwnFailure(v), v.Via)
 	}
 	if m.Ghost {
-		m.Why = strings.TrimSuffix(fmt.Sprintf("ghost: member %s at %s is on no host of the inventory; %s", m.ID, m.PeerURL, m.Why), "; ")
+		m.Why = strings.TrimSuffix(fmt.Sprintf("ghost: %s; %s", m.GhostText(), m.Why), "; ")
 	}
 	return m
+}
+
+// newPeerURL returns the peer URL of the host with that name, unless a member is listed there.
+func (a *assessment) newPeerURL(name string) string {
+	for _, h := range a.o.Hosts {
+		if h.Name == name && !slices.ContainsFunc(a.list, func(l Listed) bool { return HasURL(l.PeerURLs, h.PeerURL) }) {
+			return h.PeerURL
+		}
+	}
+	return ""
+}
+
+// GhostText says why no host fits a ghost.
+func (m Member) GhostText() string {
+	if m.MovedTo != "" {
+		return fmt.Sprintf("%s has a new address: etcd knows it at %s, the inventory says %s", m.Name, m.PeerURL, m.MovedTo)
+	}
+	return fmt.Sprintf("member %s at %s is on no host of the inventory", m.ID, m.PeerURL)
 }
 
 // fill copies the figures of a view into a row.
@@ -260,6 +278,10 @@ func (a *assessment) stray(v *View) Member {
 	if v.Last.ClusterID != a.v.ClusterID {
 		m.Why = fmt.Sprintf("serves another cluster, %s", v.Last.ClusterID)
 		a.split = append(a.split, fmt.Sprintf("%s serves cluster %s, the cluster is %s", m.Name, v.Last.ClusterID, a.v.ClusterID))
+		return m
+	}
+	if slices.ContainsFunc(a.v.Members, func(listed Member) bool { return listed.ID == m.ID && listed.MovedTo == v.PeerURL }) {
+		m.Why = fmt.Sprintf("answers as member %s, which is listed at its old address", m.ID)
 		return m
 	}
 	m.Why = fmt.Sprintf("answers as member %s, which is not in the list", m.ID)

@@ -85,6 +85,7 @@ func TestAssess(t *testing.T) {
 		{"a learner does not count, and degrades the cluster", 4, []fault{learnerAt(4, 61042)}, Degraded, 3, 1, 4, MemberLearner, "caught up"},
 		{"a learner behind the leader is lagging", 4, []fault{learnerAt(4, 100)}, Degraded, 3, 1, 4, MemberLagging, "cp-4 is a learner (member 4)"},
 		{"a healthy ghost degrades the cluster", 3, []fault{noHost(3)}, Degraded, 3, 1, 3, MemberHealthy, "cp-3 is a ghost voter (member 3)"},
+		{"a master with a new address is named, and is no split", 3, []fault{movedTo(3, 33)}, Degraded, 2, 0, 3, MemberDead, "cp-3 has a new address: etcd knows it at https://10.0.0.3:2380"},
 		{"an alarm degrades a cluster that can lose a voter", 5, []fault{alarm(2, "NOSPACE")}, Degraded, 4, 1, 2, MemberAlarm, "NOSPACE alarm of cp-2"},
 		{"a dead member's alarm still counts", 5, []fault{dead(5), alarm(5, "NOSPACE")}, Degraded, 4, 1, 5, MemberDead, "NOSPACE alarm of cp-5"},
 		{"an unstarted member degrades a cluster that can lose a voter", 5, []fault{extra(Listed{ID: 9, PeerURLs: []string{peerURL(6)}}, true)}, Degraded, 5, 1, 6, MemberUnnamed, "cp-6 was added and never started"},

@@ -209,3 +209,13 @@ func noHost(i int) fault {
 		o.Views[i-1].Host = ""
 	}
 }
+
+// movedTo gives a host another address. Its etcd answers there, and nothing answers at the old one.
+func movedTo(i, address int) fault {
+	return func(o *Observation) {
+		moved := o.Views[i-1]
+		moved.PeerURL, o.Hosts[i-1].PeerURL = peerURL(address), peerURL(address)
+		o.Views[i-1] = View{PeerURL: peerURL(i), Attempts: []Attempt{{Via: name(1), Outcome: Refused}}}
+		o.Views = append(o.Views, moved)
+	}
+}

@@ -154,7 +154,7 @@ func strayRefusals(v Verdict, except MemberID) []refusal {
 		switch {
 		case m.Role == NoRole || m.ID == except:
 		case m.Ghost:
-			rs = append(rs, refusal{reason: fmt.Sprintf("ghost %s: member %s at %s is on no host of the inventory", m.Role, m.ID, m.PeerURL), run: removeCommand(v, m)})
+			rs = append(rs, refusal{reason: fmt.Sprintf("ghost %s: %s", m.Role, m.GhostText()), run: removeCommand(v, m)})
 		case m.Role == Learner:
 			rs = append(rs, refusal{reason: fmt.Sprintf("%s is a learner (member %s): finish or undo that first", m.Name, m.ID), run: removeCommand(v, m)})
 		case m.Unnamed:
@@ -192,9 +192,20 @@ func alarmRefusals(v Verdict) []refusal {
 const etcdctl = "etcdctl --endpoints https://127.0.0.1:2379 --cacert /etc/kubernetes/pki/etcd/ca.crt" +
 	" --cert /etc/kubernetes/pki/etcd/healthcheck-client.crt --key /etc/kubernetes/pki/etcd/healthcheck-client.key"
 
+// MovedRemedy says what to do about a member with MovedTo.
+func (m Member) MovedRemedy() string {
+	if m.Healthy {
+		return "correct the address of " + m.Name + " in the inventory: its member is healthy at the old one"
+	}
+	return "give the host its old address again, with a DHCP reservation, or run ha-install replace INVENTORY " + m.Name
+}
+
 // removeCommand says how to get rid of a member that is in the way. A healthy
 // voter is never removed by hand: that skips the quorum check and the backup.
 func removeCommand(v Verdict, m Member) string {
+	if m.MovedTo != "" {
+		return m.MovedRemedy()
+	}
 	if m.Healthy && m.Role == Voter {
 		if m.Ghost { // most likely its host was deleted from the inventory
 			return "put its host back into the inventory. To remove it after that: ha-install remove INVENTORY " + m.Name

@@ -57,13 +57,15 @@ const (
 
 // Member is one row of the verdict.
 type Member struct {
-	ID      MemberID    `json:"id"`
-	Name    string      `json:"name"`           // of its host; etcd's name where no host fits
-	Host    string      `json:"host,omitempty"` // in the inventory; empty for a ghost
-	PeerURL string      `json:"peerURL"`
-	Role    Role        `json:"role"`
-	Leader  bool        `json:"leader,omitempty"`
-	Ghost   bool        `json:"ghost,omitempty"` // listed, but no inventory host has its peer URL
+	ID      MemberID `json:"id"`
+	Name    string   `json:"name"`           // of its host; etcd's name where no host fits
+	Host    string   `json:"host,omitempty"` // in the inventory; empty for a ghost
+	PeerURL string   `json:"peerURL"`
+	Role    Role     `json:"role"`
+	Leader  bool     `json:"leader,omitempty"`
+	Ghost   bool     `json:"ghost,omitempty"` // listed, but no inventory host has its peer URL
+	// MovedTo is set for a ghost whose name is that of a host with another peer URL, and no member there.
+	MovedTo string      `json:"movedTo,omitempty"`
 	Unnamed bool        `json:"unnamed,omitempty"`
 	State   MemberState `json:"state"`
 	Healthy bool        `json:"healthy"` // counted in Healthy (voters), or caught up (learners)

@@ -87,7 +87,7 @@ func (w Want) definite(v Verdict) *Shortfall {
 	for _, m := range v.Members {
 		if m.Ghost && m.Role != NoRole && !targeted(m) {
 			return &Shortfall{Definite: true, run: removeCommand(v, m),
-				reason: fmt.Sprintf("ghost %s: member %s at %s is on no host of the inventory", m.Role, m.ID, m.PeerURL)}
+				reason: fmt.Sprintf("ghost %s: %s", m.Role, m.GhostText())}
 		}
 	}
 	for _, m := range v.Members {

@@ -38,7 +38,9 @@ func (st *Status) Evaluate() {
 		}
 	}
 	for _, m := range st.Quorum.Members {
-		if m.Ghost {
+		if m.MovedTo != "" {
+			c.problem("%s; %s", m.GhostText(), m.MovedRemedy())
+		} else if m.Ghost {
 			c.problem("etcd member %s (%s) is on no host of the inventory", m.ID, m.Name)
 		}
 		if !m.Healthy && slices.ContainsFunc(st.Hosts, func(h HostStatus) bool { return h.Name == m.Host && h.EtcdDataGone }) {
