@@ -57,10 +57,10 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 
 func checkAndMark(k *node.Kit) []phase.Stage {
 	stages := []phase.Stage{phase.One(node.Preflight(k))}
-	if k.Established {
-		stages = append(stages, phase.One(checkExistingCluster(k)))
+	if k.Established { // firewalls first: a closed one may be why the cluster is not healthy
+		return slices.Concat(stages, node.OpenFirewalls(k), []phase.Stage{phase.One(checkExistingCluster(k)), k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned)})
 	}
-	return append(stages, k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned))
+	return slices.Concat(stages, []phase.Stage{k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned)}, node.OpenFirewalls(k))
 }
 
 func prepareHosts(k *node.Kit) []phase.Stage {

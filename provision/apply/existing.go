@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -36,6 +37,9 @@ func checkExistingCluster(k *node.Kit) phase.Phase {
 				return err
 			}
 			if err := refuseRenamedNodes(ctx, k, client); err != nil {
+				return err
+			}
+			if err := podnetwork.RequireSameOverlay(ctx, k.Cluster, client); err != nil {
 				return err
 			}
 			cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})

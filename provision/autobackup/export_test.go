@@ -2,6 +2,7 @@ package autobackup
 
 // For the simulator tests, which cannot be in this package.
 var (
-	CopyCredentials          = copyCredentials
-	RequireStaticLinuxBinary = requireStaticLinuxBinary
+	CopyCredentials = copyCredentials
+	WhyUnfit        = whyUnfit
+	FindProgram     = findProgram
 )

@@ -196,7 +196,7 @@ func scheduleFiles(ctx context.Context, s *session.Session, ih inventory.Host) (
 	if err != nil {
 		return nil, nil, err
 	}
-	binary, err := program(ctx)
+	binary, err := program(ctx, s, ih)
 	if err != nil {
 		return nil, nil, err
 	}

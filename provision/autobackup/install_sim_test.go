@@ -2,6 +2,7 @@ package autobackup_test
 
 import (
 	"context"
+	"debug/elf"
 	"errors"
 	"fmt"
 	"os"
@@ -210,9 +211,25 @@ func TestOnlyAProgramThatRunsAnywhereIsSent(t *testing.T) {
 		if err := os.WriteFile(file, row.content, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		err := autobackup.RequireStaticLinuxBinary(file)
-		if (err == nil) != (row.why == "") || err != nil && !strings.Contains(err.Error(), row.why) {
-			t.Errorf("%s: %v, want %q", name, err, row.why)
+		why, err := autobackup.WhyUnfit(file, "amd64")
+		if err != nil || (why == "") != (row.why == "") || !strings.Contains(why, row.why) {
+			t.Errorf("%s: %q, %v, want %q", name, why, err, row.why)
 		}
+	}
+}
+
+func TestMastersOfAnotherArchitectureGetTheirOwnProgram(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(autobackup.EnvPrograms, dir)
+	file, arm := filepath.Join(dir, "ha-install-linux-arm64"), scenario.ELFHeader()
+	if _, err := autobackup.FindProgram("arm64"); !strings.Contains(fmt.Sprint(err), "not built for arm64") || !strings.Contains(err.Error(), file) {
+		t.Errorf("without one: %v", err)
+	}
+	arm[18] = byte(elf.EM_AARCH64)
+	if err := os.WriteFile(file, arm, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := autobackup.FindProgram("arm64"); err != nil || !strings.Contains(fmt.Sprint(found), file) {
+		t.Errorf("with one: %v, %v", found, err)
 	}
 }

@@ -191,7 +191,7 @@ func rollBackJoin(ctx context.Context, k *node.Kit, ih inventory.Host, found joi
 	if err := node.Clean(ctx, h); err != nil {
 		return err
 	}
-	_, files, err := node.Files(k, ih)
+	_, files, err := node.Files(ctx, k, ih)
 	if err != nil {
 		return err
 	}

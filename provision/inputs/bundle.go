@@ -22,18 +22,18 @@ func Software(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
 	return BundleForHosts(ctx, s)
 }
 
-// BundleForHosts is OpenBundle, narrowed to the architecture of the hosts.
+// BundleForHosts is OpenBundle, narrowed to the architecture of the first node that answers.
 func BundleForHosts(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
 	b, err := OpenBundle(s)
 	if b == nil || len(b.Manifest().Architectures()) == 1 {
 		return b, err
 	}
-	arch, err := architecture(ctx, s)
+	arch, err := architecturesOf(ctx, s, append(s.Connected(s.Cluster.Nodes()), s.Cluster.Spec.Hosts...)[:1])
 	if err != nil {
 		b.Close()
 		return nil, err
 	}
-	b.Narrow(arch)
+	b.Narrow(arch[0])
 	return b, nil
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/upstream"
 )
 
-// CheckFiles checks the local files that the inventory names: bundle, CA files, manifests, SSH
+// CheckFiles checks the local files that the inventory names: bundle, CA files, manifests, logins, SSH
 // keys and known hosts. wrong lists unusable files. absent lists missing ones, which may
 // exist on the machine that runs apply. Each issue points to its inventory field. It
 // contacts no host.
@@ -28,6 +28,7 @@ func CheckFiles(s *session.Session) (absent, wrong []inventory.Issue) {
 	f.trust()
 	f.ca()
 	f.manifests()
+	readEgress(s, f.add)
 	f.ssh("spec.ssh", s.Cluster.Spec.SSH)
 	for i, h := range s.Cluster.Spec.Hosts {
 		f.ssh(fmt.Sprintf("spec.hosts[%d].ssh", i), h.SSH)
@@ -105,6 +106,11 @@ func (f *fileCheck) ssh(at string, ssh inventory.SSH) {
 	for i, name := range ssh.KnownHosts {
 		if _, err := sshconn.KnownHosts(f.session.Path(name)); err != nil {
 			f.add(fmt.Sprintf("%s.knownHosts[%d]", at, i), err, "")
+		}
+	}
+	if file := ssh.SudoPasswordFile; file != "" {
+		if _, err := usertext.ReadSecret(f.session.Path(file)); err != nil {
+			f.add(at+".sudoPasswordFile", err, "want the password on the first line; a relative path starts at the inventory's directory")
 		}
 	}
 	f.keys(at+".identityFiles", ssh.IdentityFiles)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -13,7 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/session"
@@ -35,20 +34,24 @@ func fetch(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
-	arch, err := architecture(ctx, s)
+	distributions, offline, err := needingPackages(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	distributions, err := needingPackages(ctx, s)
+	architectures, err := architecturesOf(ctx, s, append(s.Cluster.Nodes(), offline...))
 	if err != nil {
 		return nil, err
 	}
 	cni := s.Cluster.Spec.Network.CNI
 	flannel := cni.Plugin == inventory.CNIFlannel
-	return fetcher.Fetch(ctx, upstream.Request{
-		Kubernetes: s.Cluster.Spec.Kubernetes.Version, Architectures: []string{arch}, Distributions: distributions,
+	b, err := fetcher.Fetch(ctx, upstream.Request{
+		Kubernetes: s.Cluster.Spec.Kubernetes.Version, Architectures: architectures, Distributions: distributions,
 		Flannel: flannel, NetworkPolicy: flannel && cni.NetworkPolicy != inventory.NetworkPolicyIgnore,
 	})
+	if err != nil {
+		return nil, err
+	}
+	return b.OfArch(architectures[0]), nil
 }
 
 // LocalBundle writes upstream's software for this machine to the cache, and returns the file.
@@ -70,53 +73,63 @@ func LocalBundle(ctx context.Context, s *session.Session) (string, error) {
 	return file, err
 }
 
-// architecture returns that of the first node that answers. Preflight names hosts that differ.
-func architecture(ctx context.Context, s *session.Session) (string, error) {
-	first := append(s.Connected(s.Cluster.Nodes()), s.Cluster.Spec.Hosts...)[0]
-	h, err := s.Host(first.Name)
-	if err != nil {
-		return "", err
+// architecturesOf returns each architecture of the hosts once, in their order.
+func architecturesOf(ctx context.Context, s *session.Session, hosts []inventory.Host) (all []string, err error) {
+	for _, ih := range hosts {
+		p, err := s.Platform(ctx, ih.Name)
+		if err != nil {
+			return nil, err
+		}
+		arch, err := bundle.ParseArch(p.Machine)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w\nrun: %s", ih.Name, err, installYourself)
+		}
+		if !slices.Contains(all, arch) {
+			all = append(all, arch)
+		}
 	}
-	machine, err := h.Query(ctx, "uname", "-m")
-	if err != nil {
-		return "", err
-	}
-	arch, err := bundle.ParseArch(strings.TrimSpace(string(machine)))
-	if err != nil {
-		return "", fmt.Errorf("%s: %w\nrun: %s", first.Name, err, installYourself)
-	}
-	return arch, nil
+	return all, nil
 }
 
 const installYourself = "install the software yourself, and set spec.software.source: installed"
 
-// needingPackages returns the distributions of the hosts that lack packages and cannot get them.
-func needingPackages(ctx context.Context, s *session.Session) ([]debs.Distribution, error) {
+// needingPackages returns the hosts that lack packages and cannot get them, and their distributions.
+func needingPackages(ctx context.Context, s *session.Session) (needed []*distribution.Distribution, offline []inventory.Host, err error) {
 	var mu sync.Mutex
-	found := map[string]debs.Distribution{}
-	err := s.Each(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		missing, err := hostpkg.Missing(ctx, h, hostpkg.Wanted(s.Cluster.SoftwareRoles(ih)))
-		if run, ran := errors.AsType[*host.RunError](err); ran && run.Code == 127 {
-			return errors.New("dpkg is missing\nwhy: packages can be installed only on Debian and Ubuntu\nrun: " + installYourself)
+	found := map[*distribution.Distribution]bool{}
+	err = s.Each(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		d, err := packagesToFetch(ctx, s, ih, h)
+		if d != nil {
+			mu.Lock()
+			defer mu.Unlock()
+			found[d], offline = true, append(offline, ih)
 		}
-		if err != nil || len(missing) == 0 {
-			return err
-		}
-		if has, err := hostpkg.HasRepositories(ctx, h); has || err != nil {
-			return err
-		}
-		release, err := h.ReadFile(ctx, "/etc/os-release")
-		if err != nil {
-			return err
-		}
-		d, err := debs.ParseDistribution(bundle.Distribution(release))
-		if err != nil {
-			return fmt.Errorf("packages are missing, and apt reaches no repository\nwhy: %w\nrun: install %s", err, strings.Join(missing, " "))
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		found[d.Name] = d
-		return nil
+		return err
 	})
-	return slices.SortedFunc(maps.Values(found), func(a, b debs.Distribution) int { return strings.Compare(a.Name, b.Name) }), err
+	return slices.DeleteFunc(distribution.All(), func(d *distribution.Distribution) bool { return !found[d] }), offline, err
+}
+
+// packagesToFetch returns a host's distribution if this machine must fetch its packages, else nil.
+func packagesToFetch(ctx context.Context, s *session.Session, ih inventory.Host, h host.Reader) (*distribution.Distribution, error) {
+	p, err := s.Platform(ctx, ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	manager := hostpkg.For(p.Family)
+	missing, err := manager.Missing(ctx, h, p.Packages(s.Cluster.SoftwareRoles(ih)...))
+	if run, ran := errors.AsType[*host.RunError](err); ran && run.Code == 127 {
+		return nil, fmt.Errorf("cannot install packages on %s\nwhy: that works on %s, and their relatives\nrun: %s",
+			p.Pretty, strings.Join(distribution.Supported(), ", "), installYourself)
+	}
+	if err != nil || len(missing) == 0 {
+		return nil, err
+	}
+	if has, err := manager.HasRepositories(ctx, h); has || err != nil {
+		return nil, err
+	}
+	d, err := distribution.Parse(p.Name)
+	if err != nil {
+		return nil, fmt.Errorf("packages are missing, and the host reaches no repository\nwhy: %w\nrun: give it one, then sudo %s %s", err, p.Install, strings.Join(missing, " "))
+	}
+	return d, nil
 }

@@ -2,12 +2,15 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
@@ -19,49 +22,110 @@ func Configure(k *Kit, ih inventory.Host, except ...string) phase.Phase {
 	return phase.Phase{
 		Name: "configure", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, files, err := Files(k, ih, except...)
+			c, err := readConfiguration(ctx, k, ih, except)
 			if err != nil {
 				return false, err
 			}
-			pending, err := hostfiles.Pending(ctx, h, "configure", files)
-			if err != nil || len(pending) > 0 {
+			pending, err := hostfiles.Pending(ctx, c.host, "configure", c.files)
+			if err != nil || len(pending)+len(c.dropped) > 0 || !c.leftovers.empty() {
 				return false, err
 			}
-			return system.UnitActive(ctx, h, "containerd")
+			return system.UnitActive(ctx, c.host, "containerd")
 		},
 		Do: func(ctx context.Context) error {
-			h, files, err := Files(k, ih, except...)
+			c, err := readConfiguration(ctx, k, ih, except)
 			if err != nil {
 				return err
 			}
-			changed, err := hostfiles.MarkPending(ctx, h, "configure", files)
-			if err != nil {
-				return err
-			}
-			if err := validateContainerd(ctx, h, files); err != nil {
-				return err
-			}
-			if err := hostfiles.Put(ctx, h, files); err != nil {
-				return err
-			}
-			verb := "start"
-			if slices.Contains(changed, templates.ContainerdConfigPath) {
-				verb = "restart"
-			}
-			return hostfiles.Activate(ctx, h, "configure",
-				[]string{"systemctl", "daemon-reload"},
-				[]string{"systemctl", "restart", "systemd-modules-load.service"},
-				[]string{"sysctl", "--system"},
-				[]string{"systemctl", "enable", "containerd.service", "kubelet.service"},
-				[]string{"systemctl", verb, "containerd.service"})
+			return c.install(ctx)
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) { return ExplainConfigure(ctx, k, ih, except...) },
 	}
 }
 
+// configuration is what a node should have, and what it should not.
+type configuration struct {
+	host      host.Host
+	files     []host.File
+	dropped   []string // our files for a proxy or registry that the inventory no longer has
+	leftovers leftovers
+}
+
+func readConfiguration(ctx context.Context, k *Kit, ih inventory.Host, except []string) (c configuration, err error) {
+	if c.host, c.files, err = Files(ctx, k, ih, except...); err != nil {
+		return c, err
+	}
+	if c.dropped, err = hostfiles.OursBut(ctx, c.host, templates.EgressPatterns(), c.files); err != nil {
+		return c, err
+	}
+	c.leftovers, err = findLeftovers(ctx, k, ih, c.host)
+	return c, err
+}
+
+func (c configuration) install(ctx context.Context) error {
+	h := c.host
+	changed, err := hostfiles.MarkPending(ctx, h, "configure", c.files, c.dropped...)
+	if err != nil {
+		return err
+	}
+	if err := validateContainerd(ctx, h, c.files); err != nil {
+		return err
+	}
+	if err := c.leftovers.clear(ctx, h); err != nil {
+		return err
+	}
+	if err := hostfiles.Put(ctx, h, c.files); err != nil {
+		return err
+	}
+	commands := [][]string{{"systemctl", "daemon-reload"}, {"systemctl", "restart", "systemd-modules-load.service"}}
+	if len(c.dropped) > 0 {
+		commands = slices.Insert(commands, 0, append([]string{"rm", "-f"}, c.dropped...))
+	}
+	if err := system.RunAll(ctx, h, commands...); err != nil {
+		return err
+	}
+	if err := loadSysctls(ctx, h); err != nil {
+		return err
+	}
+	commands = [][]string{{"systemctl", "enable", "containerd.service", "kubelet.service"}, {"systemctl", "start", "containerd.service"}}
+	if restartsContainerd(changed) {
+		commands[1][1] = "restart"
+	}
+	if slices.Contains(changed, templates.ProxyPath) {
+		commands = append(commands, []string{"systemctl", "try-restart", "kubelet.service"})
+	}
+	return hostfiles.Activate(ctx, h, "configure", commands...)
+}
+
+func restartsContainerd(changed []string) bool {
+	return slices.Contains(changed, templates.ContainerdConfigPath) || slices.Contains(changed, templates.ProxyPath)
+}
+
+// loadSysctls loads all settings in the order of a boot. If somebody's file has a mistake, only ours must work.
+func loadSysctls(ctx context.Context, h host.Host) error {
+	err := system.RunAll(ctx, h, []string{"sysctl", "--system"})
+	failed, ran := errors.AsType[*host.RunError](err)
+	if !ran {
+		return err
+	}
+	if err := system.RunAll(ctx, h, []string{"sysctl", "--load", templates.SysctlPath}); err != nil {
+		return err
+	}
+	phase.Tell(ctx, h.Name()+": ignored mistakes in other sysctl files: "+strings.Join(strings.Fields(failed.Stderr), " "))
+	return nil
+}
+
 // Files returns a node's connection and its rendered files, without the paths in except.
-func Files(k *Kit, ih inventory.Host, except ...string) (host.Host, []host.File, error) {
+func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (host.Host, []host.File, error) {
 	h, err := k.Host(ih.Name)
+	if err != nil {
+		return nil, nil, err
+	}
+	platform, err := k.Platform(ctx, ih.Name)
+	if err != nil {
+		return nil, nil, err
+	}
+	egress, err := inputs.EgressFiles(k.Session)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -70,7 +134,7 @@ func Files(k *Kit, ih inventory.Host, except ...string) (host.Host, []host.File,
 		bundled = k.Bundle.Images(ih.Role)
 	}
 	rendered, err := templates.HostFiles(k.Cluster, ih, bundled...)
-	rendered = slices.DeleteFunc(rendered, func(f templates.File) bool { return slices.Contains(except, f.Path) })
+	rendered = slices.DeleteFunc(slices.Concat(rendered, platform.NodeFiles, egress), func(f templates.File) bool { return slices.Contains(except, f.Path) })
 	return h, hostfiles.FromTemplates(rendered), err
 }
 
@@ -94,25 +158,31 @@ func validateContainerd(ctx context.Context, h host.Host, files []host.File) err
 
 // ExplainConfigure returns the plan entries of Configure.
 func ExplainConfigure(ctx context.Context, k *Kit, ih inventory.Host, except ...string) ([]phase.Change, error) {
-	h, files, err := Files(k, ih, except...)
+	c, err := readConfiguration(ctx, k, ih, except)
 	if err != nil {
 		return nil, err
 	}
-	explained, err := ExplainFiles(ctx, k, h, files)
+	explained, err := ExplainFiles(ctx, k, c.host, c.files)
 	if err != nil {
 		return nil, err
 	}
-	changed, err := hostfiles.Pending(ctx, h, "configure", files)
+	changed, err := hostfiles.Pending(ctx, c.host, "configure", c.files)
 	if err != nil {
 		return nil, err
 	}
-	explained = append(explained, ExplainPendingReloads(explained, changed)...)
-	if len(changed) > 0 {
+	for _, name := range c.dropped {
+		explained = append(explained, phase.Change{Kind: phase.ChangeClean, Name: name, Text: "deleted: the inventory no longer has this setting"})
+	}
+	explained = slices.Concat(c.leftovers.explain(), explained, ExplainPendingReloads(explained, changed))
+	if changed = append(changed, c.dropped...); len(changed) > 0 {
 		explained = append(explained, phase.Change{Kind: phase.ChangeReload, Name: "systemd, kernel modules, sysctl"})
 	}
-	up, err := system.UnitActive(ctx, h, "containerd")
+	if slices.Contains(changed, templates.ProxyPath) && k.Facts[ih.Name].Node {
+		explained = append(explained, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet"})
+	}
+	up, err := system.UnitActive(ctx, c.host, "containerd")
 	if err != nil {
 		return nil, err
 	}
-	return append(explained, ExplainDaemon("containerd", phase.ChangeRestart, slices.Contains(changed, templates.ContainerdConfigPath), up)...), nil
+	return append(explained, ExplainDaemon("containerd", phase.ChangeRestart, restartsContainerd(changed), up)...), nil
 }

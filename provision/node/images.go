@@ -102,8 +102,12 @@ func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Ite
 			have[f[0]] = f[2]
 		}
 	}
+	wanted, err := wantedImages(ctx, k, ih)
+	if err != nil {
+		return nil, err
+	}
 	var missing []bundle.Item
-	for _, item := range wantedImages(k, ih) {
+	for _, item := range wanted {
 		for _, ref := range item.Images {
 			if have[ref] == "" || item.Digests[ref] != "" && have[ref] != item.Digests[ref] {
 				missing = append(missing, item)
@@ -115,10 +119,11 @@ func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Ite
 }
 
 // wantedImages returns the bundle's images that a host needs in this run.
-func wantedImages(k *Kit, ih inventory.Host) []bundle.Item {
-	return slices.DeleteFunc(k.Bundle.For(k.Cluster.SoftwareRoles(ih)...), func(item bundle.Item) bool {
+func wantedImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Item, error) {
+	items, err := k.ItemsOf(ctx, ih)
+	return slices.DeleteFunc(items, func(item bundle.Item) bool {
 		return item.Kind != bundle.KindImage || item.Purpose == bundle.PurposeEtcdStep && !k.NeedsEtcdStep
-	})
+	}), err
 }
 
 func explainImages(items []bundle.Item) []phase.Change {
@@ -151,7 +156,10 @@ func predictImages(ctx context.Context, k *Kit, ih inventory.Host) (phase.State,
 		}
 		return phase.ToChange, explainImages(missing), nil
 	}
-	all := wantedImages(k, ih)
+	all, err := wantedImages(ctx, k, ih)
+	if err != nil {
+		return phase.NotKnown, nil, err
+	}
 	seen, err := h.Stat(ctx, containerdState)
 	switch {
 	case err != nil:

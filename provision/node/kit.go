@@ -19,7 +19,7 @@ import (
 // cluster take the session.
 type Kit struct {
 	*session.Session
-	Bundle  *bundle.Bundle // nil when the software is preinstalled, or not needed
+	Bundle  *bundle.Bundle // narrowed to the first node; nil when the software is preinstalled, or not needed
 	Secrets *Secrets       // filled by the phase "secrets"
 	// BackupSecrets is set while a backup is restored to new hosts, which must get its keys.
 	BackupSecrets *Secrets
@@ -41,6 +41,19 @@ func Open(ctx context.Context, s *session.Session) (*Kit, error) {
 		s.Defer(func() { _ = b.Close() }) // it was only read
 	}
 	return &Kit{Session: s, Bundle: b}, err
+}
+
+// SoftwareOf returns the bundle as a host of that architecture gets it. k.Bundle must be set.
+func (k *Kit) SoftwareOf(ctx context.Context, ih inventory.Host) (*bundle.Bundle, error) {
+	p, err := k.Platform(ctx, ih.Name)
+	arch, _ := bundle.ParseArch(p.Machine) // preflight refuses an architecture that the bundle lacks
+	return k.Bundle.OfArch(arch), err
+}
+
+// ItemsOf returns the programs and images for a host's roles and architecture.
+func (k *Kit) ItemsOf(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
+	software, err := k.SoftwareOf(ctx, ih)
+	return software.For(k.Cluster.SoftwareRoles(ih)...), err
 }
 
 // InParallel is a stage that runs a step on all of hosts in parallel.

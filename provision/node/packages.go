@@ -12,58 +12,93 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
-// packageDir holds the bundle's packages on a host until dpkg installs them.
+// packageDir holds the bundle's packages on a host until they are installed.
 const packageDir = layout.StateDir + "/packages"
+
+// hostPackages is one host's package manager, and what the bundle has for that host.
+type hostPackages struct {
+	hostpkg.Manager
+	host     host.Host
+	platform session.Platform
+	needed   []string // by the host's roles
+	offered  []bundle.Item
+}
+
+// packagesOf fails if a bundle has packages, but none for the host's distribution. Preflight
+// checks that too, but the host may have been reinstalled since.
+func packagesOf(ctx context.Context, k *Kit, ih inventory.Host) (p hostPackages, err error) {
+	if p.host, err = k.Host(ih.Name); err != nil {
+		return p, err
+	}
+	if p.platform, err = k.Platform(ctx, ih.Name); err != nil {
+		return p, err
+	}
+	software, err := k.SoftwareOf(ctx, ih)
+	if err != nil {
+		return p, err
+	}
+	roles := k.Cluster.SoftwareRoles(ih)
+	p.Manager, p.needed, p.offered = hostpkg.For(p.platform.Family), p.platform.Packages(roles...), software.Packages(p.platform.Name, roles...)
+	has := software.Manifest().Distributions()
+	if k.Cluster.Spec.Software.Source != inventory.SourceUpstream && len(has) > 0 && !slices.Contains(has, p.platform.Name) {
+		return p, fmt.Errorf("the bundle has packages for %s, the host is %s: use a bundle that has them too", strings.Join(has, ", "), p.platform.Name)
+	}
+	return p, nil
+}
+
+// named returns the offered packages of those names.
+func (p hostPackages) named(names []string) []bundle.Item {
+	return slices.DeleteFunc(slices.Clone(p.offered), func(item bundle.Item) bool { return !slices.Contains(names, item.Package.Name) })
+}
+
+func (p hostPackages) required() []string { return p.Required(packageNames(p.offered), p.needed) }
+
+// notInstalled returns the bundle's packages that the host must have and lacks.
+func (p hostPackages) notInstalled(ctx context.Context) ([]bundle.Item, error) {
+	missing, err := p.Missing(ctx, p.host, p.required())
+	return p.named(missing), err
+}
 
 // missingPackages finds the packages that a host lacks. An installed package is left alone,
 // whatever its version.
-func missingPackages(ctx context.Context, k *Kit, h host.Reader, ih inventory.Host) (m softwareGaps, err error) {
-	if k.Cluster.Spec.Software.Source == inventory.SourceUpstream {
-		m.fromRepositories, err = hostpkg.Missing(ctx, h, hostpkg.Wanted(k.Cluster.SoftwareRoles(ih)))
-		return m, err
-	}
-	items, err := BundlePackagesFor(ctx, k, h, ih)
-	if err == nil {
-		m.packages, err = notInstalled(ctx, h, items)
+func missingPackages(ctx context.Context, k *Kit, ih inventory.Host) (m softwareGaps, err error) {
+	p, err := packagesOf(ctx, k, ih)
+	switch {
+	case err != nil:
+	case k.Cluster.Spec.Software.Source == inventory.SourceUpstream:
+		m.fromRepositories, err = p.Missing(ctx, p.host, p.needed)
+	default:
+		m.packages, err = p.notInstalled(ctx)
 	}
 	return m, err
 }
 
 // chooseSource turns to the bundle if the host has no repositories. Done does not call it,
 // because asking an offline host takes seconds.
-func (m *softwareGaps) chooseSource(ctx context.Context, k *Kit, h host.Reader, ih inventory.Host) error {
+func (m *softwareGaps) chooseSource(ctx context.Context, k *Kit, ih inventory.Host) error {
 	if len(m.fromRepositories) == 0 {
 		return nil
 	}
-	if has, err := hostpkg.HasRepositories(ctx, h); has || err != nil {
+	p, err := packagesOf(ctx, k, ih)
+	if err != nil {
 		return err
 	}
-	var distribution string
-	if len(k.Bundle.Manifest().Distributions()) > 0 {
-		release, err := h.ReadFile(ctx, "/etc/os-release")
-		if err != nil {
-			return err
-		}
-		distribution = bundle.Distribution(release)
+	if has, err := p.HasRepositories(ctx, p.host); has || err != nil {
+		return err
 	}
-	items := k.Bundle.Packages(distribution, k.Cluster.SoftwareRoles(ih)...)
-	offered := packageNames(items)
+	offered := packageNames(p.offered)
 	absent := slices.DeleteFunc(slices.Clone(m.fromRepositories), func(name string) bool { return slices.Contains(offered, name) })
 	if len(absent) > 0 {
 		return fmt.Errorf("found no source for the packages %s\nwhy: %s reaches no package repository, and the downloaded software does not include them. "+
-			"Try again, or install them on the host.\nrun: sudo apt-get update && sudo apt-get install %s",
-			strings.Join(absent, ", "), ih.Name, strings.Join(absent, " "))
+			"Try again, or install them on the host.\nrun: sudo %s %s",
+			strings.Join(absent, ", "), ih.Name, p.platform.Install, strings.Join(absent, " "))
 	}
-	items, err := notInstalled(ctx, h, items)
-	m.packages, m.fromRepositories = items, nil
+	m.fromRepositories = nil
+	m.packages, err = p.notInstalled(ctx)
 	return err
-}
-
-func notInstalled(ctx context.Context, h host.Reader, items []bundle.Item) ([]bundle.Item, error) {
-	missing, err := hostpkg.Missing(ctx, h, packageNames(items))
-	return slices.DeleteFunc(items, func(item bundle.Item) bool { return !slices.Contains(missing, item.Package.Name) }), err
 }
 
 func packageNames(items []bundle.Item) []string {
@@ -74,38 +109,46 @@ func packageNames(items []bundle.Item) []string {
 	return names
 }
 
-// BundlePackagesFor returns the bundle's packages for a host's roles and distribution.
-// Preflight checks the distribution too, but the host may have been reinstalled since.
-func BundlePackagesFor(ctx context.Context, k *Kit, h host.Reader, ih inventory.Host) ([]bundle.Item, error) {
-	has := k.Bundle.Manifest().Distributions()
-	if len(has) == 0 {
-		return k.Bundle.Packages("", k.Cluster.SoftwareRoles(ih)...), nil
-	}
-	release, err := h.ReadFile(ctx, "/etc/os-release")
+// OlderPackages returns the bundle's packages that a host has in an older version.
+func OlderPackages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Item, error) {
+	p, err := packagesOf(ctx, k, ih)
 	if err != nil {
 		return nil, err
 	}
-	is := bundle.Distribution(release)
-	if !slices.Contains(has, is) {
-		return nil, fmt.Errorf("the bundle has packages for %s, the host is %s: use a bundle that has them too", strings.Join(has, ", "), is)
+	versions := map[string]string{}
+	for _, item := range p.named(p.required()) {
+		versions[item.Package.Name] = item.Package.Version
 	}
-	return k.Bundle.Packages(is, k.Cluster.SoftwareRoles(ih)...), nil
+	older, err := p.Older(ctx, p.host, versions)
+	return p.named(older), err
+}
+
+// installFromRepositories installs packages from the host's own repositories.
+func installFromRepositories(ctx context.Context, k *Kit, ih inventory.Host, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	p, err := packagesOf(ctx, k, ih)
+	if err != nil {
+		return err
+	}
+	return p.InstallFromRepositories(ctx, p.host, names)
 }
 
 // InstallPackages installs items, and the bundle's other packages if a dependency requires them.
 // Debian starts haproxy at once, with a configuration that serves nothing; the phase "balancer"
 // reloads it with ours.
-func InstallPackages(ctx context.Context, k *Kit, h host.Host, ih inventory.Host, items []bundle.Item) error {
+func InstallPackages(ctx context.Context, k *Kit, ih inventory.Host, items []bundle.Item) error {
 	if len(items) == 0 {
 		return nil
 	}
-	all, err := BundlePackagesFor(ctx, k, h, ih)
+	p, err := packagesOf(ctx, k, ih)
 	if err != nil {
 		return err
 	}
 	names := packageNames(items)
 	var wanted, spare []host.File
-	for _, item := range all {
+	for _, item := range p.offered {
 		file := BundleFile(ctx, k, item, path.Join(packageDir, path.Base(item.Path)), 0o644)
 		if slices.Contains(names, item.Package.Name) {
 			wanted = append(wanted, file)
@@ -113,5 +156,5 @@ func InstallPackages(ctx context.Context, k *Kit, h host.Host, ih inventory.Host
 			spare = append(spare, file)
 		}
 	}
-	return hostpkg.InstallFiles(ctx, h, wanted, spare)
+	return p.InstallFiles(ctx, p.host, wanted, spare)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/netpolicy"
@@ -36,8 +37,8 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 	}
 	options.ConnectErrors, options.CAFingerprint = s.Down(), runningCAFingerprint(ctx, s)
 	if software != nil {
-		options.Arch = software.Manifest().Arch
-		options.Debs = slices.ContainsFunc(software.Manifest().Items, func(i bundle.Item) bool { return i.Kind == bundle.KindPackage })
+		options.Architectures = software.Architectures()
+		options.Packages = slices.ContainsFunc(software.Manifest().Items, func(i bundle.Item) bool { return i.Kind == bundle.KindPackage })
 		options.Distributions = software.Manifest().Distributions()
 	}
 	if s.Cluster.Spec.Software.Source == inventory.SourceInstalled {
@@ -47,8 +48,8 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 	}
 	cni := s.Cluster.Spec.Network.CNI
 	firewall := netpolicy.Image(cni, software)
-	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream { // packages are fetched for each host as needed
-		options.Debs, options.Distributions, firewall = true, nil, upstream.KubeRouterImage
+	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream { // each host gets what it needs
+		options.Packages, options.Distributions, options.Architectures, firewall = true, nil, nil, upstream.KubeRouterImage
 	}
 	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{New: options.CAFingerprint == "", Image: firewall}) == netpolicy.Install
 	if probeDisks {
@@ -79,7 +80,7 @@ func runningCAFingerprint(ctx context.Context, s *session.Session) string {
 			continue
 		}
 		if pem, err := h.ReadFile(ctx, path.Join(kubehost.PKIDir, pki.CACert)); err == nil {
-			return preflight.Fingerprint(pem)
+			return hostfacts.Fingerprint(pem)
 		}
 	}
 	return ""

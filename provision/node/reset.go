@@ -38,6 +38,10 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 			if err := hostfiles.MoveAside(ctx, h, layout.PreUpgradeRoot); err != nil {
 				return err
 			}
+			// The next cluster may give the host another name.
+			if err := system.RunAll(ctx, h, []string{"rm", "-f", templates.NodeNamePath}, []string{"systemctl", "daemon-reload"}); err != nil {
+				return err
+			}
 			return system.StopUnits(ctx, h, []string{"systemctl", "disable"}, "kubelet.service")
 		},
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -39,16 +38,14 @@ func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			if err := missing.chooseSource(ctx, k, h, ih); err != nil {
+			if err := missing.chooseSource(ctx, k, ih); err != nil {
 				return err
 			}
-			if len(missing.fromRepositories) > 0 {
-				if err := hostpkg.InstallFromRepositories(ctx, h, missing.fromRepositories); err != nil {
-					return err
-				}
+			if err := installFromRepositories(ctx, k, ih, missing.fromRepositories); err != nil {
+				return err
 			}
 			phase.Expect(ctx, TotalItemSize(missing.packages)+TotalItemSize(missing.binaries))
-			if err := InstallPackages(ctx, k, h, ih, missing.packages); err != nil {
+			if err := InstallPackages(ctx, k, ih, missing.packages); err != nil {
 				return err
 			}
 			files := make([]host.File, 0, len(missing.binaries))
@@ -69,12 +66,15 @@ func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGa
 	if k.Bundle == nil {
 		return MissingTools(ctx, h, k.Cluster.SoftwareRoles(ih), k.Cluster.Spec.Kubernetes.Version)
 	}
-	m, err := missingPackages(ctx, k, h, ih)
+	m, err := missingPackages(ctx, k, ih)
+	if err != nil {
+		return m, err
+	}
+	items, err := k.ItemsOf(ctx, ih)
 	if err != nil {
 		return m, err
 	}
 	var dests []string
-	items := k.Bundle.For(k.Cluster.SoftwareRoles(ih)...)
 	for _, item := range items {
 		if item.Dest != "" {
 			dests = append(dests, item.Dest)
@@ -129,7 +129,7 @@ func explainSoftware(ctx context.Context, k *Kit, ih inventory.Host) ([]phase.Ch
 	if err != nil {
 		return nil, err
 	}
-	if err := missing.chooseSource(ctx, k, h, ih); err != nil {
+	if err := missing.chooseSource(ctx, k, ih); err != nil {
 		return nil, err
 	}
 	var explained []phase.Change

@@ -79,8 +79,8 @@ func likelyCauses(ctx context.Context, s *session.Session) []string {
 
 func dnsCauses(r *clusterdns.Report, cni inventory.CNI) []string {
 	packets := "the pod network's packets"
-	if cni.Plugin == inventory.CNIFlannel && cni.Backend != inventory.CNIBackendHostGW {
-		packets = "UDP port 8472 or forwarded packets"
+	if port := cni.OverlayPort(); port != 0 {
+		packets = fmt.Sprintf("UDP port %d or forwarded packets", port)
 	}
 	var causes []string
 	for _, n := range r.Nodes {

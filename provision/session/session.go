@@ -35,7 +35,8 @@ type Session struct {
 	Etcd  *etcd.Members
 	lock  *clusterLock // held by the running operation; nil for a read-only one
 	// readOnly forbids all changes, even temporary ones.
-	readOnly bool
+	readOnly  bool
+	platforms sync.Map // cache of Platform, by host name
 
 	mu         sync.Mutex
 	proof      cachedVerdict           // the latest proof of quorum

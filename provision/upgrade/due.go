@@ -30,7 +30,7 @@ func (u *clusterUpgrade) upToDate(ctx context.Context, ih inventory.Host) (bool,
 	if err != nil || len(outdated) > 0 {
 		return false, err
 	}
-	h, files, err := node.Files(u.Kit, ih)
+	h, files, err := node.Files(ctx, u.Kit, ih)
 	if err != nil {
 		return false, err
 	}
@@ -68,9 +68,13 @@ func (u *clusterUpgrade) differingBinaries(ctx context.Context, ih inventory.Hos
 		}
 		return nil, err
 	}
+	all, err := u.ItemsOf(ctx, ih)
+	if err != nil {
+		return nil, err
+	}
 	var items []bundle.Item
 	var dests []string
-	for _, item := range u.Bundle.For(u.Cluster.SoftwareRoles(ih)...) {
+	for _, item := range all {
 		if item.Kind == bundle.KindBinary || item.Kind == bundle.KindCNIPlugin {
 			items, dests = append(items, item), append(dests, item.Dest)
 		}

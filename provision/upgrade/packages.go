@@ -3,9 +3,7 @@ package upgrade
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
@@ -19,16 +17,6 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// OlderPackagesScript takes NAME VERSION pairs and prints the packages that are installed in an
-// older version, by dpkg's ordering. It also prints those that an interrupted dpkg left unfinished.
-const OlderPackagesScript = `while [ $# -gt 1 ]; do
-	case $(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null) in half-* | unpacked | triggers-*) due=le ;; *) due=lt ;; esac
-	is=$(dpkg-query -W -f '${Version}' "$1" 2>/dev/null) && [ -n "$is" ] && dpkg --compare-versions "$is" "$due" "$2" && echo "$1"
-	shift 2
-done
-exit 0
-`
-
 // olderPackages returns the bundle's packages that a host has in an older version. Newer
 // ones from distribution updates are kept. With software from upstream, package updates are
 // left to the host's administrator.
@@ -36,35 +24,11 @@ func (u *clusterUpgrade) olderPackages(ctx context.Context, ih inventory.Host) (
 	if u.Bundle == nil || u.Cluster.Spec.Software.Source == inventory.SourceUpstream {
 		return nil, nil
 	}
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
-	packages, err := node.BundlePackagesFor(ctx, u.Kit, h, ih)
-	if err != nil {
-		return nil, err
-	}
-	argv := []string{"sh", "-c", OlderPackagesScript, "sh"}
-	items := map[string]bundle.Item{}
-	for _, item := range packages {
-		items[item.Package.Name] = item
-	}
-	for _, name := range slices.Sorted(maps.Keys(items)) {
-		argv = append(argv, name, items[name].Package.Version)
-	}
-	out, err := h.Query(ctx, argv...)
-	if err != nil {
-		return nil, err
-	}
-	var older []bundle.Item
-	for name := range strings.FieldsSeq(string(out)) {
-		older = append(older, items[name])
-	}
-	return older, nil
+	return node.OlderPackages(ctx, u.Kit, ih)
 }
 
 // upgradePackages upgrades a host's packages to the bundle's versions. A balancer releases the
-// VIP first, because dpkg restarts HAProxy.
+// VIP first, because the package restarts HAProxy.
 func (u *clusterUpgrade) upgradePackages(ih inventory.Host) phase.Phase {
 	p := phase.Phase{
 		Name: "packages", Host: ih.Name,
@@ -129,13 +93,13 @@ func (u *clusterUpgrade) installNewerPackages(ctx context.Context, ih inventory.
 	}
 	phase.Expect(ctx, node.TotalItemSize(older))
 	if !u.Cluster.Balances(ih) {
-		return node.InstallPackages(ctx, u.Kit, h, ih, older)
+		return node.InstallPackages(ctx, u.Kit, ih, older)
 	}
 	if len(older) > 0 {
 		if err := system.RunAll(ctx, h, []string{"systemctl", "stop", "keepalived.service"}); err != nil {
 			return err
 		}
-		if err := node.InstallPackages(ctx, u.Kit, h, ih, older); err != nil {
+		if err := node.InstallPackages(ctx, u.Kit, ih, older); err != nil {
 			return err
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -29,6 +30,7 @@ import (
 func (u *clusterUpgrade) ready() phase.Phase {
 	checks := []phase.Check{
 		u.immutableSettingsMatch(),
+		u.sameOverlay(),
 		u.configAgrees(),
 		u.componentsAgree(),
 		u.dnsUpgradable(),
@@ -47,6 +49,16 @@ func (u *clusterUpgrade) ready() phase.Phase {
 		)
 	}
 	return phase.Phase{Name: "ready", Gate: checks, GateTimeout: timing.RestartTimeout}
+}
+
+func (u *clusterUpgrade) sameOverlay() phase.Check {
+	return phase.Check{Name: "the pod network's settings", Run: func(ctx context.Context) error {
+		client, err := u.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		return podnetwork.RequireSameOverlay(ctx, u.Cluster, client)
+	}}
 }
 
 // noRemovedAPIsInUse rejects a version that removes APIs that clients still use. Each API

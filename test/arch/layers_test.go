@@ -23,7 +23,7 @@ var layers = []string{
 	"provision/ recovery",
 	"restore members",
 	"apply upgrade renew maintain reset drill",
-	"autobackup kubeconfig history",
+	"autobackup kubeconfig history debuginfo",
 
 	// Steps that workflows share.
 	"status etcddata snapshot liveness",
@@ -37,12 +37,13 @@ var layers = []string{
 
 	// Leaves, which know nothing of sessions.
 	"upstream hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
+	"firewall hostfacts linkprobe",
 	"backup hostfiles sshhost",
 	"layout system sshconn",
 	"kubehost",
 	"host etcd kube",
-	"registry debs quorum phase pki certs bundle sftpio sshconfig probe release failure",
-	"download signature sbom",
+	"registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
+	"download signature sbom distribution",
 	"units",
 
 	"templates/settings",
@@ -50,6 +51,7 @@ var layers = []string{
 	"templates/ templates/flannel",
 	"templates/fields templates/timing",
 	"inventory/",
+	"inventory/strictyaml",
 	"inventory/usertext inventory/serverurl",
 }
 

@@ -11,14 +11,17 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/firewall"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/history"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/renew"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/upgrade"
@@ -38,6 +41,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.StepScript(controlplane.FinalManifestsScript, func(h *sim.Host, args []string) []func() error { return h.FinalManifests(args[0]) })
 	teachJournals(w)
 	teachPackages(w)
+	teachHosts(w)
 	w.Script(hostfiles.CopyScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.Copy(args[0], args[1]) })
 	w.Script(hostfiles.PackagedScript, (*sim.Host).Conffiles)
 	w.StepScript(controlplane.FinishJoinScript, func(h *sim.Host, _ []string) []func() error { return []func() error{h.Mark} })
@@ -85,10 +89,20 @@ func teachPackages(w *sim.World) {
 	w.Script(hostpkg.AptScript, (*sim.Host).Apt)
 }
 
+// teachHosts registers the scripts that ask what a host is, and what it had before.
+func teachHosts(w *sim.World) {
+	w.Script(session.PlatformScript, (*sim.Host).Platform)
+	w.Script(hostfiles.OursScript, (*sim.Host).Ours)
+	w.Script(node.LeftoversScript, (*sim.Host).Leftovers)
+	w.Script(members.HadPeerURLScript, (*sim.Host).HadPeerURL)
+	w.Script(firewall.ActiveScript, func(*sim.Host, []string) ([]byte, error) { return nil, nil })   // only the lab has firewalls
+	w.Script(haproxy.SuperviseScript, func(*sim.Host, []string) ([]byte, error) { return nil, nil }) // sessions are not simulated
+}
+
 // teachUpgrades registers the scripts of an upgrade.
 func teachUpgrades(w *sim.World) {
 	w.Script(controlplane.CopyDirScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.Copy(args[0], args[1]) })
-	w.Script(upgrade.OlderPackagesScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Older(args), nil })
+	w.Script(hostpkg.OlderPackagesScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Older(args), nil })
 	w.StepScript(upgrade.UpgradeMasterScript, func(h *sim.Host, args []string) []func() error {
 		return h.UpgradeMaster(args[0], args[1], args[5] == "restart")
 	})

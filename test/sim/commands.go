@@ -219,6 +219,10 @@ func (h *Host) systemctl(argv []string) error {
 				continue
 			}
 			err = h.start(argv, unit)
+		case "try-restart":
+			if h.active(unit) {
+				err = h.start(argv, unit)
+			}
 		case "restart", "reload-or-restart":
 			err = h.start(argv, unit)
 		case "enable":

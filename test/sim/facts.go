@@ -71,12 +71,8 @@ func (h *Host) facts(args []string) []byte {
 	stamp := func() string { return fmt.Sprintf("%.9f", float64(time.Now().UnixNano())/1e9) }
 	etcd := args[0]
 	say("clock_begin=%s", stamp())
-	say("kernel=Linux\nmachine=x86_64\nhostname=%s\ncores=4\nmemory_kb=8000000\nsystemd=1", h.hostname())
-	release := "ID=debian\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\""
-	if own, ok := h.Files["/etc/os-release"]; ok { // set by tests of distributions
-		release = strings.TrimSpace(string(own.Content))
-	}
-	say("os=%s", strings.ReplaceAll(release, "\n", "\nos="))
+	say("kernel=Linux\nmachine=%s\nhostname=%s\ncores=4\nmemory_kb=8000000\nsystemd=1", h.machine(), h.hostname())
+	say("os=%s", strings.ReplaceAll(h.osRelease(), "\n", "\nos="))
 	say("boot_id=%s\nmachine_id=machine-%s\nproduct_uuid=uuid-%s", h.bootID(), h.name, h.name)
 	say("cgroup_fs=cgroup2fs\ncgroup_controllers=cpu cpuset memory pids")
 	for _, tool := range []string{"sh", "tar", "sha256sum", "stat", "env", "systemd-run", "systemctl", "dpkg", "mount", "losetup", "cp", "ip", "perl"} {
@@ -86,7 +82,7 @@ func (h *Host) facts(args []string) []byte {
 		say("sysctl_%s=262144\nsysctl_writable=%s", key, key)
 	}
 	say("modules_known=1\nresolv_conf=/etc/resolv.conf\nresolv=nameserver 192.0.2.53")
-	for module := range strings.FieldsSeq("overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport") {
+	for module := range strings.FieldsSeq("overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport xt_conntrack xt_comment") {
 		say("module=%s", module)
 	}
 	for _, p := range []string{"/", etcd, "/var/lib/containerd", "/var/lib/kubelet", "/etc/kubernetes"} {

@@ -57,7 +57,8 @@ func (h *Host) askHAProxy(argv []string) ([]byte, error) {
 // backends are the hosts that HAProxy's configuration names as servers.
 func (h *Host) backends() []*Host {
 	var all []*Host
-	for line := range strings.Lines(string(h.Files[haproxyConfig].Content)) {
+	api, _, _ := strings.Cut(string(h.Files[haproxyConfig].Content), "\nlisten ")
+	for line := range strings.Lines(api) {
 		if f := strings.Fields(line); len(f) > 2 && f[0] == "server" {
 			all = append(all, h.w.hosts[f[1]])
 		}

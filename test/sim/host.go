@@ -60,6 +60,8 @@ type Host struct {
 	Lost []string
 	// Hostname is the hostname; default: the name in the inventory.
 	Hostname string
+	// Machine is what uname -m says; default: x86_64.
+	Machine string
 	// Down makes every dial to a port of the host fail silently.
 	Down bool
 	// Clock is how far the host's clock is ahead. Filled is extra disk usage in KiB, on a 40 GB

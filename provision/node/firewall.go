@@ -1,0 +1,64 @@
+package node
+
+import (
+	"context"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/firewall"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// OpenFirewalls adds the cluster's rules to the hosts' active firewalls, if the inventory asks for that.
+func OpenFirewalls(k *Kit) []phase.Stage {
+	if k.Cluster.Spec.Firewall != inventory.FirewallManage {
+		return nil
+	}
+	return []phase.Stage{k.InParallel(k.Cluster.Spec.Hosts, openFirewall)}
+}
+
+func openFirewall(k *Kit, ih inventory.Host) phase.Phase {
+	read := func(ctx context.Context) (host.Host, firewall.Change, error) {
+		h, err := k.Host(ih.Name)
+		if err != nil {
+			return nil, firewall.Change{}, err
+		}
+		missing, err := firewall.Missing(ctx, k.Cluster, ih, h)
+		return h, missing, err
+	}
+	return phase.Phase{
+		Name: firewall.Phase, Host: ih.Name,
+		ForAll: true, // phases on other hosts connect to this one
+		Done: func(ctx context.Context) (bool, error) {
+			_, missing, err := read(ctx)
+			return missing.Empty(), err
+		},
+		Do: func(ctx context.Context) error {
+			h, missing, err := read(ctx)
+			if err != nil {
+				return err
+			}
+			if len(missing.Files) > 0 {
+				if _, err := hostfiles.MarkPending(ctx, h, firewall.Phase, missing.Files); err != nil {
+					return err
+				}
+				if err := hostfiles.Put(ctx, h, missing.Files); err != nil {
+					return err
+				}
+			}
+			return hostfiles.Activate(ctx, h, firewall.Phase, missing.Commands...)
+		},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			h, missing, err := read(ctx)
+			if err != nil {
+				return nil, err
+			}
+			explained, err := ExplainFiles(ctx, k, h, missing.Files)
+			for _, argv := range missing.Commands {
+				explained = append(explained, phase.Change{Kind: phase.ChangeReload, Name: "the firewall", Text: host.Quote(argv)})
+			}
+			return explained, err
+		},
+	}
+}
