@@ -55,7 +55,7 @@ func parseAdvice(words []string) error {
 	if c == root && !slices.Contains(words, "INVENTORY") || slices.Contains(words, "--help") {
 		return nil // a sentence about the program
 	}
-	if c.HasSubCommands() && !c.Flags().HasFlags() {
+	if c.HasSubCommands() && !c.LocalNonPersistentFlags().HasFlags() {
 		return fmt.Errorf("%q has no such verb", c.CommandPath())
 	}
 	if err := c.ParseFlags(rest); err != nil {

@@ -97,17 +97,18 @@ before and after every change.
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return &exitcode.UsageError{Err: fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
 	})
+	askSudoPassword := cli.SudoPasswordFlag(root)
 	// Check flag groups before cobra does, so that a conflict is a usage error.
 	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
 		if err := c.ValidateFlagGroups(); err != nil {
 			return &exitcode.UsageError{Err: fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
 		}
-		return nil
+		return askSudoPassword(c)
 	}
 	root.AddCommand(
 		newInit(), newValidate(), newSchema(), newBundle(), newVersion(),
 		newPreflight(), newPlan(), newApply(), newUpgrade(), newRemove(), newReplace(), newReset(),
-		newStatus(), newVersions(), newHistory(), newKubeconfig(), newCerts(), newEtcd(), newDrill(),
+		newStatus(), newDebug(), newVersions(), newHistory(), newKubeconfig(), newCerts(), newEtcd(), newDrill(),
 		backupcmd.New(), newRestore(), newRecover(),
 	)
 	cli.Group(root)

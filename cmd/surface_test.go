@@ -130,6 +130,7 @@ var publicDocuments = map[string]any{
 	"output bundle create":                  createdBundle{},
 	"output versions, without an inventory": releaseList{},
 	"output certs check":                    status.Certificates{},
+	"output debug":                          debugArchive{},
 	"output drill":                          drill.Report{},
 	"output etcd members, etcd alarms list": status.EtcdMembers{},
 	"output history":                        historyOutput{},
