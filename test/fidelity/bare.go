@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -67,6 +68,15 @@ func files() []Claim {
 			out, end := s.query(ctx, "sh", "-c", hostfiles.PackagedScript)
 			return fmt.Sprint(strings.Contains(out, templates.HAProxyConfigPath), " ", end)
 		}, "false done"},
+		{"our files and an earlier pod network's are found", nil, func(ctx context.Context, s *Scene) string {
+			const old, ours = "/etc/cni/net.d/05-old.conflist", "/etc/cni/net.d/ours"
+			s.put(ctx, old, 0o644, "{}")
+			s.put(ctx, ours, 0o644, templates.Header+".\n")
+			defer s.run(ctx, "rm", "-f", old, ours)
+			found, _ := s.query(ctx, "sh", "-c", hostfiles.OursScript, "sh", "/etc/cni/net.d/*", "/etc/none/*")
+			left, _ := s.query(ctx, "sh", "-c", node.LeftoversScript)
+			return strings.Join(strings.Fields(found+" "+left), " ")
+		}, "/etc/cni/net.d/ours /etc/cni/net.d/05-old.conflist"},
 		{"what is not there is not moved aside", []string{"move aside"}, func(ctx context.Context, s *Scene) string {
 			to, err := s.Host.MoveAside(ctx, scratch+"/none")
 			return fmt.Sprintf("%q %s", to, seen(err))

@@ -152,18 +152,17 @@ func members() []Claim {
 			}
 			return seen(put) + " " + seen(revoke) + fmt.Sprintf(" %d", r.Count)
 		}, "done done 0"},
-		{"members cannot be added twice, nor promoted or removed when they are not there", []string{"etcd add", "etcd promote", "etcd remove"}, func(ctx context.Context, s *Scene) string {
+		{"members cannot be promoted or removed when they are not there", []string{"etcd promote", "etcd remove"}, func(ctx context.Context, s *Scene) string {
 			c := s.etcd(ctx)
 			list, err := c.MemberList(ctx)
 			if err != nil {
 				return seen(err)
 			}
-			_, twice := c.MemberAddAsLearner(ctx, list.Members[0].PeerURLs)
 			_, unknown := c.MemberPromote(ctx, 42)
 			_, voter := c.MemberPromote(ctx, list.Members[0].ID)
 			_, none := c.MemberRemove(ctx, 42)
-			return strings.Join([]string{refused(twice), refused(unknown), refused(voter), refused(none)}, ", ")
-		}, "peer URL exists, not found, no learner, not found"},
+			return strings.Join([]string{refused(unknown), refused(voter), refused(none)}, ", ")
+		}, "not found, no learner, not found"},
 		{"the leader hands its leadership to another voter, and nobody else can", []string{"etcd move leader"}, func(ctx context.Context, s *Scene) string {
 			c := s.etcd(ctx)
 			list, err := c.MemberList(ctx)
@@ -191,6 +190,8 @@ func members() []Claim {
 				return refused(err)
 			}
 			list, listed := c.MemberList(ctx)
+			// Not a voter's URL: after a restart, etcd replays even refused additions, and would dial itself.
+			_, twice := c.MemberAddAsLearner(ctx, []string{nobody})
 			_, second := c.MemberAddAsLearner(ctx, []string{strings.Replace(nobody, "250", "251", 1)})
 			_, early := c.MemberPromote(ctx, r.Member.ID)
 			_, taken := c.MemberRemove(ctx, r.Member.ID)
@@ -199,8 +200,8 @@ func members() []Claim {
 				return seen(errors.Join(listed, again))
 			}
 			new := list.Members[slices.IndexFunc(list.Members, func(m *pb.Member) bool { return m.ID == r.Member.ID })]
-			return strings.Join([]string{fmt.Sprintf("%d %q %t %d", len(list.Members), new.Name, new.IsLearner, len(new.ClientURLs)), refused(second), refused(early), refused(taken), fmt.Sprint(len(after.Members))}, ", ")
-		}, `4 "" true 0, too many learners, not ready, done, 3`},
+			return strings.Join([]string{fmt.Sprintf("%d %q %t %d", len(list.Members), new.Name, new.IsLearner, len(new.ClientURLs)), refused(twice), refused(second), refused(early), refused(taken), fmt.Sprint(len(after.Members))}, ", ")
+		}, `4 "" true 0, peer URL exists, too many learners, not ready, done, 3`},
 	}
 }
 
