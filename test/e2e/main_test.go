@@ -141,6 +141,8 @@ func TestCluster(t *testing.T) {
 		{"upgrade killed everywhere", upgradeKilled, true},
 		{"upgrade by a patch", upgradeByAPatch, true},
 		{"packages from the hosts' repositories", ownRepositories, true},
+		{"used hosts", usedHosts, true},
+		{"two families of distributions", twoFamilies, true},
 		{"variants", variants, true},
 		{"balancer on the masters", balancerOnMasters, true},
 		{"restore onto other hosts", restoredElsewhere, true},

@@ -40,6 +40,8 @@ func refusals(t *testing.T) {
 		{"fault 15: a disk is full", refuseFullDisk},
 		{"fault 31: two hosts have the same machine ID", refuseSameMachine},
 		{"fault 19: a clock is off", refuseClock},
+		{"the network loses large packets, flannel's, and the VIP's", refuseLossyNetwork},
+		{"swap and sysctl files would break the next boot", refuseWhatARebootBreaks},
 		{"somebody else announces the router ID", refuseRouterID},
 	}
 	for _, row := range rows {

@@ -5,7 +5,6 @@ package e2e
 import (
 	"encoding/json"
 	"maps"
-	"net"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -15,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/debs"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/test/lab"
 	"github.com/ha-install/ha-install/test/mirror"
@@ -69,16 +68,8 @@ func createdBundle(t *testing.T) {
 func ownRepositories(t *testing.T) {
 	recreate(t, baseHosts...)
 	withSource := []string{"lb-1", "w-1"}
-	server := httptest.NewUnstartedServer(theMirror)
-	bridge, err := net.Listen("tcp", "198.51.100.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server.Listener.Close()
-	server.Listener = bridge
-	server.Start()
-	defer server.Close()
-	d, err := debs.ParseDistribution(theLab.Distribution)
+	server := serveToHosts(t, theMirror)
+	d, err := distribution.Parse(theLab.Distribution)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,10 +77,10 @@ func ownRepositories(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, archive, _ := strings.Cut(d.Suites("amd64")[0].URL, "://")
+	_, archive, _ := strings.Cut(d.Repositories("amd64")[0].URL, "://")
 	for _, host := range withSource {
 		onHost(t, host, "sh", "-c", `printf %s "$0" | sed -n '/BEGIN PGP/,/END PGP/p' >/etc/apt/trusted.gpg.d/lab.asc; echo "$1" >/etc/apt/sources.list`,
-			string(trust), "deb "+server.URL+"/files/"+archive+" "+d.Codename+" main")
+			string(trust), "deb "+server+"/files/"+archive+" "+d.Codename+" main")
 	}
 	path := writeInventory(t, nil, nil)
 	ha(t, "apply", path).want(t, 0)
