@@ -36,7 +36,7 @@ func (h *Host) EtcdManifest(config string) error {
 	if local := of.Etcd.Local; local != nil && local.ImageTag != "" {
 		tag = local.ImageTag
 	}
-	return h.manifest("etcd", append(command, "--initial-advertise-peer-urls=https://"+h.address+":2380", "--initial-cluster="+members), tag)
+	return h.manifest("etcd", append(command, "--initial-advertise-peer-urls="+h.peerURL, "--initial-cluster="+members), tag)
 }
 
 // etcdArg is an argument for etcd in kubeadm's configuration; "" for none.
