@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/host"
@@ -32,19 +33,21 @@ func firewalld(ctx context.Context, h host.Reader, wanted rules, link string, su
 		return c, fmt.Errorf("cannot understand firewall-cmd: %.80q", out)
 	}
 	for i, command := range [][]string{{"firewall-cmd"}, {"firewall-cmd", "--permanent"}} {
-		open, trust := missingInZone(parts[i+1], wanted)
-		if len(trust) > 0 {
-			c.Commands = append(c.Commands, append(append(command, "--zone=trusted"), trust...))
+		add := func(zone string, args []string) { // firewall-cmd takes one kind of addition a call
+			if len(args) > 0 {
+				c.Commands = append(c.Commands, slices.Concat(command, []string{"--zone=" + zone}, args))
+			}
 		}
-		if len(open) > 0 {
-			c.Commands = append(c.Commands, append(append(command, "--zone="+parts[0]), open...))
-		}
+		sources, ports, richRules := missingInZone(parts[i+1], wanted)
+		add("trusted", sources)
+		add(parts[0], ports)
+		add(parts[0], richRules)
 	}
 	return c, nil
 }
 
 // missingInZone returns the arguments that add what a listing lacks.
-func missingInZone(listing string, wanted rules) (open, trust []string) {
+func missingInZone(listing string, wanted rules) (sources, ports, richRules []string) {
 	has := map[string]bool{} // "ports: 6443/tcp", or a whole rich rule
 	for line := range strings.Lines(listing) {
 		line = strings.TrimSpace(line)
@@ -56,7 +59,7 @@ func missingInZone(listing string, wanted rules) (open, trust []string) {
 	}
 	for _, network := range wanted.trusted {
 		if !has["trusted: "+network.String()] {
-			trust = append(trust, "--add-source="+network.String())
+			sources = append(sources, "--add-source="+network.String())
 		}
 	}
 	for _, o := range wanted.open {
@@ -64,12 +67,12 @@ func missingInZone(listing string, wanted rules) (open, trust []string) {
 		switch {
 		case has["target: ACCEPT"], has["ports: "+port], has["protocols: "+o.protocol]:
 		case !o.from.IsValid():
-			open = append(open, "--add-port="+port)
+			ports = append(ports, "--add-port="+port)
 		case !has[richRule(o)]:
-			open = append(open, "--add-rich-rule="+richRule(o))
+			richRules = append(richRules, "--add-rich-rule="+richRule(o))
 		}
 	}
-	return open, trust
+	return sources, ports, richRules
 }
 
 func richRule(o opening) string {

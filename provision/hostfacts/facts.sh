@@ -145,11 +145,11 @@ for socket in /run/containerd/containerd.sock /run/docker.sock /run/crio/crio.so
 	[ -S "$socket" ] && emit runtime "$socket"
 done
 if [ -d /run/systemd/system ] && have systemctl; then
-	for unit in firewalld ufw nftables; do
+	for unit in firewalld nftables; do
 		[ "$(systemctl is-active "$unit.service" 2>/dev/null)" = active ] && emit firewall "$unit"
 	done
 fi
-[ -r /etc/ufw/ufw.conf ] && lines ufw </etc/ufw/ufw.conf
+have ufw && [ -r /etc/ufw/ufw.conf ] && lines ufw </etc/ufw/ufw.conf
 
 if [ -S /run/docker.sock ] && [ "$(systemctl is-active docker.service 2>/dev/null)" = active ]; then # asking would start it
 	timeout 3 docker ps -q 2>/dev/null | lines container_id

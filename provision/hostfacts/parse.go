@@ -228,8 +228,8 @@ func (p *parser) finish(sent, received time.Time) {
 	if p.firewalls["firewalld"] {
 		f.Firewalls = append(f.Firewalls, "firewalld")
 	}
-	// ufw's unit is active on every Ubuntu, so its ENABLED setting decides.
-	if p.firewalls["ufw"] && p.ufwEnabled {
+	// ufw's unit says nothing: it is active on every Ubuntu, and "ufw enable" does not start it.
+	if p.ufwEnabled {
 		f.Firewalls = append(f.Firewalls, "ufw")
 	}
 	if p.firewalls["nftables"] && len(f.Firewalls) == 0 {

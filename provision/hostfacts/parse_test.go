@@ -27,7 +27,7 @@ func TestParseFacts(t *testing.T) {
 		`addr=3: eth1@if9    inet6 fd00::2/64 scope global`, "mac=eth0 02:00:00:00:00:01",
 		"listen=6443 00000000000000000000000000000000 77", "listen=2379 0100007F 78", "socket=77 4711 kube-apiserver",
 		"sysctl_net/ipv4/ip_forward=1", "sysctl_writable=net/ipv4/ip_forward",
-		"firewall=ufw", "ufw=# comment", "ufw=ENABLED=no", "firewall=firewalld", "journal=" + journal,
+		"ufw=# comment", "ufw=ENABLED=no", "firewall=firewalld", "journal=" + journal,
 		"resolved=10.0.0.10  STREAM api", "resolved=10.0.0.10  DGRAM", "clock_end=1795356117.700000000", ""}, "\n")
 	sent := time.Unix(1795356107, 400000000) // the host is 10 s ahead; 100 ms each way
 	f, err := Parse([]byte(out), sent, sent.Add(400*time.Millisecond))

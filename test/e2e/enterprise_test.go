@@ -59,8 +59,7 @@ func becomeRocky(t *testing.T, hosts ...string) {
 // twoFamilies runs one cluster on Debian and on stand-ins for Rocky. lb-2 has repositories; the
 // others get their RPMs from this machine. It is upgraded behind an ingress, and a master changes its family.
 func twoFamilies(t *testing.T) {
-	recreate(t, baseHosts...)
-	t.Cleanup(func() { recreate(t, baseHosts...) })
+	borrowHosts(t)
 	becomeRocky(t, "lb-2", "cp-2")
 	rocky, server := publishRocky(t, "cp-2"), serveToHosts(t, theMirror)
 	for i, r := range rocky.Repositories("amd64") {

@@ -67,11 +67,12 @@ func refuseWhatARebootBreaks(t *testing.T) {
 // downloadFor fetches the packages that a host lacks from this machine's apt sources, into dir.
 func downloadFor(t *testing.T, host, dir string, packages ...string) {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Join(dir, "partial"), 0o755); err != nil {
+	status := filepath.Join(t.TempDir(), "status") // a copy, because apt would resolve /proc/PID/root to this machine's
+	if err := errors.Join(os.MkdirAll(filepath.Join(dir, "partial"), 0o755), os.WriteFile(status, []byte(onHost(t, host, "cat", "/var/lib/dpkg/status")+"\n"), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	argv := []string{"apt-get", "install", "--yes", "--download-only", "--no-install-recommends", "-o", "Debug::NoLocking=1", "-o", "APT::Sandbox::User=root",
-		"-o", "Dir::Cache::archives=" + dir, "-o", "Dir::State::status=" + filepath.Join(rootOf(t, host), "var/lib/dpkg/status")}
+		"-o", "Dir::Cache::archives=" + dir, "-o", "Dir::State::status=" + status}
 	if _, err := lab.Run(t.Context(), append(argv, packages...)...); err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +82,11 @@ func downloadFor(t *testing.T, host, dir string, packages ...string) {
 func installOn(t *testing.T, packages map[string]string) {
 	t.Helper()
 	for host, names := range packages {
-		downloadFor(t, host, filepath.Join(rootOf(t, host), "var/tmp/debs"), strings.Fields(names)...)
+		dir := t.TempDir()
+		downloadFor(t, host, dir, strings.Fields(names)...)
+		if err := os.CopyFS(filepath.Join(rootOf(t, host), "var/tmp/debs"), os.DirFS(dir)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	var all errgroup.Group
 	for host := range packages {
@@ -108,8 +113,18 @@ systemctl enable nftables && systemctl restart nftables`
 	closedByUfw       = "ufw allow 22/tcp && ufw --force enable"
 	closedByFirewalld = "sed -i s/^IPv6_rpfilter=.*/IPv6_rpfilter=no/ /etc/firewalld/firewalld.conf && systemctl restart firewalld && firewall-cmd --state"
 	usedBefore        = `mkdir -p /etc/cni/net.d && echo '{"cniVersion":"0.3.1","name":"cilium","plugins":[{"type":"cilium-cni"}]}' >/etc/cni/net.d/05-cilium.conflist &&
-ip link add cni0 type bridge && ip address add 10.99.0.1/24 dev cni0 && echo 'vm.no_such_key = 1' >/etc/sysctl.d/50-theirs.conf`
+ip link add cni0 type bridge && ip address add 10.99.0.1/24 dev cni0 && echo 'vm.no_such_key = 1' >>/etc/sysctl.conf`
 )
+
+// borrowHosts gives a part bare hosts, and the next part too. After a failure they stay as they are.
+func borrowHosts(t *testing.T) {
+	recreate(t, baseHosts...)
+	t.Cleanup(func() {
+		if !t.Failed() {
+			recreate(t, baseHosts...)
+		}
+	})
+}
 
 // usedSite edits an inventory for usedHosts.
 func usedSite(edits ...func(document)) func(document) {
@@ -124,9 +139,8 @@ func usedSite(edits ...func(document)) func(document) {
 
 // usedHosts installs on hosts with closed firewalls, leftovers and a sudo that wants a password.
 func usedHosts(t *testing.T) {
-	recreate(t, baseHosts...)
-	t.Cleanup(func() { recreate(t, baseHosts...) })
-	installOn(t, map[string]string{"lb-1": "firewalld", "cp-1": "firewalld", "cp-2": "ufw", "lb-2": "nftables", "cp-3": "nftables", "w-1": "ufw"})
+	borrowHosts(t)
+	installOn(t, map[string]string{"lb-1": "firewalld netbase", "cp-1": "firewalld netbase", "cp-2": "ufw", "lb-2": "nftables", "cp-3": "nftables", "w-1": "ufw"})
 	for host, script := range map[string]string{"lb-1": closedByFirewalld, "cp-1": closedByFirewalld, "cp-2": closedByUfw, "w-1": closedByUfw, "lb-2": closedByNft, "cp-3": closedByNft} {
 		shell(t, host, script)
 	}
