@@ -113,7 +113,7 @@ systemctl enable nftables && systemctl restart nftables`
 	closedByUfw       = "ufw allow 22/tcp && ufw --force enable"
 	closedByFirewalld = "sed -i s/^IPv6_rpfilter=.*/IPv6_rpfilter=no/ /etc/firewalld/firewalld.conf && systemctl restart firewalld && firewall-cmd --state"
 	usedBefore        = `mkdir -p /etc/cni/net.d && echo '{"cniVersion":"0.3.1","name":"cilium","plugins":[{"type":"cilium-cni"}]}' >/etc/cni/net.d/05-cilium.conflist &&
-ip link add cni0 type bridge && ip address add 10.99.0.1/24 dev cni0 && echo 'vm.no_such_key = 1' >>/etc/sysctl.conf`
+ip link add cni0 type bridge && ip address add 10.99.0.1/24 dev cni0 && echo 'net.ipv4.tcp_syncookies = yes' >/etc/sysctl.d/50-theirs.conf`
 )
 
 // borrowHosts gives a part bare hosts, and the next part too. After a failure they stay as they are.
