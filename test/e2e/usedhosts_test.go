@@ -61,7 +61,10 @@ func refuseLossyNetwork(t *testing.T) {
 func refuseWhatARebootBreaks(t *testing.T) {
 	breakOn(t, "w-1", "echo '/swap.img none swap sw 0 0' >>/etc/fstab", "sed -i /swap.img/d /etc/fstab")
 	breakOn(t, "cp-1", "echo 'net.ipv4.ip_forward = 0' >/etc/sysctl.d/99-cis.conf", "rm /etc/sysctl.d/99-cis.conf")
-	refused(t, writeInventory(t, nil, nil), 4, "back after a reboot: /swap.img in /etc/fstab", "99-cis.conf sets net.ipv4.ip_forward to 0")
+	strict := writeInventory(t, nil, func(d document) {
+		d.spec()["kubeadm"].(map[string]any)["kubeletConfiguration"].(map[string]any)["failSwapOn"] = true
+	})
+	refused(t, strict, 4, "w-1: Swap: ", "remove it from /etc/fstab", "99-cis.conf sets net.ipv4.ip_forward to 0")
 }
 
 // downloadFor fetches the packages that a host lacks from this machine's apt sources, into dir.
