@@ -190,6 +190,7 @@ func members() []Claim {
 				return refused(err)
 			}
 			list, listed := c.MemberList(ctx)
+			s.Pause(time.Second) // a member's ID is a hash of its URL and the current second
 			// Not a voter's URL: after a restart, etcd replays even refused additions, and would dial itself.
 			_, twice := c.MemberAddAsLearner(ctx, []string{nobody})
 			_, second := c.MemberAddAsLearner(ctx, []string{strings.Replace(nobody, "250", "251", 1)})
