@@ -49,7 +49,7 @@ func publishRocky(t *testing.T, host string) *distribution.Distribution {
 func becomeRocky(t *testing.T, hosts ...string) {
 	packages := map[string]string{}
 	for _, host := range hosts {
-		packages[host] = "dnf"
+		packages[host] = "dnf rpm"
 	}
 	installOn(t, packages)
 	onEach(t, hosts, `rm /etc/os-release && printf 'ID="rocky"\nID_LIKE="rhel centos fedora"\nVERSION_ID="9.6"\nPRETTY_NAME="Rocky Linux 9.6"\n' >/etc/os-release &&
