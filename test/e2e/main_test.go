@@ -140,6 +140,7 @@ func TestCluster(t *testing.T) {
 		{"upgrade beside a slow disk", upgradeBesideASlowDisk, true},
 		{"upgrade killed everywhere", upgradeKilled, true},
 		{"upgrade by a patch", upgradeByAPatch, true},
+		{"every source of software", everySource, true},
 		{"packages from the hosts' repositories", ownRepositories, true},
 		{"used hosts", usedHosts, true},
 		{"two families of distributions", twoFamilies, true},

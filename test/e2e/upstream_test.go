@@ -5,6 +5,7 @@ package e2e
 import (
 	"encoding/json"
 	"maps"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -62,6 +63,28 @@ func createdBundle(t *testing.T) {
 	if r.want(t, 0); r.changed(t) != 0 || strings.Contains(r.stdout, "kept binaries") {
 		t.Errorf("the bundle differs from what the hosts have:\n%s", r.tail())
 	}
+}
+
+// everySource installs on bare hosts from an empty cache, a full one, and a bundle. The last two get no server.
+func everySource(t *testing.T) {
+	install := func(source string, edit func(document)) {
+		recreate(t, baseHosts...)
+		r := ha(t, "apply", writeInventory(t, nil, edit))
+		r.want(t, 0)
+		t.Logf("%sfrom %s to a verified cluster: %s", r.stderr, source, r.took.Round(time.Second))
+	}
+	asNewOperator(t, "http://"+lab.MirrorAddress)
+	install("an empty cache", withoutSoftware)
+	file := filepath.Join(t.TempDir(), "site.tar")
+	ha(t, "bundle", "create", "--kubernetes", lab.DefaultVersion, "--distribution", theLab.Distribution, "-o", file).want(t, 0)
+
+	unused := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("%s was requested", r.URL) }))
+	defer unused.Close()
+	t.Setenv(upstream.EnvMirrorFiles, unused.URL)
+	t.Setenv(upstream.EnvMirrorImages, unused.URL)
+	install("a full cache", withoutSoftware)
+	t.Setenv(upstream.EnvCache, t.TempDir())
+	install("a bundle", fromBundle(file))
 }
 
 // ownRepositories gives one balancer and the worker an apt source. The other hosts have none.
