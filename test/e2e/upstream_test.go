@@ -5,7 +5,6 @@ package e2e
 import (
 	"encoding/json"
 	"maps"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -73,15 +72,14 @@ func everySource(t *testing.T) {
 		r.want(t, 0)
 		t.Logf("%sfrom %s to a verified cluster: %s", r.stderr, source, r.took.Round(time.Second))
 	}
-	asNewOperator(t, "http://"+lab.MirrorAddress)
+	server := httptest.NewServer(theMirror)
+	defer server.Close()
+	asNewOperator(t, server.URL)
 	install("an empty cache", withoutSoftware)
 	file := filepath.Join(t.TempDir(), "site.tar")
 	ha(t, "bundle", "create", "--kubernetes", lab.DefaultVersion, "--distribution", theLab.Distribution, "-o", file).want(t, 0)
 
-	unused := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("%s was requested", r.URL) }))
-	defer unused.Close()
-	t.Setenv(upstream.EnvMirrorFiles, unused.URL)
-	t.Setenv(upstream.EnvMirrorImages, unused.URL)
+	server.Close()
 	install("a full cache", withoutSoftware)
 	t.Setenv(upstream.EnvCache, t.TempDir())
 	install("a bundle", fromBundle(file))
