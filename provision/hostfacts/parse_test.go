@@ -50,6 +50,14 @@ func TestParseFacts(t *testing.T) {
 	}
 }
 
+func TestUfwCountsWithoutItsUnit(t *testing.T) {
+	now := time.Unix(1795356117, 0)
+	f, err := Parse([]byte("clock_begin=1795356117.000000000\nufw=ENABLED=yes\nfirewall=nftables\nclock_end=1795356117.000000000\n"), now, now)
+	if got := fmt.Sprint(f.Firewalls); err != nil || got != "[ufw]" {
+		t.Errorf("got %s, %v; want [ufw]", got, err)
+	}
+}
+
 func TestAddressesWithoutIP(t *testing.T) {
 	fib := strings.Split("Main:\n  |-- 10.0.0.0\n     /24 link UNICAST\n  |-- 10.0.0.21\n     /32 host LOCAL\n  |-- 10.0.0.255\n     /32 link BROADCAST\n"+
 		"Local:\n  |-- 127.0.0.1\n     /32 host LOCAL\n  |-- 10.0.0.21\n     /32 host LOCAL", "\n")
