@@ -10,20 +10,25 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// planGroup is a step that is identical on several hosts within one stage.
+// planGroup is a step that reads the same on several hosts within one stage.
 type planGroup struct {
 	phase.PlannedStep
+	text  string // without the hosts
 	hosts []string
 }
 
 // renderPlan prints a plan as text. Completed steps appear only if verbose is set.
 func renderPlan(w io.Writer, p session.Plan, verbose bool) {
+	if len(p.LeftOut) > 0 {
+		fmt.Fprintf(w, "going on without %s\n", strings.Join(p.LeftOut, ", "))
+	}
 	if p.NoChanges() {
 		fmt.Fprintf(w, "nothing to do for cluster %s\n", p.Cluster)
 		if !verbose {
@@ -32,7 +37,7 @@ func renderPlan(w io.Writer, p session.Plan, verbose bool) {
 	} else {
 		fmt.Fprintf(w, "plan for cluster %s, in this order:\n", p.Cluster)
 	}
-	for _, g := range grouped(p.Steps) {
+	for _, g := range grouped(p.Steps, verbose) {
 		if g.State == phase.AlreadyDone && !verbose {
 			continue
 		}
@@ -49,12 +54,14 @@ func steps(n int) string {
 	return fmt.Sprintf("%d steps", n)
 }
 
-func grouped(steps []phase.PlannedStep) []planGroup {
+func grouped(steps []phase.PlannedStep, verbose bool) []planGroup {
 	var groups []planGroup
 	for _, s := range steps {
-		i := slices.IndexFunc(groups, func(g planGroup) bool { return sameStep(g.PlannedStep, s) })
+		var text strings.Builder
+		renderGroup(&text, planGroup{PlannedStep: s}, verbose)
+		i := slices.IndexFunc(groups, func(g planGroup) bool { return mergeable(g.PlannedStep, s) && g.text == text.String() })
 		if i < 0 {
-			groups, i = append(groups, planGroup{PlannedStep: s}), len(groups)
+			groups, i = append(groups, planGroup{PlannedStep: s, text: text.String()}), len(groups)
 		}
 		if s.Host != "" {
 			groups[i].hosts = append(groups[i].hosts, s.Host)
@@ -63,27 +70,19 @@ func grouped(steps []phase.PlannedStep) []planGroup {
 	return groups
 }
 
-// sameStep reports whether two steps differ only in their host. Sequential steps are
-// not merged, unless they are already done.
-func sameStep(a, b phase.PlannedStep) bool {
-	if a.Phase != b.Phase || a.Stage != b.Stage || a.State != b.State || a.Host == "" || b.Host == "" {
-		return false
-	}
-	if !a.Parallel && a.State != phase.AlreadyDone {
-		return false
-	}
-	x, err1 := json.Marshal([]any{a.Changes, a.WaitsFor})
-	y, err2 := json.Marshal([]any{b.Changes, b.WaitsFor})
-	return err1 == nil && err2 == nil && string(x) == string(y)
+// mergeable reports whether two steps may share their lines. Sequential steps may not, unless
+// they are already done.
+func mergeable(a, b phase.PlannedStep) bool {
+	return a.Stage == b.Stage && a.Host != "" && b.Host != "" && (a.Parallel || a.State == phase.AlreadyDone)
 }
 
 func renderGroup(w io.Writer, g planGroup, verbose bool) {
 	word := map[phase.State]string{
-		phase.NotKnown:    "  not known yet: it waits for " + strings.Join(g.WaitsFor, ", "),
+		phase.NotKnown:    "  not known yet: it waits for " + format.Some(g.WaitsFor),
 		phase.AlreadyDone: "  done",
 		phase.GateOnly:    "  check only",
 	}[g.State]
-	fmt.Fprintf(w, "\n%s%s\n", strings.TrimRight(g.Phase+"  "+strings.Join(g.hosts, ", "), " "), word)
+	fmt.Fprintf(w, "\n%s%s\n", strings.TrimRight(g.Phase+"  "+format.Some(g.hosts), " "), word)
 	if g.State == phase.NotKnown && len(g.Changes) > 0 {
 		fmt.Fprintln(w, "  at most:")
 	}
@@ -150,6 +149,9 @@ func ShowPlan(c *cobra.Command, plan session.Plan, flags progress.RunFlags) erro
 		}
 	} else {
 		renderPlan(c.OutOrStdout(), plan, flags.Verbose)
+	}
+	if err := plan.RequireNoneLeftOut(); err != nil {
+		return err
 	}
 	if !plan.NoChanges() {
 		return &exitcode.ReportedError{Err: exitcode.ErrChanges}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/session"
@@ -33,11 +34,17 @@ const slowDial = 3 * time.Second
 // until a dead host times out.
 func reportSlowDials(out io.Writer, dial session.Dial) session.Dial {
 	var mu sync.Mutex
+	slow := 0
 	return func(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (host.Host, error) {
 		late := time.AfterFunc(slowDial, func() {
 			mu.Lock()
 			defer mu.Unlock()
-			fmt.Fprintf(out, "%s: no SSH connection yet, waiting\n", h.Name)
+			switch slow++; {
+			case slow <= format.Few:
+				fmt.Fprintf(out, "%s: no SSH connection yet, waiting\n", h.Name)
+			case slow == format.Few+1:
+				fmt.Fprintln(out, "waiting for more hosts")
+			}
 		})
 		defer late.Stop()
 		return dial(ctx, c, h, baseDir)

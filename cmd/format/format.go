@@ -45,6 +45,17 @@ func OrDash(s string) string {
 	return s
 }
 
+// Few is how many hosts a reader takes in one by one.
+const Few = 12
+
+// Some joins names with commas, and counts those beyond the first Few.
+func Some(names []string) string {
+	if len(names) > Few {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:Few], ", "), len(names)-Few)
+	}
+	return strings.Join(names, ", ")
+}
+
 // FirstLine returns s up to its first newline.
 func FirstLine(s string) string {
 	line, _, _ := strings.Cut(s, "\n")

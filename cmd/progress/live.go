@@ -192,6 +192,11 @@ func (m *liveModel) handle(e phase.Event) {
 			m.pending = append(m.pending, s.Phases...)
 		}
 		m.total, m.ended, m.began = len(m.pending), 0, e.Time
+	case phase.Notice:
+		names, _ := e.Data[phase.LeftOutKey].([]string)
+		m.total -= len(m.pending)
+		m.pending = slices.DeleteFunc(m.pending, func(t phase.Target) bool { return slices.Contains(names, t.Host) })
+		m.total += len(m.pending)
 	case phase.Stopping:
 		m.stopping = true
 	case phase.Started:

@@ -13,11 +13,12 @@ import (
 
 // plain shows a run as lines for people and log files.
 type plain struct {
-	out   io.Writer
-	color bool
-	lines bool              // show the output of long commands
-	none  string            // the message for a run that changes nothing
-	waits map[string]string // the last waiting message of each phase
+	out    io.Writer
+	color  bool
+	lines  bool              // show the output of long commands
+	none   string            // the message for a run that changes nothing
+	waits  map[string]string // the last waiting message of each phase
+	crowds crowds
 }
 
 // PlainEvents returns an event handler that prints plain lines, without a summary.
@@ -50,8 +51,25 @@ func (p *plain) print(line string) {
 	}
 }
 
-// line formats an event; "" if the event is not shown.
+// line formats an event, and what it completes; "" if nothing is shown.
 func (p *plain) line(e phase.Event) string {
+	if p.lines {
+		return p.format(e)
+	}
+	return p.formatAll(p.crowds.condense(e))
+}
+
+func (p *plain) formatAll(events []phase.Event) string {
+	var lines []string
+	for _, e := range events {
+		if line := p.format(e); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (p *plain) format(e phase.Event) string {
 	who := e.Phase
 	if e.Host != "" {
 		who = e.Host + " " + e.Phase
@@ -92,6 +110,7 @@ func (p *plain) line(e phase.Event) string {
 
 // end prints the phase times of a successful run. The caller prints errors.
 func (p *plain) end(s RunSummary) {
+	p.print(p.formatAll(p.crowds.flush()))
 	if s.Result != resultOK {
 		return
 	}

@@ -16,9 +16,11 @@ import (
 )
 
 // Workflow converges the hosts on the inventory. It installs and verifies a cluster,
-// finishes an interrupted run, or changes nothing. Every host must be reachable.
+// finishes an interrupted run, or changes nothing. It goes on without a few bad workers,
+// and names them in its error.
 func Workflow() session.Workflow {
 	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+		s.AllowDropouts()
 		k, err := node.Open(ctx, s)
 		if err != nil {
 			return session.Job{}, err
@@ -69,7 +71,7 @@ func prepareHosts(k *node.Kit) []phase.Stage {
 	return []phase.Stage{
 		phase.Together(k.InParallel(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
 		phase.InParallel(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
-		k.InSequence(running, reconfigureNode),
+		reconfigureNodes(k, running),
 		k.InParallel(c.Nodes(), node.Images),
 		k.InParallel(c.ControlPlanes(), node.PushSecrets),
 		k.InParallel(c.ControlPlanes(), node.MarkCAFingerprint),

@@ -217,7 +217,7 @@ func withMember(t *testing.T, w *sim.World, _ *inventory.Cluster, _ [2]string) {
 	h.Put(layout.MarkerFile, 0o644, `{"cluster":"prod"}`)
 	h.Put(layout.EtcdMemberDir+"/snap/db", 0o600, "all there is")
 	h.Put(layout.EtcdManifest, 0o600, "a pod")
-	for _, f := range (&node.Secrets{CA: sets[0], Encryption: templates.EncryptionConfig([32]byte{1})}).Files() {
+	for _, f := range (&node.Secrets{CA: sets[0], Encryption: templates.EncryptionConfig([32]byte{1})}).Archive() {
 		h.Put(f.Path, f.Mode, string(f.Content))
 	}
 }

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
@@ -12,6 +13,12 @@ import (
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/timing"
 )
+
+// reconfigureNodes changes one node at a time, but checks all workers at once.
+func reconfigureNodes(k *node.Kit, running []inventory.Host) phase.Stage {
+	workers := inventory.HostNames(k.Cluster.Workers())
+	return k.InSequence(running, reconfigureNode).AskingAhead(func(p phase.Phase) bool { return slices.Contains(workers, p.Host) })
+}
 
 // reconfigureNode configures a node that is in service. Nodes go one at a time, and a master's
 // control plane must run before the next node starts. It also starts a kubelet that an
@@ -58,7 +65,9 @@ func reconfigureNode(k *node.Kit, ih inventory.Host) phase.Phase {
 	if ih.Role == inventory.RoleControlPlane {
 		p.Gate = []phase.Check{gate.KubeletHealthy(k.Session, ih), gate.ComponentsRunning(k.Session, ih)}
 		p.GateTimeout = timing.RestartTimeout
-		p = authenticationReload{k, ih}.before(p)
+		if !k.Cluster.IsAdopted() {
+			p = authenticationReload{k, ih}.before(p)
+		}
 	}
 	return p
 }

@@ -77,6 +77,17 @@ func NodeReady(s *session.Session, ih inventory.Host) phase.Check {
 	}}
 }
 
+// NodesReady is NodeReady for all nodes, in one request.
+func NodesReady(s *session.Session) phase.Check {
+	return phase.Check{Name: "every node to be ready", Run: func(ctx context.Context) error {
+		client, err := s.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		return client.NodesReady(ctx, inventory.HostNames(s.Remaining(s.Cluster.Nodes())), s.Cluster.Spec.Network.CNI.Plugin != inventory.CNINone)
+	}}
+}
+
 // KubeletHealthy waits for the kubelet's own health endpoint.
 func KubeletHealthy(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the kubelet of " + ih.Name, Run: func(ctx context.Context) error {
@@ -190,7 +201,7 @@ func PodNetworkReady(s *session.Session) phase.Check {
 		if err != nil {
 			return err
 		}
-		return client.FlannelRuns(ctx, inventory.HostNames(s.Cluster.Nodes())...)
+		return client.FlannelRuns(ctx, inventory.HostNames(s.Remaining(s.Cluster.Nodes()))...)
 	}}
 }
 

@@ -45,7 +45,7 @@ func NewClient(d Dialer, address string, kubeconfig []byte, before func(context.
 	}
 	config.Host = "https://" + address
 	config.Timeout = requestTimeout
-	config.QPS, config.Burst = 50, 100
+	config.QPS, config.Burst = 500, 1000 // hundreds of workers ask at once; the API server queues what it must
 	config.UserAgent = "ha-install"
 	if d != nil {
 		// Without a Proxy, client-go takes HTTPS_PROXY and dials that through the tunnel.

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -18,7 +19,7 @@ import (
 const controlPlaneLabel = "node-role.kubernetes.io/control-plane"
 
 // Components are the static pods of a control plane node.
-var Components = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"}
+var Components = inventory.StaticPods
 
 // Readyz asks this API server whether it is ready; the error names the parts that are not.
 func (c *Client) Readyz(ctx context.Context) error {

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,6 +36,24 @@ func (c *Client) NodeReadyForNetwork(ctx context.Context, node string) error {
 		return fmt.Errorf("node %s: %s", node, state)
 	}
 	return nil
+}
+
+// NodesReady checks that the named Nodes are there and Ready, or lack only a pod network that they do not need.
+func (c *Client) NodesReady(ctx context.Context, names []string, needNetwork bool) error {
+	nodes, err := c.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return err
+	}
+	var bad []error
+	for _, name := range names {
+		i := slices.IndexFunc(nodes.Items, func(n corev1.Node) bool { return n.Name == name })
+		if i < 0 {
+			bad = append(bad, fmt.Errorf("node %s: not found", name))
+		} else if n := &nodes.Items[i]; NodeState(n) != nodeReady && (needNetwork || !LacksNetwork(n)) {
+			bad = append(bad, fmt.Errorf("node %s: %s", name, NodeState(n)))
+		}
+	}
+	return errors.Join(bad...)
 }
 
 // NodesWithoutNetwork names the Nodes that lack a pod network, in the API's order.

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"context"
+	"slices"
 	"sort"
 
 	corev1 "k8s.io/api/core/v1"
@@ -48,15 +49,17 @@ func (c *Client) Note(ctx context.Context, key, value string) error {
 	})
 }
 
-// NodeUIDs are the UIDs of all Nodes, sorted.
-func (c *Client) NodeUIDs(ctx context.Context) ([]string, error) {
+// NodeUIDs are the UIDs of all Nodes but the named ones, sorted.
+func (c *Client) NodeUIDs(ctx context.Context, except ...string) ([]string, error) {
 	list, err := c.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, err
 	}
 	uids := make([]string, 0, len(list.Items))
 	for _, n := range list.Items {
-		uids = append(uids, string(n.UID))
+		if !slices.Contains(except, n.Name) {
+			uids = append(uids, string(n.UID))
+		}
 	}
 	sort.Strings(uids)
 	return uids, nil

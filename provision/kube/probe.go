@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -24,8 +25,9 @@ const (
 
 // DataPath configures ProbeDataPath.
 type DataPath struct {
-	Image  string // the bundle's (bundle.PurposeProbe)
-	Domain string // the cluster's DNS domain
+	Image  string   // the bundle's (bundle.PurposeProbe)
+	Domain string   // the cluster's DNS domain
+	Except []string // Nodes to leave out
 	// Wait repeats check until it passes or ctx ends, and shows its errors meanwhile.
 	Wait func(ctx context.Context, what string, check func(context.Context) error) error
 	Tell func(string)
@@ -52,17 +54,22 @@ func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 	}
 	var pods []corev1.Pod
 	err = d.Wait(ctx, "a pod on every node", func(ctx context.Context) (err error) {
-		pods, err = c.probePods(ctx, namespace)
+		pods, err = c.probePods(ctx, namespace, d.Except)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	name := fmt.Sprintf("%s.%s.svc.%s", probeName, namespace, d.Domain)
+	var starts errgroup.Group
+	starts.SetLimit(50)
 	for _, p := range pods {
-		if err := c.startClientPod(ctx, namespace, d.Image, p, pods, []string{"http://" + service, "http://" + name}); err != nil {
-			return err
-		}
+		starts.Go(func() error {
+			return c.startClientPod(ctx, namespace, d.Image, p, pods, []string{"http://" + service, "http://" + name})
+		})
+	}
+	if err := starts.Wait(); err != nil {
+		return err
 	}
 	return d.Wait(ctx, "pods to reach each other by address and by name", func(ctx context.Context) error {
 		return c.clientPodsSucceeded(ctx, namespace, name, pods)
@@ -127,7 +134,7 @@ func probePodSpec(image string, urls []string) corev1.PodSpec {
 }
 
 // probePods returns the DaemonSet's pods once each node has a ready one.
-func (c *Client) probePods(ctx context.Context, namespace string) ([]corev1.Pod, error) {
+func (c *Client) probePods(ctx context.Context, namespace string, except []string) ([]corev1.Pod, error) {
 	nodes, err := c.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, err
@@ -136,6 +143,11 @@ func (c *Client) probePods(ctx context.Context, namespace string) ([]corev1.Pod,
 	if err != nil {
 		return nil, err
 	}
+	nodes.Items = slices.DeleteFunc(nodes.Items, func(n corev1.Node) bool { return slices.Contains(except, n.Name) })
+	// A pod without a node does not count: it may be meant for one that is left out.
+	list.Items = slices.DeleteFunc(list.Items, func(p corev1.Pod) bool {
+		return len(except) > 0 && (p.Spec.NodeName == "" || slices.Contains(except, p.Spec.NodeName))
+	})
 	var unready []*corev1.Pod
 	for _, p := range list.Items {
 		if podState(&p) != podReady {

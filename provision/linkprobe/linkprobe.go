@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Script sends and listens on one host.
@@ -123,7 +124,8 @@ func (l Link) packets() []packet {
 
 // exchange runs the script on all hosts at once, and returns the IDs that were heard.
 func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[string][]string) (map[string]bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*patience)
+	wait := timing.ForHosts(patience, len(orders))
+	ctx, cancel := context.WithTimeout(ctx, 10*wait)
 	defer cancel()
 	token := make([]byte, 4) // tells this round's packets from all others
 	rand.Read(token)
@@ -132,7 +134,7 @@ func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[stri
 	var all errgroup.Group
 	for name, own := range orders {
 		all.Go(func() error {
-			out, err := hosts[name].Query(ctx, "perl", "-e", Script, hex.EncodeToString(token), fmt.Sprint(patience.Seconds()), strings.Join(own, " "))
+			out, err := hosts[name].Query(ctx, "perl", "-e", Script, hex.EncodeToString(token), fmt.Sprint(wait.Seconds()), strings.Join(own, " "))
 			mu.Lock()
 			defer mu.Unlock()
 			for id := range strings.FieldsSeq(string(out)) {

@@ -5,6 +5,8 @@ package phase
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"time"
 )
 
@@ -82,6 +84,36 @@ func InSequence[T any](items []T, phaseFor func(T) Phase) Stage {
 // InParallel makes one phase for each item, to be run all at the same time.
 func InParallel[T any](items []T, phaseFor func(T) Phase) Stage {
 	return Stage{Phases: each(items, phaseFor), Parallel: true}
+}
+
+// AskingAhead returns the serial stage with one change: the first independent phase asks the
+// Done of all of them at once. Those that are not done are asked again in their turn.
+func (s Stage) AskingAhead(independent func(Phase) bool) Stage {
+	phases, done := slices.Clone(s.Phases), make([]bool, len(s.Phases))
+	var first sync.Once
+	ask := func(ctx context.Context) {
+		var all sync.WaitGroup
+		for i, p := range s.Phases {
+			if independent(p) {
+				all.Go(func() {
+					is, err := p.Done(ctx)
+					done[i] = is && err == nil
+				})
+			}
+		}
+		all.Wait()
+	}
+	for i, p := range s.Phases {
+		if independent(p) {
+			phases[i].Done = func(ctx context.Context) (bool, error) {
+				if first.Do(func() { ask(ctx) }); done[i] {
+					return true, nil
+				}
+				return p.Done(ctx)
+			}
+		}
+	}
+	return Stage{Phases: phases}
 }
 
 // Together merges independent stages into one parallel stage.

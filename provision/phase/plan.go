@@ -82,6 +82,8 @@ type Planner struct {
 	SkipGates bool
 	// Tell receives notices from gates; nil is allowed.
 	Tell func(text string)
+	// Dropouts is nil if every failure ends the plan. Hosts that are left out have no steps.
+	Dropouts Dropouts
 }
 
 // Make computes what running the stages would do. It plans parallel stages in
@@ -93,13 +95,17 @@ func (pl Planner) Make(ctx context.Context, stages []Stage) (Plan, error) {
 	for n, s := range stages {
 		steps := make([]PlannedStep, len(s.Phases))
 		errs := make([]error, len(s.Phases))
+		without := leftOut(pl.Dropouts)
 		ask := func(i int) {
 			p := &s.Phases[i]
+			if steps[i].Host = p.Host; without[p.Host] != nil {
+				return
+			}
 			steps[i], errs[i] = pl.step(ctx, p, pending)
 			steps[i].Stage, steps[i].Parallel = n+1, s.Parallel && len(s.Phases) > 1
 		}
 		waits := func(i int) {
-			if st := steps[i].State; st == ToChange || st == NotKnown {
+			if st := steps[i].State; errs[i] == nil && (st == ToChange || st == NotKnown) {
 				pending = append(pending, &s.Phases[i])
 			}
 		}
@@ -120,11 +126,13 @@ func (pl Planner) Make(ctx context.Context, stages []Stage) (Plan, error) {
 				waits(i)
 			}
 		}
-		if err := Join(errs...); err != nil {
+		if err := Join(errs...); err != nil && !excused(ctx, pl.Dropouts, s, errs) {
 			return plan, err
 		}
 		plan.Steps = append(plan.Steps, steps...)
 	}
+	without := leftOut(pl.Dropouts)
+	plan.Steps = slices.DeleteFunc(plan.Steps, func(s PlannedStep) bool { return without[s.Host] != nil })
 	return plan, ctx.Err()
 }
 

@@ -41,8 +41,11 @@ type Runner struct {
 	// next safe point: a running Do finishes, nothing new starts, and Run returns a
 	// *StoppedError. nil is allowed.
 	Stop func() <-chan struct{}
+	// Dropouts is nil if every failure ends the run.
+	Dropouts Dropouts
 
-	stop <-chan struct{}
+	stop    <-chan struct{}
+	leftOut map[string]error // as of the running stage's start
 
 	mu       sync.Mutex
 	tally    Tally
@@ -85,6 +88,7 @@ func (r *Runner) Run(ctx context.Context, stages []Stage) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		r.announceLeftOut()
 		err := r.runStage(ctx, s)
 		if errors.Is(err, errStopped) {
 			return r.progress.error(stages)
@@ -113,6 +117,9 @@ func (r *Runner) runStage(ctx context.Context, s Stage) error {
 	}
 	wg.Wait()
 	stopped := slices.Contains(errs, errStopped)
+	if excused(ctx, r.Dropouts, s, errs) {
+		errs = nil
+	}
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == errStopped })
 	if err := Join(errs...); err != nil || !stopped {
 		return err
@@ -141,6 +148,9 @@ func Join(errs ...error) error {
 func (r *Runner) runPhase(ctx context.Context, p *Phase) (err error) {
 	if r.stopping() {
 		return errStopped
+	}
+	if r.leftOut[p.Host] != nil {
+		return nil
 	}
 	began := time.Now()
 	say := func(e Event) {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -52,7 +53,10 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 			wait := func(ctx context.Context, what string, check func(context.Context) error) error {
 				return awaitPods(ctx, k.Session, what, check)
 			}
-			dataPath := kube.DataPath{Image: k.ProbeImage(), Domain: k.Cluster.Spec.Network.DNSDomain, Wait: wait, Tell: phase.Teller(ctx)}
+			dataPath := kube.DataPath{
+				Image: k.ProbeImage(), Domain: k.Cluster.Spec.Network.DNSDomain, Except: slices.Collect(maps.Keys(k.LeftOut())),
+				Wait: wait, Tell: phase.Teller(ctx),
+			}
 			if err := client.ProbeDataPath(ctx, dataPath); err != nil {
 				return err
 			}
@@ -108,7 +112,7 @@ func (p dataPathScope) coveredBy(noted string) bool {
 
 // currentDataPathScope returns the cluster's current network digest and Nodes.
 func currentDataPathScope(ctx context.Context, k *node.Kit, client *kube.Client) (dataPathScope, error) {
-	nodes, err := client.NodeUIDs(ctx)
+	nodes, err := client.NodeUIDs(ctx, slices.Collect(maps.Keys(k.LeftOut()))...)
 	if err != nil {
 		return dataPathScope{}, err
 	}

@@ -89,7 +89,7 @@ func (d dnsStep) advanceRollout(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	pending := client.DaemonsReady(ctx, clusterdns.DaemonSet, inventory.HostNames(d.session.Cluster.Nodes()))
+	pending := client.DaemonsReady(ctx, clusterdns.DaemonSet, inventory.HostNames(d.session.Remaining(d.session.Cluster.Nodes())))
 	if pending == nil {
 		pending = clusterdns.ScaleDown(ctx, client)
 	}

@@ -65,6 +65,9 @@ func (p policyStep) do(ctx context.Context) error {
 	if action == netpolicy.Install {
 		return p.install().Do(ctx)
 	}
+	if err := p.session.RequireNoneLeftOut(); err != nil { // no later run would remove its rules
+		return err
+	}
 	nodes := p.session.Cluster.Nodes()
 	return netpolicy.Uninstall(ctx, client, inventory.HostNames(nodes), func(ctx context.Context) error {
 		return p.session.Each(ctx, nodes, func(ctx context.Context, _ inventory.Host, h host.Host) error {

@@ -12,7 +12,7 @@ import (
 // SurveyDNS tests DNS from every node.
 func SurveyDNS(ctx context.Context, s *session.Session, servers *clusterdns.Servers) *clusterdns.Report {
 	var hosts []clusterdns.Host
-	for _, ih := range s.Cluster.Nodes() {
+	for _, ih := range s.Remaining(s.Cluster.Nodes()) {
 		hosts = append(hosts, clusterdns.Host{Name: ih.Name, Dialer: hostDialer{s, ih.Name}})
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(surveyTimeout))

@@ -35,7 +35,7 @@ func podsWork(ctx context.Context, s *session.Session) error {
 		return err // the data-path phase tells the user what to do
 	}
 	for _, name := range []string{clusterdns.DaemonSet, netpolicy.Name} {
-		if err := client.DaemonsReady(ctx, name, inventory.HostNames(s.Cluster.Nodes())); err != nil {
+		if err := client.DaemonsReady(ctx, name, inventory.HostNames(s.Remaining(s.Cluster.Nodes()))); err != nil {
 			return err
 		}
 	}

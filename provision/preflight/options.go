@@ -39,18 +39,7 @@ type Options struct {
 	Balancers bool
 	// Replaced names the hosts that are about to be cleaned and joined again.
 	Replaced []string
-	// Parallel limits how many hosts are checked at once; default 32.
-	Parallel int
 }
 
 // factsTimeout is for a host that hangs with its connection open.
 const factsTimeout = 20 * time.Second
-
-func parallel(opt *Options) int {
-	if opt.Parallel > 0 {
-		return opt.Parallel
-	}
-	return defaultParallel
-}
-
-const defaultParallel = 32

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const probeTimeout = 40 * time.Second
@@ -66,7 +67,6 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 	facts := make([]hostfacts.Facts, len(c.Spec.Hosts))
 	found := make([][]Finding, len(c.Spec.Hosts))
 	var g errgroup.Group
-	g.SetLimit(parallel(opt))
 	for i, h := range c.Spec.Hosts {
 		reader, refusal := hosts[h.Name], opt.ConnectErrors[h.Name]
 		if refusal != nil || reader == nil {
@@ -101,7 +101,7 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 }
 
 func queryFacts(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) (hostfacts.Facts, error) {
-	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timing.ForHosts(factsTimeout, len(c.Spec.Hosts)))
 	defer cancel()
 	return hostfacts.Read(ctx, reader, hostfacts.Question{EtcdDir: etcdDir(c), Name: endpointName(c), ResolvConf: resolvConf(c), Ports: portsOf(c, h)})
 }
@@ -114,7 +114,6 @@ func probeDisks(ctx context.Context, all []checkedHost, opt *Options) []Finding 
 	}
 	found := make([][]Finding, len(all))
 	var g errgroup.Group
-	g.SetLimit(parallel(opt))
 	for i, s := range all {
 		member := slices.Contains(s.facts.Files, etcdDir(s.cluster)+"/member")
 		if !s.is(inventory.RoleControlPlane) || member || s.foreign() || len(s.facts.ReadOnly) > 0 {

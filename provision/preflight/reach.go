@@ -49,7 +49,7 @@ const (
 )
 
 // dialsPerHost bounds the channels opened at a time over one connection.
-const dialsPerHost = 16
+const dialsPerHost = 64
 
 // pairs lists the connections that the cluster will make. Nothing needs to listen
 // yet: a refused connection proves the route in both directions.

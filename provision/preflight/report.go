@@ -85,7 +85,22 @@ func (r Report) Err() error {
 	return &Failure{Findings: errs}
 }
 
-// Failure is a preflight that found errors: no host was changed.
+// ErrByHost returns a *Failure for each host with errors, and under "" for the cluster's.
+func (r Report) ErrByHost() map[string]error {
+	findings := map[string][]Finding{}
+	for _, f := range r.Findings {
+		if f.Severity == Error {
+			findings[f.Host] = append(findings[f.Host], f)
+		}
+	}
+	failed := map[string]error{}
+	for name, own := range findings {
+		failed[name] = &Failure{Findings: own}
+	}
+	return failed
+}
+
+// Failure is a preflight that found errors: none of its hosts was changed.
 type Failure struct{ Findings []Finding }
 
 func (e *Failure) Error() string {

@@ -59,7 +59,6 @@ func listen(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 	})
 	all := make([]vrrpCapture, len(balancers))
 	var g errgroup.Group
-	g.SetLimit(parallel(opt))
 	for i, h := range balancers {
 		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, listenTimeout)

@@ -25,13 +25,18 @@ type dialResult struct {
 // the wait times out. The hosts are read-only. The caller closes the session, and ctx must
 // outlive it.
 func ConnectAsync(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) *Session {
-	return ConnectWithin(ctx, c, baseDir, dial, timing.StatusBudget)
+	return ConnectWithin(ctx, c, baseDir, dial, 0)
 }
 
 // ConnectWithin is ConnectAsync with all host timeouts scaled by budget / StatusBudget.
+// With 0, they suit the number of hosts.
 func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial, budget time.Duration) *Session {
 	s := newSession(c, baseDir)
-	s.timeoutScale = float64(budget) / float64(timing.StatusBudget)
+	least := timing.MinConnectWait // a dead host must not hold a large cluster up
+	if budget > 0 {
+		s.timeoutScale = float64(budget) / float64(timing.StatusBudget)
+		least = s.ScaleTimeout(least)
+	}
 	began := time.Now()
 	s.dial, s.began = dial, began
 	s.pending = map[string]chan struct{}{}
@@ -43,15 +48,12 @@ func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, di
 	for _, h := range c.Spec.Hosts {
 		s.dialAsync(ctx, h, func(d dialResult) { results <- d })
 	}
-	go s.superviseDials(began, results, len(c.Spec.Hosts))
+	go s.superviseDials(began, least, results, len(c.Spec.Hosts))
 	return s
 }
 
 // ScaleTimeout scales a host timeout to the session's status budget.
 func (s *Session) ScaleTimeout(d time.Duration) time.Duration {
-	if s.timeoutScale == 0 {
-		return d
-	}
 	return time.Duration(float64(d) * s.timeoutScale)
 }
 
@@ -61,7 +63,7 @@ func (s *Session) dialAsync(ctx context.Context, ih inventory.Host, tell func(di
 	s.dialling[ih.Name] = true
 	s.mu.Unlock()
 	go func() {
-		ctx, cancel := context.WithTimeout(host.WhenGreeted(ctx, func() { s.markGreeted(ih.Name) }), dialBudget)
+		ctx, cancel := context.WithTimeout(host.WhenGreeted(ctx, func() { s.markGreeted(ih.Name) }), max(dialBudget, s.ScaleTimeout(dialBudget)))
 		defer cancel()
 		conn, err := s.dial(ctx, s.Cluster, ih, s.BaseDir)
 		s.recordDial(dialResult{ih.Name, conn, err})
@@ -102,8 +104,8 @@ func (s *Session) wakeWaiters(name string) {
 }
 
 // superviseDials stops waiting for hosts that take much longer than the others.
-func (s *Session) superviseDials(began time.Time, results <-chan dialResult, total int) {
-	least, most := s.ScaleTimeout(timing.MinConnectWait), s.ScaleTimeout(timing.MaxConnectWait)
+func (s *Session) superviseDials(began time.Time, least time.Duration, results <-chan dialResult, total int) {
+	most := s.ScaleTimeout(timing.MaxConnectWait)
 	timer := time.NewTimer(most)
 	defer timer.Stop()
 	connected := 0

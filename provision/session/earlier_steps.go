@@ -46,7 +46,7 @@ func (s *Session) awaitEarlierSteps(ctx context.Context, run *phase.Runner) erro
 func (s *Session) runningSteps(ctx context.Context) (map[string][]string, error) {
 	var mu sync.Mutex
 	running := map[string][]string{}
-	err := s.Each(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	err := s.EachOrLeaveOut(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		ids, err := kubehost.RunningSteps(ctx, h)
 		mu.Lock()
 		defer mu.Unlock()

@@ -117,12 +117,12 @@ func (s *Session) takeLock(ctx context.Context, verb string, fence context.Cance
 	others := slices.DeleteFunc(slices.Clone(s.Cluster.Spec.Hosts), func(h inventory.Host) bool { return h.Name == masters[0].Name })
 	err := s.Each(ctx, masters[:1], take)
 	if err == nil {
-		err = s.Each(ctx, others, take)
+		err = s.EachOrLeaveOut(ctx, others, take)
 	}
 	if err == nil {
 		l.epoch = l.nextEpoch()
 		epoch := fmt.Sprintf("%d.%s", l.epoch, l.id)
-		err = s.Each(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, _ host.Host) error {
+		err = s.EachOrLeaveOut(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, _ host.Host) error {
 			return l.held[ih.Name].Raise(ctx, epoch)
 		})
 	}

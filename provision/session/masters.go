@@ -17,7 +17,7 @@ func (s *Session) ReadMasters(ctx context.Context) (map[string]state.Master, err
 	var mu sync.Mutex
 	seen := map[string]state.Master{}
 	err := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		m, err := state.ReadMaster(ctx, ih, h)
+		m, err := state.ReadMaster(ctx, ih, h, s.Cluster.IsAdopted())
 		mu.Lock()
 		defer mu.Unlock()
 		seen[ih.Name] = m

@@ -1,11 +1,15 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -26,6 +30,9 @@ type Plan struct {
 	Kind       string `json:"kind"`
 	Cluster    string `json:"cluster"`
 	phase.Plan
+	// LeftOut names the workers that the run goes on without.
+	LeftOut []string         `json:"leftOut,omitempty"`
+	reasons map[string]error // for LeftOut; not saved
 	// Inputs holds a fingerprint of each input, by name: every inventory field, the bundle and
 	// the pod network manifests.
 	Inputs map[string]string `json:"inputs"`
@@ -49,8 +56,21 @@ func newPlan(ctx context.Context, c *inventory.Cluster, more func() (map[string]
 	if p.Plan, err = planner.Make(ctx, stages); err != nil {
 		return Plan{}, err
 	}
+	p.reasons = planner.Dropouts.LeftOut()
+	p.LeftOut = slices.Sorted(maps.Keys(p.reasons))
 	p.Digest, err = p.digest()
 	return p, err
+}
+
+// RequireNoneLeftOut returns the error that a run of this plan would end with, if any.
+func (p Plan) RequireNoneLeftOut() error { return leftOutError(p.whyLeftOut()) }
+
+func (p Plan) whyLeftOut() map[string]error {
+	why := map[string]error{}
+	for _, name := range p.LeftOut {
+		why[name] = cmp.Or(p.reasons[name], errors.New("the saved plan leaves it out"))
+	}
+	return why
 }
 
 func (p Plan) digest() (string, error) {

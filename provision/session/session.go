@@ -5,18 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Session is the inventory and the connections to its hosts.
@@ -43,11 +41,13 @@ type Session struct {
 	cleanups   []func()                // see Defer
 	apis       map[string]*kube.Client // by host name
 	byHostname map[string]string       // masters by their OS hostname, filled on demand
+	leftOut    map[string]error        // workers that the workflow goes on without; replaced, never changed
+	maxLeftOut int
 
 	// State for connecting in the background, during which mu guards all maps.
 	dial         Dial
 	began        time.Time
-	timeoutScale float64                  // scales the status timeouts; 0 means 1
+	timeoutScale float64                  // scales the status timeouts
 	pending      map[string]chan struct{} // hosts being waited for; closed when the wait ends
 	dialling     map[string]bool
 	greeted      map[string]bool // hosts whose sshd sent its banner
@@ -57,12 +57,13 @@ type Session struct {
 func newSession(c *inventory.Cluster, baseDir string) *Session {
 	return &Session{
 		Cluster: c, BaseDir: baseDir,
-		hosts:      map[string]host.Host{},
-		down:       map[string]error{},
-		apis:       map[string]*kube.Client{},
-		byHostname: map[string]string{},
-		dialling:   map[string]bool{},
-		greeted:    map[string]bool{},
+		timeoutScale: timing.Scale(len(c.Spec.Hosts)),
+		hosts:        map[string]host.Host{},
+		down:         map[string]error{},
+		apis:         map[string]*kube.Client{},
+		byHostname:   map[string]string{},
+		dialling:     map[string]bool{},
+		greeted:      map[string]bool{},
 	}
 }
 
@@ -124,6 +125,9 @@ func (s *Session) Host(name string) (host.Host, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.leftOut[name]; err != nil {
+		return nil, err
+	}
 	if h, ok := s.hosts[name]; ok {
 		return h, nil
 	}
@@ -139,7 +143,7 @@ func (s *Session) Connected(hosts []inventory.Host) []inventory.Host {
 	defer s.mu.Unlock()
 	var up []inventory.Host
 	for _, h := range hosts {
-		if s.hosts[h.Name] != nil {
+		if s.hosts[h.Name] != nil && s.leftOut[h.Name] == nil {
 			up = append(up, h)
 		}
 	}
@@ -147,12 +151,16 @@ func (s *Session) Connected(hosts []inventory.Host) []inventory.Host {
 }
 
 // Each runs f on the given hosts at once and returns every error, in the
-// order of the hosts' names.
+// order of the hosts' names. It skips hosts that are left out.
 func (s *Session) Each(ctx context.Context, hosts []inventory.Host, f func(context.Context, inventory.Host, host.Host) error) error {
+	return joinByHost(s.each(ctx, hosts, f))
+}
+
+func (s *Session) each(ctx context.Context, hosts []inventory.Host, f func(context.Context, inventory.Host, host.Host) error) map[string]error {
 	failed := map[string]error{}
 	var mu sync.Mutex
 	var group sync.WaitGroup
-	for _, ih := range hosts {
+	for _, ih := range s.Remaining(hosts) {
 		group.Go(func() {
 			h, err := s.Host(ih.Name)
 			if err == nil {
@@ -166,11 +174,7 @@ func (s *Session) Each(ctx context.Context, hosts []inventory.Host, f func(conte
 		})
 	}
 	group.Wait()
-	var all []error
-	for _, name := range slices.Sorted(maps.Keys(failed)) {
-		all = append(all, failure.OnHost(name, failed[name]))
-	}
-	return phase.Join(all...)
+	return failed
 }
 
 // Path resolves a path relative to the inventory's directory.

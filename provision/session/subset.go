@@ -19,6 +19,7 @@ func (s *Session) Only(keep func(inventory.Host) bool, lost ...inventory.Host) *
 	subset.Operation, subset.Operator, subset.lock, subset.readOnly = s.Operation, s.Operator, s.lock, s.readOnly
 	subset.Log = s.Log
 	s.mu.Lock()
+	subset.leftOut = s.leftOut
 	for _, ih := range c.Spec.Hosts {
 		if h := s.hosts[ih.Name]; h != nil {
 			subset.hosts[ih.Name] = h

@@ -26,7 +26,7 @@ func (s *Session) RequireMasters() error { return s.require(s.Cluster.ControlPla
 
 func (s *Session) require(hosts []inventory.Host) error {
 	var all []error
-	for _, ih := range hosts {
+	for _, ih := range s.Remaining(hosts) {
 		all = append(all, s.down[ih.Name])
 	}
 	if err := phase.Join(MergeBastionErrors(all)...); err != nil {

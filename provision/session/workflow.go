@@ -50,6 +50,10 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 	if err != nil {
 		return err
 	}
+	if approved != nil {
+		s.LeaveOut(approved.whyLeftOut()) // if that fails, the plan is stale
+	}
+	run.Dropouts = s
 	locked := cmp.Or(job.Hosts, s)
 	return locked.WithLock(ctx, w.Verb, run, func(ctx context.Context) error {
 		if !w.DuringRestore {
@@ -70,10 +74,13 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 		if job.Stages != nil {
 			err = run.Run(ctx, stages)
 		}
-		if err != nil || job.Then == nil {
+		if err == nil && job.Then != nil {
+			err = job.Then(ctx, run)
+		}
+		if err != nil {
 			return err
 		}
-		return job.Then(ctx, run)
+		return s.RequireNoneLeftOut()
 	})
 }
 
@@ -120,6 +127,7 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 		}
 		stages = append(stages, rest...)
 	}
+	planner.Dropouts = view
 	return newPlan(ctx, cmp.Or(job.Hosts, view).Cluster, job.Inputs, planner, stages)
 }
 
