@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -20,6 +19,8 @@ import (
 type run struct {
 	took   time.Duration // wall-clock time
 	memory int64         // peak resident bytes
+	cpu    time.Duration // its own, and its children's
+	busy   float64       // share of the machine's cores in use meanwhile
 	events []phase.Event
 }
 
@@ -39,36 +40,41 @@ func runProgram(ctx context.Context, binary string, log io.Writer, args ...strin
 	var events, complaints bytes.Buffer
 	cmd.Stdout, cmd.Stderr = io.MultiWriter(&events, log), io.MultiWriter(&complaints, log)
 	cmd.WaitDelay = time.Second
+	before, _ := processor() // settle reports an unreadable /proc/stat
 	began := time.Now()
 	err := cmd.Run()
 	r := run{took: time.Since(began)}
-	if err != nil {
-		return r, fmt.Errorf("ha-install %s: %w: %s", args[0], err, bytes.TrimSpace(complaints.Bytes()))
+	if cmd.ProcessState == nil {
+		return r, err
 	}
+	after, _ := processor()
+	r.cpu, r.busy = cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime(), after.busySince(before)
 	// Linux reports KiB. The figure includes this program's memory before the exec, which is
 	// much less than the installer's.
 	if usage, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
 		r.memory = usage.Maxrss << 10
 	}
-	r.events, err = readEvents(&events)
-	return r, err
+	var unreadable error
+	r.events, unreadable = readEvents(&events)
+	if err != nil {
+		return r, fmt.Errorf("ha-install %s: %w: %s", args[0], err, bytes.TrimSpace(complaints.Bytes()))
+	}
+	return r, unreadable
 }
 
-// readEvents decodes one event a line and drops those without a phase.
+// readEvents decodes a stream of JSON objects and drops those without a phase.
 func readEvents(output io.Reader) ([]phase.Event, error) {
 	var events []phase.Event
-	lines := bufio.NewScanner(output)
-	lines.Buffer(nil, 4<<20)
-	for lines.Scan() {
+	for objects := json.NewDecoder(output); objects.More(); {
 		var e phase.Event
-		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			return nil, fmt.Errorf("event %q: %w", lines.Text(), err)
+		if err := objects.Decode(&e); err != nil {
+			return nil, fmt.Errorf("reading events: %w", err)
 		}
 		if e.Phase != "" {
 			events = append(events, e)
 		}
 	}
-	return events, lines.Err()
+	return events, nil
 }
 
 // cluster times the control plane's creation: from the first init or prepare phase to the end

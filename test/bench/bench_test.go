@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -158,6 +159,17 @@ func TestParseTicks(t *testing.T) {
 // seen is a client's report: its longest gap in seconds, and how many of its writes failed.
 func seen(gap float64, failed, of int) probe.Report {
 	return probe.Report{LongestGap: time.Duration(gap * float64(time.Second)), Failures: make([]probe.Failure, failed), Attempts: of}
+}
+
+func TestScalingComparesTheLargestSizeWithTheSmallest(t *testing.T) {
+	of := func(hosts int, took time.Duration) size {
+		return size{hosts, slices.Repeat([]run{{took: took, cpu: took / 10, memory: 90 << 20, busy: 0.5}}, len(scaleRows))}
+	}
+	var got bytes.Buffer
+	result{sizes: []size{of(10, 2*time.Second), of(50, 3*time.Second), of(200, 5*time.Second)}}.scaling(&got)
+	if want := "| `status` | 2.0 s, 0.2 s, 90 MiB | 3.0 s, 0.3 s, 90 MiB | 5.0 s, 0.5 s, 90 MiB | 2.5 | 50 % |"; !strings.Contains(got.String(), want) {
+		t.Errorf("no row %s in\n%s", want, got.String())
+	}
 }
 
 func TestMarkdown(t *testing.T) {

@@ -1,8 +1,8 @@
 // Command bench measures `ha-install apply` in the lab, side by side with
 // kubeadm's documented commands by hand, and what clients of either cluster see
 // when the plug of the master that leads etcd is pulled; then `ha-install upgrade`
-// in the same way; and a backup, a restore and a replacement by themselves. It prints
-// Markdown tables.
+// in the same way; a backup, a restore and a replacement by themselves; and clusters of up to
+// 200 hosts. It prints Markdown tables.
 // Absolute figures say little about other machines; the ratio within one run
 // does. What both sides printed is kept in .lab/bench.
 package main
@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/mirror"
 )
 
 // clusterName is what the lab's inventory calls its cluster.
@@ -27,34 +28,44 @@ const clusterName = "lab"
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	rounds := flag.Int("rounds", 3, "how often each side makes the cluster")
-	rides := flag.Int("upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades or losses: leave the other parts out")
+	p := parts{sizes: []int{10, 50, 200}}
+	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
+	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
+	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades, losses or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	flag.Parse()
 	if *quick {
-		*rounds, *rides = 1, 1
+		p.rounds, p.rides = 1, 1
 	}
-	lose := *only == "" || *only == "losses"
-	switch *only {
-	case "":
-	case "making", "clusters":
-		*rides = 0
-	case "upgrades":
-		*rounds = 0
-	case "losses":
-		*rounds, *rides = 0, 0
-	default:
-		*rounds = -1
+	if *hosts > 0 {
+		p.sizes = []int{*hosts}
 	}
-	if *rounds < 0 || *rides < 0 || flag.NArg() > 0 {
+	p, known := map[string]parts{
+		"":         {rounds: p.rounds, unplug: true, rides: p.rides, lose: true, sizes: p.sizes},
+		"making":   {rounds: p.rounds},
+		"clusters": {rounds: p.rounds, unplug: true},
+		"upgrades": {rides: p.rides},
+		"losses":   {lose: true},
+		"scale":    {sizes: p.sizes},
+	}[*only]
+	if !known || p.rounds < 0 || p.rides < 0 || flag.NArg() > 0 {
 		flag.Usage()
 		os.Exit(64)
 	}
-	if err := measure(ctx, *rounds, *rides, lose, *only != "making"); err != nil {
+	if err := measure(ctx, p); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
+}
+
+// parts says what to measure. A zero value skips that part.
+type parts struct {
+	rounds int   // installs on each side
+	unplug bool  // a failover of each installed cluster
+	rides  int   // upgrades on each side
+	lose   bool  // backup, restore and replace
+	sizes  []int // numbers of hosts
 }
 
 // bench is the hosts and the program that are measured.
@@ -65,32 +76,40 @@ type bench struct {
 	result result
 }
 
-// measure installs rounds times and upgrades rides times on each side; zero skips that part.
-// lose adds backup, restore and replace. unplug adds a failover to each installed cluster.
-func measure(ctx context.Context, rounds, rides int, lose, unplug bool) error {
+func measure(ctx context.Context, p parts) error {
 	l, err := lab.Open()
 	if err != nil {
 		return err
 	}
 	b := &bench{lab: l, binary: program(l), dir: filepath.Join(l.Dir, "bench")}
-	b.result = result{at: time.Now(), machine: machine(), version: lab.DefaultVersion, masters: named(l, "control-plane"), unplugged: unplug}
+	b.result = result{at: time.Now(), machine: machine(), version: lab.DefaultVersion, masters: named(l, "control-plane"), unplugged: p.unplug}
 	if _, err := os.Stat(b.binary); err != nil {
 		return fmt.Errorf("%w; `make build` makes it", err)
 	}
 	if err := os.MkdirAll(b.dir, 0o700); err != nil {
 		return err
 	}
-	if rounds > 0 {
-		if err := b.clusters(ctx, rounds); err != nil {
+	software, err := mirror.Open(l.MirrorDir())
+	if err != nil {
+		return err
+	}
+	if _, err := software.Serve(lab.MirrorAddress); err != nil { // until the program ends
+		return err
+	}
+	if p.rounds > 0 {
+		if err := b.clusters(ctx, p.rounds); err != nil {
 			return err
 		}
 	}
-	if err := b.upgrades(ctx, rides); err != nil {
+	if err := b.upgrades(ctx, p.rides); err != nil {
 		return err
 	}
-	var failed error
-	if lose {
-		failed = b.lose(ctx) // earlier results are printed even if this fails
+	var failed error // earlier results are printed even if these parts fail
+	if p.lose {
+		failed = b.lose(ctx)
+	}
+	if len(p.sizes) > 0 && failed == nil {
+		failed = b.scale(ctx, p.sizes)
 	}
 	b.result.markdown(os.Stdout)
 	return errors.Join(failed, b.result.lost())

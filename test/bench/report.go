@@ -40,7 +40,8 @@ type result struct {
 	pairs   []pair
 	rides   []rides
 	losses  *losses // nil: not measured
-	memory  int64   // peak bytes over all runs
+	sizes   []size
+	memory  int64 // peak bytes over all runs
 
 	unplugged bool // failovers were measured
 }
@@ -56,6 +57,9 @@ func (r result) markdown(w io.Writer) {
 	}
 	if r.losses != nil {
 		r.losing(w)
+	}
+	if len(r.sizes) > 0 {
+		r.scaling(w)
 	}
 }
 

@@ -146,12 +146,16 @@ func (l *Lab) AwaitLogin(ctx context.Context, host string, limit time.Duration) 
 	if err != nil {
 		return err
 	}
+	return l.awaitLoginAt(ctx, h, limit)
+}
+
+func (l *Lab) awaitLoginAt(ctx context.Context, h Host, limit time.Duration) error {
 	config, err := l.clientConfig()
 	if err != nil {
 		return err
 	}
 	patience := 3 * time.Second // grows with each try: key exchange is slow under emulation
-	return Await(ctx, "a login on "+host, limit, func(ctx context.Context) error {
+	return Await(ctx, "a login on "+h.Name, limit, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		patience += patience / 2

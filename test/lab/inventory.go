@@ -18,6 +18,8 @@ var inventoryTemplate string
 type InventoryOptions struct {
 	Hosts   []string // names; default: all but the spares
 	Version string   // default DefaultVersion
+	Light   []LightHost
+	Bundle  string // a file to install from, instead of the mirror
 }
 
 var (
@@ -51,7 +53,7 @@ func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	if err := tmpl.Execute(&out, map[string]any{
 		"Version": opts.Version, "VIP": l.VIP, "Key": l.Key(), "KnownHosts": l.KnownHosts(),
 		"Mirror": MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream",
-		"Hosts": hosts, "Containers": l.Provider == providerLXC, "CgroupV1": cgroupV1(),
+		"Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "Containers": l.Provider == providerLXC, "CgroupV1": cgroupV1(),
 	}); err != nil {
 		return fmt.Errorf("lab: inventory template: %w", err)
 	}

@@ -194,7 +194,7 @@ func (l *Lab) Down(ctx context.Context) error {
 	for _, name := range existing {
 		group.Go(func() error { return destroy(gctx, name) })
 	}
-	if err := group.Wait(); err != nil {
+	if err := errors.Join(group.Wait(), l.StopLight(ctx)); err != nil {
 		return err
 	}
 	if err := l.removeBridge(ctx); err != nil {
@@ -287,8 +287,8 @@ func destroy(ctx context.Context, container string) error {
 }
 
 // kill is the power switch. lxc-stop's exit 2 says that it was off already.
-func kill(ctx context.Context, container string) error {
-	_, err := Run(ctx, "lxc-stop", "--name", container, "--kill")
+func kill(ctx context.Context, container string, options ...string) error {
+	_, err := Run(ctx, append([]string{"lxc-stop", "--name", container, "--kill"}, options...)...)
 	var exit *RunError
 	if err != nil && (!errors.As(err, &exit) || exit.Code != 2) {
 		return fmt.Errorf("lab: power off %s: %w", container, err)

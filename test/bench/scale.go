@@ -1,0 +1,170 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/test/fleet"
+	"github.com/ha-install/ha-install/test/lab"
+)
+
+// scaleRows are the commands that run at each size, in this order.
+var scaleRows = []struct{ title, verb string }{
+	{"`preflight`", "preflight"}, {"`apply`, joining workers", "apply"}, {"`status`", "status"}, {"`apply`, no changes", "apply"},
+}
+
+// size is one cluster size, with a run for each of scaleRows.
+type size struct {
+	hosts int
+	runs  []run
+}
+
+// scale grows the lab's cluster to each number of hosts, with light workers.
+func (b *bench) scale(ctx context.Context, sizes []int) error {
+	if _, err := b.bare(ctx); err != nil {
+		return err
+	}
+	if _, err := b.apply(ctx, "scale-base"); err != nil {
+		return err
+	}
+	bundle := filepath.Join(b.dir, "fleet.tar")
+	if err := fleet.WriteBundle(ctx, bundle, b.lab.Bundle(lab.DefaultVersion)); err != nil {
+		return err
+	}
+	for _, n := range sizes {
+		err := b.atSize(ctx, n, bundle)
+		if err = errors.Join(err, b.dropLight(context.WithoutCancel(ctx))); err != nil {
+			return fmt.Errorf("%d hosts: %w", n, err)
+		}
+	}
+	return nil
+}
+
+func (b *bench) atSize(ctx context.Context, n int, bundle string) error {
+	own, _ := b.lab.Select()
+	say("booting light workers for %d hosts", n)
+	light, err := b.lab.StartLight(ctx, n-len(own)+1) // the last one joins while another is off
+	if err != nil {
+		return err
+	}
+	admin, err := b.endpoint(ctx)
+	if err != nil {
+		return err
+	}
+	playing, stop := context.WithCancel(ctx)
+	defer stop()
+	kubelets, err := fleet.Start(playing, admin, lab.DefaultVersion, light)
+	if err != nil {
+		return err
+	}
+	defer func() { stop(); kubelets.Wait() }()
+	s := size{hosts: n}
+	for i, row := range scaleRows {
+		r, err := b.onFleet(ctx, fmt.Sprintf("scale-%d-%d", n, i+1), row.verb, light[:len(light)-1], bundle)
+		if err != nil {
+			return err
+		}
+		say("%d hosts: %s: %s", n, row.title, r.cost())
+		s.runs = append(s.runs, r)
+	}
+	b.result.sizes = append(b.result.sizes, s)
+	return b.pastADeadWorker(ctx, light, bundle)
+}
+
+// onFleet runs a verb on the lab's hosts and the light ones, once the machine is idle.
+func (b *bench) onFleet(ctx context.Context, name, verb string, light []lab.LightHost, bundle string) (run, error) {
+	inventory := filepath.Join(b.dir, "fleet.yaml")
+	if err := b.lab.WriteInventory(inventory, lab.InventoryOptions{Light: light, Bundle: bundle}); err != nil {
+		return run{}, err
+	}
+	log, err := os.Create(filepath.Join(b.dir, name+".json"))
+	if err != nil {
+		return run{}, err
+	}
+	defer log.Close()
+	if err := b.awaitQuiet(ctx); err != nil {
+		return run{}, err
+	}
+	return runProgram(ctx, b.binary, log, verb, inventory)
+}
+
+// awaitQuiet waits until the test pods of the last run are gone, and the nodes have got over that.
+func (b *bench) awaitQuiet(ctx context.Context) error {
+	_, err := b.lab.Exec(ctx, b.result.masters[0], "timeout", "300", "sh", "-c",
+		"while kubectl --kubeconfig /etc/kubernetes/admin.conf get namespaces | grep -q Terminating; do sleep 2; done")
+	if err == nil {
+		_, err = settle(ctx)
+	}
+	return err
+}
+
+// pastADeadWorker checks that apply names a worker that is off, and still joins another.
+func (b *bench) pastADeadWorker(ctx context.Context, light []lab.LightHost, bundle string) error {
+	if len(light) < 10 { // there, one worker is too large a share
+		return nil
+	}
+	dead, added := light[0].Name, light[len(light)-1].Name
+	if err := b.lab.StopLight(ctx, dead); err != nil {
+		return err
+	}
+	r, err := b.onFleet(ctx, "scale-dead", "apply", light, bundle)
+	exit, _ := errors.AsType[*exec.ExitError](err)
+	joined := slices.ContainsFunc(r.events, func(e phase.Event) bool { return e.Kind == phase.Finished && e.Phase == "join" && e.Host == added })
+	if exit == nil || exit.ExitCode() != exitcode.Unreachable || !strings.Contains(err.Error(), dead) || !joined {
+		return fmt.Errorf("apply should name %s, and join %s (joined: %t): %v", dead, added, joined, err)
+	}
+	say("apply named %s, which is off, and joined %s: %s", dead, added, seconds(r.took))
+	return nil
+}
+
+// dropLight removes the light workers, with their Nodes and pods.
+func (b *bench) dropLight(ctx context.Context) error {
+	admin, err := b.endpoint(ctx)
+	if err = errors.Join(err, b.lab.StopLight(ctx)); err != nil {
+		return err
+	}
+	client, err := kubernetes.NewForConfig(admin)
+	if err != nil {
+		return err
+	}
+	own := append(named(b.lab, "worker"), b.result.masters...)
+	others := func(field string) metav1.ListOptions {
+		return metav1.ListOptions{FieldSelector: field + "!=" + strings.Join(own, ","+field+"!=")}
+	}
+	now := *metav1.NewDeleteOptions(0)
+	return errors.Join(client.CoreV1().Nodes().DeleteCollection(ctx, now, others("metadata.name")),
+		client.CoreV1().Pods(metav1.NamespaceSystem).DeleteCollection(ctx, now, others("spec.nodeName")))
+}
+
+// scaling writes the table of cluster sizes.
+func (r result) scaling(w io.Writer) {
+	fmt.Fprint(w, "\n| Light workers with stand-in kubelets: time, own CPU time, memory |")
+	for _, s := range r.sizes {
+		fmt.Fprintf(w, " %d hosts |", s.hosts)
+	}
+	fmt.Fprintf(w, " ratio | machine busy |\n|---|%s\n", strings.Repeat("---:|", len(r.sizes)+2))
+	for i, row := range scaleRows {
+		fmt.Fprintf(w, "| %s |", row.title)
+		for _, s := range r.sizes {
+			fmt.Fprintf(w, " %s |", s.runs[i].cost())
+		}
+		first, last := r.sizes[0].runs[i], r.sizes[len(r.sizes)-1].runs[i]
+		fmt.Fprintf(w, " %.1f | %.0f %% |\n", last.took.Seconds()/first.took.Seconds(), 100*last.busy)
+	}
+}
+
+func (r run) cost() string {
+	return fmt.Sprintf("%s, %s, %d MiB", seconds(r.took), seconds(r.cpu), r.memory>>20)
+}

@@ -1,0 +1,59 @@
+// Package fleet turns the lab's light hosts into workers that run no containers. Their
+// programs are small scripts, and this process plays their kubelets and pods.
+package fleet
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/kubehost"
+)
+
+// kubeletSize is enough to fill the buffers of an upload, which decide how much memory it takes.
+const kubeletSize = 4 << 20
+
+// programs are the stand-ins, by name. An image archive is the line that ctr lists for it.
+func programs() map[string]string {
+	return map[string]string{
+		"kubelet":    "exec sleep infinity\n" + strings.Repeat("#", kubeletSize),
+		"containerd": `[ $# != 0 ] || { systemd-notify --ready; exec sleep infinity; }`,
+		"ctr":        `case $4 in import) exec cat >>/var/lib/images ;; ls) [ ! -e /var/lib/images ] || exec cat /var/lib/images ;; *) exit 1 ;; esac`,
+		"kubeadm": `set -e
+[ "$1" = join ]
+mkdir -p ` + kubehost.PKIDir + ` /var/lib/kubelet
+sed -n 's/.*certificate-authority-data: //p' ` + kubehost.DiscoveryFile + ` | base64 -d >` + kubehost.PKIDir + `/ca.crt
+: >` + kubehost.KubeletConfig + `
+systemctl start kubelet
+: >` + kubehost.KubeletConf,
+	}
+}
+
+// WriteBundle writes a bundle of stand-ins. It names the images of the real bundle, so the lab's
+// own nodes lack nothing.
+func WriteBundle(ctx context.Context, file, real string) error {
+	b, err := bundle.Open(real)
+	if err != nil {
+		return err
+	}
+	defer b.Close()
+	var sources []bundle.Source
+	add := func(item bundle.Item, content string) {
+		item.SHA256, item.Size, item.Origin = "", 0, bundle.Origin{}
+		sources = append(sources, bundle.Source{Item: item, Open: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(content)), nil }})
+	}
+	for _, item := range b.Manifest().Items {
+		if script, found := programs()[path.Base(item.Dest)]; found {
+			item.Roles = []inventory.Role{inventory.RoleWorker}
+			add(item, "#!/bin/sh\n"+script+"\n")
+		} else if item.Kind == bundle.KindImage {
+			add(item, fmt.Sprintf("%s image %s\n", item.Images[0], item.Digests[item.Images[0]]))
+		}
+	}
+	_, err = bundle.Create(ctx, file, bundle.Manifest{KubernetesVersion: b.Manifest().KubernetesVersion, Arch: b.Manifest().Arch}, sources)
+	return err
+}
