@@ -28,7 +28,11 @@ const roleMaster Role = "master"
 // package does not read.
 func setDefaults(s *strictyaml.Source, c *Cluster) {
 	spec := &c.Spec
-	fill(s, "spec.loadBalancer.mode", &spec.LoadBalancer.Mode, BalancerDedicated)
+	balancer, plugin, pods := BalancerDedicated, CNIFlannel, DefaultPodCIDR
+	if c.IsAdopted() { // its pod network may hand out addresses by itself
+		balancer, plugin, pods = BalancerExternal, CNINone, ""
+	}
+	fill(s, "spec.loadBalancer.mode", &spec.LoadBalancer.Mode, balancer)
 	port := DefaultPort
 	if spec.LoadBalancer.Mode == BalancerMasters {
 		port = DefaultMastersPort
@@ -41,10 +45,10 @@ func setDefaults(s *strictyaml.Source, c *Cluster) {
 		}
 	}
 	fill(s, "spec.ssh.agent", &spec.SSH.Agent, new(true))
-	fill(s, "spec.network.podCIDR", &spec.Network.PodCIDR, DefaultPodCIDR)
+	fill(s, "spec.network.podCIDR", &spec.Network.PodCIDR, pods)
 	fill(s, "spec.network.serviceCIDR", &spec.Network.ServiceCIDR, DefaultServiceCIDR)
 	fill(s, "spec.network.dnsDomain", &spec.Network.DNSDomain, DefaultDNSDomain)
-	fill(s, "spec.network.cni.plugin", &spec.Network.CNI.Plugin, CNIFlannel)
+	fill(s, "spec.network.cni.plugin", &spec.Network.CNI.Plugin, plugin)
 	if spec.Network.CNI.Plugin == CNIFlannel {
 		fill(s, "spec.network.cni.backend", &spec.Network.CNI.Backend, CNIBackendVXLAN)
 	}

@@ -3,6 +3,7 @@
 package inventory
 
 import (
+	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory/strictyaml"
@@ -47,6 +48,8 @@ type Spec struct {
 	Preflight    Preflight    `json:"preflight,omitempty"`
 	Backup       Backup       `json:"backup,omitempty"`
 	Kubeadm      Kubeadm      `json:"kubeadm,omitempty"`
+	// Adopted is set for a cluster that kubeadm made; ha-install adopt --from writes it.
+	Adopted *Adoption `json:"adopted,omitempty"`
 	// Firewall says who opens the cluster's ports in firewalld, ufw or nftables.
 	Firewall FirewallMode `json:"firewall,omitempty"`
 	Proxy    Proxy        `json:"proxy,omitzero"`
@@ -140,6 +143,9 @@ type Host struct {
 	// Taints of the Node. Left out, a control plane host has the usual
 	// NoSchedule taint; an empty list lets all pods run there.
 	Taints []Taint `json:"taints,omitempty"`
+	// KubeletArgs are further flags of the kubelet. They take effect when the host joins, and
+	// when a master is upgraded.
+	KubeletArgs []Arg `json:"kubeletArgs,omitempty"`
 	// SSH overrides, field by field, how the hosts are reached.
 	SSH SSH `json:"ssh,omitempty"`
 }
@@ -158,6 +164,9 @@ type Network struct {
 	DNSDomain   string `json:"dnsDomain,omitempty"`   // the DNS domain of Services; default cluster.local
 	CNI         CNI    `json:"cni,omitempty"`
 }
+
+// CIDRs returns the pod network, unless an adopted cluster names none, and the service network.
+func (n Network) CIDRs() []string { return strings.Fields(n.PodCIDR + " " + n.ServiceCIDR) }
 
 // CNIPlugin names the provider of the pod network.
 type CNIPlugin string

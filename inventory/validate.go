@@ -40,6 +40,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.copies()
 	v.backup()
 	v.raw()
+	v.adoption()
 }
 
 func (v *validator) err(path, message, hint string) { v.Error(path, message, hint) }

@@ -84,7 +84,7 @@ func (v *validator) host(path string, h Host) {
 		oneOf(v, path+".role", h.Role, RoleControlPlane, RoleLoadBalancer, RoleWorker)
 	}
 	if h.Role == RoleLoadBalancer {
-		for _, field := range []string{".labels", ".taints"} {
+		for _, field := range []string{".labels", ".taints", ".kubeletArgs"} {
 			if v.Given(path + field) {
 				v.err(path+field, "a load-balancer host is not a Node", "remove it")
 			}
@@ -92,6 +92,7 @@ func (v *validator) host(path string, h Host) {
 	}
 	v.labels(path+".labels", h.Labels)
 	v.taints(path+".taints", h.Taints)
+	v.kubeletArgs(path+".kubeletArgs", h.KubeletArgs)
 	v.ssh(path+".ssh", h.SSH, false)
 }
 

@@ -34,7 +34,11 @@ func (v *validator) endpoint() {
 		at := v.line(fmt.Sprintf("spec.hosts[%d]", i))
 		switch h.Role {
 		case RoleControlPlane, RoleWorker:
-			v.err(path, fmt.Sprintf("the address of one %s host, %s: clients lose the API if that host fails", h.Role, at),
+			report := v.err
+			if v.c.IsAdopted() { // every kubeconfig has it already
+				report = v.warn
+			}
+			report(path, fmt.Sprintf("the address of one %s host, %s: clients lose the API if that host fails", h.Role, at),
 				"want the address of the balancer: a free one that keepalived can move, or a DNS name")
 		case RoleLoadBalancer:
 			v.err(path, fmt.Sprintf("already the address of a load-balancer host, %s: clients lose the API if that host fails", at),
@@ -157,7 +161,7 @@ func (v *validator) network() {
 func (v *validator) cidr(path, text, example string) (netip.Prefix, bool) {
 	prefix, err := netip.ParsePrefix(text)
 	switch {
-	case v.HasError(path):
+	case v.HasError(path), text == "" && !v.Given(path):
 		return prefix, false
 	case strings.Contains(text, ","):
 		v.err(path, "more than one network", "want one: dual stack is not supported")

@@ -133,18 +133,22 @@ func (v *validator) arguments(path string, raw map[string]any, dotted string, in
 	for i, item := range args {
 		arg, _ := item.(map[string]any)
 		name, _ := arg["name"].(string)
-		here := fmt.Sprintf("%s[%d].name", at, i)
-		if bare := strings.TrimLeft(name, "-"); bare != name {
-			v.err(here, strictyaml.Quote(name)+" has dashes before it", "write "+bare)
-		} else if hint := instead[name]; hint != "" {
-			v.err(here, name+" is set by the installer", hint)
-		}
+		v.argument(fmt.Sprintf("%s[%d].name", at, i), name, instead)
+	}
+}
+
+func (v *validator) argument(path, name string, instead map[string]string) {
+	if bare := strings.TrimLeft(name, "-"); bare != name {
+		v.err(path, strictyaml.Quote(name)+" has dashes before it", "write "+bare)
+	} else if hint := instead[name]; hint != "" {
+		v.err(path, name+" is set by the installer", hint)
 	}
 }
 
 func (v *validator) ownedFields(path string, raw map[string]any, fields owned) {
 	for _, field := range fields {
-		if here, _ := lookup(raw, path, field.path); here != "" {
+		kept := v.c.IsAdopted() && slices.Contains(adoptedFields, field.path)
+		if here, _ := lookup(raw, path, field.path); here != "" && !kept {
 			v.err(here, field.path[strings.LastIndex(field.path, ".")+1:]+" is set by the installer", field.instead)
 		}
 	}
@@ -165,8 +169,28 @@ func lookup(raw map[string]any, path, dotted string) (at string, value any) {
 	return lookup(inner, at, rest)
 }
 
-// Arg is one item of a component's extraArgs.
-type Arg struct{ Name, Value string }
+// Arg is one flag of a component.
+type Arg struct {
+	Name  string `json:"name"`            // without dashes, such as cloud-provider
+	Value string `json:"value,omitempty"` // for example external
+}
+
+// Volume is one item of a component's extraVolumes.
+type Volume struct{ HostPath, MountPath, PathType string }
+
+// ExtraVolumes is ExtraArgs for a component's extraVolumes.
+func (k Kubeadm) ExtraVolumes(component string) []Volume {
+	_, value := lookup(k.ClusterConfiguration, "", component+".extraVolumes")
+	items, _ := value.([]any)
+	volumes := make([]Volume, len(items))
+	for i, item := range items {
+		volume, _ := item.(map[string]any)
+		volumes[i].HostPath, _ = volume["hostPath"].(string)
+		volumes[i].MountPath, _ = volume["mountPath"].(string)
+		volumes[i].PathType, _ = volume["pathType"].(string)
+	}
+	return volumes
+}
 
 // ExtraArgs returns the extraArgs of a ClusterConfiguration component ("apiServer",
 // "etcd.local"), in order. Names and values that are not strings become "".

@@ -91,7 +91,7 @@ func proxyFiles(c *inventory.Cluster, login string) ([]File, error) {
 // a node calls no worker, and a new worker must not restart every kubelet.
 func noProxy(c *inventory.Cluster) []string {
 	n := c.Spec.Network
-	all := []string{"localhost", "127.0.0.1", "::1", c.Spec.Endpoint.Host, n.PodCIDR, n.ServiceCIDR, ".svc", "." + n.DNSDomain}
+	all := slices.Concat([]string{"localhost", "127.0.0.1", "::1", c.Spec.Endpoint.Host}, n.CIDRs(), []string{".svc", "." + n.DNSDomain})
 	for _, h := range c.ControlPlanes() {
 		all = append(all, h.InternalAddress)
 	}

@@ -32,13 +32,7 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", h.Name, err)
 	}
-	list := []File{
-		embedded("modules.conf", "/etc/modules-load.d/ha-install.conf"),
-		{Path: SysctlPath, Mode: 0o644, Content: sysctls(c)},
-		nodeName(h),
-		embedded("crictl.yaml", "/etc/crictl.yaml"),
-		{Path: ContainerdConfigPath, Mode: 0o644, Content: containerd},
-	}
+	list := append(JoinFiles(c, h), embedded("crictl.yaml", "/etc/crictl.yaml"), File{Path: ContainerdConfigPath, Mode: 0o644, Content: containerd})
 	if c.Spec.Software.Source != inventory.SourceInstalled {
 		list = append(list,
 			embedded("containerd.service", "/etc/systemd/system/containerd.service"),
@@ -49,7 +43,7 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 	if c.Spec.Network.CNI.Plugin == inventory.CNIFlannel {
 		list = append(list, embedded("10-flannel.conflist", FlannelConflistPath))
 	}
-	if h.Role == inventory.RoleControlPlane {
+	if h.Role == inventory.RoleControlPlane && !c.IsAdopted() {
 		own, err := apiServerFiles(c)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", h.Name, err)
@@ -57,6 +51,20 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 		list = append(list, own...)
 	}
 	return list, nil
+}
+
+// JoinFiles are the part of HostFiles that leaves the host's runtime and units alone.
+func JoinFiles(c *inventory.Cluster, h inventory.Host) []File {
+	return []File{embedded("modules.conf", "/etc/modules-load.d/ha-install.conf"), {Path: SysctlPath, Mode: 0o644, Content: sysctls(c)}, nodeName(h)}
+}
+
+// KubeletArguments are the arguments of the kubelet in kubeadm's drop-in.
+const KubeletArguments = "$KUBELET_KUBECONFIG_ARGS $KUBELET_CONFIG_ARGS $KUBELET_KUBEADM_ARGS $KUBELET_EXTRA_ARGS"
+
+// OurKubelet makes an adopted host's unit prefer the kubelet in /usr/local/bin.
+func OurKubelet() File {
+	return File{Path: "/etc/systemd/system/kubelet.service.d/90-ha-install-program.conf", Mode: 0o644,
+		Content: []byte(Header + ": run the kubelet that upgrades install.\n[Service]\nExecStart=\nExecStart=kubelet " + KubeletArguments + "\n")}
 }
 
 // nodeName pins the Node's name, which kubeadm does only if the host has another one. It extends a

@@ -30,7 +30,8 @@ type BackupConfig struct {
 	Recipients []string      `json:"recipients"` // age recipients; if empty, backups omit the cluster's keys
 	Directory  string        `json:"directory"`
 	// Copies lists the locations that each backup is sent to.
-	Copies []ScheduledCopy `json:"copies,omitempty"`
+	Copies  []ScheduledCopy `json:"copies,omitempty"`
+	Carried *Carried        `json:"carried,omitempty"` // set for an adopted cluster
 }
 
 // Tick is how often a master checks whether a backup is due.
@@ -64,7 +65,7 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 	if err != nil {
 		return nil, err
 	}
-	config := BackupConfig{Cluster: c.Metadata.Name, Every: b.Every(), Keep: b.Keep, Recipients: slices.Concat([]string{}, b.Recipients), Directory: BackupDir, Copies: copies}
+	config := BackupConfig{Cluster: c.Metadata.Name, Every: b.Every(), Keep: b.Keep, Recipients: slices.Concat([]string{}, b.Recipients), Directory: BackupDir, Copies: copies, Carried: CarriedBy(c)}
 	document, err := json.MarshalIndent(config, "", "  ")
 	if err != nil {
 		return nil, err

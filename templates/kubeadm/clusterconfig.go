@@ -42,26 +42,19 @@ func clusterConfiguration(c *inventory.Cluster, etcdArgs ...v1beta4.Arg) (map[st
 			ServiceSubnet: c.Spec.Network.ServiceCIDR,
 			DNSDomain:     c.Spec.Network.DNSDomain,
 		},
-		Etcd:      v1beta4.Etcd{Local: localEtcd(etcdArgs...)},
-		APIServer: apiServer(c),
-		ControllerManager: v1beta4.ControlPlaneComponent{
-			ExtraArgs: []v1beta4.Arg{{Name: "profiling", Value: "false"}},
-		},
-		Scheduler: v1beta4.ControlPlaneComponent{
-			ExtraArgs: []v1beta4.Arg{{Name: "profiling", Value: "false"}},
-		},
+		Etcd: v1beta4.Etcd{Local: &v1beta4.LocalEtcd{DataDir: templates.EtcdDataDir}},
 	}
+	if !c.IsAdopted() {
+		doc.Etcd.Local.ExtraArgs = []v1beta4.Arg{{Name: "quota-backend-bytes", Value: etcdQuota}}
+		doc.APIServer = apiServer(c)
+		doc.ControllerManager.ExtraArgs = []v1beta4.Arg{{Name: "profiling", Value: "false"}}
+		doc.Scheduler.ExtraArgs = []v1beta4.Arg{{Name: "profiling", Value: "false"}}
+	}
+	doc.Etcd.Local.ExtraArgs = append(doc.Etcd.Local.ExtraArgs, etcdArgs...)
 	if c.Spec.Software.Source != inventory.SourceInstalled { // such hosts may have only kubeadm's images
 		doc.Etcd.Local.ImageTag = templates.EtcdTag(c.Spec.Kubernetes.Version)
 	}
 	return mergeRaw("spec.kubeadm.clusterConfiguration", doc, c.Spec.Kubeadm.ClusterConfiguration)
-}
-
-// localEtcd has no initial-cluster-state at bootstrap: the first member makes
-// the cluster. See Init.
-func localEtcd(more ...v1beta4.Arg) *v1beta4.LocalEtcd {
-	args := []v1beta4.Arg{{Name: "quota-backend-bytes", Value: etcdQuota}}
-	return &v1beta4.LocalEtcd{DataDir: templates.EtcdDataDir, ExtraArgs: append(args, more...)}
 }
 
 // etcdState makes etcd refuse to start on an empty data directory.
@@ -129,6 +122,9 @@ func kubeletConfiguration(c *inventory.Cluster) (map[string]any, error) {
 		ShutdownGracePeriodCriticalPods: metav1.Duration{Duration: 15 * time.Second},
 		ContainerLogMaxSize:             "50Mi",
 	}
+	if c.IsAdopted() {
+		doc = &kubeletv1beta1.KubeletConfiguration{TypeMeta: doc.TypeMeta}
+	}
 	if byPriority, _ := c.Spec.Kubeadm.KubeletConfiguration["shutdownGracePeriodByPodPriority"].([]any); len(byPriority) > 0 {
 		// A kubelet does not start with both kinds.
 		doc.ShutdownGracePeriod, doc.ShutdownGracePeriodCriticalPods = metav1.Duration{}, metav1.Duration{}
@@ -152,7 +148,7 @@ func ComparableConfiguration(document []byte) ([]byte, error) {
 		return nil, err
 	}
 	scheme.Scheme.Default(doc)
-	doc.KubernetesVersion = ""
+	doc.KubernetesVersion, doc.ControlPlaneEndpoint = "", WithDefaultPort(doc.ControlPlaneEndpoint)
 	slices.Sort(doc.APIServer.CertSANs)
 	lists := [][]v1beta4.Arg{doc.APIServer.ExtraArgs, doc.ControllerManager.ExtraArgs, doc.Scheduler.ExtraArgs}
 	if doc.Etcd.Local != nil {

@@ -131,7 +131,7 @@ func typeMeta(kind string) metav1.TypeMeta {
 }
 
 func initConfiguration(c *inventory.Cluster, h inventory.Host, o Init) (map[string]any, error) {
-	m, err := fields.Object(&v1beta4.InitConfiguration{
+	doc := &v1beta4.InitConfiguration{
 		TypeMeta: typeMeta("InitConfiguration"),
 		BootstrapTokens: []bootstraptokenv1.BootstrapToken{{
 			Description: InitTokenDescription,
@@ -142,11 +142,11 @@ func initConfiguration(c *inventory.Cluster, h inventory.Host, o Init) (map[stri
 		// It would print a token and commands that nobody should run.
 		SkipPhases: []string{"show-join-command"},
 		Timeouts:   &v1beta4.Timeouts{KubernetesAPICall: &metav1.Duration{Duration: firstResponseTimeout}},
-	})
-	if err != nil {
-		return nil, err
 	}
-	return m, nil
+	if hasPatches(c) {
+		doc.Patches = &v1beta4.Patches{Directory: patchDir}
+	}
+	return fields.Object(doc)
 }
 
 func joinConfiguration(c *inventory.Cluster, h inventory.Host, j Join) (map[string]any, error) {
@@ -180,11 +180,21 @@ func nodeRegistration(c *inventory.Cluster, h inventory.Host) v1beta4.NodeRegist
 		Name:                  h.Name,
 		CRISocket:             templates.ContainerdSocket,
 		Taints:                taints(h),
-		KubeletExtraArgs:      []v1beta4.Arg{{Name: "node-ip", Value: h.InternalAddress}},
+		KubeletExtraArgs:      kubeletArgs(h),
 		IgnorePreflightErrors: slices.Clone(c.Spec.Preflight.IgnoreErrors),
 		ImagePullPolicy:       policy,
 		ImagePullSerial:       ptr.To(false),
 	}
+}
+
+func kubeletArgs(h inventory.Host) (args []v1beta4.Arg) {
+	if !slices.ContainsFunc(h.KubeletArgs, func(arg inventory.Arg) bool { return arg.Name == "node-ip" }) {
+		args = append(args, v1beta4.Arg{Name: "node-ip", Value: h.InternalAddress})
+	}
+	for _, arg := range h.KubeletArgs {
+		args = append(args, v1beta4.Arg(arg))
+	}
+	return args
 }
 
 // taints returns the host's taints. nil selects kubeadm's default (the

@@ -7,6 +7,9 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
+// defaultQuota is etcd's own, in bytes.
+const defaultQuota = 2 << 30
+
 // EtcdQuota is the quota-backend-bytes that etcd is started with.
 func EtcdQuota(c *inventory.Cluster) (int64, error) {
 	doc, err := clusterConfiguration(c)
@@ -27,5 +30,5 @@ func EtcdQuota(c *inventory.Cluster) (int64, error) {
 		}
 		return n, nil
 	}
-	return 0, nil
+	return defaultQuota, nil
 }

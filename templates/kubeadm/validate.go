@@ -58,7 +58,7 @@ func Validate(c *inventory.Cluster) error {
 	_, kubelet := kubeletConfiguration(c)
 	_, proxy := kubeProxyConfiguration(c)
 	_, containerd := templates.ContainerdConfig(c)
-	all := multierror.Append(nil, checkReserved(c.Spec.Kubeadm.ClusterConfiguration)...)
+	all := multierror.Append(nil, checkReserved(c)...)
 	all = multierror.Append(all, nonNil(cluster, kubelet, proxy, containerd)...)
 	if c.Spec.Network.CNI.Plugin == inventory.CNIFlannel {
 		_, err := flannel.Manifests(c)
@@ -94,10 +94,10 @@ func nonNil(errs ...error) []error {
 	return slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 }
 
-func checkReserved(raw map[string]any) []error {
+func checkReserved(c *inventory.Cluster) []error {
 	var errs []error
 	for _, r := range reserved {
-		if fields.Has(raw, r.path) {
+		if kept := c.IsAdopted() && r.path[0] == "clusterName"; !kept && fields.Has(c.Spec.Kubeadm.ClusterConfiguration, r.path) {
 			errs = append(errs, fmt.Errorf("spec.kubeadm.clusterConfiguration.%s: cannot be set here: %s", strings.Join(r.path, "."), r.use))
 		}
 	}

@@ -80,6 +80,7 @@ func apiServerFlags(c *component) {
 		c.refuse("service-account-max-token-expiration", "the API server does not start with so short a time", "want 1h or more")
 	}
 	switch flag := "encryption-provider-config"; {
+	case c.cluster.IsAdopted():
 	case !c.has(flag):
 		c.warn(flag, "an empty section removes the installer's own flags: encryption at rest, audit log and Pod Security", "remove the empty section, unless the cluster was made with it")
 	case c.value(flag) != templates.EncryptionConfigPath:

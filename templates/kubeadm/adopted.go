@@ -1,0 +1,116 @@
+package kubeadm
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+
+	"k8s.io/kubernetes/cmd/kubeadm/app/apis/kubeadm/v1beta4"
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// Running is a cluster's ClusterConfiguration.
+type Running = v1beta4.ClusterConfiguration
+
+// Volume is an item of a component's extraVolumes.
+type Volume = v1beta4.HostPathMount
+
+// APIVersion is the only version of kubeadm's documents that this package reads and writes.
+var APIVersion = v1beta4.SchemeGroupVersion.String()
+
+// patchDir is where kubeadm finds an adopted cluster's patches.
+const patchDir = "/var/lib/ha-install/kubeadm/patches"
+
+func hasPatches(c *inventory.Cluster) bool { return c.IsAdopted() && len(c.Spec.Adopted.Patches) > 0 }
+
+// PatchFiles returns the files that InitDocuments refers to. Every component has one, so
+// that no patch outlives its place in the inventory.
+func PatchFiles(c *inventory.Cluster) (files []templates.File, err error) {
+	if !hasPatches(c) {
+		return nil, nil
+	}
+	for _, name := range inventory.StaticPods {
+		patch, given := c.Spec.Adopted.Patches[name]
+		if !given {
+			patch = struct{}{}
+		}
+		content, err := json.Marshal(patch)
+		if err != nil {
+			return nil, fmt.Errorf("spec.adopted.patches.%s: %w", name, err)
+		}
+		files = append(files, templates.File{Path: patchDir + "/" + name + "+strategic.json", Mode: 0o600, Content: content})
+	}
+	return files, nil
+}
+
+// WithDefaultPort returns a controlPlaneEndpoint with the port that kubeadm assumes if there is none.
+func WithDefaultPort(endpoint string) string {
+	if _, _, err := net.SplitHostPort(endpoint); err == nil || endpoint == "" {
+		return endpoint
+	}
+	return net.JoinHostPort(endpoint, strconv.Itoa(templates.APIServerPort))
+}
+
+// Lacking returns the fields of a running configuration that the inventory would not give it,
+// in the shape of spec.kubeadm. group is "" for the ClusterConfiguration.
+func Lacking(c *inventory.Cluster, group string, running []byte) (map[string]any, error) {
+	wanted, err := stored(c, group)
+	if err == nil && group == "" {
+		running, err = ComparableConfiguration(running)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var is, will map[string]any
+	if err := yaml.Unmarshal(running, &is); err != nil {
+		return nil, err
+	}
+	if err := yaml.Unmarshal(wanted, &will); err != nil {
+		return nil, err
+	}
+	ignoreDefaultMode(group, is, will)
+	if is["resolvConf"] == systemdResolv {
+		delete(is, "resolvConf")
+	}
+	for _, key := range []string{"apiVersion", "kind", runtimeEndpoint} {
+		delete(is, key)
+	}
+	return beyond(is, will), nil
+}
+
+// beyond returns the values of is that will does not have.
+func beyond(is, will map[string]any) map[string]any {
+	out := map[string]any{}
+	for key, v := range is {
+		other, given := will[key]
+		if inner, nested := v.(map[string]any); nested {
+			wanted, _ := other.(map[string]any)
+			if left := beyond(inner, wanted); len(left) > 0 {
+				out[key] = left
+			}
+			continue
+		}
+		// kubeadm prints the zero of most fields. It is a choice where the default is null, or left out.
+		chosen := v == false || v == float64(0) || v == "0s" && given && other == nil
+		if !alike(v, other) && (!unset(v) || chosen) {
+			out[key] = v
+		}
+	}
+	return out
+}
+
+// SettingsAsFound returns a master's kubeadm documents with the cluster's own ClusterConfiguration.
+func SettingsAsFound(c *inventory.Cluster, h inventory.Host, running []byte) ([]byte, error) {
+	documents, err := InitDocuments(c, h, Init{})
+	if err != nil {
+		return nil, err
+	}
+	parts := strings.Split(string(documents), "\n---\n")
+	parts[1] = strings.TrimSpace(strings.TrimPrefix(string(running), "---\n"))
+	return []byte(strings.Join(parts, "\n---\n")), nil
+}
