@@ -107,7 +107,7 @@ before and after every change.
 	}
 	root.AddCommand(
 		newInit(), newValidate(), newSchema(), newBundle(), newVersion(),
-		newPreflight(), newPlan(), newApply(), newUpgrade(), newRemove(), newReplace(), newReset(),
+		newPreflight(), newPlan(), newApply(), newAdopt(), newUpgrade(), newRemove(), newReplace(), newReset(),
 		newStatus(), newDebug(), newVersions(), newHistory(), newKubeconfig(), newCerts(), newEtcd(), newDrill(),
 		backupcmd.New(), newRestore(), newRecover(),
 	)

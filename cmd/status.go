@@ -38,7 +38,7 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 	cli.OutputFlag(c, &output, "text", "json")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")
 	c.Flags().DurationVar(&interval, "interval", 2*time.Second, "with --watch: time from the end of a round to the next")
-	c.Flags().DurationVar(&timeout, "timeout", timing.StatusBudget, "total time to wait for hosts; raise it for slow hosts or networks")
+	c.Flags().DurationVar(&timeout, "timeout", timing.StatusBudget, "total time to wait for hosts; by default it grows beyond 20 hosts")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if timeout < time.Second {
 			return &exitcode.UsageError{Err: fmt.Errorf("--timeout %s: want a second or more", timeout)}
@@ -52,6 +52,9 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 		cluster, base, err := cli.Load(c, args[0])
 		if err != nil {
 			return err
+		}
+		if !c.Flags().Changed("timeout") {
+			timeout = 0
 		}
 		s := session.ConnectWithin(c.Context(), cluster, base, session.SSH, timeout)
 		s.Operator = &net.Dialer{}

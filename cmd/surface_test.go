@@ -122,6 +122,7 @@ var publicErrors = map[string]error{
 
 // publicDocuments has one value of each JSON document that is printed or stored.
 var publicDocuments = map[string]any{
+	"output adopt --from":                   described{},
 	"output backup copy":                    backupcmd.CopyOutput{},
 	"output backup fetch":                   backupcmd.FetchOutput{},
 	"output backup list":                    backupcmd.ListOutput{},

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // localFiles reads files on the local machine.
@@ -21,10 +22,11 @@ func (l localFiles) ReadFile(_ context.Context, path string) ([]byte, error) {
 type localMaster struct {
 	localFiles
 	cluster string
+	carried *templates.Carried
 }
 
 func (m localMaster) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
-	return node.ReadSecrets(ctx, m, m.cluster)
+	return node.ReadSecrets(ctx, m, m.cluster, m.carried)
 }
 
 func (m localMaster) CAFingerprint(ctx context.Context) string {

@@ -31,12 +31,12 @@ func TestAMasterReadsItsOwnSecrets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m := localMaster{localFiles{root}, "prod"}
+	m := localMaster{localFiles{root}, "prod", nil}
 	if _, err := m.CommonSecrets(t.Context()); !errors.Is(err, fs.ErrNotExist) || m.CAFingerprint(t.Context()) != "" || m.RunningVersion(t.Context(), "") != "" {
 		t.Errorf("of a bare host: %v", err)
 	}
 	want := node.Secrets{CA: sets[0], Encryption: templates.EncryptionConfig([32]byte{1})}
-	for _, f := range want.Files() {
+	for _, f := range want.Archive() {
 		put(f.Path, f.Content)
 	}
 	put(layout.MarkerFile, []byte(`{"cluster":"prod","caSHA256":"abc"}`))
@@ -48,7 +48,7 @@ func TestAMasterReadsItsOwnSecrets(t *testing.T) {
 	if f, v := m.CAFingerprint(t.Context()), m.RunningVersion(t.Context(), ""); f != "abc" || v != "v1.36.3" {
 		t.Errorf("fingerprint %q, version %q", f, v)
 	}
-	other := localMaster{localFiles{root}, "test"}
+	other := localMaster{localFiles{root}, "test", nil}
 	if _, err := other.CommonSecrets(t.Context()); !errors.Is(err, state.ErrNotOurs) || other.CAFingerprint(t.Context()) != "" {
 		t.Errorf("of another cluster's host: %v", err)
 	}

@@ -31,7 +31,9 @@ const (
 	backupHeadroom = 1 << 30
 )
 
-func (t ScheduledRun) master() localMaster { return localMaster{localFiles{t.Root}, t.Config.Cluster} }
+func (t ScheduledRun) master() localMaster {
+	return localMaster{localFiles{t.Root}, t.Config.Cluster, t.Config.Carried}
+}
 
 func (t ScheduledRun) endpoint() string {
 	if t.Endpoint != "" {

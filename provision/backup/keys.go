@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -238,19 +239,25 @@ func OpenKeys(file string, by []age.Identity) (map[string][]byte, error) {
 	}
 }
 
-// ReadKeys decrypts a key archive and returns the CA set and the encryption-at-rest
-// configuration. The CA set must match the fingerprint and be valid at now.
-func ReadKeys(file string, by []age.Identity, fingerprint string, now time.Time) (*pki.CASet, []byte, error) {
+// KeySet is the content of a key archive.
+type KeySet struct {
+	CA         *pki.CASet
+	Encryption []byte           // the encryption-at-rest configuration
+	Carried    []templates.File // an adopted cluster's own files
+}
+
+// ReadKeys decrypts a key archive. The CA set must match the fingerprint and be valid at now.
+func ReadKeys(file string, by []age.Identity, fingerprint string, now time.Time) (KeySet, error) {
 	files, err := OpenKeys(file, by)
 	if err != nil {
-		return nil, nil, err
+		return KeySet{}, err
 	}
 	return keysIn(files, fingerprint, now)
 }
 
 // keysIn is ReadKeys for files that are already decrypted.
-func keysIn(files map[string][]byte, fingerprint string, now time.Time) (*pki.CASet, []byte, error) {
-	set, err := pki.Load(func(name string) ([]byte, error) {
+func keysIn(files map[string][]byte, fingerprint string, now time.Time) (keys KeySet, err error) {
+	keys.CA, err = pki.Load(func(name string) ([]byte, error) {
 		content, ok := files[templates.PKIDir+"/"+name]
 		if !ok {
 			return nil, fs.ErrNotExist
@@ -258,14 +265,18 @@ func keysIn(files map[string][]byte, fingerprint string, now time.Time) (*pki.CA
 		return content, nil
 	}, now)
 	if err != nil {
-		return nil, nil, err
+		return KeySet{}, err
 	}
-	if got := set.Fingerprint(); got != fingerprint {
-		return nil, nil, fmt.Errorf("its CA set is %.12s, the manifest says %.12s", got, fingerprint)
+	if got := keys.CA.Fingerprint(); got != fingerprint {
+		return KeySet{}, fmt.Errorf("its CA set is %.12s, the manifest says %.12s", got, fingerprint)
 	}
-	encryption := files[templates.EncryptionConfigPath]
-	if len(encryption) == 0 {
-		return nil, nil, fmt.Errorf("%s is not in it", templates.EncryptionConfigPath)
+	if keys.Encryption = files[templates.EncryptionConfigPath]; len(keys.Encryption) == 0 {
+		return KeySet{}, fmt.Errorf("%s is not in it", templates.EncryptionConfigPath)
 	}
-	return set, encryption, nil
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if name != templates.EncryptionConfigPath && !slices.Contains(pki.Names, strings.TrimPrefix(name, templates.PKIDir+"/")) {
+			keys.Carried = append(keys.Carried, templates.File{Path: name, Mode: 0o600, Content: files[name], Secret: true})
+		}
+	}
+	return keys, nil
 }

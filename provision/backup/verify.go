@@ -236,7 +236,7 @@ func (r *Report) checkArchive(file string, m Manifest, by []age.Identity) {
 	case len(by) == 0:
 		return
 	}
-	if _, _, err := ReadKeys(file, by, m.CASHA256, m.Time); err != nil {
+	if _, err := ReadKeys(file, by, m.CASHA256, m.Time); err != nil {
 		r.damage(KeysUnusable, "%s: %v", KeysFile, err)
 		return
 	}

@@ -236,10 +236,10 @@ func TestKeysOpenOnlyForRecipients(t *testing.T) {
 					t.Errorf("%s is not what was put in", f.Path)
 				}
 			}
-			if _, _, err := keysIn(got, set.Fingerprint(), time.Now()); tt.ok && err != nil {
+			if _, err := keysIn(got, set.Fingerprint(), time.Now()); tt.ok && err != nil {
 				t.Error("it is no CA set")
 			}
-			if _, _, err := keysIn(got, strings.Repeat("0", 64), time.Now()); tt.ok && err == nil {
+			if _, err := keysIn(got, strings.Repeat("0", 64), time.Now()); tt.ok && err == nil {
 				t.Error("it is taken for another cluster's")
 			}
 			if m := e.Manifest.Keys; len(m.SealedFor) != 1 || m.SealedFor[0] == "" || strings.Contains(m.SealedFor[0], "horse") {

@@ -44,11 +44,7 @@ func Init(k *node.Kit) phase.Phase {
 			if err := moveStaleKubeadmFiles(ctx, k, ih, kubeadm.Init{}); err != nil {
 				return err
 			}
-			documents, err := k.Documents(ih, kubeadm.Init{})
-			if err != nil {
-				return err
-			}
-			if _, err := h.Upload(ctx, host.File{Path: kubehost.InitConfig, Mode: 0o600, Content: documents}); err != nil {
+			if err := uploadDocuments(ctx, k, ih, kubehost.InitConfig, kubeadm.Init{}); err != nil {
 				return err
 			}
 			args := []string{"--config", kubehost.InitConfig, "--skip-token-print", "--skip-certificate-key-print"}

@@ -195,7 +195,11 @@ func rollBackJoin(ctx context.Context, k *node.Kit, ih inventory.Host, found joi
 	if err != nil {
 		return err
 	}
-	return hostfiles.Put(ctx, h, append(files, k.Secrets.Files()...))
+	_, secrets, err := node.SecretFiles(ctx, k, ih)
+	if err != nil {
+		return err
+	}
+	return hostfiles.Put(ctx, h, append(files, secrets...))
 }
 
 func explainJoin(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {

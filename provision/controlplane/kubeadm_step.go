@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -23,12 +24,25 @@ func runKubeadmStepAt(ctx context.Context, k *node.Kit, ih inventory.Host, confi
 	if err != nil {
 		return err
 	}
+	if err := uploadDocuments(ctx, k, ih, config, o); err != nil {
+		return err
+	}
+	return kubehost.RunStep(ctx, h, step, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
+}
+
+// uploadDocuments writes a master's kubeadm configuration, and the patches that it names.
+func uploadDocuments(ctx context.Context, k *node.Kit, ih inventory.Host, config string, o kubeadm.Init) error {
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return err
+	}
 	documents, err := k.Documents(ih, o)
 	if err != nil {
 		return err
 	}
-	if _, err := h.Upload(ctx, host.File{Path: config, Mode: 0o600, Content: documents}); err != nil {
-		return err
+	patches, err := kubeadm.PatchFiles(k.Cluster)
+	if err == nil {
+		_, err = host.UploadAll(ctx, h, append(hostfiles.FromTemplates(patches), host.File{Path: config, Mode: 0o600, Content: documents}))
 	}
-	return kubehost.RunStep(ctx, h, step, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
+	return err
 }

@@ -26,10 +26,7 @@ func VerifyWith(k *node.Kit, votes phase.Check) phase.Phase {
 	if len(k.Cluster.Balancers()) > 0 { // first: connections hang if two hosts hold the VIP
 		checks = append(checks, balancer.OneVIPHolder(k))
 	}
-	checks = append(checks, gate.AllBackendsReachable(k.Session))
-	for _, ih := range k.Cluster.Nodes() {
-		checks = append(checks, gate.NodeReady(k.Session, ih))
-	}
+	checks = append(checks, gate.AllBackendsReachable(k.Session), gate.NodesReady(k.Session))
 	if k.Cluster.Spec.Network.CNI.Plugin == inventory.CNIFlannel {
 		checks = append(checks, gate.PodNetworkReady(k.Session))
 	}

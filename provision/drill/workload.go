@@ -8,10 +8,13 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -260,8 +263,19 @@ func (w *workload) end(ctx context.Context) (*Workload, error) {
 // none, it tells the user and returns "".
 func (d *drillRun) probeImage(ctx context.Context) string {
 	image, err := inputs.ProbeImage(d.Session)
+	if err == nil && d.Cluster.IsAdopted() {
+		err = d.Each(ctx, d.Connected(d.Cluster.Nodes()), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+			listed, err := h.Query(ctx, "ctr", "-n", "k8s.io", "images", "ls")
+			if err == nil && !slices.Contains(strings.Fields(string(listed)), image) {
+				err = errors.New("it has no test image; apply or upgrade brings it")
+			}
+			return err
+		})
+	}
 	if err != nil {
-		phase.Tell(ctx, "the effect on pods is not measured: "+err.Error())
+		reason, _, _ := strings.Cut(err.Error(), "\n")
+		phase.Tell(ctx, "the effect on pods is not measured: "+reason)
+		return ""
 	}
 	return image
 }

@@ -47,7 +47,9 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 		}
 	}
 	if ih.Role != inventory.RoleLoadBalancer {
-		r.trusted = []netip.Prefix{netip.MustParsePrefix(c.Spec.Network.PodCIDR), netip.MustParsePrefix(c.Spec.Network.ServiceCIDR)}
+		for _, cidr := range c.Spec.Network.CIDRs() {
+			r.trusted = append(r.trusted, netip.MustParsePrefix(cidr))
+		}
 		open(c.ControlPlanes(), "tcp", kubeletPort)
 		if port := c.Spec.Network.CNI.OverlayPort(); port != 0 {
 			open(c.Nodes(), "udp", port)

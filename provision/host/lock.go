@@ -113,3 +113,6 @@ func (e *WorkingError) Error() string {
 
 // StepsDir has a directory for each detached step, with its output and exit status.
 const StepsDir = "/var/lib/ha-install/steps"
+
+// ToolDir is the last directory in the PATH of every command.
+const ToolDir = "/var/lib/ha-install/bin"

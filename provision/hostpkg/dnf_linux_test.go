@@ -98,3 +98,29 @@ func TestDnfUsesTheRepositoriesThatAnswer(t *testing.T) {
 		t.Errorf("older: %q, %v", older, err)
 	}
 }
+
+func TestDnfUpgradesKubernetesPastItsExcludes(t *testing.T) {
+	t.Parallel()
+	r := newRPMRoot(t, "kubeadm 1.35.4 + kubelet 1.35.4")
+	r.files("kubeadm 1.36.3 + kubelet 1.36.3 + kubeadm 1.36.9 + kubelet 1.36.9")
+	rpmrepo.Index(t, r.path("repo"))
+	server := httptest.NewServer(http.StripPrefix("/core:/stable:/v1.36/rpm", http.FileServer(http.Dir(r.path("repo")))))
+	defer server.Close()
+	r.addRepository("kubernetes", server.URL+"/core:/stable:/v1.35/rpm/\nexclude=kubeadm kubelet")
+	script := strings.ReplaceAll(DnfKubernetesScript, "/etc/yum.repos.d", "/etc/dnf/repos")
+	for _, row := range []struct {
+		mode                    Mode
+		version, refusal, state string
+	}{
+		{Download, "1.36.3", "", "kubeadm=1.35.4 kubelet=1.35.4"},
+		{Install, "1.36.4", "kubeadm-1.36.4", "kubeadm=1.35.4 kubelet=1.35.4"},
+		{Install, "1.36.3", "", "kubeadm=1.36.3 kubelet=1.36.3"},
+	} {
+		_, err := r.Query(t.Context(), "sh", "-c", script, "sh", string(row.mode), row.version, "kubeadm", "kubelet")
+		r.expect(err, row.refusal, row.state)
+	}
+	older, err := dnf{}.Older(t.Context(), r, map[string]string{"kubeadm": "1.36.3", "kubelet": "1.37.0"})
+	if err != nil || !slices.Equal(older, []string{"kubelet"}) {
+		t.Errorf("older: %q, %v", older, err)
+	}
+}

@@ -38,7 +38,7 @@ func fetch(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
-	architectures, err := architecturesOf(ctx, s, append(s.Cluster.Nodes(), offline...))
+	architectures, err := architecturesOf(ctx, s, append(s.Remaining(s.Cluster.Nodes()), offline...))
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ const installYourself = "install the software yourself, and set spec.software.so
 func needingPackages(ctx context.Context, s *session.Session) (needed []*distribution.Distribution, offline []inventory.Host, err error) {
 	var mu sync.Mutex
 	found := map[*distribution.Distribution]bool{}
-	err = s.Each(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	err = s.EachOrLeaveOut(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		d, err := packagesToFetch(ctx, s, ih, h)
 		if d != nil {
 			mu.Lock()

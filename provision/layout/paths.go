@@ -61,3 +61,7 @@ const (
 	KubeadmConfigMap = "kubeadm-config"
 	KubeadmConfigKey = "ClusterConfiguration"
 )
+
+// AdoptedFile exists on a host that kubeadm set up. Such a host keeps its own container runtime
+// and units, also after it was cleaned.
+const AdoptedFile = StateDir + "/adopted"

@@ -121,6 +121,9 @@ func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (ho
 	if err != nil {
 		return nil, nil, err
 	}
+	if k.Facts[ih.Name].Adopted {
+		return h, hostfiles.FromTemplates(adoptedFiles(k, ih)), nil
+	}
 	platform, err := k.Platform(ctx, ih.Name)
 	if err != nil {
 		return nil, nil, err

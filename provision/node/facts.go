@@ -14,6 +14,9 @@ type HostFacts struct {
 	version string // of the API server's manifest; "" for none
 	// versionErr is the error from parsing that manifest.
 	versionErr error
+	// Adopted is set if the host has layout.AdoptedFile, and the inventory spec.adopted.
+	Adopted       bool
+	ourEncryption bool // the host has the encryption file that ha-install generates
 	// UpgradeInterrupted is set if an upgrade of this host started and did not finish.
 	UpgradeInterrupted bool
 	// Balances is set if keepalived is configured, so the host holds the VIP or can take it.

@@ -40,7 +40,7 @@ func Images(k *Kit, ih inventory.Host) phase.Phase {
 			phase.Expect(ctx, TotalItemSize(missing))
 			for _, item := range missing {
 				began := time.Now()
-				if err := importImage(ctx, k, h, item); err != nil {
+				if err := importImage(ctx, k, h, item, k.Facts[ih.Name].Adopted); err != nil {
 					return fmt.Errorf("importing %s: %w", strings.Join(item.Images, ", "), err)
 				}
 				phase.Say(ctx, fmt.Sprintf("imported %s (%s, %s)", strings.Join(item.Images, ", "), units.Bytes(item.Size), time.Since(began).Round(100*time.Millisecond)))
@@ -60,15 +60,17 @@ func Images(k *Kit, ih inventory.Host) phase.Phase {
 
 // importImage streams an archive into containerd and verifies its checksum on the way.
 // --sync-fs, which needs --local, flushes the unpacked files. Without it, a power loss
-// within 30 s leaves an image of empty files that no later run would detect.
-func importImage(ctx context.Context, k *Kit, h host.Host, item bundle.Item) error {
+// within 30 s leaves an image of empty files that no later run would detect. An adopted
+// host may have containerd 1, which lacks that flag.
+func importImage(ctx context.Context, k *Kit, h host.Host, item bundle.Item, adopted bool) error {
+	argv := []string{"ctr", "-n", "k8s.io", "images", "import", "--local", "--sync-fs", "-"}
+	if adopted {
+		argv = []string{"sh", "-c", ImportScript}
+	}
 	archive := phase.Count(ctx, k.Bundle.Reader(item))
 	defer archive.Close()
 	digest := sha256.New()
-	_, err := h.Run(ctx, host.Command{
-		Argv:  []string{"ctr", "-n", "k8s.io", "images", "import", "--local", "--sync-fs", "-"},
-		Stdin: io.TeeReader(archive, digest),
-	})
+	_, err := h.Run(ctx, host.Command{Argv: argv, Stdin: io.TeeReader(archive, digest)})
 	if err != nil {
 		return err
 	}
@@ -82,6 +84,13 @@ func importImage(ctx context.Context, k *Kit, h host.Host, item bundle.Item) err
 	}
 	return nil
 }
+
+// ImportScript imports an image archive from its input, with any release of containerd.
+const ImportScript = `case $(ctr images import --help 2>&1) in
+*--sync-fs*) exec ctr -n k8s.io images import --local --sync-fs - ;;
+esac
+ctr -n k8s.io images import - && sync
+`
 
 // MissingImages returns the bundle's images that a host lacks or has with another digest.
 func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Item, error) {

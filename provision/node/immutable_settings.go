@@ -47,7 +47,11 @@ func DifferentSettings(running, wanted []byte, fields []immutableField) (differ 
 		return nil, err
 	}
 	for _, f := range fields {
-		if is, want := SettingAt(r, f.field), SettingAt(w, f.field); is != want {
+		is, want := SettingAt(r, f.field), SettingAt(w, f.field)
+		if f.field == "controlPlaneEndpoint" {
+			is = kubeadm.WithDefaultPort(is)
+		}
+		if is != want {
 			differ = append(differ, fmt.Sprintf("%s: the cluster has %s, the inventory wants %s", f.inventory, is, want))
 		}
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -27,6 +28,8 @@ type Kit struct {
 	renderCache   sync.Map             // cache of kubeadm documents and network manifests
 	// NeedsEtcdStep is set by an upgrade that needs the image with bundle.PurposeEtcdStep.
 	NeedsEtcdStep bool
+	// PlansAsAdopted lets a plan go on although the hosts are not adopted yet.
+	PlansAsAdopted bool
 	StartingPoint
 	prediction
 }
@@ -53,7 +56,11 @@ func (k *Kit) SoftwareOf(ctx context.Context, ih inventory.Host) (*bundle.Bundle
 // ItemsOf returns the programs and images for a host's roles and architecture.
 func (k *Kit) ItemsOf(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
 	software, err := k.SoftwareOf(ctx, ih)
-	return software.For(k.Cluster.SoftwareRoles(ih)...), err
+	items := software.For(k.Cluster.SoftwareRoles(ih)...)
+	if k.Facts[ih.Name].Adopted {
+		items = slices.DeleteFunc(slices.Clone(items), k.keepsOwn)
+	}
+	return items, err
 }
 
 // InParallel is a stage that runs a step on all of hosts in parallel.

@@ -43,7 +43,7 @@ func packagesOf(ctx context.Context, k *Kit, ih inventory.Host) (p hostPackages,
 	roles := k.Cluster.SoftwareRoles(ih)
 	p.Manager, p.needed, p.offered = hostpkg.For(p.platform.Family), p.platform.Packages(roles...), software.Packages(p.platform.Name, roles...)
 	has := software.Manifest().Distributions()
-	if k.Cluster.Spec.Software.Source != inventory.SourceUpstream && len(has) > 0 && !slices.Contains(has, p.platform.Name) {
+	if k.Cluster.Spec.Software.Source != inventory.SourceUpstream && !k.Facts[ih.Name].Adopted && len(has) > 0 && !slices.Contains(has, p.platform.Name) {
 		return p, fmt.Errorf("the bundle has packages for %s, the host is %s: use a bundle that has them too", strings.Join(has, ", "), p.platform.Name)
 	}
 	return p, nil
@@ -68,6 +68,8 @@ func missingPackages(ctx context.Context, k *Kit, ih inventory.Host) (m software
 	p, err := packagesOf(ctx, k, ih)
 	switch {
 	case err != nil:
+	case k.Facts[ih.Name].Adopted:
+		m.kubernetes, err = OlderKubernetes(ctx, k, ih)
 	case k.Cluster.Spec.Software.Source == inventory.SourceUpstream:
 		m.fromRepositories, err = p.Missing(ctx, p.host, p.needed)
 	default:

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -35,7 +36,8 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 			readers[ih.Name] = h
 		}
 	}
-	options.ConnectErrors, options.CAFingerprint = s.Down(), runningCAFingerprint(ctx, s)
+	options.ConnectErrors, options.CAFingerprint = maps.Clone(s.Down()), runningCAFingerprint(ctx, s)
+	maps.Copy(options.ConnectErrors, s.LeftOut())
 	if software != nil {
 		options.Architectures = software.Architectures()
 		options.Packages = slices.ContainsFunc(software.Manifest().Items, func(i bundle.Item) bool { return i.Kind == bundle.KindPackage })
@@ -76,7 +78,7 @@ func runningCAFingerprint(ctx context.Context, s *session.Session) string {
 		if seen, err := h.Stat(ctx, layout.EtcdMemberDir); err != nil || len(seen) == 0 {
 			continue
 		}
-		if m, err := state.ReadMarker(ctx, h); err != nil || m.Cluster != s.Cluster.Metadata.Name {
+		if state.RequireOurs(ctx, h, s.Cluster.Metadata.Name, s.Cluster.IsAdopted()) != nil {
 			continue
 		}
 		if pem, err := h.ReadFile(ctx, path.Join(kubehost.PKIDir, pki.CACert)); err == nil {
@@ -102,6 +104,9 @@ func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
 			phase.TellData(ctx, table.String(), phase.Data{"preflight": report})
 			if k.Bundle != nil && k.Bundle.Manifest().SignatureWarning() != "" {
 				phase.Tell(ctx, k.Bundle.Manifest().SignatureWarning()) // the journal keeps it
+			}
+			if k.LeaveOut(report.ErrByHost()) {
+				return nil
 			}
 			return phase.Final(report.Err())
 		}}},

@@ -22,6 +22,7 @@ type softwareGaps struct {
 	tools    []string // with software.source installed: what was not found
 	// fromRepositories names the missing packages, with software.source upstream.
 	fromRepositories []string
+	kubernetes       []string // an adopted host's packages in an older version
 	// differing are binaries of a running node that differ from the bundle's. They are kept:
 	// only an upgrade replaces them, one host at a time.
 	differing []string
@@ -34,7 +35,7 @@ func (m softwareGaps) NotInstalled() error {
 
 // Empty reports whether nothing is missing.
 func (m softwareGaps) Empty() bool {
-	return len(m.packages)+len(m.fromRepositories)+len(m.binaries)+len(m.tools) == 0
+	return len(m.packages)+len(m.fromRepositories)+len(m.kubernetes)+len(m.binaries)+len(m.tools) == 0
 }
 
 // requiredTools lists the programs that must be installed when there is no bundle.

@@ -31,8 +31,11 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 			}
 			// The next cluster may have another pod network: the runtime takes
 			// the first file that it finds, and nodes would be Ready without one.
-			if err := hostfiles.MoveEntriesAside(ctx, h, templates.CNIConfigDir); err != nil {
-				return err
+			// An adopted cluster may have nothing that would write the file again.
+			if !k.Cluster.IsAdopted() {
+				if err := hostfiles.MoveEntriesAside(ctx, h, templates.CNIConfigDir); err != nil {
+					return err
+				}
 			}
 			// Files saved by an upgrade belong to this cluster; the next must not reuse them.
 			if err := hostfiles.MoveAside(ctx, h, layout.PreUpgradeRoot); err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -27,15 +28,38 @@ import (
 type Secrets struct {
 	CA         *pki.CASet
 	Encryption []byte // the EncryptionConfiguration document
+	// Carried are an adopted cluster's own files. One of them may hold Encryption.
+	Carried []templates.File
 	// generated is set if this run generated the CA set. A plan hides such content, because the
 	// next run would generate a different one.
 	generated bool
 }
 
-// Files returns the secrets as files of a master.
-func (s *Secrets) Files() []host.File {
-	files := hostfiles.FromTemplates(s.CA.Files())
-	return append(files, hostfiles.FromTemplates([]templates.File{templates.EncryptionFile(s.Encryption)})...)
+// Archive returns the secrets as the files of a backup.
+func (s *Secrets) Archive() []templates.File {
+	carried := slices.DeleteFunc(slices.Clone(s.Carried), func(f templates.File) bool { return f.Path == templates.EncryptionConfigPath })
+	return slices.Concat(s.CA.Files(), []templates.File{templates.EncryptionFile(s.Encryption)}, carried)
+}
+
+// SecretFiles returns the secrets as files of a master. In an adopted cluster it replaces
+// nothing but the keys of a host that has yet to join.
+func SecretFiles(ctx context.Context, k *Kit, ih inventory.Host) (host.Host, []host.File, error) {
+	h, err := k.Host(ih.Name)
+	if err != nil || !k.Cluster.IsAdopted() {
+		return h, hostfiles.FromTemplates(k.Secrets.Archive()), err
+	}
+	files := append(k.Secrets.CA.Files(), k.Secrets.Carried...)
+	var paths []string
+	for _, f := range files {
+		paths = append(paths, f.Path)
+	}
+	missing, err := hostfiles.Missing(ctx, h, paths)
+	encryption := templates.CarriedBy(k.Cluster).Encryption
+	files = slices.DeleteFunc(files, func(f templates.File) bool {
+		key := f.Path == encryption || kubeadmWrites(f.Path)
+		return !slices.Contains(missing, f.Path) && (!key || k.Facts[ih.Name].Etcd)
+	})
+	return h, hostfiles.FromTemplates(files), err
 }
 
 // EnsureSecrets takes the CA set from a master of this cluster, or else from the
@@ -85,7 +109,10 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 		if err != nil {
 			return nil, err
 		}
-		s, err := ReadSecrets(ctx, h, k.Cluster.Metadata.Name)
+		if k.Cluster.IsAdopted() && k.Established && !k.Facts[ih.Name].Etcd {
+			continue // an interrupted push may have left a part of the files
+		}
+		s, err := ReadSecrets(ctx, h, k.Cluster.Metadata.Name, templates.CarriedBy(k.Cluster))
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, state.ErrNotOurs) {
 			continue
 		}
@@ -122,8 +149,8 @@ func RequireSameSecrets(one, other string, a, b *Secrets) error {
 	case !bytes.Equal(a.Encryption, b.Encryption):
 		return &failure.ConflictError{
 			What: fmt.Sprintf("%s and %s encrypt Secrets with different keys", one, other),
-			Why:  "neither can read what the other writes, and apply overwrites neither",
-			Run:  "make " + templates.EncryptionConfigPath + " identical on all masters, keeping every key: a Secret is unreadable without its key. Then apply again",
+			Why:  "neither can read what the other writes, and ha-install overwrites neither",
+			Run:  "make the file that --encryption-provider-config names identical on all masters, keeping every key: a Secret is unreadable without its key",
 		}
 	}
 	return nil
@@ -155,21 +182,22 @@ func checkGivenCA(ctx context.Context, k *Kit, found *Secrets) error {
 }
 
 // ReadSecrets reads a master's secrets. It returns state.ErrNotOurs if the host is marked for
-// another cluster.
-func ReadSecrets(ctx context.Context, h state.FileReader, cluster string) (*Secrets, error) {
-	m, err := state.ReadMarker(ctx, h)
-	if err != nil {
+// another cluster. carried is nil unless the cluster is adopted.
+func ReadSecrets(ctx context.Context, h state.FileReader, cluster string, carried *templates.Carried) (*Secrets, error) {
+	if err := state.RequireOurs(ctx, h, cluster, carried != nil); err != nil {
 		return nil, err
-	}
-	if m.Cluster != cluster {
-		return nil, state.ErrNotOurs
 	}
 	ca, err := pki.Load(func(name string) ([]byte, error) { return h.ReadFile(ctx, path.Join(kubehost.PKIDir, name)) }, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	encryption, err := h.ReadFile(ctx, templates.EncryptionConfigPath)
-	return &Secrets{CA: ca, Encryption: encryption}, err
+	s := &Secrets{CA: ca}
+	if carried == nil {
+		s.Encryption, err = h.ReadFile(ctx, templates.EncryptionConfigPath)
+	} else if s.Carried, err = readCarried(ctx, h, carried); err == nil {
+		s.Encryption, err = encryptionInForce(carried, s.Carried)
+	}
+	return s, err
 }
 
 // PushSecrets puts the CA set and the encryption key on a master.
@@ -177,26 +205,26 @@ func PushSecrets(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "certificates", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := k.Host(ih.Name)
+			h, files, err := SecretFiles(ctx, k, ih)
 			if err != nil {
 				return false, err
 			}
-			differ, err := hostfiles.Differing(ctx, h, k.Secrets.Files())
+			differ, err := hostfiles.Differing(ctx, h, files)
 			return len(differ) == 0, err
 		},
 		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
+			h, files, err := SecretFiles(ctx, k, ih)
 			if err != nil {
 				return err
 			}
-			return hostfiles.Put(ctx, h, k.Secrets.Files())
+			return hostfiles.Put(ctx, h, files)
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			h, err := k.Host(ih.Name)
+			h, files, err := SecretFiles(ctx, k, ih)
 			if err != nil {
 				return nil, err
 			}
-			return ExplainFiles(ctx, k, h, k.Secrets.Files())
+			return ExplainFiles(ctx, k, h, files)
 		},
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -44,6 +46,9 @@ func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
 			if err := installFromRepositories(ctx, k, ih, missing.fromRepositories); err != nil {
 				return err
 			}
+			if err := UpgradeKubernetes(ctx, k, ih, hostpkg.Install); err != nil {
+				return err
+			}
 			phase.Expect(ctx, TotalItemSize(missing.packages)+TotalItemSize(missing.binaries))
 			if err := InstallPackages(ctx, k, ih, missing.packages); err != nil {
 				return err
@@ -62,6 +67,9 @@ func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGa
 	h, err := k.Host(ih.Name)
 	if err != nil {
 		return softwareGaps{}, err
+	}
+	if f := k.Facts[ih.Name]; f.Adopted && f.Node {
+		return softwareGaps{}, nil
 	}
 	if k.Bundle == nil {
 		return MissingTools(ctx, h, k.Cluster.SoftwareRoles(ih), k.Cluster.Spec.Kubernetes.Version)
@@ -133,7 +141,7 @@ func explainSoftware(ctx context.Context, k *Kit, ih inventory.Host) ([]phase.Ch
 		return nil, err
 	}
 	var explained []phase.Change
-	for _, name := range missing.fromRepositories {
+	for _, name := range slices.Concat(missing.fromRepositories, missing.kubernetes) {
 		explained = append(explained, phase.Change{Kind: phase.ChangePackage, Name: name, Text: "from the host's repositories", New: true})
 	}
 	for _, item := range missing.packages {

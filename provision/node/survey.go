@@ -36,6 +36,9 @@ func (k *Kit) Survey(ctx context.Context) (err error) {
 	if k.Facts, err = gatherHostFacts(ctx, k.Session); err != nil {
 		return err
 	}
+	if err := k.checkAdoption(); err != nil {
+		return err
+	}
 	k.StartingPoint, err = decideStartingPoint(k.Cluster, k.Facts)
 	return err
 }
@@ -43,7 +46,7 @@ func (k *Kit) Survey(ctx context.Context) (err error) {
 func gatherHostFacts(ctx context.Context, s *session.Session) (map[string]HostFacts, error) {
 	var mu sync.Mutex
 	facts := map[string]HostFacts{}
-	err := s.Each(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	err := s.EachOrLeaveOut(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		f, err := ReadHostFacts(ctx, h)
 		if f.foreignVRRP && !s.Cluster.Balances(ih) { // for example an ingress's keepalived: leave it alone
 			f.Balances = false
@@ -76,7 +79,8 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 	if f.Marker, err = state.ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return f, err
 	}
-	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kubehost.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile)
+	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kubehost.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile,
+		layout.AdoptedFile, templates.EncryptionConfigPath)
 	if err != nil {
 		return f, err
 	}
@@ -85,6 +89,8 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 	_, f.Node = seen[kubehost.KubeletConfig]
 	_, f.UpgradeInterrupted = seen[layout.UpgradeMarkerFile]
 	_, f.Balances = seen[templates.KeepalivedPath]
+	_, f.Adopted = seen[layout.AdoptedFile]
+	_, f.ourEncryption = seen[templates.EncryptionConfigPath]
 	f.Etcd = manifest || data
 	if f.Balances {
 		config, err := h.ReadFile(ctx, templates.KeepalivedPath)

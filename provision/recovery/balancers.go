@@ -90,6 +90,6 @@ func (r backends) readOwnSecrets(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.Secrets, err = node.ReadSecrets(ctx, h, r.Cluster.Metadata.Name)
+	r.Secrets, err = node.ReadSecrets(ctx, h, r.Cluster.Metadata.Name, templates.CarriedBy(r.Cluster))
 	return err
 }

@@ -64,11 +64,13 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 	if m.Keys == nil || len(o.Openers) == 0 {
 		return nil, missingKeysError(m)
 	}
-	set, encryption, err := backup.ReadKeys(filepath.Join(r.Source.Dir, backup.KeysFile), o.Openers, m.CASHA256, time.Now())
+	keys, err := backup.ReadKeys(filepath.Join(r.Source.Dir, backup.KeysFile), o.Openers, m.CASHA256, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	r.BackupSecrets = &node.Secrets{CA: set, Encryption: encryption}
+	if r.BackupSecrets, err = node.SecretsOfBackup(ctx, s.Cluster, keys.CA, keys.Encryption, keys.Carried); err != nil {
+		return nil, err
+	}
 	if r.oldCluster, err = ReadSnapshotCluster(r.Source.File); err != nil {
 		return nil, err
 	}
@@ -81,7 +83,7 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 			return nil, err
 		}
 	}
-	return r, validateNewHostsRestore(s.Cluster, m, r.oldCluster, set, given)
+	return r, validateNewHostsRestore(s.Cluster, m, r.oldCluster, keys.CA, given)
 }
 
 // missingKeysError refuses a backup whose keys are missing or cannot be decrypted.

@@ -12,7 +12,6 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
-	"github.com/ha-install/ha-install/templates"
 )
 
 // job is a backup in progress.
@@ -145,7 +144,7 @@ func (b *job) keys(ctx context.Context) error {
 		return err
 	}
 	b.manifest.CASHA256 = found.CA.Fingerprint()
-	k, err := b.draft.WriteKeys(append(found.CA.Files(), templates.EncryptionFile(found.Encryption)), b.options.Seal)
+	k, err := b.draft.WriteKeys(found.Archive(), b.options.Seal)
 	if err == nil {
 		b.manifest.Keys = &k
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // Source supplies the parts of a backup that are not in etcd, either over SSH or from the
@@ -52,7 +53,7 @@ func (s overSSH) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
 	var mu sync.Mutex
 	found := map[string]*node.Secrets{}
 	failed := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		seen, err := node.ReadSecrets(ctx, h, s.Cluster.Metadata.Name)
+		seen, err := node.ReadSecrets(ctx, h, s.Cluster.Metadata.Name, templates.CarriedBy(s.Cluster))
 		if err == nil {
 			mu.Lock()
 			found[ih.Name] = seen

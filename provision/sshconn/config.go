@@ -202,7 +202,7 @@ func parseTarget(s string) (target, error) {
 	case strings.HasPrefix(rest, "["):
 		var ok bool
 		if t.address, rest, ok = strings.Cut(rest[1:], "]"); !ok {
-			return t, fmt.Errorf("ProxyJump %q: a bracket is not closed", s)
+			return t, fmt.Errorf("%q: a bracket is not closed", s)
 		}
 		port = strings.TrimPrefix(rest, ":")
 	case strings.Count(rest, ":") == 1:
@@ -211,12 +211,12 @@ func parseTarget(s string) (target, error) {
 		t.address = rest
 	}
 	if t.address == "" {
-		return t, fmt.Errorf("ProxyJump %q: no host", s)
+		return t, fmt.Errorf("%q: no host", s)
 	}
 	if port != "" {
 		n, err := strconv.Atoi(port)
 		if err != nil || n < 1 || n > 65535 {
-			return t, fmt.Errorf("ProxyJump %q: bad port %q", s, port)
+			return t, fmt.Errorf("%q: bad port %q", s, port)
 		}
 		t.port = n
 	}
@@ -230,4 +230,10 @@ func loadSettings() (*settings, error) {
 		return nil, fmt.Errorf("ssh configuration: %w", err)
 	}
 	return &settings{sshconfig.ForHome(dir)}, nil
+}
+
+// ParseDestination parses [USER@]HOST[:PORT]. A part that is left out is zero.
+func ParseDestination(s string) (user, address string, port int, err error) {
+	t, err := parseTarget(s)
+	return t.user, t.address, t.port, err
 }

@@ -52,7 +52,7 @@ func (s *settings) jumps(ctx context.Context, hops []string, depth int) (*Config
 	for _, hop := range hops {
 		t, err := parseTarget(hop)
 		if err != nil {
-			return nil, fmt.Errorf("ssh configuration: %w", err)
+			return nil, fmt.Errorf("ssh configuration: ProxyJump %w", err)
 		}
 		cfg, err := s.config(ctx, "bastion "+t.address, t, "", route{given: chain != nil, depth: depth})
 		if err != nil {

@@ -20,7 +20,7 @@ import (
 // Every command gets this environment, so that it does not depend on sshd, PAM, sudo's
 // secure_path or the user's locale.
 const (
-	searchPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin"
+	searchPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin:" + host.ToolDir
 	locale     = "LC_ALL=C"
 )
 

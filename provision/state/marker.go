@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/ha-install/ha-install/provision/layout"
 )
@@ -45,4 +46,17 @@ func ReadMarker(ctx context.Context, h FileReader) (Marker, error) {
 		return m, fmt.Errorf("%s: %w", layout.MarkerFile, err)
 	}
 	return m, nil
+}
+
+// RequireOurs returns ErrNotOurs if a host is marked for another cluster, and fs.ErrNotExist if it
+// has no marker. An adopted cluster needs none, so that it can be read before its adoption.
+func RequireOurs(ctx context.Context, h FileReader, cluster string, adopted bool) error {
+	m, err := ReadMarker(ctx, h)
+	switch {
+	case adopted && errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err == nil && m.Cluster != cluster:
+		return ErrNotOurs
+	}
+	return err
 }

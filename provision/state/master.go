@@ -157,7 +157,7 @@ func requiredMasterFiles() []string {
 	for _, name := range pki.Names {
 		files = append(files, kubehost.PKIDir+"/"+name)
 	}
-	return append(files, templates.EncryptionConfigPath)
+	return files
 }
 
 // Master is what a restore needs to know about a master.
@@ -184,7 +184,7 @@ func (m Master) Unused(cluster string) bool {
 }
 
 // ReadMaster reads a master's marker, restore note, files and processes.
-func ReadMaster(ctx context.Context, ih inventory.Host, h host.Reader) (m Master, err error) {
+func ReadMaster(ctx context.Context, ih inventory.Host, h host.Reader, adopted bool) (m Master, err error) {
 	if m.Marker, err = ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return m, err
 	}
@@ -192,9 +192,12 @@ func ReadMaster(ctx context.Context, ih inventory.Host, h host.Reader) (m Master
 		return m, err
 	}
 	files := requiredMasterFiles()
-	there, err := h.Stat(ctx, files...)
+	there, err := h.Stat(ctx, append(files, templates.EncryptionConfigPath)...)
 	if err != nil {
 		return m, err
+	}
+	if !adopted {
+		files = append(files, templates.EncryptionConfigPath)
 	}
 	for _, f := range files {
 		if _, ok := there[f]; !ok {

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // stagedFunctions defines shell functions that take the staging directory. beside links
@@ -55,6 +56,9 @@ func (u *clusterUpgrade) reconfigureRuntime(ctx context.Context, ih inventory.Ho
 	}
 	if err := hostfiles.KeepCopy(ctx, h, kubehost.KubeletConfig); err != nil {
 		return "", err
+	}
+	if u.UsesOurKubelet(ih) { // the script reloads systemd
+		return "keep", hostfiles.Put(ctx, h, hostfiles.FromTemplates([]templates.File{templates.OurKubelet()}))
 	}
 	p := node.Configure(u.Kit, ih)
 	done, err := p.Done(ctx)

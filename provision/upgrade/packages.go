@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
@@ -30,6 +31,9 @@ func (u *clusterUpgrade) olderPackages(ctx context.Context, ih inventory.Host) (
 // upgradePackages upgrades a host's packages to the bundle's versions. A balancer releases the
 // VIP first, because the package restarts HAProxy.
 func (u *clusterUpgrade) upgradePackages(ih inventory.Host) phase.Phase {
+	if u.Facts[ih.Name].Adopted {
+		return u.ownPackages(ih, "packages", hostpkg.Install, "from the host's repositories")
+	}
 	p := phase.Phase{
 		Name: "packages", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {

@@ -43,10 +43,11 @@ func (u *clusterUpgrade) stages() []phase.Stage {
 
 func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 	c := u.Cluster
-	return []phase.Stage{
+	return slices.Concat([]phase.Stage{
 		// Any balancer configuration is acceptable, because an upgrade writes none.
 		phase.One(node.PreflightWith(u.Kit, preflight.Options{})),
 		phase.One(u.ready()),
+	}, u.downloadOwnPackages(), []phase.Stage{
 		// One master at a time: unpacking loads its disk and CPU while it serves.
 		phase.InSequence(c.ControlPlanes(), u.stageBinaries),
 		u.InSequence(c.ControlPlanes(), node.Images),
@@ -58,7 +59,7 @@ func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 		phase.One(u.backup()),
 		phase.One(u.readmitHealthy()),
 		phase.One(podnetwork.DNSBeforeDrains(u.Session)),
-	}
+	})
 }
 
 // masterStages finishes all phases of one master before the next master starts.

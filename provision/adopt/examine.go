@@ -1,0 +1,223 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	certutil "k8s.io/client-go/util/cert"
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// stored is what the API knows of a cluster.
+type stored struct {
+	cluster, kubelet, proxy []byte // kubeadm's ConfigMaps; proxy is nil without kube-proxy
+	config                  kubeadm.Running
+	nodes                   []corev1.Node
+}
+
+func readStored(ctx context.Context, client kubernetes.Interface) (s stored, err error) {
+	for _, m := range []struct {
+		node.ComponentConfig
+		into *[]byte
+	}{
+		{node.ComponentConfig{ConfigMap: layout.KubeadmConfigMap, Key: layout.KubeadmConfigKey}, &s.cluster},
+		{node.KubeletConfigMap, &s.kubelet}, {node.KubeProxyConfigMap, &s.proxy},
+	} {
+		cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{})
+		switch {
+		case err == nil:
+			*m.into = []byte(cm.Data[m.Key])
+		case !apierrors.IsNotFound(err):
+			return s, err
+		case m.into != &s.proxy:
+			return s, refusal("the cluster has no ConfigMap kube-system/"+m.ConfigMap, "kubeadm did not make it, or did not finish", "keep using the tool that made it")
+		}
+	}
+	if !strings.Contains(string(s.cluster), kubeadm.APIVersion) {
+		return s, refusal("kubeadm-config is older than "+kubeadm.APIVersion, "ha-install reads only that version, and Kubernetes 1.33 or later",
+			"sudo kubeadm upgrade plan, and upgrade with kubeadm first")
+	}
+	if err := yaml.Unmarshal(s.cluster, &s.config); err != nil {
+		return s, fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
+	}
+	nodes, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return s, err
+	}
+	s.nodes = nodes.Items
+	return s, layoutRefusals(s.config)
+}
+
+// examination is a running cluster beside the inventory that is to describe it.
+type examination struct {
+	cluster *inventory.Cluster
+	stored  stored
+	hosts   map[string]*foundHost // the inventory's nodes that have a kubelet's configuration
+}
+
+// foundHost is what one node has.
+type foundHost struct {
+	inventory.Host
+	node.HostFacts
+	conn          host.Host
+	says          map[string][]string // by FactsScript
+	kubeletConfig []byte
+	// The rest is set on masters only.
+	secrets    *node.Secrets
+	secretsErr error
+	sans       []string              // of the API server's certificate
+	pods       map[string]corev1.Pod // by component
+	edits      map[string]edit       // by component: how the pod differs from the inventory's
+	editsErr   error
+}
+
+// FactsScript prints key=value lines about a node.
+const FactsScript = `echo "kubeadm=$(kubeadm version -o short 2>/dev/null)"
+if dpkg-query -W -f '${db:Status-Status}\n' kubelet 2>/dev/null | grep -qx installed || rpm --quiet --query kubelet 2>/dev/null; then echo packaged=yes; fi
+systemctl show --property ExecStart --value kubelet.service | sed -n 's/.*argv\[\]=[^ ]* *\([^;]*\) ;.*/start=\1/p'
+sed -n 's/^KUBELET_KUBEADM_ARGS="\(.*\)"$/flags=\1/p' /var/lib/kubelet/kubeadm-flags.env 2>/dev/null
+for file in /etc/kubernetes/manifests/*; do
+	[ ! -f "$file" ] || echo "manifest=${file##*/}"
+done
+for unit in haproxy keepalived; do
+	! systemctl --quiet is-active "$unit.service" || echo "unit=$unit"
+done
+exit 0
+`
+
+// examine reads the cluster and the hosts that answer. It changes nothing.
+func examine(ctx context.Context, s *session.Session) (*examination, error) {
+	client, err := s.AnyAPI(ctx)
+	if err != nil {
+		return nil, err
+	}
+	e := &examination{cluster: s.Cluster, hosts: map[string]*foundHost{}}
+	if e.stored, err = readStored(ctx, client); err != nil {
+		return nil, err
+	}
+	nodes := s.Connected(s.Cluster.Nodes())
+	for _, ih := range nodes {
+		e.hosts[ih.Name] = &foundHost{Host: ih}
+	}
+	err = s.Each(ctx, nodes, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		return e.hosts[ih.Name].read(ctx, s.Cluster, h)
+	})
+	for name, f := range e.hosts {
+		if !f.Node {
+			delete(e.hosts, name)
+		}
+	}
+	return e, err
+}
+
+func (f *foundHost) read(ctx context.Context, c *inventory.Cluster, h host.Host) (err error) {
+	f.conn = h
+	if f.HostFacts, err = node.ReadHostFacts(ctx, h); err != nil || !f.Node {
+		return err
+	}
+	out, err := h.Query(ctx, "sh", "-c", FactsScript, "adoption-facts")
+	if err != nil {
+		return err
+	}
+	f.says = map[string][]string{}
+	for line := range strings.Lines(string(out)) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		f.says[key] = append(f.says[key], value)
+	}
+	if f.kubeletConfig, err = h.ReadFile(ctx, kubehost.KubeletConfig); err != nil || f.Role != inventory.RoleControlPlane {
+		return err
+	}
+	f.secrets, f.secretsErr = node.ReadSecrets(ctx, h, c.Metadata.Name, templates.CarriedBy(c))
+	if f.sans, err = readSANs(ctx, h); err != nil {
+		return err
+	}
+	if f.pods, err = readPods(ctx, h); err != nil {
+		return err
+	}
+	f.edits, f.editsErr = findEdits(ctx, c, f)
+	return ctx.Err()
+}
+
+func (f *foundHost) said(key string) string { return strings.Join(f.says[key], " ") }
+
+func readSANs(ctx context.Context, h host.Reader) ([]string, error) {
+	data, err := h.ReadFile(ctx, kubehost.PKIDir+"/apiserver.crt")
+	if err != nil {
+		return nil, err
+	}
+	chain, err := certutil.ParseCertsPEM(data)
+	if err != nil {
+		return nil, fmt.Errorf("apiserver.crt: %w", err)
+	}
+	names := slices.Clone(chain[0].DNSNames)
+	for _, ip := range chain[0].IPAddresses {
+		names = append(names, ip.String())
+	}
+	return names, nil
+}
+
+// readPods returns the static pods that a master has.
+func readPods(ctx context.Context, h host.Reader) (map[string]corev1.Pod, error) {
+	pods := map[string]corev1.Pod{}
+	for _, component := range inventory.StaticPods {
+		file := kubehost.ManifestDir + "/" + component + ".yaml"
+		data, err := h.ReadFile(ctx, file)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		var pod corev1.Pod
+		if err == nil {
+			err = yaml.Unmarshal(data, &pod)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		if len(pod.Spec.Containers) > 0 {
+			pods[component] = pod
+		}
+	}
+	return pods, nil
+}
+
+// found returns the hosts with a role, in the inventory's order.
+func (e *examination) found(roles ...inventory.Role) (hosts []*foundHost) {
+	for _, ih := range e.cluster.Spec.Hosts {
+		if f := e.hosts[ih.Name]; f != nil && slices.Contains(roles, ih.Role) {
+			hosts = append(hosts, f)
+		}
+	}
+	return hosts
+}
+
+func (e *examination) masters() []*foundHost { return e.found(inventory.RoleControlPlane) }
+
+func (e *examination) nodes() []*foundHost {
+	return e.found(inventory.RoleControlPlane, inventory.RoleWorker)
+}
+
+// unmarked returns the nodes of a role that are still to be adopted.
+func (e *examination) unmarked(role inventory.Role) (hosts []inventory.Host) {
+	for _, f := range e.found(role) {
+		if f.Marker.Cluster == "" {
+			hosts = append(hosts, f.Host)
+		}
+	}
+	return hosts
+}

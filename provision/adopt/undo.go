@@ -1,0 +1,101 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/history"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// written is what Workflow leaves on a host, in the order of its removal. Without its marker,
+// no verb changes a host.
+var written = []string{layout.MarkerFile, layout.AdoptedFile, layout.SettingsFile, host.ToolDir, copyDir}
+
+// Undo takes an adoption back, unless another verb has changed the cluster since.
+func Undo() session.Workflow {
+	return session.Workflow{Verb: "adopt --undo", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+		return session.Job{
+			Begin: func(ctx context.Context) error { return requireUnchanged(ctx, s) },
+			Stages: func() []phase.Stage {
+				return []phase.Stage{phase.InParallel(s.Cluster.Nodes(), func(ih inventory.Host) phase.Phase { return release(s, ih) })}
+			},
+		}, s.RequireAll()
+	}}
+}
+
+// harmless are the verbs that leave nothing of ha-install in the cluster.
+var harmless = []string{"adopt", "drill", "etcd"}
+
+func requireUnchanged(ctx context.Context, s *session.Session) error {
+	refusal := &failure.ConflictError{
+		Why: "the cluster has parts that ha-install made, and only ha-install would keep up",
+		Run: "nothing: kubeadm's own commands still work on it",
+	}
+	operations, err := history.List(ctx, s)
+	if err != nil {
+		return err
+	}
+	for _, op := range operations {
+		words := strings.Fields(strings.TrimPrefix(op.Command, "ha-install "))
+		if len(words) > 0 && !slices.Contains(harmless, words[0]) && (op.Changed > 0 || op.Result == session.ResultBrokeOff && len(op.Phases) > 0) {
+			refusal.What = fmt.Sprintf("cannot undo the adoption: %q has changed the cluster", op.Command)
+			return refusal
+		}
+	}
+	return s.Each(ctx, s.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		m, err := state.ReadMarker(ctx, h)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		missing, unseen := hostfiles.Missing(ctx, h, []string{layout.AdoptedFile})
+		if err = errors.Join(err, unseen); err == nil && (len(missing) > 0 || m.Cluster != s.Cluster.Metadata.Name) {
+			return &failure.ConflictError{What: "cannot undo the adoption: this host was not adopted into " + s.Cluster.Metadata.Name, Why: refusal.Why, Run: refusal.Run}
+		}
+		return err
+	})
+}
+
+func release(s *session.Session, ih inventory.Host) phase.Phase {
+	left := func(ctx context.Context) (host.Host, []string, error) {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			return nil, nil, err
+		}
+		missing, err := hostfiles.Missing(ctx, h, written)
+		return h, slices.DeleteFunc(slices.Clone(written), func(p string) bool { return slices.Contains(missing, p) }), err
+	}
+	return phase.Phase{
+		Name: "release", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			_, paths, err := left(ctx)
+			return len(paths) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			h, paths, err := left(ctx)
+			if err != nil {
+				return err
+			}
+			return system.RunAll(ctx, h, append([]string{"rm", "-rf"}, paths...))
+		},
+		Explain: func(ctx context.Context) (changes []phase.Change, err error) {
+			_, paths, err := left(ctx)
+			for _, p := range paths {
+				changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: p})
+			}
+			return changes, err
+		},
+	}
+}

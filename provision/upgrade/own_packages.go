@@ -1,0 +1,41 @@
+package upgrade
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// downloadOwnPackages proves, before any node is drained, that each adopted host gets the new packages.
+func (u *clusterUpgrade) downloadOwnPackages() []phase.Stage {
+	hosts := slices.DeleteFunc(u.Cluster.Nodes(), func(ih inventory.Host) bool { return !u.UsesPackages(ih) })
+	if len(hosts) == 0 {
+		return nil
+	}
+	return []phase.Stage{phase.InParallel(hosts, func(ih inventory.Host) phase.Phase {
+		return u.ownPackages(ih, "download", hostpkg.Download, "downloaded; a source that names the old minor gets the new one")
+	})}
+}
+
+// ownPackages is a step of upgrading Kubernetes with an adopted host's package manager.
+func (u *clusterUpgrade) ownPackages(ih inventory.Host, name string, mode hostpkg.Mode, text string) phase.Phase {
+	return phase.Phase{
+		Name: name, Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			older, err := node.OlderKubernetes(ctx, u.Kit, ih)
+			return len(older) == 0, err
+		},
+		Do: func(ctx context.Context) error { return node.UpgradeKubernetes(ctx, u.Kit, ih, mode) },
+		Explain: func(ctx context.Context) (changes []phase.Change, err error) {
+			older, err := node.OlderKubernetes(ctx, u.Kit, ih)
+			for _, name := range older {
+				changes = append(changes, phase.Change{Kind: phase.ChangePackage, Name: name, Text: u.Cluster.Spec.Kubernetes.Version + ", " + text})
+			}
+			return changes, err
+		},
+	}
+}
