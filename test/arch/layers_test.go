@@ -20,7 +20,7 @@ var layers = []string{
 	"cmd/exitcode cmd/format",
 
 	// Workflows.
-	"provision/ recovery",
+	"provision/ recovery adopt",
 	"restore members",
 	"apply upgrade renew maintain reset drill",
 	"autobackup kubeconfig history debuginfo",

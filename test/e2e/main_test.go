@@ -144,6 +144,8 @@ func TestCluster(t *testing.T) {
 		{"packages from the hosts' repositories", ownRepositories, true},
 		{"used hosts", usedHosts, true},
 		{"two families of distributions", twoFamilies, true},
+		{"adopt by the guide", adoptByTheGuide, true},
+		{"adopt in KubeOne's way", adoptInKubeOnesWay, true},
 		{"variants", variants, true},
 		{"balancer on the masters", balancerOnMasters, true},
 		{"restore onto other hosts", restoredElsewhere, true},

@@ -39,6 +39,17 @@ func FiveMasters(c *inventory.Cluster) *inventory.Cluster {
 	return &five
 }
 
+// OfSize returns c with as many more workers as make n hosts: n-001, n-002 and so on.
+func OfSize(c *inventory.Cluster, n int) *inventory.Cluster {
+	large := *c
+	large.Spec.Hosts = slices.Clone(c.Spec.Hosts)
+	for i := 1; len(large.Spec.Hosts) < n; i++ {
+		address := fmt.Sprintf("203.0.113.%d", i)
+		large.Spec.Hosts = append(large.Spec.Hosts, inventory.Host{Name: fmt.Sprintf("n-%03d", i), Address: address, InternalAddress: address, Role: inventory.RoleWorker})
+	}
+	return &large
+}
+
 // FourMasters returns c plus the master cp-4.
 func FourMasters(c *inventory.Cluster) *inventory.Cluster {
 	return inventory.WithoutHost(inventory.WithoutHost(FiveMasters(c), "cp-5"), "w-2")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/adopt"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/etcddata"
@@ -42,6 +43,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	teachJournals(w)
 	teachPackages(w)
 	teachHosts(w)
+	teachAdoption(w)
 	w.Script(hostfiles.CopyScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.Copy(args[0], args[1]) })
 	w.Script(hostfiles.PackagedScript, (*sim.Host).Conffiles)
 	w.StepScript(controlplane.FinishJoinScript, func(h *sim.Host, _ []string) []func() error { return []func() error{h.Mark} })
@@ -97,6 +99,13 @@ func teachHosts(w *sim.World) {
 	w.Script(members.HadPeerURLScript, (*sim.Host).HadPeerURL)
 	w.Script(firewall.ActiveScript, func(*sim.Host, []string) ([]byte, error) { return nil, nil })   // only the lab has firewalls
 	w.Script(haproxy.SuperviseScript, func(*sim.Host, []string) ([]byte, error) { return nil, nil }) // sessions are not simulated
+}
+
+// teachAdoption registers the scripts for hosts that kubeadm set up.
+func teachAdoption(w *sim.World) {
+	w.Script(adopt.FactsScript, (*sim.Host).AdoptionFacts)
+	w.Script(adopt.RenderScript, (*sim.Host).Render)
+	w.StepScript(hostpkg.AptKubernetesScript, (*sim.Host).KubernetesPackages)
 }
 
 // teachUpgrades registers the scripts of an upgrade.

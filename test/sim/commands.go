@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -95,6 +96,9 @@ func name(argv []string) string {
 }
 
 func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
+	if slices.Equal(argv, []string{"sh", "-c", node.ImportScript}) {
+		return nil, h.importImage(argv, stdin)
+	}
 	switch argv[0] {
 	case "systemctl":
 		return nil, h.systemctl(argv)

@@ -104,8 +104,16 @@ func (w *World) after(d time.Duration) time.Duration {
 	return 0
 }
 
+// travel waits for the world's latency.
+func (w *World) travel() {
+	if w.Latency > 0 {
+		<-time.After(w.Latency)
+	}
+}
+
 // call records a remote call and applies its parts in order, as far as the cut allows.
 func (h *Host) call(ctx context.Context, name string, writes bool, parts int, part func(i int) error) error {
+	h.w.travel()
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	err := h.reach(ctx)
@@ -120,6 +128,7 @@ func (h *Host) call(ctx context.Context, name string, writes bool, parts int, pa
 
 // lockCall is like call, for the calls that acquire the lock.
 func (h *Host) lockCall(ctx context.Context, name string, take func() error) error {
+	h.w.travel()
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	if err := h.reach(ctx); err != nil {
@@ -146,6 +155,7 @@ func (h *Host) lost() bool { return time.Now().Before(h.lostUntil) }
 
 // served is like call, for a request through a tunnel.
 func (h *Host) served(ctx context.Context, name string, writes bool, serve func() error) error {
+	h.w.travel()
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	if h.w.dead || h.off {

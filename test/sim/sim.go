@@ -29,6 +29,8 @@ import (
 type World struct {
 	// Slow makes hosts take the time that real ones take.
 	Slow bool
+	// Latency delays every call and every request through a tunnel.
+	Latency time.Duration
 	// MayLoseQuorum allows the cluster to lose quorum, as in a reset or restore.
 	MayLoseQuorum bool
 	// UnpausedTransfers counts the leadership transfers during which an unpaused API server could have

@@ -19,14 +19,15 @@ import (
 // State is an immutable copy of a world, including its running steps. Any number of worlds can
 // resume from it.
 type State struct {
-	mayEnd bool
-	hosts  map[string]*Host
-	etcd   etcdState
-	api    *kubeapi.Server
-	audits audit
-	script map[string]Script
-	talks  map[string]Talk
-	steps  map[string]StepScript
+	mayEnd  bool
+	outside *Outside
+	hosts   map[string]*Host
+	etcd    etcdState
+	api     *kubeapi.Server
+	audits  audit
+	script  map[string]Script
+	talks   map[string]Talk
+	steps   map[string]StepScript
 }
 
 // Keep captures the current state.
@@ -37,7 +38,7 @@ func (w *World) Keep() *State {
 }
 
 func (w *World) freeze() *State {
-	s := &State{hosts: map[string]*Host{}, etcd: w.etcd.clone(), api: w.API.Clone(), audits: w.audits, script: w.script, talks: w.talks, steps: w.steps, mayEnd: w.MayLoseQuorum}
+	s := &State{hosts: map[string]*Host{}, etcd: w.etcd.clone(), api: w.API.Clone(), audits: w.audits, script: w.script, talks: w.talks, steps: w.steps, mayEnd: w.MayLoseQuorum, outside: w.Outside}
 	s.audits.broken = slices.Clone(w.audits.broken)
 	for name, h := range w.hosts {
 		s.hosts[name] = &Host{name: name}
@@ -110,6 +111,7 @@ func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
 	w := New(t, c)
 	w.etcd, w.API, w.audits, w.script, w.talks, w.steps = s.etcd.clone(), s.api.Clone(), s.audits, s.script, s.talks, s.steps
 	w.audits.broken = slices.Clone(s.audits.broken)
+	w.Outside = s.outside
 	control(w.API)
 	for name, h := range s.hosts {
 		if o := w.hosts[name]; o != nil {
