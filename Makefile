@@ -34,7 +34,11 @@ go: # Install Go if it is missing
 build: go ## Build bin/ha-install
 	go build -ldflags '$(LDFLAGS)' -o bin/ha-install ./cmd/ha-install
 
-.PHONY: release test-release
+.PHONY: cross release test-release
+cross: go ## Prove that the program builds for every platform of a release
+	@for platform in linux/amd64 linux/arm64 darwin/amd64 darwin/arm64; do echo $$platform; \
+		GOGC=400 GOOS=$${platform%/*} GOARCH=$${platform#*/} go build -ldflags=-s -o /dev/null ./cmd/ha-install || exit; done
+
 release: go ## Archives, packages, SBOMs and sums in bin/release; PLATFORMS="linux/amd64 darwin/arm64"
 	go run -ldflags=-s ./test/release $(PLATFORMS)
 
