@@ -27,6 +27,19 @@ stop_etcd() {
 }
 `
 
+// refuseNewFunction defines "refuse_new PID". An API server without a shutdown delay closes its port
+// at once, and drops the connections that it has not yet served. A balancer that we cannot drain
+// retries only a refused connection. So the kernel refuses new ones from a second before the signal.
+// A unit of its own holds the rule, and removes it even if this script is killed.
+const refuseNewFunction = `refuse_new() {
+	flags=$(tr '\0' '\n' <"/proc/$1/cmdline") && iptables=$(command -v iptables) || return 0
+	if echo "$flags" | grep -q '^--shutdown-delay-duration=.*[1-9]'; then return; fi
+	rule="INPUT -p tcp --syn --dport $(echo "$flags" | sed -n 's/^--secure-port=//p') -j REJECT --reject-with tcp-reset"
+	systemd-run --quiet --collect --property "ExecStartPre=$iptables -w -I $rule" --property "ExecStopPost=$iptables -w -D $rule" sleep 5 || return 0
+	sleep 1
+}
+`
+
 var sleepOnePoll = fmt.Sprint("sleep ", timing.ExitPoll.Seconds())
 
 // StopComponentsScript stops the kubelet and the four static pods; an exit trap restarts the
@@ -38,7 +51,8 @@ var sleepOnePoll = fmt.Sprint("sleep ", timing.ExitPoll.Seconds())
 // $node is the Node name; leases carry the hostname, which may differ.
 var StopComponentsScript = `trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
-` + StopProcessFunctions + `ends kube-apiserver "$api" TERM "$grace"
+` + StopProcessFunctions + refuseNewFunction + `for p in $(processes kube-apiserver "$api"); do refuse_new "$p"; done
+ends kube-apiserver "$api" TERM "$grace"
 ends kube-apiserver "$api" KILL
 ends kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf TERM
 ends kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf TERM
@@ -62,8 +76,9 @@ stop_etcd "$etcd"
 // still answer. The kubelet starts a new one, which no balancer uses. $1 is an argument
 // that identifies the process.
 var GracefulShutdownScript = `set -eu
-` + StopProcessFunctions + `old=$(processes kube-apiserver "$1")
+` + StopProcessFunctions + refuseNewFunction + `old=$(processes kube-apiserver "$1")
 [ -n "$old" ] || exit 0
+for p in $old; do refuse_new "$p"; done
 kill -s TERM $old 2>/dev/null || exit 0
 for _ in $(seq ` + timing.Polls(timing.APIServerExit) + `); do
 	left=

@@ -22,3 +22,20 @@ kubectl() { case $5 in get) echo "$signed" ;; patch) echo released ;; esac; }
 		}
 	}
 }
+
+func TestNewConnectionsAreRefusedOnlyWithoutAShutdownDelay(t *testing.T) {
+	t.Parallel()
+	const stubs = `tr() { printf '%s\n' kube-apiserver --secure-port=6443 "$flag"; }
+iptables() { :; }
+sleep() { :; }
+alias systemd-run=echo
+`
+	for flag, refused := range map[string]bool{"--v=2": true, "--shutdown-delay-duration=0s": true, "--shutdown-delay-duration=10s": false} {
+		out, err := exec.CommandContext(t.Context(), "sh", "-euc", "flag=$1\n"+stubs+refuseNewFunction+"refuse_new $$", "sh", flag).CombinedOutput()
+		for _, verb := range []string{"-I", "-D"} {
+			if err != nil || strings.Contains(string(out), verb+" INPUT -p tcp --syn --dport 6443 -j REJECT") != refused {
+				t.Errorf("%s: %q, %v", flag, out, err)
+			}
+		}
+	}
+}
