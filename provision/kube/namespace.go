@@ -37,6 +37,14 @@ func (c *Client) CreateTempNamespace(ctx context.Context, purpose string) (name 
 	_, err = c.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{TempNamespaceLabel: purpose}},
 	}, metav1.CreateOptions{})
+	if err != nil {
+		return name, err
+	}
+	// Pods are rejected without it, and a controller manager that is taking over adds it only later.
+	_, err = c.CoreV1().ServiceAccounts(name).Create(ctx, &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}}, metav1.CreateOptions{})
+	if apierrors.IsAlreadyExists(err) {
+		err = nil
+	}
 	return name, err
 }
 
