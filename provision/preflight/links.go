@@ -98,7 +98,7 @@ func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.L
 				report = fail
 			}
 			check, seen, wanted, fix := describeLoss(kind, example, joinUpTo(to, 4))
-			out = append(out, findingsFor(s.host.Name, check, report(seen, wanted, fix))...)
+			out = append(out, aboutLinksTo(s.cluster, to, findingsFor(s.host.Name, check, report(seen, wanted, fix)))...)
 		}
 		if len(out) == before && slices.ContainsFunc(links, func(l linkprobe.Link) bool { return l.From == s.host.Name }) {
 			out = append(out, findingsFor(s.host.Name, CheckMTU, ok("%d; no link loses large packets or flannel's", s.mtu()))...)

@@ -214,14 +214,14 @@ func decideReach(c *inventory.Cluster, dials []dial) []Finding {
 			continue
 		}
 		if len(mine) > 0 {
-			out = append(out, findingsFor(h.Name, CheckReachability, unreached(mine))...)
+			out = append(out, unreached(c, h.Name, mine)...)
 		}
 	}
 	return out
 }
 
-// unreached is one verdict for each host that did not answer, with its ports.
-func unreached(mine []dial) []verdict {
+// unreached is one finding for each host that did not answer, with its ports.
+func unreached(c *inventory.Cluster, from string, mine []dial) []Finding {
 	var to []string
 	ports, address := map[string][]string{}, map[string]netip.Addr{}
 	for _, d := range mine {
@@ -235,12 +235,13 @@ func unreached(mine []dial) []verdict {
 		address[d.to] = d.address.Addr()
 	}
 	if len(to) == 0 {
-		return ok("%s to other hosts", count(len(mine), "connection"))
+		return findingsFor(from, CheckReachability, ok("%s to other hosts", count(len(mine), "connection")))
 	}
-	var out []verdict
+	var out []Finding
 	for _, name := range to {
-		out = append(out, fail(fmt.Sprintf("no answer from %s (%s) on TCP %s", name, address[name], strings.Join(ports[name], ", ")),
-			fmt.Sprintf("a connection accepted or refused within %s", dialTimeout), "look at routes, firewalls and security groups between the two")...)
+		silence := fail(fmt.Sprintf("no answer from %s (%s) on TCP %s", name, address[name], strings.Join(ports[name], ", ")),
+			fmt.Sprintf("a connection accepted or refused within %s", dialTimeout), "look at routes, firewalls and security groups between the two")
+		out = append(out, aboutLinksTo(c, []string{name}, findingsFor(from, CheckReachability, silence))...)
 	}
 	return out
 }

@@ -67,6 +67,20 @@ func TestTimedOutDialIsRetried(t *testing.T) {
 	}
 }
 
+func TestWhoIsBlamedForSilence(t *testing.T) {
+	for links, want := range map[string]string{"cp-1>w-1 cp-2>w-1": "w-1", "w-1>cp-1": "w-1", "cp-1>cp-2 cp-1>w-1": "cp-1"} {
+		var dials []dial
+		for link := range strings.FieldsSeq(links) {
+			from, to, _ := strings.Cut(link, ">")
+			dials = append(dials, dial{from: from, to: to, answer: silent})
+		}
+		blamed := Report{Findings: decideReach(testCluster(), dials)}.ErrByHost()
+		if len(blamed) != 1 || blamed[want] == nil {
+			t.Errorf("%s: %v, want only %s", links, blamed, want)
+		}
+	}
+}
+
 func TestDecideReach(t *testing.T) {
 	c := testCluster()
 	d := func(from, to string, port uint16, a dialResult) dial {

@@ -2,9 +2,11 @@ package preflight
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -50,6 +52,8 @@ type Finding struct {
 	Fix      string   `json:"fix,omitempty"`
 	// Ignored is set on an error that the inventory turned into a warning.
 	Ignored bool `json:"ignored,omitempty"`
+
+	unreached string // the hosts, with spaces between, if the finding is only that workers were not reached
 }
 
 // Report is everything that preflight found, in the inventory's order of
@@ -85,12 +89,36 @@ func (r Report) Err() error {
 	return &Failure{Findings: errs}
 }
 
-// ErrByHost returns a *Failure for each host with errors, and under "" for the cluster's.
+// aboutLinksTo notes the hosts that were not reached, if all are workers.
+func aboutLinksTo(c *inventory.Cluster, to []string, findings []Finding) []Finding {
+	workers := inventory.HostNames(c.Workers())
+	for i := range findings {
+		if !slices.ContainsFunc(to, func(name string) bool { return !slices.Contains(workers, name) }) {
+			findings[i].unreached = strings.Join(to, " ")
+		}
+	}
+	return findings
+}
+
+// ErrByHost returns a *Failure for each host with errors, and under "" for the cluster's. A worker that
+// an otherwise sound host cannot reach gets that error: its own firewall is the likely cause.
 func (r Report) ErrByHost() map[string]error {
 	findings := map[string][]Finding{}
 	for _, f := range r.Findings {
-		if f.Severity == Error {
+		if f.Severity == Error && f.unreached == "" {
 			findings[f.Host] = append(findings[f.Host], f)
+		}
+	}
+	unsound := maps.Clone(findings)
+	for _, f := range r.Findings {
+		blamed := strings.Fields(f.unreached)
+		if f.unreached != "" && unsound[f.Host] != nil {
+			blamed = []string{f.Host}
+		}
+		for _, name := range blamed {
+			if f.Severity == Error {
+				findings[name] = append(findings[name], f)
+			}
 		}
 	}
 	failed := map[string]error{}
