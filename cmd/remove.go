@@ -14,8 +14,8 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/members"
-	"github.com/ha-install/ha-install/provision/node"
 )
 
 const removeHelp = `remove removes a running master or worker from the cluster and resets the host. Keep
@@ -80,7 +80,7 @@ func newRemove() *cobra.Command {
 	flags.StringVar(&f.approve.Confirm, "confirm", "", "confirm with the host's name instead of typing it; separate several with commas")
 	c.MarkFlagsMutuallyExclusive("confirm", "plan")
 	f.snapshot.Add(c)
-	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", node.DefaultDrainTimeout, "how long to wait for the node to drain")
+	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for the node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	flags.BoolVar(&f.options.Force, "force", false, "remove even if the cluster cannot lose another master afterwards")
 	for _, liveOnly := range []string{"drain-timeout", "delete-unmanaged-pods", "force"} {

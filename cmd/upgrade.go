@@ -14,8 +14,8 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/inputs"
-	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/upgrade"
 	"github.com/ha-install/ha-install/provision/upstream"
@@ -77,7 +77,7 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 	flags.StringVar(&f.bundle, "bundle", "", "the bundle of that version, instead of the inventory's")
 	_ = c.MarkFlagFilename("bundle", "tar") // cannot fail: the flag exists
 	f.snapshot.Add(c)
-	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", node.DefaultDrainTimeout, "how long to wait for each node to drain")
+	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for each node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory override the ConfigMaps kubeadm-config, kubelet-config and kube-proxy")
 	flags.BoolVar(&f.options.AcceptRemoved, "accept-removed-apis", false, "upgrade even if clients use APIs that the new version removes")

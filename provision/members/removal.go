@@ -12,7 +12,7 @@ import (
 // RemoveOptions selects the host to remove and the acceptable disruption.
 type RemoveOptions struct {
 	Host string // must still be in the inventory
-	// DrainTimeout bounds pod eviction; 0 means node.DefaultDrainTimeout.
+	// DrainTimeout bounds pod eviction; 0 means cordon.DefaultDrainTimeout.
 	DrainTimeout time.Duration
 	// DeleteUnmanaged allows deleting pods that no controller will recreate.
 	DeleteUnmanaged bool

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -24,7 +25,7 @@ import (
 // apply rejoins the host if the inventory still lists it. Remove needs every host, is
 // idempotent and resumes an interrupted run.
 func Remove(o RemoveOptions) session.Workflow {
-	o.DrainTimeout = cmp.Or(o.DrainTimeout, node.DefaultDrainTimeout)
+	o.DrainTimeout = cmp.Or(o.DrainTimeout, cordon.DefaultDrainTimeout)
 	return session.Workflow{Verb: "remove", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &removal{current: &node.Kit{Session: s}, RemoveOptions: o}
 		return session.Job{Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}, requireSurvivors(s, nil, nil)

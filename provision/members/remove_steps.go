@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
@@ -100,7 +101,7 @@ func (r *removal) snapshot() phase.Phase {
 // drain evicts the host's pods, respecting disruption budgets. A stopped kubelet cannot
 // terminate pods, so those are deleted with the Node.
 func (r *removal) drain() phase.Phase {
-	p := node.Drain(r.remaining.Session, r.Host, removeCordonOwner, kube.DrainOptions{Timeout: r.DrainTimeout, Force: r.DeleteUnmanaged})
+	p := cordon.Drain(r.remaining.Session, r.Host, removeCordonOwner, kube.DrainOptions{Timeout: r.DrainTimeout, Force: r.DeleteUnmanaged})
 	p.Done = func(ctx context.Context) (bool, error) {
 		if !r.node {
 			return true, nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/provision/session"
@@ -16,7 +17,7 @@ import (
 
 // Options configure an upgrade.
 type Options struct {
-	// DrainTimeout bounds the drain of one Node; 0 means node.DefaultDrainTimeout.
+	// DrainTimeout bounds the drain of one Node; 0 means cordon.DefaultDrainTimeout.
 	DrainTimeout time.Duration
 	// DeleteUnmanaged allows deleting pods that no controller will recreate.
 	DeleteUnmanaged bool
@@ -56,7 +57,7 @@ func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpg
 	}
 	k.PlansAsAdopted = true
 	if o.DrainTimeout == 0 {
-		o.DrainTimeout = node.DefaultDrainTimeout
+		o.DrainTimeout = cordon.DefaultDrainTimeout
 	}
 	o.WorkersAtOnce = max(o.WorkersAtOnce, 1)
 	return &clusterUpgrade{Kit: k, Options: o}, nil

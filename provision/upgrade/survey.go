@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -55,7 +56,7 @@ func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 	if err := u.planEtcd(ctx, leader); err != nil {
 		return err
 	}
-	balancers, err := u.vipHolderLast(ctx)
+	balancers, err := balancer.VIPHolderLast(ctx, u.Session, u.Cluster.Balancers())
 	u.balancers = inventory.DedicatedBalancers(balancers)
 	return err
 }

@@ -1,12 +1,16 @@
-package node
+// Package cordon empties a Node, and lets it take pods again. Each workflow lifts only its own cordons.
+package cordon
 
 import (
 	"context"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // DefaultDrainTimeout is the default time limit for draining a Node.
@@ -45,20 +49,37 @@ func Drain(s *session.Session, name, owner string, o kube.DrainOptions) phase.Ph
 	}
 }
 
-// Delete returns a phase that deletes a Node through the masters of k.
-func Delete(k *Kit, name string, there func() bool) phase.Phase {
+// Uncordon lifts the cordon of owner, once the Node is ready.
+func Uncordon(s *session.Session, ih inventory.Host, owner string) phase.Phase {
 	return phase.Phase{
-		Name: "delete-node", Host: name,
-		Done: func(context.Context) (bool, error) { return !there(), nil },
+		Name: "uncordon", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			client, err := s.AnyAPI(ctx)
+			if err != nil {
+				return false, err
+			}
+			by, _, err := client.Cordoned(ctx, ih.Name)
+			return by != owner, err
+		},
+		Needs: []phase.Check{gate.NodeReady(s, ih)},
 		Do: func(ctx context.Context) error {
-			client, err := k.AnyAPI(ctx)
+			client, err := s.AnyAPI(ctx)
 			if err != nil {
 				return err
 			}
-			return client.DeleteNode(ctx, name)
+			_, err = client.Uncordon(ctx, ih.Name, owner)
+			return err
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeObject, Name: "Node " + name, Text: "is deleted"}}, nil
+		Gate:        []phase.Check{gate.NodeReady(s, ih)},
+		GateTimeout: timing.RestartTimeout,
+		After:       []string{"drain"},
+		Explain:     func(context.Context) ([]phase.Change, error) { return explainUncordon(ih), nil },
+		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
+			return phase.ToChange, explainUncordon(ih), nil
 		},
 	}
+}
+
+func explainUncordon(ih inventory.Host) []phase.Change {
+	return []phase.Change{{Kind: phase.ChangeObject, Name: "Node " + ih.Name, Text: "takes pods again, when it is ready"}}
 }

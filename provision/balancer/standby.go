@@ -1,0 +1,117 @@
+package balancer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// ReleaseVIP stops keepalived, which hands the VIP to another balancer at once.
+func ReleaseVIP(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	return systemctl(ctx, s, ih, "stop", "keepalived.service")
+}
+
+// Start starts a balancer's daemons.
+func Start(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	return systemctl(ctx, s, ih, "start", "haproxy.service", "keepalived.service")
+}
+
+func systemctl(ctx context.Context, s *session.Session, ih inventory.Host, args ...string) error {
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	return system.RunAll(ctx, h, append([]string{"systemctl"}, args...))
+}
+
+// Runs reports whether a balancer's daemons run.
+func Runs(ctx context.Context, s *session.Session, ih inventory.Host) (bool, error) {
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return false, err
+	}
+	for _, unit := range gate.BalancerUnits {
+		if up, err := system.UnitActive(ctx, h, unit.Name); !up || err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// Serves returns the checks that a balancer runs, and has the masters up.
+func Serves(s *session.Session, ih inventory.Host, masters []inventory.Host) []phase.Check {
+	return []phase.Check{gate.UnitActive(s, ih, "haproxy"), gate.UnitActive(s, ih, "keepalived"), backendsUp(s, ih, masters)}
+}
+
+// StandbyReady checks that another balancer can take the VIP, and has the masters up. A cluster's only balancer passes.
+func StandbyReady(s *session.Session, ih inventory.Host, masters []inventory.Host) phase.Check {
+	return phase.Check{Name: "a balancer other than " + ih.Name, Run: func(ctx context.Context) error {
+		var seen []error
+		for _, other := range s.Cluster.Balancers() {
+			if other.Name == ih.Name {
+				continue
+			}
+			err := gate.UnitActive(s, other, "keepalived").Run(ctx)
+			if err == nil {
+				err = backendsUp(s, other, masters).Run(ctx)
+			}
+			if err == nil {
+				return nil
+			}
+			seen = append(seen, err)
+		}
+		if len(seen) == 0 {
+			return nil
+		}
+		return fmt.Errorf("none can take %s: %w", s.Cluster.Spec.LoadBalancer.VIP, phase.Join(seen...))
+	}}
+}
+
+func backendsUp(s *session.Session, ih inventory.Host, masters []inventory.Host) phase.Check {
+	return phase.Check{Name: ih.Name + " to balance", Run: func(ctx context.Context) error {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			return err
+		}
+		view, err := APIServerBackend.ReadState(ctx, h)
+		if err != nil {
+			return err
+		}
+		for _, master := range masters {
+			if server, _ := view.Server(master.Name); server.State != haproxy.Up {
+				return fmt.Errorf("on %s, %s is %s", ih.Name, master.Name, server)
+			}
+		}
+		return nil
+	}}
+}
+
+// VIPHolderLast orders hosts so that the VIP moves once if they stop in turn.
+func VIPHolderLast(ctx context.Context, s *session.Session, hosts []inventory.Host) ([]inventory.Host, error) {
+	var others, holders []inventory.Host
+	for _, ih := range hosts {
+		holds := false
+		if vip := s.Cluster.Spec.LoadBalancer.VIP; vip != "" && s.Cluster.Balances(ih) {
+			h, err := s.Host(ih.Name)
+			if err == nil {
+				holds, err = system.HoldsAddress(ctx, h, vip)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		if holds {
+			holders = append(holders, ih)
+		} else {
+			others = append(others, ih)
+		}
+	}
+	return slices.Concat(others, holders), nil
+}

@@ -1,0 +1,25 @@
+package node
+
+import (
+	"context"
+
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+// Delete returns a phase that deletes a Node through the masters of k.
+func Delete(k *Kit, name string, there func() bool) phase.Phase {
+	return phase.Phase{
+		Name: "delete-node", Host: name,
+		Done: func(context.Context) (bool, error) { return !there(), nil },
+		Do: func(ctx context.Context) error {
+			client, err := k.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			return client.DeleteNode(ctx, name)
+		},
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeObject, Name: "Node " + name, Text: "is deleted"}}, nil
+		},
+	}
+}
