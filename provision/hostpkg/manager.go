@@ -27,6 +27,8 @@ type Manager interface {
 	InstallFromRepositories(ctx context.Context, h host.Host, names []string) error
 	// InstallFiles installs the wanted packages, and those spare ones that their dependencies require.
 	InstallFiles(ctx context.Context, h host.Host, wanted, spare []host.File) error
+	// Updates returns how the host gets its distribution's updates.
+	Updates() Updates
 }
 
 // For returns the manager of a family's packages.

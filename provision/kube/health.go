@@ -150,6 +150,15 @@ func (c *Client) NodeReady(ctx context.Context, node string) error {
 	return nil
 }
 
+// NodeHasBoot checks that a Node's kubelet has reported since that boot. Until then its conditions are stale.
+func (c *Client) NodeHasBoot(ctx context.Context, node, bootID string) error {
+	n, err := c.CoreV1().Nodes().Get(ctx, node, metav1.GetOptions{})
+	if err == nil && n.Status.NodeInfo.BootID != bootID {
+		err = fmt.Errorf("node %s: its kubelet has not reported since the boot", node)
+	}
+	return err
+}
+
 // Leader is the holder of a control plane component's leader lease.
 type Leader struct {
 	Component string        `json:"component"`

@@ -1,0 +1,88 @@
+// Package reboot reboots hosts one at a time, and installs their distribution's updates on the way.
+package reboot
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// DefaultTimeout leaves a server's firmware the time to test its memory.
+const DefaultTimeout = 20 * time.Minute
+
+// verb also marks the workflow's cordons.
+const verb = "reboot"
+
+// Options configure a reboot.
+type Options struct {
+	Hosts     []string      // names; none means all
+	IfNeeded  bool          // reboot only a host that asks for it, or has a newer kernel
+	OSUpgrade bool          // install the distribution's updates first
+	Window    Window        // when a host's turn may begin
+	Timeout   time.Duration // for a host to come back
+	Drain     kube.DrainOptions
+}
+
+// rollingReboot is one run.
+type rollingReboot struct {
+	*node.Kit
+	Options
+	record record
+	begun  string // the host whose turn it is
+}
+
+// Workflow reboots the hosts. If a run on the same hosts was interrupted, it finishes that one.
+func Workflow(o Options) session.Workflow {
+	return node.OnRunningCluster(verb, func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+		r := &rollingReboot{Kit: k, Options: o}
+		err := r.begin(ctx)
+		return r.stages(), err
+	})
+}
+
+func (r *rollingReboot) stages() []phase.Stage {
+	if len(r.record.Turns) == 0 {
+		return nil
+	}
+	var stages []phase.Stage
+	if r.OSUpgrade {
+		stages = append(stages, phase.InParallel(r.waiting(), r.refresh))
+	}
+	stages = append(stages, phase.One(r.startRecord()))
+	for _, ih := range r.waiting() {
+		stages = append(stages, r.turnOf(ih))
+	}
+	return append(stages, phase.One(controlplane.Verify(r.Kit)), phase.One(r.removeRecord()))
+}
+
+// turnOf takes a host out of service, reboots it, and proves that it is back.
+func (r *rollingReboot) turnOf(ih inventory.Host) phase.Stage {
+	isNode := ih.Role != inventory.RoleLoadBalancer
+	return phase.Stage{Phases: slices.Concat(
+		when(isNode, r.drain(ih)),
+		when(r.OSUpgrade, r.upgradeOS(ih)),
+		[]phase.Phase{r.reboot(ih)},
+		when(r.Cluster.Balances(ih), r.startBalancer(ih)),
+		when(isMaster(ih), balancer.Readmit(r.Kit, ih)),
+		when(isNode, r.verifyPods(ih), cordon.Uncordon(r.Session, ih, verb)),
+		[]phase.Phase{r.recordFinished(ih)},
+	)}
+}
+
+func when(wanted bool, phases ...phase.Phase) []phase.Phase {
+	if !wanted {
+		return nil
+	}
+	return phases
+}
+
+func isMaster(ih inventory.Host) bool { return ih.Role == inventory.RoleControlPlane }

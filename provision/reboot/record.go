@@ -1,0 +1,162 @@
+package reboot
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// RecordFile is on the first master while a run is unfinished. Without it, the next run could not
+// tell which hosts have had their turn.
+const RecordFile = layout.StateDir + "/owed/reboot.json"
+
+type record struct {
+	Named  []string `json:"named"` // the hosts of the command, sorted
+	Turns  []turn   `json:"turns"` // in order
+	stored bool
+}
+
+type turn struct {
+	Host     string `json:"host"`
+	Boot     string `json:"boot"` // the host's boot ID when the run began
+	Finished bool   `json:"finished,omitempty"`
+}
+
+// begin resumes the stored run if it has the same hosts. Otherwise it decides on new turns.
+func (r *rollingReboot) begin(ctx context.Context) error {
+	c := r.Cluster
+	// Workers go first: a bad kernel shows there, where it costs no vote.
+	hosts := slices.Concat(c.Workers(), c.ControlPlanes(), slices.DeleteFunc(c.Balancers(), isMaster))
+	hosts = slices.DeleteFunc(hosts, func(ih inventory.Host) bool { return len(r.Hosts) > 0 && !slices.Contains(r.Hosts, ih.Name) })
+	named := slices.Sorted(slices.Values(inventory.HostNames(hosts)))
+	stored, err := r.readRecord(ctx)
+	if i := slices.IndexFunc(stored.Turns, func(t turn) bool { return !t.Finished }); i >= 0 && err == nil {
+		err = r.awaitEarlierReboot(ctx, stored.Turns[i].Host)
+	}
+	if err != nil || slices.Equal(stored.Named, named) {
+		r.record = stored
+		return err
+	}
+	if hosts, err = balancer.VIPHolderLast(ctx, r.Session, hosts); err != nil {
+		return err
+	}
+	var mu sync.Mutex
+	states := map[string]bootState{}
+	err = r.Each(ctx, hosts, func(ctx context.Context, ih inventory.Host, _ host.Host) error {
+		state, err := r.bootState(ctx, ih)
+		mu.Lock()
+		defer mu.Unlock()
+		states[ih.Name] = state
+		return err
+	})
+	r.record = record{Named: named}
+	for _, ih := range hosts {
+		interrupted := slices.ContainsFunc(stored.Turns, func(t turn) bool { return t.Host == ih.Name && !t.Finished })
+		if state := states[ih.Name]; !r.IfNeeded || r.OSUpgrade || state.reason != "" || interrupted {
+			r.record.Turns = append(r.record.Turns, turn{Host: ih.Name, Boot: state.id})
+		}
+	}
+	return err
+}
+
+// waiting returns the hosts whose turn is not finished.
+func (r *rollingReboot) waiting() (hosts []inventory.Host) {
+	for _, t := range r.record.Turns {
+		if ih, known := r.Cluster.HostByName(t.Host); known && !t.Finished {
+			hosts = append(hosts, ih)
+		}
+	}
+	return hosts
+}
+
+func (r *rollingReboot) turn(ih inventory.Host) *turn {
+	return &r.record.Turns[slices.IndexFunc(r.record.Turns, func(t turn) bool { return t.Host == ih.Name })]
+}
+
+func (r *rollingReboot) recordHost() (host.Host, error) {
+	return r.Host(r.Cluster.ControlPlanes()[0].Name)
+}
+
+func (r *rollingReboot) readRecord(ctx context.Context) (stored record, err error) {
+	h, err := r.recordHost()
+	if err != nil {
+		return stored, err
+	}
+	data, err := h.ReadFile(ctx, RecordFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return stored, nil
+	}
+	if err != nil {
+		return stored, err
+	}
+	if err := json.Unmarshal(data, &stored); err != nil {
+		return stored, fmt.Errorf("%s: %s is damaged: %w\nrun: delete that file, then name the hosts that still need their reboot", h.Name(), RecordFile, err)
+	}
+	stored.stored = true
+	return stored, nil
+}
+
+func (r *rollingReboot) writeRecord(ctx context.Context) error {
+	h, err := r.recordHost()
+	if err != nil {
+		return err
+	}
+	data, err := json.Marshal(r.record)
+	if err == nil {
+		_, err = h.Upload(ctx, host.File{Path: RecordFile, Mode: 0o600, Content: data})
+	}
+	return err
+}
+
+func (r *rollingReboot) startRecord() phase.Phase {
+	return phase.Phase{
+		Name: "record", Do: r.writeRecord,
+		Done: func(ctx context.Context) (bool, error) {
+			if r.record.stored {
+				phase.Tell(ctx, fmt.Sprintf("resuming an earlier reboot: %d of %d hosts are left", len(r.waiting()), len(r.record.Turns)))
+			}
+			return r.record.stored, nil
+		},
+		Explain: explain(phase.ChangeFile, RecordFile, "lists the hosts, so that the same command resumes"),
+	}
+}
+
+func (r *rollingReboot) recordFinished(ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "record", Host: ih.Name,
+		Do: func(ctx context.Context) error {
+			r.turn(ih).Finished = true
+			return r.writeRecord(ctx)
+		},
+		Explain: explain(phase.ChangeFile, RecordFile, "notes that "+ih.Name+" is finished"),
+	}
+}
+
+func (r *rollingReboot) removeRecord() phase.Phase {
+	return phase.Phase{
+		Name: "tidy",
+		Do: func(ctx context.Context) error {
+			h, err := r.recordHost()
+			if err != nil {
+				return err
+			}
+			return system.RunAll(ctx, h, []string{"rm", "-f", RecordFile})
+		},
+		Explain: explain(phase.ChangeClean, RecordFile, "is removed"),
+	}
+}
+
+func explain(kind, name, text string) func(context.Context) ([]phase.Change, error) {
+	return phase.Explains(phase.Change{Kind: kind, Name: name, Text: text})
+}

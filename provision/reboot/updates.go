@@ -1,0 +1,104 @@
+package reboot
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+)
+
+func (r *rollingReboot) updatesOf(ctx context.Context, ih inventory.Host) (hostpkg.Updates, error) {
+	platform, err := r.Platform(ctx, ih.Name)
+	if err != nil {
+		return hostpkg.Updates{}, err
+	}
+	return hostpkg.For(platform.Family).Updates(), nil
+}
+
+// updatesDue returns the packages to update. A host that has rebooted gets none: they might need another reboot.
+func (r *rollingReboot) updatesDue(ctx context.Context, ih inventory.Host) ([]string, error) {
+	if !r.OSUpgrade {
+		return nil, nil
+	}
+	if state, err := r.bootState(ctx, ih); err != nil || state.id != r.turn(ih).Boot {
+		return nil, err
+	}
+	updates, err := r.updatesOf(ctx, ih)
+	if err != nil {
+		return nil, err
+	}
+	h, err := r.Host(ih.Name)
+	if err != nil {
+		return nil, err
+	}
+	out, err := h.Query(ctx, "sh", "-c", updates.List, "updates")
+	names := strings.Fields(string(out))
+	if i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(node.KubernetesPrograms, name) }); i >= 0 {
+		return nil, phase.Final(&failure.ConflictError{
+			What: "the updates of " + ih.Name + " include " + names[i],
+			Why:  "the package manager would upgrade Kubernetes on this node alone",
+			Run:  "on " + ih.Name + ": apt-mark hold kubeadm kubelet kubectl, or exclude them in dnf's repository file",
+		})
+	}
+	return names, err
+}
+
+// runUpdateStep runs the script that which selects.
+func (r *rollingReboot) runUpdateStep(ctx context.Context, ih inventory.Host, name string, which func(hostpkg.Updates) string) error {
+	updates, err := r.updatesOf(ctx, ih)
+	if err != nil {
+		return err
+	}
+	h, err := r.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	return kubehost.RunStep(ctx, h, name, phase.Sayer(ctx), "sh", "-c", which(updates), "sh")
+}
+
+// refresh finds a dead repository, or an update that must not happen, before any host stops.
+func (r *rollingReboot) refresh(ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "refresh", Host: ih.Name,
+		Do: func(ctx context.Context) error {
+			err := r.runUpdateStep(ctx, ih, "refresh", func(u hostpkg.Updates) string { return u.Refresh })
+			if err == nil {
+				_, err = r.updatesDue(ctx, ih)
+			}
+			return err
+		},
+		Explain: explain(phase.ChangeRun, "the package manager", "fetches its repositories' indexes"),
+	}
+}
+
+// upgradeOS takes the host out of service first, because packages restart their daemons.
+func (r *rollingReboot) upgradeOS(ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "os-upgrade", Host: ih.Name, Needs: r.mayStop(ih),
+		Done: func(ctx context.Context) (bool, error) {
+			due, err := r.updatesDue(ctx, ih)
+			return len(due) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			if err := r.takeOut(ctx, ih); err != nil {
+				return err
+			}
+			return r.runUpdateStep(ctx, ih, "os-upgrade", func(u hostpkg.Updates) string { return u.Install })
+		},
+		Undo:  func(ctx context.Context) error { return r.putBack(ctx, ih) },
+		After: []string{"refresh"},
+		Foresee: func(ctx context.Context, _ []string) (_ phase.State, changes []phase.Change, err error) {
+			known, err := r.updatesDue(ctx, ih)
+			for _, name := range known {
+				changes = append(changes, phase.Change{Kind: phase.ChangePackage, Name: name})
+			}
+			return phase.NotKnown, changes, err
+		},
+	}
+}
