@@ -31,8 +31,10 @@ type Options struct {
 	Backup  backup.Entry // must already be verified
 	Bundle  string       // path
 	Openers []age.Identity
-	Scratch string // parent of the scratch directory; "" means os.TempDir
-	Tell    func(string)
+	// Encryption is the cluster's encryption-at-rest configuration, for a backup whose keys stay closed.
+	Encryption []byte
+	Scratch    string // parent of the scratch directory; "" means os.TempDir
+	Tell       func(string)
 }
 
 // Timeout and interval for readiness. etcd starts slowly on a large database.
@@ -57,22 +59,38 @@ type drill struct {
 
 // Boot restores the backup, starts the components, counts objects and cleans up. If this
 // process is killed, its children die with it and the next Boot removes the directory.
-func Boot(ctx context.Context, o Options) (r Result, err error) {
+func Boot(ctx context.Context, o Options) (Result, error) {
 	d := &drill{Options: o, began: time.Now()}
 	m := o.Backup.Manifest
 	d.result = Result{Backup: o.Backup.Path, Revision: m.Snapshot.Revision, Keys: m.Snapshot.Keys, Unread: []Unread{}}
-	if d.dir, err = newScratch(o.Scratch); err != nil {
-		return d.result, err
+	err := d.run(ctx, d.count)
+	return d.result, err
+}
+
+// Serve is Boot, but calls use with an administrator's access instead of counting.
+func Serve(ctx context.Context, o Options, use func(context.Context, *rest.Config) error) error {
+	d := &drill{Options: o, began: time.Now()}
+	return d.run(ctx, func(ctx context.Context) error { return use(ctx, d.config()) })
+}
+
+func (d *drill) run(ctx context.Context, use func(context.Context) error) (err error) {
+	if d.dir, err = newScratch(d.Scratch); err != nil {
+		return err
 	}
 	defer func() { err = errors.Join(err, d.dir.remove()) }()
 	defer d.stop()
-	for _, do := range []func(context.Context) error{d.unpack, d.restore, d.openKeys, d.startEtcd, d.startAPI, d.count} {
+	for _, do := range []func(context.Context) error{d.unpack, d.restore, d.openKeys, d.startEtcd, d.startAPI, use} {
 		if err := do(ctx); err != nil {
-			return d.result, err
+			return err
 		}
 	}
 	d.result.Took = since(d.began)
-	return d.result, nil
+	return nil
+}
+
+func (d *drill) config() *rest.Config {
+	return &rest.Config{Host: "https://" + d.keys.api, QPS: 200, Burst: 400, Timeout: time.Minute, WarningHandler: rest.NoWarnings{},
+		TLSClientConfig: rest.TLSClientConfig{CAData: d.keys.caPEM, CertData: d.keys.certPEM, KeyData: d.keys.keyPEM}}
 }
 
 func since(t time.Time) units.Seconds { return units.Seconds(time.Since(t).Round(time.Millisecond)) }
@@ -206,6 +224,9 @@ func (d *drill) startAPI(ctx context.Context) error {
 
 // openKeys writes the encryption-at-rest configuration if it can decrypt the backup's keys.
 func (d *drill) openKeys(context.Context) error {
+	if d.Encryption != nil {
+		return d.useEncryption(d.Encryption)
+	}
 	sealed := d.Backup.Manifest.Keys
 	if sealed == nil || len(d.Openers) == 0 {
 		why := "the backup holds no keys"
@@ -220,8 +241,12 @@ func (d *drill) openKeys(context.Context) error {
 	if err != nil {
 		return fmt.Errorf("open the backup's keys: %w", err)
 	}
+	return d.useEncryption(files[templates.EncryptionConfigPath])
+}
+
+func (d *drill) useEncryption(config []byte) error {
 	d.encryption = d.dir.at("encryption.yaml")
-	return os.WriteFile(d.encryption, files[templates.EncryptionConfigPath], 0o600)
+	return os.WriteFile(d.encryption, config, 0o600)
 }
 
 // await polls a component until it is ready, exits or times out.
@@ -275,10 +300,8 @@ func (k *keys) client() *tls.Config {
 // count counts all objects through the API server.
 func (d *drill) count(ctx context.Context) error {
 	d.Tell("counting objects")
-	config := &rest.Config{Host: "https://" + d.keys.api, QPS: 200, Burst: 400, Timeout: time.Minute, WarningHandler: rest.NoWarnings{},
-		TLSClientConfig: rest.TLSClientConfig{CAData: d.keys.caPEM, CertData: d.keys.certPEM, KeyData: d.keys.keyPEM}}
 	c := &objectCounter{since: d.began, sealed: d.sealed}
-	if err := c.all(ctx, config); err != nil {
+	if err := c.all(ctx, d.config()); err != nil {
 		select {
 		case <-d.api.ended:
 			return d.api.failed(fmt.Errorf("it ended while objects were counted: %w", d.api.err))

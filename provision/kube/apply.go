@@ -101,7 +101,7 @@ func ObjectName(o *unstructured.Unstructured) string {
 func unready(err error) bool { return apierrors.IsNotFound(err) || meta.IsNoMatchError(err) }
 
 func (c *Client) patch(ctx context.Context, objects []*unstructured.Unstructured, dryRun bool) (changed int, err error) {
-	dyn, err := c.dynamic()
+	dyn, err := c.Dynamic()
 	if err != nil {
 		return 0, err
 	}

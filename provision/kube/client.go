@@ -80,6 +80,7 @@ func (g guarded) RoundTrip(r *http.Request) (*http.Response, error) {
 	return g.RoundTripper.RoundTrip(r)
 }
 
-func (c *Client) dynamic() (dynamic.Interface, error) {
+// Dynamic returns a client for any resource.
+func (c *Client) Dynamic() (dynamic.Interface, error) {
 	return dynamic.NewForConfigAndClient(c.config, c.connection)
 }

@@ -49,6 +49,15 @@ func CAFingerprint(ctx context.Context, s *session.Session) string {
 	return ""
 }
 
+// Encryption returns the masters' encryption-at-rest configuration, or nil if they cannot tell.
+func Encryption(ctx context.Context, s *session.Session) []byte {
+	secrets, err := overSSH{s}.CommonSecrets(ctx)
+	if err != nil {
+		return nil
+	}
+	return secrets.Encryption
+}
+
 func (s overSSH) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
 	var mu sync.Mutex
 	found := map[string]*node.Secrets{}

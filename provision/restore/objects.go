@@ -1,0 +1,158 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"reflect"
+
+	"github.com/aymanbagabas/go-udiff"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/client-go/dynamic"
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/objects"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// ObjectOptions say what Objects puts back.
+type ObjectOptions struct {
+	Set       objects.Set
+	Backup    string // its name
+	Overwrite bool   // replace objects that exist and differ
+}
+
+// objectRestore is one run of Objects.
+type objectRestore struct {
+	ObjectOptions
+	client dynamic.Interface
+	// writes are the objects to create or replace; kept says which differ, and stay.
+	writes []objectWrite
+	kept   []string
+}
+
+type objectWrite struct {
+	objects.Object
+	replaces *unstructured.Unstructured // nil if the object is missing
+}
+
+// Objects creates those objects of a backup that the cluster lacks. It deletes nothing, and needs only the masters.
+func Objects(o ObjectOptions) session.Workflow {
+	return session.Workflow{Verb: "restore objects", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+		masters := s.Only(func(ih inventory.Host) bool { return ih.Role == inventory.RoleControlPlane })
+		r := &objectRestore{ObjectOptions: o}
+		begin := func(ctx context.Context) error { return r.begin(ctx, s) }
+		return session.Job{Hosts: masters, Begin: begin, Stages: r.stages}, s.RequireMasters()
+	}}
+}
+
+func (r *objectRestore) stages() []phase.Stage {
+	return []phase.Stage{
+		phase.One(r.tellWhatStays()),
+		phase.One(r.freeVolumes()),
+		phase.One(r.write()),
+		phase.One(r.linkOwners()),
+	}
+}
+
+func (r *objectRestore) begin(ctx context.Context, s *session.Session) error {
+	c := s.Cluster
+	err := s.Each(ctx, c.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		return state.RequireOurs(ctx, h, c.Metadata.Name, false)
+	})
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, state.ErrNotOurs) {
+		return &failure.ConflictError{What: "the masters are not marked as cluster " + c.Metadata.Name, Why: err.Error(), Run: "ha-install status INVENTORY"}
+	}
+	if err != nil {
+		return err
+	}
+	api, err := s.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	if r.client, err = api.Dynamic(); err != nil {
+		return err
+	}
+	for _, o := range r.Set.Objects {
+		live, err := r.live(ctx, o)
+		if err == nil {
+			err = r.decide(o, live)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *objectRestore) resource(o objects.Object) dynamic.ResourceInterface {
+	return r.client.Resource(o.Resource).Namespace(o.GetNamespace())
+}
+
+// live returns the cluster's object of that name, or nil.
+func (r *objectRestore) live(ctx context.Context, o objects.Object) (*unstructured.Unstructured, error) {
+	live, err := r.resource(o).Get(ctx, o.GetName(), metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", o, err)
+	}
+	return live, nil
+}
+
+// decide sorts an object into writes or kept, or neither if the cluster has it.
+func (r *objectRestore) decide(o objects.Object, live *unstructured.Unstructured) error {
+	if live == nil {
+		r.writes = append(r.writes, objectWrite{Object: o})
+		return nil
+	}
+	switch now := objects.Manifest(o.Resource, live); {
+	case live.GetDeletionTimestamp() != nil:
+		return &failure.ConflictError{
+			What: o.String() + " is still being deleted",
+			Why:  "what is restored now would be deleted with it",
+			Run:  "wait until it is gone, then the same command again",
+		}
+	case o.Needed, o.Is(objects.Claims, objects.Volumes), reflect.DeepEqual(now.Object, o.Object): // storage that exists is never touched
+	case r.Overwrite, now.IsBareDefaultAccount():
+		r.writes = append(r.writes, objectWrite{o, live})
+	default:
+		r.kept = append(r.kept, o.String())
+	}
+	return nil
+}
+
+func (r *objectRestore) tellWhatStays() phase.Phase {
+	return phase.Phase{Name: "compare", Gate: []phase.Check{{Name: "the comparison", Run: func(ctx context.Context) error {
+		for _, note := range r.Set.Notes {
+			phase.Tell(ctx, note)
+		}
+		for _, name := range r.kept {
+			phase.Tell(ctx, "kept "+name+", which differs from the backup; --overwrite replaces it")
+		}
+		return nil
+	}}}}
+}
+
+func (w objectWrite) explain() phase.Change {
+	c := phase.Change{Kind: phase.ChangeObject, Name: w.String(), New: w.replaces == nil}
+	switch {
+	case c.New:
+	case w.Is(objects.Secrets):
+		c.Withheld = phase.WithheldSecret
+	default:
+		now, _ := yaml.Marshal(objects.Manifest(w.Resource, w.replaces).Object) // both were JSON
+		then, _ := yaml.Marshal(w.Unstructured.Object)
+		c.Diff = udiff.Unified("the cluster", "the backup", string(now), string(then))
+	}
+	return c
+}
