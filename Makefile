@@ -9,7 +9,7 @@ LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION) -X $(MODULE)/cmd.commit=$(s
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
 # sudo's PATH lacks /usr/local/go/bin. test/go.sh may install Go in the cache.
-export PATH := $(HA_INSTALL_CACHE)/go/bin:$(PATH):/usr/local/go/bin
+export PATH := $(HA_INSTALL_CACHE)/go/bin:$(PATH):/usr/local/go/bin:$(HA_INSTALL_CACHE)/helm/bin
 export GOTOOLCHAIN ?= auto
 export CGO_ENABLED := 0
 # Programs, tests and the lab's software share flags, and so share the build cache.

@@ -153,8 +153,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got := len(defs) + 1; got != 34 {
-		t.Errorf("%d types in the schema, 34 in this test", got)
+	if got := len(defs) + 1; got != 35 {
+		t.Errorf("%d types in the schema, 35 in this test", got)
 	}
 }
 

@@ -55,6 +55,8 @@ type Spec struct {
 	Proxy    Proxy        `json:"proxy,omitzero"`
 	// Registries says where and how containerd pulls the images of workloads.
 	Registries []Registry `json:"registries,omitempty"`
+	// Addons are applied in this order. apply removes one that is no longer listed.
+	Addons []Addon `json:"addons,omitempty"`
 	// Authentication lets people log in through OpenID Connect issuers.
 	Authentication Authentication `json:"authentication,omitempty"`
 	// Containerd is merged into the generated containerd configuration

@@ -34,6 +34,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.firewall()
 	v.proxy()
 	v.registries()
+	v.addons()
 	v.software()
 	v.pki()
 	v.preflight()

@@ -26,7 +26,29 @@ of_tests() {
 	need rpm /usr/bin/rpmbuild
 	need createrepo-c /usr/bin/createrepo_c
 	recent_sshd
+	promtool=${HA_INSTALL_CACHE:-$HOME/.cache/ha-install}/promtool
+	[ -x "$promtool" ] || fetch_promtool
+	command -v helm >/dev/null || fetch_helm "${HA_INSTALL_CACHE:-$HOME/.cache/ha-install}/helm"
 }
+# Debian has no helm. The Makefile puts PREFIX/bin on the PATH.
+fetch_helm() {
+	if [ -x "$1/bin/helm" ]; then
+		return 0
+	elif command -v micromamba >/dev/null; then
+		micromamba create -q -y -p "$1" -c conda-forge kubernetes-helm >/dev/null
+	else
+		GOBIN=$1/bin go install helm.sh/helm/v4/cmd/helm@v4.3.2
+	fi
+}
+# Before Debian 13 it comes only with the server, which nobody wants installed for a test.
+fetch_promtool() (
+	cd "$(mktemp -d)"
+	trap 'rm -rf "$PWD"' EXIT
+	get() { apt-get -qq -o APT::Sandbox::User=root download "$1" 2>/dev/null; }
+	get promtool || get prometheus || { $root apt-get update -qq && { get promtool || apt-get -qq download prometheus; }; }
+	dpkg-deb -x ./*.deb .
+	install -D usr/bin/promtool "$promtool"
+)
 # PerSourcePenalties came with OpenSSH 9.8, after Debian 12 and Ubuntu 24.04. Without such
 # an sshd the tests replay its answer.
 recent_sshd() {
@@ -65,11 +87,11 @@ of_release() {
 	need zsh /usr/bin/zsh
 	need fish /usr/bin/fish
 }
+root=
+[ "$(id -u)" = 0 ] || root=sudo
 for what; do "of_$what"; done
 [ -n "$missing" ] || exit 0
 
-root=
-[ "$(id -u)" = 0 ] || root=sudo
 echo "installing:$missing"
 fetched=
 trap '$root rm -rf "$fetched"' EXIT

@@ -95,7 +95,7 @@ func TestEditsThatAllMastersShareGoIntoTheInventory(t *testing.T) {
 	f.in(t, func(t *testing.T, w *sim.World) {
 		edit(w, allMasters, layout.APIServerManifest, "    - kube-apiserver\n", "    - kube-apiserver\n    - --event-ttl\n    - 2h\n    - --oidc-username-claim=email\n")
 		edit(w, allMasters, layout.APIServerManifest, "resources: {}", "resources: {requests: {memory: 2Gi}}")
-		edit(w, "cp-3", "/var/lib/kubelet/kubeadm-flags.env", "", `KUBELET_KUBEADM_ARGS="--cloud-provider=external --hostname-override=cp-3"`+"\n")
+		edit(w, "cp-3", "/var/lib/kubelet/kubeadm-flags.env", "--node-ip", "--cloud-provider=external --hostname-override=cp-3 --node-ip")
 		edit(w, "cp-1", "/etc/kubernetes/manifests/kube-vip.yaml", "", "kind: Pod")
 		d, err := describe(t, w, f)
 		if err != nil || len(d.Obstacles) > 0 {
@@ -122,7 +122,7 @@ func TestRefusalsComeAtOnceAndChangeNothing(t *testing.T) {
 		edit(w, "cp-1", layout.APIServerManifest, "    - kube-apiserver\n", "    - kube-apiserver\n    - --v=4\n")
 		edit(w, "cp-1 cp-2", layout.APIServerManifest, "    - --oidc-client-id=kubernetes\n", "")
 		edit(w, "w-1", "/var/lib/kubelet/config.yaml", "maxPods: 200", "maxPods: 250")
-		edit(w, "cp-3", "/var/lib/kubelet/kubeadm-flags.env", "", `KUBELET_KUBEADM_ARGS="--cloud-provider=external"`+"\n")
+		edit(w, "cp-3", "/var/lib/kubelet/kubeadm-flags.env", "--node-ip", "--cloud-provider=external --node-ip")
 		editConfig(w, "kind: ClusterConfiguration", "kind: ClusterConfiguration\nimageRepository: registry.example.com")
 		delete(w.Host("w-1").Packages, "kubelet")
 		n := w.API.Get("nodes", "", "w-1")

@@ -5,10 +5,13 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/addons"
 	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/kubeletcert"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
@@ -22,20 +25,32 @@ func Workflow() session.Workflow {
 	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		s.AllowDropouts()
 		k, err := node.Open(ctx, s)
+		if err == nil {
+			k.Addons, err = inputs.Addons(ctx, s)
+		}
 		if err != nil {
 			return session.Job{}, err
 		}
 		return session.Job{
 			Begin:  k.FindStartingPoint,
-			Stages: func() []phase.Stage { return Stages(k, Hooks{}) },
+			Stages: func() []phase.Stage { return Stages(k, withAddons(k)) },
 			Inputs: k.PlanInputs,
 		}, autobackup.CheckCredentials(ctx, s)
 	}}
 }
 
-// Hooks are the steps that a restore to new hosts adds to an install.
+// withAddons is only for apply: a repair must neither wait for addons, nor remove any. They come
+// last, unless one of them may be the pod network.
+func withAddons(k *node.Kit) Hooks {
+	if k.Cluster.Spec.Network.CNI.Plugin == inventory.CNINone {
+		return Hooks{BeforePods: addons.Stages(k)}
+	}
+	return Hooks{Last: addons.Stages(k)}
+}
+
+// Hooks are the steps that a workflow adds to an install.
 type Hooks struct {
-	AfterMarking, BeforeInit, BeforeJoin, Last []phase.Stage
+	AfterMarking, BeforeInit, BeforeJoin, BeforePods, Last []phase.Stage
 	// WrapInit, if set, adapts the phase that runs kubeadm init.
 	WrapInit func(phase.Phase) phase.Phase
 }
@@ -50,7 +65,9 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		firstMaster(k, hooks),
 		hooks.BeforeJoin,
 		otherMasters(k),
-		workersAndPods(k),
+		workers(k),
+		hooks.BeforePods,
+		pods(k),
 		autobackup.Stages(k), // before the last check: broken pods must not prevent backups
 		[]phase.Stage{phase.One(podnetwork.VerifyPods(k.Session))},
 		hooks.Last,
@@ -120,12 +137,18 @@ func otherMasters(k *node.Kit) []phase.Stage {
 	return stages
 }
 
-func workersAndPods(k *node.Kit) []phase.Stage {
-	stages := []phase.Stage{
+func workers(k *node.Kit) []phase.Stage {
+	return []phase.Stage{
 		k.InParallel(k.Cluster.Workers(), node.JoinWorker),
 		k.InParallel(k.Cluster.Nodes(), node.Labels),
 		phase.One(node.DeleteLeftoverTokens(k.Session)),
 		phase.One(verifyAndReportUnlisted(k)),
+		kubeletcert.Stage(k, kubeletcert.NotAdopted(k), kubeletcert.Rule{SelfSigned: true}), // after verify: every kubelet has started
+	}
+}
+
+func pods(k *node.Kit) []phase.Stage {
+	stages := []phase.Stage{
 		phase.One(podnetwork.RollOutDNS(k.Session)), // after verify: every node has its pod network
 	}
 	if !newCluster(k) {

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"k8s.io/client-go/util/cert"
@@ -41,12 +40,6 @@ type Certificate struct {
 	Restart string `json:"restart,omitempty"`
 
 	raw []byte
-}
-
-// MadeByKubelet reports whether the kubelet generated this serving certificate, as it does
-// when it starts without one. Any other certificate is the user's to manage.
-func (c Certificate) MadeByKubelet() bool {
-	return c.File == KubeletServer && strings.Contains(c.Issuer, "-ca@")
 }
 
 // Served is the certificate that a process presents in a TLS handshake.

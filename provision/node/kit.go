@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -20,8 +21,9 @@ import (
 // cluster take the session.
 type Kit struct {
 	*session.Session
-	Bundle  *bundle.Bundle // narrowed to the first node; nil when the software is preinstalled, or not needed
-	Secrets *Secrets       // filled by the phase "secrets"
+	Bundle  *bundle.Bundle        // narrowed to the first node; nil when the software is preinstalled, or not needed
+	Secrets *Secrets              // filled by the phase "secrets"
+	Addons  []*addonsource.Source // set by apply
 	// BackupSecrets is set while a backup is restored to new hosts, which must get its keys.
 	BackupSecrets *Secrets
 	Facts         map[string]HostFacts // by host
@@ -135,6 +137,9 @@ func (k *Kit) PlanInputs() (values map[string]any, err error) {
 	values = map[string]any{}
 	if k.Bundle != nil {
 		values["the bundle"] = k.Bundle.Manifest()
+	}
+	for _, a := range k.Addons {
+		values["the addon "+a.Name] = a.Digest
 	}
 	if k.Cluster.Spec.Network.CNI.Plugin == inventory.CNIManifests {
 		if values["the manifests of the pod network"], err = k.NetworkManifests(); err != nil {

@@ -1,12 +1,16 @@
 package pki
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
+	"net"
+	"net/netip"
+	"strings"
 	"time"
 
 	"k8s.io/client-go/tools/clientcmd"
@@ -28,28 +32,42 @@ func (s *CASet) ClientCertificate(now time.Time, cn string, orgs []string, ttl t
 	if key, err = keyutil.MarshalPrivateKeyToPEM(private); err != nil {
 		return nil, nil, fmt.Errorf("client certificate %s: %w", cn, err)
 	}
-	serial, err := newSerial()
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: cn, Organization: orgs}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	cert, err = s.sign(template, private.Public(), now, ttl)
+	return cert, key, err
+}
+
+// nodeUser starts the common name of a kubelet's certificates.
+const nodeUser = "system:node:"
+
+// NodeCertificate signs a kubelet's key for serving under the Node's name and address, as Kubernetes'
+// kubelet-serving signer would. It is no login.
+func (s *CASet) NodeCertificate(now time.Time, node string, address netip.Addr, key crypto.PublicKey, ttl time.Duration) ([]byte, error) {
+	return s.sign(&x509.Certificate{
+		Subject:  pkix.Name{CommonName: nodeUser + node, Organization: []string{"system:nodes"}},
+		DNSNames: []string{node}, IPAddresses: []net.IP{address.AsSlice()}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}, key, now, ttl)
+}
+
+// SignedNode reports whether c is a NodeCertificate of this CA.
+func (s *CASet) SignedNode(c *x509.Certificate) bool {
+	return strings.HasPrefix(c.Subject.CommonName, nodeUser) && c.CheckSignatureFrom(s.ca.cert) == nil
+}
+
+// sign completes a template, which is valid for ttl but never longer than the CA.
+func (s *CASet) sign(template *x509.Certificate, key crypto.PublicKey, now time.Time, ttl time.Duration) (cert []byte, err error) {
+	template.NotBefore, template.NotAfter = now.UTC().Add(-backdate), now.UTC().Add(ttl)
+	if template.NotAfter.After(s.ca.cert.NotAfter) {
+		template.NotAfter = s.ca.cert.NotAfter
+	}
+	template.KeyUsage, template.BasicConstraintsValid = x509.KeyUsageDigitalSignature, true
+	if template.SerialNumber, err = newSerial(); err == nil {
+		cert, err = x509.CreateCertificate(rand.Reader, template, s.ca.cert, key, s.ca.key)
+	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("client certificate %s: %w", cn, err)
+		return nil, fmt.Errorf("certificate %s: %w", template.Subject.CommonName, err)
 	}
-	end := now.UTC().Add(ttl)
-	if end.After(s.ca.cert.NotAfter) {
-		end = s.ca.cert.NotAfter
-	}
-	template := &x509.Certificate{
-		SerialNumber:          serial,
-		Subject:               pkix.Name{CommonName: cn, Organization: orgs},
-		NotBefore:             now.UTC().Add(-backdate),
-		NotAfter:              end,
-		KeyUsage:              x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-		BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, s.ca.cert, private.Public(), s.ca.key)
-	if err != nil {
-		return nil, nil, fmt.Errorf("client certificate %s: %w", cn, err)
-	}
-	return certPEM(der), key, nil
+	return certPEM(cert), nil
 }
 
 // Kubeconfig returns a kubeconfig with one cluster and one user, everything

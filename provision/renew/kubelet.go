@@ -2,9 +2,7 @@ package renew
 
 import (
 	"context"
-	"path"
-	"slices"
-	"strings"
+	"math"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -12,27 +10,21 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/kubeletcert"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/status"
 )
 
-// RenewKubeletScript installs new kubelet certificates, keeps the old ones and restarts the
-// kubelet. $1 is the client certificate and key, or empty. $2 is the kubelet's directory
-// and $3 the timestamp for file names. $4 is "restart", or "try-restart" if a stopped
-// kubelet must stay stopped. $5 names the serving certificate for the kubelet to
-// regenerate, or is empty.
+// RenewKubeletScript installs a kubelet's new client certificate, keeps the old one and restarts the
+// kubelet. $1 is the certificate and key, $2 the kubelet's directory and $3 the timestamp for
+// file names. $4 is "restart", or "try-restart" if a stopped kubelet must stay stopped.
 const RenewKubeletScript = `set -eu
 umask 077
 mkdir -p -- "$2"
-if [ -n "$1" ]; then
-	mv -f -- "$1" "$2/kubelet-client-$3.pem"
-	ln -sfn -- "$2/kubelet-client-$3.pem" "$2/kubelet-client-current.pem.ha-install"
-	mv -fT -- "$2/kubelet-client-current.pem.ha-install" "$2/kubelet-client-current.pem"
-fi
-if [ -n "$5" ]; then
-	for f in "$2/$5.key" "$2/$5.crt"; do [ ! -e "$f" ] || mv -f -- "$f" "$f.$3"; done
-fi
+mv -f -- "$1" "$2/kubelet-client-$3.pem"
+ln -sfn -- "$2/kubelet-client-$3.pem" "$2/kubelet-client-current.pem.ha-install"
+mv -fT -- "$2/kubelet-client-current.pem.ha-install" "$2/kubelet-client-current.pem"
 systemctl "$4" kubelet.service
 `
 
@@ -46,7 +38,7 @@ const kubeletLifetime = 365 * 24 * time.Hour
 // renewKubelet signs a kubelet's client certificate. The kubelet cannot request one with an
 // expired certificate or without the API.
 func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
-	due, restart := r.hosts[ih.Name].kubelet, "restart"
+	restart := "restart"
 	checks := []phase.Check{gate.KubeletHealthy(r.Session, ih)}
 	if r.filesOnly != nil && r.filesOnly.restoreInterrupted { // the restore has stopped kubelets, or is about to
 		restart, checks = "try-restart", nil
@@ -58,29 +50,22 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 				return true, nil
 			}
 			all, _, err := status.ReadCertificates(ctx, r.Session, ih, r.Within)
-			return len(r.selectDue(all).kubelet) == 0, err
+			return !r.selectDue(all).kubelet, err
 		},
 		Do: func(ctx context.Context) error {
 			h, err := r.Host(ih.Name)
 			if err != nil {
 				return err
 			}
-			now, client, server := time.Now(), "", ""
-			if slices.Contains(due, certs.KubeletClient) {
-				client = stagedKubelet
-				cert, key, err := r.Secrets.CA.ClientCertificate(now, "system:node:"+ih.Name, []string{"system:nodes"}, kubeletLifetime)
-				if err != nil {
-					return err
-				}
-				if _, err := h.Upload(ctx, host.File{Path: client, Mode: 0o600, Content: append(cert, key...)}); err != nil {
-					return err
-				}
+			now := time.Now()
+			cert, key, err := r.Secrets.CA.ClientCertificate(now, "system:node:"+ih.Name, []string{"system:nodes"}, kubeletLifetime)
+			if err != nil {
+				return err
 			}
-			if slices.Contains(due, certs.KubeletServer) {
-				server = strings.TrimSuffix(path.Base(certs.KubeletServer), ".crt")
+			if _, err := h.Upload(ctx, host.File{Path: stagedKubelet, Mode: 0o600, Content: append(cert, key...)}); err != nil {
+				return err
 			}
-			stamp := now.UTC().Format("2006-01-02-15-04-05")
-			argv := []string{"sh", "-c", RenewKubeletScript, "sh", client, certs.KubeletDir, stamp, restart, server}
+			argv := []string{"sh", "-c", RenewKubeletScript, "sh", stagedKubelet, certs.KubeletDir, now.UTC().Format("2006-01-02-15-04-05"), restart}
 			if err := kubehost.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), argv...); err != nil {
 				return err
 			}
@@ -89,15 +74,18 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 		},
 		Gate: checks,
 		Explain: func(context.Context) ([]phase.Change, error) {
-			var changes []phase.Change
-			for _, file := range due {
-				text := "renewed, signed with the cluster's CA"
-				if file == certs.KubeletServer {
-					text = "moved aside: the kubelet makes itself another"
-				}
-				changes = append(changes, phase.Change{Kind: phase.ChangeCertificate, Name: file, Text: text, Withheld: phase.WithheldSecret})
-			}
-			return append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet"}), nil
+			return []phase.Change{
+				{Kind: phase.ChangeCertificate, Name: certs.KubeletClient, Text: "renewed, signed with the cluster's CA", Withheld: phase.WithheldSecret},
+				{Kind: phase.ChangeRestart, Name: "kubelet"},
+			}, nil
 		},
 	}
+}
+
+func (r *renewal) servingCertificates() phase.Stage {
+	rule := kubeletcert.Rule{Within: r.Within}
+	if r.All {
+		rule.Within = math.MaxInt64
+	}
+	return kubeletcert.Stage(r.Kit, r.Cluster.Nodes(), rule)
 }

@@ -234,7 +234,7 @@ func TestRenewalWithoutALostMasterIsPlanned(t *testing.T) {
 				}
 			}
 		}
-		if got := strings.Join(scenario.InState(plan, phase.ToChange), ", "); restarts == 0 || !strings.Contains(got, "cp-2: renew, cp-3: keep, cp-3: kubelet, cp-3: readmit, cp-3: renew") {
+		if got := strings.Join(scenario.InState(plan, phase.ToChange), ", "); restarts == 0 || !strings.Contains(got, "cp-2: renew, cp-3: keep, cp-3: readmit, cp-3: renew, cp-3: serving-certificate") {
 			t.Errorf("%d restarts; to change: %s", restarts, got)
 		}
 	})

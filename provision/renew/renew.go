@@ -30,13 +30,14 @@ func (r *renewal) stages() []phase.Stage {
 	expired := r.hostsWhere(masters, func(n hostRenewal) bool { return n.expired })
 	due := r.hostsWhere(masters, func(n hostRenewal) bool { return len(n.renew) > 0 })
 	serving := r.hostsWhere(masters, func(n hostRenewal) bool { return n.serves })
-	kubelets := r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return len(n.kubelet) > 0 })
+	kubelets := r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return n.kubelet })
 
 	stages := []phase.Stage{
 		phase.One(node.EnsureSecrets(r.Kit)),
 		phase.InParallel(due, r.backUpFiles),
 		phase.InParallel(expired, r.renewExpiredFiles),
 		phase.InParallel(kubelets, r.renewKubelet),
+		r.servingCertificates(),
 	}
 	if r.filesOnly != nil {
 		return append(stages, phase.One(r.stopWithAdvice()))

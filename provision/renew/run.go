@@ -52,7 +52,7 @@ type renewal struct {
 // hostRenewal is what a host needs.
 type hostRenewal struct {
 	renew      []certs.Certificate // by kubeadm, on a master
-	kubelet    []string            // kubelet certificate files to renew
+	kubelet    bool                // the kubelet's client certificate is due
 	expired    bool                // a control plane certificate has expired
 	anyExpired bool                // a control plane or kubelet client certificate has expired
 	serial     string              // of the first certificate to renew
@@ -95,8 +95,8 @@ func (r *renewal) selectDue(all []certs.Certificate) (n hostRenewal) {
 			if due {
 				n.renew = append(n.renew, c)
 			}
-		case due && (c.File == certs.KubeletClient || c.MadeByKubelet()):
-			n.kubelet = append(n.kubelet, c.File)
+		case due && c.File == certs.KubeletClient:
+			n.kubelet = true
 		}
 	}
 	if len(n.renew) > 0 {

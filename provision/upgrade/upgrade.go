@@ -3,10 +3,13 @@ package upgrade
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubeletcert"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
@@ -107,7 +110,11 @@ func (u *clusterUpgrade) workerStages() (stages []phase.Stage) {
 }
 
 func (u *clusterUpgrade) cleanUpAndVerify() []phase.Stage {
+	upgraded := slices.DeleteFunc(kubeletcert.NotAdopted(u.Kit), func(ih inventory.Host) bool {
+		return u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version)
+	})
 	return []phase.Stage{
+		kubeletcert.Stage(u.Kit, upgraded, kubeletcert.Rule{SelfSigned: true, Within: kubeletcert.Lifetime - 24*time.Hour}), // older than a day
 		// One master at a time: deleting large files loads its disk.
 		phase.InSequence(u.Cluster.ControlPlanes(), u.removeStaged),
 		phase.InParallel(u.Cluster.Workers(), u.removeStaged),

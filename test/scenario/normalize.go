@@ -47,7 +47,7 @@ func normalize(snapshot string) string {
 		if before, _, held := strings.Cut(line, `"holderIdentity"`); held {
 			line = before + "\n"
 		}
-		line = restartedAt.ReplaceAllString(line, "restarted")
+		line = varying.ReplaceAllString(line, "varies")
 		if !strings.Contains(line, "/var/lib/ha-install/steps/") && !strings.Contains(line, ".ha-install-") && !strings.Contains(line, layout.PreUpgradeRoot+"/certs-") {
 			kept = append(kept, line)
 		}
@@ -55,5 +55,5 @@ func normalize(snapshot string) string {
 	return strings.Join(kept, "")
 }
 
-// restartedAt matches the annotation of a rollout restart.
-var restartedAt = regexp.MustCompile(`"kubectl.kubernetes.io/restartedAt":"[^"]*"`)
+// varying matches the annotation of a rollout restart, and a Node's boot ID.
+var varying = regexp.MustCompile(`"(kubectl.kubernetes.io/restartedAt|bootID)":"[^"]*"`)

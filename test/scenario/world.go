@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/adopt"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/firewall"
@@ -20,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/renew"
 	"github.com/ha-install/ha-install/provision/session"
@@ -50,6 +52,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.StepScript(controlplane.SwapEtcdManifestScript, func(h *sim.Host, args []string) []func() error { return h.Swap(args[0], args[1]) })
 	teachUpgrades(w)
 	teachRenewals(w)
+	teachReboots(w)
 	w.StepScript(controlplane.GracefulShutdownScript, func(*sim.Host, []string) []func() error { return nil }) // the kubelet restarts it
 	teachRestores(w)
 	w.Script(drill.StartCommand("")[2], func(h *sim.Host, args []string) ([]byte, error) {
@@ -139,7 +142,17 @@ func teachRenewals(w *sim.World) {
 		}
 		return append(acts, h.RestartControlPlane(args[2] != "")...)
 	})
-	w.StepScript(renew.RenewKubeletScript, func(h *sim.Host, args []string) []func() error { return h.AdoptKubelet(args[0], args[3], args[4]) })
+	w.StepScript(renew.RenewKubeletScript, func(h *sim.Host, args []string) []func() error { return h.AdoptKubelet(args[0], args[3]) })
+}
+
+// teachReboots registers the scripts of reboot.
+func teachReboots(w *sim.World) {
+	w.Script(reboot.StateScript, (*sim.Host).BootState)
+	w.StepScript(reboot.Script, func(h *sim.Host, args []string) []func() error { return h.Reboot(args[1] != "", reboot.ImminentFile) })
+	updates := hostpkg.For(&distribution.Family{Format: distribution.Deb}).Updates()
+	w.StepScript(updates.Refresh, func(*sim.Host, []string) []func() error { return nil })
+	w.Script(updates.List, func(h *sim.Host, _ []string) ([]byte, error) { return h.Files[sim.PendingUpdates].Content, nil })
+	w.StepScript(updates.Install, (*sim.Host).InstallUpdates)
 }
 
 // teachRestores registers the scripts of restore and recover.

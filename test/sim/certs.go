@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -50,8 +49,7 @@ func (l leaf) file() string {
 // newest one.
 const kubeletClient = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 
-// kubeletServer is the kubelet's self-signed serving certificate. The simulator creates it only
-// when a test expires it, and never regenerates it.
+// kubeletServer is the kubelet's serving certificate and key, without their endings.
 const kubeletServer = "/var/lib/kubelet/pki/kubelet"
 
 // lifetime is the validity of a new certificate.
@@ -113,9 +111,7 @@ func (h *Host) Expire(end time.Time, names ...string) {
 		h.enrolKubelet(end)
 	}
 	if slices.Contains(names, "kubelet-server") {
-		cert, key := selfSigned(h.name, end)
-		h.Put(kubeletServer+".crt", 0o644, cert)
-		h.Put(kubeletServer+".key", 0o600, key)
+		h.selfSign(end)
 	}
 	h.podsRead = h.sums("/etc/kubernetes") // the pods already use these certificates
 }
@@ -129,6 +125,12 @@ func (h *Host) enrolKubelet(end time.Time) {
 			return
 		}
 	}
+}
+
+func (h *Host) selfSign(end time.Time) {
+	cert, key := selfSigned(h.name, end)
+	h.Put(kubeletServer+".crt", 0o644, cert)
+	h.Put(kubeletServer+".key", 0o600, key)
 }
 
 // selfSigned returns a kubelet's serving certificate, signed by a throwaway CA.
@@ -149,21 +151,10 @@ func selfSigned(name string, end time.Time) (cert, key string) {
 	return encoded(der, private)
 }
 
-// AdoptKubelet installs the staged client certificate and moves the serving certificate away,
-// each if given. It then restarts the kubelet; how is "restart" or "try-restart".
-func (h *Host) AdoptKubelet(staged, how, server string) []func() error {
+// AdoptKubelet installs the staged client certificate, and restarts the kubelet; how is "restart" or "try-restart".
+func (h *Host) AdoptKubelet(staged, how string) []func() error {
 	return []func() error{
 		func() error {
-			if server != "" {
-				delete(h.Files, path.Join(path.Dir(kubeletServer), server+".crt"))
-				delete(h.Files, path.Join(path.Dir(kubeletServer), server+".key"))
-			}
-			return nil
-		},
-		func() error {
-			if staged == "" {
-				return nil
-			}
 			f, ok := h.Files[staged]
 			if !ok {
 				return h.failure([]string{"mv", staged}, 1, "no such file")

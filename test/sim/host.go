@@ -118,6 +118,7 @@ type Host struct {
 	gone      bool                 // permanently off
 	lostData  string               // ID of the member whose data was wiped
 	boots     int
+	rebooting bool      // a timer is about to reboot it
 	lostUntil time.Time // when the connection returns
 	steps     map[string]*step
 	// unfollowed holds the steps whose next poll loses the connection.

@@ -56,8 +56,12 @@ func (h *Host) KubeletStart(config string) error {
 // up.
 func (h *Host) startKubelet(configuration string) error {
 	h.Put("/var/lib/kubelet/config.yaml", 0o644, configuration)
+	h.Put("/var/lib/kubelet/kubeadm-flags.env", 0o644, `KUBELET_KUBEADM_ARGS="--node-ip=`+h.address+"\"\n")
 	if _, ok := h.Files[kubeletClient]; !ok {
 		h.enrolKubelet(time.Now().Add(lifetime))
+	}
+	if _, ok := h.Files[kubeletServer+".crt"]; !ok {
+		h.selfSign(time.Now().Add(lifetime))
 	}
 	return h.start([]string{"systemctl", "start", "kubelet"}, "kubelet.service")
 }
@@ -115,12 +119,12 @@ func (w *World) nodeUID(name string) string {
 	return uid
 }
 
-// reportKubelet records the kubelet's version in its Node.
+// reportKubelet records the kubelet's version and the host's boot in its Node.
 func (h *Host) reportKubelet() {
 	node := h.w.API.Get("nodes", "", h.name)
 	status, _ := node["status"].(kubeapi.Object)
 	info, _ := status["nodeInfo"].(kubeapi.Object)
-	info["kubeletVersion"] = h.kubeletRuns
+	info["kubeletVersion"], info["bootID"] = h.kubeletRuns, h.bootID()
 	h.w.API.Set("nodes", "", h.name, node)
 }
 

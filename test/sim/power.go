@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -72,7 +73,7 @@ func (w *World) Restore(name, path, content string) {
 }
 
 func (h *Host) endPower() {
-	h.off = true
+	h.off, h.rebooting = true, false
 	h.steps = map[string]*step{}
 	h.orphans, h.apiEnded, h.etcdHas = false, false, ""
 	h.drained, h.enables = map[string]bool{}, map[string]time.Time{}
@@ -128,4 +129,60 @@ func (w *World) WaitForHosts() {
 		}
 		<-time.After(time.Second)
 	}
+}
+
+// PendingUpdates is a file that lists the updates that a host's repositories offer, one per line.
+const PendingUpdates = "/var/lib/apt/lists/updates"
+
+const rebootRequired = "/run/reboot-required"
+
+// BootState simulates the question whether a host needs a reboot.
+func (h *Host) BootState([]string) ([]byte, error) {
+	if _, needed := h.Files[rebootRequired]; needed {
+		return []byte(h.bootID() + "\n" + rebootRequired + " exists\n"), nil
+	}
+	return []byte(h.bootID() + "\n"), nil
+}
+
+// Boots counts the host's boots since the first.
+func (h *Host) Boots() int { return h.boots }
+
+// InstallUpdates installs PendingUpdates. A kernel asks for a reboot.
+func (h *Host) InstallUpdates([]string) []func() error {
+	return []func() error{func() error {
+		if h.keepalived() {
+			h.w.accuse("%s installs updates while it may hold the VIP", h.name)
+		}
+		if strings.Contains(string(h.Files[PendingUpdates].Content), "linux-image") {
+			h.Put(rebootRequired, 0o644, "")
+		}
+		delete(h.Files, PendingUpdates)
+		return nil
+	}}
+}
+
+// Reboot stops a master's components, and sets the timer that reboots the host.
+func (h *Host) Reboot(master bool, imminent string) (acts []func() error) {
+	if master {
+		acts = h.RestartControlPlane(true)
+		acts = acts[:len(acts)-1] // the kubelet stays stopped
+	}
+	return append(acts, func() error {
+		h.Put(imminent, 0o644, "")
+		h.rebootSoon()
+		return nil
+	})
+}
+
+func (h *Host) rebootSoon() {
+	h.rebooting = true
+	h.w.going.Go(func() {
+		<-time.After(2 * time.Second)
+		h.w.mu.Lock()
+		defer h.w.mu.Unlock()
+		if h.rebooting {
+			h.powerOff()
+			h.w.inspect("the reboot of " + h.name)
+		}
+	})
 }

@@ -53,6 +53,12 @@ func (h *Host) service(port string) *bufconn.Listener {
 		return h.component("kube-controller-manager")
 	case "10259":
 		return h.component("kube-scheduler")
+	case "10250":
+		if h.active("kubelet.service") && !h.off {
+			return h.server("kubelet-api", func(p *bufconn.Listener) {
+				h.serveHTTP(p, http.NotFoundHandler(), h.serverTLS(kubeletServer, kubeletServer+".crt"))
+			})
+		}
 	case "10248":
 		if h.active("kubelet.service") && !h.off && !h.hit("kubelet") {
 			return h.server("kubelet", func(p *bufconn.Listener) {

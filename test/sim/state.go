@@ -125,6 +125,9 @@ func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
 		if h.off && !h.gone {
 			h.boot()
 		}
+		if h.rebooting {
+			h.rebootSoon()
+		}
 		if f := h.failing; f != nil { // the lock holder is gone
 			f.by = nil
 			w.going.Go(func() { h.hold(f) })
@@ -153,7 +156,7 @@ func (h *Host) take(from *Host) {
 	h.off, h.boots, h.orphans, h.etcdRuns, h.unheard = from.off, from.boots, from.orphans, from.etcdRuns, from.unheard
 	h.apiRuns, h.kubeletRuns, h.podsRead, h.DoesNotStart = from.apiRuns, from.kubeletRuns, from.podsRead, from.DoesNotStart
 	h.apiEnded, h.etcdHas, h.drained, h.enables = from.apiEnded, from.etcdHas, maps.Clone(from.drained), maps.Clone(from.enables)
-	h.isolated, h.isolatedUntil = from.isolated, from.isolatedUntil
+	h.isolated, h.isolatedUntil, h.rebooting = from.isolated, from.isolatedUntil, from.rebooting
 	if from.failing != nil {
 		now := *from.failing
 		h.failing = &now

@@ -1,0 +1,164 @@
+package addons
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/discovery"
+	"k8s.io/client-go/discovery/cached/memory"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/restmapper"
+
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// Each addon has a record in a Secret of kube-system, because its digest covers secret values.
+const (
+	recordPrefix = "ha-install-addon-"
+	recordLabel  = "ha-install.io/record"
+	recordKey    = "record.json"
+)
+
+type record struct {
+	Digest    string `json:"digest,omitempty"` // of the source, once it is healthy
+	Installed bool   `json:"installed,omitempty"`
+	Objects   []ref  `json:"objects"`
+	Dropped   []ref  `json:"dropped,omitempty"` // of earlier versions, until they are pruned
+}
+
+func (r *record) replaceObjects(now []ref) {
+	r.Dropped = slices.DeleteFunc(slices.Concat(r.Dropped, r.Objects), func(old ref) bool { return slices.Contains(now, old) })
+	r.Objects, r.Digest = now, ""
+}
+
+// ref names an object without its API version, which an upgrade may remove.
+type ref struct {
+	Group     string `json:"group,omitempty"`
+	Kind      string `json:"kind"`
+	Namespace string `json:"namespace"` // ignored for a kind that has none
+	Name      string `json:"name"`
+}
+
+func (r ref) String() string { return r.Kind + " " + path.Join(r.Namespace, r.Name) }
+
+func refsTo(objects []*unstructured.Unstructured) (refs []ref) {
+	for _, o := range objects {
+		refs = append(refs, ref{o.GroupVersionKind().Group, o.GetKind(), o.GetNamespace(), o.GetName()})
+	}
+	return refs
+}
+
+// cluster is an API server, and the records that it had when it was opened.
+type cluster struct {
+	*kube.Client
+	untyped dynamic.Interface
+	mapper  *restmapper.DeferredDiscoveryRESTMapper
+	records map[string]record // by addon
+}
+
+func open(ctx context.Context, s *session.Session) (c *cluster, err error) {
+	c = &cluster{records: map[string]record{}}
+	if c.Client, err = s.AnyAPI(ctx); err != nil {
+		return nil, err
+	}
+	if c.untyped, err = c.Dynamic(); err != nil {
+		return nil, err
+	}
+	c.mapper = restmapper.NewDeferredDiscoveryRESTMapper(memory.NewMemCacheClient(c.Discovery()))
+	all, err := c.CoreV1().Secrets(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{LabelSelector: recordLabel + "=addon"})
+	if err != nil {
+		return nil, err
+	}
+	for _, secret := range all.Items {
+		var r record
+		if err := json.Unmarshal(secret.Data[recordKey], &r); err != nil {
+			return nil, fmt.Errorf("the record in Secret %s is damaged: %w\nrun: kubectl -n kube-system delete secret %[1]s", secret.Name, err)
+		}
+		c.records[strings.TrimPrefix(secret.Name, recordPrefix)] = r
+	}
+	return c, nil
+}
+
+func (c *cluster) save(ctx context.Context, addon string, r record) error {
+	data, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	secret, err := kube.ForApply(&corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: recordPrefix + addon, Labels: map[string]string{recordLabel: "addon"}},
+		Data:       map[string][]byte{recordKey: data},
+	})
+	if err == nil {
+		_, err = c.Apply(ctx, secret)
+	}
+	return err
+}
+
+func (c *cluster) servedAPIs() (apis []string, err error) {
+	_, lists, err := c.Discovery().ServerGroupsAndResources()
+	if err != nil && !discovery.IsGroupDiscoveryFailedError(err) { // an addon's own API may be down
+		return nil, err
+	}
+	for _, list := range lists {
+		apis = append(apis, list.GroupVersion)
+		for _, r := range list.APIResources {
+			apis = append(apis, list.GroupVersion+"/"+r.Kind)
+		}
+	}
+	slices.Sort(apis)
+	return slices.Compact(apis), nil
+}
+
+func (c *cluster) resource(r ref) (dynamic.ResourceInterface, error) {
+	mapping, err := c.mapper.RESTMapping(schema.GroupKind{Group: r.Group, Kind: r.Kind})
+	if err != nil {
+		return nil, err
+	}
+	if mapping.Scope.Name() != meta.RESTScopeNameNamespace {
+		r.Namespace = ""
+	}
+	return c.untyped.Resource(mapping.Resource).Namespace(r.Namespace), nil
+}
+
+// liveObjects returns the objects in the order of refs, with nil for a missing one.
+func (c *cluster) liveObjects(ctx context.Context, refs []ref) ([]*unstructured.Unstructured, error) {
+	live := make([]*unstructured.Unstructured, len(refs))
+	var reads errgroup.Group
+	reads.SetLimit(8)
+	for i, r := range refs {
+		reads.Go(func() error {
+			resource, err := c.resource(r)
+			if err == nil {
+				live[i], err = resource.Get(ctx, r.Name, metav1.GetOptions{})
+			}
+			if apierrors.IsNotFound(err) || meta.IsNoMatchError(err) {
+				return nil
+			}
+			return err
+		})
+	}
+	return live, reads.Wait()
+}
+
+func (c *cluster) delete(ctx context.Context, r ref) error {
+	resource, err := c.resource(r)
+	if err == nil {
+		err = resource.Delete(ctx, r.Name, metav1.DeleteOptions{PropagationPolicy: new(metav1.DeletePropagationBackground)})
+	}
+	if apierrors.IsNotFound(err) || meta.IsNoMatchError(err) {
+		return nil
+	}
+	return err
+}

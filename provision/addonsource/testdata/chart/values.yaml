@@ -1,0 +1,3 @@
+image: ""
+greeting: hello
+extra: false

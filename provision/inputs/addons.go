@@ -1,0 +1,56 @@
+package inputs
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/ha-install/ha-install/provision/addonsource"
+	"github.com/ha-install/ha-install/provision/download"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/upstream"
+)
+
+func addonLoader(s *session.Session) addonsource.Loader {
+	return addonsource.Loader{Kubernetes: s.Cluster.Spec.Kubernetes.Version, Path: s.Path}
+}
+
+// Addons reads and downloads the inventory's addons. Their files last as long as the workflow.
+func Addons(ctx context.Context, s *session.Session) (all []*addonsource.Source, err error) {
+	if len(s.Cluster.Spec.Addons) == 0 {
+		return nil, nil
+	}
+	cache, err := upstream.CacheDir()
+	if err != nil {
+		return nil, err
+	}
+	loader := addonLoader(s)
+	loader.Downloads = download.New(download.Options{Cache: filepath.Join(cache, "downloads")})
+	if loader.Scratch, err = os.MkdirTemp("", "ha-install-addons-"); err != nil {
+		return nil, err
+	}
+	s.Defer(func() { _ = os.RemoveAll(loader.Scratch) }) // the system cleans up what is left
+	var failed []error
+	for _, a := range s.Cluster.Spec.Addons {
+		source, err := loader.Load(ctx, a)
+		if err != nil {
+			failed = append(failed, fmt.Errorf("addon %s: %w", a.Name, err))
+		}
+		all = append(all, source)
+	}
+	return all, phase.Join(failed...)
+}
+
+// addons checks those that need no download.
+func (f *fileCheck) addons() {
+	for i, a := range f.session.Cluster.Spec.Addons {
+		if a.IsURL() {
+			continue
+		}
+		if _, err := addonLoader(f.session).Read(a, f.session.Path(a.Source())); err != nil {
+			f.add(fmt.Sprintf("spec.addons[%d]", i), err, "a relative path starts at the inventory's directory")
+		}
+	}
+}
