@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/cmd/bundlecmd"
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
@@ -34,7 +35,7 @@ func withMirror(t *testing.T) {
 func TestBundleCreate(t *testing.T) {
 	withMirror(t)
 	const create = "bundle create --kubernetes 1.37 --arch aarch64,X86_64, --distribution Bookworm,debian-12 --skip-signatures Kubectl"
-	var made createdBundle
+	var made bundlecmd.Created
 	out := says(t, create+" -o json", 0, "Kubernetes 1.37 is v1.37.99", "downloaded ", "signatures were skipped")
 	if err := json.Unmarshal([]byte(out), &made); err != nil || made.File != "ha-install-bundle-v1.37.99-amd64-arm64.tar" {
 		t.Fatalf("%s: %v", out, err)

@@ -1,11 +1,14 @@
 package cmd
 
 import (
+	"errors"
+
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/approval"
 	"github.com/ha-install/ha-install/cmd/backupcmd"
 	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/provision/reset"
 )
@@ -15,6 +18,7 @@ func newReset() *cobra.Command {
 	var confirm string
 	var snapshot backupcmd.SnapshotFlags
 	var options reset.Options
+	var evenAdopted bool
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "reset INVENTORY",
 		Short: "Remove the cluster from all its hosts",
@@ -26,17 +30,24 @@ reset first saves a verified etcd snapshot on this machine (see "ha-install back
 If no member can provide one, reset says so and continues. If the backup fails for
 another reason, such as a full local disk, reset stops. --no-backup skips the backup.
 
+An adopted cluster also needs --even-if-adopted.
+
 ` + cli.InterruptHelp,
 	})
 	flags.Add(c)
 	c.Flags().StringVar(&confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
 	snapshot.Add(c)
 	c.Flags().BoolVar(&options.NoBackup, "no-backup", false, "do not take a backup first")
+	c.Flags().BoolVar(&evenAdopted, "even-if-adopted", false, "also remove a cluster that ha-install did not make")
 	c.MarkFlagsMutuallyExclusive("no-backup", "backup-directory")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cluster, base, err := cli.Load(c, args[0])
 		if err != nil {
 			return err
+		}
+		if cluster.IsAdopted() && !evenAdopted {
+			return &exitcode.UsageError{Err: errors.New("this cluster was adopted, and reset would destroy it; apply cannot rebuild its balancer or pod network\n" +
+				"run: ha-install adopt --undo INVENTORY to end only the adoption, or add --even-if-adopted")}
 		}
 		if options.Backup, err = snapshot.Options(cluster, base); err != nil {
 			return err

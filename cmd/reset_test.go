@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -31,5 +32,18 @@ func TestResetRequiresTheClusterName(t *testing.T) {
 				t.Errorf("exit code %d, wanted %d\nout: %s\nerr: %s", code, row.code, out, errOut)
 			}
 		})
+	}
+}
+
+func TestResetOfAnAdoptedClusterNeedsASecondConfirmation(t *testing.T) {
+	file := writeInventory(t, func(text string) string {
+		text = regexp.MustCompile(`.*load-balancer.*\n`).ReplaceAllString(text, "")
+		return strings.Replace(text, "  hosts:", "  adopted: {packages: true}\n  loadBalancer: {mode: external}\n  cni: {plugin: none}\n  hosts:", 1)
+	})
+	if code, _, errOut := run(t, "", "reset", "--confirm", "prod", file); code != exitcode.Usage || !strings.Contains(errOut, "adopt --undo") {
+		t.Errorf("exit code %d: %s", code, errOut)
+	}
+	if code, _, errOut := run(t, "", "reset", "--confirm", "prod", "--even-if-adopted", file); code != exitcode.Unreachable {
+		t.Errorf("with the flag, exit code %d: %s", code, errOut)
 	}
 }

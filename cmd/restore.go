@@ -3,8 +3,6 @@ package cmd
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,7 +18,8 @@ import (
 
 const restoreHelp = `restore rolls the cluster back to a backup. It works on the same masters, or on new
 hosts if all masters in the inventory are bare. Every write since the backup is lost.
-restore shows how much that is, and asks for the cluster's name.
+restore shows how much that is, and asks for the cluster's name. To bring back only a
+namespace, use "ha-install restore objects".
 
 On the same masters, before it stops anything, restore:
 
@@ -62,6 +61,7 @@ func newRestore() *cobra.Command {
   ha-install restore --from 2026-11-23T04-26-01Z --identity key.txt new-hosts.yaml`,
 	})
 	flags.add(c)
+	c.AddCommand(newRestoreObjects())
 	c.Flags().StringVar(&from, "from", "", "the backup's directory or name, or the URL of a copy to fetch and verify first")
 	_ = c.MarkFlagDirname("from") // cannot fail: the flag exists
 	c.Flags().BoolVar(&again, "again", false, "restore even if this backup was already restored")
@@ -80,7 +80,7 @@ func newRestore() *cobra.Command {
 		if o.Openers, err = backup.LoadIdentities(flags.identity, flags.encryption.PassphraseFile); err != nil {
 			return &exitcode.UsageError{Err: err}
 		}
-		o.From = resolveBackup(o.Backup.Directory, cluster.Metadata.Name, from)
+		o.From = backupcmd.Resolve(o.Backup.Directory, cluster.Metadata.Name, from)
 		if strings.Contains(from, "://") {
 			r, err := copyTo.Fetch(c, cluster, base, from, o.Backup.Directory, o.Expected)
 			if err != nil {
@@ -92,19 +92,4 @@ func newRestore() *cobra.Command {
 			restore.Workflow(o).Plan, func() session.Workflow { return restore.Workflow(o) })
 	}
 	return c
-}
-
-// resolveBackup resolves --from to a backup directory. There is no alias for the newest
-// backup: a restore takes one itself, and a resumed run would pick that.
-func resolveBackup(directory, cluster, from string) string {
-	named := filepath.Join(backup.In(directory, cluster).Dir(), from)
-	if filepath.Base(from) == from && isDir(named) && !isDir(from) {
-		return named
-	}
-	return from
-}
-
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
 }

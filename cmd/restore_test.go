@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/cmd/backupcmd"
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/provision/backup"
 )
@@ -44,7 +45,7 @@ func TestABackupIsNamedByItsDirectoryOrItsName(t *testing.T) {
 		"2026-01-01T00-00-00Z":      "2026-01-01T00-00-00Z",
 		"elsewhere/prod/of-another": "elsewhere/prod/of-another",
 	} {
-		if got := resolveBackup(store, "prod", from); got != want {
+		if got := backupcmd.Resolve(store, "prod", from); got != want {
 			t.Errorf("%s is %s, want %s", from, got, want)
 		}
 	}

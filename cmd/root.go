@@ -12,7 +12,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/klog/v2"
 
+	"github.com/ha-install/ha-install/cmd/auditcmd"
 	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/bundlecmd"
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
@@ -106,9 +108,9 @@ before and after every change.
 		return askSudoPassword(c)
 	}
 	root.AddCommand(
-		newInit(), newValidate(), newSchema(), newBundle(), newVersion(),
-		newPreflight(), newPlan(), newApply(), newAdopt(), newUpgrade(), newRemove(), newReplace(), newReset(),
-		newStatus(), newDebug(), newVersions(), newHistory(), newKubeconfig(), newCerts(), newEtcd(), newDrill(),
+		newInit(), newValidate(), newSchema(), bundlecmd.New(), newVersion(),
+		newPreflight(), newPlan(), newApply(), newAdopt(), newUpgrade(), newReboot(), newRemove(), newReplace(), newReset(),
+		newStatus(), newDebug(), newVersions(), newHistory(), newKubeconfig(), newCerts(), newEtcd(), newDrill(), auditcmd.New(Version),
 		backupcmd.New(), newRestore(), newRecover(),
 	)
 	cli.Group(root)

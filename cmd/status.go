@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/metrics"
 	"github.com/ha-install/ha-install/cmd/tables"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
@@ -33,9 +35,11 @@ or the pod network. It answers within five seconds, even with dead hosts. Raise
 and reports changes. The exit code is the last verdict. On a terminal the output
 refreshes in place. In a pipe each round is a block, or a line with -o json.
 
+-o prometheus prints gauges for the textfile collector of Prometheus' node exporter.
+
 ` + statusHelp,
 	})
-	cli.OutputFlag(c, &output, "text", "json")
+	cli.OutputFlag(c, &output, "text", "json", "prometheus")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")
 	c.Flags().DurationVar(&interval, "interval", 2*time.Second, "with --watch: time from the end of a round to the next")
 	c.Flags().DurationVar(&timeout, "timeout", timing.StatusBudget, "total time to wait for hosts; by default it grows beyond 20 hosts")
@@ -48,6 +52,9 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 		}
 		if !watch && c.Flags().Changed("interval") {
 			return &exitcode.UsageError{Err: errors.New("--interval requires --watch")}
+		}
+		if watch && output == "prometheus" {
+			return &exitcode.UsageError{Err: errors.New("-o prometheus prints one round; run it from a timer, without --watch")}
 		}
 		cluster, base, err := cli.Load(c, args[0])
 		if err != nil {
@@ -64,10 +71,12 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 			return watchStatus(c.Context(), s, view, interval)
 		}
 		st := status.Collect(c.Context(), s)
-		if err := view.Show(st); err != nil {
-			return err
+		if output == "prometheus" {
+			err = metrics.Write(c.OutOrStdout(), st)
+		} else {
+			err = view.Show(st)
 		}
-		return exitcode.StatusError(st.State)
+		return cmp.Or(err, exitcode.StatusError(st.State))
 	}
 	return c
 }

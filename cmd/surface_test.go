@@ -21,10 +21,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/bundlecmd"
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/audit"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/drill"
@@ -39,6 +41,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -112,6 +115,8 @@ var publicErrors = map[string]error{
 	"verify-damaged":     exitcode.ErrDamaged,
 	"restore-damaged":    &backup.DamagedError{},
 	"drain":              &kube.DrainError{},
+	"window":             &reboot.WindowError{},
+	"audit":              exitcode.ErrAudit,
 	"certificate-expiry": exitcode.ErrExpiry,
 	"copy-upload":        &snapshot.CopiesError{},
 	"copy-list-or-prune": exitcode.ErrCopies,
@@ -123,12 +128,13 @@ var publicErrors = map[string]error{
 // publicDocuments has one value of each JSON document that is printed or stored.
 var publicDocuments = map[string]any{
 	"output adopt --from":                   described{},
+	"output audit":                          audit.Report{},
 	"output backup copy":                    backupcmd.CopyOutput{},
 	"output backup fetch":                   backupcmd.FetchOutput{},
 	"output backup list":                    backupcmd.ListOutput{},
 	"output backup prune":                   backupcmd.PruneOutput{},
 	"output backup verify":                  backupcmd.VerifyOutput{},
-	"output bundle create":                  createdBundle{},
+	"output bundle create":                  bundlecmd.Created{},
 	"output versions, without an inventory": releaseList{},
 	"output certs check":                    status.Certificates{},
 	"output debug":                          debugArchive{},

@@ -11,7 +11,7 @@ func New() *cobra.Command {
 	c := &cobra.Command{Use: "backup", Short: "Create, verify and manage backups of etcd and the cluster's keys", Long: backupHelp}
 	c.AddCommand(
 		newBackupCreate(), newBackupList(), newBackupVerify(), newBackupPrune(),
-		newBackupCopy(), newBackupFetch(),
+		newBackupCopy(), newBackupFetch(), newBackupObjects(),
 		newBackupSchedule(), newBackupTurn(), newBackupReceive(),
 	)
 	cli.Group(c)

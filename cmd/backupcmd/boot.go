@@ -43,12 +43,19 @@ func (f *bootFlags) bundlePath(c *cobra.Command, cluster *inventory.Cluster, bas
 		return "", &exitcode.UsageError{Err: errors.New("--bundle and --namespaces require --boot")}
 	case !f.on:
 		return "", nil
-	case f.bundle != "":
-		return f.bundle, nil
+	}
+	return bundleToBoot(c, "--boot", f.bundle, cluster, base)
+}
+
+// bundleToBoot returns the named bundle, or the inventory's. cluster may be nil.
+func bundleToBoot(c *cobra.Command, who, named string, cluster *inventory.Cluster, base string) (string, error) {
+	switch {
+	case named != "":
+		return named, nil
 	case cluster != nil && cluster.Spec.Software.Source == inventory.SourceUpstream:
 		return inputs.LocalBundle(c.Context(), &session.Session{Cluster: cluster, BaseDir: base, Log: c.ErrOrStderr()})
 	case cluster == nil || cluster.Spec.Software.Bundle == "":
-		return "", &exitcode.UsageError{Err: errors.New("--boot needs a bundle with etcd and kube-apiserver; name it with --bundle")}
+		return "", &exitcode.UsageError{Err: errors.New(who + " needs a bundle with etcd and kube-apiserver; name it with --bundle")}
 	case filepath.IsAbs(cluster.Spec.Software.Bundle):
 		return cluster.Spec.Software.Bundle, nil
 	}

@@ -66,3 +66,18 @@ func (f backupSet) named(name []string) (backup.Entry, error) {
 	}
 	return backup.Entry{}, fmt.Errorf("%w named %s in %s; `ha-install backup list INVENTORY` lists the backups", ErrNoBackup, name[0], f.directory)
 }
+
+// Resolve resolves --from to a backup directory. There is no alias for the newest
+// backup: a restore takes one itself, and a resumed run would pick that.
+func Resolve(directory, cluster, from string) string {
+	named := filepath.Join(backup.In(directory, cluster).Dir(), from)
+	if filepath.Base(from) == from && isDir(named) && !isDir(from) {
+		return named
+	}
+	return from
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
@@ -21,7 +22,7 @@ func AdviceFor(err error) string {
 	switch {
 	case is[*quorum.Error](err), is[*inventory.Errors](err), is[*host.HostKeyError](err),
 		is[*host.SudoError](err), is[*backup.SpaceError](err), is[*liveness.AliveError](err),
-		is[*snapshot.CopiesError](err): // these carry their own advice
+		is[*snapshot.CopiesError](err), is[*reboot.WindowError](err): // these carry their own advice
 		return ""
 	case is[*preflight.Failure](err):
 		return "fix the errors or list them in spec.preflight.ignoreErrors, then run the same command again; nothing was changed"

@@ -44,6 +44,9 @@ var ErrDamaged = errors.New("a backup is damaged")
 // ErrCopies marks a failure at a copy location. Its text starts the message.
 var ErrCopies = errors.New("a copy location")
 
+// ErrAudit means that audit has findings.
+var ErrAudit = errors.New("the audit has findings")
+
 // ErrDrill means that a drill scenario failed.
 var ErrDrill = errors.New("a scenario of the drill did not pass")
 

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
@@ -41,6 +42,8 @@ const (
 	Drain       = 16
 	Expiry      = 17
 	Copies      = 18
+	Window      = 19
+	Audit       = 20
 	Usage       = 64
 	Interrupted = 130
 )
@@ -63,9 +66,11 @@ const Help = `Exit codes:
   13   quorum could not be verified (UNKNOWN)
   14   drill: a scenario failed
   15   backup verify, restore: a backup is damaged
-  16   upgrade, remove: a node could not be drained
+  16   upgrade, remove, reboot: a node could not be drained
   17   certs check: a certificate has expired or is due (see --within)
   18   backup: a remote copy could not be written, read or pruned; the local backup is intact
+  19   reboot: hosts are left for the next maintenance window
+  20   audit: a check failed without an explanation, or could not be made
   64   invalid command line
   130  interrupted, or stopped at a safe point`
 
@@ -104,6 +109,10 @@ func Of(err error) int {
 		return Invalid
 	case is[*preflight.Failure](err), is[*endpoint.BalancerError](err):
 		return Preflight
+	case errors.Is(err, ErrAudit):
+		return Audit
+	case is[*reboot.WindowError](err):
+		return Window
 	case is[*kube.DrainError](err):
 		return Drain
 	case is[*liveness.AliveError](err):

@@ -13,36 +13,36 @@ import (
 var layers = []string{
 	"cmd/ha-install",
 	"cmd/",
-	"cmd/backupcmd",
+	"cmd/backupcmd cmd/bundlecmd cmd/auditcmd",
 	"cmd/approval",
-	"cmd/progress cmd/tables",
+	"cmd/progress cmd/tables cmd/metrics",
 	"cmd/cli",
 	"cmd/exitcode cmd/format",
 
 	// Workflows.
 	"provision/ recovery adopt",
 	"restore members",
-	"apply upgrade renew maintain reset drill",
-	"autobackup kubeconfig history debuginfo",
+	"apply upgrade renew maintain reset drill reboot",
+	"autobackup kubeconfig history debuginfo audit",
 
 	// Steps that workflows share.
 	"status etcddata snapshot liveness",
-	"controlplane podnetwork",
+	"controlplane podnetwork kubeletcert addons",
 	"balancer",
-	"node",
+	"node cordon",
 	"gate",
 	"endpoint inputs",
 	"session",
 	"state",
 
 	// Leaves, which know nothing of sessions.
-	"upstream hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
+	"upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
 	"firewall hostfacts linkprobe",
 	"backup hostfiles sshhost",
 	"layout system sshconn",
 	"kubehost",
 	"host etcd kube",
-	"registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
+	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
 	"download signature sbom distribution",
 	"units",
 

@@ -1,4 +1,4 @@
-package cmd
+package bundlecmd
 
 import (
 	"cmp"
@@ -77,8 +77,8 @@ func newBundleCreate() *cobra.Command {
 	return c
 }
 
-// createdBundle is what `bundle create -o json` prints.
-type createdBundle struct {
+// Created is what `bundle create -o json` prints.
+type Created struct {
 	File          string   `json:"file"`
 	Bytes         int64    `json:"bytes"`
 	Kubernetes    string   `json:"kubernetes"`
@@ -115,7 +115,7 @@ func (f *bundleCreateFlags) create(c *cobra.Command, _ []string) error {
 	m := b.Manifest()
 	warnOfSignatures(c, m)
 	if asJSON {
-		return format.WriteJSON(c.OutOrStdout(), createdBundle{file, info.Size(), m.KubernetesVersion, m.Architectures(), m.Distributions()})
+		return format.WriteJSON(c.OutOrStdout(), Created{file, info.Size(), m.KubernetesVersion, m.Architectures(), m.Distributions()})
 	}
 	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: Kubernetes %s for linux/%s%s, %s\n", file, m.KubernetesVersion, m.Arch, packagesFor(m), units.Bytes(info.Size()))
 	return err

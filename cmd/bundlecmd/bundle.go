@@ -1,4 +1,5 @@
-package cmd
+// Package bundlecmd has the verbs of ha-install bundle.
+package bundlecmd
 
 import (
 	"cmp"
@@ -15,7 +16,8 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 )
 
-func newBundle() *cobra.Command {
+// New returns the group of verbs.
+func New() *cobra.Command {
 	c := &cobra.Command{Use: "bundle", Short: "Create, inspect and verify software bundles"}
 	c.AddCommand(newBundleCreate(), newBundleInspect(), newBundleVerify())
 	cli.Group(c)

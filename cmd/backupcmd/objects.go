@@ -1,0 +1,186 @@
+package backupcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"k8s.io/client-go/rest"
+
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/format"
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/boot"
+	"github.com/ha-install/ha-install/provision/objects"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+)
+
+// ObjectsHelp explains the selection.
+const ObjectsHelp = `The backup is verified, and started in a temporary etcd and API server on this
+machine, which must run Linux. The key for Secrets comes from the backup, given
+--identity or --passphrase-file, or else from a master.
+
+--namespace selects all that lies in a namespace. KIND or KIND/NAME selects less,
+with kinds as kubectl takes them. The namespaces, retained volumes and custom
+resource definitions that the objects need come along.
+
+Unless named, these stay out: events, leases, what controllers make again (such as a
+Deployment's pods), and finished Jobs, which would run again. Manifests have no UIDs,
+owner references, finalizers, status or cluster IPs. Backups hold no volume contents.`
+
+// ObjectFlags select objects in a backup.
+type ObjectFlags struct {
+	from, directory, identity, phrase, bundle string
+	namespaces                                []string
+	copies                                    CopyFlags
+}
+
+// Add adds the flags to c. directory names the flag for the backups' directory.
+func (f *ObjectFlags) Add(c *cobra.Command, directory string) {
+	flags := c.Flags()
+	flags.StringVar(&f.from, "from", "", "the backup's directory or name, or the URL of a copy")
+	flags.StringVar(&f.directory, directory, "", `directory of the backups (default "backups" beside the inventory)`)
+	flags.StringSliceVarP(&f.namespaces, "namespace", "n", nil, "select in this namespace; repeatable")
+	flags.StringVar(&f.identity, "identity", "", "age identity file that decrypts the backup's keys")
+	flags.StringVar(&f.phrase, "passphrase-file", "", "file whose first line decrypts the backup's keys")
+	flags.StringVar(&f.bundle, "bundle", "", "the bundle that provides etcd and kube-apiserver (default: the inventory's)")
+	_ = c.MarkFlagDirname("from") // cannot fail: the flags exist
+	_ = c.MarkFlagDirname(directory)
+}
+
+// Check validates the flags. selects demands a selection.
+func (f *ObjectFlags) Check(names []string, selects bool) error {
+	switch {
+	case f.from == "":
+		return &exitcode.UsageError{Err: errors.New("--from is missing: name a backup; ha-install backup list INVENTORY lists them")}
+	case selects && len(names)+len(f.namespaces) == 0:
+		return &exitcode.UsageError{Err: errors.New("nothing is selected: give --namespace, or KIND/NAME")}
+	}
+	return nil
+}
+
+// Read boots the backup and selects from it. It also returns the backup's name. cluster may be nil.
+func (f *ObjectFlags) Read(c *cobra.Command, cluster *inventory.Cluster, base string, names []string) (set objects.Set, name string, err error) {
+	o := boot.Options{Tell: func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }}
+	if o.Openers, err = backup.LoadIdentities(f.identity, f.phrase); err != nil {
+		return set, "", &exitcode.UsageError{Err: err}
+	}
+	if o.Backup, err = f.verified(c, cluster, base, backup.Expected{Openers: o.Openers}); err != nil {
+		return set, "", err
+	}
+	if o.Bundle, err = bundleToBoot(c, "reading a backup", f.bundle, cluster, base); err != nil {
+		return set, "", err
+	}
+	if cluster != nil && (len(o.Openers) == 0 || o.Backup.Manifest.Keys == nil) {
+		s := session.ConnectAsync(c.Context(), cluster, base, session.SSH)
+		o.Encryption = snapshot.Encryption(c.Context(), s)
+		_ = s.Close() // it was only read
+	}
+	err = boot.Serve(c.Context(), o, func(ctx context.Context, config *rest.Config) error {
+		source, err := objects.Open(ctx, config)
+		if err == nil {
+			set, err = objects.Select(ctx, source, objects.Selection{Namespaces: f.namespaces, Names: names})
+		}
+		return err
+	})
+	return set, filepath.Base(o.Backup.Path), err
+}
+
+func (f *ObjectFlags) verified(c *cobra.Command, cluster *inventory.Cluster, base string, want backup.Expected) (backup.Entry, error) {
+	from, directory := f.from, BackupDirectory(base, f.directory)
+	if cluster != nil {
+		want.Cluster = cluster.Metadata.Name
+		from = Resolve(directory, want.Cluster, from)
+	}
+	if cluster != nil && strings.Contains(from, "://") {
+		r, err := f.copies.Fetch(c, cluster, base, from, directory, want)
+		return backup.Read(r.Path), err
+	}
+	if !isDir(from) {
+		return backup.Entry{}, fmt.Errorf("%w at %s; ha-install backup list INVENTORY lists the backups", ErrNoBackup, from)
+	}
+	r, err := backup.Verify(c.Context(), from, want)
+	if err == nil {
+		err = r.Err()
+	}
+	return backup.Read(from), err
+}
+
+func newBackupObjects() *cobra.Command {
+	var f ObjectFlags
+	var output, file string
+	c := &cobra.Command{
+		Use:   "objects [INVENTORY] --from BACKUP [KIND[/NAME]...]",
+		Short: "List a backup's objects, or write them as manifests",
+		Long:  "objects lists what a backup holds. With -o yaml, -o json or --file it writes\nmanifests that kubectl can apply, Secrets included. It changes no host.\nWithout an inventory it needs --bundle.\n\n" + ObjectsHelp,
+		Example: `  ha-install backup objects --from 2026-11-23T04-26-01Z inventory.yaml
+  ha-install backup objects --from 2026-11-23T04-26-01Z -n shop --file shop.yaml inventory.yaml
+  ha-install backup objects --from 2026-11-23T04-26-01Z -n shop -o yaml inventory.yaml deploy/web`,
+	}
+	f.Add(c, "directory")
+	cli.OutputFlag(c, &output, "text", "yaml", "json")
+	c.Flags().StringVar(&file, "file", "", "write the manifests to this new file, which only you can read")
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		if err := f.Check(args, false); err != nil {
+			return err
+		}
+		if _, err := os.Lstat(file); err == nil {
+			return &exitcode.UsageError{Err: fmt.Errorf("--file: %s exists; name a new file", file)}
+		}
+		var cluster *inventory.Cluster
+		var base string
+		if len(args) > 0 && isInventory(args[0]) {
+			if cluster, base, err = cli.Load(c, args[0]); err != nil {
+				return err
+			}
+			args = args[1:]
+		}
+		set, _, err := f.Read(c, cluster, base, args)
+		if err != nil {
+			return err
+		}
+		for _, note := range set.Notes {
+			fmt.Fprintln(c.ErrOrStderr(), note)
+		}
+		return writeObjects(c.OutOrStdout(), set, output, file)
+	}
+	return c
+}
+
+// isInventory tells a file from a KIND/NAME.
+func isInventory(arg string) bool {
+	info, err := os.Stat(arg)
+	return arg == "-" || err == nil && !info.IsDir() || !strings.Contains(arg, "/") && (strings.HasSuffix(arg, ".yaml") || strings.HasSuffix(arg, ".yml"))
+}
+
+func writeObjects(out io.Writer, set objects.Set, output, file string) error {
+	manifests, err := set.YAML()
+	if err == nil && file != "" {
+		err = cli.WriteNewFile(file, manifests)
+	}
+	switch {
+	case err != nil:
+		return err
+	case output == "yaml":
+		_, err = out.Write(manifests)
+		return err
+	case output == "json":
+		return format.WriteJSON(out, set.List())
+	}
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "NAMESPACE\tKIND\tNAME")
+	for _, o := range set.Objects {
+		fmt.Fprintf(table, "%s\t%s\t%s\n", cmp.Or(o.GetNamespace(), "-"), o.GetKind(), o.GetName())
+	}
+	return table.Flush()
+}

@@ -1,0 +1,56 @@
+# Alerts on the output of `ha-install status -o prometheus`.
+groups:
+- name: ha-install
+  rules:
+  - alert: HaInstallStatusIsStale
+    expr: time() - ha_install_status_timestamp_seconds > 600
+    labels: {severity: warning}
+    annotations: {summary: "The status of {{ $labels.cluster }} is old. Check the job that writes it."}
+  - alert: HaInstallStatusIsMissing
+    expr: absent(ha_install_status_timestamp_seconds)
+    for: 10m
+    labels: {severity: warning}
+    annotations: {summary: "No status is scraped. Check the job that writes it."}
+  - alert: HaInstallQuorumLost
+    expr: ha_install_state{state=~"NO QUORUM|SPLIT"} == 1
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: "{{ $labels.cluster }}: {{ $labels.state }}. Run ha-install recover --plan."}
+  - alert: HaInstallNoSpareVoter
+    expr: ha_install_etcd_can_lose == 0 and ha_install_etcd_voters > 1
+    for: 10m
+    labels: {severity: critical}
+    annotations: {summary: "{{ $labels.cluster }} cannot lose another master. Run ha-install status."}
+  - alert: HaInstallDegraded
+    expr: ha_install_state{state=~"DEGRADED|UNKNOWN"} == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations: {summary: "{{ $labels.cluster }}: {{ $labels.state }}. Run ha-install status."}
+  - alert: HaInstallEtcdAlarm
+    expr: ha_install_etcd_alarms > 0
+    labels: {severity: critical}
+    annotations: {summary: "etcd of {{ $labels.cluster }} has raised an alarm. Run ha-install etcd alarms list."}
+  - alert: HaInstallEtcdNearlyFull
+    expr: ha_install_etcd_database_bytes / ha_install_etcd_quota_bytes > 0.8
+    for: 10m
+    labels: {severity: warning}
+    annotations: {summary: "etcd on {{ $labels.host }} is nearly full. Run ha-install etcd defragment."}
+  - alert: HaInstallVIPHolders
+    expr: ha_install_vip_holders != 1
+    for: 2m
+    labels: {severity: critical}
+    annotations: {summary: "{{ $value }} hosts hold the VIP of {{ $labels.cluster }}. Run ha-install status."}
+  - alert: HaInstallCertificateExpires
+    expr: min by (cluster, host) (ha_install_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+    labels: {severity: warning}
+    annotations: {summary: "A certificate on {{ $labels.host }} expires within 30 days. Run ha-install certs check."}
+  - alert: HaInstallBackupOverdue
+    expr: time() - ha_install_backup_timestamp_seconds > 2 * ha_install_backup_interval_seconds
+    for: 15m
+    labels: {severity: warning}
+    annotations: {summary: "{{ $labels.cluster }} has missed a scheduled backup. Run ha-install status."}
+  - alert: HaInstallDNSFails
+    expr: ha_install_dns_ok == 0
+    for: 5m
+    labels: {severity: critical}
+    annotations: {summary: "DNS or pod traffic fails on {{ $labels.host }}. Run ha-install status."}

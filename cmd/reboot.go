@@ -1,0 +1,88 @@
+package cmd
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/reboot"
+)
+
+const rebootHelp = `reboot reboots the named hosts, or all, one at a time: workers, masters, then
+balancers. The VIP's holder goes last.
+
+It drains each node, respecting disruption budgets. A master first leaves the
+balancers and gives up etcd's leadership; quorum is checked before and after. A
+balancer stops only while another one serves. The next host waits until this one
+is back, its Node is ready, and DNS and the pod network work on every node.
+
+--if-needed skips a host unless it has a newer kernel, /run/reboot-required
+exists, or needs-restarting asks for a reboot.
+
+--os-upgrade first installs the distribution's updates, with apt or dnf, while the
+host is out of service. It keeps holds and configuration files.
+
+--window begins a host's turn only within that time, by this machine's clock and
+time zone. Otherwise the run ends with code 19. A turn that has begun finishes.
+
+A failure stops the run. Once all hosts answer again, a command with the same hosts
+resumes it, and reboots no host twice.`
+
+type rebootFlags struct {
+	task    approval.TaskFlags
+	window  string
+	options reboot.Options
+}
+
+func newReboot() *cobra.Command {
+	var f rebootFlags
+	c := cli.HostArg(&cobra.Command{
+		Use:   "reboot INVENTORY [HOST...]",
+		Short: "Reboot hosts, one at a time",
+		Long:  rebootHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
+		Example: `  ha-install reboot inventory.yaml cp-2
+  ha-install reboot --plan --if-needed inventory.yaml
+  ha-install reboot --yes --os-upgrade --if-needed --window "Sat,Sun 02:00-05:00" inventory.yaml`,
+	}, inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer)
+	c.Args, c.RunE = cli.UsageArgs(cobra.MinimumNArgs(1)), f.reboot
+	f.task.Add(c)
+	flags := c.Flags()
+	flags.BoolVar(&f.options.IfNeeded, "if-needed", false, "reboot only the hosts that need it")
+	flags.BoolVar(&f.options.OSUpgrade, "os-upgrade", false, "install the distribution's updates first")
+	flags.StringVar(&f.window, "window", "", `when a host's turn may begin: "22:00-04:00", "Sat,Sun 02:00-05:00"`)
+	flags.DurationVar(&f.options.Timeout, "timeout", reboot.DefaultTimeout, "how long to wait for each host to come back")
+	flags.DurationVar(&f.options.Drain.Timeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for each node to drain")
+	flags.BoolVar(&f.options.Drain.Force, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
+	return c
+}
+
+func (f *rebootFlags) reboot(c *cobra.Command, args []string) (err error) {
+	if f.options.Window, err = reboot.ParseWindow(f.window); err != nil {
+		return &exitcode.UsageError{Err: fmt.Errorf("--window: %w", err)}
+	}
+	if min(f.options.Timeout, f.options.Drain.Timeout) < time.Second {
+		return &exitcode.UsageError{Err: errors.New("--timeout and --drain-timeout need a second or more")}
+	}
+	cluster, base, err := cli.Load(c, args[0])
+	if err != nil {
+		return err
+	}
+	for _, arg := range args[1:] {
+		for name := range strings.SplitSeq(strings.ToLower(arg), ",") {
+			if _, known := cluster.HostByName(name); !known {
+				return &exitcode.UsageError{Err: fmt.Errorf("the inventory has no host %q; it has %s", name, strings.Join(inventory.HostNames(cluster.Spec.Hosts), ", "))}
+			}
+			f.options.Hosts = append(f.options.Hosts, name)
+		}
+	}
+	return f.task.Run(c, args, approval.Task{Workflow: reboot.Workflow(f.options), Cluster: cluster, Base: base, Unchanged: "no host needs a reboot"})
+}

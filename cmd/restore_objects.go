@@ -1,0 +1,52 @@
+package cmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/backupcmd"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/progress"
+	"github.com/ha-install/ha-install/provision/restore"
+)
+
+const restoreObjectsHelp = `objects creates those objects of a backup that the cluster lacks, and leaves the
+rest of the cluster alone. It shows its plan and asks.
+
+An object that exists and differs is named and kept. --overwrite replaces it, and the
+plan shows the difference. Existing volumes and claims are never replaced. A retained
+volume is bound to its restored claim. Restored objects get their owners back, and the
+annotation ha-install.io/restored-from. Run the same command again to resume.
+
+` + backupcmd.ObjectsHelp
+
+func newRestoreObjects() *cobra.Command {
+	var task approval.TaskFlags
+	var selection backupcmd.ObjectFlags
+	var o restore.ObjectOptions
+	c := cli.InventoryArg(&cobra.Command{
+		Use:   "objects INVENTORY --from BACKUP [KIND[/NAME]...]",
+		Short: "Bring back a namespace or single objects from a backup",
+		Long:  restoreObjectsHelp + "\n\n" + progress.EventHelp,
+		Example: `  ha-install restore objects --from 2026-11-23T04-26-01Z --namespace shop inventory.yaml
+  ha-install restore objects --from 2026-11-23T04-26-01Z -n shop --overwrite inventory.yaml configmap/prices`,
+	})
+	c.Args = cli.UsageArgs(cobra.MinimumNArgs(1))
+	task.Add(c)
+	selection.Add(c, "backup-directory")
+	c.Flags().BoolVar(&o.Overwrite, "overwrite", false, "also replace objects that exist and differ")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := selection.Check(args[1:], true); err != nil {
+			return err
+		}
+		cluster, base, err := cli.Load(c, args[0])
+		if err != nil {
+			return err
+		}
+		if o.Set, o.Backup, err = selection.Read(c, cluster, base, args[1:]); err != nil {
+			return err
+		}
+		return task.Run(c, args, approval.Task{Workflow: restore.Objects(o), Cluster: cluster, Base: base, Unchanged: "nothing to restore: the cluster has all selected objects"})
+	}
+	return c
+}
