@@ -157,19 +157,23 @@ func takeOver(t *testing.T, m handmade, software func(document, string), kept fu
 	underClients(old, upgrade...)
 	allEqual()
 	wantRelease(t, m.to, masters, "w-1")
+	onEach(t, masters, "! iptables -S INPUT | grep 'dport 6443'")
 	ha(t, "adopt", "--undo", path).want(t, 3, "has changed the cluster")
 	underClients(path, "certs", "renew", "--all", path)
-	names.stop(t)
 
 	rejoin := lose(path)
-	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
+	judge, ps := names.watch(t, "replacing the first master", "cp-1"), startProbes(t, kubeconfigOf(t, path), asTheyAre)
 	ha(t, rejoin...).want(t, 0)
+	judge()
 	ps.unnoticed(t, "replacing the first master")
 	wantKept("replacing the first master")
 
+	names.stop(t)
+	judge = startLookups(t).watch(t, "restore") // cp-1 needs the clients again; writes need the API, which a restore stops
 	made := backedUp(t, ha(t, "backup", "create", "-o", "json", "--directory", store, path))
 	kubectl(t, "delete", "secret", "before")
 	ha(t, "restore", "--confirm", nameIn(t, path), "--from", made.Path, "--backup-directory", store, path).want(t, 0)
+	judge()
 	wantKept("restore")
 	awaitFaultless(t, path, 2*time.Minute)
 }

@@ -72,3 +72,31 @@ func badConfiguration(t *testing.T) {
 	}
 	awaitFaultless(t, path, time.Minute)
 }
+
+// managedByNM gives eth0 a static profile, as the installers of RHEL and its kin do.
+const managedByNM = `printf '[keyfile]\nunmanaged-devices=none\n[main]\ndns=none\n' >/etc/NetworkManager/conf.d/lab.conf
+mkdir -p /run/udev/data && echo I:1 >/run/udev/data/n"$(cat /sys/class/net/eth0/ifindex)" # no udev announces it in a container
+systemctl restart NetworkManager
+nmcli connection add type ethernet ifname eth0 con-name lab ipv6.method disabled ipv4.method manual ipv4.gateway 198.51.100.1 \
+	ipv4.addresses "$(ip -o -4 address show eth0 | awk 'NR == 1 { print $4 }')"
+nmcli --wait 20 connection up lab`
+
+// restartNetworkManager restarts it on the VIP's holder, and then has it set up the interface again.
+func restartNetworkManager(t *testing.T) {
+	path := writeInventory(t, nil, nil)
+	installOn(t, map[string]string{"lb-1": "network-manager", "lb-2": "network-manager"})
+	t.Cleanup(func() { onEach(t, []string{"lb-1", "lb-2"}, "systemctl disable --now NetworkManager") })
+	onEach(t, []string{"lb-1", "lb-2"}, managedByNM)
+	for _, command := range []string{"systemctl restart NetworkManager", "nmcli connection up lab"} {
+		awaitFaultless(t, path, time.Minute)
+		ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
+		shell(t, vipHolder(t, path), command+" && sleep 3 && nmcli -g GENERAL.CONNECTION device show eth0 | grep -x lab")
+		ps.await(t, 40, time.Minute)
+		for _, report := range ps.stop(t, command) {
+			if n := len(report.Failures); n > 30 {
+				t.Errorf("%s: %d writes failed, more than in a failover", command, n)
+			}
+		}
+	}
+	awaitFaultless(t, path, time.Minute)
+}

@@ -1,0 +1,44 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// chartAddon installs a chart with a definition and hooks, breaks it, changes it and removes it.
+func chartAddon(t *testing.T) {
+	with := func(values map[string]any, timeout string) string {
+		return writeInventory(t, nil, func(d document) {
+			d.spec()["addons"] = []map[string]any{{
+				"name": "web", "chart": filepath.Join(theLab.Root, "provision/addonsource/testdata/chart"),
+				"namespace": "web", "privileged": true, "values": values, "timeout": timeout,
+			}}
+		})
+	}
+	wantObjects := func(want string) {
+		t.Helper()
+		if got := strings.Fields(kubectl(t, "-n", "web", "get", "deployments,toys,configmaps,jobs", "-o", "jsonpath={..metadata.name}")); strings.Join(got, " ") != want {
+			t.Errorf("the namespace has %q, want %q", got, want)
+		}
+	}
+	first := with(map[string]any{"image": echoImage, "extra": true}, "2m")
+	wantPrinted(t, ha(t, "plan", first), 2, "addon web")
+	ps := startProbes(t, kubeconfigOf(t, first), asTheyAre)
+	ha(t, "apply", first).want(t, 0)
+	kubectl(t, "-n", "web", "wait", "--for=condition=Available", "--timeout=0", "deployment/web")
+	wantObjects("web ball extra kube-root-ca.crt settings")
+	if n := ha(t, "apply", "-o", "json", first).changed(t); n != 0 {
+		t.Errorf("a second apply changed %d steps", n)
+	}
+	ha(t, "apply", with(map[string]any{"image": "no.invalid/image"}, "8s")).want(t, 1, "addon web", "Job web/greet")
+	ha(t, "apply", with(map[string]any{"image": echoImage}, "2m")).want(t, 0)
+	wantObjects("web ball kube-root-ca.crt settings")
+
+	wantPrinted(t, ha(t, "apply", writeInventory(t, nil, nil)), 0, "kept CustomResourceDefinition toys.example.com")
+	wantObjects("kube-root-ca.crt")
+	ps.unnoticed(t, "an addon's life")
+	kubectl(t, "delete", "namespace/web", "crd/toys.example.com")
+}
