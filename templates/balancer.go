@@ -87,7 +87,8 @@ func KeepalivedPeers(content []byte) []string {
 }
 
 // BalancerFiles returns a balancer's files: HAProxy in front of all masters, and
-// keepalived between the balancers.
+// keepalived between the balancers. HAProxy gets no tcp-ut, which also cuts clients that
+// merely pause reading.
 func BalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]File, error) {
 	if err := checkBalancer(c, h, b); err != nil {
 		return nil, fmt.Errorf("%s: balancer files: %w", h.Name, err)

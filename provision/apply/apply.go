@@ -118,6 +118,8 @@ func firstMaster(k *node.Kit, hooks Hooks) []phase.Stage {
 	return stages
 }
 
+// otherMasters keeps the network's setup apart from restarts: stopping a kubelet while it creates a
+// sandbox costs 13 s.
 func otherMasters(k *node.Kit) []phase.Stage {
 	masters := k.Cluster.ControlPlanes()
 	stages := []phase.Stage{

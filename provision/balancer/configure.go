@@ -168,7 +168,8 @@ func backUpBalancerFiles(ctx context.Context, h host.Host, files []host.File) er
 	return hostfiles.KeepReplaced(ctx, h, files)
 }
 
-// validateKeepalived validates the new configuration with keepalived --config-test.
+// validateKeepalived validates the new configuration with keepalived --config-test,
+// which fails until the track script exists.
 func validateKeepalived(ctx context.Context, h host.Host, files []host.File) error {
 	for _, f := range files {
 		if f.Path == templates.KeepalivedCheckPath { // the test needs the check script in place

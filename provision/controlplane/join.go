@@ -21,6 +21,10 @@ import (
 )
 
 // Join adds a master. Masters join one at a time, with a quorum check before and after.
+//
+// Starting new masters' kubelets during init is faster, but an interrupted run leaves them with a stale
+// configuration. In the lab a join is CPU-bound: merging kubeadm calls, delaying the controllers or
+// starting etcd through ctr gains nothing.
 func Join(k *node.Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "join", Host: ih.Name,

@@ -1,3 +1,5 @@
 // Package gate has the checks that run before and after a step: quorum, readiness,
 // leaders and the endpoint. A check repairs nothing.
+//
+// Checks ask /readyz, because a static pod turns Ready only after a startup probe of 10 s.
 package gate

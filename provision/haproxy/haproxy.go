@@ -32,6 +32,7 @@ func (b Backend) adminCommand(orders ...string) []string {
 
 // ReadState reads the backend's state in one round trip.
 func (b Backend) ReadState(ctx context.Context, h host.Reader) (View, error) {
+	// "show stat" hides a drain while the server is down; "show servers state" does not.
 	out, err := h.Query(ctx, b.adminCommand("show info", "show servers state "+b.Name, "show stat")...)
 	if err != nil {
 		return View{}, err

@@ -21,6 +21,9 @@ import (
 
 // Images imports the container images of the bundle that the host's containerd
 // does not have under the same name with the same digest.
+//
+// Large writes block etcd's fdatasync on ext4. Uploads are flushed in pieces for that reason; for
+// imports, only vm.dirty_bytes helps much.
 func Images(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "images", Host: ih.Name,

@@ -28,6 +28,8 @@ import (
 // to act on each. It also restarts etcd under a running API server, and on an error
 // rolls back to what it assumes is the old etcd. We write the same manifests while the
 // kubelet is stopped, so it starts all four new pods at once.
+//
+// For a new minor, compare what the two write. 1.36 added the binding kubeadm:apiserver-kubelet-client.
 
 // UpgradeMasterScript replaces everything that a master runs. It checks free space first:
 // kubeadm overwrites certificates and manifests in place, and a full disk leaves them
