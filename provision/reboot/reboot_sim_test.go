@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
@@ -128,4 +129,23 @@ func TestRebootRefuses(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRebootOfMastersThatBalanceStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c := clusters.BalancedOnMasters(clusters.Prod())
+	scenario.Maintaining("reboot of masters that balance", scenario.WithoutCA(c), scenario.InstalledState(t, c, c), rebooting(reboot.Options{}), func(*sim.World) string { return "" }).Everywhere(t)
+}
+
+func TestAnOnlyMasterIsNotRebooted(t *testing.T) {
+	t.Parallel()
+	c := inventory.WithoutHost(inventory.WithoutHost(clusters.Prod(), "cp-2"), "cp-3")
+	start := scenario.InstalledState(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		_, _, err := scenario.RunWorkflow(t.Context(), w, scenario.WithoutCA(c), rebooting(reboot.Options{Hosts: []string{"cp-1"}}), nil)
+		if !errors.As(err, new(*quorum.Error)) || boots(w, c) != "" {
+			t.Errorf("rebooted %q: %v", boots(w, c), err)
+		}
+	})
 }

@@ -55,5 +55,5 @@ func normalize(snapshot string) string {
 	return strings.Join(kept, "")
 }
 
-// varying matches the annotation of a rollout restart, and a Node's boot ID.
-var varying = regexp.MustCompile(`"(kubectl.kubernetes.io/restartedAt|bootID)":"[^"]*"`)
+// varying matches the annotation of a rollout restart, a Node's boot ID, and an owner's UID.
+var varying = regexp.MustCompile(`"(kubectl.kubernetes.io/restartedAt|bootID)":"[^"]*"|"uid":"[^"]*"}]`)

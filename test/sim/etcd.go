@@ -247,7 +247,7 @@ func (s *etcdServer) with(ctx context.Context, what string, writes, quorum bool,
 		if quorum && (leader == nil || s.h.w.leader() != leader) {
 			return rpctypes.ErrGRPCNoLeader
 		}
-		return f(&pb.ResponseHeader{ClusterId: s.h.w.etcd.cluster(), MemberId: m.id, Revision: s.h.w.etcd.revision, RaftTerm: s.h.w.etcd.term}, m)
+		return f(&pb.ResponseHeader{ClusterId: s.h.w.etcd.cluster(), MemberId: m.id, Revision: max(s.h.w.etcd.revision, 1), RaftTerm: s.h.w.etcd.term}, m)
 	})
 }
 
