@@ -42,6 +42,12 @@ func statusWithFaults(t *testing.T) {
 	t.Run("a member has an alarm", func(t *testing.T) { statusAlarm(t, path) })
 	t.Run("all API servers are down", func(t *testing.T) { statusNoAPI(t, path) })
 	t.Run("two masters are off", func(t *testing.T) { statusNoQuorum(t, path) })
+	// The lease of a leader that has just died still looks fresh, and would expire in the next part.
+	kubectlShell(t, `for lease in kube-scheduler kube-controller-manager; do
+	renewed() { $k -n kube-system get lease $lease -o 'jsonpath={.spec.renewTime}'; }
+	old=$(renewed)
+	while [ "$(renewed)" = "$old" ]; do sleep 1; done
+done`)
 }
 
 func statusWhole(t *testing.T, path string) {
