@@ -156,3 +156,12 @@ func TestNamespaceDeletionIsRetried(t *testing.T) {
 		t.Errorf("%v; left: %q", err, tempNamespaces(api, trialNamespace))
 	}
 }
+
+// The fake API has no controller manager, like a cluster whose leader has just died.
+func TestTempNamespaceTakesPodsAtOnce(t *testing.T) {
+	api, client := newAPI(t)
+	name, err := client.CreateTempNamespace(t.Context(), trialNamespace)
+	if err != nil || api.Get("serviceaccounts", name, "default") == nil {
+		t.Errorf("no default ServiceAccount: %v", err)
+	}
+}
