@@ -159,10 +159,11 @@ func CheckInventory(file string, data []byte) (*inventory.Cluster, Validation, e
 	}
 	s := &session.Session{Cluster: cluster, BaseDir: base}
 	absent, wrong := inputs.CheckFiles(s)
-	v.warn(absent)
+	absentAddons, wrongAddons := inputs.CheckAddons(s)
+	v.warn(append(absent, absentAddons...))
 	v.warn(inputs.ManifestWarnings(s))
 	v.warn(inputs.Warnings(s))
-	err = v.add(inputs.ValidateRendered(s), inventory.Join(wrong...))
+	err = v.add(inputs.ValidateRendered(s), inventory.Join(append(wrong, wrongAddons...)...))
 	return cluster, v, err
 }
 

@@ -80,6 +80,9 @@ func (c *cluster) install(ctx context.Context, a *addonsource.Source) error {
 		return err
 	}
 	r.replaceObjects(refsTo(rendered.Objects))
+	if r.Found, err = c.notOurs(ctx, slices.Concat(r.Objects, r.Dropped)); err != nil {
+		return err
+	}
 	definitions := slices.DeleteFunc(slices.Clone(rendered.Objects), func(o *unstructured.Unstructured) bool { return o.GetKind() != "CustomResourceDefinition" })
 	for _, step := range []func() error{
 		func() error { return c.save(ctx, a.Name, r) },
@@ -97,4 +100,20 @@ func (c *cluster) install(ctx context.Context, a *addonsource.Source) error {
 	}
 	r.Digest, r.Installed = a.Digest, true
 	return c.save(ctx, a.Name, r)
+}
+
+// notOurs returns the objects that exist, although no addon has created them. An addon may change
+// CoreDNS's configuration, for example, and must not take it along when it goes.
+func (c *cluster) notOurs(ctx context.Context, refs []ref) (found []ref, err error) {
+	var created []ref
+	for _, r := range c.records {
+		created = append(created, slices.DeleteFunc(slices.Concat(r.Objects, r.Dropped), func(o ref) bool { return slices.Contains(r.Found, o) })...)
+	}
+	live, err := c.liveObjects(ctx, refs)
+	for i, o := range live {
+		if o != nil && !slices.Contains(created, refs[i]) {
+			found = append(found, refs[i])
+		}
+	}
+	return found, err
 }

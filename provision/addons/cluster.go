@@ -36,6 +36,7 @@ type record struct {
 	Installed bool   `json:"installed,omitempty"`
 	Objects   []ref  `json:"objects"`
 	Dropped   []ref  `json:"dropped,omitempty"` // of earlier versions, until they are pruned
+	Found     []ref  `json:"found,omitempty"`   // were there before any addon had them, and are never deleted
 }
 
 func (r *record) replaceObjects(now []ref) {

@@ -36,9 +36,10 @@ func findLeftovers(ctx context.Context, k *node.Kit) (l leftovers, err error) {
 	l.listed = func(addon string) bool {
 		return slices.ContainsFunc(k.Addons, func(a *addonsource.Source) bool { return a.Name == addon })
 	}
-	var wanted, unwanted []ref
+	var wanted, unwanted, found []ref
 	for _, name := range slices.Sorted(maps.Keys(l.records)) {
 		r := l.records[name]
+		found = append(found, r.Found...)
 		if l.listed(name) {
 			wanted = append(wanted, r.Objects...)
 		} else {
@@ -60,7 +61,7 @@ func findLeftovers(ctx context.Context, k *node.Kit) (l leftovers, err error) {
 		name := o.GroupVersionKind().Group + " " + kube.ObjectName(o)
 		switch {
 		case i < len(wanted) || seen[name]:
-		case holdsData(o.GetKind()) || o.GetAnnotations()["helm.sh/resource-policy"] == "keep":
+		case slices.Contains(found, unwanted[i-len(wanted)]), holdsData(o.GetKind()), o.GetAnnotations()["helm.sh/resource-policy"] == "keep":
 			l.kept = append(l.kept, o)
 		default:
 			l.doomed = append(l.doomed, o)
@@ -87,7 +88,7 @@ func (l leftovers) remove(ctx context.Context) error {
 		}
 	}
 	for _, o := range l.kept {
-		phase.Tell(ctx, "kept "+kube.ObjectName(o)+", which may hold data; no addon has it any more")
+		phase.Tell(ctx, "kept "+kube.ObjectName(o)+", which no addon has any more: it may hold data, or was there before")
 	}
 	for _, name := range l.addons {
 		var err error

@@ -77,5 +77,8 @@ func TestAddonsAreAppliedOnlyWhenDue(t *testing.T) {
 		apply("an object is missing", c, 1, "shop/settings /shop")
 		apply("removed, but for its namespace", none, 1, "/shop")
 		apply("removed again", none, 0, "/shop")
+		w.API.Set("configmaps", "shop", "settings", map[string]any{"metadata": map[string]any{}})
+		apply("takes an object over", c, 1, "shop/settings /shop")
+		apply("leaves it behind", none, 1, "shop/settings /shop")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/download"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -21,6 +22,10 @@ func addonLoader(s *session.Session) addonsource.Loader {
 func Addons(ctx context.Context, s *session.Session) (all []*addonsource.Source, err error) {
 	if len(s.Cluster.Spec.Addons) == 0 {
 		return nil, nil
+	}
+	absent, wrong := CheckAddons(s)
+	if err := inventory.Join(append(absent, wrong...)...); err != nil {
+		return nil, err
 	}
 	cache, err := upstream.CacheDir()
 	if err != nil {
@@ -43,14 +48,17 @@ func Addons(ctx context.Context, s *session.Session) (all []*addonsource.Source,
 	return all, phase.Join(failed...)
 }
 
-// addons checks those that need no download.
-func (f *fileCheck) addons() {
-	for i, a := range f.session.Cluster.Spec.Addons {
+// CheckAddons is CheckFiles for the addons that need no download. It stands apart, so that a missing
+// chart keeps nobody from replacing a master.
+func CheckAddons(s *session.Session) (absent, wrong []inventory.Issue) {
+	f := &fileCheck{session: s}
+	for i, a := range s.Cluster.Spec.Addons {
 		if a.IsURL() {
 			continue
 		}
-		if _, err := addonLoader(f.session).Read(a, f.session.Path(a.Source())); err != nil {
+		if _, err := addonLoader(s).Read(a, s.Path(a.Source())); err != nil {
 			f.add(fmt.Sprintf("spec.addons[%d]", i), err, "a relative path starts at the inventory's directory")
 		}
 	}
+	return f.absent, f.wrong
 }

@@ -27,3 +27,15 @@ func TestMistakesAreNamedBeforeAnyHostIsAsked(t *testing.T) {
 		t.Errorf("other spellings of hosts: exit %d, %s", code, errOut)
 	}
 }
+
+func TestAMissingAddonBlocksNoRepair(t *testing.T) {
+	file := writeInventory(t, func(text string) string {
+		return strings.Replace(text, "  hosts:", "  addons: [{name: web, manifest: gone.yaml}]\n  hosts:", 1)
+	})
+	if _, out, errOut := run(t, "", "validate", file); !strings.Contains(out+errOut, "spec.addons[0]") {
+		t.Errorf("validate: %s%s", out, errOut)
+	}
+	if _, _, errOut := run(t, "", "replace", "--confirm", "cp-1", file, "cp-1"); strings.Contains(errOut, "addons") {
+		t.Errorf("replace: %s", errOut)
+	}
+}
