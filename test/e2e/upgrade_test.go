@@ -103,15 +103,16 @@ func inTurnLast(t *testing.T, upgrade ...string) (args []string, allEqual func()
 }
 
 // wantAsNew compares the hosts with a fresh install of the new release. It ignores the
-// pre-upgrade copies, and etcd's manifest, whose initial member list kubeadm rewrites.
+// pre-upgrade copies, the directory in which the etcd step stages, and etcd's manifest, whose initial member list kubeadm rewrites.
 func wantAsNew(t *testing.T) {
 	t.Helper()
 	const kept, etcds = "var/lib/ha-install/before d 700 root", "  etc/kubernetes/manifests/etcd.yaml"
+	const staging = "var/lib/ha-install/manifests d 755 root"
 	made, is := maps.Clone(undisturbed.state), lasting(t)
 	for _, host := range masters {
 		for _, state := range []map[string]string{made, is} {
 			lines := slices.DeleteFunc(strings.Split(state[host], "\n"), func(line string) bool {
-				return strings.TrimSpace(line) == kept || strings.HasSuffix(line, etcds)
+				return strings.TrimSpace(line) == kept || strings.TrimSpace(line) == staging || strings.HasSuffix(line, etcds)
 			})
 			state[host] = strings.Join(lines, "\n")
 		}
@@ -139,8 +140,12 @@ func planOfUpgrade(t *testing.T, after string) {
 			t.Errorf("the plan does not say %q\n%s", text, r.stdout)
 		}
 	}
+	first := "\nupgrade  "
+	if step := "\netcd-step  "; strings.Contains(r.stdout, step) { // it ends with another leader
+		first = step
+	}
 	for _, master := range masters {
-		if master != s.Quorum.Leader && strings.LastIndex(r.stdout, master) > strings.LastIndex(r.stdout, s.Quorum.Leader) {
+		if at := strings.Index(r.stdout, first+master); at < 0 || at > strings.Index(r.stdout, first+s.Quorum.Leader) {
 			t.Errorf("%s is planned after %s, which leads etcd and comes last\n%s", master, s.Quorum.Leader, r.stdout)
 		}
 	}

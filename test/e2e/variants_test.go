@@ -23,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/flannel"
 	"github.com/ha-install/ha-install/test/fault"
+	"github.com/ha-install/ha-install/test/lab"
 )
 
 // bastionHost is the only host that the operator reaches in some parts.
@@ -218,6 +219,9 @@ func trial(t *testing.T) {
 	installed := writeInventory(t, hosts, func(d document) {
 		smallest(d)
 		d.spec()["software"] = map[string]any{"source": "installed"}
+		// As the manual says: kubeadm names an etcd that the hosts have not got.
+		cluster := d.spec()["kubeadm"].(map[string]any)["clusterConfiguration"].(map[string]any)
+		cluster["etcd"].(map[string]any)["local"].(map[string]any)["imageTag"] = templates.EtcdTag(lab.DefaultVersion)
 	})
 	ha(t, "apply", installed).want(t, 4, "w-2", "the host does not have haproxy, keepalived") // it was a worker
 	r := ha(t, "apply", path)
@@ -246,8 +250,14 @@ func trial(t *testing.T) {
 	r = ha(t, "apply", "-o", "json", path)
 	r.want(t, 0)
 	wantDataPathProven(t, r)
-	if n := r.changed(t); n != 1 {
-		t.Errorf("with the network there, apply changed %d steps, want one, the proof of the data path", n)
+	var changed []string
+	for _, e := range r.events(t) {
+		if e.Kind == "finished" {
+			changed = append(changed, e.Phase)
+		}
+	}
+	if want := []string{"dns", "data-path"}; !slices.Equal(changed, want) {
+		t.Errorf("with the network there, apply changed %q, want %q", changed, want)
 	}
 	onHost(t, "cp-4", "kubectl", "--kubeconfig", admin, "-n", "kube-system", "rollout", "status", "daemonset/coredns-local", "--timeout=50s")
 
