@@ -47,7 +47,7 @@ func TestCertificatesOfACluster(t *testing.T) {
 				}
 			}
 		}
-		if count["lb-1"] != 1 || count["cp-2"] != 14 || count["w-1"] != 2 {
+		if count["lb-1"] != 1 || count["cp-2"] != 15 || count["w-1"] != 3 {
 			t.Errorf("certificates by host: %v", count)
 		}
 		for _, file := range []string{"etcd/server.crt", "etcd/peer.crt", "apiserver.crt"} {

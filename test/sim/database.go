@@ -19,7 +19,7 @@ import (
 // HashKV hashes the same records that a snapshot holds.
 func (s *etcdServer) HashKV(ctx context.Context, q *pb.HashKVRequest) (r *pb.HashKVResponse, err error) {
 	err = s.with(ctx, "hash", false, false, func(head *pb.ResponseHeader, _ *member) error {
-		upTo := s.h.w.etcd.revision
+		upTo := max(s.h.w.etcd.revision, 1)
 		if q.Revision != 0 {
 			upTo = min(upTo, q.Revision)
 		}
