@@ -14,7 +14,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/fidelity"
 )
@@ -90,11 +89,6 @@ func compareState(t *testing.T, name string, serves bool) {
 		real = append(real, realCluster(t)...)
 	}
 	missing, more := simulated.Compare(real)
-	if *long && !serves { // the simulated hosts have not been through the long parts, whose records a reset keeps
-		more = slices.DeleteFunc(more, func(line string) bool {
-			return strings.Contains(line, " "+host.StepsDir+"/") || strings.HasSuffix(line, " "+layout.PreUpgradeRoot+" moved aside")
-		})
-	}
 	if len(missing)+len(more) > 0 {
 		t.Errorf("%s: simulated hosts and real ones differ.\nonly simulated:\n  %s\nonly real:\n  %s", name, strings.Join(missing, "\n  "), strings.Join(more, "\n  "))
 	}

@@ -73,8 +73,8 @@ func rebootAll(t *testing.T) {
 	ps = startProbes(t, kubeconfig, asTheyAre)
 	ha(t, "reboot", path, holder).want(t, 0)
 	for _, report := range ps.stop(t, "reboot of the VIP's holder") {
-		if len(report.Failures) > 10 {
-			t.Errorf("%d writes failed, want at most those of half a second", len(report.Failures))
+		if len(report.Failures) > 5 {
+			t.Errorf("%d writes failed, want only those in flight", len(report.Failures))
 		}
 	}
 	wantRebooted(holder)

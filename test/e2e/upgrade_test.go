@@ -103,16 +103,15 @@ func inTurnLast(t *testing.T, upgrade ...string) (args []string, allEqual func()
 }
 
 // wantAsNew compares the hosts with a fresh install of the new release. It ignores the
-// pre-upgrade copies, the directory in which the etcd step stages, and etcd's manifest, whose initial member list kubeadm rewrites.
+// pre-upgrade copies, and etcd's manifest, whose initial member list kubeadm rewrites.
 func wantAsNew(t *testing.T) {
 	t.Helper()
 	const kept, etcds = "var/lib/ha-install/before d 700 root", "  etc/kubernetes/manifests/etcd.yaml"
-	const staging = "var/lib/ha-install/manifests d 755 root"
 	made, is := maps.Clone(undisturbed.state), lasting(t)
 	for _, host := range masters {
 		for _, state := range []map[string]string{made, is} {
 			lines := slices.DeleteFunc(strings.Split(state[host], "\n"), func(line string) bool {
-				return strings.TrimSpace(line) == kept || strings.TrimSpace(line) == staging || strings.HasSuffix(line, etcds)
+				return strings.TrimSpace(line) == kept || strings.HasSuffix(line, etcds)
 			})
 			state[host] = strings.Join(lines, "\n")
 		}
