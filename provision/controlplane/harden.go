@@ -254,7 +254,8 @@ func ownClusterEntry(command []string, members string) string {
 // If kubectl is installed, the mirror pods are deleted through the endpoint. Otherwise the
 // kubelet deletes them itself, which can block it for 34 s.
 //
-//	$1 the new manifest   $2 where it belongs   $3 the node's name
+//	$1 the new manifest, in a directory that is removed once empty
+//	$2 where it belongs   $3 the node's name
 //	$4 $5 arguments that tell this host's etcd and API server from others
 var SwapEtcdManifestScript = `set -eu
 node=$3 etcd=$4 api=$5
@@ -263,6 +264,7 @@ leave) grace=` + timing.Polls(timing.APIServerExit) + ` ;;
 *) grace=1 ;;
 esac
 ` + StopComponentsScript + `mv -f -- "$1" "$2"
+rmdir -- "${1%/*}" 2>/dev/null || :
 `
 
 // RestartEtcdWith restarts a master's control plane components with a new etcd manifest.

@@ -71,6 +71,12 @@ func madeCluster(t *testing.T) {
 
 // resetHosts runs the fidelity checks for hosts after a reset.
 func resetHosts(t *testing.T) {
+	if *long { // A reset keeps step records, so the hosts need the same history as the simulated ones.
+		path := writeInventory(t, nil, nil)
+		recreate(t, baseHosts...)
+		ha(t, "apply", path).want(t, 0)
+		ha(t, "reset", "--confirm", clusterName, path).want(t, 0)
+	}
 	compareState(t, "reset", false)
 	fidelity.Check(t.Context(), sceneOn(t, writeInventory(t, nil, nil), "cp-1"), fidelity.Reset())
 	forget(t, "cp-1")

@@ -34,6 +34,7 @@ func upgradeThroughFaults(t *testing.T) {
 		{"fault 4: etcd of another master is down", etcdDownElsewhere},
 		{"fault 12: an etcd of before a restore runs on a master", func(t *testing.T, after string) { etcdOfBefore(t, after, stale) }},
 		{"fault 5: the API server of another master is down", apiServerDownElsewhere},
+		{"a hook fails after the etcd step", stopAfterEtcdStep},
 		{"fault 7: etcd's leader is cut off", leaderCutOff},
 		{"fault 15: the disk fills when it is a master's turn", diskFills},
 		{"an image is another one on the second master", otherImage},
@@ -149,7 +150,7 @@ func etcdOfBefore(t *testing.T, after, stale string) {
 		t.Errorf("%d of %d voters are healthy, want 2 of 3", n.Healthy, n.Voters)
 	}
 	shell(t, stale, fmt.Sprintf(swapData, "mv /var/lib/etcd/member /root/member-of-before; mv /root/member-of-now /var/lib/etcd/member"))
-	wantUntouched(t, after)
+	wantUntouched(t, after, imagesOf(t, lab.OlderVersion))
 	wantMembers(t, masters)
 }
 
@@ -230,21 +231,24 @@ func apiServerDownElsewhere(t *testing.T, after string) {
 func downElsewhere(t *testing.T, after, component string) result {
 	s, _ := statusOf(t, after)
 	down, manifest := s.Quorum.Leader, "/etc/kubernetes/manifests/"+component+".yaml"
-	program, _ := hook(t, 1, "other="+down+"\n"+inHost("other", "mv "+manifest+" "+heldAside)+"\n"+
+	program, called := hook(t, 1, "other="+down+"\n"+inHost("other", "mv "+manifest+" "+heldAside)+"\n"+
 		inHost("other", "pkill -KILL -x "+component))
 	r := ha(t, "upgrade", "--yes", "--before-host", program, after)
+	if _, err := os.Stat(called); err != nil {
+		t.Fatalf("the run did not reach a master; exit %d\n%s", r.code, r.tail())
+	}
 	shell(t, down, "mv "+heldAside+" "+manifest)
 	if r.code == 0 || !strings.Contains(r.stderr, down) {
 		t.Errorf("exit %d; want it to stop, and to name %s\n%s", r.code, down, r.tail())
 	}
 	t.Logf("refused after %s: exit %d: %s", r.took.Round(100*time.Millisecond), r.code, r.stderr)
-	wantUntouched(t, after)
+	wantUntouched(t, after, imagesOf(t, lab.OlderVersion))
 	return r
 }
 
 // wantUntouched checks that every node still runs the older release, and waits until the
 // cluster is healthy.
-func wantUntouched(t *testing.T, after string) {
+func wantUntouched(t *testing.T, after string, images map[string]string) {
 	t.Helper()
 	for _, node := range append(slices.Clone(masters), "w-1") {
 		if v := versionOf(t, node); v != lab.OlderVersion {
@@ -253,7 +257,7 @@ func wantUntouched(t *testing.T, after string) {
 	}
 	awaitFaultless(t, after, 3*time.Minute)
 	for _, master := range masters {
-		wantColumn(t, master, imagesOf(t, lab.OlderVersion))
+		wantColumn(t, master, images)
 	}
 }
 
@@ -275,7 +279,7 @@ func leaderCutOff(t *testing.T, after string) {
 		t.Errorf("exit %d, without the numbers\n%s", r.code, r.tail())
 	}
 	t.Logf("refused after %s: exit %d", r.took.Round(100*time.Millisecond), r.code)
-	wantUntouched(t, after)
+	wantUntouched(t, after, afterEtcdStep(t))
 }
 
 // kubernetesFiles is a directory that an upgrade stages new files in.
@@ -334,7 +338,7 @@ func otherImage(t *testing.T, after string) {
 	if text := r.stdout + r.stderr; !strings.Contains(text, names[1]+" had "+image) {
 		t.Errorf("the output does not say what is missing\n%s", r.tail())
 	}
-	wantColumn(t, names[1], imagesOf(t, lab.OlderVersion))
+	wantColumn(t, names[1], afterEtcdStep(t))
 }
 
 // stoppedAtTheSecond wants a run to have ended with the first master upgraded, the
@@ -353,7 +357,7 @@ func stoppedAtTheSecond(t *testing.T, r result, called string) (names []string) 
 	if v := versionOf(t, third); v != lab.OlderVersion {
 		t.Errorf("%s, the third, has %s; want it untouched", third, v)
 	}
-	wantColumn(t, third, imagesOf(t, lab.OlderVersion))
+	wantColumn(t, third, afterEtcdStep(t))
 	return names
 }
 
@@ -374,7 +378,7 @@ func apiServerDoesNotStart(t *testing.T, after string) {
 	left := 0
 	for _, m := range masters {
 		if versionOf(t, m) == lab.OlderVersion && m != names[0] {
-			wantColumn(t, m, imagesOf(t, lab.OlderVersion))
+			wantColumn(t, m, afterEtcdStep(t))
 			left++
 		}
 	}
