@@ -15,8 +15,8 @@ import (
 )
 
 func newCerts() *cobra.Command {
-	c := &cobra.Command{Use: "certs", Short: "Check and renew the certificates of all hosts"}
-	c.AddCommand(newCertsCheck(), newCertsRenew())
+	c := &cobra.Command{Use: "certs", Short: "Check and renew the certificates of all hosts, and replace the CAs"}
+	c.AddCommand(newCertsCheck(), newCertsRenew(), newCertsRotate())
 	cli.Group(c)
 	return c
 }

@@ -80,7 +80,7 @@ func newBackupVerify() *cobra.Command {
 				f.all = f.all[:1]
 			}
 			if !offline {
-				want.CASHA256 = fingerprint(c, f)
+				want.CASHA256, want.FormerCAs = fingerprints(c, f)
 			}
 		}
 		reports, err := verifyAll(c.Context(), f.all, want)
@@ -123,16 +123,16 @@ func reportVerified(c *cobra.Command, output string, reports []backup.Report, bo
 	return nil
 }
 
-// fingerprint asks the masters for their CA fingerprint. If none answers, it warns
+// fingerprints asks the masters for their CA fingerprints. If none answers, it warns
 // and returns "".
-func fingerprint(c *cobra.Command, f backupSet) string {
+func fingerprints(c *cobra.Command, f backupSet) (sum string, former []string) {
 	s := session.ConnectAsync(c.Context(), f.cluster, f.base, session.SSH)
 	defer s.Close()
-	sum := snapshot.CAFingerprint(c.Context(), s)
+	sum = snapshot.CAFingerprint(c.Context(), s)
 	if sum == "" {
 		fmt.Fprintln(c.ErrOrStderr(), "warning: no master reported its CA fingerprint; only the cluster name ties the backup to this cluster")
 	}
-	return sum
+	return sum, snapshot.FormerCAs(c.Context(), s)
 }
 
 func verifyAll(ctx context.Context, all []backup.Entry, want backup.Expected) ([]backup.Report, error) {

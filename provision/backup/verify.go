@@ -79,9 +79,11 @@ func (r Report) Err() error {
 
 // Expected holds the optional inputs of a verification.
 type Expected struct {
-	Cluster  string         // its name; "" for any
-	CASHA256 string         // as the hosts report it; "" for any
-	Openers  []age.Identity // decrypt the key archive; without them only its checksum is verified
+	Cluster  string // its name; "" for any
+	CASHA256 string // as the hosts report it; "" for any
+	// FormerCAs are the fingerprints that the cluster had before its CAs were rotated.
+	FormerCAs []string
+	Openers   []age.Identity // decrypt the key archive; without them only its checksum is verified
 }
 
 // Verify checks the manifest's digest, the snapshot's checksum, the database's
@@ -127,7 +129,7 @@ func (r *Report) check(ctx context.Context, dir string, m Manifest, want Expecte
 	if r.Manifest != nil {
 		if want.Cluster != "" && m.Cluster != want.Cluster {
 			r.damage(OtherCluster, "it belongs to cluster %s, not %s", m.Cluster, want.Cluster)
-		} else if want.CASHA256 != "" && m.CASHA256 != "" && m.CASHA256 != want.CASHA256 {
+		} else if want.CASHA256 != "" && m.CASHA256 != "" && m.CASHA256 != want.CASHA256 && !slices.Contains(want.FormerCAs, m.CASHA256) {
 			r.damage(OtherCluster, "it belongs to another cluster named %s: its CA set is %.12s, the hosts' is %.12s", m.Cluster, m.CASHA256, want.CASHA256)
 		}
 	}

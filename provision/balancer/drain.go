@@ -99,7 +99,7 @@ func drainedMasters(ctx context.Context, s *session.Session, masters []inventory
 }
 
 // drainingPhases are the phases that drain a master. A plan shows a readmission only after these.
-var drainingPhases = []string{"harden-etcd", "etcd-step", "upgrade", "renew", "defragment", "reboot", "os-upgrade"}
+var drainingPhases = []string{"harden-etcd", "etcd-step", "upgrade", "renew", "restart", "defragment", "reboot", "os-upgrade"}
 
 // Readmit returns a master to the balancers once its API server, queried directly, stays ready.
 func Readmit(k *node.Kit, ih inventory.Host) phase.Phase {

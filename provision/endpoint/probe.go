@@ -113,20 +113,24 @@ func handshakeEndpoint(ctx context.Context, d kube.Dialer, endpoint string, ca *
 	if !errors.As(err, &refused) || len(refused.UnverifiedCertificates) == 0 {
 		return handshakeResult{silence: Describe(err)}
 	}
-	return handshakeResult{other: explainCertificateError(err, refused.UnverifiedCertificates[0], ca, byFingerprint)}
+	return handshakeResult{other: explainCertificateError(err, refused.UnverifiedCertificates, ca, byFingerprint)}
 }
 
 // explainCertificateError explains why a certificate was rejected and what to do. A foreign
 // CA matters more than a missing name, but TLS checks the name first, so this checks the CA
 // again.
-func explainCertificateError(err error, shown *x509.Certificate, ca *x509.CertPool, byFingerprint map[string]string) string {
+func explainCertificateError(err error, chain []*x509.Certificate, ca *x509.CertPool, byFingerprint map[string]string) string {
+	shown, between := chain[0], x509.NewCertPool()
+	for _, c := range chain[1:] {
+		between.AddCert(c)
+	}
 	whose := fmt.Sprintf("a server with a certificate of %q", shown.Subject.CommonName)
 	if name := byFingerprint[fingerprint(shown.Raw)]; name != "" {
 		whose = name
 	}
 	var name x509.HostnameError
 	var authority x509.UnknownAuthorityError
-	_, issued := shown.Verify(x509.VerifyOptions{Roots: ca})
+	_, issued := shown.Verify(x509.VerifyOptions{Roots: ca, Intermediates: between})
 	switch {
 	case errors.As(issued, &authority):
 		return fmt.Sprintf("%s, issued by %q, which is not this cluster's CA: a stale backend, or one of another cluster; remove it from the backends", whose, shown.Issuer.CommonName)

@@ -27,12 +27,7 @@ type Addon struct {
 // when the cluster has none.
 func (c *Client) Addon(ctx context.Context, name string) (Addon, error) {
 	if name == KubeProxy {
-		ds, err := c.AppsV1().DaemonSets(metav1.NamespaceSystem).Get(ctx, name, metav1.GetOptions{})
-		if err != nil {
-			return Addon{}, err
-		}
-		s := ds.Status
-		return addon("DaemonSet "+name, ds.Spec.Template.Spec, ds.Generation, s.ObservedGeneration, s.DesiredNumberScheduled, s.UpdatedNumberScheduled, s.NumberAvailable)
+		return c.Daemons(ctx, metav1.NamespaceSystem, name)
 	}
 	d, err := c.AppsV1().Deployments(metav1.NamespaceSystem).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
@@ -44,6 +39,16 @@ func (c *Client) Addon(ctx context.Context, name string) (Addon, error) {
 	}
 	s := d.Status
 	return addon("Deployment "+name, d.Spec.Template.Spec, d.Generation, s.ObservedGeneration, wanted, s.UpdatedReplicas, s.AvailableReplicas)
+}
+
+// Daemons reads the rollout state of a DaemonSet.
+func (c *Client) Daemons(ctx context.Context, namespace, name string) (Addon, error) {
+	ds, err := c.AppsV1().DaemonSets(namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return Addon{}, err
+	}
+	s := ds.Status
+	return addon("DaemonSet "+name, ds.Spec.Template.Spec, ds.Generation, s.ObservedGeneration, s.DesiredNumberScheduled, s.UpdatedNumberScheduled, s.NumberAvailable)
 }
 
 // addon evaluates the status fields that Deployments and DaemonSets share.
@@ -88,11 +93,11 @@ func (c *Client) StaleProxies(ctx context.Context) (bool, error) {
 // restartedAt is the annotation that "kubectl rollout restart" sets.
 const restartedAt = "kubectl.kubernetes.io/restartedAt"
 
-// RestartProxies starts a rolling restart of kube-proxy. Its rules stay in force meanwhile.
-func (c *Client) RestartProxies(ctx context.Context) error {
-	sets := c.AppsV1().DaemonSets(metav1.NamespaceSystem)
+// RestartDaemons starts a rolling restart of a DaemonSet.
+func (c *Client) RestartDaemons(ctx context.Context, namespace, name string) error {
+	sets := c.AppsV1().DaemonSets(namespace)
 	return onConflict(func() error {
-		ds, err := sets.Get(ctx, KubeProxy, metav1.GetOptions{})
+		ds, err := sets.Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}

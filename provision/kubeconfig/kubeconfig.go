@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
 )
 
 // Admin fetches the administrator's kubeconfig from the first master that
@@ -69,11 +70,7 @@ func issueKubeconfig(ctx context.Context, s *session.Session, ih inventory.Host,
 	if err != nil {
 		return Issued{}, err
 	}
-	ca, err := h.ReadFile(ctx, path.Join(kubehost.PKIDir, "ca.crt"))
-	if err != nil {
-		return Issued{}, err
-	}
-	cert, key, err := client.IssueUser(ctx, user, groups, ttl)
+	ca, cert, key, err := signUser(ctx, h, client, user, groups, ttl)
 	if err != nil {
 		return Issued{}, err
 	}
@@ -85,6 +82,23 @@ func issueKubeconfig(ctx context.Context, s *session.Session, ih inventory.Host,
 		return Issued{}, fmt.Errorf("discarded the signed certificate of %s: %w; check the endpoint with `ha-install status INVENTORY`", user, err)
 	}
 	return issued, nil
+}
+
+// signUser returns the CAs that a user trusts, and a certificate with its key. During a rotation
+// the cluster still signs with the old CA, so the new one signs here.
+func signUser(ctx context.Context, h state.FileReader, client *kube.Client, user string, groups []string, ttl time.Duration) (ca, cert, key []byte, err error) {
+	rotation, err := state.ReadRotation(ctx, h)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if rotation != nil {
+		cert, key, err = rotation.ClientCertificate(time.Now(), user, groups, ttl)
+		return rotation.Trust(), cert, key, err
+	}
+	if ca, err = h.ReadFile(ctx, path.Join(kubehost.PKIDir, "ca.crt")); err == nil {
+		cert, key, err = client.IssueUser(ctx, user, groups, ttl)
+	}
+	return ca, cert, key, err
 }
 
 // verifyIdentity checks from a host that the endpoint authenticates config as user and groups.

@@ -24,6 +24,12 @@ const UpgradeMarkerFile = StateDir + "/owed/upgrade"
 // It holds the manifest for that version.
 const EtcdStepFile = StateDir + "/owed/etcd-step"
 
+// RestartOwedFile exists from the staging of a node's new files until their readers have restarted.
+const RestartOwedFile = StateDir + "/owed/restart"
+
+// RotationFile holds the new CAs on every master while they replace the old ones.
+const RotationFile = StateDir + "/owed/ca-rotation.json"
+
 // SettingsFile holds the kubeadm documents from which a master's static pods were last
 // written. A master created by kubeadm init has none until its first upgrade;
 // kubeadm-config describes its pods instead.

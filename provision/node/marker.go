@@ -33,7 +33,7 @@ func MarkEstablished(k *Kit, ih inventory.Host) phase.Phase {
 	})
 }
 
-// updateMarker updates a host's ownership marker. It never clears CASHA256 or Established.
+// updateMarker updates a host's ownership marker. It never clears a fingerprint or Established.
 func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Marker) phase.Phase {
 	removed := ""
 	wanted := func(ctx context.Context) (host.Host, state.Marker, bool, error) {
@@ -55,7 +55,7 @@ func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Mar
 		if m.CASHA256 == "" {
 			m.CASHA256 = seen.CASHA256
 		}
-		m.Established = m.Established || seen.Established
+		m.FormerCAs, m.Established = seen.FormerCAs, m.Established || seen.Established
 		removed = seen.Removed
 		return h, m, m == seen, nil
 	}

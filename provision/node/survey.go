@@ -157,20 +157,20 @@ func requireSameVersion(c *inventory.Cluster, facts map[string]HostFacts) error 
 
 // requireOneCA rejects hosts that are marked with the same cluster name but different CAs.
 func requireOneCA(c *inventory.Cluster, facts map[string]HostFacts) error {
-	sum, at := "", ""
+	last, at := state.Marker{}, ""
 	for _, h := range c.Spec.Hosts {
 		m := facts[h.Name].Marker
 		if m.Cluster != c.Metadata.Name || m.CASHA256 == "" {
 			continue
 		}
-		if sum != "" && m.CASHA256 != sum {
+		if at != "" && !m.SharesCA(last) {
 			return &failure.ConflictError{
 				What: fmt.Sprintf("%s and %s belong to two different clusters named %s", at, h.Name, c.Metadata.Name),
-				Why:  fmt.Sprintf("their CA sets are %.12s and %.12s", sum, m.CASHA256),
+				Why:  fmt.Sprintf("their CA sets are %.12s and %.12s", last.CASHA256, m.CASHA256),
 				Run:  "check the hosts' addresses, and list only hosts of one cluster in the inventory",
 			}
 		}
-		sum, at = m.CASHA256, h.Name
+		last, at = m, h.Name
 	}
 	return nil
 }

@@ -1,6 +1,9 @@
 package phase
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // The kinds of change in a plan.
 const (
@@ -25,7 +28,7 @@ const (
 	WithheldGenerated = "drawn by the run itself"
 )
 
-// Explains returns a Phase.Explain that always reports c.
-func Explains(c Change) func(context.Context) ([]Change, error) {
-	return func(context.Context) ([]Change, error) { return []Change{c}, nil }
+// Explains returns a Phase.Explain that always reports the changes.
+func Explains(changes ...Change) func(context.Context) ([]Change, error) {
+	return func(context.Context) ([]Change, error) { return slices.Clone(changes), nil }
 }

@@ -60,17 +60,20 @@ type authority struct {
 	key  crypto.Signer
 }
 
+// authorityFiles has kubeadm's name and the files of each CA, in the order of authorities.
+var authorityFiles = [3]struct{ cn, cert, key string }{
+	{"kubernetes", CACert, CAKey},
+	{"etcd-ca", EtcdCACert, EtcdCAKey},
+	{"front-proxy-ca", FrontProxyCACert, FrontProxyCAKey},
+}
+
+func (s *CASet) authorities() [3]authority { return [3]authority{s.ca, s.etcd, s.frontProxy} }
+
 // New makes a set as kubeadm would: self-signed, ten years, RSA-2048.
 func New(now time.Time) (*CASet, error) {
 	files := map[string][]byte{}
-	for _, ca := range []struct{ cn, cert, key string }{
-		{"kubernetes", CACert, CAKey},
-		{"etcd-ca", EtcdCACert, EtcdCAKey},
-		{"front-proxy-ca", FrontProxyCACert, FrontProxyCAKey},
-	} {
-		if err := newAuthority(files, ca.cn, ca.cert, ca.key, now); err != nil {
-			return nil, fmt.Errorf("generate CA %s: %w", ca.cn, err)
-		}
+	if err := newAuthorities(files, "", now); err != nil {
+		return nil, err
 	}
 	key, err := rsa.GenerateKey(rand.Reader, keyBits)
 	if err != nil {
@@ -83,6 +86,16 @@ func New(now time.Time) (*CASet, error) {
 	files[SAKey] = rsaKeyPEM(key)
 	files[SAPub] = pem.EncodeToMemory(&pem.Block{Type: keyutil.PublicKeyBlockType, Bytes: public})
 	return check(files, now)
+}
+
+// newAuthorities adds the three CAs to files. Their names end in suffix.
+func newAuthorities(files map[string][]byte, suffix string, now time.Time) error {
+	for _, ca := range authorityFiles {
+		if err := newAuthority(files, ca.cn+suffix, ca.cert, ca.key, now); err != nil {
+			return fmt.Errorf("generate CA %s: %w", ca.cn, err)
+		}
+	}
+	return nil
 }
 
 // newAuthority adds a self-signed CA to files. client-go's NewSelfSignedCACert does not
@@ -158,7 +171,7 @@ func (s *CASet) EtcdCAPEM() []byte { return bytes.Clone(s.files[EtcdCACert]) }
 // hex, of the public keys of the three CAs and of the service accounts.
 func (s CASet) Fingerprint() string {
 	sum := sha256.New()
-	for _, a := range []authority{s.ca, s.etcd, s.frontProxy} {
+	for _, a := range s.authorities() {
 		sum.Write(a.cert.RawSubjectPublicKeyInfo)
 	}
 	// Hash the key, not the file: one key has many PEM encodings.

@@ -54,15 +54,25 @@ func (s *CASet) SignedNode(c *x509.Certificate) bool {
 	return strings.HasPrefix(c.Subject.CommonName, nodeUser) && c.CheckSignatureFrom(s.ca.cert) == nil
 }
 
-// sign completes a template, which is valid for ttl but never longer than the CA.
+// sign completes a template, and signs it with the cluster's CA.
 func (s *CASet) sign(template *x509.Certificate, key crypto.PublicKey, now time.Time, ttl time.Duration) (cert []byte, err error) {
-	template.NotBefore, template.NotAfter = now.UTC().Add(-backdate), now.UTC().Add(ttl)
-	if template.NotAfter.After(s.ca.cert.NotAfter) {
-		template.NotAfter = s.ca.cert.NotAfter
-	}
 	template.KeyUsage, template.BasicConstraintsValid = x509.KeyUsageDigitalSignature, true
+	s.ca.limit(template, now, ttl)
+	return s.ca.issue(template, key)
+}
+
+// limit makes a template valid for ttl, but never longer than the CA.
+func (a authority) limit(template *x509.Certificate, now time.Time, ttl time.Duration) {
+	template.NotBefore, template.NotAfter = now.UTC().Add(-backdate), now.UTC().Add(ttl)
+	if template.NotAfter.After(a.cert.NotAfter) {
+		template.NotAfter = a.cert.NotAfter
+	}
+}
+
+// issue gives a template its serial number and returns the certificate in PEM.
+func (a authority) issue(template *x509.Certificate, key crypto.PublicKey) (cert []byte, err error) {
 	if template.SerialNumber, err = newSerial(); err == nil {
-		cert, err = x509.CreateCertificate(rand.Reader, template, s.ca.cert, key, s.ca.key)
+		cert, err = x509.CreateCertificate(rand.Reader, template, a.cert, key, a.key)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s: %w", template.Subject.CommonName, err)

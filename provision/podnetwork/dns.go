@@ -1,6 +1,7 @@
 package podnetwork
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,18 @@ func DNSBeforeDrains(s *session.Session) phase.Phase {
 	p := RollOutDNS(s)
 	p.Name, p.After = "local-dns", nil
 	return p
+}
+
+// MovingLookups moves lookups to the new CoreDNS pods while rolledOut waits for them.
+func MovingLookups(s *session.Session, rolledOut phase.Check) phase.Check {
+	return phase.Check{Name: rolledOut.Name, Every: podsPoll, Run: func(ctx context.Context) error {
+		pending := rolledOut.Run(ctx)
+		client, err := s.AnyAPI(ctx)
+		if err == nil && !s.Planning() {
+			err = dnsStep{session: s}.moveLookups(ctx, client)
+		}
+		return cmp.Or(pending, err)
+	}}
 }
 
 func (d dnsStep) done(ctx context.Context) (bool, error) {
@@ -93,16 +106,18 @@ func (d dnsStep) advanceRollout(ctx context.Context) error {
 	if pending == nil {
 		pending = clusterdns.ScaleDown(ctx, client)
 	}
+	return cmp.Or(pending, d.moveLookups(ctx, client))
+}
+
+// moveLookups fails while lookups still go to pods that are leaving.
+func (d dnsStep) moveLookups(ctx context.Context, client *kube.Client) error {
 	leaving, err := clusterdns.Leaving(ctx, client)
-	if len(leaving) > 0 {
-		err = d.session.Each(ctx, d.session.Cluster.Nodes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-			return expireFlows(ctx, h, leaving)
-		})
+	if len(leaving) == 0 {
+		return err
 	}
-	if pending != nil {
-		return pending
-	}
-	return err
+	return d.session.Each(ctx, d.session.Cluster.Nodes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		return expireFlows(ctx, h, leaving)
+	})
 }
 
 func expireFlows(ctx context.Context, h host.Host, podIPs []string) error {

@@ -91,6 +91,7 @@ func (rc *recovery) bestBackup(ctx context.Context) error {
 	})
 	want := rc.Expected
 	want.Cluster, want.CASHA256 = rc.Cluster.Metadata.Name, snapshot.CAFingerprint(ctx, rc.Session)
+	want.FormerCAs = snapshot.FormerCAs(ctx, rc.Session)
 	for _, e := range all {
 		if e.Err != nil {
 			continue

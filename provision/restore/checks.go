@@ -2,6 +2,7 @@ package restore
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcddata"
@@ -25,7 +26,7 @@ func checkRestorable(c *inventory.Cluster, source etcddata.Source, seen map[stri
 			refuse(fmt.Sprintf("%s is not a master of cluster %s", ih.Name, c.Metadata.Name), "it has no ownership marker of the cluster; a restore rebuilds etcd but does not install masters",
 				"ha-install status INVENTORY, which shows where the cluster is; a bare master joins with ha-install apply INVENTORY once the others are restored (ha-install recover INVENTORY works without it)")
 			continue
-		case source.Manifest.CASHA256 != "" && m.Marker.CASHA256 != source.Manifest.CASHA256:
+		case source.Manifest.CASHA256 != "" && !hadCA(seen, m.Marker, source.Manifest.CASHA256):
 			refuse(fmt.Sprintf("the backup is not from the cluster that %s belongs to", ih.Name), fmt.Sprintf("its CA set is %.12s, the host's is %.12s", source.Manifest.CASHA256, m.Marker.CASHA256),
 				"ha-install backup list INVENTORY, and choose a backup of this cluster")
 		case m.MissingFile != "":
@@ -108,4 +109,15 @@ func checkRestoreSpace(name string, source etcddata.Source, m state.Master, toke
 		}}
 	}
 	return nil
+}
+
+// hadCA reports whether a master's cluster has or had a CA set. Any master with the same set may
+// know of the rotation.
+func hadCA(seen map[string]state.Master, m state.Marker, fingerprint string) bool {
+	for _, other := range seen {
+		if other.Marker.CASHA256 == m.CASHA256 && slices.Contains(other.Marker.CAs(), fingerprint) {
+			return true
+		}
+	}
+	return false
 }

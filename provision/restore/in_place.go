@@ -42,7 +42,7 @@ type InPlace struct {
 
 // newInPlace verifies the backup and narrows the session to the reachable hosts.
 func newInPlace(ctx context.Context, s *session.Session, o Options) (*InPlace, error) {
-	o.Expected.CASHA256 = snapshot.CAFingerprint(ctx, s)
+	o.Expected.CASHA256, o.Expected.FormerCAs = snapshot.CAFingerprint(ctx, s), snapshot.FormerCAs(ctx, s)
 	source, err := etcddata.VerifiedSource(ctx, o.From, o.Expected, s.Cluster.Metadata.Name)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -47,6 +48,18 @@ func CAFingerprint(ctx context.Context, s *session.Session) string {
 		}
 	}
 	return ""
+}
+
+// FormerCAs returns the fingerprints from before the cluster's CAs were rotated. A master that
+// joined later does not know them.
+func FormerCAs(ctx context.Context, s *session.Session) (all []string) {
+	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
+		if h, err := s.Host(ih.Name); err == nil {
+			m, _ := state.ReadMarker(ctx, h) // a master without a marker knows none
+			all = append(all, strings.Fields(m.FormerCAs)...)
+		}
+	}
+	return all
 }
 
 // Encryption returns the masters' encryption-at-rest configuration, or nil if they cannot tell.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
+	"strings"
 
 	"github.com/ha-install/ha-install/provision/layout"
 )
@@ -20,6 +22,9 @@ type Marker struct {
 	Cluster string `json:"cluster"`
 	// CASHA256 is the CA set's fingerprint. It distinguishes clusters with the same name.
 	CASHA256 string `json:"caSHA256,omitempty"`
+	// FormerCAs are the fingerprints from before each rotation, separated by spaces. They tie older
+	// backups to the cluster.
+	FormerCAs string `json:"formerCAs,omitempty"`
 	// Established records that the cluster has run with this host in it. From then on an
 	// unreachable API means an outage, never a cluster to initialise.
 	Established bool `json:"established,omitempty"`
@@ -28,6 +33,22 @@ type Marker struct {
 	// TakenDown records that a reset started on this master: when, by whom, and where its
 	// backup is. Apply clears it.
 	TakenDown string `json:"takenDown,omitempty"`
+}
+
+// CAs returns the fingerprints of the cluster's former and current CA sets.
+func (m Marker) CAs() []string { return strings.Fields(m.FormerCAs + " " + m.CASHA256) }
+
+// SharesCA reports whether two hosts have had the same CA set.
+func (m Marker) SharesCA(other Marker) bool {
+	return slices.Contains(m.CAs(), other.CASHA256) || slices.Contains(other.CAs(), m.CASHA256)
+}
+
+// WithCA returns the marker after a rotation to the given fingerprint.
+func (m Marker) WithCA(fingerprint string) Marker {
+	if m.CASHA256 != fingerprint {
+		m.FormerCAs, m.CASHA256 = strings.Join(m.CAs(), " "), fingerprint
+	}
+	return m
 }
 
 // FileReader reads a master's files, over a connection or on the master itself.

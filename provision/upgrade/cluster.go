@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/controlplane"
@@ -133,7 +134,7 @@ func (u *clusterUpgrade) upgradeAddon(ctx context.Context, name string) error {
 	if err != nil || is.Generation != was.Generation {
 		return err
 	}
-	return client.RestartProxies(ctx) // a ConfigMap change alone does not roll the DaemonSet
+	return client.RestartDaemons(ctx, metav1.NamespaceSystem, name) // a ConfigMap change alone does not roll the DaemonSet
 }
 
 func (u *clusterUpgrade) addonRolledOut(name string) phase.Check {

@@ -25,6 +25,8 @@ const Image = "ghcr.io/flannel-io/flannel:v0.28.10"
 
 const (
 	name = "kube-flannel"
+	// DaemonSet names flannel's DaemonSet.
+	DaemonSet = name
 	// Namespace holds all of flannel's objects.
 	Namespace = "kube-flannel"
 )

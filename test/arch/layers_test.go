@@ -22,7 +22,7 @@ var layers = []string{
 	// Workflows.
 	"provision/ recovery adopt",
 	"restore members",
-	"apply upgrade renew maintain reset drill reboot",
+	"apply upgrade renew rotate maintain reset drill reboot",
 	"autobackup kubeconfig history debuginfo audit",
 
 	// Steps that workflows share.

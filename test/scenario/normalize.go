@@ -29,7 +29,7 @@ func Placeholder(p string) string {
 // secretPlaceholder returns a placeholder for a file of cluster-wide random data, else "".
 func secretPlaceholder(p string) string {
 	switch {
-	case strings.HasPrefix(p, kubehost.PKIDir+"/"), p == templates.HAProxyCAPath:
+	case strings.HasPrefix(p, kubehost.PKIDir+"/"), p == templates.HAProxyCAPath, p == layout.RotationFile:
 		return "of the CA set"
 	case p == templates.EncryptionConfigPath:
 		return "the encryption key"

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/reboot"
@@ -50,6 +51,9 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.Script(hostfiles.PackagedScript, (*sim.Host).Conffiles)
 	w.StepScript(controlplane.FinishJoinScript, func(h *sim.Host, _ []string) []func() error { return []func() error{h.Mark} })
 	w.StepScript(controlplane.SwapEtcdManifestScript, func(h *sim.Host, args []string) []func() error { return h.Swap(args[0], args[1]) })
+	w.StepScript(controlplane.SwapFilesScript, func(h *sim.Host, args []string) []func() error {
+		return h.SwapFiles(args[0], args[4:], layout.RestartOwedFile)
+	})
 	teachUpgrades(w)
 	teachRenewals(w)
 	teachReboots(w)

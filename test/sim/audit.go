@@ -88,6 +88,10 @@ func (w *World) acceptLosses() {
 
 // inspectCA requires that a complete CA set is never replaced.
 func (w *World) inspectCA(act string) {
+	if w.MayRotateCA {
+		w.audits.ca = ""
+		return
+	}
 	anywhere := false
 	for _, h := range w.sorted() {
 		set := h.caSet()

@@ -285,3 +285,8 @@ contexts:
   context: {cluster: c, user: u}
 `, h.w.vip, encode(string(h.Files[pkiDir+"/ca.crt"].Content)), encode(cert), encode(key))
 }
+
+// kubeletsKubeconfig refers to the certificate that the kubelet rotates.
+func (h *Host) kubeletsKubeconfig() string {
+	return strings.NewReplacer("client-certificate-data: ", "client-certificate: "+kubeletClient, "client-key-data: ", "client-key: "+kubeletClient).Replace(h.kubeconfig("", ""))
+}

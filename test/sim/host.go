@@ -267,7 +267,9 @@ func (h *Host) precious(path string) bool {
 	if strings.HasPrefix(path, etcdDir+"/") {
 		return !strings.HasPrefix(path, survivorDir+"/") && !strings.HasPrefix(path, etcdDir+"/restore-") // copies
 	}
-	return strings.HasPrefix(path, pkiDir+"/") && h.w.anyData()
+	unused := strings.Contains(path, "/.") && strings.HasSuffix(path, ".ha-install") // staged, and not yet renamed
+	copies := path == pkiDir+"/both-cas.crt"                                         // of two public certificates
+	return strings.HasPrefix(path, pkiDir+"/") && h.w.anyData() && !unused && !copies
 }
 
 // anyData reports whether any host holds etcd data.

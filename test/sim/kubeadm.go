@@ -28,7 +28,7 @@ func (h *Host) Certs() error {
 // Kubeconfigs simulates `kubeadm init phase kubeconfig` for all that a master has.
 func (h *Host) Kubeconfigs() error {
 	if _, ok := h.Files["/etc/kubernetes/kubelet.conf"]; !ok {
-		h.Put("/etc/kubernetes/kubelet.conf", 0o600, "a kubeconfig")
+		h.Put("/etc/kubernetes/kubelet.conf", 0o600, h.kubeletsKubeconfig())
 	}
 	return h.make(func(l leaf) bool { return l.path == "" })
 }
@@ -278,10 +278,10 @@ func (h *Host) discover(argv []string) error {
 	if !found || h.w.leader() == nil {
 		return h.failure(argv, 1, "the token is not valid")
 	}
-	h.Put("/etc/kubernetes/kubelet.conf", 0o600, "kubeconfig")
 	for _, cluster := range config.Clusters {
 		h.Put(pkiDir+"/ca.crt", 0o644, string(cluster.CertificateAuthorityData))
 	}
+	h.Put("/etc/kubernetes/kubelet.conf", 0o600, h.kubeletsKubeconfig())
 	return nil
 }
 

@@ -60,6 +60,9 @@ func (h *Host) ControlPlane(config string) error {
 		"kube-apiserver": of.APIServer.ExtraArgs, "kube-controller-manager": of.ControllerManager.ExtraArgs, "kube-scheduler": of.Scheduler.ExtraArgs,
 	} {
 		command := []string{component}
+		if component == "kube-controller-manager" {
+			command = append(command, rootCAFlag+pkiDir+"/ca.crt")
+		}
 		for _, arg := range args {
 			command = append(command, "--"+arg.Name+"="+arg.Value)
 		}

@@ -138,7 +138,7 @@ func (h *Host) answer(w http.ResponseWriter, r *http.Request) error {
 		}
 		if r.URL.Path == "/version" {
 			w.Header().Set("Content-Type", "application/json")
-			return json.NewEncoder(w).Encode(map[string]string{"gitVersion": h.apiRuns})
+			return json.NewEncoder(w).Encode(h.apiVersion())
 		}
 		if needsSpace(r) && len(h.w.etcd.space.full) > 0 {
 			return errors.New("etcdserver: mvcc: database space exceeded")

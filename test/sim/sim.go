@@ -33,6 +33,8 @@ type World struct {
 	Latency time.Duration
 	// MayLoseQuorum allows the cluster to lose quorum, as in a reset or restore.
 	MayLoseQuorum bool
+	// MayRotateCA allows replacing the CA set.
+	MayRotateCA bool
 	// UnpausedTransfers counts the leadership transfers during which an unpaused API server could have
 	// lost a write.
 	UnpausedTransfers int

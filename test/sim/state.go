@@ -19,15 +19,16 @@ import (
 // State is an immutable copy of a world, including its running steps. Any number of worlds can
 // resume from it.
 type State struct {
-	mayEnd  bool
-	outside *Outside
-	hosts   map[string]*Host
-	etcd    etcdState
-	api     *kubeapi.Server
-	audits  audit
-	script  map[string]Script
-	talks   map[string]Talk
-	steps   map[string]StepScript
+	mayRotate bool
+	mayEnd    bool
+	outside   *Outside
+	hosts     map[string]*Host
+	etcd      etcdState
+	api       *kubeapi.Server
+	audits    audit
+	script    map[string]Script
+	talks     map[string]Talk
+	steps     map[string]StepScript
 }
 
 // Keep captures the current state.
@@ -38,7 +39,7 @@ func (w *World) Keep() *State {
 }
 
 func (w *World) freeze() *State {
-	s := &State{hosts: map[string]*Host{}, etcd: w.etcd.clone(), api: w.API.Clone(), audits: w.audits, script: w.script, talks: w.talks, steps: w.steps, mayEnd: w.MayLoseQuorum, outside: w.Outside}
+	s := &State{hosts: map[string]*Host{}, etcd: w.etcd.clone(), api: w.API.Clone(), audits: w.audits, script: w.script, talks: w.talks, steps: w.steps, mayEnd: w.MayLoseQuorum, mayRotate: w.MayRotateCA, outside: w.Outside}
 	s.audits.broken = slices.Clone(w.audits.broken)
 	for name, h := range w.hosts {
 		s.hosts[name] = &Host{name: name}
@@ -118,6 +119,7 @@ func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
 			o.take(h)
 		}
 	}
+	w.MayRotateCA = s.mayRotate
 	w.MayLoseQuorum = s.mayEnd && s.Steps() > 0 // steps resume before a run can set it
 	w.etcd.electAt = time.Time{}
 	for _, h := range w.sorted() {

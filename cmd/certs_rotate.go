@@ -1,0 +1,64 @@
+package cmd
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/approval"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/progress"
+	"github.com/ha-install/ha-install/provision/rotate"
+)
+
+const rotateHelp = `rotate-ca replaces the CAs of the cluster, etcd and the front proxy, in two runs.
+Each restarts the masters one at a time, and the kubelets.
+
+The first run has new CAs issue every certificate, and restarts kube-proxy, CoreDNS and
+the pod network. Old kubeconfigs and running pods keep working. Then, in your own time,
+replace all kubeconfigs with "ha-install kubeconfig" and restart your pods.
+
+The second run, with --finish, ends the trust in the old CAs. Old kubeconfigs stop
+working. It refuses while a node has an old certificate, or a pod predates the first run.
+
+The key of the service accounts stays, so their tokens remain valid.
+
+--from names a directory with your own new CAs: ca, etcd/ca and front-proxy-ca, each as
+.crt and .key. ca.crt must be one self-signed certificate. Each old CA signs its
+successor, so it must not have expired, nor have a path length of 0.
+
+A failure stops the run before the next master. Run the same command again to resume.`
+
+func newCertsRotate() *cobra.Command {
+	var task approval.TaskFlags
+	var o rotate.Options
+	c := cli.InventoryArg(&cobra.Command{
+		Use:   "rotate-ca INVENTORY",
+		Short: "Replace the cluster's CAs without cutting off a client",
+		Long:  rotateHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
+		Example: `  ha-install certs rotate-ca inventory.yaml
+  ha-install certs rotate-ca --from new-cas inventory.yaml
+  ha-install certs rotate-ca --finish inventory.yaml`,
+	})
+	task.Add(c)
+	c.Flags().StringVar(&o.From, "from", "", "a directory with the new CAs; default: generate them")
+	c.Flags().BoolVar(&o.Finish, "finish", false, "end the trust in the old CAs")
+	c.Flags().BoolVar(&o.IgnoreOldPods, "ignore-old-pods", false, "with --finish: go on although pods may know only the old CA")
+	_ = c.MarkFlagDirname("from") // cannot fail: the flag exists
+	c.MarkFlagsMutuallyExclusive("from", "finish")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		unchanged := "nothing to do before --finish"
+		if o.Finish {
+			unchanged = "nothing to finish: no rotation is under way"
+		} else if o.IgnoreOldPods {
+			return &exitcode.UsageError{Err: errors.New("--ignore-old-pods needs --finish")}
+		}
+		cluster, base, err := cli.Load(c, args[0])
+		if err != nil {
+			return err
+		}
+		return task.Run(c, args, approval.Task{Workflow: rotate.Workflow(o), Cluster: cluster, Base: base, Unchanged: unchanged})
+	}
+	return c
+}

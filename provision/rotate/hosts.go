@@ -1,0 +1,144 @@
+package rotate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// hostStep is a phase on one host.
+type hostStep struct {
+	done    func(context.Context, host.Host) (bool, error)
+	do      func(context.Context, host.Host) error
+	changes []phase.Change
+}
+
+func (r *rotation) on(ih inventory.Host, name string, step hostStep) phase.Phase {
+	return phase.Phase{
+		Name: name, Host: ih.Name, Explain: phase.Explains(step.changes...),
+		Done: func(ctx context.Context) (bool, error) {
+			h, err := r.Host(ih.Name)
+			if err != nil {
+				return false, err
+			}
+			return step.done(ctx, h)
+		},
+		Do: func(ctx context.Context) error {
+			h, err := r.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			return step.do(ctx, h)
+		},
+	}
+}
+
+// record stores the rotation on a master. All have it before anything depends on it.
+func (r *rotation) record(ih inventory.Host) phase.Phase {
+	return r.on(ih, "record", hostStep{
+		done: func(ctx context.Context, h host.Host) (bool, error) {
+			own, err := state.ReadRotation(ctx, h)
+			return own != nil && own.Finishing == r.cas.Finishing && own.Next.Fingerprint() == r.cas.Next.Fingerprint(), err
+		},
+		do: func(ctx context.Context, h host.Host) error {
+			content, err := r.cas.Encode()
+			if err == nil {
+				_, err = h.Upload(ctx, host.File{Path: layout.RotationFile, Mode: 0o600, Content: content})
+			}
+			return err
+		},
+		changes: []phase.Change{{Kind: phase.ChangeSecret, Name: layout.RotationFile, Text: "the new CAs, and how far their rotation is", Withheld: phase.WithheldSecret}},
+	})
+}
+
+// keepOldFiles copies a master's keys and kubeconfigs before the first is replaced.
+func (r *rotation) keepOldFiles(ih inventory.Host) phase.Phase {
+	kept := path.Join(layout.PreUpgradeRoot, fmt.Sprintf("certs-ca-%.12s", r.Facts[ih.Name].Marker.CASHA256))
+	return r.on(ih, "keep", hostStep{
+		done: func(ctx context.Context, h host.Host) (bool, error) {
+			seen, err := h.Stat(ctx, kept)
+			return len(seen) > 0, err
+		},
+		do: func(ctx context.Context, h host.Host) error {
+			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", path.Dir(kubehost.PKIDir), kept})
+		},
+		changes: []phase.Change{{Kind: phase.ChangeFile, Name: kept, New: true, Withheld: phase.WithheldSecret, Text: "a copy of /etc/kubernetes of " + ih.Name}},
+	})
+}
+
+// installCAs gives a master the new set. Its API server reloads it, and rejects the old CA's
+// clients from then on.
+func (r *rotation) installCAs(ih inventory.Host) phase.Phase {
+	files := hostfiles.FromTemplates(r.cas.Next.Files())
+	return r.on(ih, "certificates", hostStep{
+		done: func(ctx context.Context, h host.Host) (bool, error) {
+			differing, err := hostfiles.Differing(ctx, h, files)
+			return len(differing) == 0, err
+		},
+		do: func(ctx context.Context, h host.Host) error {
+			return controlplane.SwapFiles(ctx, h, ih, files, controlplane.RestartNothing)
+		},
+		changes: []phase.Change{{Kind: phase.ChangeSecret, Name: "CA set", Text: "the new one; certificates of the old one stop working", Withheld: phase.WithheldSecret}},
+	})
+}
+
+// mark writes the new set's fingerprint to a host's ownership marker.
+func (r *rotation) mark(ih inventory.Host) phase.Phase {
+	was := r.Facts[ih.Name].Marker
+	marker := was.WithCA(r.cas.Next.Fingerprint())
+	return r.on(ih, "enrol", hostStep{
+		done: func(context.Context, host.Host) (bool, error) { return marker == was || was.Cluster == "", nil },
+		do: func(ctx context.Context, h host.Host) error {
+			content, err := json.Marshal(marker)
+			if err == nil {
+				_, err = h.Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content})
+			}
+			return err
+		},
+		changes: []phase.Change{{Kind: phase.ChangeFile, Name: layout.MarkerFile, Text: "names the new CA set, and the former one"}},
+	})
+}
+
+func (r *rotation) restartKubelet(ih inventory.Host) phase.Phase {
+	files := r.files[ih.Name]
+	var changes []phase.Change
+	for _, f := range files {
+		changes = append(changes, explainFile(f))
+	}
+	p := r.on(ih, "kubelet", hostStep{
+		done: func(ctx context.Context, h host.Host) (bool, error) {
+			owed, err := controlplane.RestartOwed(ctx, h)
+			return len(files) == 0 && !owed, err
+		},
+		do: func(ctx context.Context, h host.Host) error {
+			return controlplane.SwapFiles(ctx, h, ih, files, controlplane.RestartKubelet)
+		},
+		changes: append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: "pods keep running"}),
+	})
+	p.Gate, p.GateTimeout = []phase.Check{gate.KubeletHealthy(r.Session, ih), gate.NodeReady(r.Session, ih)}, timing.RestartTimeout
+	return p
+}
+
+// tidy removes the record last: a run that finds none has nothing left to do.
+func (r *rotation) tidy(ih inventory.Host) phase.Phase {
+	return r.on(ih, "tidy", hostStep{
+		done: func(context.Context, host.Host) (bool, error) { return false, nil },
+		do: func(ctx context.Context, h host.Host) error {
+			return system.RunAll(ctx, h, []string{"rm", "-f", BothCAsFile, layout.RotationFile})
+		},
+		changes: []phase.Change{{Kind: phase.ChangeClean, Name: BothCAsFile}, {Kind: phase.ChangeClean, Name: layout.RotationFile}},
+	})
+}

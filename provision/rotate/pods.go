@@ -1,0 +1,161 @@
+package rotate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/netpolicy"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/templates/flannel"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// The controller manager publishes the pods' CA in this ConfigMap of every namespace.
+const rootCAConfigMap, rootCAKey = "kube-root-ca.crt", "ca.crt"
+
+// awaitPublished waits until new pods get the CAs that the rotation wants them to trust.
+func (r *rotation) awaitPublished() phase.Phase {
+	published := phase.Check{Name: "the controller manager to publish the CAs", Run: func(ctx context.Context) error {
+		bundles, err := r.podsBundles(ctx)
+		for _, cm := range bundles {
+			ours := cm.Namespace == metav1.NamespaceSystem || cm.Namespace == flannel.Namespace
+			if _, differs := trustIn(r.cas, []byte(cm.Data[rootCAKey])); ours && differs {
+				return fmt.Errorf("ConfigMap %s/%s is not updated", cm.Namespace, cm.Name)
+			}
+		}
+		return err
+	}}
+	return phase.Phase{Name: "publish", Gate: []phase.Check{published}, GateTimeout: timing.RestartTimeout}
+}
+
+func (r *rotation) podsBundles(ctx context.Context) ([]corev1.ConfigMap, error) {
+	client, err := r.AnyAPI(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list, err := client.CoreV1().ConfigMaps(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + rootCAConfigMap})
+	if err != nil {
+		return nil, err
+	}
+	return list.Items, nil
+}
+
+// podsPerPage keeps a list of a large cluster within the client's timeout.
+const podsPerPage = 500
+
+// oldPods returns the pods that may have loaded only the old CA.
+func (r *rotation) oldPods(ctx context.Context) (old []corev1.Pod, err error) {
+	bundles, err := r.podsBundles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	client, err := r.AnyAPI(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for page := (metav1.ListOptions{Limit: podsPerPage}); ; {
+		pods, err := client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, page)
+		if err != nil {
+			return nil, err
+		}
+		old = append(old, slices.DeleteFunc(pods.Items, func(pod corev1.Pod) bool { return !predates(r.cas, pod, bundles) })...)
+		if page.Continue = pods.Continue; page.Continue == "" {
+			return old, nil
+		}
+	}
+}
+
+// predates reports whether a live pod mounts its namespace's bundle, and is older than the new CA
+// in it. Most programs read that file once. Both times are by the API servers' clocks.
+func predates(cas *pki.Rotation, pod corev1.Pod, bundles []corev1.ConfigMap) bool {
+	ended := pod.DeletionTimestamp != nil || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+	i := slices.IndexFunc(bundles, func(cm corev1.ConfigMap) bool { return cm.Namespace == pod.Namespace })
+	if ended || i < 0 || !slices.ContainsFunc(pod.Spec.Volumes, hasRootCA) {
+		return false
+	}
+	return !cas.TrustsNext([]byte(bundles[i].Data[rootCAKey])) ||
+		slices.ContainsFunc(bundles[i].ManagedFields, func(change metav1.ManagedFieldsEntry) bool { return pod.CreationTimestamp.Before(change.Time) })
+}
+
+func hasRootCA(v corev1.Volume) bool {
+	if v.Projected == nil {
+		return v.ConfigMap != nil && v.ConfigMap.Name == rootCAConfigMap
+	}
+	return slices.ContainsFunc(v.Projected.Sources, func(s corev1.VolumeProjection) bool { return s.ConfigMap != nil && s.ConfigMap.Name == rootCAConfigMap })
+}
+
+// describePods names the first few.
+func describePods(pods []corev1.Pod) string {
+	const most = 10
+	var names []string
+	for _, pod := range pods[:min(most, len(pods))] {
+		names = append(names, pod.Namespace+"/"+pod.Name)
+	}
+	if len(pods) > most {
+		names = append(names, fmt.Sprint("and ", len(pods)-most, " more"))
+	}
+	return strings.Join(names, ", ")
+}
+
+// restartOwnPods rolls the DaemonSets that ha-install and kubeadm have made, one after the other.
+func (r *rotation) restartOwnPods() phase.Stage {
+	dns := r.restartDaemons(metav1.NamespaceSystem, clusterdns.DaemonSet)
+	dns.Gate = []phase.Check{podnetwork.MovingLookups(r.Session, dns.Gate[0])}
+	return phase.Stage{Phases: []phase.Phase{
+		r.restartDaemons(metav1.NamespaceSystem, kube.KubeProxy),
+		r.restartDaemons(flannel.Namespace, flannel.DaemonSet),
+		r.restartDaemons(metav1.NamespaceSystem, netpolicy.Name),
+		dns,
+	}}
+}
+
+// perNodeRestart is the time allowed for replacing one pod of a DaemonSet.
+const perNodeRestart = 30 * time.Second
+
+func (r *rotation) restartDaemons(namespace, name string) phase.Phase {
+	renewed := func(ctx context.Context) (bool, error) {
+		pods, err := r.oldPods(ctx)
+		return !slices.ContainsFunc(pods, func(pod corev1.Pod) bool {
+			owner := metav1.GetControllerOf(&pod)
+			return pod.Namespace == namespace && owner != nil && owner.Kind == "DaemonSet" && owner.Name == name
+		}), err
+	}
+	rolledOut := phase.Check{Name: name + " to roll out", Run: func(ctx context.Context) error {
+		client, err := r.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		switch is, err := client.Daemons(ctx, namespace, name); {
+		case err != nil && !apierrors.IsNotFound(err):
+			return err
+		case is.Waiting != "":
+			return errors.New(is.Waiting)
+		}
+		return nil
+	}}
+	return phase.Phase{
+		Name: name, Done: renewed,
+		Do: func(ctx context.Context) error {
+			client, err := r.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			return client.RestartDaemons(ctx, namespace, name)
+		},
+		Gate:        []phase.Check{rolledOut},
+		GateTimeout: timing.RestartTimeout + time.Duration(len(r.Cluster.Nodes()))*perNodeRestart,
+		Explain:     phase.Explains(phase.Change{Kind: phase.ChangeRestart, Name: "DaemonSet " + namespace + "/" + name, Text: "its pods load both CAs"}),
+	}
+}

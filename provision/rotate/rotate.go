@@ -1,0 +1,90 @@
+// Package rotate replaces the CAs of a running cluster, in two runs. The first has the new CAs issue
+// all certificates; pki.Rotation says why either CA verifies them. The hosts keep the old CA set, so
+// every other verb works meanwhile. The second run installs the new set.
+package rotate
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// Options configure a run.
+type Options struct {
+	From          string // a directory with the new CAs; "" generates them
+	Finish        bool   // end the trust in the old CAs
+	IgnoreOldPods bool   // finish although pods may know only the old CA
+}
+
+// rotation is one run of `ha-install certs rotate-ca`.
+type rotation struct {
+	*node.Kit
+	Options
+	cas      *pki.Rotation
+	files    map[string][]host.File // by node: the files to replace
+	restarts []phase.Stage          // of the masters
+}
+
+// Workflow begins a rotation or, with Finish, ends it. Either resumes an interrupted run.
+func Workflow(o Options) session.Workflow {
+	return node.OnRunningCluster("certs rotate-ca", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+		r := &rotation{Kit: k, Options: o}
+		if err := r.survey(ctx); err != nil || r.cas == nil {
+			return nil, err
+		}
+		if o.Finish {
+			return r.finish(), nil
+		}
+		return r.begin(), nil
+	})
+}
+
+func (r *rotation) begin() []phase.Stage {
+	c := r.Cluster
+	return slices.Concat([]phase.Stage{
+		phase.InSequence(c.ControlPlanes(), r.record),
+		phase.InParallel(c.ControlPlanes(), r.keepOldFiles),
+	}, r.restarts, r.restartWorkers(), []phase.Stage{
+		phase.One(r.awaitPublished()),
+		r.restartOwnPods(),
+		phase.One(controlplane.Verify(r.Kit)),
+		phase.One(r.advise(nextSteps)),
+	})
+}
+
+func (r *rotation) finish() []phase.Stage {
+	c := r.Cluster
+	return slices.Concat([]phase.Stage{
+		phase.InSequence(c.ControlPlanes(), r.record),
+		// All at once, and without a restart: other verbs refuse masters whose sets differ.
+		phase.InParallel(c.ControlPlanes(), r.installCAs),
+		phase.InParallel(c.Spec.Hosts, r.mark),
+		r.InSequence(c.Balancers(), balancer.Configure),
+	}, r.restarts, r.restartWorkers(), []phase.Stage{
+		phase.One(r.awaitPublished()),
+		phase.One(r.forgetOldCAs()),
+		phase.One(controlplane.Verify(r.Kit)),
+		phase.InParallel(c.ControlPlanes(), r.tidy),
+		phase.One(r.advise(lastSteps)),
+	})
+}
+
+// workersAtOnce bounds how many kubelets restart together. Their pods keep running.
+const workersAtOnce = 10
+
+func (r *rotation) restartWorkers() (stages []phase.Stage) {
+	for batch := range slices.Chunk(r.Cluster.Workers(), workersAtOnce) {
+		stages = append(stages, phase.InParallel(batch, r.restartKubelet))
+	}
+	return stages
+}
+
+func isMaster(ih inventory.Host) bool { return ih.Role == inventory.RoleControlPlane }

@@ -1,0 +1,193 @@
+package rotate
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+const (
+	beginCommand  = "ha-install certs rotate-ca INVENTORY"
+	finishCommand = "ha-install certs rotate-ca --finish INVENTORY"
+)
+
+// survey finds or creates the rotation, and decides which files to replace. It leaves r.cas nil
+// if there is nothing to finish.
+func (r *rotation) survey(ctx context.Context) (err error) {
+	if err := r.requireWholeCluster(); err != nil {
+		return err
+	}
+	if r.cas, err = r.readRecords(ctx); err != nil {
+		return err
+	}
+	switch {
+	case r.cas == nil && r.Finish:
+		return nil
+	case r.cas == nil:
+		r.cas, err = r.newRotation(ctx)
+	case !r.Finish:
+		err = r.requireResumable()
+	case !r.cas.Finishing:
+		err = r.requireReadyToFinish(ctx)
+		r.cas.Finishing = true
+	}
+	if err != nil {
+		return err
+	}
+	r.Secrets = &node.Secrets{CA: r.cas.Next} // what the balancers trust in the end
+	if r.files, err = r.filesToReplace(ctx); err != nil {
+		return err
+	}
+	r.restarts, err = controlplane.Rollout{Files: r.files, Explain: explainFile}.Stages(ctx, r.Kit)
+	return err
+}
+
+func (r *rotation) requireWholeCluster() error {
+	if n := len(r.Cluster.ControlPlanes()); n < controlplane.MinMastersToHarden {
+		return &failure.ConflictError{
+			What: fmt.Sprintf("a rotation without an outage needs three masters or more, the cluster has %d", n),
+			Why:  "while one master restarts, the others must keep quorum and serve clients",
+			Run:  "add masters to the inventory and run ha-install apply INVENTORY first",
+		}
+	}
+	if _, bare := r.SplitByInService(r.Cluster.Nodes()); len(bare) > 0 {
+		return &failure.ConflictError{
+			What: strings.Join(inventory.HostNames(bare), ", ") + " belong to no running cluster yet",
+			Why:  "a rotation does not join hosts",
+			Run:  "ha-install apply INVENTORY, or remove them from the inventory",
+		}
+	}
+	return nil
+}
+
+// readRecords returns the masters' rotation, or nil. A master that joined meanwhile has no record.
+func (r *rotation) readRecords(ctx context.Context) (found *pki.Rotation, _ error) {
+	for _, ih := range r.Cluster.ControlPlanes() {
+		h, err := r.Host(ih.Name)
+		if err != nil {
+			return nil, err
+		}
+		own, err := state.ReadRotation(ctx, h)
+		if err != nil {
+			return nil, failure.OnHost(ih.Name, err)
+		}
+		if found == nil || own != nil && own.Finishing {
+			found = own
+		}
+	}
+	return found, nil
+}
+
+// newRotation makes successors for the CA set that all masters share, however soon it expires.
+func (r *rotation) newRotation(ctx context.Context) (*pki.Rotation, error) {
+	var old *pki.CASet
+	masters := r.Cluster.ControlPlanes()
+	for _, ih := range masters {
+		h, err := r.Host(ih.Name)
+		if err != nil {
+			return nil, err
+		}
+		own, err := pki.LoadAtAnyAge(func(name string) ([]byte, error) { return h.ReadFile(ctx, path.Join(kubehost.PKIDir, name)) })
+		if err != nil {
+			return nil, failure.OnHost(ih.Name, err)
+		}
+		if old == nil {
+			old = own
+		} else if err := node.RequireSameSecrets(masters[0].Name, ih.Name, &node.Secrets{CA: old}, &node.Secrets{CA: own}); err != nil {
+			return nil, err
+		}
+	}
+	var given func(string) ([]byte, error)
+	if r.From != "" {
+		given = r.readGiven
+	}
+	cas, err := pki.NewRotation(old, given, time.Now())
+	if err != nil {
+		return nil, &failure.ConflictError{
+			What: "the CAs cannot be replaced", Why: strings.TrimSpace(err.Error()),
+			Run: "ha-install certs rotate-ca --help, which says what the old and the new CAs need",
+		}
+	}
+	return cas, nil
+}
+
+func (r *rotation) readGiven(name string) ([]byte, error) {
+	return usertext.ReadFile(path.Join(r.From, name), usertext.PEM)
+}
+
+// requireResumable refuses to go back to the first run, and to change the new CAs midway.
+func (r *rotation) requireResumable() error {
+	if r.cas.Finishing {
+		return &failure.ConflictError{What: "a run with --finish was interrupted", Why: "some hosts may trust only the new CAs", Run: finishCommand}
+	}
+	if r.From == "" {
+		return nil
+	}
+	given, err := r.readGiven(pki.CACert)
+	if err == nil && !r.cas.TrustsNext(given) {
+		err = &failure.ConflictError{
+			What: "a rotation to other CAs than those in " + r.From + " is under way",
+			Why:  "certificates of those CAs may be in use",
+			Run:  beginCommand + ", then " + finishCommand + "; then rotate again",
+		}
+	}
+	return err
+}
+
+// requireReadyToFinish refuses while something that we can see depends on the old CAs.
+func (r *rotation) requireReadyToFinish(ctx context.Context) error {
+	files, err := r.filesToReplace(ctx)
+	if err != nil {
+		return err
+	}
+	if len(files) > 0 {
+		return &failure.ConflictError{
+			What: "certificates of the old CAs are in use on " + strings.Join(slices.Sorted(maps.Keys(files)), ", "),
+			Why:  "the first run was interrupted, or a host has joined, renewed its certificates or been upgraded since",
+			Run:  beginCommand + ", then " + finishCommand,
+		}
+	}
+	if r.IgnoreOldPods {
+		return nil
+	}
+	pods, err := r.oldPods(ctx)
+	if err != nil || len(pods) == 0 {
+		return err
+	}
+	return &failure.ConflictError{
+		What: "these pods may know only the old CA: " + describePods(pods),
+		Why:  "those that use the API would lose it at the next certs renew, upgrade or replace",
+		Run:  "kubectl rollout restart on their workloads, then " + finishCommand + "; or add --ignore-old-pods",
+	}
+}
+
+// filesToReplace reads all nodes. It omits those that need nothing.
+func (r *rotation) filesToReplace(ctx context.Context) (map[string][]host.File, error) {
+	var mu sync.Mutex
+	all := map[string][]host.File{}
+	err := r.Each(ctx, r.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		files, err := nodeFiles{r.cas, h, isMaster(ih)}.toReplace(ctx)
+		mu.Lock()
+		defer mu.Unlock()
+		if len(files) > 0 {
+			all[ih.Name] = files
+		}
+		return err
+	})
+	return all, err
+}
