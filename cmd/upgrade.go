@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -43,12 +44,25 @@ this one passes the quorum, version and health checks and is back in the balance
 The etcd leader goes last. A minor upgrade drains each node first; like any drain,
 that deletes data in emptyDir volumes.
 
+--reversible upgrades only the API servers, controller managers and schedulers, and has
+them emulate the old minor version. Continue with "upgrade finalize" or "upgrade back".
+
 A failure stops the run before the next host. Run the same command again to resume.`
+
+const finalizeHelp = `finalize completes an upgrade that began with --reversible: it ends the emulation, and
+upgrades etcd, the kubelets and everything else as "ha-install upgrade" does. Once it
+has touched a master, there is no way back.`
+
+const backHelp = `back takes the masters from "upgrade --reversible" to the old release, one at a time.
+Objects written in between stay. It also works if the first master did not come up.
+
+The inventory, or --to and --bundle, must name the old release.`
 
 // upgradeFlags are the flags of upgrade.
 type upgradeFlags struct {
 	task          approval.TaskFlags
 	to, bundle    string
+	reversible    bool
 	before, after string // hook programs
 	snapshot      backupcmd.SnapshotFlags
 	options       upgrade.Options
@@ -63,10 +77,27 @@ func newUpgrade() *cobra.Command {
 		Example: `  ha-install upgrade --plan inventory.yaml
   ha-install upgrade inventory.yaml
   ha-install upgrade --to 1.37 inventory.yaml
+  ha-install upgrade --reversible --to 1.37 inventory.yaml
   ha-install upgrade --to v1.37.3 --bundle ha-install-bundle-v1.37.3-amd64.tar inventory.yaml`,
 	})
 	flags.add(c)
+	c.Flags().BoolVar(&flags.reversible, "reversible", false, "emulate the old minor version, until upgrade finalize or upgrade back")
 	c.RunE = flags.upgrade
+	c.AddCommand(
+		newUpgradeStep(upgrade.Finalize, "Complete a reversible upgrade", finalizeHelp, "  ha-install upgrade finalize --to v1.37.3 inventory.yaml"),
+		newUpgradeStep(upgrade.Back, "Take a reversible upgrade back", backHelp, "  ha-install upgrade back inventory.yaml"),
+	)
+	return c
+}
+
+func newUpgradeStep(step upgrade.Step, short, help, example string) *cobra.Command {
+	flags := upgradeFlags{options: upgrade.Options{Step: step, DrainTimeout: cordon.DefaultDrainTimeout, WorkersAtOnce: 1}}
+	c := cli.InventoryArg(&cobra.Command{
+		Use: string(step) + " INVENTORY", Short: short, RunE: flags.upgrade,
+		Long:    help + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
+		Example: example,
+	})
+	flags.add(c)
 	return c
 }
 
@@ -76,14 +107,17 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 	flags.StringVar(&f.to, "to", "", "the target version, instead of the inventory's: v1.37.3; without a bundle also 1.37 or stable")
 	flags.StringVar(&f.bundle, "bundle", "", "the bundle of that version, instead of the inventory's")
 	_ = c.MarkFlagFilename("bundle", "tar") // cannot fail: the flag exists
+	flags.StringVar(&f.before, "before-host", "", "program to run with each host's name before the host is upgraded")
+	flags.StringVar(&f.after, "after-host", "", "program to run with each host's name once the host is back in service")
+	if f.options.Step == upgrade.Back { // it drains nothing, and must work without a backup
+		return
+	}
 	f.snapshot.Add(c)
 	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for each node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory override the ConfigMaps kubeadm-config, kubelet-config and kube-proxy")
 	flags.BoolVar(&f.options.AcceptRemoved, "accept-removed-apis", false, "upgrade even if clients use APIs that the new version removes")
 	flags.IntVar(&f.options.WorkersAtOnce, "workers-at-once", 1, "how many workers are upgraded at a time")
-	flags.StringVar(&f.before, "before-host", "", "program to run with each host's name before the host is upgraded")
-	flags.StringVar(&f.after, "after-host", "", "program to run with each host's name once the host is back in service")
 }
 
 func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
@@ -94,28 +128,50 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if f.options.Backup, err = f.snapshot.Options(cluster, base); err != nil {
-		return err
+	if f.options.Step != upgrade.Back {
+		if f.options.Backup, err = f.snapshot.Options(cluster, base); err != nil {
+			return err
+		}
+	}
+	version := cluster.Spec.Kubernetes.Version
+	unchanged := map[upgrade.Step]string{
+		upgrade.Reversible: "nothing to upgrade: the masters run " + version,
+		upgrade.Back:       "nothing to take back: the masters run " + version,
 	}
 	err = f.task.Run(c, args, approval.Task{
 		Workflow: upgrade.Workflow(f.options), Cluster: cluster, Base: base,
-		Unchanged: "nothing to upgrade: everything runs " + cluster.Spec.Kubernetes.Version,
+		Unchanged: cmp.Or(unchanged[f.options.Step], "nothing to upgrade: everything runs "+version),
 	})
-	if err != nil || f.task.PlanOnly() {
-		return err
+	if err == nil && !f.task.PlanOnly() && f.task.Output == "text" {
+		fmt.Fprint(c.OutOrStdout(), f.advice(cluster, args[0]))
 	}
-	if f.task.Output == "text" && f.to != "" {
-		setting := cluster.Spec.Kubernetes.Version
-		if cluster.Spec.Software.Source == inventory.SourceBundle {
-			setting += " (and spec.software.bundle)"
-		}
-		fmt.Fprintf(c.OutOrStdout(), "\nset spec.kubernetes.version: %s in %s: it still has the old version\n", setting, args[0])
+	return err
+}
+
+// advice says what is left for the operator to do.
+func (f *upgradeFlags) advice(cluster *inventory.Cluster, file string) string {
+	version := cluster.Spec.Kubernetes.Version
+	switch {
+	case f.reversible:
+		return fmt.Sprintf("\nthe masters run %s and emulate the old minor; other verbs need the old version in %s\n"+
+			"  to go on, with the new version:   ha-install upgrade finalize %s\n"+
+			"  to go back, with the old version: ha-install upgrade back %s\n", version, file, file, file)
+	case f.to == "":
+		return ""
+	case cluster.Spec.Software.Source == inventory.SourceBundle:
+		version += " (and spec.software.bundle)"
 	}
-	return nil
+	if f.options.Step == upgrade.Back {
+		return fmt.Sprintf("\nset spec.kubernetes.version: %s in %s\n", version, file)
+	}
+	return fmt.Sprintf("\nset spec.kubernetes.version: %s in %s: it still has the old version\n", version, file)
 }
 
 // check validates the flags and resolves the hooks.
 func (f *upgradeFlags) check() (err error) {
+	if f.reversible {
+		f.options.Step = upgrade.Reversible
+	}
 	if f.to != "" {
 		choice, err := upstream.ParseChoice(f.to)
 		if err != nil {

@@ -7,27 +7,32 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// hookPhases runs the operator's hook for a host that needs the upgrade. A nil hook yields
-// no phase.
-func (u *clusterUpgrade) hookPhases(name string, hook func(context.Context, string) error, ih inventory.Host) []phase.Phase {
-	if hook == nil {
+// hook runs the operator's program for a host. A nil program yields no phase.
+func hook(name string, program func(context.Context, string) error, ih inventory.Host) []phase.Phase {
+	if program == nil {
 		return nil
 	}
 	return []phase.Phase{{
 		Name: name, Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
+		Do: func(ctx context.Context) error { return program(ctx, ih.Name) },
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRun,
+			Name: "the program of --" + name,
+			Text: "with " + ih.Name + " as its argument, on this machine",
+		}),
+	}}
+}
+
+// hookPhases is hook for a host that needs the upgrade.
+func (u *clusterUpgrade) hookPhases(name string, program func(context.Context, string) error, ih inventory.Host) []phase.Phase {
+	phases := hook(name, program, ih)
+	for i := range phases {
+		phases[i].Done = func(ctx context.Context) (bool, error) {
 			due, err := u.needsUpgrade(ctx, ih)
 			return !due && !u.nodes[ih.Name].inProgress(u.Cluster.Spec.Kubernetes.Version), err
-		},
-		Do: func(ctx context.Context) error { return hook(ctx, ih.Name) },
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeRun,
-				Name: "the program of --" + name,
-				Text: "with " + ih.Name + " as its argument, on this machine",
-			}}, nil
-		},
-	}}
+		}
+	}
+	return phases
 }
 
 func (u *clusterUpgrade) hookStage(name string, hook func(context.Context, string) error, hosts []inventory.Host) phase.Stage {

@@ -5,6 +5,7 @@ import "github.com/ha-install/ha-install/provision/kube"
 // nodeUpgradeState is what runs on a node before an upgrade, or half way through one.
 type nodeUpgradeState struct {
 	manifests        map[string]string // masters only: image tags by component
+	emulator         string            // masters only: the release that runs, if manifests has the one that it emulates
 	kubelet          string            // the version that the Node reports
 	cordoned         string            // the owner of our cordon, if any; see kube.Cordon
 	controlPlaneErr  error             // masters only: why the control plane is down

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -17,6 +18,7 @@ import (
 
 // Options configure an upgrade.
 type Options struct {
+	Step Step
 	// DrainTimeout bounds the drain of one Node; 0 means cordon.DefaultDrainTimeout.
 	DrainTimeout time.Duration
 	// DeleteUnmanaged allows deleting pods that no controller will recreate.
@@ -45,6 +47,7 @@ type clusterUpgrade struct {
 	// balancers are the dedicated balancer hosts, the VIP holder last.
 	balancers []inventory.Host
 	etcdStep  etcdStep
+	restarts  []phase.Stage // of Reversible and Back
 
 	due      hostCache[bool]          // whether the host needs the upgrade
 	binaries hostCache[[]bundle.Item] // the binaries to replace

@@ -38,8 +38,14 @@ func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 	if u.nodes, err = u.inspectNodes(ctx); err != nil {
 		return err
 	}
+	if err := u.progress().allows(u.Step, u.Cluster.Spec.Kubernetes.Version); err != nil {
+		return err
+	}
 	if err := u.checkVersionSkew(); err != nil {
 		return err
+	}
+	if u.Step == Reversible || u.Step == Back {
+		return u.planRestarts(ctx)
 	}
 	if u.targetID, err = u.computeTargetID(ctx); err != nil {
 		return err
@@ -156,6 +162,9 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 		if ih.Role == inventory.RoleControlPlane {
 			tags, err := state.ManifestTags(ctx, h)
 			if err != nil {
+				return err
+			}
+			if s.emulator, err = state.Emulator(ctx, h); err != nil {
 				return err
 			}
 			marker, err := h.Stat(ctx, layout.EtcdStepFile)

@@ -21,12 +21,13 @@ import (
 // the workers. It resumes an interrupted run and changes nothing on an up-to-date
 // cluster.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: "upgrade", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: o.Step.verb(), Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		u, err := newUpgrade(ctx, s, o)
 		if err != nil {
 			return session.Job{}, err
 		}
-		return session.Job{Begin: u.begin, Stages: u.stages, Inputs: u.PlanInputs}, nil
+		stages := map[Step]func() []phase.Stage{Whole: u.stages, Reversible: u.emulatingStages, Back: u.backStages, Finalize: u.stages}
+		return session.Job{Begin: u.begin, Stages: stages[o.Step], Inputs: u.PlanInputs}, nil
 	}}
 }
 
