@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -215,7 +216,13 @@ func trial(t *testing.T) {
 		d.network()["cni"] = map[string]any{"plugin": "none"}
 	}
 	hosts := []string{"cp-4", "w-2"}
-	path := writeInventory(t, hosts, smallest)
+	if err := theLab.Up(hostContext(t, 3*time.Minute), os.Stderr, hosts...); err != nil {
+		t.Fatal(err)
+	}
+	path := writeInventory(t, hosts, func(d document) {
+		smallest(d)
+		fromBundle(theLab.Bundle(lab.DefaultVersion))(d) // it has the software of the user's pod network
+	})
 	installed := writeInventory(t, hosts, func(d document) {
 		smallest(d)
 		d.spec()["software"] = map[string]any{"source": "installed"}
