@@ -89,15 +89,20 @@ func (a *apt) query(ctx context.Context, command string, args ...string) (string
 }
 
 // packages downloads the named packages and their dependencies. onBare omits those that a bare
-// host has. Stale lists fail the download, so it updates them and retries once.
+// host has.
 func (a *apt) packages(ctx context.Context, onBare bool, names []string) ([]deb, error) {
-	debs, err := a.fetch(ctx, onBare, names)
+	return a.withLists(ctx, func() ([]deb, error) { return a.fetch(ctx, onBare, names) })
+}
+
+// withLists runs a download. Missing or stale lists fail it, so it updates them and retries once.
+func (a *apt) withLists(ctx context.Context, download func() ([]deb, error)) ([]deb, error) {
+	debs, err := download()
 	if err == nil || ctx.Err() != nil {
 		return debs, err
 	}
 	updateErr := a.update(ctx)
 	a.bare = nil
-	if debs, err = a.fetch(ctx, onBare, names); err != nil {
+	if debs, err = download(); err != nil {
 		if updateErr != nil && strings.Contains(updateErr.Error(), "NO_PUBKEY") {
 			updateErr = fmt.Errorf("%w\nthe newest debian-archive-keyring, or ubuntu-keyring, brings the distribution's keys", updateErr)
 		}

@@ -86,12 +86,15 @@ func (a *apt) sourcesOf(ctx context.Context, release, file string) error {
 
 // release returns the distribution's own name, from its base-files package.
 func (a *apt) release(ctx context.Context) (string, error) {
-	all, err := a.closure(ctx, []string{"base-files"})
+	debs, err := a.withLists(ctx, func() ([]deb, error) {
+		all, err := a.closure(ctx, []string{"base-files"})
+		if err != nil {
+			return nil, err
+		}
+		debs := slices.DeleteFunc(all, func(d deb) bool { return d.name != "base-files" })
+		return debs, a.download(ctx, debs)
+	})
 	if err != nil {
-		return "", err
-	}
-	debs := slices.DeleteFunc(all, func(d deb) bool { return d.name != "base-files" })
-	if err := a.download(ctx, debs); err != nil {
 		return "", err
 	}
 	if len(debs) != 1 {
