@@ -217,6 +217,9 @@ func TestOtherVerbsWorkDuringAndAfterARotation(t *testing.T) {
 			if tally, err := scenario.RenewAll(t.Context(), w, cluster, renew.Options{Within: scenario.Month}, nil); err != nil || tally.Changed > 0 {
 				t.Errorf("%s: renew changed %d, %v", when, tally.Changed, err)
 			}
+			if said := scenario.Warnings(t.Context(), w, cluster); strings.Contains(said, "rotate-ca --finish") == o.Finish {
+				t.Errorf("%s: status warns: %s", when, said)
+			}
 			if n := mustRun(t, w, o); n > 0 {
 				t.Errorf("%s: the same command again changed %d", when, n)
 			}

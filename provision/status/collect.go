@@ -107,7 +107,7 @@ func collectHostStatus(ctx context.Context, s *session.Session, ih inventory.Hos
 		probes.put(ih.Name, &p)
 		st.BootID, st.Uptime = p.bootID, units.Seconds(p.uptime)
 		st.Clock = &Clock{Offset: units.Seconds(p.offset), Within: units.Seconds(p.offsetUncertainty)}
-		st.EtcdDataGone, st.Disks, st.Certificates = p.etcdEmpty, p.disks, p.certificates
+		st.EtcdDataGone, st.Disks, st.Certificates, st.pending = p.etcdEmpty, p.disks, p.certificates, p.pending
 		if len(p.certificates) > 0 {
 			st.Expires = &p.certificates[0]
 		}

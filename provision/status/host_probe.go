@@ -19,11 +19,13 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
 // HostProbeScript gathers a host's status data in one round trip. Its arguments are
-// "disk=DIRECTORY", "etcd=MANIFEST" and "cert=FILE" (PEM or kubeconfig), without spaces.
+// "disk=DIRECTORY", "etcd=MANIFEST", "emulates=MANIFEST", "rotation=RECORD" and "cert=FILE"
+// (PEM or kubeconfig), without spaces.
 // Private keys never leave the host. One process handles all arguments of a kind, because
 // process startup dominates on a busy host. The two timestamps bracket the script's run
 // time.
@@ -46,6 +48,12 @@ for arg; do
 			[ -e "$log" ] || echo "etcd=empty"
 			break
 		done
+		;;
+	emulates=*)
+		sed -n 's|^ *` + state.EmulatesAnnotation + `: |emulates=|p' "$path"
+		;;
+	rotation=*)
+		echo "rotation=begun"
 		;;
 	cert=*)
 		certs="$certs $path"
@@ -70,9 +78,16 @@ type hostProbe struct {
 	offset            time.Duration // host clock minus local clock
 	offsetUncertainty time.Duration // uncertainty of offset, from the round trip
 	etcdEmpty         bool          // the host has an etcd manifest but no data
+	pending           pendingDecisions
 	disks             []Disk
 	certificates      []Expiry          // soonest first
 	pem               map[string][]byte // by file
+}
+
+// pendingDecisions are the operations on a master that wait for the operator's second command.
+type pendingDecisions struct {
+	emulates string // the release that a reversibly upgraded master acts as
+	rotation bool   // of the CAs
 }
 
 // Disk is the usage of the file system that holds Path.
@@ -105,7 +120,7 @@ func probeHost(ctx context.Context, h host.Reader, role inventory.Role) (hostPro
 	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance", "disk=/"}
 	switch role {
 	case inventory.RoleControlPlane:
-		argv = append(argv, "disk="+kubehost.EtcdDir, "etcd="+layout.EtcdManifest)
+		argv = append(argv, "disk="+kubehost.EtcdDir, "etcd="+layout.EtcdManifest, "emulates="+layout.APIServerManifest, "rotation="+layout.RotationFile)
 		for _, file := range expiryFiles {
 			argv = append(argv, "cert="+file)
 		}
@@ -151,6 +166,10 @@ func parseHostProbe(out []byte, sent, received time.Time) (hostProbe, error) {
 			p.pem[file] = append(p.pem[file], certificate...)
 		case key == "etcd":
 			p.etcdEmpty = true
+		case key == "emulates":
+			p.pending.emulates = value
+		case key == "rotation":
+			p.pending.rotation = true
 		case key == "disk":
 			err = p.parseDisk(value)
 		}
@@ -176,7 +195,10 @@ func parseHostProbe(out []byte, sent, received time.Time) (hostProbe, error) {
 	return p, nil
 }
 
-var hostProbeKeys = map[string]bool{"init": true, "clock_begin": true, "clock_end": true, "boot": true, "uptime": true, "cert": true, "data": true, "disk": true, "etcd": true}
+var hostProbeKeys = map[string]bool{
+	"init": true, "clock_begin": true, "clock_end": true, "boot": true, "uptime": true,
+	"cert": true, "data": true, "disk": true, "etcd": true, "emulates": true, "rotation": true,
+}
 
 // procTick is the unit of times in /proc (USER_HZ).
 const procTick = 10 * time.Millisecond

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
@@ -58,6 +59,7 @@ func (st *Status) Evaluate() {
 	}
 	c.backups()
 	c.restore()
+	c.pendingDecisions()
 	if st.LeaderErr != "" {
 		c.problem("leaders: %s", st.LeaderErr)
 	}
@@ -192,6 +194,20 @@ func (c *evaluation) restore() {
 	if n, on := state.UnfinishedRestore(seen); n != nil {
 		c.problem("a %s is unfinished, started by %s at %s (%s): it blocks all other changes to the cluster; run %s",
 			n.Verb, n.By, n.Began.UTC().Format(time.DateTime+"Z"), strings.Join(on, ", "), n.ResumeCommand())
+	}
+}
+
+// pendingDecisions warns of operations that are easily forgotten half way.
+func (c *evaluation) pendingDecisions() {
+	var all pendingDecisions
+	for _, h := range c.st.Hosts {
+		all = pendingDecisions{cmp.Or(all.emulates, h.pending.emulates), all.rotation || h.pending.rotation}
+	}
+	if all.emulates != "" {
+		c.warnings = append(c.warnings, "masters emulate "+all.emulates+"; run ha-install upgrade finalize INVENTORY, or ha-install upgrade back INVENTORY")
+	}
+	if all.rotation {
+		c.warnings = append(c.warnings, "the CAs are being replaced; when all clients are ready, run ha-install certs rotate-ca --finish INVENTORY")
 	}
 }
 

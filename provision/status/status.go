@@ -117,8 +117,9 @@ type HostStatus struct {
 	// Schedule is a master's backup schedule status; nil if it has no schedule.
 	Schedule *ScheduleStatus `json:"schedule,omitempty"`
 
-	held *host.BusyError
-	note *state.RestoreNote // the host's restore note, if any
+	held    *host.BusyError
+	note    *state.RestoreNote // the host's restore note, if any
+	pending pendingDecisions
 }
 
 // Clock compares a host's clock with the local one.

@@ -132,6 +132,9 @@ func TestAnEmulatingClusterIsTheOldOneToOtherVerbs(t *testing.T) {
 		if _, err := scenario.ApplyChanges(t.Context(), w, inventoryOf(upgrade.Whole), dir); err == nil {
 			t.Error("apply accepts the new version")
 		}
+		if said := scenario.Warnings(t.Context(), w, old); !strings.Contains(said, "masters emulate "+clusters.OlderVersion) {
+			t.Errorf("status warns: %s", said)
+		}
 		if b, err := scenario.BackUp(t.Context(), w, old, scenario.BackupsIn(w), nil, nil); err != nil || b.Manifest.KubernetesVersion != clusters.OlderVersion {
 			t.Errorf("a backup of %s, %v", b.Manifest.KubernetesVersion, err)
 		}

@@ -35,6 +35,7 @@ func rotateCAs(t *testing.T) {
 	ps.unnoticed(t, "certs rotate-ca, with a kubeconfig of the old CA")
 	judge()
 	awaitFaultless(t, path, time.Minute)
+	wantPrinted(t, ha(t, "status", path), 0, "the CAs are being replaced")
 	wantInUse(t, path)
 	if n := ha(t, "apply", "-o", "json", path).changed(t); n != 0 {
 		t.Errorf("apply during the rotation changed %d steps", n)

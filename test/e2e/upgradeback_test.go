@@ -28,6 +28,7 @@ func upgradeAndBack(t *testing.T) {
 		}
 	}
 	awaitFaultless(t, before, time.Minute)
+	wantPrinted(t, ha(t, "status", before), 0, "masters emulate "+lab.OlderVersion)
 	ha(t, "upgrade", after).want(t, 3, "upgrade finalize", "upgrade back")
 	kubectl(t, "create", "deployment", "between", "--image=none", "--replicas=0")
 	kubectl(t, "create", "secret", "generic", "between", "--from-literal=a=b")

@@ -156,6 +156,14 @@ func CertificatesOf(ctx context.Context, w *sim.World, c *inventory.Cluster, awa
 	return status.CollectCertificates(ctx, s, Month)
 }
 
+// Warnings returns those of `ha-install status`.
+func Warnings(ctx context.Context, w *sim.World, c *inventory.Cluster) string {
+	ctx = w.Begin(ctx, nil)
+	s := session.ConnectAsync(ctx, c, "", w.Dial)
+	defer s.Close()
+	return strings.Join(status.Collect(ctx, s).Warnings, "\n")
+}
+
 // RemoveHost runs `ha-install remove --force`. cut may be nil.
 func RemoveHost(
 	ctx context.Context, w *sim.World, c *inventory.Cluster, o members.RemoveOptions, cut *sim.Cut,
