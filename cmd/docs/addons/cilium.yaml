@@ -1,0 +1,12 @@
+# Cilium as the pod network of a new cluster. The hosts' firewalls must pass UDP 8472 and TCP 4240.
+spec:
+  network:
+    cni: {plugin: none}
+  addons:
+    - name: cilium
+      chart: https://helm.cilium.io/cilium-1.20.0.tgz
+      sha256: c5f013912360d1a334f44ef25f36da59ba3414cdb48f466ee12d0c4fdff27883
+      namespace: kube-system
+      values:
+        ipam: {mode: kubernetes}   # addresses from spec.network.podCIDR
+        hubble: {enabled: false}   # the chart would make it a new CA at each change

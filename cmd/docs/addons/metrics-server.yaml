@@ -1,0 +1,5 @@
+# For kubectl top and autoscaling. It verifies the kubelets with the cluster's CA.
+spec:
+  addons:
+    - name: metrics-server
+      manifest: https://github.com/kubernetes-sigs/metrics-server/releases/download/v0.8.1/components.yaml
