@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
@@ -89,7 +90,12 @@ func (r *rotation) installCAs(ih inventory.Host) phase.Phase {
 			return len(differing) == 0, err
 		},
 		do: func(ctx context.Context, h host.Host) error {
-			return controlplane.SwapFiles(ctx, h, ih, files, controlplane.RestartNothing)
+			differing, err := hostfiles.Differing(ctx, h, files)
+			if err != nil {
+				return err
+			}
+			due := slices.DeleteFunc(slices.Clone(files), func(f host.File) bool { return !slices.Contains(differing, f.Path) })
+			return controlplane.SwapFiles(ctx, h, ih, due, controlplane.RestartNothing)
 		},
 		changes: []phase.Change{{Kind: phase.ChangeSecret, Name: "CA set", Text: "the new one; certificates of the old one stop working", Withheld: phase.WithheldSecret}},
 	})

@@ -303,3 +303,15 @@ func TestPlansOfARotationShowNoKeyAndRepeat(t *testing.T) {
 		})
 	}
 }
+
+func TestFinishingAfterAFaultBetweenTwoRenamesOfTheCASet(t *testing.T) {
+	t.Parallel()
+	rotating("certs rotate-ca --finish", finish, begun(t)).InjectFaults(t, func(trace []sim.Call) (cuts []sim.Cut) {
+		for _, c := range trace {
+			if c.Host == "cp-2" && strings.HasPrefix(c.Name, "act ") && strings.HasSuffix(c.Name, " of swap-files-2") {
+				cuts = append(cuts, sim.Cut{Host: c.Host, Name: c.Name, Nth: c.Nth, When: sim.After, Fault: sim.Reboots})
+			}
+		}
+		return cuts
+	})
+}
