@@ -206,6 +206,8 @@ func stoppedAndPlanned(t *testing.T) {
 		t.Errorf("the running init was not finished: %q", up)
 	}
 	ha(t, "apply", "--plan", file, small).want(t, 9, "cp-1: claim: to change then, done now")
+	// The kubelet starts kube-proxy by itself, which would look like a change by the plan.
+	kubectl(t, "-n", "kube-system", "wait", "--for=jsonpath={.status.numberReady}=1", "daemonset/kube-proxy", "--timeout=50s")
 	half, _ := planOf(t, 2, masters, clusterFootprint, small)
 	if got := half.figures(); len(got) != 2 || !strings.HasPrefix(got[0], "cp-2: voters 1>2") {
 		t.Errorf("membership changes left after the stop: %q", got)
