@@ -156,7 +156,7 @@ func etcdOfBefore(t *testing.T, after, stale string) {
 
 // editedConfig edits the kubeadm-config ConfigMap by hand.
 func editedConfig(t *testing.T, after string) {
-	const was, is = `value: "100"`, `value: "200"` // of audit-log-maxsize
+	const was, is = `value: "100"`, `value: "101"` // of audit-log-maxsize; no other setting has either
 	edit := func(from, to string) {
 		kubectlShell(t, `$k -n kube-system get configmap kubeadm-config -o yaml | sed 's|`+from+`|`+to+`|' | $k replace -f -`)
 	}
