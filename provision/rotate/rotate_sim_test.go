@@ -304,14 +304,14 @@ func TestPlansOfARotationShowNoKeyAndRepeat(t *testing.T) {
 	}
 }
 
-func TestFinishingAfterAFaultBetweenTwoRenamesOfTheCASet(t *testing.T) {
+func TestFinishingAfterARebootBetweenTwoRenamesOfTheCASet(t *testing.T) {
 	t.Parallel()
-	rotating("certs rotate-ca --finish", finish, begun(t)).InjectFaults(t, func(trace []sim.Call) (cuts []sim.Cut) {
-		for _, c := range trace {
-			if c.Host == "cp-2" && strings.HasPrefix(c.Name, "act ") && strings.HasSuffix(c.Name, " of swap-files-2") {
-				cuts = append(cuts, sim.Cut{Host: c.Host, Name: c.Name, Nth: c.Nth, When: sim.After, Fault: sim.Reboots})
-			}
+	f := rotating("certs rotate-ca --finish", finish, begun(t))
+	_, want, _ := f.Undisturbed(t)
+	for _, act := range []int{1, 6} { // between a certificate and its key; after the last file that changes
+		cut := sim.Cut{Host: "cp-2", Name: fmt.Sprintf("act %d of swap-files-2", act), Nth: 1, When: sim.After, Fault: sim.Reboots}
+		if !f.CutAt(t, cut, want) {
+			t.Errorf("the run did not reach act %d", act)
 		}
-		return cuts
-	})
+	}
 }
