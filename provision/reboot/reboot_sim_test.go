@@ -3,6 +3,7 @@ package reboot_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,19 @@ func TestRebootStoppedAnywhere(t *testing.T) {
 		}
 		return ""
 	}).Everywhere(t)
+}
+
+func TestAPowerCutBeforeTheUpdatesSkipsNeitherThemNorTheirReboot(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.ModifiedState(t, clusters.Prod(), func(w *sim.World) { w.Host("w-1").Put(sim.PendingUpdates, 0o644, "linux-image-amd64\n") })
+	f := scenario.Maintaining("reboot", c, start, rebooting(reboot.Options{Hosts: []string{"w-1"}, OSUpgrade: true}), func(*sim.World) string { return "" })
+	trace, want, _ := f.Undisturbed(t)
+	f.Wrong = func(w *sim.World) string { return strings.TrimPrefix(boots(w, c), "w-1=2") }
+	call := trace[slices.IndexFunc(trace, func(c sim.Call) bool { return strings.Contains(c.Name, "os-upgrade-*") })]
+	if !f.CutAt(t, sim.Cut{Host: call.Host, Name: call.Name, Nth: call.Nth, When: sim.Before, Fault: sim.Reboots}, want) {
+		t.Error("the run did not reach the updates")
+	}
 }
 
 func TestWhichHostsReboot(t *testing.T) {

@@ -29,7 +29,7 @@ type record struct {
 
 type turn struct {
 	Host     string `json:"host"`
-	Boot     string `json:"boot"` // the host's boot ID when the run began
+	Boot     string `json:"boot"` // the host's boot ID when the run began, or before its updates
 	Finished bool   `json:"finished,omitempty"`
 }
 

@@ -21,13 +21,10 @@ func (r *rollingReboot) updatesOf(ctx context.Context, ih inventory.Host) (hostp
 	return hostpkg.For(platform.Family).Updates(), nil
 }
 
-// updatesDue returns the packages to update. A host that has rebooted gets none: they might need another reboot.
+// updatesDue returns the packages to update.
 func (r *rollingReboot) updatesDue(ctx context.Context, ih inventory.Host) ([]string, error) {
 	if !r.OSUpgrade {
 		return nil, nil
-	}
-	if state, err := r.bootState(ctx, ih); err != nil || state.id != r.turn(ih).Boot {
-		return nil, err
 	}
 	updates, err := r.updatesOf(ctx, ih)
 	if err != nil {
@@ -77,6 +74,17 @@ func (r *rollingReboot) refresh(ih inventory.Host) phase.Phase {
 	}
 }
 
+// discountReboots records the current boot before updates are installed: an earlier reboot, such as
+// a power cut between two runs, does not activate them.
+func (r *rollingReboot) discountReboots(ctx context.Context, ih inventory.Host) error {
+	state, err := r.bootState(ctx, ih)
+	if err != nil || state.id == r.turn(ih).Boot {
+		return err
+	}
+	r.turn(ih).Boot = state.id
+	return r.writeRecord(ctx)
+}
+
 // upgradeOS takes the host out of service first, because packages restart their daemons.
 func (r *rollingReboot) upgradeOS(ih inventory.Host) phase.Phase {
 	return phase.Phase{
@@ -86,6 +94,9 @@ func (r *rollingReboot) upgradeOS(ih inventory.Host) phase.Phase {
 			return len(due) == 0, err
 		},
 		Do: func(ctx context.Context) error {
+			if err := r.discountReboots(ctx, ih); err != nil {
+				return err
+			}
 			if err := r.takeOut(ctx, ih); err != nil {
 				return err
 			}
