@@ -32,7 +32,7 @@ func Workflow() session.Workflow {
 			return session.Job{}, err
 		}
 		return session.Job{
-			Begin:  k.FindStartingPoint,
+			Begin:  func(ctx context.Context) error { return begin(ctx, k) },
 			Stages: func() []phase.Stage { return Stages(k, withAddons(k)) },
 			Inputs: k.PlanInputs,
 		}, autobackup.CheckCredentials(ctx, s)
@@ -132,7 +132,7 @@ func otherMasters(k *node.Kit) []phase.Stage {
 	}
 	if len(masters) >= controlplane.MinMastersToHarden {
 		stages = append(stages,
-			phase.One(controlplane.StoreClusterStateExisting(k.Session)),
+			phase.One(controlplane.StoreClusterStateAfterInit(k)),
 			controlplane.HardenAllEtcd(k, masters),
 		)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -24,6 +25,21 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
+
+// firstSampleLimit keeps a broken cluster from delaying preflight, which may say why it is broken.
+const firstSampleLimit = 500 * time.Millisecond
+
+// begin surveys the hosts, and samples etcd. Its leader must be stable for a second, which then
+// passes during preflight.
+func begin(ctx context.Context, k *node.Kit) error {
+	err := k.FindStartingPoint(ctx)
+	if err == nil && k.Established {
+		ctx, cancel := context.WithTimeout(ctx, firstSampleLimit)
+		defer cancel()
+		k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
+	}
+	return err
+}
 
 // checkExistingCluster checks an established cluster before any change. It must be healthy,
 // its members must be on inventory hosts, and its immutable settings must match the inventory.

@@ -34,8 +34,9 @@ func TestNewSettingsAfterAnInterruptedApply(t *testing.T) {
 		refused string
 	}{
 		{"before any master was prepared", sim.Cut{Host: "cp-1", Name: "upload " + layout.MarkerFile}, nil, ""},
-		{"when the first master had its certificates, and no etcd", sim.Cut{Host: "cp-1", Name: "act 3 of kubeadm-init-1"}, []string{"cp-1", "cp-2", "cp-3"}, ""},
-		{"when the first master had an etcd", sim.Cut{Host: "cp-1", Name: "act 4 of kubeadm-init-1"}, nil, "spec.network.dnsDomain: the cluster has cluster.local, the inventory wants corp.example"},
+		{"when the first master had its certificates, and no etcd", sim.Cut{Host: "cp-1", Name: "act 3 of etcd-create-1"}, []string{"cp-1", "cp-2", "cp-3"}, ""},
+		{"when the first master had an etcd", sim.Cut{Host: "cp-1", Name: "act 4 of etcd-create-1"}, nil, "spec.network.dnsDomain: the cluster has cluster.local, the inventory wants corp.example"},
+		{"when the first master had an API server", sim.Cut{Host: "cp-1", Name: "act 4 of kubeadm-init-1"}, nil, "spec.network.dnsDomain: the cluster has cluster.local, the inventory wants corp.example"},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {

@@ -58,10 +58,6 @@ func StoreClusterStateExisting(s *session.Session) phase.Phase {
 		},
 		After:   []string{"init"},
 		Explain: func(context.Context) ([]phase.Change, error) { return explainClusterState(), nil },
-		// kubeadm init never writes it.
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.ToChange, explainClusterState(), nil
-		},
 	}
 }
 
@@ -127,8 +123,8 @@ func HardenAllEtcd(k *node.Kit, masters []inventory.Host) phase.Stage {
 	return s
 }
 
-// hardenEtcd makes a master's etcd refuse to start on an empty data directory. Joined masters
-// already do. The first master's etcd needs one restart, behind the quorum gate.
+// hardenEtcd makes a master's etcd refuse to start on an empty data directory. Most already
+// do. A cluster that grew from one master, or was restored, needs one restart behind the quorum gate.
 func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "harden-etcd", Host: ih.Name,
@@ -179,7 +175,9 @@ func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
 		GateTimeout: timing.RestartTimeout,
 		After:       []string{"init", "join"},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainHarden(ctx, k, ih) },
-		Foresee:     func(context.Context, []string) (phase.State, []phase.Change, error) { return predictHarden(k, ih) },
+		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
+			return predictHarden(ctx, k, ih)
+		},
 	}
 }
 
@@ -363,11 +361,13 @@ func explainHarden(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase
 	}, manifest, true)), nil
 }
 
-// predictHarden predicts a change only for the first master of a new cluster. Joins
-// already write a hardened manifest; kubeadm init does not.
-func predictHarden(k *node.Kit, ih inventory.Host) (phase.State, []phase.Change, error) {
+// predictHarden predicts a change only for an etcd that kubeadm init starts by itself.
+func predictHarden(ctx context.Context, k *node.Kit, ih inventory.Host) (phase.State, []phase.Change, error) {
 	if k.Established || ih.Name != k.First.Name {
 		return phase.AlreadyDone, nil, nil
+	}
+	if first, err := findFirstEtcd(ctx, k); err != nil || first != etcdByKubeadm {
+		return phase.AlreadyDone, nil, err
 	}
 	v := quorum.Verdict{}
 	if planned := k.PlannedEtcd(); planned != nil {

@@ -1,9 +1,11 @@
 package controlplane_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
@@ -50,6 +52,33 @@ func TestManifestThatListsPeersIsHardened(t *testing.T) {
 					t.Errorf("%q", wrong)
 				}
 			})
+		})
+	}
+}
+
+func TestTheFirstEtcdRestartsOnlyIfKubeadmStartedIt(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	alone := *c // its init is that of an earlier release, too
+	alone.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool { return h.Name == "cp-2" || h.Name == "cp-3" })
+	for _, begun := range []bool{false, true} {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := scenario.NewWorld(t, c)
+			w.Slow = true
+			if begun {
+				cut := sim.Cut{Host: "cp-1", Name: "act 5 of kubeadm-init-1", Nth: 1, When: sim.After, Fault: sim.Reboots}
+				if _, err := scenario.ApplyAll(t.Context(), w, &alone, dirs[0], &cut, nil); err == nil || !w.CutReached() {
+					t.Fatalf("it was not interrupted: %v", err)
+				}
+				w.WaitForHosts()
+			}
+			scenario.MustApply(t, w, c, dirs[0])
+			if restarted := slices.ContainsFunc(w.Trace(), func(c sim.Call) bool { return c.Name == "step manifest-etcd-1" }); restarted != begun {
+				t.Errorf("begun by kubeadm: %t; restarted: %t", begun, restarted)
+			}
+			if wrong := append(w.Violations(), scenario.Unfinished(w, c)); strings.Join(wrong, "") != "" {
+				t.Errorf("%q", wrong)
+			}
 		})
 	}
 }

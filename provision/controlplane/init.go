@@ -30,42 +30,57 @@ func Init(k *node.Kit) phase.Phase {
 	ih := k.First
 	return phase.Phase{
 		Name: "init", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) { return initFinished(ctx, k) },
-		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			if k.InitStarted {
-				if err := requireNoOtherEtcd(ctx, k.Session, ih); err != nil {
-					return err
-				}
-			}
-			if err := moveStaleKubeadmFiles(ctx, k, ih, kubeadm.Init{}); err != nil {
-				return err
-			}
-			if err := uploadDocuments(ctx, k, ih, kubehost.InitConfig, kubeadm.Init{}); err != nil {
-				return err
-			}
-			args := []string{"--config", kubehost.InitConfig, "--skip-token-print", "--skip-certificate-key-print"}
-			// Read again: an earlier attempt in this run may have started etcd.
-			facts, err := node.ReadHostFacts(ctx, h)
-			if err != nil {
-				return err
-			}
-			// etcd's directory may be a mount point, which is not empty even without a member.
-			ignores := append([]string{"DirAvailable--var-lib-etcd"}, k.Cluster.Spec.Preflight.IgnoreErrors...)
-			if facts.Etcd {
-				ignores = append(ignores, resumeIgnores()...)
-			}
-			args = append(args, "--ignore-preflight-errors", strings.Join(ignores, ","))
-			return endpoint.WithBalancerFaults(ctx, k.Session, kubehost.Kubeadm(ctx, h, "init", phase.Sayer(ctx), args...))
-		},
+		Done:        func(ctx context.Context) (bool, error) { return initFinished(ctx, k) },
+		Do:          func(ctx context.Context) error { return runInit(ctx, k) },
 		Gate:        []phase.Check{gate.QuorumWhileJoining(k.Session, "init "+ih.Name, k.First), gate.ComponentsRunning(k.Session, ih)},
 		GateTimeout: timing.JoinTimeout,
 		ForAll:      true,
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainInit(ctx, k) },
 	}
+}
+
+func runInit(ctx context.Context, k *node.Kit) error {
+	ih := k.First
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	if k.InitStarted {
+		if err := requireNoOtherEtcd(ctx, k.Session, ih); err != nil {
+			return err
+		}
+	}
+	if err := moveStaleKubeadmFiles(ctx, k, ih, kubeadm.Init{}); err != nil {
+		return err
+	}
+	// Read again: an earlier attempt in this run may have started etcd.
+	facts, err := node.ReadHostFacts(ctx, h)
+	if err != nil {
+		return err
+	}
+	first, err := findFirstEtcd(ctx, k)
+	if err == nil && first == etcdToCreate {
+		err = createFirstEtcd(ctx, k, initIgnores(k, facts.Etcd))
+	}
+	if err == nil {
+		err = uploadDocuments(ctx, k, ih, kubehost.InitConfig, first.config())
+	}
+	if err != nil {
+		return err
+	}
+	return endpoint.WithBalancerFaults(ctx, k.Session, kubehost.Kubeadm(ctx, h, "init", phase.Sayer(ctx),
+		"--config", kubehost.InitConfig, "--skip-token-print", "--skip-certificate-key-print",
+		"--ignore-preflight-errors", strings.Join(initIgnores(k, facts.Etcd || first == etcdToCreate), ",")))
+}
+
+// initIgnores lists the kubeadm preflight errors to ignore. etcd's directory may be a mount point,
+// which is not empty even without a member.
+func initIgnores(k *node.Kit, etcdStarted bool) []string {
+	ignores := append([]string{"DirAvailable--var-lib-etcd"}, k.Cluster.Spec.Preflight.IgnoreErrors...)
+	if etcdStarted {
+		ignores = append(ignores, resumeIgnores()...)
+	}
+	return ignores
 }
 
 // resumeIgnores lists the kubeadm preflight errors that an interrupted init causes.
@@ -138,7 +153,11 @@ func explainInit(ctx context.Context, k *node.Kit) ([]phase.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	documents, err := k.Documents(ih, kubeadm.Init{})
+	first, err := findFirstEtcd(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	documents, err := k.Documents(ih, first.config())
 	if err != nil {
 		return nil, err
 	}

@@ -35,9 +35,9 @@ func install(t *testing.T) {
 		if len(s.Leaders) != 2 {
 			t.Errorf("leaders %v, want one of each of two components", s.Leaders)
 		}
-		for _, l := range s.Leaders { // the first master is hardened last, which releases its leases
-			if l.Node == masters[0] {
-				t.Errorf("%s is led by %s, although its API server was restarted", l.Component, l.Node)
+		for _, e := range r.events(t) {
+			if e.Phase == "harden-etcd" && e.Kind == "finished" {
+				t.Errorf("%s was restarted, although its etcd was created before kubeadm init", e.Host)
 			}
 		}
 	})

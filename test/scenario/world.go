@@ -42,6 +42,8 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.StepScript(controlplane.StartLearnerScript, func(h *sim.Host, args []string) []func() error {
 		return []func() error{func() error { return h.EtcdManifest(args[0]) }, func() error { return h.KubeletStart(args[0]) }}
 	})
+	w.StepScript(controlplane.FirstEtcdScript, func(h *sim.Host, args []string) []func() error { return h.FirstEtcd(args[0], args[1]) })
+	w.StepScript(controlplane.HardenFirstEtcdScript, func(h *sim.Host, args []string) []func() error { return h.HardenFirstEtcd(args[0]) })
 	w.StepScript(controlplane.FinalManifestsScript, func(h *sim.Host, args []string) []func() error { return h.FinalManifests(args[0]) })
 	teachJournals(w)
 	teachPackages(w)

@@ -47,12 +47,22 @@ func (w *World) inspect(act string) {
 		w.accuse("%s: %d learners", act, learners)
 	}
 	had := w.audits.quorum
-	w.audits.quorum = w.quorate()
+	w.audits.quorum = w.quorate() && !w.unused()
 	if had && !w.audits.quorum && !w.MayLoseQuorum {
 		w.accuse("%s took the quorum away", act)
 	}
 	w.inspectCA(act)
 	w.inspectVIP(act)
+}
+
+// unused reports whether etcd is one member that no API server has had yet.
+func (w *World) unused() bool {
+	for _, h := range w.hosts {
+		if _, has := h.Files["/etc/kubernetes/manifests/kube-apiserver.yaml"]; has {
+			return false
+		}
+	}
+	return len(w.etcd.members) == 1 && w.API.Get("configmaps", "kube-system", "kubeadm-config") == nil
 }
 
 // inspectDeletion requires that a deleted Node's kubelet has stopped. A running one would
@@ -82,7 +92,7 @@ func (w *World) inspectVIP(act string) {
 
 // acceptLosses accepts a loss of quorum or of the VIP that a fault caused.
 func (w *World) acceptLosses() {
-	w.audits.quorum = w.quorate()
+	w.audits.quorum = w.quorate() && !w.unused()
 	w.audits.held = slices.ContainsFunc(w.sorted(), (*Host).keepalived)
 }
 

@@ -164,6 +164,26 @@ func (h *Host) kubeadmInit(argv []string) []func() error {
 	}
 }
 
+// FirstEtcd starts the kubelet with only etcd, before kubeadm init.
+func (h *Host) FirstEtcd(config, ignored string) []func() error {
+	return []func() error{
+		func() error { return h.initPreflight([]string{"kubeadm", "--ignore-preflight-errors", ignored}) },
+		h.Certs,
+		h.Kubeconfigs,
+		func() error { return h.EtcdManifest(config) },
+		func() error { return h.KubeletStart(config) },
+	}
+}
+
+// HardenFirstEtcd stops the kubelet and etcd, and rewrites etcd's manifest.
+func (h *Host) HardenFirstEtcd(config string) []func() error {
+	return []func() error{
+		func() error { h.halt("kubelet.service"); return nil },
+		func() error { h.EndEtcd(); h.etcdRuns = ""; return nil }, // kubeadm init waits out its restart
+		func() error { return h.EtcdManifest(config) },
+	}
+}
+
 // initPreflight fails as kubeadm does on the leftovers of an earlier init.
 func (h *Host) initPreflight(argv []string) error {
 	ignored := ""
