@@ -2,7 +2,9 @@ package etcddata
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
@@ -10,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -59,6 +62,7 @@ func (r *Rebuild) StartEtcd(ih inventory.Host) phase.Phase {
 			return !more, err
 		},
 		Do: func(ctx context.Context) error {
+			r.awaitTurn(ctx, ih)
 			// The data already lists the peers. Naming them here would let an emptied member rejoin
 			// under its old ID. On bare hosts, kubeadm init rewrites the same manifest.
 			config := kubeadm.Init{EtcdExisting: !r.Note.NewHosts}
@@ -75,6 +79,29 @@ func (r *Rebuild) StartEtcd(ih inventory.Host) phase.Phase {
 		p.Needs = append(p.Needs, phase.Check{Name: fence.Name, Run: func(ctx context.Context) error { return phase.Wait(ctx, fence) }})
 	}
 	return p
+}
+
+// turnLimit bounds the wait for one earlier member, which saves 7 s.
+const turnLimit = 5 * time.Second
+
+// awaitTurn waits a while for the previous master's etcd to run. A starting member asks each peer
+// for its hash before it answers any, so members that start together wait 7 s for each other. A
+// closed port costs nothing.
+func (r *Rebuild) awaitTurn(ctx context.Context, ih inventory.Host) {
+	masters := r.Cluster.ControlPlanes()
+	turn := slices.IndexFunc(masters, func(m inventory.Host) bool { return m.Name == ih.Name })
+	if turn < 1 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(turn)*turnLimit)
+	defer cancel()
+	previous := masters[turn-1]
+	_ = phase.Wait(ctx, r.FactsCheck(previous, "etcd on "+previous.Name+" to start first", func(f state.RestoreFacts) error {
+		if !f.Runs["etcd"] {
+			return errors.New("it is not running")
+		}
+		return nil
+	})) // that master's own phase reports its failure
 }
 
 // StartAPI starts a master's API server once etcd has quorum.
