@@ -3,6 +3,7 @@ package clusterdns
 import (
 	"context"
 	_ "embed"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -10,6 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 
@@ -95,4 +98,30 @@ func leaving(p *corev1.Pod, d *appsv1.Deployment, set *appsv1.DaemonSet) bool {
 		return p.Labels["pod-template-generation"] != set.Annotations[appsv1.DeprecatedTemplateGeneration]
 	}
 	return ptr.Deref(d.Spec.Replicas, 1) == 0 && strings.HasPrefix(p.Name, d.Name+"-"+p.Labels[appsv1.DefaultDeploymentUniqueLabelKey]+"-")
+}
+
+// RetryPending makes kubelets try again to start the DNS pods that have not started. On a new node,
+// the first attempt comes before the pod network, and the next one over 10 s later. Any change to
+// a pod ends that wait.
+func RetryPending(ctx context.Context, c kubernetes.Interface) error {
+	pods := c.CoreV1().Pods(metav1.NamespaceSystem)
+	list, err := pods.List(ctx, metav1.ListOptions{LabelSelector: "k8s-app=" + Service})
+	if err != nil {
+		return err
+	}
+	for _, p := range list.Items {
+		// The pod of a reinstalled host is still called running.
+		if p.Labels[ownLabel] == "" || p.Status.Phase != corev1.PodPending && !slices.ContainsFunc(p.Status.ContainerStatuses, creating) {
+			continue
+		}
+		patch := fmt.Appendf(nil, `{"metadata":{"annotations":{"ha-install.io/retried":%q}}}`, p.ResourceVersion)
+		if _, err := pods.Patch(ctx, p.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil && !apierrors.IsNotFound(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+func creating(c corev1.ContainerStatus) bool {
+	return c.State.Waiting != nil && c.State.Waiting.Reason == "ContainerCreating"
 }

@@ -1,11 +1,18 @@
 package clusterdns
 
 import (
+	"fmt"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+
+	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
 func deploymentOf(replicas int32, managed ...metav1.ManagedFieldsEntry) *appsv1.Deployment {
@@ -48,6 +55,28 @@ func TestWhichPodsAreLeaving(t *testing.T) {
 	} {
 		if got := leaving(&corev1.Pod{ObjectMeta: tt.pod}, deploymentOf(tt.replicas), set); got != tt.want {
 			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
+
+func TestOnlyOurPendingPodsAreRetried(t *testing.T) {
+	api := kubeapi.New()
+	server := httptest.NewServer(api)
+	defer server.Close()
+	own := metav1.ObjectMeta{Labels: map[string]string{ownLabel: "local", "k8s-app": Service}}
+	api.Set("pods", "kube-system", "pending", corev1.Pod{ObjectMeta: own, Status: corev1.PodStatus{Phase: corev1.PodPending}})
+	api.Set("pods", "kube-system", "pending-again", corev1.Pod{ObjectMeta: own, Status: corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{
+		{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}}},
+	}}})
+	api.Set("pods", "kube-system", "running", corev1.Pod{ObjectMeta: own, Status: corev1.PodStatus{Phase: corev1.PodRunning}})
+	api.Set("pods", "kube-system", "another", corev1.Pod{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"k8s-app": Service}}, Status: corev1.PodStatus{Phase: corev1.PodPending}})
+	client := kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL, ContentConfig: rest.ContentConfig{ContentType: "application/json"}})
+	if err := RetryPending(t.Context(), client); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"pending", "pending-again", "running", "another"} {
+		if pod := fmt.Sprint(api.Get("pods", "kube-system", name)); strings.Contains(pod, "retried") != strings.HasPrefix(name, "pending") {
+			t.Errorf("%s: %s", name, pod)
 		}
 	}
 }

@@ -190,7 +190,7 @@ func (c *Client) clientPodsSucceeded(ctx context.Context, namespace, name string
 	succeeded := 0
 	for _, p := range list.Items {
 		switch out := lastOutput(&p); {
-		case p.Status.Phase == corev1.PodSucceeded:
+		case exitedWell(&p):
 			succeeded++
 		case out != "":
 			lines = append(lines, unanswered(p.Spec.NodeName, out, name, servers)...)
@@ -203,6 +203,13 @@ func (c *Client) clientPodsSucceeded(ctx context.Context, namespace, name string
 	}
 	head := append([]string{fmt.Sprintf("%d of %d nodes passed", succeeded, len(servers))}, c.troubles(ctx, starting)...)
 	return errors.New(strings.Join(append([]string{strings.Join(head, ", ")}, lines...), "\n  "))
+}
+
+// exitedWell does not wait for the pod's phase, which changes only after its sandbox is gone.
+func exitedWell(p *corev1.Pod) bool {
+	return p.Status.Phase == corev1.PodSucceeded || slices.ContainsFunc(p.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool {
+		return c.State.Terminated != nil && c.State.Terminated.ExitCode == 0
+	})
 }
 
 // unanswered explains a client pod's output, which has a line for each failed URL.

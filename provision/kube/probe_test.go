@@ -45,7 +45,7 @@ func finish(api *kubeapi.Server, namespace, prefix, unreached string) {
 		if err != nil || json.Unmarshal(data, &p) != nil {
 			panic(err)
 		}
-		p.Status.Phase = corev1.PodSucceeded
+		p.Status.Phase = corev1.PodRunning // until the sandbox is gone
 		for _, c := range p.Spec.Containers {
 			s := corev1.ContainerStatus{Name: c.Name, State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}}
 			said := ""
@@ -55,7 +55,6 @@ func finish(api *kubeapi.Server, namespace, prefix, unreached string) {
 				}
 			}
 			if said != "" {
-				p.Status.Phase = corev1.PodRunning
 				s.State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
 				s.LastTerminationState.Terminated = &corev1.ContainerStateTerminated{ExitCode: 1, Message: "echo: " + said}
 			}

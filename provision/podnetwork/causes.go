@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	podsPoll = 500 * time.Millisecond
+	podsPoll = 250 * time.Millisecond
 	// diagnoseEvery is longer than healthy pods take to start.
 	diagnoseEvery = 20 * time.Second
 )

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -48,6 +49,9 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 			}
 			now, err := currentDataPathScope(ctx, k, client)
 			if err != nil {
+				return err
+			}
+			if err := clusterdns.RetryPending(ctx, client); err != nil { // the check needs names
 				return err
 			}
 			wait := func(ctx context.Context, what string, check func(context.Context) error) error {

@@ -393,6 +393,10 @@ func (s *Server) delete(at key) {
 
 // apply merges the body over the object; lists are replaced as a whole.
 func (s *Server) apply(w http.ResponseWriter, r *http.Request, at key, old, body Object) bool {
+	if r.Header.Get("Content-Type") == "application/merge-patch+json" && old != nil {
+		reply(w, http.StatusOK, s.store(at, merge(copied(old), body)))
+		return true
+	}
 	if r.Header.Get("Content-Type") != "application/apply-patch+yaml" || r.URL.Query().Get("fieldManager") == "" {
 		status(w, http.StatusUnsupportedMediaType, "UnsupportedMediaType", r.Header.Get("Content-Type"))
 		return false
