@@ -96,6 +96,9 @@ spec:
   # software:
   #   mirror: {files: https://mirror.example.com/files, images: registry.example.com}
 
+  # "fast" halves the timeouts after a failure. It needs SSDs and cores of their own.
+  # failover: standard
+
   # With "manage", apply adds the cluster's rules to an active firewalld, ufw or nftables.
   # firewall: check
 

@@ -28,7 +28,7 @@ type object = map[string]any
 // generateSchema builds schema.json. Descriptions come from the comments on the
 // types, and enums from their constants.
 func generateSchema() ([]byte, error) {
-	docs, err := readDocs("types.go", "backup.go", "backup_copies.go", "network_policy.go", "authentication.go", "frontends.go", "firewall.go", "egress.go", "adoption.go", "validate_raw.go")
+	docs, err := readDocs("types.go", "backup.go", "backup_copies.go", "network_policy.go", "authentication.go", "frontends.go", "failover.go", "firewall.go", "egress.go", "adoption.go", "validate_raw.go")
 	if err != nil {
 		return nil, fmt.Errorf("schema: read the types' comments: %w", err)
 	}

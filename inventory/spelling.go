@@ -18,6 +18,7 @@ var spellings = map[string]func(string) string{
 	"spec.network.cni.plugin":        usertext.AnyCase(CNIFlannel, CNIManifests, CNINone),
 	"spec.network.cni.backend":       usertext.AnyCase(CNIBackendVXLAN, CNIBackendHostGW),
 	"spec.network.cni.networkPolicy": canonicalNetworkPolicy,
+	"spec.failover":                  usertext.AnyCase(FailoverStandard, FailoverFast),
 	"spec.firewall":                  usertext.AnyCase(FirewallCheck, FirewallManage),
 	"spec.registries[].name":         canonicalRegistry,
 	"spec.software.source":           usertext.AnyCase(SourceUpstream, SourceBundle, SourceInstalled),

@@ -50,6 +50,8 @@ type Spec struct {
 	Kubeadm      Kubeadm      `json:"kubeadm,omitempty"`
 	// Adopted is set for a cluster that kubeadm made; ha-install adopt --from writes it.
 	Adopted *Adoption `json:"adopted,omitempty"`
+	// Failover says how soon a dead leader is replaced.
+	Failover Failover `json:"failover,omitempty"`
 	// Firewall says who opens the cluster's ports in firewalld, ufw or nftables.
 	Firewall FirewallMode `json:"firewall,omitempty"`
 	Proxy    Proxy        `json:"proxy,omitzero"`

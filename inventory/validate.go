@@ -31,6 +31,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.network()
 	v.addressOverlaps()
 	v.frontends()
+	v.failover()
 	v.firewall()
 	v.proxy()
 	v.registries()

@@ -41,6 +41,17 @@ const FrontendPrefix = "ha-install-"
 // apiConnections is how many clients the API's frontend serves at a time.
 const apiConnections = 4000
 
+// detour sends the new connections of a balancer to one server while another one's etcd is silent.
+type detour struct{ Silent, To string }
+
+// detours form a ring, so one applies whenever some servers are silent and some are not.
+func detours(all []server) (ring []detour) {
+	for i, s := range all {
+		ring = append(ring, detour{s.Name, all[(i+1)%len(all)].Name})
+	}
+	return ring
+}
+
 type frontend struct {
 	inventory.Frontend
 	Proxy, Bind string
@@ -58,9 +69,11 @@ type balancerView struct {
 	MaxConnections, APIConnections   int
 	Peers                            []string
 	Ahead                            bool
+	EtcdProbe                        string
+	Detours                          []detour
 
-	ConnectTimeout, CheckInterval, CheckRetry time.Duration
-	ChecksToFail                              int
+	ConnectTimeout, CheckInterval, CheckRetry, ProbeInterval time.Duration
+	ChecksToFail                                             int
 }
 
 var balancerTemplates = template.Must(template.ParseFS(files, "files/*.tmpl"))
@@ -148,6 +161,10 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 
 		ConnectTimeout: timing.ConnectTimeout, CheckInterval: timing.CheckInterval,
 		CheckRetry: timing.CheckRetry, ChecksToFail: timing.ChecksToFail,
+		EtcdProbe: HAProxyEtcdProbe, ProbeInterval: timing.EtcdProbeInterval,
+	}
+	if c.ProbesEtcd() {
+		view.Detours = detours(view.Servers)
 	}
 	if b.Ahead {
 		view.Priority = aheadPriority

@@ -53,6 +53,7 @@ const (
 	HAProxyCAPath       = "/etc/haproxy/kubernetes-ca.crt"
 	HAProxySocket       = "/run/haproxy/admin.sock"
 	HAProxyBackend      = "kube-apiserver"
+	HAProxyEtcdProbe    = "etcd-ready"
 	KeepalivedPath      = "/etc/keepalived/keepalived.conf"
 	KeepalivedCheckPath = "/etc/keepalived/check-haproxy"
 

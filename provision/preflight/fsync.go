@@ -71,12 +71,14 @@ const (
 	fsyncBurstMean = 25 * time.Millisecond
 )
 
-func decideFsync(f Fsync) []verdict {
+func decideFsync(f Fsync, failover inventory.Failover) []verdict {
 	seen := fmt.Sprintf("p99 %s, mean %s of %d synced writes", round(f.P99), round(f.Mean), f.Samples)
 	const fix = "put etcd's directory on a faster, dedicated disk (SSD)"
 	switch {
 	case f.P99 > fsyncRefuse && f.Mean > fsyncBurstMean:
 		return fail(seen, "p99 below 100ms: etcd would lose its leader again and again", fix)
+	case failover == inventory.FailoverFast && f.P99 > fsyncRefuse/2 && f.Mean > fsyncBurstMean/2:
+		return fail(seen, "p99 below 50ms for spec.failover: fast", "set spec.failover: standard, or "+fix)
 	case f.P99 > fsyncWarn:
 		return warn(seen, "p99 below 10ms", fix)
 	default:
@@ -103,11 +105,11 @@ func measureFsync(ctx context.Context, probe Probe, c *inventory.Cluster, name s
 		if i == 0 || f.P99 < best.P99 {
 			best = f
 		}
-		if decideFsync(best)[0].Severity != Error {
+		if decideFsync(best, c.Spec.Failover)[0].Severity != Error {
 			break
 		}
 	}
-	return decideFsync(best)
+	return decideFsync(best, c.Spec.Failover)
 }
 
 func runFsync(ctx context.Context, probe Probe, c *inventory.Cluster, name string) (Fsync, error) {

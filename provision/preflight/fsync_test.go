@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
+
 	"github.com/ha-install/ha-install/provision/host"
 )
 
@@ -39,7 +41,7 @@ func TestFsyncThresholds(t *testing.T) {
 			if err != nil || f.Samples != 100 || f.P99 != row.within {
 				t.Fatalf("%+v, %v", f, err)
 			}
-			if v := decideFsync(f); v[0].Severity != row.want {
+			if v := decideFsync(f, inventory.FailoverStandard); v[0].Severity != row.want {
 				t.Errorf("%+v", v)
 			}
 		})
@@ -57,5 +59,14 @@ func TestSlowDiskIsMeasuredAgain(t *testing.T) {
 	}
 	if v := measureFsync(t.Context(), probe, testCluster(), "cp-1"); v[0].Severity != OK || calls != 3 {
 		t.Errorf("%+v after %d runs", v, calls)
+	}
+}
+
+func TestFastFailoverNeedsAFasterDisk(t *testing.T) {
+	slow := Fsync{Samples: 100, P99: 70 * time.Millisecond, Mean: 20 * time.Millisecond}
+	for failover, want := range map[inventory.Failover]Severity{"": Warning, inventory.FailoverFast: Error} {
+		if v := decideFsync(slow, failover); v[0].Severity != want {
+			t.Errorf("failover %q: %+v", failover, v)
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
@@ -31,6 +32,7 @@ func (u *clusterUpgrade) ready() phase.Phase {
 	checks := []phase.Check{
 		u.immutableSettingsMatch(),
 		u.sameOverlay(),
+		balancer.PreparedForFailover(u.Session),
 		u.configAgrees(),
 		u.componentsAgree(),
 		u.dnsUpgradable(),

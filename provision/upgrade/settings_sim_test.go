@@ -178,3 +178,28 @@ func TestUpgradeOfSettingsStoppedAnywhere(t *testing.T) {
 	}
 	f.Everywhere(t)
 }
+
+func TestFastFailoverReachesTheBalancersFirst(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, fast := scenario.InstalledState(t, c, c), scenario.WithoutCA(c)
+	fast.Spec.Failover = inventory.FailoverFast
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		tally, err := scenario.UpgradeAll(t.Context(), w, fast, dirs[0], nil)
+		if tally.Changed > 0 || !strings.Contains(fmt.Sprint(err), "HAProxy is not configured for spec.failover: fast") {
+			t.Fatalf("an upgrade before apply changed %d, error %v", tally.Changed, err)
+		}
+		for range 2 { // the second must recognise the new file as its own
+			if _, err := scenario.ApplyAll(t.Context(), w, fast, dirs[0], nil, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		scenario.MustUpgrade(t, w, fast, dirs[0])
+		for _, ih := range c.ControlPlanes() {
+			if text := string(w.Host(ih.Name).Files[kubehost.ManifestDir+"/kube-apiserver.yaml"].Content); !strings.Contains(text, "--etcd-readycheck-timeout=500ms") {
+				t.Errorf("%s's API server is started as %s", ih.Name, text)
+			}
+		}
+	})
+}

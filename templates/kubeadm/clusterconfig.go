@@ -50,6 +50,9 @@ func clusterConfiguration(c *inventory.Cluster, etcdArgs ...v1beta4.Arg) (map[st
 		doc.ControllerManager.ExtraArgs = []v1beta4.Arg{{Name: "profiling", Value: "false"}}
 		doc.Scheduler.ExtraArgs = []v1beta4.Arg{{Name: "profiling", Value: "false"}}
 	}
+	if c.Spec.Failover == inventory.FailoverFast {
+		shortenTimeouts(c, doc)
+	}
 	doc.Etcd.Local.ExtraArgs = append(doc.Etcd.Local.ExtraArgs, etcdArgs...)
 	if c.Spec.Software.Source != inventory.SourceInstalled { // such hosts may have only kubeadm's images
 		doc.Etcd.Local.ImageTag = templates.EtcdTag(c.Spec.Kubernetes.Version)

@@ -14,7 +14,8 @@ import (
 
 func TestGoldens(t *testing.T) {
 	c := clusters.Prod()
-	lab := clusters.Containers()
+	lab, fast := clusters.Containers(), clusters.Prod()
+	fast.Spec.Failover = inventory.FailoverFast
 	documents := []struct {
 		name string
 		make func() ([]byte, error)
@@ -34,6 +35,7 @@ func TestGoldens(t *testing.T) {
 			return JoinDocuments(lab, clusters.Host(lab, "w-1"), Join{DiscoveryFile: "/discovery"})
 		}},
 		{"cluster.yaml", func() ([]byte, error) { return ClusterConfiguration(c, true) }},
+		{"cluster-fast.yaml", func() ([]byte, error) { return ClusterConfiguration(fast, true) }},
 		{"discovery.yaml", func() ([]byte, error) {
 			return DiscoveryKubeconfig(c, "", []byte("CA"), "abcdef.0123456789abcdef")
 		}},
@@ -88,5 +90,15 @@ func TestNodesUseTheirInternalAddresses(t *testing.T) {
 func TestPauseImageMatchesKubeadm(t *testing.T) {
 	if templates.NewestPause != constants.PauseVersion {
 		t.Errorf("templates.NewestPause is %s, kubeadm's PauseVersion %s", templates.NewestPause, constants.PauseVersion)
+	}
+}
+
+// An external balancer asks for all of /readyz, and would cut every client during an election.
+func TestFastFailoverKeepsReadinessPatientForExternalBalancers(t *testing.T) {
+	c := clusters.Prod()
+	c.Spec.Failover, c.Spec.LoadBalancer.Mode = inventory.FailoverFast, inventory.BalancerExternal
+	got, err := ClusterConfiguration(c, true)
+	if err != nil || strings.Contains(string(got), "etcd-readycheck-timeout") || !strings.Contains(string(got), "election-timeout") {
+		t.Errorf("%v\n%s", err, got)
 	}
 }

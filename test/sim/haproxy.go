@@ -58,6 +58,7 @@ func (h *Host) askHAProxy(argv []string) ([]byte, error) {
 func (h *Host) backends() []*Host {
 	var all []*Host
 	api, _, _ := strings.Cut(string(h.Files[haproxyConfig].Content), "\nlisten ")
+	api, _, _ = strings.Cut(api, "\nbackend etcd-ready")
 	for line := range strings.Lines(api) {
 		if f := strings.Fields(line); len(f) > 2 && f[0] == "server" {
 			all = append(all, h.w.hosts[f[1]])

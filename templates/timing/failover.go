@@ -1,0 +1,21 @@
+package timing
+
+import "time"
+
+// The timeouts of spec.failover: fast.
+const (
+	FastHeartbeat = 50 * time.Millisecond
+	FastElection  = 500 * time.Millisecond
+
+	// A controller manager or scheduler that cannot renew its lease within the deadline exits. A request
+	// gets half of it, so one that etcd's election swallows can be repeated.
+	FastLease         = 6 * time.Second
+	FastRenewDeadline = 4 * time.Second
+	FastLeaseRetry    = 500 * time.Millisecond
+
+	// FastEtcdReady is how long an API server waits for its etcd before it reports not ready. It
+	// repeats its last answer for half of that time, so no balancer can find out sooner by itself.
+	FastEtcdReady = 500 * time.Millisecond
+	// EtcdProbeInterval is the pause between a balancer's questions about that.
+	EtcdProbeInterval = 250 * time.Millisecond
+)
