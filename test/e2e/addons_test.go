@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -27,18 +28,48 @@ func chartAddon(t *testing.T) {
 	first := with(map[string]any{"image": echoImage, "extra": true}, "2m")
 	wantPrinted(t, ha(t, "plan", first), 2, "addon web")
 	ps := startProbes(t, kubeconfigOf(t, first), asTheyAre)
-	ha(t, "apply", first).want(t, 0)
+	killedInAddons(t, first)
 	kubectl(t, "-n", "web", "wait", "--for=condition=Available", "--timeout=0", "deployment/web")
 	wantObjects("web ball extra kube-root-ca.crt settings")
 	if n := ha(t, "apply", "-o", "json", first).changed(t); n != 0 {
 		t.Errorf("a second apply changed %d steps", n)
 	}
 	ha(t, "apply", with(map[string]any{"image": "no.invalid/image"}, "8s")).want(t, 1, "addon web", "Job web/greet")
-	ha(t, "apply", with(map[string]any{"image": echoImage}, "2m")).want(t, 0)
+	killedInAddons(t, with(map[string]any{"image": echoImage}, "2m"))
 	wantObjects("web ball kube-root-ca.crt settings")
 
 	wantPrinted(t, ha(t, "apply", writeInventory(t, nil, nil)), 0, "kept CustomResourceDefinition toys.example.com")
 	wantObjects("kube-root-ca.crt")
 	ps.unnoticed(t, "an addon's life")
 	kubectl(t, "delete", "namespace/web", "crd/toys.example.com")
+}
+
+// killedInAddons runs apply until it succeeds. It kills each run at the first step or wait of an
+// addon that no earlier run has reached.
+func killedInAddons(t *testing.T, path string) {
+	t.Helper()
+	seen := map[string]bool{}
+	for kills := 0; ; kills++ {
+		r := haWatched(t, func(line string) bool {
+			var e event
+			if json.Unmarshal([]byte(line), &e) != nil || !strings.Contains(e.Phase, "addon") || e.Kind == "skipped" {
+				return false
+			}
+			awaited, _, _ := strings.Cut(e.Message, ": ")
+			at := strings.Join([]string{e.Phase, e.Kind, awaited}, " ")
+			if seen[at] {
+				return false
+			}
+			seen[at] = true
+			t.Log("killed at", at)
+			return true
+		}, "apply", "-o", "json", path)
+		if r.code != -1 {
+			r.want(t, 0)
+			if kills < 4 {
+				t.Errorf("only %d runs were killed", kills)
+			}
+			return
+		}
+	}
 }
