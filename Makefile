@@ -23,7 +23,7 @@ LAB := go run ./test/lab/cmd/lab
 # Bundles have packages for this machine's distribution, or for these.
 DISTRIBUTIONS ?= $(HA_INSTALL_LAB_DISTRIBUTION)
 
-.PHONY: help go browser build lint test test-packages test-workflows test-everywhere e2e e2e-long bench demo lab-up lab-down lab-ssh lab-status bundle deps clean
+.PHONY: help go browser build lint test test-packages test-workflows test-everywhere e2e e2e-long conformance bench demo lab-up lab-down lab-ssh lab-status bundle deps clean
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -107,8 +107,13 @@ e2e: build browser lab-up ## The suite on real hosts, and the report's page in a
 e2e-long: build browser lab-up ## The suite, and the parts that are too long for each change
 	go run ./test/software -tested 3 -k8s first-patch -k8s newest
 	go run ./test/software -distribution bookworm -distribution noble -distribution trixie
-	@./test/suite.sh -timeout 360m ./test/e2e -long
+	go run ./test/software -conformance
+	@./test/suite.sh -timeout 480m ./test/e2e -long
 	@./test/suite.sh -timeout 30m ./templates/settings -long
+
+conformance: build lab-up ## Kubernetes' conformance suite on a new cluster; FOCUS=REGEXP selects tests
+	go run ./test/software -conformance
+	@./test/suite.sh -timeout 240m ./test/e2e -long -run TestCluster/conformance -focus '$(or $(FOCUS),.)'
 
 demo: deps build ## Bare hosts to a verified cluster, and a look around
 	@if bin/ha-install versions; then \

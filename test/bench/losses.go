@@ -89,7 +89,7 @@ func (b *bench) lose(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if l.restore, err = b.logged(ctx, "restore", "--confirm", clusterName, "--backup-directory", directory, "--from", name, b.lab.Inventory()); err != nil {
+	if l.restore, err = b.logged(ctx, "restore", "--confirm", clusterName, "--backup-directory", directory, "--from", name, b.inventory()); err != nil {
 		return err
 	}
 	say("that backup, restored: %s", seconds(l.restore.took))
@@ -128,7 +128,7 @@ func (b *bench) replaceAnew(ctx context.Context) (run, error) {
 		return run{}, err
 	}
 	defer os.RemoveAll(directory)
-	r, err := b.logged(ctx, "replace", "--confirm", lost, "--backup-directory", directory, b.lab.Inventory(), lost)
+	r, err := b.logged(ctx, "replace", "--confirm", lost, "--backup-directory", directory, b.inventory(), lost)
 	if err != nil {
 		return r, err
 	}
@@ -182,7 +182,7 @@ func (b *bench) backUp(ctx context.Context, l *losses, directory string) error {
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		l.backup, err = b.logged(ctx, "backup", "create", "--directory", directory, b.lab.Inventory())
+		l.backup, err = b.logged(ctx, "backup", "create", "--directory", directory, b.inventory())
 		done <- err
 	}()
 	for {

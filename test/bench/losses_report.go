@@ -38,4 +38,5 @@ func (r result) spent(w io.Writer, verb string, of run) {
 		}
 	}
 	fmt.Fprintf(w, "| all, with connecting | | %s |\n", seconds(of.took))
+	of.floor(w)
 }

@@ -10,11 +10,11 @@ import (
 
 func TestLossesTable(t *testing.T) {
 	r := result{masters: masters, losses: &losses{
-		replace: run{took: 90 * time.Second, events: events(t, "0 started join cp-2", "40 finished join cp-2", "40 started labels cp-2", "40.5 finished labels cp-2")},
+		replace: run{took: 90 * time.Second, busy: 0.5, events: events(t, "0 started join cp-2", "40 finished join cp-2", "40 started labels cp-2", "40.5 finished labels cp-2")},
 		backup:  run{took: 5 * time.Second}, bytes: 500 << 20,
 		quiet:   []time.Duration{time.Second, 3 * time.Second, 2 * time.Second},
 		during:  []time.Duration{3 * time.Second, 2 * time.Second, 9 * time.Second},
-		restore: run{took: 60 * time.Second, events: events(t, "0 started push cp-1", "0 started push cp-2", "10 finished push cp-1", "12 finished push cp-2")},
+		restore: run{took: 60 * time.Second, busy: 0.9, events: events(t, "0 started push cp-1", "0 started push cp-2", "10 finished push cp-1", "12 finished push cp-2")},
 		busy:    0.1,
 	}}
 	if got := r.losses.slower(); got != 1.5 {

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/test/lab"
 	"github.com/ha-install/ha-install/test/mirror"
 )
@@ -34,6 +35,7 @@ func main() {
 	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
 	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades, losses or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
+	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
 	flag.Parse()
 	if *quick {
 		p.rounds, p.rides = 1, 1
@@ -53,7 +55,7 @@ func main() {
 		flag.Usage()
 		os.Exit(64)
 	}
-	if err := measure(ctx, p); err != nil {
+	if err := measure(ctx, p, *fast); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
@@ -73,10 +75,13 @@ type bench struct {
 	lab    *lab.Lab
 	binary string
 	dir    string
+	speed  inventory.Failover
 	result result
 }
 
-func measure(ctx context.Context, p parts) error {
+func (b *bench) inventory() string { return filepath.Join(b.dir, "inventory.yaml") }
+
+func measure(ctx context.Context, p parts, fast bool) error {
 	l, err := lab.Open()
 	if err != nil {
 		return err
@@ -87,6 +92,12 @@ func measure(ctx context.Context, p parts) error {
 		return fmt.Errorf("%w; `make build` makes it", err)
 	}
 	if err := os.MkdirAll(b.dir, 0o700); err != nil {
+		return err
+	}
+	if fast {
+		b.speed = inventory.FailoverFast
+	}
+	if err := l.WriteInventory(b.inventory(), lab.InventoryOptions{Failover: b.speed}); err != nil {
 		return err
 	}
 	software, err := mirror.Open(l.MirrorDir())
@@ -264,7 +275,7 @@ func (b *bench) apply(ctx context.Context, name string) (run, error) {
 		return run{}, err
 	}
 	defer log.Close()
-	r, err := runProgram(ctx, b.binary, log, "apply", b.lab.Inventory())
+	r, err := runProgram(ctx, b.binary, log, "apply", b.inventory())
 	b.result.memory = max(b.result.memory, r.memory)
 	return r, err
 }
@@ -277,7 +288,7 @@ func (b *bench) reset(ctx context.Context) error {
 		return err
 	}
 	defer log.Close()
-	if _, err := runProgram(ctx, b.binary, log, "reset", "--no-backup", "--confirm", clusterName, b.lab.Inventory()); err != nil {
+	if _, err := runProgram(ctx, b.binary, log, "reset", "--no-backup", "--confirm", clusterName, b.inventory()); err != nil {
 		return err
 	}
 	for _, name := range b.result.masters {

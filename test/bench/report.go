@@ -130,6 +130,12 @@ func (r result) phases(w io.Writer) {
 		fmt.Fprintf(w, "| %s | %d | %s |\n", s.name, s.hosts, seconds(s.took))
 	}
 	fmt.Fprintf(w, "| all, with connecting | | %s |\n", seconds(r.bare.took))
+	r.bare.floor(w)
+}
+
+// floor writes how long a run would take if it never left a core idle.
+func (r run) floor(w io.Writer) {
+	fmt.Fprintf(w, "| CPU time of all hosts, per core | | %.1f s |\n", r.busy*r.took.Seconds())
 }
 
 // failovers writes the table of what clients saw when a master failed.

@@ -33,7 +33,7 @@ type standing struct {
 // pod network and no worker.
 func (b *bench) lookAround(ctx context.Context) (standing, error) {
 	var s standing
-	cmd := exec.CommandContext(ctx, b.binary, "status", "--output", "json", b.lab.Inventory())
+	cmd := exec.CommandContext(ctx, b.binary, "status", "--output", "json", b.inventory())
 	cmd.WaitDelay = time.Second
 	var complaints bytes.Buffer
 	cmd.Stderr = &complaints

@@ -118,7 +118,7 @@ func (b *bench) older(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := b.lab.WriteInventory(b.olderInventory(), lab.InventoryOptions{Hosts: hosts, Version: lab.OlderVersion}); err != nil {
+	if err := b.lab.WriteInventory(b.olderInventory(), lab.InventoryOptions{Hosts: hosts, Version: lab.OlderVersion, Failover: b.speed}); err != nil {
 		return err
 	}
 	log, err := os.Create(filepath.Join(b.dir, name+"-older.json"))
@@ -215,7 +215,7 @@ func (b *bench) bringOne(ctx context.Context, host string, newer *bundle.Bundle,
 
 // upgrade times `ha-install upgrade`, the program's start included.
 func (b *bench) upgrade(ctx context.Context, log *os.File) (ride, error) {
-	r, err := runProgram(ctx, b.binary, log, "upgrade", b.lab.Inventory(), "--yes")
+	r, err := runProgram(ctx, b.binary, log, "upgrade", b.inventory(), "--yes")
 	if err != nil {
 		return ride{}, err
 	}

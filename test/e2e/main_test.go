@@ -126,6 +126,7 @@ func TestCluster(t *testing.T) {
 		{"fault 10: two data directories are emptied", emptied, false},
 		{"etcd NOSPACE", etcdNoSpace, true},
 		{"drill", drills, true},
+		{"fast failover", fastFailover, true},
 		{"drill with the power taken", drillWithPower, true},
 		{"drill killed", drillsKilled, true},
 		{"restore", restores, true},
@@ -159,6 +160,7 @@ func TestCluster(t *testing.T) {
 		{"external balancer", externalBalancer, true},
 		{"stopped and planned", stoppedAndPlanned, true},
 		{"fault 3: installer killed once", killedOnce, true},
+		{"conformance", conformance, true},
 	}
 	parts = slices.DeleteFunc(parts, func(p part) bool { return p.long && !*long })
 	for _, part := range parts {

@@ -16,10 +16,11 @@ var inventoryTemplate string
 
 // InventoryOptions says how an inventory of the lab differs from the standard one.
 type InventoryOptions struct {
-	Hosts   []string // names; default: all but the spares
-	Version string   // default DefaultVersion
-	Light   []LightHost
-	Bundle  string // a file to install from, instead of the mirror
+	Hosts    []string // names; default: all but the spares
+	Version  string   // default DefaultVersion
+	Light    []LightHost
+	Failover inventory.Failover
+	Bundle   string // a file to install from, instead of the mirror
 }
 
 var (
@@ -32,6 +33,9 @@ var (
 // MirrorAddress is where the lab's mirror is served. It is fixed, because ha-install keeps its
 // downloads by mirror.
 const MirrorAddress = "127.0.0.1:5877"
+
+// ConformanceDir, in the cache, holds Kubernetes' test suite in bin, and its images in mirror.
+const ConformanceDir = "conformance"
 
 // MirrorDir holds what test/software has published.
 func (l *Lab) MirrorDir() string { return filepath.Join(l.Cache, "mirror") }
@@ -53,7 +57,7 @@ func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	if err := tmpl.Execute(&out, map[string]any{
 		"Version": opts.Version, "VIP": l.VIP, "Key": l.Key(), "KnownHosts": l.KnownHosts(),
 		"Mirror": MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream",
-		"Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "Containers": l.Provider == providerLXC, "CgroupV1": cgroupV1(),
+		"Failover": opts.Failover, "Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "Containers": l.Provider == providerLXC, "CgroupV1": cgroupV1(),
 	}); err != nil {
 		return fmt.Errorf("lab: inventory template: %w", err)
 	}

@@ -16,6 +16,7 @@ type Image struct {
 	Ref        string
 	Layers     [][]byte // tar archives
 	Entrypoint []string
+	Cmd        []string
 	User       string
 	// Zstd makes an OCI image, which hosts import much faster. Kubernetes publishes
 	// Docker manifest lists with gzip layers.
@@ -42,7 +43,7 @@ func (m *Mirror) Image(img Image, all Architectures) error {
 		f = oci
 	}
 	config := v1.ConfigFile{OS: "linux", RootFS: v1.RootFS{Type: "layers"}, Config: v1.Config{
-		Entrypoint: img.Entrypoint, User: img.User, Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
+		Entrypoint: img.Entrypoint, Cmd: img.Cmd, User: img.User, Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
 	}}
 	manifest := v1.Manifest{SchemaVersion: 2, MediaType: f.manifest}
 	for _, layer := range img.Layers {

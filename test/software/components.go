@@ -15,6 +15,7 @@ type component struct {
 	// tolerant is set if it builds with our newer dependencies, and so shares their compiled form.
 	tolerant bool
 	packages []string // each output is named after the last element, unless renamed
+	suite    string   // a package whose tests become a program
 	rename   map[string]string
 	vars     []string // -X
 	without  string   // a package that is left out

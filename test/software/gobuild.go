@@ -104,6 +104,9 @@ func (w *workshop) compile(ctx context.Context, c component, out string) error {
 	defer w.compiler.Unlock()
 	w.say("build %s %s: %s", c.name, c.version, strings.Join(c.names(), " "))
 	_, err = capture(w.goCommand(ctx, c, dir, slices.Concat([]string{"build", "-ldflags", c.ldflags(), "-o", out + "/"}, flags, c.packages)...))
+	if err == nil && c.suite != "" {
+		_, err = capture(w.goCommand(ctx, c, dir, slices.Concat([]string{"test", "-c", "-vet=off", "-ldflags", c.ldflags(), "-o", out + "/"}, flags, []string{c.suite})...))
+	}
 	return err
 }
 

@@ -5,6 +5,7 @@
 //	go run ./test/software -k8s v1.37.1    any release that the module proxy has, or "newest"
 //	go run ./test/software -tested 2       the two newest tested releases
 //	go run ./test/software -distribution bookworm -distribution ./noble.sources
+//	go run ./test/software -conformance    Kubernetes' test suite and its images; no bundle
 //	go run ./test/software COMMAND...      serve the mirror while a command runs; no bundle
 //
 // Everything is kept in ${HA_INSTALL_CACHE:-~/.cache/ha-install}; a second run takes seconds.
@@ -31,24 +32,29 @@ func main() {
 	flag.Var(&versions, "k8s", "a Kubernetes release, newest, or first-patch (of the lab's minor); may be given several times")
 	flag.Var(&distributions, "distribution", "release whose packages are published (\"trixie\"), or a file of its apt sources; may be given several times (default: this machine's)")
 	tested := flag.Int("tested", 1, "how many of the newest tested releases to add")
+	conformance := flag.Bool("conformance", false, "build only Kubernetes' conformance suite and its images, for the lab's release")
 	flag.Parse()
 	for i := range min(*tested, len(inventory.TestedVersions)) {
 		versions = append(versions, inventory.TestedVersions[len(inventory.TestedVersions)-1-i])
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, versions, distributions, flag.Args()); err != nil {
+	w, err := openWorkshop(ctx)
+	switch {
+	case err != nil:
+	case *conformance:
+		err = w.publishConformance(ctx, lab.DefaultVersion, filepath.Join(w.cache, lab.ConformanceDir))
+	default:
+		err = w.run(ctx, versions, distributions, flag.Args())
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "software:", err)
 		os.Exit(1)
 	}
+	w.close()
 }
 
-func run(ctx context.Context, versions, distributions, command []string) error {
-	w, err := openWorkshop(ctx)
-	if err != nil {
-		return err
-	}
-	defer w.close()
+func (w *workshop) run(ctx context.Context, versions, distributions, command []string) (err error) {
 	for i, version := range versions {
 		if versions[i], err = resolve(ctx, version); err != nil {
 			return err

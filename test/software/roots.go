@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,34 +40,39 @@ func (w *workshop) iptablesRoot(ctx context.Context, a *apt) (string, error) {
 	if _, err := os.Stat(file); err == nil {
 		return file, nil
 	}
+	links := map[string]string{}
+	for _, name := range []string{"iptables", "ip6tables"} {
+		for _, suffix := range []string{"", "-save", "-restore"} {
+			links["usr/sbin/"+name+suffix] = "xtables-nft-multi"
+		}
+	}
 	return file, writeFile(file, func(out io.Writer) error {
-		t := tar.NewWriter(out)
-		seen := map[string]bool{"tmp/": true}
-		if err := t.WriteHeader(&tmp); err != nil {
+		return writeRoot(ctx, out, debs, func(map[string]bool) map[string]string { return links })
+	})
+}
+
+// writeRoot writes the tar of the packages' files, and of the links that linksFor wants beside them.
+func writeRoot(ctx context.Context, out io.Writer, debs []deb, linksFor func(seen map[string]bool) map[string]string) error {
+	t := tar.NewWriter(out)
+	seen := map[string]bool{"tmp/": true}
+	if err := t.WriteHeader(&tmp); err != nil {
+		return err
+	}
+	for _, d := range debs {
+		if err := copyDeb(ctx, t, d, seen); err != nil {
+			return fmt.Errorf("%s: %w", d.name, err)
+		}
+	}
+	links := linksFor(seen)
+	for _, name := range mergedRoot(seen) {
+		links[name] = "usr/" + name
+	}
+	for _, name := range slices.Sorted(maps.Keys(links)) {
+		if err := t.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: links[name], Mode: 0o777}); err != nil {
 			return err
 		}
-		for _, d := range debs {
-			if err := copyDeb(ctx, t, d, seen); err != nil {
-				return fmt.Errorf("%s: %w", d.name, err)
-			}
-		}
-		link := func(name, to string) error {
-			return t.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: to, Mode: 0o777})
-		}
-		for _, name := range []string{"iptables", "ip6tables"} {
-			for _, suffix := range []string{"", "-save", "-restore"} {
-				if err := link("usr/sbin/"+name+suffix, "xtables-nft-multi"); err != nil {
-					return err
-				}
-			}
-		}
-		for _, name := range mergedRoot(seen) {
-			if err := link(name, "usr/"+name); err != nil {
-				return err
-			}
-		}
-		return t.Close()
-	})
+	}
+	return t.Close()
 }
 
 // mergedRoot returns the links into /usr through which programs find their loader on Debian 13,

@@ -1,0 +1,119 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/mirror"
+)
+
+var focus = flag.String("focus", ".", "the conformance tests to run, as a regular expression")
+
+// impossibleInTheLab maps a part of a test's name to the reason why it cannot pass here.
+var impossibleInTheLab = map[string]string{}
+
+// conformance installs a cluster with two workers, and runs Kubernetes' own suite against it.
+func conformance(t *testing.T) {
+	dir := filepath.Join(theLab.Cache, lab.ConformanceDir)
+	hosts := append(slices.Clone(baseHosts), "w-2")
+	if err := theLab.Up(t.Context(), os.Stderr, hosts...); err != nil {
+		t.Fatal(err)
+	}
+	recreate(t, hosts...)
+	images, err := mirror.Open(filepath.Join(dir, "mirror"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	registry := serveToHosts(t, images)
+	path := writeInventory(t, hosts, func(d document) {
+		d.spec()["registries"] = []map[string]any{{"name": "registry.k8s.io", "mirror": registry}}
+	})
+	ha(t, "apply", path).want(t, 0)
+
+	specs := runSuite(t, filepath.Join(dir, "bin"), kubeconfigOf(t, path))
+	passed := 0
+	for _, s := range specs {
+		switch why := s.impossible(); {
+		case s.State == "passed" && why != "":
+			t.Errorf("%s passes: remove it from impossibleInTheLab", s.name())
+		case s.State == "passed":
+			passed++
+		case why != "":
+			t.Logf("cannot pass in the lab: %s: %s", s.name(), why)
+		default:
+			t.Errorf("%s: %s: %.600s", s.State, s.name(), s.Failure.Message)
+		}
+	}
+	t.Logf("%d of %d conformance tests passed", passed, len(specs))
+	if len(specs) == 0 {
+		t.Errorf("no conformance test matches %q", *focus)
+	}
+}
+
+// spec is one test in Ginkgo's JSON report.
+type spec struct {
+	ContainerHierarchyTexts []string
+	LeafNodeType            string
+	LeafNodeText            string
+	State                   string
+	Failure                 struct{ Message string }
+}
+
+func (s spec) name() string {
+	return strings.Join(append(slices.Clone(s.ContainerHierarchyTexts), s.LeafNodeText), " ")
+}
+
+func (s spec) impossible() string {
+	for part, why := range impossibleInTheLab {
+		if strings.Contains(s.name(), part) {
+			return why
+		}
+	}
+	return ""
+}
+
+// runSuite returns the tests that ran, and any setup that failed. Ginkgo runs the serial tests
+// last, alone. Its log and reports stay in the lab's directory.
+func runSuite(t *testing.T, bin, kubeconfig string) []spec {
+	t.Helper()
+	out := filepath.Join(theLab.Dir, "conformance")
+	if err := os.RemoveAll(out); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.MkdirAll(out, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	log, err := os.Create(filepath.Join(out, "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	t.Logf("the suite writes to %s", log.Name())
+	// Most tests wait, so many more run at once than there are cores.
+	cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "ginkgo"), "--procs=12", "--timeout=3h", "--no-color", "--silence-skips",
+		"--label-filter=Conformance", "--focus="+*focus, "--output-dir="+out, "--json-report=report.json", filepath.Join(bin, "e2e.test"),
+		"--", "--kubeconfig="+kubeconfig, "--kubectl-path="+filepath.Join(bin, "kubectl"), "--dump-logs-on-failure=false")
+	cmd.Stdout, cmd.Stderr, cmd.Dir = log, log, out
+	ended := cmd.Run() // it fails with any test; the report says more
+	data, err := os.ReadFile(filepath.Join(out, "report.json"))
+	var suites []struct{ SpecReports []spec }
+	if err != nil || json.Unmarshal(data, &suites) != nil || len(suites) != 1 {
+		t.Fatalf("the suite left no report (%v); it ended with %v", err, ended)
+	}
+	specs := slices.DeleteFunc(suites[0].SpecReports, func(s spec) bool {
+		return s.State == "skipped" && s.Failure.Message == "" || s.State == "passed" && s.LeafNodeType != "It"
+	})
+	if ended != nil && !slices.ContainsFunc(specs, func(s spec) bool { return s.State != "passed" }) {
+		t.Errorf("the suite ended with %v", ended)
+	}
+	return specs
+}
