@@ -184,21 +184,14 @@ func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
 // HardenedManifest rewrites a manifest so that etcd refuses to start on an empty data directory,
 // and reports whether it changed.
 func HardenedManifest(manifest []byte) ([]byte, bool, error) {
-	var pod corev1.Pod
-	if err := yaml.UnmarshalStrict(manifest, &pod); err != nil {
+	manifest, changed, err := EditPod(manifest, func(pod *corev1.Pod) error {
+		pod.Spec.Containers[0].Command = hardenedCommand(pod.Spec.Containers[0].Command)
+		return nil
+	})
+	if err != nil {
 		return nil, false, fmt.Errorf("%s: %w", layout.EtcdManifest, err)
 	}
-	if len(pod.Spec.Containers) != 1 {
-		return nil, false, fmt.Errorf("%s: %d containers, want one", layout.EtcdManifest, len(pod.Spec.Containers))
-	}
-	command := &pod.Spec.Containers[0].Command
-	to := hardenedCommand(*command)
-	if slices.Equal(*command, to) {
-		return manifest, false, nil
-	}
-	*command = to
-	out, err := yaml.Marshal(pod)
-	return out, true, err
+	return manifest, changed, nil
 }
 
 // hardenedCommand sets the two flags that etcd reads when it has no data. State "existing"

@@ -20,17 +20,29 @@ func EditManifest(ctx context.Context, h host.Reader, component string, edit fun
 	if err != nil {
 		return nil, err
 	}
-	var pod corev1.Pod
-	if err := yaml.UnmarshalStrict(manifest, &pod); err != nil {
+	manifest, changed, err := EditPod(manifest, edit)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	if !changed {
+		return nil, nil
+	}
+	return []host.File{{Path: path, Mode: 0o600, Content: manifest}}, nil
+}
+
+// EditPod returns a static pod's manifest as edit leaves it. One that does not change keeps its bytes.
+func EditPod(manifest []byte, edit func(*corev1.Pod) error) (_ []byte, changed bool, _ error) {
+	var pod corev1.Pod
+	if err := yaml.UnmarshalStrict(manifest, &pod); err != nil {
+		return nil, false, err
+	}
 	if len(pod.Spec.Containers) != 1 {
-		return nil, fmt.Errorf("%s: %d containers, want one", path, len(pod.Spec.Containers))
+		return nil, false, fmt.Errorf("%d containers, want one", len(pod.Spec.Containers))
 	}
 	edited := pod.DeepCopy()
 	if err := edit(edited); err != nil || equality.Semantic.DeepEqual(&pod, edited) {
-		return nil, err
+		return manifest, false, err
 	}
-	manifest, err = yaml.Marshal(edited)
-	return []host.File{{Path: path, Mode: 0o600, Content: manifest}}, err
+	manifest, err := yaml.Marshal(edited)
+	return manifest, true, err
 }

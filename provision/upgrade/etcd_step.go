@@ -2,13 +2,11 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
@@ -106,7 +104,11 @@ func (u *clusterUpgrade) restartWithEtcdStep(ctx context.Context, ih inventory.H
 	if err != nil {
 		return err
 	}
-	if manifest, err = withImage(manifest, u.etcdStep.image); err != nil {
+	manifest, _, err = controlplane.EditPod(manifest, func(pod *corev1.Pod) error {
+		pod.Spec.Containers[0].Image = u.etcdStep.image
+		return nil
+	})
+	if err != nil {
 		return fmt.Errorf("%s: %w", from, err)
 	}
 	if _, err := h.Upload(ctx, host.File{Path: layout.EtcdStepFile, Mode: 0o600, Content: manifest}); err != nil {
@@ -134,19 +136,6 @@ func (u *clusterUpgrade) moveLeadershipToLast(ctx context.Context, ih inventory.
 		return nil
 	}
 	return controlplane.MoveLeadershipTo(ctx, u.Session, last.ID)
-}
-
-// withImage replaces the image in a static pod's manifest.
-func withImage(manifest []byte, image string) ([]byte, error) {
-	var pod corev1.Pod
-	if err := yaml.UnmarshalStrict(manifest, &pod); err != nil {
-		return nil, err
-	}
-	if len(pod.Spec.Containers) != 1 {
-		return nil, errors.New("want one container")
-	}
-	pod.Spec.Containers[0].Image = image
-	return yaml.Marshal(pod)
 }
 
 // runsEtcdStep asks the member for its version. A tag alone does not prove what runs.

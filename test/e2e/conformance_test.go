@@ -3,14 +3,21 @@
 package e2e
 
 import (
+	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"flag"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"k8s.io/client-go/util/cert"
 
 	"github.com/ha-install/ha-install/test/lab"
 	"github.com/ha-install/ha-install/test/mirror"
@@ -29,13 +36,9 @@ func conformance(t *testing.T) {
 		t.Fatal(err)
 	}
 	recreate(t, hosts...)
-	images, err := mirror.Open(filepath.Join(dir, "mirror"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	registry := serveToHosts(t, images)
+	registry, ca := serveImages(t, filepath.Join(dir, "mirror"))
 	path := writeInventory(t, hosts, func(d document) {
-		d.spec()["registries"] = []map[string]any{{"name": "registry.k8s.io", "mirror": registry}}
+		d.spec()["registries"] = []map[string]any{{"name": "registry.k8s.io", "mirror": registry, "caFile": ca}}
 	})
 	ha(t, "apply", path).want(t, 0)
 
@@ -57,6 +60,32 @@ func conformance(t *testing.T) {
 	if len(specs) == 0 {
 		t.Errorf("no conformance test matches %q", *focus)
 	}
+}
+
+// serveImages returns the URL at which the lab's hosts reach a mirror, and the file of its CA.
+func serveImages(t *testing.T, dir string) (url, caFile string) {
+	t.Helper()
+	images, err := mirror.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	bridge, err := net.Listen("tcp", theLab.Gateway+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	chain, key, err := cert.GenerateSelfSignedCertKey(theLab.Gateway, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	caFile = filepath.Join(t.TempDir(), "ca.crt")
+	pair, err := tls.X509KeyPair(chain, key)
+	if err := errors.Join(err, os.WriteFile(caFile, chain, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	server := &httptest.Server{Listener: bridge, Config: &http.Server{Handler: images}, TLS: &tls.Config{Certificates: []tls.Certificate{pair}}}
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	return server.URL, caFile
 }
 
 // spec is one test in Ginkgo's JSON report.

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -20,12 +21,13 @@ import (
 func conformanceComponent(version string) component {
 	c := kubernetesComponent(version)
 	c.name, c.says, c.suite = "conformance", "e2e.test --version", kubernetesModule+"/test/e2e"
-	c.packages = []string{"github.com/onsi/ginkgo/v2/ginkgo", kubernetesModule + "/cmd/kubectl", kubernetesModule + "/test/images/agnhost", "k8s.io/sample-apiserver"}
+	c.packages = append(below(kubernetesModule, "cmd/kubectl", "test/images/agnhost", "test/images/nonewprivs"),
+		"github.com/onsi/ginkgo/v2/ginkgo", "k8s.io/sample-apiserver")
 	return c
 }
 
 // toolPackages are what the suite's commands call inside agnhost. Upstream's image has Alpine's.
-var toolPackages = []string{"busybox", "bash", "bind9-dnsutils", "curl", "iproute2", "netcat-openbsd", "socat"}
+var toolPackages = []string{"busybox", "bash", "bind9-dnsutils", "curl", "iproute2", "libc-bin", "netcat-openbsd", "socat"}
 
 // publishConformance fills dir with the suite's programs, and a mirror of its images.
 func (w *workshop) publishConformance(ctx context.Context, version, dir string) error {
@@ -69,11 +71,9 @@ func (w *workshop) suiteImages(ctx context.Context, b built, refs []string) ([]m
 		return nil, err
 	}
 	l := layers{sources: filepath.Join(strings.TrimSpace(sources), "test", "images")}
-	shell, tools, users := w.shellRoot(ctx, &l, "busybox"), w.shellRoot(ctx, &l, toolPackages...), mirror.Tar("etc/", accounts)
-	agnhost := [][]byte{tools, users, l.of("", b.file("agnhost"), "agnhost/porter/localhost.crt", "agnhost/porter/localhost.key"), layerOf(
-		tar.Header{Typeflag: tar.TypeSymlink, Name: "agnhost-2", Linkname: "agnhost", Mode: 0o777},
-		tar.Header{Typeflag: tar.TypeDir, Name: "uploads/", Mode: 0o755},
-	)}
+	shell, tools, users := w.shellRoot(ctx, &l, "busybox", "bash"), w.shellRoot(ctx, &l, toolPackages...), mirror.Tar("etc/", accounts)
+	agnhost := [][]byte{tools, users, l.of("", b.file("agnhost"), "agnhost/porter/localhost.crt", "agnhost/porter/localhost.key"),
+		layerOf(link("agnhost-2", "agnhost"), tar.Header{Typeflag: tar.TypeDir, Name: "uploads/", Mode: 0o755})}
 	serving := func(command string, more ...[]byte) mirror.Image {
 		return mirror.Image{Layers: slices.Concat(agnhost, more), Entrypoint: []string{"/agnhost"}, Cmd: []string{command}}
 	}
@@ -83,12 +83,15 @@ func (w *workshop) suiteImages(ctx context.Context, b built, refs []string) ([]m
 		switch name, tag, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(ref, "registry.k8s.io/"), "e2e-test-images/"), ":"); name {
 		case "agnhost":
 			img = serving("pause", mirror.Tar("", mirror.Files{"version": []byte(tag)})) // two releases need two digests
-		case "kitten", "nautilus":
-			img = serving("test-webserver", l.of("", name+"/html/data.json", name+"/html/"+name+".jpg"))
+		case "kitten", "nautilus": // the test of image volumes looks for that name
+			img = serving("test-webserver", l.of("", name+"/html/data.json", name+"/html/"+name+".jpg"),
+				mirror.Tar("etc/", mirror.Files{"os-release": []byte(`NAME="stand-in for Alpine Linux"`)}))
 		case "nginx":
 			img = mirror.Image{Layers: slices.Concat(agnhost, [][]byte{mirror.Tar("", mirror.Files{"version": []byte(tag)})}), Cmd: []string{"/agnhost", "test-webserver"}}
-		case "busybox":
-			img = mirror.Image{Layers: [][]byte{shell, users}, Cmd: []string{"sh"}}
+		case "busybox": // the shell of BusyBox 1.35 drops variables with a dash in their names
+			img = mirror.Image{Layers: [][]byte{shell, users, layerOf(link("bin/sh", "bash"))}, Cmd: []string{"sh"}}
+		case "nonewprivs":
+			img = mirror.Image{Layers: [][]byte{l.setuid(b.file(name))}, Cmd: []string{"/" + name}}
 		case "nonroot":
 			img = mirror.Image{Layers: [][]byte{shell, users}, Cmd: []string{"sh"}, User: "1234"}
 		case "glibc-dns-testing":
@@ -134,6 +137,18 @@ func (l *layers) of(dir string, paths ...string) []byte {
 	return mirror.Tar(dir, files)
 }
 
+// setuid returns a layer with one program that runs as root.
+func (l *layers) setuid(file string) []byte {
+	program, err := os.ReadFile(file)
+	l.note(err)
+	var layer bytes.Buffer
+	t := tar.NewWriter(&layer)
+	l.note(t.WriteHeader(&tar.Header{Name: filepath.Base(file), Mode: 0o4755, Size: int64(len(program))}))
+	_, err = t.Write(program)
+	l.note(errors.Join(err, t.Close()))
+	return layer.Bytes()
+}
+
 func (w *workshop) program(ctx context.Context, l *layers, c component, name string) string {
 	b, err := w.build(ctx, c)
 	l.note(err)
@@ -176,8 +191,8 @@ func commandLinks(applets []string, seen map[string]bool) map[string]string {
 	}
 	links := map[string]string{}
 	for _, name := range append(applets, "bash") {
-		if to := find(name, name+".openbsd", "busybox"); !seen["bin/"+name] && (name != "bash" || path.Base(to) == name) {
-			links["bin/"+name] = to
+		if !seen["bin/"+name] {
+			links["bin/"+name] = find(name, name+".openbsd", "busybox")
 		}
 	}
 	return links

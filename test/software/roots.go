@@ -68,7 +68,7 @@ func writeRoot(ctx context.Context, out io.Writer, debs []deb, linksFor func(see
 		links[name] = "usr/" + name
 	}
 	for _, name := range slices.Sorted(maps.Keys(links)) {
-		if err := t.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: links[name], Mode: 0o777}); err != nil {
+		if err := t.WriteHeader(new(link(name, links[name]))); err != nil {
 			return err
 		}
 	}
@@ -134,6 +134,10 @@ func unread(name string) bool {
 
 var tmp = tar.Header{Typeflag: tar.TypeDir, Name: "tmp/", Mode: 0o1777}
 
+func link(name, to string) tar.Header {
+	return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: to, Mode: 0o777}
+}
+
 // layerOf returns a layer of directories and links. Writing to memory cannot fail.
 func layerOf(entries ...tar.Header) []byte {
 	var layer bytes.Buffer
@@ -160,7 +164,7 @@ func (w *workshop) publishBusyBox(ctx context.Context) error {
 		links := []tar.Header{tmp}
 		for name := range strings.FieldsSeq(applets) {
 			if name != "busybox" {
-				links = append(links, tar.Header{Typeflag: tar.TypeSymlink, Name: "bin/" + name, Linkname: "busybox", Mode: 0o777})
+				links = append(links, link("bin/"+name, "busybox"))
 			}
 		}
 		layers := [][]byte{mirror.Tar("bin/", mirror.Files{"busybox": program}), layerOf(links...)}
