@@ -42,6 +42,7 @@ func (w *World) PowerOn(name string) {
 
 // FailOverLeases waits until other masters take over the leases of a host's stopped components.
 func (w *World) FailOverLeases(name string) {
+	w.Leader() // the first query starts etcd's election, without which no lease moves
 	<-time.After(w.after(leaseTime))
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -88,8 +88,8 @@ func (w *workshop) suiteImages(ctx context.Context, b built, refs []string) ([]m
 				mirror.Tar("etc/", mirror.Files{"os-release": []byte(`NAME="stand-in for Alpine Linux"`)}))
 		case "nginx":
 			img = mirror.Image{Layers: slices.Concat(agnhost, [][]byte{mirror.Tar("", mirror.Files{"version": []byte(tag)})}), Cmd: []string{"/agnhost", "test-webserver"}}
-		case "busybox": // the shell of BusyBox 1.35 drops variables with a dash in their names
-			img = mirror.Image{Layers: [][]byte{shell, users, layerOf(link("bin/sh", "bash"))}, Cmd: []string{"sh"}}
+		case "busybox": // tests want BusyBox's messages from /bin/sh, and from sh what 1.35 drops: variables with a dash
+			img = mirror.Image{Layers: [][]byte{shell, users, layerOf(link("usr/local/bin/sh", "/bin/bash"))}, Cmd: []string{"sh"}}
 		case "nonewprivs":
 			img = mirror.Image{Layers: [][]byte{l.setuid(b.file(name))}, Cmd: []string{"/" + name}}
 		case "nonroot":
