@@ -25,9 +25,6 @@ import (
 
 var focus = flag.String("focus", ".", "the conformance tests to run, as a regular expression")
 
-// impossibleInTheLab maps a part of a test's name to the reason why it cannot pass here.
-var impossibleInTheLab = map[string]string{}
-
 // conformance installs a cluster with two workers, and runs Kubernetes' own suite against it.
 func conformance(t *testing.T) {
 	dir := filepath.Join(theLab.Cache, lab.ConformanceDir)
@@ -45,14 +42,9 @@ func conformance(t *testing.T) {
 	specs := runSuite(t, filepath.Join(dir, "bin"), kubeconfigOf(t, path))
 	passed := 0
 	for _, s := range specs {
-		switch why := s.impossible(); {
-		case s.State == "passed" && why != "":
-			t.Errorf("%s passes: remove it from impossibleInTheLab", s.name())
-		case s.State == "passed":
+		if s.State == "passed" {
 			passed++
-		case why != "":
-			t.Logf("cannot pass in the lab: %s: %s", s.name(), why)
-		default:
+		} else {
 			t.Errorf("%s: %s: %.600s", s.State, s.name(), s.Failure.Message)
 		}
 	}
@@ -99,15 +91,6 @@ type spec struct {
 
 func (s spec) name() string {
 	return strings.Join(append(slices.Clone(s.ContainerHierarchyTexts), s.LeafNodeText), " ")
-}
-
-func (s spec) impossible() string {
-	for part, why := range impossibleInTheLab {
-		if strings.Contains(s.name(), part) {
-			return why
-		}
-	}
-	return ""
 }
 
 // runSuite returns the tests that ran, and any setup that failed. Ginkgo runs the serial tests
