@@ -16,6 +16,7 @@ import (
 	"text/template"
 	"time"
 
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -79,7 +80,7 @@ func (b *byHand) sshConfig() string { return filepath.Join(b.dir, "ssh_config") 
 // reset` clean up after both sides.
 func (b *byHand) prepare(ctx context.Context) error {
 	var config strings.Builder
-	err := kubeadmTemplate.Execute(&config, map[string]string{"Version": lab.DefaultVersion, "Endpoint": b.lab.VIP + ":6443"})
+	err := kubeadmTemplate.Execute(&config, map[string]string{"Version": lab.DefaultVersion, "Endpoint": b.lab.VIP + ":6443", "Etcd": templates.EtcdTag(lab.DefaultVersion)})
 	if err != nil {
 		return err
 	}

@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"k8s.io/kubernetes/cmd/kubeadm/app/constants"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -210,6 +212,11 @@ func (b *bench) bringOne(ctx context.Context, host string, newer *bundle.Bundle,
 		return err
 	}
 	_, err := b.lab.Exec(ctx, host, "ctr", "--namespace", "k8s.io", "images", "import", file)
+	// kubeadm asks for its own patch of etcd. Both sides get ours.
+	ours, theirs := "registry.k8s.io/etcd:"+templates.EtcdTag(lab.DefaultVersion), "registry.k8s.io/etcd:"+constants.DefaultEtcdVersion
+	if err == nil && slices.Contains(item.Images, ours) {
+		_, err = b.lab.Exec(ctx, host, "ctr", "--namespace", "k8s.io", "images", "tag", ours, theirs)
+	}
 	return err
 }
 
