@@ -53,6 +53,8 @@ type Phase struct {
 	// Foresee predicts the state before the pending phases, given by ID, have run: ToChange,
 	// AlreadyDone, or NotKnown with the possible changes. nil means NotKnown.
 	Foresee func(ctx context.Context, pending []string) (State, []Change, error)
+
+	follows bool // in a parallel stage, it starts when the phase before it has passed
 }
 
 // ID names the phase and its host, as events and errors show it.
@@ -116,11 +118,31 @@ func (s Stage) AskingAhead(independent func(Phase) bool) Stage {
 	return Stage{Phases: phases}
 }
 
-// Together merges independent stages into one parallel stage.
+// Chain is a serial stage of the given phases.
+func Chain(phases ...Phase) Stage { return Stage{Phases: phases} }
+
+// Together merges independent stages into one parallel stage. A serial stage keeps its order.
 func Together(stages ...Stage) Stage {
 	all := Stage{Parallel: true}
 	for _, s := range stages {
-		all.Phases = append(all.Phases, s.Phases...)
+		for i, p := range s.Phases {
+			p.follows = s.follows(i)
+			all.Phases = append(all.Phases, p)
+		}
+	}
+	return all
+}
+
+func (s Stage) follows(i int) bool { return i > 0 && (!s.Parallel || s.Phases[i].follows) }
+
+// chains groups the indexes of the phases. Chains run at the same time, each in its order.
+func (s Stage) chains() [][]int {
+	var all [][]int
+	for i := range s.Phases {
+		if !s.follows(i) {
+			all = append(all, nil)
+		}
+		all[len(all)-1] = append(all[len(all)-1], i)
 	}
 	return all
 }

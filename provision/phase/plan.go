@@ -50,12 +50,15 @@ type PlannedStep struct {
 	// is Parallel, else one after the other.
 	Stage    int      `json:"stage"`
 	Parallel bool     `json:"parallel,omitempty"`
+	Follows  string   `json:"follows,omitempty"`  // ID of the step of its parallel stage that must pass first
 	WaitsFor []string `json:"waitsFor,omitempty"` // IDs of the phases that NotKnown waits for
 	Changes  []Change `json:"changes,omitempty"`
 }
 
 // ID is Phase.ID of the step's phase.
 func (s PlannedStep) ID() string { return Phase{Name: s.Phase, Host: s.Host}.ID() }
+
+func (s PlannedStep) pending() bool { return s.State == ToChange || s.State == NotKnown }
 
 // Plan is what a run of the stages would do.
 type Plan struct {
@@ -93,37 +96,10 @@ func (pl Planner) Make(ctx context.Context, stages []Stage) (Plan, error) {
 	var plan Plan
 	var pending []*Phase
 	for n, s := range stages {
-		steps := make([]PlannedStep, len(s.Phases))
-		errs := make([]error, len(s.Phases))
-		without := leftOut(pl.Dropouts)
-		ask := func(i int) {
-			p := &s.Phases[i]
-			if steps[i].Host = p.Host; without[p.Host] != nil {
-				return
-			}
-			steps[i], errs[i] = pl.step(ctx, p, pending)
-			steps[i].Stage, steps[i].Parallel = n+1, s.Parallel && len(s.Phases) > 1
-		}
-		waits := func(i int) {
-			if st := steps[i].State; errs[i] == nil && (st == ToChange || st == NotKnown) {
+		steps, errs := pl.stage(ctx, s, pending)
+		for i := range steps {
+			if steps[i].Stage = n + 1; errs[i] == nil && steps[i].pending() {
 				pending = append(pending, &s.Phases[i])
-			}
-		}
-		if s.Parallel {
-			var wg sync.WaitGroup
-			for i := range s.Phases {
-				wg.Go(func() { ask(i) })
-			}
-			wg.Wait()
-			for i := range s.Phases {
-				waits(i)
-			}
-		} else {
-			for i := range s.Phases {
-				if ask(i); errs[i] != nil {
-					break
-				}
-				waits(i)
 			}
 		}
 		if err := Join(errs...); err != nil && !excused(ctx, pl.Dropouts, s, errs) {
@@ -132,8 +108,37 @@ func (pl Planner) Make(ctx context.Context, stages []Stage) (Plan, error) {
 		plan.Steps = append(plan.Steps, steps...)
 	}
 	without := leftOut(pl.Dropouts)
-	plan.Steps = slices.DeleteFunc(plan.Steps, func(s PlannedStep) bool { return without[s.Host] != nil })
+	plan.Steps = slices.DeleteFunc(plan.Steps, func(s PlannedStep) bool { return s.Phase == "" || without[s.Host] != nil })
 	return plan, ctx.Err()
+}
+
+// stage returns a step and an error for each phase.
+func (pl Planner) stage(ctx context.Context, s Stage, pending []*Phase) ([]PlannedStep, []error) {
+	steps, errs := make([]PlannedStep, len(s.Phases)), make([]error, len(s.Phases))
+	without, chains := leftOut(pl.Dropouts), s.chains()
+	var wg sync.WaitGroup
+	for _, chain := range chains {
+		wg.Go(func() {
+			pending := slices.Clip(pending)
+			for _, i := range chain {
+				p := &s.Phases[i]
+				if without[p.Host] != nil {
+					continue
+				}
+				if steps[i], errs[i] = pl.step(ctx, p, pending); errs[i] != nil {
+					return
+				}
+				if steps[i].Parallel = len(chains) > 1; steps[i].Parallel && s.follows(i) {
+					steps[i].Follows = s.Phases[i-1].ID()
+				}
+				if steps[i].pending() {
+					pending = append(pending, p)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return steps, errs
 }
 
 func (pl Planner) step(ctx context.Context, p *Phase, pending []*Phase) (PlannedStep, error) {

@@ -80,7 +80,7 @@ func (e *Error) Error() string {
 func (e *Error) Unwrap() error { return e.Err }
 
 // Run walks the stages in order and stops after the first one that fails. In a
-// parallel stage every phase is run to its end and all errors are returned.
+// parallel stage a failure ends only its own chain, and all errors are returned.
 func (r *Runner) Run(ctx context.Context, stages []Stage) error {
 	r.emit(Event{Kind: Workflow, Stages: plannedStages(stages)})
 	defer r.watchStop()()
@@ -112,8 +112,14 @@ func (r *Runner) runStage(ctx context.Context, s Stage) error {
 	}
 	errs := make([]error, len(s.Phases))
 	var wg sync.WaitGroup
-	for i := range s.Phases {
-		wg.Go(func() { errs[i] = r.runPhase(ctx, &s.Phases[i]) })
+	for _, chain := range s.chains() {
+		wg.Go(func() {
+			for _, i := range chain {
+				if errs[i] = r.runPhase(ctx, &s.Phases[i]); errs[i] != nil {
+					return
+				}
+			}
+		})
 	}
 	wg.Wait()
 	stopped := slices.Contains(errs, errStopped)
