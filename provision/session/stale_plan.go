@@ -35,6 +35,9 @@ func (p Plan) CheckUnchanged(now Plan) error {
 	}
 	differ = append(differ, differentInputs(p.Inputs, now.Inputs)...)
 	differ = append(differ, differentSteps(p.Steps, now.Steps)...)
+	if len(differ) == 0 {
+		differ = append(differ, "the order of the steps has changed; another release may have made the plan")
+	}
 	return &StalePlanError{differ}
 }
 

@@ -57,6 +57,11 @@ func TestCheckUnchanged(t *testing.T) {
 			[]string{"w-1: claim: no step then, to change now"},
 		},
 		{"a step was removed", func(p *Plan) { p.Steps = p.Steps[:1] }, []string{"verify: a gate then, no step now"}},
+		{
+			"only the order differs",
+			func(p *Plan) { p.Steps[0].Stage++ },
+			[]string{"the order of the steps has changed; another release may have made the plan"},
+		},
 		{"a change differs", func(p *Plan) { p.Steps[0].Changes[1].Diff = "+2" }, []string{"cp-1: claim: a different change to /b"}},
 		{
 			"a change was removed",
