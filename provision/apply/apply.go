@@ -61,7 +61,6 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		checkAndMark(k),
 		hooks.AfterMarking,
 		prepareHosts(k),
-		balancer.Stages(k),
 		firstMaster(k, hooks),
 		hooks.BeforeJoin,
 		otherMasters(k),
@@ -85,29 +84,34 @@ func checkAndMark(k *node.Kit) []phase.Stage {
 func prepareHosts(k *node.Kit) []phase.Stage {
 	c := k.Cluster
 	running, bare := k.SplitByInService(c.Nodes())
-	return []phase.Stage{
+	stages := []phase.Stage{
 		phase.Together(k.InParallel(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
 		phase.InParallel(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
 		reconfigureNodes(k, running),
-		k.InParallel(c.Nodes(), node.Images),
+	}
+	if k.Established {
+		stages = append(stages, k.InParallel(c.Nodes(), node.Images))
+	}
+	return append(stages,
 		k.InParallel(c.ControlPlanes(), node.PushSecrets),
 		k.InParallel(c.ControlPlanes(), node.MarkCAFingerprint),
 		k.InParallel(append(c.Workers(), inventory.DedicatedBalancers(c.Spec.Hosts)...), node.MarkCAFingerprint),
-	}
+	)
 }
 
-// firstMaster creates the cluster if there is none. The other masters get their
-// certificates meanwhile.
+// firstMaster sets up the balancers, and creates the cluster if there is none. Only the first
+// master's images delay that: the other nodes get theirs meanwhile.
 func firstMaster(k *node.Kit, hooks Hooks) []phase.Stage {
-	prepareOthers := k.InParallel(k.JoiningMasters(), controlplane.Prepare)
 	if k.Established {
-		return []phase.Stage{prepareOthers}
+		return append(balancer.Stages(k), k.InParallel(k.JoiningMasters(), controlplane.Prepare))
 	}
 	first := controlplane.Init(k)
 	if hooks.WrapInit != nil {
 		first = hooks.WrapInit(first)
 	}
-	stages := append(slices.Clone(hooks.BeforeInit), phase.Together(phase.One(first), prepareOthers))
+	stages := balancer.Stages(k)
+	stages[0] = phase.Together(stages[0], phase.One(node.Images(k, k.First)))
+	stages = append(append(stages, hooks.BeforeInit...), phase.Together(phase.One(first), prepareOthers(k)))
 	if newCluster(k) {
 		stages = append(stages, phase.One(podnetwork.ReconcilePolicy(k, true)))
 	}
@@ -116,6 +120,15 @@ func firstMaster(k *node.Kit, hooks Hooks) []phase.Stage {
 		stages = append(stages, phase.One(endpoint.VerifyExternalBalancer(k.Session)))
 	}
 	return stages
+}
+
+// prepareOthers makes the nodes of a new cluster ready to join its first master.
+func prepareOthers(k *node.Kit) phase.Stage {
+	var each []phase.Stage
+	for _, ih := range k.JoiningMasters() {
+		each = append(each, phase.Chain(node.Images(k, ih), controlplane.Prepare(k, ih)))
+	}
+	return phase.Together(append(each, k.InParallel(k.Cluster.Workers(), node.Images))...)
 }
 
 // otherMasters keeps the network's setup apart from restarts: stopping a kubelet while it creates a

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -68,9 +71,25 @@ func runInit(ctx context.Context, k *node.Kit) error {
 	if err != nil {
 		return err
 	}
+	defer sampleEtcd(ctx, k.Session)()
 	return endpoint.WithBalancerFaults(ctx, k.Session, kubehost.Kubeadm(ctx, h, "init", phase.Sayer(ctx),
 		"--config", kubehost.InitConfig, "--skip-token-print", "--skip-certificate-key-print",
 		"--ignore-preflight-errors", strings.Join(initIgnores(k, facts.Etcd || first == etcdToCreate), ",")))
+}
+
+// sampleEtcd probes etcd until it has a leader, or until stop is called. The gate wants a leader
+// that has been stable for a second, which then passes while kubeadm runs.
+func sampleEtcd(ctx context.Context, s *session.Session) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var sampling sync.WaitGroup
+	sampling.Go(func() {
+		for phase.Pause(ctx, time.Second) {
+			if s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).LeaderID != 0 {
+				return
+			}
+		}
+	})
+	return func() { cancel(); sampling.Wait() }
 }
 
 // initIgnores lists the kubeadm preflight errors to ignore. etcd's directory may be a mount point,

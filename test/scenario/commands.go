@@ -76,8 +76,7 @@ func ApplyChanges(ctx context.Context, w *sim.World, c *inventory.Cluster, dir s
 	return slices.Compact(ids), err
 }
 
-// Prepare runs the part of apply that comes before etcd: everything up to the
-// balancers. cut may be nil.
+// Prepare runs the part of apply that needs no kubeadm. cut may be nil.
 func Prepare(ctx context.Context, w *sim.World, c *inventory.Cluster, dir string, cut *sim.Cut) (phase.Tally, error) {
 	ctx = w.Begin(ctx, cut)
 	s := session.Connect(ctx, c, dir, w.Dial)
@@ -95,7 +94,8 @@ func Prepare(ctx context.Context, w *sim.World, c *inventory.Cluster, dir string
 func untilInit(stages []phase.Stage) []phase.Stage {
 	for i, s := range stages {
 		if len(s.Phases) > 0 && s.Phases[0].Name == "init" {
-			return stages[:i]
+			s.Phases = slices.DeleteFunc(s.Phases, func(p phase.Phase) bool { return p.Name != "images" })
+			return append(stages[:i], s)
 		}
 	}
 	return stages
