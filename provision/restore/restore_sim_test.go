@@ -5,8 +5,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
@@ -311,6 +313,29 @@ func TestRestoreSkipsAnUnreachableWorker(t *testing.T) {
 		var away *session.UnreachableError
 		if err := restore.Workflow(restore.Options{From: from}).Run(ctx, lame, nil, &phase.Runner{}); !errors.As(err, &away) {
 			t.Errorf("without a master: %v", err)
+		}
+	})
+}
+
+func TestRestoredMembersStartInTurn(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Latency = 20 * time.Millisecond
+		var order []string
+		var last time.Time
+		w.Watch(func(m sim.Moment) {
+			if strings.Contains(m.Name, "restore-etcd") && time.Now().After(last) && !slices.Contains(order, m.Host) {
+				order, last = append(order, m.Host), time.Now()
+			}
+		})
+		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], restore.Options{From: from}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Equal(order, []string{"cp-1", "cp-2", "cp-3"}) {
+			t.Errorf("members that started after the previous one: %v", order)
 		}
 	})
 }
