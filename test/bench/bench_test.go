@@ -193,7 +193,8 @@ func TestMarkdown(t *testing.T) {
 	}
 	r := result{
 		at: at(0), machine: "2 cores (a processor), 24 GiB", version: "v1.36.3", masters: masters, memory: 150 << 20,
-		bare: run{took: 90 * time.Second, busy: 0.7, events: wholeRun(t)}, again: []time.Duration{4 * time.Second, 5 * time.Second}, pairs: []pair{one, one},
+		bare: run{took: 90 * time.Second, busy: 0.7, events: wholeRun(t)}, pairs: []pair{one, one},
+		again: []run{{took: 4 * time.Second, busy: 0.8}, {took: 5 * time.Second, busy: 0.8}},
 		rides: []rides{upgrade}, unplugged: true,
 	}
 	var got bytes.Buffer

@@ -188,7 +188,7 @@ func (b *bench) again(ctx context.Context, rounds int) error {
 				return fmt.Errorf("apply on a finished cluster changed something in the phase %s", s.name)
 			}
 		}
-		b.result.again = append(b.result.again, r.took)
+		b.result.again = append(b.result.again, r)
 		say("apply on a finished cluster: %s", seconds(r.took))
 	}
 	return nil

@@ -36,7 +36,7 @@ type result struct {
 	version string
 	bare    run
 	masters []string
-	again   []time.Duration
+	again   []run
 	pairs   []pair
 	rides   []rides
 	losses  *losses // nil: not measured
@@ -72,9 +72,9 @@ func (r result) clusters(w io.Writer) {
 		with = append(with, (p.apply.whole + p.apply.secrets).Seconds())
 		ratios = append(ratios, p.ratio())
 	}
-	var again []float64
-	for _, d := range r.again {
-		again = append(again, d.Seconds())
+	var again, againCPU []float64
+	for _, idle := range r.again {
+		again, againCPU = append(again, idle.took.Seconds()), append(againCPU, idle.perCore())
 	}
 	fmt.Fprintln(w, "| | min | median | max | runs |\n|---|---:|---:|---:|---:|")
 	row(w, "Three masters by hand, with kubeadm's documented commands", "%.1f s", hand)
@@ -83,6 +83,7 @@ func (r result) clusters(w io.Writer) {
 	row(w, "`apply` with the making of the CA set, which is part of `kubeadm init`", "%.1f s", with)
 	row(w, "`apply` from bare hosts to a verified cluster", "%.1f s", []float64{r.bare.took.Seconds()})
 	row(w, "`apply` on a finished cluster", "%.1f s", again)
+	row(w, "Its CPU time on all hosts, per core", "%.1f s", againCPU)
 	row(w, "Memory of `ha-install apply`, the most", "%.0f MiB", []float64{float64(r.memory) / (1 << 20)})
 	if r.unplugged {
 		r.failovers(w)
@@ -133,9 +134,11 @@ func (r result) phases(w io.Writer) {
 	r.bare.floor(w)
 }
 
-// floor writes how long a run would take if it never left a core idle.
+// perCore is how many seconds a run would take if it never left a core idle.
+func (r run) perCore() float64 { return r.busy * r.took.Seconds() }
+
 func (r run) floor(w io.Writer) {
-	fmt.Fprintf(w, "| CPU time of all hosts, per core | | %.1f s |\n", r.busy*r.took.Seconds())
+	fmt.Fprintf(w, "| CPU time of all hosts, per core | | %.1f s |\n", r.perCore())
 }
 
 // failovers writes the table of what clients saw when a master failed.
