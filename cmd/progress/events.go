@@ -20,7 +20,7 @@ const eventSchema = 1
 const EventHelp = `-o json prints one JSON object per line. The kinds are:
 
   run        first: schema (1), command, cluster, version, time, hosts
-  workflow   the planned phases, in stages; a parallel stage runs its phases at once
+  workflow   the planned phases, in stages; those of a parallel stage may overlap
   started    a phase started; has phase, and host unless it is cluster-wide
   waiting    message completes "waiting for ..."
   output     message is an output line of a long command
