@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 )
 
 // State is the planned outcome of a phase.
@@ -46,7 +47,7 @@ type PlannedStep struct {
 	Phase string `json:"phase"`
 	Host  string `json:"host,omitempty"`
 	State State  `json:"state"`
-	// Stage counts from 1; the steps of one stage run at the same time when it
+	// Stage counts from 1; the steps of one stage may run at the same time when it
 	// is Parallel, else one after the other.
 	Stage    int      `json:"stage"`
 	Parallel bool     `json:"parallel,omitempty"`
@@ -83,6 +84,9 @@ func (p Plan) NoChanges() bool { return p.Count(ToChange)+p.Count(NotKnown) == 0
 type Planner struct {
 	// SkipGates skips even the gates that could already be checked.
 	SkipGates bool
+	// Patient repeats a Done that fails, if its phase comes after others. Without the gates, nothing
+	// else waits for what an interrupted run was starting.
+	Patient bool
 	// Tell receives notices from gates; nil is allowed.
 	Tell func(text string)
 	// Dropouts is nil if every failure ends the plan. Hosts that are left out have no steps.
@@ -154,7 +158,7 @@ func (pl Planner) step(ctx context.Context, p *Phase, pending []*Phase) (Planned
 	var err error
 	switch {
 	case len(step.WaitsFor) == 0:
-		err = p.planStep(ctx, &step)
+		err = pl.planStep(ctx, p, &step)
 	case p.Foresee == nil:
 		step.State = NotKnown
 	default:
@@ -197,9 +201,9 @@ func (p *Phase) waitsFor(pending []*Phase) []string {
 }
 
 // planStep fills in the step from Done and, if there is work to do, from Explain.
-func (p *Phase) planStep(ctx context.Context, step *PlannedStep) error {
+func (pl Planner) planStep(ctx context.Context, p *Phase, step *PlannedStep) error {
 	if p.Done != nil {
-		done, err := p.Done(ctx)
+		done, err := pl.done(ctx, p)
 		if err != nil {
 			return &Error{p.ID(), "done", err}
 		}
@@ -222,4 +226,16 @@ func (p *Phase) planStep(ctx context.Context, step *PlannedStep) error {
 		return &Error{p.ID(), "plan", err}
 	}
 	return nil
+}
+
+// startBudget is how long a patient planner waits for a component that is starting.
+const startBudget = 30 * time.Second
+
+func (pl Planner) done(ctx context.Context, p *Phase) (bool, error) {
+	for began := time.Now(); ; {
+		done, err := p.Done(ctx)
+		if err == nil || !pl.Patient || len(p.After) == 0 || time.Since(began) > startBudget || !Pause(ctx, pollEvery) {
+			return done, err
+		}
+	}
 }

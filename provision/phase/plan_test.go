@@ -142,3 +142,33 @@ func TestPlanAsksParallelStagesAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestPatientPlanner(t *testing.T) {
+	for _, row := range []struct {
+		name        string
+		patient     bool
+		after       []string
+		answers     time.Duration
+		fails       bool
+		least, most time.Duration
+	}{
+		{"it waits for a component that starts", true, []string{"start"}, 5 * time.Second, false, 5 * time.Second, 6 * time.Second},
+		{"it gives up on one that does not", true, []string{"start"}, time.Hour, true, startBudget, startBudget + time.Second},
+		{"a phase that comes after none fails at once", true, nil, time.Second, true, 0, 0},
+		{"so does another planner", false, []string{"start"}, time.Second, true, 0, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began, p := time.Now(), planned(t, "room", "", true, row.after...)
+			p.Done = func(context.Context) (bool, error) {
+				if time.Since(began) < row.answers {
+					return false, errBoom
+				}
+				return true, nil
+			}
+			_, err := Planner{Patient: row.patient}.Make(t.Context(), []Stage{One(p)})
+			if took := time.Since(began); errors.Is(err, errBoom) != row.fails || took < row.least || took > row.most {
+				t.Errorf("%s: after %s: %v", row.name, took, err)
+			}
+		})
+	}
+}

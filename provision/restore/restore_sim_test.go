@@ -339,3 +339,21 @@ func TestRestoredMembersStartInTurn(t *testing.T) {
 		}
 	})
 }
+
+// The command plans before it resumes, and so meets what the killed run was still starting.
+func TestPlanOfARestoreWhoseEtcdIsStarting(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		scenario.KillRestoreAt(t, w, c, dirs[0], from, "quorum")
+		w.RestartEtcd("cp-3")
+		plan, err := scenario.PlanBy(t.Context(), t, w, c, dirs[0], func(ctx context.Context, s *session.Session) (session.Plan, error) {
+			return restore.Workflow(restore.Options{From: from, Backup: scenario.BackupsIn(w)}).Plan(ctx, s, nil)
+		})
+		if done := scenario.InState(plan, phase.AlreadyDone); err != nil || !slices.Contains(done, "room") {
+			t.Errorf("done are %q, error %v", done, err)
+		}
+	})
+}

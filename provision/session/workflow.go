@@ -118,7 +118,7 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 		if planner.Tell != nil {
 			planner.Tell(job.Summary())
 		}
-		planner = phase.Planner{SkipGates: true}
+		planner = phase.Planner{SkipGates: true, Patient: true}
 	}
 	if job.Preview != nil {
 		rest, err := job.Preview(ctx)

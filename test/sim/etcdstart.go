@@ -65,3 +65,10 @@ func (h *Host) startEtcd() {
 	h.Put(memberDir+"/id", 0o600, fmt.Sprint(listed.id))
 	h.etcdHas = h.data()
 }
+
+// RestartEtcd keeps a host's etcd from serving for as long as its start takes.
+func (w *World) RestartEtcd(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.hosts[name].etcdBack = time.Now().Add(etcdRestart)
+}
