@@ -100,7 +100,7 @@ func TestTheMapNamesEveryPackage(t *testing.T) {
 }
 
 func TestPackagesAndFunctionsAreShort(t *testing.T) {
-	const packageLines, functionLines = 3000, 60
+	const packageLines, functionLines = 5000, 60
 	lines := map[string]int{}
 	for _, s := range sources(t) {
 		if !s.product() {

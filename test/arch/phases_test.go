@@ -1,0 +1,109 @@
+package arch
+
+import (
+	"go/ast"
+	"go/token"
+	"slices"
+	"strconv"
+	"testing"
+)
+
+// A name in a phase's After list that no phase has would silently make plans wrong.
+func TestAfterListsNamePhases(t *testing.T) {
+	product := slices.DeleteFunc(slices.Clone(sources(t)), func(s source) bool { return !s.product() })
+	declared, checked := phaseNames(product), 0
+	for _, s := range product {
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			for _, name := range stringsIn(assignedTo("After", n)) {
+				if checked++; !declared[name] {
+					t.Errorf("%s: After names %q, but no phase has that name", s.set.Position(n.Pos()), name)
+				}
+			}
+			return true
+		})
+	}
+	if checked < 20 {
+		t.Errorf("only %d names were found in After lists", checked)
+	}
+}
+
+// assignedTo returns the value if n sets the field, in a literal or by an assignment.
+func assignedTo(field string, n ast.Node) ast.Expr {
+	switch n := n.(type) {
+	case *ast.KeyValueExpr:
+		if lastName(n.Key) == field {
+			return n.Value
+		}
+	case *ast.AssignStmt:
+		for i, left := range n.Lhs {
+			if _, isField := left.(*ast.SelectorExpr); isField && lastName(left) == field && i < len(n.Rhs) {
+				return n.Rhs[i]
+			}
+		}
+	}
+	return nil
+}
+
+// lastName returns c of c or a.b.c.
+func lastName(e ast.Expr) string {
+	switch e := e.(type) {
+	case *ast.Ident:
+		return e.Name
+	case *ast.SelectorExpr:
+		return e.Sel.Name
+	}
+	return ""
+}
+
+// stringsIn returns the string literals of an expression, which may be nil.
+func stringsIn(e ast.Expr) (all []string) {
+	if e == nil {
+		return nil
+	}
+	ast.Inspect(e, func(n ast.Node) bool {
+		if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
+			text, _ := strconv.Unquote(lit.Value) // the parser has checked it
+			all = append(all, text)
+		}
+		_, isFunc := n.(*ast.FuncLit)
+		return !isFunc
+	})
+	return all
+}
+
+// phaseNames returns the names in phase literals, and those given to functions that return a phase.
+func phaseNames(product []source) map[string]bool {
+	makesPhase := map[string]bool{}
+	for _, s := range product {
+		for _, d := range s.file.Decls {
+			if f, ok := d.(*ast.FuncDecl); ok && f.Type.Results != nil && lastName(f.Type.Results.List[0].Type) == "Phase" {
+				makesPhase[f.Name.Name] = true
+			}
+		}
+	}
+	names := map[string]bool{}
+	add := func(e ast.Expr) {
+		switch e.(type) {
+		case *ast.BasicLit, *ast.BinaryExpr: // "addon-" + name
+			for _, name := range stringsIn(e) {
+				names[name] = true
+			}
+		}
+	}
+	for _, s := range product {
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if lit, ok := n.(*ast.CompositeLit); ok && lastName(lit.Type) == "Phase" {
+				for _, field := range lit.Elts {
+					add(assignedTo("Name", field))
+				}
+			}
+			if call, ok := n.(*ast.CallExpr); ok && makesPhase[lastName(call.Fun)] {
+				for _, arg := range call.Args {
+					add(arg)
+				}
+			}
+			return true
+		})
+	}
+	return names
+}
