@@ -9,13 +9,13 @@ import (
 	_ "embed"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -48,30 +48,13 @@ func Collect(ctx context.Context, s *session.Session) map[string][]byte {
 	return files
 }
 
-// secrets match what other programs may have logged. The first group of each stays.
-var secrets = []*regexp.Regexp{
-	regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z)`),
-	regexp.MustCompile(`(://)[^/\s:@]+:[^/\s]+@`),
-	regexp.MustCompile(`(?i)(\b(?:Bearer|Basic) )[\w.+/=~-]{8,}`),
-	regexp.MustCompile(`(?i)((?:password|passwd|secret|token|access.?key|certificate-key)(?:=|\\?": ?)\\?"?)[^\s"\\&]+`),
-	regexp.MustCompile(`(\b[a-z0-9]{6}\.)[a-z0-9]{16}\b`), // a bootstrap token
-	regexp.MustCompile(`(\beyJ)[\w-]+\.[\w-]+\.[\w-]+`),   // a JWT
-}
-
-func redact(text []byte) []byte {
-	for _, secret := range secrets {
-		text = secret.ReplaceAll(text, []byte("${1}[removed]"))
-	}
-	return text
-}
-
 // Archive packs the files as a .tar.gz, without anything that looks like a secret.
 func Archive(dir string, files map[string][]byte) ([]byte, error) {
 	var packed bytes.Buffer
 	zipped := gzip.NewWriter(&packed)
 	archive := tar.NewWriter(zipped)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		text := redact(files[name])
+		text := diagnose.Redact(files[name])
 		if err := archive.WriteHeader(&tar.Header{Name: dir + "/" + name, Mode: 0o600, Size: int64(len(text)), ModTime: time.Now()}); err != nil {
 			return nil, err
 		}

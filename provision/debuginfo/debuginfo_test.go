@@ -3,6 +3,8 @@ package debuginfo
 import (
 	"strings"
 	"testing"
+
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
 )
 
 func TestSecretsInLogsAreRemoved(t *testing.T) {
@@ -15,12 +17,12 @@ func TestSecretsInLogsAreRemoved(t *testing.T) {
 		"got eyJhunter22.hunter22.hunter22",
 		"-----BEGIN EC PRIVATE KEY-----\nhunter22\n-----END EC PRIVATE KEY-----",
 	} {
-		if got := string(redact([]byte(line))); strings.Contains(got, "hunter22") {
+		if got := string(diagnose.Redact([]byte(line))); strings.Contains(got, "hunter22") {
 			t.Errorf("%q became %q", line, got)
 		}
 	}
 	const harmless = "cp-1 kubelet: Get https://198.51.100.10:6443/api: failed to mount secret kube-system/x"
-	if got := string(redact([]byte(harmless))); got != harmless {
+	if got := string(diagnose.Redact([]byte(harmless))); got != harmless {
 		t.Error(got)
 	}
 }

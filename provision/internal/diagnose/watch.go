@@ -1,0 +1,81 @@
+package diagnose
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/host"
+)
+
+// CrashError means that a component will not come up, however long one waits.
+type CrashError struct{ Finding }
+
+func (e *CrashError) Error() string {
+	return fmt.Sprintf("%s\n  see `%s` on %s", e.Finding, e.Component.Log(), e.Host)
+}
+
+const (
+	// readEvery keeps a wait from loading the host that it waits for.
+	readEvery = 3 * time.Second
+	// patience is how long runs must go on failing to make a loop. The kubelet starts the second
+	// run at once, the third after ten seconds, and the fourth only after thirty.
+	patience = 8 * time.Second
+)
+
+// permanent lists the kinds that the next run of the component will meet again. A port may be
+// held by the run before, and a refused certificate may be that of a peer that restarts next.
+var permanent = []Kind{BadConfig, BadCertificateFile, DamagedData, LogOutOfRange, MissingProgram, Swap}
+
+// Watch tells a wait for components of one host when it has become hopeless. It is not safe for
+// concurrent use.
+type Watch struct {
+	since      time.Time
+	components []Component
+	read       time.Time
+	// firstFailure is when each component's first failed run began. The kubelet soon deletes its log.
+	firstFailure map[Component]time.Time
+}
+
+// NewWatch watches the runs that began after since, which is a time of this machine.
+func NewWatch(since time.Time, components ...Component) *Watch {
+	return &Watch{since: since, components: components, read: time.Now(), firstFailure: map[Component]time.Time{}}
+}
+
+// Check returns a *CrashError if a component has failed for a permanent reason, or again and
+// again, and does not run now. Otherwise it returns nil, also if the host did not answer.
+// It asks the host at most every three seconds, so it can be called in every round of a wait.
+func (w *Watch) Check(ctx context.Context, h host.Reader) error {
+	if time.Since(w.read) < readEvery {
+		return nil
+	}
+	// Measured before the round trip, so that a slow link cannot make an earlier run count.
+	window := time.Since(w.since)
+	findings, _ := Read(ctx, h, w.components...)
+	w.read = time.Now()
+	for _, f := range findings {
+		if w.hopeless(f, window) {
+			return &CrashError{f}
+		}
+	}
+	return nil
+}
+
+// hopeless judges the failed runs that began within the window.
+func (w *Watch) hopeless(f Finding, window time.Duration) bool {
+	for _, run := range f.failures {
+		if run.age < 0 || run.age > window || run.kind == Dependency {
+			continue
+		}
+		began := w.read.Add(-run.age)
+		first, seen := w.firstFailure[f.Component]
+		if !seen || began.Before(first) {
+			first, w.firstFailure[f.Component] = began, began
+		}
+		if f.Crashing && !f.Running && f.Kind == run.kind && (slices.Contains(permanent, run.kind) || began.Sub(first) >= patience) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,117 @@
+package diagnose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/host"
+)
+
+// logHost answers the script with what its function returns, and the time.
+type logHost struct {
+	host.Reader
+	output func() string
+}
+
+func (logHost) Name() string { return "cp-1" }
+
+func (h logHost) Query(context.Context, ...string) ([]byte, error) {
+	return fmt.Appendf(nil, "%snow=%d\n", h.output(), time.Now().Unix()), nil
+}
+
+// podRun is the script's output for a run that began at a time, and wrote one line.
+func podRun(began time.Time, flags, words string) string {
+	at := began.Format(time.RFC3339Nano)
+	return fmt.Sprintf("run=0.log\n%sbegan=%s\nended=%d\n| %[2]s stderr F %[4]s\n", flags, at, began.Unix(), words)
+}
+
+const (
+	apiServerLog = "component=kube-apiserver\ninstalled=yes\n"
+	badFlag      = "Error: unknown flag: --x"
+)
+
+func TestAWaitEndsOnlyWhenItIsHopeless(t *testing.T) {
+	backOff := []int{1, 2, 13, 34, 75} // when the kubelet starts each run, in seconds
+	for _, test := range []struct {
+		says   string
+		starts []int
+		words  string
+		ends   time.Duration // 0: never
+	}{
+		{"a bad flag ends it at once", backOff, badFlag, 3 * time.Second},
+		{"an unknown crash ends it at the third run", backOff, "panic: oh", 15 * time.Second},
+		{"a port that was still in use twice does not", backOff[:2], "Error: listen tcp :6443: bind: address already in use", 0},
+		{"nor does a wait for etcd", backOff, "F1226 00:00:00.0 1 a.go:1] Error creating leases: context deadline exceeded", 0},
+		{"nor a crash from before the restart", []int{-5}, badFlag, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			since, reads := time.Now(), 0
+			h := logHost{output: func() (out string) {
+				reads++
+				for _, s := range test.starts {
+					if at := since.Add(time.Duration(s) * time.Second); at.Before(time.Now()) {
+						out = podRun(at, "", test.words) // only the newest log is kept
+					}
+				}
+				return apiServerLog + out
+			}}
+			w := NewWatch(since, APIServer)
+			var ended time.Duration
+			for ended == 0 && time.Since(since) < 2*time.Minute {
+				time.Sleep(time.Second)
+				if crash := (*CrashError)(nil); errors.As(w.Check(t.Context(), h), &crash) {
+					ended = time.Since(since)
+				}
+			}
+			if ended != test.ends || reads > 40 {
+				t.Errorf("%s: it ended after %s and %d reads, want %s", test.says, ended, reads, test.ends)
+			}
+		})
+	}
+}
+
+func TestFindings(t *testing.T) {
+	ago := func(s int) time.Time { return time.Now().Add(-time.Duration(s) * time.Second) }
+	journal := func(state string, lines ...string) string {
+		out := "component=kubelet\nLoadState=loaded\n" + state
+		for _, l := range lines {
+			out += fmt.Sprintf("| %d.5 cp-1 %s\n", ago(5).Unix(), l)
+		}
+		return out
+	}
+	const (
+		started, failed = "systemd[1]: Started kubelet.", "systemd[1]: kubelet.service: Failed with result 'exit-code'."
+		active, looping = "ActiveState=active\n", "ActiveState=activating\nSubState=auto-restart\n"
+		rejects         = `keeps crashing: it rejects a flag or its configuration: "Error: unknown flag: --x"`
+	)
+	for _, test := range []struct{ says, output, want string }{
+		{"a pod in its back-off", apiServerLog + podRun(ago(200), "", badFlag), "kube-apiserver " + rejects},
+		{"a pod between two crashes", apiServerLog + podRun(ago(1), "alive=yes\n", "hello") + podRun(ago(20), "", badFlag), "kube-apiserver " + rejects},
+		{"a pod that got over it", apiServerLog + podRun(ago(40), "alive=yes\n", "hello") + podRun(ago(60), "", badFlag), "kube-apiserver runs"},
+		{"a pod that was restarted", apiServerLog + podRun(ago(1), "alive=yes\n", "hello") + podRun(ago(20), "", "bye"), "kube-apiserver runs"},
+		{"a pod without a manifest", "component=kube-apiserver\n" + podRun(ago(20), "", badFlag), "kube-apiserver does not run"},
+		{"a crash with other data", "component=etcd\ninstalled=yes\n" + podRun(ago(20), "outdated=yes\n", "panic: invalid database"), "etcd does not run"},
+		{"a pod without an image", apiServerLog + fmt.Sprintf("kubelet=%d.5 cp-1 kubelet[1]: ErrImagePull\n", ago(5).Unix()), `kube-apiserver does not start: its image is missing: "ErrImagePull"`},
+		{"a port has a holder", apiServerLog + podRun(ago(5), "", "Error: listen tcp 0.0.0.0:6443: bind: address already in use") +
+			"listens=LISTEN 0 128 0.0.0.0:22 0.0.0.0:* users:((\"sshd\",pid=3,fd=3))\nlistens=LISTEN 0 5 *:6443 *:* users:((\"nginx\",pid=7,fd=3))\n", "its port 6443 is in use by nginx (process 7)"},
+		{"a unit in its loop", journal(looping, started, "kubelet[9]: "+badFlag, failed), "kubelet " + rejects},
+		{"a unit between two crashes", journal(active, started, "kubelet[9]: "+badFlag, failed, started), "kubelet " + rejects},
+		{"a unit that was stopped in its loop", journal("ActiveState=inactive\n", started, "kubelet[9]: "+badFlag, failed), "kubelet does not run"},
+		{"a unit without its program", journal(looping, started, "systemd[1]: kubelet.service: Main process exited, code=exited, status=203/EXEC", failed), "its program is missing or cannot run"},
+		{"a unit without a journal", journal(looping), "kubelet keeps crashing"},
+		{"a unit that complains", journal(active, `kubelet[9]: "Unable to register node with API server" err="Unauthorized"`), "kubelet runs, but does not work: a certificate is not accepted"},
+	} {
+		found, err := Read(t.Context(), logHost{output: func() string { return test.output }}, APIServer)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := found[0].String(); !strings.Contains(got, test.want) || !found[0].Crashing && found[0].Kind == "" && got != "cp-1: "+test.want {
+			t.Errorf("%s: %s\nwant %s", test.says, got, test.want)
+		}
+	}
+}

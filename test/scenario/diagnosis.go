@@ -1,0 +1,11 @@
+package scenario
+
+import (
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// teachDiagnosis registers the scripts that find out why a component is down.
+func teachDiagnosis(w *sim.World) {
+	w.Script(status.LastWordsScript, (*sim.Host).LastWords)
+}
