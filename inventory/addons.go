@@ -11,20 +11,29 @@ import (
 
 // Addon is software that apply keeps in the cluster. It has a manifest or a chart.
 type Addon struct {
-	Name string `json:"name"` // a DNS label; also a chart's release name
-	// Manifest is a YAML file, a directory of them, or an https URL. Paths are relative to the inventory.
+	// The addon's name, a DNS label. It is also a chart's release name.
+	Name string `json:"name"`
+	// A YAML file, a directory of them, or an https URL. A path is relative to the inventory. Set either
+	// manifest or chart. Default: none.
 	Manifest string `json:"manifest,omitempty"`
-	// Chart is a Helm chart's archive or directory, or the archive's https URL. Your machine needs helm.
+	// A Helm chart's archive or directory, or the archive's https URL. Your machine needs helm. Default:
+	// none.
 	Chart string `json:"chart,omitempty"`
-	// SHA256 pins the content of a URL, which is then downloaded only once.
-	SHA256     string         `json:"sha256,omitempty"`
-	Values     map[string]any `json:"values,omitempty"`     // for the chart; merged over valuesFile
-	ValuesFile string         `json:"valuesFile,omitempty"` // for the chart; a path relative to the inventory
-	// Namespace takes the objects that name none, and is created if need be; default: default.
+	// The sum that the content of the URL must have. A pinned URL is downloaded only once. Default: the
+	// content is not pinned.
+	SHA256 string `json:"sha256,omitempty"`
+	// The chart's values, merged over those of valuesFile. Default: none.
+	Values map[string]any `json:"values,omitempty"`
+	// A YAML file with the chart's values. The path is relative to the inventory. Default: none.
+	ValuesFile string `json:"valuesFile,omitempty"`
+	// The namespace of the objects that name none. apply creates it if it is missing. Default: the
+	// namespace default.
 	Namespace string `json:"namespace,omitempty"`
-	// Privileged labels the namespace, so that its pods may use the host's network and files.
-	Privileged bool   `json:"privileged,omitempty"`
-	Timeout    string `json:"timeout,omitempty"` // for it to become healthy; default 5m
+	// Whether to label the namespace, so that its pods may use the host's network and files. Default:
+	// false.
+	Privileged bool `json:"privileged,omitempty"`
+	// How long apply waits for the addon to become healthy. Default: 5m.
+	Timeout string `json:"timeout,omitempty"`
 }
 
 // Source returns the manifest or the chart.
