@@ -13,17 +13,18 @@ import (
 
 // Backup configures scheduled etcd backups and where copies go.
 type Backup struct {
-	// Schedule is the interval between backups, such as 6h or 24h. One master takes
-	// each backup. Default: no scheduled backups.
+	// When the masters take a backup. Write an interval from 1m to 744h, such as 6h, or a cron expression
+	// in UTC, such as "0 2 * * *". Default: no scheduled backups.
 	Schedule string `json:"schedule,omitempty"`
-	// Keep is how many complete backups each master keeps; default 7. Masters take
-	// turns, so three masters keep three times as many in total.
+	// How many scheduled backups each master keeps, and how many stay at each destination in copies.
+	// Masters take turns, so three masters together hold three times as many. Default: 7.
 	Keep int `json:"keep,omitempty"`
-	// Recipients are age public keys (age1...). Every backup encrypts the cluster's keys
-	// to them, unless flags name others. Without recipients, backups contain no keys.
+	// Public keys of age (age1...). Every backup holds the cluster's CAs and the key for Secrets,
+	// encrypted for these recipients. A restore to new hosts needs those keys. Default: backups hold no
+	// keys.
 	Recipients []string `json:"recipients,omitempty"`
-	// Copies lists the destinations of each finished backup. With a schedule, the
-	// masters receive the credentials and upload their backups themselves.
+	// The destinations to which each backup is copied. With a schedule, the masters get the credentials
+	// and upload their backups themselves. Default: no copies.
 	Copies []BackupCopy `json:"copies,omitempty"`
 }
 
@@ -35,10 +36,22 @@ const (
 	longestSchedule  = 31 * 24 * time.Hour
 )
 
-// Every is the time between two scheduled backups; 0 for none.
+// Every is the time between two scheduled backups; 0 for none. For a cron expression it is the
+// longest such time.
 func (b Backup) Every() time.Duration {
+	if calendar, err := ParseCalendar(b.Cron()); err == nil {
+		return calendar.longestGap()
+	}
 	d, _ := time.ParseDuration(b.Schedule) // Parse has validated it
 	return d
+}
+
+// Cron returns the schedule if it is written as a cron expression, and otherwise "".
+func (b Backup) Cron() string {
+	if fields := strings.Fields(b.Schedule); len(fields) > 1 || strings.HasPrefix(b.Schedule, "@") {
+		return strings.Join(fields, " ")
+	}
+	return ""
 }
 
 // BetweenMasters reports whether masters send scheduled backups to each other.
@@ -52,13 +65,7 @@ func (b Backup) BetweenMasters() bool {
 func (v *validator) backup() {
 	b := v.c.Spec.Backup
 	if v.Given("spec.backup.schedule") {
-		const want = "want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds"
-		switch d, err := time.ParseDuration(b.Schedule); {
-		case err != nil:
-			v.err("spec.backup.schedule", strictyaml.Quote(b.Schedule)+" is not a duration", want)
-		case d < shortestSchedule, d > longestSchedule, d%time.Second != 0:
-			v.err("spec.backup.schedule", b.Schedule+" is not a supported interval", want)
-		}
+		v.schedule(b)
 	} else if v.Given("spec.backup.keep") {
 		v.err("spec.backup.keep", "has no effect without a schedule", "set spec.backup.schedule, too")
 	}
@@ -78,5 +85,28 @@ func (v *validator) backup() {
 	}
 	if b.Schedule != "" && len(b.Recipients) == 0 {
 		v.warn("spec.backup", "scheduled backups will hold no keys: neither the CA set nor the encryption-at-rest key", "list age recipients in spec.backup.recipients")
+	}
+}
+
+func (v *validator) schedule(b Backup) {
+	const (
+		path     = "spec.backup.schedule"
+		interval = "want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds"
+		cron     = `five cron fields in UTC, such as "0 2 * * *" (minute, hour, day of month, month, day of week from 0 to 6)`
+	)
+	if b.Cron() != "" {
+		switch calendar, err := ParseCalendar(b.Cron()); {
+		case err != nil:
+			v.err(path, fmt.Sprintf("%s is not a supported cron expression: %v", strictyaml.Quote(b.Schedule), err), "want an interval such as 6h, or "+cron)
+		case calendar.longestGap() > longestSchedule:
+			v.err(path, fmt.Sprintf("%s leaves %d days between two backups", strictyaml.Quote(b.Schedule), calendar.longestGap()/day), "want a backup at least every 31 days")
+		}
+		return
+	}
+	switch d, err := time.ParseDuration(b.Schedule); {
+	case err != nil:
+		v.err(path, strictyaml.Quote(b.Schedule)+" is not a duration", interval+`; or a cron expression, such as "0 2 * * *"`)
+	case d < shortestSchedule, d > longestSchedule, d%time.Second != 0:
+		v.err(path, b.Schedule+" is not a supported interval", interval)
 	}
 }

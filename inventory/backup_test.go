@@ -16,7 +16,7 @@ func TestBackup(t *testing.T) {
 			want: "f:26:3: warning: spec.backup: scheduled backups will hold no keys: neither the CA set nor the encryption-at-rest key; list age recipients in spec.backup.recipients"},
 		{name: "recipients alone", with: with("recipients: [" + aRecipient + "]")},
 		{name: "no duration", with: with("schedule: daily, recipients: [" + aRecipient + "]"),
-			want: `f:26:22: spec.backup.schedule: "daily" is not a duration; want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds`},
+			want: `f:26:22: spec.backup.schedule: "daily" is not a duration; want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds; or a cron expression, such as "0 2 * * *"`},
 		{name: "too short, and nothing kept", with: with("schedule: 30s, keep: 0, recipients: [" + aRecipient + "]"),
 			want: `f:26:22: spec.backup.schedule: 30s is not a supported interval; want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds
 f:26:33: spec.backup.keep: 0 backups; want 1 or more`},

@@ -3,6 +3,7 @@
 #
 #   ha-install validate    reports every error in this file
 #   ha-install apply       brings the cluster up, or finishes what is missing
+#   ha-install explain     describes a field, such as spec.backup
 #   ha-install schema      prints the JSON Schema, for completion in editors
 #
 # Lines that are commented out show the default, or an example.
@@ -118,8 +119,8 @@ spec:
   # "backup create" too; for a schedule the masters are given the keys named here.
   # Keys of S3 storage come from a file or the environment (AWS_ACCESS_KEY_ID, ...).
   # backup:
-  #   schedule: 6h
-  #   keep: 7             # on each master
+  #   schedule: "0 2 * * *" # cron, in UTC; or an interval such as 6h
+  #   keep: 7               # on each master, and at each destination
   #   recipients: [age1...] # can decrypt the cluster's keys in every backup
   #   copies:
   #     - to: sftp://backup@nas.example.com:22/srv/backups

@@ -25,7 +25,8 @@ const (
 // BackupConfig configures scheduled backups. It is the same on all masters.
 type BackupConfig struct {
 	Cluster    string        `json:"cluster"`
-	Every      time.Duration `json:"everyNanoseconds"`
+	Every      time.Duration `json:"everyNanoseconds"` // with Cron: the longest time between two backups
+	Cron       string        `json:"cron,omitempty"`   // the schedule, if it is a cron expression; see inventory.ParseCalendar
 	Keep       int           `json:"keep"`
 	Recipients []string      `json:"recipients"` // age recipients; if empty, backups omit the cluster's keys
 	Directory  string        `json:"directory"`
@@ -38,11 +39,28 @@ type BackupConfig struct {
 func (c BackupConfig) Tick() time.Duration {
 	tick := ticks[0]
 	for _, t := range ticks {
-		if t.every <= c.Every/12 {
+		if t.every <= c.Every/12 && (c.Cron == "" || t.every <= time.Minute) { // cron can name any minute
 			tick = t
 		}
 	}
 	return tick.every
+}
+
+// Overdue reports whether a whole scheduled backup was missed since the given time: it was due,
+// and the one after it is due too.
+func (c BackupConfig) Overdue(since, now time.Time) bool {
+	if calendar, err := inventory.ParseCalendar(c.Cron); err == nil {
+		return now.After(calendar.Next(calendar.Next(since)))
+	}
+	return now.Sub(since) > 2*c.Every
+}
+
+// When words the schedule: `every 6h0m0s`, or `at "0 2 * * *" (UTC)`.
+func (c BackupConfig) When() string {
+	if c.Cron != "" {
+		return fmt.Sprintf("at %q (UTC)", c.Cron)
+	}
+	return "every " + c.Every.String()
 }
 
 // Grace is how long a master waits for the previous one in the rotation.
@@ -65,7 +83,7 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 	if err != nil {
 		return nil, err
 	}
-	config := BackupConfig{Cluster: c.Metadata.Name, Every: b.Every(), Keep: b.Keep, Recipients: slices.Concat([]string{}, b.Recipients), Directory: BackupDir, Copies: copies, Carried: CarriedBy(c)}
+	config := BackupConfig{Cluster: c.Metadata.Name, Every: b.Every(), Cron: b.Cron(), Keep: b.Keep, Recipients: slices.Concat([]string{}, b.Recipients), Directory: BackupDir, Copies: copies, Carried: CarriedBy(c)}
 	document, err := json.MarshalIndent(config, "", "  ")
 	if err != nil {
 		return nil, err

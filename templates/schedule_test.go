@@ -73,3 +73,46 @@ func TestTicks(t *testing.T) {
 		}
 	}
 }
+
+func TestACronScheduleReachesTheMasters(t *testing.T) {
+	c := clusters.Prod()
+	c.Spec.Backup = inventory.Backup{Schedule: "3 2 * * 1-5", Keep: 7}
+	files, err := BackupFiles(c, c.Spec.Hosts[0], nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var config BackupConfig
+	if err := json.Unmarshal(files[0].Content, &config); err != nil {
+		t.Fatal(err)
+	}
+	if config.When() != `at "3 2 * * 1-5" (UTC)` || config.Every != 72*time.Hour {
+		t.Errorf("%s, at most %s apart", config.When(), config.Every)
+	}
+	if timer := string(files[2].Content); !strings.Contains(timer, "OnCalendar=*:0/1:00\n") {
+		t.Errorf("the timer would miss 02:03:\n%s", timer)
+	}
+}
+
+func TestOverdue(t *testing.T) {
+	monday := time.Date(2026, 11, 23, 2, 0, 9, 0, time.UTC)
+	friday := monday.AddDate(0, 0, 4)
+	interval, weekdays := BackupConfig{Every: 6 * time.Hour}, BackupConfig{Every: 72 * time.Hour, Cron: "0 2 * * 1-5"}
+	for _, row := range []struct {
+		name   string
+		config BackupConfig
+		newest time.Time
+		age    time.Duration
+		want   bool
+	}{
+		{"two intervals are not over", interval, monday, 12 * time.Hour, false},
+		{"two intervals are over", interval, monday, 12*time.Hour + time.Second, true},
+		{"Tuesday's backup may still come", weekdays, monday, 47 * time.Hour, false},
+		{"Tuesday's backup was missed", weekdays, monday, 48 * time.Hour, true},
+		{"none is due at the weekend", weekdays, friday, 95 * time.Hour, false},
+		{"Monday's backup was missed", weekdays, friday, 96 * time.Hour, true},
+	} {
+		if got := row.config.Overdue(row.newest, row.newest.Add(row.age)); got != row.want {
+			t.Errorf("%s: overdue is %t", row.name, got)
+		}
+	}
+}

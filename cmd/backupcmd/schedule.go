@@ -20,11 +20,11 @@ in the inventory:
 
   spec:
     backup:
-      schedule: 6h             # the interval between backups, from 1m to 744h
+      schedule: 6h             # from 1m to 744h; or cron in UTC: "0 2 * * *"
       keep: 7                  # intact backups that each master keeps
       recipients: [age1...]    # who can decrypt the cluster's keys in them
 
-The masters take turns: one master takes one backup per interval. If it is down or
+The masters take turns: one master takes each backup that is due. If it is down or
 fails, the next one takes over. That master holds an etcd lease, using its own
 member and certificate, and records the finished backup in etcd. No backup is
 taken without quorum.
@@ -50,7 +50,7 @@ as root-only files, which --plan lists:
 A failed copy is retried later, and the backup is kept.
 
 "ha-install status" shows the newest backup's age, location and failed copies. It
-warns if that backup is older than two intervals, or if a timer is missing.
+warns if a whole scheduled backup was missed, or if a timer is missing.
 
 A second run only updates credentials that have changed. --off removes the timers,
 program and credentials, and keeps backups and copies. If the inventory sets

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -66,8 +67,9 @@ func (t ScheduledRun) backupIfDue(ctx context.Context, run *phase.Runner, s *sch
 	if err != nil {
 		return "", err
 	}
+	calendar, _ := inventory.ParseCalendar(t.Config.Cron) // nil for an interval; ReadConfig has validated it
 	d := schedule.Decide(schedule.Facts{
-		Now: t.Now(), Every: t.Config.Every, Grace: t.Config.Grace(),
+		Now: t.Now(), Every: t.Config.Every, Calendar: calendar, Grace: t.Config.Grace(),
 		Self: view.Self.Name, Masters: view.Names(), Last: view.Last,
 		Own: backupTimes(own), Recorded: s.Recorded,
 	})

@@ -1,8 +1,11 @@
 package schedule
 
 import (
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/ha-install/ha-install/inventory"
 )
 
 func TestDecide(t *testing.T) {
@@ -104,5 +107,28 @@ func TestSupersededRecordIsNotRestored(t *testing.T) {
 		if d := Decide(f); d.Kind != Make {
 			t.Errorf("another clock is %s, in the next period: %+v", name, d)
 		}
+	}
+}
+
+// Three masters check every minute, from a Thursday noon on. cp-2 is off on Monday.
+func TestMastersFollowACalendar(t *testing.T) {
+	calendar, err := inventory.ParseCalendar("30 2 * * mon-fri")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := Facts{Every: 72 * time.Hour, Calendar: calendar, Grace: 3 * time.Minute, Masters: []string{"cp-3", "cp-1", "cp-2"}}
+	start := time.Date(2026, 11, 19, 12, 0, 0, 0, time.UTC)
+	var made []string
+	for f.Now = start; f.Now.Before(start.AddDate(0, 0, 7)); f.Now = f.Now.Add(time.Minute) {
+		for _, f.Self = range f.Masters {
+			if d := Decide(f); d.Kind == Make && (f.Self != "cp-2" || f.Now.Weekday() != time.Monday) {
+				f.Last = &BackupRecord{Period: d.Period, Time: f.Now, Host: f.Self}
+				made = append(made, f.Now.Format("Mon 15:04 ")+f.Self)
+			}
+		}
+	}
+	want := []string{"Thu 12:00 cp-3", "Fri 02:30 cp-1", "Mon 02:33 cp-3", "Tue 02:30 cp-1", "Wed 02:30 cp-2", "Thu 02:30 cp-3"}
+	if !slices.Equal(made, want) {
+		t.Errorf("got %q, want %q", made, want)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
@@ -116,6 +117,9 @@ func ReadConfig(file string) (templates.BackupConfig, error) {
 	}
 	if c.Cluster == "" || c.Every < time.Second || c.Keep < 1 || !filepath.IsAbs(c.Directory) {
 		return c, fmt.Errorf("%s: no cluster, schedule, number to keep or directory\nrun: ha-install backup schedule INVENTORY, which writes it", file)
+	}
+	if _, err := inventory.ParseCalendar(c.Cron); c.Cron != "" && err != nil {
+		return c, fmt.Errorf("%s: cron: %w\nrun: ha-install backup schedule INVENTORY, which writes it", file, err)
 	}
 	return c, nil
 }
