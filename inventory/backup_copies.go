@@ -15,22 +15,23 @@ import (
 
 // BackupCopy is one destination for copies of backups.
 type BackupCopy struct {
-	// To is sftp://user@host:port/dir, s3://bucket/prefix, or masters:///dir for a
-	// directory on every control plane host.
+	// The destination: s3://bucket/prefix, sftp://user@host:port/dir, or masters:///dir for a directory on
+	// every master.
 	To string `json:"to"`
-	// SSH holds the SFTP settings that the URL lacks. It inherits nothing from spec.ssh.
+	// How to log in to an SFTP server. It inherits nothing from spec.ssh. The user and port belong in the
+	// URL, and sudo does not apply. A schedule needs identityFiles, and cannot use an agent or a bastion.
 	SSH SSH `json:"ssh,omitempty"`
-	// Endpoint is the URL of the S3 server; default: Amazon's for the region.
-	// Only loopback addresses may use http://.
+	// The URL of the S3 server. Only a loopback address may use http://. Default: Amazon's server for the
+	// region.
 	Endpoint string `json:"endpoint,omitempty"`
-	Region   string `json:"region,omitempty"` // the S3 region; default us-east-1
-	// CredentialsFile holds the S3 keys in the AWS CLI's format
-	// ([default], aws_access_key_id, aws_secret_access_key), relative to the inventory,
-	// or with ~/; default: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of the
-	// environment, then ~/.aws/credentials.
+	// The S3 region. Default: us-east-1.
+	Region string `json:"region,omitempty"`
+	// A file with the S3 keys, in the format of ~/.aws/credentials: aws_access_key_id and
+	// aws_secret_access_key under [default]. The path is relative to the inventory, or starts with ~/.
+	// Default: $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY, else ~/.aws/credentials.
 	CredentialsFile string `json:"credentialsFile,omitempty"`
-	// CAFile holds the CA certificates that verify the S3 server, relative to
-	// the inventory, or with ~/; default: the system's.
+	// A file with the CA certificates that verify the S3 server. The path is relative to the inventory, or
+	// starts with ~/. Default: the system's CAs.
 	CAFile string `json:"caFile,omitempty"`
 }
 

@@ -26,9 +26,10 @@ func TestSchemaIsCurrent(t *testing.T) {
 type object = map[string]any
 
 // generateSchema builds schema.json. Descriptions come from the comments on the
-// types, and enums from their constants.
+// types, and enums from their constants. The comment of an optional field ends with
+// "Default: ...". ha-install explain and the manual's reference read the result.
 func generateSchema() ([]byte, error) {
-	docs, err := readDocs("types.go", "backup.go", "backup_copies.go", "network_policy.go", "authentication.go", "frontends.go", "failover.go", "firewall.go", "egress.go", "adoption.go", "validate_raw.go")
+	docs, err := readDocs("types.go", "backup.go", "backup_copies.go", "network_policy.go", "authentication.go", "frontends.go", "failover.go", "firewall.go", "egress.go", "adoption.go", "validate_raw.go", "addons.go")
 	if err != nil {
 		return nil, fmt.Errorf("schema: read the types' comments: %w", err)
 	}
@@ -73,6 +74,9 @@ func (g *generator) structure(t reflect.Type) object {
 			}
 		}
 		property["description"] = strings.Join(described, "\n")
+		if change := changes[t.Name()+"."+name]; change != "" {
+			property["x-change"] = change
+		}
 		for keyword, value := range rules[t.Name()+"."+name] {
 			property[keyword] = value
 		}

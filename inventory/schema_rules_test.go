@@ -11,6 +11,7 @@ const (
 	patternCopy      = `^(sftp://([^:@/]+@)?[^/@?#]+/[^?#]+|s3://[a-z0-9][a-z0-9.-]+[a-z0-9](/[^?#]*)?|masters:///[^/?#]+/[^?#]+)$`
 	patternKey       = `^(ssh|ecdsa|sk)-[^ ]+ [A-Za-z0-9+/=]+( .*)?$`
 	patternDuration  = `^([0-9]+(\.[0-9]+)?(h|m|s))+$`
+	patternCron      = `^(@[a-z]+|\S+( +\S+){4})$`
 	patternRecipient = `^age1[0-9a-z]+$`
 )
 
@@ -73,7 +74,7 @@ var rules = map[string]object{
 	},
 	"BackupCopy.to":       {"pattern": patternCopy, "examples": []string{"sftp://backup@nas.example.com/srv/backups", "s3://bucket/prefix", "masters:///var/backups/ha-install"}},
 	"BackupCopy.endpoint": {"pattern": `^https?://[^/@?#]+/?$`},
-	"Backup.schedule":     {"pattern": patternDuration, "examples": []string{"24h"}},
+	"Backup.schedule":     {"pattern": patternDuration + "|" + patternCron, "examples": []string{"24h", "0 2 * * *"}},
 	"Backup.keep":         {"minimum": 1, "default": DefaultBackupKeep},
 	"Backup.recipients":   {"items": object{"type": "string", "pattern": patternRecipient}},
 	"Preflight.ignoreErrors": {"items": object{

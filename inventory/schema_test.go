@@ -75,6 +75,7 @@ func TestSchemaAcceptsWhatPeopleType(t *testing.T) {
 	schema := compiled(t)
 	for _, r := range []row{
 		{name: "a key for anchors", old: "metadata:\n", with: "x-ssh: {user: admin}\nmetadata:\n"},
+		{name: "a cron expression", old: "  software:\n", with: "  backup: {schedule: 0 2 * * mon-fri}\n  software:\n"},
 		{name: "a version without v", old: "v1.36.3", with: "1.36.3"},
 		{name: "a host name with a domain", old: "name: cp-1", with: "name: cp-1.example.com"},
 	} {
@@ -179,6 +180,11 @@ func TestSchemaRulesAreUsed(t *testing.T) {
 	for rule := range rules {
 		if !known[rule] {
 			t.Errorf("the rule for %s has no field", rule)
+		}
+	}
+	for field := range changes {
+		if !known[field] {
+			t.Errorf("changes names %s, which is not a field", field)
 		}
 	}
 }

@@ -17,10 +17,14 @@ const (
 
 // Cluster is one inventory document.
 type Cluster struct {
-	APIVersion string   `json:"apiVersion"` // the version of this format
-	Kind       string   `json:"kind"`       // the kind of this document
-	Metadata   Metadata `json:"metadata"`
-	Spec       Spec     `json:"spec"`
+	// The version of the inventory's format. Write ha-install.io/v1alpha1.
+	APIVersion string `json:"apiVersion"`
+	// The kind of this document. Write Cluster.
+	Kind string `json:"kind"`
+	// The identity of the cluster.
+	Metadata Metadata `json:"metadata"`
+	// The cluster that you want.
+	Spec Spec `json:"spec"`
 
 	source *strictyaml.Source // where each value was written; nil when not made by Parse
 	sum    string
@@ -32,49 +36,68 @@ func (c *Cluster) SHA256() string { return c.sum }
 
 // Metadata names the cluster; the name is what destructive commands ask for.
 type Metadata struct {
-	Name string `json:"name"` // a DNS label; destructive commands ask for it
+	// The cluster's name, a DNS label such as prod. Commands that delete data ask you to type it.
+	Name string `json:"name"`
 }
 
 // Spec is the desired state of the cluster.
 type Spec struct {
-	Kubernetes   Kubernetes   `json:"kubernetes"`
-	Endpoint     Endpoint     `json:"endpoint"`
+	// The release of Kubernetes that the cluster runs.
+	Kubernetes Kubernetes `json:"kubernetes"`
+	// The address at which clients and kubelets reach the API.
+	Endpoint Endpoint `json:"endpoint"`
+	// The balancer that serves the endpoint.
 	LoadBalancer LoadBalancer `json:"loadBalancer,omitempty"`
-	SSH          SSH          `json:"ssh,omitempty"` // defaults for every host
-	Hosts        []Host       `json:"hosts"`         // every machine of the cluster
-	Network      Network      `json:"network,omitempty"`
-	Software     Software     `json:"software,omitzero"`
-	PKI          PKI          `json:"pki,omitempty"`
-	Preflight    Preflight    `json:"preflight,omitempty"`
-	Backup       Backup       `json:"backup,omitempty"`
-	Kubeadm      Kubeadm      `json:"kubeadm,omitempty"`
-	// Adopted is set for a cluster that kubeadm made; ha-install adopt --from writes it.
+	// How ha-install logs in to all hosts. A host's own ssh section overrides it field by field.
+	SSH SSH `json:"ssh,omitempty"`
+	// Every machine of the cluster. Production needs 3, 5 or 7 masters.
+	Hosts []Host `json:"hosts"`
+	// The networks of pods and Services.
+	Network Network `json:"network,omitempty"`
+	// Where programs and images come from.
+	Software Software `json:"software,omitzero"`
+	// Your own certificate authorities, instead of generated ones.
+	PKI PKI `json:"pki,omitempty"`
+	// Exceptions to the checks that run before a host is changed.
+	Preflight Preflight `json:"preflight,omitempty"`
+	// When etcd is backed up, who can read the keys in a backup, and where copies go.
+	Backup Backup `json:"backup,omitempty"`
+	// Settings that are merged, key by key, over the generated configuration of kubeadm.
+	Kubeadm Kubeadm `json:"kubeadm,omitempty"`
+	// Marks a cluster that kubeadm made. ha-install adopt --from writes this section. Default: the cluster
+	// is one that ha-install made.
 	Adopted *Adoption `json:"adopted,omitempty"`
-	// Failover says how soon a dead leader is replaced.
+	// How soon a dead leader is replaced. Default: standard.
 	Failover Failover `json:"failover,omitempty"`
-	// Firewall says who opens the cluster's ports in firewalld, ufw or nftables.
+	// Who opens the cluster's ports in a host's firewalld, ufw or nftables. Default: check.
 	Firewall FirewallMode `json:"firewall,omitempty"`
-	Proxy    Proxy        `json:"proxy,omitzero"`
-	// Registries says where and how containerd pulls the images of workloads.
+	// The HTTP proxy of containerd and the kubelet on every node.
+	Proxy Proxy `json:"proxy,omitzero"`
+	// Where and how containerd pulls the images of workloads. Default: each image comes from its own
+	// registry, without a login.
 	Registries []Registry `json:"registries,omitempty"`
-	// Addons are applied in this order. apply removes one that is no longer listed.
+	// Manifests and Helm charts that apply installs, in this order. Default: none.
 	Addons []Addon `json:"addons,omitempty"`
-	// Authentication lets people log in through OpenID Connect issuers.
+	// Logins through OpenID Connect, beside client certificates and service accounts.
 	Authentication Authentication `json:"authentication,omitempty"`
-	// Containerd is merged into the generated containerd configuration
-	// (version 3 layout), key by key.
+	// Settings that are merged, key by key, over the generated configuration of containerd. They use the
+	// layout of its version 3. Default: none.
 	Containerd map[string]any `json:"containerd,omitempty"`
 }
 
 // Kubernetes says which release the cluster runs.
 type Kubernetes struct {
-	Version string `json:"version"` // a release such as v1.36.3; 1.33 and later
+	// A release such as v1.36.3. The oldest accepted minor is 1.33.
+	Version string `json:"version"`
 }
 
 // Endpoint is the address that clients and kubelets use for the API.
 type Endpoint struct {
-	Host string `json:"host"`           // the virtual IP address, or a DNS name
-	Port int    `json:"port,omitempty"` // the API port; default 6443, and 8443 where loadBalancer.mode is masters
+	// The virtual IP address (VIP), which no host may use, or a DNS name for it. With an external
+	// balancer, it is that balancer's address or name.
+	Host string `json:"host"`
+	// The port of the API at the endpoint. Default: 6443, or 8443 if loadBalancer.mode is masters.
+	Port int `json:"port,omitempty"`
 }
 
 // BalancerMode says where the balancer in front of the API servers runs.
@@ -82,91 +105,123 @@ type BalancerMode string
 
 const (
 	BalancerDedicated BalancerMode = "dedicated" // HAProxy and keepalived on hosts with role load-balancer
-	BalancerMasters   BalancerMode = "masters"   // HAProxy and keepalived on every control plane host
-	BalancerExternal  BalancerMode = "external"  // the user's own; only checked
+	BalancerMasters   BalancerMode = "masters"   // HAProxy and keepalived on every master
+	BalancerExternal  BalancerMode = "external"  // your own balancer, which ha-install only checks
 )
 
 // LoadBalancer configures the balancer that serves the endpoint.
 type LoadBalancer struct {
-	Mode BalancerMode `json:"mode,omitempty"` // where the balancer runs; default dedicated
-	// VIP is the address that keepalived moves; default: endpoint.host when
-	// that is an IP address. Needed when endpoint.host is a DNS name.
+	// Where the balancer runs. Default: dedicated, or external for an adopted cluster.
+	Mode BalancerMode `json:"mode,omitempty"`
+	// The address that keepalived moves between the balancers. You must set it if endpoint.host is a DNS
+	// name. Default: endpoint.host.
 	VIP string `json:"vip,omitempty"`
-	// Interface carries the VIP on the balancer hosts; default: the one that
-	// holds the host's internal address, found on the host.
-	Interface       string `json:"interface,omitempty"`
-	VirtualRouterID int    `json:"virtualRouterID,omitempty"` // the VRRP router ID, 1-255, unique on the network; default 51
-	// Frontends are further TCP ports that the balancers forward, such as an ingress's 80 and 443.
+	// The network interface that carries the VIP on the balancers. Default: the one that has the host's
+	// internal address.
+	Interface string `json:"interface,omitempty"`
+	// The VRRP router ID, from 1 to 255. No other VRRP group on the network may use it. Default: 51.
+	VirtualRouterID int `json:"virtualRouterID,omitempty"`
+	// Further TCP ports that the balancers forward to nodes, such as 80 and 443 for an ingress. Default:
+	// none.
 	Frontends []Frontend `json:"frontends,omitempty"`
 }
 
 // SSH says how hosts are reached. Host.SSH overrides it field by field.
 type SSH struct {
-	User          string   `json:"user,omitempty"`          // default: what ~/.ssh/config says, else root
-	Port          int      `json:"port,omitempty"`          // default: what ~/.ssh/config says, else 22
-	IdentityFiles []string `json:"identityFiles,omitempty"` // private keys: paths relative to the inventory, or with ~/
-	Agent         *bool    `json:"agent,omitempty"`         // use $SSH_AUTH_SOCK; default true
-	// Bastion is a jump host. Set address: none on a host to reach that host directly.
+	// The user to log in as. Default: what ~/.ssh/config says, else root.
+	User string `json:"user,omitempty"`
+	// The port of sshd. Default: what ~/.ssh/config says, else 22.
+	Port int `json:"port,omitempty"`
+	// Files with private keys. Each path is relative to the inventory, or starts with ~/. Default: the
+	// keys that ssh would use.
+	IdentityFiles []string `json:"identityFiles,omitempty"`
+	// Whether to use the keys of the agent at $SSH_AUTH_SOCK. Default: true.
+	Agent *bool `json:"agent,omitempty"`
+	// The jump host through which ha-install connects. Default: the ProxyJump of ~/.ssh/config, else none.
 	Bastion *Bastion `json:"bastion,omitempty"`
-	// KnownHosts are files in ssh's known_hosts format, relative to the inventory,
-	// or with ~/; default ~/.ssh/known_hosts.
+	// Files in the format of ssh's known_hosts. Each path is relative to the inventory, or starts with ~/.
+	// Default: the files that ssh would use, such as ~/.ssh/known_hosts.
 	KnownHosts []string `json:"knownHosts,omitempty"`
-	// HostKeys pins keys ("ssh-ed25519 AAAA..."); when set, known_hosts is ignored. Per host only.
+	// The public keys of one host, each written as "ssh-ed25519 AAAA...". They replace known_hosts for
+	// that host. spec.ssh cannot have them, because hosts do not share keys. Default: the keys in
+	// known_hosts.
 	HostKeys []string `json:"hostKeys,omitempty"`
-	Sudo     *bool    `json:"sudo,omitempty"` // become root through sudo; default: true unless the user is root
-	// SudoPasswordFile holds the password that sudo asks for, on its first line; a path
-	// relative to the inventory, or with ~/.
+	// Whether to become root through sudo. Default: true, unless the user is root.
+	Sudo *bool `json:"sudo,omitempty"`
+	// A file whose first line is the password that sudo asks for. The path is relative to the inventory,
+	// or starts with ~/. Default: none.
 	SudoPasswordFile string `json:"sudoPasswordFile,omitempty"`
 }
 
 // Bastion is a jump host; it is verified like any other host.
 type Bastion struct {
-	Address       string   `json:"address"`                 // IP or DNS name
-	Port          int      `json:"port,omitempty"`          // default: what ~/.ssh/config says, else 22
-	User          string   `json:"user,omitempty"`          // default: what ~/.ssh/config says, else root
-	IdentityFiles []string `json:"identityFiles,omitempty"` // private keys; default: what ~/.ssh/config says
-	HostKeys      []string `json:"hostKeys,omitempty"`      // pins keys ("ssh-ed25519 AAAA..."); when set, known_hosts is ignored
+	// The jump host's IP address or DNS name. In a host's own ssh section, the word none reaches that host
+	// without the common bastion.
+	Address string `json:"address"`
+	// The port of sshd on the jump host. Default: what ~/.ssh/config says, else 22.
+	Port int `json:"port,omitempty"`
+	// The user on the jump host. Default: what ~/.ssh/config says, else root.
+	User string `json:"user,omitempty"`
+	// Files with private keys for the jump host. Default: the keys that ssh would use.
+	IdentityFiles []string `json:"identityFiles,omitempty"`
+	// The jump host's public keys, each written as "ssh-ed25519 AAAA...". Default: the keys in
+	// known_hosts.
+	HostKeys []string `json:"hostKeys,omitempty"`
 }
 
 // Role is what a host does in the cluster.
 type Role string
 
 const (
-	RoleControlPlane Role = "control-plane" // "master" is accepted as a synonym and normalised
-	RoleLoadBalancer Role = "load-balancer"
-	RoleWorker       Role = "worker"
+	RoleControlPlane Role = "control-plane" // a master, with etcd and the API server; you may also write master
+	RoleLoadBalancer Role = "load-balancer" // runs HAProxy and keepalived, and is not a Node
+	RoleWorker       Role = "worker"        // runs your pods
 )
 
 // Host is one machine.
 type Host struct {
-	Name            string            `json:"name"`                      // the Node's name; may have a domain
-	Address         string            `json:"address"`                   // where SSH reaches it: IP or DNS name
-	InternalAddress string            `json:"internalAddress,omitempty"` // IP used inside the cluster; default: address when it is an IP
-	Role            Role              `json:"role"`
-	Labels          map[string]string `json:"labels,omitempty"` // labels of the Node
-	// Taints of the Node. Left out, a control plane host has the usual
-	// NoSchedule taint; an empty list lets all pods run there.
+	// The name of the Node and of the etcd member. It is lower case, has at most 63 characters, and may
+	// include a domain.
+	Name string `json:"name"`
+	// The IP address or DNS name at which SSH reaches the host.
+	Address string `json:"address"`
+	// The IP address that the other hosts use for this one. You must set it if address is a DNS name.
+	// Default: address.
+	InternalAddress string `json:"internalAddress,omitempty"`
+	// What the host does in the cluster.
+	Role Role `json:"role"`
+	// Labels of the Node, such as topology.kubernetes.io/zone: rack-1. Default: none.
+	Labels map[string]string `json:"labels,omitempty"`
+	// Taints of the Node. An empty list lets all pods run on a master. Default: none on a worker, and the
+	// usual NoSchedule taint on a master.
 	Taints []Taint `json:"taints,omitempty"`
-	// KubeletArgs are further flags of the kubelet. They take effect when the host joins, and
-	// when a master is upgraded.
+	// Further command-line flags of this host's kubelet. Default: none.
 	KubeletArgs []Arg `json:"kubeletArgs,omitempty"`
-	// SSH overrides, field by field, how the hosts are reached.
+	// How ha-install logs in to this host. A field that you leave out here comes from spec.ssh.
 	SSH SSH `json:"ssh,omitempty"`
 }
 
 // Taint has the fields of core/v1 Taint that a user sets.
 type Taint struct {
-	Key    string `json:"key"`             // [DNS name/]name, such as example.com/gpu
-	Value  string `json:"value,omitempty"` // the taint's value; may be empty
-	Effect string `json:"effect"`          // one of NoSchedule, PreferNoSchedule, NoExecute
+	// The taint's key, with an optional domain, such as example.com/gpu.
+	Key string `json:"key"`
+	// The taint's value. Default: empty.
+	Value string `json:"value,omitempty"`
+	// What happens to pods that do not tolerate the taint.
+	Effect string `json:"effect"`
 }
 
 // Network holds the cluster's own networks.
 type Network struct {
-	PodCIDR     string `json:"podCIDR,omitempty"`     // addresses of pods; default 10.244.0.0/16
-	ServiceCIDR string `json:"serviceCIDR,omitempty"` // addresses of Services; default 10.96.0.0/12
-	DNSDomain   string `json:"dnsDomain,omitempty"`   // the DNS domain of Services; default cluster.local
-	CNI         CNI    `json:"cni,omitempty"`
+	// The addresses of pods. Each node takes a /24 of them, and no host may have one. Default:
+	// 10.244.0.0/16, or none for an adopted cluster.
+	PodCIDR string `json:"podCIDR,omitempty"`
+	// The addresses of Services. No host may have one of them. Default: 10.96.0.0/12.
+	ServiceCIDR string `json:"serviceCIDR,omitempty"`
+	// The DNS domain of Services. Default: cluster.local.
+	DNSDomain string `json:"dnsDomain,omitempty"`
+	// The pod network.
+	CNI CNI `json:"cni,omitempty"`
 }
 
 // CIDRs returns the pod network, unless an adopted cluster names none, and the service network.
@@ -176,26 +231,33 @@ func (n Network) CIDRs() []string { return strings.Fields(n.PodCIDR + " " + n.Se
 type CNIPlugin string
 
 const (
-	CNIFlannel   CNIPlugin = "flannel"   // embedded, the default
-	CNIManifests CNIPlugin = "manifests" // the user's manifests, applied in order
-	CNINone      CNIPlugin = "none"      // nothing; nodes stay NotReady until the user adds one
+	CNIFlannel   CNIPlugin = "flannel"   // ha-install installs flannel
+	CNIManifests CNIPlugin = "manifests" // ha-install applies your manifests, in order
+	CNINone      CNIPlugin = "none"      // you or an addon; nodes stay NotReady until then
 )
 
 // CNIBackend is how flannel carries packets from host to host.
 type CNIBackend string
 
 const (
-	CNIBackendVXLAN  CNIBackend = "vxlan"   // a tunnel; works on any network, the default
-	CNIBackendHostGW CNIBackend = "host-gw" // plain routes; all hosts on one layer 2 network
+	CNIBackendVXLAN  CNIBackend = "vxlan"   // a tunnel, which works across routers
+	CNIBackendHostGW CNIBackend = "host-gw" // plain routes; all nodes must share one layer 2 network
 )
 
 // CNI says which pod network is installed.
 type CNI struct {
-	Plugin    CNIPlugin  `json:"plugin,omitempty"`    // the pod network's provider; default flannel
-	Backend   CNIBackend `json:"backend,omitempty"`   // how the embedded flannel carries packets; default vxlan
-	Port      int        `json:"port,omitempty"`      // the UDP port of vxlan; default 8472, which VMware's NSX drops
-	Manifests []string   `json:"manifests,omitempty"` // files to apply, in order; paths relative to the inventory
-	// NetworkPolicy says whether NetworkPolicies have an effect; with the embedded flannel only.
+	// Who provides the pod network. Default: flannel, or none for an adopted cluster.
+	Plugin CNIPlugin `json:"plugin,omitempty"`
+	// How flannel carries packets between hosts. Default: vxlan.
+	Backend CNIBackend `json:"backend,omitempty"`
+	// The UDP port of flannel's vxlan. Choose another on VMware NSX, which drops packets to 8472. Default:
+	// 8472.
+	Port int `json:"port,omitempty"`
+	// The files that the plugin manifests applies, in order. Each path is relative to the inventory.
+	// Default: none.
+	Manifests []string `json:"manifests,omitempty"`
+	// Whether NetworkPolicies have an effect. It applies only to flannel. Default: enforce on a new
+	// cluster whose software has the firewall's image; a running cluster stays as it is.
 	NetworkPolicy NetworkPolicy `json:"networkPolicy,omitempty"`
 }
 
@@ -203,58 +265,74 @@ type CNI struct {
 type SoftwareSource string
 
 const (
-	SourceUpstream  SoftwareSource = "upstream"  // downloaded to this machine, pushed over SSH
-	SourceBundle    SoftwareSource = "bundle"    // one file, pushed over SSH
-	SourceInstalled SoftwareSource = "installed" // found on the hosts
+	SourceUpstream  SoftwareSource = "upstream"  // downloaded to your machine, and sent over SSH
+	SourceBundle    SoftwareSource = "bundle"    // taken from one file, and sent over SSH
+	SourceInstalled SoftwareSource = "installed" // already on the hosts
 )
 
 // Software says where binaries and images come from.
 type Software struct {
-	Source SoftwareSource `json:"source,omitempty"` // where the software comes from; default bundle if one is named, else upstream
-	Bundle string         `json:"bundle,omitempty"` // the file; a path relative to the inventory
-	Mirror Mirror         `json:"mirror,omitzero"`  // servers to ask instead of upstream's
-	// Trust is a file of CA certificates and PGP keys that replace upstream's signers; a path
-	// relative to the inventory.
+	// Where the software comes from. Default: bundle if you name one, else upstream.
+	Source SoftwareSource `json:"source,omitempty"`
+	// A file that ha-install bundle create wrote. The path is relative to the inventory. Default: none.
+	Bundle string `json:"bundle,omitempty"`
+	// Servers to download from, instead of upstream's.
+	Mirror Mirror `json:"mirror,omitzero"`
+	// A file of CA certificates and PGP keys that replace the built-in signers. The path is relative to
+	// the inventory. Default: $HA_INSTALL_TRUST, else the built-in signers.
 	Trust string `json:"trust,omitempty"`
-	// SkipSignatures names the software of which only sums are checked, or "all". Every run says so.
-	SkipSignatures []string         `json:"skipSignatures,omitempty"`
-	Versions       SoftwareVersions `json:"versions,omitzero"` // instead of the tested ones
+	// The software whose sums are checked, but not its signatures. Every run then prints a warning.
+	// Default: none.
+	SkipSignatures []string `json:"skipSignatures,omitempty"`
+	// Other releases of the software whose version kubeadm does not choose.
+	Versions SoftwareVersions `json:"versions,omitzero"`
 }
 
 // Mirror names servers with copies of upstream's files and images, laid out as for Kubespray.
 type Mirror struct {
-	Files  string `json:"files,omitempty"`  // a URL that has dl.k8s.io/, github.com/ and so on below it
-	Images string `json:"images,omitempty"` // a registry that replaces the host of every image
+	// A URL that has the directories dl.k8s.io, github.com and so on below it. Default:
+	// $HA_INSTALL_MIRROR_FILES, else upstream's servers.
+	Files string `json:"files,omitempty"`
+	// A registry that replaces the registry of every image. Default: $HA_INSTALL_MIRROR_IMAGES, else
+	// upstream's registries.
+	Images string `json:"images,omitempty"`
 }
 
 // SoftwareVersions chooses releases of the software that kubeadm does not choose.
 type SoftwareVersions struct {
-	Containerd string `json:"containerd,omitempty"` // for example 2.3.8
-	Runc       string `json:"runc,omitempty"`       // for example 1.6.0
-	CNIPlugins string `json:"cniPlugins,omitempty"` // for example 1.10.0
+	// A release of containerd 2, such as 2.3.8. Default: the tested release.
+	Containerd string `json:"containerd,omitempty"`
+	// A release of runc, such as 1.6.0. Default: the tested release.
+	Runc string `json:"runc,omitempty"`
+	// A release of the CNI plugins, such as 1.10.0. Default: the tested release.
+	CNIPlugins string `json:"cniPlugins,omitempty"`
 }
 
 // PKI lets the user bring CA files: all eight or none (cluster, front-proxy and
 // etcd CA, each certificate and key; the service-account pair).
 type PKI struct {
-	// Directory is a path relative to the inventory, laid out like
-	// /etc/kubernetes/pki: ca.crt, ca.key, etcd/ca.crt, etcd/ca.key,
-	// front-proxy-ca.crt, front-proxy-ca.key, sa.key, sa.pub.
+	// A directory that is laid out like /etc/kubernetes/pki. It needs all of ca.crt, ca.key, etcd/ca.crt,
+	// etcd/ca.key, front-proxy-ca.crt, front-proxy-ca.key, sa.key and sa.pub. The path is relative to the
+	// inventory. Default: apply generates these files.
 	Directory string `json:"directory,omitempty"`
 }
 
 // Preflight tunes the checks before a host is touched.
 type Preflight struct {
-	// IgnoreErrors are names of checks, ours ("Memory") or kubeadm's
-	// ("SystemVerification"), whose failure becomes a warning.
+	// The names of checks whose failure becomes a warning. A name is ha-install's, such as Memory, or
+	// kubeadm's, such as SystemVerification. Default: none.
 	IgnoreErrors []string `json:"ignoreErrors,omitempty"`
 }
 
 // Kubeadm holds raw fields, merged key by key over what is generated.
 type Kubeadm struct {
-	ClusterConfiguration   map[string]any `json:"clusterConfiguration,omitempty"`   // fields of kubeadm.k8s.io/v1beta4
-	KubeletConfiguration   map[string]any `json:"kubeletConfiguration,omitempty"`   // fields of kubelet.config.k8s.io/v1beta1
-	KubeProxyConfiguration map[string]any `json:"kubeProxyConfiguration,omitempty"` // fields of kubeproxy.config.k8s.io/v1alpha1
+	// Fields of kubeadm's ClusterConfiguration (kubeadm.k8s.io/v1beta4), such as the flags of the API
+	// server. Default: none.
+	ClusterConfiguration map[string]any `json:"clusterConfiguration,omitempty"`
+	// Fields of the KubeletConfiguration (kubelet.config.k8s.io/v1beta1) of all nodes. Default: none.
+	KubeletConfiguration map[string]any `json:"kubeletConfiguration,omitempty"`
+	// Fields of the KubeProxyConfiguration (kubeproxy.config.k8s.io/v1alpha1). Default: none.
+	KubeProxyConfiguration map[string]any `json:"kubeProxyConfiguration,omitempty"`
 }
 
 // CertificateLifetimeFloor is how long any given CA certificate must still be valid.

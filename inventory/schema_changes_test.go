@@ -1,0 +1,76 @@
+package inventory
+
+const (
+	changeNever   = "No. apply refuses another value."
+	changeFormat  = "No. It has only one value."
+	changeNextRun = "Yes. The next command uses it."
+	changeApply   = "Yes, with apply."
+	changeRuntime = "Yes, with apply, one node at a time."
+	changeUpgrade = "Yes, with upgrade, even without a new Kubernetes version."
+	changeAdds    = "Partly. apply adds and updates them. Remove one with kubectl, and here."
+	changeBackup  = "Yes. backup schedule or apply updates the masters."
+)
+
+// changes says whether and how a field can change on a running cluster, by "Type.field". A field
+// that is not listed inherits from the field that contains it.
+var changes = map[string]string{
+	"Cluster.apiVersion": changeFormat,
+	"Cluster.kind":       changeFormat,
+	"Metadata.name":      "No. Every host is marked with the name, and preflight refuses a host of another cluster.",
+
+	"Spec.kubernetes": "Yes, with upgrade: to a newer patch, or to the next minor.",
+	"Spec.endpoint":   changeNever,
+	"Spec.ssh":        changeNextRun,
+	"Spec.preflight":  changeNextRun,
+	"Spec.pki":        "Only with certs rotate-ca. apply refuses CAs that are not the cluster's.",
+	"Spec.kubeadm":    changeUpgrade,
+	"Spec.failover":   "Yes. Run apply, and then upgrade.",
+	"Spec.firewall":   changeApply,
+	"Spec.addons":     changeApply,
+	"Spec.proxy":      changeRuntime,
+	"Spec.registries": changeRuntime,
+	"Spec.containerd": changeRuntime,
+
+	"Spec.authentication": "Yes, with apply, one master at a time and without restarts.",
+
+	"Spec.adopted":      "No. You can neither add this section to a cluster that ha-install made, nor remove it from an adopted one.",
+	"Adoption.packages": "Yes. The next upgrade uses it.",
+	"Adoption.patches":  "Yes. They take effect when a master joins or is upgraded.",
+
+	"LoadBalancer.mode":            "Partly. apply switches between dedicated and masters if the endpoint and its port stay. It refuses a switch to external.",
+	"LoadBalancer.vip":             "Treat it as fixed. ha-install has no procedure that moves a running cluster to another VIP.",
+	"LoadBalancer.interface":       changeApply,
+	"LoadBalancer.virtualRouterID": "Yes, with apply. The VIP is gone for about a second.",
+	"LoadBalancer.frontends":       changeApply,
+
+	"Spec.hosts":           "Yes. apply joins new hosts. Run remove for a node before you delete its entry.",
+	"Host.name":            "No. Run remove, change the name, and run apply.",
+	"Host.role":            "No. Run remove, change the role, and run apply.",
+	"Host.address":         "Yes, if the internal address stays the same.",
+	"Host.internalAddress": "Only by joining the node again: with replace for a master, or with remove and apply for a worker.",
+	"Host.labels":          changeAdds,
+	"Host.taints":          changeAdds,
+	"Host.kubeletArgs":     "Partly. They take effect when the host joins, and when a master is upgraded.",
+	"Host.ssh":             changeNextRun,
+
+	"Network.podCIDR":     changeNever,
+	"Network.serviceCIDR": changeNever,
+	"Network.dnsDomain":   changeNever,
+	"CNI.plugin":          "Not without your own migration. apply installs the new pod network, and leaves the old one in place.",
+	"CNI.backend":         "Not without your own migration. apply rewrites flannel's ConfigMap, but does not restart flannel.",
+	"CNI.port":            changeNever,
+	"CNI.manifests":       changeApply,
+	"CNI.networkPolicy":   changeApply,
+
+	"Software.source":         "Yes. New hosts get that software with apply, and running nodes with upgrade.",
+	"Software.bundle":         "Yes. New hosts get that software with apply, and running nodes with upgrade.",
+	"Software.mirror":         changeNextRun,
+	"Software.trust":          changeNextRun,
+	"Software.skipSignatures": changeNextRun,
+	"Software.versions":       changeUpgrade,
+
+	"Backup.schedule":   changeBackup + " To stop scheduled backups, remove the field and run backup schedule --off.",
+	"Backup.keep":       changeBackup,
+	"Backup.recipients": changeBackup + " Earlier backups keep their recipients.",
+	"Backup.copies":     changeBackup,
+}
