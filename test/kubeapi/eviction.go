@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -27,9 +28,12 @@ func (s *Server) evict(w http.ResponseWriter, r *http.Request, at key) bool {
 		status(w, http.StatusNotFound, "NotFound", fmt.Sprintf("pods %q not found", at.name))
 		return false
 	}
+	if !s.admit(w, admissionv1.Create, "pods/eviction", at.namespace) {
+		return false
+	}
 	typed(s.objects[at], &pod)
 	if waits := pod.Status.Phase == corev1.PodPending; !waits && pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed && pod.DeletionTimestamp == nil {
-		if !s.spend(w, &pod) {
+		if !s.spend(w, r, &pod) {
 			return false
 		}
 	}
@@ -37,13 +41,15 @@ func (s *Server) evict(w http.ResponseWriter, r *http.Request, at key) bool {
 		status(w, http.StatusConflict, "Conflict", "the UID in the precondition does not match the UID in record")
 		return false
 	}
-	s.delete(at)
+	if !dryRun(r) {
+		s.delete(at)
+	}
 	reply(w, http.StatusCreated, Object{"kind": "Status", "apiVersion": "v1", "status": "Success"})
 	return true
 }
 
 // spend takes one disruption off the pod's budget, or answers why not.
-func (s *Server) spend(w http.ResponseWriter, pod *corev1.Pod) bool {
+func (s *Server) spend(w http.ResponseWriter, r *http.Request, pod *corev1.Pod) bool {
 	var guards []key
 	for k, o := range s.objects {
 		if k.resource != "poddisruptionbudgets" || k.namespace != pod.Namespace {
@@ -72,6 +78,9 @@ func (s *Server) spend(w http.ResponseWriter, pod *corev1.Pod) bool {
 			"details": Object{"causes": []Object{{"reason": policyv1.DisruptionBudgetCause, "message": why}}},
 		})
 		return false
+	}
+	if dryRun(r) {
+		return true
 	}
 	o := copied(s.objects[guards[0]])
 	o["status"].(Object)["disruptionsAllowed"] = float64(b.Status.DisruptionsAllowed - 1)

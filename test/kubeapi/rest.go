@@ -33,6 +33,19 @@ var kinds = map[string]kind{
 	"volumeattachments":    {"VolumeAttachment", "storage.k8s.io/v1", false},
 	"clusterroles":         {"ClusterRole", "rbac.authorization.k8s.io/v1", false},
 	"clusterrolebindings":  {"ClusterRoleBinding", "rbac.authorization.k8s.io/v1", false},
+
+	"replicasets":                     {"ReplicaSet", "apps/v1", true},
+	"statefulsets":                    {"StatefulSet", "apps/v1", true},
+	"resourcequotas":                  {"ResourceQuota", "v1", true},
+	"persistentvolumeclaims":          {"PersistentVolumeClaim", "v1", true},
+	"persistentvolumes":               {"PersistentVolume", "v1", false},
+	"endpointslices":                  {"EndpointSlice", "discovery.k8s.io/v1", true},
+	"apiservices":                     {"APIService", "apiregistration.k8s.io/v1", false},
+	"mutatingwebhookconfigurations":   {"MutatingWebhookConfiguration", "admissionregistration.k8s.io/v1", false},
+	"validatingwebhookconfigurations": {"ValidatingWebhookConfiguration", "admissionregistration.k8s.io/v1", false},
+	"jobs":                            {"Job", "batch/v1", true},
+	"customresourcedefinitions":       {"CustomResourceDefinition", "apiextensions.k8s.io/v1", false},
+	"databases":                       {"Database", "example.com/v1", true}, // a tenant's custom resource
 }
 
 // discover answers the discovery paths, in the form that is not aggregated.
@@ -65,7 +78,7 @@ func (s *Server) discover(w http.ResponseWriter, path string) bool {
 	var resources []Object
 	for name, k := range kinds {
 		if k.version == group {
-			resources = append(resources, Object{"name": name, "kind": k.kind, "namespaced": k.namespaced, "verbs": []string{"get", "patch"}})
+			resources = append(resources, Object{"name": name, "kind": k.kind, "namespaced": k.namespaced, "verbs": []string{"get", "list", "patch", "delete"}})
 		}
 	}
 	if resources == nil {

@@ -1,7 +1,8 @@
 // Package kubeapi is an API server in memory, as far as the installer uses
 // one: typed objects by path, label and field selectors, optimistic locking,
 // server-side apply with dry run, eviction under budgets, discovery, /readyz and
-// /metrics. It validates nothing of what the objects mean.
+// /metrics. Of admission it knows dead webhooks and pod quotas; otherwise it validates
+// nothing of what the objects mean.
 package kubeapi
 
 import (
@@ -308,7 +309,7 @@ func (s *Server) rest(w http.ResponseWriter, r *http.Request, at key) bool {
 		reply(w, http.StatusOK, s.list(r, at))
 		return true
 	case r.Method == http.MethodPost:
-		return s.create(w, at, body)
+		return s.create(w, r, at, body)
 	case r.Method == http.MethodDelete && at.name == "":
 		for _, k := range s.selected(r, at) {
 			s.delete(k)
@@ -328,7 +329,7 @@ func (s *Server) rest(w http.ResponseWriter, r *http.Request, at key) bool {
 			status(w, http.StatusConflict, "Conflict", "the object has been modified")
 			return false
 		}
-		reply(w, http.StatusOK, s.store(at, body))
+		return s.write(w, r, at, body)
 	case http.MethodDelete:
 		s.delete(at)
 		reply(w, http.StatusOK, Object{"kind": "Status", "apiVersion": "v1", "status": "Success"})
@@ -365,7 +366,7 @@ func read(r *http.Request) (Object, error) {
 	return body, err
 }
 
-func (s *Server) create(w http.ResponseWriter, at key, body Object) bool {
+func (s *Server) create(w http.ResponseWriter, r *http.Request, at key, body Object) bool {
 	at.name = field(body, "metadata.name")
 	if at.namespace != "" && s.objects[key{"namespaces", "", at.namespace}] == nil {
 		status(w, http.StatusNotFound, "NotFound", fmt.Sprintf("namespaces %q not found", at.namespace))
@@ -375,8 +376,7 @@ func (s *Server) create(w http.ResponseWriter, at key, body Object) bool {
 		status(w, http.StatusConflict, "AlreadyExists", fmt.Sprintf("%s %q already exists", at.resource, at.name))
 		return false
 	}
-	reply(w, http.StatusCreated, s.store(at, body))
-	return true
+	return s.write(w, r, at, body)
 }
 
 // delete removes an object, or a namespace with its contents.
@@ -394,8 +394,11 @@ func (s *Server) delete(at key) {
 // apply merges the body over the object; lists are replaced as a whole.
 func (s *Server) apply(w http.ResponseWriter, r *http.Request, at key, old, body Object) bool {
 	if r.Header.Get("Content-Type") == "application/merge-patch+json" && old != nil {
-		reply(w, http.StatusOK, s.store(at, merge(copied(old), body)))
-		return true
+		return s.write(w, r, at, mergePatch(copied(old), body))
+	}
+	if r.Header.Get("Content-Type") == "application/merge-patch+json" {
+		status(w, http.StatusNotFound, "NotFound", fmt.Sprintf("%s %q not found", at.resource, at.name))
+		return false
 	}
 	if r.Header.Get("Content-Type") != "application/apply-patch+yaml" || r.URL.Query().Get("fieldManager") == "" {
 		status(w, http.StatusUnsupportedMediaType, "UnsupportedMediaType", r.Header.Get("Content-Type"))

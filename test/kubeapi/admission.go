@@ -1,0 +1,108 @@
+package kubeapi
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+
+	admissionv1 "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
+)
+
+func dryRun(r *http.Request) bool { return r.URL.Query().Get("dryRun") != "" }
+
+// AdmitsPod reports whether a controller could create one more pod in the namespace.
+func (s *Server) AdmitsPod(namespace string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.admit(httptest.NewRecorder(), admissionv1.Create, "pods", namespace)
+}
+
+// admit answers a request that admission refuses. It knows validating webhooks that fail closed
+// and have no Service, and quotas on the number of pods.
+func (s *Server) admit(w http.ResponseWriter, op admissionv1.OperationType, resource, namespace string) bool {
+	for k, o := range s.objects {
+		switch {
+		case k.resource == "validatingwebhookconfigurations":
+			var c admissionv1.ValidatingWebhookConfiguration
+			typed(o, &c)
+			if why := s.deadWebhook(c.Webhooks, op, resource); why != "" {
+				status(w, http.StatusInternalServerError, "InternalError", "Internal error occurred: "+why)
+				return false
+			}
+		case k.resource == "resourcequotas" && k.namespace == namespace && resource == "pods" && op == admissionv1.Create:
+			var q corev1.ResourceQuota
+			typed(o, &q)
+			most, limited := q.Spec.Hard[corev1.ResourcePods]
+			if used := s.count("pods", namespace); limited && used >= most.Value() {
+				status(w, http.StatusForbidden, "Forbidden",
+					fmt.Sprintf(`pods "new" is forbidden: exceeded quota: %s, requested: pods=1, used: pods=%d, limited: pods=%d`, k.name, used, most.Value()))
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (s *Server) deadWebhook(hooks []admissionv1.ValidatingWebhook, op admissionv1.OperationType, resource string) string {
+	for _, h := range hooks {
+		service := h.ClientConfig.Service
+		if service == nil || h.FailurePolicy != nil && *h.FailurePolicy == admissionv1.Ignore || s.objects[key{"services", service.Namespace, service.Name}] != nil {
+			continue
+		}
+		if slices.ContainsFunc(h.Rules, func(r admissionv1.RuleWithOperations) bool {
+			return slices.Contains(r.Resources, resource) && (slices.Contains(r.Operations, op) || slices.Contains(r.Operations, admissionv1.OperationAll))
+		}) {
+			return fmt.Sprintf(`failed calling webhook %q: failed to call webhook: Post "https://%s.%s.svc:443/?timeout=10s": service %q not found`,
+				h.Name, service.Name, service.Namespace, service.Name)
+		}
+	}
+	return ""
+}
+
+func (s *Server) count(resource, namespace string) (n int64) {
+	for k := range s.objects {
+		if k.resource == resource && k.namespace == namespace {
+			n++
+		}
+	}
+	return n
+}
+
+// mergePatch applies a JSON merge patch, in which null removes a field.
+func mergePatch(into, patch Object) Object {
+	if into == nil {
+		into = Object{}
+	}
+	for k, v := range patch {
+		switch v := v.(type) {
+		case nil:
+			delete(into, k)
+		case Object:
+			at, _ := into[k].(Object)
+			if into[k] = mergePatch(at, v); k == "annotations" && len(into[k].(Object)) == 0 {
+				delete(into, k) // the API server omits an empty map
+			}
+		default:
+			into[k] = v
+		}
+	}
+	return into
+}
+
+// write answers a request that creates or updates an object, and reports whether it stored it.
+func (s *Server) write(w http.ResponseWriter, r *http.Request, at key, o Object) bool {
+	op, code := admissionv1.Update, http.StatusOK
+	if r.Method == http.MethodPost {
+		op, code = admissionv1.Create, http.StatusCreated
+	}
+	if !s.admit(w, op, at.resource, at.namespace) {
+		return false
+	}
+	if !dryRun(r) {
+		o = s.store(at, o)
+	}
+	reply(w, code, o)
+	return !dryRun(r)
+}
