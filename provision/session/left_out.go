@@ -24,6 +24,32 @@ func (s *Session) AllowDropouts() {
 	s.LeaveOut(s.down)
 }
 
+// ErrLeftOutByName is why a worker is left out that the operator named. It does not fail the run.
+var ErrLeftOutByName = errors.New("left out by --leave-out")
+
+// LeaveOutByName lets the workflow go on without these workers, whether they answer or not.
+func (s *Session) LeaveOutByName(workers []string) error {
+	named := map[string]error{}
+	for _, name := range workers {
+		if ih, _ := s.Cluster.HostByName(name); ih.Role != inventory.RoleWorker {
+			return fmt.Errorf("cannot leave out %s: it is not a worker of the inventory", name)
+		}
+		named[name] = ErrLeftOutByName
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.Copy(named, s.leftOut)
+	s.leftOut, s.maxLeftOut = named, max(s.maxLeftOut, len(named))
+	return nil
+}
+
+// dropouts returns those of the left-out hosts that the operator did not name.
+func dropouts(leftOut map[string]error) map[string]error {
+	failed := maps.Clone(leftOut)
+	maps.DeleteFunc(failed, func(_ string, why error) bool { return errors.Is(why, ErrLeftOutByName) })
+	return failed
+}
+
 // LeaveOut implements phase.Dropouts. A worker that another operation holds is never left out.
 func (s *Session) LeaveOut(failed map[string]error) bool {
 	s.mu.Lock()

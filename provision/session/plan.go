@@ -63,7 +63,7 @@ func newPlan(ctx context.Context, c *inventory.Cluster, more func() (map[string]
 }
 
 // RequireNoneLeftOut returns the error that a run of this plan would end with, if any.
-func (p Plan) RequireNoneLeftOut() error { return leftOutError(p.whyLeftOut()) }
+func (p Plan) RequireNoneLeftOut() error { return leftOutError(dropouts(p.whyLeftOut())) }
 
 func (p Plan) whyLeftOut() map[string]error {
 	why := map[string]error{}

@@ -80,7 +80,7 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 		if err != nil {
 			return err
 		}
-		return s.RequireNoneLeftOut()
+		return leftOutError(dropouts(s.LeftOut()))
 	})
 }
 
