@@ -2,6 +2,7 @@ package kube
 
 import (
 	"context"
+	"maps"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -13,16 +14,25 @@ const CordonedBy = "ha-install.io/cordoned-by"
 // Cordon makes a Node unschedulable and records the operation by ("upgrade"). It leaves an
 // already cordoned Node unchanged.
 func (c *Client) Cordon(ctx context.Context, node, by string) error {
+	return c.CordonNoting(ctx, node, by, nil)
+}
+
+// CordonNoting is Cordon, and sets more annotations in the same write, even on a Node that is
+// cordoned already.
+func (c *Client) CordonNoting(ctx context.Context, node, by string, annotations map[string]string) error {
 	nodes := c.CoreV1().Nodes()
 	return onConflict(func() error {
 		n, err := nodes.Get(ctx, node, metav1.GetOptions{})
-		if err != nil || n.Spec.Unschedulable {
+		if err != nil || n.Spec.Unschedulable && len(annotations) == 0 {
 			return err
 		}
 		if n.Annotations == nil {
 			n.Annotations = map[string]string{}
 		}
-		n.Spec.Unschedulable, n.Annotations[CordonedBy] = true, by
+		maps.Copy(n.Annotations, annotations)
+		if !n.Spec.Unschedulable {
+			n.Spec.Unschedulable, n.Annotations[CordonedBy] = true, by
+		}
 		_, err = nodes.Update(ctx, n, metav1.UpdateOptions{FieldManager: fieldManager})
 		return err
 	})
