@@ -37,6 +37,14 @@ const MirrorAddress = "127.0.0.1:5877"
 // ConformanceDir, in the cache, holds Kubernetes' test suite in bin, and its images in mirror.
 const ConformanceDir = "conformance"
 
+// TenantsDir, in the cache, holds the manifests of the lab's tenants, and their images in mirror.
+const (
+	TenantsDir     = "tenants"
+	TenantStorage  = "storage.yaml"
+	TenantOperator = "operator.yaml"
+	TenantDatabase = "database.yaml"
+)
+
 // MirrorDir holds what test/software has published.
 func (l *Lab) MirrorDir() string { return filepath.Join(l.Cache, "mirror") }
 

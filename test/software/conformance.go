@@ -43,6 +43,17 @@ func (w *workshop) publishConformance(ctx context.Context, version, dir string) 
 	if err != nil {
 		return err
 	}
+	if err := w.publishImages(dir, images); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(filepath.Join(dir, "bin")); err != nil {
+		return err
+	}
+	return os.Symlink(b.dir, filepath.Join(dir, "bin"))
+}
+
+// publishImages puts images into a mirror of their own below dir, which hosts pull from.
+func (w *workshop) publishImages(dir string, images []mirror.Image) error {
 	m, err := mirror.Open(filepath.Join(dir, "mirror"))
 	if err != nil {
 		return err
@@ -54,14 +65,11 @@ func (w *workshop) publishConformance(ctx context.Context, version, dir string) 
 		}
 		fmt.Fprintln(key, dir, img.Entrypoint, img.Cmd, img.User)
 		img.Zstd = true
-		if err := w.once("conformance "+path.Base(img.Ref), string(key.Sum(nil)), func() error { return m.Image(img, mirror.Architectures{w.arch}) }); err != nil {
+		if err := w.once(filepath.Base(dir)+" "+path.Base(img.Ref), string(key.Sum(nil)), func() error { return m.Image(img, mirror.Architectures{w.arch}) }); err != nil {
 			return err
 		}
 	}
-	if err := os.RemoveAll(filepath.Join(dir, "bin")); err != nil {
-		return err
-	}
-	return os.Symlink(b.dir, filepath.Join(dir, "bin"))
+	return nil
 }
 
 // suiteImages returns stand-ins for those of refs that conformance tests start.
@@ -130,11 +138,15 @@ func (l *layers) of(dir string, paths ...string) []byte {
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(l.sources, file)
 		}
-		content, err := os.ReadFile(file)
-		l.note(err)
-		files[filepath.Base(file)] = content
+		files[filepath.Base(file)] = l.read(file)
 	}
 	return mirror.Tar(dir, files)
+}
+
+func (l *layers) read(file string) []byte {
+	content, err := os.ReadFile(file)
+	l.note(err)
+	return content
 }
 
 // setuid returns a layer with one program that runs as root.

@@ -6,6 +6,7 @@
 //	go run ./test/software -tested 2       the two newest tested releases
 //	go run ./test/software -distribution bookworm -distribution ./noble.sources
 //	go run ./test/software -conformance    Kubernetes' test suite and its images; no bundle
+//	go run ./test/software -tenants        a PostgreSQL operator, its database and its storage; no bundle
 //	go run ./test/software COMMAND...      serve the mirror while a command runs; no bundle
 //
 // Everything is kept in ${HA_INSTALL_CACHE:-~/.cache/ha-install}; a second run takes seconds.
@@ -33,6 +34,7 @@ func main() {
 	flag.Var(&distributions, "distribution", "release whose packages are published (\"trixie\"), or a file of its apt sources; may be given several times (default: this machine's)")
 	tested := flag.Int("tested", 1, "how many of the newest tested releases to add")
 	conformance := flag.Bool("conformance", false, "build only Kubernetes' conformance suite and its images, for the lab's release")
+	tenants := flag.Bool("tenants", false, "build only the manifests and images of the lab's tenants")
 	flag.Parse()
 	for i := range min(*tested, len(inventory.TestedVersions)) {
 		versions = append(versions, inventory.TestedVersions[len(inventory.TestedVersions)-1-i])
@@ -44,6 +46,8 @@ func main() {
 	case err != nil:
 	case *conformance:
 		err = w.publishConformance(ctx, lab.DefaultVersion, filepath.Join(w.cache, lab.ConformanceDir))
+	case *tenants:
+		err = w.publishTenants(ctx, filepath.Join(w.cache, lab.TenantsDir))
 	default:
 		err = w.run(ctx, versions, distributions, flag.Args())
 	}

@@ -124,6 +124,9 @@ func copyTar(t *tar.Writer, from *tar.Reader, seen map[string]bool) error {
 }
 
 func unread(name string) bool {
+	if strings.HasPrefix(name, "usr/share/postgresql/") || strings.HasPrefix(name, "usr/share/zoneinfo/") {
+		return false
+	}
 	for _, prefix := range []string{"usr/share/", "usr/lib/x86_64-linux-gnu/gconv/", "usr/lib/aarch64-linux-gnu/gconv/"} {
 		if strings.HasPrefix(name, prefix) {
 			return true
