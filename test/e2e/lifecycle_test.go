@@ -18,13 +18,11 @@ var (
 	allMasters = []string{"cp-1", "cp-2", "cp-3", "cp-4", "cp-5"}
 )
 
-// reset checks that a reset needs the cluster's name, stops everything, and moves keys and
+func reset(t *testing.T) { resetOf(t, baseHosts, masters) }
+
+// resetOf checks that a reset needs the cluster's name, stops everything, and moves keys and
 // data aside. It must leave a backup that the inventory's recipients can decrypt.
-func reset(t *testing.T) {
-	hosts, controlPlanes := baseHosts, masters
-	if *long { // the cluster has grown
-		hosts, controlPlanes = allHosts, allMasters
-	}
+func resetOf(t *testing.T, hosts, controlPlanes []string) {
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -33,8 +34,11 @@ var (
 	moreHosts = []string{"cp-4", "cp-5", "w-2"}
 )
 
-// long adds the parts that are too slow for every change. `make e2e-long` sets it.
-var long = flag.Bool("long", false, "also the parts that make e2e-long adds")
+var (
+	suite = flag.String("suite", quickSuite, "the suite to run; see suites_test.go")
+	// long makes parts try more cases. Every suite but the quick one sets it.
+	long = flag.Bool("long", false, "also the cases that are too slow for every change")
+)
 
 // clusterName is what the lab's inventory calls its cluster.
 const clusterName = "lab"
@@ -76,93 +80,14 @@ func setUp(ctx context.Context) error {
 	return theLab.Up(ctx, os.Stderr)
 }
 
-// TestCluster runs its parts in order, each on the cluster that the previous one left.
+// TestCluster runs the parts of a suite in order, each on the cluster that the previous one left.
 // Most parts also run alone (-run TestCluster/status) once "install" has run.
 func TestCluster(t *testing.T) {
-	type part struct {
-		name string
-		run  func(*testing.T)
-		long bool
+	parts, known := suites()[*suite]
+	if !known {
+		t.Fatalf("there is no suite %q; there are %q", *suite, slices.Sorted(maps.Keys(suites())))
 	}
-	parts := []part{
-		{"refusals", refusals, false},
-		{"a broken mirror", brokenMirror, false},
-		{"bare hosts are as simulated", bareHosts, false},
-		{"plan of bare hosts", planBare, false},
-		{"install", install, false},
-		{"second apply", secondApply, false},
-		{"a bundle from an empty cache", createdBundle, false},
-		{"a cluster is as simulated", madeCluster, false},
-		{"lock and history", lockAndHistory, false},
-		{"plan of a finished cluster", planFinished, false},
-		{"asked on a terminal", askedOnTerminal, false},
-		{"status", statusWithFaults, false},
-		{"pods that are cut off", podsCutOff, false},
-		{"network policies", networkPolicies, false},
-		{"network policies turned off and on", policiesOffAndOn, true},
-		{"what breaks pods is named", brokenPods, true},
-		{"DNS as kubeadm leaves it", kubeadmsDNS, true},
-		{"fault 1: power off a master", powerOffMasters, false},
-		{"fault 6: power off the balancer with the VIP", powerOffBalancer, false},
-		{"fault 34: all masters lose their power at once", powerOffAllMasters, false},
-		// No write may take a second here. Until all members restart, killed ones keep etcd busy.
-		{"backup", backups, false},
-		{"one namespace", oneNamespace, false},
-		{"addons", chartAddon, true},
-		{"reboot", rebootAll, true},
-		{"backups by schedule", backupsBySchedule, true},
-		{"both balancers start anew", restartBalancers, true},
-		{"NetworkManager restarts", restartNetworkManager, true},
-		{"a configuration that HAProxy refuses", badConfiguration, true},
-		{"a stranger announces the VIP", strangersAdverts, true},
-		{"planned restarts are not noticed", plannedRestarts, true},
-		{"certificates", expiring, true},
-		{"rotate the CAs", rotateCAs, true},
-		{"changed settings", settings, true},
-		{"JWT login", jwtLogin, true},
-		{"kubeconfig of a user", kubeconfigOfAUser, false},
-		{"audit", audited, false},
-		{"etcd members", etcdMembers, false},
-		{"fault 10: two data directories are emptied", emptied, false},
-		{"etcd NOSPACE", etcdNoSpace, true},
-		{"drill", drills, true},
-		{"fast failover", fastFailover, true},
-		{"drill with the power taken", drillWithPower, true},
-		{"drill killed", drillsKilled, true},
-		{"restore", restores, true},
-		{"recover", recovers, true},
-		{"conflicts", conflicts, false},
-		{"other people's files", otherPeoplesFiles, false},
-		{"replace", replaced, true},
-		{"another distribution", otherDistribution, true},
-		{"grow through faults", grow, true},
-		{"two of five masters lost", twoOfFiveLost, true},
-		{"reset", reset, false},
-		{"reset hosts are as simulated", resetHosts, false},
-		{"trial", trial, true},
-		{"fault 3: installer killed along the way", fault3, true},
-		{"upgrade", upgradeUnnoticed, true},
-		{"upgrade and back", upgradeAndBack, true},
-		{"every minor in turn", everyMinor, true},
-		{"upgrade through faults", upgradeThroughFaults, true},
-		{"upgrade beside a slow disk", upgradeBesideASlowDisk, true},
-		{"upgrade killed everywhere", upgradeKilled, true},
-		{"upgrade by a patch", upgradeByAPatch, true},
-		{"every source of software", everySource, true},
-		{"packages from the hosts' repositories", ownRepositories, true},
-		{"used hosts", usedHosts, true},
-		{"two families of distributions", twoFamilies, true},
-		{"adopt by the guide", adoptByTheGuide, true},
-		{"adopt in KubeOne's way", adoptInKubeOnesWay, true},
-		{"variants", variants, true},
-		{"balancer on the masters", balancerOnMasters, true},
-		{"restore onto other hosts", restoredElsewhere, true},
-		{"external balancer", externalBalancer, true},
-		{"stopped and planned", stoppedAndPlanned, true},
-		{"fault 3: installer killed once", killedOnce, true},
-		{"conformance", conformance, true},
-	}
-	parts = slices.DeleteFunc(parts, func(p part) bool { return p.long && !*long })
+	*long = *long || *suite != quickSuite
 	for _, part := range parts {
 		began := time.Now()
 		steal.worst.Store(0)

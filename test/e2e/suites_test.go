@@ -1,0 +1,133 @@
+//go:build e2e
+
+package e2e
+
+import "testing"
+
+// part is one test of a suite.
+type part struct {
+	name string
+	run  func(*testing.T)
+}
+
+// quickSuite is what `make e2e` runs.
+const quickSuite = "quick"
+
+// suites returns the parts of each suite. A suite starts from any state of the lab, and must take
+// less than an hour. The Makefile's SUITES lists those of `make e2e-long`.
+func suites() map[string][]part {
+	fresh := part{"a fresh cluster", func(t *testing.T) { needUndisturbed(t) }}
+	return map[string][]part{
+		quickSuite: append(everyChange(), part{"tenants", tenantsAreSafe}),
+		"core":     everyChange(),
+		"tenants":  {{"tenants through every verb", tenantsThroughEveryVerb}},
+		"network": {
+			fresh,
+			{"network policies turned off and on", policiesOffAndOn},
+			{"what breaks pods is named", brokenPods},
+			{"DNS as kubeadm leaves it", kubeadmsDNS},
+			{"addons", chartAddon},
+			{"reboot", rebootAll},
+			{"backups by schedule", backupsBySchedule},
+			{"both balancers start anew", restartBalancers},
+			{"NetworkManager restarts", restartNetworkManager},
+			{"a configuration that HAProxy refuses", badConfiguration},
+			{"a stranger announces the VIP", strangersAdverts},
+		},
+		"restarts": {
+			fresh,
+			{"planned restarts are not noticed", plannedRestarts},
+			{"certificates", expiring},
+			{"rotate the CAs", rotateCAs},
+			{"changed settings", settings},
+			{"JWT login", jwtLogin},
+		},
+		"failures": {
+			fresh,
+			{"etcd NOSPACE", etcdNoSpace},
+			{"drill", drills},
+			{"fast failover", fastFailover},
+			{"drill with the power taken", drillWithPower},
+			{"drill killed", drillsKilled},
+			{"restore", restores},
+			{"recover", recovers},
+		},
+		"members": {
+			fresh,
+			{"replace", replaced},
+			{"another distribution", otherDistribution},
+			{"grow through faults", grow},
+			{"two of five masters lost", twoOfFiveLost},
+			{"reset of five masters", func(t *testing.T) { resetOf(t, allHosts, allMasters) }},
+		},
+		"installs": {
+			{"trial", trial},
+			{"fault 3: installer killed along the way", fault3},
+			{"stopped and planned", stoppedAndPlanned},
+			{"fault 3: installer killed once", killedOnce},
+		},
+		"hosts": {
+			{"every source of software", everySource},
+			{"packages from the hosts' repositories", ownRepositories},
+			{"used hosts", usedHosts},
+			{"two families of distributions", twoFamilies},
+			{"adopt by the guide", adoptByTheGuide},
+			{"adopt in KubeOne's way", adoptInKubeOnesWay},
+		},
+		"layouts": {
+			fresh,
+			{"variants", variants},
+			{"balancer on the masters", balancerOnMasters},
+			{"restore onto other hosts", restoredElsewhere},
+			{"external balancer", externalBalancer},
+		},
+		"upgrades": {
+			{"upgrade", upgradeUnnoticed},
+			{"upgrade and back", upgradeAndBack},
+			{"every minor in turn", everyMinor},
+			{"upgrade by a patch", upgradeByAPatch},
+		},
+		"upgrade-faults": {
+			{"upgrade through faults", upgradeThroughFaults},
+			{"upgrade beside a slow disk", upgradeBesideASlowDisk},
+			{"upgrade killed everywhere", upgradeKilled},
+		},
+		"conformance": {
+			{"conformance", conformance},
+		},
+	}
+}
+
+// everyChange is the life of one cluster, from bare hosts to its reset.
+func everyChange() []part {
+	return []part{
+		{"refusals", refusals},
+		{"a broken mirror", brokenMirror},
+		{"bare hosts are as simulated", bareHosts},
+		{"plan of bare hosts", planBare},
+		{"install", install},
+		{"second apply", secondApply},
+		{"a bundle from an empty cache", createdBundle},
+		{"a cluster is as simulated", madeCluster},
+		{"lock and history", lockAndHistory},
+		{"plan of a finished cluster", planFinished},
+		{"asked on a terminal", askedOnTerminal},
+		{"status", statusWithFaults},
+		{"pods that are cut off", podsCutOff},
+		{"network policies", networkPolicies},
+		{"fault 1: power off a master", powerOffMasters},
+		{"fault 6: power off the balancer with the VIP", powerOffBalancer},
+		{"fault 34: all masters lose their power at once", powerOffAllMasters},
+		// No write may take a second here. Until all members restart, killed ones keep etcd busy.
+		{"backup", backups},
+		{"one namespace", oneNamespace},
+		{"kubeconfig of a user", kubeconfigOfAUser},
+		{"audit", audited},
+		{"etcd members", etcdMembers},
+		{"fault 10: two data directories are emptied", emptied},
+		{"conflicts", conflicts},
+		{"other people's files", otherPeoplesFiles},
+		{"reset", reset},
+		{"reset hosts are as simulated", resetHosts},
+	}
+}
