@@ -6,6 +6,8 @@ SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo development)
 MODULE := github.com/ha-install/ha-install
 LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION) -X $(MODULE)/cmd.commit=$(shell git rev-parse HEAD 2>/dev/null)
+# Its exported Go names stay, and only code that is newer gets the newer linters.
+RELEASED := a6eb37d
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
 # sudo's PATH lacks /usr/local/go/bin. test/go.sh may install Go in the cache.
@@ -23,7 +25,7 @@ LAB := go run ./test/lab/cmd/lab
 # Bundles have packages for this machine's distribution, or for these.
 DISTRIBUTIONS ?= $(HA_INSTALL_LAB_DISTRIBUTION)
 
-.PHONY: help go browser build lint test test-packages test-workflows test-everywhere e2e e2e-long conformance bench demo lab-up lab-down lab-ssh lab-status bundle deps clean
+.PHONY: help go browser build lint vulncheck test test-packages test-workflows test-everywhere e2e e2e-long conformance bench demo lab-up lab-down lab-ssh lab-status bundle tenants deps clean
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -49,13 +51,22 @@ test-release: go ## Release the last commit twice, compare, install and run it; 
 deps: go ## Install the packages that the tests and the lab use
 	@./test/deps.sh tests lab
 
-lint: go ## gofmt, go vet, staticcheck
+lint: go ## gofmt, go vet, staticcheck; golangci-lint and ShellCheck on new code; the released Go names
+	@./test/deps.sh lint
 	@unformatted=$$(gofmt -l cmd inventory provision templates test); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
 	go vet -tags e2e ./...
 	go run $(STATICCHECK) -tags e2e ./...
 	go vet -C $(VIEWERS) ./...
 	go run -C $(VIEWERS) $(STATICCHECK) ./...
+	./test/lint.sh $(RELEASED)
+	./test/apidiff.sh $(RELEASED)
+
+# govulncheck exits with 3 if it finds something, and with 1 if it cannot look.
+vulncheck: go ## Known vulnerabilities in the code that the program calls; needs Go's database
+	GOBIN=$(HA_INSTALL_CACHE)/govulncheck go install golang.org/x/vuln/cmd/govulncheck@v1.10.0
+	@$(HA_INSTALL_CACHE)/govulncheck/govulncheck $(if $(VULNDB),-db $(VULNDB)) ./cmd/ha-install || { code=$$?; \
+		[ $$code = 3 ] || echo "Nothing was checked. If the database cannot be reached, name a copy: make vulncheck VULNDB=file:///DIR" >&2; exit $$code; }
 
 test: go ## Unit, golden, architecture and in-process tests; no lab
 	@./test/deps.sh tests
@@ -83,6 +94,9 @@ test-everywhere: ## The same with every workflow killed at every point: minutes
 bundle: deps ## Compile the lab's mirror and a bundle, cached; K8S=v1.36.8 DISTRIBUTIONS="bookworm noble"
 	go run ./test/software $(if $(K8S),-tested 0 -k8s $(K8S)) $(addprefix -distribution ,$(DISTRIBUTIONS))
 
+tenants: deps ## Compile the lab's database, its operator and its storage, cached
+	go run ./test/software -tenants
+
 lab-up: deps bundle ## Bring up two balancers, three masters and a worker, bare
 	$(LAB) up
 
@@ -101,19 +115,32 @@ browser: go # Compile the driver now, not during a timed test
 
 # Run nothing else at the same time: busy cores delay the hosts, and the suite
 # asserts that no write fails.
-e2e: build browser lab-up ## The suite on real hosts, and the report's page in a browser
+e2e: build browser lab-up tenants ## The quick suite on real hosts, and the report's page in a browser
 	@./test/suite.sh -timeout 70m ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
 
-e2e-long: build browser lab-up ## The suite, and the parts that are too long for each change
-	go run ./test/software -tested 3 -k8s first-patch -k8s newest
-	go run ./test/software -distribution bookworm -distribution noble -distribution trixie
-	go run ./test/software -conformance
-	@./test/suite.sh -timeout 480m ./test/e2e -long
-	@./test/suite.sh -timeout 30m ./templates/settings -long
+# See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
+SUITES := core network restarts failures members installs hosts layouts upgrades upgrade-faults lived-in causes tenants conformance settings
+SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
+SOFTWARE_hosts := -tested 2
+SOFTWARE_upgrades := -tested 3 -k8s first-patch -k8s newest
+SOFTWARE_upgrade-faults := -tested 2
+SOFTWARE_tenants := -tested 2
+SOFTWARE_conformance := -conformance
+SOFTWARE_settings := -tested 3
+
+e2e-long: build browser lab-up tenants ## Every long suite in turn; SUITES="upgrades tenants" selects some
+	@$(MAKE) --no-print-directory -k -j1 $(addprefix suite-,$(SUITES))
+
+suite-settings:
+	go run ./test/software $(SOFTWARE_settings)
+	@./test/suite.sh -timeout 60m ./templates/settings -long
+
+suite-%:
+	go run ./test/software $(SOFTWARE_$*)
+	@./test/suite.sh -timeout 60m ./test/e2e -suite $* -focus '$(or $(FOCUS),.)' $(if $(filter core,$*),,-run TestCluster)
 
 conformance: build lab-up ## Kubernetes' conformance suite on a new cluster; FOCUS=REGEXP selects tests
-	go run ./test/software -conformance
-	@./test/suite.sh -timeout 240m ./test/e2e -long -run TestCluster/conformance -focus '$(or $(FOCUS),.)'
+	@$(MAKE) --no-print-directory suite-conformance
 
 demo: deps build ## Bare hosts to a verified cluster, and a look around
 	@if bin/ha-install versions; then \

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the packages of Debian or Ubuntu that are called, if they are not there:
-#   deps.sh [go] [tests] [lab] [browser] [release]
+#   deps.sh [go] [lint] [tests] [lab] [browser] [release]
 # Without root it uses sudo.
 set -eu
 missing=
@@ -8,6 +8,7 @@ need() { # need PACKAGE FILE
 	[ -e "$2" ] || missing="$missing $1"
 }
 of_go() { need golang-go /usr/bin/go; need ca-certificates /etc/ssl/certs/ca-certificates.crt; }
+of_lint() { need shellcheck /usr/bin/shellcheck; need git /usr/bin/git; }
 of_tests() {
 	need haproxy /usr/sbin/haproxy
 	need keepalived /usr/sbin/keepalived
@@ -101,6 +102,7 @@ of_bookworm() {
 	fetched=$(mktemp -d)
 	chmod 755 "$fetched"
 	mkdir -p "$fetched/lists/partial"
+	# shellcheck disable=SC2016 # apt expands these
 	from=$(apt-get indextargets --format '$(ORIGIN) $(REPO_URI)' 'Created-By: Packages' | awk '$1 == "Debian" && !/security/ { print $2; exit }')
 	if [ -z "$from" ]; then # Ubuntu's own packages tell where Debian's are, and bring the keys
 		$apt install -y -qq --no-install-recommends python-apt-common debian-archive-keyring >/dev/null || return 1
@@ -120,7 +122,7 @@ of_bookworm() {
 # sudo hands on no environment; Ubuntu's needrestart asks which services to restart.
 apt="$root env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get"
 $apt update -qq
-absent= found=
+absent='' found=''
 for package in $missing; do
 	if [ -n "$(apt-cache show "$package" 2>/dev/null)" ]; then # what others only mention is no error
 		found="$found $package"
