@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -29,16 +30,21 @@ import (
 // firstSampleLimit keeps a broken cluster from delaying preflight, which may say why it is broken.
 const firstSampleLimit = 500 * time.Millisecond
 
-// begin surveys the hosts, and samples etcd. Its leader must be stable for a second, which then
+// begin surveys the hosts and their Nodes, and samples etcd. Its leader must be stable for a second, which then
 // passes during preflight.
 func begin(ctx context.Context, k *node.Kit) error {
-	err := k.FindStartingPoint(ctx)
-	if err == nil && k.Established {
+	if err := k.FindStartingPoint(ctx); err != nil || !k.Established {
+		return err
+	}
+	var sample sync.WaitGroup
+	defer sample.Wait()
+	sample.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, firstSampleLimit)
 		defer cancel()
 		k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
-	}
-	return err
+	})
+	surveyNodes(ctx, k)
+	return nil
 }
 
 // checkExistingCluster checks an established cluster before any change. It must be healthy,

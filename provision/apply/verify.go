@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -28,20 +27,11 @@ func reportUnlistedNodes(s *session.Session) phase.Check {
 		if err != nil {
 			return err
 		}
-		list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-		if err != nil {
-			return err
-		}
-		var others []string
-		for _, n := range list.Items {
-			if _, ours := s.Cluster.HostByName(n.Name); !ours {
-				others = append(others, n.Name)
-			}
-		}
+		others, err := unlisted.Read(ctx, client, s.Cluster)
 		if len(others) > 0 {
 			phase.Tell(ctx, fmt.Sprintf("left alone, as the inventory does not have them: %s\n  to remove one from the cluster, put it back in the inventory, then run ha-install remove INVENTORY %s",
-				strings.Join(others, ", "), others[0]))
+				strings.Join(others.Names(), ", "), others[0].Name))
 		}
-		return nil
+		return err
 	}}
 }

@@ -26,6 +26,11 @@ type HostFacts struct {
 	foreignVRRP bool
 	// HoldsVIP is read only when the set of balancers or the router ID changes.
 	HoldsVIP bool
+	// leftBehind is set for a worker that missed a rotation of the CAs.
+	leftBehind bool
+	// RepairNode and RepairNetwork are set by apply if the host's Node, or its pod network, may be
+	// damaged.
+	RepairNode, RepairNetwork bool
 }
 
 // StartingPoint is where a run of apply starts from.

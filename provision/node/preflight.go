@@ -24,7 +24,14 @@ import (
 
 // PreflightReport checks, read-only, that all hosts can run the cluster. software may be nil.
 func PreflightReport(ctx context.Context, s *session.Session, software *bundle.Bundle) preflight.Report {
-	return RunPreflight(ctx, s, software, false, preflight.Options{ListenAlways: true, Balancers: true})
+	options := preflight.Options{ListenAlways: true, Balancers: true}
+	report := RunPreflight(ctx, s, software, false, options)
+	foreign := func(f preflight.Finding) bool { return f.Check == preflight.CheckForeignFiles && f.Fix != "" }
+	if k := (&Kit{Session: s}); slices.ContainsFunc(report.Findings, foreign) && k.Survey(ctx) == nil && len(k.LeftBehind()) > 0 {
+		options.LeftBehind = inventory.HostNames(k.LeftBehind())
+		return RunPreflight(ctx, s, software, false, options)
+	}
+	return report
 }
 
 // RunPreflight completes options from the session and the bundle, and runs the checks. Its
@@ -93,6 +100,7 @@ func Preflight(k *Kit) phase.Phase { return PreflightWith(k, preflight.Options{B
 
 // PreflightWith is Preflight with the caller's options.
 func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
+	options.LeftBehind = inventory.HostNames(k.LeftBehind())
 	return phase.Phase{
 		Name: "preflight",
 		Gate: []phase.Check{{Name: "preflight", Run: func(ctx context.Context) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"sync"
 
@@ -39,8 +40,10 @@ func (k *Kit) Survey(ctx context.Context) (err error) {
 	if err := k.checkAdoption(); err != nil {
 		return err
 	}
-	k.StartingPoint, err = decideStartingPoint(k.Cluster, k.Facts)
-	return err
+	if k.StartingPoint, err = decideStartingPoint(k.Cluster, k.Facts); err != nil {
+		return err
+	}
+	return findLeftBehind(ctx, k.Session, k.Facts)
 }
 
 func gatherHostFacts(ctx context.Context, s *session.Session) (map[string]HostFacts, error) {
@@ -163,7 +166,7 @@ func requireOneCA(c *inventory.Cluster, facts map[string]HostFacts) error {
 		if m.Cluster != c.Metadata.Name || m.CASHA256 == "" {
 			continue
 		}
-		if at != "" && !m.SharesCA(last) {
+		if at != "" && !m.SharesCA(last) && !slices.Contains(lineage(c, facts, last.CASHA256), m.CASHA256) {
 			return &failure.ConflictError{
 				What: fmt.Sprintf("%s and %s belong to two different clusters named %s", at, h.Name, c.Metadata.Name),
 				Why:  fmt.Sprintf("their CA sets are %.12s and %.12s", last.CASHA256, m.CASHA256),

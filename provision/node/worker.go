@@ -64,10 +64,13 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 		},
 		Gate:        []phase.Check{gate.KubeletHealthy(k.Session, ih), gate.NodeRegistered(k.Session, ih)},
 		GateTimeout: timing.JoinTimeout,
-		After:       []string{"init"},
+		After:       []string{"init", repairPhase},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainJoinWorker(ctx, k.Session, ih) },
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
 			changes, err := explainJoinWorker(ctx, k.Session, ih)
+			if k.Facts[ih.Name].RepairNode { // only if its kubelet does not register
+				return phase.NotKnown, changes, err
+			}
 			return phase.ToChange, changes, err
 		},
 	}

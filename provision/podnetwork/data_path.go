@@ -9,8 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -35,7 +38,7 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 			if waits, err := awaitsUserNetwork(ctx, k.Session, client); waits || err != nil {
 				return waits, err
 			}
-			now, err := currentDataPathScope(ctx, k, client)
+			now, _, err := currentDataPathScope(ctx, k, client)
 			if err != nil {
 				return false, err
 			}
@@ -47,7 +50,7 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 			if err != nil {
 				return err
 			}
-			now, err := currentDataPathScope(ctx, k, client)
+			now, except, err := currentDataPathScope(ctx, k, client)
 			if err != nil {
 				return err
 			}
@@ -58,7 +61,7 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 				return awaitPods(ctx, k.Session, what, check)
 			}
 			dataPath := kube.DataPath{
-				Image: k.ProbeImage(), Domain: k.Cluster.Spec.Network.DNSDomain, Except: slices.Collect(maps.Keys(k.LeftOut())),
+				Image: k.ProbeImage(), Domain: k.Cluster.Spec.Network.DNSDomain, Except: except,
 				Wait: wait, Tell: phase.Teller(ctx),
 			}
 			if err := client.ProbeDataPath(ctx, dataPath); err != nil {
@@ -114,15 +117,26 @@ func (p dataPathScope) coveredBy(noted string) bool {
 	return network == p.network && !slices.ContainsFunc(p.nodes, func(uid string) bool { return !slices.Contains(proved, uid) })
 }
 
-// currentDataPathScope returns the cluster's current network digest and Nodes.
-func currentDataPathScope(ctx context.Context, k *node.Kit, client *kube.Client) (dataPathScope, error) {
-	nodes, err := client.NodeUIDs(ctx, slices.Collect(maps.Keys(k.LeftOut()))...)
+// currentDataPathScope returns the cluster's current network digest and Nodes, and the names of the
+// Nodes that cannot take part.
+func currentDataPathScope(ctx context.Context, k *node.Kit, client *kube.Client) (dataPathScope, []string, error) {
+	list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return dataPathScope{}, err
+		return dataPathScope{}, nil, err
 	}
+	// No pod starts on a dead Node that the inventory lacks, and no verb could revive it.
+	dead := unlisted.Among(list.Items, k.Cluster).Where(func(n unlisted.Node) bool { return !n.Ready })
+	except := slices.AppendSeq(dead.Names(), maps.Keys(k.LeftOut()))
+	var nodes []string
+	for _, n := range list.Items {
+		if !slices.Contains(except, n.Name) {
+			nodes = append(nodes, string(n.UID))
+		}
+	}
+	slices.Sort(nodes)
 	manifests, err := k.NetworkManifests()
 	if err != nil {
-		return dataPathScope{}, err
+		return dataPathScope{}, nil, err
 	}
 	network := k.Cluster.Spec.Network
 	// A map prints in the order of its keys.
@@ -131,7 +145,7 @@ func currentDataPathScope(ctx context.Context, k *node.Kit, client *kube.Client)
 		text += fmt.Sprint(m.Object)
 	}
 	digest := sha256.Sum256([]byte(text))
-	return dataPathScope{network: hex.EncodeToString(digest[:]), nodes: nodes}, nil
+	return dataPathScope{network: hex.EncodeToString(digest[:]), nodes: nodes}, except, nil
 }
 
 func explainDataPath() []phase.Change {

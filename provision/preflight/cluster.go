@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -28,6 +29,8 @@ func (s checkedHost) node() bool {
 // interrupted. The CA outranks the name: an earlier cluster may have had the same name.
 func (s checkedHost) ours() bool {
 	switch {
+	case s.leftBehind():
+		return true
 	case s.facts.CA != "" && s.opt.CAFingerprint != "":
 		return s.facts.CA == s.opt.CAFingerprint
 	case s.opt.Ours != nil && s.opt.Ours(s.host.Name):
@@ -36,6 +39,8 @@ func (s checkedHost) ours() bool {
 		return s.facts.Journal != "" && s.facts.Journal == s.cluster.Metadata.Name
 	}
 }
+
+func (s checkedHost) leftBehind() bool { return slices.Contains(s.opt.LeftBehind, s.host.Name) }
 
 // internal is the address that other hosts use; invalid when the inventory
 // only has a DNS name.

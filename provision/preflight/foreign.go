@@ -41,6 +41,9 @@ func decideForeignFiles(s checkedHost) []verdict {
 				"a bare host, or one of "+s.cluster.Metadata.Name, "leave the host as it is while that cluster needs it. If that cluster is gone for good, reinstall the host")
 		}
 		return ok("none")
+	case s.leftBehind():
+		return warn("the worker missed a rotation of the CAs, so the cluster rejects its kubelet", "the cluster's current CA",
+			"ha-install apply gives it new certificates")
 	case s.ours():
 		return ok("%s of this cluster", count(len(files), "file"))
 	}

@@ -39,6 +39,8 @@ type Options struct {
 	Balancers bool
 	// Replaced names the hosts that are about to be cleaned and joined again.
 	Replaced []string
+	// LeftBehind names the workers that have a former CA of this cluster. apply replaces it.
+	LeftBehind []string
 }
 
 // factsTimeout is for a host that hangs with its connection open.

@@ -1,0 +1,101 @@
+package apply
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/podnetwork"
+)
+
+// surveyNodesLimit keeps a broken cluster from delaying preflight for long.
+const surveyNodesLimit = 5 * time.Second
+
+// surveyNodes notes in k.Facts which nodes need a repair, so that a healthy cluster gets no steps
+// for it. If that cannot be read, every node gets the steps, and they look for themselves.
+func surveyNodes(ctx context.Context, k *node.Kit) {
+	running, _ := k.SplitByInService(k.Cluster.Nodes())
+	nodes, links, err := readNodes(ctx, k, running)
+	for _, ih := range running {
+		f := k.Facts[ih.Name]
+		f.RepairNode = err != nil || node.NeedsRepair(k.Cluster, ih, nodes[ih.Name])
+		f.RepairNetwork = err != nil || links[ih.Name].Stale(nodes[ih.Name])
+		k.Facts[ih.Name] = f
+	}
+}
+
+// readNodes asks the API and the hosts at the same time.
+func readNodes(ctx context.Context, k *node.Kit, hosts []inventory.Host) (map[string]*corev1.Node, map[string]podnetwork.Links, error) {
+	ctx, cancel := context.WithTimeout(ctx, k.ScaleTimeout(surveyNodesLimit))
+	defer cancel()
+	nodes, links := map[string]*corev1.Node{}, map[string]podnetwork.Links{}
+	var both errgroup.Group
+	both.Go(func() error {
+		client, err := k.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+		if err != nil {
+			return err
+		}
+		for i := range list.Items {
+			nodes[list.Items[i].Name] = &list.Items[i]
+		}
+		return nil
+	})
+	both.Go(func() error {
+		var mu sync.Mutex
+		return k.Each(ctx, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+			found, err := podnetwork.ReadLinks(ctx, k.Cluster, h)
+			mu.Lock()
+			defer mu.Unlock()
+			links[ih.Name] = found
+			return err
+		})
+	})
+	return nodes, links, both.Wait()
+}
+
+// repairEarly gives masters their Nodes, which later steps wait for, and workers the current CA,
+// before their markers name it. It needs the secrets.
+func repairEarly(k *node.Kit) []phase.Stage {
+	return slices.Concat(
+		ifAny(k.InSequence(where(k, k.Cluster.ControlPlanes(), needsNode), node.Repair)),
+		ifAny(k.InParallel(k.LeftBehind(), catchUpWithCA)),
+	)
+}
+
+// repairWorkers follows the balancers' setup, because kubelets register through them.
+func repairWorkers(k *node.Kit) []phase.Stage {
+	return ifAny(k.InParallel(where(k, k.Cluster.Workers(), needsNode), node.Repair))
+}
+
+// repairNetwork follows the joins, when every host has a Node.
+func repairNetwork(k *node.Kit) []phase.Stage {
+	stale := where(k, k.Cluster.Nodes(), func(f node.HostFacts) bool { return f.RepairNetwork })
+	return ifAny(phase.InParallel(stale, func(ih inventory.Host) phase.Phase { return podnetwork.Repair(k.Session, ih) }))
+}
+
+func needsNode(f node.HostFacts) bool { return f.RepairNode }
+
+func where(k *node.Kit, hosts []inventory.Host, match func(node.HostFacts) bool) []inventory.Host {
+	return slices.DeleteFunc(hosts, func(ih inventory.Host) bool { return !match(k.Facts[ih.Name]) })
+}
+
+// ifAny drops an empty stage, which would change the numbers of all later stages in a saved plan.
+func ifAny(s phase.Stage) []phase.Stage {
+	if len(s.Phases) == 0 {
+		return nil
+	}
+	return []phase.Stage{s}
+}

@@ -1,0 +1,136 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"net/url"
+	"path"
+	"slices"
+	"sync"
+
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// ClusterCAFile is the CA that a node trusts.
+const ClusterCAFile = kubehost.PKIDir + "/" + pki.CACert
+
+// KeptBeforeRotation is where a master keeps /etc/kubernetes as it was under a former CA set.
+func KeptBeforeRotation(fingerprint string) string {
+	return path.Join(layout.PreUpgradeRoot, "certs-ca-"+fingerprint[:min(12, len(fingerprint))])
+}
+
+// lineage returns the CA sets that rotations connect with the given one, including itself. A host
+// knows only the rotations that it took part in, so it asks all markers.
+func lineage(c *inventory.Cluster, facts map[string]HostFacts, fingerprint string) []string {
+	known := map[string]bool{fingerprint: true}
+	for size := 0; size < len(known); {
+		size = len(known)
+		for _, f := range facts {
+			if cas := f.Marker.CAs(); f.Marker.Cluster == c.Metadata.Name && slices.ContainsFunc(cas, func(ca string) bool { return known[ca] }) {
+				for _, ca := range cas {
+					known[ca] = true
+				}
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(known))
+}
+
+// LeftBehind returns the workers that still have a CA that a rotation has replaced.
+func (k *Kit) LeftBehind() []inventory.Host {
+	return slices.DeleteFunc(k.Cluster.Workers(), func(ih inventory.Host) bool { return !k.Facts[ih.Name].leftBehind })
+}
+
+// findLeftBehind sets leftBehind in facts. It reads nothing unless the cluster has had a rotation,
+// and a worker's marker lacks the result.
+func findLeftBehind(ctx context.Context, s *session.Session, facts map[string]HostFacts) error {
+	c := s.Cluster
+	masters := slices.DeleteFunc(c.ControlPlanes(), func(ih inventory.Host) bool { return !facts[ih.Name].Marker.Established })
+	if len(masters) == 0 {
+		return nil
+	}
+	current := facts[masters[0].Name].Marker.CASHA256
+	former := slices.DeleteFunc(lineage(c, facts, current), func(ca string) bool { return ca == current })
+	suspects := slices.DeleteFunc(c.Workers(), func(ih inventory.Host) bool {
+		f := facts[ih.Name]
+		return !f.Node || f.Marker.CASHA256 == current || f.Marker.Cluster != "" && f.Marker.Cluster != c.Metadata.Name
+	})
+	if len(former) == 0 || len(suspects) == 0 {
+		return nil
+	}
+	cas, err := readClusterCAs(ctx, s, masters, former)
+	if err != nil {
+		return err
+	}
+	var mu sync.Mutex
+	return s.EachOrLeaveOut(ctx, suspects, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		ca, server, err := readWorkerTrust(ctx, h)
+		mu.Lock()
+		defer mu.Unlock()
+		f := facts[ih.Name]
+		// The marker alone proves too little: the host may have joined another cluster by hand since.
+		wasOurs := slices.Contains(former, f.Marker.CASHA256) || slices.Contains(cas.kept, ca)
+		f.leftBehind = wasOurs && server == s.Endpoint() && !slices.Contains(cas.current, ca)
+		facts[ih.Name] = f
+		return err
+	})
+}
+
+// clusterCAs are fingerprints of ca.crt on the masters: in use, and kept from before rotations.
+type clusterCAs struct{ current, kept []string }
+
+func readClusterCAs(ctx context.Context, s *session.Session, masters []inventory.Host, former []string) (cas clusterCAs, _ error) {
+	var mu sync.Mutex
+	read := func(ctx context.Context, h host.Host, file string, into *[]string) error {
+		ca, err := h.ReadFile(ctx, file)
+		if errors.Is(err, fs.ErrNotExist) { // a master that joined later has kept nothing
+			return nil
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		*into = append(*into, hostfacts.Fingerprint(ca))
+		return err
+	}
+	err := s.Each(ctx, masters, func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		err := read(ctx, h, ClusterCAFile, &cas.current)
+		for _, set := range former {
+			err = errors.Join(err, read(ctx, h, path.Join(KeptBeforeRotation(set), "pki", pki.CACert), &cas.kept))
+		}
+		return err
+	})
+	return cas, err
+}
+
+// readWorkerTrust returns the fingerprint of a worker's CA, and the "host:port" that its kubelet
+// talks to. server is "" if the worker has not joined a cluster.
+func readWorkerTrust(ctx context.Context, h host.Reader) (ca, server string, _ error) {
+	certificate, err := h.ReadFile(ctx, ClusterCAFile)
+	var kubeconfig []byte
+	if err == nil {
+		kubeconfig, err = h.ReadFile(ctx, kubehost.KubeletConf)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", "", nil
+	}
+	if err != nil {
+		return "", "", err
+	}
+	if config, invalid := clientcmd.Load(kubeconfig); invalid == nil && len(config.Clusters) == 1 {
+		for _, cluster := range config.Clusters {
+			if u, invalid := url.Parse(cluster.Server); invalid == nil {
+				server = u.Host
+			}
+		}
+	}
+	return hostfacts.Fingerprint(certificate), server, nil
+}
