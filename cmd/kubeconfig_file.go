@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/tools/clientcmd"
@@ -17,7 +16,7 @@ import (
 // mergeKubeconfig adds config's entries to the file and makes its context current.
 // It replaces the file atomically.
 func mergeKubeconfig(file string, config *clientcmdapi.Config) error {
-	existing, err := os.ReadFile(file)
+	existing, err := usertext.ConfigLimit.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -2,12 +2,12 @@ package approval
 
 import (
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -57,7 +57,7 @@ func ask(c *cobra.Command, plan session.Plan) (*session.Plan, error) {
 }
 
 func readPlan(file string) (*session.Plan, error) {
-	data, err := os.ReadFile(file)
+	data, err := usertext.PlanLimit.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}

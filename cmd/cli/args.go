@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // Group makes c a parent of other verbs. Alone it prints its help; an unknown verb
@@ -71,7 +71,7 @@ func HostArg(c *cobra.Command, roles ...inventory.Role) *cobra.Command {
 // HostNames lists the hosts with the given roles, for completion; nil if the
 // inventory cannot be read.
 func HostNames(file string, roles []inventory.Role) []string {
-	data, err := os.ReadFile(file)
+	data, err := usertext.InventoryLimit.ReadFile(file)
 	if err != nil {
 		return nil
 	}

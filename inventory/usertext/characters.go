@@ -60,3 +60,14 @@ func Lookalike(text string) string {
 	}
 	return ""
 }
+
+// Control names the first control character or Unicode line separator, such as "the control
+// character U+001B". Tabs, carriage returns and line feeds do not count. It is "" when there is none.
+func Control(text string) string {
+	for _, r := range text {
+		if unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp) && !strings.ContainsRune("\t\r\n", r) {
+			return fmt.Sprintf("the control character %U", r)
+		}
+	}
+	return ""
+}

@@ -8,9 +8,9 @@ import (
 	"os"
 )
 
-// ReadFile reads a file through Decode, Lines or PEM. Every error names the file.
+// ReadFile reads a file within KeyLimit, through Decode, Lines or PEM. Every error names the file.
 func ReadFile(name string, decode func([]byte) ([]byte, error)) ([]byte, error) {
-	data, err := os.ReadFile(name)
+	data, err := KeyLimit.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}

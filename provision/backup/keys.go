@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -104,7 +103,7 @@ func explainKeys(err error, text, otherHalf, mixedUp string) error {
 // the line without the spaces that pasting adds. With an error, the file is
 // unfit for sealing, but its raw bytes are still returned.
 func readPassphrase(file string) ([]string, error) {
-	data, err := os.ReadFile(file)
+	data, err := usertext.KeyLimit.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
@@ -209,7 +208,7 @@ const maxKeysBytes = 4 << 20
 
 // OpenKeys decrypts a key archive and returns its files by host path.
 func OpenKeys(file string, by []age.Identity) (map[string][]byte, error) {
-	f, err := os.Open(file)
+	f, err := usertext.OpenRegular(file)
 	if err != nil {
 		return nil, err
 	}

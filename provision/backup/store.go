@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // partSuffix marks a file or directory that is being written or removed.
@@ -117,7 +119,7 @@ func Read(dir string) Entry { return readAs(dir, filepath.Base(filepath.Clean(di
 // readAs is like Read, with the expected backup name given explicitly.
 func readAs(dir, name string) Entry {
 	e := Entry{Path: filepath.Clean(dir)}
-	data, err := os.ReadFile(filepath.Join(dir, ManifestFile))
+	data, err := usertext.ConfigLimit.ReadFile(filepath.Join(dir, ManifestFile))
 	if err == nil {
 		e.Manifest, err = decode(data)
 	}
@@ -126,7 +128,7 @@ func readAs(dir, name string) Entry {
 	}
 	e.Err, e.Verified = err, e.Manifest.Time
 	var v verification
-	if data, err := os.ReadFile(filepath.Join(dir, verifiedFile)); err == nil && json.Unmarshal(data, &v) == nil && v.Digest == e.Manifest.Digest {
+	if data, err := usertext.ConfigLimit.ReadFile(filepath.Join(dir, verifiedFile)); err == nil && json.Unmarshal(data, &v) == nil && v.Digest == e.Manifest.Digest {
 		e.Verified = v.At
 	}
 	return e

@@ -16,6 +16,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -146,7 +147,7 @@ func (r *Report) check(ctx context.Context, dir string, m Manifest, want Expecte
 
 // checkSnapshot returns what is in the snapshot; nil when it cannot be known.
 func (r *Report) checkSnapshot(ctx context.Context, file string, m Manifest) (*Contents, error) {
-	f, err := os.Open(file)
+	f, err := usertext.OpenRegular(file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		r.damage(SnapshotMissing, "there is no %s", SnapshotFile)
@@ -246,7 +247,7 @@ func (r *Report) checkArchive(file string, m Manifest, by []age.Identity) {
 }
 
 func sumOf(file string) (size int64, sum string, err error) {
-	f, err := os.Open(file)
+	f, err := usertext.OpenRegular(file)
 	if err != nil {
 		return 0, "", err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // manifestLimit is the largest manifest, in bytes, that Open reads into memory.
@@ -37,7 +38,7 @@ type tarFile struct {
 // Open reads the manifest and locates every item; Verify checks the checksums. Open rejects a
 // bundle that is truncated or whose entries differ from its manifest, and lists the problems.
 func Open(path string) (*Bundle, error) {
-	f, err := os.Open(path)
+	f, err := usertext.OpenRegular(path)
 	if err != nil {
 		return nil, fmt.Errorf("open bundle: %w", err)
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
+
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 var errProxy = errors.New("the proxy rejected the connection")
@@ -60,7 +62,7 @@ func environmentCAs() *x509.CertPool {
 		pool = x509.NewCertPool()
 	}
 	for _, file := range files {
-		if data, err := os.ReadFile(file); err == nil {
+		if data, err := usertext.KeyLimit.ReadFile(file); err == nil {
 			pool.AppendCertsFromPEM(data)
 		}
 	}

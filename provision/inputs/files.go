@@ -126,7 +126,7 @@ func (f *fileCheck) keys(field string, files []string) {
 		if _, err := os.Stat(file + ".pub"); err == nil {
 			continue
 		}
-		if _, err := os.ReadFile(file); err != nil {
+		if _, err := usertext.KeyLimit.ReadFile(file); err != nil {
 			f.add(fmt.Sprintf("%s[%d]", field, i), err, "want a private key; a relative path starts at the inventory's directory")
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/sshconfig"
 )
 
@@ -20,8 +21,8 @@ var indentation = regexp.MustCompile(`(?m)^[ \t]+`)
 
 // readKey reads a key file, also one that was pasted or saved on Windows.
 func readKey(path string) ([]byte, error) {
-	text, err := sshconfig.ReadText(path)
-	return indentation.ReplaceAll(text, nil), err
+	raw, err := usertext.KeyLimit.ReadFile(path)
+	return indentation.ReplaceAll(sshconfig.PlainText(raw), nil), err
 }
 
 // parsePrivate is ssh.ParsePrivateKey with the causes behind its "no key found".
@@ -89,12 +90,13 @@ var hostNames = regexp.MustCompile(`(?m)^[ \t]*(@\S+[ \t]+)?[^\s|#@]\S*`)
 // library would misread it. The library reads only files and, unlike ssh, is
 // case-sensitive.
 func plainKnownHosts(file string) (string, error) {
-	text, err := sshconfig.ReadText(file)
+	raw, err := usertext.ConfigLimit.ReadFile(file)
 	if err != nil {
 		return file, err
 	}
-	text = hostNames.ReplaceAllFunc(text, bytes.ToLower)
-	if raw, err := os.ReadFile(file); err != nil || bytes.Equal(bytes.ReplaceAll(raw, []byte("\r\n"), []byte("\n")), text) {
+	text := hostNames.ReplaceAllFunc(sshconfig.PlainText(raw), bytes.ToLower)
+	info, err := os.Stat(file) // the library opens the file again, and a pipe can be read only once
+	if err != nil || info.Mode()&fs.ModeNamedPipe == 0 && bytes.Equal(bytes.ReplaceAll(raw, []byte("\r\n"), []byte("\n")), text) {
 		return file, err
 	}
 	plain, err := os.CreateTemp("", "ha-install-*.known_hosts")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/serverurl"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/download"
@@ -83,7 +84,7 @@ func New(o Options) (*Fetcher, error) {
 
 // ReadTrust reads a file of CA certificates and PGP keys. It also returns the file's content.
 func ReadTrust(file string) (*signature.Trust, []byte, error) {
-	data, err := os.ReadFile(file)
+	data, err := usertext.KeyLimit.ReadFile(file)
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading the trusted signers: %w", err)
 	}
