@@ -11,10 +11,10 @@ import (
 
 // Adoption marks a cluster that kubeadm made. ha-install adds none of its own settings to it.
 type Adoption struct {
-	// Packages upgrades kubeadm, kubelet and kubectl with the hosts' apt or dnf, not with ha-install's files.
+	// Whether the hosts' apt or dnf upgrades kubeadm, kubelet and kubectl. Otherwise ha-install sends its
+	// own files. Default: false.
 	Packages bool `json:"packages,omitempty"`
-	// Patches are strategic merge patches of the static pods, by component. They take effect
-	// when a master joins or is upgraded.
+	// Strategic merge patches of the static pods, by component, such as kube-apiserver. Default: none.
 	Patches map[string]any `json:"patches,omitempty"`
 }
 

@@ -11,11 +11,15 @@ import (
 
 // Proxy is the HTTP proxy of containerd and the kubelet on every node.
 type Proxy struct {
-	HTTP  string `json:"http,omitempty"`  // for http:// addresses, such as http://proxy.example.com:3128
-	HTTPS string `json:"https,omitempty"` // for https:// addresses, which registries have; default: the same as http
-	// NoProxy lists names, domains and networks that are reached directly. The cluster's own are added.
+	// The proxy for http:// addresses, such as http://proxy.example.com:3128. Default: none.
+	HTTP string `json:"http,omitempty"`
+	// The proxy for https:// addresses, which registries have. Default: the same as http.
+	HTTPS string `json:"https,omitempty"`
+	// Names, domains and networks that nodes reach directly. ha-install adds the cluster's own. Default:
+	// only the cluster's own.
 	NoProxy []string `json:"noProxy,omitempty"`
-	// CredentialsFile holds USER:PASSWORD for the proxy; a path relative to the inventory, or with ~/.
+	// A file that holds USER:PASSWORD for the proxy. The path is relative to the inventory, or starts with
+	// ~/. Default: no login.
 	CredentialsFile string `json:"credentialsFile,omitempty"`
 }
 
@@ -25,11 +29,17 @@ func (p Proxy) IsZero() bool { return p.HTTP == "" && p.HTTPS == "" }
 // Registry says how nodes reach one image registry. The CA and the login are the mirror's, if
 // there is one.
 type Registry struct {
-	Name string `json:"name"` // as in image names, such as docker.io or registry.example.com:5000; _default for all others
-	// Mirror is asked first, such as https://mirror.example.com. For a Harbor project, end it with /v2/PROJECT.
+	// The registry as image names spell it, such as docker.io or registry.example.com:5000. The name
+	// _default stands for all others.
+	Name string `json:"name"`
+	// A server that is asked first, such as https://mirror.example.com. For a Harbor project, end it with
+	// /v2/PROJECT. Default: none.
 	Mirror string `json:"mirror,omitempty"`
-	CAFile string `json:"caFile,omitempty"` // CA certificates besides the host's; a path relative to the inventory, or with ~/
-	// CredentialsFile holds USER:PASSWORD; a path relative to the inventory, or with ~/. Every pod can pull with it.
+	// A file with CA certificates that verify the mirror, or the registry if it has no mirror. The path is
+	// relative to the inventory, or starts with ~/. Default: only the host's CAs.
+	CAFile string `json:"caFile,omitempty"`
+	// A file that holds USER:PASSWORD for the mirror, or the registry if it has no mirror. Every pod can
+	// pull with it. The path is relative to the inventory, or starts with ~/. Default: no login.
 	CredentialsFile string `json:"credentialsFile,omitempty"`
 }
 

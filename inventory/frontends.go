@@ -8,15 +8,20 @@ import (
 
 // Frontend is a TCP port that the balancers forward to nodes.
 type Frontend struct {
-	Name       string `json:"name"`                 // a DNS label, such as https
-	Port       int    `json:"port"`                 // on the balancers
-	TargetPort int    `json:"targetPort,omitempty"` // on the nodes, such as a NodePort; default: the same as port
-	// Hosts names the nodes that get the connections; default: all workers, or the
-	// control plane hosts if there are none.
+	// The frontend's name, a DNS label such as https.
+	Name string `json:"name"`
+	// The port on which the balancers listen.
+	Port int `json:"port"`
+	// The port on the nodes, such as a NodePort. Default: the same as port.
+	TargetPort int `json:"targetPort,omitempty"`
+	// The names of the nodes that get the connections. Default: all workers, or the masters if there is no
+	// worker.
 	Hosts []string `json:"hosts,omitempty"`
-	// ProxyProtocol tells the nodes each client's address, by version 2 of the PROXY protocol.
+	// Whether to tell the nodes each client's address, with version 2 of the PROXY protocol. Default:
+	// false.
 	ProxyProtocol bool `json:"proxyProtocol,omitempty"`
-	// MaxConnections limits the clients at a time, which keeps them from crowding out the API's; default 2000.
+	// How many clients the frontend serves at a time. The limit keeps them from crowding out the API's
+	// clients. Default: 2000.
 	MaxConnections int `json:"maxConnections,omitempty"`
 }
 

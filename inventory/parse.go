@@ -15,7 +15,10 @@ func Parse(file string, data []byte) (*Cluster, []Issue, error) {
 	s := strictyaml.NewSource(file)
 	sum := sha256.Sum256(data)
 	c := &Cluster{source: s, sum: hex.EncodeToString(sum[:])}
-	format := strictyaml.Format{Spellings: spellings, Aliases: map[string]string{"spec.cni": "spec.network.cni"}, Multiline: reflect.TypeFor[Lines]()}
+	format := strictyaml.Format{
+		Spellings: spellings, Synonyms: synonyms, Hints: unknownFieldHints,
+		Aliases: map[string]string{"spec.cni": "spec.network.cni"}, Multiline: reflect.TypeFor[Lines](),
+	}
 	if strictyaml.Decode(s, data, format, c) && !isOtherKind(s, c) {
 		setDefaults(s, c)
 		validate(s, c)

@@ -32,6 +32,27 @@ var spellings = map[string]func(string) string{
 	"spec.authentication.jwt[].issuer.egressSelectorType":  usertext.AnyCase("controlplane", "cluster"),
 }
 
+// synonyms are the names that other tools give our fields. They only shape the hint of an error.
+var synonyms = map[string][]string{
+	"host": {"address"}, "ip": {"address", "host", "vip"}, "address": {"host", "vip"}, "hostname": {"name", "address", "host"},
+	"internalip": {"internalAddress"}, "privateip": {"internalAddress"}, "privateaddress": {"internalAddress"}, "publicaddress": {"address"},
+	"username": {"user"}, "key": {"identityFiles"}, "keypath": {"identityFiles"}, "keyfile": {"identityFiles"}, "privatekey": {"identityFiles"},
+	"jumphost": {"bastion"}, "proxyjump": {"bastion"}, "nodes": {"hosts"}, "virtualip": {"vip"},
+	"podsubnet": {"podCIDR"}, "servicesubnet": {"serviceCIDR"}, "clusterdomain": {"dnsDomain"},
+	"url": {"manifest", "to", "mirror", "http"}, "path": {"manifest", "directory", "to", "bundle"}, "file": {"manifest", "bundle"},
+	"endpoint": {"mirror"}, "httpproxy": {"http"}, "httpsproxy": {"https"}, "password": {"credentialsFile", "sudoPasswordFile"},
+	"interval": {"schedule"}, "retention": {"keep"}, "type": {"plugin", "mode", "role"}, "provider": {"plugin"},
+}
+
+// unknownFieldHints explain fields that people expect, and that the inventory does without.
+var unknownFieldHints = map[string]string{
+	"spec.addons[].version":    "an addon has the version of its manifest or chart: name the file or URL of that version",
+	"spec.addons[].repo":       hintChartRepository,
+	"spec.addons[].repository": hintChartRepository,
+}
+
+const hintChartRepository = "charts are not pulled from repositories: set chart to the URL of the archive, or to the file from helm pull"
+
 func canonicalNetworkPolicy(text string) string {
 	switch strings.ToLower(text) {
 	case "true", "on", "yes", "enabled":

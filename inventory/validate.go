@@ -40,6 +40,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.pki()
 	v.preflight()
 	v.copies()
+	v.escapedCharacters()
 	v.backup()
 	v.raw()
 	v.adoption()

@@ -100,6 +100,8 @@ func (v *validator) internal(path string, h Host) {
 	at := path + ".internalAddress"
 	if h.InternalAddress == "" {
 		switch ip, err := netip.ParseAddr(h.Address); {
+		case v.Given(at) && err == nil && whyUnusable(ip) == "":
+			v.err(at, "the value is empty", "remove it to use the address "+h.Address+", or write the IP address that the cluster uses for this host")
 		case h.Address == "" || v.HasError(path+".address"):
 		case err != nil:
 			v.err(at, "missing, and the address is a DNS name", "want the IP address that the cluster uses for this host")

@@ -75,7 +75,8 @@ func (v *validator) loadBalancer() {
 		v.err(path+".virtualRouterID", fmt.Sprintf("%d is out of range", lb.VirtualRouterID), "want 1 to 255, one that no other VRRP on this network uses")
 	}
 	const maxInterface = 15 // IFNAMSIZ without its NUL
-	if len(lb.Interface) > maxInterface || strings.ContainsAny(lb.Interface, " /:") {
+	// Linux forbids the first three. keepalived reads the others as comments, quotes, blocks or variables.
+	if len(lb.Interface) > maxInterface || strings.ContainsAny(lb.Interface, ` /:#!"'{}$\`) {
 		v.err(path+".interface", strictyaml.Quote(lb.Interface)+" is not a valid interface name", "want a name such as eth0")
 	}
 	if (lb.Mode == BalancerDedicated || lb.Mode == BalancerMasters) && !v.HasError("spec.endpoint.host") {
@@ -104,6 +105,9 @@ func (v *validator) masterPortConflict() {
 
 func (v *validator) vip(path, vip string) {
 	host := v.c.Spec.Endpoint.Host
+	if _, err := netip.ParseAddr(host); err == nil && vip == "" {
+		v.err(path, "the value is empty", "remove it to use the endpoint's address "+host)
+	}
 	if host != "" && !v.required(path, vip, "endpoint.host is a DNS name: want the address behind it, for keepalived to move") {
 		return
 	}

@@ -171,8 +171,10 @@ func lookup(raw map[string]any, path, dotted string) (at string, value any) {
 
 // Arg is one flag of a component.
 type Arg struct {
-	Name  string `json:"name"`            // without dashes, such as cloud-provider
-	Value string `json:"value,omitempty"` // for example external
+	// The flag's name without dashes, such as cloud-provider.
+	Name string `json:"name"`
+	// The flag's value, such as external. Default: empty.
+	Value string `json:"value,omitempty"`
 }
 
 // Volume is one item of a component's extraVolumes.

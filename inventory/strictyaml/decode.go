@@ -24,6 +24,11 @@ type Format struct {
 	Aliases map[string]string
 	// Multiline is the only string type that may hold line breaks.
 	Multiline reflect.Type
+	// Synonyms maps names that people guess, in lower case and without "-" and "_", to the fields
+	// that they may mean. An unknown field's hint names the first one that its section has.
+	Synonyms map[string][]string
+	// Hints explain unknown fields that have no counterpart, by path without indexes.
+	Hints map[string]string
 }
 
 // decoder strictly decodes YAML nodes into Go values. It continues after an error.

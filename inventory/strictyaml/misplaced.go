@@ -1,6 +1,7 @@
 package strictyaml
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"reflect"
@@ -35,8 +36,10 @@ func (d *decoder) alias(written string, e entry, root reflect.Value) {
 // probably meant is then not reported missing as well.
 func (d *decoder) unknown(e entry, path string, names []string, all []entry) {
 	hint := "known here: " + strings.Join(names, ", ")
-	near, places := Nearest(e.name, names), d.placesOf(e.name, path)
-	switch {
+	near, places := cmp.Or(Nearest(e.name, names), d.synonym(e.name, names)), d.placesOf(e.name, path)
+	switch own := d.format.Hints[withoutIndexes(Child(path, e.name))]; {
+	case own != "":
+		hint = own
 	case extension(e.name):
 		hint = "keys that begin with x- belong at the top level"
 	case near != "" && !slices.ContainsFunc(all, func(e entry) bool { return e.name == near }):
@@ -52,11 +55,38 @@ func (d *decoder) unknown(e entry, path string, names []string, all []entry) {
 	d.decodeError(e.key.Line, e.key.Column, Child(path, e.name), "unknown field", hint)
 }
 
-// placesOf lists the fields of that name that are closest to the section.
+// synonym returns the field of a section that is also known by name, or "".
+func (d *decoder) synonym(name string, names []string) string {
+	for _, field := range d.format.Synonyms[usertext.Fold(name)] {
+		if slices.Contains(names, field) {
+			return field
+		}
+	}
+	return ""
+}
+
+// commonNames could be fields of almost any section, and mean something else in each.
+var commonNames = []string{"address", "host", "hosts", "key", "keep", "message", "mode", "name", "namespace", "port", "prefix", "source",
+	"timeout", "to", "url", "user", "value", "version", "versions"}
+
+// mayBeMisplaced reports whether a field that was written in a section may belong in the section at
+// place. Wrong indentation moves any field outwards, or one level inwards. Beyond that, only a
+// distinctive name suggests the same field, and never between the items of different lists.
+func mayBeMisplaced(name, section, place string) bool {
+	outwards := section == "" || strings.HasPrefix(place+".", section+".") || strings.HasPrefix(place, section+"[]")
+	inwards := place == parent(section)
+	list, _, inList := strings.Cut(place, "[]")
+	return outwards || inwards || !slices.Contains(commonNames, usertext.Fold(name)) && (!inList || strings.HasPrefix(section, list+"[]"))
+}
+
+// placesOf lists the fields of that name that may be meant, and are closest to the section.
 func (d *decoder) placesOf(name, section string) []string {
 	var places []string
 	from, best := strings.Split(withoutIndexes(section), "."), math.MaxInt
 	for _, path := range d.paths()[usertext.Fold(name)] {
+		if !mayBeMisplaced(name, withoutIndexes(section), parent(path)) {
+			continue
+		}
 		to, shared := strings.Split(parent(path), "."), 0
 		for shared < min(len(from), len(to)) && from[shared] == to[shared] {
 			shared++

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // decimal is the one way to write a whole number that YAML 1.1 and 1.2 read
@@ -80,7 +82,10 @@ func (d *decoder) text(n *yaml.Node, v reflect.Value, path string) {
 		d.wrongType(n, path, "text", "remove the tag")
 		return
 	}
-	switch {
+	switch control := usertext.Control(n.Value); {
+	case control != "":
+		d.decodeError(n.Line, n.Column, path, "the text contains "+control, "remove it; between double quotes, a backslash begins such a character")
+		return
 	case v.Type() == d.format.Multiline:
 	case strings.ContainsAny(n.Value, "\n\r\t"):
 		d.decodeError(n.Line, n.Column, path, "the text contains a line break or a tab", "write it on one line")

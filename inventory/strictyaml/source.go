@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // mark is where a value was written.
@@ -105,7 +107,7 @@ func parent(path string) string {
 
 // Child adds a key to a path. Keys that would make it ambiguous are quoted.
 func Child(path, key string) string {
-	if strings.ContainsAny(key, ".[]\" \t\n/:") || key == "" {
+	if strings.ContainsAny(key, ".[]\" \t\r\n/:") || key == "" || usertext.Control(key) != "" {
 		return path + "[" + Quote(key) + "]"
 	}
 	if path == "" {
