@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto"
+	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -95,6 +96,9 @@ func check(files map[string][]byte, now time.Time) (*CASet, error) {
 		if err == nil && a.cert == CACert {
 			err = checkSingleRoot(files[CACert])
 		}
+		if err == nil {
+			err = a.into.try(trials[a.cert])
+		}
 		if err != nil {
 			all = multierror.Append(all, fmt.Errorf("%s: %w", a.cert, err))
 		}
@@ -144,6 +148,9 @@ func parseKey(data []byte) (crypto.Signer, error) {
 	if !ok {
 		return nil, fmt.Errorf("a %T cannot sign", key)
 	}
+	if _, is := key.(ed25519.PrivateKey); is { // pkiutil.TryLoadKeyFromDisk
+		return nil, errors.New("it is an Ed25519 key, which kubeadm and the API server cannot load; use an RSA or ECDSA key")
+	}
 	return signer, nil
 }
 
@@ -182,7 +189,7 @@ func checkSingleRoot(file []byte) error {
 		return err
 	case len(certs) > 1:
 		return fmt.Errorf("it holds %d certificates, but the controller manager needs exactly one; use a self-signed CA", len(certs))
-	case certs[0].CheckSignatureFrom(certs[0]) != nil:
+	case !selfSigned(certs[0]):
 		return fmt.Errorf("it is an intermediate CA, issued by %q, but HAProxy needs a root to verify the API servers; use a self-signed CA", certs[0].Issuer.String())
 	}
 	return nil
