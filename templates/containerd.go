@@ -16,10 +16,29 @@ func ContainerdConfig(c *inventory.Cluster, bundled ...string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if v, ok := c.Spec.Containerd["version"]; ok && fmt.Sprint(v) != "3" {
+		return nil, fmt.Errorf("spec.containerd: version is %v, want 3", v)
+	}
+	config := fields.Merge(ownContainerdConfig(c, pause), c.Spec.Containerd)
+	config["version"] = 3
+	data, err := toml.Marshal(config)
+	if err != nil {
+		return nil, fmt.Errorf("spec.containerd: %w", err)
+	}
+	return data, nil
+}
+
+// EmptiedContainerdTables returns the paths of the installer's tables that spec.containerd removes
+// by an empty section.
+func EmptiedContainerdTables(c *inventory.Cluster) [][]string {
+	return fields.Emptied(ownContainerdConfig(c, ""), c.Spec.Containerd)
+}
+
+func ownContainerdConfig(c *inventory.Cluster, pause string) map[string]any {
 	type object = map[string]any
 	// kubelet and containerd must agree on who owns the cgroups.
 	systemd := c.Spec.Kubeadm.KubeletConfiguration["cgroupDriver"] != "cgroupfs"
-	base := object{
+	return object{
 		"version": 3,
 		"plugins": object{
 			"io.containerd.cri.v1.images": object{
@@ -41,14 +60,4 @@ func ContainerdConfig(c *inventory.Cluster, bundled ...string) ([]byte, error) {
 			},
 		},
 	}
-	if v, ok := c.Spec.Containerd["version"]; ok && fmt.Sprint(v) != "3" {
-		return nil, fmt.Errorf("spec.containerd: version is %v, want 3", v)
-	}
-	config := fields.Merge(base, c.Spec.Containerd)
-	config["version"] = 3
-	data, err := toml.Marshal(config)
-	if err != nil {
-		return nil, fmt.Errorf("spec.containerd: %w", err)
-	}
-	return data, nil
 }

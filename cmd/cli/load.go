@@ -3,9 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/strictyaml"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -24,7 +23,7 @@ import (
 // contacting a host. It also returns the inventory's directory. Warnings go to
 // standard error.
 func Load(c *cobra.Command, file string) (*inventory.Cluster, string, error) {
-	s, err := loadInventory(c, file, nil, false)
+	s, err := loadInventory(c, file, nil, toRead)
 	if err != nil {
 		return nil, "", err
 	}
@@ -38,7 +37,25 @@ func LoadToApply(c *cobra.Command, file string) (*inventory.Cluster, string, err
 
 // LoadWithOverride is like LoadToApply, but first applies change to the parsed inventory.
 func LoadWithOverride(c *cobra.Command, file string, change func(*session.Session) error) (*inventory.Cluster, string, error) {
-	s, err := loadInventory(c, file, change, true)
+	return loadWithFiles(c, file, change, toApply)
+}
+
+// LoadToRepair is like LoadToApply, but only warns of settings that a cluster may have run with.
+func LoadToRepair(c *cobra.Command, file string) (*inventory.Cluster, string, error) {
+	return loadWithFiles(c, file, nil, toRepair)
+}
+
+// loadPurpose says how much of an inventory a command needs to be right.
+type loadPurpose int
+
+const (
+	toRead   loadPurpose = iota
+	toRepair             // also the files that it names
+	toApply              // also the settings of inputs.StrictIssues
+)
+
+func loadWithFiles(c *cobra.Command, file string, change func(*session.Session) error, purpose loadPurpose) (*inventory.Cluster, string, error) {
+	s, err := loadInventory(c, file, change, purpose)
 	if err != nil {
 		return nil, "", err
 	}
@@ -52,9 +69,10 @@ func LoadWithOverride(c *cobra.Command, file string, change func(*session.Sessio
 	return s.Cluster, s.BaseDir, nil
 }
 
-// loadInventory reads and validates an inventory. If files is set, the error for an
+// loadInventory reads and validates an inventory. Unless it is only read, the error for an
 // invalid inventory also covers the files that it refers to.
-func loadInventory(c *cobra.Command, file string, change func(*session.Session) error, files bool) (*session.Session, error) {
+func loadInventory(c *cobra.Command, file string, change func(*session.Session) error, purpose loadPurpose) (*session.Session, error) {
+	files := purpose != toRead
 	data, err := ReadInventory(c, file)
 	if err != nil {
 		return nil, err
@@ -85,8 +103,16 @@ func loadInventory(c *cobra.Command, file string, change func(*session.Session) 
 			fmt.Fprintln(c.ErrOrStderr(), w)
 		}
 	}
-	if err := inputs.ValidateRendered(s); err != nil {
-		return nil, &exitcode.InvalidError{Err: err}
+	doubtful := inputs.StrictIssues(s)
+	if purpose != toApply {
+		for _, issue := range doubtful {
+			issue.Warning = true
+			fmt.Fprintln(c.ErrOrStderr(), issue)
+		}
+		doubtful = nil
+	}
+	if err := new(Validation).add(inputs.ValidateRendered(s), inventory.Join(doubtful...)); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
@@ -95,10 +121,13 @@ func loadInventory(c *cobra.Command, file string, change func(*session.Session) 
 func ReadInventory(c *cobra.Command, file string) ([]byte, error) {
 	data, err := cancelable(c.Context(), func() ([]byte, error) {
 		if file == "-" {
-			return io.ReadAll(c.InOrStdin())
+			return usertext.InventoryLimit.Read("standard input", c.InOrStdin())
 		}
-		return os.ReadFile(file)
+		return usertext.InventoryLimit.ReadFile(file)
 	})
+	if errors.Is(err, usertext.ErrTooLarge) {
+		return nil, &exitcode.InvalidError{Err: err}
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		if !slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(file)) { // probably a host name
 			return nil, &exitcode.InvalidError{Err: fmt.Errorf("%w; want an inventory here: %s", err, c.UseLine())}
@@ -113,7 +142,8 @@ func ReadInventory(c *cobra.Command, file string) ([]byte, error) {
 func parse(file string, data []byte) (*inventory.Cluster, []inventory.Issue, error) {
 	cluster, warnings, err := inventory.Parse(file, data)
 	if wrong := (*inventory.Errors)(nil); errors.As(err, &wrong) && wrong.Read != nil {
-		err = phase.Join(err, inputs.ValidateFields(&session.Session{Cluster: wrong.Read}))
+		read := &session.Session{Cluster: wrong.Read}
+		err = phase.Join(err, inputs.ValidateFields(read), inventory.Join(inputs.StrictIssues(read)...))
 	}
 	return cluster, warnings, err
 }
@@ -163,7 +193,7 @@ func CheckInventory(file string, data []byte) (*inventory.Cluster, Validation, e
 	v.warn(append(absent, absentAddons...))
 	v.warn(inputs.ManifestWarnings(s))
 	v.warn(inputs.Warnings(s))
-	err = v.add(inputs.ValidateRendered(s), inventory.Join(append(wrong, wrongAddons...)...))
+	err = v.add(inputs.ValidateRendered(s), inventory.Join(slices.Concat(wrong, wrongAddons, inputs.StrictIssues(s))...))
 	return cluster, v, err
 }
 

@@ -13,6 +13,12 @@ func validateSettings(s *session.Session) error {
 	return inventory.Join(refused...)
 }
 
+// StrictIssues returns the settings that a program ignores, or that stop it on most nodes. They are
+// errors for commands that roll settings out. Commands that read or repair a cluster only warn.
+func StrictIssues(s *session.Session) []inventory.Issue {
+	return strictyaml.Sorted(settings.CheckStrictly(s.Cluster))
+}
+
 // upstreamRepositories has an image, without its tag, for each imageRepository field.
 var upstreamRepositories = []string{"registry.k8s.io/kube-apiserver:", "registry.k8s.io/etcd:", "registry.k8s.io/coredns/coredns:"}
 

@@ -90,7 +90,11 @@ func withPositions(c *inventory.Cluster, err error) error {
 		if f := rawField.FindStringSubmatch(m[2]); f != nil {
 			path += "." + f[1] + f[2]
 		}
-		issues = append(issues, c.Issue(path, m[2], ""))
+		message, hint := m[2], ""
+		if before, near, found := strings.Cut(message, "; did you mean "); found {
+			message, hint = before, "did you mean "+near
+		}
+		issues = append(issues, c.Issue(path, message, hint))
 	}
 	if len(issues) == 0 {
 		return err

@@ -202,7 +202,7 @@ func Strict(at string, m map[string]any, into any) error {
 			all = multierror.Append(all, fmt.Errorf("%s: %w", at, err))
 		}
 		for _, err := range unknown {
-			all = multierror.Append(all, fmt.Errorf("%s: %w", at, err))
+			all = multierror.Append(all, fmt.Errorf("%s: %w%s", at, err, suggestion(reflect.TypeOf(into), err)))
 		}
 		return all.ErrorOrNil()
 	}

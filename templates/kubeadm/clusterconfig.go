@@ -31,6 +31,19 @@ func clusterConfiguration(c *inventory.Cluster, etcdArgs ...v1beta4.Arg) (map[st
 	if _, err := templates.Release(c); err != nil {
 		return nil, err
 	}
+	doc := ownClusterConfiguration(c, etcdArgs)
+	raw, err := withoutEmptySections(doc, c.Spec.Kubeadm.ClusterConfiguration)
+	if err != nil {
+		return nil, err
+	}
+	if !c.IsAdopted() { // its volumes have worked, and must keep their names
+		raw = withVolumesMerged(doc, raw)
+	}
+	return mergeRaw("spec.kubeadm.clusterConfiguration", doc, raw)
+}
+
+// ownClusterConfiguration has the installer's settings, without the inventory's raw fields.
+func ownClusterConfiguration(c *inventory.Cluster, etcdArgs []v1beta4.Arg) *v1beta4.ClusterConfiguration {
 	doc := &v1beta4.ClusterConfiguration{
 		TypeMeta:             typeMeta("ClusterConfiguration"),
 		ClusterName:          c.Metadata.Name,
@@ -57,7 +70,7 @@ func clusterConfiguration(c *inventory.Cluster, etcdArgs ...v1beta4.Arg) (map[st
 	if c.Spec.Software.Source != inventory.SourceInstalled { // such hosts may have only kubeadm's images
 		doc.Etcd.Local.ImageTag = templates.EtcdTag(c.Spec.Kubernetes.Version)
 	}
-	return mergeRaw("spec.kubeadm.clusterConfiguration", doc, c.Spec.Kubeadm.ClusterConfiguration)
+	return doc
 }
 
 // etcdState makes etcd refuse to start on an empty data directory.
@@ -132,7 +145,22 @@ func kubeletConfiguration(c *inventory.Cluster) (map[string]any, error) {
 		// A kubelet does not start with both kinds.
 		doc.ShutdownGracePeriod, doc.ShutdownGracePeriodCriticalPods = metav1.Duration{}, metav1.Duration{}
 	}
-	return mergeRaw("spec.kubeadm.kubeletConfiguration", doc, c.Spec.Kubeadm.KubeletConfiguration)
+	merged, err := mergeRaw("spec.kubeadm.kubeletConfiguration", doc, c.Spec.Kubeadm.KubeletConfiguration)
+	for _, field := range KubeletFieldsTooNew(c) {
+		delete(merged, field) // kubeadm would drop it, and it would seem unapplied forever
+	}
+	return merged, err
+}
+
+// KubeletFieldsTooNew returns the inventory's kubelet fields that take effect only from Kubernetes 1.36
+// on, if the cluster is older.
+func KubeletFieldsTooNew(c *inventory.Cluster) []string {
+	if release, err := templates.Release(c); err != nil || release.Minor() >= 36 {
+		return nil
+	}
+	return slices.DeleteFunc([]string{"memoryReservationPolicy", "tlsCurvePreferences"}, func(field string) bool {
+		return c.Spec.Kubeadm.KubeletConfiguration[field] == nil
+	})
 }
 
 func kubeProxyConfiguration(c *inventory.Cluster) (map[string]any, error) {

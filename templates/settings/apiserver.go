@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
 func authorizationFlags(c *component) {
@@ -82,7 +83,10 @@ func apiServerFlags(c *component) {
 	switch flag := "encryption-provider-config"; {
 	case c.cluster.IsAdopted():
 	case !c.has(flag):
-		c.warn(flag, "an empty section removes the installer's own flags: encryption at rest, audit log and Pod Security", "remove the empty section, unless the cluster was made with it")
+		c.warnAt(kubeadm.EmptyAPIServerFlags(c.cluster), "this empty section removes the installer's own flags: encryption at rest, audit log and Pod Security",
+			"remove its line, unless the cluster was made with it")
+	case c.value(flag) == "":
+		c.warn(flag, "this turns encryption at rest off, which a cluster that encrypts refuses", "remove it, unless the cluster was made with it")
 	case c.value(flag) != templates.EncryptionConfigPath:
 		c.warn(flag, "Secrets are encrypted by default; backups hold only the installer's key, and Secrets written with that key need it", "remove it in a new cluster, or keep a copy of your file")
 	}

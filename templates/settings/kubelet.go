@@ -28,13 +28,16 @@ func (k *checker) kubelet() {
 	for _, name := range slices.Sorted(maps.Keys(doc.FeatureGates)) {
 		k.gate(kubeletField+"featureGates."+name, name, doc.FeatureGates[name])
 	}
-	for _, rule := range slices.Concat(kubeletRules(doc), resourceRules(doc)) {
+	for _, rule := range slices.Concat(kubeletRules(doc), resourceRules(doc), valueRules(doc), evictionRules(doc)) {
 		if rule.broken {
 			k.refuseAt(kubeletField+rule.field, "the kubelet does not start with this", rule.hint)
 		}
 	}
 	if ptr.Deref(doc.HealthzPort, 10248) != 10248 {
 		k.refuseAt(kubeletField+"healthzPort", "the installer checks each kubelet at 127.0.0.1:10248", "remove it")
+	}
+	for _, field := range kubeadm.KubeletFieldsTooNew(k.cluster) {
+		k.warnAt(kubeletField+field, "a kubelet before Kubernetes 1.36 does not have this field", "it takes effect with the upgrade to 1.36")
 	}
 	if doc.ServerTLSBootstrap {
 		k.warnAt(kubeletField+"serverTLSBootstrap", "kubectl logs and exec fail until each kubelet's certificate request is approved",

@@ -26,12 +26,13 @@ func Check(c *inventory.Cluster) (refused, warnings []inventory.Issue) {
 	api := k.component(apiServer, doc.APIServer)
 	k.jwt(api)
 	if ok {
-		api.check(commonFlags, servingFlags, loginFlags, authorizationFlags, admissionFlags, apiServerFlags)
-		k.component(controllerManager, doc.ControllerManager).check(commonFlags, servingFlags, electedFlags, controllerManagerFlags)
-		k.component(scheduler, doc.Scheduler).check(commonFlags, servingFlags, electedFlags)
-		k.component(etcd, doc.Etcd.Local).check(commonFlags, etcdFlags)
+		api.check(commonFlags, servingFlags, loginFlags, authorizationFlags, admissionFlags, apiServerFlags, apiServerAddresses, volumeRules)
+		k.component(controllerManager, doc.ControllerManager).check(commonFlags, servingFlags, electedFlags, controllerManagerFlags, volumeRules)
+		k.component(scheduler, doc.Scheduler).check(commonFlags, servingFlags, electedFlags, volumeRules)
+		k.component(etcd, doc.Etcd.Local).check(commonFlags, etcdFlags, etcdListeners)
 	}
 	k.kubelet()
+	k.rawFields()
 	// The linked library knows this field, so kubeadm.CheckFields lets it pass.
 	if _, set := c.Spec.Kubeadm.KubeletConfiguration["defaultPodSysctls"]; set && release.Minor() < 37 {
 		k.refuseAt("spec.kubeadm.kubeletConfiguration.defaultPodSysctls", "a kubelet before Kubernetes 1.37 does not have this field", "remove it")
@@ -42,12 +43,33 @@ func Check(c *inventory.Cluster) (refused, warnings []inventory.Issue) {
 	return k.refused, k.warnings
 }
 
+// CheckStrictly returns the settings that a program ignores, or that stop it on most nodes. A cluster
+// may run with them. So only the commands that roll settings out refuse them, and all others warn.
+func CheckStrictly(c *inventory.Cluster) []inventory.Issue {
+	k := &checker{cluster: c}
+	k.rawFields()
+	return k.strict
+}
+
+// rawFields has the rules that need neither kubeadm's documents nor a catalog.
+func (k *checker) rawFields() {
+	k.containerd()
+	k.kubeletFiles()
+	k.nodeAddresses()
+	k.rawText()
+}
+
 // checker collects the issues of one inventory.
 type checker struct {
 	cluster           *inventory.Cluster
 	release           *version.Version
 	catalog           *catalog // nil for a minor without one
 	refused, warnings []inventory.Issue
+	strict            []inventory.Issue // see CheckStrictly
+}
+
+func (k *checker) strictAt(path, message, hint string) {
+	k.strict = append(k.strict, k.cluster.Issue(path, message, hint))
 }
 
 func (k *checker) refuseAt(path, message, hint string) {
@@ -74,8 +96,8 @@ type section struct {
 }
 
 type volume struct {
-	MountPath string
-	ReadOnly  bool
+	Name, MountPath string
+	ReadOnly        bool
 }
 
 // mergedConfiguration has our settings and the inventory's, as kubeadm gets them.
