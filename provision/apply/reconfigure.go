@@ -68,6 +68,7 @@ func reconfigureNode(k *node.Kit, ih inventory.Host) phase.Phase {
 		if !k.Cluster.IsAdopted() {
 			p = authenticationReload{k, ih}.before(p)
 		}
+		p = gate.Watched(k.Session, ih, p)
 	}
 	return p
 }

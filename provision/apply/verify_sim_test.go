@@ -84,10 +84,11 @@ func TestAClusterIsDoneWhenPodsCanStart(t *testing.T) {
 
 // unprobedScheduler makes a master's scheduler run without being Ready.
 func unprobedScheduler(w *sim.World, master string) {
-	name := "kube-scheduler-" + master
+	const manifest = "/etc/kubernetes/manifests/kube-scheduler.yaml"
+	const probe = "    name: kube-scheduler\n    readinessProbe: {httpGet: {host: 127.0.0.1, path: /readyz, port: 10259, scheme: HTTPS}}\n"
+	h, name := w.Host(master), "kube-scheduler-"+master
+	h.Put(manifest, 0o600, strings.Replace(string(h.Files[manifest].Content), "    name: kube-scheduler\n", probe, 1))
 	pod := w.API.Get("pods", "kube-system", name)
-	probe := kubeapi.Object{"httpGet": kubeapi.Object{"host": "127.0.0.1", "path": "/readyz", "port": 10259, "scheme": "HTTPS"}}
-	pod["spec"].(kubeapi.Object)["containers"].([]any)[0].(kubeapi.Object)["readinessProbe"] = probe
 	pod["status"].(kubeapi.Object)["conditions"] = []any{}
 	w.API.Set("pods", "kube-system", name, pod)
 }

@@ -98,18 +98,21 @@ func drainedMasters(ctx context.Context, s *session.Session, masters []inventory
 	}), nil
 }
 
-// drainingPhases are the phases that drain a master. A plan shows a readmission only after these.
-var drainingPhases = []string{"harden-etcd", "etcd-step", "upgrade", "renew", "restart", "defragment", "reboot", "os-upgrade"}
-
 // Readmit returns a master to the balancers once its API server, queried directly, stays ready.
-func Readmit(k *node.Kit, ih inventory.Host) phase.Phase {
+//
+// Deprecated: Use ReadmitAfter, so that a plan can predict the readmission.
+func Readmit(k *node.Kit, ih inventory.Host) phase.Phase { return ReadmitAfter(k, ih) }
+
+// ReadmitAfter returns a master to the balancers once its API server, queried directly, stays
+// ready. draining names the earlier phases that drain it.
+func ReadmitAfter(k *node.Kit, ih inventory.Host, draining ...string) phase.Phase {
 	p := ReadmitMasters(k.Session, []inventory.Host{ih})
 	p.Host = ih.Name
 	p.Gate, p.GateTimeout = []phase.Check{BackendUp(k.Session, ih)}, timing.RestartTimeout
-	p.After = append([]string{"init", "balancer", "join", "readmit"}, drainingPhases...) // a balancer that is not installed yet has no drains
+	p.After = append([]string{"init", "balancer", "join", "readmit"}, draining...) // a balancer that is not installed yet has no drains
 	p.Foresee = func(_ context.Context, pending []string) (phase.State, []phase.Change, error) {
-		leaves := slices.ContainsFunc(drainingPhases, func(name string) bool {
-			return slices.Contains(pending, ih.Name+": "+name)
+		leaves := slices.ContainsFunc(draining, func(name string) bool {
+			return slices.Contains(pending, phase.Phase{Name: name, Host: ih.Name}.ID())
 		})
 		if k.Established && leaves && len(k.Cluster.Balancers()) > 0 {
 			return phase.ToChange, []phase.Change{explainReadmit(k.Session, ih)}, nil

@@ -118,16 +118,16 @@ func submap(m map[string]any, key string) map[string]any {
 func HardenAllEtcd(k *node.Kit, masters []inventory.Host) phase.Stage {
 	var s phase.Stage
 	for _, ih := range masters {
-		s.Phases = append(s.Phases, hardenEtcd(k, ih), balancer.Readmit(k, ih))
+		s.Phases = append(s.Phases, hardenEtcd(k, ih).Phases(k)...)
 	}
 	return s
 }
 
 // hardenEtcd makes a master's etcd refuse to start on an empty data directory. Most already
 // do. A cluster that grew from one master, or was restored, needs one restart behind the quorum gate.
-func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
-	return phase.Phase{
-		Name: "harden-etcd", Host: ih.Name,
+func hardenEtcd(k *node.Kit, ih inventory.Host) Turn {
+	return Turn{
+		Name: "harden-etcd", Verb: "harden", Host: ih, Exceptions: Exceptions{NoClients: !k.Established},
 		Done: func(ctx context.Context) (bool, error) {
 			h, err := k.Host(ih.Name)
 			if err != nil {
@@ -141,17 +141,10 @@ func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
 			return !changed, err
 		},
 		Needs: []phase.Check{gate.Quorum(k.Session, "harden "+ih.Name)},
-		Do: func(ctx context.Context) error {
-			// A new cluster has no clients yet, so it needs no graceful shutdown.
+		Change: func(ctx context.Context, graceful bool) error {
 			shutdown := "now"
-			if k.Established {
+			if graceful {
 				shutdown = "leave"
-				if err := TakeOut(ctx, k.Session, ih); err != nil {
-					return err
-				}
-			}
-			if _, err := gate.Allow(ctx, k.Session, gate.MemberRestart(ih), etcd.PreGateBudget); err != nil {
-				return err
 			}
 			h, err := k.Host(ih.Name)
 			if err != nil {
@@ -167,14 +160,9 @@ func hardenEtcd(k *node.Kit, ih inventory.Host) phase.Phase {
 			}
 			return StartKubeletAfterFailure(ctx, h, replaceEtcdManifest(ctx, h, ih, changed, shutdown))
 		},
-		Undo: func(ctx context.Context) error { return balancer.Enable(ctx, k.Session, ih) },
-		Gate: []phase.Check{
-			EtcdRunsHardened(k.Session, ih), gate.Quorum(k.Session, "harden "+ih.Name),
-			gate.ComponentsRunning(k.Session, ih),
-		},
-		GateTimeout: timing.RestartTimeout,
-		After:       []string{"init", "join"},
-		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainHarden(ctx, k, ih) },
+		TookEffect: []phase.Check{EtcdRunsHardened(k.Session, ih)},
+		After:      []string{"init", "join"},
+		Explain:    func(ctx context.Context) ([]phase.Change, error) { return explainHarden(ctx, k, ih) },
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
 			return predictHarden(ctx, k, ih)
 		},
@@ -259,7 +247,7 @@ rmdir -- "${1%/*}" 2>/dev/null || :
 `
 
 // RestartEtcdWith restarts a master's control plane components with a new etcd manifest.
-// TakeOut and gate.Allow must come first.
+// It is for the Change of a Turn.
 func RestartEtcdWith(ctx context.Context, h host.Host, ih inventory.Host, manifest []byte) error {
 	return StartKubeletAfterFailure(ctx, h, replaceEtcdManifest(ctx, h, ih, manifest, "leave"))
 }

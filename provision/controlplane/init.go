@@ -31,7 +31,7 @@ import (
 // preflight errors about its own files and ports.
 func Init(k *node.Kit) phase.Phase {
 	ih := k.First
-	return phase.Phase{
+	return gate.Watched(k.Session, ih, phase.Phase{
 		Name: "init", Host: ih.Name,
 		Done:        func(ctx context.Context) (bool, error) { return initFinished(ctx, k) },
 		Do:          func(ctx context.Context) error { return runInit(ctx, k) },
@@ -39,7 +39,7 @@ func Init(k *node.Kit) phase.Phase {
 		GateTimeout: timing.JoinTimeout,
 		ForAll:      true,
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainInit(ctx, k) },
-	}
+	})
 }
 
 func runInit(ctx context.Context, k *node.Kit) error {

@@ -26,7 +26,7 @@ import (
 // configuration. In the lab a join is CPU-bound: merging kubeadm calls, delaying the controllers or
 // starting etcd through ctr gains nothing.
 func Join(k *node.Kit, ih inventory.Host) phase.Phase {
-	return phase.Phase{
+	return gate.Watched(k.Session, ih, phase.Phase{
 		Name: "join", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			found, err := gatherJoinFacts(ctx, k.Session, ih)
@@ -73,7 +73,7 @@ func Join(k *node.Kit, ih inventory.Host) phase.Phase {
 		After:       []string{"init"},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainJoin(ctx, k, ih) },
 		Foresee:     func(context.Context, []string) (phase.State, []phase.Change, error) { return predictJoin(k, ih) },
-	}
+	})
 }
 
 // joinFacts is the observed state of a joining master.

@@ -217,6 +217,8 @@ const MoveLeaderTimeout = 10 * time.Second
 // notice. It moves etcd leadership away and drains the master on every balancer. It fails
 // unless all other masters are up on all balancers. Existing connections stay until the
 // API server's graceful shutdown. The "readmit" phase ends the drain.
+//
+// Deprecated: Use a Turn, which also checks before, proves afterwards and ends the drain.
 func TakeOut(ctx context.Context, s *session.Session, ih inventory.Host) error {
 	if err := MoveLeadershipFrom(ctx, s, ih); err != nil {
 		return err

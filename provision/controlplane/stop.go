@@ -2,8 +2,10 @@ package controlplane
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -40,18 +42,31 @@ const refuseNewFunction = `refuse_new() {
 }
 `
 
+//go:embed grace.sh
+var graceFunction string
+
+// longerGraceFunction defines "longer PID POLLS". It prints POLLS, extended by as much as that API
+// server's shutdown is longer than the usual one. A limit that is too short for any shutdown stays.
+var longerGraceFunction = fmt.Sprintf("usual_shutdown=%d\n", int((timing.ShutdownDelay+timing.WatchDrain).Seconds())) + graceFunction +
+	`longer() { echo $(($2 > 1 ? $2 + $(extra_seconds "$1") * ` + timing.Polls(time.Second) + ` : $2)); }
+`
+
 var sleepOnePoll = fmt.Sprint("sleep ", timing.ExitPoll.Seconds())
 
 // StopComponentsScript stops the kubelet and the four static pods; an exit trap restarts the
 // kubelet. $api and $etcd are arguments that identify this host's API server and etcd. $grace
-// limits the API server's graceful shutdown, in timing.Polls. Use 0 if it has no clients.
+// limits the API server's graceful shutdown, in timing.Polls. Use 0 if it has no clients. A longer
+// shutdown-delay-duration extends it.
 //
 // It releases the controller manager's and scheduler's leases, which they keep on exit.
 // Failover then takes 2 s instead of 15 s, during which Services would miss pod changes.
 // $node is the Node name; leases carry the hostname, which may differ.
 var StopComponentsScript = `trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
-` + StopProcessFunctions + refuseNewFunction + `for p in $(processes kube-apiserver "$api"); do refuse_new "$p"; done
+` + StopProcessFunctions + refuseNewFunction + longerGraceFunction + `for p in $(processes kube-apiserver "$api"); do
+	grace=$(longer "$p" "$grace")
+	refuse_new "$p"
+done
 ends kube-apiserver "$api" TERM "$grace"
 ends kube-apiserver "$api" KILL
 ends kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf TERM
@@ -76,11 +91,15 @@ stop_etcd "$etcd"
 // still answer. The kubelet starts a new one, which no balancer uses. $1 is an argument
 // that identifies the process.
 var GracefulShutdownScript = `set -eu
-` + StopProcessFunctions + refuseNewFunction + `old=$(processes kube-apiserver "$1")
+` + StopProcessFunctions + refuseNewFunction + longerGraceFunction + `old=$(processes kube-apiserver "$1")
 [ -n "$old" ] || exit 0
-for p in $old; do refuse_new "$p"; done
+grace=` + timing.Polls(timing.APIServerExit) + `
+for p in $old; do
+	grace=$(longer "$p" "$grace")
+	refuse_new "$p"
+done
 kill -s TERM $old 2>/dev/null || exit 0
-for _ in $(seq ` + timing.Polls(timing.APIServerExit) + `); do
+for _ in $(seq "$grace"); do
 	left=
 	for p in $old; do
 		[ -d "/proc/$p" ] && left=$p

@@ -18,7 +18,7 @@ const (
 	RestartNothing    Restart = "nothing"
 	RestartKubelet    Restart = "kubelet"
 	restartNow        Restart = "now"   // all components; the API server has no clients
-	restartGracefully Restart = "leave" // all components, after TakeOut
+	restartGracefully Restart = "leave" // all components, in a Turn
 )
 
 // SwapFilesScript renames staged files into place while their readers are stopped. The kubelet

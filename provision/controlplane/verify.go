@@ -20,7 +20,7 @@ func Verify(k *node.Kit) phase.Phase { return VerifyWith(k, gate.AllMastersVote(
 func VerifyWith(k *node.Kit, votes phase.Check) phase.Phase {
 	checks := []phase.Check{votes}
 	for _, ih := range k.Cluster.ControlPlanes() {
-		checks = append(checks, gate.ComponentsHealthy(k.Session, ih))
+		checks = append(checks, gate.UnlessCrashing(k.Session, ih, time.Time{}, gate.ComponentsHealthy(k.Session, ih)))
 	}
 	checks = append(checks, gate.LeadersElected(k.Session))
 	if len(k.Cluster.Balancers()) > 0 { // first: connections hang if two hosts hold the VIP

@@ -1,16 +1,15 @@
 package etcddata
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
@@ -40,15 +39,9 @@ func Verdict(ctx context.Context, s *session.Session) quorum.Verdict {
 
 // LeaderLast returns the masters with the etcd leader last, so that leadership moves once.
 func LeaderLast(s *session.Session, v quorum.Verdict) []inventory.Host {
-	masters := s.Cluster.ControlPlanes()
-	leads := func(h inventory.Host) int {
-		if m, _ := v.Find(0, layout.PeerURL(h)); m.Leader {
-			return 1
-		}
-		return 0
-	}
-	slices.SortStableFunc(masters, func(a, b inventory.Host) int { return cmp.Compare(leads(a), leads(b)) })
-	return masters
+	return controlplane.Order(s.Cluster.ControlPlanes(), func(ih inventory.Host) controlplane.Standing {
+		return controlplane.Standing{Leads: controlplane.Leads(v, ih)}
+	})
 }
 
 // NoSpaceAlarms returns the active NOSPACE alarms, or an error if they cannot be

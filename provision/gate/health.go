@@ -11,44 +11,59 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
-// ComponentsRunning waits for a master's own API server, and for its four static pods to run.
+// ComponentsRunning waits for a master's own API server, for its Node to have the control plane
+// label, and for the processes of its four components. It needs no mirror pod.
 func ComponentsRunning(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the control plane of " + ih.Name, Run: func(ctx context.Context) error {
-		client, err := s.API(ctx, ih)
-		if err != nil {
-			return err
-		}
-		if err := client.Readyz(ctx); err != nil {
-			return err
-		}
-		return client.ControlPlaneRunning(ctx, ih.Name)
+		_, _, err := runningComponents(ctx, s, ih)
+		return err
 	}}
 }
 
 // ComponentsHealthy extends ComponentsRunning by calling the four pods' health endpoints
 // directly. The kubelet's own probes can lag by up to 20 s.
 func ComponentsHealthy(s *session.Session, ih inventory.Host) phase.Check {
-	runs := ComponentsRunning(s, ih)
-	return phase.Check{Name: runs.Name, Run: func(ctx context.Context) error {
-		if err := runs.Run(ctx); err != nil {
-			return err
-		}
-		client, err := s.API(ctx, ih)
+	return phase.Check{Name: "the control plane of " + ih.Name, Run: func(ctx context.Context) error {
+		h, m, err := runningComponents(ctx, s, ih)
 		if err != nil {
 			return err
 		}
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		return client.ProbeControlPlane(ctx, ih.Name, h)
+		return m.Probe(ctx, h)
 	}}
+}
+
+func runningComponents(ctx context.Context, s *session.Session, ih inventory.Host) (h host.Host, m staticpod.Master, err error) {
+	client, err := s.API(ctx, ih)
+	if err != nil {
+		return nil, m, err
+	}
+	if err := client.Readyz(ctx); err != nil {
+		return nil, m, err
+	}
+	n, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+	if err != nil {
+		return nil, m, fmt.Errorf("node %s: %w", ih.Name, err)
+	}
+	if !kube.IsControlPlane(n) {
+		return nil, m, fmt.Errorf("node %s: not marked as control plane", ih.Name)
+	}
+	if h, err = s.Host(ih.Name); err != nil {
+		return nil, m, err
+	}
+	if m, err = staticpod.Read(ctx, h, ih); err != nil {
+		return nil, m, err
+	}
+	if down := m.Down(); len(down) > 0 {
+		err = fmt.Errorf("control plane of %s: %s (not running)", ih.Name, strings.Join(down, ", "))
+	}
+	return h, m, err
 }
 
 // APIReady waits for a master's own API server.

@@ -44,6 +44,8 @@ func askLoopback(ctx context.Context, d Dialer, port, path string) error {
 
 // ProbeControlPlane runs the kubelet's startup and readiness probes, through d, on a node's
 // static pods that are not ready yet. The error names the first that fails.
+//
+// Deprecated: It sees only components that have a mirror pod. Use gate.ComponentsHealthy.
 func (c *Client) ProbeControlPlane(ctx context.Context, node string, d Dialer) error {
 	pods, err := c.staticPods(ctx, node)
 	if err != nil {
@@ -53,14 +55,23 @@ func (c *Client) ProbeControlPlane(ctx context.Context, node string, d Dialer) e
 		if podState(&p) == podReady {
 			continue
 		}
-		for _, container := range p.Spec.Containers {
-			for _, probe := range []*corev1.Probe{container.StartupProbe, container.ReadinessProbe} {
-				if probe == nil || probe.HTTPGet == nil {
-					continue
-				}
-				if err := askHealth(ctx, d, probeURL(&p, &container, probe.HTTPGet)); err != nil {
-					return fmt.Errorf("%s does not answer its kubelet's probes: %w", p.Name, err)
-				}
+		if err := ProbePod(ctx, d, &p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ProbePod runs a pod's startup and readiness probes through d, as its kubelet would. It skips
+// probes that do not use HTTP.
+func ProbePod(ctx context.Context, d Dialer, p *corev1.Pod) error {
+	for _, container := range p.Spec.Containers {
+		for _, probe := range []*corev1.Probe{container.StartupProbe, container.ReadinessProbe} {
+			if probe == nil || probe.HTTPGet == nil {
+				continue
+			}
+			if err := askHealth(ctx, d, probeURL(p, &container, probe.HTTPGet)); err != nil {
+				return fmt.Errorf("%s does not answer its kubelet's probes: %w", p.Name, err)
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/gate"
@@ -16,10 +17,6 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
-
-// healthyDespiteNoSpace is the gate condition under NOSPACE alarms: all members healthy, but
-// writes may fail.
-var healthyDespiteNoSpace = quorum.Want{AllHealthy: true, NoSpace: true}
 
 // DisarmAlarms clears NOSPACE alarms and their cause. It compacts old revisions, then
 // defragments each member to release the space. If that freed enough, it disarms the
@@ -32,7 +29,7 @@ func DisarmAlarms() session.Workflow {
 		}
 		stages := []phase.Stage{phase.One(balancer.ReadmitAll(k.Session)), phase.One(compact(k.Session))}
 		for _, ih := range etcddata.LeaderLast(k.Session, v) {
-			stages = append(stages, phase.Stage{Phases: []phase.Phase{defragmentUnderAlarm(k.Session, ih), balancer.Readmit(k, ih)}})
+			stages = append(stages, phase.Chain(defragmentUnderAlarm(k.Session, ih).Phases(k)...))
 		}
 		return append(stages, phase.One(disarm(k.Session)), phase.One(verifyVoters(k.Session))), nil
 	})
@@ -71,13 +68,12 @@ func compact(s *session.Session) phase.Phase {
 
 // defragmentUnderAlarm defragments one member under a NOSPACE alarm. Nodes and leaders cannot renew
 // their leases then, so its gates check neither.
-func defragmentUnderAlarm(s *session.Session, ih inventory.Host) phase.Phase {
+func defragmentUnderAlarm(s *session.Session, ih inventory.Host) controlplane.Turn {
 	explain := func(ctx context.Context) ([]phase.Change, error) {
 		return explainDefragment(ctx, s, ih, etcd.Options{NoSpace: true})
 	}
-	apiReady := func(other inventory.Host) phase.Check { return gate.APIReady(s, other) }
-	return phase.Phase{
-		Name: "defragment", Host: ih.Name,
+	return controlplane.Turn{
+		Name: "defragment", Host: ih, Exceptions: controlplane.Exceptions{Defragments: true, NoSpace: true},
 		Done: func(ctx context.Context) (bool, error) {
 			if none, err := noAlarm(ctx, s); none || err != nil {
 				return none, err
@@ -85,13 +81,9 @@ func defragmentUnderAlarm(s *session.Session, ih inventory.Host) phase.Phase {
 			member, err := s.Etcd.MemberStatus(ctx, ih.Name) // an earlier run may have defragmented it
 			return err == nil && etcddata.BelowQuota(member) && !etcddata.WorthDefragmenting(member), err
 		},
-		Needs:       []phase.Check{gate.OtherMastersHealthyDuring(s, defragmentOperation(ih), healthyDespiteNoSpace, apiReady)},
-		Do:          func(ctx context.Context) error { return drainAndDefragment(ctx, s, ih, healthyDespiteNoSpace) },
-		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, s, ih) },
-		Gate:        []phase.Check{quorumDespiteAlarms(s, "defragment "+ih.Name), gate.APIReady(s, ih)},
-		GateTimeout: timing.RestartTimeout,
-		After:       []string{"compact"}, // compaction frees the space that this releases
-		Explain:     explain,
+		Change:  func(ctx context.Context, _ bool) error { return defragmentMember(ctx, s, ih) },
+		After:   []string{"compact"}, // compaction frees the space that this releases
+		Explain: explain,
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
 			changes, err := explain(ctx)
 			return phase.ToChange, changes, err

@@ -16,12 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
-	"github.com/ha-install/ha-install/templates/timing"
 )
-
-// allHealthy is the gate condition for defragmenting. It includes the member itself: a
-// partitioned or lagging member must be fixed first.
-var allHealthy = quorum.Want{AllHealthy: true}
 
 // Defragment defragments the members one at a time, the leader last. Unless all is set, it
 // skips members with little space to free.
@@ -33,17 +28,16 @@ func Defragment(all bool) session.Workflow {
 		}
 		stages := []phase.Stage{phase.One(balancer.ReadmitAll(k.Session))}
 		for _, ih := range etcddata.LeaderLast(k.Session, v) {
-			stages = append(stages, phase.Stage{Phases: []phase.Phase{defragment(k.Session, ih, all), balancer.Readmit(k, ih)}})
+			stages = append(stages, phase.Chain(defragment(k.Session, ih, all).Phases(k)...))
 		}
 		return append(stages, phase.One(verifyVoters(k.Session))), nil
 	})
 }
 
 // defragment defragments one member while no alarm is active.
-func defragment(s *session.Session, ih inventory.Host, all bool) phase.Phase {
-	running := func(other inventory.Host) phase.Check { return gate.ComponentsRunning(s, other) }
-	return phase.Phase{
-		Name: "defragment", Host: ih.Name,
+func defragment(s *session.Session, ih inventory.Host, all bool) controlplane.Turn {
+	return controlplane.Turn{
+		Name: "defragment", Host: ih, Exceptions: controlplane.Exceptions{Defragments: true},
 		Done: func(ctx context.Context) (bool, error) {
 			member, err := s.Etcd.MemberStatus(ctx, ih.Name)
 			if err != nil || all || etcddata.WorthDefragmenting(member) {
@@ -53,11 +47,7 @@ func defragment(s *session.Session, ih inventory.Host, all bool) phase.Phase {
 				ih.Name, units.Bytes(member.DBSize), units.Bytes(member.DBSize-member.DBInUse)))
 			return true, nil
 		},
-		Needs:       []phase.Check{gate.OtherMastersHealthyDuring(s, defragmentOperation(ih), allHealthy, running)},
-		Do:          func(ctx context.Context) error { return drainAndDefragment(ctx, s, ih, allHealthy) },
-		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, s, ih) },
-		Gate:        []phase.Check{gate.Quorum(s, "defragment "+ih.Name), gate.ComponentsRunning(s, ih)},
-		GateTimeout: timing.RestartTimeout,
+		Change: func(ctx context.Context, _ bool) error { return defragmentMember(ctx, s, ih) },
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			return explainDefragment(ctx, s, ih, etcd.Options{ReadOnly: true})
 		},
@@ -68,15 +58,8 @@ func defragmentOperation(ih inventory.Host) quorum.Operation {
 	return quorum.Operation{Kind: quorum.OpDefragment, Host: ih.Name, PeerURL: layout.PeerURL(ih)}
 }
 
-// drainAndDefragment moves leadership off a master and drains it, then defragments its member once
-// the quorum gate passes. It reports the size before and after.
-func drainAndDefragment(ctx context.Context, s *session.Session, ih inventory.Host, want quorum.Want) error {
-	if err := controlplane.TakeOut(ctx, s, ih); err != nil {
-		return err
-	}
-	if _, err := gate.AllowWith(ctx, s, defragmentOperation(ih), want, etcd.PreGateBudget); err != nil {
-		return err
-	}
+// defragmentMember defragments a master's member, and reports its size before and after.
+func defragmentMember(ctx context.Context, s *session.Session, ih inventory.Host) error {
 	before, err := s.Etcd.MemberStatus(ctx, ih.Name)
 	if err == nil {
 		err = s.Etcd.Defragment(ctx, ih.Name)

@@ -8,7 +8,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -91,7 +90,7 @@ func (r *rollingReboot) rebootDue(ctx context.Context, ih inventory.Host) (bool,
 	return state.id == r.turn(ih).Boot && (!r.IfNeeded || state.reason != ""), err
 }
 
-func (r *rollingReboot) reboot(ih inventory.Host) phase.Phase {
+func (r *rollingReboot) reboot(ih inventory.Host) controlplane.Turn {
 	requested := false
 	back := phase.Check{Name: ih.Name + " to boot", Run: func(ctx context.Context) error {
 		if !requested {
@@ -103,52 +102,39 @@ func (r *rollingReboot) reboot(ih inventory.Host) phase.Phase {
 		}
 		return err
 	}}
-	p := phase.Phase{
-		Name: "reboot", Host: ih.Name, Needs: r.mayStop(ih),
-		Done: func(ctx context.Context) (bool, error) {
-			due, err := r.rebootDue(ctx, ih)
-			return !due, err
-		},
-		Do: func(ctx context.Context) error {
-			requested = true
-			return r.requestReboot(ctx, ih)
-		},
-		Undo: func(ctx context.Context) error { return r.putBack(ctx, ih) },
-		Gate: append([]phase.Check{back}, r.inService(ih)...), GateTimeout: r.Timeout,
-		Explain: func(ctx context.Context) ([]phase.Change, error) { return r.explainReboot(ctx, ih) },
+	t := r.hostTurn("reboot", ih)
+	t.Done = func(ctx context.Context) (bool, error) {
+		due, err := r.rebootDue(ctx, ih)
+		return !due, err
 	}
+	t.Change = func(ctx context.Context, _ bool) error {
+		requested = true
+		return r.requestReboot(ctx, ih)
+	}
+	t.TookEffect, t.Proofs, t.Timeout = []phase.Check{back}, r.inService(ih), r.Timeout
+	t.Explain = func(ctx context.Context) ([]phase.Change, error) { return r.explainReboot(ctx, ih) }
 	if r.IfNeeded {
-		p.After = []string{"os-upgrade"}
+		t.After = []string{"os-upgrade"}
 	}
-	return p
+	return t
 }
 
 func (r *rollingReboot) requestReboot(ctx context.Context, ih inventory.Host) error {
 	h, err := r.Host(ih.Name)
-	if err == nil {
-		err = r.takeOut(ctx, ih)
-	}
-	member, api := "", ""
-	if err == nil && isMaster(ih) {
-		member, api = layout.EtcdArgument(ih), layout.APIArgument(ih)
-		_, err = gate.Allow(ctx, r.Session, gate.MemberRestart(ih), etcd.PreGateBudget)
-	}
 	if err != nil {
 		return err
+	}
+	member, api := "", ""
+	if isMaster(ih) {
+		member, api = layout.EtcdArgument(ih), layout.APIArgument(ih)
 	}
 	return kubehost.RunStep(ctx, h, "reboot", phase.Sayer(ctx), "sh", "-c", Script, "sh", ih.Name, member, api)
 }
 
 // inService returns the checks that a node works, and has told the cluster so since it booted.
-func (r *rollingReboot) inService(ih inventory.Host) (checks []phase.Check) {
+func (r *rollingReboot) inService(ih inventory.Host) []phase.Check {
 	if ih.Role == inventory.RoleLoadBalancer {
 		return nil
-	}
-	if isMaster(ih) {
-		checks = append(checks, gate.ComponentsRunning(r.Session, ih), gate.Quorum(r.Session, "reboot "+ih.Name), gate.LeadersRenewedWithin(r.Session, timing.LeaseRenewalWindow))
-	}
-	if isMaster(ih) && r.ExternalBalancer() {
-		checks = append(checks, endpoint.ExternalBalancerWorks(r.Session))
 	}
 	reported := phase.Check{Name: "the kubelet of " + ih.Name, Run: func(ctx context.Context) error {
 		state, err := r.bootState(ctx, ih)
@@ -161,7 +147,7 @@ func (r *rollingReboot) inService(ih inventory.Host) (checks []phase.Check) {
 		}
 		return client.NodeHasBoot(ctx, ih.Name, state.id)
 	}}
-	return append(checks, reported, gate.NodeReady(r.Session, ih))
+	return []phase.Check{reported, gate.NodeReady(r.Session, ih)}
 }
 
 func (r *rollingReboot) explainReboot(ctx context.Context, ih inventory.Host) (changes []phase.Change, err error) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -69,10 +68,7 @@ func (r *rollingReboot) turnOf(ih inventory.Host) phase.Stage {
 	isNode := ih.Role != inventory.RoleLoadBalancer
 	return phase.Stage{Phases: slices.Concat(
 		when(isNode, r.drain(ih)),
-		when(r.OSUpgrade, r.upgradeOS(ih)),
-		[]phase.Phase{r.reboot(ih)},
-		when(r.Cluster.Balances(ih), r.startBalancer(ih)),
-		when(isMaster(ih), balancer.Readmit(r.Kit, ih)),
+		r.outOfService(ih),
 		when(isNode, r.verifyPods(ih), cordon.Uncordon(r.Session, ih, verb)),
 		[]phase.Phase{r.recordFinished(ih)},
 	)}

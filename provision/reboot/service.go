@@ -2,14 +2,12 @@ package reboot
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/cordon"
-	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -34,42 +32,28 @@ func (r *rollingReboot) drain(ih inventory.Host) phase.Phase {
 
 // mayStop returns the checks that the cluster can spare a host now.
 func (r *rollingReboot) mayStop(ih inventory.Host) []phase.Check {
-	checks := []phase.Check{{Name: "the maintenance window", Run: func(context.Context) error {
+	return r.hostTurn(verb, ih).MayBegin(r.Session)
+}
+
+// hostTurn is what updates and reboots have in common: any daemon may stop, within the window.
+func (r *rollingReboot) hostTurn(name string, ih inventory.Host) controlplane.Turn {
+	window := phase.Check{Name: "the maintenance window", Run: func(context.Context) error {
 		if r.begun != ih.Name && !r.Window.Contains(time.Now()) { // a turn that has begun finishes
 			return &WindowError{Window: r.Window, Left: inventory.HostNames(r.waiting())}
 		}
 		r.begun = ih.Name
 		return nil
-	}}}
-	if isMaster(ih) {
-		checks = append(checks, gate.OtherMastersHealthy(r.Session, ih))
-	}
-	if r.Cluster.Balances(ih) {
-		checks = append(checks, balancer.StandbyReady(r.Session, ih, inventory.WithoutHost(r.Cluster, ih.Name).ControlPlanes()))
-	}
-	return checks
+	}}
+	return controlplane.Turn{Name: name, Host: ih, Needs: []phase.Check{window}, Exceptions: controlplane.Exceptions{StopsHost: true, AlwaysProves: true}}
 }
 
-// takeOut moves API clients, etcd's leadership and the VIP away from a host.
-func (r *rollingReboot) takeOut(ctx context.Context, ih inventory.Host) (err error) {
-	if isMaster(ih) {
-		err = controlplane.TakeOut(ctx, r.Session, ih)
+// outOfService updates and reboots a host, and returns it to the balancers.
+func (r *rollingReboot) outOfService(ih inventory.Host) []phase.Phase {
+	var turns []controlplane.Turn
+	if r.OSUpgrade {
+		turns = append(turns, r.upgradeOS(ih))
 	}
-	if err == nil && r.Cluster.Balances(ih) {
-		err = balancer.ReleaseVIP(ctx, r.Session, ih)
-	}
-	return err
-}
-
-// putBack undoes takeOut.
-func (r *rollingReboot) putBack(ctx context.Context, ih inventory.Host) (err error) {
-	if r.Cluster.Balances(ih) {
-		err = balancer.Start(ctx, r.Session, ih)
-	}
-	if isMaster(ih) {
-		err = errors.Join(err, balancer.ReenableIfReady(ctx, r.Session, ih))
-	}
-	return err
+	return controlplane.Turns(r.Kit, append(turns, r.reboot(ih)), when(r.Cluster.Balances(ih), r.startBalancer(ih))...)
 }
 
 // startBalancer has work only if the host was updated, but not rebooted.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -86,30 +87,23 @@ func (r *rollingReboot) discountReboots(ctx context.Context, ih inventory.Host) 
 }
 
 // upgradeOS takes the host out of service first, because packages restart their daemons.
-func (r *rollingReboot) upgradeOS(ih inventory.Host) phase.Phase {
-	return phase.Phase{
-		Name: "os-upgrade", Host: ih.Name, Needs: r.mayStop(ih),
-		Done: func(ctx context.Context) (bool, error) {
-			due, err := r.updatesDue(ctx, ih)
-			return len(due) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			if err := r.discountReboots(ctx, ih); err != nil {
-				return err
-			}
-			if err := r.takeOut(ctx, ih); err != nil {
-				return err
-			}
-			return r.runUpdateStep(ctx, ih, "os-upgrade", func(u hostpkg.Updates) string { return u.Install })
-		},
-		Undo:  func(ctx context.Context) error { return r.putBack(ctx, ih) },
-		After: []string{"refresh"},
-		Foresee: func(ctx context.Context, _ []string) (_ phase.State, changes []phase.Change, err error) {
-			known, err := r.updatesDue(ctx, ih)
-			for _, name := range known {
-				changes = append(changes, phase.Change{Kind: phase.ChangePackage, Name: name})
-			}
-			return phase.NotKnown, changes, err
-		},
+func (r *rollingReboot) upgradeOS(ih inventory.Host) controlplane.Turn {
+	t := r.hostTurn("os-upgrade", ih)
+	t.Done = func(ctx context.Context) (bool, error) {
+		due, err := r.updatesDue(ctx, ih)
+		return len(due) == 0, err
 	}
+	t.Prepare = func(ctx context.Context) error { return r.discountReboots(ctx, ih) }
+	t.Change = func(ctx context.Context, _ bool) error {
+		return r.runUpdateStep(ctx, ih, "os-upgrade", func(u hostpkg.Updates) string { return u.Install })
+	}
+	t.After = []string{"refresh"}
+	t.Foresee = func(ctx context.Context, _ []string) (_ phase.State, changes []phase.Change, err error) {
+		known, err := r.updatesDue(ctx, ih)
+		for _, name := range known {
+			changes = append(changes, phase.Change{Kind: phase.ChangePackage, Name: name})
+		}
+		return phase.NotKnown, changes, err
+	}
+	return t
 }

@@ -132,25 +132,6 @@ func (r *renewal) votersHealthy(title string, hash bool) phase.Check {
 	return gate.QuorumWith(r.Session, quorum.Want{What: title, AllHealthy: true, Hash: hash, Missing: r.missing}, r.Cluster.ControlPlanes()...)
 }
 
-// othersServe requires the other remaining masters to serve while one API server is down.
-// That master's etcd keeps running.
-func (r *renewal) othersServe(ih inventory.Host) phase.Check {
-	return phase.Check{Name: "the masters other than " + ih.Name + " to serve", Run: func(ctx context.Context) error {
-		if err := r.votersHealthy("before "+ih.Name, false).Run(ctx); err != nil {
-			return err
-		}
-		for _, other := range r.Cluster.ControlPlanes() {
-			if other.Name == ih.Name {
-				continue
-			}
-			if err := phase.Wait(ctx, gate.ComponentsRunning(r.Session, other)); err != nil {
-				return err
-			}
-		}
-		return nil
-	}}
-}
-
 // reportLost reports what remains to be done about the lost hosts.
 func (r *renewal) reportLost() []phase.Stage {
 	if len(r.Lost) == 0 {

@@ -186,56 +186,26 @@ func (r *renewal) regainQuorum() phase.Phase {
 }
 
 // renewMaster renews a master's due certificates and restarts the components that use old ones.
-func (r *renewal) renewMaster(ih inventory.Host) phase.Phase {
-	return phase.Phase{
-		Name: "renew", Host: ih.Name,
+func (r *renewal) renewMaster(ih inventory.Host) controlplane.Turn {
+	return controlplane.Turn{
+		Name: "renew", Host: ih, Exceptions: controlplane.Exceptions{Rescue: true, Lost: r.Lost},
 		Done: func(ctx context.Context) (bool, error) {
 			due, stale, err := r.outstanding(ctx, ih)
 			return len(due) == 0 && stale == "", err
 		},
-		Do:          func(ctx context.Context) error { return r.restart(ctx, ih) },
-		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, r.Session, ih) },
-		Gate:        []phase.Check{r.votersHealthy("renew "+ih.Name, false), gate.ComponentsRunning(r.Session, ih), r.certificatesInUse(ih)},
-		GateTimeout: timing.RestartTimeout,
-		Explain:     func(ctx context.Context) ([]phase.Change, error) { return r.explainMaster(ctx, ih) },
+		Change: func(ctx context.Context, graceful bool) error {
+			how, member := renewNow, layout.EtcdArgument(ih)
+			if graceful {
+				how = renewGraceful
+			}
+			if len(r.missing) > 0 {
+				member = ""
+			}
+			return r.renewControlPlane(ctx, ih, how, member)
+		},
+		Proofs:  []phase.Check{r.certificatesInUse(ih)},
+		Explain: func(ctx context.Context) ([]phase.Change, error) { return r.explainMaster(ctx, ih) },
 	}
-}
-
-// restart renews and restarts a master. If its API server is ready, it first leaves the
-// balancers. Otherwise it has no clients to lose.
-func (r *renewal) restart(ctx context.Context, ih inventory.Host) error {
-	othersReady, member := gate.OtherMastersHealthy(r.Session, ih), layout.EtcdArgument(ih)
-	if len(r.missing) > 0 {
-		othersReady, member = r.othersServe(ih), ""
-	}
-	how := renewNow
-	if gate.APIReady(r.Session, ih).Run(ctx) == nil {
-		how = renewGraceful
-		needs, cancel := context.WithTimeout(ctx, phase.DefaultGateTimeout)
-		err := othersReady.Run(needs)
-		cancel()
-		if err == nil {
-			err = r.takeOut(ctx, ih)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if member != "" {
-		if _, err := gate.Allow(ctx, r.Session, gate.MemberRestart(ih), etcd.PreGateBudget); err != nil {
-			return err
-		}
-	}
-	return r.renewControlPlane(ctx, ih, how, member)
-}
-
-// takeOut stops new connections to a master. If another master is lost, etcd keeps running, so
-// leadership need not move. The drain then does not wait for lost hosts.
-func (r *renewal) takeOut(ctx context.Context, ih inventory.Host) error {
-	if len(r.missing) > 0 {
-		return balancer.Drain(ctx, r.Session, ih, inventory.HostNames(r.Lost)...)
-	}
-	return controlplane.TakeOut(ctx, r.Session, ih)
 }
 
 // certificatesInUse requires every process on a master to serve or have loaded the certificates on

@@ -47,7 +47,7 @@ func (r *renewal) stages() []phase.Stage {
 	}
 	stages = append(stages, phase.One(balancer.ReadmitMasters(r.Session, serving)))
 	for _, ih := range r.order {
-		stages = append(stages, phase.Stage{Phases: []phase.Phase{r.renewMaster(ih), balancer.Readmit(r.Kit, ih)}})
+		stages = append(stages, phase.Chain(r.renewMaster(ih).Phases(r.Kit)...))
 	}
 	stages = append(stages, phase.One(controlplane.VerifyWith(r.Kit, r.votersHealthy("verify", true))))
 	return append(stages, r.reportLost()...)

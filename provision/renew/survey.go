@@ -2,16 +2,15 @@ package renew
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/liveness"
-	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status"
 )
 
@@ -51,31 +50,8 @@ func (r *renewal) begin(ctx context.Context) error {
 		return err
 	}
 	v := r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
-	r.order = r.renewOrder(etcdLeaderHost(v))
+	r.order = controlplane.Order(r.Cluster.ControlPlanes(), func(ih inventory.Host) controlplane.Standing {
+		return controlplane.Standing{Down: !r.hosts[ih.Name].serves, Leads: controlplane.Leads(v, ih)}
+	})
 	return r.decideFilesOnly(ctx, v)
-}
-
-// etcdLeaderHost returns the host of the etcd leader, or "" if unknown.
-func etcdLeaderHost(v quorum.Verdict) string {
-	for _, m := range v.Members {
-		if m.Leader {
-			return m.Host
-		}
-	}
-	return ""
-}
-
-func (r *renewal) renewOrder(leader string) []inventory.Host {
-	rank := func(h inventory.Host) int {
-		switch {
-		case !r.hosts[h.Name].serves:
-			return 0
-		case h.Name == leader:
-			return 2
-		}
-		return 1
-	}
-	masters := r.Cluster.ControlPlanes()
-	slices.SortStableFunc(masters, func(a, b inventory.Host) int { return rank(a) - rank(b) })
-	return masters
 }

@@ -19,7 +19,7 @@ func (u *clusterUpgrade) backup() phase.Phase {
 	return phase.Phase{
 		Name: "backup",
 		Done: func(ctx context.Context) (bool, error) {
-			for _, ih := range u.Cluster.Nodes() {
+			for _, ih := range u.Remaining(u.Cluster.Nodes()) {
 				if due, err := u.needsUpgrade(ctx, ih); due || err != nil {
 					return false, err
 				}

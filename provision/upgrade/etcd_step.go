@@ -11,15 +11,12 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/endpoint"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/system"
-	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // The etcd step changes only the image in etcd's manifest. kubeadm's configuration never
@@ -31,10 +28,11 @@ const etcdStepPhase = "etcd-step"
 // etcdStepStages takes the members to the intermediate version, one master at a time.
 func (u *clusterUpgrade) etcdStepStages() (stages []phase.Stage) {
 	for _, ih := range u.etcdStep.masters {
+		turn := u.stepEtcd(ih).Phases(u.Kit)
 		stages = append(stages, phase.Stage{Phases: slices.Concat(
 			ofEtcdStep(u.hookPhases("before-host", u.Before, ih)...),
-			[]phase.Phase{u.stepEtcd(ih)},
-			ofEtcdStep(balancer.Readmit(u.Kit, ih)),
+			turn[:1],
+			ofEtcdStep(turn[1:]...),
 			ofEtcdStep(u.hookPhases("after-host", u.After, ih)...),
 			[]phase.Phase{u.finishEtcdStep(ih)},
 		)})
@@ -62,24 +60,26 @@ func (u *clusterUpgrade) abandonedEtcdSteps() (stages []phase.Stage) {
 
 // stepEtcd restarts a master's control plane components with the intermediate etcd. It has
 // no Done: an interrupted step may look finished while its kubelet is stopped.
-func (u *clusterUpgrade) stepEtcd(ih inventory.Host) phase.Phase {
-	checks := []phase.Check{
-		u.runsEtcdStep(ih),
-		gate.Quorum(u.Session, "etcd step of "+ih.Name),
-		gate.ComponentsRunning(u.Session, ih),
-		gate.LeadersRenewedWithin(u.Session, timing.LeaseRenewalWindow),
-		gate.NodeReady(u.Session, ih),
-	}
-	if u.ExternalBalancer() {
-		checks = append(checks, endpoint.ExternalBalancerWorks(u.Session))
-	}
-	return phase.Phase{
-		Name: etcdStepPhase, Host: ih.Name,
-		Needs:       []phase.Check{u.imagesPresent(ih), gate.OtherMastersHealthy(u.Session, ih)},
-		Do:          func(ctx context.Context) error { return u.restartWithEtcdStep(ctx, ih) },
-		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, u.Session, ih) },
-		Gate:        checks,
-		GateTimeout: timing.RestartTimeout,
+func (u *clusterUpgrade) stepEtcd(ih inventory.Host) controlplane.Turn {
+	var manifest []byte
+	return controlplane.Turn{
+		Name: etcdStepPhase, Verb: "etcd step of", Host: ih,
+		// Any other successor would have to move leadership again early.
+		Exceptions: controlplane.Exceptions{Successor: &u.order[len(u.order)-1]},
+		Needs:      []phase.Check{u.imagesPresent(ih)},
+		Prepare: func(ctx context.Context) (err error) {
+			manifest, err = u.beginEtcdStep(ctx, ih)
+			return err
+		},
+		Change: func(ctx context.Context, _ bool) error {
+			h, err := u.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			return controlplane.RestartEtcdWith(ctx, h, ih, manifest)
+		},
+		TookEffect: []phase.Check{u.runsEtcdStep(ih)},
+		Proofs:     []phase.Check{gate.NodeReady(u.Session, ih)},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			d := quorum.Project(u.plannedEtcd(ctx), gate.MemberRestart(ih))
 			versions := versionChange(u.nodes[ih.Name].manifests["etcd"], tagOf(u.etcdStep.image))
@@ -91,10 +91,11 @@ func (u *clusterUpgrade) stepEtcd(ih inventory.Host) phase.Phase {
 	}
 }
 
-func (u *clusterUpgrade) restartWithEtcdStep(ctx context.Context, ih inventory.Host) error {
+// beginEtcdStep returns etcd's new manifest, and stores it as the step's marker.
+func (u *clusterUpgrade) beginEtcdStep(ctx context.Context, ih inventory.Host) ([]byte, error) {
 	h, err := u.Host(ih.Name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	from := layout.EtcdManifest
 	if _, readable := u.nodes[ih.Name].manifests["etcd"]; !readable { // lost in an interrupted step
@@ -102,40 +103,17 @@ func (u *clusterUpgrade) restartWithEtcdStep(ctx context.Context, ih inventory.H
 	}
 	manifest, err := h.ReadFile(ctx, from)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	manifest, _, err = controlplane.EditPod(manifest, func(pod *corev1.Pod) error {
 		pod.Spec.Containers[0].Image = u.etcdStep.image
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("%s: %w", from, err)
+		return nil, fmt.Errorf("%s: %w", from, err)
 	}
-	if _, err := h.Upload(ctx, host.File{Path: layout.EtcdStepFile, Mode: 0o600, Content: manifest}); err != nil {
-		return err
-	}
-	if err := u.moveLeadershipToLast(ctx, ih); err != nil {
-		return err
-	}
-	if err := controlplane.TakeOut(ctx, u.Session, ih); err != nil {
-		return err
-	}
-	if _, err := gate.Allow(ctx, u.Session, gate.MemberRestart(ih), etcd.PreGateBudget); err != nil {
-		return err
-	}
-	return controlplane.RestartEtcdWith(ctx, h, ih, manifest)
-}
-
-// moveLeadershipToLast moves leadership from ih to the master that is upgraded last. Any
-// other successor would have to move it again early.
-func (u *clusterUpgrade) moveLeadershipToLast(ctx context.Context, ih inventory.Host) error {
-	v := u.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
-	own, _ := v.Find(0, layout.PeerURL(ih))
-	last, listed := v.Find(0, layout.PeerURL(u.order[len(u.order)-1]))
-	if !own.Leader || !listed || last.Leader {
-		return nil
-	}
-	return controlplane.MoveLeadershipTo(ctx, u.Session, last.ID)
+	_, err = h.Upload(ctx, host.File{Path: layout.EtcdStepFile, Mode: 0o600, Content: manifest})
+	return manifest, err
 }
 
 // runsEtcdStep asks the member for its version. A tag alone does not prove what runs.

@@ -146,10 +146,8 @@ func TestUpgradeStopsBeforeTheNextMaster(t *testing.T) {
 		want  string
 	}{
 		{"a component has died", func(w *sim.World, host string) {
-			pod := w.API.Get("pods", "kube-system", "kube-scheduler-"+host)
-			pod["status"] = map[string]any{"containerStatuses": []any{map[string]any{"state": map[string]any{"waiting": map[string]any{"reason": "CrashLoopBackOff"}}}}}
-			w.API.Set("pods", "kube-system", "kube-scheduler-"+host, pod)
-		}, "kube-scheduler (CrashLoopBackOff)"},
+			w.Host(host).Rejects = map[string]string{"kube-scheduler": ""}
+		}, "kube-scheduler (not running)"},
 		{"images are gone", func(w *sim.World, host string) { clear(w.Host(host).Images) }, "but they are gone"},
 	} {
 		fakeclock.Run(t, func(t *testing.T) {
@@ -199,8 +197,9 @@ func TestMasterGate(t *testing.T) {
 		{"the scheduler has no leader", have, func(w *sim.World) {
 			w.API.Set("leases", "kube-system", scheduler, map[string]any{"spec": map[string]any{"holderIdentity": "cp-1_x", "renewTime": "2020-01-01T00:00:00.000000Z"}})
 		}, []string{"controller-manager and scheduler to have leaders"}},
-		{"a component is down", have, func(w *sim.World) { w.API.Remove("pods", "kube-system", scheduler+"-"+node) },
+		{"a component is down", have, func(w *sim.World) { w.Host(node).Rejects = map[string]string{scheduler: ""} },
 			[]string{"the control plane of " + node, node + " to run " + clusters.WantedVersion}},
+		{"a component runs without a mirror pod", have, func(w *sim.World) { w.API.Remove("pods", "kube-system", scheduler+"-"+node) }, nil},
 		{"its Node is not ready", have, func(w *sim.World) {
 			n := w.API.Get("nodes", "", node)
 			n["status"].(map[string]any)["conditions"] = []any{map[string]any{"type": "Ready", "status": "False", "message": "sick"}}

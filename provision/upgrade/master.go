@@ -4,21 +4,22 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -80,30 +81,22 @@ const stepUpgrade = "column-upgrade"
 
 // upgradeMaster replaces the certificates, manifests and binaries of a master's control plane
 // and kubelet. The other masters keep quorum and serve clients meanwhile.
-func (u *clusterUpgrade) upgradeMaster(ih inventory.Host) phase.Phase {
-	return phase.Phase{
-		Name: "upgrade", Host: ih.Name,
+func (u *clusterUpgrade) upgradeMaster(ih inventory.Host) []phase.Phase {
+	to := u.Cluster.Spec.Kubernetes.Version
+	return controlplane.Turn{
+		Name: "upgrade", Host: ih, Exceptions: controlplane.Exceptions{AlwaysProves: true, Reverts: u.revertible(ih)},
 		Done: func(ctx context.Context) (bool, error) {
 			if due, err := u.needsUpgrade(ctx, ih); due || err != nil {
 				return false, err
 			}
 			return u.comesUp(ctx, ih), nil
 		},
-		Needs: []phase.Check{u.imagesPresent(ih), gate.OtherMastersHealthy(u.Session, ih)},
-		Do: func(ctx context.Context) error {
-			if err := controlplane.TakeOut(ctx, u.Session, ih); err != nil {
-				return err
-			}
-			if _, err := gate.Allow(ctx, u.Session, gate.MemberRestart(ih), etcd.PreGateBudget); err != nil {
-				return err
-			}
-			return u.replaceComponents(ctx, ih)
-		},
-		Undo:        func(ctx context.Context) error { return balancer.ReenableIfReady(ctx, u.Session, ih) },
-		Gate:        u.masterGate(ih),
-		GateTimeout: timing.RestartTimeout,
-		After:       []string{"stage"},
-		Explain:     func(ctx context.Context) ([]phase.Change, error) { return u.explainMaster(ctx, ih) },
+		Needs:      []phase.Check{u.imagesPresent(ih)},
+		Change:     func(ctx context.Context, _ bool) error { return u.replaceComponents(ctx, ih) },
+		TookEffect: []phase.Check{controlplane.EtcdRunsHardened(u.Session, ih)},
+		Proofs:     []phase.Check{u.runsVersion(ih, to), u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)},
+		After:      []string{"stage"},
+		Explain:    func(ctx context.Context) ([]phase.Change, error) { return u.explainMaster(ctx, ih) },
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
 			if due, err := u.needsUpgrade(ctx, ih); !due || err != nil {
 				return phase.AlreadyDone, nil, err
@@ -111,26 +104,20 @@ func (u *clusterUpgrade) upgradeMaster(ih inventory.Host) phase.Phase {
 			changes, err := u.explainMaster(ctx, ih)
 			return phase.ToChange, changes, err
 		},
-	}
+	}.Phases(u.Kit)
 }
 
-// masterGate returns the checks that a master must pass before the next one starts. They
-// include an external balancer, which may take longer than ours to re-enable it.
-func (u *clusterUpgrade) masterGate(ih inventory.Host) []phase.Check {
-	to := u.Cluster.Spec.Kubernetes.Version
-	checks := []phase.Check{
-		controlplane.EtcdRunsHardened(u.Session, ih),
-		gate.Quorum(u.Session, "upgrade "+ih.Name),
-		gate.ComponentsRunning(u.Session, ih),
-		u.runsVersion(ih, to),
-		gate.LeadersRenewedWithin(u.Session, timing.LeaseRenewalWindow),
-		u.kubeletAtVersion(ih, to),
-		gate.NodeReady(u.Session, ih),
+// revertible returns what goes back if a master does not come up with new settings. It returns nil
+// for a new version, which has no way back, and if the kubelet gives up its checkpoints.
+func (u *clusterUpgrade) revertible(ih inventory.Host) *controlplane.Revert {
+	if n := u.nodes[ih.Name]; !n.atVersion(u.Cluster.Spec.Kubernetes.Version) || n.staleCheckpoints {
+		return nil
 	}
-	if u.ExternalBalancer() {
-		checks = append(checks, endpoint.ExternalBalancerWorks(u.Session))
+	also := []string{layout.SettingsFile, kubehost.KubeletConfig}
+	if !u.Cluster.IsAdopted() {
+		also = append(also, templates.AuditPolicyPath, templates.AdmissionConfigPath, templates.AuthenticationPath)
 	}
-	return checks
+	return &controlplane.Revert{Also: also}
 }
 
 // startupGrace is how long to wait for components that an earlier run has just started.
@@ -148,7 +135,7 @@ func (u *clusterUpgrade) comesUp(ctx context.Context, ih inventory.Host) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startupGrace)
 	defer cancel()
-	return phase.Wait(ctx, gate.ComponentsRunning(u.Session, ih)) == nil
+	return phase.Wait(ctx, gate.UnlessCrashing(u.Session, ih, time.Time{}, gate.ComponentsRunning(u.Session, ih))) == nil
 }
 
 // replaceComponents runs the upgrade script. The master must already be disabled in the balancers.
@@ -161,7 +148,7 @@ func (u *clusterUpgrade) replaceComponents(ctx context.Context, ih inventory.Hos
 		u.stageDir(), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), runtime, u.unpinMode(ih))
 }
 
-// runsVersion checks the version that a master's API server reports and the images of its pods.
+// runsVersion checks the version that a master's API server reports and the images of its containers.
 // A manifest alone does not prove what runs.
 func (u *clusterUpgrade) runsVersion(ih inventory.Host, to string) phase.Check {
 	return phase.Check{Name: ih.Name + " to run " + to, Run: func(ctx context.Context) error {
@@ -176,16 +163,34 @@ func (u *clusterUpgrade) runsVersion(ih inventory.Host, to string) phase.Check {
 		if said.GitVersion != to {
 			return fmt.Errorf("its API server reports version %s", said.GitVersion)
 		}
-		h, err := u.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		wanted, err := state.ManifestTags(ctx, h)
-		if err != nil {
-			return err
-		}
-		return client.ControlPlaneHasImages(ctx, ih.Name, wanted)
+		return u.runsImages(ctx, ih, to)
 	}}
+}
+
+// runsImages checks that a master's containers run their manifests' images, and that those of
+// Kubernetes have the tag to.
+func (u *clusterUpgrade) runsImages(ctx context.Context, ih inventory.Host, to string) error {
+	h, err := u.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	m, err := staticpod.Read(ctx, h, ih)
+	if err != nil {
+		return err
+	}
+	wrong, err := m.OtherImages(ctx, h)
+	if err != nil {
+		return err
+	}
+	for _, component := range kube.Components {
+		if tag := tagOf(m.Manifests[component].Image()); component != "etcd" && tag != to {
+			wrong = append(wrong, fmt.Sprintf("%s runs %s", component, tag))
+		}
+	}
+	if len(wrong) > 0 {
+		return fmt.Errorf("control plane of %s: %s", ih.Name, strings.Join(wrong, "; "))
+	}
+	return nil
 }
 
 func (u *clusterUpgrade) explainMaster(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {

@@ -126,8 +126,8 @@ func emulate(pod *corev1.Pod, runs, actsAs string) error {
 
 func minorOf(v release.Version) string { return fmt.Sprintf("%d.%d", v.Major, v.Minor) }
 
-// actsAsBefore asks a master's API server what it runs and what it emulates, and the API for the
-// images of its pods.
+// actsAsBefore asks a master's API server what it runs and what it emulates, and the host for the
+// images of its containers.
 func (u *clusterUpgrade) actsAsBefore(ih inventory.Host) phase.Check {
 	to := u.Cluster.Spec.Kubernetes.Version
 	return phase.Check{Name: ih.Name + " to run " + to, Run: func(ctx context.Context) error {
@@ -146,11 +146,6 @@ func (u *clusterUpgrade) actsAsBefore(ih inventory.Host) phase.Check {
 		if emulated := said.EmulationMajor + "." + said.EmulationMinor; said.GitVersion != to || emulated != minorOf(as) {
 			return fmt.Errorf("its API server reports version %s, emulating %s", said.GitVersion, emulated)
 		}
-		tags := map[string]string{}
-		for _, component := range kube.Components {
-			tags[component] = to
-		}
-		tags["etcd"] = u.nodes[ih.Name].manifests["etcd"]
-		return client.ControlPlaneHasImages(ctx, ih.Name, tags)
+		return u.runsImages(ctx, ih, to)
 	}}
 }

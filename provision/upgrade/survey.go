@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 
@@ -182,21 +181,11 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 	return seen, err
 }
 
-// upgradeOrder puts interrupted masters first, because no other may go down while one is
-// down. Followers come next and the etcd leader last, so that leadership moves once.
+// upgradeOrder counts a master that an earlier run cordoned or changed as interrupted.
 func upgradeOrder(c *inventory.Cluster, nodes map[string]nodeUpgradeState, leader string) []inventory.Host {
-	rank := func(h inventory.Host) int {
-		switch {
-		case nodes[h.Name].inProgress(c.Spec.Kubernetes.Version):
-			return 0
-		case h.Name == leader:
-			return 2
-		}
-		return 1
-	}
-	masters := c.ControlPlanes()
-	slices.SortStableFunc(masters, func(a, b inventory.Host) int { return rank(a) - rank(b) })
-	return masters
+	return controlplane.Order(c.ControlPlanes(), func(ih inventory.Host) controlplane.Standing {
+		return controlplane.Standing{Interrupted: nodes[ih.Name].inProgress(c.Spec.Kubernetes.Version), Leads: ih.Name == leader}
+	})
 }
 
 func requireThreeMasters(c *inventory.Cluster) error {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubeletcert"
@@ -74,8 +73,9 @@ func (u *clusterUpgrade) masterStages() (stages []phase.Stage) {
 			[]phase.Phase{
 				u.drain(ih),
 				u.upgradePackages(ih),
-				u.upgradeMaster(ih),
-				balancer.Readmit(u.Kit, ih),
+			},
+			u.upgradeMaster(ih),
+			[]phase.Phase{
 				u.uncordon(ih),
 			},
 			u.hookPhases("after-host", u.After, ih),

@@ -357,6 +357,8 @@ func (h *Host) query(argv []string) ([]byte, error) {
 		for ref, digest := range h.Images {
 			fmt.Fprintf(&b, "%s application/vnd.oci.image.manifest.v1+json %s 1.0 MiB linux/amd64 -\n", ref, digest)
 		}
+	case line == "ctr -n k8s.io containers ls":
+		b.WriteString(h.containers())
 	case strings.HasPrefix(line, "systemctl show --property ActiveState --value "):
 		unit := argv[len(argv)-1]
 		if path.Ext(unit) == "" {

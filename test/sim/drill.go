@@ -103,10 +103,10 @@ func (h *Host) mend() {
 	}
 }
 
-// hit reports whether the fault affects a component.
+// hit reports whether a fault keeps a component from running.
 func (h *Host) hit(component string) bool {
 	f := h.failing
-	return f != nil && (f.kind == "master" || f.process != "" && strings.HasPrefix(component, f.process) || component == "kubelet" && f.kind == "component")
+	return h.crashes(component) || f != nil && (f.kind == "master" || f.process != "" && strings.HasPrefix(component, f.process) || component == "kubelet" && f.kind == "component")
 }
 
 // loseLeases moves the leases of the affected components to another master.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/test/bufconn"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
@@ -82,6 +83,10 @@ type Host struct {
 	DpkgLocked int
 	// DoesNotStart is a version whose API server never comes up on the host.
 	DoesNotStart string
+	// Rejects holds, by component, a text that keeps it from starting if its manifest has it.
+	Rejects map[string]string
+	// Stuck holds, by component, what the kubelet runs whatever the manifest says.
+	Stuck map[string]corev1.Container
 	// NoEtcdutl simulates a missing etcdutl.
 	NoEtcdutl bool
 	// Unreadable makes etcd fail to open the host's data. Lags is how many revisions that data

@@ -20,6 +20,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/test/kubeapi"
@@ -73,6 +75,7 @@ type World struct {
 	script  map[string]Script
 	talks   map[string]Talk
 	ends    map[*byte]time.Time            // certificate expiry, cached by file content
+	pods    map[*byte]corev1.Pod           // parsed manifests, likewise
 	sets    map[[len(caFiles)]*byte]string // of CA files, by their contents
 	tls     map[[3]*byte]*tls.Config       // of servers, by their certificate, key and CA
 	steps   map[string]StepScript
@@ -98,7 +101,7 @@ type StepScript func(h *Host, args []string) []func() error
 func New(t testing.TB, c *inventory.Cluster) *World {
 	w := &World{
 		t: t, hosts: map[string]*Host{}, counts: map[[2]string]int{}, vip: c.Spec.Endpoint.Host, units: unitKinds(),
-		script: map[string]Script{}, talks: map[string]Talk{}, steps: map[string]StepScript{}, API: kubeapi.New(), ends: map[*byte]time.Time{}, tls: map[[3]*byte]*tls.Config{}, sets: map[[len(caFiles)]*byte]string{},
+		script: map[string]Script{}, talks: map[string]Talk{}, steps: map[string]StepScript{}, API: kubeapi.New(), ends: map[*byte]time.Time{}, pods: map[*byte]corev1.Pod{}, tls: map[[3]*byte]*tls.Config{}, sets: map[[len(caFiles)]*byte]string{},
 	}
 	control(w.API)
 	t.Cleanup(w.end)

@@ -122,6 +122,8 @@ func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
 	w.MayRotateCA = s.mayRotate
 	w.MayLoseQuorum = s.mayEnd && s.Steps() > 0 // steps resume before a run can set it
 	w.etcd.electAt = time.Time{}
+	w.mu.Lock() // resumed steps act at once
+	defer w.mu.Unlock()
 	for _, h := range w.sorted() {
 		h.etcdUp = time.Time{}
 		if h.off && !h.gone {
@@ -154,6 +156,7 @@ func (h *Host) take(from *Host) {
 	}
 	h.DpkgLocked, h.NoEtcdutl, h.Unreadable, h.Lags, h.waits = from.DpkgLocked, from.NoEtcdutl, from.Unreadable, from.Lags, from.waits
 	h.StepFails, h.KubeletDies, h.ReadOnly, h.EtcdDown, h.Behind, h.DropsVRRP = from.StepFails, from.KubeletDies, from.ReadOnly, from.EtcdDown, from.Behind, from.DropsVRRP
+	h.Rejects, h.Stuck = maps.Clone(from.Rejects), maps.Clone(from.Stuck)
 	h.gone, h.lostData, h.Machine = from.gone, from.lostData, from.Machine
 	h.off, h.boots, h.orphans, h.etcdRuns, h.unheard = from.off, from.boots, from.orphans, from.etcdRuns, from.unheard
 	h.apiRuns, h.kubeletRuns, h.podsRead, h.DoesNotStart = from.apiRuns, from.kubeletRuns, from.podsRead, from.DoesNotStart

@@ -1,0 +1,127 @@
+package controlplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/staticpod"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// Revert allows a Turn to go back to a master's former manifests. It never goes back to another
+// image, because a newer program may have changed the data.
+type Revert struct {
+	// Also lists other files that go back. They go back first, so a file that records the change as
+	// done belongs here.
+	Also []string
+}
+
+// formerFiles is a healthy master's configuration before its turn.
+type formerFiles struct {
+	files  []host.File
+	absent []string
+	images map[string]string // by component
+}
+
+// rememberFiles returns nil if the turn may not revert, or the master does not run these files now.
+func (t *activeTurn) rememberFiles(ctx context.Context) (*formerFiles, error) {
+	if t.Reverts == nil || gate.ComponentsRunning(t.s, t.Host).Run(ctx) != nil {
+		return nil, nil
+	}
+	h, err := t.s.Host(t.Host.Name)
+	if err != nil {
+		return nil, err
+	}
+	m, err := staticpod.Read(ctx, h, t.Host)
+	if err != nil || len(m.Manifests) < len(inventory.StaticPods) || len(m.Differences()) > 0 {
+		return nil, err
+	}
+	seen, err := h.Stat(ctx, t.Reverts.Also...)
+	if err != nil {
+		return nil, err
+	}
+	former := &formerFiles{images: map[string]string{}}
+	for _, path := range t.Reverts.Also {
+		info, there := seen[path]
+		if !there {
+			former.absent = append(former.absent, path)
+			continue
+		}
+		content, err := h.ReadFile(ctx, path)
+		if err != nil {
+			return nil, err
+		}
+		former.files = append(former.files, host.File{Path: path, Mode: info.Mode.Perm(), Content: content})
+	}
+	for _, component := range inventory.StaticPods {
+		manifest := m.Manifests[component]
+		former.files = append(former.files, host.File{Path: staticpod.Path(component), Mode: 0o600, Content: manifest.Content})
+		former.images[component] = manifest.Image()
+	}
+	return former, nil
+}
+
+// awaitComponents waits for a master that has just been restarted.
+func (t *activeTurn) awaitComponents(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
+	return phase.Wait(ctx, gate.UnlessCrashing(t.s, t.Host, time.Now(), gate.ComponentsHealthy(t.s, t.Host)))
+}
+
+// revertUnlessUp fails if the master does not come up. Its error says which settings the master then has.
+func (t *activeTurn) revertUnlessUp(ctx context.Context, former *formerFiles) error {
+	cause := t.awaitComponents(ctx)
+	if cause == nil || ctx.Err() != nil {
+		return cause
+	}
+	name := t.Host.Name
+	phase.Tell(ctx, name+": it does not come up with the new settings")
+	reverted, err := t.revert(ctx, former)
+	if err != nil {
+		return fmt.Errorf("%w\ndid not bring %s back with its former settings: %v\nrun: correct the inventory, then run the same command again", cause, name, err)
+	}
+	return fmt.Errorf("%w\nput the former files back, and %s runs with its former settings again: %s\nrun: correct the inventory, then run the same command again",
+		cause, name, strings.Join(reverted, ", "))
+}
+
+// revert restarts the master with its former files, and returns the paths of those that had changed.
+func (t *activeTurn) revert(ctx context.Context, former *formerFiles) (paths []string, err error) {
+	h, err := t.s.Host(t.Host.Name)
+	if err != nil {
+		return nil, err
+	}
+	m, err := staticpod.Read(ctx, h, t.Host)
+	if err != nil {
+		return nil, err
+	}
+	for _, component := range inventory.StaticPods {
+		if manifest, known := m.Manifests[component]; known && manifest.Image() != former.images[component] {
+			return nil, fmt.Errorf("%s has another image now, which may have changed the data", component)
+		}
+	}
+	if paths, err = hostfiles.Differing(ctx, h, former.files); err != nil {
+		return nil, err
+	}
+	if len(paths) == 0 {
+		return nil, errors.New("this run changed none of its files")
+	}
+	if len(former.absent) > 0 {
+		if err := system.RunAll(ctx, h, append([]string{"rm", "-f"}, former.absent...)); err != nil {
+			return nil, err
+		}
+	}
+	files := slices.DeleteFunc(slices.Clone(former.files), func(f host.File) bool { return !slices.Contains(paths, f.Path) })
+	if err := swapTurn(t.s, t.Host, files).in(t.s).do(ctx); err != nil {
+		return nil, err
+	}
+	return paths, t.awaitComponents(ctx)
+}
