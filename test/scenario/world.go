@@ -22,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/renew"
@@ -106,6 +107,7 @@ func teachPackages(w *sim.World) {
 func teachHosts(w *sim.World) {
 	w.Script(session.PlatformScript, (*sim.Host).Platform)
 	w.Script(hostfiles.OursScript, (*sim.Host).Ours)
+	w.Script(podnetwork.DetachPodsCommand()[2], (*sim.Host).DetachPods)
 	w.Script(node.LeftoversScript, (*sim.Host).Leftovers)
 	w.Script(members.HadPeerURLScript, (*sim.Host).HadPeerURL)
 	w.Script(firewall.ActiveScript, func(*sim.Host, []string) ([]byte, error) { return nil, nil })   // only the lab has firewalls

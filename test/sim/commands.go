@@ -382,6 +382,7 @@ func (h *Host) query(argv []string) ([]byte, error) {
 			fmt.Fprintf(&b, "ha-install-%s.service loaded active running ha-install %s\n", id, id)
 		}
 	case strings.HasPrefix(line, "ip -oneline address show to "):
+		b.WriteString(h.podLinks(argv[len(argv)-1]))
 		if ip := argv[len(argv)-1]; ip == h.address || ip == h.w.vip && h.HoldsVIP() {
 			fmt.Fprintf(&b, "2: eth0    inet %s/24 brd 198.51.100.255 scope global eth0\n", ip)
 		}

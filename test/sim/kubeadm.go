@@ -92,9 +92,11 @@ func (h *Host) register() {
 		node := corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: labels, Annotations: map[string]string{"flannel.alpha.coreos.com/kube-subnet-manager": "true"}}}
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 		node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: h.address}, {Type: corev1.NodeHostName, Address: h.name}}
+		node.Spec.PodCIDRs = h.podCIDRs()
 		h.w.API.Set("nodes", "", h.name, node)
 		runDaemons(h.w.API)
 	}
+	h.replaceDaemons()
 	h.reportKubelet()
 	if h.Bridge == "" { // otherwise flannel keeps the existing bridge
 		h.Bridge = h.w.nodeUID(h.name)
@@ -144,6 +146,7 @@ func (h *Host) Mark() error {
 	}
 	labels["node-role.kubernetes.io/control-plane"] = ""
 	meta["labels"] = labels
+	h.taint(node)
 	h.w.API.Set("nodes", "", h.name, node)
 	return nil
 }
