@@ -3,8 +3,10 @@ package arch
 import (
 	"go/ast"
 	"go/token"
+	"go/types"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -24,6 +26,33 @@ func TestAfterListsNamePhases(t *testing.T) {
 	}
 	if checked < 20 {
 		t.Errorf("only %d names were found in After lists", checked)
+	}
+}
+
+// Whoever takes a master out of service by itself misses the checks of controlplane.Turn.
+func TestOnlyATurnTakesAMasterOut(t *testing.T) {
+	allowed := map[string][]string{
+		"balancer.Drain": {"provision/controlplane/turn.go", "provision/controlplane/leadership.go"}, // the deprecated TakeOut
+		"TakeOut":        nil,
+	}
+	seen := 0
+	for _, s := range sources(t) {
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			call, ok := n.(*ast.CallExpr)
+			if !ok || !s.product() {
+				return true
+			}
+			name := strings.TrimPrefix(types.ExprString(call.Fun), "controlplane.")
+			if files, guarded := allowed[name]; guarded {
+				if seen++; !slices.Contains(files, s.path) {
+					t.Errorf("%s calls %s; use a controlplane.Turn", s.set.Position(call.Pos()), name)
+				}
+			}
+			return true
+		})
+	}
+	if seen == 0 {
+		t.Error("nothing drains a master: the rule names a function that is gone")
 	}
 }
 
@@ -71,12 +100,15 @@ func stringsIn(e ast.Expr) (all []string) {
 	return all
 }
 
+// isPhase reports whether a type is phase.Phase, or controlplane.Turn, which becomes one.
+func isPhase(typ ast.Expr) bool { return lastName(typ) == "Phase" || lastName(typ) == "Turn" }
+
 // phaseNames returns the names in phase literals, and those given to functions that return a phase.
 func phaseNames(product []source) map[string]bool {
 	makesPhase := map[string]bool{}
 	for _, s := range product {
 		for _, d := range s.file.Decls {
-			if f, ok := d.(*ast.FuncDecl); ok && f.Type.Results != nil && lastName(f.Type.Results.List[0].Type) == "Phase" {
+			if f, ok := d.(*ast.FuncDecl); ok && f.Type.Results != nil && isPhase(f.Type.Results.List[0].Type) {
 				makesPhase[f.Name.Name] = true
 			}
 		}
@@ -92,7 +124,7 @@ func phaseNames(product []source) map[string]bool {
 	}
 	for _, s := range product {
 		ast.Inspect(s.file, func(n ast.Node) bool {
-			if lit, ok := n.(*ast.CompositeLit); ok && lastName(lit.Type) == "Phase" {
+			if lit, ok := n.(*ast.CompositeLit); ok && isPhase(lit.Type) {
 				for _, field := range lit.Elts {
 					add(assignedTo("Name", field))
 				}
