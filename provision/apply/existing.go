@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -73,6 +74,9 @@ func checkExistingCluster(k *node.Kit) phase.Phase {
 				return phase.Final(err)
 			}
 			if err := node.RequireImmutableSettings([]byte(cm.Data[layout.KubeadmConfigKey]), wanted); err != nil {
+				return phase.Final(err)
+			}
+			if err := safeguard.BeforeApply(ctx, k.Session); err != nil {
 				return phase.Final(err)
 			}
 			return reportUnappliedSettings(ctx, k.Session, client)
