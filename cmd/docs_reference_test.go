@@ -83,9 +83,9 @@ func verbSection(c *cobra.Command) string {
 			long, links = strings.ReplaceAll(strings.Replace(long, shared[0], "", 1), "\n\n\n\n", "\n\n"), links+shared[1]
 		}
 	}
-	help := strings.TrimSpace(long) + "\n\nUsage:\n  " + c.CommandPath() + strings.TrimPrefix(c.Use, c.Name())
-	if c.HasAvailableSubCommands() && !c.HasAvailableLocalFlags() {
-		help = strings.TrimSpace(long) // only a group of verbs
+	help := strings.TrimSpace(long)
+	if _, arguments, found := strings.Cut(c.Use, " "); found {
+		help += "\n\nArguments:\n  " + arguments
 	}
 	if c.HasExample() {
 		help += "\n\nExamples:\n" + c.Example
