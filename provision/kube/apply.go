@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -24,30 +25,58 @@ import (
 	"k8s.io/client-go/restmapper"
 )
 
-// fieldManager owns the fields that we apply.
+// FieldManager owns the fields that we apply.
+const FieldManager = fieldManager
+
 const fieldManager = "ha-install"
 
-// Decode splits a YAML stream into objects; empty documents are dropped.
+// Decode splits a YAML stream into objects. Empty documents are dropped, and a List gives its items.
 func Decode(stream []byte) ([]*unstructured.Unstructured, error) {
 	var objects []*unstructured.Unstructured
 	dec := yaml.NewYAMLOrJSONDecoder(bytes.NewReader(stream), 4096)
-	for {
-		object := &unstructured.Unstructured{}
-		err := dec.Decode(&object.Object)
+	for n := 1; ; {
+		document := &unstructured.Unstructured{}
+		err := dec.Decode(&document.Object)
 		if errors.Is(err, io.EOF) {
 			return objects, nil
 		}
-		if err != nil {
-			return nil, fmt.Errorf("document %d: %w", len(objects)+1, err)
-		}
-		if len(object.Object) == 0 {
+		if err == nil && len(document.Object) == 0 {
 			continue
 		}
-		if object.GetKind() == "" || object.GetAPIVersion() == "" || object.GetName() == "" {
-			return nil, fmt.Errorf("document %d: apiVersion, kind and metadata.name are needed", len(objects)+1)
+		if err == nil {
+			objects, err = appendItems(objects, document)
 		}
-		objects = append(objects, object)
+		if err != nil {
+			return nil, fmt.Errorf("document %d: %w", n, err)
+		}
+		n++
 	}
+}
+
+// appendItems appends an object, or the items of a list.
+func appendItems(objects []*unstructured.Unstructured, o *unstructured.Unstructured) (_ []*unstructured.Unstructured, err error) {
+	itemKind, isList := strings.CutSuffix(o.GetKind(), "List")
+	if !isList || itemKind != "" && (o.GetName() != "" || !o.IsList()) { // a custom kind may be called AllowList
+		if o.GetKind() == "" || o.GetAPIVersion() == "" || o.GetName() == "" {
+			return nil, errors.New("apiVersion, kind and metadata.name are needed")
+		}
+		return append(objects, o), nil
+	}
+	items, ok := o.Object["items"].([]any)
+	if !ok && o.Object["items"] != nil {
+		return nil, errors.New("items is not a list")
+	}
+	for i, value := range items {
+		fields, _ := value.(map[string]any)
+		item := &unstructured.Unstructured{Object: fields}
+		if itemKind != "" && item.GetKind() == "" { // the API names the kind only once
+			item.SetGroupVersionKind(o.GroupVersionKind().GroupVersion().WithKind(itemKind))
+		}
+		if objects, err = appendItems(objects, item); err != nil {
+			return nil, fmt.Errorf("item %d: %w", i+1, err)
+		}
+	}
+	return objects, nil
 }
 
 // ForApply converts typed objects to the form that Apply takes.
@@ -105,7 +134,7 @@ func (c *Client) patch(ctx context.Context, objects []*unstructured.Unstructured
 	if err != nil {
 		return 0, err
 	}
-	options := metav1.PatchOptions{FieldManager: fieldManager, Force: new(true)}
+	options := metav1.PatchOptions{FieldManager: FieldManager, Force: new(true)}
 	if dryRun {
 		options.DryRun = []string{metav1.DryRunAll}
 	}

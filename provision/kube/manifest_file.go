@@ -36,5 +36,20 @@ func DecodeFile(data []byte) (objects []*unstructured.Unstructured, warnings []*
 	if joined := docs.Joined(); joined != nil {
 		warnings = append(warnings, joined)
 	}
+	for _, o := range objects {
+		forgetOrigin(o)
+	}
 	return objects, warnings, err
+}
+
+// forgetOrigin removes what kubectl get adds to an object. The API server would reject another object's UID or
+// version, and the garbage collector would delete an object whose owner has another UID.
+func forgetOrigin(o *unstructured.Unstructured) {
+	if o.GetUID() == "" && o.GetResourceVersion() == "" {
+		return
+	}
+	delete(o.Object, "status")
+	for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "ownerReferences", "selfLink"} {
+		unstructured.RemoveNestedField(o.Object, "metadata", field)
+	}
 }
