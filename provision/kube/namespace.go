@@ -30,7 +30,7 @@ func (c *Client) CreateTempNamespace(ctx context.Context, purpose string) (name 
 	name = purpose + "-" + rand.String(5)
 	for _, n := range all.Items {
 		// Older versions used the bare name and no label.
-		if (n.Name == purpose || n.Labels[TempNamespaceLabel] == purpose) && n.DeletionTimestamp == nil {
+		if (n.Name == purpose || n.Labels[TempNamespaceLabel] == purpose) && n.DeletionTimestamp == nil && c.hasNoClaims(ctx, n.Name) {
 			_ = c.CoreV1().Namespaces().Delete(ctx, n.Name, metav1.DeleteOptions{}) // the next run tries again
 		}
 	}
@@ -46,6 +46,13 @@ func (c *Client) CreateTempNamespace(ctx context.Context, purpose string) (name 
 		err = nil
 	}
 	return name, err
+}
+
+// hasNoClaims reports whether a namespace is known to be without claims. Ours never have any, so
+// somebody else uses one that does.
+func (c *Client) hasNoClaims(ctx context.Context, namespace string) bool {
+	claims, err := c.CoreV1().PersistentVolumeClaims(namespace).List(ctx, metav1.ListOptions{Limit: 1})
+	return err == nil && len(claims.Items) == 0
 }
 
 // DeleteTempNamespace deletes a temporary namespace, even after ctx has ended; "" does nothing.

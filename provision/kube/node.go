@@ -76,8 +76,11 @@ func onConflict(update func() error) error {
 
 // DeleteNode deletes a Node and its mirror pods, which would delay a new kubelet of that
 // name. A missing Node is success. The kubelet must be stopped, or it recreates the mirror
-// pods.
+// pods. Volumes and claims that the Node owns stay.
 func (c *Client) DeleteNode(ctx context.Context, name string) error {
+	if err := c.releaseStorage(ctx, name); err != nil {
+		return err
+	}
 	now := int64(0)
 	for _, component := range Components {
 		err := c.CoreV1().Pods(metav1.NamespaceSystem).Delete(ctx, component+"-"+name, metav1.DeleteOptions{GracePeriodSeconds: &now})
