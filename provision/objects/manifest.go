@@ -36,6 +36,8 @@ func Manifest(resource schema.GroupVersionResource, stored *unstructured.Unstruc
 	o.remove(slices.Concat(assigned[""], assigned[resource.GroupResource().String()])...)
 	manualSelector, _, _ := unstructured.NestedBool(o.Object, "spec", "manualSelector")
 	switch {
+	case o.Is(Claims):
+		o.Volume = o.Text("spec", "volumeName")
 	case o.Is(Services) && o.Text("spec", "clusterIP") != corev1.ClusterIPNone:
 		o.remove("spec clusterIP", "spec clusterIPs")
 	case o.Is(Secrets) && o.Text("type") == string(corev1.SecretTypeServiceAccountToken): // its token names the old account's UID
@@ -90,17 +92,37 @@ func (o Object) IsBareDefaultAccount() bool {
 }
 
 // whyUnwanted says why a stored object should come back only if a user names it, or returns "".
-func whyUnwanted(o Object) string {
-	conditions, _, _ := unstructured.NestedSlice(o.Object, "status", "conditions")
-	finished := slices.ContainsFunc(conditions, func(c any) bool {
-		condition, _ := c.(map[string]any)
-		return (condition["type"] == "Complete" || condition["type"] == "Failed") && condition["status"] == "True"
-	})
-	switch phase := corev1.PodPhase(o.Text("status", "phase")); {
+func whyUnwanted(o Object, custom bool) string {
+	switch {
 	case o.GetDeletionTimestamp() != nil:
 		return "it was being deleted"
-	case o.Is(jobs) && finished, o.Is(pods) && (phase == corev1.PodSucceeded || phase == corev1.PodFailed):
+	case o.IsEphemeralClaim(): // without its owner, it would keep a pod of that name from starting
+		return "it belongs to one pod, and a new pod gets a new one"
+	case (custom || o.Is(jobs, pods)) && o.finished():
 		return "it had finished, and would run again"
 	}
 	return ""
+}
+
+// finalStates are the words for an ended task in Jobs, pods and the resources of common operators, such as a
+// backup or a workflow.
+var finalStates = []string{"complete", "completed", "succeeded", "successful", "finished", "failed", "partiallyfailed", "successcriteriamet", "failuretarget"}
+
+// finished reports whether the status is that of an ended task. A restored object has no status, so its
+// controller would start over. What is ready is a service, whatever else it says.
+func (o Object) finished() bool {
+	final := func(word string) bool { return slices.Contains(finalStates, strings.ToLower(word)) }
+	ended := final(o.Text("status", "phase")) || final(o.Text("status", "state")) || o.Text("status", "completionTime") != ""
+	conditions, _, _ := unstructured.NestedSlice(o.Object, "status", "conditions")
+	for _, c := range conditions {
+		condition, _ := c.(map[string]any)
+		switch name, _ := condition["type"].(string); {
+		case condition["status"] != "True":
+		case (name == "Ready" || name == "Available") && !o.Is(pods):
+			return false
+		case final(name):
+			ended = true
+		}
+	}
+	return ended
 }

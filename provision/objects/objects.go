@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -20,6 +21,8 @@ type Object struct {
 	Resource schema.GroupVersionResource
 	// Owners are its owner references. Their UIDs are gone, so the manifest has none.
 	Owners []metav1.OwnerReference
+	// Volume is the volume that a claim was bound to, even if the manifest no longer names it.
+	Volume string
 	// Needed means that it was not selected, but a selected object needs it.
 	Needed bool
 }
@@ -30,6 +33,13 @@ func (o Object) String() string { return o.GetKind() + " " + path.Join(o.GetName
 // Is reports whether the object is of a resource, such as "deployments.apps".
 func (o Object) Is(resources ...string) bool {
 	return slices.Contains(resources, o.Resource.GroupResource().String())
+}
+
+// IsEphemeralClaim reports whether it is the claim of a pod's ephemeral volume, which lives only as long as the pod.
+// A StatefulSet also hands claims to a pod that it scales away, but these have other names.
+func (o Object) IsEphemeralClaim() bool {
+	pod := metav1.GetControllerOf(o)
+	return o.GetKind() == "PersistentVolumeClaim" && pod != nil && pod.Kind == "Pod" && strings.HasPrefix(o.GetName(), pod.Name+"-")
 }
 
 // Text returns the string at a path of fields, or "".

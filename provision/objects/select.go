@@ -133,7 +133,7 @@ func (s *selector) addKind(ctx context.Context, k Kind, name string) (found bool
 		for _, item := range all {
 			stored := Object{Unstructured: &item, Resource: k.Resource()}
 			found = found || name == "" || name == item.GetName()
-			switch why := whyUnwanted(stored); {
+			switch why := whyUnwanted(stored, k.Custom); {
 			case name != "" && name != item.GetName(), name == "" && madeAgain(stored):
 			case name == "" && why != "":
 				s.note("left out %s: %s; name it to get it", stored, why)
