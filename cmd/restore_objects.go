@@ -18,6 +18,10 @@ plan shows the difference. Existing volumes and claims are never replaced. A ret
 volume is bound to its restored claim. Restored objects get their owners back, and the
 annotation ha-install.io/restored-from. Run the same command again to resume.
 
+objects refuses if a claim was made again since the backup and has another volume,
+because workloads would start without their data. Finished Jobs and custom resources,
+and the claims of ephemeral volumes, come back only if you name them.
+
 ` + backupcmd.ObjectsHelp
 
 func newRestoreObjects() *cobra.Command {
@@ -35,6 +39,8 @@ func newRestoreObjects() *cobra.Command {
 	task.Add(c)
 	selection.Add(c, "backup-directory")
 	c.Flags().BoolVar(&o.Overwrite, "overwrite", false, "also replace objects that exist and differ")
+	c.Flags().BoolVar(&o.KeepNewClaims, "keep-new-claims", false, "go on although claims no longer have the backup's volumes")
+	c.Flags().BoolVar(&o.DeleteData, "delete-data", false, "let --overwrite scale a workload down so that claims are deleted")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := selection.Check(args[1:], true); err != nil {
 			return err

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/dependents"
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -28,6 +29,10 @@ type ObjectOptions struct {
 	Set       objects.Set
 	Backup    string // its name
 	Overwrite bool   // replace objects that exist and differ
+	// KeepNewClaims goes on although a claim was made again since the backup, and has another volume.
+	KeepNewClaims bool
+	// DeleteData lets Overwrite scale a workload down so that its claims are deleted.
+	DeleteData bool
 }
 
 // objectRestore is one run of Objects.
@@ -37,6 +42,9 @@ type objectRestore struct {
 	// writes are the objects to create or replace; kept says which differ, and stay.
 	writes []objectWrite
 	kept   []string
+	// newClaims no longer have the backup's volume.
+	newClaims []newClaim
+	losses    []dependents.Loss // data that the writes delete
 }
 
 type objectWrite struct {
@@ -90,7 +98,7 @@ func (r *objectRestore) begin(ctx context.Context, s *session.Session) error {
 			return err
 		}
 	}
-	return nil
+	return phase.Join(r.refuseNewClaims(ctx, r.newClaims), r.refuseLosses(ctx, api))
 }
 
 func (r *objectRestore) resource(o objects.Object) dynamic.ResourceInterface {
@@ -122,6 +130,8 @@ func (r *objectRestore) decide(o objects.Object, live *unstructured.Unstructured
 			Why:  "what is restored now would be deleted with it",
 			Run:  "wait until it is gone, then the same command again",
 		}
+	case r.isNewClaim(o, live):
+		r.newClaims = append(r.newClaims, newClaim{o, live})
 	case o.Needed, o.Is(objects.Claims, objects.Volumes), reflect.DeepEqual(now.Object, o.Object): // storage that exists is never touched
 	case r.Overwrite, now.IsBareDefaultAccount():
 		r.writes = append(r.writes, objectWrite{o, live})
@@ -135,6 +145,9 @@ func (r *objectRestore) tellWhatStays() phase.Phase {
 	return phase.Phase{Name: "compare", Gate: []phase.Check{{Name: "the comparison", Run: func(ctx context.Context) error {
 		for _, note := range r.Set.Notes {
 			phase.Tell(ctx, note)
+		}
+		for _, claim := range r.newClaims {
+			phase.Tell(ctx, "kept "+claim.String())
 		}
 		for _, name := range r.kept {
 			phase.Tell(ctx, "kept "+name+", which differs from the backup; --overwrite replaces it")

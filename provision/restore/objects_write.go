@@ -65,10 +65,10 @@ func whileSettling(ctx context.Context, what string, write func(context.Context)
 // freeVolumes lets retained volumes bind to their restored claims. They still name the old claims' UIDs.
 func (r *objectRestore) freeVolumes() phase.Phase {
 	return r.edits("volumes", "is freed for its restored claim", func(ctx context.Context) (due []objects.Object, err error) {
-		var claims []string
+		claims := map[string]string{} // their volumes in the backup
 		for _, w := range r.writes {
 			if w.Is(objects.Claims) {
-				claims = append(claims, w.GetNamespace()+"/"+w.GetName())
+				claims[w.GetNamespace()+"/"+w.GetName()] = w.Volume
 			}
 		}
 		if len(claims) == 0 {
@@ -81,9 +81,11 @@ func (r *objectRestore) freeVolumes() phase.Phase {
 		}
 		for _, item := range all.Items {
 			v := objects.Object{Unstructured: &item, Resource: resource}
-			claim := v.Text("spec", "claimRef", "namespace") + "/" + v.Text("spec", "claimRef", "name")
+			old, restored := claims[v.Text("spec", "claimRef", "namespace")+"/"+v.Text("spec", "claimRef", "name")]
+			// A claim that was made again and deleted leaves a second volume behind, without the data.
+			second := old != v.GetName() && slices.ContainsFunc(all.Items, func(other unstructured.Unstructured) bool { return other.GetName() == old })
 			retained := v.Text("spec", "persistentVolumeReclaimPolicy") == string(corev1.PersistentVolumeReclaimRetain)
-			if retained && slices.Contains(claims, claim) && v.Text("spec", "claimRef", "uid") != "" && v.Text("status", "phase") == string(corev1.VolumeReleased) {
+			if retained && restored && !second && v.Text("spec", "claimRef", "uid") != "" && v.Text("status", "phase") == string(corev1.VolumeReleased) {
 				unstructured.RemoveNestedField(v.Object, "spec", "claimRef", "uid")
 				due = append(due, v)
 			}
@@ -117,6 +119,9 @@ func (r *objectRestore) write() phase.Phase {
 			for _, w := range r.writes {
 				changes = append(changes, w.explain())
 			}
+			for _, l := range r.losses {
+				changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: l.String(), Text: l.Text()})
+			}
 			return changes, nil
 		},
 	}
@@ -138,6 +143,11 @@ func (r *objectRestore) put(ctx context.Context, w objectWrite) error {
 			_, err = r.resource(w.Object).Create(ctx, withoutNodePorts(wanted), metav1.CreateOptions{})
 		}
 		return err
+	}
+	if r.isNewClaim(w.Object, live) {
+		claim := newClaim{w.Object, live}
+		phase.Tell(ctx, "kept "+claim.String())
+		return r.refuseNewClaims(ctx, []newClaim{claim})
 	}
 	if w.replaces == nil && !objects.Manifest(w.Resource, live).IsBareDefaultAccount() {
 		phase.Tell(ctx, "kept "+w.String()+", which somebody has just created")
