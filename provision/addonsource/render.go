@@ -23,8 +23,13 @@ type Target struct {
 	Upgrade bool     // the addon is installed already
 }
 
-// Rendered are an addon's objects, each list in order. Before and After are a chart's hooks.
-type Rendered struct{ Before, Objects, After []*unstructured.Unstructured }
+// Rendered are an addon's objects, each list in order. Before and After are the hooks that are due.
+// Hooks for deleting, rolling back and testing are in no list.
+type Rendered struct {
+	Before, Objects, After []*unstructured.Unstructured
+	// Idle are the hooks of an install during an upgrade, and those of an upgrade during an install.
+	Idle []*unstructured.Unstructured
+}
 
 // Render returns the objects. All have a namespace; the API server drops it where it does not belong.
 func (s *Source) Render(ctx context.Context, to Target) (r Rendered, err error) {
@@ -38,18 +43,23 @@ func (s *Source) Render(ctx context.Context, to Target) (r Rendered, err error) 
 	if to.Upgrade {
 		event = "upgrade"
 	}
-	for _, o := range all {
+	for _, o := range WithoutUnusedHooks(all) {
 		o = o.DeepCopy()
 		o.SetNamespace(cmp.Or(o.GetNamespace(), s.Namespace, metav1.NamespaceDefault))
-		if s.Chart == "" || len(annotated(o, "helm.sh/hook")) == 0 {
-			r.Objects = append(r.Objects, o)
-			continue
-		}
-		if slices.Contains(annotated(o, "helm.sh/hook"), "pre-"+event) {
+		events := annotated(o, hookAnnotation)
+		before, after := slices.Contains(events, "pre-"+event), slices.Contains(events, "post-"+event)
+		if before {
 			r.Before = append(r.Before, o)
 		}
-		if slices.Contains(annotated(o, "helm.sh/hook"), "post-"+event) {
+		if after {
 			r.After = append(r.After, o)
+		}
+		switch {
+		case before || after:
+		case len(events) == 0, s.Chart == "" && slices.Contains(events, definitionHook):
+			r.Objects = append(r.Objects, o)
+		default:
+			r.Idle = append(r.Idle, o)
 		}
 	}
 	for _, list := range [][]*unstructured.Unstructured{r.Before, r.Objects, r.After} {
@@ -58,9 +68,27 @@ func (s *Source) Render(ctx context.Context, to Target) (r Rendered, err error) 
 	return r, nil
 }
 
-// annotated returns the items of an annotation that is a list.
+const (
+	hookAnnotation = "helm.sh/hook"
+	definitionHook = "crd-install" // of Helm 2. Later versions skip it in a chart, but a manifest needs its definitions.
+)
+
+// WithoutUnusedHooks leaves out the Helm hooks that are for neither an install nor an upgrade.
+// The output of helm template has them all, and a pre-delete Job would remove what was just installed.
+func WithoutUnusedHooks(objects []*unstructured.Unstructured) []*unstructured.Unstructured {
+	used := func(event string) bool {
+		return slices.Contains([]string{"pre-install", "post-install", "pre-upgrade", "post-upgrade", definitionHook}, event)
+	}
+	return slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool {
+		events := annotated(o, hookAnnotation)
+		return len(events) > 0 && !slices.ContainsFunc(events, used)
+	})
+}
+
+// annotated returns the items of an annotation that is a list. Like Helm, it ignores their case.
 func annotated(o *unstructured.Unstructured, name string) []string {
-	return strings.FieldsFunc(o.GetAnnotations()[name], func(c rune) bool { return c == ',' || c == ' ' })
+	list, _, _ := unstructured.NestedString(o.Object, "metadata", "annotations", name)
+	return strings.Fields(strings.ReplaceAll(strings.ToLower(list), ",", " "))
 }
 
 // DeletedOnSuccess reports whether a hook goes once all hooks of its list have succeeded.
@@ -107,7 +135,7 @@ func (s *Source) template(ctx context.Context, to Target) ([]*unstructured.Unstr
 	helm.Stdin, helm.Stderr = bytes.NewReader(inline), &complaints
 	out, err := helm.Output()
 	if err != nil {
-		return nil, fmt.Errorf("helm cannot render %s: %w\n%s", s.Chart, err, bytes.TrimSpace(complaints.Bytes()))
+		return nil, fmt.Errorf("helm cannot render %s: %w\n%s", s.Location(), err, bytes.TrimSpace(complaints.Bytes()))
 	}
 	return kube.Decode(out)
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/download"
 	"github.com/ha-install/ha-install/provision/kube"
 )
@@ -31,6 +33,20 @@ type Source struct {
 	path       string // of the file or directory
 	valuesPath string
 	objects    []*unstructured.Unstructured // of a manifest
+}
+
+// Location returns the manifest or the chart as plans and errors show it. A URL loses its login, query
+// and fragment, any of which may hold a token.
+func (s *Source) Location() string {
+	scheme, rest, isURL := strings.Cut(s.Source(), "://")
+	if !isURL {
+		return s.Source()
+	}
+	if i := strings.IndexAny(rest, "?#"); i >= 0 {
+		rest = rest[:i]
+	}
+	server, _, _ := strings.Cut(rest, "/")
+	return scheme + "://" + rest[strings.LastIndex(server, "@")+1:]
 }
 
 // Loader reads sources.
@@ -62,7 +78,7 @@ func (l Loader) Read(a inventory.Addon, path string) (s *Source, err error) {
 	var values []byte
 	if a.ValuesFile != "" {
 		s.valuesPath = l.Path(a.ValuesFile)
-		if values, err = os.ReadFile(s.valuesPath); err != nil {
+		if values, err = usertext.ValuesLimit.ReadFile(s.valuesPath); err != nil {
 			return nil, err
 		}
 	}
@@ -83,30 +99,67 @@ func (l Loader) Read(a inventory.Addon, path string) (s *Source, err error) {
 		return s.decode(name, data)
 	})
 	if err == nil && a.Chart == "" && len(s.objects) == 0 {
-		err = fmt.Errorf("%s has no objects", a.Manifest)
+		err = fmt.Errorf("%s has no objects", s.Location())
 	}
 	s.Digest = fmt.Sprintf("%x", sum.Sum(nil))
 	return s, err
 }
 
 func (l Loader) locate(ctx context.Context, a inventory.Addon) (string, error) {
-	switch {
-	case !a.IsURL():
+	if !a.IsURL() {
 		return l.Path(a.Source()), nil
-	case a.SHA256 != "":
-		return l.Downloads.File(ctx, download.File{URL: a.Source(), SHA256: strings.TrimPrefix(a.SHA256, "sha256:")})
 	}
-	data, err := l.Downloads.Bytes(ctx, a.Source())
+	limited := withinLimit{l.Downloads.Transport()}
+	if a.SHA256 != "" {
+		return l.Downloads.File(ctx, download.File{URL: a.Source(), SHA256: strings.TrimPrefix(a.SHA256, "sha256:"), Transport: limited})
+	}
+	reply, err := l.Downloads.Get(ctx, download.Request{URL: a.Source(), Transport: limited})
 	if err != nil {
 		return "", err
 	}
 	file := filepath.Join(l.Scratch, a.Name)
-	return file, os.WriteFile(file, data, 0o600)
+	return file, os.WriteFile(file, reply.Body, 0o600)
 }
 
-// eachFile reads the source's files in the order of their names. In a directory of manifests, these are only YAML and JSON.
+// withinLimit ends a download as soon as the server announces too much.
+type withinLimit struct{ http.RoundTripper }
+
+func (t withinLimit) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	if err := usertext.ManifestLimit.Check("the file", resp.ContentLength); err != nil {
+		_ = resp.Body.Close() // nothing was read
+		return nil, err
+	}
+	return resp, nil
+}
+
+// eachFile reads the source's files, once it knows that they are within the limit together.
 func (s *Source) eachFile(use func(name string, data []byte) error) error {
-	return filepath.WalkDir(s.path, func(name string, d fs.DirEntry, err error) error {
+	files, size, err := s.files()
+	if err == nil {
+		err = usertext.ManifestLimit.Check(s.Location(), size)
+	}
+	if err != nil {
+		return err
+	}
+	for _, name := range files {
+		data, err := usertext.ManifestLimit.ReadFile(name)
+		if err == nil {
+			err = use(s.Location()+strings.TrimPrefix(name, s.path), data)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// files lists the source's files in the order of their names. In a directory of manifests, these are only YAML and JSON.
+func (s *Source) files() (names []string, size int64, err error) {
+	err = filepath.WalkDir(s.path, func(name string, d fs.DirEntry, err error) error {
 		switch inside := name != s.path; {
 		case err != nil:
 			return err
@@ -115,12 +168,13 @@ func (s *Source) eachFile(use func(name string, data []byte) error) error {
 		case d.IsDir(), inside && s.Chart == "" && !slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name))):
 			return nil
 		}
-		data, err := os.ReadFile(name)
-		if err != nil {
-			return err
+		info, err := os.Stat(name) // it may be a link
+		if err == nil {
+			names, size = append(names, name), size+info.Size()
 		}
-		return use(s.Source()+strings.TrimPrefix(name, s.path), data)
+		return err
 	})
+	return names, size, err
 }
 
 func (s *Source) decode(name string, data []byte) error {

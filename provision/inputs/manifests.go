@@ -3,11 +3,12 @@ package inputs
 import (
 	"errors"
 	"fmt"
-	"os"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/flannel"
@@ -39,7 +40,7 @@ func NetworkManifests(s *session.Session) ([]*unstructured.Unstructured, error) 
 
 // readCNIManifest reads a file of spec.network.cni.manifests.
 func readCNIManifest(s *session.Session, name string) ([]*unstructured.Unstructured, error) {
-	stream, err := os.ReadFile(s.Path(name))
+	stream, err := usertext.ManifestLimit.ReadFile(s.Path(name))
 	if err != nil {
 		return nil, err
 	}
@@ -50,14 +51,14 @@ func readCNIManifest(s *session.Session, name string) ([]*unstructured.Unstructu
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return objects, nil
+	return addonsource.WithoutUnusedHooks(objects), nil
 }
 
 // ManifestWarnings lists likely mistakes in the user's manifests. CheckFiles reports unreadable
 // ones.
 func ManifestWarnings(s *session.Session) (issues []inventory.Issue) {
 	for i, name := range s.Cluster.Spec.Network.CNI.Manifests {
-		data, _ := os.ReadFile(s.Path(name))
+		data, _ := usertext.ManifestLimit.ReadFile(s.Path(name))
 		_, warnings, _ := kube.DecodeFile(data)
 		for _, w := range warnings {
 			issue := s.Cluster.Issue(fmt.Sprintf("spec.network.cni.manifests[%d]", i), fmt.Sprintf("%s: line %d: %s", name, w.Line, w.Message), w.Hint)
