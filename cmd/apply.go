@@ -11,8 +11,20 @@ import (
 	"github.com/ha-install/ha-install/provision/apply"
 )
 
+const consentHelp = `apply refuses to remove an addon that the inventory lacks, unless --drop-addon
+names it. It refuses to delete claims, volumes or the Secrets that guard them,
+unless --delete-data names their addon. --yes and a saved plan are no consent:
+give these flags to both plan and apply.`
+
+// addApplyOptions adds the flags that plan and apply share.
+func addApplyOptions(c *cobra.Command, o *apply.Options) {
+	c.Flags().StringSliceVar(&o.Consent.Drop, "drop-addon", nil, "allow removing the addon `NAME`, which the inventory lacks; may be repeated")
+	c.Flags().StringSliceVar(&o.Consent.DeleteData, "delete-data", nil, "allow deleting the claims, volumes and Secrets that objects of the addon `NAME` own; may be repeated")
+}
+
 func newApply() *cobra.Command {
 	var flags progress.RunFlags
+	var options apply.Options
 	var approve approval.PlanApproval
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "apply INVENTORY",
@@ -29,25 +41,29 @@ On a terminal, apply shows the plan and asks for confirmation; --yes skips that.
 Without a terminal it does not ask. --plan FILE runs a plan saved by
 "ha-install plan --out FILE", and refuses if anything has changed since.
 
+` + consentHelp + `
+
 ` + cli.InterruptHelp + `
 
 ` + progress.EventHelp,
 		Example: `  ha-install apply inventory.yaml
   ha-install apply --yes inventory.yaml
-  ha-install apply --plan plan.json inventory.yaml`,
+  ha-install apply --plan plan.json inventory.yaml
+  ha-install apply --drop-addon traefik inventory.yaml`,
 	})
 	flags.Add(c)
 	c.Flags().BoolVar(&approve.Yes, "yes", false, "do not ask for confirmation")
 	c.Flags().StringVar(&approve.File, "plan", "", "run this saved plan; refuse if it is out of date")
 	_ = c.MarkFlagFilename("plan", "json") // cannot fail: the flag exists
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
+	addApplyOptions(c, &options)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cluster, base, err := cli.LoadToApply(c, args[0])
 		if err != nil {
 			return err
 		}
 		task := approval.Task{
-			Workflow: apply.Workflow(), Cluster: cluster, Base: base, Flags: flags,
+			Workflow: apply.WorkflowWith(options), Cluster: cluster, Base: base, Flags: flags,
 			Unchanged: "nothing to change",
 		}
 		if err := approve.Run(c, args, task); err != nil {

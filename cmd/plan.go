@@ -14,6 +14,7 @@ import (
 
 func newPlan() *cobra.Command {
 	var flags progress.RunFlags
+	var options apply.Options
 	var out string
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "plan INVENTORY",
@@ -26,7 +27,9 @@ It never shows secrets.
 All access to hosts, etcd and the API is read-only during a plan.
 
 The exit code is 0 without changes and 2 with changes. If apply would refuse, plan
-exits with the same code as apply.`,
+exits with the same code as apply.
+
+` + consentHelp,
 		Example: `  ha-install plan inventory.yaml
   ha-install plan --out plan.json inventory.yaml
   ha-install apply --plan plan.json inventory.yaml`,
@@ -35,12 +38,13 @@ exits with the same code as apply.`,
 	c.Flags().StringVar(&out, "out", "", "also save the plan to this file, for apply --plan")
 	_ = c.MarkFlagFilename("out", "json") // cannot fail: the flag exists
 	c.Flags().BoolVarP(&flags.Verbose, "verbose", "v", false, "also show the content of new files, and completed steps")
+	addApplyOptions(c, &options)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cluster, base, err := cli.LoadToApply(c, args[0])
 		if err != nil {
 			return err
 		}
-		task := approval.Task{Workflow: apply.Workflow(), Cluster: cluster, Base: base, Flags: flags}
+		task := approval.Task{Workflow: apply.WorkflowWith(options), Cluster: cluster, Base: base, Flags: flags}
 		plan, err := task.Plan(c)
 		if err == nil && out != "" {
 			err = savePlan(out, plan)

@@ -2,34 +2,69 @@
 //
 // As with Helm, an addon is applied when its source or settings have changed. It is also applied when
 // one of its objects is missing. Comparing objects would not do: charts draw random certificates.
+//
+// Whatever deletes an object, or changes one so that a controller deletes others, first fills in an impact
+// and has the Consent judge it. An outlook does that for the whole run, before the first change.
 package addons
 
 import (
 	"context"
-	"fmt"
 	"slices"
-
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// Stages installs the addons in order, and then deletes what no addon has any more.
+// Stages is Steps without any consent, and without the check.
+//
+// Deprecated: use Steps.
 func Stages(k *node.Kit) []phase.Stage {
-	return []phase.Stage{
-		phase.InSequence(k.Addons, func(a *addonsource.Source) phase.Phase { return install(k, a) }),
-		phase.One(prune(k)),
-	}
+	_, stages := Steps(k, Consent{})
+	return stages
 }
 
-func install(k *node.Kit, a *addonsource.Source) phase.Phase {
-	change := phase.Change{Kind: phase.ChangeObject, Name: "addon " + a.Name, Text: "is applied from " + a.Source() + ", and awaited"}
+// Steps installs the addons in order, and then deletes what no addon has any more. The check belongs
+// before a run's first change: it refuses what the stages would refuse later.
+func Steps(k *node.Kit, consent Consent) (phase.Check, []phase.Stage) {
+	r := &run{Kit: k, consent: consent}
+	return phase.Check{Name: "what the addons would delete", Run: r.check},
+		[]phase.Stage{phase.InSequence(k.Addons, r.install), phase.One(r.prune())}
+}
+
+// run is one run, or one plan.
+type run struct {
+	*node.Kit
+	consent Consent
+	outlook *outlook // nil until a step needs it
+}
+
+func (r *run) listed(addon string) bool {
+	return slices.ContainsFunc(r.Addons, func(a *addonsource.Source) bool { return a.Name == addon })
+}
+
+func (r *run) check(ctx context.Context) error {
+	if _, err := r.lookAhead(ctx); err != nil {
+		return err
+	}
+	for _, name := range r.consent.Drop {
+		if r.listed(name) {
+			phase.Tell(ctx, "addon "+name+" stays, because the inventory lists it")
+		}
+	}
+	return nil
+}
+
+func (r *run) install(a *addonsource.Source) phase.Phase {
+	change := phase.Change{Kind: phase.ChangeObject, Name: "addon " + a.Name, Text: "is applied from " + a.Location() + ", and awaited"}
 	return phase.Phase{
 		Name: "addon-" + a.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			c, err := open(ctx, k.Session)
+			if r.outlook != nil {
+				return r.outlook.installs[a.Name] == nil, nil
+			}
+			c, err := open(ctx, r.Session)
 			if err != nil {
 				return false, err
 			}
@@ -38,82 +73,58 @@ func install(k *node.Kit, a *addonsource.Source) phase.Phase {
 		Do: func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, a.Patience())
 			defer cancel()
-			c, err := open(ctx, k.Session)
+			c, err := open(ctx, r.Session)
 			if err != nil {
 				return err
 			}
-			return c.install(ctx, a)
+			return (&installation{cluster: c, addon: a, consent: r.consent}).run(ctx)
 		},
-		Explain: phase.Explains(change),
-		After:   []string{"init"},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			o, err := r.lookAhead(ctx)
+			if err != nil || o.installs[a.Name] == nil {
+				return []phase.Change{change}, err
+			}
+			return append([]phase.Change{change}, o.installs[a.Name].explainLosses()...), nil
+		},
+		After: []string{"init"},
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
 			return phase.ToChange, []phase.Change{change}, nil
 		},
 	}
 }
 
-// has reports whether the addon was installed from this source, and is complete.
-func (c *cluster) has(ctx context.Context, a *addonsource.Source) (bool, error) {
-	r := c.records[a.Name]
-	if r.Digest != a.Digest {
-		return false, nil
+func (r *run) prune() phase.Phase {
+	p := phase.Phase{
+		Name: "prune-addons", After: []string{"init"},
+		Done: func(ctx context.Context) (bool, error) {
+			c, err := open(ctx, r.Session)
+			return err == nil && len(r.withLeftovers(c)) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
+			defer cancel()
+			return r.removeLeftovers(ctx)
+		},
+		Explain: func(ctx context.Context) (changes []phase.Change, err error) {
+			o, err := r.lookAhead(ctx)
+			if err != nil {
+				return nil, err
+			}
+			for _, i := range o.leftovers {
+				changes = append(changes, i.explain()...)
+			}
+			return changes, nil
+		},
 	}
-	live, err := c.liveObjects(ctx, r.Objects)
-	for i, o := range live {
-		if o == nil && r.Objects[i].Kind != "Job" { // a Job may expire
-			return false, err
+	for _, a := range r.Addons {
+		p.After = append(p.After, "addon-"+a.Name)
+	}
+	p.Foresee = func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
+		if !r.Established {
+			return phase.AlreadyDone, nil, nil
 		}
+		known, err := p.Explain(ctx)
+		return phase.NotKnown, append(known, phase.Change{Kind: phase.ChangeClean, Name: "objects that a changed addon no longer has", Text: "are deleted"}), err
 	}
-	return true, err
-}
-
-// install records the objects before it creates them, so that a killed run leaves none unknown.
-// The digest comes last, so that the next run retries an addon that has not become healthy.
-func (c *cluster) install(ctx context.Context, a *addonsource.Source) error {
-	r := c.records[a.Name]
-	apis, err := c.servedAPIs()
-	if err != nil {
-		return err
-	}
-	rendered, err := a.Render(ctx, addonsource.Target{APIs: apis, Upgrade: r.Installed})
-	if err != nil {
-		return err
-	}
-	r.replaceObjects(refsTo(rendered.Objects))
-	if r.Found, err = c.notOurs(ctx, slices.Concat(r.Objects, r.Dropped)); err != nil {
-		return err
-	}
-	definitions := slices.DeleteFunc(slices.Clone(rendered.Objects), func(o *unstructured.Unstructured) bool { return o.GetKind() != "CustomResourceDefinition" })
-	for _, step := range []func() error{
-		func() error { return c.save(ctx, a.Name, r) },
-		func() error { return c.createNamespace(ctx, a) },
-		func() error { return c.apply(ctx, definitions) }, // hooks may need them
-		func() error { return c.runHooks(ctx, rendered.Before) },
-		func() error { return c.apply(ctx, rendered.Objects) },
-		// Before the wait: a hook may be what makes the others healthy.
-		func() error { return c.runHooks(ctx, rendered.After) },
-		func() error { return c.awaitHealthy(ctx, r.Objects) },
-	} {
-		if err := step(); err != nil {
-			return fmt.Errorf("addon %s: %w", a.Name, err)
-		}
-	}
-	r.Digest, r.Installed = a.Digest, true
-	return c.save(ctx, a.Name, r)
-}
-
-// notOurs returns the objects that exist, although no addon has created them. An addon may change
-// CoreDNS's configuration, for example, and must not take it along when it goes.
-func (c *cluster) notOurs(ctx context.Context, refs []ref) (found []ref, err error) {
-	var created []ref
-	for _, r := range c.records {
-		created = append(created, slices.DeleteFunc(slices.Concat(r.Objects, r.Dropped), func(o ref) bool { return slices.Contains(r.Found, o) })...)
-	}
-	live, err := c.liveObjects(ctx, refs)
-	for i, o := range live {
-		if o != nil && !slices.Contains(created, refs[i]) {
-			found = append(found, refs[i])
-		}
-	}
-	return found, err
+	return p
 }

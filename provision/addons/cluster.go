@@ -1,6 +1,7 @@
 package addons
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -18,8 +19,11 @@ import (
 	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/discovery/cached/memory"
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/restmapper"
 
+	"github.com/ha-install/ha-install/provision/addonsource"
+	"github.com/ha-install/ha-install/provision/internal/dependents"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -37,6 +41,22 @@ type record struct {
 	Objects   []ref  `json:"objects"`
 	Dropped   []ref  `json:"dropped,omitempty"` // of earlier versions, until they are pruned
 	Found     []ref  `json:"found,omitempty"`   // were there before any addon had them, and are never deleted
+	Hooks     []ref  `json:"hooks,omitempty"`   // of all versions; as with Helm, they outlast an upgrade
+}
+
+// all returns everything that the addon may have created.
+func (r record) all() []ref { return slices.Concat(r.Hooks, r.Objects, r.Dropped) }
+
+// follow makes the record that of a new rendering.
+func (r *record) follow(rendered addonsource.Rendered) {
+	r.replaceObjects(refsTo(rendered.Objects))
+	var hooks []ref
+	for _, hook := range slices.Concat(r.Hooks, refsTo(slices.Concat(rendered.Before, rendered.After, rendered.Idle))) {
+		if !slices.Contains(hooks, hook) && !slices.Contains(r.Objects, hook) {
+			hooks = append(hooks, hook)
+		}
+	}
+	r.Hooks, r.Dropped = hooks, slices.DeleteFunc(r.Dropped, func(old ref) bool { return slices.Contains(hooks, old) })
 }
 
 func (r *record) replaceObjects(now []ref) {
@@ -127,10 +147,30 @@ func (c *cluster) resource(r ref) (dynamic.ResourceInterface, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.Namespace = cmp.Or(r.Namespace, metav1.NamespaceDefault)
 	if mapping.Scope.Name() != meta.RESTScopeNameNamespace {
 		r.Namespace = ""
 	}
 	return c.untyped.Resource(mapping.Resource).Namespace(r.Namespace), nil
+}
+
+// definitionOf returns the definition of a live object, or nil if it is no custom resource.
+func (c *cluster) definitionOf(ctx context.Context, o *unstructured.Unstructured) (dependents.Definition, error) {
+	kind := o.GroupVersionKind()
+	if scheme.Scheme.IsGroupRegistered(kind.Group) {
+		return nil, nil
+	}
+	mapping, err := c.mapper.RESTMapping(kind.GroupKind(), kind.Version)
+	if err != nil {
+		return nil, err
+	}
+	return dependents.ReadDefinition(ctx, c.untyped, mapping.Resource)
+}
+
+// existing returns those of the objects that exist.
+func (c *cluster) existing(ctx context.Context, refs []ref) ([]*unstructured.Unstructured, error) {
+	live, err := c.liveObjects(ctx, refs)
+	return slices.DeleteFunc(live, func(o *unstructured.Unstructured) bool { return o == nil }), err
 }
 
 // liveObjects returns the objects in the order of refs, with nil for a missing one.

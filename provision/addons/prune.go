@@ -4,140 +4,137 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/ha-install/ha-install/provision/addonsource"
+	"github.com/ha-install/ha-install/provision/internal/dependents"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// holdsData reports whether deleting an object of that kind would delete more than the addon.
-func holdsData(kind string) bool {
-	return slices.Contains([]string{"Namespace", "CustomResourceDefinition", "PersistentVolumeClaim", "PersistentVolume"}, kind)
+// withLeftovers returns the addons that the inventory lacks, or that no longer have some of their objects.
+func (r *run) withLeftovers(c *cluster) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.records)), func(name string) bool { return r.listed(name) && len(c.records[name].Dropped) == 0 })
 }
 
-// leftovers are what the inventory's addons no longer have.
-type leftovers struct {
-	*cluster
-	listed       func(addon string) bool
-	addons       []string // whose records change
-	doomed, kept []*unstructured.Unstructured
-}
-
-func findLeftovers(ctx context.Context, k *node.Kit) (l leftovers, err error) {
-	if l.cluster, err = open(ctx, k.Session); err != nil {
-		return l, err
+// findLeftovers returns an impact for each addon withLeftovers, in the order of deletion.
+func (r *run) findLeftovers(ctx context.Context, c *cluster) (impacts []*impact, err error) {
+	names := r.withLeftovers(c)
+	if len(names) == 0 {
+		return nil, nil
 	}
-	l.listed = func(addon string) bool {
-		return slices.ContainsFunc(k.Addons, func(a *addonsource.Source) bool { return a.Name == addon })
+	seen, err := r.stillWanted(ctx, c)
+	if err != nil {
+		return nil, err
 	}
-	var wanted, unwanted, found []ref
-	for _, name := range slices.Sorted(maps.Keys(l.records)) {
-		r := l.records[name]
-		found = append(found, r.Found...)
-		if l.listed(name) {
-			wanted = append(wanted, r.Objects...)
-		} else {
-			r.replaceObjects(nil)
+	var found []ref
+	for _, record := range c.records {
+		found = append(found, record.Found...)
+	}
+	for _, name := range names {
+		i, unwanted := &impact{addon: name, dropped: !r.listed(name)}, c.records[name].Dropped
+		if i.dropped {
+			unwanted = c.records[name].all()
 		}
-		if unwanted = append(unwanted, r.Dropped...); len(r.Dropped) > 0 || !l.listed(name) {
-			l.addons = append(l.addons, name)
-		}
-	}
-	if len(unwanted) == 0 {
-		return l, nil
-	}
-	live, err := l.liveObjects(ctx, slices.Concat(wanted, unwanted))
-	seen := map[string]bool{} // an object may have moved to another addon
-	for i, o := range live {
-		if o == nil {
-			continue
-		}
-		name := o.GroupVersionKind().Group + " " + kube.ObjectName(o)
-		switch {
-		case i < len(wanted) || seen[name]:
-		case slices.Contains(found, unwanted[i-len(wanted)]), holdsData(o.GetKind()), o.GetAnnotations()["helm.sh/resource-policy"] == "keep":
-			l.kept = append(l.kept, o)
-		default:
-			l.doomed = append(l.doomed, o)
-		}
-		seen[name] = true
-	}
-	slices.Reverse(l.doomed)
-	return l, err
-}
-
-// remove deletes custom resources first, while the controllers that release them still run.
-func (l leftovers) remove(ctx context.Context) error {
-	var custom, builtIn []ref
-	for _, r := range refsTo(l.doomed) {
-		if strings.Contains(r.Group, ".") && !strings.HasSuffix(r.Group, ".k8s.io") {
-			custom = append(custom, r)
-		} else {
-			builtIn = append(builtIn, r)
-		}
-	}
-	for _, refs := range [][]ref{custom, builtIn} {
-		if err := l.deleteAndAwait(ctx, refs); err != nil {
-			return err
-		}
-	}
-	for _, o := range l.kept {
-		phase.Tell(ctx, "kept "+kube.ObjectName(o)+", which no addon has any more: it may hold data, or was there before")
-	}
-	for _, name := range l.addons {
-		var err error
-		if r := l.records[name]; l.listed(name) {
-			r.Dropped = nil
-			err = l.save(ctx, name, r)
-		} else {
-			err = l.CoreV1().Secrets(metav1.NamespaceSystem).Delete(ctx, recordPrefix+name, metav1.DeleteOptions{})
-		}
+		live, err := c.liveObjects(ctx, unwanted)
 		if err != nil {
+			return nil, err
+		}
+		for n, o := range slices.Backward(live) {
+			switch {
+			case o == nil || seen[o.GetUID()]:
+				continue
+			case slices.Contains(found, unwanted[n]), staysBehind(o):
+				i.kept = append(i.kept, o)
+			default:
+				i.deleted = append(i.deleted, o)
+			}
+			seen[o.GetUID()] = true
+		}
+		impacts = append(impacts, i)
+	}
+	slices.Reverse(impacts)
+	return impacts, nil
+}
+
+func staysBehind(o *unstructured.Unstructured) bool {
+	return holdsData(o.GetKind()) || o.GetAnnotations()["helm.sh/resource-policy"] == "keep"
+}
+
+// stillWanted returns the objects that the inventory has: one may have moved to another addon, or to spec.network.cni.
+func (r *run) stillWanted(ctx context.Context, c *cluster) (map[types.UID]bool, error) {
+	network, err := r.NetworkManifests()
+	if err != nil {
+		return nil, err
+	}
+	refs := refsTo(network)
+	for _, a := range r.Addons {
+		refs = slices.Concat(refs, c.records[a.Name].Objects, c.records[a.Name].Hooks)
+	}
+	live, err := c.existing(ctx, refs)
+	wanted := map[types.UID]bool{}
+	for _, o := range live {
+		wanted[o.GetUID()] = true
+	}
+	return wanted, err
+}
+
+// removeLeftovers looks again, because the addons that were just installed may have changed who owns what.
+func (r *run) removeLeftovers(ctx context.Context) error {
+	c, err := open(ctx, r.Session)
+	if err != nil {
+		return err
+	}
+	impacts, err := r.findLeftovers(ctx, c)
+	if err != nil {
+		return err
+	}
+	if err := c.assess(ctx, impacts...); err != nil {
+		return err
+	}
+	if err := r.consent.require(impacts...); err != nil {
+		return err
+	}
+	if err := c.deleteLeftovers(ctx, impacts); err != nil {
+		return err
+	}
+	for _, i := range impacts {
+		if err := c.forget(ctx, i); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func prune(k *node.Kit) phase.Phase {
-	p := phase.Phase{
-		Name: "prune-addons", After: []string{"init"},
-		Done: func(ctx context.Context) (bool, error) {
-			l, err := findLeftovers(ctx, k)
-			return len(l.addons) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
-			defer cancel()
-			l, err := findLeftovers(ctx, k)
-			if err != nil {
-				return err
+// deleteLeftovers deletes custom resources first, while the controllers that release them still run.
+func (c *cluster) deleteLeftovers(ctx context.Context, impacts []*impact) error {
+	var custom, builtIn []ref
+	for _, i := range impacts {
+		for _, r := range refsTo(i.deleted) {
+			if dependents.IsCustom(r.Group) {
+				custom = append(custom, r)
+			} else {
+				builtIn = append(builtIn, r)
 			}
-			return l.remove(ctx)
-		},
-		Explain: func(ctx context.Context) (changes []phase.Change, err error) {
-			l, err := findLeftovers(ctx, k)
-			for _, o := range l.doomed {
-				changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: kube.ObjectName(o), Text: "is deleted"})
-			}
-			return changes, err
-		},
-	}
-	for _, a := range k.Addons {
-		p.After = append(p.After, "addon-"+a.Name)
-	}
-	p.Foresee = func(ctx context.Context, pending []string) (phase.State, []phase.Change, error) {
-		if !k.Established {
-			return phase.AlreadyDone, nil, nil
 		}
-		known, err := p.Explain(ctx)
-		return phase.NotKnown, append(known, phase.Change{Kind: phase.ChangeClean, Name: "objects that a changed addon no longer has", Text: "are deleted"}), err
 	}
-	return p
+	if err := c.deleteAndAwait(ctx, custom); err != nil {
+		return err
+	}
+	return c.deleteAndAwait(ctx, builtIn)
+}
+
+// forget takes the leftovers out of an addon's record, and says which of them stay.
+func (c *cluster) forget(ctx context.Context, i *impact) error {
+	for _, o := range i.kept {
+		phase.Tell(ctx, "kept "+kube.ObjectName(o)+", which no addon has any more: it may hold data, or was there before")
+	}
+	if i.dropped {
+		return c.CoreV1().Secrets(metav1.NamespaceSystem).Delete(ctx, recordPrefix+i.addon, metav1.DeleteOptions{})
+	}
+	r := c.records[i.addon]
+	r.Dropped = nil
+	return c.save(ctx, i.addon, r)
 }

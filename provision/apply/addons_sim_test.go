@@ -1,6 +1,7 @@
 package apply_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,10 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/addons"
+	"github.com/ha-install/ha-install/provision/apply"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/scenario"
@@ -33,6 +38,16 @@ func withAddons(t *testing.T, addons ...string) *inventory.Cluster {
 	return c
 }
 
+// applyDropping runs `ha-install apply --drop-addon`.
+func applyDropping(ctx context.Context, w *sim.World, c *inventory.Cluster, dir string, cut *sim.Cut, addon string) (phase.Tally, error) {
+	ctx = w.Begin(ctx, cut)
+	s := session.Connect(ctx, c, dir, w.Dial)
+	defer s.Close()
+	var run phase.Runner
+	err := apply.WorkflowWith(apply.Options{Consent: addons.Consent{Drop: []string{addon}}}).Run(ctx, s, nil, &run)
+	return run.Tally(), err
+}
+
 func inShop(w *sim.World) string {
 	all := slices.Concat(w.API.Names("configmaps"), w.API.Names("namespaces"))
 	return strings.Join(slices.DeleteFunc(all, func(name string) bool { return !strings.Contains(name, "shop") }), " ")
@@ -48,6 +63,11 @@ func TestAddonsStoppedAnywhere(t *testing.T) {
 		start = w.Keep()
 	})
 	f := scenario.Applying("apply with changed addons", withAddons(t, "changed kept added", "new moved"), start, dirs)
+	f.Run = func(ctx context.Context, w *sim.World, again bool, cut *sim.Cut) error {
+		with, dir := scenario.RunInputs(w, f.Cluster, dirs, again)
+		_, err := applyDropping(ctx, w, with, dir, cut, "removed")
+		return err
+	}
 	f.About = func(c sim.Call) bool {
 		return strings.Contains(c.Name, "shop") || strings.Contains(c.Name, "ha-install-addon")
 	}
@@ -67,7 +87,7 @@ func TestAddonsAreAppliedOnlyWhenDue(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		apply := func(what string, c *inventory.Cluster, changed int, want string) {
-			if tally, err := scenario.ApplyAll(t.Context(), w, c, dir, nil, nil); err != nil || tally.Changed != changed || inShop(w) != want {
+			if tally, err := applyDropping(t.Context(), w, c, dir, nil, "web"); err != nil || tally.Changed != changed || inShop(w) != want {
 				t.Errorf("%s: %d steps, the cluster has %q, %v", what, tally.Changed, inShop(w), err)
 			}
 		}

@@ -21,7 +21,15 @@ import (
 // Workflow converges the hosts on the inventory. It installs and verifies a cluster,
 // finishes an interrupted run, or changes nothing. It goes on without a few bad workers,
 // and names them in its error.
-func Workflow() session.Workflow {
+func Workflow() session.Workflow { return WorkflowWith(Options{}) }
+
+// Options are what apply takes beside the inventory.
+type Options struct {
+	Consent addons.Consent // to what may be deleted
+}
+
+// WorkflowWith is Workflow with options.
+func WorkflowWith(o Options) session.Workflow {
 	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		s.AllowDropouts()
 		k, err := node.Open(ctx, s)
@@ -33,7 +41,7 @@ func Workflow() session.Workflow {
 		}
 		return session.Job{
 			Begin:  func(ctx context.Context) error { return begin(ctx, k) },
-			Stages: func() []phase.Stage { return Stages(k, withAddons(k)) },
+			Stages: func() []phase.Stage { return Stages(k, withAddons(k, o.Consent)) },
 			Inputs: k.PlanInputs,
 		}, autobackup.CheckCredentials(ctx, s)
 	}}
@@ -41,16 +49,19 @@ func Workflow() session.Workflow {
 
 // withAddons is only for apply: a repair must neither wait for addons, nor remove any. They come
 // last, unless one of them may be the pod network.
-func withAddons(k *node.Kit) Hooks {
+func withAddons(k *node.Kit, consent addons.Consent) Hooks {
+	consented, stages := addons.Steps(k, consent)
 	if k.Cluster.Spec.Network.CNI.Plugin == inventory.CNINone {
-		return Hooks{BeforePods: addons.Stages(k)}
+		return Hooks{Checks: []phase.Check{consented}, BeforePods: stages}
 	}
-	return Hooks{Last: addons.Stages(k)}
+	return Hooks{Checks: []phase.Check{consented}, Last: stages}
 }
 
 // Hooks are the steps that a workflow adds to an install.
 type Hooks struct {
 	AfterMarking, BeforeInit, BeforeJoin, BeforePods, Last []phase.Stage
+	// Checks must pass before a running cluster is changed.
+	Checks []phase.Check
 	// WrapInit, if set, adapts the phase that runs kubeadm init.
 	WrapInit func(phase.Phase) phase.Phase
 }
@@ -58,7 +69,7 @@ type Hooks struct {
 // Stages lists the steps from whatever the survey found to a verified cluster.
 func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 	return slices.Concat(
-		checkAndMark(k),
+		checkAndMark(k, hooks.Checks),
 		hooks.AfterMarking,
 		prepareHosts(k),
 		firstMaster(k, hooks),
@@ -73,10 +84,12 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 	)
 }
 
-func checkAndMark(k *node.Kit) []phase.Stage {
+func checkAndMark(k *node.Kit, checks []phase.Check) []phase.Stage {
 	stages := []phase.Stage{phase.One(node.Preflight(k))}
 	if k.Established { // firewalls first: a closed one may be why the cluster is not healthy
-		return slices.Concat(stages, node.OpenFirewalls(k), []phase.Stage{phase.One(checkExistingCluster(k)), k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned)})
+		agree := checkExistingCluster(k)
+		agree.Gate = append(agree.Gate, checks...)
+		return slices.Concat(stages, node.OpenFirewalls(k), []phase.Stage{phase.One(agree), k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned)})
 	}
 	return slices.Concat(stages, []phase.Stage{k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned)}, node.OpenFirewalls(k))
 }

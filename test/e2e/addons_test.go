@@ -38,7 +38,7 @@ func chartAddon(t *testing.T) {
 	killedInAddons(t, with(map[string]any{"image": echoImage}, "2m"))
 	wantObjects("web ball kube-root-ca.crt settings")
 
-	wantPrinted(t, ha(t, "apply", writeInventory(t, nil, nil)), 0, "kept CustomResourceDefinition toys.example.com")
+	wantPrinted(t, ha(t, "apply", "--drop-addon", "web", writeInventory(t, nil, nil)), 0, "kept CustomResourceDefinition toys.example.com")
 	wantObjects("kube-root-ca.crt")
 	ps.unnoticed(t, "an addon's life")
 	kubectl(t, "delete", "namespace/web", "crd/toys.example.com")
