@@ -97,11 +97,10 @@ func checkAndMark(k *node.Kit, checks []phase.Check) []phase.Stage {
 func prepareHosts(k *node.Kit) []phase.Stage {
 	c := k.Cluster
 	running, bare := k.SplitByInService(c.Nodes())
-	stages := []phase.Stage{
+	stages := slices.Concat([]phase.Stage{
 		phase.Together(k.InParallel(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
 		phase.InParallel(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
-		reconfigureNodes(k, running),
-	}
+	}, repairEarly(k), []phase.Stage{reconfigureNodes(k, running)})
 	if k.Established {
 		stages = append(stages, k.InParallel(c.Nodes(), node.Images))
 	}
@@ -166,13 +165,14 @@ func otherMasters(k *node.Kit) []phase.Stage {
 }
 
 func workers(k *node.Kit) []phase.Stage {
-	return []phase.Stage{
+	return slices.Concat(repairWorkers(k), []phase.Stage{
 		k.InParallel(k.Cluster.Workers(), node.JoinWorker),
 		k.InParallel(k.Cluster.Nodes(), node.Labels),
+	}, repairNetwork(k), []phase.Stage{
 		phase.One(node.DeleteLeftoverTokens(k.Session)),
 		phase.One(verifyAndReportUnlisted(k)),
 		kubeletcert.Stage(k, kubeletcert.NotAdopted(k), kubeletcert.Rule{SelfSigned: true}), // after verify: every kubelet has started
-	}
+	})
 }
 
 func pods(k *node.Kit) []phase.Stage {
