@@ -8,7 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// master returns what Script printed on the lab's cp-1, with one text replaced.
+// master returns what facts.sh printed on the lab's cp-1, with one text replaced.
 func master(t *testing.T, from, to string) facts {
 	printed, err := os.ReadFile("testdata/master.txt")
 	if err != nil || !strings.Contains(string(printed), from) {
@@ -49,9 +49,8 @@ func TestChangesFail(t *testing.T) {
 		{"Node,RBAC", "AlwaysAllow", "1.2.6 1.2.7 1.2.8"},
 		{"--audit-log-maxage=30", "--audit-log-maxage=7", "1.2.17"},
 		{"path: /livez", "path: /api", "1.2.1"},
-		{"provider secretbox", "provider identity", "1.2.28"},
+		{"- secretbox:", "- identity:", "1.2.28"},
 		{"kube-scheduler --bind-address=127.0.0.1", "kube-scheduler --bind-address=0.0.0.0", "1.4.2"},
-		{api, api + "\nshared-ca", "2.7"},
 		{api, api + "\nflag kube-apiserver --tls-cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA", "1.2.29"},
 		{api, api + "\nflag kube-apiserver --tls-cipher-suites=TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_AES_128_GCM_SHA256", ""},
 		{api, api + "\nflag kube-apiserver --enable-admission-plugins=AlwaysAdmit", "1.2.10"},

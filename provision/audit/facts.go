@@ -2,9 +2,13 @@ package audit
 
 import (
 	"context"
+	_ "embed"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -28,38 +32,19 @@ const (
 	kubelet     = "kubelet"
 )
 
-// Script prints "file GROUP MODE OWNER PATH" and "flag COMPONENT FLAG" lines. It reads the flags of what
-// runs, not of the manifests. Of the files that flags name, it prints no key. $1 and $2 identify the API
-// server and etcd.
-const Script = kubehost.ProcessFunction + `files() { group=$1; shift; [ $# = 0 ] || stat -L -c "file $group %a %U:%G %n" -- "$@" 2>/dev/null; }
-flags() { for pid in $2; do tr '\0' '\n' <"/proc/$pid/cmdline" | sed "s/^/flag $1 /"; return; done; }
-named() { echo "$all" | sed -n "s/^flag $1 --$2=//p" | tail -n 1; }
-api=$(processes kube-apiserver "$1" | head -n 1)
-all=$(flags kube-apiserver "$api"
-flags etcd "$(processes etcd "$2")"
-flags kube-controller "$(processes kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf)"
-flags kube-scheduler "$(processes kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf)"
-flags kubelet "$(systemctl show --property MainPID --value kubelet.service | grep -vx 0)")
-echo "$all"
-cd /etc/kubernetes || exit
-for name in kube-apiserver kube-controller-manager kube-scheduler etcd; do files "$name" "$PWD/manifests/$name.yaml"; done
-for name in scheduler.conf controller-manager.conf kubelet.conf; do files "$name" "$PWD/$name"; done
-files admin "$PWD/admin.conf" "$PWD/super-admin.conf"
-files pki $(find "$PWD/pki")
-files certificates $(find "$PWD/pki" -name '*.crt')
-files keys $(find "$PWD/pki" -name '*.key')
-files ca "$PWD/pki/ca.crt"
-files cni /etc/cni/net.d/*
-files data "$(named etcd data-dir)"
-files config "$(named kubelet config)"
-files unit $(systemctl show --property FragmentPath,DropInPaths --value kubelet.service)
-[ -n "$api" ] || exit 0
-cd "/proc/$api/root" || exit 0
-grep -soE '\b(aescbc|aesgcm|secretbox|kms|identity)"?:' ".$(named kube-apiserver encryption-provider-config)" | sed 's/^/provider /; s/[":]//g'
-if cmp -s ".$(named etcd trusted-ca-file)" ".$(named kube-apiserver client-ca-file)"; then echo shared-ca; fi
-sed 's/^/authentication /' ".$(named kube-apiserver authentication-config)" 2>/dev/null
-exit 0
-`
+//go:embed facts.sh
+var factsScript string
+
+// The files that facts.sh prints the text of.
+const (
+	encryptionText     = "encryption"
+	authenticationText = "authentication"
+	authorizationText  = "authorization"
+	schedulerText      = "scheduler"
+	proxyText          = "proxy"
+	clusterCAText      = "cluster-ca"
+	etcdCAText         = "etcd-ca"
+)
 
 type file struct {
 	path, owner string
@@ -72,14 +57,12 @@ type facts struct {
 	role inventory.Role
 	err  string // why nothing is known
 
-	files          map[string][]file            // by group
-	flags          map[string]map[string]string // by component, if it runs
-	providers      []string                     // of encryption at rest; the first one writes
-	sharedCA       bool                         // etcd trusts the cluster's CA
-	authentication string                       // the API server's AuthenticationConfiguration
+	files map[string][]file            // by group
+	flags map[string]map[string]string // by component, if it runs
+	texts map[string]string            // of the files that flags name; absent if one is unreadable
 
 	kubelet *kubeletConfig // as in force; nil if apiErr says why not
-	proxy   *proxyConfig   // nil also without kube-proxy
+	proxy   *proxyConfig   // of the ConfigMap; nil also without kube-proxy
 	apiErr  string
 }
 
@@ -113,7 +96,7 @@ func gather(ctx context.Context, s *session.Session, ih inventory.Host) facts {
 	var out []byte
 	h, err := s.Host(ih.Name)
 	if err == nil {
-		out, err = h.Query(ctx, "sh", "-c", Script, "audit", layout.APIArgument(ih), layout.EtcdArgument(ih))
+		out, err = h.Query(ctx, "sh", "-c", kubehost.ProcessFunction+factsScript, "audit", layout.APIArgument(ih), layout.EtcdArgument(ih))
 	}
 	f := parse(string(out))
 	f.name, f.role = ih.Name, ih.Role
@@ -121,6 +104,11 @@ func gather(ctx context.Context, s *session.Session, ih inventory.Host) facts {
 		f.err = firstLine(err)
 	} else if err := f.askAPI(ctx, s); err != nil {
 		f.apiErr = firstLine(err)
+	}
+	if k := f.kubelet; k != nil && k.Authentication.X509.ClientCAFile != "" && k.Authentication.X509.ClientCAFile != kubehost.PKIDir+"/ca.crt" {
+		// The benchmark means the file that the kubelet uses. Without output, its checks are not made.
+		out, _ = h.Query(ctx, "stat", "-L", "-c", "file ca %a %U:%G %n", "--", k.Authentication.X509.ClientCAFile)
+		f.files["ca"] = parse(string(out)).files["ca"]
 	}
 	return f
 }
@@ -131,40 +119,59 @@ func firstLine(err error) string {
 }
 
 func parse(out string) facts {
-	f := facts{files: map[string][]file{}, flags: map[string]map[string]string{}}
+	f := facts{files: map[string][]file{}, flags: map[string]map[string]string{}, texts: map[string]string{}}
+	commands, variables := map[string][]string{}, map[string]string{}
 	for line := range strings.SplitSeq(out, "\n") {
 		kind, rest, _ := strings.Cut(line, " ")
-		switch parts := strings.SplitN(rest, " ", 4); {
-		case kind == "file" && len(parts) == 4:
-			mode, _ := strconv.ParseUint(parts[1], 8, 32) // stat prints it
-			f.files[parts[0]] = append(f.files[parts[0]], file{path: parts[3], owner: parts[2], mode: fs.FileMode(mode)})
+		of, value, _ := strings.Cut(rest, " ")
+		switch parts := strings.SplitN(value, " ", 3); {
+		case kind == "file" && len(parts) == 3:
+			mode, _ := strconv.ParseUint(parts[0], 8, 32) // stat prints it
+			f.files[of] = append(f.files[of], file{path: parts[2], owner: parts[1], mode: fs.FileMode(mode)})
 		case kind == "flag":
-			component, flag, _ := strings.Cut(rest, " ")
-			f.addFlag(component, flag)
-		case kind == "provider":
-			f.providers = append(f.providers, rest)
-		case kind == "shared-ca":
-			f.sharedCA = true
-		case kind == "authentication":
-			f.authentication += rest + "\n"
+			commands[of] = append(commands[of], value)
+		case kind == "env":
+			name, value, _ := strings.Cut(value, "=")
+			variables[strings.ToLower(strings.ReplaceAll(name, "_", "-"))] = value
+		case kind == "text":
+			f.texts[of] += value + "\n"
 		}
+	}
+	for component, words := range commands {
+		f.flags[component] = parseFlags(words)
+	}
+	if flags, runs := f.flags[etcd]; runs { // etcd does not start if a variable repeats a flag
+		maps.Copy(flags, variables)
 	}
 	return f
 }
 
-// addFlag follows the components: a repeated list grows, and otherwise the last value counts.
-func (f facts) addFlag(component, flag string) {
-	if f.flags[component] == nil {
-		f.flags[component] = map[string]string{}
+// listFlags grow when they are repeated. Of any other flag, the last value counts.
+var listFlags = []string{"enable-admission-plugins", "disable-admission-plugins", "authorization-mode", "feature-gates", "tls-cipher-suites"}
+
+// parseFlags reads a command line as the components do. They take no other arguments, so a word
+// without a dash is the value of the flag before it.
+func parseFlags(words []string) map[string]string {
+	flags := map[string]string{}
+	for i, word := range words {
+		if !strings.HasPrefix(word, "-") || word == "-" {
+			continue
+		}
+		name, value, joined := strings.Cut(strings.TrimLeft(word, "-"), "=")
+		switch next := i + 1; {
+		case joined:
+		case next < len(words) && (words[next] == "-" || !strings.HasPrefix(words[next], "-")):
+			value = words[next]
+		default:
+			value = "true"
+		}
+		name = strings.ReplaceAll(name, "_", "-")
+		if old := flags[name]; old != "" && slices.Contains(listFlags, name) {
+			value = strings.TrimSuffix(old+","+value, ",")
+		}
+		flags[name] = value
 	}
-	name, value, hasValue := strings.Cut(strings.TrimLeft(flag, "-"), "=")
-	if !hasValue {
-		value = "true"
-	}
-	if old := f.flags[component][name]; old != "" && (strings.HasSuffix(name, "-plugins") || name == "authorization-mode" || name == "feature-gates") {
-		value = old + "," + value
-	}
-	f.flags[component][name] = value
+	return flags
 }
 
 // askAPI reads the kubelet's configuration after its flags, drop-ins and defaults.
@@ -189,5 +196,8 @@ func (f *facts) askAPI(ctx context.Context, s *session.Session) error {
 	if err != nil {
 		return err
 	}
-	return yaml.Unmarshal([]byte(stored.Data["config.conf"]), &f.proxy)
+	if err := yaml.Unmarshal([]byte(stored.Data["config.conf"]), &f.proxy); err != nil || f.proxy != nil {
+		return err
+	}
+	return errors.New("the ConfigMap kube-proxy has no config.conf")
 }

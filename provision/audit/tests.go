@@ -52,7 +52,7 @@ func notApplicable(why string) test {
 func eachFile(group string, wrong func(file) string) test {
 	return func(f facts) verdict {
 		if len(f.files[group]) == 0 {
-			return verdict{result: NotApplicable, seen: "no such file"}
+			return noFile(f, group)
 		}
 		var paths, faults []string
 		for _, one := range f.files[group] {
@@ -66,6 +66,15 @@ func eachFile(group string, wrong func(file) string) test {
 		slices.Sort(faults)
 		return passIf(false, strings.Join(paths, ", ")+": "+strings.Join(slices.Compact(faults), " and "))
 	}
+}
+
+// noFile judges a group without files. A node may do without some. Any other was not seen.
+func noFile(f facts, group string) verdict {
+	_, kubeletRuns := f.flags[kubelet]
+	if group == "cni" || group == "admin" || group == "config" && kubeletRuns && f.flags[kubelet]["config"] == "" {
+		return verdict{result: NotApplicable, seen: "no such file"}
+	}
+	return verdict{result: Unchecked, seen: "the file was not found"}
 }
 
 func mode(group string, most fs.FileMode) test {
@@ -96,6 +105,9 @@ func flag(component, name string, good func(string) bool) test {
 		if !runs {
 			return verdict{result: Unchecked, seen: component + " does not run"}
 		}
+		if file := flags["config-file"]; component == etcd && file != "" {
+			return verdict{result: Unchecked, seen: "etcd ignores its flags, and reads " + file}
+		}
 		seen := "--" + name + unset
 		if flags[name] != "" {
 			seen = "--" + name + "=" + flags[name]
@@ -118,6 +130,21 @@ func given(component string, names ...string) test {
 
 func is(values ...string) func(string) bool {
 	return func(value string) bool { return slices.Contains(values, strings.ToLower(value)) }
+}
+
+// on and off read a boolean flag in any of its spellings. One that is not given is neither.
+func on(value string) bool {
+	b, err := strconv.ParseBool(value)
+	return err == nil && b
+}
+
+func off(value string) bool {
+	b, err := strconv.ParseBool(value)
+	return err == nil && !b
+}
+
+func unsetOr(good func(string) bool) func(string) bool {
+	return func(value string) bool { return value == "" || good(value) }
 }
 
 func has(item string) func(string) bool {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/provision/audit"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // audited wants no unexplained failure, and then two that it causes.
@@ -28,6 +29,8 @@ func audited(t *testing.T) {
 
 	breakOn(t, "cp-2", "chmod 644 /etc/kubernetes/pki/sa.key", "chmod 600 /etc/kubernetes/pki/sa.key")
 	breakOn(t, "w-1", "chmod 666 /var/lib/kubelet/config.yaml", "chmod 644 /var/lib/kubelet/config.yaml")
+	// A comment is no provider, so this fails nothing.
+	breakOn(t, "cp-3", "sed -i '1i # not identity: {}' "+templates.EncryptionConfigPath, "sed -i 1d "+templates.EncryptionConfigPath)
 	r = ha(t, "audit", "-o", "json", path)
 	var report audit.Report
 	if err := json.Unmarshal([]byte(r.stdout), &report); err != nil {
