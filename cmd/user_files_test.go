@@ -1,12 +1,15 @@
 package cmd
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // withSpecLine writes an inventory with one more line in spec. Beside it lies the file "huge".
@@ -74,6 +77,21 @@ func TestAnIgnoredSettingLocksOutNoRepair(t *testing.T) {
 		code, _, errOut := run(t, "", verb, file)
 		if (code == exitcode.Invalid) != refuses || !strings.Contains(errOut, issue) || strings.Contains(errOut, "warning: "+issue) == refuses {
 			t.Errorf("%s: exit code %d: %s", verb, code, errOut)
+		}
+	}
+}
+
+func TestTheManualStatesTheLimits(t *testing.T) {
+	page, err := os.ReadFile("docs/inventory.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for row, limit := range map[string]usertext.Limit{
+		"the inventory": usertext.InventoryLimit, "keys, certificates": usertext.KeyLimit, "a chart's": usertext.ValuesLimit,
+		"a manifest": usertext.ManifestLimit, "`known_hosts`": usertext.ConfigLimit, "a saved plan": usertext.PlanLimit,
+	} {
+		if want := fmt.Sprintf(`(?m)^\| %s.*\| %d MiB \|$`, row, limit.Bytes()>>20); !regexp.MustCompile(want).Match(page) {
+			t.Errorf("no row matches %s", want)
 		}
 	}
 }
