@@ -61,8 +61,8 @@ func (r *run) install(a *addonsource.Source) phase.Phase {
 	return phase.Phase{
 		Name: "addon-" + a.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			if r.outlook != nil {
-				return r.outlook.installs[a.Name] == nil, nil
+			if r.outlook != nil && r.outlook.installs[a.Name] == nil {
+				return true, nil
 			}
 			c, err := open(ctx, r.Session)
 			if err != nil {

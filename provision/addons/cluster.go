@@ -25,6 +25,7 @@ import (
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/internal/dependents"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -105,7 +106,7 @@ func open(ctx context.Context, s *session.Session) (c *cluster, err error) {
 	for _, secret := range all.Items {
 		var r record
 		if err := json.Unmarshal(secret.Data[recordKey], &r); err != nil {
-			return nil, fmt.Errorf("the record in Secret %s is damaged: %w\nrun: kubectl -n kube-system delete secret %[1]s", secret.Name, err)
+			return nil, phase.Final(fmt.Errorf("the record in Secret %s is damaged: %w\nrun: kubectl -n kube-system delete secret %[1]s", secret.Name, err))
 		}
 		c.records[strings.TrimPrefix(secret.Name, recordPrefix)] = r
 	}

@@ -15,7 +15,7 @@ const parallelAddons = 6
 
 // outlook is what a whole run would delete.
 type outlook struct {
-	installs  map[string]*impact // of the addons that are due, by name
+	installs  map[string]*impact // of the addons that may be due, by name
 	leftovers []*impact          // once these are installed
 }
 
@@ -34,11 +34,11 @@ func (r *run) lookAhead(ctx context.Context) (*outlook, error) {
 		return nil, err
 	}
 	var all []*impact
-	var unrendered []error
+	var unknown []error
 	for i, p := range previews {
 		if name := r.Addons[i].Name; p != nil {
 			o.installs[name], c.records[name] = p.impact, p.record
-			all, unrendered = append(all, p.impact), append(unrendered, p.unrendered)
+			all, unknown = append(all, p.impact), append(unknown, p.unknown)
 		}
 	}
 	if o.leftovers, err = r.findLeftovers(ctx, c); err != nil {
@@ -49,7 +49,7 @@ func (r *run) lookAhead(ctx context.Context) (*outlook, error) {
 		return nil, err
 	}
 	if err := r.consent.require(all...); err != nil {
-		return nil, phase.Final(phase.Join(append(unrendered, err)...)) // an object may have moved to a chart that failed
+		return nil, phase.Final(phase.Join(append(unknown, err)...)) // an object may have moved to a chart that failed
 	}
 	r.outlook = o
 	return o, nil
@@ -59,39 +59,45 @@ func (r *run) lookAhead(ctx context.Context) (*outlook, error) {
 type preview struct {
 	record record
 	impact *impact
-	// unrendered is why a chart's objects are not known yet. It may need an API that an earlier addon
-	// brings, so this is no reason to stop. Its own step looks again.
-	unrendered error
+	// unknown is why that cannot be said yet. A chart may need an API that an earlier addon brings, and reading an
+	// object may need a webhook on a node that this run repairs. So the run goes on, and the addon's step looks again.
+	unknown error
 }
 
-// previewAll returns a preview for each addon that is due, and nil for the others.
+// previewAll returns a preview for each addon that may be due, and nil for the others.
 func (c *cluster) previewAll(ctx context.Context, addons []*addonsource.Source) ([]*preview, error) {
 	previews := make([]*preview, len(addons))
 	var reads errgroup.Group
 	reads.SetLimit(parallelAddons)
 	for i, a := range addons {
 		reads.Go(func() error {
+			p := &preview{record: c.records[a.Name], impact: &impact{addon: a.Name}}
 			current, err := c.has(ctx, a)
 			if err == nil && !current {
-				previews[i], err = c.preview(ctx, a)
+				err = c.preview(ctx, a, p)
 			}
-			return err
+			if p.unknown = err; err != nil || !current {
+				previews[i] = p
+			}
+			return ctx.Err()
 		})
 	}
 	return previews, reads.Wait()
 }
 
-func (c *cluster) preview(ctx context.Context, a *addonsource.Source) (*preview, error) {
-	p := &preview{record: c.records[a.Name], impact: &impact{addon: a.Name}}
+func (c *cluster) preview(ctx context.Context, a *addonsource.Source, p *preview) error {
 	target, err := c.targetOf(a)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	rendered, err := a.Render(ctx, target)
-	if p.unrendered = err; err != nil {
-		return p, ctx.Err()
+	if err != nil {
+		return err
 	}
 	p.record.follow(rendered)
-	p.impact, err = c.impactOfInstalling(ctx, a.Name, rendered)
-	return p, err
+	i, err := c.impactOfInstalling(ctx, a.Name, rendered)
+	if err == nil {
+		p.impact = i
+	}
+	return err
 }

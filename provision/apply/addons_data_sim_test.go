@@ -208,6 +208,26 @@ func TestUnlistedDependentsAreNoPermission(t *testing.T) {
 	})
 }
 
+// The webhook that converts an object may run on the node that apply is about to repair.
+func TestAnUnreadableAddonDelaysNoRepair(t *testing.T) {
+	t.Parallel()
+	inShopOf(t, scenario.InstalledState(t, clusters.Prod(), clusters.Prod()), func(s shop) {
+		s.mustApply(manifests{"db": {database}})
+		s.API.Fail("GET databases", http.StatusInternalServerError)
+		ctx := s.Begin(s.t.Context(), nil)
+		sess := session.Connect(ctx, s.cluster(manifests{"db": {database}}), s.dir, s.Dial)
+		defer sess.Close()
+		run := phase.Runner{Events: func(e phase.Event) {
+			if strings.Contains(e.Message, "what the addons would delete") {
+				s.t.Error("apply waits for", e.Message)
+			}
+		}}
+		if err := apply.Workflow().Run(ctx, sess, nil, &run); err != nil || run.Tally().Changed > 0 {
+			s.t.Errorf("%d steps changed, %v", run.Tally().Changed, err)
+		}
+	})
+}
+
 func TestAnAddonWaitsForItsCustomResource(t *testing.T) {
 	t.Parallel()
 	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())

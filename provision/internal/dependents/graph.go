@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"golang.org/x/sync/errgroup"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -80,7 +81,7 @@ func Read(ctx context.Context, api discovery.DiscoveryInterface, owners []*unstr
 		return nil, err
 	}
 	for i, err := range failures {
-		if err != nil {
+		if err != nil && !apierrors.IsNotFound(err) { // a definition may just have been deleted
 			unlisted = append(unlisted, fmt.Sprintf("%s: %v", kinds[i].Resource().GroupResource(), err))
 		}
 	}
