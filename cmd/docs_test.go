@@ -31,6 +31,20 @@ func verbs(c *cobra.Command) map[string]*cobra.Command {
 	return all
 }
 
+// manualPages returns the paths of all pages that users read, and of the scripts that they show.
+func manualPages(t *testing.T) []string {
+	t.Helper()
+	pages := []string{"../README.md"}
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.sh", "../.github/*.md"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("nothing matches %s: %v", pattern, err)
+		}
+		pages = append(pages, found...)
+	}
+	return pages
+}
+
 func TestEveryVerbAndExitCodeIsInTheManual(t *testing.T) {
 	text, err := os.ReadFile("docs/commands.md")
 	if err != nil {
@@ -58,17 +72,22 @@ func TestEveryVerbAndExitCodeIsInTheManual(t *testing.T) {
 
 var (
 	quoted = regexp.MustCompile("`[^`\n]+`")
-	called = regexp.MustCompile("(?m)(?:^|[`/])ha-install ([a-z][^`\n#]*)")
+	called = regexp.MustCompile("(?m)(?:^(?:\\$ |\t+)?|`|bin/)ha-install ([a-z][^`\n#]*)")
 	option = regexp.MustCompile(`--[a-z][a-z-]+`)
 )
+
+// withoutSubjects drops the program's name where it begins a line of prose, which is no command.
+func withoutSubjects(page string) string {
+	parts := strings.Split(page, "```")
+	for i := 0; i < len(parts); i += 2 {
+		parts[i] = strings.ReplaceAll(parts[i], "\nha-install ", "\n")
+	}
+	return strings.Join(parts, "```")
+}
 
 // TestTheManualNamesCommandsAndFlagsThatExist tries the command lines of the
 // README and the manual against the program's own verbs and flags.
 func TestTheManualNamesCommandsAndFlagsThatExist(t *testing.T) {
-	files, err := filepath.Glob("docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	root := newRoot()
 	flags, known := map[string]bool{"--help": true}, map[*cobra.Command]bool{}
 	for _, c := range verbs(root) {
@@ -77,12 +96,12 @@ func TestTheManualNamesCommandsAndFlagsThatExist(t *testing.T) {
 	}
 	root.InitDefaultCompletionCmd()
 	lines := 0
-	for _, file := range append(files, "../README.md") {
+	for _, file := range manualPages(t) {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, line := range called.FindAllStringSubmatch(string(text), -1) {
+		for _, line := range called.FindAllStringSubmatch(withoutSubjects(string(text)), -1) {
 			lines++
 			c, _, err := root.Find(strings.Fields(line[1]))
 			if err != nil || !known[c] && c.Name() != "completion" {
