@@ -25,7 +25,7 @@ func pages(t *testing.T) map[string]string {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && name != root && strings.HasPrefix(d.Name(), ".") {
+		if d.IsDir() && name != root && strings.HasPrefix(d.Name(), ".") && d.Name() != ".github" {
 			return fs.SkipDir
 		}
 		if d.IsDir() || path.Ext(name) != ".md" {
