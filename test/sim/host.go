@@ -87,6 +87,8 @@ type Host struct {
 	Rejects map[string]string
 	// Stuck holds, by component, what the kubelet runs whatever the manifest says.
 	Stuck map[string]corev1.Container
+	// NoMirrorPods makes admission reject the mirror pods of the host's kubelet.
+	NoMirrorPods bool
 	// NoEtcdutl simulates a missing etcdutl.
 	NoEtcdutl bool
 	// Unreadable makes etcd fail to open the host's data. Lags is how many revisions that data

@@ -101,6 +101,9 @@ func (h *Host) register() {
 	if h.Bridge == "" { // otherwise flannel keeps the existing bridge
 		h.Bridge = h.w.nodeUID(h.name)
 	}
+	if h.NoMirrorPods {
+		return
+	}
 	for _, path := range h.under("/etc/kubernetes/manifests") {
 		component := strings.TrimSuffix(path[strings.LastIndex(path, "/")+1:], ".yaml")
 		h.w.API.Set("pods", "kube-system", component+"-"+h.name, corev1.Pod{
