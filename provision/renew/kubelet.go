@@ -50,7 +50,7 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 				return true, nil
 			}
 			all, _, err := status.ReadCertificates(ctx, r.Session, ih, r.Within)
-			return !r.selectDue(all).kubelet, err
+			return !r.selectDue(all).kubelet && !r.hosts[ih.Name].kubeletDamaged, err
 		},
 		Do: func(ctx context.Context) error {
 			h, err := r.Host(ih.Name)

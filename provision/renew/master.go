@@ -122,6 +122,9 @@ func (r *renewal) renewControlPlane(ctx context.Context, ih inventory.Host, how,
 		return err
 	}
 	r.markRenewed("certificates", ih)
+	if how != RenewFiles {
+		r.markRenewed("restart", ih)
+	}
 	r.Session.ForgetClients(ih.Name)
 	return nil
 }
@@ -191,7 +194,7 @@ func (r *renewal) renewMaster(ih inventory.Host) controlplane.Turn {
 		Name: "renew", Host: ih, Exceptions: controlplane.Exceptions{Rescue: true, Lost: r.Lost},
 		Done: func(ctx context.Context) (bool, error) {
 			due, stale, err := r.outstanding(ctx, ih)
-			return len(due) == 0 && stale == "", err
+			return len(due) == 0 && stale == "" && !r.owesRestart(ih), err
 		},
 		Change: func(ctx context.Context, graceful bool) error {
 			how, member := renewNow, layout.EtcdArgument(ih)

@@ -35,10 +35,15 @@ func (r *renewal) stages() []phase.Stage {
 	stages := []phase.Stage{
 		phase.One(node.EnsureSecrets(r.Kit)),
 		phase.InParallel(due, r.backUpFiles),
+	}
+	if damaged := r.hostsWhere(masters, func(n hostRenewal) bool { return len(n.damaged) > 0 }); len(damaged) > 0 {
+		stages = append(stages, phase.InParallel(damaged, r.reissue))
+	}
+	stages = append(stages,
 		phase.InParallel(expired, r.renewExpiredFiles),
 		phase.InParallel(kubelets, r.renewKubelet),
 		r.servingCertificates(),
-	}
+	)
 	if r.filesOnly != nil {
 		return append(stages, phase.One(r.stopWithAdvice()))
 	}

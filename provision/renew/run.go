@@ -46,7 +46,7 @@ type renewal struct {
 	filesOnly *filesOnlyRenewal      // set if the run must stop after renewing the files
 
 	mu      sync.Mutex
-	renewed map[string]bool // what this run renewed; the key is "certificates HOST" or "kubelet HOST"
+	renewed map[string]bool // what this run renewed; the key is "certificates HOST", "kubelet HOST" or "restart HOST"
 }
 
 // hostRenewal is what a host needs.
@@ -57,6 +57,9 @@ type hostRenewal struct {
 	anyExpired bool                // a control plane or kubelet client certificate has expired
 	serial     string              // of the first certificate to renew
 	serves     bool                // a master's API server is ready
+
+	damaged        []certs.File // a master's files that kubeadm cannot renew
+	kubeletDamaged bool         // the kubelet's client certificate cannot be read
 }
 
 // filesOnlyRenewal describes a renewal that stops after renewing the files.

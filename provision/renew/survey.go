@@ -34,12 +34,15 @@ func (r *renewal) begin(ctx context.Context) error {
 	}
 	var mu sync.Mutex
 	r.hosts = map[string]hostRenewal{}
-	err := r.Each(ctx, r.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, _ host.Host) error {
-		all, _, err := status.ReadCertificates(ctx, r.Session, ih, r.Within)
+	err := r.Each(ctx, r.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		all, unreadable, err := status.ReadCertificates(ctx, r.Session, ih, r.Within)
 		if err != nil {
 			return err
 		}
 		n := r.selectDue(all)
+		if err := n.noteDamage(ctx, ih, h, all, unreadable); err != nil {
+			return err
+		}
 		n.serves = ih.Role == inventory.RoleControlPlane && gate.APIReady(r.Session, ih).Run(ctx) == nil
 		mu.Lock()
 		defer mu.Unlock()

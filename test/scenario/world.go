@@ -152,6 +152,12 @@ func teachRenewals(w *sim.World) {
 		}
 		return append(acts, h.RestartControlPlane(args[2] != "")...)
 	})
+	w.StepScript(renew.ReissueScript, func(h *sim.Host, args []string) (acts []func() error) {
+		for _, name := range args[1:] {
+			acts = append(acts, func() error { return h.Reissue(name) })
+		}
+		return acts
+	})
 	w.StepScript(renew.RenewKubeletScript, func(h *sim.Host, args []string) []func() error { return h.AdoptKubelet(args[0], args[3]) })
 }
 

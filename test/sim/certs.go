@@ -90,11 +90,16 @@ func (h *Host) Renew(name string) error {
 		h.w.t.Errorf("sim: %s: kubeadm knows no certificate %s", h.name, name)
 		return nil
 	}
-	if _, ok := h.Files[leaves[i].file()]; !ok {
+	if len(h.Files[leaves[i].file()].Content) == 0 {
 		return h.failure([]string{"kubeadm", "certs", "renew", name}, 1, "failed to load existing certificate")
 	}
 	h.write(leaves[i], time.Now().Add(lifetime))
 	return nil
+}
+
+// Reissue simulates `kubeadm init phase` for one certificate or kubeconfig. It keeps an existing one.
+func (h *Host) Reissue(name string) error {
+	return h.make(func(l leaf) bool { return l.name == name })
 }
 
 // Expire reissues a master's certificates so that they expire at end. It takes kubeadm's names.
