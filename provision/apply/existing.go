@@ -54,6 +54,7 @@ func checkExistingCluster(k *node.Kit) phase.Phase {
 	p := phase.Phase{Name: "agree", Gate: []phase.Check{
 		gate.QuorumWhileJoining(k.Session, "before any change"),
 		mastersStillMembers(k),
+		reportDrift(k),
 		{Name: "the cluster's settings", Run: func(ctx context.Context) error {
 			client, err := k.AnyAPI(ctx)
 			if err != nil {

@@ -15,6 +15,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/drift"
+	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -92,20 +94,23 @@ func (u *clusterUpgrade) pendingSettings(ctx context.Context, ih inventory.Host)
 	if ih.Role != inventory.RoleControlPlane {
 		return pending, nil
 	}
-	unnamed, err := missingSANs(ctx, h, kubeadm.ExtraSANs(u.Cluster))
+	onMaster, err := u.pendingOnMaster(ctx, ih, h)
+	return append(pending, onMaster...), failure.OnHost(ih.Name, err)
+}
+
+// pendingOnMaster returns what a master's certificate, manifests and processes lack.
+func (u *clusterUpgrade) pendingOnMaster(ctx context.Context, ih inventory.Host, h host.Reader) ([]phase.Change, error) {
+	documents, err := u.staticPodDocuments(ctx, h)
 	if err != nil {
-		return nil, failure.OnHost(ih.Name, err)
+		return nil, err
 	}
-	if len(unnamed) > 0 {
-		pending = append(pending, phase.Change{
-			Kind: phase.ChangeCertificate,
-			Name: apiServerCertPath,
-			Text: "also for " + strings.Join(unnamed, ", "),
-		})
-	}
-	is, err := u.staticPodSettings(ctx, h)
+	is, err := kubeadm.ControlPlaneSettings(documents)
 	if err != nil {
-		return nil, failure.OnHost(ih.Name, err)
+		return nil, fmt.Errorf("%s: %w", layout.SettingsFile, err)
+	}
+	pending, err := u.pendingSANs(ctx, h, documents)
+	if err != nil {
+		return nil, err
 	}
 	document, err := kubeadm.ClusterConfiguration(u.Cluster, true)
 	if err != nil {
@@ -118,7 +123,31 @@ func (u *clusterUpgrade) pendingSettings(ctx context.Context, ih inventory.Host)
 	if d := inventoryDiff(string(is), string(wanted)); d != "" {
 		pending = append(pending, phase.Change{Kind: phase.ChangeFile, Name: kubehost.ManifestDir, Diff: d})
 	}
-	return pending, nil
+	m, err := staticpod.Read(ctx, h, ih)
+	for _, difference := range m.Differences() {
+		pending = append(pending, phase.Change{Kind: phase.ChangeReload, Name: kubehost.ManifestDir, Text: difference})
+	}
+	for _, path := range m.UnreadFiles() {
+		pending = append(pending, phase.Change{Kind: phase.ChangeReload, Name: path, Text: "changed since the API server started"})
+	}
+	return pending, err
+}
+
+// pendingSANs returns the names that a master's API server certificate gains and loses. documents
+// are those from which it was made.
+func (u *clusterUpgrade) pendingSANs(ctx context.Context, h host.Reader, documents []byte) (pending []phase.Change, err error) {
+	added, err := missingSANs(ctx, h, kubeadm.ExtraSANs(u.Cluster))
+	if err != nil {
+		return nil, err
+	}
+	if len(added) > 0 {
+		pending = append(pending, phase.Change{Kind: phase.ChangeCertificate, Name: apiServerCertPath, Text: "also for " + strings.Join(added, ", ")})
+	}
+	removed, err := drift.RemovedSANs(u.Cluster, documents)
+	if len(removed) > 0 {
+		pending = append(pending, phase.Change{Kind: phase.ChangeCertificate, Name: apiServerCertPath, Text: "no longer for " + strings.Join(removed, ", ")})
+	}
+	return pending, err
 }
 
 const apiServerCertPath = kubehost.PKIDir + "/apiserver.crt"
@@ -139,24 +168,14 @@ func missingSANs(ctx context.Context, h host.Reader, names []string) ([]string, 
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return all[0].VerifyHostname(name) == nil }), nil
 }
 
-// staticPodSettings returns the settings with which a master's static pods run.
-func (u *clusterUpgrade) staticPodSettings(ctx context.Context, h host.Reader) ([]byte, error) {
+// staticPodDocuments returns kubeadm's configuration from which a master's static pods were written.
+func (u *clusterUpgrade) staticPodDocuments(ctx context.Context, h host.Reader) ([]byte, error) {
 	documents, err := h.ReadFile(ctx, layout.SettingsFile)
-	if err == nil {
-		settings, err := kubeadm.ControlPlaneSettings(documents)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", layout.SettingsFile, err)
-		}
-		return settings, nil
-	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return documents, err
 	}
 	running, _, err := u.clusterConfigs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return kubeadm.ControlPlaneSettings([]byte(running.document))
+	return []byte(running.document), err
 }
 
 // The kubeadm documents from which the cluster's ConfigMaps were last written, on the

@@ -1,0 +1,121 @@
+package apply
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/drift"
+	"github.com/ha-install/ha-install/provision/internal/staticpod"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// reportDrift reports what the cluster runs with although neither the inventory nor the masters'
+// files say so any more. That is not an error, because replacing a master may be urgent.
+func reportDrift(k *node.Kit) phase.Check {
+	return phase.Check{Name: "what the cluster runs with", Run: func(ctx context.Context) error {
+		var fields, processes []string
+		var fieldsErr, processesErr error
+		var wg sync.WaitGroup
+		wg.Go(func() { fields, fieldsErr = droppedFields(ctx, k) })
+		wg.Go(func() { processes, processesErr = outdatedProcesses(ctx, k) })
+		wg.Wait()
+		const rollOut = "\nha-install upgrade INVENTORY rolls that out, even without a version change, one master at a time"
+		if len(fields) > 0 {
+			phase.Tell(ctx, "the cluster has other values for these fields than the inventory now gives them, and apply does not change them on existing nodes:\n  "+
+				strings.Join(fields, "\n  ")+rollOut)
+		}
+		if len(processes) > 0 {
+			phase.Tell(ctx, "these components need a restart, and apply does not restart them:\n  "+strings.Join(processes, "\n  ")+rollOut)
+		}
+		if err := phase.Join(fieldsErr, processesErr); err != nil && ctx.Err() == nil {
+			phase.Tell(ctx, "did not compare all that the cluster runs with the inventory: "+err.Error())
+		}
+		return ctx.Err()
+	}}
+}
+
+// droppedFields returns the fields that the inventory does not set, and that an upgrade would change.
+func droppedFields(ctx context.Context, k *node.Kit) (all []string, err error) {
+	client, err := k.AnyAPI(ctx)
+	if err != nil {
+		return nil, err
+	}
+	own := k.Cluster.Spec.Kubeadm
+	for _, m := range []struct {
+		node.ComponentConfig
+		section string
+		own     map[string]any
+	}{
+		{node.ComponentConfig{ConfigMap: layout.KubeadmConfigMap, Key: layout.KubeadmConfigKey}, "clusterConfiguration", nil},
+		{node.KubeletConfigMap, "kubeletConfiguration", own.KubeletConfiguration},
+		{node.KubeProxyConfigMap, "kubeProxyConfiguration", own.KubeProxyConfiguration},
+	} {
+		cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{})
+		if apierrors.IsNotFound(err) { // a cluster may do without kube-proxy
+			continue
+		}
+		if err != nil {
+			return all, err
+		}
+		var paths []string
+		if running := []byte(cm.Data[m.Key]); m.Group == "" {
+			paths, err = drift.ControlPlane(k.Cluster, running)
+		} else {
+			paths, err = drift.Component(k.Cluster, m.Group, m.own, running)
+		}
+		if err != nil {
+			return all, err
+		}
+		for _, path := range paths {
+			all = append(all, "spec.kubeadm."+m.section+"."+path)
+		}
+	}
+	return all, nil
+}
+
+// outdatedProcesses has a line for each component that runs with other flags than its manifest, or
+// with an audit or admission file that has changed, or that this run changes.
+func outdatedProcesses(ctx context.Context, k *node.Kit) (all []string, err error) {
+	var mu sync.Mutex
+	found := map[string][]string{}
+	running, _ := k.SplitByInService(k.Cluster.ControlPlanes())
+	err = k.Each(ctx, running, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		m, err := staticpod.Read(ctx, h, ih)
+		if err != nil {
+			return err
+		}
+		_, files, err := node.Files(ctx, k, ih)
+		if err != nil {
+			return err
+		}
+		changing, err := hostfiles.Differing(ctx, h, slices.DeleteFunc(files, func(f host.File) bool {
+			return f.Path != templates.AuditPolicyPath && f.Path != templates.AdmissionConfigPath
+		}))
+		lines := m.Differences()
+		for _, path := range slices.Compact(slices.Sorted(slices.Values(append(changing, m.UnreadFiles()...)))) {
+			lines = append(lines, "kube-apiserver runs with an earlier "+path)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		found[ih.Name] = lines
+		return err
+	})
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		for _, line := range found[name] {
+			all = append(all, name+": "+line)
+		}
+	}
+	return all, err
+}

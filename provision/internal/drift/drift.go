@@ -1,0 +1,127 @@
+// Package drift finds the settings that a cluster still has although the inventory dropped them.
+// It names fields and leaves out their values, which may be secret.
+package drift
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// ControlPlane returns the fields of a running ClusterConfiguration that an upgrade would change,
+// although the inventory does not set them.
+func ControlPlane(c *inventory.Cluster, running []byte) ([]string, error) {
+	document, err := kubeadm.ClusterConfiguration(c, true)
+	if err != nil {
+		return nil, err
+	}
+	var both [2]map[string]any
+	for i, of := range [][]byte{running, document} {
+		settings, err := kubeadm.ControlPlaneSettings(of)
+		if err != nil {
+			return nil, err
+		}
+		var object map[string]any
+		if err := yaml.Unmarshal(settings, &object); err != nil {
+			return nil, err
+		}
+		both[i] = flatten(object)
+	}
+	is, will := both[0], both[1]
+	all := maps.Clone(is)
+	maps.Copy(all, will)
+	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(path string) bool { return reflect.DeepEqual(is[path], will[path]) })
+	paths = unset(paths, c.Spec.Kubeadm.ClusterConfiguration)
+	names, err := RemovedSANs(c, running)
+	for _, name := range names {
+		paths = append(paths, "apiServer.certSANs["+name+"]")
+	}
+	return paths, err
+}
+
+// Component is ControlPlane for the kubelet's or kube-proxy's configuration. own is the inventory's part of it.
+func Component(c *inventory.Cluster, group string, own map[string]any, running []byte) ([]string, error) {
+	changes, err := kubeadm.PendingChanges(c, group, running)
+	var paths []string
+	for _, change := range changes {
+		path, _, _ := strings.Cut(change, ": ")
+		paths = append(paths, path)
+	}
+	return unset(paths, own), err
+}
+
+// unset returns the paths that own does not set, as a whole or in part.
+func unset(paths []string, own map[string]any) []string {
+	set := slices.Collect(maps.Keys(flatten(own)))
+	return slices.DeleteFunc(paths, func(path string) bool {
+		return slices.ContainsFunc(set, func(s string) bool { return s == path || strings.HasPrefix(s, path+"[") })
+	})
+}
+
+// flatten returns a document's values by path, such as apiServer.extraArgs[profiling]. A list whose
+// items have no names is one value.
+func flatten(document map[string]any) map[string]any {
+	values := map[string]any{}
+	for key, value := range document {
+		switch value := value.(type) {
+		case nil:
+		case map[string]any:
+			for below, v := range flatten(value) {
+				values[key+"."+below] = v
+			}
+		case []any:
+			for _, item := range value {
+				path := key
+				if object, _ := item.(map[string]any); object["name"] != nil {
+					path = fmt.Sprintf("%s[%v]", key, object["name"])
+				}
+				items, _ := values[path].([]any)
+				values[path] = append(items, item)
+			}
+		default:
+			values[key] = value
+		}
+	}
+	return values
+}
+
+// lastOwnSAN ends the names that ha-install gives every API server. The inventory's follow.
+const lastOwnSAN = "127.0.0.1"
+
+// RemovedSANs returns the certSANs that an earlier inventory had, according to kubeadm's documents
+// of that time. The names of former masters do not count: they are no reason for a restart.
+func RemovedSANs(c *inventory.Cluster, documents []byte) ([]string, error) {
+	document, err := kubeadm.ClusterConfiguration(c, true)
+	if err != nil {
+		return nil, err
+	}
+	wanted, err := certSANs(document)
+	if err != nil {
+		return nil, err
+	}
+	had, err := certSANs(documents)
+	if !c.IsAdopted() {
+		had = had[slices.Index(had, lastOwnSAN)+1:]
+	}
+	return slices.DeleteFunc(had, func(name string) bool { return slices.Contains(wanted, name) }), err
+}
+
+func certSANs(documents []byte) ([]string, error) {
+	for document := range strings.SplitSeq(string(documents), "\n---\n") {
+		var config struct {
+			Kind      string
+			APIServer struct{ CertSANs []string }
+		}
+		if err := yaml.Unmarshal([]byte(document), &config); err != nil || config.Kind == "ClusterConfiguration" {
+			return config.APIServer.CertSANs, err
+		}
+	}
+	return nil, nil
+}
