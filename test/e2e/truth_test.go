@@ -1,0 +1,125 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/templates/fields"
+)
+
+// withAPIServerFlag writes the base inventory with one more flag for the API servers.
+func withAPIServerFlag(t *testing.T, name, value string) string {
+	t.Helper()
+	return writeInventory(t, nil, func(d document) {
+		own, _ := d.spec()["kubeadm"].(map[string]any)
+		d.spec()["kubeadm"] = fields.Merge(map[string]any{"clusterConfiguration": map[string]any{"apiServer": map[string]any{
+			"extraArgs": []any{map[string]any{"name": name, "value": value}},
+		}}}, own)
+	})
+}
+
+// wantRunningFlag reads a flag from each API server's process. An empty value means that it has none.
+func wantRunningFlag(t *testing.T, name, value string) {
+	t.Helper()
+	for host, is := range onEach(t, masters, `tr '\0' '\n' </proc/$(pgrep -x kube-apiserver)/cmdline | sed -n 's/^--`+name+`=//p'`) {
+		if strings.TrimSpace(is) != value {
+			t.Errorf("%s runs with --%s=%q, want %q", host, name, is, value)
+		}
+	}
+}
+
+const deadPodWebhook = `apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: no-mirror-pods}
+webhooks:
+- name: no-mirror-pods.example.com
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Fail
+  clientConfig: {service: {namespace: default, name: gone}}
+  rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]
+`
+
+// withoutMirrorPods renews all certificates while admission rejects every new pod. One master has
+// a certificate and a kubeconfig that a full disk left empty.
+func withoutMirrorPods(t *testing.T) {
+	path := writeInventory(t, nil, nil)
+	awaitFaultless(t, path, time.Minute)
+	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
+	shell(t, "cp-1", "kubectl --kubeconfig /etc/kubernetes/admin.conf apply -f - <<'EOF'\n"+deadPodWebhook+"EOF\n")
+	t.Cleanup(func() {
+		kubectl(t, "delete", "validatingwebhookconfiguration", "no-mirror-pods")
+		awaitFaultless(t, path, 3*time.Minute)
+	})
+	shell(t, "cp-2", ": >/etc/kubernetes/pki/apiserver-kubelet-client.crt; : >/etc/kubernetes/scheduler.conf")
+	r := ha(t, "certs", "renew", "--all", "--yes", path)
+	ps.unnoticed(t, "a renewal without mirror pods")
+	r.want(t, 0)
+	t.Logf("certs renew --all: %s", r.took.Round(100*time.Millisecond))
+	if pods := kubectl(t, "get", "pods", "--namespace", "kube-system", "--selector", "tier=control-plane", "--output", "name"); strings.Contains(pods, "pod/") {
+		t.Errorf("admission let mirror pods through, so this proves nothing:\n%s", pods)
+	}
+	shell(t, "cp-2", "test -s /etc/kubernetes/pki/apiserver-kubelet-client.crt && test -s /etc/kubernetes/scheduler.conf")
+	ha(t, "apply", "--yes", path).want(t, 0)
+}
+
+// strayManifest changes a flag while a master has a copy of a manifest. No master may restart.
+func strayManifest(t *testing.T) {
+	const manifest, flag = "/etc/kubernetes/manifests/kube-apiserver.yaml", "audit-log-maxage"
+	plain, changed := writeInventory(t, nil, nil), withAPIServerFlag(t, flag, "90")
+	awaitFaultless(t, plain, time.Minute)
+	shell(t, "cp-2", "cp "+manifest+" "+manifest+".bak")
+	r := ha(t, "upgrade", "--yes", changed)
+	shell(t, "cp-2", "rm "+manifest+".bak")
+	r.want(t, 3, "cp-2", manifest+".bak")
+	t.Logf("refused after %s: %s", r.took.Round(100*time.Millisecond), r.stderr)
+	wantRunningFlag(t, flag, "30")
+	// The kubelet may take the copy's removal for that of the pod, and restart it.
+	shell(t, "cp-2", "sleep 25")
+	awaitFaultless(t, plain, 2*time.Minute)
+}
+
+// changedFlag changes a flag, and removes it from the inventory again. plan must show both.
+func changedFlag(t *testing.T) {
+	const flag = "audit-log-maxage"
+	plain, changed := writeInventory(t, nil, nil), withAPIServerFlag(t, flag, "90")
+	awaitFaultless(t, plain, time.Minute)
+	for _, turn := range []struct{ inventory, value string }{{changed, "90"}, {plain, "30"}} {
+		if r := ha(t, "plan", turn.inventory); !strings.Contains(r.stdout+r.stderr, "extraArgs["+flag+"]") {
+			t.Errorf("plan does not show the flag that will be %s\n%s", turn.value, r.tail())
+		}
+		ps := startProbes(t, kubeconfigOf(t, plain), asTheyAre)
+		args, allEqual := inTurnLast(t, "upgrade", "--yes", turn.inventory)
+		r := ha(t, args...)
+		allEqual()
+		ps.unnoticed(t, "an upgrade to "+turn.value)
+		r.want(t, 0)
+		t.Logf("upgrade to %s: %s", turn.value, r.took.Round(100*time.Millisecond))
+		wantRunningFlag(t, flag, turn.value)
+	}
+	awaitFaultless(t, plain, time.Minute)
+}
+
+// rejectedSetting rolls out a flag that passes validation, and with which no API server starts.
+func rejectedSetting(t *testing.T) {
+	const flag = "audit-webhook-config-file"
+	plain := writeInventory(t, nil, nil)
+	awaitFaultless(t, plain, time.Minute)
+	ps := startProbes(t, kubeconfigOf(t, plain), asTheyAre)
+	args, allEqual := inTurnLast(t, "upgrade", "--yes", withAPIServerFlag(t, flag, "/etc/kubernetes/apiserver/missing.yaml"))
+	r := ha(t, args...)
+	allEqual()
+	ps.unnoticed(t, "a rejected setting")
+	t.Logf("exit %d after %s: %s", r.code, r.took.Round(100*time.Millisecond), r.stderr)
+	for _, text := range []string{"kube-apiserver keeps crashing", "missing.yaml", "runs with its former settings again"} {
+		if r.code == 0 || !strings.Contains(r.stderr, text) || r.took > 4*time.Minute {
+			t.Errorf("want a quick failure that says %q\n%s", text, r.tail())
+		}
+	}
+	wantRunningFlag(t, flag, "")
+	awaitFaultless(t, plain, time.Minute)
+	nothingLeft(t, plain)
+}
