@@ -183,7 +183,7 @@ func explainReadmit(s *session.Session, ih inventory.Host) phase.Change {
 func awaitStableAPIServer(ctx context.Context, s *session.Session, ih inventory.Host) error {
 	ctx, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 	defer cancel()
-	ready, times := gate.APIReady(s, ih), 0
+	ready, times := gate.UnlessCrashing(s, ih, time.Time{}, gate.APIReady(s, ih)), 0
 	return phase.Wait(ctx, phase.Check{Name: ready.Name, Run: func(ctx context.Context) error {
 		if err := ready.Run(ctx); err != nil {
 			times = 0

@@ -72,10 +72,17 @@ func runInit(ctx context.Context, k *node.Kit) error {
 		return err
 	}
 	defer sampleEtcd(ctx, k.Session)()
-	return endpoint.WithBalancerFaults(ctx, k.Session, kubehost.Kubeadm(ctx, h, "init", phase.Sayer(ctx),
-		"--config", kubehost.InitConfig, "--skip-token-print", "--skip-certificate-key-print",
-		"--ignore-preflight-errors", strings.Join(initIgnores(k, facts.Etcd || first == etcdToCreate), ",")))
+	// kubeadm waits four minutes for a component that crashes. It is left to end by itself.
+	watched := gate.UnlessCrashing(k.Session, ih, time.Now().Add(manifestsWritten), phase.Check{Name: "kubeadm init", Run: func(ctx context.Context) error {
+		return kubehost.Kubeadm(ctx, h, "init", phase.Sayer(ctx),
+			"--config", kubehost.InitConfig, "--skip-token-print", "--skip-certificate-key-print",
+			"--ignore-preflight-errors", strings.Join(initIgnores(k, facts.Etcd || first == etcdToCreate), ","))
+	}})
+	return endpoint.WithBalancerFaults(ctx, k.Session, watched.Run(ctx))
 }
+
+// manifestsWritten is when kubeadm init has replaced the manifests of an earlier attempt.
+const manifestsWritten = 10 * time.Second
 
 // sampleEtcd probes etcd until it has a leader, or until stop is called. The gate wants a leader
 // that has been stable for a second, which then passes while kubeadm runs.

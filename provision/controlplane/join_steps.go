@@ -150,7 +150,7 @@ func finishJoin(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	waiting, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 	defer cancel()
 	backsOff := false
-	err := phase.Wait(waiting, phase.Check{Name: "the API server of " + ih.Name + " to know its node", Run: func(ctx context.Context) error {
+	knowsNode := phase.Check{Name: "the API server of " + ih.Name + " to know its node", Run: func(ctx context.Context) error {
 		client, err := k.API(ctx, ih)
 		if err != nil {
 			return err
@@ -161,8 +161,8 @@ func finishJoin(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 			return nil
 		}
 		return err
-	}})
-	if err != nil {
+	}}
+	if err := phase.Wait(waiting, gate.UnlessCrashing(k.Session, ih, time.Now(), knowsNode)); err != nil {
 		return err
 	}
 	if backsOff {

@@ -108,3 +108,28 @@ func TestNoVerbNeedsMirrorPods(t *testing.T) {
 		}
 	})
 }
+
+// A new master lacks a file that the API server needs, for example.
+func TestAJoinEndsAtACrashLoop(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	four := scenario.FourMasters(c)
+	start := scenario.InstalledState(t, c, four)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, four)
+		w.Slow = true
+		w.Host("cp-4").Rejects = map[string]string{"kube-apiserver": ""}
+		w.Host("cp-4").Says("kube-apiserver", "Error: unknown flag: --x")
+		var began time.Time
+		_, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(four), dirs[0], nil, func(e phase.Event) {
+			if e.Kind == phase.Started && e.Phase == "join" {
+				began = e.Time
+			}
+		})
+		if took := time.Since(began); err == nil || !strings.Contains(err.Error(), "unknown flag: --x") || took > time.Minute {
+			t.Errorf("after %s: %v", took, err)
+		}
+		w.Host("cp-4").Rejects = nil
+		scenario.MustApply(t, w, scenario.WithoutCA(four), dirs[0])
+	})
+}

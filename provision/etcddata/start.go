@@ -142,7 +142,7 @@ func (r *Rebuild) StartControllers(ih inventory.Host) phase.Phase {
 }
 
 func (r *Rebuild) startComponents(name string, ih inventory.Host, running phase.Check, components ...string) phase.Phase {
-	return phase.Phase{
+	return gate.Watched(r.Session, ih, phase.Phase{
 		Name: name, Host: ih.Name,
 		Done: func(context.Context) (bool, error) {
 			m := r.Seen[ih.Name]
@@ -165,7 +165,7 @@ func (r *Rebuild) startComponents(name string, ih inventory.Host, running phase.
 			}
 			return changes, nil
 		},
-	}
+	})
 }
 
 // RestartKubelet restarts a worker's kubelet to drop its cache of the discarded history.
