@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/liveness"
@@ -22,7 +23,7 @@ func AdviceFor(err error) string {
 	switch {
 	case is[*quorum.Error](err), is[*inventory.Errors](err), is[*host.HostKeyError](err),
 		is[*host.SudoError](err), is[*backup.SpaceError](err), is[*liveness.AliveError](err),
-		is[*snapshot.CopiesError](err), is[*reboot.WindowError](err): // these carry their own advice
+		is[*snapshot.CopiesError](err), is[*reboot.WindowError](err), is[*cordon.WorkloadsError](err): // these carry their own advice
 		return ""
 	case is[*preflight.Failure](err):
 		return "fix the errors or list them in spec.preflight.ignoreErrors, then run the same command again; nothing was changed"

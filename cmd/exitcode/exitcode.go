@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
@@ -66,7 +67,7 @@ const Help = `Exit codes:
   13   quorum could not be verified (UNKNOWN)
   14   drill: a scenario failed
   15   backup verify, restore: a backup is damaged
-  16   upgrade, remove, reboot: a node could not be drained
+  16   upgrade, remove, reboot: a node could not be drained, or its evicted workloads did not return
   17   certs check: a certificate has expired or is due (see --within)
   18   backup: a remote copy could not be written, read or pruned; the local backup is intact
   19   reboot: hosts are left for the next maintenance window
@@ -113,7 +114,7 @@ func Of(err error) int {
 		return Audit
 	case is[*reboot.WindowError](err):
 		return Window
-	case is[*kube.DrainError](err):
+	case is[*kube.DrainError](err), is[*cordon.WorkloadsError](err):
 		return Drain
 	case is[*liveness.AliveError](err):
 		return Degraded

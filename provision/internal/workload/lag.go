@@ -1,0 +1,200 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/ha-install/ha-install/provision/kube"
+)
+
+// Lag is a controller that has fewer ready pods than before.
+type Lag struct {
+	Controller
+	Ready, Wanted int
+	Cause         string // "" if none is known
+	outlook
+}
+
+func (l Lag) String() string {
+	return strings.TrimSuffix(fmt.Sprintf("%s has %d of %d pods ready: %s", l.Controller, l.Ready, l.Wanted, l.Cause), ": ")
+}
+
+// outlook says whether waiting can help. The zero value means that it can.
+type outlook struct {
+	patience time.Duration // a cause that has lasted this long will not pass by itself
+	restarts int           // of a container that crashes; 0 for other causes
+	running  bool          // that container is making another attempt
+}
+
+const (
+	// settleWithin covers the scheduler's longest backoff, and a webhook's endpoints that change.
+	settleWithin = 20 * time.Second
+	// pullWithin covers two more attempts to pull an image.
+	pullWithin = time.Minute
+	// loopRestarts is how often a container restarts before that counts as a loop.
+	loopRestarts = 2
+)
+
+// Lagging returns the controllers that are below their levels. A controller that was deleted or
+// scaled down meanwhile owes nothing more.
+func Lagging(ctx context.Context, client *kube.Client, levels []Level) ([]Lag, error) {
+	owned, err := podsOf(ctx, client, levels)
+	if err != nil {
+		return nil, err
+	}
+	lags := make([]Lag, len(levels))
+	var group errgroup.Group
+	group.SetLimit(requestsAtOnce)
+	for i, l := range levels {
+		if pods := owned[l.Controller]; countReady(pods) < l.Ready {
+			group.Go(func() (err error) {
+				lags[i], err = examine(ctx, client, l, pods)
+				return err
+			})
+		}
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(lags, func(l Lag) bool { return l.Ready >= l.Wanted }), nil
+}
+
+// examine finds out why a controller is below its level.
+func examine(ctx context.Context, client *kube.Client, l Level, pods []corev1.Pod) (Lag, error) {
+	object, err := l.read(ctx, client)
+	if object == nil {
+		return Lag{}, err
+	}
+	asks, known := desired(object)
+	if !known {
+		asks = l.Ready
+	}
+	lag := Lag{Controller: l.Controller, Ready: countReady(pods), Wanted: min(l.Ready, asks)}
+	lag.Cause, lag.outlook = judgePods(pods)
+	if starting := lag.Cause != "" && lag.patience == 0; starting || lag.Ready >= lag.Wanted || len(pods) >= asks {
+		return lag, nil
+	}
+	refusal := tryNext(ctx, client, l.Controller, object, pods)
+	switch {
+	case refusal != nil && refusal.Certain:
+		lag.Cause, lag.outlook = "the API server refuses its pods: "+refusal.Message, outlook{patience: settleWithin}
+	case lag.Cause != "" && l.Kind == "StatefulSet": // it makes no further pod until this one is ready
+	default:
+		lag.Cause, lag.outlook = cmp.Or(lastWarning(ctx, client, object), lag.Cause, "it has not created the missing pods"), outlook{}
+	}
+	return lag, nil
+}
+
+// tryNext asks whether the controller could create a pod now. Its events would not do: they outlive
+// their cause. No answer counts as no refusal.
+func tryNext(ctx context.Context, client *kube.Client, c Controller, object *unstructured.Unstructured, pods []corev1.Pod) (refusal *Refusal) {
+	switch {
+	case c.builtIn():
+		refusal, _ = tryTemplate(ctx, client, object)
+	case len(pods) > 0:
+		refusal, _ = tryCopy(ctx, client, &pods[0])
+	}
+	return refusal
+}
+
+// judgePods returns the trouble of the most hopeful pod that is not ready, or "" if all are ready.
+func judgePods(pods []corev1.Pod) (cause string, o outlook) {
+	for i := range pods {
+		p := &pods[i]
+		if Ready(p) {
+			continue
+		}
+		trouble, its := judgePod(p)
+		if cause == "" || its.patience == 0 || its.patience > o.patience {
+			cause, o = "pod "+p.Name+" "+trouble, its
+		}
+		if o.patience == 0 {
+			break
+		}
+	}
+	return cause, o
+}
+
+func judgePod(p *corev1.Pod) (trouble string, o outlook) {
+	if p.DeletionTimestamp != nil {
+		return "is terminating", o
+	}
+	if c := condition(p, corev1.PodScheduled); c.Reason == corev1.PodReasonUnschedulable {
+		// Preemption, or a volume that is being provisioned, will make a place for it.
+		if p.Status.NominatedNodeName == "" && !strings.Contains(c.Message, "unbound immediate") {
+			o.patience = settleWithin
+		}
+		message, _, _ := strings.Cut(c.Message, " preemption: ")
+		return "fits on no node: " + message, o
+	}
+	trouble = "is not ready (" + kube.PodTrouble(p) + ")"
+	for _, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
+		waiting := cmp.Or(s.State.Waiting, &corev1.ContainerStateWaiting{})
+		switch {
+		case s.Ready:
+		case s.RestartCount >= loopRestarts:
+			return fmt.Sprintf("crashes in container %s (%s)", s.Name, kube.PodTrouble(p)),
+				outlook{patience: settleWithin, restarts: int(s.RestartCount), running: s.State.Running != nil}
+		case slices.Contains([]string{"InvalidImageName", "ErrImageNeverPull"}, waiting.Reason):
+			return "cannot start: " + waiting.Message, outlook{patience: settleWithin}
+		case slices.Contains([]string{"ErrImagePull", "ImagePullBackOff", "CreateContainerConfigError"}, waiting.Reason):
+			return "cannot start: " + waiting.Message, outlook{patience: pullWithin}
+		}
+	}
+	return trouble, o
+}
+
+// lastWarning returns the controller's own complaint, or "". A Deployment's events are on its
+// ReplicaSet, but it copies a failure into its conditions.
+func lastWarning(ctx context.Context, client *kube.Client, object *unstructured.Unstructured) string {
+	conditions, _, _ := unstructured.NestedSlice(object.Object, "status", "conditions")
+	for _, c := range conditions {
+		if c, _ := c.(map[string]any); c["type"] == "ReplicaFailure" && c["status"] == "True" {
+			return fmt.Sprintf("its last attempt failed (%v): %v", c["reason"], c["message"])
+		}
+	}
+	events, err := client.CoreV1().Events(object.GetNamespace()).List(ctx, metav1.ListOptions{
+		FieldSelector: "type=Warning,involvedObject.uid=" + string(object.GetUID()),
+	})
+	if err != nil || len(events.Items) == 0 { // the lag is worth telling without its cause
+		return ""
+	}
+	last := slices.MaxFunc(events.Items, func(a, b corev1.Event) int {
+		return cmp.Or(a.LastTimestamp.Compare(b.LastTimestamp.Time), a.EventTime.Compare(b.EventTime.Time))
+	})
+	return fmt.Sprintf("its last warning (%s): %s", last.Reason, last.Message)
+}
+
+// Watch follows the lags of one wait. Its zero value is ready for use.
+type Watch struct {
+	since time.Time
+	first []Lag // as they were then
+}
+
+// Hopeless reports whether waiting longer cannot help. All controllers must be stuck, and none may
+// have advanced for a while: one that still starts may be what the others need, such as their
+// webhook or database. For the same reason a container must crash once more in that time.
+func (w *Watch) Hopeless(lags []Lag, now time.Time) bool {
+	same := func(a, b Lag) bool {
+		return a.Controller == b.Controller && a.Ready == b.Ready && a.patience > 0 && b.patience > 0
+	}
+	if !slices.EqualFunc(w.first, lags, same) {
+		w.since, w.first = now, lags
+		return false
+	}
+	for i, l := range lags {
+		if now.Sub(w.since) < l.patience || l.restarts > 0 && (l.running || l.restarts <= w.first[i].restarts) {
+			return false
+		}
+	}
+	return len(lags) > 0
+}
