@@ -3,6 +3,7 @@ package cmd
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +24,9 @@ balancers. The VIP's holder goes last.
 It drains each node, respecting disruption budgets. A master first leaves the
 balancers and gives up etcd's leadership; quorum is checked before and after. A
 balancer stops only while another one serves. The next host waits until this one
-is back, its Node is ready, and DNS and the pod network work on every node.
+is back, its Node is ready, DNS and the pod network work on every node, and the
+evicted workloads are as ready as before. reboot first rehearses the drains, and
+refuses while a node other than the first is not ready; see --leave-out.
 
 --if-needed skips a host unless it has a newer kernel, /run/reboot-required
 exists, or needs-restarting asks for a reboot.
@@ -35,7 +38,8 @@ host is out of service. It keeps holds and configuration files.
 time zone. Otherwise the run ends with code 19. A turn that has begun finishes.
 
 A failure stops the run. Once all hosts answer again, a command with the same hosts
-resumes it, and reboots no host twice.`
+resumes it. It reboots no host twice, unless --os-upgrade finds updates for a host
+that had its turn without that flag.`
 
 type rebootFlags struct {
 	task    approval.TaskFlags
@@ -62,6 +66,8 @@ func newReboot() *cobra.Command {
 	flags.DurationVar(&f.options.Timeout, "timeout", reboot.DefaultTimeout, "how long to wait for each host to come back")
 	flags.DurationVar(&f.options.Drain.Timeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for each node to drain")
 	flags.BoolVar(&f.options.Drain.Force, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
+	addWorkloadFlags(c, &f.options.Workloads)
+	addLeaveOutFlag(c, &f.options.Without)
 	return c
 }
 
@@ -72,14 +78,23 @@ func (f *rebootFlags) reboot(c *cobra.Command, args []string) (err error) {
 	if min(f.options.Timeout, f.options.Drain.Timeout) < time.Second {
 		return &exitcode.UsageError{Err: errors.New("--timeout and --drain-timeout need a second or more")}
 	}
+	if err := checkWorkloadFlags(f.options.Workloads); err != nil {
+		return &exitcode.UsageError{Err: err}
+	}
 	cluster, base, err := cli.Load(c, args[0])
 	if err != nil {
+		return err
+	}
+	if f.options.Without, err = workersToLeaveOut(cluster, f.options.Without); err != nil {
 		return err
 	}
 	for _, arg := range args[1:] {
 		for name := range strings.SplitSeq(strings.ToLower(arg), ",") {
 			if _, known := cluster.HostByName(name); !known {
 				return &exitcode.UsageError{Err: fmt.Errorf("the inventory has no host %q; it has %s", name, strings.Join(inventory.HostNames(cluster.Spec.Hosts), ", "))}
+			}
+			if slices.Contains(f.options.Without, name) {
+				return &exitcode.UsageError{Err: fmt.Errorf("%s is named both to reboot and in --leave-out", name)}
 			}
 			f.options.Hosts = append(f.options.Hosts, name)
 		}

@@ -27,7 +27,9 @@ more masters the cluster could lose. If that is none, it refuses without --force
 always refuses to break quorum. Before removing a master, it saves a verified etcd
 snapshot on this machine (see "ha-install backup").
 
-It then drains the node, respecting disruption budgets, and removes the host from the
+It then drains the node, respecting disruption budgets, and waits until the evicted
+workloads are as ready as before. If they cannot run elsewhere, the node takes them
+back and stays; see --ignore-workloads. Next, remove takes the host out of the
 balancers. It moves API clients and etcd leadership away, and removes the member by
 its ID. Only then does it reset the host and delete its Node. Keys and data are moved
 aside, never deleted.
@@ -83,7 +85,8 @@ func newRemove() *cobra.Command {
 	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for the node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	flags.BoolVar(&f.options.Force, "force", false, "remove even if the cluster cannot lose another master afterwards")
-	for _, liveOnly := range []string{"drain-timeout", "delete-unmanaged-pods", "force"} {
+	addWorkloadFlags(c, &f.options.Workloads)
+	for _, liveOnly := range []string{"drain-timeout", "workload-timeout", "ignore-workloads", "delete-unmanaged-pods", "force"} {
 		c.MarkFlagsMutuallyExclusive("dead", liveOnly)
 	}
 	c.RunE = f.remove
@@ -93,6 +96,9 @@ func newRemove() *cobra.Command {
 func (f *removeFlags) remove(c *cobra.Command, args []string) error {
 	if f.options.DrainTimeout < time.Second {
 		return &exitcode.UsageError{Err: fmt.Errorf("--drain-timeout %s: want a second or more", f.options.DrainTimeout)}
+	}
+	if err := checkWorkloadFlags(f.options.Workloads); err != nil {
+		return &exitcode.UsageError{Err: err}
 	}
 	cluster, base, err := cli.Load(c, args[0])
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,7 +31,9 @@ spec.kubeadm, even if the version stays the same.
 Before any change, upgrade checks that:
 
   - the version step is supported and all masters are healthy
-  - no disruption budget would block a drain
+  - every node is ready, unless --leave-out names it
+  - the new version supports the kubelets that this run does not upgrade
+  - no webhook or quota would reject an eviction, or a pod that replaces another
   - no client uses an API that the new version removes
   - kubeadm-config matches the inventory
 
@@ -42,7 +45,8 @@ Each master leaves the balancers, and its clients and etcd leadership move to th
 others. All its components are then upgraded together. The next master starts once
 this one passes the quorum, version and health checks and is back in the balancers.
 The etcd leader goes last. A minor upgrade drains each node first; like any drain,
-that deletes data in emptyDir volumes.
+that deletes data in emptyDir volumes. A drain waits for disruption budgets. The next
+node waits until the evicted workloads are as ready as before.
 
 --reversible upgrades only the API servers, controller managers and schedulers, and has
 them emulate the old minor version. Continue with "upgrade finalize" or "upgrade back".
@@ -92,6 +96,7 @@ func newUpgrade() *cobra.Command {
 
 func newUpgradeStep(step upgrade.Step, short, help, example string) *cobra.Command {
 	flags := upgradeFlags{options: upgrade.Options{Step: step, DrainTimeout: cordon.DefaultDrainTimeout, WorkersAtOnce: 1}}
+	flags.options.Workloads.Timeout = cordon.DefaultWorkloadTimeout
 	c := cli.InventoryArg(&cobra.Command{
 		Use: string(step) + " INVENTORY", Short: short, RunE: flags.upgrade,
 		Long:    help + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
@@ -109,12 +114,14 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 	_ = c.MarkFlagFilename("bundle", "tar") // cannot fail: the flag exists
 	flags.StringVar(&f.before, "before-host", "", "program to run with each host's name before the host is upgraded")
 	flags.StringVar(&f.after, "after-host", "", "program to run with each host's name once the host is back in service")
+	addLeaveOutFlag(c, &f.options.Without)
 	if f.options.Step == upgrade.Back { // it drains nothing, and must work without a backup
 		return
 	}
 	f.snapshot.Add(c)
 	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for each node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
+	addWorkloadFlags(c, &f.options.Workloads)
 	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory override the ConfigMaps kubeadm-config, kubelet-config and kube-proxy")
 	flags.BoolVar(&f.options.AcceptRemoved, "accept-removed-apis", false, "upgrade even if clients use APIs that the new version removes")
 	flags.IntVar(&f.options.WorkersAtOnce, "workers-at-once", 1, "how many workers are upgraded at a time")
@@ -128,6 +135,9 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if f.options.Without, err = workersToLeaveOut(cluster, f.options.Without); err != nil {
+		return err
+	}
 	if f.options.Step != upgrade.Back {
 		if f.options.Backup, err = f.snapshot.Options(cluster, base); err != nil {
 			return err
@@ -137,6 +147,10 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	unchanged := map[upgrade.Step]string{
 		upgrade.Reversible: "nothing to upgrade: the masters run " + version,
 		upgrade.Back:       "nothing to take back: the masters run " + version,
+	}
+	if len(f.options.Without) > 0 {
+		unchanged[upgrade.Whole] = "nothing to upgrade, apart from " + strings.Join(f.options.Without, ", ")
+		unchanged[upgrade.Finalize] = unchanged[upgrade.Whole]
 	}
 	err = f.task.Run(c, args, approval.Task{
 		Workflow: upgrade.Workflow(f.options), Cluster: cluster, Base: base,
@@ -181,6 +195,9 @@ func (f *upgradeFlags) check() (err error) {
 	}
 	if f.options.DrainTimeout < time.Second {
 		return fmt.Errorf("--drain-timeout %s: want a second or more", f.options.DrainTimeout)
+	}
+	if err := checkWorkloadFlags(f.options.Workloads); err != nil {
+		return err
 	}
 	if f.options.WorkersAtOnce < 1 {
 		return fmt.Errorf("--workers-at-once %d: want one or more", f.options.WorkersAtOnce)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -16,6 +17,8 @@ type RemoveOptions struct {
 	DrainTimeout time.Duration
 	// DeleteUnmanaged allows deleting pods that no controller will recreate.
 	DeleteUnmanaged bool
+	// Workloads says how long the host stays for the workloads that its drain evicted.
+	Workloads cordon.Patience
 	// Force accepts a cluster that tolerates no master failure afterwards.
 	Force bool
 	// Backup says where to save the snapshot taken first. Removing a worker takes none.
@@ -29,8 +32,10 @@ type removal struct {
 	current *node.Kit // all hosts, with the leaving one
 	RemoveOptions
 	leaving   inventory.Host
-	remaining *node.Kit     // the remaining hosts
+	remaining *node.Kit // the remaining hosts
+	drainer   *cordon.Drainer
 	member    quorum.Member // the host's; ID 0 when it has none
 	node      bool          // its Node is in the API
+	drains    bool          // that Node has a kubelet that can end its pods
 	owned     bool          // it has this cluster's ownership marker, so we may clean it
 }

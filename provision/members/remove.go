@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -46,7 +47,15 @@ func (r *removal) begin(ctx context.Context) (err error) {
 	}
 	r.owned = r.current.Facts[r.Host].Marker.Cluster == r.current.Cluster.Metadata.Name
 	r.remaining = remainingHosts(r.current, []string{r.Host})
-	return r.probeMembership(ctx)
+	r.drainer = &cordon.Drainer{
+		Session: r.remaining.Session, Owner: removeCordonOwner, Workloads: r.Workloads,
+		Options: kube.DrainOptions{Timeout: r.DrainTimeout, Force: r.DeleteUnmanaged},
+	}
+	if err := r.probeMembership(ctx); err != nil {
+		return err
+	}
+	r.drains, err = r.canDrain(ctx)
+	return err
 }
 
 // probeMembership looks up the host's etcd member and Node.
@@ -75,8 +84,9 @@ func (r *removal) probeMembership(ctx context.Context) error {
 func (r *removal) stages() []phase.Stage {
 	if r.leaving.Role == inventory.RoleWorker {
 		return []phase.Stage{
+			phase.One(r.rehearse()),
 			phase.One(r.ready()),
-			phase.One(r.drain()),
+			phase.Chain(r.drain(), r.awaitWorkloads()),
 			phase.One(r.clean()),
 			phase.One(r.deleteNode()),
 			phase.One(r.markRemoved()),
@@ -84,10 +94,11 @@ func (r *removal) stages() []phase.Stage {
 		}
 	}
 	stages := []phase.Stage{
+		phase.One(r.rehearse()),
 		phase.One(r.ready()),
 		phase.One(node.EnsureSecrets(r.remaining)),
 		phase.One(r.snapshot()),
-		phase.One(r.drain()),
+		phase.Chain(r.drain(), r.awaitWorkloads()),
 	}
 	if r.current.Cluster.Balances(r.leaving) {
 		stages = append(stages, phase.One(balancer.Retire(r.current.Session, r.leaving, balancer.OneVIPHolder(r.remaining))))

@@ -9,11 +9,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -98,21 +97,39 @@ func (r *removal) snapshot() phase.Phase {
 	}
 }
 
-// drain evicts the host's pods, respecting disruption budgets. A stopped kubelet cannot
-// terminate pods, so those are deleted with the Node.
-func (r *removal) drain() phase.Phase {
-	p := cordon.Drain(r.remaining.Session, r.Host, removeCordonOwner, kube.DrainOptions{Timeout: r.DrainTimeout, Force: r.DeleteUnmanaged})
-	p.Done = func(ctx context.Context) (bool, error) {
-		if !r.node {
-			return true, nil
-		}
-		h, err := r.current.Host(r.Host)
-		if err != nil {
-			return false, err
-		}
-		up, err := system.UnitActive(ctx, h, "kubelet")
-		return !up, err
+// canDrain reports whether the host's pods can be evicted. A stopped kubelet cannot terminate
+// pods, so those are deleted with the Node.
+func (r *removal) canDrain(ctx context.Context) (bool, error) {
+	h, err := r.current.Host(r.Host)
+	if !r.node || err != nil {
+		return false, err
 	}
+	return system.UnitActive(ctx, h, "kubelet")
+}
+
+// rehearse needs no other node to be ready: removing broken hosts one by one is a repair.
+func (r *removal) rehearse() phase.Phase {
+	work := rehearse.Work{Drainer: r.drainer, ForGood: true}
+	if r.drains {
+		work.Drains = []string{r.Host}
+	}
+	return rehearse.Phase(r.current.Session, work)
+}
+
+// drain evicts the host's pods, respecting disruption budgets.
+func (r *removal) drain() phase.Phase {
+	p := r.drainer.Drain(r.Host)
+	p.Done = func(ctx context.Context) (bool, error) {
+		can, err := r.canDrain(ctx)
+		return !can, err
+	}
+	return p
+}
+
+// awaitWorkloads keeps the host until its pods run elsewhere. If they do not, it takes them back.
+func (r *removal) awaitWorkloads() phase.Phase {
+	p := r.drainer.AwaitWorkloads(r.Host)
+	p.Undo = func(ctx context.Context) error { return r.drainer.Release(ctx, r.Host) }
 	return p
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -194,6 +195,7 @@ func (r *replacement) removalStages() []phase.Stage {
 		proofs.Phases = append(proofs.Phases, r.confirmDead(dead))
 	}
 	return []phase.Stage{
+		phase.One(rehearse.Phase(r.remaining.Session, rehearse.Work{})), // a repair: it only warns
 		phase.One(ready),
 		proofs,
 		phase.One(r.snapshot()),

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -29,30 +30,43 @@ type Options struct {
 	Window    Window        // when a host's turn may begin
 	Timeout   time.Duration // for a host to come back
 	Drain     kube.DrainOptions
+	Workloads cordon.Patience // how long the next host waits for the workloads that a drain evicted
+	Without   []string        // workers to leave out
 }
 
 // rollingReboot is one run.
 type rollingReboot struct {
 	*node.Kit
 	Options
-	record record
-	begun  string // the host whose turn it is
+	drainer *cordon.Drainer
+	record  record
+	begun   string // the host whose turn it is
 }
 
 // Workflow reboots the hosts. If a run on the same hosts was interrupted, it finishes that one.
 func Workflow(o Options) session.Workflow {
-	return node.OnRunningCluster(verb, func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
-		r := &rollingReboot{Kit: k, Options: o}
-		err := r.begin(ctx)
-		return r.stages(), err
+	w := node.OnRunningCluster(verb, func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+		r := &rollingReboot{Kit: k, Options: o, drainer: &cordon.Drainer{Session: k.Session, Owner: verb, Options: o.Drain, Workloads: o.Workloads}}
+		if err := r.begin(ctx); err != nil {
+			return nil, err
+		}
+		return append(r.stages(r.workAhead(ctx)), r.adviseCatchUp()...), nil
 	})
+	open := w.Open
+	w.Open = func(ctx context.Context, s *session.Session) (session.Job, error) {
+		if err := s.LeaveOutByName(o.Without); err != nil {
+			return session.Job{}, err
+		}
+		return open(ctx, s)
+	}
+	return w
 }
 
-func (r *rollingReboot) stages() []phase.Stage {
+func (r *rollingReboot) stages(work rehearse.Work) []phase.Stage {
 	if len(r.record.Turns) == 0 {
 		return nil
 	}
-	var stages []phase.Stage
+	stages := []phase.Stage{phase.One(rehearse.Phase(r.Session, work))}
 	if r.OSUpgrade {
 		stages = append(stages, phase.InParallel(r.waiting(), r.refresh))
 	}
@@ -65,11 +79,10 @@ func (r *rollingReboot) stages() []phase.Stage {
 
 // turnOf takes a host out of service, reboots it, and proves that it is back.
 func (r *rollingReboot) turnOf(ih inventory.Host) phase.Stage {
-	isNode := ih.Role != inventory.RoleLoadBalancer
 	return phase.Stage{Phases: slices.Concat(
-		when(isNode, r.drain(ih)),
+		when(isNode(ih), r.drain(ih)),
 		r.outOfService(ih),
-		when(isNode, r.verifyPods(ih), cordon.Uncordon(r.Session, ih, verb)),
+		when(isNode(ih), r.verifyPods(ih), r.drainer.Uncordon(ih), r.drainer.AwaitWorkloads(ih.Name)),
 		[]phase.Phase{r.recordFinished(ih)},
 	)}
 }
@@ -82,3 +95,5 @@ func when(wanted bool, phases ...phase.Phase) []phase.Phase {
 }
 
 func isMaster(ih inventory.Host) bool { return ih.Role == inventory.RoleControlPlane }
+
+func isNode(ih inventory.Host) bool { return ih.Role != inventory.RoleLoadBalancer }

@@ -31,6 +31,7 @@ type turn struct {
 	Host     string `json:"host"`
 	Boot     string `json:"boot"` // the host's boot ID when the run began, or before its updates
 	Finished bool   `json:"finished,omitempty"`
+	Updated  bool   `json:"updated,omitempty"` // it was finished with --os-upgrade
 }
 
 // begin resumes the stored run if it has the same hosts. Otherwise it decides on new turns.
@@ -41,14 +42,13 @@ func (r *rollingReboot) begin(ctx context.Context) error {
 	hosts = slices.DeleteFunc(hosts, func(ih inventory.Host) bool { return len(r.Hosts) > 0 && !slices.Contains(r.Hosts, ih.Name) })
 	named := slices.Sorted(slices.Values(inventory.HostNames(hosts)))
 	stored, err := r.readRecord(ctx)
-	if i := slices.IndexFunc(stored.Turns, func(t turn) bool { return !t.Finished }); i >= 0 && err == nil {
+	if i := slices.IndexFunc(stored.Turns, func(t turn) bool { return !t.Finished && r.LeftOut()[t.Host] == nil }); i >= 0 && err == nil {
 		err = r.awaitEarlierReboot(ctx, stored.Turns[i].Host)
 	}
-	if err != nil || slices.Equal(stored.Named, named) {
-		r.record = stored
+	if err != nil {
 		return err
 	}
-	if hosts, err = balancer.VIPHolderLast(ctx, r.Session, hosts); err != nil {
+	if hosts, err = balancer.VIPHolderLast(ctx, r.Session, r.Remaining(hosts)); err != nil {
 		return err
 	}
 	var mu sync.Mutex
@@ -60,14 +60,36 @@ func (r *rollingReboot) begin(ctx context.Context) error {
 		states[ih.Name] = state
 		return err
 	})
-	r.record = record{Named: named}
-	for _, ih := range hosts {
-		interrupted := slices.ContainsFunc(stored.Turns, func(t turn) bool { return t.Host == ih.Name && !t.Finished })
-		if state := states[ih.Name]; !r.IfNeeded || r.OSUpgrade || state.reason != "" || interrupted {
-			r.record.Turns = append(r.record.Turns, turn{Host: ih.Name, Boot: state.id})
+	r.record = r.decideTurns(stored, named, inventory.HostNames(hosts), states)
+	return err
+}
+
+// decideTurns returns the record of a run on the hosts, in that order. A stored run on the same
+// named hosts goes on, but it may have asked for less than this one: without --os-upgrade, or with
+// --if-needed. The hosts that still owe something then get another turn, after the others.
+func (o Options) decideTurns(stored record, named, hosts []string, states map[string]bootState) record {
+	next := record{Named: named}
+	resumes := slices.Equal(stored.Named, named)
+	if resumes {
+		next.Turns = slices.Clone(stored.Turns)
+	}
+	for _, name := range hosts {
+		state := states[name]
+		wanted := !o.IfNeeded || state.reason != ""
+		isHost := func(t turn) bool { return t.Host == name }
+		i, earlier := slices.IndexFunc(next.Turns, isHost), slices.IndexFunc(stored.Turns, isHost)
+		switch {
+		case i < 0 && (wanted || o.OSUpgrade || earlier >= 0 && !stored.Turns[earlier].Finished):
+			next.Turns = append(next.Turns, turn{Host: name, Boot: state.id})
+		case i < 0 || !next.Turns[i].Finished:
+		case o.OSUpgrade && !next.Turns[i].Updated, wanted && state.id == next.Turns[i].Boot:
+			// It keeps its boot ID, so a host that has rebooted does so again only for an update.
+			again := turn{Host: name, Boot: next.Turns[i].Boot}
+			next.Turns = append(slices.Delete(next.Turns, i, i+1), again)
 		}
 	}
-	return err
+	next.stored = resumes && slices.Equal(next.Turns, stored.Turns)
+	return next
 }
 
 // waiting returns the hosts whose turn is not finished.
@@ -77,7 +99,7 @@ func (r *rollingReboot) waiting() (hosts []inventory.Host) {
 			hosts = append(hosts, ih)
 		}
 	}
-	return hosts
+	return r.Remaining(hosts)
 }
 
 func (r *rollingReboot) turn(ih inventory.Host) *turn {
@@ -103,7 +125,6 @@ func (r *rollingReboot) readRecord(ctx context.Context) (stored record, err erro
 	if err := json.Unmarshal(data, &stored); err != nil {
 		return stored, fmt.Errorf("%s: %s is damaged: %w\nrun: delete that file, then name the hosts that still need their reboot", h.Name(), RecordFile, err)
 	}
-	stored.stored = true
 	return stored, nil
 }
 
@@ -136,7 +157,7 @@ func (r *rollingReboot) recordFinished(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "record", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			r.turn(ih).Finished = true
+			r.turn(ih).Finished, r.turn(ih).Updated = true, r.OSUpgrade
 			return r.writeRecord(ctx)
 		},
 		Explain: explain(phase.ChangeFile, RecordFile, "notes that "+ih.Name+" is finished"),

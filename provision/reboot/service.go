@@ -7,28 +7,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/templates/timing"
 )
-
-// drain empties a Node if its reboot or an update is due.
-func (r *rollingReboot) drain(ih inventory.Host) phase.Phase {
-	p := cordon.Drain(r.Session, ih.Name, verb, r.Drain)
-	p.Needs = r.mayStop(ih)
-	p.Done = func(ctx context.Context) (bool, error) {
-		if due, err := r.rebootDue(ctx, ih); due || err != nil {
-			return false, err
-		}
-		updates, err := r.updatesDue(ctx, ih)
-		return len(updates) == 0, err
-	}
-	if r.IfNeeded {
-		p.After = []string{"refresh"}
-	}
-	return p
-}
 
 // mayStop returns the checks that the cluster can spare a host now.
 func (r *rollingReboot) mayStop(ih inventory.Host) []phase.Check {

@@ -11,11 +11,11 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/internal/daemons"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/kubeadm"
-	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // UploadConfigScript uploads the cluster's ConfigMaps and the RBAC rules for joining nodes, as
@@ -83,7 +83,7 @@ func (u *clusterUpgrade) addon(name string) phase.Phase {
 		Done:        func(ctx context.Context) (bool, error) { return u.addonUpToDate(ctx, name) },
 		Do:          func(ctx context.Context) error { return u.upgradeAddon(ctx, name) },
 		Gate:        []phase.Check{u.addonRolledOut(name)},
-		GateTimeout: timing.RestartTimeout,
+		GateTimeout: daemons.Timeout(u.Session),
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeObject, Name: name, Text: "of kubeadm " + u.Cluster.Spec.Kubernetes.Version}}, nil
 		},
@@ -138,6 +138,9 @@ func (u *clusterUpgrade) upgradeAddon(ctx context.Context, name string) error {
 }
 
 func (u *clusterUpgrade) addonRolledOut(name string) phase.Check {
+	if name == kube.KubeProxy {
+		return daemons.RolledOut(u.Session, metav1.NamespaceSystem, name, u.workersToRepair()...)
+	}
 	return phase.Check{Name: name + " to roll out", Run: func(ctx context.Context) error {
 		client, err := u.AnyAPI(ctx)
 		if err != nil {

@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/cordon"
-	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -16,14 +14,18 @@ const upgradeCordonOwner = "upgrade"
 // manager policy. The kubelet supports neither with running pods. Disruption budgets are
 // respected.
 func (u *clusterUpgrade) drain(ih inventory.Host) phase.Phase {
-	p := cordon.Drain(u.Session, ih.Name, upgradeCordonOwner, kube.DrainOptions{Timeout: u.DrainTimeout, Force: u.DeleteUnmanaged})
+	p := u.drainer.Drain(ih.Name)
 	p.Done = func(context.Context) (bool, error) { return !u.needsDrain(ih), nil }
 	p.Needs = []phase.Check{u.imagesPresent(ih)}
 	return p
 }
 
 func (u *clusterUpgrade) uncordon(ih inventory.Host) phase.Phase {
-	p := cordon.Uncordon(u.Session, ih, upgradeCordonOwner)
+	p := u.drainer.Uncordon(ih)
 	p.Gate = append(p.Gate, u.kubeletAtVersion(ih, u.Cluster.Spec.Kubernetes.Version))
 	return p
+}
+
+func (u *clusterUpgrade) awaitWorkloads(ih inventory.Host) phase.Phase {
+	return u.drainer.AwaitWorkloads(ih.Name)
 }

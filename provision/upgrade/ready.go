@@ -2,12 +2,10 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -37,8 +35,6 @@ func (u *clusterUpgrade) ready() phase.Phase {
 		u.componentsAgree(),
 		u.dnsUpgradable(),
 		u.noRemovedAPIsInUse(),
-		u.noUnmanagedPods(),
-		u.budgetsAllow(),
 	}
 	if u.nodes[u.order[0].Name].partlyUpgraded(u.Cluster.Spec.Kubernetes.Version) {
 		checks = append(checks, gate.OtherMastersHealthy(u.Session, u.order[0]))
@@ -105,98 +101,6 @@ func (u *clusterUpgrade) noRemovedAPIsInUse() phase.Check {
 			Run: "update the clients; or ha-install upgrade --accept-removed-apis INVENTORY if they do not matter",
 		})
 	}}
-}
-
-// nodesToDrain returns the Nodes that will be drained.
-func (u *clusterUpgrade) nodesToDrain() []string {
-	var names []string
-	for _, ih := range u.Cluster.Nodes() {
-		if u.needsDrain(ih) {
-			names = append(names, ih.Name)
-		}
-	}
-	return names
-}
-
-// noUnmanagedPods fails early if a Node to be drained runs pods that no controller would recreate.
-func (u *clusterUpgrade) noUnmanagedPods() phase.Check {
-	return phase.Check{Name: "pods on the Nodes to drain to have controllers", Run: func(ctx context.Context) error {
-		drained := u.nodesToDrain()
-		if u.DeleteUnmanaged || len(drained) == 0 {
-			return nil
-		}
-		client, err := u.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
-		var refused []error
-		for _, name := range drained {
-			pods, err := client.UnmanagedPods(ctx, name)
-			if err != nil {
-				return err
-			}
-			if len(pods) > 0 {
-				refused = append(refused, &kube.DrainError{Node: name, Pods: pods})
-			}
-		}
-		return phase.Final(phase.Join(refused...))
-	}}
-}
-
-// disruptionBudgetWait is how long to wait for a budget that allows no eviction now. A pod may
-// be starting.
-const disruptionBudgetWait = 30 * time.Second
-
-// budgetsAllow fails early if a disruption budget would block a drain.
-func (u *clusterUpgrade) budgetsAllow() phase.Check {
-	return phase.Check{Name: "disruption budgets to let Nodes be drained", Run: func(ctx context.Context) error {
-		drained := u.nodesToDrain()
-		if len(drained) == 0 {
-			return nil
-		}
-		client, err := u.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
-		waiting, cancel := context.WithTimeout(ctx, disruptionBudgetWait)
-		defer cancel()
-		var closed []kube.Budget
-		err = phase.Wait(waiting, phase.Check{Name: "disruption budgets", Run: func(ctx context.Context) error {
-			closed, err = client.Budgets(ctx, drained)
-			switch {
-			case err != nil:
-				return err
-			case slices.ContainsFunc(closed, func(b kube.Budget) bool { return b.Never }):
-				return phase.Final(errDisruptionBudget)
-			case len(closed) > 0:
-				return errDisruptionBudget
-			}
-			return nil
-		}})
-		if len(closed) > 0 {
-			return phase.Final(blockedDrainError(closed))
-		}
-		return err
-	}}
-}
-
-var errDisruptionBudget = errors.New("a disruption budget allows no eviction")
-
-// blockedDrainError names the budgets and the pods whose eviction they block.
-func blockedDrainError(closed []kube.Budget) error {
-	var why []string
-	for _, b := range closed {
-		line := fmt.Sprintf("%s/%s: %d of %d pods healthy, %d required", b.Namespace, b.Name, b.Healthy, b.Expected, b.Desired)
-		if b.Never {
-			line += "; as written, it never allows an eviction"
-		}
-		why = append(why, line+": "+strings.Join(b.Pods, ", "))
-	}
-	return &failure.ConflictError{
-		What: "PodDisruptionBudgets would keep Nodes from being drained",
-		Why:  strings.Join(why, "\n     "),
-		Run:  "add replicas to the workloads, or relax the budgets by one pod, then run the same command again",
-	}
 }
 
 // immutableSettingsMatch rejects changes to settings that a running cluster cannot change.

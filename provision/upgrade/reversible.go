@@ -36,6 +36,7 @@ func (u *clusterUpgrade) emulatingStages() []phase.Stage {
 	backup.Done = func(context.Context) (bool, error) { return len(u.emulating()) > 0, nil }
 	return slices.Concat([]phase.Stage{
 		phase.One(node.PreflightWith(u.Kit, preflight.Options{})),
+		phase.One(u.rehearse()),
 		phase.One(phase.Phase{Name: "ready", Gate: []phase.Check{u.noRemovedAPIsInUse()}, GateTimeout: timing.RestartTimeout}),
 		u.InSequence(masters, node.Images),
 		phase.One(backup),
@@ -47,6 +48,7 @@ func (u *clusterUpgrade) emulatingStages() []phase.Stage {
 // backStages lists the steps back from a reversible upgrade.
 func (u *clusterUpgrade) backStages() []phase.Stage {
 	return slices.Concat([]phase.Stage{
+		phase.One(u.rehearse()),
 		u.InSequence(u.Cluster.ControlPlanes(), node.Images), // a kubelet may have deleted the unused ones
 	}, u.restarts, []phase.Stage{
 		phase.One(controlplane.Verify(u.Kit)),

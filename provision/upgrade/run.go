@@ -9,6 +9,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/internal/rehearse"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
@@ -23,6 +25,10 @@ type Options struct {
 	DrainTimeout time.Duration
 	// DeleteUnmanaged allows deleting pods that no controller will recreate.
 	DeleteUnmanaged bool
+	// Workloads says how long the next Node waits for the workloads that a drain evicted.
+	Workloads cordon.Patience
+	// Without names workers to leave out. A later run upgrades them.
+	Without []string
 	// WorkersAtOnce is how many workers are upgraded at a time; 0 means one.
 	WorkersAtOnce int
 	// AcceptConfig lets the inventory overwrite differing values in kubeadm-config.
@@ -49,11 +55,19 @@ type clusterUpgrade struct {
 	etcdStep  etcdStep
 	restarts  []phase.Stage // of Reversible and Back
 
+	drainer       *cordon.Drainer
+	work          rehearse.Work
+	untouched     untouchedNodes
+	misconfigured []string // see isMisconfigured
+
 	due      hostCache[bool]          // whether the host needs the upgrade
 	binaries hostCache[[]bundle.Item] // the binaries to replace
 }
 
 func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpgrade, error) {
+	if err := s.LeaveOutByName(o.Without); err != nil {
+		return nil, err
+	}
 	k, err := node.Open(ctx, s)
 	if err != nil {
 		return nil, err
@@ -63,7 +77,11 @@ func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpg
 		o.DrainTimeout = cordon.DefaultDrainTimeout
 	}
 	o.WorkersAtOnce = max(o.WorkersAtOnce, 1)
-	return &clusterUpgrade{Kit: k, Options: o}, nil
+	drainer := &cordon.Drainer{
+		Session: s, Owner: upgradeCordonOwner, Workloads: o.Workloads,
+		Options: kube.DrainOptions{Timeout: o.DrainTimeout, Force: o.DeleteUnmanaged},
+	}
+	return &clusterUpgrade{Kit: k, Options: o, drainer: drainer}, nil
 }
 
 // changesMinor reports whether a node's kubelet changes minor version, which requires a drain.

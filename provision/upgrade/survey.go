@@ -31,7 +31,7 @@ func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 	if err := u.Survey(ctx); err != nil {
 		return err
 	}
-	if err := checkUpgradable(u.Cluster, u.Facts); err != nil {
+	if err := checkUpgradable(u.Cluster, u.Remaining(u.Cluster.Nodes()), u.Facts); err != nil {
 		return err
 	}
 	if u.nodes, err = u.inspectNodes(ctx); err != nil {
@@ -41,6 +41,9 @@ func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 		return err
 	}
 	if err := u.checkVersionSkew(); err != nil {
+		return err
+	}
+	if u.work, err = u.workAhead(ctx); err != nil {
 		return err
 	}
 	if u.Step == Reversible || u.Step == Back {
@@ -67,12 +70,12 @@ func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 }
 
 // checkUpgradable rejects an inventory with too few masters or with nodes that have not joined.
-func checkUpgradable(c *inventory.Cluster, facts map[string]node.HostFacts) error {
+func checkUpgradable(c *inventory.Cluster, nodes []inventory.Host, facts map[string]node.HostFacts) error {
 	if err := requireThreeMasters(c); err != nil {
 		return err
 	}
 	var bare []string
-	for _, h := range c.Nodes() {
+	for _, h := range nodes {
 		if f := facts[h.Name]; h.Role == inventory.RoleControlPlane && !f.Marker.Established || !f.Node {
 			bare = append(bare, h.Name)
 		}
@@ -95,7 +98,7 @@ func (u *clusterUpgrade) checkVersionSkew() error {
 	}
 	var apis []release.Version
 	kubelets := map[string]release.Version{}
-	for _, ih := range u.Cluster.Nodes() {
+	for _, ih := range u.Remaining(u.Cluster.Nodes()) {
 		seen := u.nodes[ih.Name]
 		is, err := release.Parse(seen.kubelet)
 		if err != nil {
@@ -143,6 +146,7 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 	for _, n := range list.Items {
 		registered[n.Name] = n
 	}
+	u.untouched = findUntouched(list.Items, u.Session)
 	var mu sync.Mutex
 	seen := map[string]nodeUpgradeState{}
 	err = u.Each(ctx, u.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) (err error) {
@@ -156,6 +160,10 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 			interrupted: u.Facts[ih.Name].UpgradeInterrupted,
 		}
 		if s.staleCheckpoints, err = u.invalidatesCheckpoints(ctx, h, s.interrupted); err != nil {
+			return err
+		}
+		misconfigured, err := u.isMisconfigured(ctx, h, &n)
+		if err != nil {
 			return err
 		}
 		if ih.Role == inventory.RoleControlPlane {
@@ -175,7 +183,9 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		seen[ih.Name] = s
+		if seen[ih.Name] = s; misconfigured {
+			u.misconfigured = append(u.misconfigured, ih.Name)
+		}
 		return nil
 	})
 	return seen, err

@@ -41,6 +41,7 @@ func (u *clusterUpgrade) stages() []phase.Stage {
 		[]phase.Stage{phase.InSequence(u.balancers, u.upgradePackages)},
 		u.workerStages(),
 		u.cleanUpAndVerify(),
+		u.adviseCatchUp(),
 	)
 }
 
@@ -49,6 +50,7 @@ func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 	return slices.Concat([]phase.Stage{
 		// Any balancer configuration is acceptable, because an upgrade writes none.
 		phase.One(node.PreflightWith(u.Kit, preflight.Options{})),
+		phase.One(u.rehearse()),
 		phase.One(u.ready()),
 	}, u.downloadOwnPackages(), []phase.Stage{
 		// One master at a time: unpacking loads its disk and CPU while it serves.
@@ -77,6 +79,7 @@ func (u *clusterUpgrade) masterStages() (stages []phase.Stage) {
 			u.upgradeMaster(ih),
 			[]phase.Phase{
 				u.uncordon(ih),
+				u.awaitWorkloads(ih),
 			},
 			u.hookPhases("after-host", u.After, ih),
 		)})
@@ -97,13 +100,16 @@ func (u *clusterUpgrade) addonsAndConfig() []phase.Stage {
 }
 
 func (u *clusterUpgrade) workerStages() (stages []phase.Stage) {
-	for batch := range slices.Chunk(u.Cluster.Workers(), u.WorkersAtOnce) {
+	for batch := range slices.Chunk(u.Remaining(u.Cluster.Workers()), u.WorkersAtOnce) {
+		var turns []phase.Stage // each goes on by itself, so that a failure leaves only its own Node cordoned
+		for _, ih := range batch {
+			turns = append(turns, phase.Chain(u.upgradePackages(ih), u.upgradeWorker(ih), u.uncordon(ih)))
+		}
 		stages = append(stages,
 			u.hookStage("before-host", u.Before, batch),
-			phase.InParallel(batch, u.drain),
-			phase.InParallel(batch, u.upgradePackages),
-			phase.InParallel(batch, u.upgradeWorker),
-			phase.InParallel(batch, u.uncordon),
+			u.drainer.Together(phase.InParallel(batch, u.drain)),
+			phase.Together(turns...),
+			phase.InSequence(batch, u.awaitWorkloads),
 			u.hookStage("after-host", u.After, batch),
 		)
 	}
@@ -121,6 +127,6 @@ func (u *clusterUpgrade) cleanUpAndVerify() []phase.Stage {
 		phase.InParallel(u.Cluster.Workers(), u.removeStaged),
 		phase.One(controlplane.Verify(u.Kit)),
 		phase.One(podnetwork.VerifyDataPath(u.Kit)),
-		phase.One(podnetwork.VerifyPods(u.Session)),
+		phase.One(u.verifyPods()),
 	}
 }

@@ -86,7 +86,11 @@ func mirror(api *kubeapi.Server, namespace, name string) bool {
 // pods succeed, and disruption budgets get a status.
 func control(api *kubeapi.Server) {
 	api.React = func(verb, resource, namespace, _ string) {
-		if (resource == "deployments" || resource == "pods") && namespace != metav1.NamespaceSystem { // addons are not reconciled
+		tenant := api.Get("replicasets", namespace, namespace) != nil
+		if tenant || resource == "nodes" {
+			replicate(api)
+		}
+		if (resource == "deployments" || resource == "pods") && namespace != metav1.NamespaceSystem && !tenant { // addons are not reconciled
 			deploy(api, namespace)
 		}
 		if resource == "deployments" || resource == "pods" || resource == "poddisruptionbudgets" {

@@ -1,0 +1,102 @@
+package reboot
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/rehearse"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
+)
+
+// drain empties a Node if its reboot or an update is due.
+func (r *rollingReboot) drain(ih inventory.Host) phase.Phase {
+	p := r.drainer.Drain(ih.Name)
+	p.Needs = r.mayStop(ih)
+	p.Done = func(ctx context.Context) (bool, error) {
+		due, err := r.drainDue(ctx, ih)
+		return !due, err
+	}
+	if r.IfNeeded {
+		p.After = []string{"refresh"}
+	}
+	return p
+}
+
+func (r *rollingReboot) drainDue(ctx context.Context, ih inventory.Host) (bool, error) {
+	due, err := r.rebootDue(ctx, ih)
+	if !due && err == nil {
+		var updates []string
+		updates, err = r.updatesDue(ctx, ih)
+		due = len(updates) > 0
+	}
+	if !due || err != nil {
+		return false, err
+	}
+	silent, err := r.isSilent(ctx, ih)
+	return !silent, err
+}
+
+// isSilent reports whether a host's kubelet is stopped, and the cluster has noticed. No evicted pod
+// would end there, and its pods get no traffic any more. The reboot is the repair.
+func (r *rollingReboot) isSilent(ctx context.Context, ih inventory.Host) (bool, error) {
+	h, err := r.Host(ih.Name)
+	if err != nil {
+		return false, err
+	}
+	if active, err := system.UnitActive(ctx, h, "kubelet"); active || err != nil {
+		return false, err
+	}
+	client, err := r.AnyAPI(ctx)
+	if err != nil {
+		return false, err
+	}
+	n, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+	return err == nil && slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionUnknown
+	}), err
+}
+
+// workAhead describes the run for its rehearsal.
+func (r *rollingReboot) workAhead(ctx context.Context) rehearse.Work {
+	waiting := r.waiting()
+	if len(waiting) == 0 {
+		return rehearse.Work{}
+	}
+	w := rehearse.Work{MayLeaveOut: true, Drainer: r.drainer}
+	if slices.ContainsFunc(waiting, isMaster) {
+		w.Checks = []phase.Check{controlplane.NoStrayManifests(r.Session)}
+	}
+	// Each turn ends with a check of all nodes. So only the first host can be repaired by its reboot.
+	w.Ready = slices.DeleteFunc(inventory.HostNames(r.Remaining(r.Cluster.Nodes())), func(name string) bool { return name == waiting[0].Name })
+	var mu sync.Mutex
+	due := map[string]bool{}
+	nodes := slices.DeleteFunc(waiting, func(ih inventory.Host) bool { return !isNode(ih) })
+	_ = r.Each(ctx, nodes, func(ctx context.Context, ih inventory.Host, _ host.Host) error { // a host's own phases report its errors
+		is, err := r.drainDue(ctx, ih)
+		mu.Lock()
+		defer mu.Unlock()
+		due[ih.Name] = is && err == nil
+		return nil
+	})
+	w.Drains = slices.DeleteFunc(inventory.HostNames(nodes), func(name string) bool { return !due[name] })
+	return w
+}
+
+// adviseCatchUp says how the workers that were left out get their reboot.
+func (r *rollingReboot) adviseCatchUp() []phase.Stage {
+	names := slices.DeleteFunc(slices.Clone(r.record.Named), func(name string) bool { return !slices.Contains(r.Without, name) })
+	if len(names) == 0 {
+		return nil
+	}
+	text := "not rebooted: " + strings.Join(names, ", ") + "\nrun: once they answer again, the same command without --leave-out, and with the hosts " + strings.Join(names, " ")
+	return []phase.Stage{phase.One(phase.Announce("left-out", text, nil))}
+}
