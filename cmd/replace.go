@@ -87,7 +87,7 @@ func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	if approval.SameNames(f.with, lost) {
 		return &exitcode.UsageError{Err: errors.New("--with names the lost host itself; leave it out if the host returns under the same name")}
 	}
-	cluster, base, err := cli.LoadToApply(c, args[0])
+	cluster, base, err := cli.LoadToRepair(c, args[0])
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
+	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -52,7 +53,10 @@ func (r *replacement) surveyTarget(ctx context.Context) (err error) {
 	if r.target, err = node.Open(ctx, r.target.Session); err != nil {
 		return err
 	}
-	return r.target.FindStartingPoint(ctx)
+	if err := r.target.FindStartingPoint(ctx); err != nil {
+		return err
+	}
+	return safeguard.BeforeApply(ctx, r.target.Session) // else only the join would refuse, after the removal
 }
 
 // begin probes the remaining hosts and refuses if a host is not lost.

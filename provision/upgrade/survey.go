@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -32,6 +33,9 @@ func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 		return err
 	}
 	if err := checkUpgradable(u.Cluster, u.Remaining(u.Cluster.Nodes()), u.Facts); err != nil {
+		return err
+	}
+	if err := safeguard.BeforeUpgrade(ctx, u.Session); err != nil {
 		return err
 	}
 	if u.nodes, err = u.inspectNodes(ctx); err != nil {
