@@ -3,6 +3,7 @@ package approval
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -64,9 +65,18 @@ func (t Task) Plan(c *cobra.Command) (session.Plan, error) {
 	s := cli.Connect(c, t.Cluster, t.Base)
 	defer s.Close()
 	if t.Flags.Output == "json" {
-		return t.plan(c, s, nil)
+		return t.plan(c, s, warnings(c))
 	}
 	return t.plan(c, s, func(text string) { fmt.Fprintln(c.OutOrStdout(), format.IndentBlock(text)) })
+}
+
+// warnings shows only the notices that may change the operator's mind about a plan.
+func warnings(c *cobra.Command) func(string) {
+	return func(text string) {
+		if strings.HasPrefix(text, "warning: ") {
+			fmt.Fprintln(c.ErrOrStderr(), text)
+		}
+	}
 }
 
 // planOnly implements --plan.
@@ -80,7 +90,7 @@ func (t Task) planOnly(c *cobra.Command) error {
 
 // preview builds the plan and shows it on the terminal, even if stdout is redirected.
 func (t Task) preview(c *cobra.Command, s *session.Session) (session.Plan, error) {
-	plan, err := t.plan(c, s, nil)
+	plan, err := t.plan(c, s, warnings(c))
 	if err != nil {
 		return plan, err
 	}
