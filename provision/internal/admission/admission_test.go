@@ -111,3 +111,33 @@ func TestUnavailableAPIs(t *testing.T) {
 		t.Errorf("%v, %v", down, err)
 	}
 }
+
+func TestAWebhookThatGuardsItself(t *testing.T) {
+	exempt := func(label string) *metav1.LabelSelector {
+		return &metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: label, Operator: metav1.LabelSelectorOpDoesNotExist}}}
+	}
+	api := kubeapi.New()
+	api.Set("namespaces", "", "shop", corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"system": ""}}})
+	api.Set("pods", "shop", "hook", corev1.Pod{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"hook": ""}}})
+	for name, row := range map[string]struct {
+		edit func(*Webhook)
+		want bool
+	}{
+		"it intercepts all pods":  {func(*Webhook) {}, true},
+		"others are exempt":       {func(w *Webhook) { w.namespaces, w.objects = exempt("other"), exempt("other") }, true},
+		"its namespace is exempt": {func(w *Webhook) { w.namespaces = exempt("system") }, false},
+		"its pods are exempt":     {func(w *Webhook) { w.objects = exempt("hook") }, false},
+		"it intercepts no pods":   {func(w *Webhook) { w.rules = rule("*", "", "services") }, false},
+		"it has a second node":    {func(w *Webhook) { w.serving = append(w.serving, discoveryv1.Endpoint{NodeName: new("w-2")}) }, false},
+	} {
+		w := Webhook{
+			service: admissionv1.ServiceReference{Namespace: "shop"}, rules: rule("CREATE", "", "pods"),
+			serving: []discoveryv1.Endpoint{{NodeName: new("w-1"), TargetRef: &corev1.ObjectReference{Name: "hook"}}},
+		}
+		row.edit(&w)
+		guards, err := w.GuardsItself(t.Context(), &kube.Client{Interface: api.Clientset()})
+		if got := guards && w.OnlyNode() == "w-1"; got != row.want || err != nil {
+			t.Errorf("%s: %t, %v", name, got, err)
+		}
+	}
+}

@@ -19,17 +19,20 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
-// Webhook is a webhook that fails closed and cannot answer. The API server rejects every request
+// Webhook is a webhook that fails closed. While it is dead, the API server rejects every request
 // that it intercepts.
 type Webhook struct {
 	Kind          string `json:"kind"` // ValidatingWebhookConfiguration or MutatingWebhookConfiguration
 	Configuration string `json:"configuration"`
 	Name          string `json:"name"`
 	Service       string `json:"service"` // "namespace/name"
-	Why           string `json:"why"`     // completes "its Service ..."
+	Why           string `json:"why"`     // why it is dead, completing "its Service ..."; "" if it is not
 
-	service admissionv1.ServiceReference
-	rules   []admissionv1.RuleWithOperations
+	service             admissionv1.ServiceReference
+	rules               []admissionv1.RuleWithOperations
+	namespaces, objects *metav1.LabelSelector
+	conditional         bool // it has match conditions
+	serving             []discoveryv1.Endpoint
 }
 
 func (w Webhook) String() string {
@@ -73,9 +76,15 @@ func covers[T ~string](patterns []T, value T) bool {
 // servicesAtOnce bounds the Services that are read in parallel.
 const servicesAtOnce = 16
 
-// DeadWebhooks returns the webhooks that fail closed and whose Service cannot answer. It judges no
-// webhook that is called by URL: only the API server knows whether it reaches that.
+// DeadWebhooks returns those of Webhooks whose Service cannot answer.
 func DeadWebhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
+	hooks, err := Webhooks(ctx, client)
+	return slices.DeleteFunc(hooks, func(w Webhook) bool { return w.Why == "" }), err
+}
+
+// Webhooks returns the webhooks that fail closed. It omits those that are called by URL: only the
+// API server knows whether it reaches them.
+func Webhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
 	hooks, err := failingClosed(ctx, client)
 	if err != nil {
 		return nil, err
@@ -90,7 +99,8 @@ func DeadWebhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
 		group.Go(func() error {
 			service, endpoints, err := readService(ctx, client, served[0].service)
 			for _, w := range served {
-				w.Why = whyDead(service, endpoints, w.service.Port)
+				w.serving = serving(endpoints)
+				w.Why = w.whyDead(service)
 			}
 			return err
 		})
@@ -98,7 +108,7 @@ func DeadWebhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(hooks, func(w Webhook) bool { return w.Why == "" }), nil
+	return hooks, nil
 }
 
 // failingClosed lists the webhooks that fail closed, intercept something, and have a Service.
@@ -126,12 +136,18 @@ func failingClosed(ctx context.Context, client *kube.Client) ([]Webhook, error) 
 	}
 	for _, c := range mutating.Items {
 		for _, w := range c.Webhooks {
-			add(Webhook{Kind: "MutatingWebhookConfiguration", Configuration: c.Name, Name: w.Name, rules: w.Rules}, w.FailurePolicy, w.ClientConfig.Service)
+			add(Webhook{
+				Kind: "MutatingWebhookConfiguration", Configuration: c.Name, Name: w.Name,
+				rules: w.Rules, namespaces: w.NamespaceSelector, objects: w.ObjectSelector, conditional: len(w.MatchConditions) > 0,
+			}, w.FailurePolicy, w.ClientConfig.Service)
 		}
 	}
 	for _, c := range validating.Items {
 		for _, w := range c.Webhooks {
-			add(Webhook{Kind: "ValidatingWebhookConfiguration", Configuration: c.Name, Name: w.Name, rules: w.Rules}, w.FailurePolicy, w.ClientConfig.Service)
+			add(Webhook{
+				Kind: "ValidatingWebhookConfiguration", Configuration: c.Name, Name: w.Name,
+				rules: w.Rules, namespaces: w.NamespaceSelector, objects: w.ObjectSelector, conditional: len(w.MatchConditions) > 0,
+			}, w.FailurePolicy, w.ClientConfig.Service)
 		}
 	}
 	return hooks, nil
@@ -166,24 +182,30 @@ const (
 	defaultPort = 443
 )
 
-// whyDead returns "" if the Service may answer on the port.
-func whyDead(service *corev1.Service, endpoints []discoveryv1.EndpointSlice, port *int32) string {
-	port = cmp.Or(port, new(int32(defaultPort)))
+// whyDead returns "" if the Service may answer.
+func (w Webhook) whyDead(service *corev1.Service) string {
+	port := *cmp.Or(w.service.Port, new(int32(defaultPort)))
 	switch {
 	case service == nil:
 		return missing
 	case service.Spec.Type == corev1.ServiceTypeExternalName:
 		return ""
-	case !slices.ContainsFunc(service.Spec.Ports, func(p corev1.ServicePort) bool { return p.Port == *port }):
-		return fmt.Sprintf("has no port %d", *port)
+	case !slices.ContainsFunc(service.Spec.Ports, func(p corev1.ServicePort) bool { return p.Port == port }):
+		return fmt.Sprintf("has no port %d", port)
+	case len(w.serving) == 0:
+		return "has no ready pod"
 	}
-	for _, slice := range endpoints {
+	return ""
+}
+
+func serving(all []discoveryv1.EndpointSlice) (endpoints []discoveryv1.Endpoint) {
+	for _, slice := range all {
 		for _, e := range slice.Endpoints {
 			// kube-proxy falls back on endpoints that terminate but still serve.
 			if c := e.Conditions; c.Ready == nil || *c.Ready || c.Serving != nil && *c.Serving {
-				return ""
+				endpoints = append(endpoints, e)
 			}
 		}
 	}
-	return "has no ready pod"
+	return endpoints
 }

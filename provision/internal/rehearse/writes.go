@@ -2,6 +2,7 @@ package rehearse
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -85,12 +86,30 @@ func remedy(refusal *workload.Refusal, namespace string) string {
 
 // webhooks names the dead ones. Whether one stops the work is for the dry runs to say, because only
 // the API server applies all its selectors.
-func (r *rehearsal) webhooks(ctx context.Context) (found findings, err error) {
-	dead, err := admission.DeadWebhooks(ctx, r.client)
-	for _, w := range dead {
-		found = append(found, finding{warning: w.String() + ". Run: " + w.Fix()})
+func (r *rehearsal) webhooks(ctx context.Context) (findings, error) {
+	hooks, err := admission.Webhooks(ctx, r.client)
+	if err != nil {
+		return nil, err
 	}
-	return found, err
+	return each(hooks, func(w admission.Webhook) (finding, error) {
+		if w.Why != "" {
+			return finding{warning: w.String() + ". Run: " + w.Fix()}, nil
+		}
+		return r.dyingWebhook(ctx, w)
+	})
+}
+
+// dyingWebhook warns of a webhook that a drain stops for good. That is not certain: the new pod is
+// often admitted just before the old one ends.
+func (r *rehearsal) dyingWebhook(ctx context.Context, w admission.Webhook) (finding, error) {
+	if !slices.Contains(r.Drains, w.OnlyNode()) {
+		return finding{}, nil
+	}
+	if guards, err := w.GuardsItself(ctx, r.client); !guards {
+		return finding{}, err
+	}
+	return finding{warning: fmt.Sprintf("the webhook %s (%s %s) runs only on %s, and must admit its own pods. After that drain, it may reject all new pods for good. "+
+		"Give it a pod on another node, or exempt its namespace", w.Name, w.Kind, w.Configuration, w.OnlyNode())}, nil
 }
 
 func (r *rehearsal) aggregatedAPIs(ctx context.Context) (found findings, err error) {
