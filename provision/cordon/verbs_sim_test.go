@@ -17,9 +17,11 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/upgrade"
@@ -382,5 +384,38 @@ func TestAnInterruptedRebootDoesNotCostFinishedHostsTheirUpdates(t *testing.T) {
 		if got := []int{c.Host("lb-2").Boots(), c.Host("w-1").Boots(), c.Host("w-2").Boots()}; !slices.Equal(got, []int{1, 2, 1}) {
 			c.t.Errorf("%q have rebooted %d times", hosts, got)
 		}
+	})
+}
+
+func TestTheHookAfterAHostFollowsItsWorkloads(t *testing.T) {
+	onCluster(t, true, func(c cluster) {
+		var after []string
+		o := upgrade.Options{After: func(_ context.Context, host string) error { after = append(after, host); return nil }}
+		_, err := c.run(c.upgrading(o), map[string]func(){"w-1: drain": func() { c.setQuota(0) }})
+		c.wantError(err, "exceeded quota")
+		c.setQuota(2)
+		after = slices.DeleteFunc(after, func(host string) bool { return strings.HasPrefix(host, "cp-") })
+		after = append(after, "again")
+		c.mustRun(c.upgrading(o), nil)
+		if !slices.Equal(after, []string{"again", "w-1", "w-2"}) {
+			c.t.Errorf("the hook ran for %q", after)
+		}
+	})
+}
+
+func TestABrokenControlPlaneKeepsItsVerdict(t *testing.T) {
+	onCluster(t, false, func(c cluster) {
+		wantVerdict := func(want quorum.State) {
+			var unhealthy *gate.UnhealthyError
+			if _, err := c.run(rebooting(reboot.Options{Hosts: []string{"w-1"}}), nil); !errors.As(err, &unhealthy) || unhealthy.State != want {
+				c.t.Errorf("%v, want %s", err, want)
+			}
+		}
+		c.setNode("cp-2", clusters.WantedVersion, corev1.ConditionUnknown)
+		wantVerdict(quorum.Degraded)
+		c.MayLoseQuorum = true
+		c.WipeData("cp-2")
+		c.WipeData("cp-3")
+		wantVerdict(quorum.NoQuorum)
 	})
 }

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -29,7 +30,8 @@ func (u *clusterUpgrade) hookPhases(name string, program func(context.Context, s
 	for i := range phases {
 		phases[i].Done = func(ctx context.Context) (bool, error) {
 			due, err := u.needsUpgrade(ctx, ih)
-			return !due && !u.nodes[ih.Name].inProgress(u.Cluster.Spec.Kubernetes.Version), err
+			unfinished := u.nodes[ih.Name].inProgress(u.Cluster.Spec.Kubernetes.Version) || slices.Contains(u.awaited, ih.Name)
+			return !due && !unfinished, err
 		}
 	}
 	return phases

@@ -59,6 +59,7 @@ type clusterUpgrade struct {
 	work          rehearse.Work
 	untouched     untouchedNodes
 	misconfigured []string // see isMisconfigured
+	awaited       []string // Nodes whose evicted workloads an earlier run did not see return
 
 	due      hostCache[bool]          // whether the host needs the upgrade
 	binaries hostCache[[]bundle.Item] // the binaries to replace

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
@@ -148,7 +149,9 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 	}
 	registered := map[string]corev1.Node{}
 	for _, n := range list.Items {
-		registered[n.Name] = n
+		if registered[n.Name] = n; n.Annotations[cordon.Evicted] != "" {
+			u.awaited = append(u.awaited, n.Name)
+		}
 	}
 	u.untouched = findUntouched(list.Items, u.Session)
 	var mu sync.Mutex

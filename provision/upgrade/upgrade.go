@@ -50,8 +50,8 @@ func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 	return slices.Concat([]phase.Stage{
 		// Any balancer configuration is acceptable, because an upgrade writes none.
 		phase.One(node.PreflightWith(u.Kit, preflight.Options{})),
+		phase.One(u.ready()), // first: a master's broken etcd is the cause, its unready Node only a symptom
 		phase.One(u.rehearse()),
-		phase.One(u.ready()),
 	}, u.downloadOwnPackages(), []phase.Stage{
 		// One master at a time: unpacking loads its disk and CPU while it serves.
 		phase.InSequence(c.ControlPlanes(), u.stageBinaries),

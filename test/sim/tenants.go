@@ -83,7 +83,7 @@ func schedulableWorkers(api *kubeapi.Server) (names []string) {
 	for _, name := range api.Names("nodes") {
 		var n corev1.Node
 		typed(api.Get("nodes", "", name[1:]), &n)
-		if _, master := n.Labels["node-role.kubernetes.io/control-plane"]; !master && !n.Spec.Unschedulable && !strings.HasPrefix(n.Name, "cp-") {
+		if _, master := n.Labels["node-role.kubernetes.io/control-plane"]; !master && !n.Spec.Unschedulable {
 			names = append(names, n.Name)
 		}
 	}

@@ -10,7 +10,9 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
@@ -76,7 +78,9 @@ func (r *rehearsal) nodes(context.Context) (found findings, err error) {
 			found = append(found, r.unready(n.Name, "the kubelet of "+n.Name+" does not run", "on "+n.Name+": systemctl start kubelet"))
 		case !ready:
 			f := r.unready(n.Name, "Node "+n.Name+": "+state, "kubectl describe node "+n.Name)
-			f.mayPass = true
+			if f.mayPass = true; f.refusal != nil && kube.IsControlPlane(n) { // usually its own API server is down
+				f.refusal = unhealthy(quorum.Degraded, "Node "+n.Name+": "+state)
+			}
 			found = append(found, f)
 		}
 		if by := n.Annotations[kube.CordonedBy]; by != "" && n.Spec.Unschedulable && r.Drainer != nil && by != r.Drainer.Owner {
@@ -84,6 +88,11 @@ func (r *rehearsal) nodes(context.Context) (found findings, err error) {
 		}
 	}
 	return found, nil
+}
+
+// unhealthy is the refusal for a control plane that is not whole.
+func unhealthy(state quorum.State, problem string) error {
+	return fmt.Errorf("%w\nrun: ha-install status INVENTORY, which names the cause", &gate.UnhealthyError{State: state, Problems: []string{problem}})
 }
 
 func (r *rehearsal) unready(name, what, run string) finding {

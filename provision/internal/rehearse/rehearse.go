@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -142,6 +143,11 @@ func ask(ctx context.Context, s *session.Session, w Work) findings {
 	}
 	client, err := s.AnyAPI(ctx)
 	if err != nil {
+		if w.needsAPI() {
+			if v := s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}); !v.State.HasQuorum() {
+				err = unhealthy(v.State, "no API server is ready")
+			}
+		}
 		return append(askAll(ctx, questions), unanswered(question{about: "the cluster", needed: w.needsAPI()}, err))
 	}
 	r := &rehearsal{Work: w, session: s, client: client}
