@@ -69,6 +69,9 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	}
 	rc.full = rc.isFull(ctx)
 	rc.facts = rc.gather()
+	if err := rc.findDamage(ctx); err != nil {
+		return err
+	}
 	if err := status.RequireValidCertificates(ctx, rc.Session, rc.reusableMasters(), inventory.NotIn(rc.Cluster, rc.fullInventory.Spec.Hosts)); err != nil {
 		return err
 	}
@@ -124,6 +127,9 @@ func (rc *recovery) startMembers(ctx context.Context, run *phase.Runner) error {
 	switch {
 	case rc.way == WayBringBack:
 		if err := run.Run(ctx, rc.bringBack()); err != nil {
+			return err
+		}
+		if err := rc.requireRestartable(); err != nil {
 			return err
 		}
 		if err := run.Run(ctx, rc.awaitQuorum("brought back")); err != nil {

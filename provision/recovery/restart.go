@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
@@ -42,12 +43,14 @@ func (rc *recovery) restartUnresponsive() []phase.Stage {
 				if rc.way == WayBringBack { // delete the offline snapshot of an interrupted run
 					commands = append(commands, []string{"rm", "-rf", offlineDir})
 				}
+				watch := diagnose.NewWatch(time.Now(), diagnose.Etcd)
 				if err := system.RunAll(ctx, h, commands...); err != nil {
 					return err
 				}
 				waiting, cancel := context.WithTimeout(ctx, etcdWakeTimeout)
 				defer cancel()
-				if err := phase.Wait(waiting, rc.etcdAnswersAlone(ih)); err != nil {
+				if err := phase.Wait(waiting, rc.etcdAnswersAlone(ih, watch)); err != nil {
+					rc.noteCrash(err)
 					phase.Tell(ctx, fmt.Sprintf("%s: etcd does not come up with its existing data: %v", ih.Name, err))
 				}
 				return ctx.Err()
@@ -64,17 +67,23 @@ const etcdWakeTimeout = 2 * time.Minute
 
 // etcdAnswersAlone waits until a host's etcd answers. For WaySurvivor it gives up early: an etcd
 // that runs but stays silent is waiting for quorum.
-func (rc *recovery) etcdAnswersAlone(ih inventory.Host) phase.Check {
+func (rc *recovery) etcdAnswersAlone(ih inventory.Host, watch *diagnose.Watch) phase.Check {
 	serves := gate.EtcdServes(rc.Session, ih)
 	var since time.Time
 	return phase.Check{Name: serves.Name, Run: func(ctx context.Context) error {
 		err := serves.Run(ctx)
-		if err == nil || rc.way != WaySurvivor {
-			return err
+		if err == nil {
+			return nil
 		}
 		h, failed := rc.Host(ih.Name)
 		if failed != nil {
 			return failed
+		}
+		if crash := watch.Check(ctx, h); crash != nil {
+			return phase.Final(crash)
+		}
+		if rc.way != WaySurvivor {
+			return err
 		}
 		f, failed := state.ProbeRestoreFacts(ctx, ih, h)
 		switch {

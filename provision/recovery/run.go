@@ -50,6 +50,7 @@ type recovery struct {
 	mu          sync.Mutex
 	offline     []offlineSnapshot // offline snapshots of unresponsive members
 	offlineErrs []error           // errors of failed offline snapshots
+	crashes     []string          // the last words of woken members that cannot start with their data
 }
 
 // offlineSnapshot describes a snapshot taken from a copy of a host's etcd data.

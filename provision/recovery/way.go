@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
@@ -39,6 +40,9 @@ type recoveryMaster struct {
 	readOffline bool            // it has an offline snapshot instead
 	revision    int64           // from etcd or the offline snapshot
 	cluster     quorum.MemberID // etcd cluster ID
+	// damage is why etcd crashes with this data, or "". lastWords is how it says so.
+	damage    diagnose.Kind
+	lastWords string
 }
 
 // String describes the state for the operator.
@@ -63,6 +67,8 @@ func (s recoveryMaster) String() string {
 		return fmt.Sprintf("its etcd answers, revision %d", s.revision)
 	case s.readOffline:
 		return fmt.Sprintf("its etcd does not answer; its data exists, revision %d", s.revision)
+	case s.damage != "":
+		return s.damageText()
 	case s.data:
 		return "its etcd does not answer; its data exists"
 	}
@@ -97,14 +103,21 @@ func (f recoverFacts) names(which func(recoveryMaster) bool) []string {
 	return all
 }
 
-// survivors returns the masters whose data can be read or used for a rebuild.
+// survivors returns the masters whose data can be read or used for a rebuild. Data that has
+// gone back in time is still whole, and better than none.
 func (f recoverFacts) survivors() []string {
-	return f.names(func(m recoveryMaster) bool { return m.intact() && m.data && !m.abandonedData })
+	with := func(damage diagnose.Kind) []string {
+		return f.names(func(m recoveryMaster) bool { return m.intact() && m.data && !m.abandonedData && m.damage == damage })
+	}
+	if sound := with(""); len(sound) > 0 {
+		return sound
+	}
+	return with(diagnose.LogOutOfRange)
 }
 
 // restartable returns the masters that can run as members with their old data.
 func (f recoverFacts) restartable() []string {
-	return f.names(func(m recoveryMaster) bool { return m.intact() && (m.data && !m.abandonedData || m.oldDataAside) })
+	return f.names(func(m recoveryMaster) bool { return m.intact() && (m.data && !m.abandonedData && m.damage == "" || m.oldDataAside) })
 }
 
 func (s recoveryMaster) intact() bool {
@@ -187,11 +200,11 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 	case len(survivors) > 0 && f.backupAhead():
 		return WayBackup, fmt.Sprintf("the backup has revision %d of the same cluster, ahead of every remaining master", f.backupRevision), nil
 	case len(survivors) > 0:
-		return WaySurvivor, fmt.Sprintf("%s has its data, with every write that it knows to be committed", strings.Join(survivors, ", ")), nil
+		return WaySurvivor, f.withDamage(strings.Join(survivors, ", ") + " has its data, with every write that it knows to be committed"), nil
 	case f.missingFiles() != "":
 		return "", "", f.impossible("", f.missingFiles())
 	case f.backup != "":
-		return WayBackup, "no reachable master has its data", nil
+		return WayBackup, f.withDamage("no reachable master has its data"), nil
 	}
 	return "", "", f.impossible("", "no reachable master has its data, and there is no intact backup")
 }
@@ -236,7 +249,7 @@ func (f recoverFacts) impossible(way Way, why string) error {
 	if away := f.names(func(m recoveryMaster) bool { return m.unreachable }); len(away) > 0 {
 		run = "power " + strings.Join(away, ", ") + " on: nothing is lost if they were only off. Otherwise " + run
 	}
-	return &failure.ConflictError{What: what, Why: why, Run: run}
+	return &failure.ConflictError{What: what, Why: f.withDamage(why), Run: run}
 }
 
 // rebuilds reports whether the way rebuilds etcd, which loses later writes to old members.

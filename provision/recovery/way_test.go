@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
@@ -13,6 +14,12 @@ func TestChooseWay(t *testing.T) {
 	}
 	gone := func(name string) recoveryMaster { return recoveryMaster{name: name} }
 	away := func(name string) recoveryMaster { return recoveryMaster{name: name, unreachable: true} }
+	damaged := func(name string) recoveryMaster {
+		return recoveryMaster{name: name, data: true, damage: diagnose.DamagedData}
+	}
+	outOfRange := func(name string) recoveryMaster {
+		return recoveryMaster{name: name, data: true, damage: diagnose.LogOutOfRange}
+	}
 	of := func(cluster quorum.MemberID, m recoveryMaster) recoveryMaster { m.cluster = cluster; return m }
 	for _, test := range []struct {
 		says   string
@@ -26,6 +33,12 @@ func TestChooseWay(t *testing.T) {
 		{says: "two have lost their data, a backup is there", f: recoverFacts{backup: "x", masters: []recoveryMaster{with("a"), gone("b"), gone("c")}}, want: WaySurvivor},
 		{says: "two have their data and do not run", f: recoverFacts{masters: []recoveryMaster{{name: "a", data: true}, {name: "b", data: true}, away("c")}}, want: WayBringBack},
 		{says: "the same, and the operator wants the survivor", f: recoverFacts{masters: []recoveryMaster{{name: "a", data: true}, {name: "b", data: true}, away("c")}}, chosen: WaySurvivor, want: WaySurvivor},
+		{says: "two are damaged", f: recoverFacts{masters: []recoveryMaster{with("a"), damaged("b"), damaged("c")}}, want: WaySurvivor},
+		{says: "they cannot be brought back on request", f: recoverFacts{masters: []recoveryMaster{with("a"), damaged("b"), outOfRange("c")}}, chosen: WayBringBack, refuse: "cannot start with the data of b, c"},
+		{says: "one is damaged, and two are stopped", f: recoverFacts{masters: []recoveryMaster{{name: "a", data: true}, {name: "b", data: true}, damaged("c")}}, want: WayBringBack},
+		{says: "all are damaged", f: recoverFacts{backup: "x", masters: []recoveryMaster{damaged("a"), damaged("b"), damaged("c")}}, want: WayBackup},
+		{says: "the same without a backup", f: recoverFacts{masters: []recoveryMaster{damaged("a"), damaged("b"), damaged("c")}}, refuse: "cannot start with the data of a, b, c"},
+		{says: "old data is better than none", f: recoverFacts{masters: []recoveryMaster{outOfRange("a"), damaged("b"), damaged("c")}}, want: WaySurvivor},
 		{says: "all data is lost", f: recoverFacts{backup: "x", masters: []recoveryMaster{gone("a"), gone("b"), gone("c")}}, want: WayBackup},
 		{says: "all data is lost, and there is no backup", f: recoverFacts{masters: []recoveryMaster{gone("a"), gone("b"), away("c")}}, refuse: "power c on"},
 		{says: "the survivor lacks its keys", f: recoverFacts{masters: []recoveryMaster{{name: "a", data: true, missingFile: "/etc/kubernetes/pki/ca.key"}, away("b"), away("c")}}, refuse: "restore that file"},

@@ -10,7 +10,11 @@ import (
 const wordsDir = "/var/log/last-words/"
 
 // Says makes a component crash with these words whenever it is down. Without them it is silent.
-func (h *Host) Says(component, words string) { h.Put(wordsDir+component, 0o600, words) }
+func (h *Host) Says(component, words string) {
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	h.Put(wordsDir+component, 0o600, words)
+}
 
 // LastWords answers status.LastWordsScript. A component that crashes has always just done so.
 func (h *Host) LastWords(args []string) ([]byte, error) {

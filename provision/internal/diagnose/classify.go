@@ -43,7 +43,8 @@ var endings = []sign{
 	signOf(DamagedData, Etcd, `invalid database|checksum error|file size too small|invalid freelist page|freepages: failed|`+
 		`assertion failed: (Page|page|can't get freelist)|page \d+ already freed|unexpected fault address|SIGBUS|`+
 		`(wal|walpb|snap): (crc mismatch|file not found|snapshot (not found|mismatch)|slice bounds|max entry size|conflicting metadata)|`+
-		`failed to recover v3 backend|failed to find database snapshot|failed to (read|repair) WAL|database file \(.*\) of the backend is missing|data inconsistency`),
+		`failed to recover v3 backend|failed to find database snapshot|failed to (read|repair) WAL|database file \(.*\) of the backend is missing|`+
+		`does not match with snapshot|failed to unmarshal mvccpb|range failed to find revision pair|data inconsistency`),
 	signOf(Removed, Etcd, `permanently removed from the cluster|has already been bootstrapped|member count is unequal`),
 
 	signOf(Swap, Kubelet, `running with swap on is not supported`),

@@ -56,6 +56,8 @@ func TestLastWords(t *testing.T) {
 		{"HAProxy has a bad file", HAProxy, "[ALERT]    (9) : config : parsing [/etc/haproxy/haproxy.cfg:9] : unknown keyword 'x'\n[ALERT]    (9) : config : Fatal errors found in configuration.", BadConfig, "haproxy.cfg:9"},
 		{"HAProxy's port is taken", HAProxy, "[ALERT]    (9) : Binding [/etc/haproxy/haproxy.cfg:20] for frontend api: cannot bind socket (Address already in use) for [0.0.0.0:6443]", PortInUse, "6443"},
 		{"keepalived has a bad file", Keepalived, "(Line 3) Unknown keyword 'x'\nStopped Keepalived v2.2.7", BadConfig, "Unknown keyword"},
+		{"or a wrong interface", Keepalived, "pid 6508 exited with permanent error CONFIG. Terminating\nStopped Keepalived v2.2.7", BadConfig, "permanent error"},
+		{"a kubelet's port is taken", Kubelet, `E1226 18:00:00.000000 1 server.go:1] "Failed to listen and serve" err="listen tcp 0.0.0.0:10250: bind: address already in use"`, PortInUse, "10250"},
 		{"unknown words are quoted", APIServer, "I1226 starting\npanic: the moon is full\nexit", Unknown, "panic: the moon is full"},
 		{"without secrets or escapes", APIServer, "Error: \x1b[31mno\x07 token=hunter22 secret: c2VjcmV0IGlzIHNlY3VyZSwgb3IgaXMgaXQ/Cg==", Unknown, "Error: no token=[removed] [removed]"},
 		{"and not at any length", APIServer, "Error: " + strings.Repeat("ä ", 900) + "the reason", Unknown, "the reason"},
