@@ -29,7 +29,11 @@ func newStatus() *cobra.Command {
 		Short: "Show cluster health: quorum, control plane, balancers, certificates",
 		Long: `status queries every host over SSH, so it works without an API server, a balancer
 or the pod network. It answers within five seconds, even with dead hosts. Raise
---timeout for slow hosts. The exit code is the verdict.
+--timeout for slow hosts. The exit code is the verdict. A check that could not be
+made is a problem.
+
+The problems begin with their likely cause and the command that fixes it. To find
+the cause, status reads the logs of the components that are down.
 
 --watch repeats the check over open connections, reconnects to hosts that return,
 and reports changes. The exit code is the last verdict. On a terminal the output
@@ -68,9 +72,9 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 		defer s.Close()
 		view := tables.NewStatusView(c.OutOrStdout(), output == "json", watch)
 		if watch {
-			return watchStatus(c.Context(), s, view, interval)
+			return watchStatus(c.Context(), s, view, args[0], interval)
 		}
-		st := status.Collect(c.Context(), s)
+		st := status.Collect(c.Context(), s).WithInventory(args[0])
 		if output == "prometheus" {
 			err = metrics.Write(c.OutOrStdout(), st)
 		} else {
@@ -83,10 +87,10 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 
 // watchStatus shows the status repeatedly until ctx ends, and returns the last
 // verdict as an error. It redials disconnected hosts in the background.
-func watchStatus(ctx context.Context, s *session.Session, view *tables.StatusView, interval time.Duration) error {
+func watchStatus(ctx context.Context, s *session.Session, view *tables.StatusView, inventory string, interval time.Duration) error {
 	last := quorum.Unknown
 	for {
-		st := status.Collect(ctx, s)
+		st := status.Collect(ctx, s).WithInventory(inventory)
 		if ctx.Err() != nil { // discard the interrupted round
 			return exitcode.StatusError(last)
 		}
@@ -121,6 +125,9 @@ Durations are in seconds, and their names end in "Seconds".
   dns          for each node: its DNS pod, the lookup time, and the other nodes
                whose pods it reached
   scheduledBackups  the interval, masters with a timer, the newest backup and its age
+  causes       what explains the problems, the likeliest first: kind, host,
+               component, text, lastWords, command, runOn (the host for the
+               command), fixes (false if the command only shows more), note
   problems     one sentence per problem; warnings: what needs attention
   thresholds   those that were crossed, with value and limits
   changes      since the previous round, with --watch`

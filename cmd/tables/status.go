@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/templates"
 )
 
 func writeStatusJSON(out io.Writer, st status.Status, oneLine bool) error {
@@ -43,13 +44,13 @@ func renderStatus(out io.Writer, st status.Status) error {
 		fmt.Fprintf(out, "\nendpoint %s: answered by %s (asked from %s)\n", st.Endpoint.Address, strings.Join(st.Endpoint.Backends, ", "), probeSources(st.Endpoint))
 	}
 	if b := st.Backups; b != nil {
-		fmt.Fprintf(out, "\nbackups every %s by %s: %s\n", b.Every.Duration(), strings.Join(b.Masters, ", "), newestBackup(b))
+		fmt.Fprintf(out, "\nbackups %s by %s: %s\n", templates.BackupConfig{Every: b.Every.Duration(), Cron: b.Cron}.When(), strings.Join(b.Masters, ", "), newestBackup(b))
 	}
 	for _, r := range st.Running {
 		fmt.Fprintf(out, "\nrunning for %s: %s, on %s (`history` shows it)\n", r.Age, r.Holder, strings.Join(r.Hosts, ", "))
 	}
 	renderList(out, "warnings", nonQuorumWarnings(st))
-	renderList(out, "problems", st.Problems)
+	renderProblems(out, st)
 	_, err := fmt.Fprintf(out, "\n%s  (%s)\n", st.State, st.Took)
 	return err
 }

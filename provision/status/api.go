@@ -20,6 +20,7 @@ import (
 
 // apiState is what the API knows of the cluster.
 type apiState struct {
+	client    *kube.Client // that answered; nil if none did
 	nodes     []corev1.Node
 	pods      map[string]map[string]string
 	leaders   []kube.Leader
@@ -43,7 +44,7 @@ func queryAPIState(ctx context.Context, ready <-chan *kube.Client) apiState {
 }
 
 func queryAPIServer(ctx context.Context, client *kube.Client) (apiState, error) {
-	var a apiState
+	a := apiState{client: client}
 	var nodesErr, podsErr, firewallsErr error
 	var wg sync.WaitGroup
 	wg.Go(func() { a.leaders, a.leaderErr = client.Leaders(ctx) })
@@ -89,7 +90,7 @@ func (a apiState) fill(st *Status, plugin inventory.CNIPlugin) {
 				h.Pods = maps.Clone(a.pods[n.Name])
 			}
 		}
-		if h.SSH != OK || h.Node != "Ready" { // report the node's problem, not its effect on pods
+		if h.SSH != OK || h.Node != nodeReady { // report the node's problem, not its effect on pods
 			if st.DNS != nil {
 				st.DNS.Omit(h.Name)
 			}

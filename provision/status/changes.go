@@ -46,7 +46,7 @@ func (st Status) trackedValues() []statusValue {
 	for _, h := range st.Hosts {
 		for _, part := range []statusValue{
 			{"ssh", h.SSH}, {"apiserver", h.APIServer}, {"controller-manager", h.ControllerManager}, {"scheduler", h.Scheduler},
-			{"kubelet", h.Kubelet}, {"node", h.Node},
+			{"containerd", h.Containerd}, {"kubelet", h.Kubelet}, {"node", h.Node},
 		} {
 			w = append(w, statusValue{h.Name + " " + part.what, coarseState(part.is)})
 		}

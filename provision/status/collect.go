@@ -2,19 +2,14 @@ package status
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/state"
-	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -30,7 +25,12 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		At:             began.UTC(),
 		Hosts:          make([]HostStatus, len(s.Cluster.Spec.Hosts)),
 		backupInterval: s.Cluster.Spec.Backup.Every(),
+		backupCron:     s.Cluster.Spec.Backup.Cron(),
+		adopted:        s.Cluster.IsAdopted(),
 	}
+	ctx, stop := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(timing.StatusBudget)))
+	defer stop()
+	logs := &logReader{session: s, ctx: ctx, hosts: map[string]*hostLogs{}}
 	looking, enough := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(timing.StatusEtcdBudget)))
 	defer enough()
 	asked, cancel := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(timing.StatusHostBudget)))
@@ -43,9 +43,13 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	probes := newMasterProbes(s.Cluster)
 	for i, ih := range s.Cluster.Spec.Hosts {
 		st.Hosts[i] = HostStatus{Name: ih.Name, Role: ih.Role, Balances: s.Cluster.Balances(ih), SSH: OK}
-		wg.Go(func() { collectHostStatus(asked, s, ih, &st.Hosts[i], probes) })
+		wg.Go(func() { (&hostChecks{session: s, ih: ih, st: &st.Hosts[i], logs: logs}).run(asked, probes) })
 		if ih.Role == inventory.RoleControlPlane {
-			apis.Go(func() { st.Hosts[i].APIServer = apiServerStatus(asked, s, ih, ready) })
+			apis.Go(func() {
+				if st.Hosts[i].APIServer = apiServerStatus(asked, s, ih, ready); st.Hosts[i].APIServer != OK {
+					logs.request(ih)
+				}
+			})
 		}
 	}
 	wg.Go(func() {
@@ -55,6 +59,9 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	var known apiState
 	wg.Go(func() {
 		known = queryAPIState(asked, ready)
+		if known.client != nil {
+			wg.Go(func() { st.extensions = findDeadExtensions(looking, known.client) })
+		}
 		st.DNS = dnsStatus(looking, s, known)
 	})
 	wg.Go(func() { st.Endpoint = endpointStatus(asked, s, probes) })
@@ -63,6 +70,10 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		known.leaders[i].Node, _ = s.MasterByHostname(asked, l.Node)
 	}
 	known.fill(&st, s.Cluster.Spec.Network.CNI.Plugin)
+	if known.client != nil {
+		compareNodes(&st, s.Cluster, known.nodes)
+	}
+	logs.finish(&st)
 	st.Running = runningOperations(st.Hosts)
 	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
 	st.Evaluate()
@@ -84,87 +95,4 @@ func runningOperations(hosts []HostStatus) []Running {
 		all[i].Age = max(all[i].Age, units.Seconds(h.held.Age))
 	}
 	return all
-}
-
-// collectHostStatus asks one host everything that needs no API server.
-func collectHostStatus(ctx context.Context, s *session.Session, ih inventory.Host, st *HostStatus, probes *masterProbes) {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		st.SSH = err.Error()
-		probes.put(ih.Name, nil)
-		return
-	}
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		p, err := probeHost(ctx, h, ih.Role)
-		if err != nil {
-			probes.put(ih.Name, nil)
-			if isNoAnswer(err) {
-				st.SSH = "connected, but a command got no answer: " + err.Error()
-			}
-			return
-		}
-		probes.put(ih.Name, &p)
-		st.BootID, st.Uptime = p.bootID, units.Seconds(p.uptime)
-		st.Clock = &Clock{Offset: units.Seconds(p.offset), Within: units.Seconds(p.offsetUncertainty)}
-		st.EtcdDataGone, st.Disks, st.Certificates, st.pending = p.etcdEmpty, p.disks, p.certificates, p.pending
-		if len(p.certificates) > 0 {
-			st.Expires = &p.certificates[0]
-		}
-	})
-	wg.Go(func() { st.held, _ = h.Holder(ctx) }) // other probes report an unresponsive host
-	if st.Balances {
-		wg.Go(func() { balancerStatus(ctx, s, h, st) })
-	}
-	switch ih.Role {
-	case inventory.RoleLoadBalancer:
-	case inventory.RoleControlPlane:
-		wg.Go(func() { st.ControllerManager = statusText(kube.ControllerManagerHealthz(ctx, h)) })
-		wg.Go(func() { st.Scheduler = statusText(kube.SchedulerReadyz(ctx, h)) })
-		wg.Go(func() { st.Schedule, _ = readScheduleStatus(ctx, h) }) // a warning at most; other probes report an unresponsive host
-		wg.Go(func() { st.note, _ = state.ReadRestoreNote(ctx, h) })
-		fallthrough
-	default:
-		wg.Go(func() { st.Kubelet = statusText(kube.KubeletHealthz(ctx, h)) })
-	}
-	wg.Wait()
-}
-
-// isNoAnswer reports whether err means that a host did not answer at all.
-func isNoAnswer(err error) bool {
-	var unreachable *host.UnreachableError
-	return errors.As(err, &unreachable) || errors.Is(err, host.ErrConnectionLost) || errors.Is(err, context.DeadlineExceeded)
-}
-
-func balancerStatus(ctx context.Context, s *session.Session, h host.Reader, st *HostStatus) {
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	st.Units = map[string]string{}
-	for _, unit := range []string{"haproxy", "keepalived"} {
-		wg.Go(func() {
-			up, err := system.UnitActive(ctx, h, unit)
-			state := statusText(err)
-			if err == nil && !up {
-				state = "not active"
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			st.Units[unit] = state
-		})
-	}
-	wg.Go(func() {
-		v, err := balancer.APIServerBackend.ReadState(ctx, h)
-		if err != nil {
-			st.BackendErr = statusText(err)
-			return
-		}
-		st.Backend = &v
-	})
-	if vip := s.Cluster.Spec.LoadBalancer.VIP; vip != "" {
-		wg.Go(func() {
-			_, err := system.InterfaceOf(ctx, h, vip)
-			st.HoldsVIP = err == nil
-		})
-	}
-	wg.Wait()
 }

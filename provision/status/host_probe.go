@@ -96,6 +96,8 @@ type Disk struct {
 	TotalBytes int64   `json:"totalBytes"`
 	FreeBytes  int64   `json:"freeBytes"` // available to non-root users
 	Used       float64 `json:"usedRatio"`
+	InodesUsed float64 `json:"inodesUsedRatio,omitempty"`
+	ReadOnly   bool    `json:"readOnly,omitempty"`
 }
 
 // Expiry records when a certificate on a host expires.
@@ -115,12 +117,12 @@ var expiryFiles = []string{
 	"/var/lib/kubelet/pki/kubelet-client-current.pem",
 }
 
-// probeHost runs HostProbeScript with the disks and certificates of the host's role.
+// probeHost runs HostProbeScript with the certificates of the host's role. probeNode knows more disks.
 func probeHost(ctx context.Context, h host.Reader, role inventory.Role) (hostProbe, error) {
 	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance", "disk=/"}
 	switch role {
 	case inventory.RoleControlPlane:
-		argv = append(argv, "disk="+kubehost.EtcdDir, "etcd="+layout.EtcdManifest, "emulates="+layout.APIServerManifest, "rotation="+layout.RotationFile)
+		argv = append(argv, "etcd="+layout.EtcdManifest, "emulates="+layout.APIServerManifest, "rotation="+layout.RotationFile)
 		for _, file := range expiryFiles {
 			argv = append(argv, "cert="+file)
 		}

@@ -27,8 +27,8 @@ const (
 	diskRefuse        = 0.95
 )
 
-// Evaluate derives State, Operations, Problems, Warnings and Thresholds from the observed
-// facts. It is deterministic.
+// Evaluate derives State, Operations, Causes, Problems, Warnings and Thresholds from the
+// observed facts. It is deterministic.
 func (st *Status) Evaluate() {
 	c := evaluation{st: st, problems: []string{}, warnings: append([]string{}, st.Quorum.Warnings...), crossed: append([]quorum.Crossing{}, st.Quorum.Crossed...)}
 	masters := 0
@@ -63,6 +63,11 @@ func (st *Status) Evaluate() {
 	if st.LeaderErr != "" {
 		c.problem("leaders: %s", st.LeaderErr)
 	}
+	c.extensions()
+	if len(st.unlisted) > 0 {
+		c.warn("the cluster has Nodes that the inventory lacks, and they were not checked: %s", st.unlisted)
+	}
+	st.Causes = c.causes()
 	st.Problems, st.Warnings, st.Thresholds = c.problems, c.warnings, c.crossed
 	st.Operations = c.operations()
 	if st.State = st.Quorum.State; st.State == quorum.Pass && len(st.Problems) > 0 {
@@ -81,7 +86,7 @@ func (c *evaluation) host(h HostStatus) {
 	}
 	for _, part := range []struct{ name, state, good string }{
 		{"apiserver", h.APIServer, OK}, {"controller-manager", h.ControllerManager, OK}, {"scheduler", h.Scheduler, OK},
-		{"kubelet", h.Kubelet, OK}, {"node", h.Node, "Ready"}, {"network policy pod", h.NetworkPolicy, OK},
+		{"containerd", h.Containerd, OK}, {"kubelet", h.Kubelet, OK}, {"node", h.Node, nodeReady}, {"network policy pod", h.NetworkPolicy, OK},
 	} {
 		if part.state != "" && part.state != part.good {
 			c.problem("%s: %s: %s", h.Name, part.name, part.state)
@@ -99,14 +104,45 @@ func (c *evaluation) host(h HostStatus) {
 	}
 	c.checkBackend(h)
 	c.certificates(h)
-	for _, d := range h.Disks {
-		if d.Used >= diskWarn {
+	c.disks(h)
+	c.node(h)
+	for _, file := range h.StrayManifests {
+		c.problem("%s: %s defines a static pod a second time", h.Name, file)
+	}
+	for _, text := range h.outdated {
+		c.warn("%s: %s; if that lasts, run ha-install upgrade INVENTORY", h.Name, text)
+	}
+	for _, text := range h.Unchecked {
+		c.problem("%s: could not check %s", h.Name, text)
+	}
+	if h.logs.err != nil {
+		c.warn("%s: could not read its logs, which may name the cause: %s", h.Name, statusText(h.logs.err))
+	}
+}
+
+func (c *evaluation) disks(h HostStatus) {
+	cross := func(what string, used float64, text string) {
+		if used >= diskWarn {
 			c.addCrossing(quorum.Crossing{
-				Subject: h.Name, What: "disk " + d.Path, Value: d.Used, Unit: "ratio", Warn: diskWarn, Refuse: diskRefuse, Refuses: d.Used >= diskRefuse,
-				Text: fmt.Sprintf("%s: the file system of %s is %.0f %% full", h.Name, d.Path, d.Used*100),
+				Subject: h.Name, What: what, Value: used, Unit: "ratio", Warn: diskWarn, Refuse: diskRefuse, Refuses: used >= diskRefuse, Text: h.Name + ": " + text,
 			})
 		}
 	}
+	for _, d := range h.Disks {
+		cross("disk "+d.Path, d.Used, diskText(d))
+		cross("inodes "+d.Path, d.InodesUsed, inodesText(d))
+		if d.ReadOnly {
+			c.problem("%s: the file system of %s is read-only", h.Name, d.Path)
+		}
+	}
+}
+
+func diskText(d Disk) string {
+	return fmt.Sprintf("the file system of %s is %.0f %% full", d.Path, d.Used*100)
+}
+
+func inodesText(d Disk) string {
+	return fmt.Sprintf("the file system of %s has used %.0f %% of its inodes", d.Path, d.InodesUsed*100)
 }
 
 const renewRemedy = ": run ha-install certs renew INVENTORY"
@@ -184,6 +220,14 @@ func clockCrossing(who string, off time.Duration, refuses bool, text string) quo
 
 // restore reports an interrupted restore or recovery, which blocks other commands.
 func (c *evaluation) restore() {
+	if n, on := c.unfinishedRestore(); n != nil {
+		c.problem("a %s is unfinished, started by %s at %s (%s): it blocks all other changes to the cluster; run %s",
+			n.Verb, n.By, n.Began.UTC().Format(time.DateTime+"Z"), strings.Join(on, ", "), n.ResumeCommand())
+	}
+}
+
+// unfinishedRestore returns the note of an interrupted restore, or nil, and the hosts that have it.
+func (c *evaluation) unfinishedRestore() (*state.RestoreNote, []string) {
 	seen := map[string]state.Master{}
 	for _, h := range c.st.Hosts {
 		if h.note != nil {
@@ -191,10 +235,7 @@ func (c *evaluation) restore() {
 		}
 	}
 	state.DropSuperseded(seen)
-	if n, on := state.UnfinishedRestore(seen); n != nil {
-		c.problem("a %s is unfinished, started by %s at %s (%s): it blocks all other changes to the cluster; run %s",
-			n.Verb, n.By, n.Began.UTC().Format(time.DateTime+"Z"), strings.Join(on, ", "), n.ResumeCommand())
-	}
+	return state.UnfinishedRestore(seen)
 }
 
 // pendingDecisions warns of operations that are easily forgotten half way.

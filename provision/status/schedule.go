@@ -60,6 +60,7 @@ const (
 func (c *evaluation) backups() {
 	st := c.st
 	var all ScheduledBackups
+	var config templates.BackupConfig
 	var since time.Time
 	var without []string
 	for _, h := range st.Hosts {
@@ -72,7 +73,7 @@ func (c *evaluation) backups() {
 			continue
 		}
 		all.Masters = append(all.Masters, h.Name)
-		all.Every = units.Seconds(s.config.Every)
+		config, all.Every, all.Cron = s.config, units.Seconds(s.config.Every), s.config.Cron
 		if s.Last != nil && (all.Newest == nil || s.Last.Period.After(all.Newest.Period)) {
 			all.Newest = s.Last
 		}
@@ -84,8 +85,8 @@ func (c *evaluation) backups() {
 	}
 	switch {
 	case len(all.Masters) == 0 && st.backupInterval > 0 && len(without) > 0:
-		c.warn("the inventory schedules a backup every %s, but no master has the timer for it: run ha-install backup schedule INVENTORY",
-			st.backupInterval)
+		c.warn("the inventory schedules a backup %s, but no master has the timer for it: run ha-install backup schedule INVENTORY",
+			templates.BackupConfig{Every: st.backupInterval, Cron: st.backupCron}.When())
 	case len(all.Masters) > 0 && len(without) > 0:
 		c.warn("%s: no timer for scheduled backups, which %s have: run ha-install backup schedule INVENTORY",
 			strings.Join(without, ", "), strings.Join(all.Masters, ", "))
@@ -94,18 +95,17 @@ func (c *evaluation) backups() {
 		return
 	}
 	st.Backups = &all
-	limit := 2 * all.Every.Duration()
 	if all.Newest == nil {
-		if !since.IsZero() && st.At.Sub(since) > limit {
-			c.warn("no scheduled backup was made since %s, although one is due every %s: journalctl -u %s on a master says why",
-				since.UTC().Format(time.DateTime), all.Every.Duration(), templates.BackupService)
+		if !since.IsZero() && config.Overdue(since, st.At) {
+			c.warn("no scheduled backup was made since %s, although one is due %s: journalctl -u %s on a master says why",
+				since.UTC().Format(time.DateTime), config.When(), templates.BackupService)
 		}
 		return
 	}
 	all.Age = units.Seconds(st.At.Sub(all.Newest.Time).Round(time.Second))
-	if all.Age.Duration() > limit {
-		c.warn("the newest scheduled backup is %s old, and one is due every %s: journalctl -u %s on a master says why",
-			all.Age.Duration(), all.Every.Duration(), templates.BackupService)
+	if config.Overdue(all.Newest.Time, st.At) {
+		c.warn("the newest scheduled backup is %s old, and one is due %s: journalctl -u %s on a master says why",
+			all.Age.Duration(), config.When(), templates.BackupService)
 	}
 }
 

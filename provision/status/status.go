@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/state"
@@ -39,6 +40,8 @@ type Status struct {
 	Running   []Running    `json:"running,omitempty"`
 	Leaders   []LeaderName `json:"leaders,omitempty"`
 	LeaderErr string       `json:"leaderError,omitempty"`
+	// Causes explain the Problems, the likeliest first. It may be empty although there are problems.
+	Causes []Cause `json:"causes"`
 	// Problems make the State DEGRADED at least; Warnings do not. A sentence each.
 	Problems []string `json:"problems"`
 	Warnings []string `json:"warnings"`
@@ -50,6 +53,10 @@ type Status struct {
 	Changes []Change `json:"changes,omitempty"`
 
 	backupInterval time.Duration // the inventory's backup interval; 0 for none
+	backupCron     string
+	adopted        bool
+	unlisted       unlisted.Nodes
+	extensions     extensions
 }
 
 // Running is an operation in progress, according to the host locks.
@@ -95,6 +102,7 @@ type HostStatus struct {
 	ControllerManager string            `json:"controllerManager,omitempty"`
 	Scheduler         string            `json:"scheduler,omitempty"`
 	Kubelet           string            `json:"kubelet,omitempty"`
+	Containerd        string            `json:"containerd,omitempty"`
 	Node              string            `json:"node,omitempty"`          // "Ready", or why not
 	Version           string            `json:"version,omitempty"`       // of the kubelet
 	Pods              map[string]string `json:"pods,omitempty"`          // static pods by component
@@ -106,6 +114,13 @@ type HostStatus struct {
 	// did not answer; BackendErr says why.
 	Backend    *haproxy.View `json:"backend,omitempty"`
 	BackendErr string        `json:"backendError,omitempty"`
+
+	// Conditions are the Node's conditions that should not hold.
+	Conditions []Condition `json:"conditions,omitempty"`
+	// StrayManifests are files that define one of the control plane's static pods a second time.
+	StrayManifests []string `json:"strayManifests,omitempty"`
+	// Unchecked lists the checks that could not be made, each with the reason.
+	Unchecked []string `json:"unchecked,omitempty"`
 
 	BootID string        `json:"bootID,omitempty"`
 	Uptime units.Seconds `json:"uptimeSeconds,omitempty"`
@@ -120,6 +135,12 @@ type HostStatus struct {
 	held    *host.BusyError
 	note    *state.RestoreNote // the host's restore note, if any
 	pending pendingDecisions
+
+	upgrading bool
+	outdated  []string          // sentences about processes that have not read their files
+	pem       map[string][]byte // certificates, by file
+	nodeFacts nodeFacts
+	logs      hostLogs // read only if the host has symptoms
 }
 
 // Clock compares a host's clock with the local one.
@@ -131,9 +152,14 @@ type Clock struct {
 // OK is the state of a component that is healthy.
 const OK = "ok"
 
+const (
+	notActive      = "not active"
+	noAnswerInTime = "no answer in time"
+)
+
 func statusText(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "no answer in time"
+		return noAnswerInTime
 	}
 	if err != nil {
 		return err.Error()
@@ -160,7 +186,8 @@ type ScheduleStatus struct {
 // ScheduledBackups summarizes the scheduled backups of all masters.
 type ScheduledBackups struct {
 	Every   units.Seconds `json:"everySeconds"`
-	Masters []string      `json:"masters"` // that have the timer
+	Cron    string        `json:"cron,omitempty"` // the schedule, if it is a cron expression; Every is then the longest gap
+	Masters []string      `json:"masters"`        // that have the timer
 	// Newest is the latest recorded backup, or nil. It is stored on the master that it names
 	// and at each copy location without an error.
 	Newest *schedule.BackupRecord `json:"newest,omitempty"`

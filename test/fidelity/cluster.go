@@ -27,7 +27,7 @@ import (
 // Master returns the claims about a master in a cluster of three. They undo their changes to
 // etcd and the API.
 func Master() []Claim {
-	return slices.Concat(nodes(), members(), care(), objects(), moving(), fences(), adoption())
+	return slices.Concat(nodes(), members(), care(), objects(), moving(), fences(), adoption(), []Claim{staticPods()})
 }
 
 func nodes() []Claim {
@@ -320,6 +320,8 @@ func objects() []Claim {
 			return strings.Join(all, " ") + " " + seen(errors.Join(c.ControlPlaneRunning(ctx, s.Host.Name()), c.FlannelRuns(ctx, names...)))
 		}), "cp-1trueReady cp-2trueReady cp-3trueReady w-1falseReady done"},
 		namesResolve(),
+		logsAreFound(),
+		dataDirectoriesAreFound(),
 		{"one scheduler and one controller-manager lead", []string{"GET"}, in(func(ctx context.Context, _ *Scene, c *kube.Client) string {
 			leaders, err := c.Leaders(ctx)
 			return fmt.Sprint(len(leaders), " ", seen(err))

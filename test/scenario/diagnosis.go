@@ -8,4 +8,5 @@ import (
 // teachDiagnosis registers the scripts that find out why a component is down.
 func teachDiagnosis(w *sim.World) {
 	w.Script(status.LastWordsScript, (*sim.Host).LastWords)
+	w.Script(status.NodeProbeScript, (*sim.Host).NodeProbe)
 }

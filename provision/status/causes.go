@@ -1,0 +1,253 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/quorum"
+)
+
+// Cause is a fault that explains problems, with what to do about it.
+type Cause struct {
+	Kind      string `json:"kind"` // a fixed word, such as "disk-full"
+	Host      string `json:"host,omitempty"`
+	Component string `json:"component,omitempty"`
+	Text      string `json:"text"`
+	LastWords string `json:"lastWords,omitempty"` // from the component's log
+	// Command is a line for a shell. INVENTORY stands for the inventory's path; see WithInventory.
+	Command string `json:"command"`
+	RunOn   string `json:"runOn,omitempty"` // the host on which root runs Command; "" for this machine
+	// Fixes is false if Command only shows more. Note then says what to do.
+	Fixes bool   `json:"fixes"`
+	Note  string `json:"note,omitempty"`
+
+	vague bool // another cause may explain it
+}
+
+// WithInventory returns the status with the inventory's path in the commands of its causes.
+func (st Status) WithInventory(path string) Status {
+	st.Causes = slices.Clone(st.Causes)
+	for i := range st.Causes {
+		if c := &st.Causes[i]; strings.HasPrefix(c.Command, "ha-install ") && path != "-" { // standard input cannot be read again
+			c.Command = strings.ReplaceAll(c.Command, " INVENTORY", " "+shellWord(path))
+		}
+	}
+	return st
+}
+
+const (
+	applyCommand     = "ha-install apply INVENTORY"
+	preflightCommand = "ha-install preflight INVENTORY"
+)
+
+// fixedBy gives the cause a command for this machine that fixes it.
+func (c Cause) fixedBy(command string) Cause {
+	c.Command, c.Fixes = command, true
+	return c
+}
+
+// shownBy gives the cause a command that shows more, and says what to do.
+func (c Cause) shownBy(command, note string) Cause {
+	c.Command, c.Note = command, note
+	return c
+}
+
+// onHost makes the command one for the cause's host.
+func (c Cause) onHost() Cause {
+	c.RunOn = c.Host
+	return c
+}
+
+func (c Cause) noting(note string) Cause {
+	c.Note = note
+	return c
+}
+
+func (c Cause) uncertain() Cause {
+	c.vague = true
+	return c
+}
+
+// causes explains the problems, the likeliest first. Whatever stands earlier can bring about
+// what stands later, but not the other way round.
+func (c *evaluation) causes() []Cause {
+	if len(c.problems) == 0 && c.st.Quorum.State == quorum.Pass {
+		return []Cause{}
+	}
+	all := slices.Concat(
+		c.operationCauses(),
+		c.memberCauses(),
+		c.hostCauses(inventory.RoleControlPlane),
+		c.hostCauses(inventory.RoleLoadBalancer),
+		c.hostCauses(inventory.RoleWorker),
+		c.nodeCauses(),
+	)
+	if len(all) == 0 { // the network's symptoms follow from nearly any other fault
+		all = c.networkCauses()
+	}
+	all = append(all, c.extensionCauses()...)
+	sure := slices.DeleteFunc(slices.Clone(all), func(c Cause) bool { return c.vague })
+	return slices.Concat([]Cause{}, sure, slices.DeleteFunc(all, func(c Cause) bool { return !c.vague }), c.uncheckedCauses())
+}
+
+// operationCauses are runs of ha-install, which stop components on purpose.
+func (c *evaluation) operationCauses() (all []Cause) {
+	for _, r := range c.st.Running {
+		all = append(all, Cause{Kind: "operation-running", Text: "an operation is running: " + r.Holder.String()}.
+			shownBy("ha-install history INVENTORY", "Wait until it ends. It may have stopped components on purpose."))
+	}
+	if len(all) > 0 {
+		return all
+	}
+	if n, _ := c.unfinishedRestore(); n != nil {
+		command, rest, _ := strings.Cut(n.ResumeCommand(), ", ")
+		cause := Cause{Kind: "operation-unfinished", Text: fmt.Sprintf("a %s was interrupted", n.Verb)}.fixedBy(command)
+		if strings.HasPrefix(rest, "with ") {
+			cause.Note = "Add the --identity or --passphrase-file of the interrupted run."
+		}
+		return []Cause{cause}
+	}
+	for _, h := range c.st.Hosts {
+		if h.upgrading && c.st.hasSymptoms(h) {
+			all = append(all, Cause{Kind: "operation-unfinished", Host: h.Name, Text: h.Name + ": its upgrade did not finish"}.fixedBy("ha-install upgrade INVENTORY"))
+		}
+	}
+	return all
+}
+
+func (st *Status) member(host string) (quorum.Member, bool) {
+	i := slices.IndexFunc(st.Quorum.Members, func(m quorum.Member) bool { return m.Host == host })
+	if i < 0 {
+		return quorum.Member{}, false
+	}
+	return st.Quorum.Members[i], true
+}
+
+// memberCauses are what etcd says of itself.
+func (c *evaluation) memberCauses() (all []Cause) {
+	v := c.st.Quorum
+	if c.hasAlarm(quorum.KindNoSpace) {
+		all = append(all, Cause{Kind: "etcd-quota", Component: "etcd", Text: "etcd's database has reached its quota, so the cluster accepts no writes"}.
+			fixedBy("ha-install etcd alarms disarm INVENTORY"))
+	}
+	for _, m := range v.Members {
+		cause := Cause{Host: m.Host, Component: "etcd"}
+		corrupt := slices.Contains(v.Alarms, quorum.Alarm{Member: m.ID, Kind: quorum.KindCorrupt})
+		switch {
+		case m.Ghost:
+			cause.Kind, cause.Text = "member-unlisted", m.GhostText()
+			note := "Add its host to the inventory. To drop the host, then run ha-install remove."
+			if m.MovedTo != "" {
+				note = "To fix it, " + m.MovedRemedy() + "."
+			}
+			all = append(all, cause.shownBy("ha-install etcd members INVENTORY", note))
+		case m.Host != "" && (corrupt || m.State == quorum.MemberDiverged) && v.State != quorum.Split:
+			cause.Kind, cause.Text = "member-diverged", m.Host+": etcd's data differs from that of the other members"
+			all = append(all, cause.fixedBy("ha-install replace INVENTORY "+m.Host).noting("Stop its etcd first."))
+		}
+	}
+	if v.State == quorum.Split {
+		all = append(all, Cause{Kind: "split", Component: "etcd", Text: "etcd's members disagree: " + strings.Join(v.Reasons, "; ")}.
+			shownBy("ha-install recover --plan INVENTORY", "If control plane nodes came back after a recovery, run recover again. Otherwise replace the member that differs."))
+	}
+	return all
+}
+
+func (c *evaluation) hasAlarm(kind string) bool {
+	return slices.ContainsFunc(c.st.Quorum.Alarms, func(a quorum.Alarm) bool { return a.Kind == kind })
+}
+
+// nodeCauses are the faults of Nodes whose hosts work.
+func (c *evaluation) nodeCauses() (all []Cause) {
+	for _, h := range c.st.Hosts {
+		if h.SSH != OK {
+			continue
+		}
+		cause := func(kind, text string) Cause { return Cause{Kind: kind, Host: h.Name, Text: h.Name + ": " + text} }
+		if marks := h.nodeFacts.missingMarks(); h.nodeFacts.lacksRole {
+			all = append(all, cause("node-unmarked", "its Node lacks "+marks+", as after it was deleted and registered again").fixedBy(applyCommand))
+		} else if marks != "" {
+			all = append(all, cause("node-unmarked", "its Node lacks "+marks+", so any pod may run beside etcd").fixedBy(applyCommand).
+				noting("If you want that, write taints: [] for this host in the inventory instead."))
+		}
+		for _, cond := range h.Conditions {
+			all = append(all, cause("node-pressure", "its Node has "+cond.String()).shownBy("kubectl describe node "+h.Name, conditionAdvice[cond.Type]))
+		}
+	}
+	return all
+}
+
+var conditionAdvice = map[string]string{
+	"DiskPressure":       "The kubelet evicts pods. Free space or inodes there, or correct evictionHard in the kubelet's configuration.",
+	"MemoryPressure":     "The kubelet evicts pods. Move workloads away, or add memory.",
+	"PIDPressure":        "The kubelet evicts pods. Find the workload that starts too many processes.",
+	"NetworkUnavailable": "Look at the pod of the network plugin on that Node.",
+}
+
+// networkCauses are the faults between components that each work.
+func (c *evaluation) networkCauses() (all []Cause) {
+	var holders []string
+	for _, h := range c.st.Hosts {
+		if h.HoldsVIP {
+			holders = append(holders, h.Name)
+		}
+		all = append(all, c.backendCauses(h)...)
+	}
+	e := c.st.Endpoint
+	switch {
+	case len(holders) > 1:
+		all = append(all, Cause{Kind: "vip-split", Text: strings.Join(holders, " and ") + " do not hear each other, and each holds the VIP"}.
+			shownBy(preflightCommand, "Let IP protocol 112 (VRRP) pass between them."))
+	case len(all) == 0 && e.Err != "":
+		all = append(all, Cause{Kind: "endpoint", Text: "no control plane node reaches the endpoint " + e.Address}.
+			shownBy(preflightCommand, "Check the balancer, and the network between it and the control plane nodes."))
+	}
+	if dns := c.st.DNS; len(all) == 0 && dns != nil && dns.Err == "" && len(dns.Problems()) > 0 {
+		all = append(all, Cause{Kind: "pod-network", Text: "the pod network or its DNS is broken: " + dns.Problems()[0]}.fixedBy(applyCommand).
+			noting("apply repairs the pod network of a Node that registered again. It names other faults, such as a firewall, and leaves them to you."))
+	}
+	return all
+}
+
+func (c *evaluation) backendCauses(h HostStatus) []Cause {
+	if h.Backend == nil {
+		return nil
+	}
+	cause := Cause{Kind: "backend", Host: h.Name, Component: "haproxy"}
+	for _, s := range h.Backend.Servers {
+		switch {
+		case !c.isMaster(s.Name):
+			cause.Text = fmt.Sprintf("%s: HAProxy has the backend %s, which the inventory lacks", h.Name, s.Name)
+			return []Cause{cause.fixedBy(applyCommand)}
+		case s.AdminDisabled():
+			cause.Text = fmt.Sprintf("%s: HAProxy was told to send no clients to %s, as by an interrupted restart", h.Name, s.Name)
+			return []Cause{cause.fixedBy(applyCommand)}
+		case s.State != haproxy.Up:
+			cause.Kind, cause.Text = "network", fmt.Sprintf("%s: HAProxy does not reach the API server of %s, which works", h.Name, s.Name)
+			return []Cause{cause.shownBy(preflightCommand, "If the API server has just started, wait a few seconds. Otherwise let port 6443 pass between them.")}
+		}
+	}
+	for _, master := range c.st.Hosts {
+		if _, there := h.Backend.Server(master.Name); !there && master.Role == inventory.RoleControlPlane {
+			cause.Text = fmt.Sprintf("%s: HAProxy lacks the backend %s", h.Name, master.Name)
+			return []Cause{cause.fixedBy(applyCommand)}
+		}
+	}
+	return nil
+}
+
+// uncheckedCauses blames the time limit, if a host that answers has left a check unanswered.
+func (c *evaluation) uncheckedCauses() []Cause {
+	late := c.st.extensions.err != nil && statusText(c.st.extensions.err) == noAnswerInTime
+	for _, h := range c.st.Hosts {
+		late = late || h.SSH == OK && slices.ContainsFunc(h.Unchecked, func(s string) bool { return strings.HasSuffix(s, noAnswerInTime) })
+	}
+	if !late {
+		return nil
+	}
+	return []Cause{Cause{Kind: "unchecked", Text: "some checks got no answer in time"}.
+		shownBy("ha-install status --timeout 30s INVENTORY", "A slow link or a busy host needs more time.")}
+}

@@ -1,0 +1,124 @@
+package status
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// down takes a component of a host down. With a kind it crashes; without one it is silent.
+func down(host int, c diagnose.Component, kind diagnose.Kind) func(*Status) {
+	return func(st *Status) {
+		h := &st.Hosts[host-1]
+		h.logs.findings = append(h.logs.findings, diagnose.Finding{Host: h.Name, Component: c, Installed: true, Crashing: kind != "", Kind: kind})
+		switch c {
+		case diagnose.Etcd:
+			st.Quorum.Members[host-1].Healthy, st.Quorum.Members[host-1].State = false, quorum.MemberDead
+			if h.APIServer = "refused"; st.Quorum.State == quorum.Pass {
+				st.Quorum.State = quorum.Degraded
+			} else {
+				st.Quorum.State = quorum.NoQuorum
+			}
+		case diagnose.APIServer:
+			h.APIServer = "refused"
+		case diagnose.Scheduler:
+			h.Scheduler = "refused"
+		case diagnose.Kubelet:
+			h.Kubelet = "refused"
+		case diagnose.Containerd:
+			h.Containerd = notActive
+		}
+	}
+}
+
+func TestTheFirstCause(t *testing.T) {
+	type faults = []func(*Status)
+	const worker = 4
+	full := func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", Used: 0.5, InodesUsed: 1}} }
+	for _, row := range []struct {
+		says   string
+		faults faults
+		want   string // kind, host, where, command
+		count  int
+	}{
+		{"a member that went back in time is replaced", faults{down(3, diagnose.Etcd, diagnose.LogOutOfRange), down(3, diagnose.APIServer, diagnose.Dependency)},
+			"log-out-of-range cp-3: run ha-install replace 'my prod.yaml' cp-3", 1},
+		{"two damaged members need recover", faults{down(2, diagnose.Etcd, diagnose.DamagedData), down(3, diagnose.Etcd, diagnose.DamagedData), func(st *Status) { st.Hosts[0].APIServer = "not ready" }},
+			"damaged-database cp-2: run ha-install recover 'my prod.yaml'", 2},
+		{"a reinstalled member is replaced, not joined", faults{down(2, diagnose.Etcd, ""), func(st *Status) { st.Hosts[1].pem = map[string][]byte{} }},
+			"data-missing cp-2: run ha-install replace 'my prod.yaml' cp-2", 1},
+		{"a full disk is never a reason to replace", faults{down(2, diagnose.Etcd, diagnose.DiskFull), full},
+			"disk-full cp-2: see on cp-2 du -x --inodes /var/lib/etcd | sort -n | tail", 1},
+		{"it also explains unknown words", faults{down(2, diagnose.Etcd, diagnose.Unknown), full}, "disk-full cp-2: see on cp-2 du", 1},
+		{"a kubelet without its runtime is not blamed", faults{down(worker, diagnose.Containerd, ""), down(worker, diagnose.Kubelet, diagnose.Dependency)},
+			"stopped w-1: run on w-1 systemctl enable --now containerd", 1},
+		{"nor is a pod without its kubelet", faults{down(1, diagnose.Kubelet, ""), down(1, diagnose.Scheduler, diagnose.Unknown)},
+			"stopped cp-1: run on cp-1 systemctl enable --now kubelet", 1},
+		{"a bad flag is written again", faults{down(2, diagnose.APIServer, diagnose.BadConfig)}, "bad-configuration cp-2: run ha-install upgrade", 1},
+		{"but not while another master is down", faults{down(2, diagnose.APIServer, diagnose.BadConfig), down(3, diagnose.APIServer, diagnose.BadConfig)},
+			"bad-configuration cp-2: see on cp-2 ls", 2},
+		{"what is known stands before what is not", faults{down(1, diagnose.Scheduler, diagnose.Unknown), down(worker, diagnose.Kubelet, diagnose.Swap)}, "swap w-1: run on w-1 swapoff -a", 2},
+		{"an expired certificate stands before what it breaks", faults{down(2, diagnose.APIServer, diagnose.CertificateExpired), func(st *Status) {
+			st.Hosts[1].Expires = &Expiry{File: "/pki/apiserver.crt", NotAfter: statusTime.Add(-time.Hour)}
+		}}, "certificate-expired cp-2: run ha-install certs renew 'my prod.yaml'", 1},
+		{"a worker that another CA left behind", faults{down(worker, diagnose.Kubelet, diagnose.CertificateForeign)}, "certificate-foreign w-1: run ha-install apply", 1},
+		{"a run may have stopped the kubelet", faults{down(1, diagnose.Kubelet, ""), func(st *Status) { st.Running = []Running{{Holder: host.Holder{Command: "upgrade"}}} }},
+			"operation-running : see ha-install history", 2},
+		{"so may an interrupted restore", faults{down(1, diagnose.Kubelet, ""), func(st *Status) { st.Hosts[0].note = &state.RestoreNote{Verb: "restore", From: "b"} }},
+			"operation-unfinished : run ha-install restore 'my prod.yaml' --from b", 2},
+		{"a host that is off is not replaced on a guess", faults{func(st *Status) { st.Hosts[1].SSH = "timeout" }}, "host-unreachable cp-2: see ha-install preflight", 1},
+		{"a clock", faults{func(st *Status) { st.Hosts[1].Clock.Offset = 2 * 3600e9 }}, "clock cp-2: run on cp-2 timedatectl set-ntp true", 1},
+		{"a read-only disk", faults{func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", ReadOnly: true}} }}, "disk-read-only cp-2: see on cp-2 journalctl", 1},
+		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked = []string{"its static pods: " + noAnswerInTime} }}, "unchecked : see ha-install status --timeout", 1},
+	} {
+		st := healthyStatus(func(st *Status) {
+			for _, h := range st.Hosts {
+				st.Quorum.Members = append(st.Quorum.Members, quorum.Member{ID: 7, Name: h.Name, Host: h.Name, Role: quorum.Voter, Healthy: true})
+			}
+			st.Hosts = append(st.Hosts, HostStatus{Name: "w-1", Role: inventory.RoleWorker, SSH: OK})
+			for _, fault := range row.faults {
+				fault(st)
+			}
+		}).WithInventory("my prod.yaml")
+		if len(st.Causes) != row.count || st.State == quorum.Pass {
+			t.Errorf("%s: %s, %d causes, want %d: %+v", row.says, st.State, len(st.Causes), row.count, st.Causes)
+			continue
+		}
+		c := st.Causes[0]
+		got := c.Kind + " " + c.Host + ": " + map[bool]string{true: "run ", false: "see "}[c.Fixes]
+		if c.RunOn != "" {
+			got += "on " + c.RunOn + " "
+		}
+		if got += c.Command; !strings.HasPrefix(got, row.want) || !c.Fixes && c.Note == "" {
+			t.Errorf("%s:\n got %s (%s)\nwant %s", row.says, got, c.Note, row.want)
+		}
+	}
+}
+
+func TestEachFileSystemIsListedOnce(t *testing.T) {
+	p, err := parseNodeProbe("LoadState=loaded\nActiveState=failed\nreadonly=/my data\n" +
+		"disk=a1 4096 100 50 10 5 /\ndisk=a1 4096 100 50 10 5 /var/lib/etcd\ndisk=a1 4096 100 49 10 5 /var/lib/kubelet\n" +
+		"disk=0 4096 200 2 0 0 /var/lib/containerd\ndisk=0 1024 300 300 10 0 /my data\n")
+	want := []Disk{
+		{Path: "/", TotalBytes: 409600, FreeBytes: 204800, Used: 0.5, InodesUsed: 0.5},
+		{Path: "/var/lib/etcd", TotalBytes: 409600, FreeBytes: 204800, Used: 0.5, InodesUsed: 0.5},
+		{Path: "/var/lib/containerd", TotalBytes: 819200, FreeBytes: 8192, Used: 0.99},
+		{Path: "/my data", TotalBytes: 307200, FreeBytes: 307200, InodesUsed: 1, ReadOnly: true},
+	}
+	if diff := cmp.Diff(want, p.disks); err != nil || diff != "" || p.containerd != notActive {
+		t.Errorf("%v, containerd %q, disks (-want +got):\n%s", err, p.containerd, diff)
+	}
+	for _, bad := range []string{"", "disk=a1 4096 /\n"} {
+		if _, err := parseNodeProbe(bad); err == nil {
+			t.Errorf("%q: no error", bad)
+		}
+	}
+}

@@ -1,0 +1,369 @@
+package status
+
+import (
+	"cmp"
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	certutil "k8s.io/client-go/util/cert"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/quorum"
+)
+
+const (
+	renewCommand    = "ha-install certs renew INVENTORY"
+	renewAllCommand = "ha-install certs renew --all INVENTORY"
+)
+
+func shellWord(s string) string { return host.Quote([]string{s}) }
+
+func (c *evaluation) hostCauses(role inventory.Role) (all []Cause) {
+	for _, h := range c.st.Hosts {
+		if h.Role == role {
+			all = append(all, hostDiagnosis{c, h}.causes()...)
+		}
+	}
+	return all
+}
+
+// hostDiagnosis finds the causes on one host.
+type hostDiagnosis struct {
+	*evaluation
+	h HostStatus
+}
+
+func (d hostDiagnosis) cause(kind, text string) Cause {
+	return Cause{Kind: kind, Host: d.h.Name, Text: d.h.Name + ": " + text}
+}
+
+// causes returns what is certain. Only if nothing is, it returns the first thing that fails.
+func (d hostDiagnosis) causes() []Cause {
+	if d.h.SSH != OK {
+		return []Cause{d.unreachable()}
+	}
+	if d.h.isBare() {
+		return []Cause{d.bare()}
+	}
+	var sure, vague []Cause
+	for _, cause := range slices.Concat(d.certificateCauses(), d.strayCauses(), d.componentCauses(), d.diskCauses(), d.clockCauses()) {
+		if cause.vague {
+			vague = append(vague, cause)
+		} else if !slices.ContainsFunc(sure, func(known Cause) bool { return known.Command == cause.Command }) {
+			sure = append(sure, cause)
+		}
+	}
+	if len(sure) > 0 {
+		return sure
+	}
+	return vague[:min(len(vague), 1)]
+}
+
+// isBare reports whether a control plane node was found without any certificate.
+func (h HostStatus) isBare() bool {
+	return h.Role == inventory.RoleControlPlane && h.pem != nil && len(h.pem) == 0
+}
+
+func (d hostDiagnosis) bare() Cause {
+	if m, _ := d.st.member(d.h.Name); m.Role == quorum.Voter && m.ID != 0 {
+		return d.rebuildMember(d.cause("data-missing", "it has lost its files, as after a reinstall, but etcd still counts it as a member"))
+	}
+	return d.cause("not-installed", "it has not joined the cluster").fixedBy(applyCommand)
+}
+
+func (d hostDiagnosis) unreachable() Cause {
+	note := "Power it on, or restore its SSH access."
+	switch {
+	case d.h.Role == inventory.RoleLoadBalancer:
+	case d.h.Role == inventory.RoleWorker:
+		note += " If it is lost for good, ha-install remove --dead removes it."
+	case d.st.Quorum.State.HasQuorum():
+		note += " If it is lost for good, ha-install replace replaces it."
+	default:
+		note += " Nothing is lost if it was only off. If it is lost for good, ha-install recover rebuilds the cluster."
+	}
+	return d.cause("host-unreachable", "it does not answer over SSH").shownBy(preflightCommand, note)
+}
+
+// refusals returns the host's crossed thresholds of one sort that are problems.
+func (d hostDiagnosis) refusals(what string) []quorum.Crossing {
+	return slices.DeleteFunc(slices.Clone(d.crossed), func(x quorum.Crossing) bool {
+		return x.Subject != d.h.Name || !x.Refuses || !strings.HasPrefix(x.What, what)
+	})
+}
+
+func (d hostDiagnosis) certificateCauses() (all []Cause) {
+	for _, x := range d.refusals("certificate ") {
+		cause := Cause{Kind: string(diagnose.CertificateExpired), Host: d.h.Name, Text: strings.TrimSuffix(x.Text, renewRemedy)}
+		if renewable(x.What) {
+			all = append(all, cause.fixedBy(renewCommand))
+		} else {
+			all = append(all, cause.shownBy("ha-install certs check INVENTORY", "A CA cannot be renewed. Replace the CA set."))
+		}
+	}
+	if d.st.hasSymptoms(d.h) { // without them the cluster may be using CAs that we do not know of
+		if file, ca := foreignCertificate(d.h.pem); file != "" {
+			all = append(all, d.cause(string(diagnose.CertificateForeign), fmt.Sprintf("%s was not issued by %s", file, ca)).fixedBy(renewAllCommand))
+		}
+	}
+	return all
+}
+
+// foreignCertificate returns the first file whose certificate its CA has not signed, and that CA's file.
+func foreignCertificate(files map[string][]byte) (file, ca string) {
+	for _, file := range slices.Sorted(maps.Keys(files)) {
+		ca := kubehost.PKIDir + "/ca.crt"
+		if strings.Contains(file, "etcd") {
+			ca = kubehost.PKIDir + "/etcd/ca.crt"
+		} else if strings.Contains(file, "front-proxy") {
+			ca = kubehost.PKIDir + "/front-proxy-ca.crt"
+		}
+		chain, _ := certutil.ParseCertsPEM(files[file]) // the component's log names a file that does not parse
+		issuers, _ := certutil.ParseCertsPEM(files[ca])
+		signed := func(issuer *x509.Certificate) bool {
+			return slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return c.CheckSignatureFrom(issuer) == nil })
+		}
+		if renewable(file) && len(chain) > 0 && len(issuers) > 0 && !slices.ContainsFunc(issuers, signed) {
+			return file, ca
+		}
+	}
+	return "", ""
+}
+
+func (d hostDiagnosis) strayCauses() (all []Cause) {
+	for _, file := range d.h.StrayManifests {
+		all = append(all, d.cause("stray-manifest", file+" defines a static pod a second time, and the kubelet may run it instead").
+			fixedBy("mv --backup=numbered "+shellWord(file)+" "+path.Dir(kubehost.ManifestDir)+"/").onHost())
+	}
+	return all
+}
+
+func (d hostDiagnosis) diskCauses() (all []Cause) {
+	for _, disk := range d.h.Disks {
+		at := shellWord(disk.Path)
+		switch {
+		case disk.ReadOnly:
+			all = append(all, d.cause("disk-read-only", "the file system of "+disk.Path+" is read-only").
+				shownBy("journalctl -k -p warning", "The kernel does that after an error of the disk. Check the disk, and reboot the host.").onHost())
+		case disk.Used >= diskRefuse:
+			all = append(all, d.cause(string(diagnose.DiskFull), diskText(disk)).
+				shownBy("du -xah "+at+" | sort -h | tail", "Free space there, or enlarge the file system.").onHost())
+		case disk.InodesUsed >= diskRefuse:
+			all = append(all, d.cause(string(diagnose.DiskFull), inodesText(disk)).
+				shownBy("du -x --inodes "+at+" | sort -n | tail", "Delete files there.").onHost())
+		}
+	}
+	return all
+}
+
+func (d hostDiagnosis) clockCauses() []Cause {
+	if len(d.refusals("clock ")) == 0 {
+		return nil
+	}
+	return []Cause{d.cause(string(diagnose.Clock), fmt.Sprintf("its clock is %s from this machine's", d.h.Clock)).
+		fixedBy("timedatectl set-ntp true").onHost().noting("The host needs a time service, such as systemd-timesyncd or chrony.")}
+}
+
+// componentCauses explains each component that has a symptom.
+func (d hostDiagnosis) componentCauses() (all []Cause) {
+	for _, component := range allComponents {
+		symptom := d.st.symptom(d.h, component)
+		if symptom == "" {
+			continue
+		}
+		if cause, here := d.explain(component, symptom); here {
+			cause.Component = string(component)
+			all = append(all, cause)
+		}
+	}
+	return all
+}
+
+// explain returns false if the cause is elsewhere.
+func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (Cause, bool) {
+	i := slices.IndexFunc(d.h.logs.findings, func(f diagnose.Finding) bool { return f.Component == component })
+	m, _ := d.st.member(d.h.Name)
+	switch {
+	case component == diagnose.Etcd && d.h.EtcdDataGone && m.Role != quorum.NoRole:
+		return d.rebuildMember(d.cause("data-missing", "etcd's data is missing from "+kubehost.EtcdDir)).noting("If you have moved the data, put it back instead."), true
+	case i < 0:
+		return d.silent(diagnose.Finding{Component: component}, symptom)
+	}
+	f := d.h.logs.findings[i]
+	cause := d.cause(string(f.Kind), f.What())
+	cause.LastWords = f.Words
+	switch {
+	case !f.Installed:
+		return d.notInstalled(f), true
+	case f.Kind == diagnose.Dependency:
+		return Cause{}, false
+	case f.Kind != "":
+		return d.remedy(cause, f), true
+	case !f.Running && !component.IsPod():
+		return d.stopped(component), true
+	case !f.Running:
+		return d.cause("stopped", f.What()).shownBy(diagnose.Kubelet.Log(), "The kubelet should start it within a minute. Its log says why it does not.").onHost().uncertain(), true
+	}
+	return d.silent(f, symptom)
+}
+
+// stopped leaves two units to apply: keepalived, whose settings may be about to change, and the
+// kubelet of a host that may have to join first.
+func (d hostDiagnosis) stopped(unit diagnose.Component) Cause {
+	cause := d.cause("stopped", string(unit)+" is stopped")
+	if unit == diagnose.Keepalived || unit == diagnose.Kubelet && d.h.Node == nodeMissing {
+		return cause.fixedBy(applyCommand)
+	}
+	return cause.fixedBy("systemctl enable --now " + string(unit)).onHost()
+}
+
+func (d hostDiagnosis) notInstalled(f diagnose.Finding) Cause {
+	m, listed := d.st.member(d.h.Name)
+	if !f.Component.IsPod() || listed && m.Role != quorum.Voter {
+		return d.cause("not-installed", "it has not been set up completely").fixedBy(applyCommand)
+	}
+	return d.rewriteManifests(d.cause("manifest-missing", "the manifest of "+string(f.Component)+" is missing from "+kubehost.ManifestDir))
+}
+
+// silent explains a component that runs and complains of nothing, by its symptom.
+func (d hostDiagnosis) silent(f diagnose.Finding, symptom string) (Cause, bool) {
+	m, _ := d.st.member(d.h.Name)
+	quorate := d.st.Quorum.State.HasQuorum()
+	switch {
+	case f.Component == diagnose.Kubelet && symptom == nodeMissing:
+		return d.cause("node-missing", "its Node was deleted, or the host has not joined yet").fixedBy(applyCommand), true
+	case f.Component == diagnose.Kubelet && symptom == d.h.Node:
+		return d.cause("node-not-ready", "its Node is "+symptom).shownBy("kubectl describe node "+d.h.Name, "Its conditions and events say more.").uncertain(), true
+	case f.Component == diagnose.Etcd && m.State == quorum.MemberAlarm, f.Component.IsPod() && d.hasAlarm(quorum.KindNoSpace):
+		return Cause{}, false
+	case f.Component == diagnose.Etcd && m.State == quorum.MemberAbsent:
+		return d.rejoin(d.cause(string(diagnose.Removed), "it is not a member of etcd")), true
+	case f.Component == diagnose.Etcd && m.State == quorum.MemberIsolated && quorate:
+		return d.cause("network", "its etcd runs, but is cut off from the other members").shownBy(preflightCommand, "Let port 2380 pass between the control plane nodes."), true
+	case f.Component.IsPod() && !quorate:
+		return Cause{}, false
+	}
+	return d.cause("not-answering", fmt.Sprintf("%s does not work: %s", f.Component, symptom)).
+		shownBy(f.Component.Log(), "If it has just started, wait a minute. Otherwise read its log.").onHost().uncertain(), true
+}
+
+// remedy gives a cause the command for what the component has said.
+func (d hostDiagnosis) remedy(cause Cause, f diagnose.Finding) Cause {
+	master := d.h.Role == inventory.RoleControlPlane
+	switch f.Kind {
+	case diagnose.LogOutOfRange, diagnose.DamagedData:
+		return d.rebuildMember(cause)
+	case diagnose.Removed:
+		return d.rejoin(cause)
+	case diagnose.DiskFull:
+		full := cmp.Or(append(d.diskCauses(), Cause{}.shownBy("df -h; df -i", "Free space there."))...)
+		return cause.shownBy(full.Command, full.Note).onHost()
+	case diagnose.CertificateExpired:
+		return cause.fixedBy(renewCommand)
+	case diagnose.CertificateForeign, diagnose.BadCertificateFile:
+		switch {
+		case f.Component == diagnose.Kubelet && !master:
+			return cause.fixedBy(applyCommand).noting("That helps a worker that missed a rotation of the CAs. For any other, run ha-install certs renew --all.")
+		case f.Component == diagnose.HAProxy:
+			return cause.fixedBy(applyCommand)
+		case f.Kind == diagnose.BadCertificateFile:
+			return cause.fixedBy(renewCommand)
+		}
+		return cause.fixedBy(renewAllCommand)
+	case diagnose.Clock:
+		return cause.shownBy("timedatectl", "Set the clock of this host, or of the host that issued the certificate.").onHost()
+	case diagnose.PortInUse:
+		if p := f.Holder; p != nil && p.PID > 1 {
+			return cause.fixedBy(fmt.Sprintf("kill %d && %s", p.PID, restartCommand(f.Component))).onHost().
+				noting("First make sure that you can do without " + p.Name + ", and that it does not start again.")
+		}
+		return cause.shownBy("ss -ltnp", "Stop the program that has the port.").onHost()
+	case diagnose.Swap:
+		return cause.fixedBy("swapoff -a").onHost().noting("Also remove the swap from /etc/fstab.")
+	case diagnose.MissingImage, diagnose.MissingProgram:
+		return cause.fixedBy(applyCommand).noting("If a manifest names a wrong image, correct the manifest instead.")
+	case diagnose.BadConfig:
+		return d.reconfigure(cause, f)
+	}
+	// A pod that was killed, or lost what it needs, also ends with words that explain nothing.
+	cause.vague = f.Component.IsPod()
+	return cause.shownBy(f.Component.Log(), "ha-install does not know this error. The log may say more.").onHost()
+}
+
+// restartCommand starts a component at once. The kubelet waits up to five minutes before it
+// restarts a pod, and systemd gives a unit up.
+func restartCommand(c diagnose.Component) string {
+	if c.IsPod() {
+		c = diagnose.Kubelet
+	}
+	return "systemctl restart " + string(c)
+}
+
+func (d hostDiagnosis) reconfigure(cause Cause, f diagnose.Finding) Cause {
+	switch {
+	case f.Component.IsPod():
+		return d.rewriteManifests(cause)
+	case f.Component == diagnose.Kubelet && strings.Contains(f.Words, "flag"):
+		return cause.shownBy("systemctl cat kubelet", "Correct the flag in one of the files that the unit reads.").onHost()
+	case f.Component == diagnose.Kubelet:
+		return cause.fixedBy("kubeadm upgrade node phase kubelet-config && systemctl restart kubelet").onHost().
+			noting("This writes the cluster's kubelet configuration to the host again. If the error is in the inventory, correct it there.")
+	case d.st.adopted && f.Component == diagnose.Containerd:
+		return cause.shownBy("containerd config dump", "Correct /etc/containerd/config.toml.").onHost()
+	}
+	return cause.fixedBy(applyCommand)
+}
+
+// rewriteManifests has upgrade write the manifests again, which it does only while all other
+// control plane nodes work.
+func (d hostDiagnosis) rewriteManifests(cause Cause) Cause {
+	others := 0
+	for _, h := range d.st.Hosts {
+		if h.Role != inventory.RoleControlPlane || h.Name == d.h.Name {
+			continue
+		}
+		if others++; h.SSH != OK || d.st.hasSymptoms(h) {
+			others = 0
+			break
+		}
+	}
+	if others < 2 {
+		return cause.shownBy("ls -l "+kubehost.ManifestDir+" "+layout.PreUpgradeRoot, "Correct the manifest by hand. The kubelet then starts the pod.").onHost()
+	}
+	return cause.fixedBy("ha-install upgrade INVENTORY").noting("This writes the manifests again from the inventory. If the error is in the inventory, correct it first.")
+}
+
+// rebuildMember is the remedy for a member whose data is of no more use. replace needs quorum, and
+// must be given all such members at once.
+func (d hostDiagnosis) rebuildMember(cause Cause) Cause {
+	if !d.st.Quorum.State.HasQuorum() {
+		return cause.fixedBy("ha-install recover INVENTORY")
+	}
+	var lost []string
+	for _, h := range d.st.Hosts {
+		unusable := slices.ContainsFunc(h.logs.findings, func(f diagnose.Finding) bool { return f.Kind.LosesData() })
+		if d.st.symptom(h, diagnose.Etcd) != "" && (h.EtcdDataGone || h.isBare() || unusable) {
+			lost = append(lost, h.Name)
+		}
+	}
+	return cause.fixedBy("ha-install replace INVENTORY " + strings.Join(lost, " "))
+}
+
+// rejoin is the remedy for a control plane node whose etcd is not a member of the cluster.
+func (d hostDiagnosis) rejoin(cause Cause) Cause {
+	switch m, _ := d.st.member(d.h.Name); {
+	case !d.st.Quorum.State.HasQuorum():
+		return cause.shownBy("ha-install recover --plan INVENTORY", "The plan shows which data each control plane node has.")
+	case m.Role != quorum.NoRole:
+		return cause.fixedBy("ha-install replace INVENTORY " + d.h.Name)
+	}
+	return cause.fixedBy("ha-install remove INVENTORY " + d.h.Name + " && " + applyCommand)
+}

@@ -1,0 +1,159 @@
+package status
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/staticpod"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+// hostChecks asks one host everything that needs no API server.
+type hostChecks struct {
+	session *session.Session
+	ih      inventory.Host
+	st      *HostStatus
+	logs    *logReader
+
+	checks sync.WaitGroup
+	mu     sync.Mutex
+}
+
+// check runs in the background, and notes a failure as a check that could not be made.
+func (c *hostChecks) check(what string, run func() error) {
+	c.checks.Go(func() {
+		if err := run(); err != nil {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.st.Unchecked = append(c.st.Unchecked, what+": "+statusText(err))
+		}
+	})
+}
+
+func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
+	st := c.st
+	h, err := c.session.Host(c.ih.Name)
+	if err != nil {
+		st.SSH = err.Error()
+		probes.put(c.ih.Name, nil)
+		return
+	}
+	c.check("its clock and certificates", func() error { return c.probe(ctx, h, probes) })
+	c.check("whether an operation is running", func() (err error) { st.held, err = h.Holder(ctx); return err })
+	if st.Balances {
+		c.checks.Go(func() { balancerStatus(ctx, c.session, h, st) })
+	}
+	if c.ih.Role != inventory.RoleLoadBalancer {
+		c.checks.Go(func() { st.Kubelet = c.logs.state(c.ih, kube.KubeletHealthz(ctx, h)) })
+		c.check("its disks and containerd", func() error { return c.node(ctx, h) })
+	}
+	if c.ih.Role == inventory.RoleControlPlane {
+		c.checks.Go(func() { st.ControllerManager = c.logs.state(c.ih, kube.ControllerManagerHealthz(ctx, h)) })
+		c.checks.Go(func() { st.Scheduler = c.logs.state(c.ih, kube.SchedulerReadyz(ctx, h)) })
+		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
+		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
+		c.check("whether a restore is unfinished", func() (err error) { st.note, err = state.ReadRestoreNote(ctx, h); return err })
+	}
+	c.checks.Wait()
+	slices.Sort(st.Unchecked)
+	for _, unit := range st.Units {
+		if unit != OK {
+			c.logs.request(c.ih)
+		}
+	}
+}
+
+func (c *hostChecks) probe(ctx context.Context, h host.Reader, probes *masterProbes) error {
+	st := c.st
+	p, err := probeHost(ctx, h, c.ih.Role)
+	if err != nil {
+		probes.put(c.ih.Name, nil)
+		if isNoAnswer(err) {
+			st.SSH = "connected, but a command got no answer: " + err.Error()
+		}
+		return err
+	}
+	probes.put(c.ih.Name, &p)
+	st.BootID, st.Uptime = p.bootID, units.Seconds(p.uptime)
+	st.Clock = &Clock{Offset: units.Seconds(p.offset), Within: units.Seconds(p.offsetUncertainty)}
+	st.EtcdDataGone, st.Certificates, st.pending, st.pem = p.etcdEmpty, p.certificates, p.pending, p.pem
+	if len(p.certificates) > 0 {
+		st.Expires = &p.certificates[0]
+	}
+	if c.ih.Role == inventory.RoleLoadBalancer {
+		st.Disks = p.disks
+	}
+	return nil
+}
+
+func (c *hostChecks) node(ctx context.Context, h host.Reader) error {
+	p, err := probeNode(ctx, h)
+	if p.containerd == notActive {
+		c.logs.request(c.ih)
+	}
+	c.st.Containerd, c.st.Disks, c.st.upgrading = p.containerd, p.disks, p.upgrading
+	return err
+}
+
+func (c *hostChecks) staticPods(ctx context.Context, h host.Reader) error {
+	m, err := staticpod.Read(ctx, h, c.ih)
+	if err != nil {
+		return err
+	}
+	if len(m.Down()) > 0 {
+		c.logs.request(c.ih)
+	}
+	c.st.StrayManifests, c.st.outdated = m.Strays, m.Differences()
+	for _, file := range m.UnreadFiles() {
+		c.st.outdated = append(c.st.outdated, "kube-apiserver has not read "+file+" since it changed")
+	}
+	return nil
+}
+
+// isNoAnswer reports whether err means that a host did not answer at all.
+func isNoAnswer(err error) bool {
+	var unreachable *host.UnreachableError
+	return errors.As(err, &unreachable) || errors.Is(err, host.ErrConnectionLost) || errors.Is(err, context.DeadlineExceeded)
+}
+
+func balancerStatus(ctx context.Context, s *session.Session, h host.Reader, st *HostStatus) {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	st.Units = map[string]string{}
+	for _, unit := range []string{"haproxy", "keepalived"} {
+		wg.Go(func() {
+			up, err := system.UnitActive(ctx, h, unit)
+			state := statusText(err)
+			if err == nil && !up {
+				state = notActive
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			st.Units[unit] = state
+		})
+	}
+	wg.Go(func() {
+		v, err := balancer.APIServerBackend.ReadState(ctx, h)
+		if err != nil {
+			st.BackendErr = statusText(err)
+			return
+		}
+		st.Backend = &v
+	})
+	if vip := s.Cluster.Spec.LoadBalancer.VIP; vip != "" {
+		wg.Go(func() {
+			_, err := system.InterfaceOf(ctx, h, vip)
+			st.HoldsVIP = err == nil
+		})
+	}
+	wg.Wait()
+}

@@ -1,0 +1,101 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/internal/unlisted"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/node"
+)
+
+// Values of HostStatus.Node.
+const (
+	nodeReady   = "Ready"
+	nodeMissing = "missing: the cluster has no Node of this name"
+)
+
+const controlPlaneRole = "node-role.kubernetes.io/control-plane" // the key of the label, and of the taint
+
+// nodeFacts is what a Node says beyond being ready.
+type nodeFacts struct {
+	lacksRole, lacksTaint, lacksNetwork, cordoned bool
+}
+
+// troubleConditions are bad when they are true. Under the first three the kubelet evicts pods, or
+// admits no new ones.
+var troubleConditions = []corev1.NodeConditionType{corev1.NodeDiskPressure, corev1.NodeMemoryPressure, corev1.NodePIDPressure, corev1.NodeNetworkUnavailable}
+
+// compareNodes holds all of the cluster's Nodes against the inventory.
+func compareNodes(st *Status, c *inventory.Cluster, nodes []corev1.Node) {
+	st.unlisted = unlisted.Among(nodes, c)
+	byName := map[string]*corev1.Node{}
+	for i := range nodes {
+		byName[nodes[i].Name] = &nodes[i]
+	}
+	for i, ih := range c.Spec.Hosts {
+		h, n := &st.Hosts[i], byName[ih.Name]
+		if ih.Role == inventory.RoleLoadBalancer {
+			continue
+		}
+		if n == nil {
+			h.Node = nodeMissing
+			continue
+		}
+		for _, cond := range n.Status.Conditions {
+			if cond.Status == corev1.ConditionTrue && slices.Contains(troubleConditions, cond.Type) {
+				h.Conditions = append(h.Conditions, Condition{string(cond.Type), diagnose.Printable(cond.Message)})
+			}
+		}
+		h.nodeFacts = nodeFacts{
+			lacksRole:    ih.Role == inventory.RoleControlPlane && !kube.IsControlPlane(n),
+			lacksTaint:   wantsControlPlaneTaint(c, ih) && !slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == controlPlaneRole }),
+			lacksNetwork: kube.LacksNetwork(n),
+			cordoned:     n.Spec.Unschedulable,
+		}
+	}
+}
+
+// wantsControlPlaneTaint ignores the inventory's other taints: a controller may remove those on purpose.
+func wantsControlPlaneTaint(c *inventory.Cluster, ih inventory.Host) bool {
+	return node.WantsUsualTaint(c, ih) || slices.ContainsFunc(ih.Taints, func(t inventory.Taint) bool { return t.Key == controlPlaneRole })
+}
+
+// missingMarks names what a control plane node's Node lacks, or is "".
+func (f nodeFacts) missingMarks() string {
+	switch {
+	case f.lacksRole && f.lacksTaint:
+		return "the label and the taint " + controlPlaneRole
+	case f.lacksRole:
+		return "the label " + controlPlaneRole
+	case f.lacksTaint:
+		return "the taint " + controlPlaneRole
+	}
+	return ""
+}
+
+// node reports what is wrong with a Node that may well be ready.
+func (c *evaluation) node(h HostStatus) {
+	if marks := h.nodeFacts.missingMarks(); marks != "" {
+		c.problem("%s: node: it lacks %s", h.Name, marks)
+	}
+	for _, cond := range h.Conditions {
+		c.problem("%s: node: %s", h.Name, cond)
+	}
+	if h.nodeFacts.cordoned && len(c.st.Running) == 0 {
+		c.warn("%s: node: it is cordoned, and gets no new pods; if that is not meant, run kubectl uncordon %s", h.Name, h.Name)
+	}
+}
+
+// Condition is a condition of a Node that should not hold.
+type Condition struct {
+	Type    string `json:"type"` // "DiskPressure"
+	Message string `json:"message"`
+}
+
+// String reads "DiskPressure: kubelet has disk pressure".
+func (c Condition) String() string { return fmt.Sprintf("%s: %s", c.Type, c.Message) }

@@ -1,0 +1,33 @@
+package fidelity
+
+import (
+	"context"
+	"regexp"
+	"strings"
+
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/status"
+)
+
+var componentState = regexp.MustCompile(`(?m)^(component|installed|alive|LoadState|ActiveState)=.*`)
+
+func logsAreFound() Claim {
+	return Claim{"a running static pod is found by its log, and a unit that is not installed says so", nil, func(ctx context.Context, s *Scene) string {
+		out, end := s.query(ctx, "sh", "-c", status.LastWordsScript, "sh", "pod=etcd", "pod=kube-scheduler", "pod=none", "unit=kubelet", "unit=keepalived")
+		return strings.Join(append(componentState.FindAllString(out, -1), end), " ")
+	}, "component=etcd installed=yes alive=yes component=kube-scheduler installed=yes alive=yes component=none " +
+		"component=kubelet LoadState=loaded ActiveState=active component=keepalived LoadState=not-found ActiveState=inactive done"}
+}
+
+var nodeState = regexp.MustCompile(`(?m)^(?:(LoadState=.*|ActiveState=.*|upgrade=.*|readonly=.*)|disk=[0-9a-f]+(?: [0-9]+){5} (/|/var/lib/[a-z]+))$`)
+
+func dataDirectoriesAreFound() Claim {
+	return Claim{"a master lists the file systems of its data directories", nil, func(ctx context.Context, s *Scene) string {
+		out, end := s.query(ctx, "sh", "-c", status.NodeProbeScript, "sh", layout.EtcdManifest, "/var/lib/etcd", layout.MarkerFile)
+		var all []string
+		for _, m := range nodeState.FindAllStringSubmatch(out, -1) {
+			all = append(all, m[1]+m[2])
+		}
+		return strings.Join(append(all, end), " ")
+	}, "LoadState=loaded ActiveState=active upgrade=unfinished / /var/lib/etcd /var/lib/kubelet /var/lib/containerd done"}
+}

@@ -1,0 +1,42 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+)
+
+// mountsDir holds what Mount has set.
+const mountsDir = "/run/mounts"
+
+// Mount gives a directory a file system of its own, with these percentages in use.
+func (h *Host) Mount(directory string, bytes, inodes int) {
+	h.Put(mountsDir+directory, 0o600, fmt.Sprintf("1024 100 %d 100 %d", 100-bytes, 100-inodes))
+}
+
+// NodeProbe answers status.NodeProbeScript.
+func (h *Host) NodeProbe(args []string) ([]byte, error) {
+	var b strings.Builder
+	load, active := "not-found", "inactive"
+	if _, there := h.exists("containerd.service"); there {
+		load = "loaded"
+	}
+	if h.active("containerd.service") {
+		active = "active"
+	}
+	fmt.Fprintf(&b, "LoadState=%s\nActiveState=%s\n", load, active)
+	if _, there := h.Files[args[2]]; there {
+		b.WriteString("upgrade=unfinished\n")
+	}
+	directories := []string{"/"}
+	if _, there := h.Files[args[0]]; there {
+		directories = append(directories, args[1])
+	}
+	for i, d := range append(directories, "/var/lib/kubelet", "/var/lib/containerd") {
+		if own, there := h.Files[mountsDir+d]; there {
+			fmt.Fprintf(&b, "disk=%d %s %s\n", i, own.Content, d)
+		} else {
+			fmt.Fprintf(&b, "disk=f 1024 40000000 %d 1000 900 %s\n", 30000000-h.Filled, d)
+		}
+	}
+	return []byte(b.String()), nil
+}
