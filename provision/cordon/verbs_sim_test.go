@@ -419,3 +419,15 @@ func TestABrokenControlPlaneKeepsItsVerdict(t *testing.T) {
 		wantVerdict(quorum.NoQuorum)
 	})
 }
+
+func TestARebootUnderATenantStoppedAnywhere(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.ModifiedState(t, clusters.Prod(), func(w *sim.World) { w.AddTenant("shop", 2) })
+	scenario.Maintaining("reboot under a tenant", c, start, rebooting(reboot.Options{Hosts: []string{"w-1"}}), func(w *sim.World) string {
+		if len(w.TenantPods("shop")) != 2 || strings.Contains(w.API.Snapshot(), cordon.Evicted) {
+			return "the tenant is not back, or its record is left"
+		}
+		return ""
+	}).Everywhere(t)
+}

@@ -56,8 +56,8 @@ func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 		// One master at a time: unpacking loads its disk and CPU while it serves.
 		phase.InSequence(c.ControlPlanes(), u.stageBinaries),
 		u.InSequence(c.ControlPlanes(), node.Images),
-		phase.InParallel(c.Workers(), u.stageBinaries),
-		u.InParallel(c.Workers(), node.Images),
+		phase.InParallel(u.Remaining(c.Workers()), u.stageBinaries),
+		u.InParallel(u.Remaining(c.Workers()), node.Images),
 		phase.One(node.EnsureSecrets(u.Kit)),
 		phase.One(controlplane.StoreClusterStateExisting(u.Session)),
 		phase.InParallel(c.ControlPlanes(), u.saveKubernetesDir),
@@ -117,14 +117,14 @@ func (u *clusterUpgrade) workerStages() (stages []phase.Stage) {
 }
 
 func (u *clusterUpgrade) cleanUpAndVerify() []phase.Stage {
-	upgraded := slices.DeleteFunc(kubeletcert.NotAdopted(u.Kit), func(ih inventory.Host) bool {
+	upgraded := slices.DeleteFunc(u.Remaining(kubeletcert.NotAdopted(u.Kit)), func(ih inventory.Host) bool {
 		return u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version)
 	})
 	return []phase.Stage{
 		kubeletcert.Stage(u.Kit, upgraded, kubeletcert.Rule{SelfSigned: true, Within: kubeletcert.Lifetime - 24*time.Hour}), // older than a day
 		// One master at a time: deleting large files loads its disk.
 		phase.InSequence(u.Cluster.ControlPlanes(), u.removeStaged),
-		phase.InParallel(u.Cluster.Workers(), u.removeStaged),
+		phase.InParallel(u.Remaining(u.Cluster.Workers()), u.removeStaged),
 		phase.One(controlplane.Verify(u.Kit)),
 		phase.One(podnetwork.VerifyDataPath(u.Kit)),
 		phase.One(u.verifyPods()),

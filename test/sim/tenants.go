@@ -1,10 +1,8 @@
 package sim
 
 import (
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -56,7 +54,7 @@ func replicate(api *kubeapi.Server) {
 		}
 		owner := metav1.NewControllerRef(&set, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))
 		for i := len(podsOf(api, namespace)); i < int(*set.Spec.Replicas) && api.AdmitsPod(namespace); i++ {
-			pod := fmt.Sprintf("%s-%d", name, time.Now().UnixNano())
+			pod := name + "-x"
 			for api.Get("pods", namespace, pod) != nil {
 				pod += "x"
 			}
