@@ -2,6 +2,7 @@ package progress
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/cmd/format"
@@ -9,75 +10,107 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// crowdUpdate is how often a crowd says how far it is.
+// crowdUpdate is how often a crowd of more than format.Few hosts says how far it is.
 const crowdUpdate = 10 * time.Second
 
-// crowds condenses the events of phases that run on many hosts. Failures keep their own
+// crowds condenses the events of phases that run on several hosts. Failures keep their own
 // lines, and so do changes to one host at a time.
 type crowds struct {
-	of   map[phase.Target]*crowd
-	open *crowd // has events that are not summed up yet
+	// next lists, for each phase, its crowd in each stage that has it. A phase may run in several.
+	next map[phase.Target][]*crowd
+	of   map[phase.Target]*crowd // of the phases that have started
+	open []*crowd                // have events that are not summed up yet
 }
 
-// crowd is one phase on more than format.Few hosts of one stage.
+// crowd is one phase on several hosts of one stage.
 type crowd struct {
-	phase            string
-	parallel         bool
-	size, running    int
-	changed, skipped int
-	began, said, now time.Time
+	phase                string
+	parallel             bool
+	size, running, ended int
+	changed              []phase.Event
+	skipped              int
+	began, said, now     time.Time
+	stage                int
 }
 
 // condense returns the events to show in place of e.
 func (cs *crowds) condense(e phase.Event) (shown []phase.Event) {
-	if e.Kind == phase.Workflow {
-		cs.find(e.Stages)
-	}
-	c := cs.of[phase.Target{Phase: e.Phase, Host: e.Host}]
-	if cs.open != nil && cs.open != c && cs.open.running == 0 {
+	target := phase.Target{Phase: e.Phase, Host: e.Host}
+	switch e.Kind {
+	case phase.Workflow:
 		shown = cs.flush()
+		cs.find(e.Stages)
+	case phase.Started:
+		if next := cs.next[target]; len(next) > 0 {
+			cs.of[target], cs.next[target] = next[0], next[1:]
+			// Hosts that were left out never end their phase.
+			shown = cs.flushIf(func(c *crowd) bool { return c.stage < next[0].stage && c.running == 0 })
+		}
 	}
-	if c == nil {
+	c := cs.of[target]
+	if c == nil || c.size == 1 || !c.parallel && c.size <= format.Few {
 		return append(shown, e)
 	}
-	if cs.open == nil {
-		cs.open, c.began, c.said = c, e.Time, e.Time
+	if !slices.Contains(cs.open, c) {
+		cs.open, c.began, c.said = append(cs.open, c), e.Time, e.Time
 	}
-	return append(shown, c.count(e)...)
+	return slices.Concat(shown, c.count(e), cs.flushIf(func(c *crowd) bool { return c.ended == c.size }))
 }
 
 func (cs *crowds) find(stages []phase.Planned) {
-	cs.of = map[phase.Target]*crowd{}
-	for _, s := range stages {
-		targets := map[string][]phase.Target{}
+	cs.next, cs.of = map[phase.Target][]*crowd{}, map[phase.Target]*crowd{}
+	for i, s := range stages {
+		named := map[string]*crowd{}
 		for _, t := range s.Phases {
-			targets[t.Phase] = append(targets[t.Phase], t)
-		}
-		for name, all := range targets {
-			if len(all) <= format.Few {
-				continue
+			if named[t.Phase] == nil {
+				named[t.Phase] = &crowd{phase: t.Phase, parallel: s.Parallel, stage: i}
 			}
-			c := &crowd{phase: name, parallel: s.Parallel, size: len(all)}
-			for _, t := range all {
-				cs.of[t] = c
-			}
+			named[t.Phase].size++
+			cs.next[t] = append(cs.next[t], named[t.Phase])
 		}
 	}
 }
 
-// flush returns the sums of the open crowd.
-func (cs *crowds) flush() (sums []phase.Event) {
-	c := cs.open
-	if cs.open = nil; c == nil {
-		return nil
-	}
-	if c.changed > 0 {
-		sums = append(sums, c.event(phase.Finished, c.changed, ""))
+// flush returns the sums of all open crowds.
+func (cs *crowds) flush() []phase.Event { return cs.flushIf(func(*crowd) bool { return true }) }
+
+func (cs *crowds) flushIf(over func(*crowd) bool) (sums []phase.Event) {
+	cs.open = slices.DeleteFunc(cs.open, func(c *crowd) bool {
+		if !over(c) {
+			return false
+		}
+		sums = append(sums, c.sums()...)
+		c.changed, c.skipped = nil, 0
+		return true
+	})
+	return sums
+}
+
+// sums returns one event for the hosts that changed, and one for those that did not.
+func (c *crowd) sums() (sums []phase.Event) {
+	switch {
+	case len(c.changed) == 1:
+		sums = append(sums, c.changed[0])
+	case len(c.changed) > 1:
+		sum := c.event(phase.Finished, len(c.changed), "")
+		var hosts []string
+		var sent int64
+		for _, e := range c.changed {
+			if hosts = append(hosts, e.Host); e.Transfer != nil {
+				sent += e.Transfer.Done
+			}
+		}
+		if sent > 0 && sum.Elapsed > 0 {
+			sum.Transfer = &phase.Transfer{Done: sent, Total: sent, Rate: float64(sent) / sum.Elapsed.Duration().Seconds()}
+		}
+		if len(hosts) <= format.Few {
+			sum.Message = format.Some(slices.Sorted(slices.Values(hosts)))
+		}
+		sums = append(sums, sum)
 	}
 	if c.skipped > 0 {
 		sums = append(sums, c.event(phase.Skipped, c.skipped, ""))
 	}
-	c.changed, c.skipped = 0, 0
 	return sums
 }
 
@@ -87,22 +120,22 @@ func (c *crowd) count(e phase.Event) []phase.Event {
 	case phase.Started:
 		c.running++
 		return nil
-	case phase.Skipped:
+	case phase.Finished, phase.Skipped, phase.Failed, phase.Stopped:
 		c.running--
-		c.skipped++
-		return nil
-	case phase.Finished, phase.Failed, phase.Stopped:
-		c.running--
+		c.ended++
 	}
 	switch {
+	case e.Kind == phase.Skipped:
+		c.skipped++
+		return nil
 	case !c.parallel:
 		return []phase.Event{e}
 	case e.Kind == phase.Finished:
-		c.changed++
-	case e.Kind != phase.Waiting && e.Kind != phase.Progress:
+		c.changed = append(c.changed, e)
+	case c.size <= format.Few, e.Kind != phase.Waiting && e.Kind != phase.Progress:
 		return []phase.Event{e}
 	}
-	if c.running == 0 || e.Time.Sub(c.said) < crowdUpdate {
+	if c.size <= format.Few || c.running == 0 || e.Time.Sub(c.said) < crowdUpdate {
 		return nil
 	}
 	c.said = e.Time

@@ -38,6 +38,7 @@ func (l *live) event(e phase.Event) {
 	if l.prog == nil && e.Kind == phase.Workflow {
 		l.start()
 	}
+	e = l.plain.calm.reword(e)
 	line := l.plain.line(e)
 	if l.prog == nil {
 		l.plain.print(line)

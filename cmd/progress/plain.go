@@ -19,6 +19,8 @@ type plain struct {
 	none   string            // the message for a run that changes nothing
 	waits  map[string]string // the last waiting message of each phase
 	crowds crowds
+	quiet  bool  // leave out what is expected
+	calm   *calm // set by begin, if quiet
 }
 
 // PlainEvents returns an event handler that prints plain lines, without a summary.
@@ -39,10 +41,14 @@ func sent(t *phase.Transfer) string {
 // waitNoticeDelay is how long a phase runs before its waiting is shown.
 const waitNoticeDelay = 2 * time.Second
 
-func (p *plain) begin(RunHead) { p.waits = map[string]string{} }
+func (p *plain) begin(h RunHead) {
+	if p.waits = map[string]string{}; p.quiet {
+		p.calm = newCalm(h)
+	}
+}
 
 func (p *plain) event(e phase.Event) {
-	p.print(p.line(e))
+	p.print(p.line(p.calm.reword(e)))
 }
 
 func (p *plain) print(line string) {
@@ -81,14 +87,17 @@ func (p *plain) format(e phase.Event) string {
 	}
 	switch e.Kind {
 	case phase.Finished:
-		return row(green, "ok", format.ShortDuration(e.Elapsed)+sent(e.Transfer))
+		return row(green, "ok", format.ShortDuration(e.Elapsed)+sent(e.Transfer)+"  "+e.Message)
 	case phase.Skipped:
-		return row(dim, "already", format.ShortDuration(e.Elapsed))
+		if !p.quiet {
+			return row(dim, "already", format.ShortDuration(e.Elapsed))
+		}
 	case phase.Failed:
 		return row(red, "FAILED", format.ShortDuration(e.Elapsed)+sent(e.Transfer))
 	case phase.Waiting:
 		// Short waits are not worth a line.
-		if e.Elapsed.Duration() > waitNoticeDelay && p.waits[who] != e.Message {
+		short := e.Elapsed.Duration() <= waitNoticeDelay || p.quiet && e.Elapsed.Duration() < noticeableWait
+		if !short && p.waits[who] != e.Message {
 			p.waits[who] = e.Message
 			return row(yellow, "...", "waiting for "+format.FirstLine(e.Message))
 		}
@@ -103,12 +112,18 @@ func (p *plain) format(e phase.Event) string {
 			return row("", "", "| "+e.Message)
 		}
 	case phase.Notice:
-		return "\n" + format.IndentBlock(e.Message)
+		if !p.quiet {
+			return "\n" + format.IndentBlock(e.Message)
+		}
+		if proof := p.calm.proof(e); proof != "" {
+			return row(dim, "quorum", proof)
+		}
+		return strings.TrimSuffix(format.IndentBlock(e.Message), "\n")
 	}
 	return ""
 }
 
-// end prints the phase times of a successful run. The caller prints errors.
+// end sums up a successful run. The caller prints errors.
 func (p *plain) end(s RunSummary) {
 	p.print(p.formatAll(p.crowds.flush()))
 	if s.Result != resultOK {
@@ -118,10 +133,12 @@ func (p *plain) end(s RunSummary) {
 		fmt.Fprintf(p.out, "\n%s (%s)\n", p.none, format.ShortDuration(s.Elapsed))
 		return
 	}
-	fmt.Fprintf(p.out, "\n%-14s %-6s %s\n", "PHASE", "RUNS", "TIME")
-	for _, of := range s.Phases {
-		if of.Changed > 0 {
-			fmt.Fprintf(p.out, "%-14s %-6d %s\n", of.Phase, of.Runs, format.ShortDuration(of.Elapsed))
+	if !p.quiet {
+		fmt.Fprintf(p.out, "\n%-14s %-6s %s\n", "PHASE", "RUNS", "TIME")
+		for _, of := range s.Phases {
+			if of.Changed > 0 {
+				fmt.Fprintf(p.out, "%-14s %-6d %s\n", of.Phase, of.Runs, format.ShortDuration(of.Elapsed))
+			}
 		}
 	}
 	fmt.Fprintf(p.out, "\ndone: %d steps changed something, %d already up to date (%s)\n", s.Changed, s.Unchanged, format.ShortDuration(s.Elapsed))

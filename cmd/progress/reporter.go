@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
@@ -32,7 +33,7 @@ func (f *RunFlags) Add(c *cobra.Command) {
 	cli.OutputFlag(c, &f.Output, "text", "json")
 	cli.ChoiceFlag(c, &f.progress, "progress", "", "progress display (auto is live on a terminal)", progressAuto, progressLive, progressPlain)
 	c.Flags().StringVar(&f.report, "report", "", "write an HTML timeline of the run to this file")
-	c.Flags().BoolVarP(&f.Verbose, "verbose", "v", false, "show the output of long commands too (kubeadm)")
+	c.Flags().BoolVarP(&f.Verbose, "verbose", "v", false, "show every step, quorum table and raw error of a wait, and the output of kubeadm")
 	c.Flags().BoolVar(&f.debug, "debug", false, "log every remote command to standard error, with duration and byte counts but no data")
 }
 
@@ -46,6 +47,7 @@ type viewer interface {
 // Reporter shows a run's progress and summary.
 type Reporter struct {
 	view   viewer
+	text   *plain // nil with -o json
 	now    func() time.Time
 	began  time.Time
 	phases []phaseSummary
@@ -68,15 +70,15 @@ func (f *RunFlags) Begin(c *cobra.Command, cluster *inventory.Cluster, none stri
 		return nil, &exitcode.UsageError{Err: fmt.Errorf("--report: %w; nothing was changed", err)}
 	}
 	r := &Reporter{now: time.Now, began: time.Now(), file: f.report}
-	text := &plain{out: out, lines: f.Verbose, none: none}
+	text := &plain{out: out, lines: f.Verbose, quiet: !f.Verbose, none: none}
 	switch {
 	case tty != nil:
 		text.color = colourful()
-		r.view = newLive(tty, text)
+		r.view, r.text = newLive(tty, text), text
 	case f.Output == "json":
 		r.view = newJSONLines(out)
 	default:
-		r.view = text
+		r.view, r.text = text, text
 	}
 	r.record.Head = headOf(c.Name(), c.Root().Version, cluster, r.began)
 	r.view.begin(r.record.Head)
@@ -115,6 +117,9 @@ func (r *Reporter) End(c *cobra.Command, err error, tally func() phase.Tally) er
 		}
 	}
 	r.view.end(s)
+	if table := refusedTable(err); table != "" && r.text != nil {
+		r.text.print("\n" + format.IndentBlock(table))
+	}
 	r.record.Summary = s
 	if saving := r.save(); saving != nil {
 		return errors.Join(err, saving)
