@@ -34,8 +34,8 @@ resumes an interrupted run, or adds new masters and workers to a running cluster
 If the cluster already matches the inventory, it changes nothing.
 
 etcd membership changes one master at a time. apply checks quorum before and
-after each change, and prints the quorum table. It goes on without one bad worker
-in ten, and names those in its error.
+after each change, and prints the result. It goes on without one bad worker in
+ten, and names those in its error.
 
 On a terminal, apply shows the plan and asks for confirmation; --yes skips that.
 Without a terminal it does not ask. --plan FILE runs a plan saved by
@@ -71,6 +71,7 @@ Without a terminal it does not ask. --plan FILE runs a plan saved by
 		}
 		if flags.Output == "text" {
 			fmt.Fprintf(c.OutOrStdout(), "\nkubeconfig:  ha-install kubeconfig %s\nstatus:      ha-install status %s\n", args[0], args[0])
+			fmt.Fprint(c.OutOrStdout(), productionLacks(cluster))
 		}
 		return nil
 	}

@@ -39,11 +39,14 @@ the cause, status reads the logs of the components that are down.
 and reports changes. The exit code is the last verdict. On a terminal the output
 refreshes in place. In a pipe each round is a block, or a line with -o json.
 
+On a terminal, a cluster that passes is shown on one screen. -o wide shows every
+table, and so does the text in a pipe.
+
 -o prometheus prints gauges for the textfile collector of Prometheus' node exporter.
 
 ` + statusHelp,
 	})
-	cli.OutputFlag(c, &output, "text", "json", "prometheus")
+	cli.OutputFlag(c, &output, "text", "json", "prometheus", "wide")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")
 	c.Flags().DurationVar(&interval, "interval", 2*time.Second, "with --watch: time from the end of a round to the next")
 	c.Flags().DurationVar(&timeout, "timeout", timing.StatusBudget, "total time to wait for hosts; by default it grows beyond 20 hosts")
@@ -71,10 +74,13 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 		s.Operator = &net.Dialer{}
 		defer s.Close()
 		view := tables.NewStatusView(c.OutOrStdout(), output == "json", watch)
+		if output == "wide" {
+			view.Widen()
+		}
 		if watch {
 			return watchStatus(c.Context(), s, view, args[0], interval)
 		}
-		st := status.Collect(c.Context(), s).WithInventory(args[0])
+		st := collectStatus(c.Context(), s, args[0])
 		if output == "prometheus" {
 			err = metrics.Write(c.OutOrStdout(), st)
 		} else {
@@ -85,12 +91,17 @@ refreshes in place. In a pipe each round is a block, or a line with -o json.
 	return c
 }
 
+// collectStatus adds what only this machine knows: its backups, and the inventory's path.
+func collectStatus(ctx context.Context, s *session.Session, inventory string) status.Status {
+	return warnWithoutBackup(status.Collect(ctx, s), s.Cluster, s.BaseDir).WithInventory(inventory)
+}
+
 // watchStatus shows the status repeatedly until ctx ends, and returns the last
 // verdict as an error. It redials disconnected hosts in the background.
 func watchStatus(ctx context.Context, s *session.Session, view *tables.StatusView, inventory string, interval time.Duration) error {
 	last := quorum.Unknown
 	for {
-		st := status.Collect(ctx, s).WithInventory(inventory)
+		st := collectStatus(ctx, s, inventory)
 		if ctx.Err() != nil { // discard the interrupted round
 			return exitcode.StatusError(last)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status"
 )
 
@@ -18,6 +19,7 @@ type StatusView struct {
 	json    bool
 	watch   bool
 	inPlace bool
+	brief   bool // a cluster that passes gets one screen
 	size    func() (width, height int)
 	before  *status.Status
 	// recent holds the latest changes, newest last, so that they survive a redraw.
@@ -28,8 +30,8 @@ type StatusView struct {
 // NewStatusView returns a view that redraws in place when it watches on a terminal.
 func NewStatusView(out io.Writer, json, watch bool) *StatusView {
 	v := &StatusView{out: out, json: json, watch: watch}
-	if f, ok := out.(*os.File); ok && watch && !json && term.IsTerminal(int(f.Fd())) {
-		v.inPlace = true
+	if f, ok := out.(*os.File); ok && !json && term.IsTerminal(int(f.Fd())) {
+		v.inPlace, v.brief = watch, true
 		v.size = func() (int, int) {
 			width, height, err := term.GetSize(int(f.Fd()))
 			if err != nil {
@@ -40,6 +42,9 @@ func NewStatusView(out io.Writer, json, watch bool) *StatusView {
 	}
 	return v
 }
+
+// Widen makes the view show every table on a terminal too.
+func (v *StatusView) Widen() { v.brief = false }
 
 // Show writes one round.
 func (v *StatusView) Show(st status.Status) error {
@@ -58,7 +63,11 @@ func (v *StatusView) Show(st status.Status) error {
 		}
 		fmt.Fprintf(&b, "== %s\n", st.At.Local().Format(time.DateTime))
 	}
-	if err := renderStatus(&b, st); err != nil {
+	render := renderStatus
+	if v.brief && st.State == quorum.Pass {
+		render = renderBrief
+	}
+	if err := render(&b, st); err != nil {
 		return err
 	}
 	if v.inPlace {
