@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/podnetwork"
 )
 
 // Scripts for the claim about a Node's pod network.
@@ -19,9 +20,10 @@ echo FLANNEL_SUBNET=10.244.0.1/24 >/run/flannel/subnet.env
 )
 
 func podNetworkEnds() Claim {
-	return Claim{"a pod network is taken away, and one that is not there is no trouble", []string{"sh ... " + kubehost.RemovePodNetworkCommand()[3]}, func(ctx context.Context, s *Scene) string {
-		end, look := kubehost.RemovePodNetworkCommand(), []string{"sh", "-c", SeeBridge}
+	end, detach, look := kubehost.RemovePodNetworkCommand(), podnetwork.DetachPodsCommand(), []string{"sh", "-c", SeeBridge}
+	return Claim{"a pod network is taken away, and one that is not there is no trouble", []string{"sh ... " + end[3], "sh ... " + detach[3]}, func(ctx context.Context, s *Scene) string {
 		all := []string{s.run(ctx, "sh", "-c", MakeBridge), s.answers(ctx, look), s.run(ctx, end...), s.answers(ctx, look), s.run(ctx, end...)}
+		all = append(all, s.run(ctx, "sh", "-c", MakeBridge), s.run(ctx, detach...), s.answers(ctx, look), s.run(ctx, detach...), s.run(ctx, end...))
 		return strings.Join(all, ", ")
-	}, "done, there, done, gone, done"}
+	}, "done, there, done, gone, done, done, done, gone, done, done"}
 }
