@@ -20,7 +20,11 @@ the pod network. Old kubeconfigs and running pods keep working. Then, in your ow
 replace all kubeconfigs with "ha-install kubeconfig" and restart your pods.
 
 The second run, with --finish, ends the trust in the old CAs. Old kubeconfigs stop
-working. It refuses while a node has an old certificate, or a pod predates the first run.
+working, and so does every client that knows only the old CA, even with a valid token.
+It refuses while a node has an old certificate, or a pod predates the first run.
+
+Both runs refuse while the cluster has Nodes that the inventory lacks, because those
+would be cut off. A worker that missed a rotation comes back with "ha-install apply".
 
 The key of the service accounts stays, so their tokens remain valid.
 

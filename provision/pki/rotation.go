@@ -166,6 +166,13 @@ func (r *Rotation) Reissue(oldChain, oldKey []byte, now time.Time) (chain, key [
 	return append(chain, certPEM(s.bridge.Raw)...), key, err
 }
 
+// WithoutBridge removes the bridge to the cluster's old CA from a file that Reissue wrote, and
+// reports whether it had one. Clients that know only the old CA reject what is left.
+func (r *Rotation) WithoutBridge(content []byte) (rest []byte, had bool) {
+	before, after, had := bytes.Cut(content, certPEM(r.successions[0].bridge.Raw))
+	return slices.Concat(before, after), had
+}
+
 func signedBy(leaf, ca *x509.Certificate) bool {
 	return bytes.Equal(leaf.RawIssuer, ca.RawSubject) && leaf.CheckSignatureFrom(ca) == nil
 }

@@ -25,6 +25,7 @@ func nextSteps(ctx context.Context, r *rotation) ([]string, error) {
 	lines := []string{
 		"the old and the new CAs both work now; left to do:",
 		"replace every kubeconfig, with ha-install kubeconfig INVENTORY",
+		"give clients that log in with a token a master's " + BothCAsFile + ": after --finish, the old CA alone does not verify the API servers",
 	}
 	pods, err := r.oldPods(ctx)
 	if len(pods) > 0 {
@@ -36,13 +37,18 @@ func nextSteps(ctx context.Context, r *rotation) ([]string, error) {
 	return append(lines, "then run "+finishCommand), err
 }
 
-func lastSteps(_ context.Context, r *rotation) ([]string, error) {
+func lastSteps(ctx context.Context, r *rotation) ([]string, error) {
 	lines := []string{
 		"only the new CAs work now; left to do:",
+		"give the new CA to every client that still pins the old one: it cannot connect any more, even with a token",
 		"ha-install backup create INVENTORY, because older backups hold the old CAs",
 	}
 	if r.Cluster.Spec.PKI.Directory != "" {
 		lines = append(lines, "remove spec.pki.directory from the inventory: it names the old CAs")
 	}
-	return lines, nil
+	nodes, err := r.unlistedNodes(ctx) // only an interrupted finish goes on with such Nodes
+	if len(nodes) > 0 {
+		lines = append(lines, "add these Nodes to the inventory, and run ha-install apply INVENTORY, which gives them the new CA: "+nodes.String())
+	}
+	return lines, err
 }

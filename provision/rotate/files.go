@@ -24,7 +24,8 @@ import (
 )
 
 const (
-	clusterCAFile = kubehost.PKIDir + "/" + pki.CACert
+	clusterCAFile     = kubehost.PKIDir + "/" + pki.CACert
+	apiServerCertFile = kubehost.PKIDir + "/apiserver.crt"
 	// BothCAsFile is what the controller manager hands to pods during a rotation. ca.crt cannot
 	// hold both CAs, because the controller manager also signs with it.
 	BothCAsFile = kubehost.PKIDir + "/both-cas.crt"
@@ -85,7 +86,24 @@ func (n nodeFiles) reissue(ctx context.Context, path string, content []byte) ([]
 		return nil, err
 	}
 	chain, key, err := n.cas.Reissue(content, key, time.Now())
+	if n.cas.Finishing && path == apiServerCertFile {
+		chain = withoutBridge(n.cas, content, chain)
+	}
 	return append(fileIf(path, 0o644, chain), fileIf(keyPath, 0o600, key)...), err
+}
+
+// withoutBridge returns the reissued chain, or else the present one, without its bridge. It returns
+// nil if the present one can stay. With the bridge, a client that pins the old CA would work on, and
+// fail at some later renewal.
+func withoutBridge(cas *pki.Rotation, present, reissued []byte) []byte {
+	if reissued != nil {
+		reissued, _ = cas.WithoutBridge(reissued)
+		return reissued
+	}
+	if rest, had := cas.WithoutBridge(present); had {
+		return rest
+	}
+	return nil
 }
 
 func fileIf(path string, mode fs.FileMode, content []byte) []host.File {

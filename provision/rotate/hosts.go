@@ -3,17 +3,20 @@ package rotate
 import (
 	"context"
 	"encoding/json"
-	"fmt"
+	"errors"
+	"io/fs"
 	"path"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
@@ -67,7 +70,7 @@ func (r *rotation) record(ih inventory.Host) phase.Phase {
 
 // keepOldFiles copies a master's keys and kubeconfigs before the first is replaced.
 func (r *rotation) keepOldFiles(ih inventory.Host) phase.Phase {
-	kept := path.Join(layout.PreUpgradeRoot, fmt.Sprintf("certs-ca-%.12s", r.Facts[ih.Name].Marker.CASHA256))
+	kept := node.KeptBeforeRotation(r.Facts[ih.Name].Marker.CASHA256)
 	return r.on(ih, "keep", hostStep{
 		done: func(ctx context.Context, h host.Host) (bool, error) {
 			seen, err := h.Stat(ctx, kept)
@@ -135,6 +138,46 @@ func (r *rotation) restartKubelet(ih inventory.Host) phase.Phase {
 		changes: append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: "pods keep running"}),
 	})
 	p.Gate, p.GateTimeout = []phase.Check{gate.KubeletHealthy(r.Session, ih), gate.NodeReady(r.Session, ih)}, timing.RestartTimeout
+	return p
+}
+
+// dropKubeletBridge ends the old CA's part in what a kubelet serves. It follows the masters' restarts,
+// because an API server that verifies kubelets loads its CA once.
+func (r *rotation) dropKubeletBridge(ih inventory.Host) phase.Phase {
+	due := func(ctx context.Context, h host.Host) (files []host.File, how controlplane.Restart, _ error) {
+		how = controlplane.RestartNothing // the kubelet reloads kubelet.crt
+		for _, f := range certs.FilesFor(false, true, false) {
+			if f.Port == "" {
+				continue
+			}
+			content, err := h.ReadFile(ctx, f.Path)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return nil, how, err
+			}
+			switch rest, had := r.cas.WithoutBridge(content); {
+			case had && f.Path == certs.KubeletServer:
+				files = append(files, fileIf(f.Path, 0o644, rest)...)
+			case had:
+				files, how = append(files, fileIf(f.Path, 0o600, rest)...), controlplane.RestartKubelet
+			}
+		}
+		return files, how, nil
+	}
+	p := r.on(ih, "serving-certificate", hostStep{
+		done: func(ctx context.Context, h host.Host) (bool, error) {
+			files, _, err := due(ctx, h)
+			return len(files) == 0, err
+		},
+		do: func(ctx context.Context, h host.Host) error {
+			files, how, err := due(ctx, h)
+			if err != nil {
+				return err
+			}
+			return controlplane.SwapFiles(ctx, h, ih, files, how)
+		},
+		changes: []phase.Change{{Kind: phase.ChangeCertificate, Name: "the kubelet's serving certificate", Text: "the old CA no longer verifies it", Withheld: phase.WithheldSecret}},
+	})
+	p.Gate = []phase.Check{gate.KubeletHealthy(r.Session, ih)}
 	return p
 }
 

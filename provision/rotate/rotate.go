@@ -68,7 +68,8 @@ func (r *rotation) finish() []phase.Stage {
 		phase.InParallel(c.ControlPlanes(), r.installCAs),
 		phase.InParallel(c.Spec.Hosts, r.mark),
 		r.InSequence(c.Balancers(), balancer.Configure),
-	}, r.restarts, r.restartWorkers(), []phase.Stage{
+		// The masters come last: once restarted, they serve certificates that the old CA does not verify.
+	}, r.restartWorkers(), r.restarts, r.dropKubeletBridges(), []phase.Stage{
 		phase.One(r.awaitPublished()),
 		phase.One(r.forgetOldCAs()),
 		phase.One(controlplane.Verify(r.Kit)),
@@ -80,9 +81,17 @@ func (r *rotation) finish() []phase.Stage {
 // workersAtOnce bounds how many kubelets restart together. Their pods keep running.
 const workersAtOnce = 10
 
-func (r *rotation) restartWorkers() (stages []phase.Stage) {
-	for batch := range slices.Chunk(r.Cluster.Workers(), workersAtOnce) {
-		stages = append(stages, phase.InParallel(batch, r.restartKubelet))
+func (r *rotation) restartWorkers() []phase.Stage {
+	return inBatches(r.Cluster.Workers(), r.restartKubelet)
+}
+
+func (r *rotation) dropKubeletBridges() []phase.Stage {
+	return inBatches(r.Cluster.Nodes(), r.dropKubeletBridge)
+}
+
+func inBatches(hosts []inventory.Host, step func(inventory.Host) phase.Phase) (stages []phase.Stage) {
+	for batch := range slices.Chunk(hosts, workersAtOnce) {
+		stages = append(stages, phase.InParallel(batch, step))
 	}
 	return stages
 }

@@ -129,7 +129,12 @@ func notRotated(w *sim.World, finished bool) string {
 		}
 		leaves, trust := chains(h)
 		for file, chain := range leaves {
-			if len(chain) != 2 || chain[0].CheckSignatureFrom(chain[1]) != nil {
+			// A client that pins the old CA must fail at the finish, not at some later renewal.
+			if served := file == certs.KubeletServer || file == kubehost.PKIDir+"/apiserver.crt"; finished && served {
+				if len(chain) != 1 || !verifies(chain, trust[kubehost.PKIDir+"/ca.crt"]) {
+					wrong = append(wrong, ih.Name+": the old CA still verifies "+file+", or the new one does not")
+				}
+			} else if len(chain) != 2 || chain[0].CheckSignatureFrom(chain[1]) != nil {
 				wrong = append(wrong, ih.Name+": "+file+" is not by a new CA")
 			}
 		}

@@ -35,9 +35,15 @@ func (r *rotation) survey(ctx context.Context) (err error) {
 	if r.cas, err = r.readRecords(ctx); err != nil {
 		return err
 	}
-	switch {
-	case r.cas == nil && r.Finish:
+	if r.cas == nil && r.Finish {
 		return nil
+	}
+	if r.cas == nil || !r.cas.Finishing { // an interrupted finish has done its harm, and must end
+		if err := r.requireNobodyLeftOut(ctx); err != nil {
+			return err
+		}
+	}
+	switch {
 	case r.cas == nil:
 		r.cas, err = r.newRotation(ctx)
 	case !r.Finish:
@@ -171,7 +177,7 @@ func (r *rotation) requireReadyToFinish(ctx context.Context) error {
 	}
 	return &failure.ConflictError{
 		What: "these pods may know only the old CA: " + describePods(pods),
-		Why:  "those that use the API would lose it at the next certs renew, upgrade or replace",
+		Why:  "those that use the API would lose it when the API servers restart for --finish",
 		Run:  "kubectl rollout restart on their workloads, then " + finishCommand + "; or add --ignore-old-pods",
 	}
 }
