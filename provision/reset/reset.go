@@ -17,19 +17,19 @@ import (
 func Workflow(o Options) session.Workflow {
 	return session.Workflow{Verb: "reset", DuringRestore: true, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &clusterReset{Kit: &node.Kit{Session: s}, Options: o}
-		return session.Job{Begin: r.probeHosts, Stages: r.stages}, s.RequireAll()
+		return session.Job{Begin: r.begin, Stages: r.stages}, s.RequireAll()
 	}}
 }
 
 func (r *clusterReset) stages() []phase.Stage {
 	c := r.Cluster
-	return []phase.Stage{
+	return append(r.reportUnlisted(),
 		phase.One(r.backup()),
 		r.InParallel(r.owned(c.Workers()), node.Reset),
 		phase.InParallel(r.owned(c.ControlPlanes()), r.resetMaster),
 		r.InParallel(r.owned(possibleBalancers(c)), balancer.Reset),
 		r.InParallel(r.owned(c.Spec.Hosts), node.Unmark),
-	}
+	)
 }
 
 // possibleBalancers returns the hosts that run a balancer, or may still run one from an earlier

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -30,6 +31,7 @@ type clusterReset struct {
 	seen map[string]resetFacts // only hosts with an ownership marker
 	// backupPath is the path of the backup that this run took, or "".
 	backupPath string
+	unlisted   unlisted.Nodes // empty if no API server answered
 }
 
 // resetFacts is the state of a host before the reset.
