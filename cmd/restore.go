@@ -26,15 +26,18 @@ On the same masters, before it stops anything, restore:
   1. verifies the backup, as "backup verify" does
   2. compares its cluster, CA, members and versions with the inventory and hosts
   3. checks that every master is reachable, intact and has enough free space
-  4. backs up the current state, if a member can provide a snapshot
-  5. uploads the snapshot and builds the new data beside the old on all masters
+  4. checks that the masters' encryption keys decrypt the backup's Secrets
+  5. refuses to delete a Node that joined after the backup, if the inventory lacks it
+  6. backs up the current state, if a member can provide a snapshot
+  7. uploads the snapshot and builds the new data beside the old on all masters
 
 It then stops the kubelet, API server, controllers and etcd on all masters. Old data
 is moved aside, never deleted. All masters start etcd from the snapshot as a new
 cluster, which old members cannot join. Its revisions start above all earlier ones.
 API servers start once all members vote and hold the same data. Controllers follow,
-and the workers' kubelets restart. Finally, restore creates, scales and deletes a
-Deployment, and verifies the cluster as apply does.
+and the workers' kubelets restart. Hosts that joined after the backup get their Nodes
+and pod network back. Finally, restore creates, scales and deletes a Deployment, and
+verifies the cluster as apply does.
 
 New hosts may have different names, addresses and endpoint. They need the backup's CA
 and encryption key, so pass --identity or --passphrase-file. The backup's networks must
@@ -42,6 +45,7 @@ match the inventory, and no old master may still be serving. restore then instal
 apply does, but starts the first etcd member from the backup, as a new cluster. It
 deletes the old Nodes before any host joins, so their pods are recreated on the new
 hosts. A backup does not include data that pods stored on the lost hosts' disks.
+Until their pods run, admission webhooks do not see the requests of the install.
 
 If a restore is interrupted, run the same command again to finish it. Until then,
 other verbs refuse to run.`

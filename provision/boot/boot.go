@@ -193,7 +193,12 @@ func (d *drill) startAPI(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	prefix, err := backup.StoragePrefix(filepath.Join(d.Backup.Path, backup.SnapshotFile), backup.DefaultPrefix)
+	if err != nil {
+		return err
+	}
 	args := []string{
+		"--etcd-prefix", prefix + "/",
 		"--etcd-servers", "https://" + k.etcd, "--etcd-cafile", k.ca, "--etcd-certfile", k.cert, "--etcd-keyfile", k.key,
 		"--bind-address", host, "--advertise-address", host, "--secure-port", port, "--tls-cert-file", k.cert, "--tls-private-key-file", k.key,
 		"--client-ca-file", k.ca, "--authorization-mode", "RBAC", "--anonymous-auth=false", "--cert-dir", d.dir.path,

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
@@ -73,9 +74,18 @@ func decideRepair(c *inventory.Cluster, ih inventory.Host, n *corev1.Node) nodeR
 // Repair gives a host in service its Node back, and a master its role and taint. Pods keep running.
 // A worker that does not register is left to JoinWorker.
 func Repair(k *Kit, ih inventory.Host) phase.Phase {
-	r := repairer{k, ih}
+	return repairer{Session: k.Session, whole: k.Cluster, ih: ih}.phase()
+}
+
+// RepairRole is Repair for a master that the API lacks, or does not know as one. It leaves any other
+// as it is. whole is the inventory, of which the session may have only a part.
+func RepairRole(s *session.Session, whole *inventory.Cluster, ih inventory.Host) phase.Phase {
+	return repairer{Session: s, whole: whole, ih: ih, roleOnly: true}.phase()
+}
+
+func (r repairer) phase() phase.Phase {
 	return phase.Phase{
-		Name: repairPhase, Host: ih.Name,
+		Name: repairPhase, Host: r.ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			_, repair, err := r.read(ctx)
 			return !repair.due(), err
@@ -83,14 +93,16 @@ func Repair(k *Kit, ih inventory.Host) phase.Phase {
 		Do: r.do,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			_, repair, err := r.read(ctx)
-			return repair.explain(ih.Name), err
+			return repair.explain(r.ih.Name), err
 		},
 	}
 }
 
 type repairer struct {
-	*Kit
-	ih inventory.Host
+	*session.Session
+	whole    *inventory.Cluster
+	ih       inventory.Host
+	roleOnly bool
 }
 
 func (r repairer) read(ctx context.Context) (*kube.Client, nodeRepair, error) {
@@ -99,8 +111,11 @@ func (r repairer) read(ctx context.Context) (*kube.Client, nodeRepair, error) {
 		return nil, nodeRepair{}, err
 	}
 	n, err := client.CoreV1().Nodes().Get(ctx, r.ih.Name, metav1.GetOptions{})
+	if err == nil && r.roleOnly && kube.IsControlPlane(n) {
+		return client, nodeRepair{}, nil
+	}
 	if !apierrors.IsNotFound(err) {
-		return client, decideRepair(r.Cluster, r.ih, n), err
+		return client, decideRepair(r.whole, r.ih, n), err
 	}
 	if r.ih.Role == inventory.RoleWorker {
 		h, err := r.Host(r.ih.Name)
@@ -111,7 +126,7 @@ func (r repairer) read(ctx context.Context) (*kube.Client, nodeRepair, error) {
 			return client, nodeRepair{}, err
 		}
 	}
-	return client, decideRepair(r.Cluster, r.ih, nil), nil
+	return client, decideRepair(r.whole, r.ih, nil), nil
 }
 
 func (r repairer) do(ctx context.Context) error {

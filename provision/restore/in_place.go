@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -38,6 +39,9 @@ type InPlace struct {
 	SourceIsCurrent bool                         // the source is a snapshot of the current data
 	Lost            []string                     // hosts that the operator declared lost
 	BeforeStop      func(*InPlace) []phase.Stage // stages to run before anything stops; may be nil
+
+	unlisted     unlisted.Nodes // before the restore
+	nodesUnknown bool           // no API server could list them
 }
 
 // newInPlace verifies the backup and narrows the session to the reachable hosts.
@@ -82,7 +86,10 @@ func (r *InPlace) Begin(ctx context.Context) (err error) {
 	} else {
 		r.Note = r.newNote(notes, cluster)
 	}
-	return checkRestorable(r.Cluster, r.Source, r.Seen, r.Note.Token)
+	if err := checkRestorable(r.Cluster, r.Source, r.Seen, r.Note.Token); err != nil {
+		return err
+	}
+	return r.checkAgainstCluster(ctx)
 }
 
 // newNote builds the note that this run writes to the masters before it stops anything.
@@ -134,7 +141,7 @@ func (r *InPlace) summary() string {
 	if !r.Resumed && snapshot.Possible(r.etcdBefore) {
 		b.WriteString(", and a backup of it on this machine")
 	}
-	for _, w := range append(memberWarnings(r.Cluster, m), etcddata.LoweredQuotaWarnings(r.Cluster, r.etcdBefore)...) {
+	for _, w := range slices.Concat(memberWarnings(r.Cluster, m), etcddata.LoweredQuotaWarnings(r.Cluster, r.etcdBefore), r.nodeWarnings()) {
 		b.WriteString("\nwarning  " + w)
 	}
 	for _, name := range r.Skipped {

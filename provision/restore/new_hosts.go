@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/restore/internal/atrest"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
@@ -71,7 +72,7 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 	if r.BackupSecrets, err = node.SecretsOfBackup(ctx, s.Cluster, keys.CA, keys.Encryption, keys.Carried); err != nil {
 		return nil, err
 	}
-	if r.oldCluster, err = ReadSnapshotCluster(r.Source.File); err != nil {
+	if err := r.readOldCluster(ctx, keys.Encryption); err != nil {
 		return nil, err
 	}
 	if r.atQuota, err = SnapshotFillsQuota(s.Cluster, r.Source); err != nil {
@@ -84,6 +85,23 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 		}
 	}
 	return r, validateNewHostsRestore(s.Cluster, m, r.oldCluster, keys.CA, given)
+}
+
+// readOldCluster reads the snapshot as the new API servers will.
+func (r *newHostsRestore) readOldCluster(ctx context.Context, encryption []byte) error {
+	keys, err := atrest.Parse(encryption)
+	if err != nil {
+		return fmt.Errorf("the backup's encryption key: %w", err)
+	}
+	prefix := prefixOf(r.Cluster)
+	r.oldCluster, err = readSnapshotCluster(r.Source.File, prefix, func(resource, key string, stored []byte) []byte {
+		object, _ := keys.Open(ctx, resource, key, stored) // decoding fails for one that stays closed
+		return object
+	})
+	if err == nil && r.oldCluster.prefix != prefix {
+		return otherPrefixError(r.oldCluster.prefix, "the inventory", prefix)
+	}
+	return err
 }
 
 // missingKeysError refuses a backup whose keys are missing or cannot be decrypted.

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -57,21 +58,46 @@ type snapshotCluster struct {
 	settings []byte            // kubeadm's ClusterConfiguration
 	Nodes    map[string]string // their UIDs, by name
 	kubelets []string          // the addresses of all Nodes
+	prefix   string            // of its keys in etcd
+	webhooks bool              // it has admission webhooks
 }
 
+// Where an API server stores objects, below its prefix.
 const (
-	registryNodes  = "/registry/minions/"
-	registryConfig = "/registry/configmaps/kube-system/" + layout.KubeadmConfigMap
+	nodesDir      = "/minions/"
+	secretsDir    = "/secrets/"
+	mutatingDir   = "/mutatingwebhookconfigurations/"
+	validatingDir = "/validatingwebhookconfigurations/"
 )
 
 // ReadSnapshotCluster reads the snapshot file directly, without a running etcd.
 func ReadSnapshotCluster(file string) (snapshotCluster, error) {
-	b := snapshotCluster{Nodes: map[string]string{}}
-	values, err := backup.Records(file, func(key string) bool { return key == registryConfig || strings.HasPrefix(key, registryNodes) })
+	return readSnapshotCluster(file, backup.DefaultPrefix, func(_, _ string, stored []byte) []byte { return stored })
+}
+
+// readSnapshotCluster looks under the expected prefix first. open decrypts a value.
+func readSnapshotCluster(file, expected string, open func(resource, key string, stored []byte) []byte) (b snapshotCluster, err error) {
+	b.Nodes = map[string]string{}
+	if b.prefix, err = backup.StoragePrefix(file, expected); err != nil {
+		return b, err
+	}
+	values, err := backup.Records(file, func(key string) bool {
+		return slices.ContainsFunc([]string{nodesDir, mutatingDir, validatingDir}, func(dir string) bool { return strings.HasPrefix(key, b.prefix+dir) }) ||
+			key == b.prefix+backup.KubeadmConfigKey
+	})
 	if err != nil {
 		return b, err
 	}
 	for key, value := range values {
+		switch {
+		case strings.HasPrefix(key, b.prefix+nodesDir):
+			value = open("nodes", key, value)
+		case key == b.prefix+backup.KubeadmConfigKey:
+			value = open("configmaps", key, value)
+		default:
+			b.webhooks = true
+			continue
+		}
 		stored, _, err := scheme.Codecs.UniversalDeserializer().Decode(value, nil, nil)
 		if err != nil {
 			return b, fmt.Errorf("the backup's %s cannot be read: %w", key, err)
@@ -115,6 +141,9 @@ func validateNewHostsRestore(c *inventory.Cluster, m backup.Manifest, then snaps
 		all = append(all, err)
 	} else if len(differ) > 0 {
 		refuse("the inventory's networks differ from the backup's", strings.Join(differ, "\n     ")+"\n     the Services and Nodes in the backup have addresses in the old networks", "set these fields to what the cluster had")
+	}
+	if err := safeguard.BeforeRestore(c, then.settings); err != nil {
+		all = append(all, err)
 	}
 	if m.KubernetesVersion != "" && !readsDataOf(c.Spec.Kubernetes.Version, m.KubernetesVersion) {
 		refuse(fmt.Sprintf("the backup is from Kubernetes %s, but the inventory specifies %s", m.KubernetesVersion, c.Spec.Kubernetes.Version), whyUnreadable,

@@ -76,7 +76,7 @@ func (r *newHostsRestore) wrapInit(p phase.Phase) phase.Phase {
 	p.Done = func(context.Context) (bool, error) { return r.Note.InitDone, nil }
 	p.Needs = append(p.Needs, r.NewDataInPlace(r.seed()))
 	p.Do = func(ctx context.Context) error {
-		if err := do(ctx); err != nil {
+		if err := r.bypassingWebhooks(ctx, do); err != nil {
 			return err
 		}
 		h, err := r.Host(r.seed().Name)
@@ -106,7 +106,7 @@ func (r *newHostsRestore) detachStages(now bool) []phase.Stage {
 	if !now {
 		return nil
 	}
-	return []phase.Stage{phase.One(r.verifyNewClusterID()), phase.One(r.deleteOldNodes())}
+	return slices.Concat([]phase.Stage{phase.One(r.verifyNewClusterID())}, r.bypassStages(), []phase.Stage{phase.One(r.deleteOldNodes())})
 }
 
 // verifyNewClusterID verifies that etcd serves the backup's data under a new cluster ID, so old
@@ -217,11 +217,10 @@ func (r *newHostsRestore) runOnSeed(ctx context.Context, commands ...[]string) e
 
 // finishStages verifies that controllers work, and marks the restore done on every master.
 func (r *newHostsRestore) finishStages() []phase.Stage {
-	return []phase.Stage{
-		phase.One(afterClusterExists(r.tryControllers())),
+	return slices.Concat([]phase.Stage{phase.One(afterClusterExists(r.tryControllers()))}, r.endBypassStages(), []phase.Stage{
 		phase.InParallel(r.Cluster.ControlPlanes(), r.Finish),
 		phase.One(r.report()),
-	}
+	})
 }
 
 // afterClusterExists makes a plan predict p instead of probing it while there is no cluster yet.

@@ -99,6 +99,12 @@ func (r *InPlace) report() phase.Phase {
 			}
 			fmt.Fprintf(&b, "\naway      %s: restart its kubelet when it is back", name)
 		}
+		if nodes, _ := r.readUnlisted(ctx); len(nodes) > 0 { // a restore must not fail for a notice
+			fmt.Fprintf(&b, "\nunlisted  %s: not in the inventory; restart their kubelets, or delete the Nodes if the hosts are gone", nodes)
+		}
+		if r.nodesUnknown {
+			b.WriteString("\nwarning   " + unknownNodes)
+		}
 		if r.fromOtherVersion() {
 			b.WriteString("\nnext      ha-install upgrade INVENTORY: CoreDNS, kube-proxy and kubeadm's ConfigMaps have the backup's version")
 		}

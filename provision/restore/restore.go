@@ -64,9 +64,11 @@ func (r *InPlace) Stages() []phase.Stage {
 		phase.InParallel(masters, r.StartAPI),
 	}, r.kubeletAccessStages(), []phase.Stage{
 		phase.One(afterAPIStart(r.ClearLeaderLeases())),
+		phase.InParallel(masters, r.repairMaster),
 		phase.InParallel(masters, r.StartControllers),
 		phase.InParallel(r.Cluster.Workers(), r.RestartKubelet),
 		phase.One(afterAPIStart(balancer.ReadmitAll(r.Session))),
+		phase.InParallel(r.Cluster.Nodes(), r.repairNetwork),
 		phase.One(afterAPIStart(controlplane.StoreClusterStateExisting(r.Session))),
 		phase.One(afterAPIStart(node.DeleteLeftoverTokens(r.Session))),
 		phase.One(afterAPIStart(podnetwork.RollOutDNS(r.Session))), // the backup may be older than the DaemonSet

@@ -2,16 +2,21 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/crypto/nacl/secretbox"
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
 	"k8s.io/client-go/kubernetes/scheme"
 
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/kubeapi"
 	"github.com/ha-install/ha-install/test/snapdb"
 )
@@ -62,12 +67,13 @@ func (h *Host) database() []byte {
 	for _, m := range e.members {
 		ids = append(ids, m.id)
 	}
-	return snapdb.Sent(snapdb.DatabaseWith(h.w.t, max(e.revision, 1), h.w.stored(), e.space.full, ids...)) // an empty database is not a valid snapshot
+	return snapdb.Sent(snapdb.DatabaseWith(h.w.t, max(e.revision, 1), h.stored(), e.space.full, ids...)) // an empty database is not a valid snapshot
 }
 
-// stored returns the Nodes and kubeadm's configuration in storage encoding, if SnapshotObjects
-// is set.
-func (w *World) stored() []snapdb.Object {
+// stored returns the objects that a restore reads, as this host's API server stores them, if
+// SnapshotObjects is set.
+func (h *Host) stored() []snapdb.Object {
+	w, prefix := h.w, cmp.Or(h.flagOf("kube-apiserver", "--etcd-prefix="), "/registry")
 	if !w.SnapshotObjects {
 		return nil
 	}
@@ -84,12 +90,32 @@ func (w *World) stored() []snapdb.Object {
 		if err != nil {
 			w.t.Errorf("sim: %s: %v", key, err)
 		}
-		all = append(all, snapdb.Object{Key: []byte(key), Value: out.Bytes()})
+		all = append(all, snapdb.Object{Key: []byte(prefix + key), Value: out.Bytes()})
 	}
 	for _, name := range w.API.Names("nodes") {
 		name = strings.TrimPrefix(name, "/")
-		store("/registry/minions/"+name, w.API.Get("nodes", "", name), &corev1.Node{})
+		store("/minions/"+name, w.API.Get("nodes", "", name), &corev1.Node{})
 	}
-	store("/registry/configmaps/kube-system/kubeadm-config", w.API.Get("configmaps", "kube-system", "kubeadm-config"), &corev1.ConfigMap{})
+	store("/configmaps/kube-system/kubeadm-config", w.API.Get("configmaps", "kube-system", "kubeadm-config"), &corev1.ConfigMap{})
+	for _, name := range w.API.Names("validatingwebhookconfigurations") {
+		store("/validatingwebhookconfigurations"+name, w.API.Get("validatingwebhookconfigurations", "", name[1:]), &admissionv1.ValidatingWebhookConfiguration{})
+	}
+	for _, name := range w.API.Names("secrets") {
+		namespace, own, _ := strings.Cut(name, "/")
+		store("/secrets/"+name, w.API.Get("secrets", namespace, own), &corev1.Secret{})
+		all[len(all)-1].Value = h.seal(all[len(all)-1].Value)
+	}
 	return all
+}
+
+// seal encrypts a Secret with the key that ha-install made. It knows no other configuration.
+func (h *Host) seal(plain []byte) []byte {
+	_, rest, _ := strings.Cut(string(h.Files[templates.EncryptionConfigPath].Content), "secret: ")
+	encoded, _, _ := strings.Cut(rest, "\n")
+	key, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil || len(key) != templates.EncryptionKeySize {
+		return plain
+	}
+	var nonce [24]byte
+	return secretbox.Seal(append([]byte("k8s:enc:secretbox:v1:key1:"), nonce[:]...), plain, &nonce, (*[32]byte)(key))
 }

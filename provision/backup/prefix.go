@@ -1,0 +1,31 @@
+package backup
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// DefaultPrefix is where an API server stores its objects in etcd, unless --etcd-prefix says otherwise.
+const DefaultPrefix = "/registry"
+
+// KubeadmConfigKey is the key of a ConfigMap that every cluster has, below its prefix.
+const KubeadmConfigKey = "/configmaps/kube-system/kubeadm-config"
+
+// StoragePrefix returns the --etcd-prefix that a snapshot's cluster ran with, without a final slash.
+// It returns the expected one if the snapshot has a cluster there, or has none. Run Verify first.
+func StoragePrefix(file, expected string) (string, error) {
+	found, err := Records(file, func(key string) bool { return strings.HasSuffix(key, KubeadmConfigKey) })
+	expected = CleanPrefix(expected)
+	var prefixes []string
+	for key := range found {
+		prefixes = append(prefixes, strings.TrimSuffix(key, KubeadmConfigKey))
+	}
+	if len(prefixes) == 0 || slices.Contains(prefixes, expected) {
+		return expected, err
+	}
+	return slices.Min(prefixes), err
+}
+
+// CleanPrefix spells a value of --etcd-prefix as the keys do.
+func CleanPrefix(prefix string) string { return strings.TrimSuffix(path.Join("/", prefix), "/") }

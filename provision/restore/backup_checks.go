@@ -1,0 +1,210 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/restore/internal/atrest"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// storage is how a master's API server reads etcd.
+type storage struct {
+	prefix  string
+	keyFile string // on the host; "" without encryption
+	keys    atrest.Keys
+}
+
+// checkAgainstCluster compares what is in the snapshot with the masters and the Nodes. It joins one
+// *ConflictError per problem.
+func (r *InPlace) checkAgainstCluster(ctx context.Context) error {
+	// A resumed run has been checked, and may lack the snapshot. Current data fits its own cluster.
+	if r.Resumed || r.SourceIsCurrent || r.restored != nil {
+		return nil
+	}
+	masters, err := r.readStorage(ctx)
+	if err != nil {
+		return err
+	}
+	first := r.Cluster.ControlPlanes()[0].Name
+	prefix, err := backup.StoragePrefix(r.Source.File, masters[first].prefix)
+	if err != nil {
+		return err
+	}
+	if prefix != masters[first].prefix {
+		return otherPrefixError(prefix, first, masters[first].prefix)
+	}
+	records, err := backup.Records(r.Source.File, func(key string) bool {
+		return strings.HasPrefix(key, prefix+secretsDir) || strings.HasPrefix(key, prefix+nodesDir)
+	})
+	if err != nil {
+		return err
+	}
+	inBackup := func(node string) bool { return records[prefix+nodesDir+node] != nil }
+	nodesErr := r.checkUnlisted(ctx, inBackup)
+	maps.DeleteFunc(records, func(key string, _ []byte) bool { return !strings.HasPrefix(key, prefix+secretsDir) })
+	return phase.Join(r.checkKeys(ctx, masters, records), nodesErr)
+}
+
+func otherPrefixError(ofBackup, who, has string) error {
+	return &failure.ConflictError{
+		What: fmt.Sprintf("the backup's objects are under the etcd-prefix %s, but %s has %s", ofBackup, who, has),
+		Why:  "the API servers would not find them, and would start an empty cluster",
+		Run:  "use the inventory of the backup's cluster, which has etcd-prefix " + ofBackup + " in the API server's extraArgs, or use another backup",
+	}
+}
+
+func (r *InPlace) readStorage(ctx context.Context) (map[string]storage, error) {
+	var mu sync.Mutex
+	all := map[string]storage{}
+	err := r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		s, err := storageOf(ctx, r.Cluster, h)
+		mu.Lock()
+		defer mu.Unlock()
+		all[ih.Name] = s
+		return err
+	})
+	return all, err
+}
+
+// storageOf reads a master's manifest, which the restore keeps. A missing one is written from the inventory.
+func storageOf(ctx context.Context, c *inventory.Cluster, h host.Reader) (s storage, _ error) {
+	manifest, err := h.ReadFile(ctx, layout.APIServerManifest)
+	var pod corev1.Pod
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		s = storage{prefix: prefixOf(c), keyFile: templates.EncryptionConfigPath}
+		if carried := templates.CarriedBy(c); carried != nil {
+			s.keyFile = carried.Encryption
+		}
+	case err != nil:
+		return s, err
+	case yaml.Unmarshal(manifest, &pod) != nil || len(pod.Spec.Containers) == 0:
+		return s, errors.New(layout.APIServerManifest + " is not a pod\nrun: move it out of its directory; the restore then writes it from the inventory")
+	default:
+		s = storageOfPod(pod)
+	}
+	if s.keyFile == "" {
+		return s, nil
+	}
+	document, err := h.ReadFile(ctx, s.keyFile)
+	if err == nil {
+		s.keys, err = atrest.Parse(document)
+	}
+	if err != nil {
+		return s, fmt.Errorf("%s: %w\nrun: copy that file from another master; the API server cannot start without it", s.keyFile, err)
+	}
+	return s, nil
+}
+
+func storageOfPod(pod corev1.Pod) storage {
+	s, container := storage{prefix: backup.DefaultPrefix}, pod.Spec.Containers[0]
+	for _, arg := range slices.Concat(container.Command, container.Args) {
+		switch name, value, _ := strings.Cut(arg, "="); name {
+		case "--etcd-prefix":
+			s.prefix = backup.CleanPrefix(value)
+		case "--encryption-provider-config":
+			s.keyFile = value
+		}
+	}
+	inPod, longest := s.keyFile, 0
+	for _, m := range container.VolumeMounts {
+		rest, below := strings.CutPrefix(inPod+"/", path.Clean(m.MountPath)+"/")
+		i := slices.IndexFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == m.Name && v.HostPath != nil })
+		if below && i >= 0 && len(m.MountPath) > longest {
+			s.keyFile, longest = path.Join(pod.Spec.Volumes[i].HostPath.Path, rest), len(m.MountPath)
+		}
+	}
+	return s
+}
+
+// prefixOf returns the inventory's etcd-prefix.
+func prefixOf(c *inventory.Cluster) string {
+	prefix := backup.DefaultPrefix
+	for _, arg := range c.Spec.Kubeadm.ExtraArgs("apiServer") {
+		if arg.Name == "etcd-prefix" {
+			prefix = backup.CleanPrefix(arg.Value)
+		}
+	}
+	return prefix
+}
+
+// checkKeys refuses masters that could not read the backup's Secrets. The snapshot's Secrets prove
+// it, even for a backup without keys. The backup's own key counts only if there are none.
+func (r *InPlace) checkKeys(ctx context.Context, masters map[string]storage, secrets map[string][]byte) error {
+	var own *atrest.Keys
+	if len(secrets) == 0 {
+		own = r.backupKeys()
+	}
+	var refused []string
+	why := "none of their keys is the backup's"
+	for _, name := range slices.Sorted(maps.Keys(masters)) {
+		keys, unreadable := masters[name].keys, 0
+		for key, stored := range secrets {
+			if _, readable := keys.Open(ctx, "secrets", key, stored); !readable {
+				unreadable++
+			}
+		}
+		if unreadable > 0 {
+			refused, why = append(refused, name), fmt.Sprintf("their keys do not decrypt %d of its %d Secrets", unreadable, len(secrets))
+		} else if own != nil {
+			same, err := keys.Reads(ctx, *own)
+			if err != nil {
+				return err
+			}
+			if !same {
+				refused = append(refused, name)
+			}
+		}
+	}
+	if len(refused) == 0 {
+		return nil
+	}
+	return r.otherKeyError(refused, why, masters[refused[0]].keyFile)
+}
+
+// backupKeys returns the backup's own keys, or nil if it has none that this run can open.
+func (r *InPlace) backupKeys() *atrest.Keys {
+	files, err := backup.OpenKeys(filepath.Join(r.Source.Dir, backup.KeysFile), slices.Concat(r.Openers, r.Expected.Openers))
+	if err != nil {
+		return nil
+	}
+	keys, err := atrest.Parse(files[templates.EncryptionConfigPath])
+	if err != nil {
+		return nil
+	}
+	return &keys
+}
+
+func (r *InPlace) otherKeyError(masters []string, why, keyFile string) error {
+	e := &failure.ConflictError{
+		What: "the backup's Secrets are encrypted with another key than that on " + strings.Join(masters, ", "),
+		Why:  why + ", so the API servers would never become ready on the restored data",
+		Run:  "add the providers that the cluster had at the backup to " + keyFile + " on every master, after the present ones; then the same command again",
+	}
+	if keyFile == "" {
+		e.Why = "their API servers run without --encryption-provider-config, and would never become ready on the restored data"
+		e.Run = "restore to new hosts, which get the backup's key; or use a backup without encryption"
+	} else if r.Source.Manifest.Keys != nil {
+		e.Run += fmt.Sprintf(". This prints them: age --decrypt --identity KEY %s | tar -xO %s",
+			filepath.Join(r.Source.Dir, backup.KeysFile), strings.TrimPrefix(templates.EncryptionConfigPath, "/"))
+	}
+	return e
+}
