@@ -43,7 +43,7 @@ func decideForeignFiles(s checkedHost) []verdict {
 		return ok("none")
 	case s.leftBehind():
 		return warn("the worker missed a rotation of the CAs, so the cluster rejects its kubelet", "the cluster's current CA",
-			"ha-install apply gives it new certificates")
+			"ha-install apply INVENTORY, which gives it new certificates")
 	case s.ours():
 		return ok("%s of this cluster", count(len(files), "file"))
 	}
