@@ -97,6 +97,11 @@ func TestEditsThatAllMastersShareGoIntoTheInventory(t *testing.T) {
 		edit(w, allMasters, layout.APIServerManifest, "resources: {}", "resources: {requests: {memory: 2Gi}}")
 		edit(w, "cp-3", "/var/lib/kubelet/kubeadm-flags.env", "--node-ip", "--cloud-provider=external --hostname-override=cp-3 --node-ip")
 		edit(w, "cp-1", "/etc/kubernetes/manifests/kube-vip.yaml", "", "kind: Pod")
+		for name := range strings.FieldsSeq(allMasters) {
+			n := w.API.Get("nodes", "", name)
+			delete(n["spec"].(kubeapi.Object), "taints")
+			w.API.Set("nodes", "", name, n)
+		}
 		d, err := describe(t, w, f)
 		if err != nil || len(d.Obstacles) > 0 {
 			t.Fatal(err, d.Obstacles)
