@@ -72,8 +72,8 @@ func deleteOwnPods(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	)
 }
 
-// filesOfCurrentCA returns the worker's replacements. ca.crt comes last, because the survey takes it
-// as proof that all others are in place.
+// filesOfCurrentCA returns the worker's replacements. ca.crt comes last, so that it never
+// vouches for files that are not in place.
 func filesOfCurrentCA(ctx context.Context, ca *pki.CASet, ih inventory.Host, h host.Reader) ([]host.File, error) {
 	cert, key, err := ca.ClientCertificate(time.Now(), "system:node:"+ih.Name, []string{"system:nodes"}, kubeletcert.Lifetime)
 	if err != nil {

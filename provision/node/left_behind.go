@@ -75,12 +75,18 @@ func findLeftBehind(ctx context.Context, s *session.Session, facts map[string]Ho
 	var mu sync.Mutex
 	return s.EachOrLeaveOut(ctx, suspects, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		ca, server, err := readWorkerTrust(ctx, h)
+		if err != nil || server != s.Endpoint() { // whatever its marker says, it may have joined another cluster by hand
+			return err
+		}
+		owed, err := h.Stat(ctx, layout.RestartOwedFile)
 		mu.Lock()
 		defer mu.Unlock()
 		f := facts[ih.Name]
-		// The marker alone proves too little: the host may have joined another cluster by hand since.
-		wasOurs := slices.Contains(former, f.Marker.CASHA256) || slices.Contains(cas.kept, ca)
-		f.leftBehind = wasOurs && server == s.Endpoint() && !slices.Contains(cas.current, ca)
+		if slices.Contains(cas.current, ca) {
+			f.leftBehind = len(owed) > 0 // its return was interrupted
+		} else {
+			f.leftBehind = slices.Contains(former, f.Marker.CASHA256) || slices.Contains(cas.kept, ca)
+		}
 		facts[ih.Name] = f
 		return err
 	})
