@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"path"
 	"slices"
@@ -105,6 +106,7 @@ func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
 		Name: "preflight",
 		Gate: []phase.Check{{Name: "preflight", Run: func(ctx context.Context) error {
 			report := RunPreflight(ctx, k.Session, k.Bundle, !k.Planning(), options)
+			report.Findings = slices.DeleteFunc(report.Findings, func(f preflight.Finding) bool { return errors.Is(k.LeftOut()[f.Host], session.ErrLeftOutByName) })
 			var table strings.Builder
 			if err := report.Render(&table); err != nil {
 				return phase.Final(err)
