@@ -2,17 +2,16 @@ package rotate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/internal/daemons"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -109,20 +108,24 @@ func describePods(pods []corev1.Pod) string {
 	return strings.Join(names, ", ")
 }
 
-// restartOwnPods rolls the DaemonSets that ha-install and kubeadm have made, one after the other.
-func (r *rotation) restartOwnPods() phase.Stage {
-	dns := r.restartDaemons(metav1.NamespaceSystem, clusterdns.DaemonSet)
-	dns.Gate = []phase.Check{podnetwork.MovingLookups(r.Session, dns.Gate[0])}
-	return phase.Stage{Phases: []phase.Phase{
-		r.restartDaemons(metav1.NamespaceSystem, kube.KubeProxy),
-		r.restartDaemons(flannel.Namespace, flannel.DaemonSet),
-		r.restartDaemons(metav1.NamespaceSystem, netpolicy.Name),
-		dns,
-	}}
+// ownDaemons are the DaemonSets that ha-install and kubeadm have made, in the order of their restarts.
+var ownDaemons = []types.NamespacedName{
+	{Namespace: metav1.NamespaceSystem, Name: kube.KubeProxy},
+	{Namespace: flannel.Namespace, Name: flannel.DaemonSet},
+	{Namespace: metav1.NamespaceSystem, Name: netpolicy.Name},
+	{Namespace: metav1.NamespaceSystem, Name: clusterdns.DaemonSet},
 }
 
-// perNodeRestart is the time allowed for replacing one pod of a DaemonSet.
-const perNodeRestart = 30 * time.Second
+// restartOwnPods rolls them one after the other.
+func (r *rotation) restartOwnPods() phase.Stage {
+	return phase.InSequence(ownDaemons, func(set types.NamespacedName) phase.Phase {
+		p := r.restartDaemons(set.Namespace, set.Name)
+		if set.Name == clusterdns.DaemonSet {
+			p.Gate = []phase.Check{podnetwork.MovingLookups(r.Session, p.Gate[0])}
+		}
+		return p
+	})
+}
 
 func (r *rotation) restartDaemons(namespace, name string) phase.Phase {
 	renewed := func(ctx context.Context) (bool, error) {
@@ -132,19 +135,6 @@ func (r *rotation) restartDaemons(namespace, name string) phase.Phase {
 			return pod.Namespace == namespace && owner != nil && owner.Kind == "DaemonSet" && owner.Name == name
 		}), err
 	}
-	rolledOut := phase.Check{Name: name + " to roll out", Run: func(ctx context.Context) error {
-		client, err := r.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
-		switch is, err := client.Daemons(ctx, namespace, name); {
-		case err != nil && !apierrors.IsNotFound(err):
-			return err
-		case is.Waiting != "":
-			return errors.New(is.Waiting)
-		}
-		return nil
-	}}
 	return phase.Phase{
 		Name: name, Done: renewed,
 		Do: func(ctx context.Context) error {
@@ -154,8 +144,8 @@ func (r *rotation) restartDaemons(namespace, name string) phase.Phase {
 			}
 			return client.RestartDaemons(ctx, namespace, name)
 		},
-		Gate:        []phase.Check{rolledOut},
-		GateTimeout: timing.RestartTimeout + time.Duration(len(r.Cluster.Nodes()))*perNodeRestart,
+		Gate:        []phase.Check{daemons.RolledOut(r.Session, namespace, name)},
+		GateTimeout: daemons.Timeout(r.Session),
 		Explain:     phase.Explains(phase.Change{Kind: phase.ChangeRestart, Name: "DaemonSet " + namespace + "/" + name, Text: "its pods load both CAs"}),
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -31,6 +32,9 @@ type rotation struct {
 	cas      *pki.Rotation
 	files    map[string][]host.File // by node: the files to replace
 	restarts []phase.Stage          // of the masters
+	// mustBeReady are the workers whose kubelets restart, unless an interrupted run left them stopped.
+	mustBeReady   []string
+	resumesFinish bool
 }
 
 // Workflow begins a rotation or, with Finish, ends it. Either resumes an interrupted run.
@@ -50,6 +54,7 @@ func Workflow(o Options) session.Workflow {
 func (r *rotation) begin() []phase.Stage {
 	c := r.Cluster
 	return slices.Concat([]phase.Stage{
+		phase.One(rehearse.Phase(r.Session, rehearse.Work{Ready: r.mustBeReady, ConfigMaps: true, Daemons: ownDaemons})),
 		phase.InSequence(c.ControlPlanes(), r.record),
 		phase.InParallel(c.ControlPlanes(), r.keepOldFiles),
 	}, r.restarts, r.restartWorkers(), []phase.Stage{
@@ -63,6 +68,7 @@ func (r *rotation) begin() []phase.Stage {
 func (r *rotation) finish() []phase.Stage {
 	c := r.Cluster
 	return slices.Concat([]phase.Stage{
+		phase.One(rehearse.Phase(r.Session, r.finishWork())),
 		phase.InSequence(c.ControlPlanes(), r.record),
 		// All at once, and without a restart: other verbs refuse masters whose sets differ.
 		phase.InParallel(c.ControlPlanes(), r.installCAs),
@@ -76,6 +82,14 @@ func (r *rotation) finish() []phase.Stage {
 		phase.InParallel(c.ControlPlanes(), r.tidy),
 		phase.One(r.advise(lastSteps)),
 	})
+}
+
+// finishWork asks nothing of a cluster whose finish was interrupted: only the finish makes it whole.
+func (r *rotation) finishWork() rehearse.Work {
+	if r.resumesFinish {
+		return rehearse.Work{}
+	}
+	return rehearse.Work{Ready: r.mustBeReady, ConfigMaps: true}
 }
 
 // workersAtOnce bounds how many kubelets restart together. Their pods keep running.

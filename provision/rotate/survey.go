@@ -38,7 +38,7 @@ func (r *rotation) survey(ctx context.Context) (err error) {
 	if r.cas == nil && r.Finish {
 		return nil
 	}
-	if r.cas == nil || !r.cas.Finishing { // an interrupted finish has done its harm, and must end
+	if r.resumesFinish = r.cas != nil && r.cas.Finishing; !r.resumesFinish { // an interrupted finish has done its harm, and must end
 		if err := r.requireNobodyLeftOut(ctx); err != nil {
 			return err
 		}
@@ -57,6 +57,9 @@ func (r *rotation) survey(ctx context.Context) (err error) {
 	}
 	r.Secrets = &node.Secrets{CA: r.cas.Next} // what the balancers trust in the end
 	if r.files, err = r.filesToReplace(ctx); err != nil {
+		return err
+	}
+	if r.mustBeReady, err = r.untouchedWorkers(ctx); err != nil {
 		return err
 	}
 	r.restarts, err = controlplane.Rollout{Files: r.files, Explain: explainFile}.Stages(ctx, r.Kit)
@@ -196,4 +199,21 @@ func (r *rotation) filesToReplace(ctx context.Context) (map[string][]host.File, 
 		return err
 	})
 	return all, err
+}
+
+// untouchedWorkers returns the workers whose restart is due and has not begun.
+func (r *rotation) untouchedWorkers(ctx context.Context) (names []string, _ error) {
+	var mu sync.Mutex
+	due := slices.DeleteFunc(r.Cluster.Workers(), func(ih inventory.Host) bool { return len(r.files[ih.Name]) == 0 })
+	err := r.Each(ctx, due, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		owed, err := controlplane.RestartOwed(ctx, h)
+		mu.Lock()
+		defer mu.Unlock()
+		if !owed {
+			names = append(names, ih.Name)
+		}
+		return err
+	})
+	slices.Sort(names)
+	return names, err
 }
