@@ -180,7 +180,7 @@ func (r networkRepair) restartFlannel(ctx context.Context) (is staleness, _ erro
 	defer cancel()
 	err = awaitPods(ctx, r.Session, "flannel on "+r.node, func(ctx context.Context) (err error) {
 		if is, err = r.read(ctx); err == nil && is.flannel {
-			err = errors.New("it has not set up the Node's subnet")
+			err = errors.New("flannel has not set up the pod network of " + r.node)
 		}
 		return err
 	})
