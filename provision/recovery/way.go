@@ -117,7 +117,9 @@ func (f recoverFacts) survivors() []string {
 
 // restartable returns the masters that can run as members with their old data.
 func (f recoverFacts) restartable() []string {
-	return f.names(func(m recoveryMaster) bool { return m.intact() && (m.data && !m.abandonedData && m.damage == "" || m.oldDataAside) })
+	return f.names(func(m recoveryMaster) bool {
+		return m.intact() && (m.data && !m.abandonedData && m.damage == "" || m.oldDataAside)
+	})
 }
 
 func (s recoveryMaster) intact() bool {

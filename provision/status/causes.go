@@ -85,12 +85,15 @@ func (c *evaluation) causes() []Cause {
 		c.hostCauses(inventory.RoleWorker),
 		c.nodeCauses(),
 	)
-	if len(all) == 0 { // the network's symptoms follow from nearly any other fault
-		all = c.networkCauses()
-	}
-	all = append(all, c.extensionCauses()...)
 	sure := slices.DeleteFunc(slices.Clone(all), func(c Cause) bool { return c.vague })
-	return slices.Concat([]Cause{}, sure, slices.DeleteFunc(all, func(c Cause) bool { return !c.vague }), c.uncheckedCauses())
+	vague := slices.DeleteFunc(all, func(c Cause) bool { return !c.vague })
+	if len(sure) == 0 { // the network's symptoms follow from nearly any other fault
+		sure = c.networkCauses()
+	}
+	if len(sure)+len(vague) == 0 {
+		sure = c.podNetworkCauses()
+	}
+	return slices.Concat([]Cause{}, sure, c.extensionCauses(), vague, c.uncheckedCauses())
 }
 
 // operationCauses are runs of ha-install, which stop components on purpose.
@@ -150,10 +153,25 @@ func (c *evaluation) memberCauses() (all []Cause) {
 		}
 	}
 	if v.State == quorum.Split {
-		all = append(all, Cause{Kind: "split", Component: "etcd", Text: "etcd's members disagree: " + strings.Join(v.Reasons, "; ")}.
-			shownBy("ha-install recover --plan INVENTORY", "If control plane nodes came back after a recovery, run recover again. Otherwise replace the member that differs."))
+		all = append(all, c.splitCause())
 	}
 	return all
+}
+
+// splitCause tells members that missed a recovery by the note that only the others have.
+func (c *evaluation) splitCause() Cause {
+	cause := Cause{Kind: "split", Component: "etcd", Text: "etcd's members disagree: " + strings.Join(c.st.Quorum.Reasons, "; ")}
+	var rebuilt, missed bool
+	for _, h := range c.st.Hosts {
+		if h.Role == inventory.RoleControlPlane && h.SSH == OK {
+			done := h.note != nil && h.note.Done
+			rebuilt, missed = rebuilt || done, missed || !done
+		}
+	}
+	if rebuilt && missed {
+		return cause.fixedBy("ha-install recover INVENTORY").noting("Control plane nodes have come back with their data from before a recovery. recover cleans and joins them.")
+	}
+	return cause.shownBy("ha-install recover --plan INVENTORY", "If control plane nodes came back after a recovery, run recover again. Otherwise replace the member that differs.")
 }
 
 func (c *evaluation) hasAlarm(kind string) bool {
@@ -198,18 +216,31 @@ func (c *evaluation) networkCauses() (all []Cause) {
 	}
 	e := c.st.Endpoint
 	switch {
+	case c.st.Quorum.State == quorum.NoQuorum && !slices.ContainsFunc(c.st.Quorum.Members, func(m quorum.Member) bool { return m.State != quorum.MemberIsolated }):
+		return []Cause{Cause{Kind: "network", Component: "etcd", Text: "all etcd members run, but they elect no leader"}.
+			shownBy(preflightCommand, "Let port 2380 pass between the control plane nodes.")}
 	case len(holders) > 1:
 		all = append(all, Cause{Kind: "vip-split", Text: strings.Join(holders, " and ") + " do not hear each other, and each holds the VIP"}.
 			shownBy(preflightCommand, "Let IP protocol 112 (VRRP) pass between them."))
-	case len(all) == 0 && e.Err != "":
+	case len(all) == 0 && e.Err != "" && c.servesAPI(""):
 		all = append(all, Cause{Kind: "endpoint", Text: "no control plane node reaches the endpoint " + e.Address}.
 			shownBy(preflightCommand, "Check the balancer, and the network between it and the control plane nodes."))
 	}
-	if dns := c.st.DNS; len(all) == 0 && dns != nil && dns.Err == "" && len(dns.Problems()) > 0 {
-		all = append(all, Cause{Kind: "pod-network", Text: "the pod network or its DNS is broken: " + dns.Problems()[0]}.fixedBy(applyCommand).
-			noting("apply repairs the pod network of a Node that registered again. It names other faults, such as a firewall, and leaves them to you."))
-	}
 	return all
+}
+
+// servesAPI reports whether the API server of the named host is ready, or any for "".
+func (c *evaluation) servesAPI(name string) bool {
+	return slices.ContainsFunc(c.st.Hosts, func(h HostStatus) bool { return h.APIServer == OK && (name == "" || h.Name == name) })
+}
+
+func (c *evaluation) podNetworkCauses() []Cause {
+	dns := c.st.DNS
+	if dns == nil || dns.Err != "" || len(dns.Problems()) == 0 {
+		return nil
+	}
+	return []Cause{Cause{Kind: "pod-network", Text: "the pod network or its DNS is broken: " + dns.Problems()[0]}.fixedBy(applyCommand).
+		noting("apply repairs the pod network of a Node that registered again. It names other faults, such as a firewall, and leaves them to you.")}
 }
 
 func (c *evaluation) backendCauses(h HostStatus) []Cause {
@@ -225,7 +256,7 @@ func (c *evaluation) backendCauses(h HostStatus) []Cause {
 		case s.AdminDisabled():
 			cause.Text = fmt.Sprintf("%s: HAProxy was told to send no clients to %s, as by an interrupted restart", h.Name, s.Name)
 			return []Cause{cause.fixedBy(applyCommand)}
-		case s.State != haproxy.Up:
+		case s.State != haproxy.Up && c.servesAPI(s.Name):
 			cause.Kind, cause.Text = "network", fmt.Sprintf("%s: HAProxy does not reach the API server of %s, which works", h.Name, s.Name)
 			return []Cause{cause.shownBy(preflightCommand, "If the API server has just started, wait a few seconds. Otherwise let port 6443 pass between them.")}
 		}

@@ -75,6 +75,18 @@ func TestTheFirstCause(t *testing.T) {
 		{"so may an interrupted restore", faults{down(1, diagnose.Kubelet, ""), func(st *Status) { st.Hosts[0].note = &state.RestoreNote{Verb: "restore", From: "b"} }},
 			"operation-unfinished : run ha-install restore 'my prod.yaml' --from b", 2},
 		{"a host that is off is not replaced on a guess", faults{func(st *Status) { st.Hosts[1].SSH = "timeout" }}, "host-unreachable cp-2: see ha-install preflight", 1},
+		{"Nodes that are not ready do not hide the endpoint", faults{func(st *Status) {
+			st.Endpoint.Err, st.Hosts[worker-1].Kubelet, st.Hosts[worker-1].Node = "refused", OK, "not ready: no status"
+		}}, "endpoint : see ha-install preflight", 2},
+		{"members that all run, but have no leader", faults{func(st *Status) {
+			st.Quorum.State = quorum.NoQuorum
+			for i := range st.Quorum.Members {
+				st.Quorum.Members[i].Healthy, st.Quorum.Members[i].State = false, quorum.MemberIsolated
+			}
+		}}, "network : see ha-install preflight", 1},
+		{"members that missed a recovery", faults{func(st *Status) {
+			st.Quorum.State, st.Hosts[0].note = quorum.Split, &state.RestoreNote{Verb: "recover", Done: true}
+		}}, "split : run ha-install recover 'my prod.yaml'", 1},
 		{"a clock", faults{func(st *Status) { st.Hosts[1].Clock.Offset = 2 * 3600e9 }}, "clock cp-2: run on cp-2 timedatectl set-ntp true", 1},
 		{"a read-only disk", faults{func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", ReadOnly: true}} }}, "disk-read-only cp-2: see on cp-2 journalctl", 1},
 		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked = []string{"its static pods: " + noAnswerInTime} }}, "unchecked : see ha-install status --timeout", 1},

@@ -23,14 +23,14 @@ const controlPlaneRole = "node-role.kubernetes.io/control-plane" // the key of t
 
 // nodeFacts is what a Node says beyond being ready.
 type nodeFacts struct {
-	lacksRole, lacksTaint, lacksNetwork, cordoned bool
+	lacksRole, lacksTaint, lacksFlannel, cordoned bool
 }
 
 // troubleConditions are bad when they are true. Under the first three the kubelet evicts pods, or
 // admits no new ones.
 var troubleConditions = []corev1.NodeConditionType{corev1.NodeDiskPressure, corev1.NodeMemoryPressure, corev1.NodePIDPressure, corev1.NodeNetworkUnavailable}
 
-// compareNodes holds all of the cluster's Nodes against the inventory.
+// compareNodes compares all of the cluster's Nodes with the inventory.
 func compareNodes(st *Status, c *inventory.Cluster, nodes []corev1.Node) {
 	st.unlisted = unlisted.Among(nodes, c)
 	byName := map[string]*corev1.Node{}
@@ -54,7 +54,7 @@ func compareNodes(st *Status, c *inventory.Cluster, nodes []corev1.Node) {
 		h.nodeFacts = nodeFacts{
 			lacksRole:    ih.Role == inventory.RoleControlPlane && !kube.IsControlPlane(n),
 			lacksTaint:   wantsControlPlaneTaint(c, ih) && !slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == controlPlaneRole }),
-			lacksNetwork: kube.LacksNetwork(n),
+			lacksFlannel: kube.LacksNetwork(n) && c.Spec.Network.CNI.Plugin == inventory.CNIFlannel,
 			cordoned:     n.Spec.Unschedulable,
 		}
 	}

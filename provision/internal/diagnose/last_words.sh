@@ -41,7 +41,8 @@ pod() {
 		echo "ended=$(date -r "$log" +%s.%N)"
 		tail -c 524288 "$log" | quote 60
 	done
-	journalctl --quiet --no-pager --output short-unix --lines 300 --unit kubelet.service 2>/dev/null |
+	: "${kubelet_log=$(journalctl --quiet --no-pager --output short-unix --lines 300 --unit kubelet.service 2>/dev/null)}"
+	printf '%s\n' "$kubelet_log" |
 		grep -aE "Could not process manifest file.*/$1\.yaml|for ..$1.. with (ErrImage|ImagePull|InvalidImage|CreateContainer|RunContainer)|MountVolume.SetUp failed.* pod .?.$1-" |
 		tail -n 1 | cut -c 1-2000 | sed 's/^/kubelet=/'
 }
