@@ -128,7 +128,7 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 }
 
 func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
-	if err := f.check(); err != nil {
+	if err := cmp.Or(f.check(), checkWorkloadFlags(f.options.Workloads)); err != nil {
 		return &exitcode.UsageError{Err: err}
 	}
 	cluster, base, err := cli.LoadWithOverride(c, args[0], func(s *session.Session) error { return f.target(c.Context(), s) })
@@ -195,9 +195,6 @@ func (f *upgradeFlags) check() (err error) {
 	}
 	if f.options.DrainTimeout < time.Second {
 		return fmt.Errorf("--drain-timeout %s: want a second or more", f.options.DrainTimeout)
-	}
-	if err := checkWorkloadFlags(f.options.Workloads); err != nil {
-		return err
 	}
 	if f.options.WorkersAtOnce < 1 {
 		return fmt.Errorf("--workers-at-once %d: want one or more", f.options.WorkersAtOnce)
