@@ -8,7 +8,9 @@ import (
 )
 
 func TestBadDrainFlagsAreRefusedBeforeAnyHostIsAsked(t *testing.T) {
-	path := writeInventory(t, nil)
+	path := writeInventory(t, func(text string) string {
+		return text + "    - {name: w-1, role: worker, address: 127.0.0.9, internalAddress: 198.51.100.31}\n"
+	})
 	for line, want := range map[string]string{
 		"upgrade INVENTORY --workload-timeout 0s":                   "want a second or more",
 		"reboot INVENTORY --workload-timeout 0s":                    "want a second or more",
