@@ -2,6 +2,7 @@ package gate
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -54,7 +55,13 @@ type crashWatch struct {
 	ih    inventory.Host
 	watch *diagnose.Watch // nil while it is too early to look
 	began time.Time
+	// looksBack means that watch also counts crashes from before the wait.
+	looksBack bool
 }
+
+// lasting are the causes that an old crash is good evidence of. Any other may be gone by now, such as
+// a full disk or a drill's kill, while the kubelet still backs off.
+var lasting = []diagnose.Kind{diagnose.BadConfig, diagnose.DamagedData, diagnose.LogOutOfRange}
 
 func newWatch(since time.Time) *diagnose.Watch {
 	return diagnose.NewWatch(since, append(slices.Clone(diagnose.ControlPlane), diagnose.Kubelet)...)
@@ -65,13 +72,18 @@ func (w *crashWatch) look(ctx context.Context) error {
 		if time.Since(w.began) < startPatience {
 			return nil
 		}
-		w.watch = newWatch(w.began.Add(-longestBackOff))
+		w.watch, w.looksBack = newWatch(w.began.Add(-longestBackOff)), true
 	}
 	h, err := w.s.Host(w.ih.Name)
 	if err != nil {
 		return nil // the check reports that
 	}
-	return w.watch.Check(ctx, h)
+	err = w.watch.Check(ctx, h)
+	if crash, is := errors.AsType[*diagnose.CrashError](err); is && w.looksBack && !slices.Contains(lasting, crash.Kind) {
+		w.watch, w.looksBack = newWatch(w.began), false
+		return nil
+	}
+	return err
 }
 
 // over also looks while the check runs, because the quorum check does its own waiting.

@@ -104,10 +104,15 @@ func (n *hostRenewal) noteDamage(ctx context.Context, ih inventory.Host, h host.
 	return err
 }
 
-// owesRestart reports whether a process has yet to load a file that this run reissues. One that
-// crashed on the damaged file may be in a long back-off.
+// owesRestart reports whether a component has yet to load a file that was damaged or had expired.
+// One that crashed on it has no process that could be stale, and may be in a long back-off.
 func (r *renewal) owesRestart(ih inventory.Host) bool {
-	return !r.isRenewed("restart", ih) && slices.ContainsFunc(r.hosts[ih.Name].damaged, func(f certs.File) bool { return f.Process != "" })
+	n := r.hosts[ih.Name]
+	damaged := slices.ContainsFunc(n.damaged, func(f certs.File) bool { return f.Process != "" })
+	expired := slices.ContainsFunc(n.renew, func(c certs.Certificate) bool {
+		return c.State == certs.Expired && (c.Process == certs.ControllerManager || c.Process == certs.Scheduler)
+	})
+	return (damaged || expired) && !r.isRenewed("restart", ih)
 }
 
 // reissue replaces a master's damaged files, and restarts nothing.
