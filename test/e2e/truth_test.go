@@ -43,17 +43,23 @@ webhooks:
   rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]
 `
 
+// rejectAllPods installs a pod webhook that fails closed and has no Service, until the test ends.
+func rejectAllPods(t *testing.T, inventory string) {
+	t.Helper()
+	shell(t, "cp-1", "kubectl --kubeconfig /etc/kubernetes/admin.conf apply -f - <<'EOF'\n"+deadPodWebhook+"EOF\n")
+	t.Cleanup(func() {
+		kubectl(t, "delete", "validatingwebhookconfiguration", "no-mirror-pods")
+		awaitFaultless(t, inventory, 3*time.Minute)
+	})
+}
+
 // withoutMirrorPods renews all certificates while admission rejects every new pod. One master has
 // a certificate and a kubeconfig that a full disk left empty.
 func withoutMirrorPods(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, time.Minute)
 	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
-	shell(t, "cp-1", "kubectl --kubeconfig /etc/kubernetes/admin.conf apply -f - <<'EOF'\n"+deadPodWebhook+"EOF\n")
-	t.Cleanup(func() {
-		kubectl(t, "delete", "validatingwebhookconfiguration", "no-mirror-pods")
-		awaitFaultless(t, path, 3*time.Minute)
-	})
+	rejectAllPods(t, path)
 	shell(t, "cp-2", ": >/etc/kubernetes/pki/apiserver-kubelet-client.crt; : >/etc/kubernetes/scheduler.conf")
 	r := ha(t, "certs", "renew", "--all", "--yes", path)
 	ps.unnoticed(t, "a renewal without mirror pods")
@@ -83,10 +89,12 @@ func strayManifest(t *testing.T) {
 }
 
 // changedFlag changes a flag, and removes it from the inventory again. plan must show both.
+// Admission rejects every new pod meanwhile.
 func changedFlag(t *testing.T) {
 	const flag = "audit-log-maxage"
 	plain, changed := writeInventory(t, nil, nil), withAPIServerFlag(t, flag, "90")
 	awaitFaultless(t, plain, time.Minute)
+	rejectAllPods(t, plain)
 	for _, turn := range []struct{ inventory, value string }{{changed, "90"}, {plain, "30"}} {
 		if r := ha(t, "plan", turn.inventory); !strings.Contains(r.stdout+r.stderr, "extraArgs["+flag+"]") {
 			t.Errorf("plan does not show the flag that will be %s\n%s", turn.value, r.tail())
@@ -100,7 +108,6 @@ func changedFlag(t *testing.T) {
 		t.Logf("upgrade to %s: %s", turn.value, r.took.Round(100*time.Millisecond))
 		wantRunningFlag(t, flag, turn.value)
 	}
-	awaitFaultless(t, plain, time.Minute)
 }
 
 // rejectedSetting rolls out a flag that passes validation, and with which no API server starts.
