@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -32,10 +33,11 @@ func (r *renewal) stages() []phase.Stage {
 	serving := r.hostsWhere(masters, func(n hostRenewal) bool { return n.serves })
 	kubelets := r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return n.kubelet })
 
-	stages := []phase.Stage{
-		phase.One(node.EnsureSecrets(r.Kit)),
-		phase.InParallel(due, r.backUpFiles),
+	var stages []phase.Stage
+	if len(due) > 0 && len(expired) == 0 && r.filesOnly == nil { // nothing may hold up a repair
+		stages = append(stages, phase.One(rehearse.Phase(r.Session, rehearse.Work{Checks: []phase.Check{controlplane.NoStrayManifests(r.Session)}})))
 	}
+	stages = append(stages, phase.One(node.EnsureSecrets(r.Kit)), phase.InParallel(due, r.backUpFiles))
 	if damaged := r.hostsWhere(masters, func(n hostRenewal) bool { return len(n.damaged) > 0 }); len(damaged) > 0 {
 		stages = append(stages, phase.InParallel(damaged, r.reissue))
 	}
