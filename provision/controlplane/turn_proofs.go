@@ -126,7 +126,8 @@ func refuseStrays(ctx context.Context, s *session.Session, masters ...inventory.
 		return phase.Final(&failure.ConflictError{
 			What: ih.Name + ": a second manifest defines a control plane component: " + strings.Join(m.Strays, ", "),
 			Why:  "the kubelet reads every file of that directory, whatever its ending, and may run the copy after a restart",
-			Run:  "on " + ih.Name + ": " + host.Quote(slices.Concat([]string{"sudo", "mv", "--backup=numbered"}, m.Strays, []string{"/etc/kubernetes/"})) + "; then the same command again",
+			Run: "on " + ih.Name + ": " + host.Quote(slices.Concat([]string{"sudo", "mv", "--backup=numbered"}, m.Strays, []string{"/etc/kubernetes/"})) +
+				"; do one master at a time, as the kubelet may restart that component; then the same command again",
 		})
 	})
 }
