@@ -29,10 +29,15 @@ type Cause struct {
 
 // WithInventory returns the status with the inventory's path in the commands of its causes.
 func (st Status) WithInventory(path string) Status {
+	if path == "-" { // standard input cannot be read again
+		return st
+	}
+	with := strings.NewReplacer(" INVENTORY", " "+shellWord(path))
 	st.Causes = slices.Clone(st.Causes)
 	for i := range st.Causes {
-		if c := &st.Causes[i]; strings.HasPrefix(c.Command, "ha-install ") && path != "-" { // standard input cannot be read again
-			c.Command = strings.ReplaceAll(c.Command, " INVENTORY", " "+shellWord(path))
+		c := &st.Causes[i]
+		if c.Note = with.Replace(c.Note); strings.HasPrefix(c.Command, "ha-install ") {
+			c.Command = with.Replace(c.Command)
 		}
 	}
 	return st
@@ -142,7 +147,7 @@ func (c *evaluation) memberCauses() (all []Cause) {
 		switch {
 		case m.Ghost:
 			cause.Kind, cause.Text = "member-unlisted", m.GhostText()
-			note := "Add its host to the inventory. To drop the host, then run ha-install remove."
+			note := "Add its host to the inventory. To drop the host, then run: ha-install remove INVENTORY HOST"
 			if m.MovedTo != "" {
 				note = "To fix it, " + m.MovedRemedy() + "."
 			}

@@ -19,15 +19,7 @@ import (
 // connecting, while it queries the others.
 func Collect(ctx context.Context, s *session.Session) Status {
 	began := s.RoundStart()
-	st := Status{
-		Schema:         Schema,
-		Cluster:        s.Cluster.Metadata.Name,
-		At:             began.UTC(),
-		Hosts:          make([]HostStatus, len(s.Cluster.Spec.Hosts)),
-		backupInterval: s.Cluster.Spec.Backup.Every(),
-		backupCron:     s.Cluster.Spec.Backup.Cron(),
-		adopted:        s.Cluster.IsAdopted(),
-	}
+	st := newStatus(s.Cluster, began)
 	ctx, stop := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(timing.StatusBudget)))
 	defer stop()
 	logs := &logReader{session: s, ctx: ctx, hosts: map[string]*hostLogs{}}
@@ -78,6 +70,18 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
 	st.Evaluate()
 	return st
+}
+
+func newStatus(c *inventory.Cluster, began time.Time) Status {
+	return Status{
+		Schema:         Schema,
+		Cluster:        c.Metadata.Name,
+		At:             began.UTC(),
+		Hosts:          make([]HostStatus, len(c.Spec.Hosts)),
+		backupInterval: c.Spec.Backup.Every(),
+		backupCron:     c.Spec.Backup.Cron(),
+		adopted:        c.IsAdopted(),
+	}
 }
 
 // runningOperations groups the locked hosts by operation.

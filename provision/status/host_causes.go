@@ -84,11 +84,11 @@ func (d hostDiagnosis) unreachable() Cause {
 	switch {
 	case d.h.Role == inventory.RoleLoadBalancer:
 	case d.h.Role == inventory.RoleWorker:
-		note += " If it is lost for good, ha-install remove --dead removes it."
+		note += " If it is lost for good: ha-install remove --dead INVENTORY " + d.h.Name
 	case d.st.Quorum.State.HasQuorum():
-		note += " If it is lost for good, ha-install replace replaces it."
+		note += " If it is lost for good: ha-install replace --with NEWHOST INVENTORY " + d.h.Name
 	default:
-		note += " Nothing is lost if it was only off. If it is lost for good, ha-install recover rebuilds the cluster."
+		note += " Nothing is lost if it was only off. If it is lost for good: ha-install recover --plan INVENTORY"
 	}
 	return d.cause("host-unreachable", "it does not answer over SSH").shownBy(preflightCommand, note)
 }
@@ -273,7 +273,7 @@ func (d hostDiagnosis) remedy(cause Cause, f diagnose.Finding) Cause {
 	case diagnose.CertificateForeign, diagnose.BadCertificateFile:
 		switch {
 		case f.Component == diagnose.Kubelet && !master:
-			return cause.fixedBy(applyCommand).noting("That helps a worker that missed a rotation of the CAs. For any other, run ha-install certs renew --all.")
+			return cause.fixedBy(applyCommand).noting("That helps a worker that missed a rotation of the CAs. For any other, run: " + renewAllCommand)
 		case f.Component == diagnose.HAProxy:
 			return cause.fixedBy(applyCommand)
 		case f.Kind == diagnose.BadCertificateFile:
