@@ -1,0 +1,37 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"testing"
+
+	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// safeguards plans edits that would take encryption at rest from the running cluster.
+func safeguards(t *testing.T) {
+	withFlags := func(extraArgs any) string {
+		return writeInventory(t, nil, func(d document) {
+			kubeadm, _ := d.spec()["kubeadm"].(map[string]any)
+			if kubeadm == nil {
+				kubeadm = map[string]any{}
+			}
+			kubeadm["clusterConfiguration"] = map[string]any{"apiServer": map[string]any{"extraArgs": extraArgs}}
+			d.spec()["kubeadm"] = kubeadm
+		})
+	}
+	emptied := withFlags(nil)
+	wantPrinted(t, ha(t, "upgrade", "--plan", emptied), exitcode.Invalid, "apiServer.extraArgs is empty", "never gets ready (cp-1, cp-2, cp-3)")
+	wantPrinted(t, ha(t, "plan", emptied), exitcode.Invalid, "encryption at rest, the audit log, admission control")
+
+	// A copy of the encryption file may replace it, but not if one master's has another key.
+	const own = templates.APIServerDir + "/own.yaml"
+	for _, master := range masters {
+		breakOn(t, master, "cp -p "+templates.EncryptionConfigPath+" "+own, "rm "+own)
+	}
+	moved := withFlags([]any{map[string]any{"name": "encryption-provider-config", "value": own}})
+	wantPrinted(t, ha(t, "upgrade", "--plan", moved), exitcode.Changes, own)
+	shell(t, "cp-2", "sed -i s/key1/key2/ "+own)
+	wantPrinted(t, ha(t, "upgrade", "--plan", moved), exitcode.Invalid, `lacks the secretbox key "key1", with which secrets are encrypted (cp-2)`)
+}
