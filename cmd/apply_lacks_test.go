@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -15,7 +16,7 @@ const someRecipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqm
 
 func withBackup(t *testing.T, fields string) *inventory.Cluster {
 	t.Helper()
-	text := string(inventory.Example())
+	text := strings.Replace(string(inventory.Example()), "name: example", "name: prod", 1)
 	if fields != "" {
 		text += "  backup:\n" + strings.ReplaceAll(fields, "age1...", someRecipient)
 	}
@@ -44,8 +45,9 @@ func TestApplySaysWhatProductionLacks(t *testing.T) {
 }
 
 func TestStatusWarnsWithoutAnyBackup(t *testing.T) {
-	empty, used := t.TempDir(), t.TempDir()
-	if err := os.MkdirAll(filepath.Join(used, "backups", "example", "2026-11-23T04-05-06Z"), 0o700); err != nil {
+	empty, used, saved := t.TempDir(), t.TempDir(), t.TempDir()
+	putBackup(t, filepath.Join(saved, "inventory.yaml"), time.Now(), "")
+	if err := os.MkdirAll(filepath.Join(used, "backups", "prod", "2026-11-23T04-05-06Z"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	running := status.Status{Quorum: quorum.Verdict{State: quorum.Pass}}
@@ -58,6 +60,7 @@ func TestStatusWarnsWithoutAnyBackup(t *testing.T) {
 	}{
 		{"none anywhere", "", empty, running, 1},
 		{"a directory without a backup's files", "", used, running, 1},
+		{"one is beside the inventory", "", saved, running, 0},
 		{"the masters have a schedule", "", empty, timers, 0},
 		{"a schedule that is not installed has its own warning", "    schedule: 6h\n", empty, running, 0},
 		{"the masters could not be asked", "", empty, status.Status{Quorum: quorum.Verdict{State: quorum.Unknown}}, 0},

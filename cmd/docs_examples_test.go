@@ -172,13 +172,13 @@ func TestReferencePictureIsCurrent(t *testing.T) {
 		t.Fatal("docs/production.md does not show status")
 	}
 	const columnWidth, lineHeight, margin = 8, 17, 16 // pixels
-	good := regexp.MustCompile(`\b(PASS|healthy|Ready|holds it)\b(  |$)`)
+	good := regexp.MustCompile(`^PASS`)
 	lines, columns, text := strings.Split(strings.TrimSpace(blocks[i]), "\n"), 0, ""
 	for n, line := range lines {
 		columns = max(columns, len(line))
 		if line != "" {
 			text += fmt.Sprintf("<text x=\"%d\" y=\"%d\">%s</text>\n", margin, margin+(n+1)*lineHeight-4,
-				good.ReplaceAllString(html.EscapeString(line), `<tspan fill="#3fb950">$1</tspan>$2`))
+				good.ReplaceAllString(html.EscapeString(line), `<tspan fill="#3fb950">PASS</tspan>`))
 		}
 	}
 	golden.Check(t, "../docs/status.svg", fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" xml:space="preserve" style="white-space:pre" font-family="Menlo,Consolas,'DejaVu Sans Mono',monospace" font-size="13" fill="#e6edf3">

@@ -20,14 +20,7 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-func newStatus() *cobra.Command {
-	var output string
-	var watch bool
-	var interval, timeout time.Duration
-	c := cli.InventoryArg(&cobra.Command{
-		Use:   "status INVENTORY",
-		Short: "Show cluster health: quorum, control plane, balancers, certificates",
-		Long: `status queries every host over SSH, so it works without an API server, a balancer
+const statusLong = `status queries every host over SSH, so it works without an API server, a balancer
 or the pod network. It answers within five seconds, even with dead hosts. Raise
 --timeout for slow hosts. The exit code is the verdict. A check that could not be
 made is a problem.
@@ -44,7 +37,16 @@ table, and so does the text in a pipe.
 
 -o prometheus prints gauges for the textfile collector of Prometheus' node exporter.
 
-` + statusHelp,
+` + statusHelp
+
+func newStatus() *cobra.Command {
+	var output string
+	var watch bool
+	var interval, timeout time.Duration
+	c := cli.InventoryArg(&cobra.Command{
+		Use:   "status INVENTORY",
+		Short: "Show cluster health: quorum, control plane, balancers, certificates",
+		Long:  statusLong,
 	})
 	cli.OutputFlag(c, &output, "text", "json", "prometheus", "wide")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")

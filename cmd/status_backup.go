@@ -15,10 +15,10 @@ func warnWithoutBackup(st status.Status, c *inventory.Cluster, base string) stat
 	if !st.Quorum.State.HasQuorum() || st.Backups != nil || c.Spec.Backup.Schedule != "" {
 		return st
 	}
-	local, _ := backup.In(backupcmd.BackupDirectory("", base), c.Metadata.Name).List() // what cannot be listed cannot be restored
+	local, _ := backup.In(backupcmd.BackupDirectory(base, ""), c.Metadata.Name).List() // what cannot be listed cannot be restored
 	if !slices.ContainsFunc(local, func(e backup.Entry) bool { return e.Err == nil }) {
 		st.Warnings = slices.Insert(slices.Clone(st.Warnings), 0, // first, so that a brief status shows it
-			"no backup is scheduled, and none is beside the inventory: run ha-install backup create INVENTORY, and set spec.backup.schedule")
+			"no backup is scheduled, and none is beside the inventory: ha-install backup create INVENTORY")
 	}
 	return st
 }
