@@ -35,9 +35,11 @@ func (h *Host) podLinks(network string) string {
 	return "5: cni0    inet " + address + "/24 scope global cni0\n"
 }
 
-// DetachPods answers podnetwork.DetachPodsCommand. The restarted pods get a new bridge at once.
+// DetachPods answers podnetwork.DetachPodsCommand. The pods that a kubelet restarts get a new bridge at once.
 func (h *Host) DetachPods([]string) ([]byte, error) {
-	h.Bridge = h.w.nodeUID(h.name)
+	if h.Bridge = ""; h.active("kubelet.service") {
+		h.Bridge = h.w.nodeUID(h.name)
+	}
 	return nil, nil
 }
 
