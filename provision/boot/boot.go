@@ -198,7 +198,6 @@ func (d *drill) startAPI(ctx context.Context) error {
 		return err
 	}
 	args := []string{
-		"--etcd-prefix", prefix + "/",
 		"--etcd-servers", "https://" + k.etcd, "--etcd-cafile", k.ca, "--etcd-certfile", k.cert, "--etcd-keyfile", k.key,
 		"--bind-address", host, "--advertise-address", host, "--secure-port", port, "--tls-cert-file", k.cert, "--tls-private-key-file", k.key,
 		"--client-ca-file", k.ca, "--authorization-mode", "RBAC", "--anonymous-auth=false", "--cert-dir", d.dir.path,
@@ -209,6 +208,9 @@ func (d *drill) startAPI(ctx context.Context) error {
 		// One listing needs no cache. The API server also waits a minute for a cache that
 		// it cannot fill, such as Secrets without their key.
 		"--watch-cache=false",
+	}
+	if prefix != backup.DefaultPrefix {
+		args = append(args, "--etcd-prefix", prefix+"/")
 	}
 	if d.encryption != "" {
 		args = append(args, "--encryption-provider-config", d.encryption)
