@@ -29,6 +29,7 @@ import (
 	"github.com/ha-install/ha-install/provision/audit"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -115,6 +116,7 @@ var publicErrors = map[string]error{
 	"verify-damaged":     exitcode.ErrDamaged,
 	"restore-damaged":    &backup.DamagedError{},
 	"drain":              &kube.DrainError{},
+	"workloads":          &cordon.WorkloadsError{},
 	"window":             &reboot.WindowError{},
 	"audit":              exitcode.ErrAudit,
 	"certificate-expiry": exitcode.ErrExpiry,
@@ -140,6 +142,7 @@ var publicDocuments = map[string]any{
 	"output debug":                          debugArchive{},
 	"output drill":                          drill.Report{},
 	"output etcd members, etcd alarms list": status.EtcdMembers{},
+	"output explain":                        explanation{},
 	"output history":                        historyOutput{},
 	"output history show":                   history.Operation{},
 	"output preflight":                      preflight.Report{},
