@@ -91,6 +91,7 @@ var publicErrors = map[string]error{
 	"ssh-lost":           host.ErrConnectionLost,
 	"sudo":               &host.SudoError{},
 	"kubeadm":            &kubehost.StepError{},
+	"crash":              failure.ErrCrash,
 	"kubelet":            &kubehost.KubeletError{},
 	"remote-command":     &host.RunError{},
 	"rebooted":           &host.RebootError{},

@@ -159,7 +159,7 @@ func isConnectionError(err error) bool {
 // isHostError reports whether err is a failure on a host.
 func isHostError(err error) bool {
 	return is[*host.RunError](err) || is[*host.RebootError](err) || is[*host.StepLostError](err) ||
-		is[*host.NoSpaceError](err) || is[*kubehost.KubeletError](err)
+		is[*host.NoSpaceError](err) || is[*kubehost.KubeletError](err) || errors.Is(err, failure.ErrCrash)
 }
 
 func verdictCode(s quorum.State) int {

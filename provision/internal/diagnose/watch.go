@@ -6,11 +6,15 @@ import (
 	"slices"
 	"time"
 
+	shared "github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 )
 
 // CrashError means that a component will not come up, however long one waits.
 type CrashError struct{ Finding }
+
+// Is lets packages outside provision recognize the error.
+func (e *CrashError) Is(target error) bool { return target == shared.ErrCrash }
 
 func (e *CrashError) Error() string {
 	return fmt.Sprintf("%s\n  see `%s` on %s", e.Finding, e.Component.Log(), e.Host)
