@@ -186,4 +186,4 @@ func pods(k *node.Kit) []phase.Stage {
 }
 
 // newCluster reports whether the run creates an empty cluster.
-func newCluster(k *node.Kit) bool { return !k.Established && k.BackupSecrets == nil }
+func newCluster(k *node.Kit) bool { return !k.Established && !k.StartsFromBackup() }

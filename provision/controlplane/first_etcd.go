@@ -45,7 +45,7 @@ const (
 func (e firstEtcd) config() kubeadm.Init { return kubeadm.Init{EtcdExisting: e != etcdByKubeadm} }
 
 func findFirstEtcd(ctx context.Context, k *node.Kit) (firstEtcd, error) {
-	if len(k.Cluster.ControlPlanes()) < MinMastersToHarden || k.BackupSecrets != nil { // a restore brings the data
+	if len(k.Cluster.ControlPlanes()) < MinMastersToHarden || k.StartsFromBackup() {
 		return etcdByKubeadm, nil
 	}
 	h, err := k.Host(k.First.Name)

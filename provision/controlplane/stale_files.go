@@ -35,7 +35,7 @@ func StaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o ku
 		return nil, err
 	}
 	inUse := []string{layout.EtcdManifest, kubehost.KubeletConfig}
-	if k.BackupSecrets == nil { // a restore writes the data first, so it does not mean that etcd started
+	if !k.StartsFromBackup() { // a restore writes the data first, so it does not mean that etcd started
 		inUse = append(inUse, layout.EtcdMemberDir)
 	}
 	seen, err := h.Stat(ctx, slices.Concat(inUse, kubeadmGeneratedFiles)...)

@@ -26,8 +26,8 @@ import (
 )
 
 // checkAdoption rejects an inventory that is wrong about who made the cluster. Our settings would
-// stop an adopted API server, and their absence one of ours. A plan treats hosts as adopted.
-func (k *Kit) checkAdoption() error {
+// stop an adopted API server, and their absence one of ours. If preview is set, a plan treats hosts as adopted.
+func (k *Kit) checkAdoption(preview bool) error {
 	c := k.Cluster
 	var waiting []string
 	for _, ih := range c.Nodes() {
@@ -53,7 +53,7 @@ func (k *Kit) checkAdoption() error {
 		}
 		k.Facts[ih.Name] = f
 	}
-	if len(waiting) == 0 || k.Planning() && k.PlansAsAdopted {
+	if len(waiting) == 0 || k.Planning() && preview {
 		return nil
 	}
 	return &failure.ConflictError{

@@ -24,15 +24,18 @@ import (
 //
 // Large writes block etcd's fdatasync on ext4. Uploads are flushed in pieces for that reason; for
 // imports, only vm.dirty_bytes helps much.
-func Images(k *Kit, ih inventory.Host) phase.Phase {
+func Images(k *Kit, ih inventory.Host) phase.Phase { return ImagesWith(k, ih) }
+
+// ImagesWith is Images for a run that also needs optional images, such as bundle.PurposeEtcdStep.
+func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
 	return phase.Phase{
 		Name: "images", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			missing, err := MissingImages(ctx, k, ih)
+			missing, err := MissingImagesWith(ctx, k, ih, purposes...)
 			return len(missing) == 0, err
 		},
 		Do: func(ctx context.Context) error {
-			missing, err := MissingImages(ctx, k, ih)
+			missing, err := MissingImagesWith(ctx, k, ih, purposes...)
 			if err != nil {
 				return err
 			}
@@ -52,11 +55,11 @@ func Images(k *Kit, ih inventory.Host) phase.Phase {
 		},
 		After: []string{"software", "configure"},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			missing, err := MissingImages(ctx, k, ih)
+			missing, err := MissingImagesWith(ctx, k, ih, purposes...)
 			return explainImages(missing), err
 		},
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
-			return predictImages(ctx, k, ih)
+			return predictImages(ctx, k, ih, purposes)
 		},
 	}
 }
@@ -97,6 +100,11 @@ ctr -n k8s.io images import - && sync
 
 // MissingImages returns the bundle's images that a host lacks or has with another digest.
 func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Item, error) {
+	return MissingImagesWith(ctx, k, ih)
+}
+
+// MissingImagesWith is MissingImages for a run that also needs optional images.
+func MissingImagesWith(ctx context.Context, k *Kit, ih inventory.Host, purposes ...string) ([]bundle.Item, error) {
 	if k.Bundle == nil {
 		return nil, nil
 	}
@@ -114,7 +122,7 @@ func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Ite
 			have[f[0]] = f[2]
 		}
 	}
-	wanted, err := wantedImages(ctx, k, ih)
+	wanted, err := wantedImages(ctx, k, ih, purposes)
 	if err != nil {
 		return nil, err
 	}
@@ -131,10 +139,11 @@ func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Ite
 }
 
 // wantedImages returns the bundle's images that a host needs in this run.
-func wantedImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Item, error) {
+func wantedImages(ctx context.Context, k *Kit, ih inventory.Host, purposes []string) ([]bundle.Item, error) {
+	etcdStep := slices.Contains(purposes, bundle.PurposeEtcdStep) || k.NeedsEtcdStep
 	items, err := k.ItemsOf(ctx, ih)
 	return slices.DeleteFunc(items, func(item bundle.Item) bool {
-		return item.Kind != bundle.KindImage || item.Purpose == bundle.PurposeEtcdStep && !k.NeedsEtcdStep
+		return item.Kind != bundle.KindImage || item.Purpose == bundle.PurposeEtcdStep && !etcdStep
 	}), err
 }
 
@@ -154,7 +163,7 @@ func explainImages(items []bundle.Item) []phase.Change {
 const containerdState = "/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db"
 
 // predictImages predicts the images to import. It is exact if containerd runs or has never run.
-func predictImages(ctx context.Context, k *Kit, ih inventory.Host) (phase.State, []phase.Change, error) {
+func predictImages(ctx context.Context, k *Kit, ih inventory.Host, purposes []string) (phase.State, []phase.Change, error) {
 	if k.Bundle == nil {
 		return phase.AlreadyDone, nil, nil
 	}
@@ -162,13 +171,13 @@ func predictImages(ctx context.Context, k *Kit, ih inventory.Host) (phase.State,
 	if err != nil {
 		return phase.NotKnown, nil, err
 	}
-	if missing, err := MissingImages(ctx, k, ih); err == nil {
+	if missing, err := MissingImagesWith(ctx, k, ih, purposes...); err == nil {
 		if len(missing) == 0 {
 			return phase.AlreadyDone, nil, nil
 		}
 		return phase.ToChange, explainImages(missing), nil
 	}
-	all, err := wantedImages(ctx, k, ih)
+	all, err := wantedImages(ctx, k, ih, purposes)
 	if err != nil {
 		return phase.NotKnown, nil, err
 	}

@@ -19,7 +19,7 @@ import (
 // An operator may interrupt the first apply, correct an address in the inventory, and
 // apply again. kubeadm would then reuse the files that it generated for the old settings.
 func checkInitSettingsUnchanged(ctx context.Context, k *Kit) error {
-	if k.Established || !k.InitStarted || k.BackupSecrets != nil {
+	if k.Established || !k.InitStarted || k.StartsFromBackup() {
 		return nil
 	}
 	h, err := k.Host(k.First.Name)

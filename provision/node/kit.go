@@ -24,13 +24,13 @@ type Kit struct {
 	Bundle  *bundle.Bundle        // narrowed to the first node; nil when the software is preinstalled, or not needed
 	Secrets *Secrets              // filled by the phase "secrets"
 	Addons  []*addonsource.Source // set by apply
-	// BackupSecrets is set while a backup is restored to new hosts, which must get its keys.
+	// BackupSecrets are the keys that new hosts must get to read a backup's data. See StartsFromBackup.
 	BackupSecrets *Secrets
 	Facts         map[string]HostFacts // by host
 	renderCache   sync.Map             // cache of kubeadm documents and network manifests
-	// NeedsEtcdStep is set by an upgrade that needs the image with bundle.PurposeEtcdStep.
+	// Deprecated: pass bundle.PurposeEtcdStep to ImagesWith.
 	NeedsEtcdStep bool
-	// PlansAsAdopted lets a plan go on although the hosts are not adopted yet.
+	// Deprecated: call SurveyForPreview.
 	PlansAsAdopted bool
 	StartingPoint
 	prediction
@@ -47,6 +47,10 @@ func Open(ctx context.Context, s *session.Session) (*Kit, error) {
 	}
 	return &Kit{Session: s, Bundle: b}, err
 }
+
+// StartsFromBackup reports whether the first master's etcd gets its data from a backup, before
+// kubeadm init runs.
+func (k *Kit) StartsFromBackup() bool { return k.BackupSecrets != nil }
 
 // SoftwareOf returns the bundle as a host of that architecture gets it. k.Bundle must be set.
 func (k *Kit) SoftwareOf(ctx context.Context, ih inventory.Host) (*bundle.Bundle, error) {

@@ -33,11 +33,16 @@ func (k *Kit) FindStartingPoint(ctx context.Context) error {
 }
 
 // Survey reads every host and stores the facts and the starting point in the kit.
-func (k *Kit) Survey(ctx context.Context) (err error) {
+func (k *Kit) Survey(ctx context.Context) error { return k.survey(ctx, k.PlansAsAdopted) }
+
+// SurveyForPreview is Survey for a verb whose plan may be read before the cluster is adopted.
+func (k *Kit) SurveyForPreview(ctx context.Context) error { return k.survey(ctx, true) }
+
+func (k *Kit) survey(ctx context.Context, preview bool) (err error) {
 	if k.Facts, err = gatherHostFacts(ctx, k.Session); err != nil {
 		return err
 	}
-	if err := k.checkAdoption(); err != nil {
+	if err := k.checkAdoption(preview); err != nil {
 		return err
 	}
 	if k.StartingPoint, err = decideStartingPoint(k.Cluster, k.Facts); err != nil {

@@ -23,7 +23,7 @@ func (u *clusterUpgrade) needsUpgrade(ctx context.Context, ih inventory.Host) (b
 
 // upToDate reports whether a node has nothing left to upgrade.
 func (u *clusterUpgrade) upToDate(ctx context.Context, ih inventory.Host) (bool, error) {
-	if !u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version) || u.NeedsEtcdStep && ih.Role == inventory.RoleControlPlane {
+	if !u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version) || u.needsEtcdStep() && ih.Role == inventory.RoleControlPlane {
 		return false, nil
 	}
 	outdated, err := u.binariesToReplace(ctx, ih)

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
 )
 
@@ -20,6 +21,20 @@ type etcdStep struct {
 
 // tagOf returns the tag of an image reference.
 func tagOf(image string) string { return image[strings.LastIndex(image, ":")+1:] }
+
+func (u *clusterUpgrade) needsEtcdStep() bool { return len(u.etcdStep.masters) > 0 }
+
+// optionalImages returns the purposes of the bundle's optional images that this run needs.
+func (u *clusterUpgrade) optionalImages() []string {
+	if u.needsEtcdStep() {
+		return []string{bundle.PurposeEtcdStep}
+	}
+	return nil
+}
+
+func (u *clusterUpgrade) importImages(ih inventory.Host) phase.Phase {
+	return node.ImagesWith(u.Kit, ih, u.optionalImages()...)
+}
 
 // planEtcd rejects an etcd version that the members cannot reach, and plans the step.
 func (u *clusterUpgrade) planEtcd(ctx context.Context, leader string) error {
@@ -37,7 +52,7 @@ func (u *clusterUpgrade) planEtcd(ctx context.Context, leader string) error {
 		}
 	}
 	for _, ih := range u.etcdStep.masters {
-		u.NeedsEtcdStep, members[ih.Name] = true, tagOf(u.etcdStep.image)
+		members[ih.Name] = tagOf(u.etcdStep.image)
 		// The step moves leadership to the master before the leader, which is then upgraded last.
 		if last := len(u.order) - 1; ih.Name == leader && u.order[last].Name == leader {
 			u.order[last-1], u.order[last] = u.order[last], u.order[last-1]

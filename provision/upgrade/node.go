@@ -81,7 +81,7 @@ func (u *clusterUpgrade) reconfigureRuntime(ctx context.Context, ih inventory.Ho
 // that is low on disk space deletes unused images.
 func (u *clusterUpgrade) imagesPresent(ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the images on " + ih.Name, Run: func(ctx context.Context) error {
-		missing, err := node.MissingImages(ctx, u.Kit, ih)
+		missing, err := node.MissingImagesWith(ctx, u.Kit, ih, u.optionalImages()...)
 		if err != nil || len(missing) == 0 {
 			return err
 		}

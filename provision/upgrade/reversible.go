@@ -38,7 +38,7 @@ func (u *clusterUpgrade) emulatingStages() []phase.Stage {
 		phase.One(node.PreflightWith(u.Kit, preflight.Options{})),
 		phase.One(u.rehearse()),
 		phase.One(phase.Phase{Name: "ready", Gate: []phase.Check{u.noRemovedAPIsInUse()}, GateTimeout: timing.RestartTimeout}),
-		u.InSequence(masters, node.Images),
+		phase.InSequence(masters, u.importImages),
 		phase.One(backup),
 	}, u.restarts, []phase.Stage{
 		phase.One(controlplane.Verify(u.Kit)),
@@ -49,7 +49,7 @@ func (u *clusterUpgrade) emulatingStages() []phase.Stage {
 func (u *clusterUpgrade) backStages() []phase.Stage {
 	return slices.Concat([]phase.Stage{
 		phase.One(u.rehearse()),
-		u.InSequence(u.Cluster.ControlPlanes(), node.Images), // a kubelet may have deleted the unused ones
+		phase.InSequence(u.Cluster.ControlPlanes(), u.importImages), // a kubelet may have deleted the unused ones
 	}, u.restarts, []phase.Stage{
 		phase.One(controlplane.Verify(u.Kit)),
 	})

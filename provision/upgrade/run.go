@@ -73,7 +73,6 @@ func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpg
 	if err != nil {
 		return nil, err
 	}
-	k.PlansAsAdopted = true
 	if o.DrainTimeout == 0 {
 		o.DrainTimeout = cordon.DefaultDrainTimeout
 	}

@@ -30,7 +30,7 @@ import (
 
 // begin reads what runs on each node and decides the order of the masters.
 func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
-	if err := u.Survey(ctx); err != nil {
+	if err := u.SurveyForPreview(ctx); err != nil {
 		return err
 	}
 	if err := checkUpgradable(u.Cluster, u.Remaining(u.Cluster.Nodes()), u.Facts); err != nil {

@@ -55,9 +55,9 @@ func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 	}, u.downloadOwnPackages(), []phase.Stage{
 		// One master at a time: unpacking loads its disk and CPU while it serves.
 		phase.InSequence(c.ControlPlanes(), u.stageBinaries),
-		u.InSequence(c.ControlPlanes(), node.Images),
+		phase.InSequence(c.ControlPlanes(), u.importImages),
 		phase.InParallel(u.Remaining(c.Workers()), u.stageBinaries),
-		u.InParallel(u.Remaining(c.Workers()), node.Images),
+		phase.InParallel(u.Remaining(c.Workers()), u.importImages),
 		phase.One(node.EnsureSecrets(u.Kit)),
 		phase.One(controlplane.StoreClusterStateExisting(u.Session)),
 		phase.InParallel(c.ControlPlanes(), u.saveKubernetesDir),
