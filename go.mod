@@ -50,6 +50,7 @@ require (
 	k8s.io/client-go v0.37.3
 	k8s.io/cluster-bootstrap v0.37.3
 	k8s.io/component-base v0.37.3
+	k8s.io/component-helpers v0.37.3
 	k8s.io/klog/v2 v2.140.0
 	k8s.io/kube-proxy v0.37.3
 	k8s.io/kubectl v0.37.3
@@ -183,7 +184,6 @@ require (
 	gopkg.in/natefinch/lumberjack.v2 v2.2.1 // indirect
 	gotest.tools/v3 v3.5.2 // indirect
 	k8s.io/cli-runtime v0.37.3 // indirect
-	k8s.io/component-helpers v0.37.3 // indirect
 	k8s.io/cri-api v0.37.3 // indirect
 	k8s.io/cri-client v0.37.3 // indirect
 	k8s.io/kube-openapi v0.0.0-20260721132016-d427ff9ee9ad // indirect
