@@ -15,7 +15,7 @@ import (
 
 // ForeignFiles are what the API servers of ForeignCluster read, by path.
 var ForeignFiles = map[string]string{
-	"/etc/kubernetes/enc/enc.yaml":       "kind: EncryptionConfiguration\nresources:\n- {resources: [secrets], providers: [{aescbc: {keys: [{name: a, secret: theirs}]}}]}\n",
+	"/etc/kubernetes/enc/enc.yaml":       "kind: EncryptionConfiguration\nresources:\n- {resources: [secrets], providers: [{aescbc: {keys: [{name: a, secret: theirsAAAAAAAAAAAAAAAAAAAAAAAAAA}]}}]}\n",
 	"/etc/kubernetes/enc/admission.yaml": "plugins:\n- {name: EventRateLimit, path: /enc/limits.yaml}\n",
 	"/etc/kubernetes/enc/limits.yaml":    "limits: []\n",
 }
