@@ -87,7 +87,7 @@ func (t *activeTurn) revertUnlessUp(ctx context.Context, former *formerFiles) er
 	phase.Tell(ctx, name+": it does not come up with the new settings")
 	reverted, err := t.revert(ctx, former)
 	if err != nil {
-		return fmt.Errorf("%w\ndid not bring %s back with its former settings: %v\nrun: correct the inventory, then run the same command again", cause, name, err)
+		return fmt.Errorf("%w\ndid not bring %s back with its former settings: %s\nrun: correct the inventory, then run the same command again", cause, name, err.Error()) // the cause decides the exit code
 	}
 	return fmt.Errorf("%w\nput the former files back, and %s runs with its former settings again: %s\nrun: correct the inventory, then run the same command again",
 		cause, name, strings.Join(reverted, ", "))

@@ -61,7 +61,7 @@ func rotateCAs(t *testing.T) {
 	}
 	wantNoTrace(t, oldCA)
 	wantInUse(t, path)
-	// A renewal drops what let the old CA verify the new certificates.
+	// A renewal must work with the new CAs, and keep each certificate's names.
 	ha(t, "certs", "renew", "--all", path).want(t, 0)
 	for host, old := range certificates {
 		for name, is := range leaves(t, host) {
