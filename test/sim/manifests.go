@@ -56,17 +56,17 @@ func (h *Host) ControlPlane(config string) error {
 	if err := yaml.Unmarshal([]byte(h.document(config, "ClusterConfiguration")), &of); err != nil {
 		return err
 	}
-	for component, args := range map[string][]v1beta4.Arg{
-		"kube-apiserver": of.APIServer.ExtraArgs, "kube-controller-manager": of.ControllerManager.ExtraArgs, "kube-scheduler": of.Scheduler.ExtraArgs,
+	for component, extra := range map[string]v1beta4.ControlPlaneComponent{
+		"kube-apiserver": of.APIServer.ControlPlaneComponent, "kube-controller-manager": of.ControllerManager, "kube-scheduler": of.Scheduler,
 	} {
 		command := []string{component}
 		if component == "kube-controller-manager" {
 			command = append(command, rootCAFlag+pkiDir+"/ca.crt")
 		}
-		for _, arg := range args {
+		for _, arg := range extra.ExtraArgs {
 			command = append(command, "--"+arg.Name+"="+arg.Value)
 		}
-		if err := h.manifest(component, command, h.versionIn(config)); err != nil {
+		if err := h.manifest(component, command, h.versionIn(config), extra.ExtraVolumes...); err != nil {
 			return err
 		}
 	}
@@ -89,9 +89,15 @@ func (h *Host) programVersion(name string) string {
 	return strings.TrimPrefix(string(h.Files["/usr/local/bin/"+name].Content), "the program "+name+" ")
 }
 
-func (h *Host) manifest(component string, command []string, version string) error {
+func (h *Host) manifest(component string, command []string, version string, volumes ...v1beta4.HostPathMount) error {
 	pod := corev1.Pod{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"}, ObjectMeta: metav1.ObjectMeta{Name: component}}
 	pod.Spec.Containers = []corev1.Container{{Name: component, Image: "registry.k8s.io/" + component + ":" + version, Command: command}}
+	for _, v := range volumes {
+		if v.MountPath != v.HostPath { // the others change no path
+			pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: v.Name, VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: v.HostPath}}})
+			pod.Spec.Containers[0].VolumeMounts = append(pod.Spec.Containers[0].VolumeMounts, corev1.VolumeMount{Name: v.Name, MountPath: v.MountPath})
+		}
+	}
 	data, err := yaml.Marshal(pod)
 	if err != nil {
 		return err
