@@ -55,6 +55,8 @@ type drill struct {
 	// key is unavailable; encrypted resources are then unreadable.
 	encryption string
 	sealed     bool
+	// storageFlags tell the API server where the snapshot has its objects.
+	storageFlags []string
 }
 
 // Boot restores the backup, starts the components, counts objects and cleans up. If this
@@ -79,7 +81,7 @@ func (d *drill) run(ctx context.Context, use func(context.Context) error) (err e
 	}
 	defer func() { err = errors.Join(err, d.dir.remove()) }()
 	defer d.stop()
-	for _, do := range []func(context.Context) error{d.unpack, d.restore, d.openKeys, d.startEtcd, d.startAPI, use} {
+	for _, do := range []func(context.Context) error{d.unpack, d.restore, d.findPrefix, d.openKeys, d.startEtcd, d.startAPI, use} {
 		if err := do(ctx); err != nil {
 			return err
 		}
@@ -167,6 +169,14 @@ func (d *drill) restore(ctx context.Context) error {
 	return err
 }
 
+func (d *drill) findPrefix(context.Context) error {
+	prefix, err := backup.StoragePrefix(filepath.Join(d.Backup.Path, backup.SnapshotFile), backup.DefaultPrefix)
+	if prefix != backup.DefaultPrefix {
+		d.storageFlags = []string{"--etcd-prefix", prefix + "/"}
+	}
+	return err
+}
+
 func (d *drill) startEtcd(ctx context.Context) error {
 	ports, err := freePorts(3)
 	if err != nil {
@@ -193,10 +203,6 @@ func (d *drill) startAPI(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	prefix, err := backup.StoragePrefix(filepath.Join(d.Backup.Path, backup.SnapshotFile), backup.DefaultPrefix)
-	if err != nil {
-		return err
-	}
 	args := []string{
 		"--etcd-servers", "https://" + k.etcd, "--etcd-cafile", k.ca, "--etcd-certfile", k.cert, "--etcd-keyfile", k.key,
 		"--bind-address", host, "--advertise-address", host, "--secure-port", port, "--tls-cert-file", k.cert, "--tls-private-key-file", k.key,
@@ -209,9 +215,7 @@ func (d *drill) startAPI(ctx context.Context) error {
 		// it cannot fill, such as Secrets without their key.
 		"--watch-cache=false",
 	}
-	if prefix != backup.DefaultPrefix {
-		args = append(args, "--etcd-prefix", prefix+"/")
-	}
+	args = append(args, d.storageFlags...)
 	if d.encryption != "" {
 		args = append(args, "--encryption-provider-config", d.encryption)
 	}
