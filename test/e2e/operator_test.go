@@ -16,6 +16,7 @@ import (
 // seconds late under load. It receives SIGINT when the suite dies.
 func command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, binary, args...)
+	cmd.Env = operatorEnviron()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGINT}
 	return cmd
 }

@@ -45,7 +45,7 @@ func atTerminal(t *testing.T, args ...string) *terminal {
 		t.Fatal(err)
 	}
 	x.cmd.Stdin, x.cmd.Stdout, x.cmd.Stderr = tty, tty, tty
-	x.cmd.Env = append(os.Environ(), "TERM=xterm-256color")
+	x.cmd.Env = append(x.cmd.Env, "TERM=xterm-256color")
 	x.cmd.SysProcAttr.Setctty = true
 	if err := begin(x.cmd); err != nil {
 		t.Fatal(err)
