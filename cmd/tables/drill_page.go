@@ -46,9 +46,9 @@ const (
 	chartTop    = 40.0 // space for the labels of the marks
 	markHeight  = 11.0
 	chartHeight = 130.0
-	// failureWidth is the width of the "failure" label on a narrow screen, where the
+	// letterWidth is the mean width of a label's letters on a narrow screen, where the
 	// font is largest.
-	failureWidth   = 80.0
+	letterWidth    = 12.0
 	failHeight     = 14.0 // of the row of failures of each client
 	minLatencyAxis = 100 * time.Millisecond
 )
@@ -81,6 +81,8 @@ type chartMark struct {
 	Late bool
 }
 
+func (m chartMark) labelWidth() float64 { return float64(len(m.Text)) * letterWidth }
+
 func chartOf(s drill.Result) drillChart {
 	c := drillChart{Result: s, Width: chartWidth, Top: chartTop, Bottom: chartTop + chartHeight}
 	c.Height = c.Bottom + failHeight*float64(len(s.Clients)) + 24
@@ -106,9 +108,9 @@ func chartOf(s drill.Result) drillChart {
 	}
 	for i := range c.Marks {
 		m := &c.Marks[i]
-		m.Y, m.Late = 10+float64(i%3)*markHeight, m.X > chartWidth*0.75
+		m.Y, m.Late = 10+float64(i%3)*markHeight, m.X > min(chartWidth*0.75, max(chartWidth/2, chartWidth-m.labelWidth()))
 	}
-	c.Marks[0].Late = c.DownLeft > failureWidth // leaves space for the label of an immediate takeover
+	c.Marks[0].Late = c.DownLeft > c.Marks[0].labelWidth() // leaves space for the label of an immediate takeover
 	for at := units.Seconds(0); at < last; at += units.Seconds(10 * time.Second) {
 		c.Ticks = append(c.Ticks, chartMark{X: x(at), Text: fmt.Sprintf("%.0f s", at.Duration().Seconds()), Late: x(at) > chartWidth*0.95})
 	}

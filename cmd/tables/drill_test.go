@@ -91,3 +91,17 @@ func TestDrillJSON(t *testing.T) {
 		t.Errorf("%+v", back)
 	}
 }
+
+// The controller manager's lease moves about two thirds into its scenario, and its name is long.
+func TestALongLabelTurnsBeforeItLeavesTheChart(t *testing.T) {
+	s := drilled().Scenarios[0]
+	s.Takeovers = []drill.Takeover{{What: drill.ControllerManager, From: "cp-2", To: "master-rack-1", After: s.Down}}
+	for after := time.Duration(0); after < 30*time.Second; after += time.Second {
+		s.Takeovers[0].After = units.Seconds(after)
+		for _, m := range chartOf(s).Marks {
+			if !m.Late && m.X+m.labelWidth() > chartWidth || m.Late && m.X < m.labelWidth() {
+				t.Errorf("after %s, the label %q at %.0f leaves the chart", after, m.Text, m.X)
+			}
+		}
+	}
+}
