@@ -54,7 +54,10 @@ func rotateCAs(t *testing.T) {
 	judge()
 	names.stop(t)
 
-	for kubeconfig, want := range map[string]string{oldAdmin: "Unauthorized", newAdmin: "kubernetes-admin", jane: "jane", withToken(t, newAdmin, token): "serviceaccount"} {
+	for kubeconfig, want := range map[string]string{
+		oldAdmin: "signed by unknown authority", withLoginOf(t, newAdmin, oldAdmin): "Unauthorized",
+		newAdmin: "kubernetes-admin", jane: "jane", withToken(t, newAdmin, token): "serviceaccount",
+	} {
 		if got := whoAmI(t, kubeconfig); !strings.Contains(got, want) {
 			t.Errorf("want %s, got %s", want, got)
 		}
@@ -99,12 +102,25 @@ func whoAmI(t *testing.T, kubeconfig string) string {
 
 // withToken returns a copy of a kubeconfig that logs in with a token.
 func withToken(t *testing.T, kubeconfig, token string) string {
+	return withLogin(t, kubeconfig, &clientcmdapi.AuthInfo{Token: token})
+}
+
+// withLoginOf returns a copy of a kubeconfig that logs in as another one does.
+func withLoginOf(t *testing.T, kubeconfig, other string) string {
+	config, err := clientcmd.LoadFromFile(other)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return withLogin(t, kubeconfig, config.AuthInfos[config.Contexts[config.CurrentContext].AuthInfo])
+}
+
+func withLogin(t *testing.T, kubeconfig string, login *clientcmdapi.AuthInfo) string {
 	config, err := clientcmd.LoadFromFile(kubeconfig)
 	if err != nil {
 		t.Fatal(err)
 	}
-	config.AuthInfos[config.Contexts[config.CurrentContext].AuthInfo] = &clientcmdapi.AuthInfo{Token: token}
-	file := filepath.Join(t.TempDir(), "token")
+	config.AuthInfos[config.Contexts[config.CurrentContext].AuthInfo] = login
+	file := filepath.Join(t.TempDir(), "kubeconfig")
 	if err := clientcmd.WriteToFile(*config, file); err != nil {
 		t.Fatal(err)
 	}
