@@ -71,8 +71,12 @@ an error for apply.`,
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is valid: cluster %s, Kubernetes %s, %d masters, %d workers, %d balancers\n", args[0],
-			cluster.Metadata.Name, cluster.Spec.Kubernetes.Version, len(cluster.ControlPlanes()), len(cluster.Workers()), len(cluster.Balancers()))
+		where := ""
+		if cluster.Spec.LoadBalancer.Mode == inventory.BalancerMasters {
+			where = " on the masters"
+		}
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is valid: cluster %s, Kubernetes %s, %d masters, %d workers, %d balancers%s\n", args[0],
+			cluster.Metadata.Name, cluster.Spec.Kubernetes.Version, len(cluster.ControlPlanes()), len(cluster.Workers()), len(cluster.Balancers()), where)
 		return err
 	}
 	return c

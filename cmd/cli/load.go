@@ -191,6 +191,7 @@ func CheckInventory(file string, data []byte) (*inventory.Cluster, Validation, e
 	absent, wrong := inputs.CheckFiles(s)
 	absentAddons, wrongAddons := inputs.CheckAddons(s)
 	v.warn(append(absent, absentAddons...))
+	v.warn(inputs.CopyWarnings(s))
 	v.warn(inputs.ManifestWarnings(s))
 	v.warn(inputs.Warnings(s))
 	err = v.add(inputs.ValidateRendered(s), inventory.Join(slices.Concat(wrong, wrongAddons, inputs.StrictIssues(s))...))

@@ -44,3 +44,9 @@ func fileCredentials(file string) (*credentials.Credentials, error) {
 	}
 	return credentials.NewStaticV4(id, secret, profile.Key("aws_session_token").String()), nil
 }
+
+// CheckCredentialsFile says why a file does not hold S3 keys. It runs no program that the file names.
+func CheckCredentialsFile(file string) error {
+	_, err := fileCredentials(file)
+	return err
+}

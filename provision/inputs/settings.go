@@ -32,5 +32,5 @@ func Warnings(s *session.Session) []inventory.Issue {
 	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream {
 		warnings = append(warnings, settings.Images(s.Cluster, upstreamRepositories)...)
 	}
-	return strictyaml.Sorted(warnings)
+	return strictyaml.Sorted(append(warnings, sampleRecipients(s.Cluster)...))
 }

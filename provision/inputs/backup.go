@@ -1,0 +1,47 @@
+package inputs
+
+import (
+	"fmt"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/copies"
+	"github.com/ha-install/ha-install/provision/session"
+)
+
+// CopyWarnings lists the files of spec.backup.copies that this machine cannot use. It stands apart
+// from CheckFiles, so that a missing key of a bucket keeps nobody from repairing a cluster.
+func CopyWarnings(s *session.Session) []inventory.Issue {
+	const hint = "a relative path starts at the inventory's directory"
+	f := &fileCheck{session: s}
+	for i, c := range s.Cluster.Spec.Backup.Copies {
+		at := fmt.Sprintf("spec.backup.copies[%d]", i)
+		f.ssh(at+".ssh", c.SSH)
+		if c.CredentialsFile != "" {
+			if err := copies.CheckCredentialsFile(s.Path(c.CredentialsFile)); err != nil {
+				f.add(at+".credentialsFile", err, "want the format of ~/.aws/credentials; "+hint)
+			}
+		}
+		if c.CAFile != "" {
+			if _, err := usertext.ReadFile(s.Path(c.CAFile), usertext.PEM); err != nil {
+				f.add(at+".caFile", err, hint)
+			}
+		}
+	}
+	return append(f.absent, f.wrong...)
+}
+
+// sampleRecipient is the public key in our examples, and in age's own manual.
+const sampleRecipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+
+func sampleRecipients(c *inventory.Cluster) (warnings []inventory.Issue) {
+	for i, r := range c.Spec.Backup.Recipients {
+		if r == sampleRecipient {
+			issue := c.Issue(fmt.Sprintf("spec.backup.recipients[%d]", i), "this is the example's key, so you cannot decrypt the keys in your backups",
+				"write the public key that `age-keygen -o key.txt` prints")
+			issue.Warning = true
+			warnings = append(warnings, issue)
+		}
+	}
+	return warnings
+}
