@@ -96,7 +96,8 @@ func (root schemaNode) field(n schemaNode, known fieldFacts) *inventoryField {
 	return f
 }
 
-// fieldValues pairs each value with its line "value: meaning", if there is one.
+// fieldValues pairs each value with its line "value: meaning". If the field has such lines, a value
+// without one is only another spelling, and is left out.
 func fieldValues(enum []string, meanings string) (values []fieldValue) {
 	for _, value := range enum {
 		v := fieldValue{Value: value}
@@ -106,6 +107,9 @@ func fieldValues(enum []string, meanings string) (values []fieldValue) {
 			}
 		}
 		values = append(values, v)
+	}
+	if slices.ContainsFunc(values, func(v fieldValue) bool { return v.Meaning != "" }) {
+		return slices.DeleteFunc(values, func(v fieldValue) bool { return v.Meaning == "" })
 	}
 	return values
 }
