@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"crypto/sha256"
+	_ "embed"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/node/internal/spread"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/provision/units"
@@ -28,8 +30,8 @@ func Images(k *Kit, ih inventory.Host) phase.Phase { return ImagesWith(k, ih) }
 
 // ImagesWith is Images for a run that also needs optional images, such as bundle.PurposeEtcdStep.
 func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
-	return phase.Phase{
-		Name: "images", Host: ih.Name,
+	return Sharing(k, phase.Phase{
+		Name: imagesPhase, Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			missing, err := MissingImagesWith(ctx, k, ih, purposes...)
 			return len(missing) == 0, err
@@ -44,9 +46,19 @@ func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
 				return err
 			}
 			phase.Expect(ctx, TotalItemSize(missing))
+			stored, err := storeImages(ctx, k, ih, h, missing)
+			if err != nil {
+				return err
+			}
 			for _, item := range missing {
-				began := time.Now()
-				if err := importImage(ctx, k, h, item, k.Facts[ih.Name].Adopted); err != nil {
+				began, adopted := time.Now(), k.Facts[ih.Name].Adopted
+				if stored {
+					stored, err = importStored(ctx, h, item, adopted)
+				}
+				if !stored {
+					err = importImage(ctx, k, h, item, adopted)
+				}
+				if err != nil {
 					return fmt.Errorf("importing %s: %w", strings.Join(item.Images, ", "), err)
 				}
 				phase.Say(ctx, fmt.Sprintf("imported %s (%s, %s)", strings.Join(item.Images, ", "), units.Bytes(item.Size), time.Since(began).Round(100*time.Millisecond)))
@@ -61,7 +73,51 @@ func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
 			return predictImages(ctx, k, ih, purposes)
 		},
+	})
+}
+
+const imagesPhase = "images"
+
+// storeImages brings a host the archives if it can pass them on, or fetch them from another host.
+func storeImages(ctx context.Context, k *Kit, ih inventory.Host, h host.Host, items []bundle.Item) (stored bool, err error) {
+	var archives []host.File
+	for _, item := range items {
+		if !slices.ContainsFunc(archives, func(f host.File) bool { return f.Sum == item.SHA256 }) {
+			archives = append(archives, BundleFile(ctx, k, item, spread.Stored(item.SHA256), 0o600))
+		}
 	}
+	s := sharingOf(k)
+	stored, err = s.Store(ctx, spread.Member{Host: h, Address: ih.IP().String(), RunsEtcd: RunsEtcd(k, ih)}, archives, s.othersWait(imagesPhase))
+	if err != nil && ctx.Err() == nil { // streaming needs less space, and tells a damaged bundle from a sick host
+		phase.Say(ctx, "could not keep the archives for other hosts: "+err.Error())
+		return false, nil
+	}
+	return stored, err
+}
+
+// importStored imports an archive whose checksum the host has verified. It reports false if the
+// archive is gone, as after a lost connection.
+func importStored(ctx context.Context, h host.Host, item bundle.Item, adopted bool) (bool, error) {
+	argv := append([]string{"sh", "-c", FromFileScript, "from-file", spread.Stored(item.SHA256)}, importCommand(adopted)...)
+	_, err := h.Run(ctx, host.Command{Argv: argv, Stdin: strings.NewReader("")}) // with an input, the next run may end it
+	if failed, ok := errors.AsType[*host.RunError](err); ok && failed.Code == exitNoFile {
+		return false, nil
+	}
+	return true, err
+}
+
+// FromFileScript runs a command with a file as its input.
+//
+//go:embed from_file.sh
+var FromFileScript string
+
+const exitNoFile = 44
+
+func importCommand(adopted bool) []string {
+	if adopted {
+		return []string{"sh", "-c", ImportScript}
+	}
+	return []string{"ctr", "-n", "k8s.io", "images", "import", "--local", "--sync-fs", "-"}
 }
 
 // importImage streams an archive into containerd and verifies its checksum on the way.
@@ -69,14 +125,10 @@ func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
 // within 30 s leaves an image of empty files that no later run would detect. An adopted
 // host may have containerd 1, which lacks that flag.
 func importImage(ctx context.Context, k *Kit, h host.Host, item bundle.Item, adopted bool) error {
-	argv := []string{"ctr", "-n", "k8s.io", "images", "import", "--local", "--sync-fs", "-"}
-	if adopted {
-		argv = []string{"sh", "-c", ImportScript}
-	}
 	archive := phase.Count(ctx, k.Bundle.Reader(item))
 	defer archive.Close()
 	digest := sha256.New()
-	_, err := h.Run(ctx, host.Command{Argv: argv, Stdin: io.TeeReader(archive, digest)})
+	_, err := h.Run(ctx, host.Command{Argv: importCommand(adopted), Stdin: io.TeeReader(archive, digest)})
 	if err != nil {
 		return err
 	}

@@ -158,5 +158,9 @@ func InstallPackages(ctx context.Context, k *Kit, ih inventory.Host, items []bun
 			spare = append(spare, file)
 		}
 	}
-	return p.InstallFiles(ctx, p.host, wanted, spare)
+	h, err := SoftwareHost(k, ih, RunsEtcd(k, ih))
+	if err != nil {
+		return err
+	}
+	return p.InstallFiles(ctx, h, wanted, spare)
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/node/internal/spread"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // InstallSoftware installs system packages and the bundle's binaries on a host. It skips those already
 // present with the right version or checksum.
 func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
-	return phase.Phase{
+	return Sharing(k, phase.Phase{
 		Name: "software", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			missing, err := missingSoftware(ctx, k, ih)
@@ -36,7 +37,7 @@ func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
 			if k.Bundle == nil {
 				return missing.NotInstalled()
 			}
-			h, err := k.Host(ih.Name)
+			h, err := SoftwareHost(k, ih, RunsEtcd(k, ih))
 			if err != nil {
 				return err
 			}
@@ -60,7 +61,7 @@ func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
 			return hostfiles.Put(ctx, h, files)
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainSoftware(ctx, k, ih) },
-	}
+	})
 }
 
 func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGaps, error) {
@@ -99,6 +100,7 @@ func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGa
 		at, ok := seen[item.Dest]
 		switch same := at.Sum == item.SHA256 && at.Mode.Perm() == fs.FileMode(item.Mode); {
 		case ok && same:
+			sharingOf(k).Found(spread.Member{Host: h, Address: ih.IP().String(), RunsEtcd: RunsEtcd(k, ih)}, item.SHA256, item.Dest)
 		case ok && k.Facts[ih.Name].Node:
 			m.differing = append(m.differing, item.Dest)
 		default:

@@ -72,7 +72,7 @@ func (u *clusterUpgrade) upgradePackages(ih inventory.Host) phase.Phase {
 		p.Gate = balancer.Serves(u.Session, ih, serving)
 		p.GateTimeout = timing.RestartTimeout
 	}
-	return p
+	return node.Sharing(u.Kit, p)
 }
 
 func (u *clusterUpgrade) installNewerPackages(ctx context.Context, ih inventory.Host) error {

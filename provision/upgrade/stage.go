@@ -24,7 +24,7 @@ func (u *clusterUpgrade) stageDir() string {
 
 // stageBinaries sends the new binaries to a host, beside the ones that run.
 func (u *clusterUpgrade) stageBinaries(ih inventory.Host) phase.Phase {
-	return phase.Phase{
+	return node.Sharing(u.Kit, phase.Phase{
 		Name: "stage", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			waiting, err := u.unstaged(ctx, ih)
@@ -35,7 +35,7 @@ func (u *clusterUpgrade) stageBinaries(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			h, err := u.Host(ih.Name)
+			h, err := node.SoftwareHost(u.Kit, ih, node.RunsEtcd(u.Kit, ih))
 			if err != nil {
 				return err
 			}
@@ -60,7 +60,7 @@ func (u *clusterUpgrade) stageBinaries(ih inventory.Host) phase.Phase {
 			}
 			return changes, err
 		},
-	}
+	})
 }
 
 // unstaged returns the binaries to replace that are not yet staged on the host.

@@ -36,7 +36,7 @@ var layers = []string{
 	"state",
 
 	// Leaves, which know nothing of sessions.
-	"upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
+	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
 	"firewall hostfacts linkprobe",
 	"backup hostfiles sshhost provision/internal/staticpod",
 	"layout system sshconn",

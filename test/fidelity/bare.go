@@ -19,7 +19,7 @@ import (
 const scratch = "/var/lib/ha-install/fidelity"
 
 // Bare returns the claims about a host with nothing installed.
-func Bare() []Claim { return slices.Concat(files(), locks(), steps(), units()) }
+func Bare() []Claim { return slices.Concat(files(), locks(), steps(), units(), sharing()) }
 
 func files() []Claim {
 	return []Claim{

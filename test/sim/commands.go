@@ -89,6 +89,9 @@ func name(argv []string) string {
 	if argv[0] == "perl" {
 		argv = append([]string{"perl", "..."}, argv[3:]...)
 	}
+	if len(argv) > 3 && argv[0] == "bash" { // the arguments depend on which host was first
+		argv = []string{"bash", "...", argv[3]}
+	}
 	if len(argv) > 2 && argv[0] == "sh" {
 		argv = append([]string{"sh", "..."}, argv[3:]...)
 	}
@@ -140,7 +143,7 @@ func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
 			h.remove(p)
 		}
 		return nil, nil
-	case "sh":
+	case "sh", "bash":
 		return h.shell(argv)
 	case "perl":
 		if s, ok := h.w.script[argv[2]]; ok {

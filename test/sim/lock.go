@@ -120,6 +120,7 @@ func (l *lock) Release() {
 	defer l.c.w.mu.Unlock()
 	if l.c.holder == l {
 		l.c.holder = nil
+		l.c.endServer()
 	}
 }
 

@@ -169,6 +169,7 @@ func (w *World) Begin(ctx context.Context, cut *Cut) context.Context {
 	w.counts, w.trace, w.cut, w.dead, w.faulted = map[[2]string]int{}, nil, cut, false, false
 	for _, h := range w.hosts { // release the locks of earlier runs
 		h.holder, h.unfollowed = nil, nil
+		h.endServer()
 	}
 	w.acceptLosses() // damage done by the test is no violation
 	return ctx
