@@ -204,7 +204,14 @@ func scheduleFiles(ctx context.Context, s *session.Session, ih inventory.Host) (
 	if err != nil {
 		return nil, nil, err
 	}
+	platform, err := s.Platform(ctx, ih.Name)
+	if err != nil {
+		return nil, nil, err
+	}
 	rendered, err := templates.BackupFiles(s.Cluster, ih, keys)
+	if platform.SELinux {
+		rendered = append(rendered, templates.BackupLabelFiles()...)
+	}
 	return h, append([]host.File{binary}, hostfiles.FromTemplates(rendered)...), err
 }
 

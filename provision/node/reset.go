@@ -78,7 +78,11 @@ func HasBackupSchedule(ctx context.Context, h host.Reader) (bool, error) {
 }
 
 func scheduleUnitFiles() []string {
-	return slices.Concat(templates.BackupUnits(), templates.ReceiveUnits())
+	paths := slices.Concat(templates.BackupUnits(), templates.ReceiveUnits())
+	for _, f := range templates.BackupLabelFiles() {
+		paths = append(paths, f.Path)
+	}
+	return paths
 }
 
 // RemoveBackupSchedule removes the backup schedule from a host, if present. It aborts a running

@@ -1,0 +1,42 @@
+package autobackup_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/provision/autobackup"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+)
+
+func TestAnExistingScheduleGetsItsSELinuxLabel(t *testing.T) {
+	t.Parallel()
+	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h")
+	start := scenario.WithSchedule(t, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Host("cp-2").Put("/etc/os-release", 0o644, "ID=rocky\nVERSION_ID=9.6")
+		labelledAfter := func(workflow session.Workflow) (units []string) {
+			if _, _, err := scenario.RunWorkflow(t.Context(), w, c, workflow, nil); err != nil {
+				t.Fatal(err)
+			}
+			for _, ih := range c.ControlPlanes() {
+				for path, f := range w.Host(ih.Name).Files {
+					if strings.Contains(string(f.Content), "chcon -t bin_t "+templates.BackupProgram) {
+						units = append(units, ih.Name+":"+path)
+					}
+				}
+			}
+			return units
+		}
+		if got := labelledAfter(autobackup.Install()); len(got) != 2 || strings.Count(strings.Join(got, " "), "cp-2:/etc/systemd/system/hainstall-") != 2 {
+			t.Errorf("want both services of cp-2: %q", got)
+		}
+		if got := labelledAfter(autobackup.Uninstall()); len(got) > 0 {
+			t.Errorf("left behind: %q", got)
+		}
+	})
+}
