@@ -77,11 +77,14 @@ func (c configuration) install(ctx context.Context) error {
 	if err := hostfiles.Put(ctx, h, c.files); err != nil {
 		return err
 	}
-	commands := [][]string{{"systemctl", "daemon-reload"}, {"systemctl", "restart", "systemd-modules-load.service"}}
+	commands := [][]string{{"systemctl", "daemon-reload"}}
 	if len(c.dropped) > 0 {
 		commands = slices.Insert(commands, 0, append([]string{"rm", "-f"}, c.dropped...))
 	}
 	if err := system.RunAll(ctx, h, commands...); err != nil {
+		return err
+	}
+	if err := loadModules(ctx, h); err != nil {
 		return err
 	}
 	if err := loadSysctls(ctx, h); err != nil {
@@ -99,6 +102,19 @@ func (c configuration) install(ctx context.Context) error {
 
 func restartsContainerd(changed []string) bool {
 	return slices.Contains(changed, templates.ContainerdConfigPath) || slices.Contains(changed, templates.ProxyPath)
+}
+
+// loadModules loads all listed modules, as a boot does. If somebody else's fails, only ours must work.
+func loadModules(ctx context.Context, h host.Host) error {
+	err := system.RunAll(ctx, h, []string{"systemctl", "restart", "systemd-modules-load.service"})
+	if _, ran := errors.AsType[*host.RunError](err); !ran {
+		return err
+	}
+	if err := system.RunAll(ctx, h, []string{"modprobe", "--all", "overlay", "br_netfilter"}); err != nil {
+		return err
+	}
+	phase.Tell(ctx, h.Name()+": ignored a kernel module that does not load, and is not ours; see there: journalctl -u systemd-modules-load")
+	return nil
 }
 
 // loadSysctls loads all settings in the order of a boot. If somebody's file has a mistake, only ours must work.
