@@ -2,6 +2,7 @@ package templates
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -18,7 +19,9 @@ import (
 // Balancer is what a balancer's files need beside the inventory.
 type Balancer struct {
 	Interface string // carries the VIP on this host
-	CAPEM     []byte // the cluster's CA, which the health checks verify against
+	// Link has the host's internal address, and carries the VRRP adverts. Default: Interface.
+	Link  string
+	CAPEM []byte // the cluster's CA, which the health checks verify against
 	// Guests are extra VRRP peers: hosts that are becoming balancers or ceasing to be.
 	Guests []inventory.Host
 	// Ahead makes this host take the VIP whenever it can. It outranks peers that still
@@ -62,7 +65,7 @@ type frontend struct {
 type balancerView struct {
 	Cluster, Name, Address           string
 	Socket, Backend, Bind, CA, Check string
-	Interface, VIP                   string
+	Interface, Link, VIP             string
 	HealthPort, RouterID, Priority   int
 	Servers                          []server
 	Frontends                        []frontend
@@ -152,6 +155,7 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 		Socket: HAProxySocket, Backend: HAProxyBackend, CA: HAProxyCAPath, Check: KeepalivedCheckPath,
 		Bind:       bind(vip, c.Spec.Endpoint.Port),
 		Interface:  b.Interface,
+		Link:       cmp.Or(b.Link, b.Interface),
 		VIP:        netip.PrefixFrom(vip, vip.BitLen()).String(),
 		HealthPort: inventory.BalancerHealthPort,
 		RouterID:   c.Spec.LoadBalancer.VirtualRouterID,

@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,9 +112,10 @@ func balancerFiles(ctx context.Context, k *node.Kit, ih inventory.Host, guests [
 func Settings(ctx context.Context, k *node.Kit, ih inventory.Host, guests []inventory.Host) (host.Host, templates.Balancer, error) {
 	b := templates.Balancer{Interface: k.Cluster.Spec.LoadBalancer.Interface, CAPEM: k.Secrets.CA.CAPEM(), Guests: guests}
 	h, err := k.Host(ih.Name)
-	if err == nil && b.Interface == "" {
-		b.Interface, err = system.InterfaceOf(ctx, h, ih.IP().String())
+	if err == nil { // adverts go between the internal addresses, whichever link has the VIP
+		b.Link, err = system.InterfaceOf(ctx, h, ih.IP().String())
 	}
+	b.Interface = cmp.Or(b.Interface, b.Link)
 	return h, b, err
 }
 
