@@ -80,6 +80,14 @@ type Facts struct {
 	NameServers               []netip.Addr // in that file
 	Resolved                  []netip.Addr
 	ResolvedAsked             bool
+	Routes                    []Address // IPv4 destinations, without the default route
+	Neighbours                []Neighbour
+	DisabledModules           []DisabledModule
+	VMXNet3                   []string      // interfaces with VMware's driver
+	Services                  []string      // fapolicyd and nm-cloud-setup, where they are on
+	FapolicydRules            []string      // those that allow a whole directory
+	HostsRewritten            bool          // cloud-init writes /etc/hosts at each boot
+	NameInHosts               bool          // the name asked for is in /etc/hosts, and not in cloud-init's template
 	Nameless                  bool          // the host cannot resolve its own name
 	Now                       time.Time     // the host's clock
 	ClockOffset               time.Duration // host minus operator

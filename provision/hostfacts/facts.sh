@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2012,SC2015,SC2154 # find may be missing; apt-config assigns $reboot
 # Facts of one host, as key=value lines; a repeated key is a list. Reads only.
 # Asks nothing beyond a POSIX sh and coreutils; what else is there is used.
 # $1 etcd's data directory, $2 a DNS name to resolve ("" for none),
@@ -74,6 +75,15 @@ for module in overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net x
 		done
 	fi
 done
+# A dry run of modprobe succeeds for a module that a hardening guide has disabled.
+if have sed; then
+	for file in /etc/modprobe.d/*.conf /run/modprobe.d/*.conf /usr/lib/modprobe.d/*.conf; do
+		[ -r "$file" ] || continue
+		sed -nE 's/^[[:space:]]*blacklist[[:space:]]+([^[:space:]]+).*/\1/p
+			s/^[[:space:]]*install[[:space:]]+([^[:space:]]+)[[:space:]]+[^[:space:]]*(true|false)[[:space:]]*$/\1/p' "$file" |
+			while read -r module; do emit module_off "$module $file"; done
+	done
+fi
 [ -e /proc/sys/net/bridge/bridge-nf-call-iptables ] && emit module br_netfilter
 [ -r /proc/filesystems ] && while read -r dev fs; do
 	[ "$fs$dev" = overlay"nodev" ] && emit module overlay
@@ -86,6 +96,8 @@ done
 
 if have ip; then
 	ip -o addr show 2>/dev/null | lines addr
+	ip -4 route show 2>/dev/null | lines routed
+	ip neigh show 2>/dev/null | lines neighbour
 else
 	[ -r /proc/net/fib_trie ] && lines fib </proc/net/fib_trie
 	[ -r /proc/net/route ] && lines route </proc/net/route
@@ -94,6 +106,7 @@ fi
 for file in /sys/class/net/*/address; do
 	link=${file%/address}
 	[ -r "$file" ] && IFS= read -r mac <"$file" && emit mac "${link##*/} $mac"
+	[ -e "/sys/bus/pci/drivers/vmxnet3" ] && [ -e "$link/device" ] && case $(readlink "$link/device/driver") in */vmxnet3) emit vmxnet3 "${link##*/}" ;; esac
 	case ${link##*/} in veth* | cali* | lxc*) ;; *) mtu=$(cat "$link/mtu") && emit mtu "${link##*/} $mtu" ;; esac
 done 2>/dev/null
 
@@ -148,6 +161,14 @@ if [ -d /run/systemd/system ] && have systemctl; then
 	for unit in firewalld nftables; do
 		[ "$(systemctl is-active "$unit.service" 2>/dev/null)" = active ] && emit firewall "$unit"
 	done
+	[ "$(systemctl is-active fapolicyd.service 2>/dev/null)" = active ] && emit service fapolicyd
+	[ "$(systemctl is-enabled nm-cloud-setup.service 2>/dev/null)" = enabled ] && emit service nm-cloud-setup
+fi
+if have grep; then
+	grep -hs '^allow perm=any all : dir=' /etc/fapolicyd/compiled.rules | lines fapolicyd_rule
+	grep -qs manage_etc_hosts /etc/hosts && emit hosts_rewritten 1
+	[ -n "$name" ] && grep -v '^[[:space:]]*#' /etc/hosts 2>/dev/null | grep -qiwF -- "$name" &&
+		! grep -qsiwF -- "$name" /etc/cloud/templates/hosts.*.tmpl && emit name_in_hosts 1
 fi
 have ufw && [ -r /etc/ufw/ufw.conf ] && lines ufw </etc/ufw/ufw.conf
 
@@ -160,13 +181,42 @@ elif have iptables-save; then
 	iptables-save 2>/dev/null | sed -nE 's/^:(cali|CILIUM|WEAVE|ANTREA|OVN)[-_].*/\1/p' | sort -u | lines pod_rules
 fi
 
+masked() { [ "$(readlink "/etc/systemd/system/$1")" = /dev/null ]; }
+
+# systemd's gpt-auto-generator turns on a swap partition of the root's disk, unless fstab names any
+# swap, or the partition has the flag "no-auto" (bit 63).
+gpt_swap() {
+	grep -qsE '^[[:space:]]*[^#[:space:]]+[[:space:]]+[^[:space:]]+[[:space:]]+swap\>' /etc/fstab && return
+	grep -qsE '(^| )systemd\.(gpt_auto|swap)=(0|no|false|off)' /proc/cmdline && return
+	[ -e /run/systemd/container ] || [ -e /etc/systemd/system-generators/systemd-gpt-auto-generator ] && return
+	lsblk -nrsp -o TYPE,NAME "$(findmnt -nv -o SOURCE /)" | sed -n 's/^disk //p' | while read -r disk; do
+		lsblk -nrp -o NAME,PARTTYPE,PARTFLAGS "$disk"
+	done | while read -r part type flags; do
+		case $flags in 0x[89a-f]???????????????) continue ;; esac
+		[ "$type" = 0657fd6d-a4ab-43c4-84e5-0933c84b4f4f ] && ! masked "dev-${part#/dev/}.swap" && echo "$part by its partition type"
+	done
+}
+
+swap_at_boot() {
+	if ! masked swap.target; then
+		sed -nE '/noauto/d; s|^[[:space:]]*([^#[:space:]]+)[[:space:]]+[^[:space:]]+[[:space:]]+swap\>.*|\1 in /etc/fstab|p' /etc/fstab
+		gpt_swap
+	fi
+	for unit in /etc/systemd/system/*.wants/* /etc/systemd/system/*.requires/*.swap /usr/lib/systemd/system/*.wants/*.swap \
+		/run/systemd/generator/*.wants/dev-zram*.swap; do
+		case ${unit##*/} in
+		*.swap | zramswap.service | zram-config.service | zram-swap.service | dphys-swapfile.service | swapspace.service | systemd-swap.service) ;;
+		*) continue ;;
+		esac
+		case $unit in */swap.target.*/*) masked swap.target && continue ;; esac
+		[ -L "$unit" ] && [ "$(systemctl is-enabled "${unit##*/}")" != masked ] && echo "${unit##*/}"
+	done
+	grep -qs '^ResourceDisk.EnableSwap=y' /etc/waagent.conf && echo /etc/waagent.conf
+}
+
 # What happens at the next boot, or in some night.
 if have sed; then
-	sed -nE '/noauto/d; s|^[[:space:]]*([^#[:space:]]+)[[:space:]]+[^[:space:]]+[[:space:]]+swap\>.*|\1 in /etc/fstab|p' /etc/fstab | lines swap_at_boot
-	for unit in /etc/systemd/system/*.wants/*.swap /run/systemd/generator/*.wants/dev-zram*.swap /etc/systemd/system/*.wants/zramswap.service \
-		/etc/systemd/system/*.wants/zram-config.service /etc/systemd/system/*.wants/dphys-swapfile.service; do
-		[ -L "$unit" ] && [ "$(systemctl is-enabled "${unit##*/}")" != masked ] && emit swap_at_boot "${unit##*/}"
-	done
+	swap_at_boot | lines swap_at_boot
 	for file in /etc/sysctl.d/*.conf /etc/sysctl.conf; do
 		[ -r "$file" ] && sed -nE 's/^[[:space:]]*([A-Za-z][^=[:space:]]*)[[:space:]]*=?[[:space:]]*(.*)/\1 \2/p' "$file" | while read -r key value; do
 			path=$key

@@ -209,6 +209,8 @@ func (p *parser) networkLine(key, value string) {
 		}
 	case "resolved_asked":
 		f.ResolvedAsked = true
+	default:
+		f.surroundingsLine(key, value)
 	}
 }
 

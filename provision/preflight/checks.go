@@ -57,6 +57,8 @@ const (
 	CheckUnattended       = "UnattendedUpgrades"
 	CheckMTU              = "MTU"
 	CheckOverlay          = "Overlay"
+	CheckNetworkOverlap   = "NetworkOverlap"
+	CheckHostServices     = "HostServices"
 )
 
 // unignorable lists the checks that a host must pass to be usable at all, and the
@@ -68,9 +70,9 @@ var order = []string{
 	CheckConnection, CheckHostKey, CheckLogin, CheckSudo, CheckFacts, CheckOS, CheckArchitecture, CheckSystemd, CheckCores, CheckMemory,
 	CheckReadOnlyRoot, CheckTools, CheckSoftware, CheckDisk, CheckInodes, CheckFsync, CheckSwap, CheckKernelModules,
 	CheckIPForward, CheckSysctlFiles, CheckConntrack, CheckCgroups, CheckInternalAddress, CheckVIPSubnet, CheckVirtualRouterID, CheckPorts,
-	CheckForeignFiles, CheckClusterCA, CheckContainerRuntime, CheckLeftovers, CheckUnattended, CheckFirewall, CheckSELinux, CheckTime,
+	CheckForeignFiles, CheckClusterCA, CheckContainerRuntime, CheckLeftovers, CheckUnattended, CheckFirewall, CheckSELinux, CheckHostServices, CheckTime,
 	CheckClock, CheckHostname, CheckMachineID, CheckProductUUID, CheckMACAddress, CheckTunnels,
-	CheckReachability, CheckMTU, CheckOverlay, CheckPodNetwork, CheckNameServers, CheckNetworkPolicy, CheckEndpointName, CheckEndpoint,
+	CheckReachability, CheckMTU, CheckOverlay, CheckPodNetwork, CheckNetworkOverlap, CheckNameServers, CheckNetworkPolicy, CheckEndpointName, CheckEndpoint,
 }
 
 // hostCheck decides on one host from its facts alone. No roles means all.
@@ -109,6 +111,8 @@ var hostChecks = []hostCheck{
 	{CheckSysctlFiles, nodes, decideSysctlFiles},
 	{CheckNameServers, nodes, decideNameServers},
 	{CheckNetworkPolicy, nodes, decideNetworkPolicy},
+	{CheckNetworkOverlap, nodes, decideOverlap},
+	{CheckHostServices, nodes, decideHostServices},
 	{CheckSELinux, nil, decideSELinux},
 	{CheckTime, nil, decideTime},
 	{CheckHostname, nil, decideHostname},

@@ -27,7 +27,7 @@ func checkFirewall(ctx context.Context, s checkedHost, h host.Reader) []verdict 
 	case s.cluster.Spec.Firewall == inventory.FirewallManage:
 		return ok("%s; apply adds the cluster's rules", active)
 	default:
-		return warn(active+", without the cluster's rules", "the cluster's ports open, and the pod and service networks trusted",
+		return warn(active+", without the cluster's rules", "the cluster's ports open, and the pod network trusted",
 			"set spec.firewall: manage, or "+missing.ByHand())
 	}
 }

@@ -28,7 +28,7 @@ func checkLinks(ctx context.Context, all []checkedHost, hosts map[string]host.Re
 		return !s.facts.Tools["perl"]
 	})
 	// Packets from a VIP that somebody holds would draw its answers.
-	free := len(endpoint) > 0 && !slices.ContainsFunc(endpoint, func(d dial) bool { return d.answer != silent }) &&
+	free := len(endpoint) > 0 && !slices.ContainsFunc(endpoint, func(d dial) bool { return d.answer != silent || d.holder != "" }) &&
 		!slices.ContainsFunc(all, func(s checkedHost) bool { return s.facts.Has(vip(c)) })
 	var links []linkprobe.Link
 	for _, pair := range pairsToProbe(usable) {

@@ -123,7 +123,7 @@ func decideModules(s checkedHost) []verdict {
 	const wanted = "loaded, built in or loadable"
 	fix := s.facts.OS.Modules
 	has := s.facts.Modules
-	var out []verdict
+	out := disabledModules(s)
 	if !has["overlay"] {
 		out = append(out, fail("overlay is missing", wanted, fix)...)
 	}
@@ -143,7 +143,12 @@ func decideModules(s checkedHost) []verdict {
 		out = append(out, v...)
 	}
 	if mode := s.cluster.Spec.Kubeadm.KubeProxyConfiguration["mode"]; s.facts.ModulesKnown && mode != "nftables" && !(has["xt_conntrack"] && has["xt_comment"]) {
-		out = append(out, fail("the modules behind iptables are missing", wanted, "set spec.kubeadm.kubeProxyConfiguration.mode: nftables, or "+fix)...)
+		if !flannel(s.cluster) {
+			fix = "set spec.kubeadm.kubeProxyConfiguration.mode: nftables, or " + fix
+		}
+		out = append(out, fail("the modules behind iptables are missing", wanted, fix)...)
+	} else if s.facts.ModulesKnown && flannel(s.cluster) && !has["xt_comment"] {
+		out = append(out, s.refuseIfNew("the modules behind iptables are missing", wanted+": flannel uses them in any mode of kube-proxy", fix)...)
 	}
 	if len(out) == 0 {
 		return ok("all there")
@@ -216,7 +221,7 @@ func decideSELinux(s checkedHost) []verdict {
 		return ok("enforcing; apply installs the policy for containers, and sets labels and booleans")
 	}
 	if s.facts.SELinuxEnforcing {
-		return warn("enforcing", "permissive, or a policy for containers", "install container-selinux, or setenforce 0")
+		return warn("enforcing", "permissive, or a policy for containers", "install container-selinux, or run setenforce 0 and set SELINUX=permissive in /etc/selinux/config")
 	}
 	return ok("not enforcing")
 }
@@ -248,7 +253,7 @@ func decideHostname(s checkedHost) []verdict {
 	}
 	if s.facts.Nameless {
 		out = append(out, warn(name+" does not resolve on the host itself", "an answer: sudo asks on every command and may wait 5 s for it",
-			"echo 127.0.1.1 "+name+" >>/etc/hosts")...)
+			"echo 127.0.1.1 "+name+" >>/etc/hosts"+s.alsoInTemplate())...)
 	}
 	if len(out) == 0 {
 		return ok("%s", name)

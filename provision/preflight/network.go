@@ -133,7 +133,7 @@ func decideEndpointName(s checkedHost) []verdict {
 		got = append(got, a.String())
 	}
 	v := vip(s.cluster)
-	fix := "add it to DNS, or to /etc/hosts of every host"
+	fix := "add it to DNS, or to /etc/hosts of every host" + s.alsoInTemplate()
 	switch {
 	case len(got) == 0 && v.IsValid():
 		return fail(name+" does not resolve", v.String(), fix)
@@ -141,6 +141,16 @@ func decideEndpointName(s checkedHost) []verdict {
 		return fail(name+" does not resolve", "the balancer's address", fix)
 	case managed(s.cluster) && v.IsValid() && !slices.ContainsFunc(s.facts.Resolved, func(a netip.Addr) bool { return a.Unmap() == v }):
 		return fail(name+" resolves to "+strings.Join(got, ", "), v.String()+", the VIP", fix)
+	case s.facts.HostsRewritten && s.facts.NameInHosts:
+		return warn(name+" is in /etc/hosts, which cloud-init rewrites at each boot", "a name that also resolves after a reboot", fix)
 	}
 	return ok("%s resolves to %s", name, strings.Join(got, ", "))
+}
+
+// alsoInTemplate extends advice about /etc/hosts where an edit of that file would not last.
+func (s checkedHost) alsoInTemplate() string {
+	if !s.facts.HostsRewritten {
+		return ""
+	}
+	return ", and to cloud-init's template /etc/cloud/templates/hosts.*.tmpl"
 }

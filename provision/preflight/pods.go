@@ -77,9 +77,13 @@ func podObstacles(s checkedHost) []string {
 		}
 	}
 	if s.facts.Sysctls["net/ipv4/ip_forward"] == "0" {
-		add("the host forwards no packets; run there: sysctl -w net.ipv4.ip_forward=1")
+		add("the host forwards no packets; run there: sysctl -w net.ipv4.ip_forward=1, and delete any line in /etc/sysctl.conf or /etc/sysctl.d that sets it to 0")
 	}
-	for _, v := range decideNameServers(s) {
+	if link := s.facts.InterfaceOf(internal(s.host)); vxlan(s.cluster) && slices.Contains(s.facts.VMXNet3, link) {
+		add("some versions of vmxnet3, the driver of %s, corrupt VXLAN checksums; run there: ethtool -K flannel.1 tx-checksum-ip-generic off, "+
+			"and if that helps, repeat it in a udev rule for flannel.1", link)
+	}
+	for _, v := range slices.Concat(decideNameServers(s), decideHostServices(s)) {
 		if v.Severity != OK {
 			add("%s; %s", v.Seen, v.Fix)
 		}

@@ -52,6 +52,7 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 	findings = append(findings, decideAcrossHosts(all)...)
 	between = slices.DeleteFunc(between, func(d dial) bool { return d.answer == silent && opensLater(all, d.to) })
 	findings = append(findings, decideReach(c, between)...)
+	findSilentHolder(ctx, all, hosts, endpoint)
 	findings = append(findings, checkLinks(ctx, all, hosts, endpoint)...)
 	findings = append(findings, decideRouterID(c, all, carried)...)
 	findings = append(findings, decideEndpoint(c, all, endpoint)...)

@@ -39,6 +39,8 @@ type dial struct {
 	err      error
 	// presented is a certificate that an external endpoint served before this cluster had any.
 	presented *x509.Certificate
+	// holder is the MAC address of a stranger that answered ARP for a silent VIP.
+	holder string
 }
 
 // An unanswered dial delays preflight by its timeout. endpointTimeout is shorter:
@@ -279,6 +281,9 @@ func decideEndpoint(c *inventory.Cluster, all []checkedHost, dials []dial) []Fin
 			return findingsFor("", CheckEndpoint, fail(fmt.Sprintf("a machine that is not ours holds the VIP %s (it refused port %d)", v, endpointPort(c)),
 				"an unused address", "choose another VIP, or take it from that machine"))
 		}
+	}
+	if i := slices.IndexFunc(dials, func(d dial) bool { return d.holder != "" }); i >= 0 {
+		return findingsFor("", CheckEndpoint, silentHolder(c, all, dials[i]))
 	}
 	return findingsFor("", CheckEndpoint, ok("nobody answers at %s yet", at))
 }

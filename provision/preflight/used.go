@@ -26,15 +26,23 @@ func decideSwap(s checkedHost) []verdict {
 	return s.refuseIfNew("off, but back after a reboot: "+strings.Join(later, ", "), "no swap: the kubelet would not start", swapRemedy(later)+allow)
 }
 
+// swapRemedy always masks swap.target: once fstab names no swap, systemd turns on the swap
+// partitions that it finds by itself.
 func swapRemedy(sources []string) string {
-	var steps []string
+	steps := []string{"systemctl mask swap.target"}
 	for _, source := range sources {
-		if !strings.HasSuffix(source, "/etc/fstab") {
-			steps = append(steps, "systemctl mask '"+source+"'")
+		step := "systemctl mask '" + source + "'"
+		switch {
+		case strings.HasSuffix(source, "by its partition type"):
+			continue
+		case strings.HasSuffix(source, "/etc/fstab"):
+			step = "remove it from /etc/fstab"
+		case source == "/etc/waagent.conf":
+			step = "set ResourceDisk.EnableSwap=n in " + source
 		}
-	}
-	if len(steps) < len(sources) || len(steps) == 0 {
-		steps = append(steps, "remove it from /etc/fstab")
+		if !slices.Contains(steps, step) {
+			steps = append(steps, step)
+		}
 	}
 	return strings.Join(steps, "; ")
 }

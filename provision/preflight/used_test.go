@@ -36,7 +36,7 @@ func TestUsedHosts(t *testing.T) {
 		{"file=/var/lib/rancher/k3s/server|file=/var/lib/rancher/k3s/agent", decideForeignFiles, Error, "k3s-uninstall.sh"},
 		{"file=/var/snap/microk8s/current", decideForeignFiles, Error, "snap remove microk8s"},
 		{"os=ID=rocky|modules_known=1|module=overlay", decideModules, Error, "kernel-modules-extra-$(uname -r)"},
-		{"modules_known=1|module=overlay|module=br_netfilter|module=vxlan", decideModules, Error, "mode: nftables"},
+		{"modules_known=1|module=overlay|module=br_netfilter|module=vxlan", decideModules, Error, "modules behind iptables are missinginstall the kernel's full module package"},
 		{"os=ID=almalinux|selinux=1", decideSELinux, OK, ""},
 		{"os=ID=rhel|tool=dnf|tool=sh|tool=sha256sum|tool=stat|tool=env|tool=systemd-run|tool=systemctl|tool=mount|tool=cp", decideTools, OK, ""},
 	} {

@@ -147,7 +147,7 @@ func foreignAdverts(c *inventory.Cluster, all []checkedHost, h vrrpCapture) []ve
 	var missing *host.RunError
 	switch {
 	case errors.As(h.err, &missing) && missing.Code == 127:
-		return nil // no perl; the Tools check reports it
+		return warn("router ID "+strconv.Itoa(id)+" was not checked", "perl, which listens for other virtual routers", "install perl, then run ha-install preflight")
 	case h.err != nil:
 		return warn("cannot capture VRRP traffic: "+brief(h.err), "no other host announcing router ID "+strconv.Itoa(id),
 			"check that by hand, or choose another loadBalancer.virtualRouterID")

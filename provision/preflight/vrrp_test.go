@@ -131,7 +131,7 @@ func TestDecideRouterID(t *testing.T) {
 		{"a stranger with another ID is fine, and told", heardOf("10.0.0.77", 52, "10.0.0.9"), "", "nobody else announced 51 within 1.5s, others have 52"},
 		{"our VIP under another ID is refused", heardOf("10.0.0.77", 52, "10.0.0.10"), "VirtualRouterID error", "router ID 52"},
 		{"a link that cannot be listened to is a warning", vrrpCapture{host: "lb-1", err: errors.New("packet socket: Operation not permitted")}, "VirtualRouterID warning", "Operation not permitted"},
-		{"another check reports a missing perl", vrrpCapture{host: "lb-1", err: &host.RunError{Host: "lb-1", Argv: []string{"perl"}, Code: 127}}, "", ""},
+		{"a missing perl is said", vrrpCapture{host: "lb-1", err: &host.RunError{Host: "lb-1", Argv: []string{"perl"}, Code: 127}}, "VirtualRouterID warning", "was not checked"},
 		{"an ID that is in use was not listened for", vrrpCapture{host: "lb-1", known: true}, "", "51, in use by this cluster"},
 	}
 	for _, tt := range tests {

@@ -1,0 +1,61 @@
+package hostfacts
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Neighbour is an entry of the host's ARP or NDP table.
+type Neighbour struct {
+	Address netip.Addr
+	MAC     string // "" if nobody has answered
+	State   string // as ip(8) prints it: "REACHABLE", "DELAY", "FAILED", ...
+}
+
+// DisabledModule is a line of modprobe's configuration that keeps a module from loading.
+type DisabledModule struct {
+	Name, File string
+}
+
+// surroundingsLine parses the keys about the host's networks, and about other software that acts on it.
+func (f *Facts) surroundingsLine(key, value string) {
+	fields := strings.Fields(value)
+	if len(fields) == 0 {
+		return
+	}
+	after := func(word string) string {
+		if i := slices.Index(fields, word); i >= 0 && i+1 < len(fields) {
+			return fields[i+1]
+		}
+		return ""
+	}
+	switch key {
+	case "routed": // "10.1.0.0/16 via 192.0.2.1 dev eth0"
+		text := fields[0]
+		if !strings.Contains(text, "/") {
+			text += "/32"
+		}
+		if to, err := netip.ParsePrefix(text); err == nil {
+			f.Routes = append(f.Routes, Address{Interface: after("dev"), Prefix: to})
+		}
+	case "neighbour": // "192.0.2.1 dev eth0 lladdr 02:00:00:00:00:01 REACHABLE"
+		if a, err := netip.ParseAddr(fields[0]); err == nil {
+			f.Neighbours = append(f.Neighbours, Neighbour{Address: a, MAC: after("lladdr"), State: fields[len(fields)-1]})
+		}
+	case "module_off":
+		if s := strings.SplitN(value, " ", 2); len(s) == 2 {
+			f.DisabledModules = append(f.DisabledModules, DisabledModule{Name: strings.ReplaceAll(s[0], "-", "_"), File: s[1]})
+		}
+	case "vmxnet3":
+		f.VMXNet3 = append(f.VMXNet3, value)
+	case "service":
+		f.Services = append(f.Services, value)
+	case "fapolicyd_rule":
+		f.FapolicydRules = append(f.FapolicydRules, value)
+	case "hosts_rewritten":
+		f.HostsRewritten = true
+	case "name_in_hosts":
+		f.NameInHosts = true
+	}
+}

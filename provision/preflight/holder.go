@@ -1,0 +1,78 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfacts"
+)
+
+// The kernel waits 5 s before it verifies an old neighbour entry, and then asks for 3 s.
+const (
+	neighbourReads = 10
+	neighbourPoll  = time.Second
+)
+
+// findSilentHolder notes in dials a stranger that holds the VIP behind a firewall. It drops the
+// dial, but must answer the ARP request before it. While a host of ours has the VIP, nothing is asked.
+func findSilentHolder(ctx context.Context, all []checkedHost, hosts map[string]host.Reader, dials []dial) {
+	if len(all) == 0 {
+		return
+	}
+	c := all[0].cluster
+	if !managed(c) || unseenBalancer(c, all) || slices.ContainsFunc(all, func(s checkedHost) bool { return s.facts.Has(vip(c)) }) {
+		return
+	}
+	for i, d := range dials {
+		from, _ := c.HostByName(d.from)
+		if d.answer != silent || !c.Balances(from) {
+			continue
+		}
+		for range neighbourReads {
+			facts, err := queryFacts(ctx, c, from, hosts[d.from])
+			if err != nil {
+				return // the next step on that host reports it
+			}
+			var settled bool
+			if dials[i].holder, settled = strangerAt(vip(c), facts.Neighbours, all); settled {
+				return
+			}
+			select {
+			case <-ctx.Done():
+			case <-time.After(neighbourPoll):
+			}
+		}
+	}
+}
+
+// strangerAt returns the MAC address of a machine outside the cluster that has answered for the
+// address. The answer is not settled while the kernel verifies an old entry.
+func strangerAt(a netip.Addr, table []hostfacts.Neighbour, all []checkedHost) (mac string, settled bool) {
+	for _, n := range table {
+		own := slices.ContainsFunc(all, func(s checkedHost) bool { return slices.Contains(slices.Collect(maps.Values(s.facts.MACs)), n.MAC) })
+		switch {
+		case n.Address != a || own:
+		case n.State == "REACHABLE":
+			return n.MAC, true
+		case n.State == "DELAY" || n.State == "PROBE":
+			return "", false
+		}
+	}
+	return "", true
+}
+
+// silentHolder only warns a cluster that exists: it must stay repairable.
+func silentHolder(c *inventory.Cluster, all []checkedHost, d dial) []verdict {
+	report := fail
+	if slices.ContainsFunc(all, checkedHost.ours) {
+		report = warn
+	}
+	return report(fmt.Sprintf("a machine that is not ours holds the VIP %s: %s answered the ARP request of %s", vip(c), d.holder, d.from), "an unused address",
+		"choose another VIP, or take it from that machine. If that is a router that answers for all addresses, add Endpoint to spec.preflight.ignoreErrors")
+}
