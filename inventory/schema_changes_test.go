@@ -65,6 +65,8 @@ var changes = map[string]string{
 	"Software.source":         "Yes. New hosts get that software with apply, and running nodes with upgrade.",
 	"Software.bundle":         "Yes. New hosts get that software with apply, and running nodes with upgrade.",
 	"Software.mirror":         changeNextRun,
+	"Software.mirrorFor":      changeNextRun,
+	"Software.extraTrust":     changeNextRun,
 	"Software.trust":          changeNextRun,
 	"Software.skipSignatures": changeNextRun,
 	"Software.versions":       changeUpgrade,

@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,7 +12,8 @@ import (
 
 // Signed lists the values of spec.software.skipSignatures.
 var Signed = []string{"all", "kubeadm", "kubelet", "kubectl", "containerd", "runc", "packages",
-	"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "etcd", "coredns", "pause", "busybox"}
+	"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "etcd", "coredns", "pause", "busybox",
+	"images", "flannel", "kube-router"}
 
 const softwarePath = "spec.software"
 
@@ -28,10 +30,11 @@ func (v *validator) software() {
 	}
 	if s.Source == SourceUpstream {
 		v.mirror(s.Mirror)
+		v.mirrorFor(s.MirrorFor)
 		v.downloads(s)
 		return
 	}
-	for _, field := range []string{".mirror", ".trust", ".skipSignatures", ".versions"} {
+	for _, field := range []string{".mirror", ".mirrorFor", ".trust", ".extraTrust", ".skipSignatures", ".versions"} {
 		if v.Given(softwarePath + field) {
 			v.err(softwarePath+field, "nothing is downloaded with source "+string(s.Source), "remove it, or use source: upstream")
 		}
@@ -47,6 +50,18 @@ func (v *validator) mirror(m Mirror) {
 	}
 	if _, err := serverurl.ImageMirror(m.Images); err != nil {
 		v.err(path+".images", err.Error(), "want a registry such as registry.example.com:5000")
+	}
+}
+
+func (v *validator) mirrorFor(mirrors map[string]string) {
+	const path = softwarePath + ".mirrorFor"
+	for _, source := range slices.Sorted(maps.Keys(mirrors)) {
+		if _, err := serverurl.SourceMirror(source, mirrors[source]); err != nil {
+			v.err(path, err.Error(), "want an entry such as ghcr.io: registry.example.com/ghcr")
+		} else if u, _ := serverurl.Mirror(mirrors[source]); u.User != nil {
+			v.err(path, source+": the URL holds a login", "remove the entry, and put it into HA_INSTALL_MIRROR_FOR")
+		}
+		v.noEscapedControl(path, mirrors[source])
 	}
 }
 

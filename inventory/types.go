@@ -114,7 +114,7 @@ type LoadBalancer struct {
 	// Where the balancer runs. Default: dedicated, or external for an adopted cluster.
 	Mode BalancerMode `json:"mode,omitempty"`
 	// The address that keepalived moves between the balancers. You must set it if endpoint.host is a DNS
-	// name. Default: endpoint.host.
+	// name, except with mode external, which has none. Default: endpoint.host.
 	VIP string `json:"vip,omitempty"`
 	// The network interface that carries the VIP on the balancers. Default: the one that has the host's
 	// internal address.
@@ -278,9 +278,15 @@ type Software struct {
 	Bundle string `json:"bundle,omitempty"`
 	// Servers to download from, instead of upstream's.
 	Mirror Mirror `json:"mirror,omitzero"`
+	// A mirror for each source, which goes before mirror. A key is one of upstream's hosts, such as ghcr.io,
+	// with an optional path. Its value replaces that part of each address. Default: $HA_INSTALL_MIRROR_FOR.
+	MirrorFor map[string]string `json:"mirrorFor,omitempty"`
 	// A file of CA certificates and PGP keys that replace the built-in signers. The path is relative to
 	// the inventory. Default: $HA_INSTALL_TRUST, else the built-in signers.
 	Trust string `json:"trust,omitempty"`
+	// A file of CA certificates and PGP keys to trust besides the others. The path is relative to the
+	// inventory. Default: $HA_INSTALL_EXTRA_TRUST, else none.
+	ExtraTrust string `json:"extraTrust,omitempty"`
 	// The software whose sums are checked, but not its signatures. Every run then prints a warning.
 	// Default: none.
 	SkipSignatures []string `json:"skipSignatures,omitempty"`
@@ -288,7 +294,7 @@ type Software struct {
 	Versions SoftwareVersions `json:"versions,omitzero"`
 }
 
-// Mirror names servers with copies of upstream's files and images, laid out as for Kubespray.
+// Mirror names servers with copies of upstream's files and images.
 type Mirror struct {
 	// A URL that has the directories dl.k8s.io, github.com and so on below it. Default:
 	// $HA_INSTALL_MIRROR_FILES, else upstream's servers.
