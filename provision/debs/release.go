@@ -21,6 +21,7 @@ import (
 type release struct {
 	signer string
 	sums   []string // sum, size and name of each file
+	byHash bool     // the archive also serves indexes under their sums
 }
 
 // readRelease checks an InRelease file. It ignores text outside the signed message.
@@ -34,8 +35,8 @@ func readRelease(text []byte, suite string, o distribution.Options, now time.Tim
 			return r, fmt.Errorf("%w: %w\nwhy: the server changed the file, or the archive's key is newer than this ha-install", distribution.ErrSignature, err)
 		}
 	}
-	var codename, alias, until, sums string
-	fields := map[string]*string{"Codename": &codename, "Suite": &alias, "Valid-Until": &until, "SHA256": &sums}
+	var codename, alias, until, sums, byHash string
+	fields := map[string]*string{"Codename": &codename, "Suite": &alias, "Valid-Until": &until, "SHA256": &sums, "Acquire-By-Hash": &byHash}
 	if err := readParagraphs(bytes.NewReader(text), fields, func() {}); err != nil {
 		return r, err
 	}
@@ -46,7 +47,7 @@ func readRelease(text []byte, suite string, o distribution.Options, now time.Tim
 	if codename != suite {
 		return r, fmt.Errorf("it describes %q, not %s\nwhy: the server sent another file; check the mirror", codename, suite)
 	}
-	r.sums = strings.Fields(sums)
+	r.sums, r.byHash = strings.Fields(sums), byHash == "yes"
 	return r, checkExpiry(until, now)
 }
 
@@ -54,7 +55,7 @@ func readRelease(text []byte, suite string, o distribution.Options, now time.Tim
 // library stops at the first known key even if that key has expired.
 func verify(block *clearsign.Block, keys openpgp.EntityList, now time.Time) (string, error) {
 	if block == nil {
-		return "", errors.New("the file is not signed")
+		return "", distribution.ErrUnsigned
 	}
 	config := &packet.Config{Time: func() time.Time { return now }}
 	reason := pgperrors.ErrUnknownIssuer

@@ -14,7 +14,7 @@ var debian = Family{
 		{Name: "debian 13", Codename: "trixie", keyring: "debian", sources: debianArchive},
 		{Name: "ubuntu 22.04", Codename: "jammy", keyring: "ubuntu", sources: ubuntuArchive},
 		{Name: "ubuntu 24.04", Codename: "noble", keyring: "ubuntu", sources: ubuntuArchive},
-		{Name: "ubuntu 26.04", Codename: "resolute", keyring: "ubuntu", sources: ubuntuArchive},
+		{Name: "ubuntu 26.04", Codename: "resolute", keyring: "ubuntu", sources: ubuntuMainArchive, former: ubuntuArchive},
 	},
 }
 
@@ -29,6 +29,9 @@ func ubuntuArchive(d *Distribution, arch string) []Repository {
 	}
 	return suites(d, archive, archive)
 }
+
+// ubuntuMainArchive has arm64 too, from Ubuntu 25.10 on.
+func ubuntuMainArchive(d *Distribution, _ string) []Repository { return ubuntuArchive(d, "amd64") }
 
 func suites(d *Distribution, archive, security string) []Repository {
 	return []Repository{{archive, d.Codename}, {archive, d.Codename + "-updates"}, {security, d.Codename + "-security"}}

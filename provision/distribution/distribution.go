@@ -70,6 +70,7 @@ type Distribution struct {
 	Family   *Family
 	keyring  string // in keys/
 	sources  func(d *Distribution, arch string) []Repository
+	former   func(d *Distribution, arch string) []Repository // optional
 }
 
 // Repository is one source of packages.
@@ -80,6 +81,15 @@ type Repository struct {
 
 // Repositories returns the release's sources, with its updates, for Go's name of an architecture.
 func (d *Distribution) Repositories(arch string) []Repository { return d.sources(d, arch) }
+
+// FormerRepositories returns where the packages were before they moved, or nil if they have not.
+// Mirrors may still have them there.
+func (d *Distribution) FormerRepositories(arch string) []Repository {
+	if d.former == nil || slices.Equal(d.former(d, arch), d.Repositories(arch)) {
+		return nil
+	}
+	return d.former(d, arch)
+}
 
 // Vendor returns os-release's ID.
 func (d *Distribution) Vendor() string {

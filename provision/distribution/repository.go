@@ -10,6 +10,9 @@ import (
 // ErrSignature means that no known key has validly signed a repository's index.
 var ErrSignature = errors.New("no valid signature by the archive's keys")
 
+// ErrUnsigned comes with ErrSignature if the index has no signature at all.
+var ErrUnsigned = errors.New("the file is not signed")
+
 // Fetcher downloads from an archive or its mirror.
 type Fetcher interface {
 	Bytes(ctx context.Context, url string) ([]byte, error)

@@ -85,3 +85,10 @@ type brokenError struct {
 func (e *brokenError) Error() string {
 	return fmt.Sprintf("the transfer stopped after %s: %v", units.Bytes(e.at), e.err)
 }
+
+// mismatchError is a file whose size or sum is not the expected one.
+type mismatchError struct{ error }
+
+// IsOutOfStep reports whether a server lacks a file or has other content under its name.
+// That happens while an archive is being updated.
+func IsOutOfStep(err error) bool { return IsNotFound(err) || errors.As(err, new(mismatchError)) }

@@ -97,7 +97,7 @@ func (t *transfer) attempt(ctx context.Context) error {
 func (t *transfer) receive(resp *http.Response) error {
 	limit := cmp.Or(t.file.Size, maxFile)
 	if resp.ContentLength > limit-t.offset {
-		return newError(t.file.URL, tooLarge(limit))
+		return newError(t.file.URL, mismatchError{tooLarge(limit)})
 	}
 	if t.file.Size == 0 && resp.ContentLength > 0 {
 		t.total = t.offset + resp.ContentLength
@@ -106,7 +106,7 @@ func (t *transfer) receive(resp *http.Response) error {
 	for {
 		n, end := resp.Body.Read(buf)
 		if t.offset+int64(n) > limit {
-			return newError(t.file.URL, tooLarge(limit))
+			return newError(t.file.URL, mismatchError{tooLarge(limit)})
 		}
 		if _, err := t.out.Write(buf[:n]); err != nil {
 			return err
@@ -133,9 +133,9 @@ func (t *transfer) verify(end error) error {
 	case t.offset == 0:
 		return newError(t.file.URL, errEmpty)
 	case t.offset < t.file.Size:
-		return newError(t.file.URL, fmt.Errorf("the server sent %d bytes, expected %d", t.offset, t.file.Size))
+		return newError(t.file.URL, mismatchError{fmt.Errorf("the server sent %d bytes, expected %d", t.offset, t.file.Size)})
 	}
-	return newError(t.file.URL, fmt.Errorf("the file is damaged or was changed: its %d bytes have sha256 %s, expected %s", t.offset, t.sum(), t.file.SHA256))
+	return newError(t.file.URL, mismatchError{fmt.Errorf("the file is damaged or was changed: its %d bytes have sha256 %s, expected %s", t.offset, t.sum(), t.file.SHA256)})
 }
 
 func (t *transfer) discard() error {

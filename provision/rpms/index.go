@@ -21,6 +21,7 @@ import (
 	"github.com/ulikunitz/xz"
 
 	"github.com/ha-install/ha-install/provision/distribution"
+	"github.com/ha-install/ha-install/provision/download"
 	"github.com/ha-install/ha-install/provision/signature"
 )
 
@@ -87,6 +88,9 @@ func Open(ctx context.Context, d *distribution.Distribution, arch string, o dist
 	x := &Index{name: fmt.Sprintf("%s (%s)", d.Name, arch), packages: map[string]*entry{}, providers: map[string][]*entry{}}
 	for _, r := range d.Repositories(arch) {
 		primary, signer, err := fetchPrimary(ctx, r.URL, o)
+		if download.IsOutOfStep(err) || errors.Is(err, distribution.ErrSignature) { // it may have changed between the requests
+			primary, signer, err = fetchPrimary(ctx, r.URL, o)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -124,6 +128,9 @@ func fetchPrimary(ctx context.Context, repository string, o distribution.Options
 	}
 	if !o.SkipSignatures {
 		armored, err := o.Fetcher.Bytes(ctx, url+".asc")
+		if download.IsNotFound(err) {
+			return primary, "", fmt.Errorf("%s: %w: %w", url, distribution.ErrSignature, distribution.ErrUnsigned)
+		}
 		if err != nil {
 			return primary, "", err
 		}

@@ -30,6 +30,20 @@ func (d disk) File(_ context.Context, url, _ string, _ int64) (string, error) {
 	return d.path(url), nil
 }
 
+// updating answers its first request with an older file.
+type updating struct {
+	disk
+	asked bool
+}
+
+func (u *updating) Bytes(ctx context.Context, url string) ([]byte, error) {
+	if !u.asked {
+		u.asked = true
+		return []byte("<repomd/>"), nil
+	}
+	return u.disk.Bytes(ctx, url)
+}
+
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -66,6 +80,9 @@ func TestARealRepository(t *testing.T) {
 	}
 	if _, err := Open(t.Context(), rocky, "amd64", distribution.Options{Fetcher: disk(dir), Keys: must(rocky.Keys())}); !errors.Is(err, distribution.ErrSignature) {
 		t.Errorf("with other keys: %v", err)
+	}
+	if _, err := Open(t.Context(), rocky, "amd64", distribution.Options{Fetcher: &updating{disk: disk(dir)}, Keys: o.Keys}); err != nil {
+		t.Errorf("during an update: %v", err)
 	}
 	repomd := disk(dir).path(rocky.Repositories("amd64")[1].URL + "/repodata/repomd.xml")
 	must(0, os.WriteFile(repomd, append(must(os.ReadFile(repomd)), ' '), 0o644))
