@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
+	"github.com/ha-install/ha-install/inventory/serverurl"
 	"github.com/ha-install/ha-install/provision/download"
 )
 
@@ -24,28 +25,34 @@ import (
 type Client struct {
 	download *download.Client
 	mirror   string
+	shared   *shared
 }
 
 // New returns a client. A mirror, HOST[:PORT][/PREFIX], replaces the host of every reference
 // and keeps its path. Only a registry on loopback may use plain HTTP.
 func New(d *download.Client, mirror string) *Client {
-	return &Client{download: d, mirror: mirror}
+	return &Client{download: d, mirror: mirror, shared: &shared{}}
 }
 
 // locate returns where a repository is fetched from.
 func (c *Client) locate(repo name.Repository) (name.Repository, error) {
-	host, prefix, _ := strings.Cut(cmp.Or(c.mirror, repo.RegistryStr()), "/")
+	mirror, rest := c.mirror, repo.RepositoryStr()
+	whole := strings.TrimPrefix(repo.Name(), "index.") // the library's name for docker.io
+	if source := serverurl.LongestSource(c.shared.MirrorFor, whole); source != "" {
+		mirror, rest = c.shared.MirrorFor[source], whole[len(source):]
+	}
+	host, prefix, _ := strings.Cut(cmp.Or(mirror, repo.RegistryStr()), "/")
 	options := []name.Option{name.StrictValidation}
 	if download.IsLoopback(host) {
 		options = append(options, name.Insecure)
 	}
 	// Parsed as a reference, a mirror without a dot would be an account on Docker Hub.
 	registry, err := name.NewRegistry(host, options...)
-	if err != nil || strings.Contains(c.mirror, "//") || strings.ContainsAny(prefix, "@:?# ") {
+	if err != nil || strings.Contains(mirror, "//") || strings.ContainsAny(prefix, "@:?# ") {
 		// The value may contain a password.
 		return name.Repository{}, errors.New("invalid image mirror: expected HOST[:PORT][/PREFIX], without scheme or login")
 	}
-	return registry.Repo(path.Join(prefix, repo.RepositoryStr())), nil
+	return registry.Repo(strings.TrimPrefix(path.Join(prefix, rest), "/")), nil
 }
 
 // repository is a repository that the client has logged in to.
@@ -54,19 +61,6 @@ type repository struct {
 	url       string // SCHEME://HOST/v2/PATH
 	transport http.RoundTripper
 	download  *download.Client
-}
-
-func (c *Client) open(ctx context.Context, repo name.Repository) (*repository, error) {
-	repo, err := c.locate(repo)
-	if err != nil {
-		return nil, err
-	}
-	auth, err := authn.Resolve(ctx, authn.DefaultKeychain, repo)
-	if err != nil {
-		return nil, fmt.Errorf("read the docker or podman login for %s: %w; DOCKER_CONFIG selects another configuration", repo.RegistryStr(), err)
-	}
-	r := &repository{name: repo, download: c.download}
-	return r, r.login(ctx, auth, c.download.Transport())
 }
 
 // login chooses the scheme and gets a token if the registry wants one.
@@ -103,6 +97,9 @@ func (r *repository) adviseLogin(err error) error {
 	var e *download.Error
 	if errors.As(err, &e) && (e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden) {
 		return fmt.Errorf("%w; if the image is private, use `docker login %s` or `podman login`", err, r.name.RegistryStr())
+	}
+	if e != nil && e.Status == http.StatusTooManyRequests {
+		return fmt.Errorf("%w; a login may raise the limit: `docker login %s`", err, r.name.RegistryStr())
 	}
 	return err
 }

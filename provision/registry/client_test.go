@@ -137,3 +137,19 @@ func TestSignatures(t *testing.T) {
 		wantError(t, err, fmt.Sprint("answered ", status))
 	}
 }
+
+func TestAnUnreadableSignatureDoesNotHideTheOthers(t *testing.T) {
+	f := newFake(t)
+	digest := f.image(oci, "linux/arm64").Digest
+	m := v1.Manifest{SchemaVersion: 2, Config: f.put("blobs", oci.config, []byte("{}"))}
+	for _, text := range []string{"gone", "there"} {
+		d := f.put("blobs", "application/vnd.dev.cosign.simplesigning.v1+json", []byte(text))
+		d.Annotations = map[string]string{"dev.cosignproject.cosign/signature": "c2ln"}
+		m.Layers = append(m.Layers, d)
+	}
+	f.tag("sha256-"+digest.Hex+".sig", f.put("manifests", oci.manifest, encode(m)))
+	f.once["blobs/"+m.Layers[0].Digest.String()] = reply(404, "")
+	if got, err := f.client(t).Signatures(t.Context(), ref, digest.String()); len(got) != 1 || string(got[0].Payload) != "there" {
+		t.Errorf("got %v, %v", got, err)
+	}
+}

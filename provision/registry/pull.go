@@ -28,33 +28,47 @@ func (c *Client) Pull(ctx context.Context, ref, arch string) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	repo, err := c.open(ctx, parsed.Context())
+	return read(ctx, c, parsed.Context(), func(repo *repository) (*Image, error) { return repo.pull(ctx, ref, parsed.Identifier(), arch) })
+}
+
+// Digest returns what a reference points to. It fetches no layer.
+func (c *Client) Digest(ctx context.Context, ref string) (string, error) {
+	parsed, err := name.ParseReference(ref)
+	if err != nil {
+		return "", err
+	}
+	return read(ctx, c, parsed.Context(), func(repo *repository) (string, error) {
+		m, err := repo.manifest(ctx, parsed.Identifier())
+		if err != nil {
+			return "", err
+		}
+		return digestOf(m.raw).String(), nil
+	})
+}
+
+func (r *repository) pull(ctx context.Context, ref, id, arch string) (*Image, error) {
+	m, err := r.manifest(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	id := parsed.Identifier()
-	m, err := repo.manifest(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	image := &Image{Ref: ref, From: repo.name.Tag(id).Name(), IndexDigest: digestOf(m.raw).String()}
+	image := &Image{Ref: ref, From: r.name.Tag(id).Name(), IndexDigest: digestOf(m.raw).String()}
 	if id == image.IndexDigest {
-		image.From = repo.name.Digest(id).Name()
+		image.From = r.name.Digest(id).Name()
 	}
 	if m.MediaType.IsIndex() {
 		if id, err = m.choose(arch); err != nil {
 			return nil, err
 		}
-		if m, err = repo.manifest(ctx, id); err != nil {
+		if m, err = r.manifest(ctx, id); err != nil {
 			return nil, err
 		}
 	}
 	image.manifest = memoryBlob(m.MediaType, m.raw)
 	image.Digest = image.manifest.descriptor.Digest.String()
-	if image.config, err = repo.config(ctx, m, arch); err != nil {
+	if image.config, err = r.config(ctx, m, arch); err != nil {
 		return nil, err
 	}
-	if image.layers, err = repo.layers(ctx, m); err != nil {
+	if image.layers, err = r.layers(ctx, m); err != nil {
 		return nil, err
 	}
 	return image, nil

@@ -19,15 +19,15 @@ const maxPages = 500
 var nextPage = regexp.MustCompile(`<([^>]+)>[^,]*;\s*rel="?next\b`)
 
 // Tags returns a repository's tags, sorted as text. An empty list is not an error; an empty body is.
-func (c *Client) Tags(ctx context.Context, repository string) ([]string, error) {
-	parsed, err := name.NewRepository(repository)
+func (c *Client) Tags(ctx context.Context, address string) ([]string, error) {
+	parsed, err := name.NewRepository(address)
 	if err != nil {
 		return nil, err
 	}
-	repo, err := c.open(ctx, parsed)
-	if err != nil {
-		return nil, err
-	}
+	return read(ctx, c, parsed, func(repo *repository) ([]string, error) { return tagsOf(ctx, repo) })
+}
+
+func tagsOf(ctx context.Context, repo *repository) ([]string, error) {
 	first := repo.url + "/tags/list"
 	var tags []string
 	seen := map[string]bool{}

@@ -80,3 +80,36 @@ func hasSubject(payload []byte, sha256hex string) bool {
 	}
 	return false
 }
+
+// ErrOtherStatement means that a bundle is about something else than a release, such as a scan.
+var ErrOtherStatement = errors.New("the statement is not a signature")
+
+// ImageBundle verifies a Sigstore bundle that refers to the image with this digest (sha256:HEX).
+// It must be cosign's signature, or the record of Kubernetes' image promoter.
+// If it names the image, that name must match as for Image.
+func (t *Trust) ImageBundle(digest, ref string, data []byte, id Identity) error {
+	var bundle sigstoreBundle
+	var statement struct {
+		PredicateType string
+		Subject       []struct {
+			Name   string
+			Digest map[string]string
+		}
+	}
+	if err := json.Unmarshal(data, &bundle); err != nil {
+		return fmt.Errorf("invalid Sigstore bundle: %w", err)
+	}
+	if json.Unmarshal(bundle.DSSEEnvelope.Payload, &statement) != nil ||
+		statement.PredicateType != "https://sigstore.dev/cosign/sign/v1" && statement.PredicateType != "https://k8s.io/promo-tools/promotion/v1" {
+		return ErrOtherStatement
+	}
+	if err := t.verifyEnvelope(bundle, id); err != nil {
+		return err
+	}
+	for _, s := range statement.Subject {
+		if "sha256:"+s.Digest["sha256"] == digest && (s.Name == "" || imageName(s.Name) == imageName(ref)) {
+			return nil
+		}
+	}
+	return fmt.Errorf("the signature is not for image %q with digest %q", imageName(ref), digest)
+}

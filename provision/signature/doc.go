@@ -16,7 +16,8 @@
 //     new release or the user's own trust file.
 //
 // Only containerd's identity includes a version. For the others, a server can
-// substitute an older release. Kubernetes' files are not bound to a name either.
+// substitute an older release. Kubernetes' files are not bound to a name either,
+// and neither is an image whose Sigstore bundle names no subject.
 //
 // Errors say what is wrong. The caller adds the URL and what to do.
 package signature

@@ -15,6 +15,9 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 )
 
+// ErrNotClearSigned means that a file has no signature at all.
+var ErrNotClearSigned = errors.New("found no clear-signed PGP message")
+
 // ClearSigned verifies the first clear-signed PGP message in data. It returns
 // only the signed text, which may lack a final newline, and the signer as
 // "NAME <EMAIL> (FINGERPRINT)". A key that expired after signing is accepted;
@@ -22,7 +25,7 @@ import (
 func (t *Trust) ClearSigned(data []byte) (text []byte, signer string, err error) {
 	block, _ := clearsign.Decode(data)
 	if block == nil {
-		return nil, "", errors.New("found no clear-signed PGP message")
+		return nil, "", ErrNotClearSigned
 	}
 	if signer, err = verifyPGP(t.keys, block.Bytes, block.ArmoredSignature); err != nil {
 		return nil, "", err
