@@ -62,6 +62,11 @@ func (f *fileCheck) bundle() {
 }
 
 func (f *fileCheck) trust() {
+	if file := f.session.Cluster.Spec.Software.ExtraTrust; file != "" {
+		if _, _, err := upstream.ReadTrust(f.session.Path(file)); err != nil {
+			f.add("spec.software.extraTrust", err, "a relative path starts at the inventory's directory")
+		}
+	}
 	if file := f.session.Cluster.Spec.Software.Trust; file != "" {
 		if _, _, err := upstream.ReadTrust(f.session.Path(file)); err != nil {
 			f.add("spec.software.trust", err, "a relative path starts at the inventory's directory")

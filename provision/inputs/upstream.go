@@ -15,7 +15,9 @@ import (
 	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/upstream"
 )
 
@@ -24,6 +26,9 @@ func Upstream(s *session.Session) (*upstream.Fetcher, error) {
 	software := s.Cluster.Spec.Software
 	if software.Trust != "" {
 		software.Trust = s.Path(software.Trust)
+	}
+	if software.ExtraTrust != "" {
+		software.ExtraTrust = s.Path(software.ExtraTrust)
 	}
 	return upstream.New(upstream.Options{Software: software, Log: s.Log})
 }
@@ -44,14 +49,40 @@ func fetch(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
 	}
 	cni := s.Cluster.Spec.Network.CNI
 	flannel := cni.Plugin == inventory.CNIFlannel
-	b, err := fetcher.Fetch(ctx, upstream.Request{
+	request := upstream.Request{
 		Kubernetes: s.Cluster.Spec.Kubernetes.Version, Architectures: architectures, Distributions: distributions,
 		Flannel: flannel, NetworkPolicy: flannel && cni.NetworkPolicy != inventory.NetworkPolicyIgnore,
-	})
+	}
+	b, err := fetcher.Fetch(ctx, request)
+	if errors.Is(err, upstream.ErrKubeRouter) && cni.NetworkPolicy == "" && runsWithoutFirewall(ctx, s) {
+		request.NetworkPolicy = false
+		b, err = fetcher.Fetch(ctx, request)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return b.OfArch(architectures[0]), nil
+}
+
+// runsWithoutFirewall reports whether the cluster is established and has no kube-router.
+// It gets none unless the inventory asks for it. In doubt, the answer is no.
+func runsWithoutFirewall(ctx context.Context, s *session.Session) bool {
+	if !slices.ContainsFunc(s.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			return false
+		}
+		marker, err := state.ReadMarker(ctx, h)
+		return err == nil && marker.Established
+	}) {
+		return false
+	}
+	client, err := s.AnyAPI(ctx)
+	if err != nil {
+		return false
+	}
+	installed, err := netpolicy.Installed(ctx, client)
+	return err == nil && !installed
 }
 
 // LocalBundle writes upstream's software for this machine to the cache, and returns the file.
@@ -60,7 +91,7 @@ func LocalBundle(ctx context.Context, s *session.Session) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	b, err := fetcher.Fetch(ctx, upstream.Request{Kubernetes: s.Cluster.Spec.Kubernetes.Version, Architectures: []string{runtime.GOARCH}})
+	b, err := fetcher.Fetch(ctx, upstream.Request{Kubernetes: s.Cluster.Spec.Kubernetes.Version, Architectures: []string{runtime.GOARCH}, WithoutEtcdStep: true})
 	if err != nil {
 		return "", err
 	}

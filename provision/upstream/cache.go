@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/bundle"
@@ -125,4 +126,35 @@ func recall[T any](c cache, key string) (list []T, age time.Duration) {
 		return nil, 0
 	}
 	return list, time.Since(info.ModTime())
+}
+
+// Cached is one download in the cache.
+type Cached struct {
+	Name     string `json:"name"`
+	Arch     string `json:"arch"`
+	Bytes    int64  `json:"bytes"`
+	Proof    string `json:"proof"`
+	Complete bool   `json:"complete"` // its files are there and unchanged
+	Current  bool   `json:"current"`  // it was verified under this fetcher's mirrors and trust
+}
+
+// Cached lists the cache. It contacts no server.
+func (f *Fetcher) Cached() ([]Cached, error) {
+	lists, err := fs.Glob(os.DirFS(f.cache.dir), "lists/*/*.json")
+	all := []Cached{}
+	for _, file := range lists {
+		c := cache{dir: f.cache.dir, scope: filepath.Base(filepath.Dir(file))}
+		key, _ := url.QueryUnescape(strings.TrimSuffix(filepath.Base(file), ".json"))
+		items, _ := recall[bundle.Item](c, key)
+		space := strings.LastIndex(key, " ")
+		if len(items) == 0 || space < 0 { // the names of a release's images, or a damaged list
+			continue
+		}
+		entry := Cached{Name: key[:space], Arch: key[space+1:], Proof: Proof(items[0].Origin), Complete: c.holds(items), Current: c.scope == f.cache.scope}
+		for _, item := range items {
+			entry.Bytes += item.Size
+		}
+		all = append(all, entry)
+	}
+	return all, err
 }

@@ -3,6 +3,7 @@ package upstream
 import (
 	"cmp"
 	"context"
+	"errors"
 	"path"
 	"strings"
 
@@ -34,10 +35,16 @@ var (
 )
 
 // catalog lists the parts of a request. It fetches kubeadm, which names the images.
+// If that fails, it returns the error with the parts that it knows without kubeadm.
 func (f *Fetcher) catalog(ctx context.Context, r Request, arch string) ([]part, error) {
-	images, err := f.imagesOf(ctx, r.Kubernetes, arch)
-	if err != nil {
-		return nil, err
+	images, unlisted := f.imagesOf(ctx, r.Kubernetes, arch)
+	if unlisted != nil {
+		images = componentImages(r.Kubernetes)
+	}
+	if errors.As(unlisted, new(*signatureError)) { // never run it; its source tells what else to check
+		if named, err := f.readConstants(ctx, r.Kubernetes); err == nil {
+			images = named
+		}
 	}
 	chosen := f.settings.Versions
 	parts := []part{
@@ -59,7 +66,7 @@ func (f *Fetcher) catalog(ctx context.Context, r Request, arch string) ([]part, 
 				return nil, err
 			}
 			parts = append(parts, f.image(repository+":"+tag, masters), f.etcdTools(version.String()))
-			if floor, needed := release.EtcdFloor(version); needed && floor.Minor >= oldestEtcdStep {
+			if floor, needed := release.EtcdFloor(version); needed && floor.Minor >= oldestEtcdStep && !r.WithoutEtcdStep {
 				parts = append(parts, f.etcdStep(repository, floor))
 			}
 		case "kube-apiserver", "kube-controller-manager", "kube-scheduler":
@@ -72,12 +79,12 @@ func (f *Fetcher) catalog(ctx context.Context, r Request, arch string) ([]part, 
 		parts = append(parts, f.image(FlannelImage, nodes), f.flannelPlugin())
 	}
 	if r.NetworkPolicy {
-		parts = append(parts, f.image(KubeRouterImage, nodes))
+		parts = append(parts, f.kubeRouter())
 	}
 	for _, d := range r.Distributions {
 		parts = append(parts, f.packages(d))
 	}
-	return parts, nil
+	return parts, unlisted
 }
 
 // oldestEtcdStep is the first etcd minor that needs an extra image on the way to the next.

@@ -6,21 +6,22 @@ import (
 	"fmt"
 	"net/url"
 	"path"
-	"strings"
 
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/download"
 )
 
 const (
-	filesSetting  = "spec.software.mirror.files or " + EnvMirrorFiles
-	imagesSetting = "spec.software.mirror.images or " + EnvMirrorImages
+	filesSetting     = "spec.software.mirror.files or " + EnvMirrorFiles
+	imagesSetting    = "spec.software.mirror.images or " + EnvMirrorImages
+	mirrorForSetting = "spec.software.mirrorFor or " + EnvMirrorFor
 )
 
 // asset is a file of a release.
 type asset struct {
-	url, sums string // upstream's URLs of the file and of its SHA-256 sum
-	name      string // for spec.software.skipSignatures
+	url, sums  string   // upstream's URLs of the file and of its SHA-256 sum
+	name       string   // for spec.software.skipSignatures
+	signatures []string // the further URLs that signer reads
 	// signer verifies the signature of the sum; nil if upstream does not sign.
 	signer func(sum string, sums []byte) (string, error)
 }
@@ -28,13 +29,13 @@ type asset struct {
 // asset downloads a file and returns its path. It checks the signature first, which needs
 // only the sum.
 func (f *Fetcher) asset(ctx context.Context, a asset) (string, bundle.Origin, error) {
-	from := bundle.Origin{URL: a.url, Mirror: f.mirrorOfFiles()}
+	from := bundle.Origin{URL: a.url, Mirror: f.mirrorOf(a.url)}
 	sums, err := f.read(ctx, a.sums)
 	if err != nil {
 		return "", from, err
 	}
 	if from.SHA256, err = download.ParseSum(sums, path.Base(a.url)); err != nil {
-		return "", from, advise(fmt.Errorf("%s: %w", withoutLogin(f.mirrored(a.sums)), err), filesSetting)
+		return "", from, advise(fmt.Errorf("%s: %w", withoutLogin(f.mirrored(a.sums)), err), f.settingOf(a.sums))
 	}
 	if a.signer != nil {
 		err := f.verify(&from, a.name, withoutLogin(f.mirrored(a.url)), func() (string, error) { return a.signer(from.SHA256, sums) })
@@ -49,22 +50,13 @@ func (f *Fetcher) asset(ctx context.Context, a asset) (string, bundle.Origin, er
 // read returns a small file.
 func (f *Fetcher) read(ctx context.Context, url string) ([]byte, error) {
 	data, err := f.files.Bytes(ctx, f.mirrored(url))
-	return data, adviseOnServer(err, filesSetting)
+	return data, adviseOnServer(err, f.settingOf(url))
 }
 
 // download returns the path of a file that has the sum. size is 0 if unknown.
 func (f *Fetcher) download(ctx context.Context, url, sum string, size int64) (string, error) {
 	file, err := f.files.File(ctx, download.File{URL: f.mirrored(url), SHA256: sum, Size: size})
-	return file, adviseOnServer(err, filesSetting)
-}
-
-// mirrored follows Kubespray's layout: upstream's host is the mirror's first directory.
-func (f *Fetcher) mirrored(url string) string {
-	if f.settings.Mirror.Files == "" {
-		return url
-	}
-	_, rest, _ := strings.Cut(url, "://")
-	return f.settings.Mirror.Files + "/" + rest
+	return file, adviseOnServer(err, f.settingOf(url))
 }
 
 func (f *Fetcher) mirrorOfFiles() string { return withoutLogin(f.settings.Mirror.Files) }

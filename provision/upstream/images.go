@@ -10,16 +10,16 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/download"
 	"github.com/ha-install/ha-install/provision/registry"
 	"github.com/ha-install/ha-install/provision/release"
-	"github.com/ha-install/ha-install/provision/signature"
 )
 
-// kubernetesRegistry signs every image that it takes in.
+// kubernetesRegistry normally signs the images that it takes in.
 const kubernetesRegistry = "registry.k8s.io/"
 
 func (f *Fetcher) image(ref string, roles []inventory.Role) part {
-	return part{name: ref, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+	return part{name: ref, sources: f.imageSources(ref), fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
 		image, from, err := f.pull(ctx, ref, arch)
 		if err != nil {
 			return nil, err
@@ -28,24 +28,53 @@ func (f *Fetcher) image(ref string, roles []inventory.Role) part {
 	}}
 }
 
-// etcdStep is the newest patch of the previous etcd minor, which an upgrade passes through.
+// ErrKubeRouter marks a server's failure to deliver kube-router, which a cluster can do without.
+var ErrKubeRouter = errors.New("only NetworkPolicies need kube-router")
+
+func (f *Fetcher) kubeRouter() part {
+	p := f.image(KubeRouterImage, nodes)
+	fetch := p.fetch
+	p.fetch = func(ctx context.Context, arch string) ([]bundle.Item, error) {
+		items, err := fetch(ctx, arch)
+		if errors.As(err, new(*download.Error)) {
+			err = fmt.Errorf("%w\n%w. To do without, set spec.network.cni.networkPolicy: ignore, or pass --network-policy ignore to bundle create", err, ErrKubeRouter)
+		}
+		return items, err
+	}
+	return p
+}
+
+// etcdStep is a late patch of the previous etcd minor, which an upgrade passes through.
+// A mirror or a cache may have another patch than EtcdStepImage.
 func (f *Fetcher) etcdStep(repository string, floor release.Version) part {
-	return part{name: "etcd " + floor.String() + " or a later patch", fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+	return part{name: "etcd " + floor.String() + " or a later patch", sources: f.imageSources(EtcdStepImage), fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+		_, pinned := splitImage(EtcdStepImage)
+		suits := newestPatch([]string{pinned}, floor) != ""
+		if suits {
+			items, err := f.storeEtcdStep(ctx, repository+":"+pinned, arch)
+			if !download.IsNotFound(err) {
+				return items, err
+			}
+		}
 		tags, err := f.images.Tags(ctx, repository)
 		if err != nil {
-			return nil, adviseOnServer(err, imagesSetting)
+			return nil, adviseOnServer(err, f.settingOf(repository))
 		}
 		tag := newestPatch(tags, floor)
 		if tag == "" {
 			return nil, fmt.Errorf("the registry lists no such tag of %s\nwhy: an upgrade to the next etcd minor must pass through it\n"+
-				"run: copy one to the mirror, or name another registry in %s", repository, imagesSetting)
+				"run: copy one to the mirror, or name another registry in %s", repository, f.settingOf(repository))
 		}
-		image, from, err := f.pull(ctx, repository+":"+tag, arch)
-		if err != nil {
-			return nil, err
-		}
-		return f.storeImage(image, bundle.Item{Roles: masters, Origin: from, Purpose: bundle.PurposeEtcdStep})
+		return f.storeEtcdStep(ctx, repository+":"+tag, arch)
 	}}
+}
+
+func (f *Fetcher) storeEtcdStep(ctx context.Context, ref, arch string) ([]bundle.Item, error) {
+	image, from, err := f.pull(ctx, ref, arch)
+	if err != nil {
+		return nil, err
+	}
+	return f.storeImage(image, bundle.Item{Roles: masters, Origin: from, Purpose: bundle.PurposeEtcdStep})
 }
 
 // newestPatch returns the newest tag of floor's minor that is not older than floor, or "".
@@ -60,7 +89,7 @@ func newestPatch(tags []string, floor release.Version) (newest string) {
 
 // flannelPlugin comes out of its image, because the names of its release files follow no rule.
 func (f *Fetcher) flannelPlugin() part {
-	return part{name: FlannelPluginImage, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+	return part{name: FlannelPluginImage, sources: f.imageSources(FlannelPluginImage), fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
 		image, from, err := f.pull(ctx, FlannelPluginImage, arch)
 		if err != nil {
 			return nil, err
@@ -75,39 +104,6 @@ func (f *Fetcher) flannelPlugin() part {
 		})
 		return []bundle.Item{item}, err
 	}}
-}
-
-func (f *Fetcher) pull(ctx context.Context, ref, arch string) (*registry.Image, bundle.Origin, error) {
-	image, err := f.images.Pull(ctx, ref, arch)
-	if err != nil {
-		return nil, bundle.Origin{}, adviseOnServer(err, imagesSetting)
-	}
-	from := bundle.Origin{URL: ref, Mirror: f.settings.Mirror.Images, SHA256: strings.TrimPrefix(image.IndexDigest, "sha256:")}
-	if strings.HasPrefix(ref, kubernetesRegistry) {
-		name, _ := splitImage(ref)
-		err = f.verify(&from, name, image.From, func() (string, error) {
-			return signature.KubernetesImages.Subject, f.verifyImage(ctx, image)
-		})
-	}
-	return image, from, err
-}
-
-// verifyImage accepts a signature of the index or of the platform's manifest, because a mirror
-// may hold only one platform.
-func (f *Fetcher) verifyImage(ctx context.Context, image *registry.Image) error {
-	problem := errors.New("the registry has no signature for it")
-	for _, digest := range slices.Compact([]string{image.IndexDigest, image.Digest}) {
-		signatures, err := f.images.Signatures(ctx, image.Ref, digest)
-		if err != nil {
-			return adviseOnServer(err, imagesSetting)
-		}
-		for _, s := range signatures {
-			if problem = f.trust.Image(digest, image.Ref, s.Payload, s.Signature, s.Certificate, signature.KubernetesImages); problem == nil {
-				return nil
-			}
-		}
-	}
-	return problem
 }
 
 // storeImage completes item and stores the image's archive.

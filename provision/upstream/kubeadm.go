@@ -64,15 +64,12 @@ func (f *Fetcher) askKubeadm(ctx context.Context, kubeadm bundle.Item, arch stri
 // readConstants reads the tags from kubeadm's source. That file has no sum, but it only
 // chooses among signed images.
 func (f *Fetcher) readConstants(ctx context.Context, version string) ([]string, error) {
-	url := "https://raw.githubusercontent.com/kubernetes/kubernetes/" + version + "/cmd/kubeadm/app/constants/constants.go"
+	url := constantsURL(version)
 	source, err := f.read(ctx, url)
 	if err != nil {
 		return nil, err
 	}
-	var images []string
-	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy"} {
-		images = append(images, kubernetesRegistry+name+":"+version)
-	}
+	images := componentImages(version)
 	for _, c := range []struct{ image, constant string }{{"coredns/coredns", "CoreDNSVersion"}, {"pause", "PauseVersion"}, {"etcd", "DefaultEtcdVersion"}} {
 		tag := regexp.MustCompile(`(?m)^\s*` + c.constant + `\s*= "([\w.-]+)"`).FindSubmatch(source)
 		if tag == nil {
@@ -81,4 +78,16 @@ func (f *Fetcher) readConstants(ctx context.Context, version string) ([]string, 
 		images = append(images, kubernetesRegistry+c.image+":"+string(tag[1]))
 	}
 	return images, nil
+}
+
+func constantsURL(version string) string {
+	return "https://raw.githubusercontent.com/kubernetes/kubernetes/" + version + "/cmd/kubeadm/app/constants/constants.go"
+}
+
+// componentImages are those whose tag is the release.
+func componentImages(version string) (images []string) {
+	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy"} {
+		images = append(images, kubernetesRegistry+name+":"+version)
+	}
+	return images
 }

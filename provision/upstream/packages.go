@@ -19,8 +19,8 @@ import (
 
 // packages are those that a bare host of the distribution lacks, for every role.
 func (f *Fetcher) packages(d *distribution.Distribution) part {
-	return part{name: "packages for " + d.Name, changes: true, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
-		index, err := f.openIndex(ctx, d, arch)
+	return part{name: "packages for " + d.Name, changes: true, sources: f.packageSources(d), fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+		index, err := f.openIndex(ctx, d, arch, archiveFetcher{f})
 		if errors.Is(err, distribution.ErrSignature) {
 			return nil, unverified("packages", "their index", err)
 		}
@@ -44,12 +44,15 @@ func (f *Fetcher) packages(d *distribution.Distribution) part {
 	}}
 }
 
-func (f *Fetcher) openIndex(ctx context.Context, d *distribution.Distribution, arch string) (index distribution.Index, err error) {
-	options := distribution.Options{Fetcher: archiveFetcher{f}, SkipSignatures: f.skips("packages")}
+func (f *Fetcher) openIndex(ctx context.Context, d *distribution.Distribution, arch string, from distribution.Fetcher) (index distribution.Index, err error) {
+	options := distribution.Options{Fetcher: from, SkipSignatures: f.skips("packages")}
 	if f.settings.Trust != "" {
 		options.Keys = f.trust.Keys()
 	} else if options.Keys, err = d.Keys(); err != nil {
 		return nil, fmt.Errorf("reading the archive keys of %s: %w", d.Name, err)
+	}
+	if f.extra != nil {
+		options.Keys = append(options.Keys, f.extra.Keys()...)
 	}
 	if d.Family.Format == distribution.RPM {
 		return rpms.Open(ctx, d, arch, options)
@@ -83,15 +86,27 @@ func (f *Fetcher) fetchPackage(ctx context.Context, d *distribution.Distribution
 	if err != nil {
 		return nil, err
 	}
-	from := bundle.Origin{URL: p.URL, Mirror: f.mirrorOfFiles(), SHA256: p.SHA256, SignatureSkipped: f.skips("packages")}
+	from := bundle.Origin{URL: p.URL, Mirror: f.mirrorOf(p.URL), SHA256: p.SHA256, SignatureSkipped: f.skips("packages")}
 	if !from.SignatureSkipped {
-		from.SignedBy = f.vouched(p.Signer)
+		from.SignedBy = accordingTo(p.Signer, f.fileOfKey(p.Signer))
 	}
 	return f.cache.storeFile(bundle.Item{
 		Path: path.Join("packages", strings.ReplaceAll(d.Name, " ", "-"), path.Base(p.URL)),
 		Kind: bundle.KindPackage, Roles: roles, Version: p.Version, Mode: 0o644, Origin: from,
 		Package: &bundle.Package{Name: p.Name, Version: p.Version, Distribution: d.Name},
 	}, file)
+}
+
+// fileOfKey returns the operator's file that has a signer's PGP key. signer includes the fingerprint.
+func (f *Fetcher) fileOfKey(signer string) string {
+	if f.extra != nil {
+		for _, key := range f.extra.Keys() {
+			if strings.Contains(signer, fmt.Sprintf("%X", key.PrimaryKey.Fingerprint)) {
+				return f.settings.ExtraTrust
+			}
+		}
+	}
+	return f.settings.Trust
 }
 
 // archiveFetcher sends the requests of debs and rpms through the mirror.

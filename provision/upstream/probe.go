@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 )
 
-// The probe image is a script on top of Kubernetes' signed BusyBox. A program of our own would
+// The probe image is a script on top of Kubernetes' BusyBox. A program of our own would
 // have to be compiled for the hosts, which an operator's machine cannot do.
 const (
 	ProbeImage   = "ha-install.test/echo:3"
@@ -21,7 +21,7 @@ var probeScript []byte
 
 func (f *Fetcher) probe() part {
 	name := fmt.Sprintf("%s for probe %.4x", BusyBoxImage, sha256.Sum256(probeScript))
-	return part{name: name, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+	return part{name: name, sources: f.imageSources(BusyBoxImage), fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
 		base, from, err := f.pull(ctx, BusyBoxImage, arch)
 		if err != nil {
 			return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
@@ -17,10 +18,28 @@ func githubRelease(repository, version string) string {
 	return "https://github.com/" + repository + "/releases/download/" + version + "/"
 }
 
+// released is a part that comes out of one file of a release.
+func (f *Fetcher) released(name string, locate func(ctx context.Context, arch string) asset, store func(file string, from bundle.Origin) ([]bundle.Item, error)) part {
+	return part{name: name, sources: func(ctx context.Context, arch string) ([]string, error) {
+		a := locate(ctx, arch)
+		return append([]string{a.url, a.sums}, a.signatures...), nil
+	}, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+		a := locate(ctx, arch)
+		file, from, err := f.asset(ctx, a)
+		if download.IsNotFound(err) && strings.HasPrefix(a.url, kubernetesReleases) {
+			err = fmt.Errorf("%w\nrun: ha-install versions, which lists the releases", err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return store(file, from)
+	}}
+}
+
 func (f *Fetcher) kubernetes(name, version string, roles []inventory.Role) part {
-	return part{name: name + " " + version, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+	return f.released(name+" "+version, func(ctx context.Context, arch string) asset {
 		url := kubernetesReleases + version + "/bin/linux/" + arch + "/" + name
-		file, from, err := f.asset(ctx, asset{name: name, url: url, sums: url + ".sha256", signer: func(sum string, _ []byte) (string, error) {
+		return asset{name: name, url: url, sums: url + ".sha256", signatures: []string{url + ".sig", url + ".cert"}, signer: func(sum string, _ []byte) (string, error) {
 			sig, err := f.read(ctx, url+".sig")
 			if err != nil {
 				return "", err
@@ -29,79 +48,73 @@ func (f *Fetcher) kubernetes(name, version string, roles []inventory.Role) part 
 			if err != nil {
 				return "", err
 			}
-			return signature.KubernetesFiles.Subject, f.trust.Blob(sum, sig, cert, signature.KubernetesFiles)
-		}})
-		if download.IsNotFound(err) {
-			err = fmt.Errorf("%w\nrun: ha-install versions, which lists the releases", err)
-		}
-		if err != nil {
-			return nil, err
-		}
+			return f.vouch(func(t *signature.Trust) (string, error) {
+				return signature.KubernetesFiles.Subject, t.Blob(sum, sig, cert, signature.KubernetesFiles)
+			})
+		}}
+	}, func(file string, from bundle.Origin) ([]bundle.Item, error) {
 		return f.cache.storeFile(program(name, version, roles, from), file)
-	}}
+	})
 }
 
 func (f *Fetcher) containerd(version string) part {
-	return part{name: "containerd " + version, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+	return f.released("containerd "+version, func(ctx context.Context, arch string) asset {
 		dir := githubRelease("containerd/containerd", version)
 		url := dir + "containerd-static-" + version[1:] + "-linux-" + arch + ".tar.gz" // the other archive needs a recent glibc
-		file, from, err := f.asset(ctx, asset{name: "containerd", url: url, sums: url + ".sha256sum", signer: func(sum string, _ []byte) (string, error) {
-			attestation, err := f.read(ctx, dir+"containerd-"+version[1:]+"-attestation.intoto.jsonl")
+		attested := dir + "containerd-" + version[1:] + "-attestation.intoto.jsonl"
+		return asset{name: "containerd", url: url, sums: url + ".sha256sum", signatures: []string{attested}, signer: func(sum string, _ []byte) (string, error) {
+			attestation, err := f.read(ctx, attested)
 			if err != nil {
 				return "", err
 			}
 			workflow := signature.Containerd(version)
-			return workflow.Subject, f.trust.Attestation(sum, attestation, workflow)
-		}})
-		if err != nil {
-			return nil, err
-		}
+			return f.vouch(func(t *signature.Trust) (string, error) {
+				return workflow.Subject, t.Attestation(sum, attestation, workflow)
+			})
+		}}
+	}, func(file string, from bundle.Origin) ([]bundle.Item, error) {
 		return f.cache.unpack(file, selection{names: []string{"containerd", "containerd-shim-runc-v2", "ctr"}},
 			func(name string) bundle.Item { return program(name, version, nodes, from) })
-	}}
+	})
 }
 
 func (f *Fetcher) runc(version string) part {
-	return part{name: "runc " + version, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+	return f.released("runc "+version, func(_ context.Context, arch string) asset {
 		dir := githubRelease("opencontainers/runc", version)
 		url := dir + "runc." + arch
-		file, from, err := f.asset(ctx, asset{name: "runc", url: url, sums: dir + "runc.sha256sum", signer: func(sum string, sums []byte) (string, error) {
-			text, signer, err := f.trust.ClearSigned(sums)
-			if err != nil {
-				return "", err
-			}
-			if signed, err := download.ParseSum(text, path.Base(url)); err != nil || signed != sum {
-				return "", fmt.Errorf("the sum %s is outside the signed text", sum)
-			}
-			return signer, nil
-		}})
-		if err != nil {
-			return nil, err
-		}
+		return asset{name: "runc", url: url, sums: dir + "runc.sha256sum", signer: func(sum string, sums []byte) (string, error) {
+			return f.vouch(func(t *signature.Trust) (string, error) {
+				text, signer, err := t.ClearSigned(sums)
+				if err != nil {
+					return "", err
+				}
+				if signed, err := download.ParseSum(text, path.Base(url)); err != nil || signed != sum {
+					return "", fmt.Errorf("the sum %s is outside the signed text", sum)
+				}
+				return signer, nil
+			})
+		}}
+	}, func(file string, from bundle.Origin) ([]bundle.Item, error) {
 		return f.cache.storeFile(program("runc", version, nodes, from), file)
-	}}
+	})
 }
 
 func (f *Fetcher) cniPlugins(version string) part {
-	return part{name: "CNI plugins " + version, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+	return f.released("CNI plugins "+version, func(_ context.Context, arch string) asset {
 		url := githubRelease("containernetworking/plugins", version) + "cni-plugins-linux-" + arch + "-" + version + ".tgz"
-		file, from, err := f.asset(ctx, asset{url: url, sums: url + ".sha256"})
-		if err != nil {
-			return nil, err
-		}
+		return asset{url: url, sums: url + ".sha256"}
+	}, func(file string, from bundle.Origin) ([]bundle.Item, error) {
 		return f.cache.unpack(file, selection{names: []string{"bridge", "host-local", "loopback", "portmap"}, otherPrograms: true},
 			func(name string) bundle.Item { return plugin(name, version, from) })
-	}}
+	})
 }
 
 func (f *Fetcher) etcdTools(version string) part {
-	return part{name: "etcdctl " + version, fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+	return f.released("etcdctl "+version, func(_ context.Context, arch string) asset {
 		dir := githubRelease("etcd-io/etcd", version)
-		file, from, err := f.asset(ctx, asset{url: dir + "etcd-" + version + "-linux-" + arch + ".tar.gz", sums: dir + "SHA256SUMS"})
-		if err != nil {
-			return nil, err
-		}
+		return asset{url: dir + "etcd-" + version + "-linux-" + arch + ".tar.gz", sums: dir + "SHA256SUMS"}
+	}, func(file string, from bundle.Origin) ([]bundle.Item, error) {
 		return f.cache.unpack(file, selection{names: []string{"etcdctl", "etcdutl"}},
 			func(name string) bundle.Item { return program(name, version, masters, from) })
-	}}
+	})
 }

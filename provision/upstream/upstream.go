@@ -7,8 +7,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,11 +34,13 @@ const (
 	EnvMirrorFiles  = "HA_INSTALL_MIRROR_FILES"
 	EnvMirrorImages = "HA_INSTALL_MIRROR_IMAGES"
 	EnvTrust        = "HA_INSTALL_TRUST"
+	EnvMirrorFor    = "HA_INSTALL_MIRROR_FOR" // SOURCE=MIRROR, separated by spaces
+	EnvExtraTrust   = "HA_INSTALL_EXTRA_TRUST"
 )
 
 // Options says where to fetch from and whom to trust.
 type Options struct {
-	inventory.Software               // Trust is a path that os.ReadFile can open
+	inventory.Software               // Trust and ExtraTrust are paths that os.ReadFile can open
 	Log                io.Writer     // for progress; may be nil
 	Patience           time.Duration // see download.Options
 }
@@ -45,6 +49,10 @@ type Options struct {
 type Fetcher struct {
 	settings inventory.Software
 	trust    *signature.Trust
+	extra    *signature.Trust // nil without ExtraTrust
+	pins     map[string]pin
+	options  Options
+	warn     func(string) // of a difference that does not stop a run
 	files    *download.Client
 	images   *registry.Client
 	cache    cache
@@ -62,8 +70,18 @@ func New(o Options) (*Fetcher, error) {
 	if s.Mirror.Images, err = serverurl.ImageMirror(cmp.Or(s.Mirror.Images, os.Getenv(EnvMirrorImages))); err != nil {
 		return nil, fmt.Errorf("%w; correct %s", err, imagesSetting)
 	}
-	f := &Fetcher{settings: s, trust: signature.Upstream(), progress: newProgress(o.Log)}
-	var trusted []byte
+	if s.MirrorFor, err = mirrorsFor(s.MirrorFor); err != nil {
+		return nil, fmt.Errorf("%w; correct %s", err, mirrorForSetting)
+	}
+	s.ExtraTrust = cmp.Or(s.ExtraTrust, os.Getenv(EnvExtraTrust))
+	f := &Fetcher{settings: s, trust: signature.Upstream(), pins: pins, options: o, progress: newProgress(o.Log)}
+	f.warn = func(text string) { f.progress.say("warning: " + text) }
+	var trusted, extra []byte
+	if s.ExtraTrust != "" {
+		if f.extra, extra, err = ReadTrust(s.ExtraTrust); err != nil {
+			return nil, err
+		}
+	}
 	if s.Trust != "" {
 		if f.trust, trusted, err = ReadTrust(s.Trust); err != nil {
 			return nil, err
@@ -73,13 +91,20 @@ func New(o Options) (*Fetcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	scope := sha256.Sum256(fmt.Appendln(trusted, cacheFormat, f.mirrorOfFiles(), s.Mirror.Images, slices.Sorted(slices.Values(s.SkipSignatures))))
-	f.cache = cache{dir: dir, scope: fmt.Sprintf("%.8x", scope)}
-	f.files = download.New(download.Options{
-		Cache: filepath.Join(dir, "downloads"), UserAgent: "ha-install", Progress: f.progress.show, Patience: o.Patience,
-	})
-	f.images = registry.New(f.files, s.Mirror.Images)
+	scope := fmt.Appendln(trusted, cacheFormat, f.mirrorOfFiles(), s.Mirror.Images, slices.Sorted(slices.Values(s.SkipSignatures)))
+	for _, source := range slices.Sorted(maps.Keys(s.MirrorFor)) { // unused settings leave older caches valid
+		scope = fmt.Appendln(scope, source, f.mirrorOf(source))
+	}
+	f.useCache(cache{dir: dir, scope: fmt.Sprintf("%.8x", sha256.Sum256(append(scope, extra...)))})
 	return f, nil
+}
+
+func (f *Fetcher) useCache(c cache) {
+	f.cache = c
+	f.files = download.New(download.Options{
+		Cache: filepath.Join(c.dir, "downloads"), UserAgent: "ha-install", Progress: f.progress.show, Patience: f.options.Patience,
+	})
+	f.images = registry.New(f.files, f.settings.Mirror.Images).With(registry.Options{MirrorFor: f.settings.MirrorFor, Warn: f.progress.say})
 }
 
 // ReadTrust reads a file of CA certificates and PGP keys. It also returns the file's content.
@@ -102,6 +127,8 @@ type Request struct {
 	Distributions []*distribution.Distribution // whose packages are wanted
 	Flannel       bool
 	NetworkPolicy bool
+	// WithoutEtcdStep omits the image that only an upgrade to the next etcd minor passes through.
+	WithoutEtcdStep bool
 }
 
 // Fetch fetches what the cache lacks, and returns a bundle that reads from the cache.
@@ -109,25 +136,32 @@ func (f *Fetcher) Fetch(ctx context.Context, r Request) (*bundle.Bundle, error) 
 	began, before := time.Now(), f.files.Fetched()
 	defer f.progress.clear()
 	items := map[string][]bundle.Item{}
+	var problems signatureProblems
 	for _, arch := range r.Architectures {
 		parts, err := f.catalog(ctx, r, arch)
+		if err == nil || problems.add(err) {
+			items[arch], err = f.fetchAll(ctx, arch, parts, &problems)
+		}
 		if err != nil {
-			return nil, err
+			return nil, errors.Join(err, problems.report(f.settings.SkipSignatures))
 		}
-		if items[arch], err = f.fetchAll(ctx, arch, parts); err != nil {
-			return nil, err
-		}
+	}
+	if err := problems.report(f.settings.SkipSignatures); err != nil {
+		return nil, err
 	}
 	f.progress.summarize(r.Kubernetes, f.files.Fetched()-before, time.Since(began), f.cache.dir)
 	return bundle.Assemble(r.Kubernetes, items, f.cache.file)
 }
 
-func (f *Fetcher) fetchAll(ctx context.Context, arch string, parts []part) ([]bundle.Item, error) {
+// fetchAll goes on after a problem with a signature, so that one run reports them all.
+func (f *Fetcher) fetchAll(ctx context.Context, arch string, parts []part, problems *signatureProblems) ([]bundle.Item, error) {
 	items := make([][]bundle.Item, len(parts))
 	all, ctx := errgroup.WithContext(ctx)
 	for i, p := range parts {
 		all.Go(func() (err error) {
-			items[i], err = f.fetchPart(ctx, arch, p)
+			if items[i], err = f.fetchPart(ctx, arch, p); problems.add(err) {
+				return nil
+			}
 			return err
 		})
 	}
@@ -137,8 +171,9 @@ func (f *Fetcher) fetchAll(ctx context.Context, arch string, parts []part) ([]bu
 
 // part is one download, and the items that come out of it.
 type part struct {
-	name    string // with its version; the key in the cache
-	changes bool   // upstream updates it under the same name
+	name    string                                                   // with its version; the key in the cache
+	sources func(ctx context.Context, arch string) ([]string, error) // what fetch asks for
+	changes bool                                                     // upstream updates it under the same name
 	fetch   func(ctx context.Context, arch string) ([]bundle.Item, error)
 }
 

@@ -214,7 +214,8 @@ func TestSkippingSignaturesKeepsSums(t *testing.T) {
 	m := miniature.New(t)
 	miniature.Serve(t, m, m.Broken(".sig", mirror.Faults["lacks the file"]))
 	_, err := fetch(t)
-	wantError(t, err, "kubeadm.sig", "skipSignatures: [kubeadm]")
+	wantError(t, err, "kubeadm.sig", "kubelet.sig", "the registry has no signature",
+		"skipSignatures: [busybox, coredns, etcd, kube-apiserver, kube-controller-manager, kube-proxy, kube-scheduler, kubeadm, kubectl, kubelet, pause]")
 	_, err = fetch(t, "kubeadm", "kubelet", "kubectl")
 	wantError(t, err, "the registry has no signature")
 	_, err = fetch(t, "ALL")

@@ -103,11 +103,12 @@ func (m *Mirror) Etcd(version string, all Architectures, programs Files) error {
 func (m *Mirror) Suite(archive, suite string, all Architectures, index string, pool Files) error {
 	files, zipped := Files{}, zip([]byte(index))
 	maps.Copy(files, pool)
-	text := fmt.Appendf(nil, "Suite: %s\nCodename: %[1]s\nDate: %s\nArchitectures: %s\nComponents: main\nSHA256:\n",
+	text := fmt.Appendf(nil, "Suite: %s\nCodename: %[1]s\nDate: %s\nArchitectures: %s\nComponents: main\nAcquire-By-Hash: yes\nSHA256:\n",
 		suite, time.Now().UTC().Format(time.RFC1123), strings.Join(all, " "))
 	for _, arch := range all {
 		name := "main/binary-" + arch + "/Packages"
 		files["dists/"+suite+"/"+name+".gz"] = zipped
+		files["dists/"+suite+"/"+path.Dir(name)+"/by-hash/SHA256/"+sum(zipped)] = zipped
 		// As on Debian's servers, the plain index is listed but not served.
 		text = fmt.Appendf(text, " %s %d %s\n %s %d %[3]s.gz\n", sum([]byte(index)), len(index), name, sum(zipped), len(zipped))
 	}

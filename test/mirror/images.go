@@ -2,6 +2,8 @@ package mirror
 
 import (
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"strings"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -82,6 +84,28 @@ func (m *Mirror) signImage(blobs Files, ref string, digest v1.Hash) (v1.Hash, er
 	layer.Annotations = map[string]string{"dev.cosignproject.cosign/signature": sig, "dev.sigstore.cosign/certificate": cert}
 	manifest := v1.Manifest{SchemaVersion: 2, MediaType: oci.manifest, Config: blobs.add(oci.config, []byte("{}")), Layers: []v1.Descriptor{layer}}
 	return blobs.add(oci.manifest, encode(manifest)).Digest, err
+}
+
+// Refer makes a signed in-toto statement the only referrer of a published image.
+func (m *Mirror) Refer(ref, predicate, subject string) error {
+	_, rest, _ := strings.Cut(ref, "/")
+	repository, tag, _ := strings.Cut(rest, ":")
+	digest, err := os.ReadFile(filepath.Join(m.dir, "tags", repository, tag))
+	if err != nil {
+		return err
+	}
+	bundle, err := m.signer.Statement(predicate, map[string]string{subject: string(digest)}, signature.KubernetesImages)
+	if err != nil {
+		return err
+	}
+	blobs := Files{}
+	manifest := v1.Manifest{SchemaVersion: 2, MediaType: oci.manifest, Config: blobs.add("application/vnd.oci.empty.v1+json", []byte("{}")),
+		Layers: []v1.Descriptor{blobs.add("application/vnd.dev.sigstore.bundle.v0.3+json", bundle)}}
+	list := blobs.add(oci.index, encode(v1.IndexManifest{SchemaVersion: 2, MediaType: oci.index, Manifests: []v1.Descriptor{blobs.add(oci.manifest, encode(manifest))}}))
+	if err := m.put("blobs", blobs); err != nil {
+		return err
+	}
+	return m.put("tags/"+repository, Files{"sha256-" + string(digest): []byte(list.Digest.Hex)})
 }
 
 // add keeps content under its sum.

@@ -26,7 +26,7 @@ func (m *Mirror) Serve(address string) (io.Closer, error) {
 	return server, nil
 }
 
-var registryPath = regexp.MustCompile(`^/v2/(.+)/(manifests|blobs|tags)/([^/]+)$`)
+var registryPath = regexp.MustCompile(`^/v2/(.+)/(manifests|blobs|tags|referrers)/([^/]+)$`)
 
 // ServeHTTP serves files below /files, and a registry. Like GitHub and registry.k8s.io, it
 // redirects to short-lived URLs.
@@ -51,6 +51,8 @@ func (m *Mirror) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 	case call[2] == "blobs":
 		redirect("/blobs/"+strings.TrimPrefix(call[3], "sha256:"), http.StatusTemporaryRedirect)
+	case call[2] == "referrers":
+		m.serveManifest(w, r, call[1], strings.Replace(call[3], ":", "-", 1))
 	case call[2] == "tags":
 		m.serveTags(w, r, call[1])
 	default:

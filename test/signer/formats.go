@@ -49,13 +49,18 @@ func (s *Signer) Image(ref, digest string, id signature.Identity) (payload []byt
 // Attestation returns one line of an .intoto.jsonl for sums, which maps file
 // names to SHA-256 sums in hex.
 func (s *Signer) Attestation(sums map[string]string, id signature.Identity) ([]byte, error) {
+	return s.Statement("https://slsa.dev/provenance/v1", sums, id)
+}
+
+// Statement is Attestation with any type of predicate.
+func (s *Signer) Statement(predicate string, sums map[string]string, id signature.Identity) ([]byte, error) {
 	const kind = "application/vnd.in-toto+json"
 	var subjects []string
 	for _, file := range slices.Sorted(maps.Keys(sums)) {
 		subjects = append(subjects, fmt.Sprintf(`{"name":%q,"digest":{"sha256":%q}}`, file, sums[file]))
 	}
 	statement := fmt.Appendf(nil, `{"_type":"https://in-toto.io/Statement/v1","subject":[%s],`+
-		`"predicateType":"https://slsa.dev/provenance/v1","predicate":{}}`, strings.Join(subjects, ","))
+		`"predicateType":%q,"predicate":{}}`, strings.Join(subjects, ","), predicate)
 	sig, der, err := s.sign(sha256.Sum256(fmt.Appendf(nil, "DSSEv1 %d %s %d %s", len(kind), kind, len(statement), statement)), id)
 	return fmt.Appendf(nil, `{"mediaType":"application/vnd.dev.sigstore.bundle.v0.3+json",`+
 		`"verificationMaterial":{"certificate":{"rawBytes":%q}},`+

@@ -2,6 +2,7 @@
 package miniature
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -55,7 +56,7 @@ func New(t *testing.T) *mirror.Mirror {
 		m.Put("raw.githubusercontent.com/kubernetes/kubernetes/"+Version+"/cmd/kubeadm/app/constants", mirror.Files{
 			"constants.go": []byte("\tDefaultEtcdVersion = \"3.7.0-0\"\n\tCoreDNSVersion = \"v1.14.99\"\n\tPauseVersion = \"3.10.99\"\n"),
 		}),
-		packages(m),
+		Packages(m, distribution.All()[0], ""),
 	)
 	for _, ref := range slices.Concat(images, []string{"registry.k8s.io/etcd:3.6.8-0", "registry.k8s.io/etcd:3.6.12-0", "registry.k8s.io/etcd:3.7.3-0",
 		upstream.BusyBoxImage, upstream.FlannelImage, upstream.FlannelPluginImage, upstream.KubeRouterImage}) {
@@ -67,11 +68,8 @@ func New(t *testing.T) *mirror.Mirror {
 	return m
 }
 
-func packages(m *mirror.Mirror) error {
-	d, err := distribution.Parse("bookworm")
-	if err != nil {
-		return err
-	}
+// Packages publishes a distribution of Debian's family. An archive other than "" replaces its own.
+func Packages(m *mirror.Mirror, d *distribution.Distribution, archive string) (err error) {
 	index, pool := "", mirror.Files{}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(d.Family.BareHost, d.Family.NodePackages, d.Family.BalancerPackages)))) {
 		file, content := "pool/main/"+name+"_1_all.deb", []byte("the package "+name)
@@ -83,7 +81,7 @@ func packages(m *mirror.Mirror) error {
 		index += "\n"
 	}
 	for _, suite := range d.Repositories("amd64") {
-		err = errors.Join(err, m.Suite(suite.URL, suite.Suite, Both, index, pool))
+		err = errors.Join(err, m.Suite(cmp.Or(archive, suite.URL), suite.Suite, Both, index, pool))
 		index, pool = "", nil
 	}
 	return err

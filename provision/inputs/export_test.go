@@ -1,0 +1,3 @@
+package inputs
+
+var RunsWithoutFirewall = runsWithoutFirewall
