@@ -108,7 +108,7 @@ before and after every change.
 		return askSudoPassword(c)
 	}
 	root.AddCommand(
-		newInit(), newValidate(), newExplain(), newSchema(), bundlecmd.New(), newVersion(),
+		newInit(), newValidate(), newExplain(), newSchema(), bundlecmd.New(), bundlecmd.NewSoftware(), newVersion(),
 		newPreflight(), newPlan(), newApply(), newAdopt(), newUpgrade(), newReboot(), newRemove(), newReplace(), newReset(),
 		newStatus(), newDebug(), newVersions(), newHistory(), newKubeconfig(), newCerts(), newEtcd(), newDrill(), auditcmd.New(Version),
 		backupcmd.New(), newRestore(), newRecover(),

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/upstream"
 )
 
 // New returns the group of verbs.
@@ -75,6 +76,9 @@ func renderOrigins(out io.Writer, m bundle.Manifest) error {
 	var text strings.Builder
 	for _, o := range origins {
 		signer := cmp.Or(o.SignedBy, "unknown: only its sum is checked")
+		if o.SignedBy == "" && upstream.IsPinned(o) {
+			signer = "not needed: its digest is pinned"
+		}
 		if o.SignatureSkipped {
 			signer = "NOT CHECKED, on request"
 		}

@@ -26,9 +26,13 @@ const bundleCreateHelp = `create downloads Kubernetes and all that it needs, che
 writes one file for a site without internet access. Name that file in
 spec.software.bundle. An interrupted download resumes.
 
-Environment:
+` + environmentHelp
+
+const environmentHelp = `Environment:
   HA_INSTALL_MIRROR_FILES   default of --mirror-files; may hold user:password@
   HA_INSTALL_MIRROR_IMAGES  default of --mirror-images; logins are Docker's or Podman's
+  HA_INSTALL_MIRROR_FOR     more of --mirror-for, separated by spaces; may hold user:password@
+  HA_INSTALL_EXTRA_TRUST    default of --extra-trust
   HA_INSTALL_TRUST          default of --trust
   HA_INSTALL_CACHE          where downloads are kept
   HTTPS_PROXY, NO_PROXY, SSL_CERT_FILE, SSL_CERT_DIR`
@@ -36,6 +40,7 @@ Environment:
 type bundleCreateFlags struct {
 	kubernetes                   string
 	architectures, distributions []string
+	networkPolicy                string
 	outputs                      []string
 	software                     inventory.Software
 }
@@ -48,33 +53,64 @@ func newBundleCreate() *cobra.Command {
 		Example: `  ha-install bundle create
   ha-install bundle create --kubernetes 1.37 --arch amd64,arm64 --distribution noble -o site.tar`,
 	}
-	var codenames, usual []string
+	var usual []string
 	for _, d := range distribution.All() {
-		codenames = append(codenames, d.Codename)
 		if d.Family.Format == distribution.Deb { // RPMs come with all their dependencies, so only on request
 			usual = append(usual, d.Codename)
 		}
 	}
+	f.releaseFlag(c, newestTestedMinor(), "a release (v1.37.3), the newest patch of a minor (1.37), or stable")
+	f.catalogFlags(c, []string{"amd64"}, usual)
+	f.serverFlags(c)
+	c.Flags().StringArrayVarP(&f.outputs, "output", "o", nil, "the file or directory to write to; -o json prints the result as JSON, and may be given too")
+	return c
+}
+
+func newestTestedMinor() string {
 	tested := inventory.TestedVersions[len(inventory.TestedVersions)-1]
+	return tested[1:strings.LastIndex(tested, ".")]
+}
+
+func codenames() (all []string) {
+	for _, d := range distribution.All() {
+		all = append(all, d.Codename)
+	}
+	return all
+}
+
+func complete(c *cobra.Command, flag string, values ...string) {
+	_ = c.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
+}
+
+func (f *bundleCreateFlags) releaseFlag(c *cobra.Command, usual, usage string) {
+	c.Flags().StringVar(&f.kubernetes, "kubernetes", usual, usage)
+	complete(c, "kubernetes", append([]string{string(upstream.Stable)}, inventory.TestedVersions...)...)
+}
+
+// catalogFlags adds the flags that choose what is downloaded.
+func (f *bundleCreateFlags) catalogFlags(c *cobra.Command, architectures, distributions []string) {
 	flags := c.Flags()
-	flags.StringVar(&f.kubernetes, "kubernetes", tested[1:strings.LastIndex(tested, ".")], "a release (v1.37.3), the newest patch of a minor (1.37), or stable")
-	flags.StringSliceVar(&f.architectures, "arch", []string{"amd64"}, "the hosts' architectures: amd64, arm64")
-	flags.StringSliceVar(&f.distributions, "distribution", usual, "whose packages to include: "+strings.Join(codenames, ", ")+", or none")
-	flags.StringArrayVarP(&f.outputs, "output", "o", nil, "the file or directory to write to; -o json prints the result as JSON, and may be given too")
-	flags.StringVar(&f.software.Mirror.Files, "mirror-files", "", "a server that has URL/dl.k8s.io/..., URL/github.com/... and so on")
-	flags.StringVar(&f.software.Mirror.Images, "mirror-images", "", "a registry that replaces the host of every image")
-	flags.StringVar(&f.software.Trust, "trust", "", "a file of CA certificates and PGP keys that replace upstream's")
-	flags.StringSliceVar(&f.software.SkipSignatures, "skip-signatures", nil, "check only the sums of these, or of all; the bundle records it")
+	flags.StringSliceVar(&f.architectures, "arch", architectures, "the hosts' architectures: amd64, arm64")
+	flags.StringSliceVar(&f.distributions, "distribution", distributions, "whose packages to include: "+strings.Join(codenames(), ", ")+", or none")
 	flags.StringVar(&f.software.Versions.Containerd, "containerd", upstream.Containerd, "the version of containerd")
 	flags.StringVar(&f.software.Versions.Runc, "runc", upstream.Runc, "the version of runc")
 	flags.StringVar(&f.software.Versions.CNIPlugins, "cni-plugins", upstream.CNIPlugins, "the version of the CNI plugins")
-	for name, values := range map[string][]string{
-		"kubernetes": append([]string{string(upstream.Stable)}, inventory.TestedVersions...), "arch": {"amd64", "arm64"},
-		"distribution": append([]string{"none"}, codenames...), "skip-signatures": inventory.Signed,
-	} {
-		_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
-	}
-	return c
+	cli.ChoiceFlag(c, &f.networkPolicy, "network-policy", "", "ignore omits kube-router, which enforces NetworkPolicies",
+		string(inventory.NetworkPolicyEnforce), string(inventory.NetworkPolicyIgnore))
+	complete(c, "arch", "amd64", "arm64")
+	complete(c, "distribution", append([]string{"none"}, codenames()...)...)
+}
+
+// serverFlags adds the flags that choose where to download from, and whom to trust.
+func (f *bundleCreateFlags) serverFlags(c *cobra.Command) {
+	flags := c.Flags()
+	flags.StringVar(&f.software.Mirror.Files, "mirror-files", "", "a server that has URL/dl.k8s.io/..., URL/github.com/... and so on")
+	flags.StringVar(&f.software.Mirror.Images, "mirror-images", "", "a registry that replaces the host of every image")
+	flags.StringToStringVar(&f.software.MirrorFor, "mirror-for", nil, "a mirror for one source, such as ghcr.io=registry.example.com/ghcr; may be repeated")
+	flags.StringVar(&f.software.Trust, "trust", "", "a file of CA certificates and PGP keys that replace upstream's")
+	flags.StringVar(&f.software.ExtraTrust, "extra-trust", "", "a file of CA certificates and PGP keys to trust as well")
+	flags.StringSliceVar(&f.software.SkipSignatures, "skip-signatures", nil, "check only the sums of these, or of all; the bundle records it")
+	complete(c, "skip-signatures", inventory.Signed...)
 }
 
 // Created is what `bundle create -o json` prints.
@@ -123,7 +159,7 @@ func (f *bundleCreateFlags) create(c *cobra.Command, _ []string) error {
 
 // request checks the flags and reports all that are wrong.
 func (f *bundleCreateFlags) request() (upstream.Request, error) {
-	r := upstream.Request{Flannel: true, NetworkPolicy: true}
+	r := upstream.Request{Flannel: true, NetworkPolicy: f.networkPolicy != string(inventory.NetworkPolicyIgnore)}
 	var wrong []error
 	for _, text := range strings.Fields(cmp.Or(strings.TrimSpace(strings.Join(f.architectures, " ")), "amd64")) {
 		if arch, err := bundle.ParseArch(text); err != nil {

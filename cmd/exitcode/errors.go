@@ -47,6 +47,9 @@ var ErrCopies = errors.New("a copy location")
 // ErrAudit means that audit has findings.
 var ErrAudit = errors.New("the audit has findings")
 
+// ErrMismatch means that software check found a mismatch.
+var ErrMismatch = errors.New("a download is not as expected")
+
 // ErrDrill means that a drill scenario failed.
 var ErrDrill = errors.New("a scenario of the drill did not pass")
 

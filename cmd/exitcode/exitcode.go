@@ -45,6 +45,7 @@ const (
 	Copies      = 18
 	Window      = 19
 	Audit       = 20
+	Mismatch    = 21
 	Usage       = 64
 	Interrupted = 130
 )
@@ -72,6 +73,7 @@ const Help = `Exit codes:
   18   backup: a remote copy could not be written, read or pruned; the local backup is intact
   19   reboot: hosts are left for the next maintenance window
   20   audit: a check failed without an explanation, or could not be made
+  21   software check: a download is missing, unsigned, or not what ha-install expects
   64   invalid command line
   130  interrupted, or stopped at a safe point`
 
@@ -112,6 +114,8 @@ func Of(err error) int {
 		return Preflight
 	case errors.Is(err, ErrAudit):
 		return Audit
+	case errors.Is(err, ErrMismatch):
+		return Mismatch
 	case is[*reboot.WindowError](err):
 		return Window
 	case is[*kube.DrainError](err), is[*cordon.WorkloadsError](err):
