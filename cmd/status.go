@@ -51,7 +51,7 @@ func newStatus() *cobra.Command {
 	cli.OutputFlag(c, &output, "text", "json", "prometheus", "wide")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")
 	c.Flags().DurationVar(&interval, "interval", 2*time.Second, "with --watch: time from the end of a round to the next")
-	c.Flags().DurationVar(&timeout, "timeout", timing.StatusBudget, "total time to wait for hosts; by default it grows beyond 20 hosts")
+	c.Flags().DurationVar(&timeout, "timeout", timing.StatusBudget, "total time to wait for hosts; by default it grows beyond 20 hosts, and with a slow link")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if timeout < time.Second {
 			return &exitcode.UsageError{Err: fmt.Errorf("--timeout %s: want a second or more", timeout)}
@@ -128,6 +128,8 @@ changes its meaning, not for new fields.
 Durations are in seconds, and their names end in "Seconds".
   state        the overall verdict; DEGRADED if quorum passes but there are problems
   tookSeconds  includes connecting
+  linkRoundTripSeconds
+               from this machine to the hosts; only if it is 0.1 or more
   quorum       the etcd verdict: state, reasons, numbers, leader, term, alarms,
                and members, each with the observations behind its state
   operations   whether each member operation is allowed now, why, and the quorum

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // surveyNodesLimit keeps a broken cluster from delaying preflight for long.
@@ -35,7 +36,7 @@ func surveyNodes(ctx context.Context, k *node.Kit) {
 
 // readNodes asks the API and the hosts at the same time.
 func readNodes(ctx context.Context, k *node.Kit, hosts []inventory.Host) (map[string]*corev1.Node, map[string]podnetwork.Links, error) {
-	ctx, cancel := context.WithTimeout(ctx, k.ScaleTimeout(surveyNodesLimit))
+	ctx, cancel := timing.WithTimeout(ctx, k.ScaleTimeout(surveyNodesLimit), timing.SurveyTrips)
 	defer cancel()
 	nodes, links := map[string]*corev1.Node{}, map[string]podnetwork.Links{}
 	var both errgroup.Group

@@ -74,7 +74,7 @@ func MoveLeadershipFrom(ctx context.Context, s *session.Session, ih inventory.Ho
 //
 // Pausing is best effort: an API server that is not paused in time may fail a write.
 func MoveLeadershipTo(ctx context.Context, s *session.Session, to quorum.MemberID) error {
-	ctx, cancel := context.WithTimeout(ctx, MoveLeaderTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, MoveLeaderTimeout, timing.SurveyTrips)
 	defer cancel()
 	all := startAPIPausers(ctx, s)
 	defer all.release()

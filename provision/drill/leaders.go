@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -54,7 +55,7 @@ func (d *drillRun) awaitNewLeader(ctx context.Context, what string, victim inven
 
 // leaderSeenBy returns the leader according to one master, or "" if it does not answer.
 func (d *drillRun) leaderSeenBy(ctx context.Context, what string, by inventory.Host) string {
-	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, leaderQueryTimeout, timing.RequestTrips)
 	defer cancel()
 	if what == Etcd {
 		st, err := d.Etcd.MemberStatus(ctx, by.Name)

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // lookups runs continuous DNS lookups on every node but the victim. Each element stops one
@@ -111,7 +112,7 @@ func lookUpFromHost(ctx context.Context, h host.Host, server, name string) func(
 	var running sync.WaitGroup
 	running.Go(func() {
 		for phase.Pause(asking, podRequestInterval) {
-			once, cancel := context.WithTimeout(ctx, podConnectTimeout)
+			once, cancel := timing.WithTimeout(ctx, podConnectTimeout, timing.HandshakeTrips)
 			began := time.Now()
 			if err := clusterdns.Lookup(once, h, server, name); err != nil {
 				counts.Failed++

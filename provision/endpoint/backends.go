@@ -22,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // handshakeTimeout bounds one TLS handshake with the endpoint.
@@ -31,7 +32,7 @@ const handshakeTimeout = 5 * time.Second
 // returns the SHA-256 of the certificate served: each API server has its own,
 // so it tells which backend answered.
 func ServedFingerprint(ctx context.Context, d kube.Dialer, address string, ca *x509.CertPool) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, handshakeTimeout, timing.HandshakeTrips)
 	defer cancel()
 	name, _, err := net.SplitHostPort(address)
 	if err != nil {

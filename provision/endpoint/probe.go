@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // endpointProbe counts the results of one host's connections to the endpoint.
@@ -100,7 +101,7 @@ func (s *endpointProbe) add(e handshakeResult) {
 
 // handshakeEndpoint makes one TLS handshake with the endpoint.
 func handshakeEndpoint(ctx context.Context, d kube.Dialer, endpoint string, ca *x509.CertPool, byFingerprint map[string]string) handshakeResult {
-	ctx, cancel := context.WithTimeout(ctx, endpointProbeTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, endpointProbeTimeout, timing.RequestTrips)
 	defer cancel()
 	served, err := ServedFingerprint(ctx, d, endpoint, ca)
 	if err == nil {

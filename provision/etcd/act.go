@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -106,7 +107,7 @@ func (m *Members) remove(ctx context.Context, id quorum.MemberID, again func(con
 		if s, err := c.status(ctx); err == nil && s.Leader == id {
 			// Best effort: removing the leader is safe, but costs an election. A ghost leader may be
 			// unreachable for the transfer.
-			moving, cancel := context.WithTimeout(ctx, moveBudget)
+			moving, cancel := timing.WithTimeout(ctx, moveBudget, timing.SurveyTrips)
 			_ = m.MoveLeader(moving, 0, nil)
 			cancel()
 		}
@@ -251,7 +252,7 @@ func (s seenMember) leads() bool { return s.status.Leader == s.status.MemberID }
 
 // answering fetches the status of all targets, except those whose peer URL is in skip.
 func (m *Members) answering(ctx context.Context, skip []string) []seenMember {
-	ctx, cancel := context.WithTimeout(ctx, observeBudget)
+	ctx, cancel := timing.WithTimeout(ctx, observeBudget, timing.SurveyTrips)
 	defer cancel()
 	found := make([]seenMember, len(m.targets))
 	var wg sync.WaitGroup

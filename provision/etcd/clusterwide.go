@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // probePrefix is where our own keys live; the lease removes them if we cannot.
@@ -48,7 +49,7 @@ func (m *Members) askOnce(ctx context.Context, led <-chan *conn, obs *quorum.Obs
 		go func() { results <- c.once(ctx, obs.ReadOnly) }()
 	}
 	start(c)
-	slow := time.NewTimer(onceHedge)
+	slow := time.NewTimer(timing.LinkOf(ctx).Allow(onceHedge, timing.CallTrips))
 	defer slow.Stop()
 	for running > 0 {
 		select {
@@ -87,7 +88,7 @@ func (c *conn) once(ctx context.Context, readOnly bool) onceResult {
 
 // alarms lists alarms by member ID. Status cannot do that: it shows every alarm on every member.
 func (c *conn) alarms(ctx context.Context) ([]quorum.Alarm, error) {
-	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), CallTimeout)
+	ctx, cancel := timing.WithTimeout(clientv3.WithRequireLeader(ctx), CallTimeout, timing.RequestTrips)
 	defer cancel()
 	r, err := c.maint.AlarmList(ctx)
 	if err != nil {
@@ -105,7 +106,7 @@ func (c *conn) alarms(ctx context.Context) ([]quorum.Alarm, error) {
 // write puts a leased key and revokes it. Only a write proves that etcd accepts writes:
 // /readyz stays 200 under a NOSPACE alarm.
 func (c *conn) write(ctx context.Context) *quorum.Write {
-	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), CallTimeout)
+	ctx, cancel := timing.WithTimeout(clientv3.WithRequireLeader(ctx), CallTimeout, timing.RequestTrips)
 	defer cancel()
 	began := time.Now()
 	lease, err := c.Grant(ctx, probeTTL)
@@ -113,7 +114,7 @@ func (c *conn) write(ctx context.Context) *quorum.Write {
 		return &quorum.Write{Err: reason(err)}
 	}
 	_, err = c.Put(ctx, probePrefix+rand.Text(), began.UTC().Format(time.RFC3339Nano), clientv3.WithLease(lease.ID))
-	w := &quorum.Write{Latency: units.Seconds(time.Since(began)), Err: text(err)}
+	w := &quorum.Write{Latency: units.Seconds(timing.LinkOf(ctx).Discount(time.Since(began), 2)), Err: text(err)}
 	// The lease would expire anyway. But revoking also needs quorum, and is the latest
 	// evidence of it before we act.
 	if _, err := c.Revoke(ctx, lease.ID); err != nil && w.Err == "" {

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // conn is one connection to one member, from one vantage point. Only a
@@ -77,7 +78,7 @@ func connect(ctx context.Context, to string, via Target, cfg *tls.Config) (*conn
 			}),
 			grpc.WithConnectParams(grpc.ConnectParams{
 				Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.5, MaxDelay: time.Second},
-				MinConnectTimeout: max(DialTimeout-time.Since(began), time.Millisecond), // what is left for the TLS handshake
+				MinConnectTimeout: max(timing.LinkOf(ctx).Allow(DialTimeout, timing.HandshakeTrips)-time.Since(began), time.Millisecond), // what is left for the TLS handshake
 			}),
 		},
 	})
@@ -91,7 +92,7 @@ func connect(ctx context.Context, to string, via Target, cfg *tls.Config) (*conn
 
 // dial makes a TCP connection within DialTimeout.
 func (t Target) dial(ctx context.Context, addr string) (net.Conn, error) {
-	return within(ctx, DialTimeout, func(ctx context.Context) (net.Conn, error) {
+	return within(ctx, timing.LinkOf(ctx).Allow(DialTimeout, timing.CallTrips), func(ctx context.Context) (net.Conn, error) {
 		return t.Dial(ctx, "tcp", addr)
 	}, func(nc net.Conn) { nc.Close() })
 }
@@ -151,7 +152,7 @@ func within[T any](ctx context.Context, d time.Duration, f func(context.Context)
 
 // status fetches the member's status.
 func (c *conn) status(ctx context.Context) (*quorum.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, CallTimeout, timing.CallTrips)
 	defer cancel()
 	r, err := c.maint.Status(ctx, "")
 	if err != nil {
@@ -167,7 +168,7 @@ func (c *conn) status(ctx context.Context) (*quorum.Status, error) {
 
 // list reads the member list, through quorum unless local.
 func (c *conn) list(ctx context.Context, local bool) ([]quorum.Listed, error) {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, CallTimeout, timing.CallTrips)
 	defer cancel()
 	var opts []clientv3.OpOption
 	if local {

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 // fsyncP99 reads the 99th percentile of the member's WAL fsyncs since it
 // started, over the host's own connection.
 func fsyncP99(ctx context.Context, t Target) (units.Seconds, error) {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, CallTimeout, timing.RequestTrips)
 	defer cancel()
 	url := t.MetricsURL
 	if url == "" {
@@ -34,7 +35,7 @@ func fsyncP99(ctx context.Context, t Target) (units.Seconds, error) {
 		return 0, fmt.Errorf("%s: etcd metrics: %w", t.Name, err)
 	}
 	tr := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, DialTimeout)
+		ctx, cancel := timing.WithTimeout(ctx, DialTimeout, timing.CallTrips)
 		defer cancel()
 		return t.Dial(ctx, network, addr)
 	}}

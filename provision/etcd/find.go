@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // hedge is the head start of a host's own connection over those through other hosts.
@@ -25,7 +26,7 @@ type answer struct {
 func (m *Members) find(ctx context.Context, t Target, v *quorum.View) (*conn, *quorum.Status) {
 	own := make(chan answer, 1)
 	ownDone := t.Dial == nil
-	start := hedge
+	start := timing.LinkOf(ctx).Allow(hedge, timing.HandshakeTrips)
 	if ownDone || m.wasDown(t.PeerURL) {
 		start = 0
 	}

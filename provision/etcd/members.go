@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Members observes and changes one cluster's members. It keeps one connection
@@ -128,7 +129,7 @@ func (m *Members) reach(ctx context.Context, url string, via Target) (*conn, *qu
 		}
 		return nil, nil, quorum.Attempt{Via: via.Name, Outcome: quorum.VantageDown, Err: strings.TrimPrefix(reason(errors.Unwrap(err)), via.Name+": ")}
 	}
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, CallTimeout, timing.RequestTrips)
 	defer cancel()
 	c, err := connect(ctx, url, via, cfg)
 	if err != nil {
@@ -165,7 +166,7 @@ func (m *Members) clientTLS(ctx context.Context, t Target) (*tls.Config, error) 
 		return c.cfg, nil
 	}
 	read := m.reading.DoChan(t.Name, func() (any, error) { // concurrent callers share the read
-		cfg, err := within(context.WithoutCancel(ctx), DialTimeout, t.TLS, func(*tls.Config) {})
+		cfg, err := within(context.WithoutCancel(ctx), timing.LinkOf(ctx).Allow(DialTimeout, timing.ReadTrips), t.TLS, func(*tls.Config) {})
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if err == nil && forgotten == m.forgotten[t.Name] {
@@ -222,7 +223,7 @@ func (m *Members) actWithin(ctx context.Context, budget time.Duration, f func(co
 			return &notAllowedError{err}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, budget)
+	ctx, cancel := timing.WithTimeout(ctx, budget, timing.CallTrips)
 	defer cancel()
 	return f(ctx)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // catchUpBudget is how long a follower may need to apply what the leader had.
@@ -68,7 +69,7 @@ func (m *Members) ProbeSettled(ctx context.Context, o Options) quorum.Verdict {
 // HashKV it takes about six seconds at most, even if members hang.
 func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	whole := ctx
-	ctx, cancel := context.WithTimeout(ctx, observeBudget)
+	ctx, cancel := timing.WithTimeout(ctx, observeBudget, timing.SurveyTrips)
 	defer cancel()
 	o.ReadOnly = o.ReadOnly || m.readOnly
 	obs := quorum.Observation{ReadOnly: o.ReadOnly, Hashed: o.Hash, Inputs: o.Inputs, Views: make([]quorum.View, len(m.targets))}
@@ -139,7 +140,7 @@ func (m *Members) details(ctx context.Context, c *conn, v *quorum.View) {
 	// Hung requests must leave time for the final status.
 	asked, cancel := ctx, context.CancelFunc(func() {})
 	if deadline, bounded := ctx.Deadline(); bounded {
-		asked, cancel = context.WithDeadline(ctx, deadline.Add(-lastStatus))
+		asked, cancel = context.WithDeadline(ctx, deadline.Add(-timing.LinkOf(ctx).Allow(lastStatus, timing.CallTrips)))
 	}
 	defer cancel()
 	wg.Go(func() { v.Serializable = c.read(asked, clientv3.WithSerializable()) })
@@ -210,7 +211,7 @@ func catchUp(ctx context.Context, views []quorum.View, conns []*conn) {
 	if ahead == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpBudget)
+	ctx, cancel := timing.WithTimeout(ctx, catchUpBudget, timing.CallTrips)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i := range views {
@@ -249,11 +250,11 @@ func viaOf(v *quorum.View) string {
 
 // read gets one key of ours that need not exist.
 func (c *conn) read(ctx context.Context, opts ...clientv3.OpOption) quorum.Read {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, CallTimeout, timing.CallTrips)
 	defer cancel()
 	began := time.Now()
 	_, err := c.Get(ctx, probePrefix, opts...)
-	return quorum.Read{Done: true, Latency: units.Seconds(time.Since(began)), Err: text(err), Late: err != nil && isTimeout(err)}
+	return quorum.Read{Done: true, Latency: units.Seconds(timing.LinkOf(ctx).Discount(time.Since(began), 1)), Err: text(err), Late: err != nil && isTimeout(err)}
 }
 
 // ghosts returns the listed members that match no target.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // clusterHeader carries the cluster ID in etcd's responses to peers.
@@ -34,7 +35,7 @@ func (m *Members) askPeerPort(ctx context.Context, t Target) <-chan quorum.Membe
 }
 
 func (m *Members) peerCluster(ctx context.Context, t Target) (id quorum.MemberID, err error) {
-	ctx, cancel := context.WithTimeout(ctx, DialTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, DialTimeout, timing.RequestTrips)
 	defer cancel()
 	cfg, err := m.clientTLS(ctx, t)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // SnapshotInfo describes a snapshot whose trailer was verified.
@@ -46,7 +47,7 @@ func (m *Members) Snapshot(ctx context.Context, host string) (*SnapshotStream, e
 	if i < 0 {
 		return nil, fmt.Errorf("%s: snapshot: not a master in the inventory", host)
 	}
-	finding, found := context.WithTimeout(ctx, observeBudget)
+	finding, found := timing.WithTimeout(ctx, observeBudget, timing.SurveyTrips)
 	defer found()
 	view := quorum.View{Host: host}
 	c, status := m.find(finding, m.targets[i], &view)

@@ -84,7 +84,7 @@ func (r *Rebuild) defragmentIfUseful(ctx context.Context, ih inventory.Host) err
 		return err
 	}
 	if m, _ := Verdict(ctx, r.Session).Find(0, layout.PeerURL(ih)); m.Leader && len(r.Cluster.ControlPlanes()) > 1 {
-		moving, cancel := context.WithTimeout(ctx, controlplane.MoveLeaderTimeout)
+		moving, cancel := timing.WithTimeout(ctx, controlplane.MoveLeaderTimeout, timing.SurveyTrips)
 		defer cancel()
 		if err := r.Etcd.MoveLeader(moving, 0, nil); err != nil {
 			return err

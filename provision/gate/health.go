@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // ComponentsRunning waits for a master's own API server, for its Node to have the control plane
@@ -178,7 +179,7 @@ func EtcdServes(s *session.Session, ih inventory.Host) phase.Check {
 			return err
 		}
 		config.ServerName = "localhost"
-		ctx, cancel := context.WithTimeout(ctx, etcdHandshakeTimeout)
+		ctx, cancel := timing.WithTimeout(ctx, etcdHandshakeTimeout, timing.HandshakeTrips)
 		defer cancel()
 		_, err = endpoint.Handshake(ctx, h, "127.0.0.1:2379", config)
 		return err

@@ -23,7 +23,7 @@ var Components = inventory.StaticPods
 
 // Readyz asks this API server whether it is ready; the error names the parts that are not.
 func (c *Client) Readyz(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := timing.WithTimeout(ctx, 5*time.Second, timing.RequestTrips)
 	defer cancel()
 	body, err := c.Discovery().RESTClient().Get().AbsPath("/readyz").Param("verbose", "").DoRaw(ctx)
 	if err == nil {
@@ -206,7 +206,7 @@ func (c *Client) Elected(ctx context.Context) ([]Leader, error) {
 // KubeletHealthz asks the kubelet of the host behind d. It listens without TLS
 // on the host's loopback only.
 func KubeletHealthz(ctx context.Context, d Dialer) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := timing.WithTimeout(ctx, 5*time.Second, timing.RequestTrips)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:10248/healthz", nil)
 	if err != nil {

@@ -16,6 +16,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // The components' health ports on a master's loopback.
@@ -92,7 +94,7 @@ func probeURL(p *corev1.Pod, container *corev1.Container, get *corev1.HTTPGetAct
 
 // askHealth probes a URL as a kubelet does, without credentials.
 func askHealth(ctx context.Context, d Dialer, url string) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := timing.WithTimeout(ctx, 5*time.Second, timing.RequestTrips)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // AliveError means that a master declared dead shows signs of life.
@@ -125,7 +126,7 @@ const PortOpen = "is open"
 
 // ProbePort describes how a TCP port responds, or returns "" if it does not.
 func ProbePort(ctx context.Context, d kube.Dialer, address string) string {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, dialTimeout, timing.HandshakeTrips)
 	defer cancel()
 	conn, err := d.DialContext(ctx, "tcp", address)
 	switch {

@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Replace replaces permanently lost masters: dead from every vantage point, reinstalled,
@@ -104,7 +105,7 @@ func (r *replacement) previewAfterRemoval(context.Context) ([]phase.Stage, error
 
 // probeLost looks up the lost hosts' members and Nodes through the remaining masters.
 func (r *replacement) probeLost(ctx context.Context) error {
-	waiting, cancel := context.WithTimeout(ctx, flappingQuorumTimeout)
+	waiting, cancel := timing.WithTimeout(ctx, flappingQuorumTimeout, timing.SurveyTrips)
 	defer cancel()
 	var v quorum.Verdict
 	if phase.Wait(waiting, phase.Check{Name: "quorum", Run: func(ctx context.Context) error {

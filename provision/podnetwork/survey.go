@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // SurveyDNS tests DNS from every node.
@@ -15,7 +16,7 @@ func SurveyDNS(ctx context.Context, s *session.Session, servers *clusterdns.Serv
 	for _, ih := range s.Remaining(s.Cluster.Nodes()) {
 		hosts = append(hosts, clusterdns.Host{Name: ih.Name, Dialer: hostDialer{s, ih.Name}})
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(surveyTimeout))
+	ctx, cancel := timing.WithTimeout(ctx, s.ScaleTimeout(surveyTimeout), timing.RequestTrips)
 	defer cancel()
 	return servers.Survey(ctx, hosts, clusterdns.Name(s.Cluster.Spec.Network.DNSDomain))
 }

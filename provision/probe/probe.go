@@ -16,6 +16,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Kind says how the probe reaches the endpoint.
@@ -132,7 +134,7 @@ func (p *Probe) loop(ctx context.Context, request func(context.Context, int)) {
 }
 
 func (p *Probe) write(ctx context.Context, n int) {
-	ctx, cancel := context.WithTimeout(ctx, p.config.Timeout)
+	ctx, cancel := timing.WithTimeout(ctx, p.config.Timeout, timing.HandshakeTrips)
 	defer cancel()
 	began := time.Now()
 	version, err := p.create(ctx, n)

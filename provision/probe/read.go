@@ -8,6 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // read gets the newest acknowledged write. Without a resourceVersion this is a
@@ -17,7 +19,7 @@ func (p *Probe) read(ctx context.Context, _ int) {
 	if newest == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.config.Timeout)
+	ctx, cancel := timing.WithTimeout(ctx, p.config.Timeout, timing.HandshakeTrips)
 	defer cancel()
 	began := time.Now()
 	found := &corev1.ConfigMap{}

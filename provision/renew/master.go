@@ -146,7 +146,7 @@ func (r *renewal) regainQuorum() phase.Phase {
 		return nil
 	}
 	found := func(ctx context.Context) (bool, error) {
-		waiting, cancel := context.WithTimeout(ctx, reviveBudget)
+		waiting, cancel := timing.WithTimeout(ctx, reviveBudget, timing.SurveyTrips)
 		defer cancel()
 		return phase.Wait(waiting, phase.Check{Name: "etcd's members to find each other", Run: quorate}) == nil, ctx.Err()
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // unlistedLimit is short, because a reset must also work on a cluster that is down.
@@ -16,7 +17,7 @@ func (r *clusterReset) begin(ctx context.Context) error {
 	if err := r.probeHosts(ctx); err != nil || len(r.owned(r.Cluster.ControlPlanes())) == 0 {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, unlistedLimit)
+	ctx, cancel := timing.WithTimeout(ctx, unlistedLimit, timing.SurveyTrips)
 	defer cancel()
 	if client, err := r.AnyAPI(ctx); err == nil {
 		r.unlisted, _ = unlisted.Read(ctx, client, r.Cluster) // they only lose a notice

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // unlistedLimit is short, because the API may be what the restore has to bring back.
@@ -16,7 +17,7 @@ const unlistedLimit = 10 * time.Second
 
 // readUnlisted returns the Nodes that the whole inventory lacks.
 func (r *InPlace) readUnlisted(ctx context.Context) (unlisted.Nodes, error) {
-	ctx, cancel := context.WithTimeout(ctx, unlistedLimit)
+	ctx, cancel := timing.WithTimeout(ctx, unlistedLimit, timing.SurveyTrips)
 	defer cancel()
 	client, err := r.AnyAPI(ctx)
 	if err != nil {

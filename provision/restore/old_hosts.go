@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // maxParallelPortProbes is how many ports one host probes at a time.
@@ -101,7 +102,7 @@ func servesOldCluster(ctx context.Context, d kube.Dialer, at string, ca *x509.Ce
 	if ca == nil {
 		return "", true
 	}
-	ctx, cancel := context.WithTimeout(ctx, endpoint.ServedCertificateTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, endpoint.ServedCertificateTimeout, timing.HandshakeTrips)
 	defer cancel()
 	name, _, _ := net.SplitHostPort(at)
 	// An empty pool fails verification, and the error carries the presented chain.

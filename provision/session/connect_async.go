@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -14,6 +15,10 @@ import (
 // its connection.
 const dialBudget = 10 * time.Second
 
+// farDialBudget replaces it where waits follow the link. It holds a slow login to a bastion and
+// one to the host.
+const farDialBudget = time.Minute
+
 // dialResult is the result of one dial.
 type dialResult struct {
 	name string
@@ -24,6 +29,9 @@ type dialResult struct {
 // ConnectAsync dials all hosts in the background. Using a host blocks until it connects or
 // the wait times out. The hosts are read-only. The caller closes the session, and ctx must
 // outlive it.
+//
+// If ctx measures the link (timing.WithLink), it first waits for the logins of hosts that have
+// greeted. The link is then known, and a slow login uses up no query's limit.
 func ConnectAsync(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) *Session {
 	return ConnectWithin(ctx, c, baseDir, dial, 0)
 }
@@ -33,6 +41,7 @@ func ConnectAsync(ctx context.Context, c *inventory.Cluster, baseDir string, dia
 func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial, budget time.Duration) *Session {
 	s := newSession(c, baseDir)
 	least := timing.MinConnectWait // a dead host must not hold a large cluster up
+	s.logins = logins{link: timing.LinkOf(ctx), fixed: budget > 0, ended: make(chan struct{})}
 	if budget > 0 {
 		s.timeoutScale = float64(budget) / float64(timing.StatusBudget)
 		least = s.ScaleTimeout(least)
@@ -49,6 +58,9 @@ func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, di
 		s.dialAsync(ctx, h, func(d dialResult) { results <- d })
 	}
 	go s.superviseDials(began, least, results, len(c.Spec.Hosts))
+	if s.logins.link != nil {
+		<-s.logins.ended // bounded by the connection deadline
+	}
 	return s
 }
 
@@ -62,8 +74,12 @@ func (s *Session) dialAsync(ctx context.Context, ih inventory.Host, tell func(di
 	s.mu.Lock()
 	s.dialling[ih.Name] = true
 	s.mu.Unlock()
+	budget := dialBudget
+	if s.logins.link != nil {
+		budget = farDialBudget
+	}
 	go func() {
-		ctx, cancel := context.WithTimeout(host.WhenGreeted(ctx, func() { s.markGreeted(ih.Name) }), max(dialBudget, s.ScaleTimeout(dialBudget)))
+		ctx, cancel := context.WithTimeout(host.WhenGreeted(ctx, func() { s.markGreeted(ih.Name) }), max(budget, s.ScaleTimeout(dialBudget)))
 		defer cancel()
 		conn, err := s.dial(ctx, s.Cluster, ih, s.BaseDir)
 		s.recordDial(dialResult{ih.Name, conn, err})
@@ -103,46 +119,82 @@ func (s *Session) wakeWaiters(name string) {
 	}
 }
 
+// logins is how a session that connects in the background follows the link.
+type logins struct {
+	link  *timing.Link
+	fixed bool          // the user has set the total time, which neither link nor logins extend
+	ended chan struct{} // closed when the hosts that answer have logged in
+	at    time.Time     // when that was; read it after ended
+}
+
+// stretch returns the link by which waits grow, or nil.
+func (l *logins) stretch() *timing.Link {
+	if l.fixed {
+		return nil
+	}
+	return l.link
+}
+
+// dialPoll is how often the waits for connections are compared with the link.
+const dialPoll = 50 * time.Millisecond
+
 // superviseDials stops waiting for hosts that take much longer than the others.
 func (s *Session) superviseDials(began time.Time, least time.Duration, results <-chan dialResult, total int) {
-	most := s.ScaleTimeout(timing.MaxConnectWait)
-	timer := time.NewTimer(most)
+	loggedIn := sync.OnceFunc(func() {
+		s.logins.at = time.Now()
+		close(s.logins.ended)
+	})
+	defer loggedIn()
+	link, most := s.logins.stretch(), s.ScaleTimeout(timing.MaxConnectWait)
+	silent, login := most, most
+	if link != nil {
+		login = max(most, timing.LoginWait)
+	}
+	timer := time.NewTimer(min(dialPoll, most))
 	defer timer.Stop()
-	connected := 0
-	for ended := 0; ended < total; {
+	for connected := 0; ; {
 		select {
 		case d := <-results:
-			ended++
 			if d.err == nil {
 				connected++
 			}
 			if connected*2 >= total {
-				took := time.Since(began)
-				timer.Reset(min(max(least, 3*took), most) - took)
+				silent = min(max(least, 3*time.Since(began)), most)
 			}
 		case <-timer.C:
-			took := time.Since(began)
-			s.timeOutDials(took, took >= most)
-			if took >= most {
-				return
-			}
-			timer.Reset(most - took)
 		}
+		waited := time.Since(link.OpenSince(began))
+		silentLeft, loginLeft := link.Allow(silent, timing.HandshakeTrips)-waited, link.Allow(login, timing.LoginTrips)-waited
+		pending, greeted := s.timeOutDials(time.Since(began), silentLeft <= 0, loginLeft <= 0)
+		if pending == 0 {
+			return
+		}
+		if connected > 0 && greeted == 0 {
+			loggedIn()
+		}
+		if silentLeft <= 0 {
+			silentLeft = loginLeft
+		}
+		timer.Reset(min(dialPoll, silentLeft))
 	}
 }
 
-// timeOutDials marks silent pending hosts unreachable, or every pending host if all is set.
-func (s *Session) timeOutDials(took time.Duration, all bool) {
+// timeOutDials marks pending hosts unreachable: the silent ones, or all. It returns how many are
+// still pending, and how many of those have greeted.
+func (s *Session) timeOutDials(took time.Duration, silent, all bool) (pending, greeted int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name := range s.pending {
-		if s.greeted[name] && !all {
-			continue
+		switch {
+		case s.greeted[name] && !all:
+			greeted++
+		case silent || all:
+			s.down[name] = &host.UnreachableError{Host: name, Address: s.hostAddress(name),
+				Err: fmt.Errorf("no SSH connection within %s", took.Round(100*time.Millisecond))}
+			s.wakeWaiters(name)
 		}
-		s.down[name] = &host.UnreachableError{Host: name, Address: s.hostAddress(name),
-			Err: fmt.Errorf("no SSH connection within %s", took.Round(100*time.Millisecond))}
-		s.wakeWaiters(name)
 	}
+	return len(s.pending), greeted
 }
 
 func (s *Session) hostAddress(name string) string {
@@ -172,4 +224,14 @@ func (s *Session) RoundStart() time.Time {
 		return time.Now()
 	}
 	return began
+}
+
+// RoundDeadline returns when a budget ends, in the round that RoundStart has begun. Slow logins
+// and a slow link extend it, unless the user has set the total time.
+func (s *Session) RoundDeadline(began time.Time, budget time.Duration) time.Time {
+	link := s.logins.stretch()
+	if link != nil {
+		budget += max(0, s.logins.at.Sub(began)-s.ScaleTimeout(timing.UsualLogin))
+	}
+	return began.Add(link.Allow(budget, timing.SurveyTrips))
 }

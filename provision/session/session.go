@@ -51,6 +51,7 @@ type Session struct {
 	pending      map[string]chan struct{} // hosts being waited for; closed when the wait ends
 	dialling     map[string]bool
 	greeted      map[string]bool // hosts whose sshd sent its banner
+	logins       logins
 	closed       bool
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // bastions are the connections to jump hosts, by Config.id. Hosts behind a bastion share
@@ -51,13 +52,19 @@ func useBastion(ctx context.Context, cfg Config) (c *Conn, release func(), err e
 // dialBastion connects in the background. The connection is shared, so it ignores the
 // first caller's cancellation and WhenGreeted callback.
 func dialBastion(ctx context.Context, cfg Config) *bastion {
-	ctx, cancel := context.WithCancel(host.WhenGreeted(context.WithoutCancel(ctx), func() {}))
+	link := timing.LinkOf(ctx)
+	loggingIn := sync.OnceValue(link.BastionGreeted)
+	ctx, cancel := context.WithCancel(host.WhenGreeted(context.WithoutCancel(ctx), func() { loggingIn() }))
 	b := &bastion{cancel: cancel, ready: make(chan struct{})}
 	go func() {
-		defer close(b.ready)
-		if b.conn, b.err = Open(ctx, cfg); b.err == nil {
+		b.conn, b.err = Open(ctx, cfg)
+		close(b.ready)
+		if b.err == nil {
 			context.AfterFunc(ctx, func() { b.conn.Shut(net.ErrClosed) })
+			<-b.conn.serving
 		}
+		loggedIn := loggingIn()
+		loggedIn()
 	}()
 	return b
 }

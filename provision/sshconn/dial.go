@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Conn is one verified, logged-in SSH connection. It does not reconnect.
@@ -25,6 +26,9 @@ type Conn struct {
 	done    chan struct{}
 	once    sync.Once
 	cause   error
+	// serving is closed when sshd has answered a request. PAM's session may delay that by
+	// seconds after the login.
+	serving chan struct{}
 }
 
 // Done is closed when the connection has ended.
@@ -110,7 +114,7 @@ func droppedEarly(err error) bool {
 }
 
 func openOnce(ctx context.Context, cfg Config, address string, verify *verifier, keys *login) (*Conn, error) {
-	c := &Conn{done: make(chan struct{})}
+	c := &Conn{done: make(chan struct{}), serving: make(chan struct{})}
 	raw, err := c.dialTCP(ctx, cfg, address)
 	if err != nil {
 		c.Shut(err)
@@ -129,6 +133,7 @@ func openOnce(ctx context.Context, cfg Config, address string, verify *verifier,
 	}
 	c.Client = client
 	go func() { c.Shut(client.Wait()) }()
+	go c.measure(timing.LinkOf(ctx), cfg)
 	go c.keepAlive(watched, cfg.KeepAlive)
 	return c, nil
 }
@@ -242,7 +247,6 @@ func (c *Conn) Dead() bool {
 func (c *Conn) keepAlive(conn *watchedConn, every time.Duration) {
 	t := time.NewTicker(every)
 	defer t.Stop()
-	var asking atomic.Bool
 	for {
 		select {
 		case <-c.done:
@@ -253,14 +257,33 @@ func (c *Conn) keepAlive(conn *watchedConn, every time.Duration) {
 			c.Shut(fmt.Errorf("no response for %s", silent.Round(time.Second)))
 			return
 		}
-		if asking.CompareAndSwap(false, true) {
-			go func() {
-				// "unknown request" also proves that the peer is alive
-				_, _, _ = c.Client.SendRequest("keepalive@openssh.com", true, nil)
-				asking.Store(false)
-			}()
+	}
+}
+
+// measure sends the keepalive requests, and records their round trips. The first one may wait
+// for the login to finish, so it does not count.
+func (c *Conn) measure(link *timing.Link, cfg Config) {
+	answered := c.ping()
+	close(c.serving)
+	t := time.NewTicker(cfg.KeepAlive)
+	defer t.Stop()
+	for answered {
+		began := time.Now()
+		if answered = c.ping(); answered {
+			link.Record(cfg.Name, time.Since(began))
+		}
+		select {
+		case <-c.done:
+			return
+		case <-t.C:
 		}
 	}
+}
+
+// ping reports whether the peer has answered. "Unknown request" also proves that it is alive.
+func (c *Conn) ping() bool {
+	_, _, err := c.Client.SendRequest("keepalive@openssh.com", true, nil)
+	return err == nil
 }
 
 // watchedConn records the time of the last read, and calls greeted on the first.

@@ -24,6 +24,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // certsBudget limits reading the certificates of connected hosts.
@@ -71,7 +72,7 @@ func CollectCertificates(ctx context.Context, s *session.Session, within time.Du
 	began := s.RoundStart()
 	c := Certificates{Schema: CertificatesSchema, Cluster: s.Cluster.Metadata.Name, At: time.Now().UTC(), Within: units.Seconds(within),
 		State: certs.Good, Hosts: make([]HostCertificates, len(s.Cluster.Spec.Hosts))}
-	ctx, cancel := context.WithDeadline(ctx, began.Add(certsBudget))
+	ctx, cancel := context.WithDeadline(ctx, s.RoundDeadline(began, certsBudget))
 	defer cancel()
 	down := make([]error, len(c.Hosts))
 	var wg sync.WaitGroup
@@ -140,7 +141,7 @@ func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host
 // servedCertificate returns the certificate served at address, or nil. It leaves the validity
 // period to the caller, and returns other verification errors along with the certificate.
 func servedCertificate(ctx context.Context, h host.Reader, address string, expected certs.Certificate, roots *x509.CertPool) (*x509.Certificate, error) {
-	ctx, cancel := context.WithTimeout(ctx, endpoint.ServedCertificateTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, endpoint.ServedCertificateTimeout, timing.HandshakeTrips)
 	defer cancel()
 	name, _, err := net.SplitHostPort(address)
 	if err != nil {

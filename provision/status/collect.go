@@ -20,12 +20,12 @@ import (
 func Collect(ctx context.Context, s *session.Session) Status {
 	began := s.RoundStart()
 	st := newStatus(s.Cluster, began)
-	ctx, stop := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(timing.StatusBudget)))
+	ctx, stop := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusBudget)))
 	defer stop()
 	logs := &logReader{session: s, ctx: ctx, hosts: map[string]*hostLogs{}}
-	looking, enough := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(timing.StatusEtcdBudget)))
+	looking, enough := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusEtcdBudget)))
 	defer enough()
-	asked, cancel := context.WithDeadline(ctx, began.Add(s.ScaleTimeout(timing.StatusHostBudget)))
+	asked, cancel := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusHostBudget)))
 	defer cancel()
 	var wg, apis sync.WaitGroup
 	wg.Go(func() {
@@ -66,6 +66,9 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		compareNodes(&st, s.Cluster, known.nodes)
 	}
 	logs.finish(&st)
+	if distance := timing.LinkOf(ctx).Distance(); distance >= timing.SlowLink {
+		st.LinkRoundTrip = units.Seconds(distance.Round(time.Millisecond))
+	}
 	st.Running = runningOperations(st.Hosts)
 	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
 	st.Evaluate()

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // masterProbes collects the masters' probe results as they arrive.
@@ -71,7 +72,7 @@ func endpointStatus(ctx context.Context, s *session.Session, p *masterProbes) En
 	}
 	if s.Operator != nil {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(operatorBudget))
+			ctx, cancel := timing.WithTimeout(ctx, s.ScaleTimeout(operatorBudget), timing.ReadTrips)
 			defer cancel()
 			e.Operator = prober.probeFrom(ctx, "operator", s.Operator)
 		})
@@ -148,7 +149,7 @@ func (a *backendProber) probeFrom(ctx context.Context, name string, d kube.Diale
 		if i >= masters && !endpoint.Stagger(ctx) {
 			break
 		}
-		one, cancel := context.WithTimeout(ctx, statusHandshakeTimeout)
+		one, cancel := timing.WithTimeout(ctx, statusHandshakeTimeout, timing.HandshakeTrips)
 		fingerprint, err := endpoint.ServedFingerprint(one, d, a.address, a.ca)
 		cancel()
 		if err != nil {

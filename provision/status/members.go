@@ -62,7 +62,7 @@ type EtcdAlarm struct {
 // the API nor quorum.
 func ListEtcdMembers(ctx context.Context, s *session.Session) EtcdMembers {
 	began := s.RoundStart()
-	looking, enough := context.WithDeadline(ctx, began.Add(timing.StatusEtcdBudget))
+	looking, enough := context.WithDeadline(ctx, s.RoundDeadline(began, timing.StatusEtcdBudget))
 	defer enough()
 	all := membersReport(s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true}))
 	all.Cluster, all.At, all.Took = s.Cluster.Metadata.Name, began.UTC(), units.Seconds(time.Since(began).Round(time.Millisecond))

@@ -53,6 +53,9 @@ func (st *Status) Evaluate() {
 		c.problem("etcd: %s alarm of member %s%s", a.Kind, a.Member, quorum.AlarmRemedy(a.Kind))
 	}
 	c.clocks()
+	if st.LinkRoundTrip > 0 {
+		c.warnings = append(c.warnings, fmt.Sprintf("the link from this machine is slow: a round trip takes %s; this is no fault of the cluster", st.LinkRoundTrip.Duration()))
+	}
 	c.endpoint(masters)
 	if st.DNS != nil {
 		c.problems, c.warnings = append(c.problems, st.DNS.Problems()...), append(c.warnings, st.DNS.Warnings()...)

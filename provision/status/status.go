@@ -51,6 +51,8 @@ type Status struct {
 	Backups *ScheduledBackups `json:"scheduledBackups,omitempty"`
 	// Changes lists what changed since the previous round, if any.
 	Changes []Change `json:"changes,omitempty"`
+	// LinkRoundTrip is the round trip from this machine to the hosts. It is set only if the link is slow.
+	LinkRoundTrip units.Seconds `json:"linkRoundTripSeconds,omitempty"`
 
 	backupInterval time.Duration // the inventory's backup interval; 0 for none
 	backupCron     string

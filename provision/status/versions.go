@@ -97,7 +97,7 @@ func CollectVersions(ctx context.Context, s *session.Session) Versions {
 		Offer:   targetVersions(s),
 		Hosts:   make([]HostVersions, len(s.Cluster.Spec.Hosts)),
 	}
-	asked, cancel := context.WithDeadline(ctx, began.Add(versionsBudget))
+	asked, cancel := context.WithDeadline(ctx, s.RoundDeadline(began, versionsBudget))
 	defer cancel()
 	down := make([]error, len(v.Hosts))
 	ready := make(chan *kube.Client, len(v.Hosts))

@@ -18,3 +18,10 @@ const (
 	MinConnectWait = 1300 * time.Millisecond
 	MaxConnectWait = 2500 * time.Millisecond
 )
+
+// LoginWait replaces MaxConnectWait for a host that has sent its SSH banner, unless the user has
+// set a timeout. PAM, LDAP and sudo may take seconds on a healthy host.
+const LoginWait = 8 * time.Second
+
+// UsualLogin is the part of a status budget that is meant for connecting. A longer login extends it.
+const UsualLogin = time.Second

@@ -31,6 +31,7 @@ func TestRules(t *testing.T) {
 		{"a fast leader exits before its lease expires", FastRenewDeadline, FastLease},
 		{"a fast leader survives the slowest election", 2*FastElection + FastRenewDeadline/2 + FastLeaseRetry, FastRenewDeadline},
 		{"the wait for a connection has a range", MinConnectWait, MaxConnectWait},
+		{"a slow login gets longer than a silent host", MaxConnectWait, LoginWait},
 		{"status can query a host that connects late", MaxConnectWait, StatusHostBudget},
 		{"status reports the timeouts of its queries", max(StatusHostBudget, StatusEtcdBudget), StatusBudget},
 	} {

@@ -145,7 +145,7 @@ func writeInventoryOf(t *testing.T, version string, hosts []string, edit func(do
 		t.Fatal(err)
 	}
 	if edit == nil {
-		return path
+		return reroute(t, path)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -162,5 +162,5 @@ func writeInventoryOf(t *testing.T, version string, hosts []string, edit func(do
 	if err := os.WriteFile(path, data, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return path
+	return reroute(t, path)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const apiServer = "kube-apiserver"
@@ -211,7 +212,7 @@ func mountedInPlace(m Manifest, file string) bool {
 
 // servedCertificate trusts nobody, so the handshake ends with the certificate that it refused.
 func servedCertificate(ctx context.Context, d kube.Dialer, ip string) (*x509.Certificate, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, handshakeTimeout, timing.HandshakeTrips)
 	defer cancel()
 	raw, err := d.DialContext(ctx, "tcp", net.JoinHostPort(ip, layout.APIPort))
 	if err != nil {
