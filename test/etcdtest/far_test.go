@@ -1,0 +1,57 @@
+package etcdtest
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
+	"github.com/ha-install/ha-install/test/slowline"
+)
+
+func TestAFarOperatorSeesAHealthyCluster(t *testing.T) {
+	t.Parallel()
+	const roundTrip = 300 * time.Millisecond
+	c := Start(t, 3)
+	c.Ready(c.Connect())
+	line := slowline.New(slowline.Shape{RoundTrip: roundTrip, Jitter: roundTrip / 10})
+	defer line.Close()
+	targets := c.Targets()
+	for i, near := range targets {
+		targets[i].Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			across, err := line.Forward(address)
+			if err != nil {
+				return nil, err
+			}
+			return (&net.Dialer{}).DialContext(ctx, network, across)
+		}
+		targets[i].TLS = func(ctx context.Context) (*tls.Config, error) {
+			phase.Pause(ctx, 8*roundTrip) // SFTP starts, and reads the files
+			return near.TLS(ctx)
+		}
+	}
+	probe := func(ctx context.Context) quorum.Verdict {
+		m := etcd.NewMembers(targets, nil)
+		defer func() { _ = m.Close() }()
+		return m.Probe(ctx, etcd.Options{})
+	}
+	if v := probe(t.Context()); v.State == quorum.Pass {
+		t.Fatal("fixed limits are enough for this line, so it tests nothing")
+	}
+	ctx := timing.WithLink(t.Context())
+	timing.LinkOf(ctx).Record("any", roundTrip)
+	v := probe(ctx)
+	if v.State != quorum.Pass {
+		t.Fatalf("%s: %q", v.State, v.Reasons)
+	}
+	for _, m := range v.Members {
+		if m.Latency.Duration() >= roundTrip*9/10 {
+			t.Errorf("%s: its latency of %s includes the link", m.Name, m.Latency.Duration())
+		}
+	}
+}
