@@ -8,8 +8,9 @@ address=$1 port=$2 connect_seconds=$3 stall_seconds=$4 pause_seconds=$5
 shift 5
 read -r key
 piece=$((8 << 20)) # bytes between two flushes: etcd's own flushes wait for ours
-part=
-trap '[ -z "$part" ] || rm -f -- "$part"' EXIT
+part='' store=''
+# A server that has stopped meanwhile can no longer delete the archives, which are named by their sums.
+trap '[ -z "$part" ] || rm -f -- "$part"; [ -z "$store" ] || [ -e "$store/server" ] || rm -rf -- "$store"' EXIT
 
 fail() {
 	echo "$2" >&2
@@ -24,6 +25,7 @@ has_sum() {
 
 receive() {
 	local path=$1 sum=$2 size=$3 mode=$4 left said
+	[[ $path != */shared/"$sum" ]] || store=${path%/*}
 	(umask 022 && mkdir -p -- "${path%/*}")
 	part=${path%/*}/.${path##*/}.ha-install-part # an upload has the same name, and deletes a leftover
 	rm -f -- "$part"

@@ -23,8 +23,9 @@ start() {
 	{ printf 'R! %s\n' "$dir" "$rule" >"$rule" && sync -- "$rule"; } 2>/dev/null || true
 	printf '%s\n' "$digest" >"$dir/digest"
 	printf '%s' "$server" >"$dir/server"
+	# The file "server" goes first: by its absence, fetch.sh knows that it must clean up itself.
 	systemd-run --quiet --collect --unit="$unit" --description="ha-install passes software to other hosts" \
-		--property=TasksMax=64 --property=TimeoutStopSec=5 --property="ExecStopPost=/bin/rm -rf $dir $rule" \
+		--property=TasksMax=64 --property=TimeoutStopSec=5 --property="ExecStopPost=/bin/rm -rf $dir/server $dir $rule" \
 		/bin/bash "$dir/server" listen "$dir" "$lock" "$address" "$port"
 	for ((SECONDS = 0; SECONDS < 10; )); do
 		if answers; then return; fi

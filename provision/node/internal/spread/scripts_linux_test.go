@@ -226,3 +226,15 @@ func TestServersAndArchivesEndWithTheLock(t *testing.T) {
 		m.wantClean(t)
 	}
 }
+
+func TestAFetchThatOutlivesItsServerLeavesNoArchive(t *testing.T) {
+	all, r, f := machines(t, 2), new(Run), program("/archive", worthwhile)
+	f.Path = Stored(f.Sum)
+	if stored, err := r.Store(t.Context(), all[0].member(), []host.File{f}, true); !stored || err != nil {
+		t.Fatal(stored, err)
+	}
+	if upload(t, r, all[1:], f); uploaded(all) != f.Size {
+		t.Errorf("uploaded %d bytes", uploaded(all))
+	}
+	all[1].wantClean(t)
+}
