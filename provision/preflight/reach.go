@@ -19,6 +19,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // dialResult is the outcome of a TCP dial from a host.
@@ -151,7 +152,7 @@ func addServedCerts(ctx context.Context, c *inventory.Cluster, hosts map[string]
 // no CA and takes the certificate from the verification error.
 func servedCert(ctx context.Context, from host.Reader, at netip.AddrPort, name string) *x509.Certificate {
 	for range handshakeTries {
-		ctx, cancel := context.WithTimeout(ctx, endpointTimeout)
+		ctx, cancel := timing.WithTimeout(ctx, endpointTimeout, timing.HandshakeTrips)
 		err := tlsHandshake(ctx, from, at, name)
 		cancel()
 		var refused *tls.CertificateVerificationError
@@ -176,7 +177,7 @@ func tlsHandshake(ctx context.Context, from host.Reader, at netip.AddrPort, name
 }
 
 func try(ctx context.Context, from host.Reader, to netip.AddrPort, timeout time.Duration) (dialResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := timing.WithTimeout(ctx, timeout, timing.CallTrips)
 	defer cancel()
 	conn, err := from.DialContext(ctx, "tcp", to.String())
 	if err == nil {
