@@ -1,5 +1,6 @@
 // Package firewall finds the rules that a host's firewall lacks for the cluster, and the commands
-// that add them. It only ever adds, and it never reloads a firewall: that would flush the rules of kube-proxy.
+// that add them. It removes only the trust that earlier releases gave the service network.
+// It never reloads a firewall: that would flush the rules of kube-proxy.
 package firewall
 
 import (

@@ -42,6 +42,12 @@ func firewalld(ctx context.Context, h host.Reader, wanted rules, link string, su
 		add("trusted", sources)
 		add(parts[0], ports)
 		add(parts[0], richRules)
+		_, trusted, _ := strings.Cut(parts[i+1], "\ntrusted: ")
+		for _, network := range wanted.revoked {
+			if slices.Contains(strings.Fields(trusted), network.String()) {
+				add("trusted", []string{"--remove-source=" + network.String()})
+			}
+		}
 	}
 	return c, nil
 }

@@ -12,6 +12,7 @@ import (
 type rules struct {
 	trusted []netip.Prefix // to the host, and through it in both directions
 	open    []opening
+	revoked []netip.Prefix // trusted by earlier releases
 }
 
 // opening admits one port, or VRRP.
@@ -47,9 +48,7 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 		}
 	}
 	if ih.Role != inventory.RoleLoadBalancer {
-		for _, cidr := range c.Spec.Network.CIDRs() {
-			r.trusted = append(r.trusted, netip.MustParsePrefix(cidr))
-		}
+		r.trusted, r.revoked = networks(c)
 		open(c.ControlPlanes(), "tcp", kubeletPort)
 		if port := c.Spec.Network.CNI.OverlayPort(); port != 0 {
 			open(c.Nodes(), "udp", port)
@@ -68,6 +67,20 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 		}
 	}
 	return r
+}
+
+// networks trusts the service network only for IPVS, which gives the host its addresses. Otherwise
+// a Service's address is rewritten before any filter sees it, and a packet from there is a stranger's.
+func networks(c *inventory.Cluster) (trusted, revoked []netip.Prefix) {
+	for _, cidr := range c.Spec.Network.CIDRs() {
+		switch network := netip.MustParsePrefix(cidr); {
+		case cidr != c.Spec.Network.ServiceCIDR, c.Spec.Kubeadm.KubeProxyConfiguration["mode"] == "ipvs":
+			trusted = append(trusted, network)
+		case c.Spec.Firewall == inventory.FirewallManage:
+			revoked = append(revoked, network)
+		}
+	}
+	return trusted, revoked
 }
 
 const (

@@ -39,5 +39,12 @@ func ufw(ctx context.Context, h host.Reader, wanted rules) (c Change, err error)
 			add("allow from %s to any port %d proto %s", source(o.from), o.port, o.protocol)
 		}
 	}
+	for _, network := range wanted.revoked {
+		for _, rule := range []struct{ kind, what string }{{"", "allow from"}, {"route ", "allow from"}, {"route ", "allow to"}} {
+			if strings.Contains(string(out), fmt.Sprintf("ufw %s%s %s comment 'ha-install'", rule.kind, rule.what, network)) {
+				c.Commands = append(c.Commands, strings.Fields(fmt.Sprintf("ufw %sdelete %s %s", rule.kind, rule.what, network)))
+			}
+		}
+	}
 	return c, nil
 }
