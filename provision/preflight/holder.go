@@ -74,5 +74,6 @@ func silentHolder(c *inventory.Cluster, all []checkedHost, d dial) []verdict {
 		report = warn
 	}
 	return report(fmt.Sprintf("a machine that is not ours holds the VIP %s: %s answered the ARP request of %s", vip(c), d.holder, d.from), "an unused address",
-		"choose another VIP, or take it from that machine. If that is a router that answers for all addresses, add Endpoint to spec.preflight.ignoreErrors")
+		"choose another VIP, or take it from that machine and wait a minute, until the balancer has forgotten it. "+
+			"If that is a router that answers for all addresses, add Endpoint to spec.preflight.ignoreErrors")
 }
