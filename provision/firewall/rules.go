@@ -40,6 +40,9 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 			}
 		}
 	}
+	if c.Spec.Firewall == inventory.FirewallManage { // optional, so preflight asks it of no other firewall
+		open(c.Spec.Hosts, "tcp", SoftwarePort)
+	}
 	if ih.Role == inventory.RoleControlPlane {
 		open(c.Spec.Hosts, "tcp", templates.APIServerPort)
 		open(c.ControlPlanes(), "tcp", etcdClientPort, etcdPeerPort)
