@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -94,31 +95,82 @@ func ForApply(typed ...runtime.Object) ([]*unstructured.Unstructured, error) {
 
 // Apply applies the objects in order, server-side, and returns how many changed.
 func (c *Client) Apply(ctx context.Context, objects []*unstructured.Unstructured) (changed int, err error) {
-	return c.patch(ctx, objects, false)
+	mapper := c.newMapper()
+	for _, o := range objects {
+		mapping, err := mappingOf(ctx, mapper, o, false)
+		if err != nil {
+			return changed, err
+		}
+		differed, err := c.patch(ctx, mapping, o, false)
+		if err != nil {
+			return changed, err
+		}
+		if differed {
+			changed++
+		}
+	}
+	return changed, nil
 }
 
 // Differ says whether Apply would change anything, by a server-side dry run.
 func (c *Client) Differ(ctx context.Context, objects []*unstructured.Unstructured) (bool, error) {
-	changed, err := c.patch(ctx, objects, true)
-	if unready(err) {
-		return true, nil
+	changed := false
+	for _, tried := range c.dryRuns(ctx, objects) {
+		if unready(tried.err) {
+			return true, nil
+		}
+		if tried.err != nil {
+			return changed, tried.err
+		}
+		changed = changed || tried.differs
 	}
-	return changed > 0, err
+	return changed, nil
 }
 
 // Differing names the objects that Apply would change.
 func (c *Client) Differing(ctx context.Context, objects []*unstructured.Unstructured) ([]string, error) {
 	var names []string
-	for i, o := range objects {
-		differs, err := c.Differ(ctx, objects[i:i+1])
-		if err != nil {
-			return names, err
-		}
-		if differs {
-			names = append(names, ObjectName(o))
+	for i, tried := range c.dryRuns(ctx, objects) {
+		if tried.differs || unready(tried.err) {
+			names = append(names, ObjectName(objects[i]))
+		} else if tried.err != nil {
+			return names, tried.err
 		}
 	}
 	return names, nil
+}
+
+type dryRunResult struct {
+	differs bool
+	err     error
+}
+
+const dryRunsAtOnce = 16
+
+// dryRuns tries the objects side by side: none of them can affect another.
+func (c *Client) dryRuns(ctx context.Context, objects []*unstructured.Unstructured) []dryRunResult {
+	results, mapper := make([]dryRunResult, len(objects)), c.newMapper()
+	var all errgroup.Group
+	all.SetLimit(dryRunsAtOnce)
+	for i, o := range objects {
+		mapping, err := mappingOf(ctx, mapper, o, true)
+		if results[i].err = err; unready(err) {
+			continue
+		}
+		if err != nil {
+			break // callers stop at this error
+		}
+		all.Go(func() error {
+			results[i].differs, results[i].err = c.patch(ctx, mapping, o, true)
+			return nil
+		})
+	}
+	_ = all.Wait() // results has the errors
+	return results
+}
+
+func (c *Client) newMapper() *restmapper.DeferredDiscoveryRESTMapper {
+	return restmapper.NewDeferredDiscoveryRESTMapper(memory.NewMemCacheClient(c.Discovery()))
 }
 
 // ObjectName reads "DaemonSet kube-flannel/kube-flannel".
@@ -129,43 +181,42 @@ func ObjectName(o *unstructured.Unstructured) string {
 // unready reports whether an object's namespace or CRD does not exist yet.
 func unready(err error) bool { return apierrors.IsNotFound(err) || meta.IsNoMatchError(err) }
 
-func (c *Client) patch(ctx context.Context, objects []*unstructured.Unstructured, dryRun bool) (changed int, err error) {
+func mappingOf(ctx context.Context, mapper *restmapper.DeferredDiscoveryRESTMapper, o *unstructured.Unstructured, dryRun bool) (*meta.RESTMapping, error) {
+	gvk := o.GroupVersionKind()
+	mapping, err := mapper.RESTMapping(gvk.GroupKind(), gvk.Version)
+	if meta.IsNoMatchError(err) && !dryRun {
+		mapping, err = awaitMapping(ctx, mapper, gvk)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)
+	}
+	return mapping, nil
+}
+
+func (c *Client) patch(ctx context.Context, mapping *meta.RESTMapping, o *unstructured.Unstructured, dryRun bool) (changed bool, err error) {
 	dyn, err := c.Dynamic()
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	options := metav1.PatchOptions{FieldManager: FieldManager, Force: new(true)}
 	if dryRun {
 		options.DryRun = []string{metav1.DryRunAll}
 	}
-	mapper := restmapper.NewDeferredDiscoveryRESTMapper(memory.NewMemCacheClient(c.Discovery()))
-	for _, o := range objects {
-		gvk := o.GroupVersionKind()
-		mapping, err := mapper.RESTMapping(gvk.GroupKind(), gvk.Version)
-		if meta.IsNoMatchError(err) && !dryRun {
-			mapping, err = awaitMapping(ctx, mapper, gvk)
-		}
-		if err != nil {
-			return changed, fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)
-		}
-		body, err := o.MarshalJSON()
-		if err != nil {
-			return changed, fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)
-		}
-		resource := dyn.Resource(mapping.Resource).Namespace(namespaceFor(o, mapping))
-		before, err := resource.Get(ctx, o.GetName(), metav1.GetOptions{})
-		if err != nil && !apierrors.IsNotFound(err) {
-			return changed, fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)
-		}
-		after, err := resource.Patch(ctx, o.GetName(), types.ApplyPatchType, body, options)
-		if err != nil {
-			return changed, fmt.Errorf("applying %s %s: %w", gvk.Kind, o.GetName(), err)
-		}
-		if before == nil || !sameContent(before, after) {
-			changed++
-		}
+	gvk := o.GroupVersionKind()
+	body, err := o.MarshalJSON()
+	if err != nil {
+		return false, fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)
 	}
-	return changed, nil
+	resource := dyn.Resource(mapping.Resource).Namespace(namespaceFor(o, mapping))
+	before, err := resource.Get(ctx, o.GetName(), metav1.GetOptions{})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return false, fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)
+	}
+	after, err := resource.Patch(ctx, o.GetName(), types.ApplyPatchType, body, options)
+	if err != nil {
+		return false, fmt.Errorf("applying %s %s: %w", gvk.Kind, o.GetName(), err)
+	}
+	return before == nil || !sameContent(before, after), nil
 }
 
 // definitionBudget is how long a CustomResourceDefinition may take to be served.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -104,20 +105,14 @@ func givenOrNewCA(s *session.Session) (*pki.CASet, error) {
 func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 	var found *Secrets
 	var at string
+	held, err := secretsByMaster(ctx, k)
+	if err != nil {
+		return nil, err
+	}
 	for _, ih := range k.Cluster.ControlPlanes() {
-		h, err := k.Host(ih.Name)
-		if err != nil {
-			return nil, err
-		}
-		if k.Cluster.IsAdopted() && k.Established && !k.Facts[ih.Name].Etcd {
-			continue // an interrupted push may have left a part of the files
-		}
-		s, err := ReadSecrets(ctx, h, k.Cluster.Metadata.Name, templates.CarriedBy(k.Cluster))
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, state.ErrNotOurs) {
+		s := held[ih.Name]
+		if s == nil {
 			continue
-		}
-		if err != nil {
-			return nil, failure.OnHost(ih.Name, err)
 		}
 		if found == nil {
 			found, at = s, ih.Name
@@ -134,6 +129,26 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 		return k.BackupSecrets, nil
 	}
 	return found, checkGivenCA(ctx, k, found)
+}
+
+// secretsByMaster reads all masters at once. One without a complete set of this cluster has no entry.
+func secretsByMaster(ctx context.Context, k *Kit) (map[string]*Secrets, error) {
+	var mu sync.Mutex
+	held := map[string]*Secrets{}
+	err := k.Each(ctx, k.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		if k.Cluster.IsAdopted() && k.Established && !k.Facts[ih.Name].Etcd {
+			return nil // an interrupted push may have left a part of the files
+		}
+		s, err := ReadSecrets(ctx, h, k.Cluster.Metadata.Name, templates.CarriedBy(k.Cluster))
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, state.ErrNotOurs) {
+			return nil
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		held[ih.Name] = s
+		return err
+	})
+	return held, err
 }
 
 // RequireSameSecrets refuses to choose between different secrets. Overwriting either would make
@@ -187,7 +202,16 @@ func ReadSecrets(ctx context.Context, h state.FileReader, cluster string, carrie
 	if err := state.RequireOurs(ctx, h, cluster, carried != nil); err != nil {
 		return nil, err
 	}
-	ca, err := pki.Load(func(name string) ([]byte, error) { return h.ReadFile(ctx, path.Join(kubehost.PKIDir, name)) }, time.Now())
+	contents, errs := make([][]byte, len(pki.Names)), make([]error, len(pki.Names))
+	var reads sync.WaitGroup
+	for i, name := range pki.Names {
+		reads.Go(func() { contents[i], errs[i] = h.ReadFile(ctx, path.Join(kubehost.PKIDir, name)) })
+	}
+	reads.Wait()
+	ca, err := pki.Load(func(name string) ([]byte, error) {
+		i := slices.Index(pki.Names, name)
+		return contents[i], errs[i]
+	}, time.Now())
 	if err != nil {
 		return nil, err
 	}
