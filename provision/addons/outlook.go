@@ -51,7 +51,9 @@ func (r *run) lookAhead(ctx context.Context) (*outlook, error) {
 	if err := r.consent.require(all...); err != nil {
 		return nil, phase.Final(phase.Join(append(unknown, err)...)) // an object may have moved to a chart that failed
 	}
-	r.outlook = o
+	if !phase.Ahead(ctx) { // it may have been cut short
+		r.outlook = o
+	}
 	return o, nil
 }
 

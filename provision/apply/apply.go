@@ -41,10 +41,20 @@ func WorkflowWith(o Options) session.Workflow {
 		}
 		return session.Job{
 			Begin:  func(ctx context.Context) error { return begin(ctx, k) },
-			Stages: func() []phase.Stage { return Stages(k, withAddons(k, o.Consent)) },
+			Stages: func() []phase.Stage { return lookingAhead(k, Stages(k, withAddons(k, o.Consent))) },
 			Inputs: k.PlanInputs,
 		}, autobackup.CheckCredentials(ctx, s)
 	}}
+}
+
+// lookingAhead checks all steps side by side if the survey found every host in the cluster.
+func lookingAhead(k *node.Kit, stages []phase.Stage) []phase.Stage {
+	if _, bare := k.SplitByInService(k.Remaining(k.Cluster.Nodes())); !k.Established || len(bare) > 0 {
+		return stages
+	}
+	stages, end := phase.LookAhead(stages, k.Session)
+	k.Defer(end)
+	return stages
 }
 
 // withAddons is only for apply: a repair must neither wait for addons, nor remove any. They come

@@ -96,9 +96,9 @@ func checkExistingCluster(k *node.Kit) phase.Phase {
 // uncleaned. Its static pods would wait for an etcd that is no longer a member.
 func mastersStillMembers(k *node.Kit) phase.Check {
 	return phase.Check{Name: "etcd's member list", Run: func(ctx context.Context) error {
-		v := k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
-		if !v.State.HasQuorum() {
-			return fmt.Errorf("%s: %s", v.State, strings.Join(v.Reasons, "; "))
+		v, err := k.AwaitVerdict(ctx, quorum.Want{What: "etcd's member list", Learners: quorum.AnyLearners}, etcd.PreGateBudget)
+		if err != nil {
+			return err
 		}
 		for _, ih := range k.Cluster.ControlPlanes() {
 			if m, listed := v.Find(0, layout.PeerURL(ih)); k.Facts[ih.Name].Marker.Established && (!listed || m.Role == quorum.NoRole) {

@@ -90,6 +90,9 @@ func (w *crashWatch) look(ctx context.Context) error {
 func (w *crashWatch) over(c phase.Check) phase.Check {
 	run := c.Run
 	c.Run = func(ctx context.Context) error {
+		if phase.Ahead(ctx) { // nothing waits yet
+			return run(ctx)
+		}
 		if w.began.IsZero() {
 			w.began = time.Now()
 		}

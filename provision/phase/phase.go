@@ -108,6 +108,9 @@ func (s Stage) AskingAhead(independent func(Phase) bool) Stage {
 	for i, p := range s.Phases {
 		if independent(p) {
 			phases[i].Done = func(ctx context.Context) (bool, error) {
+				if Ahead(ctx) { // done must not keep an answer from before a change
+					return p.Done(ctx)
+				}
 				if first.Do(func() { ask(ctx) }); done[i] {
 					return true, nil
 				}

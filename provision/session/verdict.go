@@ -18,10 +18,33 @@ type cachedVerdict struct {
 // verdictTTL is how long phases that change nothing may reuse a cached verdict.
 const verdictTTL = time.Second
 
+// verdictAhead judges want by the one verdict that all phases of a look-ahead share. It waits for
+// nothing but a stable leader.
+func (s *Session) verdictAhead(ctx context.Context, want quorum.Want, budget time.Duration) (quorum.Verdict, error) {
+	v, err := phase.AskOnce(ctx, s.Etcd, func() (quorum.Verdict, error) {
+		ctx, giveUp := context.WithCancel(ctx)
+		defer giveUp()
+		least := quorum.Want{Learners: quorum.AnyLearners, Hash: true}
+		least.Watch = func(v quorum.Verdict, _ string) {
+			if miss := least.Check(v); miss != nil && !miss.OnlyStability {
+				giveUp()
+			}
+		}
+		return s.Etcd.Gate(ctx, least, budget)
+	})
+	if miss := want.Check(v); err == nil && miss != nil {
+		err = miss.Err(want, v, nil)
+	}
+	return v, err
+}
+
 // AwaitVerdict polls etcd until want holds. A phase that changed nothing reuses a recent
 // verdict, unless a change has started since. This spares a converged cluster many
 // identical checks.
 func (s *Session) AwaitVerdict(ctx context.Context, want quorum.Want, budget time.Duration) (quorum.Verdict, error) {
+	if phase.Ahead(ctx) {
+		return s.verdictAhead(ctx, want, budget)
+	}
 	if s.lock == nil || want.Hash || want.NoSpace { // no change counter, or not the kind of check that is cached
 		return s.Etcd.Gate(ctx, want, budget)
 	}

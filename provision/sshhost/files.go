@@ -15,6 +15,7 @@ import (
 	"github.com/pkg/sftp"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // The scripts are constant; what varies is given to them as arguments.
@@ -47,6 +48,15 @@ const maxArguments = 64 << 10
 // first few reads use an open shell. Later ones use SFTP, which costs a login and sudo
 // once, but no process per file.
 func (h *SSH) ReadFile(ctx context.Context, name string) ([]byte, error) {
+	type file struct {
+		on   *SSH
+		name string
+	}
+	content, err := phase.AskOnce(ctx, file{h, name}, func() ([]byte, error) { return h.readFile(ctx, name) })
+	return bytes.Clone(content), err
+}
+
+func (h *SSH) readFile(ctx context.Context, name string) ([]byte, error) {
 	if h.facts.SFTPServer == "" || h.readsByShell() {
 		return h.readByCommand(ctx, name)
 	}

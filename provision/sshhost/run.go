@@ -14,6 +14,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
@@ -34,6 +35,15 @@ const stderrKept = 4 << 10
 // Query runs a command that changes nothing, as root, and returns its standard
 // output. It runs again on a new connection when the old one was lost.
 func (h *SSH) Query(ctx context.Context, argv ...string) ([]byte, error) {
+	type question struct {
+		to   *SSH
+		argv string
+	}
+	out, err := phase.AskOnce(ctx, question{h, strings.Join(argv, "\x00")}, func() ([]byte, error) { return h.query(ctx, argv) })
+	return bytes.Clone(out), err
+}
+
+func (h *SSH) query(ctx context.Context, argv []string) ([]byte, error) {
 	var out []byte
 	err := h.idempotent(ctx, func(l *link) (err error) {
 		out, err = h.exec(ctx, l, execution{argv: argv})
