@@ -33,7 +33,7 @@ func main() {
 	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
 	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
 	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades, losses or scale: leave the other parts out")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades, losses, trips or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
 	flag.Parse()
@@ -44,11 +44,12 @@ func main() {
 		p.sizes = []int{*hosts}
 	}
 	p, known := map[string]parts{
-		"":         {rounds: p.rounds, unplug: true, rides: p.rides, lose: true, sizes: p.sizes},
+		"":         {rounds: p.rounds, unplug: true, rides: p.rides, lose: true, trips: true, sizes: p.sizes},
 		"making":   {rounds: p.rounds},
 		"clusters": {rounds: p.rounds, unplug: true},
 		"upgrades": {rides: p.rides},
 		"losses":   {lose: true},
+		"trips":    {trips: true},
 		"scale":    {sizes: p.sizes},
 	}[*only]
 	if !known || p.rounds < 0 || p.rides < 0 || flag.NArg() > 0 {
@@ -67,6 +68,7 @@ type parts struct {
 	unplug bool  // a failover of each installed cluster
 	rides  int   // upgrades on each side
 	lose   bool  // backup, restore and replace
+	trips  bool  // an apply with nothing to do, from far away
 	sizes  []int // numbers of hosts
 }
 
@@ -123,6 +125,9 @@ func measure(ctx context.Context, p parts, fast bool) error {
 		failed = b.scale(ctx, p.sizes)
 	}
 	b.result.markdown(os.Stdout)
+	if p.trips && failed == nil {
+		failed = b.roundTrips(ctx, os.Stdout)
+	}
 	return errors.Join(failed, b.result.lost())
 }
 
