@@ -2,6 +2,7 @@ package addons
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -45,6 +46,9 @@ func (r *run) lookAhead(ctx context.Context) (*outlook, error) {
 		return nil, err
 	}
 	all = slices.Concat(all, o.leftovers)
+	if phase.Ahead(ctx) && len(all) > 0 { // what may be deleted is judged once, directly before
+		return nil, errors.New("addons are due")
+	}
 	if err := c.assess(ctx, all...); err != nil {
 		return nil, err
 	}
