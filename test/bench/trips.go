@@ -14,16 +14,16 @@ import (
 	"github.com/ha-install/ha-install/test/slowline"
 )
 
-// Two round trips, both long enough that the hosts' own work hides little of the waiting.
-const nearTrip, farTrip = 40 * time.Millisecond, 120 * time.Millisecond
+// farTrip is as long as the last release can bear. With a shorter one, noise hides the waiting.
+const farTrip = 120 * time.Millisecond
 
 // idleCost is what one program takes on a cluster that needs no change.
 type idleCost struct {
-	status, local, near, far time.Duration
+	status, local, far time.Duration
 }
 
 // trips is how many round trips in a row explain the difference between the two distances.
-func (c idleCost) trips() float64 { return float64(c.far-c.near) / float64(farTrip-nearTrip) }
+func (c idleCost) trips() float64 { return float64(c.far-c.local) / float64(farTrip) }
 
 // roundTrips prints the table of an apply with nothing to do, beside the last release.
 func (b *bench) roundTrips(ctx context.Context, w io.Writer) error {
@@ -50,9 +50,9 @@ func (b *bench) roundTrips(ctx context.Context, w io.Writer) error {
 	}
 	_, err = fmt.Fprintf(w, "\n| `apply`, nothing to do | %s | now |\n|---|---:|---:|\n"+
 		"| at 0 ms | %s | %s |\n| the same, as a ratio to `status` | %.1f | %.1f |\n"+
-		"| at %s | %s | %s |\n| at %s | %s | %s |\n| round trips in a row | %.0f | %.0f |\n", releasedCommit,
+		"| at %s | %s | %s |\n| round trips in a row | %.0f | %.0f |\n", releasedCommit,
 		seconds(then.local), seconds(now.local), then.local.Seconds()/then.status.Seconds(), now.local.Seconds()/now.status.Seconds(),
-		nearTrip, seconds(then.near), seconds(now.near), farTrip, seconds(then.far), seconds(now.far), then.trips(), now.trips())
+		farTrip, seconds(then.far), seconds(now.far), then.trips(), now.trips())
 	return err
 }
 
@@ -75,11 +75,8 @@ func (b *bench) idleCostOf(ctx context.Context, binary, name string) (c idleCost
 	if c.local, err = unchanged(runProgram(ctx, binary, log, "apply", b.inventory())); err != nil {
 		return c, err
 	}
-	if c.near, err = unchanged(b.applyAcross(ctx, nearTrip, binary, log)); err != nil {
-		return c, err
-	}
 	c.far, err = unchanged(b.applyAcross(ctx, farTrip, binary, log))
-	say("%s: status %s; apply %s, %s and %s", name, seconds(c.status), seconds(c.local), seconds(c.near), seconds(c.far))
+	say("%s: status %s; apply %s and %s", name, seconds(c.status), seconds(c.local), seconds(c.far))
 	return c, err
 }
 
