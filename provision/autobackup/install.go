@@ -55,13 +55,13 @@ func installBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
 	for _, unit := range scheduleUnits(k.Session) {
 		checks = append(checks, gate.UnitActive(k.Session, ih, unit))
 	}
-	return phase.Phase{
+	return node.Sharing(k, phase.Phase{
 		Name: "schedule", Host: ih.Name,
 		Done:    func(ctx context.Context) (bool, error) { return timerInstalled(ctx, k.Session, ih) },
-		Do:      func(ctx context.Context) error { return installTimer(ctx, k.Session, ih) },
+		Do:      func(ctx context.Context) error { return installTimer(ctx, k, ih) },
 		Gate:    checks,
 		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainTimer(ctx, k, ih) },
-	}
+	})
 }
 
 // timerInstalled reports whether a master has exactly the wanted files, and runs their units.
@@ -85,8 +85,13 @@ func timerInstalled(ctx context.Context, s *session.Session, ih inventory.Host) 
 }
 
 // installTimer uploads the files, and starts the units once the program has passed its check.
-func installTimer(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	h, files, err := scheduleFiles(ctx, s, ih)
+func installTimer(ctx context.Context, k *node.Kit, ih inventory.Host) error {
+	s := k.Session
+	_, files, err := scheduleFiles(ctx, s, ih)
+	if err != nil {
+		return err
+	}
+	h, err := node.SoftwareHost(k, ih, true)
 	if err != nil {
 		return err
 	}
