@@ -17,7 +17,7 @@ import (
 // It downloads what the cache lacks.
 func Software(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
 	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream {
-		return fetch(ctx, s)
+		return fetch(ctx, s, false)
 	}
 	return BundleForHosts(ctx, s)
 }

@@ -34,7 +34,7 @@ func Upstream(s *session.Session) (*upstream.Fetcher, error) {
 }
 
 // fetch returns upstream's software for the session's hosts. It only reads from them.
-func fetch(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
+func fetch(ctx context.Context, s *session.Session, etcdStep bool) (*bundle.Bundle, error) {
 	fetcher, err := Upstream(s)
 	if err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func fetch(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
 	flannel := cni.Plugin == inventory.CNIFlannel
 	request := upstream.Request{
 		Kubernetes: s.Cluster.Spec.Kubernetes.Version, Architectures: architectures, Distributions: distributions,
-		Flannel: flannel, NetworkPolicy: flannel && cni.NetworkPolicy != inventory.NetworkPolicyIgnore,
+		Flannel: flannel, NetworkPolicy: flannel && cni.NetworkPolicy != inventory.NetworkPolicyIgnore, WithoutEtcdStep: !etcdStep,
 	}
 	b, err := fetcher.Fetch(ctx, request)
 	if errors.Is(err, upstream.ErrKubeRouter) && cni.NetworkPolicy == "" && runsWithoutFirewall(ctx, s) {
@@ -62,6 +62,12 @@ func fetch(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
 		return nil, err
 	}
 	return b.OfArch(architectures[0]), nil
+}
+
+// SoftwareWithEtcdStep returns upstream's software with the image of bundle.PurposeEtcdStep,
+// which Software omits.
+func SoftwareWithEtcdStep(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
+	return fetch(ctx, s, true)
 }
 
 // runsWithoutFirewall reports whether the cluster is established and has no kube-router.

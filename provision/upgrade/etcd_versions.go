@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
@@ -42,6 +43,11 @@ func (u *clusterUpgrade) planEtcd(ctx context.Context, leader string) error {
 	if err != nil || target == "" {
 		return err
 	}
+	if u.Cluster.Spec.Software.Source == inventory.SourceUpstream && mayNeedEtcdStep(u.nodes, target) {
+		if u.Bundle, err = inputs.SoftwareWithEtcdStep(ctx, u.Session); err != nil {
+			return err
+		}
+	}
 	if u.etcdStep, err = decideEtcdStep(u.order, u.nodes, target, u.etcdStepImage()); err != nil {
 		return err
 	}
@@ -62,6 +68,17 @@ func (u *clusterUpgrade) planEtcd(ctx context.Context, leader string) error {
 		return nil
 	}
 	return refuse(release.EtcdUpgradeProblems(members, target))
+}
+
+// mayNeedEtcdStep reports whether a member is below the floor of target, or in the middle of the step.
+func mayNeedEtcdStep(nodes map[string]nodeUpgradeState, target string) bool {
+	to, _ := release.ParseEtcd(target) // an invalid tag has no floor
+	for _, n := range nodes {
+		if is, _ := release.ParseEtcd(n.manifests["etcd"]); n.inEtcdStep || release.BelowEtcdFloor(is, to) {
+			return true
+		}
+	}
+	return false
 }
 
 // targetEtcd returns the tag of the etcd that the cluster ends with, or "" if unknown.
