@@ -2,6 +2,7 @@ package netpolicy
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"slices"
 	"time"
@@ -19,19 +20,11 @@ const stopTimeout = 2 * time.Minute
 // FlushCommand removes the firewall's chains from a host, in one transaction.
 // kube-router leaves them when it stops, and they would go on denying.
 func FlushCommand() []string {
-	return []string{"sh", "-c", `set -eu
-chain='KUBE-(ROUTER|POD-FW|NWPLCY)-[A-Z0-9]+'
-for t in iptables iptables-nft; do
-	rules=$("$t-save" -t filter 2>/dev/null | grep -E "$chain") || continue
-	{
-		echo '*filter'
-		printf '%s\n' "$rules" | sed -En -e 's/^-A (INPUT|FORWARD|OUTPUT) /-D \1 /p' -e "s/^:($chain) .*/-F \1/p"
-		printf '%s\n' "$rules" | sed -En "s/^:($chain) .*/-X \1/p"
-		echo COMMIT
-	} | "$t-restore" --wait --noflush
-done
-`, "ha-install-flush-policies"}
+	return []string{"sh", "-c", flushScript, "ha-install-flush-policies"}
 }
+
+//go:embed flush.sh
+var flushScript string
 
 // Installed says whether any part of the firewall may be there. Its
 // ServiceAccount is created first and deleted last.
