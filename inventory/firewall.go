@@ -7,7 +7,7 @@ type FirewallMode string
 
 const (
 	FirewallCheck  FirewallMode = "check"  // you do; preflight prints what is missing; the default
-	FirewallManage FirewallMode = "manage" // apply does; it removes no rule and starts no firewall
+	FirewallManage FirewallMode = "manage" // apply does; it starts no firewall
 )
 
 // DefaultOverlayPort is the kernel's port for vxlan, which flannel uses too.
