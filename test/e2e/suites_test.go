@@ -44,6 +44,17 @@ func suites() map[string][]part {
 			{"the walk", theManualsWalk},
 			{"the pipeline", theManualsPipeline},
 		},
+		"far": {
+			{"install from far away", farInstall},
+			{"status from far away", farStatus},
+			{"other reads from far away", farReads},
+			{"a dead master from far away", farDeadMaster},
+		},
+		"transfers": {
+			{"hosts cannot pass software", hostsCannotPassSoftware},
+			{"the etcd step is downloaded on demand", etcdStepOnDemand},
+			{"software crosses the line once", softwareCrossesOnce},
+		},
 		"network": {
 			fresh,
 			{"network policies turned off and on", policiesOffAndOn},
@@ -56,6 +67,7 @@ func suites() map[string][]part {
 			{"NetworkManager restarts", restartNetworkManager},
 			{"a configuration that HAProxy refuses", badConfiguration},
 			{"a stranger announces the VIP", strangersAdverts},
+			{"the service network loses its trust", serviceNetworkLosesTrust}, // last: it installs firewalls
 		},
 		"restarts": {
 			fresh,
@@ -90,6 +102,7 @@ func suites() map[string][]part {
 			{"fault 3: installer killed once", killedOnce},
 		},
 		"hosts": {
+			{"what breaks real machines", func(t *testing.T) { recreate(t, baseHosts...); refuseRealMachines(t) }},
 			{"every source of software", everySource},
 			{"packages from the hosts' repositories", ownRepositories},
 			{"used hosts", usedHosts},
