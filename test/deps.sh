@@ -22,6 +22,7 @@ of_tests() {
 	need sudo /usr/bin/sudo
 	need busybox-static /usr/share/lintian/overrides/busybox-static
 	need strace /usr/bin/strace
+	need systemd /usr/bin/systemd-socket-activate
 	need util-linux /usr/bin/nsenter
 	need dnf /usr/bin/dnf
 	need rpm /usr/bin/rpmbuild

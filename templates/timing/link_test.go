@@ -6,11 +6,11 @@ import (
 )
 
 func TestRoundTrip(t *testing.T) {
-	type samples = map[string][]time.Duration // in milliseconds
+	type samples = map[string][]int // in milliseconds
 	for _, row := range []struct {
 		name                string
 		seen                samples
-		roundTrip, distance time.Duration
+		roundTrip, distance int64 // milliseconds
 	}{
 		{"nothing is measured yet", nil, 0, 0},
 		{"all hosts are far away", samples{"a": {300}, "b": {310}, "c": {290}}, 310, 300},
@@ -23,10 +23,10 @@ func TestRoundTrip(t *testing.T) {
 		link := LinkOf(WithLink(t.Context()))
 		for host, all := range row.seen {
 			for _, took := range all {
-				link.Record(host, took*time.Millisecond)
+				link.Record(host, time.Duration(took)*time.Millisecond)
 			}
 		}
-		if r, d := link.RoundTrip(), link.Distance(); r != row.roundTrip*time.Millisecond || d != row.distance*time.Millisecond {
+		if r, d := link.RoundTrip(), link.Distance(); r.Milliseconds() != row.roundTrip || d.Milliseconds() != row.distance {
 			t.Errorf("%s: round trip %s, distance %s; want %d ms and %d ms", row.name, r, d, row.roundTrip, row.distance)
 		}
 	}
