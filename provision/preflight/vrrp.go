@@ -147,7 +147,7 @@ func foreignAdverts(c *inventory.Cluster, all []checkedHost, h vrrpCapture) []ve
 	var missing *host.RunError
 	switch {
 	case errors.As(h.err, &missing) && missing.Code == 127:
-		return warn("router ID "+strconv.Itoa(id)+" was not checked", "perl, which listens for other virtual routers", "install perl, then run ha-install preflight")
+		return warn("router ID "+strconv.Itoa(id)+" was not checked", "perl, which listens for other virtual routers", "install perl, then run the same command again")
 	case h.err != nil:
 		return warn("cannot capture VRRP traffic: "+brief(h.err), "no other host announcing router ID "+strconv.Itoa(id),
 			"check that by hand, or choose another loadBalancer.virtualRouterID")

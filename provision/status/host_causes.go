@@ -290,7 +290,7 @@ func (d hostDiagnosis) remedy(cause Cause, f diagnose.Finding) Cause {
 		return cause.shownBy("ss -ltnp", "Stop the program that has the port.").onHost()
 	case diagnose.Swap:
 		return cause.fixedBy("swapoff -a && systemctl mask swap.target").onHost().
-			noting("ha-install preflight names anything else that turns swap on at the next boot.")
+			noting("Preflight names anything else that turns swap on at the next boot.")
 	case diagnose.MissingImage, diagnose.MissingProgram:
 		return cause.fixedBy(applyCommand).noting("If a manifest names a wrong image, correct the manifest instead.")
 	case diagnose.BadConfig:
