@@ -88,6 +88,7 @@ func haActing(t *testing.T, act func(line string, program *os.Process), args ...
 	} else if err != nil {
 		t.Fatalf("ha-install %s: %v", strings.Join(args, " "), err)
 	}
+	r.transcribe(t)
 	if ctx.Err() != nil {
 		t.Fatalf("ha-install %s: still running after %s\n%s", strings.Join(args, " "), cliLimit, r.tail())
 	}

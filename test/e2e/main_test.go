@@ -38,6 +38,8 @@ var (
 	suite = flag.String("suite", quickSuite, "the suite to run; see suites_test.go")
 	// long makes parts try more cases. Every suite but the quick one sets it.
 	long = flag.Bool("long", false, "also the cases that are too slow for every change")
+	// keepGoing saves an hour when a suite has several faults.
+	keepGoing = flag.Bool("keep-going", false, "after a failed part, make a new cluster and run the remaining parts")
 )
 
 // clusterName is what the lab's inventory calls its cluster.
@@ -88,7 +90,7 @@ func TestCluster(t *testing.T) {
 		t.Fatalf("there is no suite %q; there are %q", *suite, slices.Sorted(maps.Keys(suites())))
 	}
 	*long = *long || *suite != quickSuite
-	for _, part := range parts {
+	for i, part := range parts {
 		began := time.Now()
 		steal.worst.Store(0)
 		passed := t.Run(part.name, part.run)
@@ -99,10 +101,24 @@ func TestCluster(t *testing.T) {
 			t.Logf("the hypervisor took up to %d%% of the CPU time", steal.worst.Load())
 			explain(t)
 		}
-		if !passed && part.name != "refusals" {
+		if passed || part.name == "refusals" {
+			continue
+		}
+		if !*keepGoing || i == len(parts)-1 {
 			t.Fatalf("%s went wrong: what follows would stand on it", part.name)
 		}
+		startOver(t)
 	}
+}
+
+// startOver replaces whatever a failed part has left with a new cluster.
+func startOver(t *testing.T) {
+	t.Helper()
+	if err := inject.Heal(t.Context()); err != nil {
+		t.Log(err)
+	}
+	undisturbed.state = nil
+	needUndisturbed(t)
 }
 
 // lastSteps shows the end of the newest steps' output.
