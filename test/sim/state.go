@@ -39,7 +39,8 @@ func (w *World) Keep() *State {
 }
 
 func (w *World) freeze() *State {
-	s := &State{hosts: map[string]*Host{}, etcd: w.etcd.clone(), api: w.API.Clone(), audits: w.audits, script: w.script, talks: w.talks, steps: w.steps, mayEnd: w.MayLoseQuorum, mayRotate: w.MayRotateCA, outside: w.Outside}
+	s := &State{hosts: map[string]*Host{}, etcd: w.etcd.clone(), api: w.API.Clone(), audits: w.audits, mayEnd: w.MayLoseQuorum, mayRotate: w.MayRotateCA, outside: w.Outside}
+	s.script, s.talks, s.steps = maps.Clone(w.script), maps.Clone(w.talks), maps.Clone(w.steps)
 	s.audits.broken = slices.Clone(w.audits.broken)
 	for name, h := range w.hosts {
 		s.hosts[name] = &Host{name: name}
@@ -110,7 +111,9 @@ func (h *Host) read(sums string, same func(path string) string) string {
 // hosts that the state lacks are bare.
 func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
 	w := New(t, c)
-	w.etcd, w.API, w.audits, w.script, w.talks, w.steps = s.etcd.clone(), s.api.Clone(), s.audits, s.script, s.talks, s.steps
+	w.etcd, w.API, w.audits = s.etcd.clone(), s.api.Clone(), s.audits
+	// Tests share states, and a script that one of them replaces must not reach the others.
+	w.script, w.talks, w.steps = maps.Clone(s.script), maps.Clone(s.talks), maps.Clone(s.steps)
 	w.audits.broken = slices.Clone(s.audits.broken)
 	w.Outside = s.outside
 	control(w.API)
