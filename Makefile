@@ -79,10 +79,10 @@ test-packages:
 		$$(go list ./... | sed 's|^$(MODULE)|.|' | grep -vxF $(addprefix -e ,$(SIMULATED)))
 
 # The simulator interrupts workflows at cut points and calls, on a fake clock. Print
-# a summary, or the whole log on failure. GOGC=400 saves a tenth of the CPU time and
+# a summary, or on failure all but the passes. GOGC=400 saves a tenth of the CPU time and
 # needs less than 1.3 GB of memory.
 WORKFLOWS = log=$$(mktemp) && trap 'rm -f "$$log"' EXIT && \
-	if GOGC=400 $(1) go test -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) -v $(2) >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -v '^=== ' "$$log"; exit 1; fi
+	if GOGC=400 $(1) go test -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) -v $(2) >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
 
 # A sample of the cut points, at low priority so that tests with real servers go first.
 test-workflows:
