@@ -27,6 +27,9 @@ const (
 	pauseAttempts = 4
 	// inFlightWait is the time allowed for writes sent just before the pause to reach the leader.
 	inFlightWait = 20 * time.Millisecond
+	// maxAcknowledgedRoundTrip leaves half of timing.MaxAPIPause to the transfer, even after the
+	// latest acknowledgement.
+	maxAcknowledgedRoundTrip = timing.MaxAPIPause/2 - timing.PauseAckTimeout - inFlightWait
 )
 
 // PauseAPIServerScript pauses the API server that advertises $1 when it reads "hold ...". It
@@ -77,7 +80,7 @@ func MoveLeadershipTo(ctx context.Context, s *session.Session, to quorum.MemberI
 	ctx, cancel := timing.WithTimeout(ctx, MoveLeaderTimeout, timing.SurveyTrips)
 	defer cancel()
 	all := startAPIPausers(ctx, s)
-	defer all.release()
+	defer all.release(ctx)
 	return s.Etcd.MoveLeader(ctx, to, func() func() { return all.pause(ctx) })
 }
 
@@ -121,7 +124,7 @@ func startAPIPausers(ctx context.Context, s *session.Session) apiPausers {
 		}()
 		all = append(all, one)
 	}
-	all.awaitAck("ready", pauserStartTimeout)
+	all.awaitAck("ready", timing.LinkOf(ctx).Allow(pauserStartTimeout, timing.ReadTrips))
 	return all
 }
 
@@ -129,10 +132,15 @@ func startAPIPausers(ctx context.Context, s *session.Session) apiPausers {
 // still be writing, so it then resumes all and retries. The last attempt proceeds without
 // the late one.
 func (all apiPausers) pause(ctx context.Context) (resume func()) {
+	link := timing.LinkOf(ctx)
+	if link.RoundTrip() > maxAcknowledgedRoundTrip {
+		return all.pauseFromAfar(ctx)
+	}
+	ackTimeout := link.Allow(timing.PauseAckTimeout, 1)
 	for try := 1; ; try++ {
 		attempt := strconv.Itoa(try)
-		resume = func() { all.send("go on " + attempt) }
-		if all.send("hold "+attempt) || try == pauseAttempts {
+		resume = func() { all.ask("go on "+attempt, ackTimeout) }
+		if all.ask("hold "+attempt, ackTimeout) || try == pauseAttempts {
 			break
 		}
 		resume()
@@ -144,12 +152,24 @@ func (all apiPausers) pause(ctx context.Context) (resume func()) {
 	return resume
 }
 
-// send sends a line to all scripts and reports whether they acknowledged it in time.
-func (all apiPausers) send(line string) bool {
+// pauseFromAfar does not wait for acknowledgements: they would use up the pause. The request to
+// etcd follows over the same line, so it arrives as long after the pause began as it was sent.
+func (all apiPausers) pauseFromAfar(ctx context.Context) (resume func()) {
+	all.send("hold")
+	phase.Pause(ctx, timing.PauseAckTimeout+inFlightWait)
+	return func() { all.send("go on") }
+}
+
+// ask sends a line to all scripts and reports whether they acknowledged it in time.
+func (all apiPausers) ask(line string, most time.Duration) bool {
+	all.send(line)
+	return all.awaitAck(line, most)
+}
+
+func (all apiPausers) send(line string) {
 	for _, h := range all {
 		h.lines <- line
 	}
-	return all.awaitAck(line, timing.PauseAckTimeout)
 }
 
 // awaitAck reports whether every running script prints line within the timeout.
@@ -171,11 +191,11 @@ func (all apiPausers) awaitAck(line string, most time.Duration) bool {
 }
 
 // release ends the scripts, which resumes any paused API server.
-func (all apiPausers) release() {
+func (all apiPausers) release(ctx context.Context) {
 	for _, h := range all {
 		close(h.lines)
 	}
-	over := time.After(timing.MaxAPIPause)
+	over := time.After(timing.LinkOf(ctx).Allow(timing.MaxAPIPause, timing.CallTrips))
 	for _, h := range all {
 		select {
 		case <-h.ended:
