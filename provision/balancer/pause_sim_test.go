@@ -23,8 +23,8 @@ func TestOnePauseCoversTheMoveAtAnyDistance(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	start := scenario.InstalledState(t, c, c)
-	for _, ms := range []time.Duration{20, 80, 120, 200, 300, 600} {
-		distance := ms * time.Millisecond
+	for _, ms := range []int{20, 80, 120, 200, 300, 600} {
+		distance := time.Duration(ms) * time.Millisecond
 		t.Run(distance.String(), func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
