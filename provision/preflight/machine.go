@@ -66,7 +66,7 @@ func decideCores(s checkedHost) []verdict {
 	if n < controlPlaneNumCPU {
 		return fail(count(n, "core"), fmt.Sprintf("%d cores or more on a master", controlPlaneNumCPU), "add cores")
 	}
-	return ok("%s", count(n, "core"))
+	return coresForSize(n, len(s.cluster.Nodes()))
 }
 
 func decideMemory(s checkedHost) []verdict {
@@ -74,7 +74,7 @@ func decideMemory(s checkedHost) []verdict {
 	if mb < controlPlaneMem {
 		return fail(fmt.Sprintf("%d MB", mb), fmt.Sprintf("%d MB or more on a master", controlPlaneMem), "add memory")
 	}
-	return ok("%d MB", mb)
+	return memoryForSize(mb, len(s.cluster.Nodes()))
 }
 
 func decideReadOnlyRoot(s checkedHost) []verdict {
