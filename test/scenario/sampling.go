@@ -1,8 +1,10 @@
 package scenario
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"flag"
-	"math/rand/v2"
+	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -62,12 +64,15 @@ func FaultsPerKind() int {
 	return 1
 }
 
-// Sample draws n cuts at random by -seed; 0 returns all.
+// Sample draws n cuts by -seed; 0 returns all. It ranks each cut by a hash of its own name,
+// because the order and number of parallel calls vary: a failed run must draw the same cuts again.
 func Sample(cuts []sim.Cut, n int) []sim.Cut {
 	if n == 0 || len(cuts) <= n {
 		return cuts
 	}
-	random, drawn := rand.New(rand.NewPCG(*SeedFlag, uint64(len(cuts)))), slices.Clone(cuts)
-	random.Shuffle(len(drawn), func(i, j int) { drawn[i], drawn[j] = drawn[j], drawn[i] })
-	return drawn[:n]
+	rank := func(c sim.Cut) []byte {
+		sum := sha256.Sum256(fmt.Append(nil, *SeedFlag, c))
+		return sum[:]
+	}
+	return slices.SortedFunc(slices.Values(cuts), func(a, b sim.Cut) int { return bytes.Compare(rank(a), rank(b)) })[:n]
 }
