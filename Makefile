@@ -121,7 +121,7 @@ e2e: build browser lab-up tenants ## The quick suite on real hosts, and the repo
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
 SUITES := core network restarts failures members installs hosts layouts upgrades upgrade-faults lived-in causes tenants manual far transfers conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
-SOFTWARE_hosts := -tested 2
+SOFTWARE_hosts := -tested 3
 SOFTWARE_upgrades := -tested 3 -k8s first-patch -k8s newest
 SOFTWARE_upgrade-faults := -tested 2
 SOFTWARE_tenants := -tested 2

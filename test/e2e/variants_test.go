@@ -219,6 +219,7 @@ func trial(t *testing.T) {
 	if err := theLab.Up(hostContext(t, 3*time.Minute), os.Stderr, hosts...); err != nil {
 		t.Fatal(err)
 	}
+	recreate(t, hosts...) // an earlier suite may have left them in its cluster
 	path := writeInventory(t, hosts, func(d document) {
 		smallest(d)
 		fromBundle(theLab.Bundle(lab.DefaultVersion))(d) // it has the software of the user's pod network
@@ -230,7 +231,7 @@ func trial(t *testing.T) {
 		cluster := d.spec()["kubeadm"].(map[string]any)["clusterConfiguration"].(map[string]any)
 		cluster["etcd"].(map[string]any)["local"].(map[string]any)["imageTag"] = templates.EtcdTag(lab.DefaultVersion)
 	})
-	ha(t, "apply", installed).want(t, 4, "w-2", "the host does not have haproxy, keepalived") // it was a worker
+	ha(t, "apply", installed).want(t, 4, "w-2", "the host does not have haproxy, keepalived")
 	r := ha(t, "apply", path)
 	r.want(t, 0, "ONE control plane host: for trying out only", "one load-balancer host: the balancer itself is then a single point of failure")
 	for _, text := range []string{"not ready without a pod network: cp-4", "left to do", "run the same apply again", "voters 1  quorum 1  healthy 1  can lose 0"} {
