@@ -158,6 +158,7 @@ func everyChange() []part {
 		{"backup", backups},
 		{"one namespace", oneNamespace},
 		{"kubeconfig of a user", kubeconfigOfAUser},
+		{"the manual's kubectl", theManualsKubectl},
 		{"audit", audited},
 		{"an empty section", safeguards},
 		{"a worker that is not listed", unlistedWorker},
