@@ -12,6 +12,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // requestTimeout bounds one API request; what waits longer polls.
@@ -39,13 +41,18 @@ type Client struct {
 // balancer. It uses the kubeconfig's credentials and CA, but not its server. The optional
 // before runs before each mutating request; an error cancels the request.
 func NewClient(d Dialer, address string, kubeconfig []byte, before func(context.Context) error) (*Client, error) {
+	return NewClientOver(nil, d, address, kubeconfig, before)
+}
+
+// NewClientOver is NewClient for a dialer at the other end of link, which gives each request more time.
+func NewClientOver(link *timing.Link, d Dialer, address string, kubeconfig []byte, before func(context.Context) error) (*Client, error) {
 	config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
 	if err != nil {
 		return nil, fmt.Errorf("reading the kubeconfig: %w", err)
 	}
 	config.Host = "https://" + address
-	config.Timeout = requestTimeout
-	config.QPS, config.Burst = 500, 1000 // hundreds of workers ask at once; the API server queues what it must
+	config.Timeout = link.Allow(requestTimeout, timing.ReadTrips).Round(time.Second) // a long list takes several round trips
+	config.QPS, config.Burst = 500, 1000                                             // hundreds of workers ask at once; the API server queues what it must
 	config.UserAgent = "ha-install"
 	if d != nil {
 		// Without a Proxy, client-go takes HTTPS_PROXY and dials that through the tunnel.

@@ -18,6 +18,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/kubectl/pkg/drain"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -248,7 +250,7 @@ func (d *drainer) evictAll(ctx context.Context) {
 // evict requests one eviction. The UID protects a StatefulSet's replacement pod of the
 // same name. The timeout stops client-go from silently obeying a Retry-After of 10 s.
 func (d *drainer) evict(ctx context.Context, p *corev1.Pod) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, requestTimeout, timing.RequestTrips)
 	defer cancel()
 	return d.PolicyV1().Evictions(p.Namespace).Evict(ctx, &policyv1.Eviction{
 		ObjectMeta:    metav1.ObjectMeta{Namespace: p.Namespace, Name: p.Name},

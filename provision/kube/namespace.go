@@ -10,6 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // TempNamespaceLabel marks a run's temporary namespaces. Its value is their purpose.
@@ -62,7 +64,7 @@ func (c *Client) DeleteTempNamespace(ctx context.Context, name string, soon time
 	if name == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout+soon)
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), deleteTimeout+soon, timing.ReadTrips)
 	defer cancel()
 	if err := c.deleteNamespace(ctx, name); err != nil {
 		return fmt.Errorf("removing namespace %s: %w\n  run: kubectl delete namespace %s", name, err, name)
@@ -84,7 +86,7 @@ func (c *Client) DeleteTempNamespace(ctx context.Context, name string, soon time
 }
 
 func (c *Client) deleteNamespace(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, deleteTimeout, timing.RequestTrips)
 	defer cancel()
 	var last error
 	err := wait.PollUntilContextCancel(ctx, probePoll, true, func(ctx context.Context) (bool, error) {

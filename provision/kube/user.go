@@ -18,6 +18,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/util/keyutil"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // MinUserTTL is the shortest life of a client certificate that the API signs.
@@ -63,7 +65,7 @@ func (c *Client) sign(ctx context.Context, request []byte, ttl time.Duration) (c
 		return nil, err
 	}
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
+		ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), requestTimeout, timing.RequestTrips)
 		defer cancel()
 		if removal := csrs.Delete(ctx, csr.Name, metav1.DeleteOptions{}); removal != nil && err == nil {
 			err = fmt.Errorf("removing the request %s: %w", csr.Name, removal)

@@ -133,14 +133,14 @@ func openOnce(ctx context.Context, cfg Config, address string, verify *verifier,
 	}
 	c.Client = client
 	go func() { c.Shut(client.Wait()) }()
-	go c.measure(timing.LinkOf(ctx), cfg)
-	go c.keepAlive(watched, cfg.KeepAlive)
+	go c.measure(timing.LinkOf(ctx), watched, cfg)
+	go c.keepAlive(timing.LinkOf(ctx), watched, cfg.KeepAlive)
 	return c, nil
 }
 
 // dialTCP reaches the host's sshd, directly or through its bastion.
 func (c *Conn) dialTCP(ctx context.Context, cfg Config, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, cfg.ConnectTimeout, timing.HandshakeTrips)
 	defer cancel()
 	if cfg.Bastion == nil {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
@@ -174,7 +174,7 @@ func handshake(ctx context.Context, cfg Config, conn net.Conn, address string, v
 		HostKeyAlgorithms: verify.algorithms(),
 		ClientVersion:     "SSH-2.0-ha-install",
 	}
-	deadline := time.Now().Add(cfg.ConnectTimeout)
+	deadline := time.Now().Add(timing.LinkOf(ctx).Allow(cfg.ConnectTimeout, timing.LoginTrips))
 	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
 		deadline = d
 	}
@@ -244,7 +244,7 @@ func (c *Conn) Dead() bool {
 
 // keepAlive closes the connection after 2.5 intervals of silence. Any received byte counts
 // as a reply, because on a slow link the reply queues behind other data.
-func (c *Conn) keepAlive(conn *watchedConn, every time.Duration) {
+func (c *Conn) keepAlive(link *timing.Link, conn *watchedConn, every time.Duration) {
 	t := time.NewTicker(every)
 	defer t.Stop()
 	for {
@@ -253,24 +253,34 @@ func (c *Conn) keepAlive(conn *watchedConn, every time.Duration) {
 			return
 		case <-t.C:
 		}
-		if silent := conn.silence(); silent > every*5/2 {
+		if silent := conn.silence(); silent > link.Allow(every*5/2, timing.CallTrips) {
 			c.Shut(fmt.Errorf("no response for %s", silent.Round(time.Second)))
 			return
 		}
 	}
 }
 
+// uploadBytes is how much a connection must have sent since the last measurement to count as loaded.
+const uploadBytes = 256 << 10
+
 // measure sends the keepalive requests, and records their round trips. The first one may wait
-// for the login to finish, so it does not count.
-func (c *Conn) measure(link *timing.Link, cfg Config) {
+// for the login to finish, so it does not count. An upload changes the round trip, so it measures
+// five times as often during one, and at its end.
+func (c *Conn) measure(link *timing.Link, conn *watchedConn, cfg Config) {
 	answered := c.ping()
 	close(c.serving)
-	t := time.NewTicker(cfg.KeepAlive)
+	const looks = 5
+	t := time.NewTicker(max(cfg.KeepAlive/looks, 1))
 	defer t.Stop()
-	for answered {
-		began := time.Now()
-		if answered = c.ping(); answered {
-			link.Record(cfg.Name, time.Since(began))
+	for n, loaded := 0, false; answered; n++ {
+		if n%looks == 0 || loaded || conn.sent.Load() >= uploadBytes {
+			record, began := link.Record, time.Now()
+			if loaded = conn.sent.Swap(0) >= uploadBytes; loaded {
+				record = link.RecordLoaded
+			}
+			if answered = c.ping(); answered {
+				record(cfg.Name, time.Since(began))
+			}
 		}
 		select {
 		case <-c.done:
@@ -290,6 +300,7 @@ func (c *Conn) ping() bool {
 type watchedConn struct {
 	net.Conn
 	last    atomic.Int64
+	sent    atomic.Int64 // bytes since the last measurement
 	first   sync.Once
 	start   string // the first bytes
 	greeted func()
@@ -302,6 +313,11 @@ const notAllowedText = "Not allowed at this time"
 func (c *watchedConn) touch() { c.last.Store(time.Now().UnixNano()) }
 
 func (c *watchedConn) silence() time.Duration { return time.Since(time.Unix(0, c.last.Load())) }
+
+func (c *watchedConn) Write(p []byte) (int, error) {
+	c.sent.Add(int64(len(p)))
+	return c.Conn.Write(p)
+}
 
 func (c *watchedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)

@@ -17,13 +17,19 @@ type Link struct {
 	opened   time.Time // when the last of them began to
 }
 
-type roundTrips struct{ least, last time.Duration }
+type roundTrips struct {
+	least, last time.Duration
+	loaded      bool // last has waited behind our own upload
+}
 
 // maxRoundTrip keeps a line that has stalled from suspending every limit.
 const maxRoundTrip = 3 * time.Second
 
 // SlowLink is the round trip from which status mentions the link.
 const SlowLink = 100 * time.Millisecond
+
+// farLink is the round trip from which waiting for the link costs more than the hosts' work.
+const farLink = 20 * time.Millisecond
 
 type linkKey struct{}
 
@@ -39,7 +45,12 @@ func LinkOf(ctx context.Context) *Link {
 }
 
 // Record notes one round trip to a host's sshd.
-func (l *Link) Record(host string, took time.Duration) {
+func (l *Link) Record(host string, took time.Duration) { l.record(host, took, false) }
+
+// RecordLoaded notes a round trip on a connection that carries an upload.
+func (l *Link) RecordLoaded(host string, took time.Duration) { l.record(host, took, true) }
+
+func (l *Link) record(host string, took time.Duration, loaded bool) {
 	if l == nil {
 		return
 	}
@@ -49,19 +60,33 @@ func (l *Link) Record(host string, took time.Duration) {
 	if !known || took < seen.least {
 		seen.least = took
 	}
-	seen.last = took
+	seen.last, seen.loaded = took, loaded
 	l.hosts[host] = seen
 }
 
 // RoundTrip is what to expect now: the distance of the farthest host, or more while an upload
-// fills the line. A full line delays most hosts; one busy host does not count.
+// fills the line. A full line delays most hosts; one busy host counts only if we upload to it.
 func (l *Link) RoundTrip() time.Duration {
 	least, last := l.sorted()
 	if len(least) == 0 {
 		return 0
 	}
-	return min(max(least[len(least)-1], median(last)), maxRoundTrip)
+	return min(max(least[len(least)-1], median(last), l.behindUploads()), maxRoundTrip)
 }
+
+func (l *Link) behindUploads() (longest time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, seen := range l.hosts {
+		if seen.loaded {
+			longest = max(longest, seen.last)
+		}
+	}
+	return longest
+}
+
+// Far reports whether it pays to do more work for fewer round trips.
+func (l *Link) Far() bool { return l.Distance() >= farLink }
 
 // Distance is the usual host's round trip on an idle line.
 func (l *Link) Distance() time.Duration {
@@ -139,10 +164,11 @@ func WithTimeout(ctx context.Context, d time.Duration, trips int) (context.Conte
 
 // Round trips in a row, each with room for jitter.
 const (
-	CallTrips      = 2  // a request on an open connection
-	HandshakeTrips = 4  // a tunnel and TLS
-	RequestTrips   = 6  // a tunnel, TLS and a request
-	ReadTrips      = 16 // a host's first command or file, which starts a shell or SFTP
-	LoginTrips     = 20 // TCP, SSH and the first command
-	SurveyTrips    = 40 // credentials from a host, then several requests in a row
+	CallTrips      = 2   // a request on an open connection
+	HandshakeTrips = 4   // a tunnel and TLS
+	RequestTrips   = 6   // a tunnel, TLS and a request
+	ReadTrips      = 16  // a host's first command or file, which starts a shell or SFTP
+	LoginTrips     = 20  // TCP, SSH and the first command
+	SurveyTrips    = 40  // credentials from a host, then several requests in a row
+	StepTrips      = 100 // the checks of one step, one after another
 )

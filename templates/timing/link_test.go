@@ -32,6 +32,19 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
+func TestOurOwnUploadToOneHostCounts(t *testing.T) {
+	link := LinkOf(WithLink(t.Context()))
+	for _, host := range []string{"a", "b", "c"} {
+		link.Record(host, 50*time.Millisecond)
+	}
+	if link.RecordLoaded("c", 2*time.Second); link.RoundTrip() != 2*time.Second || link.Distance() != 50*time.Millisecond {
+		t.Errorf("during the upload: round trip %s, distance %s", link.RoundTrip(), link.Distance())
+	}
+	if link.Record("c", 50*time.Millisecond); link.RoundTrip() != 50*time.Millisecond {
+		t.Errorf("after the upload: round trip %s", link.RoundTrip())
+	}
+}
+
 func TestLimitsAndLatenciesFollowTheLink(t *testing.T) {
 	const ms = time.Millisecond
 	near, far := LinkOf(t.Context()), LinkOf(WithLink(t.Context()))
