@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -169,7 +170,7 @@ func (r authenticationReload) awaitReload(ctx context.Context, h host.Reader, f 
 		return nil
 	}
 	// A stopped API server may need the rest of the phase to start. The gate waits for it.
-	brief, stop := context.WithTimeout(ctx, 15*time.Second)
+	brief, stop := timing.WithTimeout(ctx, 15*time.Second, timing.SurveyTrips)
 	defer stop()
 	if phase.Wait(brief, gate.APIReady(r.kit.Session, r.node)) != nil {
 		phase.Tell(ctx, name+": the API server is not ready; it reads the new authentication file when it starts")

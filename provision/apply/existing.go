@@ -13,10 +13,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -26,6 +28,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // firstSampleLimit keeps a broken cluster from delaying preflight, which may say why it is broken.
@@ -34,18 +37,52 @@ const firstSampleLimit = 500 * time.Millisecond
 // begin surveys the hosts and their Nodes, and samples etcd. Its leader must be stable for a second, which then
 // passes during preflight.
 func begin(ctx context.Context, k *node.Kit) error {
-	if err := k.FindStartingPoint(ctx); err != nil || !k.Established {
-		return err
-	}
-	var sample sync.WaitGroup
-	defer sample.Wait()
-	sample.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, firstSampleLimit)
+	var beside sync.WaitGroup
+	early, enough := context.WithCancel(ctx)
+	defer enough()
+	sample := sync.OnceFunc(func() {
+		ctx, cancel := timing.WithTimeout(early, firstSampleLimit, timing.ReadTrips)
 		defer cancel()
 		k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 	})
-	surveyNodes(ctx, k)
-	return nil
+	if timing.LinkOf(ctx).Far() { // handshakes take longer than the survey that says whether they are needed
+		beside.Go(sample)
+		beside.Go(func() { connectClients(early, k) })
+		defer forgetJoiners(k)
+	}
+	err := k.FindStartingPoint(ctx)
+	if err == nil && k.Established {
+		beside.Go(func() { surveyNodes(ctx, k) })
+		sample()
+	}
+	enough()
+	beside.Wait()
+	return err
+}
+
+// forgetJoiners drops the clients of masters that are not in service. They may get other credentials.
+func forgetJoiners(k *node.Kit) {
+	_, bare := k.SplitByInService(k.Cluster.ControlPlanes())
+	for _, ih := range bare {
+		k.ForgetClients(ih.Name)
+	}
+}
+
+// connectClients fills the session's caches. The steps that need them report the errors.
+func connectClients(ctx context.Context, k *node.Kit) {
+	_ = k.Each(phase.Reusing(ctx), k.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, _ host.Host) error {
+		var both sync.WaitGroup
+		defer both.Wait()
+		both.Go(func() { _, _ = k.Platform(ctx, ih.Name) })
+		if ih.Role != inventory.RoleControlPlane {
+			return nil
+		}
+		client, err := k.API(ctx, ih)
+		if err != nil {
+			return err
+		}
+		return client.Readyz(ctx)
+	})
 }
 
 // checkExistingCluster checks an established cluster before any change. It must be healthy,

@@ -57,7 +57,7 @@ func readNodes(ctx context.Context, k *node.Kit, hosts []inventory.Host) (map[st
 	both.Go(func() error {
 		var mu sync.Mutex
 		return k.Each(ctx, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-			found, err := podnetwork.ReadLinks(ctx, k.Cluster, h)
+			found, err := podnetwork.ReadLinks(phase.Reusing(ctx), k.Cluster, h)
 			mu.Lock()
 			defer mu.Unlock()
 			links[ih.Name] = found

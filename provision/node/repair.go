@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -162,7 +163,7 @@ func (r repairer) register(ctx context.Context) error {
 	if err := system.RunAll(ctx, h, []string{"systemctl", "restart", "kubelet.service"}); err != nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, r.ScaleTimeout(registerTimeout))
+	waiting, cancel := timing.WithTimeout(ctx, r.ScaleTimeout(registerTimeout), timing.SurveyTrips)
 	defer cancel()
 	err = phase.Wait(waiting, gate.NodeRegistered(r.Session, r.ih))
 	switch {

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
@@ -39,6 +40,7 @@ func (k *Kit) Survey(ctx context.Context) error { return k.survey(ctx, k.PlansAs
 func (k *Kit) SurveyForPreview(ctx context.Context) error { return k.survey(ctx, true) }
 
 func (k *Kit) survey(ctx context.Context, preview bool) (err error) {
+	ctx = phase.Reusing(ctx)
 	if k.Facts, err = gatherHostFacts(ctx, k.Session); err != nil {
 		return err
 	}

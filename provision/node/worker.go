@@ -107,7 +107,7 @@ func withJoinToken(ctx context.Context, k *Kit, ih inventory.Host, do func(host.
 		return err
 	}
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second)
+		ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), 15*time.Second, timing.SurveyTrips)
 		defer cancel()
 		_, removal := h.Run(ctx, host.Command{Argv: []string{"rm", "-f", kubehost.DiscoveryFile}})
 		err = errors.Join(err, client.DeleteToken(ctx, token), removal)

@@ -31,6 +31,7 @@ func Pause(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	case <-t.C:
+		Forget(ctx)
 		return true
 	}
 }

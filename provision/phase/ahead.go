@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // LookAhead returns the stages for a run that will probably change nothing. While the first stage
@@ -45,7 +47,6 @@ type lookAhead struct {
 	cancel context.CancelFunc // nil if it ended before it began
 	ended  atomic.Bool
 	asking sync.WaitGroup
-	shared sync.Map // of AskOnce
 }
 
 // answer is the outcome of one Done or check.
@@ -91,7 +92,7 @@ func (l *lookAhead) askAhead(p *Phase, after *answer) *answer {
 	p.Gate = slices.Clone(p.Gate)
 	for i, c := range own.Gate {
 		passed := l.expect(done, func(ctx context.Context) bool {
-			ctx, cancel := context.WithTimeout(ctx, own.gateTimeout())
+			ctx, cancel := timing.WithTimeout(ctx, own.gateTimeout(), timing.StepTrips)
 			defer cancel()
 			return c.Run(ctx) == nil
 		})
@@ -128,7 +129,7 @@ func (l *lookAhead) expect(after *answer, ask func(context.Context) bool) *answe
 func (l *lookAhead) begin(ctx context.Context) {
 	l.begun.Do(func() {
 		// It outlives the phase that begins it.
-		ctx, l.cancel = context.WithCancel(context.WithValue(withIdle(context.WithoutCancel(ctx)), aheadKey{}, l))
+		ctx, l.cancel = context.WithCancel(context.WithValue(Reusing(WithReadings(withIdle(context.WithoutCancel(ctx)))), aheadKey{}, l))
 		for _, a := range l.answers {
 			l.asking.Go(func() { a.find(ctx) })
 		}
@@ -194,30 +195,3 @@ type aheadKey struct{}
 // Ahead reports whether LookAhead asks, before the phase's turn. The answer may be dropped, so the
 // caller must keep nothing of it.
 func Ahead(ctx context.Context) bool { return ctx.Value(aheadKey{}) != nil }
-
-// AskOnce calls ask. Within one look-ahead, all callers with the same comparable key share the first
-// call's result, which they must not modify.
-func AskOnce[T any](ctx context.Context, key any, ask func() (T, error)) (T, error) {
-	l, ahead := ctx.Value(aheadKey{}).(*lookAhead)
-	if !ahead {
-		return ask()
-	}
-	type result struct {
-		known chan struct{}
-		value T
-		err   error
-	}
-	stored, asked := l.shared.LoadOrStore(key, &result{known: make(chan struct{})})
-	r := stored.(*result)
-	if !asked {
-		r.value, r.err = ask()
-		close(r.known)
-	}
-	select {
-	case <-r.known:
-		return r.value, r.err
-	case <-ctx.Done():
-		var none T
-		return none, ctx.Err()
-	}
-}

@@ -154,6 +154,7 @@ func (pl Planner) step(ctx context.Context, p *Phase, pending []*Phase) (Planned
 		}
 		return step, pl.gate(ctx, p)
 	}
+	ctx = Reusing(ctx) // a plan changes nothing
 	step.WaitsFor = p.waitsFor(pending)
 	var err error
 	switch {

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // The default polling interval grows from pollEvery to maxPollInterval as a wait goes on.
@@ -212,6 +213,7 @@ func (r *Runner) done(ctx context.Context, p *Phase) (bool, error) {
 }
 
 func (r *Runner) act(ctx context.Context, p *Phase) error {
+	endReadings(ctx)
 	if err := r.needs(ctx, p); err != nil {
 		return err
 	}
@@ -228,7 +230,7 @@ func (r *Runner) act(ctx context.Context, p *Phase) error {
 func (r *Runner) needs(ctx context.Context, p *Phase) error {
 	ctx, stop := r.stoppableContext(ctx, 0)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, DefaultGateTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, DefaultGateTimeout, timing.StepTrips)
 	defer cancel()
 	for _, c := range p.Needs {
 		if err := c.Run(ctx); err != nil {
@@ -243,7 +245,7 @@ func (r *Runner) undo(ctx context.Context, p *Phase, cause error) error {
 		return cause
 	}
 	emit(ctx, Event{Kind: Undoing, Message: cause.Error()})
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoBudget)
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), undoBudget, timing.StepTrips)
 	defer cancel()
 	if err := p.Undo(ctx); err != nil {
 		return errors.Join(cause, fmt.Errorf("roll back: %w", err))
@@ -260,7 +262,7 @@ func (r *Runner) gate(ctx context.Context, p *Phase, skipped bool) error {
 	}
 	ctx, stop := r.stoppableContext(ctx, grace)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, p.gateTimeout())
+	ctx, cancel := timing.WithTimeout(ctx, p.gateTimeout(), timing.StepTrips)
 	defer cancel()
 	for _, c := range p.Gate {
 		if err := Wait(ctx, c); err != nil {
@@ -324,10 +326,8 @@ func Wait(ctx context.Context, c Check) error {
 			Await(ctx, text)
 			said, at = text, time.Now()
 		}
-		select {
-		case <-ctx.Done():
+		if !Pause(ctx, c.poll(time.Since(began))) {
 			return fmt.Errorf("waiting for %s: %w; last seen: %w", c.Name, ctx.Err(), err)
-		case <-time.After(c.poll(time.Since(began))):
 		}
 	}
 }

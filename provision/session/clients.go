@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // API returns a client for a host's API server, using the host's admin kubeconfig.
@@ -37,7 +38,7 @@ func (s *Session) API(ctx context.Context, ih inventory.Host) (*kube.Client, err
 	if err != nil {
 		return nil, failure.OnHost(ih.Name, err)
 	}
-	client, err := kube.NewClient(h, net.JoinHostPort(ih.IP().String(), layout.APIPort), kubeconfig, s.checkMayChange)
+	client, err := kube.NewClientOver(timing.LinkOf(ctx), h, net.JoinHostPort(ih.IP().String(), layout.APIPort), kubeconfig, s.checkMayChange)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", ih.Name, err)
 	}

@@ -25,7 +25,7 @@ func SSH(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir st
 func Connect(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) *Session {
 	s := newSession(c, baseDir)
 	s.dialHosts(ctx, c.Spec.Hosts, dial)
-	s.Etcd = s.etcdClientFor(c)
+	s.Etcd, s.logins = s.etcdClientFor(c), loggedInNow(ctx)
 	return s
 }
 

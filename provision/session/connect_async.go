@@ -119,13 +119,16 @@ func (s *Session) wakeWaiters(name string) {
 	}
 }
 
-// logins is how a session that connects in the background follows the link.
+// logins is how a session's rounds of status follow the link.
 type logins struct {
 	link  *timing.Link
 	fixed bool          // the user has set the total time, which neither link nor logins extend
 	ended chan struct{} // closed when the hosts that answer have logged in
 	at    time.Time     // when that was; read it after ended
 }
+
+// loggedInNow is for a session that has waited for all its logins.
+func loggedInNow(ctx context.Context) logins { return logins{link: timing.LinkOf(ctx), at: time.Now()} }
 
 // stretch returns the link by which waits grow, or nil.
 func (l *logins) stretch() *timing.Link {

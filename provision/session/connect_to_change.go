@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // How long the other dials wait for the first master to report its lock holder: before and
@@ -17,8 +18,12 @@ const (
 	lockHolderTimeout = 10 * time.Second
 )
 
+// farGreeting is how late a banner shows that the first master's login would delay the others by seconds.
+const farGreeting = 50 * time.Millisecond
+
 // ConnectToChange is Connect for a workflow that changes the cluster. It asks the first
 // master before it dials the others, so a held lock returns *LockedError after one login.
+// From far away, the logins overlap.
 // This is only an early check: the workflow must still take the lock.
 func ConnectToChange(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dial) (*Session, error) {
 	s := newSession(c, baseDir)
@@ -47,18 +52,22 @@ func ConnectToChange(ctx context.Context, c *inventory.Cluster, baseDir string, 
 		_ = s.Close() // nothing was done
 		return nil, s.lockError(busy)
 	}
+	s.logins = loggedInNow(ctx)
 	return s, nil
 }
 
 // awaitLockHolder waits for the first master to report its lock holder. known is false on timeout.
 func awaitLockHolder(holder <-chan *host.BusyError, greeted <-chan struct{}) (busy *host.BusyError, known bool) {
-	timeout := time.NewTimer(headStart)
+	began, timeout := time.Now(), time.NewTimer(headStart)
 	defer timeout.Stop()
 	for {
 		select {
 		case busy = <-holder:
 			return busy, true
 		case <-greeted:
+			if time.Since(began) > farGreeting {
+				return nil, false
+			}
 			timeout.Reset(lockHolderWait)
 			greeted = nil
 		case <-timeout.C:
@@ -74,7 +83,7 @@ func (s *Session) lockHolder(ctx context.Context, ih inventory.Host) *host.BusyE
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lockHolderTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, lockHolderTimeout, timing.ReadTrips)
 	defer cancel()
 	busy, _ := h.Holder(ctx)
 	return busy

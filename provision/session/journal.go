@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Entry is one line of an operation's journal. A journal has a begin entry, the run's
@@ -124,7 +125,7 @@ const journalSyncTimeout = time.Second
 // awaitSynced waits, up to journalSyncTimeout, until one master has the start of the running
 // phases on disk.
 func (j *journal) awaitSynced(ctx context.Context) {
-	late := time.NewTimer(journalSyncTimeout)
+	late := time.NewTimer(timing.LinkOf(ctx).Allow(journalSyncTimeout, timing.CallTrips))
 	defer late.Stop()
 	for {
 		j.mu.Lock()
@@ -171,7 +172,7 @@ func (j *journal) end(ctx context.Context, s *Session, tally phase.Tally, err er
 		}
 	}
 	j.write(Entry{Event: phase.Event{Time: time.Now().UTC(), Kind: EntryEnd}, End: &e}, true)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushBudget)
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), flushBudget, timing.HandshakeTrips)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, h := range j.to {

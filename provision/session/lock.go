@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // ErrReadOnly means that a plan tried to change something, which is a bug.
@@ -202,7 +203,7 @@ const (
 // cannot have expired. After this process was suspended, it waits for new confirmations.
 func (l *clusterLock) confirm(ctx context.Context) error {
 	l.changes.Add(1)
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, confirmTimeout, timing.SurveyTrips)
 	defer cancel()
 	for {
 		if lost := l.lost(); lost != nil {

@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 )
@@ -17,7 +18,7 @@ func (s *Session) Only(keep func(inventory.Host) bool, lost ...inventory.Host) *
 	c.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(ih inventory.Host) bool { return !keep(ih) })
 	subset := newSession(&c, s.BaseDir)
 	subset.Operation, subset.Operator, subset.lock, subset.readOnly = s.Operation, s.Operator, s.lock, s.readOnly
-	subset.Log = s.Log
+	subset.Log, subset.logins.link, subset.logins.at = s.Log, s.logins.stretch(), time.Now()
 	s.mu.Lock()
 	subset.leftOut = s.leftOut
 	for _, ih := range c.Spec.Hosts {

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/phase"
@@ -30,12 +31,25 @@ func (s *Session) verdictAhead(ctx context.Context, want quorum.Want, budget tim
 				giveUp()
 			}
 		}
-		return s.Etcd.Gate(ctx, least, budget)
+		v, err := s.Etcd.Gate(ctx, least, budget)
+		return withoutLatencies(v), err
 	})
 	if miss := want.Check(v); err == nil && miss != nil {
 		err = miss.Err(want, v, nil)
 	}
 	return v, err
+}
+
+// withoutLatencies drops the warnings of slow requests. A look-ahead loads the hosts and the link
+// with all its questions at once, so it would warn of itself.
+func withoutLatencies(v quorum.Verdict) quorum.Verdict {
+	v.Crossed = slices.DeleteFunc(v.Crossed, func(c quorum.Crossing) bool {
+		if c.Unit == "seconds" {
+			v.Warnings = slices.DeleteFunc(v.Warnings, func(text string) bool { return text == c.Text })
+		}
+		return c.Unit == "seconds"
+	})
+	return v
 }
 
 // AwaitVerdict polls etcd until want holds. A phase that changed nothing reuses a recent

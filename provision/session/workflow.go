@@ -64,6 +64,7 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 		if err := locked.awaitEarlierSteps(ctx, run); err != nil {
 			return err
 		}
+		ctx = phase.WithReadings(ctx) // the decision, the approved plan's check and the run read the hosts once
 		stages, err := job.decide(ctx)
 		if err != nil {
 			return err
@@ -102,6 +103,7 @@ func (w Workflow) checkApproved(ctx context.Context, s *Session, approved *Plan)
 }
 
 func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planner) (Plan, error) {
+	ctx = phase.WithReadings(ctx)
 	view := s.Only(func(inventory.Host) bool { return true })
 	defer view.cleanUp()
 	view.lock = nil // a plan counts no changes and reuses no proof of quorum

@@ -13,7 +13,7 @@ func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 func TestEndlessOutputIsBounded(t *testing.T) {
 	t.Parallel()
-	if _, _, err := readUntil(zeros{}, "mark", 3); !errors.Is(err, errTooLarge) {
+	if _, _, err := readUntil(&stream{Reader: zeros{}}, "mark", 3); !errors.Is(err, errTooLarge) {
 		t.Errorf("by a shell: %v", err)
 	}
 	var s outputBuffer

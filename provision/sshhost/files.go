@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // The scripts are constant; what varies is given to them as arguments.
@@ -46,18 +48,14 @@ const maxArguments = 64 << 10
 
 // ReadFile returns a file's bytes, read as root; a missing file is fs.ErrNotExist. The
 // first few reads use an open shell. Later ones use SFTP, which costs a login and sudo
-// once, but no process per file.
+// once, but no process per file. From far away all use a shell, which takes one round trip, not three.
 func (h *SSH) ReadFile(ctx context.Context, name string) ([]byte, error) {
-	type file struct {
-		on   *SSH
-		name string
-	}
-	content, err := phase.AskOnce(ctx, file{h, name}, func() ([]byte, error) { return h.readFile(ctx, name) })
+	content, err := phase.AskOnce(ctx, h.question("read", name), func() ([]byte, error) { return h.readFile(ctx, name) })
 	return bytes.Clone(content), err
 }
 
 func (h *SSH) readFile(ctx context.Context, name string) ([]byte, error) {
-	if h.facts.SFTPServer == "" || h.readsByShell() {
+	if h.facts.SFTPServer == "" || h.readsByShell(ctx) {
 		return h.readByCommand(ctx, name)
 	}
 	began := time.Now()
@@ -83,18 +81,25 @@ func (h *SSH) readFile(ctx context.Context, name string) ([]byte, error) {
 // fewReads is how many reads through a shell are cheaper than starting an SFTP server.
 const fewReads = 8
 
-func (h *SSH) readsByShell() bool {
+func (h *SSH) readsByShell(ctx context.Context) bool {
+	far := timing.LinkOf(ctx).Far()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.cur != nil && !h.cur.noShells.Load() && h.reads.Add(1) <= fewReads
+	return h.cur != nil && !h.cur.noShells.Load() && (far || h.reads.Add(1) <= fewReads)
 }
 
 // readByCommand reads a file without SFTP. It reports why a read fails, where SFTP says
 // only "failure", and lets preflight inspect hosts that lack sftp-server.
 func (h *SSH) readByCommand(ctx context.Context, name string) ([]byte, error) {
-	out, err := h.Query(ctx, "cat", "--", name)
-	if run := new(*host.RunError); errors.As(err, run) {
-		out, err = h.Query(ctx, script(readScript, "read", name)...)
+	plain, explaining := execution{argv: []string{"cat", "--", name}}, execution{argv: script(readScript, "read", name), quick: true}
+	var out []byte
+	var err error
+	far := timing.LinkOf(ctx).Far() // then a process costs less than a second round trip
+	if !far {
+		out, err = h.query(ctx, plain)
+	}
+	if far || errors.As(err, new(*host.RunError)) {
+		out, err = h.query(ctx, explaining)
 	}
 	if err != nil {
 		return nil, h.fileError("read", name, err)
@@ -122,6 +127,14 @@ func (h *SSH) fileError(verb, name string, err error) error {
 // entry. It follows symbolic links, except dangling ones. Sum is filled for regular files
 // only.
 func (h *SSH) Stat(ctx context.Context, paths ...string) (map[string]host.FileInfo, error) {
+	found, err := phase.AskOnce(ctx, h.question("stat", paths...), func() (map[string]host.FileInfo, error) { return h.stat(ctx, paths) })
+	return maps.Clone(found), err
+}
+
+// sumsDir is where a host remembers the checksums of its programs until its next boot; see stat.sh.
+const sumsDir = "/run/ha-install-sums"
+
+func (h *SSH) stat(ctx context.Context, paths []string) (map[string]host.FileInfo, error) {
 	found := map[string]host.FileInfo{}
 	for len(paths) > 0 {
 		n := chunk(paths)
@@ -149,10 +162,16 @@ func chunk(args []string) int {
 func (h *SSH) statSome(ctx context.Context, text, how string, paths []string, found map[string]host.FileInfo) error {
 	var out []byte
 	errs := &tail{max: maxArguments * 4}
-	argv := script(text, "stat", paths...)
+	x := execution{argv: script(text, "stat", paths...), stderr: errs, fenced: how}
+	if how == "" { // an upload is judged by the bytes themselves
+		x.env = map[string]string{"SUMS": h.sumsDir}
+		if h.fence.Load() != nil { // a verb that takes no lock leaves nothing on a host
+			x.env["KEEP_SUMS"] = "yes"
+		}
+	}
 	err := h.idempotent(ctx, func(l *link) (err error) {
 		*errs = tail{max: errs.max}
-		out, err = h.exec(ctx, l, execution{argv: argv, stderr: errs, fenced: how})
+		out, err = h.exec(ctx, l, x)
 		return err
 	})
 	if err == nil {

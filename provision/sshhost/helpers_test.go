@@ -49,6 +49,7 @@ func inTemporary(t testing.TB, h *SSH) {
 	t.Helper()
 	dir := t.TempDir()
 	h.stepsDir, h.lockDir, h.journalDir = filepath.Join(dir, "steps"), filepath.Join(dir, "lock"), filepath.Join(dir, "journal")
+	h.sumsDir = filepath.Join(dir, "sums")
 }
 
 func must[T any](t testing.TB) func(T, error) T {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 var (
@@ -79,7 +80,7 @@ func (h *SSH) Lock(ctx context.Context, who host.Holder, hooks host.LockHooks) (
 
 // take opens a session and acquires the lock. It also returns the host's epoch.
 func (d *heldLock) take(ctx context.Context) (*holdSession, string, error) {
-	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, lockTimeout, timing.SurveyTrips)
 	defer cancel()
 	name := d.h.cfg.Name
 	text, err := json.Marshal(d.who)
@@ -391,7 +392,7 @@ func (s *holdSession) close(ctx context.Context) {
 	if ctx.Err() == nil {
 		return
 	}
-	late := time.NewTimer(exitGrace)
+	late := time.NewTimer(timing.LinkOf(ctx).Allow(exitGrace, timing.CallTrips))
 	defer late.Stop()
 	for {
 		select {

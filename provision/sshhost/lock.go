@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Epoch implements Lock.
@@ -16,7 +17,7 @@ func (d *heldLock) Epoch() string { return d.epoch }
 // Raise implements Lock.
 func (d *heldLock) Raise(ctx context.Context, epoch string) error {
 	name := d.h.cfg.Name
-	ctx, cancel := context.WithTimeout(ctx, raiseTimeout+lockTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, raiseTimeout+lockTimeout, timing.CallTrips)
 	defer cancel()
 	d.mu.Lock()
 	d.raised = epoch

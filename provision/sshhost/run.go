@@ -35,22 +35,28 @@ const stderrKept = 4 << 10
 // Query runs a command that changes nothing, as root, and returns its standard
 // output. It runs again on a new connection when the old one was lost.
 func (h *SSH) Query(ctx context.Context, argv ...string) ([]byte, error) {
-	type question struct {
-		to   *SSH
-		argv string
-	}
-	out, err := phase.AskOnce(ctx, question{h, strings.Join(argv, "\x00")}, func() ([]byte, error) { return h.query(ctx, argv) })
+	out, err := phase.AskOnce(ctx, h.question("query", argv...), func() ([]byte, error) { return h.query(ctx, execution{argv: argv}) })
 	return bytes.Clone(out), err
 }
 
-func (h *SSH) query(ctx context.Context, argv []string) ([]byte, error) {
+// question is a key of phase.AskOnce.
+type question struct {
+	to          *SSH
+	kind, about string
+}
+
+func (h *SSH) question(kind string, about ...string) question {
+	return question{h, kind, strings.Join(about, "\x00")}
+}
+
+func (h *SSH) query(ctx context.Context, x execution) ([]byte, error) {
 	var out []byte
 	err := h.idempotent(ctx, func(l *link) (err error) {
-		out, err = h.exec(ctx, l, execution{argv: argv})
+		out, err = h.exec(ctx, l, x)
 		return err
 	})
 	if err != nil {
-		return nil, h.named(argv, err)
+		return nil, h.named(x.argv, err)
 	}
 	return out, nil
 }
@@ -103,6 +109,7 @@ type execution struct {
 	stderr io.Writer // in addition to what an error keeps
 	sent   *bool     // set when the command may have reached the host
 	fenced string    // fence mode; "" if the command changes nothing
+	quick  bool      // a query that takes no time on the host
 }
 
 // commandLine is what sshd hands to the user's login shell.
@@ -156,6 +163,7 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 	}
 	var under *fence
 	if x.fenced != "" {
+		phase.Forget(ctx)
 		under = h.fence.Load()
 	}
 	if err := under.ask(ctx); err != nil {

@@ -8,12 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // rootShell is a root shell that runs one query after another. A separate session costs a
@@ -21,7 +24,7 @@ import (
 // each has its own line in sudo's log.
 type rootShell struct {
 	in        io.WriteCloser
-	out, errs io.Reader
+	out, errs stream
 	ended     chan error // receives the session's result once
 	signal    func(ssh.Signal) error
 	release   func()
@@ -35,17 +38,15 @@ func (h *SSH) queryInShell(ctx context.Context, l *link, x execution) (out []byt
 	if err != nil {
 		return nil, true, err
 	}
-	shell, err := l.sessions.shell(ctx, func() (*rootShell, error) { return h.openShell(ctx, l) })
-	if err != nil {
-		return nil, ctx.Err() != nil, ctx.Err()
+	var a answer
+	if (x.quick || phase.Reuses(ctx)) && timing.LinkOf(ctx).Far() {
+		a, answered = h.askInConvoy(ctx, l, line)
 	}
-	a, err := shell.ask(ctx, line)
-	if err != nil {
-		l.sessions.abandoned()
-		go shell.abandon()
-		return nil, ctx.Err() != nil, ctx.Err()
+	if !answered {
+		if a, err = h.askAlone(ctx, l, line); err != nil {
+			return nil, ctx.Err() != nil, ctx.Err()
+		}
 	}
-	l.sessions.putIdle(shell)
 	if x.stderr != nil {
 		_, _ = x.stderr.Write(a.errs)
 	}
@@ -55,6 +56,30 @@ func (h *SSH) queryInShell(ctx context.Context, l *link, x execution) (out []byt
 		return nil, true, &host.RunError{Host: h.cfg.Name, Argv: x.argv, Code: a.code, Stderr: withoutNoise(said.String())}
 	}
 	return a.out, true, nil
+}
+
+// askAlone has a shell to itself until the answer has come.
+func (h *SSH) askAlone(ctx context.Context, l *link, line string) (answer, error) {
+	if err := ctx.Err(); err != nil {
+		return answer{}, err
+	}
+	shell, err := l.sessions.shell(ctx, func() (*rootShell, error) { return h.openShell(ctx, l) })
+	if err != nil {
+		return answer{}, err
+	}
+	a, err := shell.ask(ctx, line)
+	l.sessions.giveBack(shell, err)
+	return a, err
+}
+
+// giveBack pools a shell, or abandons it after an error.
+func (l *limiter) giveBack(shell *rootShell, err error) {
+	if err == nil {
+		l.putIdle(shell)
+		return
+	}
+	l.abandoned()
+	go shell.abandon()
 }
 
 // shellStartTimeout bounds the start of a shell. A ForceCommand or a start-up file may block
@@ -77,8 +102,8 @@ func (h *SSH) openShell(ctx context.Context, l *link) (*rootShell, error) {
 	r := &rootShell{ended: make(chan error, 1), signal: s.Signal, release: release}
 	var failed [3]error
 	r.in, failed[0] = s.StdinPipe()
-	r.out, failed[1] = s.StdoutPipe()
-	r.errs, failed[2] = s.StderrPipe()
+	r.out.Reader, failed[1] = s.StdoutPipe()
+	r.errs.Reader, failed[2] = s.StderrPipe()
 	if err := cmp.Or(err, failed[0], failed[1], failed[2]); err != nil {
 		release()
 		return nil, err
@@ -93,7 +118,7 @@ func (h *SSH) openShell(ctx context.Context, l *link) (*rootShell, error) {
 	}()
 	greeted := make(chan error, 1)
 	go func() {
-		before, _, err := readUntil(r.out, mark, 0)
+		before, _, err := readUntil(&r.out, mark, 0)
 		if err == nil && len(before) > 0 {
 			err = errors.New("something is printed before every command")
 		}
@@ -101,7 +126,7 @@ func (h *SSH) openShell(ctx context.Context, l *link) (*rootShell, error) {
 	}()
 	select {
 	case err = <-greeted:
-	case <-time.After(shellStartTimeout):
+	case <-time.After(timing.LinkOf(ctx).Allow(shellStartTimeout, timing.HandshakeTrips)):
 		err = errors.New("the shell did not start")
 	}
 	if err != nil {
@@ -141,28 +166,41 @@ type answer struct {
 	code      int
 }
 
+// marks enclose the output of one command line: leftover processes of earlier queries may print too.
+type marks struct{ begin, end string }
+
+func newMarks() marks { return marks{rand.Text(), rand.Text()} }
+
 // ask runs one command line. After an error the shell is unusable.
 func (r *rootShell) ask(ctx context.Context, line string) (answer, error) {
-	begin, end := rand.Text(), rand.Text() // leftover processes of earlier queries may print too
-	// exec runs the program even if the shell has a builtin of that name.
-	question := fmt.Sprintf("printf %s\nprintf %s >&2\n(exec %s) </dev/null\nset -- $?\nprintf %%s%%03d %s $1\nprintf %%s%%03d %s $1 >&2\n",
-		begin, begin, line, end, end)
+	m := newMarks()
+	go r.send(line, m)
+	return r.receive(ctx, m)
+}
+
+func (r *rootShell) send(line string, m marks) {
+	// exec runs the program even if the shell has a builtin of that name. The readers notice a failed write.
+	_, _ = fmt.Fprintf(r.in, "printf %s\nprintf %s >&2\n(exec %s) </dev/null\nset -- $?\nprintf %%s%%03d %s $1\nprintf %%s%%03d %s $1 >&2\n",
+		m.begin, m.begin, line, m.end, m.end)
+}
+
+// receive reads the answer to the oldest line that was sent.
+func (r *rootShell) receive(ctx context.Context, m marks) (answer, error) {
 	type part struct {
 		text []byte
 		code int
 		err  error
 	}
-	read := func(from io.Reader) <-chan part {
+	read := func(from *stream) <-chan part {
 		to := make(chan part, 1)
 		go func() {
-			text, code, err := readUntil(from, end, len("000"))
-			_, text, _ = bytes.Cut(text, []byte(begin))
+			text, code, err := readUntil(from, m.end, len("000"))
+			_, text, _ = bytes.Cut(text, []byte(m.begin))
 			to <- part{text, code, err}
 		}()
 		return to
 	}
-	outs, errs := read(r.out), read(r.errs)
-	go func() { _, _ = io.WriteString(r.in, question) }() // the readers notice a failed write
+	outs, errs := read(&r.out), read(&r.errs)
 	var a answer
 	for range 2 {
 		var p part
@@ -181,8 +219,23 @@ func (r *rootShell) ask(ctx context.Context, line string) (answer, error) {
 	return a, nil
 }
 
+// stream is an output of a shell.
+type stream struct {
+	io.Reader
+	early []byte // of the next answer, read together with the last one
+}
+
+func (s *stream) Read(p []byte) (int, error) {
+	if len(s.early) == 0 {
+		return s.Reader.Read(p)
+	}
+	n := copy(p, s.early)
+	s.early = s.early[n:]
+	return n, nil
+}
+
 // readUntil reads up to mark. It returns the text before it and the fixed-width number after it.
-func readUntil(r io.Reader, mark string, digits int) (text []byte, number int, err error) {
+func readUntil(r *stream, mark string, digits int) (text []byte, number int, err error) {
 	var got bytes.Buffer
 	chunk := make([]byte, 32<<10)
 	for {
@@ -191,6 +244,7 @@ func readUntil(r io.Reader, mark string, digits int) (text []byte, number int, e
 		got.Write(chunk[:n])
 		if at := bytes.Index(got.Bytes()[seen:], []byte(mark)); at >= 0 && seen+at+len(mark)+digits <= got.Len() {
 			text, behind := got.Bytes()[:seen+at], got.Bytes()[seen+at+len(mark):]
+			r.early = slices.Concat(behind[digits:], r.early)
 			if digits > 0 {
 				number, err = strconv.Atoi(string(behind[:digits]))
 				return text, number, err

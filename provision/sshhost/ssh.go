@@ -20,8 +20,8 @@ type SSH struct {
 	cfg          sshconn.Config
 	asksPassword bool // sudo does; set by Dial
 	// Tests override these.
-	stepsDir, lockDir, journalDir string
-	lockExpiry                    time.Duration
+	stepsDir, lockDir, journalDir, sumsDir string
+	lockExpiry                             time.Duration
 
 	fence atomic.Pointer[fence] // guards changes; nil until the epoch is raised
 	reads atomic.Int64          // files read so far
@@ -30,6 +30,7 @@ type SSH struct {
 	cur     *link
 	dialing chan struct{} // closed when the dial under way has ended
 	closed  bool
+	redial  context.CancelFunc // ends the latest dial that may outlast its caller
 	facts   Facts
 }
 
@@ -40,6 +41,9 @@ type link struct {
 	*sshconn.Conn
 	sessions *limiter
 	noShells atomic.Bool // every query gets its own session
+
+	convoyMu sync.Mutex
+	convoy   *convoy // that quick queries may join
 
 	sftpMu sync.Mutex
 	sftp   *sftpSession
@@ -58,7 +62,7 @@ var errClosed = errors.New("the host is closed")
 // Dial connects, verifies the host key and checks root access. It returns *HostKeyError,
 // *AuthError, *UnreachableError, *SudoError or a configuration error.
 func Dial(ctx context.Context, cfg sshconn.Config) (*SSH, error) {
-	h := &SSH{cfg: cfg.WithDefaults(), stepsDir: host.StepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, lockExpiry: host.LockExpiry}
+	h := &SSH{cfg: cfg.WithDefaults(), stepsDir: host.StepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, sumsDir: sumsDir, lockExpiry: host.LockExpiry}
 	l, err := h.link(ctx)
 	if err != nil {
 		return nil, err
@@ -82,6 +86,9 @@ func (h *SSH) Close() error {
 	h.closed = true
 	l := h.cur
 	h.cur = nil
+	if h.redial != nil {
+		h.redial()
+	}
 	h.mu.Unlock()
 	if l != nil {
 		l.Shut(errClosed)
@@ -113,7 +120,11 @@ func (h *SSH) link(ctx context.Context) (*link, error) {
 		}
 		ended := make(chan struct{})
 		h.dialing = ended
+		again := h.cur != nil
 		h.mu.Unlock()
+		if again {
+			return h.dialAgain(ctx, ended)
+		}
 		return h.dial(ctx, ended)
 	}
 }

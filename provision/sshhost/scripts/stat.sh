@@ -1,11 +1,38 @@
+# shellcheck shell=sh
 # Describes the paths that are given: "<raw mode, hex> <size> <mtime> <path>"
 # for each that is there, a line "--", then "<SHA-256>  <path>" (or " *") for regular
 # files; every record ends with NUL. A missing path is told on standard error.
+# The directory $SUMS, if set, has the sums of large programs; with $KEEP_SUMS, new ones are added.
+
+# Every write changes a file's ctime, which no program can set back.
+stamp() { stat -L -c '%d-%i %s %Z %z' -- "$1" 2>/dev/null; }
+
+# learn hashes the program $1 and keeps the sum. It leaves out a file that has just changed: a
+# second write in the same tick of the clock would go unnoticed.
+learn() {
+	[ -n "${KEEP_SUMS-}" ] && [ $(($(date +%s) - changed)) -gt 2 ] || return 1
+	sum=$(openssl dgst -sha256 -r <"$1" || sha256sum <"$1") && [ "$(stamp "$1")" = "$now" ] || return 1
+	sum=${sum%% *}
+	(umask 077 && mkdir -p -- "$SUMS" && printf '%s %s\n' "$sum" "$now" >"$record")
+	return 0
+}
+
+# remembered prints the sum of $1, or fails.
+remembered() {
+	[ -n "${SUMS-}" ] && [ -x "$1" ] && now=$(stamp "$1") || return 1
+	record=$SUMS/${now%% *} size=${now#* }
+	changed=${size#* } size=${size%% *}
+	changed=${changed%% *}
+	[ "$size" -ge 1048576 ] || return 1
+	{ read -r sum was <"$record" && [ "$was" = "$now" ] || learn "$1"; } 2>/dev/null || return 1
+	printf '%s  %s\0' "$sum" "$1"
+}
+
 stat -L --printf '%f %s %Y %n\0' -- "$@"
 printf -- '--\0'
 n=$#
 for f in "$@"; do
-	if [ -f "$f" ]; then set -- "$@" "$f"; fi
+	if [ -f "$f" ] && ! remembered "$f"; then set -- "$@" "$f"; fi
 	if [ -L "$f" ] && [ ! -e "$f" ]; then stat --printf '%f %s %Y %n\0' -- "$f"; fi
 done
 shift "$n"

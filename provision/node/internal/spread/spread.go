@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -273,7 +274,7 @@ func (r *Run) tell(ctx context.Context, kind int, text string) {
 // Close stops the hosts' servers and deletes their archives. No transfer may be under way. Later
 // ones start the servers again.
 func (r *Run) Close(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, withdrawTimeout, timing.ReadTrips)
 	defer cancel()
 	var all sync.WaitGroup
 	defer all.Wait()
