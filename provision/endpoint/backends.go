@@ -17,6 +17,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -122,21 +124,43 @@ func answeringBackends(ctx context.Context, s *session.Session, h host.Reader, t
 	if err != nil {
 		return nil, err
 	}
+	// From far away, hosts that connect one by one stay in lockstep. Each would then keep reaching the
+	// same backend of a round robin.
+	atOnce := 1
+	if timing.LinkOf(ctx).Far() {
+		atOnce = max(1, 2*len(byFingerprint))
+	}
 	answered := map[string]bool{}
-	for range tries {
-		served, err := ServedFingerprint(ctx, h, s.Endpoint(), ca)
+	for ; tries > 0; tries -= atOnce {
+		all, err := servedFingerprints(ctx, h, s.Endpoint(), ca, atOnce)
 		if err != nil {
 			return nil, err
 		}
-		name, known := byFingerprint[served]
-		if !known {
-			return nil, fmt.Errorf("a backend that is not a master in the inventory answers at %s: certificate %s", s.Endpoint(), served)
+		for _, served := range all {
+			name, known := byFingerprint[served]
+			if !known {
+				return nil, fmt.Errorf("a backend that is not a master in the inventory answers at %s: certificate %s", s.Endpoint(), served)
+			}
+			answered[name] = true
 		}
-		if answered[name] = true; len(answered) == len(byFingerprint) {
+		if len(answered) == len(byFingerprint) {
 			break
 		}
 	}
 	return slices.Sorted(maps.Keys(answered)), nil
+}
+
+// servedFingerprints makes n handshakes at once.
+func servedFingerprints(ctx context.Context, d kube.Dialer, address string, ca *x509.CertPool, n int) ([]string, error) {
+	served := make([]string, n)
+	var all errgroup.Group
+	for i := range served {
+		all.Go(func() (err error) {
+			served[i], err = ServedFingerprint(ctx, d, address, ca)
+			return err
+		})
+	}
+	return served, all.Wait()
 }
 
 // CheckAllBackendsAnswer checks that ih reaches every master through the endpoint. This detects a
