@@ -23,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/fields"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Source is one master of the cluster to describe. The other hosts are reached in the same way.
@@ -93,7 +94,7 @@ func (from Source) draft(ctx context.Context) (*inventory.Cluster, error) {
 		return nil, refusal("the API server listens on port "+port, "ha-install expects "+layout.APIPort+" on every master", keepItsTool)
 	}
 	advertised := cmp.Or(strings.Join(flags["advertise-address"], ""), from.Address)
-	client, err := kube.NewClient(h, net.JoinHostPort(advertised, layout.APIPort), kubeconfig, func(context.Context) error { return session.ErrReadOnly })
+	client, err := kube.NewClientOver(timing.LinkOf(ctx), h, net.JoinHostPort(advertised, layout.APIPort), kubeconfig, func(context.Context) error { return session.ErrReadOnly })
 	if err != nil {
 		return nil, err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // The components, by their process names, which Linux cuts at 15 characters.
@@ -91,7 +92,7 @@ type proxyConfig struct {
 const gatherTimeout = time.Minute
 
 func gather(ctx context.Context, s *session.Session, ih inventory.Host) facts {
-	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, gatherTimeout, timing.StepTrips)
 	defer cancel()
 	var out []byte
 	h, err := s.Host(ih.Name)

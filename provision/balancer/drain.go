@@ -35,7 +35,7 @@ const (
 // Drain drains a master on every balancer, once all other masters are up there.
 // Masters named in lost need not be up.
 func Drain(ctx context.Context, s *session.Session, ih inventory.Host, lost ...string) error {
-	waiting, cancel := context.WithTimeout(ctx, otherBackendsTimeout)
+	waiting, cancel := timing.WithTimeout(ctx, otherBackendsTimeout, timing.SurveyTrips)
 	defer cancel()
 	var last error
 	err := phase.Wait(waiting, phase.Check{Name: "the balancers to have all other masters", Run: func(ctx context.Context) error {

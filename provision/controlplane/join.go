@@ -161,7 +161,7 @@ func ListedAsMaster(ctx context.Context, s *session.Session, ih inventory.Host) 
 		}
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, etcd.PreGateBudget)
+	ctx, cancel := timing.WithTimeout(ctx, etcd.PreGateBudget, timing.StepTrips)
 	defer cancel()
 	err = phase.Wait(ctx, phase.Check{Name: "the API to report on node " + ih.Name, Run: ask})
 	return is, err
@@ -182,7 +182,7 @@ func restartJoin(ctx context.Context, k *node.Kit, ih inventory.Host, found join
 // reinstalls the node files and secrets. etcd's directory is moved aside, never deleted.
 func rollBackJoin(ctx context.Context, k *node.Kit, ih inventory.Host, found joinFacts) error {
 	if found.member != nil {
-		removing, cancel := context.WithTimeout(ctx, etcd.PreGateBudget)
+		removing, cancel := timing.WithTimeout(ctx, etcd.PreGateBudget, timing.StepTrips)
 		defer cancel()
 		if err := k.Etcd.Remove(removing, found.member.ID); err != nil {
 			return fmt.Errorf("removing learner %s: %w", found.member.ID, err)

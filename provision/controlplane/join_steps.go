@@ -201,7 +201,7 @@ func addMember(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	if err != nil {
 		return err
 	}
-	adding, cancel := context.WithTimeout(ctx, etcd.PreGateBudget)
+	adding, cancel := timing.WithTimeout(ctx, etcd.PreGateBudget, timing.SurveyTrips)
 	defer cancel()
 	learner, err := k.Etcd.AddLearner(adding, op.PeerURL, ih.Name)
 	if err != nil {
@@ -222,7 +222,7 @@ const (
 
 // awaitKubelet waits for a newly started kubelet. It fails early on a crash loop.
 func awaitKubelet(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	ctx, cancel := context.WithTimeout(ctx, kubeletBudget)
+	ctx, cancel := timing.WithTimeout(ctx, kubeletBudget, timing.SurveyTrips)
 	defer cancel()
 	healthy := gate.KubeletHealthy(s, ih)
 	return phase.Wait(ctx, phase.Check{Name: healthy.Name, Run: func(ctx context.Context) error {
@@ -271,7 +271,7 @@ func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id quor
 	if err := awaitKubelet(ctx, k.Session, ih); err != nil {
 		return err
 	}
-	starting, cancel := context.WithTimeout(ctx, promoteBudget)
+	starting, cancel := timing.WithTimeout(ctx, promoteBudget, timing.SurveyTrips)
 	defer cancel()
 	if err := installFinalManifests(starting, k, ih, id); err != nil {
 		return err
@@ -282,7 +282,7 @@ func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id quor
 	if _, err := gate.Allow(ctx, k.Session, quorum.Operation{Kind: quorum.OpPromote, Host: ih.Name, ID: id}, promoteBudget); err != nil {
 		return err
 	}
-	promoting, cancel := context.WithTimeout(ctx, promoteBudget)
+	promoting, cancel := timing.WithTimeout(ctx, promoteBudget, timing.SurveyTrips)
 	defer cancel()
 	return k.Etcd.Promote(promoting, id)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Script prints a host's state. It opens no file that holds a key, a token or a login.
@@ -28,7 +29,7 @@ const hostTimeout = time.Minute
 
 // Collect returns a text for every host, by file name. For a host that does not answer, it is the error.
 func Collect(ctx context.Context, s *session.Session) map[string][]byte {
-	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, hostTimeout, timing.StepTrips)
 	defer cancel()
 	var mu sync.Mutex
 	files := map[string][]byte{}

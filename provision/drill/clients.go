@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // endpointConfig returns an admin client configuration for the endpoint. It dials from
@@ -118,7 +119,7 @@ func (c clients) abandon() {
 
 // reports stops the clients and returns their reports.
 func (c clients) reports(ctx context.Context) ([]probe.Report, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namespaceBudget)
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), namespaceBudget, timing.StepTrips)
 	defer cancel()
 	reports, errs := make([]probe.Report, len(c)), make([]error, len(c))
 	var all sync.WaitGroup

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Thresholds are the limits for passing a scenario. Losing an acknowledged write always fails.
@@ -32,6 +33,7 @@ func (t Thresholds) Judge(r Result) Result {
 	if r.Verdict == LeftOut {
 		return r
 	}
+	t = t.over(r.Link)
 	bad := func(format string, args ...any) { r.Reasons = append(r.Reasons, fmt.Sprintf(format, args...)) }
 	for _, c := range r.Clients {
 		t.client(c, bad)
@@ -63,6 +65,15 @@ func (t Thresholds) Judge(r Result) Result {
 		r.Verdict = Fail
 	}
 	return r
+}
+
+// over adds the round trips that each measured time includes.
+func (t Thresholds) over(link units.Seconds) Thresholds {
+	t.WriteGap += timing.HandshakeTrips * link // a client has to connect again
+	t.Takeover += timing.ReadTrips * link      // starting the failure, and asking who leads
+	t.Pod += timing.ReadTrips * link
+	t.Recovery += timing.StepTrips * link
+	return t
 }
 
 func (t Thresholds) client(c Client, bad func(string, ...any)) {

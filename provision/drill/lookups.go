@@ -87,7 +87,7 @@ func lookUpFromPod(ctx context.Context, client *kube.Client, h host.Host, w kube
 // takeCounts reads and resets the counts of a pod.
 func takeCounts(ctx context.Context, h host.Host, pod kube.ReadyPod, path string) (Lookups, error) {
 	counts := Lookups{Node: h.Name(), From: FromPod}
-	ctx, cancel := context.WithTimeout(ctx, podResponseTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, podResponseTimeout, timing.RequestTrips)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+pod.Address+path, nil)
 	if err != nil {
@@ -120,7 +120,7 @@ func lookUpFromHost(ctx context.Context, h host.Host, server, name string) func(
 			}
 			cancel()
 			counts.Total++
-			counts.Slowest = max(counts.Slowest, units.Seconds(time.Since(began)))
+			counts.Slowest = max(counts.Slowest, units.Seconds(timing.LinkOf(ctx).Discount(time.Since(began), 2)))
 		}
 	})
 	return func(context.Context) (Lookups, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -123,6 +124,9 @@ func (d *drillRun) measure(ctx context.Context, s observedFault, r Result) error
 
 // addResult compares a result with the thresholds and reports it.
 func (d *drillRun) addResult(ctx context.Context, r Result) {
+	if link := timing.LinkOf(ctx); link.Far() {
+		r.Link = units.Seconds(link.Distance())
+	}
 	r = d.options.Thresholds.Judge(r)
 	d.report.Scenarios = append(d.report.Scenarios, r)
 	text := fmt.Sprintf("%s: %s", r.Scenario, r.Verdict)
@@ -157,7 +161,7 @@ func (d *drillRun) inject(ctx context.Context, sc Scenario, victim inventory.Hos
 
 // endInjection ends the injection on a host.
 func (d *drillRun) endInjection(ctx context.Context, h host.Host) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), repairBudget)
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), repairBudget, timing.SurveyTrips)
 	defer cancel()
 	out, err := h.Run(ctx, host.Command{Argv: EndCommand()})
 	if err != nil {
@@ -193,7 +197,7 @@ func (d *drillRun) powerOff(ctx context.Context, victim inventory.Host) (func(co
 // watch waits, up to failoverTimeout, until the victim's leader roles have failed over and pods
 // run again. It fails only if ctx ends.
 func (d *drillRun) watch(ctx context.Context, s observedFault, failed time.Time) ([]Takeover, error) {
-	watching, enough := context.WithTimeout(ctx, failoverTimeout)
+	watching, enough := timing.WithTimeout(ctx, failoverTimeout, timing.SurveyTrips)
 	defer enough()
 	seen := make([]Takeover, len(s.target.Leads))
 	var all sync.WaitGroup

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // drillNamespace is the purpose and name prefix of a drill's namespace.
@@ -18,7 +19,7 @@ const namespaceDeleteWait = 30 * time.Second
 func (d *drillRun) createNamespace() phase.Phase {
 	return phase.Phase{Name: "namespace", Do: func(ctx context.Context) error {
 		d.image = d.probeImage(ctx)
-		ctx, cancel := context.WithTimeout(ctx, namespaceBudget)
+		ctx, cancel := timing.WithTimeout(ctx, namespaceBudget, timing.SurveyTrips)
 		defer cancel()
 		client, err := d.AnyAPI(ctx)
 		if err != nil {
@@ -34,7 +35,7 @@ func (d *drillRun) deleteNamespace(ctx context.Context, run *phase.Runner) error
 	if d.namespace == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namespaceBudget)
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), namespaceBudget, timing.SurveyTrips)
 	defer cancel()
 	own := phase.Runner{Events: run.Events} // run itself may have been stopped
 	return own.Run(ctx, []phase.Stage{phase.One(phase.Phase{Name: "tidy", Do: func(ctx context.Context) error {

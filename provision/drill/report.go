@@ -55,6 +55,9 @@ type Result struct {
 	Clients   []Client      `json:"clients,omitempty"`
 	Workload  *Workload     `json:"workload,omitempty"`
 	Lookups   []Lookups     `json:"lookups,omitempty"` // on each node but the failed one
+	// Link is the round trip to the hosts, if the operator is far away. The times include it, so
+	// the thresholds grow with it.
+	Link units.Seconds `json:"linkRoundTripSeconds,omitempty"`
 }
 
 // Takeover is a change of leader after the failure.

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Names of the workloads in the drill's namespace.
@@ -127,7 +128,7 @@ func (w *workload) sendRequests(ctx context.Context, from kube.Dialer, url strin
 		if err != nil {
 			w.seen.Failed++
 			w.seen.LastFailure = err.Error()
-		} else if took := time.Since(began); took > podConnectTimeout {
+		} else if took := timing.LinkOf(ctx).Discount(time.Since(began), 2); took > podConnectTimeout {
 			w.seen.Late++
 			w.seen.Slowest = max(w.seen.Slowest, units.Seconds(took))
 		}
@@ -156,7 +157,8 @@ func connectPod(ctx context.Context, from kube.Dialer, address string) (net.Conn
 }
 
 func requestOnce(ctx context.Context, transport http.RoundTripper, url string) (err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, podResponseTimeout, fmt.Errorf("no answer within %s", podResponseTimeout))
+	limit := timing.LinkOf(ctx).Allow(podResponseTimeout, timing.HandshakeTrips)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", podResponseTimeout))
 	defer cancel()
 	defer func() {
 		if err != nil {
@@ -228,7 +230,7 @@ func (w *workload) retryOnAnyAPI(ctx context.Context, try func(context.Context, 
 			if err != nil {
 				continue
 			}
-			once, cancel := context.WithTimeout(ctx, 2*leaderQueryTimeout)
+			once, cancel := timing.WithTimeout(ctx, 2*leaderQueryTimeout, timing.RequestTrips)
 			err = try(once, client)
 			cancel()
 			if err == nil {
@@ -247,7 +249,7 @@ func (w *workload) retryOnAnyAPI(ctx context.Context, try func(context.Context, 
 func (w *workload) end(ctx context.Context) (*Workload, error) {
 	w.stopRequests()
 	w.requests.Wait()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namespaceBudget)
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), namespaceBudget, timing.SurveyTrips)
 	defer cancel()
 	client, err := w.d.AnyAPI(ctx)
 	if err == nil {

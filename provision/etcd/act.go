@@ -32,7 +32,7 @@ func (m *Members) Do(ctx context.Context, op quorum.Operation, w quorum.Want, bu
 		return v, fmt.Errorf("%s: the last quorum check is %s old; the limit is %s", op, quorum.ShortDuration(age), quorum.ShortDuration(MaxAge))
 	}
 	target, _ := v.Find(op.ID, op.PeerURL)
-	ctx, cancel := context.WithTimeout(ctx, budget)
+	ctx, cancel := timing.WithTimeout(ctx, budget, timing.SurveyTrips)
 	defer cancel()
 	switch op.Kind {
 	case quorum.OpAddLearner:

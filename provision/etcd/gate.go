@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const gatePoll = 500 * time.Millisecond
@@ -19,7 +20,7 @@ func (m *Members) Gate(ctx context.Context, w quorum.Want, budget time.Duration)
 		return *w.Seen, nil
 	}
 	whole := ctx
-	ctx, cancel := context.WithTimeout(ctx, budget)
+	ctx, cancel := timing.WithTimeout(ctx, budget, timing.SurveyTrips)
 	defer cancel()
 	var last quorum.Verdict
 	var miss *quorum.Shortfall
@@ -54,5 +55,5 @@ func (m *Members) Gate(ctx context.Context, w quorum.Want, budget time.Duration)
 // proves nothing.
 func cutShort(ctx context.Context) bool {
 	deadline, bounded := ctx.Deadline()
-	return ctx.Err() != nil || bounded && time.Until(deadline) < lastStatus
+	return ctx.Err() != nil || bounded && time.Until(deadline) < timing.LinkOf(ctx).Allow(lastStatus, timing.CallTrips)
 }

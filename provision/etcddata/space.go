@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Defragmenting is worth the pause if it frees at least minFreedBytes and minFreedRatio of the
@@ -101,7 +102,7 @@ const (
 // awaitStableSize waits until the bytes in use stop changing. Restored members compact at
 // startup and do not report when they finish.
 func awaitStableSize(ctx context.Context, sess *session.Session) error {
-	waiting, cancel := context.WithTimeout(ctx, compactionSettleTimeout)
+	waiting, cancel := timing.WithTimeout(ctx, compactionSettleTimeout, timing.SurveyTrips)
 	defer cancel()
 	var last []int64
 	since := time.Now()

@@ -93,7 +93,7 @@ func (r *Rebuild) awaitTurn(ctx context.Context, ih inventory.Host) {
 	if turn < 1 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(turn)*turnLimit)
+	ctx, cancel := timing.WithTimeout(ctx, time.Duration(turn)*turnLimit, timing.ReadTrips)
 	defer cancel()
 	previous := masters[turn-1]
 	_ = phase.Wait(ctx, r.FactsCheck(previous, "etcd on "+previous.Name+" to start first", func(f state.RestoreFacts) error {

@@ -50,7 +50,7 @@ func LeadersRenewedWithin(s *session.Session, within time.Duration) phase.Check 
 func LeadersBeforeJoin(s *session.Session) phase.Check {
 	led := LeadersElected(s)
 	return phase.Check{Name: led.Name, Run: func(ctx context.Context) error {
-		waiting, cancel := context.WithTimeout(ctx, timing.LeaderTakeoverTimeout)
+		waiting, cancel := timing.WithTimeout(ctx, timing.LeaderTakeoverTimeout, timing.SurveyTrips)
 		defer cancel()
 		if err := phase.Wait(waiting, led); err != nil {
 			return phase.Final(&NoLeaderError{err})

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Admin fetches the administrator's kubeconfig from the first master that
@@ -107,7 +108,7 @@ func verifyIdentity(ctx context.Context, s *session.Session, from kube.Dialer, c
 	if err != nil {
 		return err
 	}
-	client, err := kube.NewClient(from, s.Endpoint(), data, nil)
+	client, err := kube.NewClientOver(timing.LinkOf(ctx), from, s.Endpoint(), data, nil)
 	if err != nil {
 		return err
 	}

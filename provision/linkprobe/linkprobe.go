@@ -124,7 +124,7 @@ func (l Link) packets() []packet {
 
 // exchange runs the script on all hosts at once, and returns the IDs that were heard.
 func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[string][]string) (map[string]bool, error) {
-	wait := timing.ForHosts(patience, len(orders))
+	wait := timing.LinkOf(ctx).Allow(timing.ForHosts(patience, len(orders)), timing.RequestTrips) // one host may have to start a shell
 	ctx, cancel := context.WithTimeout(ctx, 10*wait)
 	defer cancel()
 	token := make([]byte, 4) // tells this round's packets from all others

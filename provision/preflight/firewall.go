@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/firewall"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // checkFirewall prints the rules that an active firewall lacks. It cannot refuse: rules of another
@@ -16,7 +17,7 @@ func checkFirewall(ctx context.Context, s checkedHost, h host.Reader) []verdict 
 	if len(s.facts.Firewalls) == 0 {
 		return ok("none of firewalld, ufw and nftables is active")
 	}
-	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, factsTimeout, timing.SurveyTrips)
 	defer cancel()
 	active := strings.Join(s.facts.Firewalls, ", ") + " is active"
 	switch missing, err := firewall.Missing(ctx, s.cluster, s.host, h); {

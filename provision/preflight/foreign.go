@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // filesShown bounds the list in a finding; the count says how many there are.
@@ -94,7 +95,7 @@ func (s checkedHost) runsAnotherCluster() bool {
 // checkBalancer refuses to take over an HAProxy or keepalived that serves anything else.
 // On a host that should not balance, it applies only while our keepalived is configured.
 func checkBalancer(ctx context.Context, balances bool, h hostfiles.Reader) []verdict {
-	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, factsTimeout, timing.SurveyTrips)
 	defer cancel()
 	b, err := hostfiles.ReadBalancer(ctx, h)
 	if err != nil {

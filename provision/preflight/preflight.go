@@ -102,7 +102,7 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 }
 
 func queryFacts(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) (hostfacts.Facts, error) {
-	ctx, cancel := context.WithTimeout(ctx, timing.ForHosts(factsTimeout, len(c.Spec.Hosts)))
+	ctx, cancel := timing.WithTimeout(ctx, timing.ForHosts(factsTimeout, len(c.Spec.Hosts)), timing.ReadTrips)
 	defer cancel()
 	return hostfacts.Read(ctx, reader, hostfacts.Question{EtcdDir: etcdDir(c), Name: endpointName(c), ResolvConf: resolvConf(c), Ports: portsOf(c, h)})
 }
@@ -121,7 +121,7 @@ func probeDisks(ctx context.Context, all []checkedHost, opt *Options) []Finding 
 			continue
 		}
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+			ctx, cancel := timing.WithTimeout(ctx, probeTimeout, timing.SurveyTrips)
 			defer cancel()
 			found[i] = findingsFor(s.host.Name, CheckFsync, measureFsync(ctx, opt.DiskProbe, s.cluster, s.host.Name))
 			return nil

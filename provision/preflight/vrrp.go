@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 //go:embed vrrp.pl
@@ -61,7 +62,7 @@ func listen(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 	var g errgroup.Group
 	for i, h := range balancers {
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, listenTimeout)
+			ctx, cancel := timing.WithTimeout(ctx, listenTimeout, timing.ReadTrips)
 			defer cancel()
 			out, err := hosts[h.Name].Query(ctx, "perl", "-e", vrrpScript, strconv.FormatFloat(listenFor.Seconds(), 'f', -1, 64),
 				internal(h).String(), c.Spec.LoadBalancer.Interface, strconv.Itoa(known))

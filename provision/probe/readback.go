@@ -7,6 +7,8 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // readBack returns the stored counter values. It retries until ctx ends, because
@@ -33,7 +35,7 @@ func (p *Probe) list(ctx context.Context) (map[int]bool, error) {
 	present := map[int]bool{}
 	options := metav1.ListOptions{LabelSelector: runLabel + "=" + p.run, Limit: 500}
 	for {
-		call, cancel := context.WithTimeout(ctx, readTimeout)
+		call, cancel := timing.WithTimeout(ctx, readTimeout, timing.RequestTrips)
 		page, err := p.client.CoreV1().ConfigMaps(p.config.Namespace).List(call, options)
 		cancel()
 		if err != nil {

@@ -9,6 +9,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -77,11 +79,11 @@ func (p *Probe) removePart(ctx context.Context, part int, progress func()) error
 // even after a failure, because an interrupted request may have deleted some.
 func (p *Probe) removeSome(ctx context.Context, part int) (first string, err error) {
 	maps, mine := p.client.CoreV1().ConfigMaps(p.config.Namespace), runLabel+"="+p.run+","+partLabel+"="+strconv.Itoa(part)
-	call, cancel := context.WithTimeout(ctx, removeCall)
+	call, cancel := timing.WithTimeout(ctx, removeCall, timing.RequestTrips)
 	failed := maps.DeleteCollection(call, metav1.DeleteOptions{}, metav1.ListOptions{LabelSelector: mine, Limit: removePage})
 	cancel()
 	// Without a resourceVersion, this is a quorum read.
-	call, cancel = context.WithTimeout(ctx, readTimeout)
+	call, cancel = timing.WithTimeout(ctx, readTimeout, timing.RequestTrips)
 	defer cancel()
 	rest, err := maps.List(call, metav1.ListOptions{LabelSelector: mine, Limit: 1})
 	switch {

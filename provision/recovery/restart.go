@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // bringBack starts the members that are only stopped.
@@ -93,7 +94,7 @@ func (rc *recovery) etcdAnswersAlone(ih inventory.Host, watch *diagnose.Watch) p
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
-		case time.Since(since) > aloneBudget:
+		case time.Since(since) > timing.LinkOf(ctx).Allow(aloneBudget, timing.RequestTrips):
 			return phase.Final(errors.New("it runs but does not answer: it has had no quorum since it started"))
 		}
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // snapshotSourceTimeout is how long a reset waits for a member that can serve a snapshot: all
@@ -94,7 +95,7 @@ func (r *clusterReset) takeBackup(ctx context.Context) error {
 // awaitSnapshotSource waits until a member can serve a snapshot, and returns the last verdict. The
 // error is a *quorum.Error or comes from ctx.
 func awaitSnapshotSource(ctx context.Context, s *session.Session) (now quorum.Verdict, err error) {
-	waiting, cancel := context.WithTimeout(ctx, snapshotSourceTimeout)
+	waiting, cancel := timing.WithTimeout(ctx, snapshotSourceTimeout, timing.SurveyTrips)
 	defer cancel()
 	err = phase.Wait(waiting, phase.Check{Name: "a member that can serve a snapshot", Run: func(ctx context.Context) error {
 		v := s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // edits is a phase that updates the objects that find returns, already edited.
@@ -50,7 +51,7 @@ func (r *objectRestore) edits(name, text string, find func(context.Context) ([]o
 // whileSettling retries a write that a controller has overtaken, or that comes before its
 // definition is served or its namespace has a ServiceAccount.
 func whileSettling(ctx context.Context, what string, write func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, phase.DefaultGateTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.SurveyTrips)
 	defer cancel()
 	return phase.Wait(ctx, phase.Check{Name: what, Run: func(ctx context.Context) error {
 		err := write(ctx)

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/flannel"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // On new hosts no webhook's pod runs yet, and none can start before the install has written what the
@@ -168,7 +169,7 @@ func (r *newHostsRestore) bypassStages() []phase.Stage {
 	return []phase.Stage{phase.One(phase.Phase{
 		Name: "bypass-webhooks",
 		Do: func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, phase.DefaultGateTimeout)
+			ctx, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.StepTrips)
 			defer cancel()
 			return r.bypass(ctx)
 		},

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // requireNobodyLeftOut refuses while a Node would not get its new certificates.
@@ -35,7 +36,7 @@ func refuseLeftBehind(workers []inventory.Host) error {
 
 // unlistedNodes waits for an API server, because an interrupted run may have left one starting.
 func (r *rotation) unlistedNodes(ctx context.Context) (nodes unlisted.Nodes, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, phase.DefaultGateTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.StepTrips)
 	defer cancel()
 	err := phase.Wait(ctx, phase.Check{Name: "the list of Nodes", Run: func(ctx context.Context) error {
 		client, err := r.AnyAPI(ctx)

@@ -133,7 +133,7 @@ func (u *clusterUpgrade) comesUp(ctx context.Context, ih inventory.Host) bool {
 	if u.Planning() { // a plan does not wait
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, startupGrace)
+	ctx, cancel := timing.WithTimeout(ctx, startupGrace, timing.SurveyTrips)
 	defer cancel()
 	return phase.Wait(ctx, gate.UnlessCrashing(u.Session, ih, time.Time{}, gate.ComponentsRunning(u.Session, ih))) == nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Work is what a run is about to do. A rehearsal refuses only what would stop this work, and warns
@@ -135,7 +136,7 @@ func ask(ctx context.Context, s *session.Session, w Work) findings {
 	if w.needsAPI() || len(w.Checks) > 0 {
 		limit = answerWithin
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := timing.WithTimeout(ctx, limit, timing.SurveyTrips)
 	defer cancel()
 	var questions []question
 	for _, c := range w.Checks {
