@@ -21,6 +21,7 @@ type run struct {
 	memory int64         // peak resident bytes
 	cpu    time.Duration // its own, and its children's
 	busy   float64       // share of the machine's cores in use meanwhile
+	sent   int64         // bytes to the hosts, if it ran across a line
 	events []phase.Event
 }
 

@@ -163,7 +163,7 @@ func seen(gap float64, failed, of int) probe.Report {
 
 func TestScalingComparesTheLargestSizeWithTheSmallest(t *testing.T) {
 	of := func(hosts int, took time.Duration) size {
-		return size{hosts, slices.Repeat([]run{{took: took, cpu: took / 10, memory: 90 << 20, busy: 0.5}}, len(scaleRows))}
+		return size{hosts: hosts, runs: slices.Repeat([]run{{took: took, cpu: took / 10, memory: 90 << 20, busy: 0.5}}, len(scaleRows))}
 	}
 	var got bytes.Buffer
 	result{sizes: []size{of(10, 2*time.Second), of(50, 3*time.Second), of(200, 5*time.Second)}}.scaling(&got)

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// Load distorts the figures, so each run waits up to calmPatience for an idle machine.
-const (
-	calm         = 0.25 // of all cores
-	calmPatience = 30 * time.Second
-)
+// calm is the share of all cores that an idle machine uses at most.
+const calm = 0.25
+
+// Load distorts the figures, so each run waits up to calmPatience for an idle machine. A flag sets it.
+var calmPatience = 30 * time.Second
 
 // machine describes this machine's hardware.
 func machine() string {

@@ -33,9 +33,10 @@ func main() {
 	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
 	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
 	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades, losses, trips or scale: leave the other parts out")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades, losses, trips, line, copies or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
+	flag.DurationVar(&calmPatience, "patience", calmPatience, "how long each run waits for an idle machine")
 	flag.Parse()
 	if *quick {
 		p.rounds, p.rides = 1, 1
@@ -44,12 +45,14 @@ func main() {
 		p.sizes = []int{*hosts}
 	}
 	p, known := map[string]parts{
-		"":         {rounds: p.rounds, unplug: true, rides: p.rides, lose: true, trips: true, sizes: p.sizes},
+		"":         {rounds: p.rounds, unplug: true, rides: p.rides, lose: true, trips: true, line: true, copies: true, sizes: p.sizes},
 		"making":   {rounds: p.rounds},
 		"clusters": {rounds: p.rounds, unplug: true},
 		"upgrades": {rides: p.rides},
 		"losses":   {lose: true},
 		"trips":    {trips: true},
+		"line":     {line: true},
+		"copies":   {copies: true},
 		"scale":    {sizes: p.sizes},
 	}[*only]
 	if !known || p.rounds < 0 || p.rides < 0 || flag.NArg() > 0 {
@@ -69,6 +72,8 @@ type parts struct {
 	rides  int   // upgrades on each side
 	lose   bool  // backup, restore and replace
 	trips  bool  // an apply with nothing to do, from far away
+	line   bool  // an install across a thin line
+	copies bool  // the bytes for a join of many workers
 	sizes  []int // numbers of hosts
 }
 
@@ -127,6 +132,12 @@ func measure(ctx context.Context, p parts, fast bool) error {
 	b.result.markdown(os.Stdout)
 	if p.trips && failed == nil {
 		failed = b.roundTrips(ctx, os.Stdout)
+	}
+	if p.line && failed == nil {
+		failed = b.thinInstall(ctx, os.Stdout)
+	}
+	if p.copies && failed == nil {
+		failed = b.copies(ctx, os.Stdout)
 	}
 	return errors.Join(failed, b.result.lost())
 }
@@ -210,6 +221,9 @@ func (b *bench) pairs(ctx context.Context, rounds int) error {
 		if err != nil {
 			return err
 		}
+		if p.released, err = b.mastersByTheRelease(ctx, i+1); err != nil {
+			return fmt.Errorf("%s: %w", releasedCommit, err)
+		}
 		b.result.pairs = append(b.result.pairs, p)
 		say("round %d: by hand %s, apply %s, ratio %.2f", i+1, seconds(p.byHand()), seconds(p.apply.whole), p.ratio())
 		if !b.result.unplugged {
@@ -265,6 +279,31 @@ func (b *bench) pair(ctx context.Context, hand *byHand, round int) (pair, error)
 		p.off[1], err = b.failover(ctx, fmt.Sprintf("failover-apply-%d", round))
 	}
 	return p, err
+}
+
+// mastersByTheRelease times the last release's three masters on the same prepared hosts.
+func (b *bench) mastersByTheRelease(ctx context.Context, round int) (time.Duration, error) {
+	released, err := b.released(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if err := b.reset(ctx); err != nil {
+		return 0, err
+	}
+	if _, err := settle(ctx); err != nil {
+		return 0, err
+	}
+	log, err := os.Create(filepath.Join(b.dir, fmt.Sprintf("released-%d.json", round)))
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = log.Close() }()
+	r, err := runProgram(ctx, released, log, "apply", b.inventory())
+	if err != nil {
+		return 0, err
+	}
+	masters, err := clusterPhase(r.events, b.result.masters)
+	return masters.whole, err
 }
 
 // before waits for an idle machine and records its load.

@@ -17,6 +17,8 @@ type pair struct {
 	busy  [2]float64 // of the machine before each
 	load  [2]string
 	off   [2]failover
+
+	released time.Duration // by the last release's apply
 }
 
 func (p pair) byHand() time.Duration {
@@ -65,8 +67,11 @@ func (r result) markdown(w io.Writer) {
 
 // clusters writes the tables for the install and the failover.
 func (r result) clusters(w io.Writer) {
-	var hand, apply, with, ratios []float64
+	var hand, apply, with, ratios, released []float64
 	for _, p := range r.pairs {
+		if p.released > 0 {
+			released = append(released, p.released.Seconds()/p.byHand().Seconds())
+		}
 		hand = append(hand, p.byHand().Seconds())
 		apply = append(apply, p.apply.whole.Seconds())
 		with = append(with, (p.apply.whole + p.apply.secrets).Seconds())
@@ -80,6 +85,9 @@ func (r result) clusters(w io.Writer) {
 	row(w, "Three masters by hand, with kubeadm's documented commands", "%.1f s", hand)
 	row(w, "Three masters by `apply`, quorum proven at each step", "%.1f s", apply)
 	row(w, "Ratio, run by run", "%.2f", ratios)
+	if len(released) > 0 {
+		row(w, "The same ratio of "+releasedCommit, "%.2f", released)
+	}
 	row(w, "`apply` with the making of the CA set, which is part of `kubeadm init`", "%.1f s", with)
 	row(w, "`apply` from bare hosts to a verified cluster", "%.1f s", []float64{r.bare.took.Seconds()})
 	row(w, "`apply` on a finished cluster", "%.1f s", again)

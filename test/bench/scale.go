@@ -27,16 +27,14 @@ var scaleRows = []struct{ title, verb string }{
 
 // size is one cluster size, with a run for each of scaleRows.
 type size struct {
-	hosts int
-	runs  []run
+	hosts    int
+	runs     []run
+	released run // the last of them, by the last release
 }
 
 // scale grows the lab's cluster to each number of hosts, with light workers.
 func (b *bench) scale(ctx context.Context, sizes []int) error {
-	if _, err := b.bare(ctx); err != nil {
-		return err
-	}
-	if _, err := b.apply(ctx, "scale-base"); err != nil {
+	if err := b.anyCluster(ctx); err != nil {
 		return err
 	}
 	bundle := filepath.Join(b.dir, "fleet.tar")
@@ -44,18 +42,20 @@ func (b *bench) scale(ctx context.Context, sizes []int) error {
 		return err
 	}
 	for _, n := range sizes {
-		err := b.atSize(ctx, n, bundle)
-		if err = errors.Join(err, b.dropLight(context.WithoutCancel(ctx))); err != nil {
+		own, _ := b.lab.Select()
+		// The last one joins while another is off.
+		if err := b.withLight(ctx, n-len(own)+1, func(light []lab.LightHost) error { return b.atSize(ctx, n, light, bundle) }); err != nil {
 			return fmt.Errorf("%d hosts: %w", n, err)
 		}
 	}
 	return nil
 }
 
-func (b *bench) atSize(ctx context.Context, n int, bundle string) error {
-	own, _ := b.lab.Select()
-	say("booting light workers for %d hosts", n)
-	light, err := b.lab.StartLight(ctx, n-len(own)+1) // the last one joins while another is off
+// withLight calls use while n bare light workers run, and removes them afterwards.
+func (b *bench) withLight(ctx context.Context, n int, use func([]lab.LightHost) error) (err error) {
+	defer func() { err = errors.Join(err, b.dropLight(context.WithoutCancel(ctx))) }()
+	say("booting %d light workers", n)
+	light, err := b.lab.StartLight(ctx, n)
 	if err != nil {
 		return err
 	}
@@ -70,21 +70,49 @@ func (b *bench) atSize(ctx context.Context, n int, bundle string) error {
 		return err
 	}
 	defer func() { stop(); kubelets.Wait() }()
+	return use(light)
+}
+
+func (b *bench) atSize(ctx context.Context, n int, light []lab.LightHost, bundle string) error {
 	s := size{hosts: n}
 	for i, row := range scaleRows {
-		r, err := b.onFleet(ctx, fmt.Sprintf("scale-%d-%d", n, i+1), row.verb, light[:len(light)-1], bundle)
+		r, err := b.onFleet(ctx, b.binary, fmt.Sprintf("scale-%d-%d", n, i+1), row.verb, light[:len(light)-1], bundle)
 		if err != nil {
 			return err
 		}
 		say("%d hosts: %s: %s", n, row.title, r.cost())
 		s.runs = append(s.runs, r)
 	}
+	var err error
+	s.released, err = b.idleByTheRelease(ctx, n, light[:len(light)-1], bundle)
 	b.result.sizes = append(b.result.sizes, s)
+	if err != nil {
+		return err
+	}
 	return b.pastADeadWorker(ctx, light, bundle)
 }
 
+// idleByTheRelease measures the last release's apply with nothing to do. Each release has its own
+// files, so its first run may change some.
+func (b *bench) idleByTheRelease(ctx context.Context, n int, light []lab.LightHost, bundle string) (r run, _ error) {
+	released, err := b.released(ctx)
+	if err != nil {
+		return r, err
+	}
+	for range 2 {
+		if r, err = b.onFleet(ctx, released, fmt.Sprintf("scale-%d-released", n), "apply", light, bundle); err != nil {
+			return run{}, fmt.Errorf("%s: %w", releasedCommit, err)
+		}
+		if _, err = unchanged(r, nil); err == nil {
+			say("%d hosts: %s, no changes: %s", n, releasedCommit, r.cost())
+			return r, nil
+		}
+	}
+	return run{}, fmt.Errorf("%s: %w", releasedCommit, err)
+}
+
 // onFleet runs a verb on the lab's hosts and the light ones, once the machine is idle.
-func (b *bench) onFleet(ctx context.Context, name, verb string, light []lab.LightHost, bundle string) (run, error) {
+func (b *bench) onFleet(ctx context.Context, binary, name, verb string, light []lab.LightHost, bundle string) (run, error) {
 	inventory := filepath.Join(b.dir, "fleet.yaml")
 	if err := b.lab.WriteInventory(inventory, lab.InventoryOptions{Light: light, Bundle: bundle}); err != nil {
 		return run{}, err
@@ -97,7 +125,7 @@ func (b *bench) onFleet(ctx context.Context, name, verb string, light []lab.Ligh
 	if err := b.awaitQuiet(ctx); err != nil {
 		return run{}, err
 	}
-	return runProgram(ctx, b.binary, log, verb, inventory)
+	return runProgram(ctx, binary, log, verb, inventory)
 }
 
 // awaitQuiet waits until the test pods of the last run are gone, and the nodes have got over that.
@@ -119,7 +147,7 @@ func (b *bench) pastADeadWorker(ctx context.Context, light []lab.LightHost, bund
 	if err := b.lab.StopLight(ctx, dead); err != nil {
 		return err
 	}
-	r, err := b.onFleet(ctx, "scale-dead", "apply", light, bundle)
+	r, err := b.onFleet(ctx, b.binary, "scale-dead", "apply", light, bundle)
 	exit, _ := errors.AsType[*exec.ExitError](err)
 	joined := slices.ContainsFunc(r.events, func(e phase.Event) bool { return e.Kind == phase.Finished && e.Phase == "join" && e.Host == added })
 	if exit == nil || exit.ExitCode() != exitcode.Unreachable || !strings.Contains(err.Error(), dead) || !joined {
@@ -163,6 +191,19 @@ func (r result) scaling(w io.Writer) {
 		first, last := r.sizes[0].runs[i], r.sizes[len(r.sizes)-1].runs[i]
 		fmt.Fprintf(w, " %.1f | %.0f %% |\n", last.took.Seconds()/first.took.Seconds(), 100*last.busy)
 	}
+	if !slices.ContainsFunc(r.sizes, func(s size) bool { return s.released.took > 0 }) {
+		return
+	}
+	var then, ratios string
+	for _, s := range r.sizes {
+		if s.released.took == 0 {
+			then, ratios = then+" failed |", ratios+" |"
+			continue
+		}
+		then += " " + s.released.cost() + " |"
+		ratios += fmt.Sprintf(" %.2f |", s.runs[len(s.runs)-1].took.Seconds()/s.released.took.Seconds())
+	}
+	_, _ = fmt.Fprintf(w, "| the same by %s |%s | |\n| now, as a ratio to that |%s | |\n", releasedCommit, then, ratios)
 }
 
 func (r run) cost() string {

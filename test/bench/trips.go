@@ -17,6 +17,9 @@ import (
 // farTrip is as long as the last release can bear. With a shorter one, noise hides the waiting.
 const farTrip = 120 * time.Millisecond
 
+// idleRuns is how many local runs a median is taken from.
+const idleRuns = 3
+
 // idleCost is what one program takes on a cluster that needs no change.
 type idleCost struct {
 	status, local, far time.Duration
@@ -31,14 +34,8 @@ func (b *bench) roundTrips(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if _, err := b.apply(ctx, "trips-base"); err != nil { // any healthy cluster of the lab will do
-		say("%v", err)
-		if _, err := b.bare(ctx); err != nil {
-			return err
-		}
-		if _, err := b.apply(ctx, "trips-base"); err != nil {
-			return err
-		}
+	if err := b.anyCluster(ctx); err != nil {
+		return err
 	}
 	now, err := b.idleCostOf(ctx, b.binary, "trips")
 	if err != nil {
@@ -56,6 +53,22 @@ func (b *bench) roundTrips(ctx context.Context, w io.Writer) error {
 	return err
 }
 
+// anyCluster keeps a healthy cluster of the lab, or else installs one.
+func (b *bench) anyCluster(ctx context.Context) error {
+	_, err := runProgram(ctx, b.binary, io.Discard, "status", b.inventory())
+	if err == nil {
+		_, err = b.apply(ctx, "base")
+	}
+	if err == nil {
+		return nil
+	}
+	if _, err := b.bare(ctx); err != nil {
+		return err
+	}
+	_, err = b.apply(ctx, "base")
+	return err
+}
+
 func (b *bench) idleCostOf(ctx context.Context, binary, name string) (c idleCost, _ error) {
 	log, err := os.Create(filepath.Join(b.dir, name+".json"))
 	if err != nil {
@@ -68,14 +81,22 @@ func (b *bench) idleCostOf(ctx context.Context, binary, name string) (c idleCost
 	if _, err := settle(ctx); err != nil {
 		return c, err
 	}
-	status, err := runProgram(ctx, binary, log, "status", b.inventory())
-	if c.status = status.took; err != nil {
-		return c, err
+	var statuses, locals []float64
+	for range idleRuns {
+		status, err := runProgram(ctx, binary, log, "status", b.inventory())
+		if err != nil {
+			return c, err
+		}
+		local, err := unchanged(runProgram(ctx, binary, log, "apply", b.inventory()))
+		if err != nil {
+			return c, err
+		}
+		statuses, locals = append(statuses, float64(status.took)), append(locals, float64(local))
 	}
-	if c.local, err = unchanged(runProgram(ctx, binary, log, "apply", b.inventory())); err != nil {
-		return c, err
-	}
-	c.far, err = unchanged(b.applyAcross(ctx, farTrip, binary, log))
+	_, status, _ := spread(statuses)
+	_, local, _ := spread(locals)
+	c.status, c.local = time.Duration(status), time.Duration(local)
+	c.far, err = unchanged(b.applyAcross(ctx, slowline.Shape{RoundTrip: farTrip}, lab.InventoryOptions{Failover: b.speed}, binary, name+"-far"))
 	say("%s: status %s; apply %s and %s", name, seconds(c.status), seconds(c.local), seconds(c.far))
 	return c, err
 }
@@ -86,21 +107,4 @@ func unchanged(r run, err error) (time.Duration, error) {
 		err = fmt.Errorf("apply on a finished cluster changed something in the phase %s", r.events[i].Phase)
 	}
 	return r.took, err
-}
-
-func (b *bench) applyAcross(ctx context.Context, roundTrip time.Duration, binary string, log io.Writer) (run, error) {
-	line := slowline.New(slowline.Shape{RoundTrip: roundTrip})
-	defer line.Close()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return run{}, err
-	}
-	home, far := filepath.Join(b.dir, "far-home"), filepath.Join(b.dir, "far.yaml")
-	if err := b.lab.WriteInventory(far, lab.InventoryOptions{Failover: b.speed}); err != nil {
-		return run{}, err
-	}
-	if err := line.Reroute(far, home); err != nil {
-		return run{}, err
-	}
-	return runProgram(ctx, "env", log, "HOME="+home, "XDG_CACHE_HOME="+cache, binary, "apply", far)
 }

@@ -36,6 +36,11 @@ systemctl start kubelet
 // WriteBundle writes a bundle of stand-ins. It names the images of the real bundle, so the lab's
 // own nodes lack nothing.
 func WriteBundle(ctx context.Context, file, real string) error {
+	return WritePaddedBundle(ctx, file, real, 0)
+}
+
+// WritePaddedBundle is WriteBundle with a kubelet that is padding bytes larger.
+func WritePaddedBundle(ctx context.Context, file, real string, padding int) error {
 	b, err := bundle.Open(real)
 	if err != nil {
 		return err
@@ -49,6 +54,9 @@ func WriteBundle(ctx context.Context, file, real string) error {
 	for _, item := range b.Manifest().Items {
 		if script, found := programs()[path.Base(item.Dest)]; found {
 			item.Roles = []inventory.Role{inventory.RoleWorker}
+			if path.Base(item.Dest) == "kubelet" {
+				script += strings.Repeat("#", padding)
+			}
 			add(item, "#!/bin/sh\n"+script+"\n")
 		} else if item.Kind == bundle.KindImage {
 			add(item, fmt.Sprintf("%s image %s\n", item.Images[0], item.Digests[item.Images[0]]))
