@@ -40,6 +40,7 @@ func (c *Client) Signatures(ctx context.Context, ref, digest string) ([]Signatur
 type Attached struct {
 	Signatures []Signature
 	Bundles    [][]byte // Sigstore bundles, in JSON
+	Referrers  []string // the digests of the referrers that hold them
 }
 
 const (
@@ -54,8 +55,12 @@ func (c *Client) Referrers(ctx context.Context, ref, digest string) (Attached, e
 		list, first := r.referrers(ctx, hash)
 		for _, d := range list[:min(len(list), maxReferrers)] {
 			m, err := r.manifest(ctx, d.Digest.String())
+			before := len(found.Signatures) + len(found.Bundles)
 			if err == nil {
 				err = found.add(ctx, r, m)
+			}
+			if len(found.Signatures)+len(found.Bundles) > before {
+				found.Referrers = append(found.Referrers, d.Digest.String())
 			}
 			first = cmp.Or(first, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -45,7 +46,9 @@ func (f *Fetcher) Sources(ctx context.Context, r Request) ([]Source, error) {
 			s.Kind = "file"
 		}
 		if mirror, rest, _ := f.route(address); mirror != "" {
-			rest, _, _ = strings.Cut(rest, "@sha256:")
+			if tagged, _, _ := strings.Cut(rest, "@sha256:"); strings.Contains(path.Base(tagged), ":") { // a referrer has no tag
+				rest = tagged
+			}
 			s.Mirror = f.mirrorOf(address) + rest
 		}
 		list = append(list, s)
@@ -53,7 +56,7 @@ func (f *Fetcher) Sources(ctx context.Context, r Request) ([]Source, error) {
 	return list, nil
 }
 
-// imageSources lists an image with its digest, and the tag of its signature if it needs one.
+// imageSources lists an image with its digest, and its signatures if it needs one.
 func (f *Fetcher) imageSources(ref string) func(context.Context, string) ([]string, error) {
 	return func(ctx context.Context, _ string) ([]string, error) {
 		pinned := f.pins[ref]
@@ -66,9 +69,27 @@ func (f *Fetcher) imageSources(ref string) func(context.Context, string) ([]stri
 		case slices.Contains(pinned, digest), !strings.HasPrefix(ref, kubernetesRegistry):
 			return []string{ref + "@" + digest}, nil
 		}
-		repository, _, _ := strings.Cut(ref, ":")
-		return []string{ref + "@" + digest, repository + ":" + strings.Replace(digest, ":", "-", 1) + ".sig"}, nil
+		return append(f.signatureSources(ctx, ref, digest), ref+"@"+digest), nil
 	}
+}
+
+// signatureSources lists the referrers that hold signatures. It also lists cosign's tag, unless only
+// the referrers exist.
+func (f *Fetcher) signatureSources(ctx context.Context, ref, digest string) (list []string) {
+	repository, _, _ := strings.Cut(ref, ":")
+	attached, err := f.images.Referrers(ctx, ref, digest)
+	if err != nil {
+		f.warn(fmt.Sprintf("the list may lack signatures of %s, because its referrers cannot be read: %v", ref, err))
+	}
+	for _, referrer := range attached.Referrers {
+		list = append(list, repository+"@"+referrer)
+	}
+	if len(list) > 0 {
+		if tagged, err := f.images.Signatures(ctx, ref, digest); err == nil && len(tagged) == 0 {
+			return list
+		}
+	}
+	return append(list, repository+":"+strings.Replace(digest, ":", "-", 1)+".sig")
 }
 
 func (f *Fetcher) packageSources(d *distribution.Distribution) func(context.Context, string) ([]string, error) {
