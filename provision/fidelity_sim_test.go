@@ -67,6 +67,11 @@ func registerClaimScripts(w *sim.World) {
 		}
 		return []byte("there\n"), nil
 	})
+	w.Script(fidelity.MakePolicyRules, func(h *sim.Host, _ []string) ([]byte, error) { h.PolicyRules = true; return nil, nil })
+	w.Script(fidelity.SeePolicyRules, func(h *sim.Host, _ []string) ([]byte, error) {
+		return []byte(map[bool]string{true: "there\n", false: "gone\n"}[h.PolicyRules]), nil
+	})
+	w.Script(fidelity.RemoveTheirRules, func(*sim.Host, []string) ([]byte, error) { return nil, nil })
 	w.Script(fidelity.PutBack, func(h *sim.Host, args []string) ([]byte, error) {
 		h.Rename(args[0], layout.EtcdMemberDir)
 		return nil, nil

@@ -109,6 +109,7 @@ func prepareHosts(k *node.Kit) []phase.Stage {
 	running, bare := k.SplitByInService(c.Nodes())
 	stages := slices.Concat([]phase.Stage{
 		phase.Together(k.InParallel(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
+	}, node.PreflightAgain(k), []phase.Stage{
 		phase.InParallel(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
 	}, repairEarly(k), []phase.Stage{reconfigureNodes(k, running)})
 	if k.Established {

@@ -2,7 +2,6 @@ package autobackup
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -57,7 +56,7 @@ func installBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
 	}
 	return node.Sharing(k, phase.Phase{
 		Name: "schedule", Host: ih.Name,
-		Done:    func(ctx context.Context) (bool, error) { return timerInstalled(ctx, k.Session, ih) },
+		Done:    func(ctx context.Context) (bool, error) { return timerInstalled(ctx, k, ih) },
 		Do:      func(ctx context.Context) error { return installTimer(ctx, k, ih) },
 		Gate:    checks,
 		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainTimer(ctx, k, ih) },
@@ -65,8 +64,8 @@ func installBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
 }
 
 // timerInstalled reports whether a master has exactly the wanted files, and runs their units.
-func timerInstalled(ctx context.Context, s *session.Session, ih inventory.Host) (bool, error) {
-	h, files, err := scheduleFiles(ctx, s, ih)
+func timerInstalled(ctx context.Context, k *node.Kit, ih inventory.Host) (bool, error) {
+	h, files, err := scheduleFiles(ctx, k, ih)
 	if err != nil {
 		return false, err
 	}
@@ -76,7 +75,7 @@ func timerInstalled(ctx context.Context, s *session.Session, ih inventory.Host) 
 	if stale, err := staleCopyFiles(ctx, h, files); err != nil || len(stale) > 0 {
 		return false, err
 	}
-	for _, unit := range scheduleUnits(s) {
+	for _, unit := range scheduleUnits(k.Session) {
 		if up, err := system.UnitActive(ctx, h, unit); err != nil || !up {
 			return false, err
 		}
@@ -87,7 +86,7 @@ func timerInstalled(ctx context.Context, s *session.Session, ih inventory.Host) 
 // installTimer uploads the files, and starts the units once the program has passed its check.
 func installTimer(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	s := k.Session
-	_, files, err := scheduleFiles(ctx, s, ih)
+	_, files, err := scheduleFiles(ctx, k, ih)
 	if err != nil {
 		return err
 	}
@@ -113,8 +112,9 @@ func installTimer(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	if err := hostfiles.Put(ctx, h, files); err != nil {
 		return err
 	}
-	if _, err := h.Query(ctx, scheduleCheckCommand()...); err != nil {
-		return fmt.Errorf("the uploaded program cannot run scheduled backups on this host: %w", err)
+	labelled := slices.ContainsFunc(files, func(f host.File) bool { return f.Path == templates.BackupLabelFiles()[0].Path })
+	if err := checkProgram(ctx, h, labelled); err != nil {
+		return err
 	}
 	if err := removeStaleScheduleFiles(ctx, h, changed, files); err != nil {
 		return err
@@ -128,7 +128,7 @@ func installTimer(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 
 // explainTimer lists what installTimer would change.
 func explainTimer(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
-	h, files, err := scheduleFiles(ctx, k.Session, ih)
+	h, files, err := scheduleFiles(ctx, k, ih)
 	if err != nil {
 		return nil, err
 	}
@@ -189,14 +189,9 @@ func removeStaleScheduleFiles(ctx context.Context, h host.Host, changed []string
 	return system.RunAll(ctx, h, append([]string{"rm", "-f"}, stale...))
 }
 
-// scheduleCheckCommand returns the command that tests whether a master can run scheduled
-// backups.
-func scheduleCheckCommand() []string {
-	return []string{templates.BackupProgram, "backup", "turn", "--check", "--config", templates.BackupConfigPath}
-}
-
 // scheduleFiles returns the files that a master needs, the binary first.
-func scheduleFiles(ctx context.Context, s *session.Session, ih inventory.Host) (host.Host, []host.File, error) {
+func scheduleFiles(ctx context.Context, k *node.Kit, ih inventory.Host) (host.Host, []host.File, error) {
+	s := k.Session
 	h, err := s.Host(ih.Name)
 	if err != nil {
 		return nil, nil, err
@@ -214,7 +209,7 @@ func scheduleFiles(ctx context.Context, s *session.Session, ih inventory.Host) (
 		return nil, nil, err
 	}
 	rendered, err := templates.BackupFiles(s.Cluster, ih, keys)
-	if platform.SELinux {
+	if platform.SELinux || k.Facts[ih.Name].HasSELinux() {
 		rendered = append(rendered, templates.BackupLabelFiles()...)
 	}
 	return h, append([]host.File{binary}, hostfiles.FromTemplates(rendered)...), err

@@ -40,3 +40,27 @@ func TestAnExistingScheduleGetsItsSELinuxLabel(t *testing.T) {
 		}
 	})
 }
+
+func TestSystemdRunsTheCheckWithTheLabel(t *testing.T) {
+	t.Parallel()
+	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h")
+	start := scenario.InstalledState(t, clusters.Prod(), c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		h := w.Host("cp-2")
+		h.Put("/sys/fs/selinux/enforce", 0o644, "1") // the survey does not see it yet, so there is no label
+		_, _, err := scenario.RunWorkflow(t.Context(), w, c, autobackup.Install(), nil)
+		if err == nil || !strings.Contains(err.Error(), "cannot run scheduled backups") || !strings.Contains(err.Error(), "permission denied") {
+			t.Errorf("a program that SELinux confines: %v", err)
+		}
+		h.Put("/sys/fs/selinux/booleans/allow_ptrace", 0o644, "0 0")
+		if _, _, err := scenario.RunWorkflow(t.Context(), w, c, autobackup.Install(), nil); err != nil {
+			t.Errorf("Debian with SELinux: %v", err)
+		}
+		for path := range h.Files {
+			if strings.HasPrefix(path, "/run/hainstall") {
+				t.Errorf("left behind: %s", path)
+			}
+		}
+	})
+}

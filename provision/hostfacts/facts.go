@@ -61,6 +61,8 @@ type Facts struct {
 	SysctlFiles               []Sysctl        // in the order in which they are loaded
 	Modules                   map[string]bool // loaded, built in or loadable
 	ModulesKnown              bool            // the kernel's module lists were readable
+	KernelRelease             string          // uname -r
+	KernelPackages            []string        // the installed RPMs kernel-core and kernel-modules-extra, with their releases
 	Disks                     []Disk
 	Addresses                 []Address
 	MACs                      map[string]string // by interface

@@ -47,6 +47,12 @@ func (f *Facts) surroundingsLine(key, value string) {
 		if s := strings.SplitN(value, " ", 2); len(s) == 2 {
 			f.DisabledModules = append(f.DisabledModules, DisabledModule{Name: strings.ReplaceAll(s[0], "-", "_"), File: s[1]})
 		}
+	case "kernel_release":
+		f.KernelRelease = value
+	case "kernel_package":
+		if len(fields) == 1 { // not "package kernel-core is not installed"
+			f.KernelPackages = append(f.KernelPackages, value)
+		}
 	case "vmxnet3":
 		f.VMXNet3 = append(f.VMXNet3, value)
 	case "service":

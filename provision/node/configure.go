@@ -90,6 +90,9 @@ func (c configuration) install(ctx context.Context) error {
 	if err := loadSysctls(ctx, h); err != nil {
 		return err
 	}
+	if err := reloadLinkSettings(ctx, h, changed); err != nil {
+		return err
+	}
 	commands = [][]string{{"systemctl", "enable", "containerd.service", "kubelet.service"}, {"systemctl", "start", "containerd.service"}}
 	if restartsContainerd(changed) {
 		commands[1][1] = "restart"
@@ -153,7 +156,8 @@ func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (ho
 		bundled = k.Bundle.Images(ih.Role)
 	}
 	rendered, err := templates.HostFiles(k.Cluster, ih, bundled...)
-	rendered = slices.DeleteFunc(slices.Concat(rendered, platform.NodeFiles, egress), func(f templates.File) bool { return slices.Contains(except, f.Path) })
+	links := linkFiles(k.Cluster.Spec.Network.CNI, k.Facts[ih.Name].traits)
+	rendered = slices.DeleteFunc(slices.Concat(rendered, platform.NodeFiles, links, egress), func(f templates.File) bool { return slices.Contains(except, f.Path) })
 	return h, hostfiles.FromTemplates(rendered), err
 }
 
@@ -196,6 +200,7 @@ func ExplainConfigure(ctx context.Context, k *Kit, ih inventory.Host, except ...
 	if changed = append(changed, c.dropped...); len(changed) > 0 {
 		explained = append(explained, phase.Change{Kind: phase.ChangeReload, Name: "systemd, kernel modules, sysctl"})
 	}
+	explained = append(explained, explainLinkSettings(changed)...)
 	if slices.Contains(changed, templates.ProxyPath) && k.Facts[ih.Name].Node {
 		explained = append(explained, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet"})
 	}

@@ -31,6 +31,7 @@ type HostFacts struct {
 	// RepairNode and RepairNetwork are set by apply if the host's Node, or its pod network, may be
 	// damaged.
 	RepairNode, RepairNetwork bool
+	traits                    traits
 }
 
 // StartingPoint is where a run of apply starts from.

@@ -72,6 +72,7 @@ func missingPackages(ctx context.Context, k *Kit, ih inventory.Host) (m software
 		m.kubernetes, err = OlderKubernetes(ctx, k, ih)
 	case k.Cluster.Spec.Software.Source == inventory.SourceUpstream:
 		m.fromRepositories, err = p.Missing(ctx, p.host, p.needed)
+		m.fromRepositories = append(m.fromRepositories, lastPreflight(k).PackagesFor(ih.Name)...)
 	default:
 		m.packages, err = p.notInstalled(ctx)
 	}

@@ -105,20 +105,29 @@ func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
 	return phase.Phase{
 		Name: "preflight",
 		Gate: []phase.Check{{Name: "preflight", Run: func(ctx context.Context) error {
+			options := options
+			options.Unfinished = unfinishedHosts(k)
 			report := RunPreflight(ctx, k.Session, k.Bundle, !k.Planning(), options)
-			report.Findings = slices.DeleteFunc(report.Findings, func(f preflight.Finding) bool { return errors.Is(k.LeftOut()[f.Host], session.ErrLeftOutByName) })
-			var table strings.Builder
-			if err := report.Render(&table); err != nil {
-				return phase.Final(err)
-			}
-			phase.TellData(ctx, table.String(), phase.Data{"preflight": report})
+			k.renderCache.Store(preflightKey{}, report)
+			err := judgePreflight(ctx, k, report)
 			if k.Bundle != nil && k.Bundle.Manifest().SignatureWarning() != "" {
 				phase.Tell(ctx, k.Bundle.Manifest().SignatureWarning()) // the journal keeps it
 			}
-			if k.LeaveOut(report.ErrByHost()) {
-				return nil
-			}
-			return phase.Final(report.Err())
+			return err
 		}}},
 	}
+}
+
+// judgePreflight shows a report, and fails unless the run can go on without the hosts that have errors.
+func judgePreflight(ctx context.Context, k *Kit, report preflight.Report) error {
+	report.Findings = slices.DeleteFunc(slices.Clone(report.Findings), func(f preflight.Finding) bool { return errors.Is(k.LeftOut()[f.Host], session.ErrLeftOutByName) })
+	var table strings.Builder
+	if err := report.Render(&table); err != nil {
+		return phase.Final(err)
+	}
+	phase.TellData(ctx, table.String(), phase.Data{"preflight": report})
+	if k.LeaveOut(report.ErrByHost()) {
+		return nil
+	}
+	return phase.Final(report.Err())
 }

@@ -41,8 +41,9 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 			if err := hostfiles.MoveAside(ctx, h, layout.PreUpgradeRoot); err != nil {
 				return err
 			}
-			// The next cluster may give the host another name.
-			if err := system.RunAll(ctx, h, []string{"rm", "-f", templates.NodeNamePath}, []string{"systemctl", "daemon-reload"}); err != nil {
+			// The next cluster may give the host another name, and other links.
+			remove := append([]string{"rm", "-f", templates.NodeNamePath}, LinkSettingPaths()...)
+			if err := system.RunAll(ctx, h, remove, []string{"systemctl", "daemon-reload"}); err != nil {
 				return err
 			}
 			return system.StopUnits(ctx, h, []string{"systemctl", "disable"}, "kubelet.service")

@@ -90,7 +90,7 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 		return f, err
 	}
 	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kubehost.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile,
-		layout.AdoptedFile, templates.EncryptionConfigPath)
+		layout.AdoptedFile, templates.EncryptionConfigPath, networkManagerDir, vmxnet3Dir, selinuxDir, dnfDir)
 	if err != nil {
 		return f, err
 	}
@@ -101,7 +101,7 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 	_, f.Balances = seen[templates.KeepalivedPath]
 	_, f.Adopted = seen[layout.AdoptedFile]
 	_, f.ourEncryption = seen[templates.EncryptionConfigPath]
-	f.Etcd = manifest || data
+	f.Etcd, f.traits = manifest || data, traitsIn(seen)
 	if f.Balances {
 		config, err := h.ReadFile(ctx, templates.KeepalivedPath)
 		if err != nil {

@@ -22,8 +22,9 @@ func checkLinks(ctx context.Context, all []checkedHost, hosts map[string]host.Re
 	var out []Finding
 	usable := slices.DeleteFunc(slices.Clone(all), func(s checkedHost) bool { return !internal(s.host).Is4() || s.mtu() == 0 || s.foreign() })
 	usable = slices.DeleteFunc(usable, func(s checkedHost) bool {
-		if !s.facts.Tools["perl"] && !s.ours() {
-			out = append(out, findingsFor(s.host.Name, CheckMTU, warn("its links were not probed", "perl, which sends the packets", "install perl to have them probed"))...)
+		if !s.facts.Tools["perl"] && s.isNew() {
+			const fix = "install perl to have them probed; on RHEL's family, apply installs it and probes them then"
+			out = append(out, findingsFor(s.host.Name, CheckMTU, warn("its links were not probed", "perl, which sends the packets", fix))...)
 		}
 		return !s.facts.Tools["perl"]
 	})
@@ -55,7 +56,7 @@ func pairsToProbe(all []checkedHost) (pairs [][2]checkedHost) {
 			b := all[j]
 			near := len(all) <= meshHosts || j == i+1 || !a.is(inventory.RoleWorker) && !b.is(inventory.RoleWorker) ||
 				a.is(inventory.RoleControlPlane) && (j-i)%masters == 0 || b.is(inventory.RoleControlPlane) && (j-i)%masters == 0
-			if near && (a.opt.ListenAlways || !a.ours() || !b.ours()) {
+			if near && (a.opt.ListenAlways || a.isNew() || b.isNew()) {
 				pairs = append(pairs, [2]checkedHost{a, b})
 			}
 		}
@@ -78,7 +79,7 @@ func link(from, to checkedHost, vipFree bool, all []checkedHost) linkprobe.Link 
 // decideLinks has one finding for each sender and kind of loss.
 func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.Loss) (out []Finding) {
 	isNew := func(name string) bool {
-		return slices.ContainsFunc(all, func(s checkedHost) bool { return s.host.Name == name && !s.ours() })
+		return slices.ContainsFunc(all, func(s checkedHost) bool { return s.host.Name == name && s.isNew() })
 	}
 	for _, s := range all {
 		before := len(out)

@@ -120,10 +120,16 @@ func decideTools(s checkedHost) []verdict {
 // decideModules checks the modules for containerd's snapshotter and the pod network.
 // flannel exits without bridge-nf-call-iptables; other networks may not care.
 func decideModules(s checkedHost) []verdict {
+	if out := append(disabledModules(s), s.unlessInstalled(missingModules(s))...); len(out) > 0 {
+		return out
+	}
+	return ok("all there")
+}
+
+func missingModules(s checkedHost) (out []verdict) {
 	const wanted = "loaded, built in or loadable"
 	fix := s.facts.OS.Modules
 	has := s.facts.Modules
-	out := disabledModules(s)
 	if !has["overlay"] {
 		out = append(out, fail("overlay is missing", wanted, fix)...)
 	}
@@ -148,10 +154,11 @@ func decideModules(s checkedHost) []verdict {
 		}
 		out = append(out, fail("the modules behind iptables are missing", wanted, fix)...)
 	} else if s.facts.ModulesKnown && flannel(s.cluster) && !has["xt_comment"] {
-		out = append(out, s.refuseIfNew("the modules behind iptables are missing", wanted+": flannel uses them in any mode of kube-proxy", fix)...)
-	}
-	if len(out) == 0 {
-		return ok("all there")
+		say := warn
+		if s.isNew() {
+			say = fail
+		}
+		out = append(out, say("the modules behind iptables are missing", wanted+": flannel uses them in any mode of kube-proxy", fix)...)
 	}
 	return out
 }

@@ -41,6 +41,11 @@ type Options struct {
 	Replaced []string
 	// LeftBehind names the workers that have a former CA of this cluster. apply replaces it.
 	LeftBehind []string
+	// Unfinished names hosts that may be marked as this cluster's, but are not set up yet. Their links
+	// are judged as those of new hosts.
+	Unfinished []string
+	// PackagesInstalled says that this run installs no more packages, so none can fix a finding.
+	PackagesInstalled bool
 }
 
 // factsTimeout is for a host that hangs with its connection open.

@@ -49,8 +49,8 @@ func decideNetworkPolicy(s checkedHost) []verdict {
 	if len(missing) == 0 {
 		return ok("the kernel has ipset and the iptables matches")
 	}
-	return fail("the kernel lacks "+strings.Join(missing, ", "), "the modules that enforce NetworkPolicies",
-		"set spec.network.cni.networkPolicy: ignore, or "+s.facts.OS.Modules)
+	return s.unlessInstalled(fail("the kernel lacks "+strings.Join(missing, ", "), "the modules that enforce NetworkPolicies",
+		"set spec.network.cni.networkPolicy: ignore, or "+s.facts.OS.Modules))
 }
 
 // PodObstacles lists the node settings that are known to break pods, each with its
@@ -80,8 +80,8 @@ func podObstacles(s checkedHost) []string {
 		add("the host forwards no packets; run there: sysctl -w net.ipv4.ip_forward=1, and delete any line in /etc/sysctl.conf or /etc/sysctl.d that sets it to 0")
 	}
 	if link := s.facts.InterfaceOf(internal(s.host)); vxlan(s.cluster) && slices.Contains(s.facts.VMXNet3, link) {
-		add("some versions of vmxnet3, the driver of %s, corrupt VXLAN checksums; run there: ethtool -K flannel.1 tx-checksum-ip-generic off, "+
-			"and if that helps, repeat it in a udev rule for flannel.1", link)
+		add("some versions of vmxnet3, the driver of %s, corrupt VXLAN checksums; if ethtool -k flannel.1 shows that offload as on, "+
+			"run there: ethtool -K flannel.1 tx-checksum-ip-generic off", link)
 	}
 	for _, v := range slices.Concat(decideNameServers(s), decideHostServices(s)) {
 		if v.Severity != OK {

@@ -54,6 +54,7 @@ type Finding struct {
 	Ignored bool `json:"ignored,omitempty"`
 
 	unreached string // the hosts, with spaces between, if the finding is only that workers were not reached
+	packages  string // with spaces between, if apply installs them to fix the finding
 }
 
 // Report is everything that preflight found, in the inventory's order of

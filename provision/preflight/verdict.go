@@ -13,15 +13,16 @@ import (
 type verdict struct {
 	Severity          Severity
 	Seen, Wanted, Fix string
+	packages          string // see Finding
 }
 
 func ok(seen string, args ...any) []verdict {
 	return []verdict{{Severity: OK, Seen: fmt.Sprintf(seen, args...)}}
 }
 
-func warn(seen, wanted, fix string) []verdict { return []verdict{{Warning, seen, wanted, fix}} }
+func warn(seen, wanted, fix string) []verdict { return []verdict{{Warning, seen, wanted, fix, ""}} }
 
-func fail(seen, wanted, fix string) []verdict { return []verdict{{Error, seen, wanted, fix}} }
+func fail(seen, wanted, fix string) []verdict { return []verdict{{Error, seen, wanted, fix, ""}} }
 
 // joinUpTo joins up to n items and says how many more there are.
 func joinUpTo(items []string, n int) string {

@@ -30,7 +30,7 @@ func (u *clusterUpgrade) upToDate(ctx context.Context, ih inventory.Host) (bool,
 	if err != nil || len(outdated) > 0 {
 		return false, err
 	}
-	h, files, err := node.Files(ctx, u.Kit, ih)
+	h, files, err := node.Files(ctx, u.Kit, ih, node.LinkSettingPaths()...) // they are not worth a drain
 	if err != nil {
 		return false, err
 	}

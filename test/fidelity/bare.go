@@ -230,8 +230,10 @@ func steps() []Claim {
 func units() []Claim {
 	const absent = "haproxy.service"
 	return []Claim{
-		{"a program that was not sent cannot be asked", []string{templates.BackupProgram}, func(ctx context.Context, s *Scene) string {
-			_, err := s.Host.Query(ctx, templates.BackupProgram, "backup", "turn", "--check", "--config", templates.BackupConfigPath)
+		{"a program that was not sent cannot be asked", []string{"systemd-run"}, func(ctx context.Context, s *Scene) string {
+			_, err := s.Host.Run(ctx, host.Command{Argv: []string{
+				"systemd-run", "--quiet", "--collect", "--service-type=oneshot", templates.BackupProgram, "backup", "turn", "--check", "--config", templates.BackupConfigPath,
+			}})
 			var failed *host.RunError
 			return fmt.Sprint(errors.As(err, &failed))
 		}, "true"},

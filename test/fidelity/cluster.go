@@ -340,7 +340,7 @@ func reason(err error) string {
 // Reset returns the claims about a host after a reset.
 func Reset() []Claim {
 	return []Claim{
-		podNetworkEnds(),
+		podNetworkEnds(), policyRulesEnd(),
 		{"a kubelet without configuration is started, but does not run", []string{"systemctl start", "systemctl stop", "systemctl show"}, func(ctx context.Context, s *Scene) string {
 			const kubelet = "kubelet.service"
 			ends := s.ends(ctx, []string{"systemctl", "start", kubelet})

@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/members"
+	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/reboot"
@@ -109,6 +110,7 @@ func teachHosts(w *sim.World) {
 	w.Script(session.PlatformScript, (*sim.Host).Platform)
 	w.Script(hostfiles.OursScript, (*sim.Host).Ours)
 	w.Script(podnetwork.DetachPodsCommand()[2], (*sim.Host).DetachPods)
+	w.Script(netpolicy.FlushCommand()[2], func(h *sim.Host, _ []string) ([]byte, error) { h.PolicyRules = false; return nil, nil })
 	w.Script(node.LeftoversScript, (*sim.Host).Leftovers)
 	w.Script(members.HadPeerURLScript, (*sim.Host).HadPeerURL)
 	w.Script(firewall.ActiveScript, func(*sim.Host, []string) ([]byte, error) { return nil, nil })   // only the lab has firewalls

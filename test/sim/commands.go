@@ -138,6 +138,10 @@ func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
 			}
 			return nil, nil // also without a file
 		}
+	case "systemd-run":
+		return nil, h.checkTurn(argv)
+	case "nmcli", "udevadm":
+		return nil, h.reloadLinks(argv)
 	case "rm":
 		for _, p := range argv[2:] {
 			h.remove(p)
@@ -393,8 +397,6 @@ func (h *Host) query(argv []string) ([]byte, error) {
 		return h.askHAProxy(argv)
 	case argv[0] == "perl" && len(argv) == 7:
 		return h.hear(argv)
-	case argv[0] == templates.BackupProgram:
-		return nil, h.checkTurn(argv)
 	case argv[0] == "find" && argv[1] == stepsDir:
 		return h.findSteps(argv)
 	default:

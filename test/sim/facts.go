@@ -25,6 +25,9 @@ func (h *Host) HoldsVIP() bool {
 // hear answers preflight's VRRP listener with the test's packets, unless keepalived already
 // uses the router ID. Adverts between balancers and the listening time are not simulated.
 func (h *Host) hear(argv []string) ([]byte, error) {
+	if h.Minimal && h.Packages["keepalived"] != installed {
+		return nil, h.failure(argv, 127, "perl: not found")
+	}
 	config, own := string(h.Files["/etc/keepalived/keepalived.conf"].Content), "    virtual_router_id "+argv[6]+"\n"
 	if strings.HasPrefix(config, "# Written by ha-install ") && strings.Contains(config, own) {
 		return []byte("known\nend\n"), nil
@@ -82,8 +85,13 @@ func (h *Host) facts(args []string) []byte {
 		say("sysctl_%s=262144\nsysctl_writable=%s", key, key)
 	}
 	say("modules_known=1\nresolv_conf=/etc/resolv.conf\nresolv=nameserver 192.0.2.53")
-	for module := range strings.FieldsSeq("overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport xt_conntrack xt_comment") {
+	for module := range strings.FieldsSeq("overlay vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport xt_conntrack xt_comment") {
 		say("module=%s", module)
+	}
+	if h.Kernel == "" || h.Packages["kernel-modules-extra-"+h.Kernel] == installed {
+		say("module=br_netfilter")
+	} else {
+		say("kernel_release=%s\nkernel_package=kernel-core-%[1]s", h.Kernel)
 	}
 	for _, p := range []string{"/", etcd, "/var/lib/containerd", "/var/lib/kubelet", "/etc/kubernetes"} {
 		say("disk=%s 40000000 30000000 1000000 900000 /", p)

@@ -54,6 +54,7 @@ type Host struct {
 	Sysctls         string            // what sysctl --system last read
 	Reloaded        string            // the unit files that systemd last read
 	Rules           int               // packet filter rules of a pod network
+	PolicyRules     bool              // kube-router's chains exist
 	Bridge          string            // UID of the Node whose pod network is set up, or ""
 	Aside           []string          // what was moved aside, by its old name
 	// Lost lists deleted or overwritten files that may hold cluster data or keys. It must stay
@@ -99,6 +100,10 @@ type Host struct {
 	Behind bool
 	// DropsVRRP simulates a firewall that drops incoming VRRP.
 	DropsVRRP bool
+	// Minimal is a host that gets perl only with keepalived.
+	Minimal bool
+	// Kernel is the release of a kernel that gets br_netfilter only with its kernel-modules-extra, or "".
+	Kernel string
 	// Unsynced keeps the running scheduler from becoming ready.
 	Unsynced bool
 

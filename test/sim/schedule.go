@@ -8,21 +8,34 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// checkTurn simulates the self-check of the scheduled backup program.
+// checkTurn simulates systemd-run with the self-check of the scheduled backup program.
 func (h *Host) checkTurn(argv []string) error {
-	program, there := h.Files[argv[0]]
+	check := []string{templates.BackupProgram, "backup", "turn", "--check", "--config", templates.BackupConfigPath}
+	options, command := argv[:max(0, len(argv)-len(check))], argv[max(0, len(argv)-len(check)):]
+	says := ""
 	switch _, configured := h.Files[templates.BackupConfigPath]; {
-	case !there:
-		return h.failure(argv, 127, "not found")
-	case !slices.Equal(argv[1:], []string{"backup", "turn", "--check", "--config", templates.BackupConfigPath}):
+	case !slices.Equal(command, check) || !slices.Contains(options, "--service-type=oneshot"):
 		return h.unknown(argv)
-	case program.Mode.Perm() != 0o755:
-		return h.failure(argv, 126, "Permission denied")
+	case h.Files[templates.BackupProgram].Mode.Perm() != 0o755:
+		return h.failure(argv, 1, "Failed to find executable "+templates.BackupProgram)
+	case h.enforces() && !strings.Contains(strings.Join(options, " "), "chcon -t bin_t "+templates.BackupProgram):
+		says = "dial tcp 127.0.0.1:2379: connect: permission denied"
 	case !configured:
-		return h.failure(argv, 1, "no such file or directory")
+		says = "no such file or directory"
+	case !h.etcdProcess():
+		says = "etcd does not answer"
+	default:
+		return nil
 	}
-	return nil
+	for _, option := range options {
+		if file, is := strings.CutPrefix(option, "--property=StandardError=file:"); is {
+			h.Put(file, 0o600, says+"\n")
+		}
+	}
+	return h.failure(argv, 1, "")
 }
+
+func (h *Host) enforces() bool { return string(h.Files["/sys/fs/selinux/enforce"].Content) == "1" }
 
 // Schedule answers status.ScheduleStatusScript.
 func (h *Host) Schedule() []byte {
