@@ -78,6 +78,16 @@ spec:
       # taints:
       #   - key: example.com/gpu
       #     effect: NoSchedule
+    # - name: gpu-[01:04]   # a range: gpu-01 to gpu-04
+    #   address: 192.0.2.[41:44]
+    #   role: worker
+    #   group: gpu
+
+  # Settings that several hosts share: labels, taints, ssh, kubelet and containerd.
+  # groups:
+  #   - name: gpu
+  #     labels: {example.com/gpu: "true"}
+  #     kubeletConfiguration: {podPidsLimit: 4096}
 
   # The pod and service networks: no host may have an address in them.
   network:

@@ -42,5 +42,5 @@ func (c *Cluster) Issue(path, message, hint string) Issue {
 	if c.source == nil {
 		return Issue{Path: path, Message: message, Hint: hint}
 	}
-	return c.source.Issue(path, message, hint)
+	return c.source.Issue(c.nodePath(path), message, hint)
 }

@@ -11,7 +11,10 @@ import (
 // Parse strictly decodes an inventory, fills in defaults and validates it. The
 // error is an *Errors that lists every problem with its position in file.
 // Parse returns the warnings even when there are errors.
-func Parse(file string, data []byte) (*Cluster, []Issue, error) {
+func Parse(file string, data []byte) (*Cluster, []Issue, error) { return ParseWith(file, data, nil) }
+
+// ParseWith is Parse for an inventory that may have spec.hostsFrom.
+func ParseWith(file string, data []byte, list Lister) (*Cluster, []Issue, error) {
 	s := strictyaml.NewSource(file)
 	sum := sha256.Sum256(data)
 	c := &Cluster{source: s, sum: hex.EncodeToString(sum[:])}
@@ -20,6 +23,10 @@ func Parse(file string, data []byte) (*Cluster, []Issue, error) {
 		Aliases: map[string]string{"spec.cni": "spec.network.cni"}, Multiline: reflect.TypeFor[Lines](),
 	}
 	if strictyaml.Decode(s, data, format, c) && !isOtherKind(s, c) {
+		v := &validator{Source: s, c: c}
+		v.expandRanges()
+		v.addListedHosts(list)
+		v.joinGroups()
 		setDefaults(s, c)
 		validate(s, c)
 	} else {

@@ -7,7 +7,8 @@ const (
 	changeApply   = "Yes, with apply."
 	changeRuntime = "Yes, with apply, one node at a time."
 	changeUpgrade = "Yes, with upgrade, even without a new Kubernetes version."
-	changeAdds    = "Partly. apply adds and updates them. Remove one with kubectl, and here."
+	changeNode    = "Yes, with apply. It also removes those that it has set, and leaves all others alone."
+	changeGroup   = "Yes. Run apply, and then upgrade if the settings of a kubelet change."
 	changeBackup  = "Yes. backup schedule or apply updates the masters."
 )
 
@@ -43,15 +44,26 @@ var changes = map[string]string{
 	"LoadBalancer.virtualRouterID": "Yes, with apply. The VIP is gone for about a second.",
 	"LoadBalancer.frontends":       changeApply,
 
-	"Spec.hosts":           "Yes. apply joins new hosts. Run remove for a node before you delete its entry.",
-	"Host.name":            "No. Run remove, change the name, and run apply.",
-	"Host.role":            "No. Run remove, change the role, and run apply.",
-	"Host.address":         "Yes, if the internal address stays the same.",
-	"Host.internalAddress": "Only by joining the node again: with replace for a master, or with remove and apply for a worker.",
-	"Host.labels":          changeAdds,
-	"Host.taints":          changeAdds,
-	"Host.kubeletArgs":     "Partly. They take effect when the host joins, and when a master is upgraded.",
-	"Host.ssh":             changeNextRun,
+	"Spec.hosts":                 "Yes. apply joins new hosts. Run remove for a node before you delete its entry.",
+	"Host.name":                  "No. Run remove, change the name, and run apply.",
+	"Host.role":                  "No. Run remove, change the role, and run apply.",
+	"Host.address":               "Yes, if the internal address stays the same.",
+	"Host.internalAddress":       "Only by joining the node again: with replace for a master, or with remove and apply for a worker.",
+	"Host.labels":                changeNode,
+	"Host.taints":                changeNode,
+	"Host.kubeletArgs":           changeUpgrade,
+	"Host.kubeletConfiguration":  changeUpgrade,
+	"Host.containerd":            changeRuntime,
+	"Host.group":                 changeGroup,
+	"Spec.hostsFrom":             "Yes. apply joins the hosts that appear in the file. It never removes one that disappears.",
+	"Spec.groups":                changeGroup,
+	"Group.labels":               changeNode,
+	"Group.taints":               changeNode,
+	"Group.kubeletArgs":          changeUpgrade,
+	"Group.kubeletConfiguration": changeUpgrade,
+	"Group.containerd":           changeRuntime,
+	"Group.ssh":                  changeNextRun,
+	"Host.ssh":                   changeNextRun,
 
 	"Network.podCIDR":     changeNever,
 	"Network.serviceCIDR": changeNever,

@@ -29,7 +29,7 @@ type object = map[string]any
 // types, and enums from their constants. The comment of an optional field ends with
 // "Default: ...". ha-install explain and the manual's reference read the result.
 func generateSchema() ([]byte, error) {
-	docs, err := readDocs("types.go", "backup.go", "backup_copies.go", "network_policy.go", "authentication.go", "frontends.go", "failover.go", "firewall.go", "egress.go", "adoption.go", "validate_raw.go", "addons.go")
+	docs, err := readDocs("types.go", "backup.go", "backup_copies.go", "network_policy.go", "authentication.go", "frontends.go", "failover.go", "firewall.go", "egress.go", "adoption.go", "validate_raw.go", "addons.go", "groups.go")
 	if err != nil {
 		return nil, fmt.Errorf("schema: read the types' comments: %w", err)
 	}
@@ -60,7 +60,7 @@ func (g *generator) structure(t reflect.Type) object {
 		if name == "" || name == "-" {
 			continue
 		}
-		if options == "" {
+		if options == "" && !strings.Contains(g.docs.fields[t.Name()+"."+field.Name], "Default:") {
 			required = append(required, name)
 		}
 		property := g.schema(field.Type)

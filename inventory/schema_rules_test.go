@@ -4,6 +4,7 @@ package inventory
 const (
 	patternLabel     = `^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`
 	patternHost      = `^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`
+	patternRange     = `\[[0-9a-z]*:[0-9a-z]+(:[0-9]+)?\]`
 	patternRelease   = `^v?1\.(3[3-9]|[4-9][0-9]|[1-9][0-9]{2,})\.(0|[1-9][0-9]*)$`
 	patternCIDR      = `^[0-9a-fA-F.:]+/[0-9]{1,3}$`
 	patternName      = `^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$`
@@ -30,7 +31,10 @@ var rules = map[string]object{
 	"Cluster.apiVersion":           {"const": APIVersion},
 	"Cluster.kind":                 {"const": Kind},
 	"Metadata.name":                {"pattern": patternLabel},
-	"Spec.hosts":                   {"minItems": 1},
+	"Spec":                         {"anyOf": []object{{"required": []string{"hosts"}, "properties": object{"hosts": object{"minItems": 1}}}, {"required": []string{"hostsFrom"}}}},
+	"Spec.hostsFrom":               nonEmpty,
+	"Group.name":                   {"pattern": patternName, "minLength": 1},
+	"Group.labels":                 {"additionalProperties": object{"type": "string", "pattern": patternName}},
 	"Kubernetes.version":           {"pattern": patternRelease, "examples": []string{"v1.36.3"}},
 	"Endpoint.host":                nonEmpty,
 	"Endpoint.port":                {"minimum": 1, "maximum": 65535, "default": DefaultPort},
@@ -48,9 +52,9 @@ var rules = map[string]object{
 	"Bastion.address":              nonEmpty,
 	"Bastion.port":                 portRule,
 	"Bastion.hostKeys":             keysRule,
-	"Host.name":                    {"pattern": patternHost, "maxLength": 63},
+	"Host.name":                    {"anyOf": []object{{"pattern": patternHost, "maxLength": 63}, {"pattern": patternRange}}},
 	"Host.address":                 nonEmpty,
-	"Host.internalAddress":         ipRule,
+	"Host.internalAddress":         {"anyOf": []object{{"format": "ipv4"}, {"format": "ipv6"}, {"pattern": patternRange}}},
 	"Host.role":                    {"enum": []Role{RoleControlPlane, RoleLoadBalancer, RoleWorker, roleMaster}},
 	"Host.labels":                  {"additionalProperties": object{"type": "string", "pattern": patternName}},
 	"Taint.key":                    nonEmpty,

@@ -76,6 +76,7 @@ func TestSchemaAcceptsWhatPeopleType(t *testing.T) {
 	for _, r := range []row{
 		{name: "a key for anchors", old: "metadata:\n", with: "x-ssh: {user: admin}\nmetadata:\n"},
 		{name: "a cron expression", old: "  software:\n", with: "  backup: {schedule: 0 2 * * mon-fri}\n  software:\n"},
+		{name: "a range", old: "name: cp-1", with: "name: cp-[1:1]"},
 		{name: "a version without v", old: "v1.36.3", with: "1.36.3"},
 		{name: "a host name with a domain", old: "name: cp-1", with: "name: cp-1.example.com"},
 	} {
@@ -122,7 +123,7 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 	for _, of := range []reflect.Type{
 		reflect.TypeFor[Cluster](), reflect.TypeFor[Metadata](), reflect.TypeFor[Spec](), reflect.TypeFor[Kubernetes](),
 		reflect.TypeFor[Endpoint](), reflect.TypeFor[LoadBalancer](), reflect.TypeFor[SSH](), reflect.TypeFor[Bastion](),
-		reflect.TypeFor[Host](), reflect.TypeFor[Taint](), reflect.TypeFor[Network](), reflect.TypeFor[CNI](),
+		reflect.TypeFor[Host](), reflect.TypeFor[Group](), reflect.TypeFor[Taint](), reflect.TypeFor[Network](), reflect.TypeFor[CNI](),
 		reflect.TypeFor[Software](), reflect.TypeFor[Mirror](), reflect.TypeFor[SoftwareVersions](), reflect.TypeFor[PKI](), reflect.TypeFor[Preflight](), reflect.TypeFor[Backup](), reflect.TypeFor[BackupCopy](), reflect.TypeFor[Kubeadm](),
 		reflect.TypeFor[Authentication](), reflect.TypeFor[JWTAuthenticator](), reflect.TypeFor[Issuer](), reflect.TypeFor[ClaimValidationRule](),
 		reflect.TypeFor[Adoption](), reflect.TypeFor[Arg](), reflect.TypeFor[Frontend](), reflect.TypeFor[Proxy](), reflect.TypeFor[Registry](),
@@ -154,8 +155,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got := len(defs) + 1; got != 35 {
-		t.Errorf("%d types in the schema, 35 in this test", got)
+	if got := len(defs) + 1; got != 36 {
+		t.Errorf("%d types in the schema, 36 in this test", got)
 	}
 }
 

@@ -9,25 +9,22 @@ import (
 // spellings turn what people type into the one form that the program uses, by
 // field. They return other text unchanged, for validation to report.
 var spellings = map[string]func(string) string{
-	"apiVersion":                     usertext.AnyCase(APIVersion),
-	"kind":                           usertext.AnyCase(Kind),
-	"spec.kubernetes.version":        CanonicalVersion,
-	"spec.loadBalancer.mode":         usertext.AnyCase(BalancerDedicated, BalancerMasters, BalancerExternal),
-	"spec.hosts[].role":              usertext.AnyCase(RoleControlPlane, RoleLoadBalancer, RoleWorker, roleMaster),
-	"spec.hosts[].taints[].effect":   usertext.AnyCase("NoSchedule", "PreferNoSchedule", "NoExecute"),
-	"spec.network.cni.plugin":        usertext.AnyCase(CNIFlannel, CNIManifests, CNINone),
-	"spec.network.cni.backend":       usertext.AnyCase(CNIBackendVXLAN, CNIBackendHostGW),
-	"spec.network.cni.networkPolicy": canonicalNetworkPolicy,
-	"spec.failover":                  usertext.AnyCase(FailoverStandard, FailoverFast),
-	"spec.firewall":                  usertext.AnyCase(FirewallCheck, FirewallManage),
-	"spec.registries[].name":         canonicalRegistry,
-	"spec.software.source":           usertext.AnyCase(SourceUpstream, SourceBundle, SourceInstalled),
-	"spec.hosts[].ssh.bastion.address": func(text string) string {
-		if strings.EqualFold(text, NoBastion) { // not usertext.AnyCase: "n-one" is a host
-			return NoBastion
-		}
-		return text
-	},
+	"apiVersion":                        usertext.AnyCase(APIVersion),
+	"kind":                              usertext.AnyCase(Kind),
+	"spec.kubernetes.version":           CanonicalVersion,
+	"spec.loadBalancer.mode":            usertext.AnyCase(BalancerDedicated, BalancerMasters, BalancerExternal),
+	"spec.hosts[].role":                 usertext.AnyCase(RoleControlPlane, RoleLoadBalancer, RoleWorker, roleMaster),
+	"spec.hosts[].taints[].effect":      usertext.AnyCase("NoSchedule", "PreferNoSchedule", "NoExecute"),
+	"spec.network.cni.plugin":           usertext.AnyCase(CNIFlannel, CNIManifests, CNINone),
+	"spec.network.cni.backend":          usertext.AnyCase(CNIBackendVXLAN, CNIBackendHostGW),
+	"spec.network.cni.networkPolicy":    canonicalNetworkPolicy,
+	"spec.failover":                     usertext.AnyCase(FailoverStandard, FailoverFast),
+	"spec.firewall":                     usertext.AnyCase(FirewallCheck, FirewallManage),
+	"spec.registries[].name":            canonicalRegistry,
+	"spec.software.source":              usertext.AnyCase(SourceUpstream, SourceBundle, SourceInstalled),
+	"spec.hosts[].ssh.bastion.address":  canonicalBastion,
+	"spec.groups[].ssh.bastion.address": canonicalBastion,
+	"spec.groups[].taints[].effect":     usertext.AnyCase("NoSchedule", "PreferNoSchedule", "NoExecute"),
 	"spec.authentication.jwt[].issuer.audienceMatchPolicy": usertext.AnyCase("MatchAny"),
 	"spec.authentication.jwt[].issuer.egressSelectorType":  usertext.AnyCase("controlplane", "cluster"),
 }
@@ -46,12 +43,21 @@ var synonyms = map[string][]string{
 
 // unknownFieldHints explain fields that people expect, and that the inventory does without.
 var unknownFieldHints = map[string]string{
+	"spec.groups[].hosts":      "hosts name their group: write group in each entry of spec.hosts",
+	"spec.groups[].role":       "each entry of spec.hosts has its own role",
 	"spec.addons[].version":    "an addon has the version of its manifest or chart: name the file or URL of that version",
 	"spec.addons[].repo":       hintChartRepository,
 	"spec.addons[].repository": hintChartRepository,
 }
 
 const hintChartRepository = "charts are not pulled from repositories: set chart to the URL of the archive, or to the file from helm pull"
+
+func canonicalBastion(text string) string {
+	if strings.EqualFold(text, NoBastion) { // not usertext.AnyCase: "n-one" is a host
+		return NoBastion
+	}
+	return text
+}
 
 func canonicalNetworkPolicy(text string) string {
 	switch strings.ToLower(text) {

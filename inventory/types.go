@@ -28,6 +28,7 @@ type Cluster struct {
 
 	source *strictyaml.Source // where each value was written; nil when not made by Parse
 	sum    string
+	node   string // the path of the host that For was called with
 }
 
 // SHA256 is the sum of the file that the inventory was parsed from, as
@@ -50,8 +51,14 @@ type Spec struct {
 	LoadBalancer LoadBalancer `json:"loadBalancer,omitempty"`
 	// How ha-install logs in to all hosts. A host's own ssh section overrides it field by field.
 	SSH SSH `json:"ssh,omitempty"`
-	// Every machine of the cluster. Production needs 3, 5 or 7 masters.
+	// Every machine of the cluster. Production needs 3, 5 or 7 masters. You must list them, unless
+	// hostsFrom does. Default: the hosts of hostsFrom.
 	Hosts []Host `json:"hosts"`
+	// A file that lists further hosts, and is read at each run: the output of terraform output -json, an
+	// Ansible inventory, or k0sctl.yaml. The path is relative to the inventory. Default: none.
+	HostsFrom string `json:"hostsFrom,omitempty"`
+	// Settings that several hosts share. Default: none.
+	Groups []Group `json:"groups,omitempty"`
 	// The networks of pods and Services.
 	Network Network `json:"network,omitempty"`
 	// Where programs and images come from.
@@ -178,10 +185,11 @@ const (
 	RoleWorker       Role = "worker"        // runs your pods
 )
 
-// Host is one machine.
+// Host is one machine. After Parse, it includes the settings of its group.
 type Host struct {
 	// The name of the Node and of the etcd member. It is lower case, has at most 63 characters, and may
-	// include a domain.
+	// include a domain. A range such as w-[01:40] stands for up to 1000 hosts, and their addresses then
+	// need a range of the same length.
 	Name string `json:"name"`
 	// The IP address or DNS name at which SSH reaches the host.
 	Address string `json:"address"`
@@ -190,6 +198,8 @@ type Host struct {
 	InternalAddress string `json:"internalAddress,omitempty"`
 	// What the host does in the cluster.
 	Role Role `json:"role"`
+	// The name of an entry of spec.groups, whose settings this host gets unless it has its own. Default: none.
+	Group string `json:"group,omitempty"`
 	// Labels of the Node, such as topology.kubernetes.io/zone: rack-1. Default: none.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Taints of the Node. An empty list lets all pods run on a master. Default: none on a worker, and the
@@ -197,7 +207,13 @@ type Host struct {
 	Taints []Taint `json:"taints,omitempty"`
 	// Further command-line flags of this host's kubelet. Default: none.
 	KubeletArgs []Arg `json:"kubeletArgs,omitempty"`
-	// How ha-install logs in to this host. A field that you leave out here comes from spec.ssh.
+	// Fields that are merged, key by key, over spec.kubeadm.kubeletConfiguration and the group's, for this
+	// host's kubelet. Default: none.
+	KubeletConfiguration map[string]any `json:"kubeletConfiguration,omitempty"`
+	// Settings that are merged, key by key, over spec.containerd and the group's, for this host. Default: none.
+	Containerd map[string]any `json:"containerd,omitempty"`
+	// How ha-install logs in to this host. A field that you leave out here comes from its group, or else
+	// from spec.ssh.
 	SSH SSH `json:"ssh,omitempty"`
 }
 

@@ -23,6 +23,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v := &validator{Source: s, c: c}
 	v.metadata()
 	v.kubernetes()
+	v.groups()
 	v.hosts()
 	v.counts()
 	v.endpoint()
@@ -80,7 +81,11 @@ func oneOf[T ~string](v *validator, path string, value T, want ...T) {
 
 // line formats a path with its line number, for a message about another field.
 func (v *validator) line(path string) string {
-	return fmt.Sprintf("%s (line %d)", path, v.Line(path))
+	at := v.Issue(path, "", "")
+	if v.c.Spec.HostsFrom != "" {
+		return fmt.Sprintf("%s (line %d of %s)", at.Path, at.Line, at.File)
+	}
+	return fmt.Sprintf("%s (line %d)", at.Path, at.Line)
 }
 
 func (v *validator) metadata() {
@@ -131,7 +136,7 @@ func (v *validator) counts() {
 			return
 		}
 	}
-	if v.HasError("spec.hosts") {
+	if v.HasError("spec.hosts") || v.HasError(hostsFromPath) {
 		return
 	}
 	const path = "spec.hosts"

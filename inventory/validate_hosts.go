@@ -13,6 +13,9 @@ import (
 )
 
 func (v *validator) hosts() {
+	if v.HasError(hostsFromPath) { // the entries may lack what that file would add
+		return
+	}
 	if len(v.c.Spec.Hosts) == 0 {
 		v.err("spec.hosts", "no hosts", "list the machines: name, address, role")
 		return
@@ -76,6 +79,10 @@ func (v *validator) host(path string, h Host) {
 	if v.required(path+".name", h.Name, "name the host; it becomes the Node's name") {
 		v.hostName(path+".name", h.Name)
 	}
+	if from := v.c.Spec.HostsFrom; from != "" && h.Address == "" && h.Role == "" {
+		v.err(path+".address", "missing, and "+from+" does not list this host", "write its address and role, or delete the entry")
+		return
+	}
 	if v.required(path+".address", h.Address, "want the IP address or DNS name where SSH reaches the host") {
 		v.reachable(path+".address", h.Address)
 	}
@@ -84,16 +91,13 @@ func (v *validator) host(path string, h Host) {
 		oneOf(v, path+".role", h.Role, RoleControlPlane, RoleLoadBalancer, RoleWorker)
 	}
 	if h.Role == RoleLoadBalancer {
-		for _, field := range []string{".labels", ".taints", ".kubeletArgs"} {
+		for _, field := range []string{".labels", ".taints", ".kubeletArgs", ".kubeletConfiguration", ".containerd"} {
 			if v.Given(path + field) {
 				v.err(path+field, "a load-balancer host is not a Node", "remove it")
 			}
 		}
 	}
-	v.labels(path+".labels", h.Labels)
-	v.taints(path+".taints", h.Taints)
-	v.kubeletArgs(path+".kubeletArgs", h.KubeletArgs)
-	v.ssh(path+".ssh", h.SSH, false)
+	v.settings(path, h)
 }
 
 func (v *validator) internal(path string, h Host) {

@@ -27,6 +27,7 @@ of_tests() {
 	need dnf /usr/bin/dnf
 	need rpm /usr/bin/rpmbuild
 	need createrepo-c /usr/bin/createrepo_c
+	need ansible-core /usr/bin/ansible-inventory
 	recent_sshd
 	promtool=${HA_INSTALL_CACHE:-$HOME/.cache/ha-install}/promtool
 	[ -x "$promtool" ] || fetch_promtool

@@ -40,10 +40,10 @@ func (i Issue) String() string {
 func Sorted(issues []Issue) []Issue {
 	out := slices.Clone(issues)
 	slices.SortStableFunc(out, func(a, b Issue) int {
-		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
+		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
 	})
 	return slices.CompactFunc(out, func(a, b Issue) bool {
-		return a.Line == b.Line && a.Column == b.Column && a.Message == b.Message && a.Hint == b.Hint &&
+		return a.File == b.File && a.Line == b.Line && a.Column == b.Column && a.Message == b.Message && a.Hint == b.Hint &&
 			strings.TrimPrefix(a.Path, parent(a.Path)) == strings.TrimPrefix(b.Path, parent(b.Path))
 	})
 }

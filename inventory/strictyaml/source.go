@@ -1,6 +1,7 @@
 package strictyaml
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 
 // mark is where a value was written.
 type mark struct {
+	file         string // "" for the file of the Source
 	line, column int
 	null         bool // present but empty
 }
@@ -20,15 +22,16 @@ type mark struct {
 type Source struct {
 	file     string
 	marks    map[string]mark
-	broken   map[string]bool // paths that could not be decoded; validation skips them and their children
-	reported map[string]bool // paths that already have an error; they get no second one
+	broken   map[string]bool   // paths that could not be decoded; validation skips them and their children
+	reported map[string]bool   // paths that already have an error; they get no second one
+	aliases  map[string]string // see Alias
 	root     *yaml.Node
 	Issues   []Issue
 }
 
 // NewSource returns the Source of a file that is yet to be decoded.
 func NewSource(file string) *Source {
-	return &Source{file: file, marks: map[string]mark{}, broken: map[string]bool{}, reported: map[string]bool{}}
+	return &Source{file: file, marks: map[string]mark{}, broken: map[string]bool{}, reported: map[string]bool{}, aliases: map[string]string{}}
 }
 
 // decodeError adds an error at a position and marks path as undecodable.
@@ -48,14 +51,14 @@ func (s *Source) add(line, column int, path, message, hint string) {
 func (s *Source) Issue(path, message, hint string) Issue {
 	m := s.locate(path)
 	return Issue{
-		File: s.file, Line: m.line, Column: m.column, Path: path, Message: message, Hint: hint,
+		File: cmp.Or(m.file, s.file), Line: m.line, Column: m.column, Path: s.Written(path), Message: message, Hint: hint,
 	}
 }
 
 // Error reports at most one error per path, and none for an undecodable value.
 func (s *Source) Error(path, message, hint string) {
 	if !s.HasError(path) {
-		s.reported[path] = true
+		s.reported[s.Written(path)] = true
 		s.Issues = append(s.Issues, s.Issue(path, message, hint))
 	}
 }
@@ -64,7 +67,7 @@ func (s *Source) Error(path, message, hint string) {
 func (s *Source) Line(path string) int { return s.locate(path).line }
 
 func (s *Source) locate(path string) mark {
-	for p := path; ; p = parent(p) {
+	for p := s.Written(path); ; p = parent(p) {
 		if m, ok := s.marks[p]; ok {
 			return m
 		}
@@ -76,7 +79,7 @@ func (s *Source) locate(path string) mark {
 
 // HasError reports whether path has an error, or a parent that could not be decoded.
 func (s *Source) HasError(path string) bool {
-	if s.reported[path] {
+	if path = s.Written(path); s.reported[path] {
 		return true
 	}
 	for ; path != ""; path = parent(path) {
@@ -89,7 +92,7 @@ func (s *Source) HasError(path string) bool {
 
 // Given says whether the user wrote something at path.
 func (s *Source) Given(path string) bool {
-	m, ok := s.marks[path]
+	m, ok := s.marks[s.Written(path)]
 	return ok && !m.null
 }
 

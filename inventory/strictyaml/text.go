@@ -56,7 +56,7 @@ func (s *Source) ExplainLookalikes() {
 		causes[mark{line: n.Line, column: n.Column}] = usertext.Lookalike(n.Value)
 	})
 	for i, issue := range s.Issues {
-		if at := (mark{line: issue.Line, column: issue.Column}); causes[at] != "" && !issue.Warning {
+		if at := (mark{line: issue.Line, column: issue.Column}); causes[at] != "" && !issue.Warning && issue.File == s.file {
 			s.Issues[i].Message += ": it contains " + causes[at]
 			refused[at] = true
 		}

@@ -21,6 +21,7 @@ var (
 	InventoryLimit = Limit{"an inventory", 1}
 	KeyLimit       = Limit{"a file of keys, certificates or credentials", 4}
 	ValuesLimit    = Limit{"a chart's values", 4}
+	HostListLimit  = Limit{"a list of hosts", 16}
 	ManifestLimit  = Limit{"a manifest or chart", 32}
 	ConfigLimit    = Limit{"a configuration file", 32}
 	PlanLimit      = Limit{"a saved plan", 64}
