@@ -28,7 +28,7 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 	if h.Role != inventory.RoleControlPlane && h.Role != inventory.RoleWorker {
 		return nil, fmt.Errorf("%s: host files: role is %s, want %s or %s", h.Name, h.Role, inventory.RoleControlPlane, inventory.RoleWorker)
 	}
-	containerd, err := ContainerdConfig(c, bundled...)
+	containerd, err := ContainerdConfig(c.For(h), bundled...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", h.Name, err)
 	}
@@ -55,7 +55,7 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 
 // JoinFiles are the part of HostFiles that leaves the host's runtime and units alone.
 func JoinFiles(c *inventory.Cluster, h inventory.Host) []File {
-	return []File{embedded("modules.conf", "/etc/modules-load.d/ha-install.conf"), {Path: SysctlPath, Mode: 0o644, Content: sysctls(c)}, nodeName(h)}
+	return []File{embedded("modules.conf", "/etc/modules-load.d/ha-install.conf"), {Path: SysctlPath, Mode: 0o644, Content: sysctls(c.For(h))}, nodeName(h)}
 }
 
 // KubeletArguments are the arguments of the kubelet in kubeadm's drop-in.

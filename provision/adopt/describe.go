@@ -61,7 +61,7 @@ func Describe(ctx context.Context, from Source) (Description, error) {
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return Description{}, err
 	}
-	d := Description{Obstacles: e.refusals(), Notes: e.notes()}
+	d := Description{Obstacles: e.refusals(), Notes: append(e.notes(), passingNotes(e.stored.nodes)...)}
 	if err := s.RequireAll(); err != nil {
 		d.Obstacles = []error{fmt.Errorf("%w\nrun: ha-install adopt --from again, once ssh reaches these hosts; their settings are missing", err)}
 	}
@@ -146,9 +146,11 @@ func draftHost(n corev1.Node) inventory.Host {
 	if kube.IsControlPlane(&n) {
 		ih.Role, ih.Taints = inventory.RoleControlPlane, []inventory.Taint{}
 	}
-	maps.DeleteFunc(ih.Labels, func(key, _ string) bool { return setByKubernetes(key) || key == usualTaint.Key })
+	maps.DeleteFunc(ih.Labels, func(key, _ string) bool {
+		return setByKubernetes(key) || key == usualTaint.Key || isPassingLabel(n, key)
+	})
 	for _, t := range n.Spec.Taints {
-		if !setByKubernetes(t.Key) {
+		if !setByKubernetes(t.Key) && !isPassingTaint(t) {
 			ih.Taints = append(ih.Taints, inventory.Taint{Key: t.Key, Value: t.Value, Effect: string(t.Effect)})
 		}
 	}

@@ -11,9 +11,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/drift"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -25,11 +27,12 @@ import (
 // files say so any more. That is not an error, because replacing a master may be urgent.
 func reportDrift(k *node.Kit) phase.Check {
 	return phase.Check{Name: "what the cluster runs with", Run: func(ctx context.Context) error {
-		var fields, processes []string
-		var fieldsErr, processesErr error
+		var fields, processes, kubelets []string
+		var fieldsErr, processesErr, kubeletsErr error
 		var wg sync.WaitGroup
 		wg.Go(func() { fields, fieldsErr = droppedFields(ctx, k) })
 		wg.Go(func() { processes, processesErr = outdatedProcesses(ctx, k) })
+		wg.Go(func() { kubelets, kubeletsErr = outdatedKubelets(ctx, k) })
 		wg.Wait()
 		const rollOut = "\nha-install upgrade INVENTORY rolls that out, even without a version change, one master at a time"
 		if len(fields) > 0 {
@@ -39,7 +42,11 @@ func reportDrift(k *node.Kit) phase.Check {
 		if len(processes) > 0 {
 			phase.Tell(ctx, "these components need a restart, and apply does not restart them:\n  "+strings.Join(processes, "\n  ")+rollOut)
 		}
-		if err := phase.Join(fieldsErr, processesErr); err != nil && ctx.Err() == nil {
+		if len(kubelets) > 0 {
+			phase.Tell(ctx, "these kubelets run with other settings than their host or group has, and apply does not restart them:\n  "+
+				strings.Join(kubelets, "\n  ")+"\nha-install upgrade INVENTORY rolls that out, even without a version change, one node at a time")
+		}
+		if err := phase.Join(fieldsErr, processesErr, kubeletsErr); err != nil && ctx.Err() == nil {
 			phase.Tell(ctx, "did not compare all that the cluster runs with the inventory: "+err.Error())
 		}
 		return ctx.Err()
@@ -118,4 +125,28 @@ func outdatedProcesses(ctx context.Context, k *node.Kit) (all []string, err erro
 		}
 	}
 	return all, err
+}
+
+// outdatedKubelets has a line for each set of nodes whose own kubelet settings differ in the same fields.
+func outdatedKubelets(ctx context.Context, k *node.Kit) (all []string, err error) {
+	var mu sync.Mutex
+	nodes := map[string][]string{}
+	running, _ := k.SplitByInService(k.Connected(k.Remaining(k.Cluster.Nodes())))
+	var failed []error
+	err = k.Each(ctx, running, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		flags, err := kubeletflags.Read(ctx, h, ih)
+		mu.Lock()
+		defer mu.Unlock()
+		if fields := strings.Join(flags.Changes(), ", "); err != nil { // a mere report leaves no worker out
+			failed = append(failed, failure.OnHost(ih.Name, err))
+		} else if fields != "" {
+			nodes[fields] = append(nodes[fields], ih.Name)
+		}
+		return nil
+	})
+	for fields, names := range nodes {
+		all = append(all, strings.Join(slices.Sorted(slices.Values(names)), ", ")+": "+fields)
+	}
+	slices.Sort(all)
+	return all, phase.Join(append(failed, err)...)
 }

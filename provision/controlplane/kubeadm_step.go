@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -30,7 +31,7 @@ func runKubeadmStepAt(ctx context.Context, k *node.Kit, ih inventory.Host, confi
 	return kubehost.RunStep(ctx, h, step, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
 }
 
-// uploadDocuments writes a master's kubeadm configuration, and the patches that it names.
+// uploadDocuments writes a master's kubeadm configuration, and the files that it names.
 func uploadDocuments(ctx context.Context, k *node.Kit, ih inventory.Host, config string, o kubeadm.Init) error {
 	h, err := k.Host(ih.Name)
 	if err != nil {
@@ -42,7 +43,8 @@ func uploadDocuments(ctx context.Context, k *node.Kit, ih inventory.Host, config
 	}
 	patches, err := kubeadm.PatchFiles(k.Cluster)
 	if err == nil {
-		_, err = host.UploadAll(ctx, h, append(hostfiles.FromTemplates(patches), host.File{Path: config, Mode: 0o600, Content: documents}))
+		named := hostfiles.FromTemplates(append(patches, templates.KubeletDropIn(ih)...))
+		_, err = host.UploadAll(ctx, h, append(named, host.File{Path: config, Mode: 0o600, Content: documents}))
 	}
 	return err
 }

@@ -36,8 +36,10 @@ func ValidateFields(s *session.Session) error {
 	if err := rejectUnsupported(s); err != nil {
 		all = append(all, err)
 	}
-	if err := kubeadm.CheckFields(s.Cluster); err != nil {
-		all = append(all, withPositions(s.Cluster, err))
+	for _, c := range append([]*inventory.Cluster{s.Cluster}, s.Cluster.NodeVariants()...) {
+		if err := kubeadm.CheckFields(c); err != nil {
+			all = append(all, withPositions(c, err))
+		}
 	}
 	return phase.Join(append(all, validateSettings(s))...)
 }

@@ -2,37 +2,39 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Labels puts the inventory's labels and taints on a Node. It keeps those set by others.
+// Labels puts the inventory's labels and taints on a Node, and removes those that the inventory has
+// dropped. It keeps those set by others.
 func Labels(k *Kit, ih inventory.Host) phase.Phase {
-	return phase.Phase{
+	l := nodeLabels{k, ih.Name, kube.NodeSettings{Labels: ih.Labels, Taints: coreTaints(ih)}}
+	if ih.Role == inventory.RoleControlPlane && ih.Taints == nil {
+		l.settings.KeepTaint = roleKey // no list means the usual taint
+	}
+	p := phase.Phase{
 		Name: "labels", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			client, err := k.AnyAPI(ctx)
-			if err != nil {
-				return false, err
-			}
-			return client.NodeHas(ctx, ih.Name, ih.Labels, coreTaints(ih))
+			d, err := l.compare(ctx)
+			return err == nil && !d.Changed, err
 		},
-		Do: func(ctx context.Context) error {
-			client, err := k.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
-			return client.AddLabelsAndTaints(ctx, ih.Name, ih.Labels, coreTaints(ih))
+		Do:    l.reconcile,
+		After: []string{"init", "join"},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			d, err := l.compare(ctx)
+			return explainLabels(ih, d.Removed...), err
 		},
-		After:   []string{"init", "join"},
-		Explain: func(context.Context) ([]phase.Change, error) { return explainLabels(ih), nil },
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
 			if len(ih.Labels) == 0 { // kubeadm registers a Node with its taints
 				return phase.AlreadyDone, nil, nil
@@ -40,6 +42,49 @@ func Labels(k *Kit, ih inventory.Host) phase.Phase {
 			return phase.ToChange, explainLabels(ih), nil
 		},
 	}
+	if len(ih.Labels)+len(ih.Taints) > 0 {
+		p.Gate = []phase.Check{{Name: "the record of the labels and taints of " + ih.Name, Run: l.ensureRecord}}
+	}
+	return p
+}
+
+type nodeLabels struct {
+	kit      *Kit
+	node     string
+	settings kube.NodeSettings
+}
+
+func (l nodeLabels) compare(ctx context.Context) (kube.NodeDifference, error) {
+	client, err := l.kit.AnyAPI(ctx)
+	if err != nil {
+		return kube.NodeDifference{}, err
+	}
+	n, err := client.CoreV1().Nodes().Get(ctx, l.node, metav1.GetOptions{})
+	if err != nil {
+		return kube.NodeDifference{}, err
+	}
+	return l.settings.Reconcile(n), nil
+}
+
+func (l nodeLabels) reconcile(ctx context.Context) error {
+	client, err := l.kit.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	return client.ReconcileNode(ctx, l.node, l.settings)
+}
+
+// ensureRecord writes the record on a Node that has its labels and taints from kubeadm or from an earlier
+// release. That is not part of Do, because a plan of such a cluster must show no change.
+func (l nodeLabels) ensureRecord(ctx context.Context) error {
+	d, err := l.compare(ctx)
+	switch {
+	case err != nil || !d.Unrecorded || l.kit.Planning():
+		return err
+	case phase.Ahead(ctx):
+		return errors.New("the Node has no record yet")
+	}
+	return l.reconcile(ctx)
 }
 
 func coreTaints(ih inventory.Host) []corev1.Taint {
@@ -50,13 +95,19 @@ func coreTaints(ih inventory.Host) []corev1.Taint {
 	return taints
 }
 
-func explainLabels(ih inventory.Host) []phase.Change {
+func explainLabels(ih inventory.Host, removed ...string) []phase.Change {
 	var texts []string
 	for _, key := range slices.Sorted(maps.Keys(ih.Labels)) {
 		texts = append(texts, "label "+key+"="+ih.Labels[key])
 	}
 	for _, t := range ih.Taints {
 		texts = append(texts, fmt.Sprintf("taint %s=%s:%s", t.Key, t.Value, t.Effect))
+	}
+	for _, what := range removed {
+		texts = append(texts, what+" is removed")
+	}
+	if len(texts) == 0 {
+		texts = append(texts, "forgets the labels and taints that the inventory has dropped")
 	}
 	return []phase.Change{{Kind: phase.ChangeObject, Name: "Node " + ih.Name, Text: strings.Join(texts, ", ")}}
 }

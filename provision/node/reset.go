@@ -43,7 +43,7 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 			}
 			// The next cluster may give the host another name, and other links.
 			remove := append([]string{"rm", "-f", templates.NodeNamePath}, LinkSettingPaths()...)
-			if err := system.RunAll(ctx, h, remove, []string{"systemctl", "daemon-reload"}); err != nil {
+			if err := system.RunAll(ctx, h, remove, []string{"rm", "-rf", templates.KubeletDropInRoot}, []string{"systemctl", "daemon-reload"}); err != nil {
 				return err
 			}
 			return system.StopUnits(ctx, h, []string{"systemctl", "disable"}, "kubelet.service")

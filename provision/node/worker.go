@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -120,10 +121,10 @@ func withJoinToken(ctx context.Context, k *Kit, ih inventory.Host, do func(host.
 	if err != nil {
 		return err
 	}
-	err = hostfiles.Put(ctx, h, []host.File{
-		{Path: kubehost.JoinConfig, Mode: 0o600, Content: documents},
-		{Path: kubehost.DiscoveryFile, Mode: 0o600, Content: discovery, Secret: true},
-	})
+	err = hostfiles.Put(ctx, h, append(hostfiles.FromTemplates(templates.KubeletDropIn(ih)),
+		host.File{Path: kubehost.JoinConfig, Mode: 0o600, Content: documents},
+		host.File{Path: kubehost.DiscoveryFile, Mode: 0o600, Content: discovery, Secret: true},
+	))
 	if err != nil {
 		return err
 	}

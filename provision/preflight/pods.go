@@ -60,7 +60,7 @@ func PodObstacles(ctx context.Context, c *inventory.Cluster, h inventory.Host, r
 	if err != nil {
 		return nil
 	}
-	return podObstacles(checkedHost{cluster: c, opt: &Options{}, host: h, facts: facts})
+	return podObstacles(checkedHost{cluster: c.For(h), opt: &Options{}, host: h, facts: facts})
 }
 
 func podObstacles(s checkedHost) []string {

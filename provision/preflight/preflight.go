@@ -95,7 +95,7 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 	var all []checkedHost
 	for i, h := range c.Spec.Hosts {
 		if !facts[i].Now.IsZero() {
-			all = append(all, checkedHost{cluster: c, opt: opt, host: h, facts: facts[i]})
+			all = append(all, checkedHost{cluster: c.For(h), opt: opt, host: h, facts: facts[i]})
 		}
 	}
 	return all, slices.Concat(found...)

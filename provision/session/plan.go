@@ -133,7 +133,7 @@ func flatten(into map[string]any, at string, value any) {
 	m, isMap := value.(map[string]any)
 	list, isList := value.([]any)
 	switch {
-	case at == "spec.containerd" || strings.HasPrefix(at, "spec.kubeadm."):
+	case at == "spec.containerd" || strings.HasSuffix(at, "].containerd") || strings.HasSuffix(at, "].kubeletConfiguration") || strings.HasPrefix(at, "spec.kubeadm."):
 		into[at] = value
 	case isMap:
 		for key, v := range m {

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -113,7 +114,7 @@ func (u *clusterUpgrade) revertible(ih inventory.Host) *controlplane.Revert {
 	if n := u.nodes[ih.Name]; !n.atVersion(u.Cluster.Spec.Kubernetes.Version) || n.staleCheckpoints {
 		return nil
 	}
-	also := []string{layout.SettingsFile, kubehost.KubeletConfig}
+	also := []string{layout.SettingsFile, kubehost.KubeletConfig, kubeletflags.File}
 	if !u.Cluster.IsAdopted() {
 		also = append(also, templates.AuditPolicyPath, templates.AdmissionConfigPath, templates.AuthenticationPath)
 	}

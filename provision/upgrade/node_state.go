@@ -12,6 +12,8 @@ type nodeUpgradeState struct {
 	interrupted      bool              // an upgrade of this node was interrupted
 	inEtcdStep       bool              // masters only: its etcd step was interrupted
 	staleCheckpoints bool              // the kubelet's CPU or memory manager policy changes
+	ownFields        []string          // the fields of the host and its group that the kubelet does not run with
+	ownPolicy        bool              // see kubeletflags.State.HasOwnPolicy
 }
 
 // atVersion reports whether a node's manifests and kubelet are at version to. It ignores

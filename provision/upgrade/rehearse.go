@@ -70,7 +70,7 @@ func (u *clusterUpgrade) workersToRepair() []string {
 
 // isMisconfigured reports whether a kubelet of the wanted version is down, and the inventory has
 // other settings for it. They may be the correction of those that broke it.
-func (u *clusterUpgrade) isMisconfigured(ctx context.Context, h host.Reader, n *corev1.Node) (bool, error) {
+func (u *clusterUpgrade) isMisconfigured(ctx context.Context, h host.Reader, n *corev1.Node, ownChange bool) (bool, error) {
 	if n.Status.NodeInfo.KubeletVersion != u.Cluster.Spec.Kubernetes.Version {
 		return false, nil
 	}
@@ -81,7 +81,7 @@ func (u *clusterUpgrade) isMisconfigured(ctx context.Context, h host.Reader, n *
 	if err != nil {
 		return false, err
 	}
-	if fields, err := kubeadm.PendingChanges(u.Cluster, kubeadm.KubeletGroup, config); len(fields) == 0 {
+	if fields, err := kubeadm.PendingChanges(u.Cluster, kubeadm.KubeletGroup, config); err != nil || len(fields) == 0 && !ownChange {
 		return false, err
 	}
 	active, err := system.UnitActive(ctx, h, "kubelet")

@@ -29,6 +29,8 @@ type Options struct {
 	Workloads cordon.Patience
 	// Without names workers to leave out. A later run upgrades them.
 	Without []string
+	// Group, if set, leaves out all workers that are not in this group of the inventory.
+	Group string
 	// WorkersAtOnce is how many workers are upgraded at a time; 0 means one.
 	WorkersAtOnce int
 	// AcceptConfig lets the inventory overwrite differing values in kubeadm-config.
@@ -66,7 +68,11 @@ type clusterUpgrade struct {
 }
 
 func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpgrade, error) {
-	if err := s.LeaveOutByName(o.Without); err != nil {
+	later, err := outsideOfGroup(s.Cluster, o.Group)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.LeaveOutByName(append(later, o.Without...)); err != nil {
 		return nil, err
 	}
 	k, err := node.Open(ctx, s)

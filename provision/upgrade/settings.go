@@ -33,8 +33,8 @@ var (
 )
 
 // invalidatesCheckpoints reports whether the inventory invalidates a kubelet's checkpoints, or
-// may have done so in an interrupted upgrade.
-func (u *clusterUpgrade) invalidatesCheckpoints(ctx context.Context, h host.Reader, interrupted bool) (bool, error) {
+// may do so unseen. mayReserve is true after an interrupted upgrade, and if the node's own settings change.
+func (u *clusterUpgrade) invalidatesCheckpoints(ctx context.Context, h host.Reader, mayReserve bool) (bool, error) {
 	config, err := h.ReadFile(ctx, kubehost.KubeletConfig)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -44,7 +44,7 @@ func (u *clusterUpgrade) invalidatesCheckpoints(ctx context.Context, h host.Read
 	}
 	static := strings.Contains(strings.ToLower(string(config)), "managerpolicy: static")
 	fields, err := kubeadm.PendingChanges(u.Cluster, kubeadm.KubeletGroup, config)
-	return static && interrupted || slices.ContainsFunc(fields, func(field string) bool {
+	return static && mayReserve || slices.ContainsFunc(fields, func(field string) bool {
 		field = field[:strings.IndexAny(field, ".:")]
 		return slices.Contains(managerPolicyFields, field) || static && slices.Contains(reservationFields, field)
 	}), err
@@ -87,7 +87,7 @@ func (u *clusterUpgrade) pendingSettings(ctx context.Context, ih inventory.Host)
 	if err != nil {
 		return nil, failure.OnHost(ih.Name, fmt.Errorf("%s: %w", kubehost.KubeletConfig, err))
 	}
-	var pending []phase.Change
+	pending := u.nodes[ih.Name].ownChanges()
 	if len(fields) > 0 {
 		pending = append(pending, phase.Change{Kind: phase.ChangeFile, Name: kubehost.KubeletConfig, Text: strings.Join(fields, "; ")})
 	}

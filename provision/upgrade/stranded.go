@@ -105,9 +105,15 @@ func (u *clusterUpgrade) verifyPods() phase.Phase {
 
 // adviseCatchUp says how the workers that were left out get their upgrade.
 func (u *clusterUpgrade) adviseCatchUp() []phase.Stage {
-	if len(u.Without) == 0 {
+	var texts []string
+	if len(u.Without) > 0 {
+		texts = append(texts, "not upgraded: "+strings.Join(u.Without, ", ")+"\nrun: once they are ready again, the same command without --leave-out")
+	}
+	if u.Group != "" && len(u.LeftOut()) > len(u.Without) {
+		texts = append(texts, "stopped after the group "+u.Group+"\nrun: the same command with the next --group, or without it for all other workers")
+	}
+	if len(texts) == 0 {
 		return nil
 	}
-	text := "not upgraded: " + strings.Join(u.Without, ", ") + "\nrun: once they are ready again, the same command without --leave-out"
-	return []phase.Stage{phase.One(phase.Announce("left-out", text, nil))}
+	return []phase.Stage{phase.One(phase.Announce("left-out", strings.Join(texts, "\n"), nil))}
 }

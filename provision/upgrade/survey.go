@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -47,6 +48,11 @@ func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 	}
 	if err := u.checkVersionSkew(); err != nil {
 		return err
+	}
+	if u.Step != Reversible && u.Step != Back {
+		if err := u.drainForOwnPolicies(ctx); err != nil {
+			return err
+		}
 	}
 	if u.work, err = u.workAhead(ctx); err != nil {
 		return err
@@ -166,10 +172,7 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 			cordoned:    n.Annotations[kube.CordonedBy],
 			interrupted: u.Facts[ih.Name].UpgradeInterrupted,
 		}
-		if s.staleCheckpoints, err = u.invalidatesCheckpoints(ctx, h, s.interrupted); err != nil {
-			return err
-		}
-		misconfigured, err := u.isMisconfigured(ctx, h, &n)
+		misconfigured, err := u.inspectKubelet(ctx, ih, h, &n, &s)
 		if err != nil {
 			return err
 		}
@@ -196,6 +199,19 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 		return nil
 	})
 	return seen, err
+}
+
+// inspectKubelet compares a kubelet's settings with the inventory's, and returns isMisconfigured.
+func (u *clusterUpgrade) inspectKubelet(ctx context.Context, ih inventory.Host, h host.Reader, n *corev1.Node, s *nodeUpgradeState) (bool, error) {
+	flags, err := kubeletflags.Read(ctx, h, ih)
+	if err != nil {
+		return false, err
+	}
+	s.ownFields, s.ownPolicy = flags.Changes(), flags.HasOwnPolicy()
+	if s.staleCheckpoints, err = u.invalidatesCheckpoints(ctx, h, s.interrupted || len(s.ownFields) > 0); err != nil {
+		return false, err
+	}
+	return u.isMisconfigured(ctx, h, n, len(s.ownFields) > 0)
 }
 
 // upgradeOrder counts a master that an earlier run cordoned or changed as interrupted.

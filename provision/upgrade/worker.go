@@ -7,6 +7,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -66,6 +67,8 @@ func (u *clusterUpgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 			var pending []phase.Change
 			pending, err = u.pendingSettings(ctx, ih)
 			explained = append(explained, pending...)
+		} else {
+			explained = append(explained, u.nodes[ih.Name].ownChanges()...)
 		}
 		return append(explained, phase.Change{
 			Kind: phase.ChangeRestart,
@@ -81,16 +84,11 @@ func (u *clusterUpgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 		},
 		Needs: []phase.Check{u.imagesPresent(ih), gate.EndpointReachableFrom(u.Session, ih)},
 		Do: func(ctx context.Context) error {
-			h, err := u.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			runtime, err := u.reconfigureRuntime(ctx, ih)
 			if err != nil {
 				return err
 			}
-			return kubehost.RunStep(ctx, h, stepWorker, phase.Sayer(ctx), "sh", "-c", UpgradeWorkerScript, "sh", u.stageDir(), runtime,
-				strings.Join(u.Cluster.Spec.Preflight.IgnoreErrors, ","), u.unpinMode(ih))
+			return u.runWorkerScript(ctx, ih, runtime)
 		},
 		Gate:        []phase.Check{gate.KubeletHealthy(u.Session, ih), u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)},
 		GateTimeout: timing.RestartTimeout,
@@ -104,4 +102,20 @@ func (u *clusterUpgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 			return phase.ToChange, changes, err
 		},
 	}
+}
+
+// runWorkerScript restarts a worker's kubelet with the inventory's flags.
+func (u *clusterUpgrade) runWorkerScript(ctx context.Context, ih inventory.Host, runtime string) error {
+	h, err := u.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	run := func() error {
+		return kubehost.RunStep(ctx, h, stepWorker, phase.Sayer(ctx), "sh", "-c", UpgradeWorkerScript, "sh", u.stageDir(), runtime,
+			strings.Join(u.Cluster.Spec.Preflight.IgnoreErrors, ","), u.unpinMode(ih))
+	}
+	if len(u.nodes[ih.Name].ownFields) == 0 {
+		return run()
+	}
+	return kubeletflags.Change(ctx, h, u.Cluster, ih, run)
 }

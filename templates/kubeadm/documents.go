@@ -4,6 +4,7 @@ package kubeadm
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
@@ -187,11 +188,19 @@ func nodeRegistration(c *inventory.Cluster, h inventory.Host) v1beta4.NodeRegist
 	}
 }
 
-func kubeletArgs(h inventory.Host) (args []v1beta4.Arg) {
+// KubeletArgs returns the flags that kubeadm is told to give a host's kubelet.
+func KubeletArgs(h inventory.Host) (args []inventory.Arg) {
 	if !slices.ContainsFunc(h.KubeletArgs, func(arg inventory.Arg) bool { return arg.Name == "node-ip" }) {
-		args = append(args, v1beta4.Arg{Name: "node-ip", Value: h.InternalAddress})
+		args = append(args, inventory.Arg{Name: "node-ip", Value: h.InternalAddress})
 	}
-	for _, arg := range h.KubeletArgs {
+	for _, file := range templates.KubeletDropIn(h) {
+		args = append(args, inventory.Arg{Name: "config-dir", Value: path.Dir(file.Path)})
+	}
+	return append(args, h.KubeletArgs...)
+}
+
+func kubeletArgs(h inventory.Host) (args []v1beta4.Arg) {
+	for _, arg := range KubeletArgs(h) {
 		args = append(args, v1beta4.Arg(arg))
 	}
 	return args

@@ -21,6 +21,10 @@ const kubeletField = "spec.kubeadm.kubeletConfiguration."
 // kubelet checks the fields that guides commonly set. The kubelet's own validation is not
 // used: its verdict depends on the system and the cgroups of the machine that runs it.
 func (k *checker) kubelet() {
+	// The linked library knows this field, so kubeadm.CheckFields lets it pass.
+	if _, set := k.cluster.Spec.Kubeadm.KubeletConfiguration["defaultPodSysctls"]; set && k.release.Minor() < 37 {
+		k.refuseAt(kubeletField+"defaultPodSysctls", "a kubelet before Kubernetes 1.37 does not have this field", "remove it")
+	}
 	doc := &kubeletv1beta1.KubeletConfiguration{}
 	if text, err := kubeadm.KubeletConfiguration(k.cluster); err != nil || yaml.Unmarshal(text, doc) != nil {
 		return

@@ -4,6 +4,8 @@
 package settings
 
 import (
+	"slices"
+
 	"k8s.io/apimachinery/pkg/util/version"
 	"sigs.k8s.io/yaml"
 
@@ -31,12 +33,8 @@ func Check(c *inventory.Cluster) (refused, warnings []inventory.Issue) {
 		k.component(scheduler, doc.Scheduler).check(commonFlags, servingFlags, electedFlags, volumeRules)
 		k.component(etcd, doc.Etcd.Local).check(commonFlags, etcdFlags, etcdListeners)
 	}
-	k.kubelet()
+	k.forAllNodes(k.kubelet)
 	k.rawFields()
-	// The linked library knows this field, so kubeadm.CheckFields lets it pass.
-	if _, set := c.Spec.Kubeadm.KubeletConfiguration["defaultPodSysctls"]; set && release.Minor() < 37 {
-		k.refuseAt("spec.kubeadm.kubeletConfiguration.defaultPodSysctls", "a kubelet before Kubernetes 1.37 does not have this field", "remove it")
-	}
 	if c.Spec.Kubeadm.KubeProxyConfiguration["mode"] == "ipvs" {
 		k.warnAt("spec.kubeadm.kubeProxyConfiguration.mode", "kube-proxy's ipvs mode is deprecated since Kubernetes 1.35, and will be removed in 1.40", "write mode: nftables")
 	}
@@ -53,10 +51,30 @@ func CheckStrictly(c *inventory.Cluster) []inventory.Issue {
 
 // rawFields has the rules that need neither kubeadm's documents nor a catalog.
 func (k *checker) rawFields() {
-	k.containerd()
-	k.kubeletFiles()
+	k.forAllNodes(k.containerd, k.kubeletFiles, k.rawText)
 	k.nodeAddresses()
-	k.rawText()
+}
+
+// forAllNodes runs checks with the common settings, and with those of each group or host that has its own.
+func (k *checker) forAllNodes(checks ...func()) {
+	whole := k.cluster
+	for _, k.cluster = range append([]*inventory.Cluster{whole}, whole.NodeVariants()...) {
+		for _, check := range checks {
+			check()
+		}
+	}
+	k.cluster = whole
+	k.refused, k.warnings, k.strict = once(k.refused), once(k.warnings), once(k.strict)
+}
+
+// once drops the repetitions of an issue.
+func once(issues []inventory.Issue) []inventory.Issue {
+	seen := map[inventory.Issue]bool{}
+	return slices.DeleteFunc(issues, func(issue inventory.Issue) bool {
+		repeated := seen[issue]
+		seen[issue] = true
+		return repeated
+	})
 }
 
 // checker collects the issues of one inventory.

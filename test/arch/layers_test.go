@@ -37,7 +37,7 @@ var layers = []string{
 
 	// Leaves, which know nothing of sessions.
 	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
-	"firewall hostfacts linkprobe",
+	"firewall hostfacts linkprobe provision/internal/kubeletflags",
 	"backup hostfiles sshhost provision/internal/staticpod",
 	"layout system sshconn",
 	"kubehost provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
@@ -50,9 +50,10 @@ var layers = []string{
 	"templates/kubeadm",
 	"templates/ templates/flannel",
 	"templates/fields templates/timing",
+	"inventory/hostlist",
 	"inventory/",
 	"inventory/strictyaml",
-	"inventory/usertext inventory/serverurl",
+	"inventory/usertext inventory/serverurl inventory/hostrange",
 }
 
 // depths returns each package's line in layers, by directory.

@@ -112,6 +112,7 @@ func suites() map[string][]part {
 		},
 		"layouts": {
 			fresh,
+			{"groups of nodes", groups},
 			{"variants", variants},
 			{"balancer on the masters", balancerOnMasters},
 			{"restore onto other hosts", restoredElsewhere},

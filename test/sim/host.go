@@ -158,6 +158,7 @@ type Unit struct {
 	Active  bool
 	Enabled bool
 	Runs    string   // the configuration that it read when it was started or reloaded
+	Flags   string   // the kubelet's, as it read them when it was started
 	peers   []string // keepalived's, by that configuration
 	router  string   // its router ID
 }

@@ -49,14 +49,14 @@ func (h *Host) make(wanted func(leaf) bool) error {
 
 // KubeletStart simulates `kubeadm init phase kubelet-start`.
 func (h *Host) KubeletStart(config string) error {
-	return h.startKubelet(h.document(config, "KubeletConfiguration"))
+	return h.startKubelet(h.document(config, "KubeletConfiguration"), h.document(config, "InitConfiguration"))
 }
 
 // startKubelet configures and starts the kubelet. It registers its Node once an API server is
 // up.
-func (h *Host) startKubelet(configuration string) error {
+func (h *Host) startKubelet(configuration, registration string) error {
 	h.Put("/var/lib/kubelet/config.yaml", 0o644, configuration)
-	h.Put("/var/lib/kubelet/kubeadm-flags.env", 0o644, `KUBELET_KUBEADM_ARGS="--node-ip=`+h.address+"\"\n")
+	h.writeKubeletFlags(registration)
 	if _, ok := h.Files[kubeletClient]; !ok {
 		h.enrolKubelet(time.Now().Add(lifetime))
 	}
@@ -69,6 +69,7 @@ func (h *Host) startKubelet(configuration string) error {
 // startPods is what a kubelet that starts does with the static pods.
 func (h *Host) startPods() {
 	h.kubeletRuns = h.programVersion("kubelet")
+	h.readKubeletFlags()
 	h.apiRuns = imageTag(h.Files["/etc/kubernetes/manifests/kube-apiserver.yaml"].Content)
 	if h.apiEnded || h.podsRead == "" { // running pods keep the files that they read
 		h.podsRead = h.sums("/etc/kubernetes")
@@ -286,7 +287,11 @@ func (h *Host) Addon(config, name string) error {
 // kubeadmJoin simulates a worker's join. It requires the discovery file and a token that the
 // API knows.
 func (h *Host) kubeadmJoin(argv []string) []func() error {
-	return []func() error{func() error { return h.discover(argv) }, func() error { return h.startKubelet(h.forKubelets()) }}
+	config := argv[slices.Index(argv, "--config")+1]
+	return []func() error{
+		func() error { return h.discover(argv) },
+		func() error { return h.startKubelet(h.forKubelets(), h.document(config, "JoinConfiguration")) },
+	}
 }
 
 func (h *Host) discover(argv []string) error {
