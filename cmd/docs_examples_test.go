@@ -40,7 +40,7 @@ func codeBlocks(page, language string) (blocks []string) {
 func TestInventoriesInTheManualAreValid(t *testing.T) {
 	const recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 	parse := func(where, block string) (doc map[string]any) {
-		if err := yaml.UnmarshalStrict([]byte(strings.ReplaceAll(block, "age1...", recipient)), &doc); err != nil {
+		if err := yaml.UnmarshalStrict([]byte(strings.NewReplacer("age1...", recipient, "hosts.ini", "testdata/hosts.ini").Replace(block)), &doc); err != nil {
 			t.Fatalf("%s: %v\n%s", where, err, block)
 		}
 		return doc

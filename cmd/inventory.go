@@ -1,9 +1,7 @@
 package cmd
 
 import (
-	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -12,27 +10,6 @@ import (
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
 )
-
-func newInit() *cobra.Command {
-	return &cobra.Command{
-		Use:   "init [FILE]",
-		Short: "Write a commented inventory to start from",
-		Long:  "init writes a commented inventory to FILE, or to standard output. It never overwrites a file.",
-		Args:  cli.UsageArgs(cobra.MaximumNArgs(1)),
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 || args[0] == "-" {
-				_, err := c.OutOrStdout().Write(inventory.Example())
-				return err
-			}
-			f, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-			if err != nil {
-				return err
-			}
-			_, err = f.Write(inventory.Example())
-			return errors.Join(err, f.Close())
-		},
-	}
-}
 
 func newValidate() *cobra.Command {
 	var output string

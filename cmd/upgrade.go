@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,7 +27,7 @@ import (
 const upgradeHelp = `upgrade moves a running cluster to the inventory's version (spec.kubernetes.version),
 or to --to. Without a bundle it downloads that release. It makes one patch or minor upgrade,
 one master at a time, and then upgrades the workers. It also applies changes under
-spec.kubeadm, even if the version stays the same.
+spec.kubeadm, and to the kubelets of groups and hosts, even if the version stays the same.
 
 Before any change, upgrade checks that:
 
@@ -81,6 +82,7 @@ func newUpgrade() *cobra.Command {
 		Example: `  ha-install upgrade --plan inventory.yaml
   ha-install upgrade inventory.yaml
   ha-install upgrade --to 1.37 inventory.yaml
+  ha-install upgrade --group canary inventory.yaml
   ha-install upgrade --reversible --to 1.37 inventory.yaml
   ha-install upgrade --to v1.37.3 --bundle ha-install-bundle-v1.37.3-amd64.tar inventory.yaml`,
 	})
@@ -124,6 +126,7 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 	addWorkloadFlags(c, &f.options.Workloads)
 	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory override the ConfigMaps kubeadm-config, kubelet-config and kube-proxy")
 	flags.BoolVar(&f.options.AcceptRemoved, "accept-removed-apis", false, "upgrade even if clients use APIs that the new version removes")
+	cli.GroupFlag(c, &f.options.Group, "after the masters, upgrade only the workers of this group of the inventory, and stop")
 	flags.IntVar(&f.options.WorkersAtOnce, "workers-at-once", 1, "how many workers are upgraded at a time")
 }
 
@@ -137,6 +140,11 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	}
 	if f.options.Without, err = workersToLeaveOut(cluster, f.options.Without); err != nil {
 		return err
+	}
+	if c.Flags().Changed("group") {
+		if err := checkGroup(cluster, f.options.Group); err != nil {
+			return err
+		}
 	}
 	if f.options.Step != upgrade.Back {
 		if f.options.Backup, err = f.snapshot.Options(cluster, base); err != nil {
@@ -152,6 +160,10 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 		unchanged[upgrade.Whole] = "nothing to upgrade, apart from " + strings.Join(f.options.Without, ", ")
 		unchanged[upgrade.Finalize] = unchanged[upgrade.Whole]
 	}
+	if f.options.Group != "" {
+		unchanged[upgrade.Whole] = "nothing to upgrade on the masters and in the group " + f.options.Group
+		unchanged[upgrade.Finalize] = unchanged[upgrade.Whole]
+	}
 	err = f.task.Run(c, args, approval.Task{
 		Workflow: upgrade.Workflow(f.options), Cluster: cluster, Base: base,
 		Unchanged: cmp.Or(unchanged[f.options.Step], "nothing to upgrade: everything runs "+version),
@@ -160,6 +172,15 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 		fmt.Fprint(c.OutOrStdout(), f.advice(cluster, args[0]))
 	}
 	return err
+}
+
+// checkGroup rejects a --group without nodes. A script whose variable is empty must not upgrade all workers.
+func checkGroup(cluster *inventory.Cluster, group string) error {
+	if group != "" && slices.ContainsFunc(cluster.Nodes(), func(h inventory.Host) bool { return h.Group == group }) {
+		return nil
+	}
+	return &exitcode.UsageError{Err: fmt.Errorf("--group: the inventory has no node in a group %q; its groups: %s",
+		group, cmp.Or(strings.Join(cluster.GroupNames(), ", "), "it has none"))}
 }
 
 // advice says what is left for the operator to do.

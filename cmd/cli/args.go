@@ -71,11 +71,7 @@ func HostArg(c *cobra.Command, roles ...inventory.Role) *cobra.Command {
 // HostNames lists the hosts with the given roles, for completion; nil if the
 // inventory cannot be read.
 func HostNames(file string, roles []inventory.Role) []string {
-	data, err := usertext.InventoryLimit.ReadFile(file)
-	if err != nil {
-		return nil
-	}
-	cluster, _, err := inventory.Parse(file, data)
+	cluster, err := readToComplete(file)
 	if err != nil {
 		return nil
 	}
@@ -88,6 +84,28 @@ func HostNames(file string, roles []inventory.Role) []string {
 		}
 	}
 	return names
+}
+
+func readToComplete(file string) (*inventory.Cluster, error) {
+	data, err := usertext.InventoryLimit.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	cluster, _, err := parseInventory(file, data)
+	return cluster, err
+}
+
+// GroupFlag adds --group, which completes to the inventory's groups.
+func GroupFlag(c *cobra.Command, group *string, usage string) {
+	c.Flags().StringVar(group, "group", "", usage)
+	_ = c.RegisterFlagCompletionFunc("group", func(_ *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			if cluster, err := readToComplete(args[0]); err == nil {
+				names = cluster.GroupNames()
+			}
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
+	}) // cannot fail: the flag exists
 }
 
 // LostFlag adds --lost, which completes to the hosts with the given roles.

@@ -140,7 +140,7 @@ func ReadInventory(c *cobra.Command, file string) ([]byte, error) {
 // parse reads an inventory. If it is invalid, parse also checks its raw fields, so
 // that the user sees all errors at once.
 func parse(file string, data []byte) (*inventory.Cluster, []inventory.Issue, error) {
-	cluster, warnings, err := inventory.Parse(file, data)
+	cluster, warnings, err := parseInventory(file, data)
 	if wrong := (*inventory.Errors)(nil); errors.As(err, &wrong) && wrong.Read != nil {
 		read := &session.Session{Cluster: wrong.Read}
 		err = phase.Join(err, inputs.ValidateFields(read), inventory.Join(inputs.StrictIssues(read)...))
