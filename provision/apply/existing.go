@@ -37,26 +37,31 @@ const firstSampleLimit = 500 * time.Millisecond
 // begin surveys the hosts and their Nodes, and samples etcd. Its leader must be stable for a second, which then
 // passes during preflight.
 func begin(ctx context.Context, k *node.Kit) error {
-	var beside sync.WaitGroup
+	var sampling, connecting sync.WaitGroup
 	early, enough := context.WithCancel(ctx)
 	defer enough()
-	sample := sync.OnceFunc(func() {
+	sample := func() {
 		ctx, cancel := timing.WithTimeout(early, firstSampleLimit, timing.ReadTrips)
 		defer cancel()
 		k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
-	})
-	if timing.LinkOf(ctx).Far() { // handshakes take longer than the survey that says whether they are needed
-		beside.Go(sample)
-		beside.Go(func() { connectClients(early, k) })
+	}
+	far := timing.LinkOf(ctx).Far()
+	if far { // handshakes take longer than the survey that says whether they are needed
+		sampling.Go(sample)
+		connecting.Go(func() { connectClients(early, k) })
 		defer forgetJoiners(k)
 	}
 	err := k.FindStartingPoint(ctx)
 	if err == nil && k.Established {
-		beside.Go(func() { surveyNodes(ctx, k) })
-		sample()
+		if !far {
+			sampling.Go(sample)
+		}
+		surveyNodes(ctx, k)
+		sampling.Wait()
 	}
 	enough()
-	beside.Wait()
+	sampling.Wait()
+	connecting.Wait()
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/scenario"
@@ -28,6 +29,25 @@ func TestAnApplyWithNothingToDoNeedsFewRoundTripsInARow(t *testing.T) {
 		trips := time.Since(began) / roundTrip
 		if t.Logf("%d round trips in a row, %d calls", trips, len(w.Trace())); err != nil || tally.Changed > 0 || trips > most {
 			t.Errorf("error %v, %d changes; want none, and at most %d round trips", err, tally.Changed, most)
+		}
+	})
+}
+
+// From far away, apply connects its clients before it knows which masters are in the cluster.
+func TestAFarApplyJoinsAMasterAndThenChangesNothing(t *testing.T) {
+	t.Parallel()
+	const roundTrip = 300 * time.Millisecond
+	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
+	start := scenario.InstalledState(t, only(c, "lb-1", "lb-2", "cp-1", "cp-2"), c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w, ctx := start.World(t, c), timing.WithLink(t.Context())
+		w.Latency = roundTrip
+		timing.LinkOf(ctx).Record("cp-1", roundTrip)
+		for _, changes := range []bool{true, false} {
+			tally, err := scenario.ApplyAll(ctx, w, scenario.WithoutCA(c), dir, nil, nil)
+			if err != nil || tally.Changed > 0 != changes || len(w.Violations()) > 0 {
+				t.Fatalf("error %v; %d changes, want some: %t; violations %q", err, tally.Changed, changes, w.Violations())
+			}
 		}
 	})
 }
