@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,6 +28,7 @@ import (
 func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
 	klog.SetOutput(io.Discard) // keep client-go's log out of the output
 	klog.LogToStderr(false)
+	log.SetOutput(io.Discard) // and Helm's, which quotes values
 	root := newRoot()
 	root.SetArgs(args)
 	root.SetIn(in)

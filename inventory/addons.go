@@ -16,11 +16,15 @@ type Addon struct {
 	// A YAML file, a directory of them, or an https URL. A path is relative to the inventory. Set either
 	// manifest or chart. Default: none.
 	Manifest string `json:"manifest,omitempty"`
-	// A Helm chart's archive or directory, or the archive's https URL. Your machine needs helm. Default:
-	// none.
+	// A Helm chart: a directory, an archive, the https URL of an archive, an oci:// address, or the chart's
+	// name in repository. Default: none.
 	Chart string `json:"chart,omitempty"`
-	// The sum that the content of the URL must have. A pinned URL is downloaded only once. Default: the
-	// content is not pinned.
+	// The https URL of the Helm repository that has the chart. Default: none.
+	Repository string `json:"repository,omitempty"`
+	// The exact version of a chart from a repository or an oci:// address, such as 1.2.3. Default: none.
+	Version string `json:"version,omitempty"`
+	// The sum that a downloaded manifest or chart archive must have. A pinned file is downloaded only once.
+	// Default: the content is not pinned.
 	SHA256 string `json:"sha256,omitempty"`
 	// The chart's values, merged over those of valuesFile. Default: none.
 	Values map[string]any `json:"values,omitempty"`
@@ -40,7 +44,7 @@ type Addon struct {
 func (a Addon) Source() string { return a.Manifest + a.Chart }
 
 // IsURL reports whether the source is downloaded.
-func (a Addon) IsURL() bool { return strings.Contains(a.Source(), "://") }
+func (a Addon) IsURL() bool { return a.Repository != "" || strings.Contains(a.Source(), "://") }
 
 // Patience returns the timeout.
 func (a Addon) Patience() time.Duration {
@@ -50,7 +54,11 @@ func (a Addon) Patience() time.Duration {
 	return 5 * time.Minute
 }
 
-var sha256Sum = regexp.MustCompile(`^(sha256:)?[0-9a-fA-F]{64}$`)
+var (
+	sha256Sum    = regexp.MustCompile(`^(sha256:)?[0-9a-fA-F]{64}$`)
+	ociChart     = regexp.MustCompile(`^oci://[A-Za-z0-9.-]+(:[0-9]+)?(/[a-z0-9._-]+)+$`)
+	chartVersion = regexp.MustCompile(`^v?[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?$`)
+)
 
 func (v *validator) addons() {
 	first := map[string]string{}
@@ -83,18 +91,44 @@ func (v *validator) addonSource(at string, a Addon) {
 	switch {
 	case (a.Manifest == "") == (a.Chart == ""):
 		v.err(at, "needs either manifest or chart", "set one of them")
-	case strings.HasPrefix(a.Chart, "oci://"):
-		v.err(field, "charts are not pulled from registries", "run helm pull with this address, and name the file")
-	case a.IsURL():
-		address, _, _ := strings.Cut(a.Source(), "?")
-		if u, err := serverurl.Mirror(address); err != nil || u.User != nil {
-			v.err(field, "not an https URL without a login", "correct it, or download the file and name that")
+	case a.Repository != "" && a.Chart == "":
+		v.err(at+".repository", "has charts, but no manifests", "remove it")
+	case a.Repository != "":
+		v.addonURL(at+".repository", a.Repository)
+		if strings.ContainsAny(a.Chart, "/:") {
+			v.err(field, "not the name of a chart in the repository", "want one such as cilium, without the repository's name")
 		}
+	case strings.HasPrefix(a.Chart, "oci://"):
+		if !ociChart.MatchString(a.Chart) {
+			v.err(field, "not a chart's address without a login and a tag", "want one such as oci://ghcr.io/example/charts/shop, and the tag in version")
+		}
+	case a.IsURL():
+		v.addonURL(field, a.Source())
 	}
+	v.addonVersion(at, a)
 	if a.Chart == "" && (a.Values != nil || a.ValuesFile != "") {
 		v.err(at, "has values, but no chart", "remove them")
 	}
 	if a.SHA256 != "" && (!a.IsURL() || !sha256Sum.MatchString(a.SHA256)) {
 		v.err(at+".sha256", "not the sum of a URL's content", "want 64 hexadecimal digits, and only for a URL")
+	}
+}
+
+func (v *validator) addonURL(field, text string) {
+	address, _, _ := strings.Cut(text, "?")
+	if u, err := serverurl.Mirror(address); err != nil || u.User != nil {
+		v.err(field, "not an https URL without a login", "correct it, or download the file and name that")
+	}
+}
+
+// addonVersion takes no range: the same inventory must give the same cluster.
+func (v *validator) addonVersion(at string, a Addon) {
+	switch needed := a.Chart != "" && a.Repository != "" || strings.HasPrefix(a.Chart, "oci://"); {
+	case !needed && a.Version != "":
+		v.err(at+".version", "only for a chart from a repository or a registry", "an addon has the version of its manifest or chart: name the file or URL of that version")
+	case needed && a.Version == "":
+		v.err(at, "needs the version of its chart", "set version to one such as 1.2.3")
+	case needed && !chartVersion.MatchString(a.Version):
+		v.err(at+".version", "not an exact version", "want one such as 1.2.3")
 	}
 }

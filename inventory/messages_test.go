@@ -21,7 +21,7 @@ func withSpec(t *testing.T, line string) string {
 
 func TestHintsStayWithTheSameObject(t *testing.T) {
 	for line, want := range map[string]string{
-		"addons: [{name: a, manifest: a.yaml, version: v1}]":      "version: unknown field; an addon has the version of its manifest or chart: name the file or URL of that version",
+		"addons: [{name: a, manifest: a.yaml, version: v1}]":      "version: only for a chart from a repository or a registry; an addon has the version of its manifest or chart: name the file or URL of that version",
 		"addons: [{name: a, url: a.yaml}]":                        "url: unknown field; did you mean manifest?",
 		"addons: [{name: a, manifest: a.yaml, labels: {}}]":       "labels: unknown field; known here: name, manifest",
 		"ssh: {bastion: {host: jump.example.com}}":                "bastion.host: unknown field; did you mean address?",

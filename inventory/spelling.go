@@ -43,14 +43,10 @@ var synonyms = map[string][]string{
 
 // unknownFieldHints explain fields that people expect, and that the inventory does without.
 var unknownFieldHints = map[string]string{
-	"spec.groups[].hosts":      "hosts name their group: write group in each entry of spec.hosts",
-	"spec.groups[].role":       "each entry of spec.hosts has its own role",
-	"spec.addons[].version":    "an addon has the version of its manifest or chart: name the file or URL of that version",
-	"spec.addons[].repo":       hintChartRepository,
-	"spec.addons[].repository": hintChartRepository,
+	"spec.groups[].hosts": "hosts name their group: write group in each entry of spec.hosts",
+	"spec.groups[].role":  "each entry of spec.hosts has its own role",
+	"spec.addons[].repo":  "did you mean repository?",
 }
-
-const hintChartRepository = "charts are not pulled from repositories: set chart to the URL of the archive, or to the file from helm pull"
 
 func canonicalBastion(text string) string {
 	if strings.EqualFold(text, NoBastion) { // not usertext.AnyCase: "n-one" is a host

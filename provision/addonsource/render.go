@@ -1,26 +1,29 @@
 package addonsource
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/internal/helm"
 )
 
 // Target is what a chart may ask about the cluster.
 type Target struct {
 	APIs    []string // "apps/v1", "apps/v1/Deployment"
 	Upgrade bool     // the addon is installed already
+	// Revision is the number that the release will get; 0 for the first.
+	Revision int
+	// Lookup answers the templates' function of that name. If it is nil, they find nothing.
+	Lookup func(apiVersion, kind, namespace, name string) (map[string]any, error)
+	// Now is the time that templates see; zero for the present.
+	Now time.Time
 }
 
 // Rendered are an addon's objects, each list in order. Before and After are the hooks that are due.
@@ -29,23 +32,29 @@ type Rendered struct {
 	Before, Objects, After []*unstructured.Unstructured
 	// Idle are the hooks of an install during an upgrade, and those of an upgrade during an install.
 	Idle []*unstructured.Unstructured
+	// Release is nil for a manifest. It shares its objects with the lists.
+	Release *helm.Rendering
 }
 
 // Render returns the objects. All have a namespace; the API server drops it where it does not belong.
 func (s *Source) Render(ctx context.Context, to Target) (r Rendered, err error) {
-	all := s.objects
+	var all []*unstructured.Unstructured
+	for _, o := range s.objects {
+		all = append(all, o.DeepCopy())
+	}
 	if s.Chart != "" {
-		if all, err = s.template(ctx, to); err != nil {
-			return r, err
+		in := helm.Cluster{Kubernetes: s.kubernetes, APIs: to.APIs, Lookup: to.Lookup, Upgrade: to.Upgrade, Revision: to.Revision, Now: to.Now}
+		if r.Release, err = s.chart().Render(in); err != nil {
+			return Rendered{}, cmp.Or(ctx.Err(), fmt.Errorf("cannot render %s: %w", s.Location(), err))
 		}
+		all = r.Release.All()
 	}
 	event := "install"
 	if to.Upgrade {
 		event = "upgrade"
 	}
 	for _, o := range WithoutUnusedHooks(all) {
-		o = o.DeepCopy()
-		o.SetNamespace(cmp.Or(o.GetNamespace(), s.Namespace, metav1.NamespaceDefault))
+		o.SetNamespace(cmp.Or(o.GetNamespace(), s.Home()))
 		events := annotated(o, hookAnnotation)
 		before, after := slices.Contains(events, "pre-"+event), slices.Contains(events, "post-"+event)
 		if before {
@@ -112,30 +121,4 @@ func rank(o *unstructured.Unstructured) int {
 		return 3
 	}
 	return 2
-}
-
-// template runs the operator's helm, which contacts no cluster. Values may be secret, so they are no arguments.
-func (s *Source) template(ctx context.Context, to Target) ([]*unstructured.Unstructured, error) {
-	inline, err := json.Marshal(s.Values)
-	if err != nil {
-		return nil, err
-	}
-	args := []string{
-		"template", s.Name, s.path, "--namespace", cmp.Or(s.Namespace, metav1.NamespaceDefault), "--include-crds", "--skip-tests",
-		"--kube-version", s.kubernetes, "--is-upgrade=" + strconv.FormatBool(to.Upgrade),
-	}
-	for _, api := range to.APIs {
-		args = append(args, "--api-versions", api)
-	}
-	if s.valuesPath != "" {
-		args = append(args, "--values", s.valuesPath)
-	}
-	var complaints bytes.Buffer
-	helm := exec.CommandContext(ctx, "helm", append(args, "--values", "-")...)
-	helm.Stdin, helm.Stderr = bytes.NewReader(inline), &complaints
-	out, err := helm.Output()
-	if err != nil {
-		return nil, fmt.Errorf("helm cannot render %s: %w\n%s", s.Location(), err, bytes.TrimSpace(complaints.Bytes()))
-	}
-	return kube.Decode(out)
 }

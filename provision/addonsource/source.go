@@ -2,25 +2,27 @@
 package addonsource
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/download"
+	"github.com/ha-install/ha-install/provision/internal/helm"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // Source is an addon with its files on this machine.
@@ -29,18 +31,35 @@ type Source struct {
 	// Digest changes with anything that can change the addon's objects.
 	Digest string
 
+	place
 	kubernetes string
-	path       string // of the file or directory
-	valuesPath string
+	values     [][]byte                     // of a chart: those of the file, and those of the inventory
 	objects    []*unstructured.Unstructured // of a manifest
 }
 
 // Location returns the manifest or the chart as plans and errors show it. A URL loses its login, query
 // and fragment, any of which may hold a token.
 func (s *Source) Location() string {
-	scheme, rest, isURL := strings.Cut(s.Source(), "://")
+	switch {
+	case s.Repository != "":
+		return s.Chart + " " + s.Version + " of " + withoutSecrets(s.Repository)
+	case s.Version != "":
+		return withoutSecrets(s.Chart) + ":" + s.Version
+	}
+	return withoutSecrets(s.Source())
+}
+
+// Home returns the namespace of a chart's release, and of the objects that name none.
+func (s *Source) Home() string { return cmp.Or(s.Namespace, metav1.NamespaceDefault) }
+
+func (s *Source) chart() helm.Chart {
+	return helm.Chart{Path: s.path, Archive: s.content, Name: s.Name, Namespace: s.Home(), Values: s.values}
+}
+
+func withoutSecrets(address string) string {
+	scheme, rest, isURL := strings.Cut(address, "://")
 	if !isURL {
-		return s.Source()
+		return address
 	}
 	if i := strings.IndexAny(rest, "?#"); i >= 0 {
 		rest = rest[:i]
@@ -54,37 +73,66 @@ type Loader struct {
 	Kubernetes string              // the cluster's version
 	Path       func(string) string // resolves the inventory's paths
 	Downloads  *download.Client
-	Scratch    string // a directory for downloads without a sum
+	// Deprecated: no temporary file is written.
+	Scratch string
 }
 
 // Load downloads an addon if need be, and reads it.
 func (l Loader) Load(ctx context.Context, a inventory.Addon) (*Source, error) {
-	path, err := l.locate(ctx, a)
+	return (&fetcher{Loader: l}).load(ctx, a)
+}
+
+// LoadAll loads addons side by side, and reports all that fail.
+func (l Loader) LoadAll(ctx context.Context, addons []inventory.Addon) ([]*Source, error) {
+	f, all, failed := &fetcher{Loader: l}, make([]*Source, len(addons)), make([]error, len(addons))
+	var loads errgroup.Group
+	loads.SetLimit(8)
+	for i, a := range addons {
+		loads.Go(func() (err error) {
+			if all[i], err = f.load(ctx, a); err != nil {
+				failed[i] = fmt.Errorf("addon %s: %w", a.Name, err)
+			}
+			return nil
+		})
+	}
+	_ = loads.Wait() // failed has the errors
+	return all, phase.Join(failed...)
+}
+
+func (f *fetcher) load(ctx context.Context, a inventory.Addon) (*Source, error) {
+	at, err := f.locate(ctx, a)
 	if err != nil {
 		return nil, err
 	}
-	return l.Read(a, path)
+	return f.read(a, at)
 }
 
 // Read reads an addon from a file or directory, and checks what needs no cluster.
-func (l Loader) Read(a inventory.Addon, path string) (s *Source, err error) {
-	s = &Source{Addon: a, kubernetes: l.Kubernetes}
-	if path, err = filepath.Abs(path); err == nil { // helm takes a relative one for a repository's name
-		s.path, err = filepath.EvalSymlinks(path)
-	}
-	if err != nil {
-		return nil, err
-	}
-	var values []byte
-	if a.ValuesFile != "" {
-		s.valuesPath = l.Path(a.ValuesFile)
-		if values, err = usertext.ValuesLimit.ReadFile(s.valuesPath); err != nil {
+func (l Loader) Read(a inventory.Addon, path string) (*Source, error) {
+	return l.read(a, place{path: path})
+}
+
+func (l Loader) read(a inventory.Addon, at place) (s *Source, err error) {
+	if at.content == nil {
+		if at.path, err = filepath.Abs(at.path); err == nil {
+			at.path, err = filepath.EvalSymlinks(at.path)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
-	if _, err := exec.LookPath("helm"); a.Chart != "" && err != nil {
-		return nil, errors.New("a chart needs the program helm on this machine; install it, or give the output of helm template as a manifest")
+	s = &Source{Addon: a, place: at, kubernetes: l.Kubernetes}
+	var values []byte
+	if a.ValuesFile != "" {
+		if values, err = usertext.ValuesLimit.ReadFile(l.Path(a.ValuesFile)); err != nil {
+			return nil, err
+		}
 	}
+	inline, err := json.Marshal(a.Values)
+	if err != nil {
+		return nil, err
+	}
+	s.values = [][]byte{values, inline}
 	settings, err := json.Marshal([]any{a.Namespace, a.Privileged, a.Values, values})
 	if err != nil {
 		return nil, err
@@ -101,43 +149,34 @@ func (l Loader) Read(a inventory.Addon, path string) (s *Source, err error) {
 	if err == nil && a.Chart == "" && len(s.objects) == 0 {
 		err = fmt.Errorf("%s has no objects", s.Location())
 	}
+	if err == nil && a.Chart != "" {
+		err = s.checkChart()
+	}
 	s.Digest = fmt.Sprintf("%x", sum.Sum(nil))
 	return s, err
 }
 
-func (l Loader) locate(ctx context.Context, a inventory.Addon) (string, error) {
-	if !a.IsURL() {
-		return l.Path(a.Source()), nil
-	}
-	limited := withinLimit{l.Downloads.Transport()}
-	if a.SHA256 != "" {
-		return l.Downloads.File(ctx, download.File{URL: a.Source(), SHA256: strings.TrimPrefix(a.SHA256, "sha256:"), Transport: limited})
-	}
-	reply, err := l.Downloads.Get(ctx, download.Request{URL: a.Source(), Transport: limited})
+// checkChart notices a new version with the old sum, for which the cache would give the old chart.
+func (s *Source) checkChart() error {
+	version, err := s.chart().Check()
 	if err != nil {
-		return "", err
+		return fmt.Errorf("chart %s: %w", s.Location(), err)
 	}
-	file := filepath.Join(l.Scratch, a.Name)
-	return file, os.WriteFile(file, reply.Body, 0o600)
-}
-
-// withinLimit ends a download as soon as the server announces too much.
-type withinLimit struct{ http.RoundTripper }
-
-func (t withinLimit) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := t.RoundTripper.RoundTrip(r)
-	if err != nil {
-		return nil, err
+	has, _, _ := strings.Cut(bareVersion(version), "+")
+	if want, _, _ := strings.Cut(bareVersion(s.Version), "+"); s.SHA256 != "" && want != "" && has != want {
+		return fmt.Errorf("chart %s: its sha256 is that of version %s; change the sum together with the version", s.Location(), version)
 	}
-	if err := usertext.ManifestLimit.Check("the file", resp.ContentLength); err != nil {
-		_ = resp.Body.Close() // nothing was read
-		return nil, err
-	}
-	return resp, nil
+	return nil
 }
 
 // eachFile reads the source's files, once it knows that they are within the limit together.
 func (s *Source) eachFile(use func(name string, data []byte) error) error {
+	if s.content != nil {
+		if err := usertext.ManifestLimit.Check(s.Location(), int64(len(s.content))); err != nil {
+			return err
+		}
+		return use(s.Location(), s.content)
+	}
 	files, size, err := s.files()
 	if err == nil {
 		err = usertext.ManifestLimit.Check(s.Location(), size)

@@ -17,7 +17,7 @@ import (
 )
 
 func loader(t *testing.T) Loader {
-	return Loader{Kubernetes: "v1.37.3", Path: filepath.Clean, Scratch: t.TempDir(), Downloads: download.New(download.Options{Cache: t.TempDir()})}
+	return Loader{Kubernetes: "v1.37.3", Path: filepath.Clean, Downloads: download.New(download.Options{Cache: t.TempDir()})}
 }
 
 func names(lists ...[]*unstructured.Unstructured) string {
@@ -41,7 +41,6 @@ func write(t *testing.T, files map[string]string) string {
 	return dir
 }
 
-// TestChart runs the real helm.
 func TestChart(t *testing.T) {
 	values := write(t, map[string]string{"values.yaml": "image: theirs\r\ngreeting: from the file\r\n"}) + "/values.yaml"
 	a := inventory.Addon{Name: "web", Namespace: "shop", Chart: "testdata/chart", ValuesFile: values, Values: map[string]any{"greeting": "no"}}

@@ -1,15 +1,14 @@
 package inputs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/download"
-	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/upstream"
 )
@@ -18,14 +17,10 @@ func addonLoader(s *session.Session) addonsource.Loader {
 	return addonsource.Loader{Kubernetes: s.Cluster.Spec.Kubernetes.Version, Path: s.Path}
 }
 
-// Addons reads and downloads the inventory's addons. Their files last as long as the workflow.
+// Addons reads and downloads the inventory's addons.
 func Addons(ctx context.Context, s *session.Session) (all []*addonsource.Source, err error) {
 	if len(s.Cluster.Spec.Addons) == 0 {
 		return nil, nil
-	}
-	absent, wrong := CheckAddons(s)
-	if err := inventory.Join(append(absent, wrong...)...); err != nil {
-		return nil, err
 	}
 	cache, err := upstream.CacheDir()
 	if err != nil {
@@ -33,19 +28,11 @@ func Addons(ctx context.Context, s *session.Session) (all []*addonsource.Source,
 	}
 	loader := addonLoader(s)
 	loader.Downloads = download.New(download.Options{Cache: filepath.Join(cache, "downloads")})
-	if loader.Scratch, err = os.MkdirTemp("", "ha-install-addons-"); err != nil {
-		return nil, err
+	if all, err = loader.LoadAll(ctx, s.Cluster.Spec.Addons); err == nil {
+		return all, nil
 	}
-	s.Defer(func() { _ = os.RemoveAll(loader.Scratch) }) // the system cleans up what is left
-	var failed []error
-	for _, a := range s.Cluster.Spec.Addons {
-		source, err := loader.Load(ctx, a)
-		if err != nil {
-			failed = append(failed, fmt.Errorf("addon %s: %w", a.Name, err))
-		}
-		all = append(all, source)
-	}
-	return all, phase.Join(failed...)
+	absent, wrong := CheckAddons(s) // it knows the lines of the inventory
+	return nil, cmp.Or(inventory.Join(append(absent, wrong...)...), err)
 }
 
 // CheckAddons is CheckFiles for the addons that need no download. It stands apart, so that a missing

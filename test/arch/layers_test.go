@@ -37,7 +37,7 @@ var layers = []string{
 
 	// Leaves, which know nothing of sessions.
 	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
-	"firewall hostfacts linkprobe provision/internal/kubeletflags",
+	"firewall hostfacts linkprobe provision/internal/kubeletflags provision/internal/helm",
 	"backup hostfiles sshhost provision/internal/staticpod",
 	"layout system sshconn",
 	"kubehost provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
