@@ -3,6 +3,8 @@
 // As with Helm, an addon is applied when its source or settings have changed. It is also applied when
 // one of its objects is missing. Comparing objects would not do: charts draw random certificates.
 //
+// A chart is applied as a revision of a Helm release, by the same steps as a manifest.
+//
 // Whatever deletes an object, or changes one so that a controller deletes others, first fills in an impact
 // and has the Consent judge it. An outlook does that for the whole run, before the first change.
 package addons
@@ -77,14 +79,15 @@ func (r *run) install(a *addonsource.Source) phase.Phase {
 			if err != nil {
 				return err
 			}
-			return (&installation{cluster: c, addon: a, consent: r.consent}).run(ctx)
+			return c.installationOf(a, r.consent).run(ctx)
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			o, err := r.lookAhead(ctx)
 			if err != nil || o.installs[a.Name] == nil {
 				return []phase.Change{change}, err
 			}
-			return append([]phase.Change{change}, o.installs[a.Name].explainLosses()...), nil
+			changes, err := r.explainInstall(ctx, a, change)
+			return append(changes, o.installs[a.Name].explainLosses()...), err
 		},
 		After: []string{"init"},
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {

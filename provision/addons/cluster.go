@@ -5,13 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -24,6 +24,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/internal/dependents"
+	"github.com/ha-install/ha-install/provision/internal/helm"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -43,6 +44,8 @@ type record struct {
 	Dropped   []ref  `json:"dropped,omitempty"` // of earlier versions, until they are pruned
 	Found     []ref  `json:"found,omitempty"`   // were there before any addon had them, and are never deleted
 	Hooks     []ref  `json:"hooks,omitempty"`   // of all versions; as with Helm, they outlast an upgrade
+
+	Release releaseRecord `json:"release,omitzero"`
 }
 
 // all returns everything that the addon may have created.
@@ -77,9 +80,13 @@ func (r ref) String() string { return r.Kind + " " + path.Join(r.Namespace, r.Na
 
 func refsTo(objects []*unstructured.Unstructured) (refs []ref) {
 	for _, o := range objects {
-		refs = append(refs, ref{o.GroupVersionKind().Group, o.GetKind(), o.GetNamespace(), o.GetName()})
+		refs = append(refs, refTo(o))
 	}
 	return refs
+}
+
+func refTo(o *unstructured.Unstructured) ref {
+	return ref{o.GroupVersionKind().Group, o.GetKind(), o.GetNamespace(), o.GetName()}
 }
 
 // cluster is an API server, and the records that it had when it was opened.
@@ -87,30 +94,58 @@ type cluster struct {
 	*kube.Client
 	untyped dynamic.Interface
 	mapper  *restmapper.DeferredDiscoveryRESTMapper
-	records map[string]record // by addon
+	apis    discovery.CachedDiscoveryInterface // of the mapper
+	records map[string]record                  // by addon
+	// revisions are those of the records' releases.
+	revisions helm.Revisions
 }
 
-func open(ctx context.Context, s *session.Session) (c *cluster, err error) {
-	c = &cluster{records: map[string]record{}}
-	if c.Client, err = s.AnyAPI(ctx); err != nil {
+// parallelRequests bounds the requests for the objects of one addon.
+const parallelRequests = 16
+
+// open reads the records. While steps look ahead, they share one reading.
+func open(ctx context.Context, s *session.Session) (*cluster, error) {
+	type key struct{}
+	shared, err := phase.AskOnce(ctx, key{}, func() (*cluster, error) {
+		client, err := s.AnyAPI(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return read(ctx, client)
+	})
+	if err != nil {
 		return nil, err
 	}
+	own := *shared
+	own.records = maps.Clone(shared.records)
+	return &own, nil
+}
+
+func read(ctx context.Context, client *kube.Client) (c *cluster, err error) {
+	c = &cluster{Client: client, apis: memory.NewMemCacheClient(client.Discovery()), records: map[string]record{}}
 	if c.untyped, err = c.Dynamic(); err != nil {
 		return nil, err
 	}
-	c.mapper = restmapper.NewDeferredDiscoveryRESTMapper(memory.NewMemCacheClient(c.Discovery()))
+	c.mapper = restmapper.NewDeferredDiscoveryRESTMapper(c.apis)
 	all, err := c.CoreV1().Secrets(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{LabelSelector: recordLabel + "=addon"})
 	if err != nil {
 		return nil, err
 	}
+	var released []string
 	for _, secret := range all.Items {
 		var r record
 		if err := json.Unmarshal(secret.Data[recordKey], &r); err != nil {
 			return nil, phase.Final(fmt.Errorf("the record in Secret %s is damaged: %w\nrun: kubectl -n kube-system delete secret %[1]s", secret.Name, err))
 		}
-		c.records[strings.TrimPrefix(secret.Name, recordPrefix)] = r
+		name := strings.TrimPrefix(secret.Name, recordPrefix)
+		if c.records[name] = r; r.Release.Namespace != "" {
+			released = append(released, name)
+		}
 	}
-	return c, nil
+	if len(released) > 0 {
+		c.revisions, err = helm.Named(ctx, c.CoreV1(), released)
+	}
+	return c, err
 }
 
 func (c *cluster) save(ctx context.Context, addon string, r record) error {
@@ -129,7 +164,7 @@ func (c *cluster) save(ctx context.Context, addon string, r record) error {
 }
 
 func (c *cluster) servedAPIs() (apis []string, err error) {
-	_, lists, err := c.Discovery().ServerGroupsAndResources()
+	_, lists, err := c.apis.ServerGroupsAndResources()
 	if err != nil && !discovery.IsGroupDiscoveryFailedError(err) { // an addon's own API may be down
 		return nil, err
 	}
@@ -178,14 +213,14 @@ func (c *cluster) existing(ctx context.Context, refs []ref) ([]*unstructured.Uns
 func (c *cluster) liveObjects(ctx context.Context, refs []ref) ([]*unstructured.Unstructured, error) {
 	live := make([]*unstructured.Unstructured, len(refs))
 	var reads errgroup.Group
-	reads.SetLimit(8)
+	reads.SetLimit(parallelRequests)
 	for i, r := range refs {
 		reads.Go(func() error {
 			resource, err := c.resource(r)
 			if err == nil {
 				live[i], err = resource.Get(ctx, r.Name, metav1.GetOptions{})
 			}
-			if apierrors.IsNotFound(err) || meta.IsNoMatchError(err) {
+			if isAbsent(err) {
 				return nil
 			}
 			return err
@@ -199,7 +234,7 @@ func (c *cluster) delete(ctx context.Context, r ref) error {
 	if err == nil {
 		err = resource.Delete(ctx, r.Name, metav1.DeleteOptions{PropagationPolicy: new(metav1.DeletePropagationBackground)})
 	}
-	if apierrors.IsNotFound(err) || meta.IsNoMatchError(err) {
+	if isAbsent(err) {
 		return nil
 	}
 	return err

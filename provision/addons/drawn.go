@@ -13,8 +13,8 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
-// A chart draws a password or a certificate unless its lookup finds the Secret, and helm template finds
-// nothing. Rendering twice shows which values are drawn: they differ.
+// Many a chart draws a password or a certificate without looking for the Secret first. Rendering twice
+// shows which values are drawn: they differ.
 
 // shortestDrawn keeps a short value from being replaced where it occurs by chance.
 const shortestDrawn = 8

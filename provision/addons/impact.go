@@ -53,6 +53,9 @@ func (c *cluster) impactOfInstalling(ctx context.Context, addon string, rendered
 		if err != nil {
 			return nil, err
 		}
+		if _, err := takeHelmsFields(o, rendered.Release); err != nil { // as the install will
+			return nil, err
+		}
 		change := dependents.Change{Live: o, Wanted: wanted[n], Manager: kube.FieldManager}
 		if change.Replicas, _ = definition.Replicas(); change.Risky() {
 			i.changes = append(i.changes, change)

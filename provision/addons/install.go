@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -13,31 +14,35 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/provision/addonsource"
+	"github.com/ha-install/ha-install/provision/internal/helm"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// has reports whether the addon was installed from this source, and is complete.
+// has reports whether the addon needs nothing.
 func (c *cluster) has(ctx context.Context, a *addonsource.Source) (bool, error) {
+	if !c.released(a) {
+		return false, nil
+	}
+	return c.complete(ctx, a)
+}
+
+// complete reports whether the addon was installed from this source, and has all its objects.
+func (c *cluster) complete(ctx context.Context, a *addonsource.Source) (bool, error) {
 	r := c.records[a.Name]
 	if r.Digest != a.Digest {
 		return false, nil
 	}
-	live, err := c.liveObjects(ctx, r.Objects)
-	for i, o := range live {
-		if o == nil && r.Objects[i].Kind != "Job" { // a Job may expire
-			return false, err
+	type key struct{ addon string }
+	return phase.AskOnce(ctx, key{a.Name}, func() (bool, error) {
+		live, err := c.liveObjects(ctx, r.Objects)
+		for i, o := range live {
+			if o == nil && r.Objects[i].Kind != "Job" { // a Job may expire
+				return false, err
+			}
 		}
-	}
-	return true, err
-}
-
-func (c *cluster) targetOf(a *addonsource.Source) (to addonsource.Target, err error) {
-	to.Upgrade = c.records[a.Name].Installed
-	if a.Chart != "" {
-		to.APIs, err = c.servedAPIs()
-	}
-	return to, err
+		return true, err
+	})
 }
 
 // installation applies one addon.
@@ -46,56 +51,137 @@ type installation struct {
 	addon   *addonsource.Source
 	consent Consent
 	record  record
+
+	// These are of a chart.
+	release   *helm.Release
+	last      helm.Content // of the release's last revision
+	inherited []ref        // what the helm program has added to the release
+	now       time.Time    // that the templates see; zero for the present
 }
 
-// run records the objects before it creates them, so that a killed run leaves none unknown.
-// The digest comes last, so that the next run retries an addon that has not become healthy.
+func (c *cluster) installationOf(a *addonsource.Source, consent Consent) *installation {
+	return &installation{cluster: c, addon: a, consent: consent, record: c.records[a.Name]}
+}
+
 func (in *installation) run(ctx context.Context) error {
-	rendered, err := in.render(ctx)
+	onlyRelease, err := in.lacksOnlyRelease(ctx, in.addon)
+	if err == nil && onlyRelease {
+		err = in.takeOver(ctx)
+	} else if err == nil {
+		err = in.install(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("addon %s: %w", in.addon.Name, err)
+	}
+	return nil
+}
+
+// install records the objects before it creates them, so that a killed run leaves none unknown.
+// The digest comes last, so that the next run retries an addon that has not become healthy.
+func (in *installation) install(ctx context.Context) error {
+	rendered, kept, err := in.prepare(ctx)
 	if err != nil {
 		return err
 	}
-	definitions := slices.DeleteFunc(slices.Clone(rendered.Objects), func(o *unstructured.Unstructured) bool { return o.GetKind() != "CustomResourceDefinition" })
-	for _, step := range []func() error{
+	for _, value := range kept {
+		phase.Tell(ctx, "kept "+value+", for which the chart would draw a new value")
+	}
+	description := "Install complete"
+	if in.record.Installed {
+		description = "Upgrade complete"
+	}
+	return inOrder(
 		func() error { return in.requireConsent(ctx, rendered) },
 		func() error { return in.recordObjects(ctx, rendered) },
 		func() error { return in.createNamespace(ctx) },
+		func() error {
+			return in.asRevision(ctx, rendered, description, func() error { return in.applyAndAwait(ctx, rendered) })
+		},
+		func() error {
+			in.record.Digest, in.record.Installed = in.addon.Digest, true
+			return in.save(ctx, in.addon.Name, in.record)
+		},
+	)
+}
+
+func (in *installation) applyAndAwait(ctx context.Context, rendered addonsource.Rendered) error {
+	objects := marked(rendered)
+	definitions := slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o.GetKind() != "CustomResourceDefinition" })
+	return inOrder(
+		func() error { return in.takeFields(ctx, rendered) },
 		func() error { return in.apply(ctx, definitions) }, // hooks may need them
 		func() error { return in.runHooks(ctx, rendered.Before) },
-		func() error { return in.apply(ctx, rendered.Objects) },
+		func() error { return in.apply(ctx, objects) },
 		// Before the wait: a hook may be what makes the others healthy.
 		func() error { return in.runHooks(ctx, rendered.After) },
 		func() error { return in.awaitHealthy(ctx) },
-	} {
+	)
+}
+
+func inOrder(steps ...func() error) error {
+	for _, step := range steps {
 		if err := step(); err != nil {
-			return fmt.Errorf("addon %s: %w", in.addon.Name, err)
+			return err
 		}
 	}
-	in.record.Digest, in.record.Installed = in.addon.Digest, true
-	return in.save(ctx, in.addon.Name, in.record)
+	return nil
+}
+
+// prepare finds out what to apply, and changes nothing. kept names the values that a chart may not draw again.
+func (in *installation) prepare(ctx context.Context) (rendered addonsource.Rendered, kept []string, err error) {
+	if in.addon.Chart == "" {
+		in.record.Release = releaseRecord{}
+	} else if err := in.openRelease(ctx); err != nil {
+		return rendered, nil, err
+	}
+	if rendered, kept, err = in.render(ctx); err == nil {
+		err = in.checkChart(rendered)
+	}
+	return rendered, kept, err
 }
 
 // render returns the addon's objects, with the cluster's passwords in place of those that a chart has just drawn.
-func (in *installation) render(ctx context.Context) (rendered addonsource.Rendered, err error) {
-	target, err := in.targetOf(in.addon)
-	if err != nil {
-		return rendered, err
+func (in *installation) render(ctx context.Context) (rendered addonsource.Rendered, kept []string, err error) {
+	target := addonsource.Target{Upgrade: in.record.Installed}
+	if in.addon.Chart == "" {
+		rendered, err = in.addon.Render(ctx, target)
+		return rendered, nil, err
 	}
-	if rendered, err = in.addon.Render(ctx, target); err != nil || in.addon.Chart == "" {
-		return rendered, err
+	target.Revision, target.Lookup, target.Now = in.release.Next(), in.lookup(ctx), in.now
+	if target.APIs, err = in.servedAPIs(); err != nil {
+		return rendered, nil, err
 	}
+	if rendered, err = in.addon.Render(ctx, target); err != nil {
+		return rendered, nil, err
+	}
+	rendered.Idle = append(rendered.Idle, in.createdOnce(ctx, target, rendered)...)
 	live, err := in.existing(ctx, refsTo(slices.DeleteFunc(due(rendered), func(o *unstructured.Unstructured) bool { return !mayBeDrawn(o) })))
 	if err != nil || !slices.ContainsFunc(live, isSecret) {
-		return rendered, err
+		return rendered, nil, err
 	}
 	again, err := in.addon.Render(ctx, target)
 	if err != nil {
-		return rendered, err
+		return rendered, nil, err
 	}
-	for _, kept := range keepDrawn(due(rendered), due(again), live) {
-		phase.Tell(ctx, "kept "+kept+", for which the chart would draw a new value")
+	return rendered, keepDrawn(due(rendered), due(again), live), nil
+}
+
+// createdOnce returns the objects that a chart has left out because its lookup found them. Deleting them would
+// lose a password, and the next run would draw another.
+func (in *installation) createdOnce(ctx context.Context, target addonsource.Target, rendered addonsource.Rendered) []*unstructured.Unstructured {
+	still := refsTo(due(rendered))
+	gone := slices.DeleteFunc(slices.Clone(in.record.Objects), func(r ref) bool { return slices.Contains(still, r) })
+	if len(gone) == 0 {
+		return nil
 	}
-	return rendered, nil
+	target.Lookup = func(apiVersion, kind, namespace, name string) (map[string]any, error) {
+		if slices.ContainsFunc(gone, func(r ref) bool { return r.Kind == kind && r.Name == name }) {
+			return map[string]any{}, nil
+		}
+		return in.lookup(ctx)(apiVersion, kind, namespace, name)
+	}
+	without, _ := in.addon.Render(ctx, target) // a chart that fails without them does not create them
+	return slices.DeleteFunc(without.Objects, func(o *unstructured.Unstructured) bool { return !slices.Contains(gone, refTo(o)) })
 }
 
 // due returns all the objects that an install applies.
@@ -115,11 +201,16 @@ func (in *installation) requireConsent(ctx context.Context, rendered addonsource
 }
 
 func (in *installation) recordObjects(ctx context.Context, rendered addonsource.Rendered) (err error) {
-	in.record = in.records[in.addon.Name]
+	if in.records[in.addon.Name].Release.Namespace != in.record.Release.Namespace {
+		if err := in.forgetRelease(ctx, in.addon.Name); err != nil {
+			return err
+		}
+	}
 	in.record.follow(rendered)
 	if in.record.Found, err = in.notOurs(ctx, in.record.all()); err != nil {
 		return err
 	}
+	in.record.Found = slices.DeleteFunc(in.record.Found, func(r ref) bool { return slices.Contains(in.inherited, r) })
 	return in.save(ctx, in.addon.Name, in.record)
 }
 

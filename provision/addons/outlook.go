@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-install/ha-install/provision/addonsource"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -38,6 +39,9 @@ func (r *run) lookAhead(ctx context.Context) (*outlook, error) {
 	var unknown []error
 	for i, p := range previews {
 		if name := r.Addons[i].Name; p != nil {
+			if errors.As(p.unknown, new(*failure.ConflictError)) {
+				return nil, phase.Final(p.unknown)
+			}
 			o.installs[name], c.records[name] = p.impact, p.record
 			all, unknown = append(all, p.impact), append(unknown, p.unknown)
 		}
@@ -92,14 +96,15 @@ func (c *cluster) previewAll(ctx context.Context, addons []*addonsource.Source) 
 }
 
 func (c *cluster) preview(ctx context.Context, a *addonsource.Source, p *preview) error {
-	target, err := c.targetOf(a)
+	if onlyRelease, err := c.lacksOnlyRelease(ctx, a); onlyRelease || err != nil {
+		return err
+	}
+	in := c.installationOf(a, Consent{})
+	rendered, _, err := in.prepare(ctx)
 	if err != nil {
 		return err
 	}
-	rendered, err := a.Render(ctx, target)
-	if err != nil {
-		return err
-	}
+	p.record = in.record
 	p.record.follow(rendered)
 	i, err := c.impactOfInstalling(ctx, a.Name, rendered)
 	if err == nil {

@@ -132,6 +132,9 @@ func (c *cluster) forget(ctx context.Context, i *impact) error {
 		phase.Tell(ctx, "kept "+kube.ObjectName(o)+", which no addon has any more: it may hold data, or was there before")
 	}
 	if i.dropped {
+		if err := c.forgetRelease(ctx, i.addon); err != nil {
+			return err
+		}
 		return c.CoreV1().Secrets(metav1.NamespaceSystem).Delete(ctx, recordPrefix+i.addon, metav1.DeleteOptions{})
 	}
 	r := c.records[i.addon]

@@ -161,7 +161,7 @@ func drawnPassword(t *testing.T) {
 				"name": "drawn", "chart": filepath.Join(theLab.Root, "provision/addonsource/testdata/drawn"), "namespace": "drawn", "values": map[string]any{"host": host},
 			}}
 		})).want(t, 0)
-		return kubectl(t, "-n", "drawn", "get", "secrets", "-o", `go-template={{range .items}}{{range .data}}{{base64decode .}} {{end}}{{end}}`)
+		return kubectl(t, "-n", "drawn", "get", "secrets", "login", "key", "-o", `go-template={{range .items}}{{range .data}}{{base64decode .}} {{end}}{{end}}`)
 	}
 	if first, second := secret("old.test"), secret("new.test"); !strings.Contains(first, "@old.test") || second != strings.Replace(first, "@old.test", "@new.test", 1) {
 		t.Errorf("the Secrets had %q, and have %q", first, second)

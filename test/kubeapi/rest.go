@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -117,7 +118,15 @@ func (s *Server) selected(r *http.Request, at key) []key {
 	})
 }
 
+var setTerm = regexp.MustCompile(`([^, ]+) in \(([^)]*)\)`)
+
 func selects(selector string, value func(string) string) bool {
+	for _, term := range setTerm.FindAllStringSubmatch(selector, -1) {
+		if !slices.Contains(strings.Split(term[2], ","), value(term[1])) {
+			return false
+		}
+	}
+	selector = setTerm.ReplaceAllString(selector, "")
 	for _, term := range strings.FieldsFunc(selector, func(r rune) bool { return r == ',' }) {
 		name, want, _ := strings.Cut(term, "=")
 		if value(name) != want {
