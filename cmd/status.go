@@ -139,6 +139,8 @@ Durations are in seconds, and their names end in "Seconds".
                a balancer has backend: each API server's state and its duration
   dns          for each node: its DNS pod, the lookup time, and the other nodes
                whose pods it reached
+  addons       for each addon of the inventory: its objects, a chart's release
+               with its revision and status, and trouble unless it is healthy
   scheduledBackups  the interval, masters with a timer, the newest backup and its age
   causes       what explains the problems, the likeliest first: kind, host,
                component, text, lastWords, command, runOn (the host for the

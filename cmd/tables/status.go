@@ -37,6 +37,9 @@ func renderStatus(out io.Writer, st status.Status) error {
 	if err := renderDNS(out, st.DNS); err != nil {
 		return err
 	}
+	if err := renderAddons(out, st.Addons); err != nil {
+		return err
+	}
 	if err := renderBalancers(out, st); err != nil {
 		return err
 	}

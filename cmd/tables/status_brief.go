@@ -57,6 +57,9 @@ func briefFacts(st status.Status) [][2]string {
 	if st.DNS != nil {
 		rows = append(rows, [2]string{"DNS", fmt.Sprintf("works on the %d nodes that were checked", len(st.DNS.Nodes))})
 	}
+	if len(st.Addons) > 0 {
+		rows = append(rows, [2]string{"addons", briefAddons(st.Addons)})
+	}
 	if b := st.Backups; b != nil {
 		newest := "none yet"
 		if b.Newest != nil {

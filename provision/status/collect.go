@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/addons"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/session"
@@ -53,6 +54,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		known = queryAPIState(asked, ready)
 		if known.client != nil {
 			wg.Go(func() { st.extensions = findDeadExtensions(looking, known.client) })
+			wg.Go(func() { st.Addons = addons.States(looking, known.client, s.Cluster.Spec.Addons) })
 		}
 		st.DNS = dnsStatus(looking, s, known)
 	})

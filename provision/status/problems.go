@@ -67,6 +67,7 @@ func (st *Status) Evaluate() {
 		c.problem("leaders: %s", st.LeaderErr)
 	}
 	c.extensions()
+	c.addons()
 	if len(st.unlisted) > 0 {
 		c.warn("the cluster has Nodes that the inventory lacks, and they were not checked: %s", st.unlisted)
 	}

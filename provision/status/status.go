@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/addons"
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
@@ -35,6 +36,8 @@ type Status struct {
 	Hosts      []HostStatus      `json:"hosts"`
 	// DNS is nil when no API server answered, or the cluster has no Service kube-dns.
 	DNS *clusterdns.Report `json:"dns,omitempty"`
+	// Addons are those of the inventory. It is nil when no API server answered.
+	Addons []addons.State `json:"addons,omitempty"`
 	// Running lists the operations that hold host locks. There are several only while they
 	// contend.
 	Running   []Running    `json:"running,omitempty"`
