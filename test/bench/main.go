@@ -33,7 +33,7 @@ func main() {
 	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
 	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
 	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades, losses, trips, line, copies or scale: leave the other parts out")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades, losses, releases, trips, line, copies or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
 	flag.DurationVar(&calmPatience, "patience", calmPatience, "how long each run waits for an idle machine")
@@ -45,11 +45,12 @@ func main() {
 		p.sizes = []int{*hosts}
 	}
 	p, known := map[string]parts{
-		"":         {rounds: p.rounds, unplug: true, rides: p.rides, lose: true, trips: true, line: true, copies: true, sizes: p.sizes},
+		"":         {rounds: p.rounds, unplug: true, rides: p.rides, lose: true, releases: true, trips: true, line: true, copies: true, sizes: p.sizes},
 		"making":   {rounds: p.rounds},
 		"clusters": {rounds: p.rounds, unplug: true},
 		"upgrades": {rides: p.rides},
 		"losses":   {lose: true},
+		"releases": {releases: true},
 		"trips":    {trips: true},
 		"line":     {line: true},
 		"copies":   {copies: true},
@@ -67,14 +68,15 @@ func main() {
 
 // parts says what to measure. A zero value skips that part.
 type parts struct {
-	rounds int   // installs on each side
-	unplug bool  // a failover of each installed cluster
-	rides  int   // upgrades on each side
-	lose   bool  // backup, restore and replace
-	trips  bool  // an apply with nothing to do, from far away
-	line   bool  // an install across a thin line
-	copies bool  // the bytes for a join of many workers
-	sizes  []int // numbers of hosts
+	rounds   int   // installs on each side
+	unplug   bool  // a failover of each installed cluster
+	rides    int   // upgrades on each side
+	lose     bool  // backup, restore and replace
+	releases bool  // an apply with nothing to do, with ten Helm releases and without
+	trips    bool  // an apply with nothing to do, from far away
+	line     bool  // an install across a thin line
+	copies   bool  // the bytes for a join of many workers
+	sizes    []int // numbers of hosts
 }
 
 // bench is the hosts and the program that are measured.
@@ -130,6 +132,9 @@ func measure(ctx context.Context, p parts, fast bool) error {
 		failed = b.scale(ctx, p.sizes)
 	}
 	b.result.markdown(os.Stdout)
+	if p.releases && failed == nil {
+		failed = b.releases(ctx, os.Stdout)
+	}
 	if p.trips && failed == nil {
 		failed = b.roundTrips(ctx, os.Stdout)
 	}
