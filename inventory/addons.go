@@ -1,10 +1,13 @@
 package inventory
 
 import (
+	_ "crypto/sha256" // for the digests of images
 	"fmt"
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/distribution/reference"
 
 	"github.com/ha-install/ha-install/inventory/serverurl"
 )
@@ -26,6 +29,9 @@ type Addon struct {
 	// The sum that a downloaded manifest or chart archive must have. A pinned file is downloaded only once.
 	// Default: the content is not pinned.
 	SHA256 string `json:"sha256,omitempty"`
+	// More images for bundle create, which finds only those of the containers in the addon's objects. List
+	// those that an operator starts. Default: none.
+	Images []string `json:"images,omitempty"`
 	// The chart's values, merged over those of valuesFile. Default: none.
 	Values map[string]any `json:"values,omitempty"`
 	// A YAML file with the chart's values. The path is relative to the inventory. Default: none.
@@ -106,6 +112,11 @@ func (v *validator) addonSource(at string, a Addon) {
 		v.addonURL(field, a.Source())
 	}
 	v.addonVersion(at, a)
+	for i, image := range a.Images {
+		if _, err := reference.ParseDockerRef(image); err != nil {
+			v.err(fmt.Sprintf("%s.images[%d]", at, i), "not the name of an image", "want one such as ghcr.io/example/shop:1.2.3")
+		}
+	}
 	if a.Chart == "" && (a.Values != nil || a.ValuesFile != "") {
 		v.err(at, "has values, but no chart", "remove them")
 	}

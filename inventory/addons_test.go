@@ -8,6 +8,7 @@ import (
 func TestAddons(t *testing.T) {
 	for addons, want := range map[string]string{
 		`{name: a, manifest: "https://example.com/a.yaml?raw=1"}, {name: b, chart: b.tgz, values: {x: [1]}, timeout: 10m}`: "",
+		"{name: a, manifest: m, images: [busybox, Shop]}":                                                                  "images[1]: not the name of an image",
 		"{name: a}":                                   "needs either manifest or chart",
 		"{name: a, manifest: m, chart: c}":            "needs either manifest or chart",
 		"{name: a, manifest: m}, {name: a, chart: c}": "addons[1].name: the same as",

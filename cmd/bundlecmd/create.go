@@ -18,6 +18,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/distribution"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/provision/upstream"
 )
@@ -25,6 +27,9 @@ import (
 const bundleCreateHelp = `create downloads Kubernetes and all that it needs, checks sums and signatures, and
 writes one file for a site without internet access. Name that file in
 spec.software.bundle. An interrupted download resumes.
+
+With --inventory, the bundle also holds the manifests, charts and images of its addons.
+The inventory then gives the release and spec.software; flags go before it.
 
 ` + environmentHelp
 
@@ -38,7 +43,7 @@ const environmentHelp = `Environment:
   HTTPS_PROXY, NO_PROXY, SSL_CERT_FILE, SSL_CERT_DIR`
 
 type bundleCreateFlags struct {
-	kubernetes                   string
+	inventory, kubernetes        string
 	architectures, distributions []string
 	networkPolicy                string
 	outputs                      []string
@@ -51,7 +56,8 @@ func newBundleCreate() *cobra.Command {
 		Use: "create", Short: "Download and verify the software, and write it to one file", Long: bundleCreateHelp,
 		Args: cli.UsageArgs(cobra.NoArgs), RunE: f.create, ValidArgsFunction: cobra.NoFileCompletions,
 		Example: `  ha-install bundle create
-  ha-install bundle create --kubernetes 1.37 --arch amd64,arm64 --distribution noble -o site.tar`,
+  ha-install bundle create --kubernetes 1.37 --arch amd64,arm64 --distribution noble -o site.tar
+  ha-install bundle create --inventory inventory.yaml -o site.tar`,
 	}
 	var usual []string
 	for _, d := range distribution.All() {
@@ -62,6 +68,7 @@ func newBundleCreate() *cobra.Command {
 	f.releaseFlag(c, newestTestedMinor(), "a release (v1.37.3), the newest patch of a minor (1.37), or stable")
 	f.catalogFlags(c, []string{"amd64"}, usual)
 	f.serverFlags(c)
+	c.Flags().StringVar(&f.inventory, "inventory", "", "an inventory whose addons and their images are included; no host is contacted")
 	c.Flags().StringArrayVarP(&f.outputs, "output", "o", nil, "the file or directory to write to; -o json prints the result as JSON, and may be given too")
 	return c
 }
@@ -123,6 +130,15 @@ type Created struct {
 }
 
 func (f *bundleCreateFlags) create(c *cobra.Command, _ []string) error {
+	var site *session.Session
+	if f.inventory != "" {
+		cluster, base, err := cli.Load(c, f.inventory)
+		if err != nil {
+			return err
+		}
+		site = &session.Session{Cluster: cluster, BaseDir: base}
+		f.useInventory(c, site)
+	}
 	choice, wrongChoice := upstream.ParseChoice(f.kubernetes)
 	request, wrongRequest := f.request()
 	fetcher, wrongSettings := upstream.New(upstream.Options{Software: f.software, Log: c.ErrOrStderr()})
@@ -136,6 +152,15 @@ func (f *bundleCreateFlags) create(c *cobra.Command, _ []string) error {
 	file, asJSON := f.destination(request)
 	if err := errors.Join(inventory.CheckVersion(request.Kubernetes), checkBundleFile(file)); err != nil {
 		return &exitcode.UsageError{Err: err}
+	}
+	if site != nil {
+		var warnings []string
+		if request.Addons, warnings, err = inputs.AddonsToBundle(c.Context(), site, request.Kubernetes); err != nil {
+			return err
+		}
+		for _, warning := range warnings {
+			c.PrintErrln("warning:", warning)
+		}
 	}
 	b, err := fetcher.Fetch(c.Context(), request)
 	if err != nil {

@@ -110,8 +110,8 @@ func (v *softwareVerb) open(c *cobra.Command, args []string) (*upstream.Fetcher,
 }
 
 // useInventory takes the settings that no flag gave.
-func (v *softwareVerb) useInventory(c *cobra.Command, s *session.Session) {
-	spec, own := s.Cluster.Spec, &v.software
+func (f *bundleCreateFlags) useInventory(c *cobra.Command, s *session.Session) {
+	spec, own := s.Cluster.Spec, &f.software
 	file := func(name string) string {
 		if name == "" {
 			return ""
@@ -123,8 +123,8 @@ func (v *softwareVerb) useInventory(c *cobra.Command, s *session.Session) {
 			*into = value
 		}
 	}
-	take("kubernetes", &v.kubernetes, spec.Kubernetes.Version)
-	take("network-policy", &v.networkPolicy, string(spec.Network.CNI.NetworkPolicy))
+	take("kubernetes", &f.kubernetes, spec.Kubernetes.Version)
+	take("network-policy", &f.networkPolicy, string(spec.Network.CNI.NetworkPolicy))
 	take("mirror-files", &own.Mirror.Files, spec.Software.Mirror.Files)
 	take("mirror-images", &own.Mirror.Images, spec.Software.Mirror.Images)
 	take("trust", &own.Trust, file(spec.Software.Trust))

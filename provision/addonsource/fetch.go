@@ -29,8 +29,8 @@ type fetcher struct {
 // place is where an addon is on this machine.
 type place struct {
 	path string // of a file or directory
-	// content stands in for path. It is a download that cannot be cached, and a killed run would leave
-	// a temporary file behind.
+	// content stands in for path. It is from a bundle, or a download that cannot be cached. A killed run
+	// would leave a temporary file behind.
 	content []byte
 }
 

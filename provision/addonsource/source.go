@@ -19,6 +19,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/download"
 	"github.com/ha-install/ha-install/provision/internal/helm"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -73,6 +74,7 @@ type Loader struct {
 	Kubernetes string              // the cluster's version
 	Path       func(string) string // resolves the inventory's paths
 	Downloads  *download.Client
+	Bundle     *bundle.Bundle // optional; what it has is not downloaded
 	// Deprecated: no temporary file is written.
 	Scratch string
 }
@@ -100,7 +102,19 @@ func (l Loader) LoadAll(ctx context.Context, addons []inventory.Addon) ([]*Sourc
 }
 
 func (f *fetcher) load(ctx context.Context, a inventory.Addon) (*Source, error) {
+	if f.Bundle != nil && a.IsURL() {
+		content, err := f.Bundle.AddonFile(ctx, nameInBundle(a), bareSum(a.SHA256))
+		if err != nil {
+			return nil, err
+		}
+		if content != nil {
+			return f.read(a, place{content: content})
+		}
+	}
 	at, err := f.locate(ctx, a)
+	if err != nil && f.Bundle != nil && ctx.Err() == nil {
+		err = fmt.Errorf("%w\nthe bundle does not have this addon with this address and sum; to carry it in, run ha-install bundle create --inventory INVENTORY", err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -21,9 +21,13 @@ func (m Manifest) SBOM() ([]byte, error) {
 		c := sbom.Component{Type: "application", Name: item.Path, Version: item.Version, SHA256: item.SHA256,
 			URL: item.Origin.URL, Signer: item.Origin.SignedBy}
 		switch item.Kind {
-		case KindImage:
+		case KindImage, KindAddonImage:
 			name, tag, _ := strings.Cut(path.Base(item.Origin.URL), ":")
-			query := url.Values{"repository_url": {path.Join(path.Dir(item.Origin.URL), name)}, "tag": {tag}}
+			name, byDigest := strings.CutSuffix(name, "@sha256")
+			query := url.Values{"repository_url": {path.Join(path.Dir(item.Origin.URL), name)}}
+			if !byDigest {
+				query.Set("tag", tag)
+			}
 			c.Type, c.PURL = "container", fmt.Sprintf("pkg:oci/%s@sha256%%3A%s?%s", name, item.Origin.SHA256, query.Encode())
 		case KindPackage:
 			vendor, release, _ := strings.Cut(item.Package.Distribution, " ")

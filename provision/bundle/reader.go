@@ -151,9 +151,9 @@ func (b *Bundle) Close() error { return b.close() }
 func (b *Bundle) Manifest() Manifest { return b.manifest }
 
 // For returns the items that a host with the roles needs, whatever its
-// distribution: all but packages, each once, in the manifest's order.
+// distribution: all but packages and addons' images, each once, in the manifest's order.
 func (b *Bundle) For(roles ...inventory.Role) []Item {
-	return b.pick(roles, func(item Item) bool { return item.Package == nil })
+	return b.pick(roles, func(item Item) bool { return item.Package == nil && item.Kind != KindAddonImage })
 }
 
 // Packages returns the packages that a host of the distribution needs for the

@@ -27,7 +27,7 @@ var (
 	distributionPattern = regexp.MustCompile(`^([a-z0-9._-]+( [a-z0-9._-]+)?)?$`)
 
 	architectures = []string{"amd64", "arm64"}
-	kinds         = []Kind{KindBinary, KindCNIPlugin, KindImage, KindPackage, KindSBOM}
+	kinds         = []Kind{KindBinary, KindCNIPlugin, KindImage, KindPackage, KindSBOM, KindAddon, KindAddonImage}
 	roles         = []inventory.Role{inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer}
 )
 
@@ -122,7 +122,7 @@ func (i Item) problems() []string {
 	if !slices.Contains(kinds, i.Kind) {
 		bad("kind %q: want one of %q", i.Kind, kinds)
 	}
-	if len(i.Roles) == 0 && i.Kind != KindSBOM {
+	if len(i.Roles) == 0 && i.Kind != KindSBOM && i.Kind != KindAddon {
 		bad("no roles")
 	}
 	for n, role := range i.Roles {
@@ -161,13 +161,13 @@ func (i Item) kindProblems() []string {
 		bad("dest: only a binary or a CNI plugin has one")
 	}
 	switch {
-	case i.Kind == KindImage && len(i.Images) == 0:
+	case i.isImage() && len(i.Images) == 0:
 		bad("no images")
-	case i.Kind != KindImage && len(i.Images)+len(i.Digests) > 0:
+	case !i.isImage() && len(i.Images)+len(i.Digests) > 0:
 		bad("images: only an image has them")
 	}
 	for _, ref := range i.Images {
-		if !imagePattern.MatchString(ref) {
+		if !imagePattern.MatchString(ref) && (i.Kind != KindAddonImage || !addonImagePattern.MatchString(ref)) {
 			bad("image %q: want a reference with a tag", ref)
 		}
 	}

@@ -3,8 +3,10 @@ package inputs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/addonsource"
@@ -17,8 +19,21 @@ func addonLoader(s *session.Session) addonsource.Loader {
 	return addonsource.Loader{Kubernetes: s.Cluster.Spec.Kubernetes.Version, Path: s.Path}
 }
 
-// Addons reads and downloads the inventory's addons.
+// Addons reads the inventory's addons. It downloads those that the bundle lacks.
 func Addons(ctx context.Context, s *session.Session) (all []*addonsource.Source, err error) {
+	loader := addonLoader(s)
+	if slices.ContainsFunc(s.Cluster.Spec.Addons, inventory.Addon.IsURL) {
+		if loader.Bundle, err = OpenBundle(s); err != nil {
+			return nil, err
+		}
+	}
+	if loader.Bundle != nil {
+		defer func() { _ = loader.Bundle.Close() }() // it was only read
+	}
+	return loadAddons(ctx, s, loader)
+}
+
+func loadAddons(ctx context.Context, s *session.Session, loader addonsource.Loader) (all []*addonsource.Source, err error) {
 	if len(s.Cluster.Spec.Addons) == 0 {
 		return nil, nil
 	}
@@ -26,13 +41,33 @@ func Addons(ctx context.Context, s *session.Session) (all []*addonsource.Source,
 	if err != nil {
 		return nil, err
 	}
-	loader := addonLoader(s)
 	loader.Downloads = download.New(download.Options{Cache: filepath.Join(cache, "downloads")})
 	if all, err = loader.LoadAll(ctx, s.Cluster.Spec.Addons); err == nil {
 		return all, nil
 	}
 	absent, wrong := CheckAddons(s) // it knows the lines of the inventory
 	return nil, cmp.Or(inventory.Join(append(absent, wrong...)...), err)
+}
+
+// AddonsToBundle downloads the inventory's addons, and finds the images that they need with that release of Kubernetes.
+func AddonsToBundle(ctx context.Context, s *session.Session, kubernetes string) (wanted upstream.Addons, warnings []string, err error) {
+	all, err := loadAddons(ctx, s, addonsource.Loader{Kubernetes: kubernetes, Path: s.Path})
+	failed := []error{err}
+	for _, a := range all {
+		name, content, unread := a.Download()
+		if content != nil {
+			wanted.Files = append(wanted.Files, upstream.AddonFile{Name: name, Location: a.Location(), Version: a.Version, Content: content})
+		}
+		images, doubts, err := a.NeededImages(ctx)
+		if err = cmp.Or(unread, err); err != nil {
+			failed = append(failed, fmt.Errorf("addon %s: %w", a.Name, err))
+		}
+		wanted.Images = append(wanted.Images, images...)
+		for _, doubt := range doubts {
+			warnings = append(warnings, "addon "+a.Name+": "+doubt)
+		}
+	}
+	return wanted, warnings, errors.Join(failed...)
 }
 
 // CheckAddons is CheckFiles for the addons that need no download. It stands apart, so that a missing

@@ -22,7 +22,7 @@ import (
 )
 
 // Images imports the container images of the bundle that the host's containerd
-// does not have under the same name with the same digest.
+// does not have under the same name with the same digest. It pins those of addons.
 //
 // Large writes block etcd's fdatasync on ext4. Uploads are flushed in pieces for that reason; for
 // imports, only vm.dirty_bytes helps much.
@@ -33,11 +33,11 @@ func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
 	return Sharing(k, phase.Phase{
 		Name: imagesPhase, Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			missing, err := MissingImagesWith(ctx, k, ih, purposes...)
-			return len(missing) == 0, err
+			due, err := findImagesDue(ctx, k, ih, purposes)
+			return due.none(), err
 		},
 		Do: func(ctx context.Context) error {
-			missing, err := MissingImagesWith(ctx, k, ih, purposes...)
+			due, err := findImagesDue(ctx, k, ih, purposes)
 			if err != nil {
 				return err
 			}
@@ -45,30 +45,15 @@ func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
 			if err != nil {
 				return err
 			}
-			phase.Expect(ctx, TotalItemSize(missing))
-			stored, err := storeImages(ctx, k, ih, h, missing)
-			if err != nil {
+			if err := importImages(ctx, k, ih, h, due.missing); err != nil {
 				return err
 			}
-			for _, item := range missing {
-				began, adopted := time.Now(), k.Facts[ih.Name].Adopted
-				if stored {
-					stored, err = importStored(ctx, h, item, adopted)
-				}
-				if !stored {
-					err = importImage(ctx, k, h, item, adopted)
-				}
-				if err != nil {
-					return fmt.Errorf("importing %s: %w", strings.Join(item.Images, ", "), err)
-				}
-				phase.Say(ctx, fmt.Sprintf("imported %s (%s, %s)", strings.Join(item.Images, ", "), units.Bytes(item.Size), time.Since(began).Round(100*time.Millisecond)))
-			}
-			return nil
+			return due.setPins(ctx, h)
 		},
 		After: []string{"software", "configure"},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			missing, err := MissingImagesWith(ctx, k, ih, purposes...)
-			return explainImages(missing), err
+			due, err := findImagesDue(ctx, k, ih, purposes)
+			return due.explain(), err
 		},
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
 			return predictImages(ctx, k, ih, purposes)
@@ -77,6 +62,31 @@ func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
 }
 
 const imagesPhase = "images"
+
+func importImages(ctx context.Context, k *Kit, ih inventory.Host, h host.Host, missing []bundle.Item) error {
+	if len(missing) == 0 {
+		return nil
+	}
+	phase.Expect(ctx, TotalItemSize(missing))
+	stored, err := storeImages(ctx, k, ih, h, missing)
+	if err != nil {
+		return err
+	}
+	for _, item := range missing {
+		began, adopted := time.Now(), k.Facts[ih.Name].Adopted
+		if stored {
+			stored, err = importStored(ctx, h, item, adopted)
+		}
+		if !stored {
+			err = importImage(ctx, k, h, item, adopted)
+		}
+		if err != nil {
+			return fmt.Errorf("importing %s: %w", strings.Join(item.Images, ", "), err)
+		}
+		phase.Say(ctx, fmt.Sprintf("imported %s (%s, %s)", strings.Join(item.Images, ", "), units.Bytes(item.Size), time.Since(began).Round(100*time.Millisecond)))
+	}
+	return nil
+}
 
 // storeImages brings a host the archives if it can pass them on, or fetch them from another host.
 func storeImages(ctx context.Context, k *Kit, ih inventory.Host, h host.Host, items []bundle.Item) (stored bool, err error) {
@@ -157,46 +167,41 @@ func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Ite
 
 // MissingImagesWith is MissingImages for a run that also needs optional images.
 func MissingImagesWith(ctx context.Context, k *Kit, ih inventory.Host, purposes ...string) ([]bundle.Item, error) {
+	due, err := findImagesDue(ctx, k, ih, purposes)
+	return due.missing, err
+}
+
+func findImagesDue(ctx context.Context, k *Kit, ih inventory.Host, purposes []string) (due imagesDue, err error) {
 	if k.Bundle == nil {
-		return nil, nil
+		return due, nil
 	}
 	h, err := k.Host(ih.Name)
 	if err != nil {
-		return nil, err
+		return due, err
 	}
 	out, err := h.Query(ctx, "ctr", "-n", "k8s.io", "images", "ls")
 	if err != nil {
-		return nil, err
-	}
-	have := map[string]string{} // reference -> digest
-	for line := range strings.Lines(string(out)) {
-		if f := strings.Fields(line); len(f) > 2 {
-			have[f[0]] = f[2]
-		}
+		return due, err
 	}
 	wanted, err := wantedImages(ctx, k, ih, purposes)
 	if err != nil {
-		return nil, err
+		return due, err
 	}
-	var missing []bundle.Item
-	for _, item := range wanted {
-		for _, ref := range item.Images {
-			if have[ref] == "" || item.Digests[ref] != "" && have[ref] != item.Digests[ref] {
-				missing = append(missing, item)
-				break
-			}
-		}
-	}
-	return missing, nil
+	return compareImages(string(out), wanted), nil
 }
 
 // wantedImages returns the bundle's images that a host needs in this run.
 func wantedImages(ctx context.Context, k *Kit, ih inventory.Host, purposes []string) ([]bundle.Item, error) {
 	etcdStep := slices.Contains(purposes, bundle.PurposeEtcdStep) || k.NeedsEtcdStep
 	items, err := k.ItemsOf(ctx, ih)
-	return slices.DeleteFunc(items, func(item bundle.Item) bool {
+	if err != nil {
+		return nil, err
+	}
+	items = slices.DeleteFunc(items, func(item bundle.Item) bool {
 		return item.Kind != bundle.KindImage || item.Purpose == bundle.PurposeEtcdStep && !etcdStep
-	}), err
+	})
+	software, err := k.SoftwareOf(ctx, ih)
+	return append(items, software.AddonImages(k.Cluster.SoftwareRoles(ih)...)...), err
 }
 
 func explainImages(items []bundle.Item) []phase.Change {
@@ -223,11 +228,11 @@ func predictImages(ctx context.Context, k *Kit, ih inventory.Host, purposes []st
 	if err != nil {
 		return phase.NotKnown, nil, err
 	}
-	if missing, err := MissingImagesWith(ctx, k, ih, purposes...); err == nil {
-		if len(missing) == 0 {
+	if due, err := findImagesDue(ctx, k, ih, purposes); err == nil {
+		if due.none() {
 			return phase.AlreadyDone, nil, nil
 		}
-		return phase.ToChange, explainImages(missing), nil
+		return phase.ToChange, due.explain(), nil
 	}
 	all, err := wantedImages(ctx, k, ih, purposes)
 	if err != nil {

@@ -129,6 +129,8 @@ type Request struct {
 	NetworkPolicy bool
 	// WithoutEtcdStep omits the image that only an upgrade to the next etcd minor passes through.
 	WithoutEtcdStep bool
+	// Addons are only for Fetch.
+	Addons Addons
 }
 
 // Fetch fetches what the cache lacks, and returns a bundle that reads from the cache.
@@ -140,7 +142,7 @@ func (f *Fetcher) Fetch(ctx context.Context, r Request) (*bundle.Bundle, error) 
 	for _, arch := range r.Architectures {
 		parts, err := f.catalog(ctx, r, arch)
 		if err == nil || problems.add(err) {
-			items[arch], err = f.fetchAll(ctx, arch, parts, &problems)
+			items[arch], err = f.fetchAll(ctx, arch, f.withAddons(parts, r.Addons), &problems)
 		}
 		if err != nil {
 			return nil, errors.Join(err, problems.report(f.settings.SkipSignatures))
