@@ -9,4 +9,5 @@ spec:
       namespace: kube-system
       values:
         ipam: {mode: kubernetes}   # addresses from spec.network.podCIDR
-        hubble: {enabled: false}   # the chart would make it a new CA at each change
+        hubble: {enabled: false}
+        loadBalancer: {serviceTopology: true}   # pods ask the DNS server of their own node, so that another node's failure costs no lookup
