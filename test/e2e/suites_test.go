@@ -20,12 +20,17 @@ func suites() map[string][]part {
 	return map[string][]part{
 		quickSuite: append(everyChange(), part{"tenants", tenantsAreSafe}),
 		"core":     everyChange(),
-		"tenants":  {{"tenants through every verb", tenantsThroughEveryVerb}},
+		"tenants": {
+			{"charts of the last release", chartsOfTheLastRelease},
+			{"addons from a bundle", addonsFromABundle},
+			{"tenants through every verb", tenantsThroughEveryVerb},
+		},
 		"lived-in": {
 			fresh,
 			{"data of addons", addonData},
 			{"hopeless addons", hopelessAddons},
 			{"a password that a chart draws", drawnPassword},
+			{"turns with the helm program", helmReleases},
 			{"a claim that was made again", claimMadeAgain},
 			{"quotas and budgets", drains},
 			{"no mirror pods", withoutMirrorPods},
@@ -175,6 +180,7 @@ func everyChange() []part {
 		{"kubeconfig of a user", kubeconfigOfAUser},
 		{"the manual's kubectl", theManualsKubectl},
 		{"audit", audited},
+		{"a Helm release", oneRelease},
 		{"an empty section", safeguards},
 		{"a worker that is not listed", unlistedWorker},
 		{"etcd members", etcdMembers},
