@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the packages of Debian or Ubuntu that are called, if they are not there:
-#   deps.sh [go] [lint] [tests] [lab] [browser] [release]
+#   deps.sh [go] [lint] [tests] [lab] [machines] [browser] [release]
 # Without root it uses sudo.
 set -eu
 missing=
@@ -79,6 +79,7 @@ of_lab() {
 	need vagrant-lxc /usr/share/rubygems-integration/all/gems/vagrant-lxc-1.4.3
 	need mmdebstrap /usr/bin/mmdebstrap
 }
+of_machines() { need qemu-system-x86 /usr/bin/qemu-system-x86_64; need fdisk /usr/sbin/sfdisk; need e2fsprogs /usr/sbin/mke2fs; }
 # Only the tests of the report's page need a browser, and not every
 # distribution has this one.
 of_browser() { need chromium /usr/bin/chromium; }

@@ -74,6 +74,12 @@ func suites() map[string][]part {
 			{"the etcd step is downloaded on demand", etcdStepOnDemand},
 			{"software crosses the line once", softwareCrossesOnce},
 		},
+		"machines": {
+			{"the VIP on a second card", vipOnASecondCard},
+			{"software passes firewalls", softwarePassesFirewalls},
+			{"a worker under SELinux", workerUnderSELinux},
+			{"a worker with a kernel", workerWithAKernel},
+		},
 		"network": {
 			fresh,
 			{"network policies turned off and on", policiesOffAndOn},

@@ -82,7 +82,7 @@ func (l *Lab) removeOrphanPorts(ctx context.Context) error {
 	}
 	for _, port := range ports {
 		name := filepath.Base(port)
-		if living[name] {
+		if living[name] || strings.HasPrefix(name, tapPrefix) {
 			continue
 		}
 		if _, err := Run(ctx, "ip", "link", "delete", name); err != nil && exists(port) {

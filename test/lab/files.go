@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
@@ -34,7 +35,11 @@ func (l *Lab) writeFiles() error {
 		return fmt.Errorf("lab: place the pre-start hook: %w", err)
 	}
 	var known strings.Builder
-	for _, h := range l.Hosts {
+	hosts := slices.Clone(l.Hosts)
+	for _, m := range l.Machines {
+		hosts = append(hosts, m.Host)
+	}
+	for _, h := range hosts {
 		public, err := l.writeHostFiles(h, login)
 		if err != nil {
 			return fmt.Errorf("lab: files of %s: %w", h.Name, err)
@@ -49,7 +54,7 @@ func (l *Lab) writeFiles() error {
 
 // removeFiles removes only what Up wrote: the directory may be the user's own.
 func (l *Lab) removeFiles() error {
-	for _, name := range []string{"box", "hosts", "id_ed25519", "id_ed25519.pub", "inventory.yaml", "known_hosts", "pre-start", "vagrant"} {
+	for _, name := range []string{"box", "hosts", "id_ed25519", "id_ed25519.pub", "inventory.yaml", "known_hosts", "machines", "pre-start", "vagrant"} {
 		if err := os.RemoveAll(filepath.Join(l.Dir, name)); err != nil {
 			return fmt.Errorf("lab: remove its files: %w", err)
 		}

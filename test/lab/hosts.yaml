@@ -18,3 +18,7 @@ hosts:
   # Distributions of their own, Ubuntu 24.04 and Debian 13: what joins a cluster of another one.
   - {name: cp-6, address: 198.51.100.26, role: control-plane, memory: 2560, spare: true, distribution: noble}
   - {name: w-3, address: 198.51.100.33, role: worker, memory: 1536, spare: true, distribution: trixie}
+# Emulated, with a kernel of their own. A test starts them by name; Vagrant does not know them.
+machines:
+  - {name: vm-1, address: 198.51.100.35, role: worker, memory: 1536}
+  - {name: vm-2, address: 198.51.100.36, role: worker, memory: 1536, selinux: true}

@@ -61,11 +61,19 @@ func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	if err != nil {
 		return fmt.Errorf("lab: inventory template: %w", err)
 	}
+	containers := map[string]bool{} // the nodes that are containers
+	machines := false
+	for _, h := range hosts {
+		_, emulated := l.machine(h.Name)
+		machines = machines || emulated
+		containers[h.Name] = !emulated && h.Role != "load-balancer"
+	}
 	var out bytes.Buffer
 	if err := tmpl.Execute(&out, map[string]any{
 		"Version": opts.Version, "VIP": l.VIP, "Key": l.Key(), "KnownHosts": l.KnownHosts(),
 		"Mirror": MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream",
-		"Failover": opts.Failover, "Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "Containers": l.Provider == providerLXC, "CgroupV1": cgroupV1(),
+		"Failover": opts.Failover, "Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "CgroupV1": cgroupV1(),
+		"Containers": l.Provider == providerLXC, "Mixed": machines, "IsContainer": containers,
 	}); err != nil {
 		return fmt.Errorf("lab: inventory template: %w", err)
 	}

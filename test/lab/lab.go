@@ -44,6 +44,8 @@ type Table struct {
 	Gateway string `json:"gateway"`
 	VIP     string `json:"vip"`
 	Hosts   []Host `json:"hosts"`
+	// Machines are emulated, and run only while a test needs them.
+	Machines []Machine `json:"machines"`
 }
 
 // Lab is the lab of one checkout. There is one lab per machine: the names of
@@ -178,6 +180,9 @@ func (l *Lab) Bundle(version string) string {
 
 // Host returns the named row.
 func (l *Lab) Host(name string) (Host, error) {
+	if m, found := l.machine(name); found {
+		return m.Host, nil
+	}
 	i := slices.IndexFunc(l.Hosts, func(h Host) bool { return h.Name == name })
 	if i < 0 {
 		return Host{}, fmt.Errorf("lab: no host %q in hosts.yaml; there are %s", name, strings.Join(names(l.Hosts), ", "))

@@ -57,7 +57,7 @@ func lastLines(s string, n int) string {
 }
 
 // Exec runs a command as root inside a host, bypassing the network and sshd, and returns its
-// standard output. A non-zero exit is a *RunError.
+// standard output. A non-zero exit is a *RunError. A Machine is reached over SSH.
 func (l *Lab) Exec(ctx context.Context, host string, argv ...string) ([]byte, error) {
 	return l.attach(ctx, host, nil, argv...)
 }
@@ -73,6 +73,9 @@ func (l *Lab) Send(ctx context.Context, host, path string, content io.Reader) er
 const hostnameGuard = `[ "$(cat /etc/hostname)" = "$0" ] || { echo "this is not $0" >&2; exit 1; }; exec "$@"`
 
 func (l *Lab) attach(ctx context.Context, host string, stdin io.Reader, argv ...string) ([]byte, error) {
+	if m, found := l.machine(host); found {
+		return l.overSSH(ctx, m, stdin, argv)
+	}
 	h, err := l.Host(host)
 	if err != nil {
 		return nil, err
