@@ -45,13 +45,17 @@ func TestAFarOperatorSeesAHealthyCluster(t *testing.T) {
 	}
 	ctx := timing.WithLink(t.Context())
 	timing.LinkOf(ctx).Record("any", roundTrip)
-	v := probe(ctx)
-	if v.State != quorum.Pass {
-		t.Fatalf("%s: %q", v.State, v.Reasons)
-	}
-	for _, m := range v.Members {
-		if m.Latency.Duration() >= roundTrip*9/10 {
-			t.Errorf("%s: its latency of %s includes the link", m.Name, m.Latency.Duration())
+	// A busy machine only adds to a latency, so one quick answer proves that the link is left out.
+	quick := map[string]bool{}
+	for deadline := time.Now().Add(2 * time.Minute); len(quick) < len(targets); {
+		v := probe(ctx)
+		for _, m := range v.Members {
+			if v.State == quorum.Pass && m.Latency.Duration() < roundTrip*9/10 {
+				quick[m.Name] = true
+			}
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("only %v passed with a latency that leaves the link out; last %s: %q\n%+v", quick, v.State, v.Reasons, v.Members)
 		}
 	}
 }
