@@ -111,6 +111,7 @@ func lockAndHistory(t *testing.T) {
 	awaitFaultless(t, path, time.Minute)
 	t.Run("the second is refused at once", func(t *testing.T) {
 		first := start(t, inPreflight, "apply", "-o", "json", path)
+		first.signal(t, syscall.SIGSTOP) // else it could finish before the others have asked
 		for _, second := range [][]string{{"apply", path}, {"reset", "--confirm", clusterName, path}} {
 			r := ha(t, second...)
 			r.want(t, 7, me(t), "ha-install apply "+path, "nothing was changed", "lock found on cp-1")
@@ -122,6 +123,7 @@ func lockAndHistory(t *testing.T) {
 		if list := pastOf(t, path); list[0].Result != "running" || list[0].Operator != me(t) {
 			t.Errorf("history says of the first: %+v", list[0])
 		}
+		first.signal(t, syscall.SIGCONT)
 		first.end(t).want(t, 0)
 		wantPast(t, path, "done")
 	})
