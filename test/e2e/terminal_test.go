@@ -153,7 +153,10 @@ func askedOnTerminal(t *testing.T) {
 	if !labelled() {
 		t.Error("apply did not set the label after the answer yes")
 	}
-	kubectl(t, "label", "node", "w-1", label+"-")
+	ha(t, "apply", writeInventory(t, nil, nil)).want(t, 0)
+	if node := kubectl(t, "get", "node", "w-1", "-o", "jsonpath={.metadata.labels} {.metadata.annotations}"); strings.Contains(node, label) {
+		t.Errorf("the inventory has dropped the label, but the Node has %s", node)
+	}
 }
 
 // withLabel is the lab's inventory with a label for its worker.
