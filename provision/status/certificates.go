@@ -123,8 +123,9 @@ func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host
 		roots.AppendCertsFromPEM(found.PEM) // trusted only for handshakes with this same host
 	}
 	var wg sync.WaitGroup
+	listed := slices.Clone(all) // the handshakes write to all
 	for _, f := range files {
-		i := slices.IndexFunc(all, func(c certs.Certificate) bool { return c.File == f.Path })
+		i := slices.IndexFunc(listed, func(c certs.Certificate) bool { return c.File == f.Path })
 		if f.Port == "" || i < 0 {
 			continue
 		}
