@@ -7,25 +7,40 @@ LC_ALL=C
 export LC_ALL
 emit() { printf '%s=%s\n' "$1" "$2"; }
 lines() { while IFS= read -r line || [ -n "$line" ]; do emit "$1" "$line"; done; }
-# Not "read": the shell reads byte by byte, and a sysctl file ends after the first.
-first() { [ -r "$2" ] && emit "$1" "$(head -n 1 "$2" 2>/dev/null)"; }
+# The shell reads byte by byte, and a sysctl file ends after the first.
+first() {
+	[ -r "$2" ] || return
+	line=
+	case $2 in
+	/proc/sys/*) line=$(head -n 1 "$2") ;;
+	*) IFS= read -r line <"$2" ;;
+	esac 2>/dev/null
+	emit "$1" "$line"
+}
 have() { command -v "$1" >/dev/null 2>&1; }
+# nearest sets $at to $1, or to the nearest directory above it that exists.
 nearest() {
 	at=$1
 	while [ -n "$at" ] && [ ! -d "$at" ]; do
 		case $at in */*) at=${at%/*} ;; *) at= ;; esac
 	done
-	printf '%s' "${at:-/}"
+	at=${at:-/}
 }
+# only passes the lines that match $1, or all of them without grep. It spares the shell's slow reads.
+only() { if have grep; then grep -E "$1"; else cat; fi; }
 
 # The second stamp is the last line: the two bracket what the host took itself.
 emit clock_begin "$(date +%s.%N)"
 etcd=$1 name=$2 resolv=$3
 shift 3
 
-emit kernel "$(uname -s)"
-emit machine "$(uname -m)"
-emit hostname "$(uname -n)"
+hostname=$(uname -n)
+read -r kernel release machine <<END
+$(uname -srm)
+END
+emit kernel "$kernel"
+emit machine "$machine"
+emit hostname "$hostname"
 emit cores "$(nproc 2>/dev/null)"
 [ -r /etc/os-release ] && lines os </etc/os-release
 [ -r /proc/meminfo ] && while read -r key value unit; do
@@ -48,7 +63,7 @@ done
 
 # test -w of root is false only where the mount itself is read-only.
 for path in / /etc /var/lib /usr/local/bin; do
-	at=$(nearest "$path")
+	nearest "$path"
 	[ -w "$at" ] || emit readonly "$path"
 done
 for key in net/ipv4/ip_forward net/netfilter/nf_conntrack_max; do
@@ -59,14 +74,13 @@ for key in net/ipv4/ip_forward net/netfilter/nf_conntrack_max; do
 done
 
 # A module is there when loaded, built in, or when modprobe would find it.
-release=$(uname -r)
 emit kernel_release "$release"
 have dnf && have rpm && rpm --query kernel-core kernel-modules-extra 2>/dev/null | lines kernel_package
 [ -r "/lib/modules/$release/modules.dep" ] && emit modules_known 1
 for module in overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport xt_conntrack xt_comment; do
 	if [ -d "/sys/module/$module" ]; then
 		emit module "$module"
-	elif have modprobe && modprobe -n -q "$module" 2>/dev/null; then
+	elif [ -d "/lib/modules/$release" ] && have modprobe && modprobe -n -q "$module" 2>/dev/null; then
 		emit module "$module"
 	else
 		for list in modules.builtin modules.dep; do
@@ -93,7 +107,10 @@ done </proc/filesystems
 
 # path, then what df says of the nearest directory that exists.
 for path in / "$etcd" /var/lib/containerd /var/lib/kubelet /etc/kubernetes; do
-	emit disk "$path $(df -k --output=size,avail,itotal,iavail,target "$(nearest "$path")" 2>/dev/null | tail -n 1)"
+	nearest "$path"
+	said=$(df -k --output=size,avail,itotal,iavail,target "$at" 2>/dev/null)
+	emit disk "$path ${said##*'
+'}"
 done
 
 if have ip; then
@@ -109,27 +126,25 @@ for file in /sys/class/net/*/address; do
 	link=${file%/address}
 	[ -r "$file" ] && IFS= read -r mac <"$file" && emit mac "${link##*/} $mac"
 	[ -e "/sys/bus/pci/drivers/vmxnet3" ] && [ -e "$link/device" ] && case $(readlink "$link/device/driver") in */vmxnet3) emit vmxnet3 "${link##*/}" ;; esac
-	case ${link##*/} in veth* | cali* | lxc*) ;; *) mtu=$(cat "$link/mtu") && emit mtu "${link##*/} $mtu" ;; esac
+	case ${link##*/} in veth* | cali* | lxc*) ;; *) read -r mtu <"$link/mtu" && emit mtu "${link##*/} $mtu" ;; esac
 done 2>/dev/null
 
-# Listening sockets on the ports asked for, and who holds them.
-inodes=
+# Listening sockets on the ports asked for, and who holds them. A busy node has many thousands of
+# sockets and open files.
+inodes='' held=''
+[ $# -eq 0 ] || listening=$(cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | only ':0000 0A ')
 for port in "$@"; do
 	hex=$(printf '%04X' "$port")
-	for table in /proc/net/tcp /proc/net/tcp6; do
-		[ -r "$table" ] || continue
-		hits=$(if have grep; then grep -E ":$hex [0-9A-F]+:0000 0A " "$table"; else cat "$table"; fi)
-		while read -r _ local _ state _ _ _ _ _ inode _; do
-			[ "${local##*:}" = "$hex" ] && [ "$state" = 0A ] || continue
-			emit listen "$port ${local%:*} $inode"
-			inodes="$inodes $inode"
-		done <<-END
-			$hits
-		END
-	done
+	while read -r _ local _ state _ _ _ _ _ inode _; do
+		[ "${local##*:}" = "$hex" ] && [ "$state" = 0A ] || continue
+		emit listen "$port ${local%:*} $inode"
+		inodes="$inodes $inode" held="$held|socket:.$inode]"
+	done <<-END
+		$listening
+	END
 done
 if [ -n "$inodes" ]; then
-	ls -l /proc/[0-9]*/fd 2>/dev/null | while IFS= read -r line; do
+	ls -ln /proc/[0-9]*/fd 2>/dev/null | only "^/proc/$held" | while IFS= read -r line; do
 		case $line in
 		/proc/*) pid=${line#/proc/} pid=${pid%%/*} ;;
 		*'socket:['*)
@@ -159,13 +174,18 @@ done
 for socket in /run/containerd/containerd.sock /run/docker.sock /run/crio/crio.sock /run/cri-dockerd.sock; do
 	[ -S "$socket" ] && emit runtime "$socket"
 done
+units=
 if [ -d /run/systemd/system ] && have systemctl; then
-	for unit in firewalld nftables; do
-		[ "$(systemctl is-active "$unit.service" 2>/dev/null)" = active ] && emit firewall "$unit"
-	done
-	[ "$(systemctl is-active fapolicyd.service 2>/dev/null)" = active ] && emit service fapolicyd
-	[ "$(systemctl is-enabled nm-cloud-setup.service 2>/dev/null)" = enabled ] && emit service nm-cloud-setup
+	units=$(systemctl list-units --state active --plain --no-legend --full \
+		firewalld.service nftables.service fapolicyd.service docker.service systemd-resolved.service 2>/dev/null)
 fi
+active() { case $units in *"$1.service "*) ;; *) false ;; esac }
+for unit in firewalld nftables; do
+	active "$unit" && emit firewall "$unit"
+done
+active fapolicyd && emit service fapolicyd
+[ -e /usr/lib/systemd/system/nm-cloud-setup.service ] &&
+	[ "$(systemctl is-enabled nm-cloud-setup.service 2>/dev/null)" = enabled ] && emit service nm-cloud-setup
 if have grep; then
 	grep -hs '^allow perm=any all : dir=' /etc/fapolicyd/compiled.rules | lines fapolicyd_rule
 	grep -qs manage_etc_hosts /etc/hosts && emit hosts_rewritten 1
@@ -174,7 +194,7 @@ if have grep; then
 fi
 have ufw && [ -r /etc/ufw/ufw.conf ] && lines ufw </etc/ufw/ufw.conf
 
-if [ -S /run/docker.sock ] && [ "$(systemctl is-active docker.service 2>/dev/null)" = active ]; then # asking would start it
+if [ -S /run/docker.sock ] && active docker; then # asking would start it
 	timeout 3 docker ps -q 2>/dev/null | lines container_id
 fi
 if [ -r /var/lib/kubelet/config.yaml ]; then
@@ -245,7 +265,7 @@ fi
 # What pods depend on: the name servers that CoreDNS forwards to, and pod networks.
 if [ -z "$resolv" ]; then
 	resolv=/etc/resolv.conf
-	[ "$(systemctl is-active systemd-resolved.service 2>/dev/null)" = active ] && resolv=/run/systemd/resolve/resolv.conf
+	active systemd-resolved && resolv=/run/systemd/resolve/resolv.conf
 fi
 emit resolv_conf "$resolv"
 [ -r "$resolv" ] && lines resolv <"$resolv"
@@ -255,7 +275,7 @@ done
 
 # sudo resolves the host's own name on every command.
 if have getent; then
-	timeout 2 getent ahosts "$(uname -n)" >/dev/null 2>&1 || emit nameless 1
+	timeout 2 getent ahosts "$hostname" >/dev/null 2>&1 || emit nameless 1
 fi
 if [ -n "$name" ] && have getent; then
 	timeout 3 getent ahosts "$name" 2>/dev/null | lines resolved

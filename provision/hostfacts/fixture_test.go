@@ -80,12 +80,13 @@ esac`
 
 func TestScriptFindsHardening(t *testing.T) {
 	f := factsOf(t, map[string]string{
-		"bin/getent":                   "#!/bin/sh",
-		"bin/systemctl":                "#!/bin/sh\ncase $2 in fapolicyd.service) echo active ;; nm-cloud-setup.service) echo enabled ;; esac",
-		"run/systemd/system/a":         "",
-		"etc/fapolicyd/compiled.rules": "allow perm=any all : dir=/opt/cni/\ndeny perm=any all : all",
-		"etc/hosts":                    "# Your system has configured 'manage_etc_hosts' as True.\n192.0.2.10 api.example.com",
-		"etc/modprobe.d/cis.conf":      "install overlay /bin/false\n#blacklist vxlan\nblacklist br-netfilter\ninstall xt_set /sbin/modprobe --ignore-install xt_set",
+		"bin/getent":           "#!/bin/sh",
+		"bin/systemctl":        "#!/bin/sh\ncase $* in list-units*fapolicyd*) echo fapolicyd.service loaded active running ;; *nm-cloud-setup.service) echo enabled ;; esac",
+		"run/systemd/system/a": "",
+		"usr/lib/systemd/system/nm-cloud-setup.service": "",
+		"etc/fapolicyd/compiled.rules":                  "allow perm=any all : dir=/opt/cni/\ndeny perm=any all : all",
+		"etc/hosts":                                     "# Your system has configured 'manage_etc_hosts' as True.\n192.0.2.10 api.example.com",
+		"etc/modprobe.d/cis.conf":                       "install overlay /bin/false\n#blacklist vxlan\nblacklist br-netfilter\ninstall xt_set /sbin/modprobe --ignore-install xt_set",
 	})
 	const want = "[{overlay /etc/modprobe.d/cis.conf} {br_netfilter /etc/modprobe.d/cis.conf}] [fapolicyd nm-cloud-setup] [allow perm=any all : dir=/opt/cni/] true true"
 	if got := fmt.Sprint(f.DisabledModules, f.Services, f.FapolicydRules, f.HostsRewritten, f.NameInHosts); got != want {
