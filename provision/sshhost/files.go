@@ -79,7 +79,7 @@ func (h *SSH) readFile(ctx context.Context, name string) ([]byte, error) {
 }
 
 // fewReads is how many reads through a shell are cheaper than starting an SFTP server.
-const fewReads = 8
+const fewReads = 16
 
 func (h *SSH) readsByShell(ctx context.Context) bool {
 	far := timing.LinkOf(ctx).Far()

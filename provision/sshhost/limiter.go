@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // maxSessions stays below the ten that sshd permits on one connection (its
@@ -33,6 +34,7 @@ type limiter struct {
 	idle      []*rootShell  // shells waiting for a query
 	opening   bool          // a shell is being opened
 	loginTime time.Duration // how long the last shell's login took
+	moved     time.Time     // when a shell last became ready for a query
 	freed     chan struct{} // closed and replaced when a slot or a shell becomes free
 }
 
@@ -70,9 +72,10 @@ type newShell struct {
 
 // shell takes an idle shell. If all are busy, it waits as long as a login takes, because a
 // login costs more than many queries. Then it opens another shell, one at a time, and
-// takes whichever is free first.
+// takes whichever is free first. Nearby, that wait begins anew with every answer: a queue that
+// moves is held up by the host's processor, which another login would only burden.
 func (l *limiter) shell(ctx context.Context, open func() (*rootShell, error)) (*rootShell, error) {
-	joined := time.Now()
+	joined, far := time.Now(), timing.LinkOf(ctx).Far()
 	var ours chan newShell // nil until it was our turn to open one
 	defer func() {
 		if ours != nil {
@@ -92,6 +95,9 @@ func (l *limiter) shell(ctx context.Context, open func() (*rootShell, error)) (*
 		}
 		l.mu.Lock()
 		shell := l.takeIdle()
+		if !far && l.moved.After(joined) {
+			joined = l.moved
+		}
 		left := l.loginTime - time.Since(joined)
 		var stuck <-chan time.Time
 		switch {
@@ -125,7 +131,7 @@ func (l *limiter) open(open func() (*rootShell, error), to chan<- newShell) {
 	l.opening = false
 	if err == nil {
 		l.shells++
-		l.loginTime = shell.login
+		l.loginTime, l.moved = shell.login, time.Now()
 	}
 	l.wake()
 }
@@ -156,6 +162,7 @@ const idleShells = 3
 func (l *limiter) putIdle(shell *rootShell) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.moved = time.Now()
 	if len(l.idle) >= idleShells {
 		l.shells--
 		shell.end()
