@@ -324,6 +324,9 @@ func (h *SSH) openHold(ctx context.Context, l *link) (*holdSession, error) {
 	if err != nil {
 		return nil, err
 	}
+	if h.local != nil {
+		return holdLocally(ctx, line)
+	}
 	s, release, err := l.newSession(ctx)
 	if err != nil {
 		return nil, err

@@ -156,7 +156,7 @@ func withEnv(argv []string, env map[string]string, settings ...string) (string, 
 // exec runs one command on the connection and waits for it. Cancelling ctx closes the session.
 func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, err error) {
 	defer h.traced(ctx, &x, &result, &err)()
-	if x.fenced == "" && x.stdin == nil && x.stdout == nil {
+	if x.fenced == "" && x.stdin == nil && x.stdout == nil && h.local == nil {
 		if out, answered, err := h.queryInShell(ctx, l, x); answered {
 			return out, err
 		}
@@ -173,6 +173,15 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 	if err != nil {
 		return nil, err
 	}
+	run := h.execInSession
+	if h.local != nil {
+		run = h.execLocally
+	}
+	result, err = run(ctx, l, line, x)
+	return result, under.refusal(h.cfg.Name, err)
+}
+
+func (h *SSH) execInSession(ctx context.Context, l *link, line string, x execution) ([]byte, error) {
 	s, release, err := l.newSession(ctx)
 	if err != nil {
 		return nil, err
@@ -181,7 +190,8 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 	errs := &tail{max: stderrKept}
 	gate := &writeGate{}
 	defer gate.shut()
-	x.attachOutput(s, gate, &out, errs)
+	stdout, stderr := x.outputs(&out, errs)
+	s.Stdout, s.Stderr = gate.to(stdout), gate.to(stderr)
 	if x.sent != nil {
 		*x.sent = true
 	}
@@ -204,7 +214,7 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 	}
 	if err != nil {
 		gate.shut()
-		return nil, under.refusal(h.cfg.Name, h.runError(x.argv, errs.String(), err))
+		return nil, h.runError(x.argv, errs.String(), err)
 	}
 	if out.over {
 		return nil, errTooLarge
@@ -212,16 +222,15 @@ func (h *SSH) exec(ctx context.Context, l *link, x execution) (result []byte, er
 	return out.kept.Bytes(), nil
 }
 
-// attachOutput sends the output of s through gate. x.stdout replaces out; x.stderr gets a
-// copy of errs.
-func (x execution) attachOutput(s *ssh.Session, gate *writeGate, out, errs io.Writer) {
-	s.Stdout, s.Stderr = gate.to(out), gate.to(errs)
+// outputs returns where a command writes. x.stdout replaces out; x.stderr gets a copy of errs.
+func (x execution) outputs(out, errs io.Writer) (stdout, stderr io.Writer) {
 	if x.stdout != nil {
-		s.Stdout = gate.to(x.stdout)
+		out = x.stdout
 	}
 	if x.stderr != nil {
-		s.Stderr = gate.to(io.MultiWriter(errs, x.stderr))
+		errs = io.MultiWriter(errs, x.stderr)
 	}
+	return out, errs
 }
 
 // maxOutput limits the bytes of a file or of command output that are read into memory. It

@@ -18,7 +18,8 @@ import (
 // for concurrent use.
 type SSH struct {
 	cfg          sshconn.Config
-	asksPassword bool // sudo does; set by Dial
+	asksPassword bool  // sudo does; set by Dial
+	local        *link // stands in for the connection to this machine itself; see Local
 	// Tests override these.
 	stepsDir, lockDir, journalDir, sumsDir string
 	lockExpiry                             time.Duration
@@ -59,10 +60,14 @@ type Facts struct {
 
 var errClosed = errors.New("the host is closed")
 
+func newSSH(cfg sshconn.Config) *SSH {
+	return &SSH{cfg: cfg, stepsDir: host.StepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, sumsDir: sumsDir, lockExpiry: host.LockExpiry}
+}
+
 // Dial connects, verifies the host key and checks root access. It returns *HostKeyError,
 // *AuthError, *UnreachableError, *SudoError or a configuration error.
 func Dial(ctx context.Context, cfg sshconn.Config) (*SSH, error) {
-	h := &SSH{cfg: cfg.WithDefaults(), stepsDir: host.StepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, sumsDir: sumsDir, lockExpiry: host.LockExpiry}
+	h := newSSH(cfg.WithDefaults())
 	l, err := h.link(ctx)
 	if err != nil {
 		return nil, err
@@ -98,6 +103,9 @@ func (h *SSH) Close() error {
 
 // link returns the live connection. Concurrent callers share one dial.
 func (h *SSH) link(ctx context.Context) (*link, error) {
+	if h.local != nil {
+		return h.local, nil
+	}
 	for {
 		h.mu.Lock()
 		if h.closed {

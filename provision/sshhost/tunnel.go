@@ -16,6 +16,9 @@ func (h *SSH) DialContext(ctx context.Context, network, address string) (net.Con
 	default:
 		return nil, fmt.Errorf("%s: dial %s: network %q cannot be tunnelled", h.cfg.Name, address, network)
 	}
+	if h.local != nil {
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
 	var conn net.Conn
 	err := h.idempotent(ctx, func(l *link) error {
 		c, err := l.Client.DialContext(ctx, network, address)

@@ -123,6 +123,9 @@ func (h *SSH) differing(ctx context.Context, files []host.File) ([]host.File, er
 const filesAtOnce = 8
 
 func (h *SSH) send(ctx context.Context, l *link, files []host.File) error {
+	if h.local != nil {
+		return h.putLocally(files)
+	}
 	c, err := h.sftpClient(ctx, l)
 	if err != nil {
 		return fmt.Errorf("%s: upload %s: %w", h.cfg.Name, files[0].Path, err)
