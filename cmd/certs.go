@@ -16,7 +16,7 @@ import (
 
 func newCerts() *cobra.Command {
 	c := &cobra.Command{Use: "certs", Short: "Check and renew the certificates of all hosts, and replace the CAs"}
-	c.AddCommand(newCertsCheck(), newCertsRenew(), newCertsRotate())
+	c.AddCommand(newCertsCheck(), newCertsRenew(), newCertsRotate(), newCertsTurn())
 	cli.Group(c)
 	return c
 }
@@ -32,7 +32,8 @@ etcd (2379, 2380), API servers (6443) and kubelets (10250). It needs neither the
 API nor etcd, and works with hosts down and with expired certificates.
 
 check lists each process that started before its certificate file was written.
-Restart that process to be sure that it uses the new file.
+Restart that process to be sure that it uses the new file. etcd and the API server
+are not listed for a certificate that has kept its key, because they reload it.
 
 The exit code is 17 if a certificate has expired or is due (see --within).
 Otherwise it is 5 if a host is unreachable.

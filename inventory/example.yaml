@@ -120,6 +120,11 @@ spec:
   # registries:
   #   - {name: docker.io, mirror: "https://mirror.example.com", caFile: ca.pem, credentialsFile: login}
 
+  # Each master renews its own certificates, months before they expire.
+  certificates:
+    autoRenew: true
+    # window: "Sat,Sun 02:00-05:00" # in UTC; default: at any time
+
   # Your own CA, laid out like /etc/kubernetes/pki; default: a new CA.
   # pki:
   #   directory: pki

@@ -83,6 +83,8 @@ var changes = map[string]string{
 	"Software.skipSignatures": changeNextRun,
 	"Software.versions":       changeUpgrade,
 
+	"Spec.certificates": changeApply,
+
 	"Backup.schedule":   changeBackup + " To stop scheduled backups, remove the field and run backup schedule --off.",
 	"Backup.keep":       changeBackup,
 	"Backup.recipients": changeBackup + " Earlier backups keep their recipients.",

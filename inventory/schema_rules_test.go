@@ -78,6 +78,7 @@ var rules = map[string]object{
 	},
 	"BackupCopy.to":       {"pattern": patternCopy, "examples": []string{"sftp://backup@nas.example.com/srv/backups", "s3://bucket/prefix", "masters:///var/backups/ha-install"}},
 	"BackupCopy.endpoint": {"pattern": `^https?://[^/@?#]+/?$`},
+	"Certificates.window": {"examples": []string{"02:00-05:00", "Sat,Sun 22:00-04:00"}},
 	"Backup.schedule":     {"pattern": patternDuration + "|" + patternCron, "examples": []string{"24h", "0 2 * * *"}},
 	"Backup.keep":         {"minimum": 1, "default": DefaultBackupKeep},
 	"Backup.recipients":   {"items": object{"type": "string", "pattern": patternRecipient}},

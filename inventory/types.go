@@ -65,6 +65,8 @@ type Spec struct {
 	Software Software `json:"software,omitzero"`
 	// Your own certificate authorities, instead of generated ones.
 	PKI PKI `json:"pki,omitempty"`
+	// Whether and when the masters renew their own certificates.
+	Certificates Certificates `json:"certificates,omitzero"`
 	// Exceptions to the checks that run before a host is changed.
 	Preflight Preflight `json:"preflight,omitempty"`
 	// When etcd is backed up, who can read the keys in a backup, and where copies go.

@@ -39,6 +39,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.addons()
 	v.software()
 	v.pki()
+	v.certificates()
 	v.preflight()
 	v.copies()
 	v.escapedCharacters()

@@ -101,6 +101,7 @@ func TestSimulatedClustersMatchRealOnes(t *testing.T) {
 		registerClaimScripts(w)
 		w.Begin(t.Context(), nil)
 		fidelity.Check(t.Context(), sceneOn(t, w, c, "cp-1"), fidelity.Master())
+		fidelity.Check(t.Context(), sceneOn(t, w, c, "cp-2"), fidelity.Renewal())
 		fidelity.Check(t.Context(), sceneOn(t, w, c, "lb-1"), fidelity.Balancer())
 	})
 	fakeclock.Run(t, func(t *testing.T) {

@@ -88,16 +88,10 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 	if err != nil {
 		return nil, err
 	}
-	calendar := ""
-	for _, t := range ticks {
-		if t.every == config.Tick() {
-			calendar = t.calendar
-		}
-	}
 	files = append(files,
 		File{Path: BackupConfigPath, Mode: 0o600, Content: append(document, '\n')},
 		File{Path: systemdDir + BackupService, Mode: 0o644, Content: fmt.Appendf(nil, backupService, BackupProgram, BackupConfigPath)},
-		File{Path: systemdDir + BackupTimer, Mode: 0o644, Content: fmt.Appendf(nil, backupTimer, calendar, min(config.Tick()/5, 20*time.Second).Milliseconds())})
+		File{Path: systemdDir + BackupTimer, Mode: 0o644, Content: timerUnit("Looks whether a backup of etcd is due", config.Tick())})
 	if len(config.ReceivesIn()) > 0 {
 		files = append(files, receiveUnits(ih)...)
 	}
@@ -129,10 +123,21 @@ SyslogLevel=notice
 LogLevelMax=notice
 `
 
+// timerUnit returns a timer that fires at one of the ticks.
+func timerUnit(description string, tick time.Duration) []byte {
+	calendar := ""
+	for _, t := range ticks {
+		if t.every == tick {
+			calendar = t.calendar
+		}
+	}
+	return fmt.Appendf(nil, timerText, description, calendar, min(tick/5, 20*time.Second).Milliseconds())
+}
+
 // The next tick makes up for a missed one. The clock and the record in etcd decide
 // what is due, not the timer.
-const backupTimer = `[Unit]
-Description=Looks whether a backup of etcd is due
+const timerText = `[Unit]
+Description=%s
 
 [Timer]
 OnCalendar=%s

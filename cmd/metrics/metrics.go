@@ -31,6 +31,7 @@ var help = map[string]string{
 	"host_up":                              "Whether a host answers over SSH.",
 	"vip_holders":                          "Hosts that hold the VIP.",
 	"certificate_expiry_timestamp_seconds": "When a certificate expires.",
+	"certificate_renewal_ok":               "Whether a master renews its certificates as the inventory asks.",
 	"dns_ok":                               "Whether a node resolves names, and reaches the other nodes' pods.",
 	"backup_interval_seconds":              "Interval of scheduled backups.",
 	"backup_timestamp_seconds":             "When the newest scheduled backup began; 0 without one.",
@@ -113,6 +114,12 @@ func (g gauges) hosts(hosts []status.HostStatus) {
 		holders += truth(h.HoldsVIP)
 		for _, c := range h.Certificates {
 			g.set("certificate_expiry_timestamp_seconds", float64(c.NotAfter.Unix()), "host", h.Name, "file", c.File)
+		}
+		if c := h.KubeletServing; c != nil {
+			g.set("certificate_expiry_timestamp_seconds", float64(c.NotAfter.Unix()), "host", h.Name, "file", c.File)
+		}
+		if r := h.Renewal; r != nil {
+			g.set("certificate_renewal_ok", truth(r.Trouble == ""), "host", h.Name)
 		}
 	}
 	if slices.ContainsFunc(hosts, func(h status.HostStatus) bool { return h.Balances }) {

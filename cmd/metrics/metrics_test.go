@@ -31,6 +31,7 @@ func healthy() status.Status {
 		Hosts: []status.HostStatus{{
 			Name: "cp-1", Role: "control-plane", SSH: status.OK, Balances: true, HoldsVIP: true,
 			Certificates: []status.Expiry{{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: now.AddDate(0, 0, 31)}},
+			Renewal:      &status.Renewal{}, KubeletServing: &status.Expiry{File: "/var/lib/kubelet/pki/kubelet.crt", NotAfter: now.AddDate(0, 0, 31)},
 		}},
 		DNS:     &clusterdns.Report{Nodes: []clusterdns.Node{{Name: "cp-1"}}},
 		Backups: &status.ScheduledBackups{Every: units.Seconds(time.Hour), Newest: &schedule.BackupRecord{Time: now.Add(-time.Hour)}},
@@ -88,6 +89,7 @@ func TestAlerts(t *testing.T) {
 		"EtcdNearlyFull":     func(s *status.Status) { s.Quorum.Members[0].DBSize = 81 },
 		"VIPHolders":         func(s *status.Status) { s.Hosts[0].HoldsVIP = false },
 		"CertificateExpires": func(s *status.Status) { s.Hosts[0].Certificates[0].NotAfter = now.AddDate(0, 0, 29) },
+		"RenewalFails":       func(s *status.Status) { s.Hosts[0].Renewal.Trouble = "no leader" },
 		"BackupOverdue":      func(s *status.Status) { s.Backups.Newest.Time = now.Add(-3 * time.Hour) },
 		"DNSFails":           func(s *status.Status) { s.DNS.Nodes[0].Peers = []clusterdns.Peer{{Name: "w-1", Err: "timeout"}} },
 	}

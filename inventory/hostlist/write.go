@@ -56,6 +56,7 @@ func (l *List) Inventory() (text []byte, remarks []string) {
 		w.text("    serviceCIDR", l.network.ServiceCIDR)
 		w.text("    dnsDomain", l.network.DNSDomain)
 	})
+	w.WriteString("  certificates:\n    autoRenew: true\n")
 	if len(l.certSANs) > 0 {
 		w.WriteString("  kubeadm:\n    clusterConfiguration:\n      apiServer:\n")
 		w.list("        certSANs", l.certSANs)

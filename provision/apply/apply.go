@@ -43,7 +43,7 @@ func WorkflowWith(o Options) session.Workflow {
 			Begin:  func(ctx context.Context) error { return begin(ctx, k) },
 			Stages: func() []phase.Stage { return lookingAhead(k, Stages(k, withAddons(k, o.Consent))) },
 			Inputs: k.PlanInputs,
-		}, autobackup.CheckCredentials(ctx, s)
+		}, autobackup.CheckTimers(ctx, s)
 	}}
 }
 
@@ -89,6 +89,7 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		hooks.BeforePods,
 		pods(k),
 		autobackup.Stages(k), // before the last check: broken pods must not prevent backups
+		autobackup.RenewalStages(k),
 		[]phase.Stage{phase.One(podnetwork.VerifyPods(k.Session))},
 		hooks.Last,
 	)

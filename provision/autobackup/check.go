@@ -15,33 +15,41 @@ import (
 // checkOutput gets what the check says. systemd-run's --pipe and --wait need D-Bus, which a host may lack.
 const checkOutput = "/run/hainstall-backup-check.out"
 
-// checkCommand has systemd start the program's own check, which reads from etcd. Over SSH, SELinux
+// selfCheck is a timer's job in the mode that only checks.
+type selfCheck struct{ job, verb, config string }
+
+var (
+	backupCheck  = selfCheck{"scheduled backups", "backup", templates.BackupConfigPath}
+	renewalCheck = selfCheck{"renewals of certificates", "certs", templates.RenewalConfigPath}
+)
+
+// command has systemd start the program's own check, which reads from etcd. Over SSH, SELinux
 // would confine the program less than under its timer. The properties are those of the service that
 // decide what the program may do.
-func checkCommand(labelled bool) []string {
+func (c selfCheck) command(labelled bool) []string {
 	argv := []string{
-		"systemd-run", "--quiet", "--collect", "--service-type=oneshot", "--description=Check of ha-install's scheduled backups",
+		"systemd-run", "--quiet", "--collect", "--service-type=oneshot", "--description=Check of ha-install's " + c.job,
 		"--property=NoNewPrivileges=yes", "--property=UMask=0077", "--property=TimeoutStartSec=300", "--property=StandardError=file:" + checkOutput,
 	}
 	if labelled {
 		argv = append(argv, "--property=ExecStartPre=-/usr/bin/chcon -t bin_t "+templates.BackupProgram)
 	}
-	return slices.Concat(argv, []string{templates.BackupProgram, "backup", "turn", "--check", "--config", templates.BackupConfigPath})
+	return slices.Concat(argv, []string{templates.BackupProgram, c.verb, "turn", "--check", "--config", c.config})
 }
 
-// checkProgram tests whether a master can run scheduled backups.
-func checkProgram(ctx context.Context, h host.Host, labelled bool) error {
+// run tests whether a master can do the job.
+func (c selfCheck) run(ctx context.Context, h host.Host, labelled bool) error {
 	clean := []string{"rm", "-f", checkOutput}
-	err := system.RunAll(ctx, h, clean, checkCommand(labelled), clean)
+	err := system.RunAll(ctx, h, clean, c.command(labelled), clean)
 	failed, ran := errors.AsType[*host.RunError](err)
 	if !ran || failed.Argv[0] == clean[0] {
 		return err
 	}
 	said, _ := h.ReadFile(ctx, checkOutput) // systemd may have failed before it made the file
 	explained := *failed
-	explained.Argv = []string{templates.BackupProgram, "backup", "turn", "--check"}
+	explained.Argv = []string{templates.BackupProgram, c.verb, "turn", "--check"}
 	if explained.Stderr = strings.TrimSpace(failed.Stderr + "\n" + string(said)); explained.Stderr == "" {
 		explained.Stderr = "systemd could not start it; see there: journalctl -n 20"
 	}
-	return errors.Join(fmt.Errorf("the uploaded program cannot run scheduled backups on this host: %w", &explained), system.RunAll(ctx, h, clean))
+	return errors.Join(fmt.Errorf("the uploaded program cannot run %s on this host: %w", c.job, &explained), system.RunAll(ctx, h, clean))
 }

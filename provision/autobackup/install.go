@@ -113,7 +113,7 @@ func installTimer(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 		return err
 	}
 	labelled := slices.ContainsFunc(files, func(f host.File) bool { return f.Path == templates.BackupLabelFiles()[0].Path })
-	if err := checkProgram(ctx, h, labelled); err != nil {
+	if err := backupCheck.run(ctx, h, labelled); err != nil {
 		return err
 	}
 	if err := removeStaleScheduleFiles(ctx, h, changed, files); err != nil {
@@ -129,10 +129,6 @@ func installTimer(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 // explainTimer lists what installTimer would change.
 func explainTimer(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
 	h, files, err := scheduleFiles(ctx, k, ih)
-	if err != nil {
-		return nil, err
-	}
-	differ, err := hostfiles.Differing(ctx, h, files[:1])
 	if err != nil {
 		return nil, err
 	}
@@ -152,14 +148,28 @@ func explainTimer(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.
 			Text: "removed: its place is no more among the copies",
 		})
 	}
-	if len(differ) > 0 {
-		binary := phase.Change{Kind: phase.ChangeBinary, Name: templates.BackupProgram, Text: "this program", Bytes: files[0].Size}
-		explained = append([]phase.Change{binary}, explained...)
+	if err == nil {
+		explained, err = withProgram(ctx, h, files[0], explained)
 	}
 	for _, unit := range scheduleUnits(k.Session) {
 		explained = append(explained, phase.Change{Kind: phase.ChangeStart, Name: unit})
 	}
 	return explained, err
+}
+
+// withProgram puts the program before the other changes, unless the master has it.
+func withProgram(ctx context.Context, h host.Reader, binary host.File, others []phase.Change) ([]phase.Change, error) {
+	differ, err := hostfiles.Differing(ctx, h, []host.File{binary})
+	if len(differ) == 0 {
+		return others, err
+	}
+	return append([]phase.Change{{Kind: phase.ChangeBinary, Name: binary.Path, Text: "this program", Bytes: binary.Size}}, others...), err
+}
+
+// hasSELinux reports whether the program needs its label on a master.
+func hasSELinux(ctx context.Context, k *node.Kit, ih inventory.Host) (bool, error) {
+	platform, err := k.Platform(ctx, ih.Name)
+	return platform.SELinux || k.Facts[ih.Name].HasSELinux(), err
 }
 
 // scheduleUnits returns a master's units: the timer and, if needed, the socket for copies.
@@ -204,12 +214,12 @@ func scheduleFiles(ctx context.Context, k *node.Kit, ih inventory.Host) (host.Ho
 	if err != nil {
 		return nil, nil, err
 	}
-	platform, err := s.Platform(ctx, ih.Name)
+	labelled, err := hasSELinux(ctx, k, ih)
 	if err != nil {
 		return nil, nil, err
 	}
 	rendered, err := templates.BackupFiles(s.Cluster, ih, keys)
-	if platform.SELinux || k.Facts[ih.Name].HasSELinux() {
+	if labelled {
 		rendered = append(rendered, templates.BackupLabelFiles()...)
 	}
 	return h, append([]host.File{binary}, hostfiles.FromTemplates(rendered)...), err

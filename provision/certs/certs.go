@@ -117,9 +117,13 @@ func stateOf(p *x509.Certificate, now time.Time, within time.Duration) State {
 }
 
 // restartReason returns a reason to restart if the process started before its file was written.
+// A certificate that has kept its key needs none: etcd and the API server read such files again.
 func restartReason(f File, found Found, seen Seen) string {
 	began, runs := seen.Began[f.Process]
 	if !runs || found.Changed.Sub(began) <= slack {
+		return ""
+	}
+	if key, known := seen.Files[f.Key()]; known && key.Changed.Sub(began) <= slack {
 		return ""
 	}
 	return fmt.Sprintf("%s runs since %s, before the file was written", f.Process, began.UTC().Format(time.RFC3339))

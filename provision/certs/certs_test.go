@@ -90,6 +90,17 @@ func TestStates(t *testing.T) {
 	}
 }
 
+func TestACertificateThatKeptItsKeyNeedsNoRestart(t *testing.T) {
+	_, text := newCertificate(t, 1, today.Add(time.Hour))
+	for keyWritten, want := range map[time.Time]bool{today.Add(-2 * time.Hour): false, today: true} {
+		files := map[string]Found{server().Path: {PEM: text, Changed: today}, server().Key(): {Changed: keyWritten}}
+		all, _ := List([]File{server()}, Seen{Files: files, Began: map[string]time.Time{Etcd: today.Add(-time.Hour)}}, today, 0)
+		if got := all[0].Restart != ""; got != want {
+			t.Errorf("a key of %s: %q", keyWritten, all[0].Restart)
+		}
+	}
+}
+
 func TestProcessOlderThanItsCertificateNeedsRestart(t *testing.T) {
 	_, text := newCertificate(t, 1, today.Add(time.Hour))
 	for name, row := range map[string]struct {

@@ -4,6 +4,7 @@ package certs
 
 import (
 	"path"
+	"strings"
 
 	"github.com/ha-install/ha-install/templates"
 )
@@ -27,6 +28,14 @@ type File struct {
 	Process string
 	// Port is where the process serves it.
 	Port string
+}
+
+// Key returns the path of the key beside a certificate, or "" if the file includes it.
+func (f File) Key() string {
+	if name, is := strings.CutSuffix(f.Path, ".crt"); is {
+		return name + ".key"
+	}
+	return ""
 }
 
 const confDir = "/etc/kubernetes"

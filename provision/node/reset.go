@@ -14,7 +14,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Reset removes Kubernetes and the backup schedule from a node. It moves data and keys aside.
+// Reset removes Kubernetes and the timers from a node. It moves data and keys aside.
 func Reset(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "reset", Host: ih.Name,
@@ -24,6 +24,9 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 				return err
 			}
 			if err := RemoveBackupSchedule(ctx, h); err != nil {
+				return err
+			}
+			if err := RemoveRenewalTimer(ctx, h); err != nil {
 				return err
 			}
 			if err := Clean(ctx, h); err != nil {
@@ -105,13 +108,18 @@ func RemoveBackupSchedule(ctx context.Context, h host.Host) error {
 	if err := DisableReceiveSocket(ctx, h); err != nil {
 		return err
 	}
+	seen, err := h.Stat(ctx, renewalTimerSigns...)
+	if err != nil {
+		return err
+	}
+	remove := []string{"rm", "-rf"}
+	if !hasRenewalTimer(seen) { // which runs the same program
+		remove = append(remove, path.Dir(templates.BackupProgram))
+	}
 	return system.RunAll(ctx, h,
 		append([]string{"rm", "-f"}, scheduleUnitFiles()...),
 		[]string{"systemctl", "daemon-reload"},
-		[]string{
-			"rm", "-rf", path.Dir(templates.BackupProgram), templates.BackupCopyDir,
-			templates.BackupStatePath, hostfiles.PendingFile("schedule"),
-		},
+		append(remove, templates.BackupCopyDir, templates.BackupStatePath, hostfiles.PendingFile("schedule")),
 		[]string{"rm", "-f", templates.BackupConfigPath})
 }
 

@@ -90,7 +90,7 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 		return f, err
 	}
 	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kubehost.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile,
-		layout.AdoptedFile, templates.EncryptionConfigPath, networkManagerDir, vmxnet3Dir, selinuxDir, dnfDir)
+		layout.AdoptedFile, templates.EncryptionConfigPath, networkManagerDir, vmxnet3Dir, selinuxDir, dnfDir, renewalTimerSigns[0], renewalTimerSigns[1])
 	if err != nil {
 		return f, err
 	}

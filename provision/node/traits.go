@@ -20,11 +20,11 @@ const (
 )
 
 // traits are what a host needs more for than other hosts do.
-type traits struct{ networkManager, vmxnet3, selinux, dnf bool }
+type traits struct{ networkManager, vmxnet3, selinux, dnf, renewalTimer bool }
 
 func traitsIn(seen map[string]host.FileInfo) traits {
 	has := func(dir string) bool { return seen[dir].Mode.IsDir() }
-	return traits{networkManager: has(networkManagerDir), vmxnet3: has(vmxnet3Dir), selinux: has(selinuxDir), dnf: has(dnfDir)}
+	return traits{networkManager: has(networkManagerDir), vmxnet3: has(vmxnet3Dir), selinux: has(selinuxDir), dnf: has(dnfDir), renewalTimer: hasRenewalTimer(seen)}
 }
 
 // HasSELinux reports whether the host's kernel runs SELinux, enforcing or not.

@@ -25,21 +25,13 @@ import (
 //go:embed reissue.sh
 var ReissueScript string
 
-// keyOf returns the key beside a certificate, or "" for a kubeconfig.
-func keyOf(f certs.File) string {
-	if name, is := strings.CutSuffix(f.Path, ".crt"); is {
-		return name + ".key"
-	}
-	return ""
-}
-
 // findDamaged returns a master's certificates and kubeconfigs that are missing, empty or cut short,
 // as a full disk leaves them. readable are the certificates that its files have.
 func findDamaged(ctx context.Context, h host.Reader, readable []certs.Certificate) (damaged []certs.File, err error) {
 	files := slices.DeleteFunc(certs.FilesFor(true, false, false), func(f certs.File) bool { return f.Renewal == "" })
 	var paths []string
 	for _, f := range files {
-		paths = append(paths, f.Path, keyOf(f))
+		paths = append(paths, f.Path, f.Key())
 	}
 	seen, err := h.Stat(ctx, slices.DeleteFunc(paths, func(path string) bool { return path == "" })...)
 	if err != nil {
@@ -52,14 +44,14 @@ func findDamaged(ctx context.Context, h host.Reader, readable []certs.Certificat
 	})
 	for _, f := range files {
 		_, there := seen[f.Path]
-		key, hasKey := seen[keyOf(f)]
+		key, hasKey := seen[f.Key()]
 		whole := true
 		switch {
 		case !there:
 			whole = f.Path == kubehost.SuperAdminConf // only the first master has it, and its owner may remove it
-		case keyOf(f) != "" && (!hasKey || key.Size == 0 && key.Mode.IsRegular()):
+		case f.Key() != "" && (!hasKey || key.Size == 0 && key.Mode.IsRegular()):
 			whole = false
-		case keyOf(f) == "" || inDoubt:
+		case f.Key() == "" || inDoubt:
 			content, err := h.ReadFile(ctx, f.Path)
 			if err != nil {
 				return nil, err
@@ -121,7 +113,7 @@ func (r *renewal) reissue(ih inventory.Host) phase.Phase {
 	var changes []phase.Change
 	for _, f := range r.hosts[ih.Name].damaged {
 		names, paths = append(names, f.Renewal), append(paths, f.Path)
-		if key := keyOf(f); key != "" {
+		if key := f.Key(); key != "" {
 			paths = append(paths, key)
 		}
 		changes = append(changes, phase.Change{Kind: phase.ChangeCertificate, Name: f.Path, Text: "issued again; it is missing or damaged", Withheld: phase.WithheldSecret})

@@ -57,16 +57,11 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			now := time.Now()
-			cert, key, err := r.Secrets.CA.ClientCertificate(now, "system:node:"+ih.Name, []string{"system:nodes"}, kubeletLifetime)
+			cert, key, err := r.Secrets.CA.ClientCertificate(time.Now(), "system:node:"+ih.Name, []string{"system:nodes"}, kubeletLifetime)
 			if err != nil {
 				return err
 			}
-			if _, err := h.Upload(ctx, host.File{Path: stagedKubelet, Mode: 0o600, Content: append(cert, key...)}); err != nil {
-				return err
-			}
-			argv := []string{"sh", "-c", RenewKubeletScript, "sh", stagedKubelet, certs.KubeletDir, now.UTC().Format("2006-01-02-15-04-05"), restart}
-			if err := kubehost.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), argv...); err != nil {
+			if err := installKubeletCertificate(ctx, h, append(cert, key...), restart); err != nil {
 				return err
 			}
 			r.markRenewed("kubelet", ih)
@@ -80,6 +75,15 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 			}, nil
 		},
 	}
+}
+
+// installKubeletCertificate runs RenewKubeletScript with a client certificate and its key.
+func installKubeletCertificate(ctx context.Context, h host.Host, pair []byte, restart string) error {
+	if _, err := h.Upload(ctx, host.File{Path: stagedKubelet, Mode: 0o600, Content: pair}); err != nil {
+		return err
+	}
+	argv := []string{"sh", "-c", RenewKubeletScript, "sh", stagedKubelet, certs.KubeletDir, time.Now().UTC().Format("2006-01-02-15-04-05"), restart}
+	return kubehost.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), argv...)
 }
 
 func (r *renewal) servingCertificates() phase.Stage {

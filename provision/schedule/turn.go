@@ -22,6 +22,8 @@ import (
 const (
 	lastKey = "/ha-install/backup/last"
 	turnKey = "/ha-install/backup/turn"
+	// renewalKey is the turn to renew certificates.
+	renewalKey = "/ha-install/certificates/turn"
 )
 
 const (
@@ -153,23 +155,31 @@ func (r *Records) Amend(ctx context.Context, n BackupRecord) error {
 type Turn struct {
 	records *Records
 	session *concurrency.Session
-	rev     int64 // CreateRevision of turnKey
+	key     string
+	rev     int64 // CreateRevision of key
 }
 
 // Take acquires the lease. It returns ErrTaken if another master holds it or has
 // recorded a backup since v. The returned context ends with the lease.
 func (r *Records) Take(ctx context.Context, v View) (*Turn, context.Context, error) {
+	return r.take(ctx, turnKey, v, clientv3.Compare(clientv3.ModRevision(lastKey), "=", v.rev))
+}
+
+// TakeRenewal is Take for the turn to renew certificates. Backups go on beside it.
+func (r *Records) TakeRenewal(ctx context.Context, v View) (*Turn, context.Context, error) {
+	return r.take(ctx, renewalKey, v)
+}
+
+func (r *Records) take(ctx context.Context, key string, v View, conditions ...clientv3.Cmp) (*Turn, context.Context, error) {
 	session, err := concurrency.NewSession(r.client, concurrency.WithTTL(turnTTL), concurrency.WithContext(ctx))
 	if err != nil {
 		return nil, nil, fmt.Errorf("etcd: a lease for the turn: %w", err)
 	}
-	t := &Turn{records: r, session: session}
+	t := &Turn{records: r, session: session, key: key}
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	done, err := r.client.Txn(asking).If(
-		clientv3.Compare(clientv3.CreateRevision(turnKey), "=", 0),
-		clientv3.Compare(clientv3.ModRevision(lastKey), "=", v.rev),
-	).Then(clientv3.OpPut(turnKey, v.Self.Name, clientv3.WithLease(session.Lease()))).Commit()
+	conditions = append(conditions, clientv3.Compare(clientv3.CreateRevision(key), "=", 0))
+	done, err := r.client.Txn(asking).If(conditions...).Then(clientv3.OpPut(key, v.Self.Name, clientv3.WithLease(session.Lease()))).Commit()
 	if err == nil && !done.Succeeded {
 		err = ErrTaken
 	}
@@ -191,7 +201,7 @@ func (r *Records) Take(ctx context.Context, v View) (*Turn, context.Context, err
 
 // mine is a transaction condition that holds while this master owns the lease.
 func (t *Turn) mine() clientv3.Cmp {
-	return clientv3.Compare(clientv3.CreateRevision(turnKey), "=", t.rev)
+	return clientv3.Compare(clientv3.CreateRevision(t.key), "=", t.rev)
 }
 
 // Held checks that this master still owns the lease.

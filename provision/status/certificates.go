@@ -139,6 +139,14 @@ func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host
 	return all, bad, nil
 }
 
+// ReadCertificateFiles is ReadCertificates for a master, without the handshakes.
+func ReadCertificateFiles(ctx context.Context, h host.Reader, master inventory.Host) (all []certs.Certificate, bad []error, err error) {
+	files := certs.FilesFor(true, false, false)
+	seen, err := queryCertificates(ctx, h, master, files)
+	all, bad = certs.List(files, seen, time.Now(), 0)
+	return all, bad, err
+}
+
 // servedCertificate returns the certificate served at address, or nil. It leaves the validity
 // period to the caller, and returns other verification errors along with the certificate.
 func servedCertificate(ctx context.Context, h host.Reader, address string, expected certs.Certificate, roots *x509.CertPool) (*x509.Certificate, error) {
@@ -217,6 +225,11 @@ func queryCertificates(ctx context.Context, h host.Reader, ih inventory.Host, fi
 	argv := []string{"sh", "-c", CertificatesScript, "ha-install-certificates"}
 	for _, f := range files {
 		argv = append(argv, "file="+f.Path)
+	}
+	for _, f := range files {
+		if f.Process != "" && f.Key() != "" { // the script prints only when a key was written
+			argv = append(argv, "file="+f.Key())
+		}
 	}
 	if ih.Role == inventory.RoleControlPlane {
 		argv = append(argv, processArguments(ih)...)

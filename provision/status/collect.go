@@ -85,6 +85,7 @@ func newStatus(c *inventory.Cluster, began time.Time) Status {
 		Hosts:          make([]HostStatus, len(c.Spec.Hosts)),
 		backupInterval: c.Spec.Backup.Every(),
 		backupCron:     c.Spec.Backup.Cron(),
+		lifetime:       c.CertificateLifetime(),
 		adopted:        c.IsAdopted(),
 	}
 }

@@ -63,6 +63,7 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
 		c.check("whether a restore is unfinished", func() (err error) { st.note, err = state.ReadRestoreNote(ctx, h); return err })
 	}
+	c.renewal(ctx, h)
 	c.checks.Wait()
 	slices.Sort(st.Unchecked)
 	for _, unit := range st.Units {
@@ -113,6 +114,7 @@ func (c *hostChecks) staticPods(ctx context.Context, h host.Reader) error {
 		c.logs.request(c.ih)
 	}
 	c.st.StrayManifests, c.st.outdated = m.Strays, m.Differences()
+	c.st.apiServerAge = m.Age("kube-apiserver")
 	for _, file := range m.UnreadFiles() {
 		c.st.outdated = append(c.st.outdated, "kube-apiserver has not read "+file+" since it changed")
 	}

@@ -61,6 +61,7 @@ func (st *Status) Evaluate() {
 		c.problems, c.warnings = append(c.problems, st.DNS.Problems()...), append(c.warnings, st.DNS.Warnings()...)
 	}
 	c.backups()
+	c.renewals()
 	c.restore()
 	c.pendingDecisions()
 	if st.LeaderErr != "" {

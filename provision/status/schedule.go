@@ -25,8 +25,12 @@ echo "result=$(systemctl show --property Result --value "$4")"
 
 // readScheduleStatus returns nil if the host has no backup schedule.
 func readScheduleStatus(ctx context.Context, h host.Reader) (*ScheduleStatus, error) {
-	out, err := h.Query(ctx, "sh", "-c", ScheduleStatusScript, "ha-install-schedule",
-		templates.BackupConfigPath, templates.BackupStatePath, templates.BackupTimer, templates.BackupService)
+	return readTimerStatus(ctx, h, templates.BackupConfigPath, templates.BackupStatePath, templates.BackupTimer, templates.BackupService)
+}
+
+// readTimerStatus runs ScheduleStatusScript. It returns nil if the host lacks that configuration.
+func readTimerStatus(ctx context.Context, h host.Reader, config, state, timer, service string) (*ScheduleStatus, error) {
+	out, err := h.Query(ctx, "sh", "-c", ScheduleStatusScript, "ha-install-schedule", config, state, timer, service)
 	if err != nil || len(bytes.TrimSpace(out)) == 0 {
 		return nil, err
 	}

@@ -59,6 +59,7 @@ type Status struct {
 
 	backupInterval time.Duration // the inventory's backup interval; 0 for none
 	backupCron     string
+	lifetime       time.Duration // of the masters' certificates
 	adopted        bool
 	unlisted       unlisted.Nodes
 	extensions     extensions
@@ -136,10 +137,15 @@ type HostStatus struct {
 	Expires      *Expiry  `json:"firstExpiry,omitempty"`
 	// Schedule is a master's backup schedule status; nil if it has no schedule.
 	Schedule *ScheduleStatus `json:"schedule,omitempty"`
+	// Renewal is set for a master, and KubeletServing for a node, if the inventory has autoRenew.
+	Renewal        *Renewal `json:"renewal,omitempty"`
+	KubeletServing *Expiry  `json:"kubeletServingCertificate,omitempty"`
 
 	held    *host.BusyError
 	note    *state.RestoreNote // the host's restore note, if any
 	pending pendingDecisions
+
+	apiServerAge time.Duration
 
 	upgrading bool
 	outdated  []string          // sentences about processes that have not read their files

@@ -78,7 +78,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.Script(haproxy.EnableScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Enable(args) })
 	w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error { return h.Hold(args[1], in, out) })
 	w.Script(status.HostProbeScript, func(h *sim.Host, args []string) ([]byte, error) { return h.StatusProbe(args), nil })
-	w.Script(status.ScheduleStatusScript, func(h *sim.Host, _ []string) ([]byte, error) { return h.Schedule(), nil })
+	w.Script(status.ScheduleStatusScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Schedule(args), nil })
 	w.Script(status.CertificatesScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Certificates(args), nil })
 	w.Script(versions.Script, func(h *sim.Host, args []string) ([]byte, error) { return h.Versions(args), nil })
 	w.Script(controlplane.StaticPodsScript, (*sim.Host).StaticPods)
@@ -161,6 +161,7 @@ func teachRenewals(w *sim.World) {
 		}
 		return acts
 	})
+	w.StepScript(renew.RestartControllersScript, func(h *sim.Host, args []string) []func() error { return h.RestartControllers(args[1:]) })
 	w.StepScript(renew.RenewKubeletScript, func(h *sim.Host, args []string) []func() error { return h.AdoptKubelet(args[0], args[3]) })
 }
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"k8s.io/client-go/tools/clientcmd"
+	certutil "k8s.io/client-go/util/cert"
 	"k8s.io/kubernetes/cmd/kubeadm/app/apis/kubeadm/v1beta4"
 	"sigs.k8s.io/yaml"
 )
@@ -200,6 +201,19 @@ func (h *Host) RestartControlPlane(etcd bool) []func() error {
 	}
 }
 
+// RestartControllers has the named components read their kubeconfigs again, one after the other.
+func (h *Host) RestartControllers(components []string) (acts []func() error) {
+	for _, component := range components {
+		file := "/etc/kubernetes/" + strings.TrimPrefix(component, "kube-") + ".conf"
+		acts = append(acts, func() error {
+			others := slices.DeleteFunc(slices.Collect(strings.Lines(h.podsRead)), func(line string) bool { return strings.HasPrefix(line, file+" ") })
+			h.podsRead = strings.Join(others, "") + file + " " + h.Files[file].sum() + "\n"
+			return nil
+		})
+	}
+	return acts
+}
+
 // ofEtcd filters the files that the pods have read: etcd's if own is set, else the others.
 func ofEtcd(read string, own bool) string {
 	var b strings.Builder
@@ -241,6 +255,21 @@ func expiryOf(content []byte) time.Time {
 		}
 	}
 	return time.Time{}
+}
+
+// prolongs reports whether a certificate differs from its predecessor only by lasting longer.
+// Nothing is lost by that.
+func prolongs(was, now []byte) bool {
+	before, _ := certutil.ParseCertsPEM(was)
+	after, _ := certutil.ParseCertsPEM(now)
+	if len(before) == 0 || len(before) != len(after) {
+		return false
+	}
+	a, b := before[0], after[0]
+	identity := func(c *x509.Certificate) string {
+		return fmt.Sprint(c.RawSubjectPublicKeyInfo, c.RawSubject, c.RawIssuer, c.DNSNames, c.IPAddresses, c.ExtKeyUsage)
+	}
+	return !a.IsCA && identity(a) == identity(b) && b.NotAfter.After(a.NotAfter)
 }
 
 // Certificates answers status.CertificatesScript, whose arguments are "file=PATH" and

@@ -251,7 +251,7 @@ func (h *Host) UploadAll(ctx context.Context, files []host.File) (changed []stri
 		if there && was.Mode == now.Mode && bytes.Equal(was.Content, now.Content) {
 			return nil
 		}
-		if there && !bytes.Equal(was.Content, now.Content) && h.precious(files[i].Path) {
+		if there && !bytes.Equal(was.Content, now.Content) && h.precious(files[i].Path) && !prolongs(was.Content, now.Content) {
 			h.Lost = append(h.Lost, "overwrote "+files[i].Path)
 		}
 		h.Files[files[i].Path] = now

@@ -8,12 +8,15 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// checkTurn simulates systemd-run with the self-check of the scheduled backup program.
+// checkTurn simulates systemd-run with the self-check of a timer's program.
 func (h *Host) checkTurn(argv []string) error {
 	check := []string{templates.BackupProgram, "backup", "turn", "--check", "--config", templates.BackupConfigPath}
+	if slices.Contains(argv, templates.RenewalConfigPath) {
+		check[1], check[5] = "certs", templates.RenewalConfigPath
+	}
 	options, command := argv[:max(0, len(argv)-len(check))], argv[max(0, len(argv)-len(check)):]
 	says := ""
-	switch _, configured := h.Files[templates.BackupConfigPath]; {
+	switch _, configured := h.Files[check[5]]; {
 	case !slices.Equal(command, check) || !slices.Contains(options, "--service-type=oneshot"):
 		return h.unknown(argv)
 	case h.Files[templates.BackupProgram].Mode.Perm() != 0o755:
@@ -37,18 +40,18 @@ func (h *Host) checkTurn(argv []string) error {
 
 func (h *Host) enforces() bool { return string(h.Files["/sys/fs/selinux/enforce"].Content) == "1" }
 
-// Schedule answers status.ScheduleStatusScript.
-func (h *Host) Schedule() []byte {
-	config, there := h.Files[templates.BackupConfigPath]
+// Schedule answers status.ScheduleStatusScript, whose arguments are the configuration, the state and the timer.
+func (h *Host) Schedule(args []string) []byte {
+	config, there := h.Files[args[0]]
 	if !there {
 		return nil
 	}
 	timer := "inactive"
-	if h.active(templates.BackupTimer) {
+	if h.active(args[2]) {
 		timer = "active"
 	}
 	text := fmt.Sprintf("config=%s\ntimer=%s\nresult=success\n", strings.ReplaceAll(string(config.Content), "\n", ""), timer)
-	if state, there := h.Files[templates.BackupStatePath]; there {
+	if state, there := h.Files[args[1]]; there {
 		text += "state=" + string(state.Content) + "\n"
 	}
 	return []byte(text)

@@ -44,6 +44,11 @@ groups:
     expr: min by (cluster, host) (ha_install_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
     labels: {severity: warning}
     annotations: {summary: "A certificate on {{ $labels.host }} expires within 30 days. Run ha-install certs check."}
+  - alert: HaInstallRenewalFails
+    expr: ha_install_certificate_renewal_ok == 0
+    for: 15m
+    labels: {severity: warning}
+    annotations: {summary: "{{ $labels.host }} does not renew its certificates. Run ha-install status."}
   - alert: HaInstallBackupOverdue
     expr: time() - ha_install_backup_timestamp_seconds > 2 * ha_install_backup_interval_seconds
     for: 15m

@@ -92,6 +92,14 @@ func (m Master) UnreadFiles() (paths []string) {
 	return paths
 }
 
+// Age is how long a component's process has run; 0 if it has none.
+func (m Master) Age(component string) (age time.Duration) {
+	for _, p := range m.running(component) {
+		age = max(age, m.now.Sub(p.began))
+	}
+	return age
+}
+
 // Probe sends the manifests' startup and readiness probes through d, all at once.
 func (m Master) Probe(ctx context.Context, d kube.Dialer) error {
 	errs := make([]error, len(inventory.StaticPods))

@@ -1,0 +1,229 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/test/fidelity"
+	"github.com/ha-install/ha-install/test/lab"
+)
+
+// shortLifetime makes a renewal due every two minutes, a minute before the expiry.
+const shortLifetime = 3 * time.Minute
+
+// renewingThemselves gives the masters certificates that live for minutes, and leaves them alone for
+// three renewals. One master is off during the last two, and comes back after its certificates have expired.
+func renewingThemselves(t *testing.T) {
+	plain := writeInventory(t, nil, nil)
+	yearly := writeInventory(t, nil, func(d document) { d.spec()["certificates"] = map[string]any{"autoRenew": true} })
+	short := writeInventory(t, nil, func(d document) {
+		d.spec()["certificates"] = map[string]any{"autoRenew": true}
+		section(section(d.spec(), "kubeadm"), "clusterConfiguration")["certificateValidityPeriod"] = shortLifetime.String()
+	})
+	awaitFaultless(t, plain, 3*time.Minute)
+	kubeconfig := kubeconfigOf(t, plain)
+	fidelity.Check(t.Context(), sceneOn(t, plain, "cp-2"), fidelity.Renewal())
+	forget(t, "cp-2")
+	awaitFaultless(t, plain, time.Minute)
+	r := ha(t, "apply", short)
+	r.want(t, 0)
+	t.Logf("apply installed the timers in %s", r.took.Round(100*time.Millisecond))
+	t.Cleanup(func() {
+		if t.Failed() {
+			said, _ := askHosts(masters, "journalctl --unit hainstall-renew.service --quiet --no-pager --lines 25; cat /var/lib/ha-install/renewal-state.json")
+			t.Log(said)
+		}
+	})
+	t.Run("a failure shows", func(t *testing.T) { renewalFailureShows(t, short) })
+
+	startWithShortCertificates(t, plain)
+	servers := onEach(t, masters[:2], serverPIDs)
+	gently := func(c *probe.Config) { c.Rate = 5 }
+	ps := startProbes(t, kubeconfig, asTheyAre, gently)
+	onEach(t, masters, "systemctl start hainstall-renew.timer")
+	awaitRenewals(t, masters, 1, 2*time.Minute)
+	ps.unnoticed(t, "a renewal of three masters")
+
+	expire(t, "cp-3", "kubelet", time.Now().Add(time.Minute))
+	shell(t, "cp-3", "sync")
+	power(t, "cp-3", false)
+	off := time.Now()
+	awaitStatus(t, "the balancers to drop cp-3", func(s status) bool {
+		return s.Quorum.Leader != "" && s.Quorum.Leader != "cp-3" && time.Since(off) > 20*time.Second
+	})
+	ps = startProbes(t, kubeconfig, asTheyAre, gently)
+	awaitRenewals(t, masters[:2], 3, 2*shortLifetime)
+	ps.unnoticed(t, "two renewals with a master off")
+	controllersWork(t)
+	if now := onEach(t, masters[:2], serverPIDs); !maps.Equal(now, servers) {
+		t.Errorf("etcd or an API server has restarted: %q, before %q", now, servers)
+	}
+	wantOneAtATime(t, slices.Concat(renewalsOn(t, "cp-1"), renewalsOn(t, "cp-2")))
+
+	if time.Since(off) < shortLifetime {
+		t.Fatal("the certificates of cp-3 have not expired")
+	}
+	power(t, "cp-3", true)
+	on := time.Now()
+	awaitWithin(t, "cp-3 to serve again", 2*time.Minute, "cp-3", "kubectl --kubeconfig /etc/kubernetes/admin.conf --server https://"+addressOf(t, "cp-3")+":6443 --request-timeout 3s get --raw /readyz")
+	t.Logf("cp-3 came back with expired certificates, and served after %s", time.Since(on).Round(time.Second))
+	wantOneAtATime(t, slices.Concat(renewalsOn(t, "cp-1")[:1], renewalsOn(t, "cp-2")[:1], renewalsOn(t, "cp-3")[:1]))
+	t.Run("a year again, and off", func(t *testing.T) { endShortCertificates(t, yearly, plain) })
+}
+
+func section(parent map[string]any, key string) map[string]any {
+	if parent[key] == nil {
+		parent[key] = map[string]any{}
+	}
+	return parent[key].(map[string]any)
+}
+
+const serverPIDs = `grep -lxE 'etcd|kube-apiserver' /proc/[0-9]*/comm 2>/dev/null; exit 0`
+
+func awaitWithin(t *testing.T, what string, limit time.Duration, host, script string) {
+	t.Helper()
+	err := lab.Await(t.Context(), what, limit, func(ctx context.Context) error {
+		_, err := theLab.Exec(ctx, host, "sh", "-c", script)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// renewalFailureShows takes a CA's key away, a year before anything expires.
+func renewalFailureShows(t *testing.T, path string) {
+	const key, state = "/etc/kubernetes/pki/front-proxy-ca.key", "/var/lib/ha-install/renewal-state.json"
+	shell(t, "cp-2", "mv "+key+" "+key+".away")
+	defer shell(t, "cp-2", "mv "+key+".away "+key)
+	awaitOnHost(t, "cp-2", "the timer to fail", "grep -q front-proxy-ca.key "+state)
+	if _, r := statusOf(t, path); !strings.Contains(r.stdout, "cp-2: automatic renewal of certificates: cannot sign") {
+		t.Errorf("status:\n%s", r.tail())
+	}
+	r := ha(t, "status", "-o", "prometheus", "--timeout", "15s", path)
+	for host, value := range map[string]string{"cp-1": "1", "cp-2": "0"} {
+		if want := `ha_install_certificate_renewal_ok{cluster="` + clusterName + `",host="` + host + `"} ` + value; !strings.Contains(r.stdout, want) {
+			t.Errorf("the metrics lack %s", want)
+		}
+	}
+}
+
+// startWithShortCertificates restarts all components with certificates that are nearly due. A process
+// that did not read its files again would then fail.
+func startWithShortCertificates(t *testing.T, path string) {
+	onEach(t, masters, "systemctl stop hainstall-renew.timer hainstall-renew.service")
+	end := time.Now().Add(2 * time.Minute)
+	for _, c := range certificatesOf(t, path, 0) {
+		if c.Renewal != "" {
+			expire(t, c.host, c.Renewal, end)
+		}
+	}
+	onEach(t, masters, startAnew)
+	for _, host := range masters {
+		awaitOnHost(t, host, "the API server", "kubectl --kubeconfig /etc/kubernetes/admin.conf --server https://"+addressOf(t, host)+":6443 --request-timeout 3s get --raw /readyz")
+	}
+	awaitStatus(t, "the balancers to use all masters", func(s status) bool { return len(s.Endpoint.Backends) == len(masters) })
+	t.Logf("the components run with certificates that expire in %s", time.Until(end).Round(time.Second))
+}
+
+// renewalSpan is one run of a timer under the lock, from its journal.
+type renewalSpan struct {
+	host       string
+	begin, end time.Time
+}
+
+// renewalsOn returns a master's finished renewals of the last quarter of an hour, oldest first.
+func renewalsOn(t *testing.T, host string) (all []renewalSpan) {
+	t.Helper()
+	var begin time.Time
+	for line := range strings.Lines(shell(t, host, "cat $(find /var/lib/ha-install/journal -type f -mmin -15 | xargs grep -l 'certs turn' | sort) </dev/null")) {
+		var e session.Entry
+		if err := json.Unmarshal([]byte(line), &e); err != nil {
+			continue // it is being written
+		}
+		switch {
+		case e.Begin != nil:
+			begin = e.Time
+		case e.End != nil && e.End.Result != session.ResultDone:
+			t.Fatalf("%s: a renewal ended with %+v", host, e.End)
+		case e.End != nil:
+			all = append(all, renewalSpan{host, begin, e.Time})
+		}
+	}
+	return all
+}
+
+func awaitRenewals(t *testing.T, hosts []string, n int, limit time.Duration) {
+	t.Helper()
+	deadline := time.Now().Add(limit)
+	for _, host := range hosts {
+		for len(renewalsOn(t, host)) < n {
+			if time.Now().After(deadline) {
+				t.Fatalf("%s has not renewed %d times", host, n)
+			}
+			time.Sleep(2 * time.Second)
+		}
+	}
+}
+
+func wantOneAtATime(t *testing.T, all []renewalSpan) {
+	t.Helper()
+	slices.SortFunc(all, func(a, b renewalSpan) int { return a.begin.Compare(b.begin) })
+	for i, s := range all {
+		t.Logf("%s renewed at %s, in %s", s.host, s.begin.Format(time.TimeOnly), s.end.Sub(s.begin).Round(100*time.Millisecond))
+		if i > 0 && s.begin.Before(all[i-1].end) {
+			t.Errorf("%s began before %s had finished", s.host, all[i-1].host)
+		}
+	}
+}
+
+// controllersWork needs a controller manager and a scheduler whose certificates the API accepts.
+func controllersWork(t *testing.T) {
+	for _, lease := range []string{"kube-controller-manager", "kube-scheduler"} {
+		renewed := "kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-system get lease " + lease + " -o 'jsonpath={.spec.renewTime}'"
+		awaitOnHost(t, "cp-1", lease+" to renew its lease", `now=$(`+renewed+`) && [ "$now" != '`+strings.TrimSpace(shell(t, "cp-1", renewed))+`' ]`)
+	}
+}
+
+// endShortCertificates has the timers issue certificates for a year, and then removes them.
+func endShortCertificates(t *testing.T, yearly, plain string) {
+	applyBesideTimers(t, yearly)
+	for _, host := range masters {
+		awaitWithin(t, host+" to renew for a year", 3*time.Minute, host,
+			"systemctl start hainstall-renew.service && openssl x509 -noout -checkend 31000000 -in /etc/kubernetes/pki/apiserver.crt")
+	}
+	awaitFaultless(t, yearly, 2*time.Minute)
+	if _, r := statusOf(t, yearly); strings.Contains(r.stdout, "automatic renewal") {
+		t.Errorf("status:\n%s", r.tail())
+	}
+	for _, c := range certificatesOf(t, yearly, 0) {
+		if c.Restart != "" || c.Served != nil && !c.Served.Same {
+			t.Errorf("%s: %s: restart %q, served %+v", c.host, c.File, c.Restart, c.Served)
+		}
+	}
+	applyBesideTimers(t, plain)
+	for host, left := range onEach(t, masters, "ls -d /etc/systemd/system/hainstall-renew.* /etc/ha-install/renewal.json /usr/local/lib/ha-install 2>/dev/null; systemctl is-active hainstall-renew.timer; exit 0") {
+		if strings.TrimSpace(left) != "inactive" {
+			t.Errorf("%s: left %q", host, left)
+		}
+	}
+}
+
+// applyBesideTimers repeats an apply that finds a master locked by its timer.
+func applyBesideTimers(t *testing.T, path string) {
+	t.Helper()
+	r := ha(t, "apply", path)
+	for deadline := time.Now().Add(time.Minute); strings.Contains(r.stderr, "is held by timer@") && time.Now().Before(deadline); r = ha(t, "apply", path) {
+		time.Sleep(2 * time.Second)
+	}
+	r.want(t, 0)
+}
