@@ -15,8 +15,8 @@ import (
 )
 
 func newCerts() *cobra.Command {
-	c := &cobra.Command{Use: "certs", Short: "Check and renew the certificates of all hosts, and replace the CAs"}
-	c.AddCommand(newCertsCheck(), newCertsRenew(), newCertsRotate(), newCertsTurn())
+	c := &cobra.Command{Use: "certs", Short: "Check and renew the certificates of all hosts, and replace the CAs and keys"}
+	c.AddCommand(newCertsCheck(), newCertsRenew(), newCertsRotate(), newEncryptionKeyRotate(), newServiceAccountKeyRotate(), newCertsTurn())
 	cli.Group(c)
 	return c
 }

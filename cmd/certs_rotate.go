@@ -26,7 +26,8 @@ It refuses while a node has an old certificate, or a pod predates the first run.
 Both runs refuse while the cluster has Nodes that the inventory lacks, because those
 would be cut off. A worker that missed a rotation comes back with "ha-install apply".
 
-The key of the service accounts stays, so their tokens remain valid.
+The key of the service accounts stays, so their tokens remain valid. See also
+"certs rotate-service-account-key" and "certs rotate-encryption-key".
 
 --from names a directory with your own new CAs: ca, etcd/ca and front-proxy-ca, each as
 .crt and .key. ca.crt must be one self-signed certificate. Each old CA signs its

@@ -62,6 +62,17 @@ func farRoutines(t *testing.T) []farVerb {
 			}
 			return err
 		}},
+		{"new keys", c, installed, func(ctx context.Context, w *sim.World) (err error) {
+			w.MayRotateCA = true
+			for _, o := range []rotate.KeyOptions{{}, {Finish: true}} {
+				for _, verb := range []session.Workflow{rotate.EncryptionKey(o), rotate.ServiceAccountKey(o)} {
+					if err == nil {
+						_, _, err = scenario.RunWorkflow(ctx, w, own, verb, nil)
+					}
+				}
+			}
+			return err
+		}},
 		{"reboot", c, installed, func(ctx context.Context, w *sim.World) error {
 			o := reboot.Options{Timeout: reboot.DefaultTimeout}
 			o.Drain.Timeout = cordon.DefaultDrainTimeout

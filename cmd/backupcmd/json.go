@@ -55,6 +55,8 @@ type BackupRow struct {
 	Secrets  bool      `json:"secrets"`
 	Verified time.Time `json:"verified,omitzero"`
 	Err      string    `json:"error,omitempty"` // why the manifest is invalid
+	// EncryptedWith names the keys that the backup's Secrets need. Older releases did not record them.
+	EncryptedWith []string `json:"encryptedWith,omitempty"`
 }
 
 // PrunedRow is the result of pruning for one backup.

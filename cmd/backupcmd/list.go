@@ -1,11 +1,13 @@
 package backupcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"path"
 	"path/filepath"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -27,7 +29,7 @@ func newBackupList() *cobra.Command {
 		Short: "List the backups on this machine, and their copies elsewhere",
 		Long: `list shows the backups of the inventory's cluster, or those in a directory, newest
 first. VERIFIED is when the backup last passed all checks, in "backup create" or
-"backup verify".
+"backup verify". NEEDS KEY names the keys that have encrypted its Secrets.
 
 With --copies or --copy-to it also lists the copies at those locations and at
 spec.backup.copies. Otherwise it makes no connection.`,
@@ -69,6 +71,7 @@ func rowOf(e backup.Entry, now time.Time) BackupRow {
 	return BackupRow{
 		Path: e.Path, Cluster: m.Cluster, Time: m.Time, Age: units.Seconds(now.Sub(m.Time).Truncate(time.Second)), Bytes: m.Snapshot.Bytes,
 		Revision: m.Snapshot.Revision, Keys: m.Snapshot.Keys, Quorum: m.Quorum, Secrets: m.Keys != nil, Verified: e.Verified,
+		EncryptedWith: m.Snapshot.EncryptedWith,
 	}
 }
 
@@ -78,14 +81,14 @@ func renderBackups(out io.Writer, where string, rows []BackupRow) error {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "BACKUP\tCLUSTER\tAGE\tSIZE\tREVISION\tKEYS\tQUORUM\tSECRETS\tVERIFIED")
+	fmt.Fprintln(w, "BACKUP\tCLUSTER\tAGE\tSIZE\tREVISION\tKEYS\tQUORUM\tSECRETS\tVERIFIED\tNEEDS KEY")
 	for _, r := range rows {
 		if r.Err != "" {
 			fmt.Fprintf(w, "%s\t-\t-\t-\t-\t-\t-\t-\tno: %s\n", filepath.Base(r.Path), r.Err)
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", filepath.Base(r.Path), r.Cluster, format.Age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
-			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), r.Verified.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\n", filepath.Base(r.Path), r.Cluster, format.Age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
+			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), r.Verified.Local().Format(time.DateTime), cmp.Or(strings.Join(r.EncryptedWith, ","), "-"))
 	}
 	return w.Flush()
 }

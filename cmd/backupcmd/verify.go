@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -174,6 +175,9 @@ func verifiedSummary(r backup.Report) string {
 		text += "; secrets decrypted, CA matches"
 	default:
 		text += "; secrets encrypted, not decrypted"
+	}
+	if len(r.EncryptedWith) > 0 {
+		text += "; Secrets need " + strings.Join(r.EncryptedWith, ", ")
 	}
 	return fmt.Sprintf("%s (%s)", text, format.ShortDuration(r.Took))
 }

@@ -24,6 +24,8 @@ type Contents struct {
 	// Compacted is the revision below which it holds no history.
 	Compacted int64             `json:"compacted"`
 	Members   []quorum.MemberID `json:"members"` // from the members bucket, sorted
+	// EncryptedWith names the keys that its Secrets and other encrypted objects need, sorted.
+	EncryptedWith []string `json:"encryptedWith,omitempty"`
 }
 
 // The buckets and keys of etcd's database that are read here
@@ -132,6 +134,7 @@ type state struct {
 	at      revision // the newest up to the hash's revision
 	deleted bool     // as of at
 	gone    bool     // deleted as of the snapshot's revision
+	key     string   // that has encrypted it, as of the snapshot's revision
 }
 
 // newest maps each key to its newest record.
@@ -161,6 +164,7 @@ func (c *Contents) readKeys(ctx context.Context, tx *bbolt.Tx, at *quorum.Hash) 
 		if s.gone = deleted; at != nil && r.main <= at.Revision {
 			s.at, s.deleted = r, deleted
 		}
+		s.key = EncryptionKeyOf(kv.Value)
 		keys[string(kv.Key)] = s
 		return nil
 	})
@@ -169,7 +173,11 @@ func (c *Contents) readKeys(ctx context.Context, tx *bbolt.Tx, at *quorum.Hash) 
 		if !s.gone {
 			c.Keys++
 		}
+		if s.key != "" && !slices.Contains(c.EncryptedWith, s.key) {
+			c.EncryptedWith = append(c.EncryptedWith, s.key)
+		}
 	}
+	slices.Sort(c.EncryptedWith)
 	if err == nil && c.Records == 0 {
 		err = fmt.Errorf("%w: it holds no keys", errDatabaseDamaged)
 	}

@@ -57,6 +57,8 @@ type Report struct {
 	Opened   bool          `json:"keysOpened"` // the archive was decrypted and its CA set checked
 	At       time.Time     `json:"time"`
 	Took     units.Seconds `json:"tookSeconds"`
+	// EncryptedWith is that of Contents. Unlike the manifest's, it is known for backups of every release.
+	EncryptedWith []string `json:"encryptedWith,omitempty"`
 }
 
 // DamagedError means that a backup failed verification.
@@ -140,6 +142,7 @@ func (r *Report) check(ctx context.Context, dir string, m Manifest, want Expecte
 	}
 	if c != nil && r.Manifest != nil {
 		r.compare(m, *c)
+		r.EncryptedWith = c.EncryptedWith
 	}
 	r.checkArchive(filepath.Join(dir, KeysFile), m, want.Openers)
 	return ctx.Err()

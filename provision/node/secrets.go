@@ -34,6 +34,8 @@ type Secrets struct {
 	// generated is set if this run generated the CA set. A plan hides such content, because the
 	// next run would generate a different one.
 	generated bool
+	// ownKeys are the masters that an interrupted rotation of a key has left at another step.
+	ownKeys []string
 }
 
 // Archive returns the secrets as the files of a backup.
@@ -47,7 +49,7 @@ func (s *Secrets) Archive() []templates.File {
 func SecretFiles(ctx context.Context, k *Kit, ih inventory.Host) (host.Host, []host.File, error) {
 	h, err := k.Host(ih.Name)
 	if err != nil || !k.Cluster.IsAdopted() {
-		return h, hostfiles.FromTemplates(k.Secrets.Archive()), err
+		return h, k.Secrets.withoutOwnKeys(ih.Name, hostfiles.FromTemplates(k.Secrets.Archive())), err
 	}
 	files := append(k.Secrets.CA.Files(), k.Secrets.Carried...)
 	var paths []string
@@ -119,6 +121,7 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 		} else if err := RequireSameSecrets(at, ih.Name, found, s); err != nil {
 			return nil, err
 		}
+		found.noteOwnKeys(ih.Name, s)
 	}
 	if k.BackupSecrets != nil { // generate nothing: only the backup's own keys can decrypt its data
 		if found != nil {
@@ -152,7 +155,7 @@ func secretsByMaster(ctx context.Context, k *Kit) (map[string]*Secrets, error) {
 }
 
 // RequireSameSecrets refuses to choose between different secrets. Overwriting either would make
-// some data unreadable.
+// some data unreadable. Masters that a rotation has left one step apart count as the same.
 func RequireSameSecrets(one, other string, a, b *Secrets) error {
 	switch {
 	case a.CA.Fingerprint() != b.CA.Fingerprint():
@@ -161,14 +164,14 @@ func RequireSameSecrets(one, other string, a, b *Secrets) error {
 			Why:  "one of them belongs to another cluster, or its keys were changed by hand",
 			Run:  "put the cluster's own files into " + kubehost.PKIDir + " on both, then apply again; after an interrupted rotation: ha-install certs rotate-ca --finish INVENTORY",
 		}
-	case !bytes.Equal(a.Encryption, b.Encryption):
+	case !bytes.Equal(a.Encryption, b.Encryption) && !encryptionStepApart(a, b):
 		return &failure.ConflictError{
 			What: fmt.Sprintf("%s and %s encrypt Secrets with different keys", one, other),
 			Why:  "neither can read what the other writes, and ha-install overwrites neither",
 			Run:  "make the file that --encryption-provider-config names identical on all masters, keeping every key: a Secret is unreadable without its key",
 		}
 	}
-	return nil
+	return requireSameTokenKeys(one, other, a, b)
 }
 
 // checkGivenCA rejects a CA set in the inventory that differs from the one in use. apply

@@ -168,15 +168,15 @@ func (s *CASet) CAPEM() []byte { return bytes.Clone(s.files[CACert]) }
 func (s *CASet) EtcdCAPEM() []byte { return bytes.Clone(s.files[EtcdCACert]) }
 
 // Fingerprint identifies the set and is not secret. It is the SHA-256, in lower-case
-// hex, of the public keys of the three CAs and of the service accounts.
+// hex, of the public keys of the three CAs and of the service accounts' first key.
 func (s CASet) Fingerprint() string {
 	sum := sha256.New()
 	for _, a := range s.authorities() {
 		sum.Write(a.cert.RawSubjectPublicKeyInfo)
 	}
 	// Hash the key, not the file: one key has many PEM encodings.
-	block, _ := pem.Decode(s.files[SAPub])
-	sum.Write(block.Bytes)
+	first, _ := firstSAKey(s.files[SAPub])
+	sum.Write(first)
 	return hex.EncodeToString(sum.Sum(nil))
 }
 

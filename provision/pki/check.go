@@ -200,6 +200,9 @@ func checkServiceAccount(files map[string][]byte) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", SAKey, err)
 	}
+	if acceptsAfterRotation(files[SAPub], key.Public()) {
+		return nil
+	}
 	// keyutil would also take a certificate here; kubeadm writes one public key.
 	block, _ := pem.Decode(files[SAPub])
 	if block == nil {

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/restore/internal/atrest"
@@ -27,9 +29,10 @@ import (
 
 // storage is how a master's API server reads etcd.
 type storage struct {
-	prefix  string
-	keyFile string // on the host; "" without encryption
-	keys    atrest.Keys
+	prefix   string
+	keyFile  string // on the host; "" without encryption
+	keys     atrest.Keys
+	document []byte // of keyFile
 }
 
 // checkAgainstCluster compares what is in the snapshot with the masters and the Nodes. It joins one
@@ -104,9 +107,8 @@ func storageOf(ctx context.Context, c *inventory.Cluster, h host.Reader) (s stor
 	if s.keyFile == "" {
 		return s, nil
 	}
-	document, err := h.ReadFile(ctx, s.keyFile)
-	if err == nil {
-		s.keys, err = atrest.Parse(document)
+	if s.document, err = h.ReadFile(ctx, s.keyFile); err == nil {
+		s.keys, err = atrest.Parse(s.document)
 	}
 	if err != nil {
 		return s, fmt.Errorf("%s: %w\nrun: copy that file from another master; the API server cannot start without it", s.keyFile, err)
@@ -150,8 +152,18 @@ func prefixOf(c *inventory.Cluster) string {
 // it, even for a backup without keys. The backup's own key counts only if there are none.
 func (r *InPlace) checkKeys(ctx context.Context, masters map[string]storage, secrets map[string][]byte) error {
 	var own *atrest.Keys
+	needed := keysNeeded(secrets)
 	if len(secrets) == 0 {
-		own = r.backupKeys()
+		document := r.backupEncryption()
+		if keys, err := atrest.Parse(document); err == nil && document != nil {
+			own = &keys
+		}
+		if ring, err := keyring.ParseSecrets(document); err == nil {
+			needed = []string{ring.Current.ID}
+		}
+	}
+	if err := r.findFormerKeys(ctx, masters, needed); err != nil {
+		return err
 	}
 	var refused []string
 	why := "none of their keys is the backup's"
@@ -163,7 +175,7 @@ func (r *InPlace) checkKeys(ctx context.Context, masters map[string]storage, sec
 			}
 		}
 		if unreadable > 0 {
-			refused, why = append(refused, name), fmt.Sprintf("their keys do not decrypt %d of its %d Secrets", unreadable, len(secrets))
+			refused, why = append(refused, name), fmt.Sprintf("their keys do not decrypt %d of its %d Secrets (%s)", unreadable, len(secrets), cmp.Or(strings.Join(needed, ", "), "not encrypted"))
 		} else if own != nil {
 			same, err := keys.Reads(ctx, *own)
 			if err != nil {
@@ -180,17 +192,10 @@ func (r *InPlace) checkKeys(ctx context.Context, masters map[string]storage, sec
 	return r.otherKeyError(refused, why, masters[refused[0]].keyFile)
 }
 
-// backupKeys returns the backup's own keys, or nil if it has none that this run can open.
-func (r *InPlace) backupKeys() *atrest.Keys {
-	files, err := backup.OpenKeys(filepath.Join(r.Source.Dir, backup.KeysFile), slices.Concat(r.Openers, r.Expected.Openers))
-	if err != nil {
-		return nil
-	}
-	keys, err := atrest.Parse(files[templates.EncryptionConfigPath])
-	if err != nil {
-		return nil
-	}
-	return &keys
+// backupEncryption returns the backup's own encryption file, or nil if it has none that this run can open.
+func (r *InPlace) backupEncryption() []byte {
+	files, _ := backup.OpenKeys(filepath.Join(r.Source.Dir, backup.KeysFile), slices.Concat(r.Openers, r.Expected.Openers))
+	return files[templates.EncryptionConfigPath]
 }
 
 func (r *InPlace) otherKeyError(masters []string, why, keyFile string) error {
@@ -205,6 +210,9 @@ func (r *InPlace) otherKeyError(masters []string, why, keyFile string) error {
 	} else if r.Source.Manifest.Keys != nil {
 		e.Run += fmt.Sprintf(". This prints them: age --decrypt --identity KEY %s | tar -xO %s",
 			filepath.Join(r.Source.Dir, backup.KeysFile), strings.TrimPrefix(templates.EncryptionConfigPath, "/"))
+		if len(r.Openers)+len(r.Expected.Openers) == 0 {
+			e.Run = "if ha-install has replaced that key, add --identity or --passphrase-file, so that it comes from the backup. Otherwise, " + e.Run
+		}
 	}
 	return e
 }

@@ -42,6 +42,8 @@ type InPlace struct {
 
 	unlisted     unlisted.Nodes // before the restore
 	nodesUnknown bool           // no API server could list them
+	// withFormerKeys are the encryption files of the masters that lack the backup's key.
+	withFormerKeys map[string][]byte
 }
 
 // newInPlace verifies the backup and narrows the session to the reachable hosts.
@@ -146,6 +148,9 @@ func (r *InPlace) summary() string {
 	}
 	for _, name := range r.Skipped {
 		b.WriteString("\nwarning  " + name + " cannot be reached and is left out")
+	}
+	if len(r.withFormerKeys) > 0 {
+		b.WriteString("\nkey      the backup's Secrets need a former key, which the API servers will accept again")
 	}
 	fmt.Fprintf(&b, "\noutage   no API server runs on any master during the restore; pods keep running")
 	return b.String()

@@ -105,6 +105,9 @@ func (r *InPlace) report() phase.Phase {
 		if r.nodesUnknown {
 			b.WriteString("\nwarning   " + unknownNodes)
 		}
+		if len(r.withFormerKeys) > 0 {
+			b.WriteString("\nnext      " + retireAgain + ": the restored Secrets are encrypted with a former key")
+		}
 		if r.fromOtherVersion() {
 			b.WriteString("\nnext      ha-install upgrade INVENTORY: CoreDNS, kube-proxy and kubeadm's ConfigMaps have the backup's version")
 		}

@@ -50,6 +50,7 @@ func (r *InPlace) Stages() []phase.Stage {
 	}
 	return slices.Concat([]phase.Stage{
 		phase.One(r.backupCurrentData()),
+	}, r.addFormerKeys(), []phase.Stage{
 		phase.InParallel(masters, r.RecordStart),
 		phase.InParallel(masters, r.Push),
 		phase.InParallel(masters, r.Unpack),

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -86,7 +87,10 @@ func (r *rotation) keepOldFiles(ih inventory.Host) phase.Phase {
 // installCAs gives a master the new set. Its API server reloads it, and rejects the old CA's
 // clients from then on.
 func (r *rotation) installCAs(ih inventory.Host) phase.Phase {
-	files := hostfiles.FromTemplates(r.cas.Next.Files())
+	// The service accounts' key may have been replaced since the first run.
+	files := slices.DeleteFunc(hostfiles.FromTemplates(r.cas.Next.Files()), func(f host.File) bool {
+		return f.Path == keyring.SigningPath || f.Path == keyring.PublicPath
+	})
 	return r.on(ih, "certificates", hostStep{
 		done: func(ctx context.Context, h host.Host) (bool, error) {
 			differing, err := hostfiles.Differing(ctx, h, files)

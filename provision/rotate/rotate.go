@@ -1,6 +1,8 @@
 // Package rotate replaces the CAs of a running cluster, in two runs. The first has the new CAs issue
 // all certificates; pki.Rotation says why either CA verifies them. The hosts keep the old CA set, so
 // every other verb works meanwhile. The second run installs the new set.
+//
+// It also replaces the key for Secrets and the key for service accounts; see keyRotation.
 package rotate
 
 import (

@@ -198,7 +198,7 @@ func TestEveryHostTrustsEveryCertificateAtEveryMoment(t *testing.T) {
 		mustRun(t, w, finish)
 		verified := map[string]bool{}
 		for i, moment := range moments {
-			if text := distrust(moment.World(t, cluster), verified); text != "" {
+			if text := distrust(moment.Still(), verified); text != "" {
 				t.Fatalf("at moment %d: %s", i, text)
 			}
 		}

@@ -62,13 +62,14 @@ func FormerCAs(ctx context.Context, s *session.Session) (all []string) {
 	return all
 }
 
-// Encryption returns the masters' encryption-at-rest configuration, or nil if they cannot tell.
+// Encryption returns the masters' encryption-at-rest configuration, with the keys that they keep for
+// older backups, or nil if they cannot tell.
 func Encryption(ctx context.Context, s *session.Session) []byte {
 	secrets, err := overSSH{s}.CommonSecrets(ctx)
 	if err != nil {
 		return nil
 	}
-	return secrets.Encryption
+	return withRetiredKeys(ctx, s, secrets.Encryption)
 }
 
 func (s overSSH) CommonSecrets(ctx context.Context) (*node.Secrets, error) {

@@ -61,6 +61,7 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 		c.checks.Go(func() { st.Scheduler = c.logs.state(c.ih, kube.SchedulerReadyz(ctx, h)) })
 		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
 		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
+		c.keys(ctx, h)
 		c.check("whether a restore is unfinished", func() (err error) { st.note, err = state.ReadRestoreNote(ctx, h); return err })
 	}
 	c.renewal(ctx, h)

@@ -255,6 +255,7 @@ func (c *evaluation) pendingDecisions() {
 	if all.rotation {
 		c.warnings = append(c.warnings, "the CAs are being replaced; when all clients are ready, run ha-install certs rotate-ca --finish INVENTORY")
 	}
+	c.rotatingKeys()
 }
 
 func (c *evaluation) endpoint(masters int) {

@@ -146,6 +146,7 @@ type HostStatus struct {
 	pending pendingDecisions
 
 	apiServerAge time.Duration
+	rotating     rotatingKeys
 
 	upgrading bool
 	outdated  []string          // sentences about processes that have not read their files

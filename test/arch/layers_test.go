@@ -38,7 +38,7 @@ var layers = []string{
 	// Leaves, which know nothing of sessions.
 	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
 	"firewall hostfacts linkprobe provision/internal/kubeletflags provision/internal/helm",
-	"backup hostfiles sshhost provision/internal/staticpod",
+	"backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
 	"layout system sshconn",
 	"kubehost provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
 	"host etcd kube provision/internal/dependents provision/internal/drift provision/restore/internal/atrest",

@@ -102,6 +102,12 @@ func suites() map[string][]part {
 			{"changed settings", settings},
 			{"JWT login", jwtLogin},
 		},
+		"keys": {
+			fresh,
+			{"a new key for Secrets", rotateEncryptionKey},
+			{"a new key for service accounts", rotateServiceAccountKey},
+			{"new hosts in the middle of a rotation", keysOnNewHosts},
+		},
 		"failures": {
 			fresh,
 			{"etcd NOSPACE", etcdNoSpace},

@@ -122,6 +122,7 @@ func tenantsThroughEveryVerb(t *testing.T) {
 	l.use(t, kubeconfigOf(t, path))
 	restartTenants(t)
 	l.survives(t, "certs rotate-ca --finish", "certs", "rotate-ca", "--finish", path)
+	l.survivesNewKeys(t, path)
 
 	made := backedUp(t, ha(t, "backup", "create", "-o", "json", "--directory", store, path))
 	l.survives(t, "restore", "restore", "--confirm", clusterName, "--backup-directory", store, "--from", made.Path, path)

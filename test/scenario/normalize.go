@@ -18,6 +18,8 @@ func Placeholder(p string) string {
 		return "a kubeconfig"
 	case strings.HasPrefix(p, certs.KubeletDir):
 		return "a kubelet's certificate"
+	case strings.HasPrefix(p, "/var/lib/kubelet/pods/"):
+		return "a pod's token"
 	case strings.HasPrefix(p, layout.EtcdMemberDir):
 		return "a member's data"
 	case p == layout.RestoreFile:

@@ -301,6 +301,7 @@ func (h *Host) start(argv []string, unit string) error {
 	u.peers, u.router = peersIn(string(h.Files["/etc/keepalived/keepalived.conf"].Content))
 	if unit == "kubelet.service" {
 		h.startPods()
+		h.renewTokens()
 	}
 	return nil
 }
@@ -399,6 +400,12 @@ func (h *Host) query(argv []string) ([]byte, error) {
 		return h.askHAProxy(argv)
 	case argv[0] == "perl" && len(argv) == 7:
 		return h.hear(argv)
+	case argv[0] == "awk" && strings.HasPrefix(argv[1], `BEGIN { RS = "."; `):
+		return h.tokenHeaders(argv[2:]), nil
+	case argv[0] == templates.BackupProgram && argv[1] == "help":
+		if strings.Contains(string(h.Files[argv[0]].Content), "an older release") {
+			return nil, h.failure(argv, 64, "unknown command")
+		}
 	case argv[0] == "find" && argv[1] == stepsDir:
 		return h.findSteps(argv)
 	default:

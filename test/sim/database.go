@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -103,19 +104,21 @@ func (h *Host) stored() []snapdb.Object {
 	for _, name := range w.API.Names("secrets") {
 		namespace, own, _ := strings.Cut(name, "/")
 		store("/secrets/"+name, w.API.Get("secrets", namespace, own), &corev1.Secret{})
-		all[len(all)-1].Value = h.seal(all[len(all)-1].Value)
+		all[len(all)-1].Value = h.seal(all[len(all)-1].Value, w.EncryptedWith(name))
 	}
 	return all
 }
 
-// seal encrypts a Secret with the key that ha-install made. It knows no other configuration.
-func (h *Host) seal(plain []byte) []byte {
-	_, rest, _ := strings.Cut(string(h.Files[templates.EncryptionConfigPath].Content), "secret: ")
-	encoded, _, _ := strings.Cut(rest, "\n")
-	key, err := base64.StdEncoding.DecodeString(encoded)
+// seal encrypts a Secret with one of the keys that ha-install made. It knows no other configuration.
+func (h *Host) seal(plain []byte, name string) []byte {
+	names, secrets := h.EncryptionKeys()
+	if !slices.Contains(names, name) {
+		return plain
+	}
+	key, err := base64.StdEncoding.DecodeString(secrets[slices.Index(names, name)])
 	if err != nil || len(key) != templates.EncryptionKeySize {
 		return plain
 	}
 	var nonce [24]byte
-	return secretbox.Seal(append([]byte("k8s:enc:secretbox:v1:key1:"), nonce[:]...), plain, &nonce, (*[32]byte)(key))
+	return secretbox.Seal(append([]byte("k8s:enc:secretbox:v1:"+name+":"), nonce[:]...), plain, &nonce, (*[32]byte)(key))
 }

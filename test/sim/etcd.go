@@ -40,6 +40,8 @@ type etcdState struct {
 
 	compacted int64 // up to this revision
 	space     space
+
+	encryptedWith map[string]string // by Secret, unless it is the install's key
 }
 
 // Leases counts the leases that etcd has granted. Each write probe grants one.
@@ -56,6 +58,7 @@ func (e etcdState) clone() etcdState {
 		members[i] = &now
 	}
 	e.members, e.space, e.made = members, e.space.clone(), maps.Clone(e.made)
+	e.encryptedWith = maps.Clone(e.encryptedWith)
 	return e
 }
 
@@ -373,7 +376,10 @@ func (s *etcdServer) MoveLeader(ctx context.Context, q *pb.MoveLeaderRequest) (r
 }
 
 func (s *etcdServer) Range(ctx context.Context, q *pb.RangeRequest) (r *pb.RangeResponse, err error) {
-	err = s.with(ctx, "read", false, !q.Serializable, func(head *pb.ResponseHeader, _ *member) error { r = &pb.RangeResponse{Header: head}; return nil })
+	err = s.with(ctx, "read", false, !q.Serializable, func(head *pb.ResponseHeader, _ *member) error {
+		r = &pb.RangeResponse{Header: head, Kvs: s.h.secretsBetween(q.Key, q.RangeEnd)}
+		return nil
+	})
 	return r, err
 }
 

@@ -60,8 +60,11 @@ func (h *Host) ControlPlane(config string) error {
 		"kube-apiserver": of.APIServer.ControlPlaneComponent, "kube-controller-manager": of.ControllerManager, "kube-scheduler": of.Scheduler,
 	} {
 		command := []string{component}
-		if component == "kube-controller-manager" {
-			command = append(command, rootCAFlag+pkiDir+"/ca.crt")
+		switch component {
+		case "kube-apiserver":
+			command = append(command, "--service-account-key-file="+pkiDir+"/sa.pub", "--service-account-signing-key-file="+pkiDir+"/sa.key")
+		case "kube-controller-manager":
+			command = append(command, "--service-account-private-key-file="+pkiDir+"/sa.key", rootCAFlag+pkiDir+"/ca.crt")
 		}
 		for _, arg := range extra.ExtraArgs {
 			command = append(command, "--"+arg.Name+"="+arg.Value)

@@ -146,7 +146,7 @@ func (h *Host) answer(w http.ResponseWriter, r *http.Request) error {
 		if name, node := strings.CutPrefix(r.URL.Path, "/api/v1/nodes/"); node && r.Method == http.MethodDelete {
 			h.w.inspectDeletion(name)
 		}
-		h.w.API.ServeHTTP(w, r)
+		h.serveAPI(w, r)
 		if r.URL.Path == "/metrics" {
 			h.authenticationMetric(w)
 		}

@@ -1,0 +1,92 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+const (
+	// keysPerPage and keysPerComparison bound the values that etcd loads for one request.
+	keysPerPage, keysPerComparison = 500, 100
+	rangeTimeout                   = 30 * time.Second
+)
+
+// Keys returns the keys that start with directory, in order.
+func (m *Members) Keys(ctx context.Context, directory string) (keys []string, _ error) {
+	c, _, err := m.quorate(ctx, 0, nil)
+	if err == nil {
+		keys, err = c.keys(ctx, directory)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("etcd: list %s: %w", directory, err)
+	}
+	return keys, nil
+}
+
+func (c *conn) keys(ctx context.Context, directory string) (keys []string, _ error) {
+	for from := directory; ; from = keys[len(keys)-1] + "\x00" {
+		ctx, cancel := timing.WithTimeout(ctx, rangeTimeout, timing.CallTrips)
+		page, err := c.Get(ctx, from, clientv3.WithRange(clientv3.GetPrefixRangeEnd(directory)), clientv3.WithKeysOnly(), clientv3.WithLimit(keysPerPage))
+		cancel()
+		if err != nil {
+			return nil, err
+		}
+		for _, kv := range page.Kvs {
+			keys = append(keys, string(kv.Key))
+		}
+		if !page.More {
+			return keys, nil
+		}
+	}
+}
+
+// KeysWithOtherValues returns the keys below directory whose values are not prefix and something more.
+// etcd does the comparing, so no value crosses the link.
+func (m *Members) KeysWithOtherValues(ctx context.Context, directory, prefix string) (keys []string, _ error) {
+	c, _, err := m.quorate(ctx, 0, nil)
+	if err == nil {
+		keys, err = c.keys(ctx, directory)
+	}
+	for _, size := range []int{keysPerComparison, 1} {
+		if err == nil {
+			keys, err = c.suspects(ctx, slices.Collect(slices.Chunk(keys, size)), prefix)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("etcd: compare the values below %s: %w", directory, err)
+	}
+	return keys, nil
+}
+
+// suspects returns the keys of each run that spans a value without the prefix.
+func (c *conn) suspects(ctx context.Context, runs [][]string, prefix string) ([]string, error) {
+	group, ctx := errgroup.WithContext(ctx)
+	if group.SetLimit(8); timing.LinkOf(ctx).Far() {
+		group.SetLimit(128)
+	}
+	for i, run := range runs {
+		group.Go(func() error {
+			ctx, cancel := timing.WithTimeout(ctx, rangeTimeout, timing.CallTrips)
+			defer cancel()
+			from, to := run[0], run[len(run)-1]+"\x00"
+			answer, err := c.Txn(ctx).If(
+				clientv3.Compare(clientv3.Value(from), ">", prefix).WithRange(to),
+				clientv3.Compare(clientv3.Value(from), "<", clientv3.GetPrefixRangeEnd(prefix)).WithRange(to),
+			).Else(clientv3.OpGet(from, clientv3.WithRange(to), clientv3.WithCountOnly())).Commit()
+			// The comparisons also fail if all these keys have been deleted since.
+			if err == nil && (answer.Succeeded || answer.Responses[0].GetResponseRange().Count == 0) {
+				runs[i] = nil
+			}
+			return err
+		})
+	}
+	err := group.Wait()
+	return slices.Concat(runs...), err
+}

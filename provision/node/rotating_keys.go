@@ -1,0 +1,51 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/keyring"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// encryptionStepApart reports whether a rotation of the key for Secrets has reached only one of two masters.
+func encryptionStepApart(a, b *Secrets) bool {
+	one, err := keyring.ParseSecrets(a.Encryption)
+	other, otherErr := keyring.ParseSecrets(b.Encryption)
+	return err == nil && otherErr == nil && keyring.StepApart(one, other)
+}
+
+// tokenKeys returns the rings of two masters. Their CA sets are valid, so neither fails.
+func tokenKeys(a, b *Secrets) (one, other keyring.Ring) {
+	one, _ = keyring.TokensOf(a.CA)
+	other, _ = keyring.TokensOf(b.CA)
+	return one, other
+}
+
+// requireSameTokenKeys is needed because a set's fingerprint outlasts the service accounts' key.
+func requireSameTokenKeys(one, other string, a, b *Secrets) error {
+	if x, y := tokenKeys(a, b); x.Equal(y) || keyring.Compatible(x, y) {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: fmt.Sprintf("%s and %s sign the tokens of service accounts with different keys", one, other),
+		Why:  "one of them has missed a rotation of that key, and ha-install overwrites neither",
+		Run:  "copy " + keyring.SigningPath + " and " + keyring.PublicPath + " from the master with the newer key to the other, and restart that one",
+	}
+}
+
+// noteOwnKeys records that a master's keys differ from s in the middle of a rotation.
+func (s *Secrets) noteOwnKeys(master string, own *Secrets) {
+	if encryptionStepApart(s, own) || keyring.StepApart(tokenKeys(s, own)) {
+		s.ownKeys = append(s.ownKeys, master)
+	}
+}
+
+// withoutOwnKeys leaves such a master's keys to the rotation, which restarts it when it changes them.
+func (s *Secrets) withoutOwnKeys(master string, files []host.File) []host.File {
+	return slices.DeleteFunc(files, func(f host.File) bool {
+		return slices.Contains(s.ownKeys, master) && slices.Contains([]string{templates.EncryptionConfigPath, keyring.SigningPath, keyring.PublicPath}, f.Path)
+	})
+}
