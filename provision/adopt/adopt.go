@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
@@ -76,10 +78,36 @@ func (a *adoption) begin(ctx context.Context) (err error) {
 		return err
 	}
 	software, err := inputs.Software(ctx, a.Session)
-	if a.Bundle = software; software != nil {
-		a.Defer(func() { _ = software.Close() }) // it was only read
+	if a.Bundle = software; software == nil {
+		return err
 	}
-	return err
+	a.Defer(func() { _ = software.Close() }) // it was only read
+	return a.requireArchitectures(ctx)
+}
+
+// requireArchitectures refuses a bundle whose tools a master cannot run. That would otherwise show
+// only in a restore, because an adoption has no preflight.
+func (a *adoption) requireArchitectures(ctx context.Context) error {
+	has, lacking := a.Bundle.Architectures(), map[string][]string{} // masters, by what uname calls them
+	for _, ih := range a.unmarked(inventory.RoleControlPlane) {
+		p, err := a.Platform(ctx, ih.Name)
+		if err != nil {
+			return failure.OnHost(ih.Name, err)
+		}
+		if arch, _ := bundle.ParseArch(p.Machine); !slices.Contains(has, arch) {
+			lacking[p.Machine] = append(lacking[p.Machine], ih.Name)
+		}
+	}
+	var all []error
+	for _, machine := range slices.Sorted(maps.Keys(lacking)) {
+		arch, err := bundle.ParseArch(machine)
+		run := "ha-install bundle create --arch " + strings.Join(has, ",") + "," + arch
+		if err != nil {
+			arch, run = machine, "install etcdctl and etcdutl yourself, and set spec.software.source: installed"
+		}
+		all = append(all, refusal(strings.Join(lacking[machine], ", ")+": the bundle has no software for "+arch, "a master gets etcd's tools from it", run))
+	}
+	return phase.Join(all...)
 }
 
 func (a *adoption) ready() phase.Phase {
