@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
@@ -99,11 +100,14 @@ func runningCAFingerprint(ctx context.Context, s *session.Session) string {
 // Preflight is the first phase. It reports the findings of all hosts before any change.
 func Preflight(k *Kit) phase.Phase { return PreflightWith(k, preflight.Options{Balancers: true}) }
 
+// preflightTimeout outlasts the limits of preflight's own questions, whose errors name the host.
+const preflightTimeout = 3 * time.Minute
+
 // PreflightWith is Preflight with the caller's options.
 func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
 	options.LeftBehind = inventory.HostNames(k.LeftBehind())
 	return phase.Phase{
-		Name: "preflight",
+		Name: "preflight", GateTimeout: preflightTimeout,
 		Gate: []phase.Check{{Name: "preflight", Run: func(ctx context.Context) error {
 			options := options
 			options.Unfinished = unfinishedHosts(k)

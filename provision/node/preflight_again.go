@@ -37,7 +37,7 @@ func PreflightAgain(k *Kit) []phase.Stage {
 		return nil
 	}
 	return []phase.Stage{phase.One(phase.Phase{
-		Name: "preflight-again",
+		Name: "preflight-again", GateTimeout: preflightTimeout,
 		Gate: []phase.Check{{Name: "preflight, with the new packages", Run: func(ctx context.Context) error {
 			if k.Planning() || !lastPreflight(k).NeedsPackages() {
 				return nil

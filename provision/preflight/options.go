@@ -48,5 +48,6 @@ type Options struct {
 	PackagesInstalled bool
 }
 
-// factsTimeout is for a host that hangs with its connection open.
-const factsTimeout = 20 * time.Second
+// factsTimeout is for a host that hangs with its connection open. A slow host needs much of it,
+// because apply has it hash its programs at the same time.
+const factsTimeout = time.Minute
