@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -18,7 +19,8 @@ import (
 	"github.com/ha-install/ha-install/provision/signature"
 )
 
-// Architectures all get the same bytes. Only tests that run nothing use two.
+// Architectures all get the same bytes, so only tests that run nothing name two. What was
+// published for other architectures stays, in the same sums and indexes.
 type Architectures []string
 
 // Kubernetes publishes programs as dl.k8s.io does, and advances the markers of stable releases.
@@ -49,21 +51,36 @@ func (m *Mirror) Kubernetes(version string, all Architectures, programs Files) e
 }
 
 // Containerd publishes the static archive and its attestation.
-func (m *Mirror) Containerd(version string, all Architectures, programs Files) (err error) {
-	files, sums, archive := Files{}, map[string]string{}, zip(Tar("bin/", programs))
+func (m *Mirror) Containerd(version string, all Architectures, programs Files) error {
+	dir := "github.com/containerd/containerd/releases/download/" + version
+	files, err := m.published(dir, "*.tar.gz")
+	if err != nil {
+		return err
+	}
+	sums, archive := map[string]string{}, zip(Tar("bin/", programs))
 	for _, arch := range all {
-		name := fmt.Sprintf("containerd-static-%s-linux-%s.tar.gz", version[1:], arch)
-		files[name], files[name+".sha256sum"], sums[name] = archive, namedSums(Files{name: archive}), sum(archive)
+		files[fmt.Sprintf("containerd-static-%s-linux-%s.tar.gz", version[1:], arch)] = archive
+	}
+	for name, content := range maps.Clone(files) {
+		files[name+".sha256sum"], sums[name] = namedSums(Files{name: content}), sum(content)
 	}
 	if files["containerd-"+version[1:]+"-attestation.intoto.jsonl"], err = m.signer.Attestation(sums, signature.Containerd(version)); err != nil {
 		return err
 	}
-	return m.Put("github.com/containerd/containerd/releases/download/"+version, files)
+	return m.Put(dir, files)
 }
 
-// Runc publishes the program and its clear-signed sums.
+// Runc publishes the program and its clear-signed sums. Without any architecture, the sums name no program.
 func (m *Mirror) Runc(version string, all Architectures, programs Files) error {
-	files := Files{"runc.tar.xz": []byte("sources")}
+	dir := "github.com/opencontainers/runc/releases/download/" + version
+	files, err := m.published(dir, "runc.*64")
+	if err != nil {
+		return err
+	}
+	if len(all) == 0 {
+		clear(files)
+	}
+	files["runc.tar.xz"] = []byte("sources")
 	for _, arch := range all {
 		files["runc."+arch] = programs["runc"]
 	}
@@ -72,7 +89,7 @@ func (m *Mirror) Runc(version string, all Architectures, programs Files) error {
 		return err
 	}
 	files["runc.sha256sum"] = signed
-	return m.Put("github.com/opencontainers/runc/releases/download/"+version, files)
+	return m.Put(dir, files)
 }
 
 // CNIPlugins publishes their archive, which also holds documents.
@@ -89,35 +106,53 @@ func (m *Mirror) CNIPlugins(version string, all Architectures, programs Files) e
 
 // Etcd publishes its release archive.
 func (m *Mirror) Etcd(version string, all Architectures, programs Files) error {
-	files := Files{"etcd-" + version + "-windows-amd64.zip": []byte("for another system")}
+	dir := "github.com/etcd-io/etcd/releases/download/" + version
+	files, err := m.published(dir, "*.tar.gz")
+	if err != nil {
+		return err
+	}
+	files["etcd-"+version+"-windows-amd64.zip"] = []byte("for another system")
 	for _, arch := range all {
 		name := fmt.Sprintf("etcd-%s-linux-%s", version, arch)
 		files[name+".tar.gz"] = zip(Tar(name+"/", programs))
 	}
 	files["SHA256SUMS"] = namedSums(files)
-	return m.Put("github.com/etcd-io/etcd/releases/download/"+version, files)
+	return m.Put(dir, files)
 }
 
 // Suite publishes the main component of an apt suite. archive is upstream's URL, and index is
 // the text of Packages.
 func (m *Mirror) Suite(archive, suite string, all Architectures, index string, pool Files) error {
-	files, zipped := Files{}, zip([]byte(index))
-	maps.Copy(files, pool)
-	text := fmt.Appendf(nil, "Suite: %s\nCodename: %[1]s\nDate: %s\nArchitectures: %s\nComponents: main\nAcquire-By-Hash: yes\nSHA256:\n",
-		suite, time.Now().UTC().Format(time.RFC1123), strings.Join(all, " "))
+	_, dir, _ := strings.Cut(archive, "://")
+	indexes, err := m.published(dir+"/dists/"+suite, "main/binary-*/Packages.gz")
+	if err != nil {
+		return err
+	}
 	for _, arch := range all {
-		name := "main/binary-" + arch + "/Packages"
-		files["dists/"+suite+"/"+name+".gz"] = zipped
+		indexes["main/binary-"+arch+"/Packages.gz"] = zip([]byte(index))
+	}
+	var architectures []string
+	files, sums := Files{}, ""
+	maps.Copy(files, pool)
+	for _, name := range slices.Sorted(maps.Keys(indexes)) {
+		zipped := indexes[name]
+		plain, err := unzip(zipped)
+		if err != nil {
+			return fmt.Errorf("%s of %s: %w", name, suite, err)
+		}
+		architectures = append(architectures, strings.TrimPrefix(path.Dir(name), "main/binary-"))
+		files["dists/"+suite+"/"+name] = zipped
 		files["dists/"+suite+"/"+path.Dir(name)+"/by-hash/SHA256/"+sum(zipped)] = zipped
 		// As on Debian's servers, the plain index is listed but not served.
-		text = fmt.Appendf(text, " %s %d %s\n %s %d %[3]s.gz\n", sum([]byte(index)), len(index), name, sum(zipped), len(zipped))
+		sums += fmt.Sprintf(" %s %d %s\n %s %d %[3]s.gz\n", sum(plain), len(plain), strings.TrimSuffix(name, ".gz"), sum(zipped), len(zipped))
 	}
+	text := fmt.Appendf(nil, "Suite: %s\nCodename: %[1]s\nDate: %s\nArchitectures: %s\nComponents: main\nAcquire-By-Hash: yes\nSHA256:\n%s",
+		suite, time.Now().UTC().Format(time.RFC1123), strings.Join(architectures, " "), sums)
 	signed, err := m.signer.ClearSign(text)
 	if err != nil {
 		return err
 	}
 	files["dists/"+suite+"/InRelease"] = signed
-	_, dir, _ := strings.Cut(archive, "://")
 	return m.Put(dir, files)
 }
 
@@ -175,4 +210,12 @@ func zip(content []byte) []byte {
 	_, _ = w.Write(content)
 	_ = w.Close()
 	return buf.Bytes()
+}
+
+func unzip(zipped []byte) ([]byte, error) {
+	r, err := gzip.NewReader(bytes.NewReader(zipped))
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(r)
 }

@@ -2,8 +2,11 @@ package mirror
 
 import (
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -60,9 +63,12 @@ func (m *Mirror) Image(img Image, all Architectures) error {
 		entry.Platform = &v1.Platform{OS: "linux", Architecture: arch}
 		index.Manifests = append(index.Manifests, entry)
 	}
-	digest := blobs.add(f.index, encode(index)).Digest
 	host, rest, _ := strings.Cut(img.Ref, "/")
 	repository, tag, _ := strings.Cut(rest, ":")
+	if err := m.keepOthers(&index, repository, tag); err != nil {
+		return err
+	}
+	digest := blobs.add(f.index, encode(index)).Digest
 	tags := Files{tag: []byte(digest.Hex)}
 	if host == "registry.k8s.io" {
 		signed, err := m.signImage(blobs, img.Ref, digest)
@@ -75,6 +81,27 @@ func (m *Mirror) Image(img Image, all Architectures) error {
 		return err
 	}
 	return m.put("tags/"+repository, tags)
+}
+
+// keepOthers adds to an index the architectures that only the tag's present index has.
+func (m *Mirror) keepOthers(index *v1.IndexManifest, repository, tag string) error {
+	digest, err := os.ReadFile(filepath.Join(m.dir, "tags", repository, tag))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	var present v1.IndexManifest
+	content, err := os.ReadFile(filepath.Join(m.dir, "blobs", string(digest)))
+	if err == nil {
+		err = json.Unmarshal(content, &present)
+	}
+	for _, entry := range present.Manifests {
+		if !slices.ContainsFunc(index.Manifests, func(d v1.Descriptor) bool { return d.Platform.Architecture == entry.Platform.Architecture }) {
+			index.Manifests = append(index.Manifests, entry)
+		}
+	}
+	return err
 }
 
 // signImage adds cosign's manifest to blobs.

@@ -5,6 +5,7 @@ package mirror
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -54,6 +55,18 @@ func (m *Mirror) put(dir string, files Files) error {
 
 // Put publishes files below upstream's URL without its scheme.
 func (m *Mirror) Put(dir string, files Files) error { return m.put("files/"+dir, files) }
+
+// published returns the files below dir whose names match a pattern.
+func (m *Mirror) published(dir, pattern string) (Files, error) {
+	tree, files := os.DirFS(filepath.Join(m.dir, "files", dir)), Files{}
+	names, err := fs.Glob(tree, pattern)
+	for _, name := range names {
+		if files[name], err = fs.ReadFile(tree, name); err != nil {
+			break
+		}
+	}
+	return files, err
+}
 
 func sum(content []byte) string {
 	digest := sha256.Sum256(content)
