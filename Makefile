@@ -127,7 +127,7 @@ SOFTWARE_upgrade-faults := -tested 2
 SOFTWARE_tenants := -tested 2
 SOFTWARE_far-verbs := -tested 2
 SOFTWARE_transfers := -tested 2
-SOFTWARE_machines := -tested 2
+SOFTWARE_machines := -tested 2 -arm64
 SOFTWARE_conformance := -conformance
 SOFTWARE_settings := -tested 3
 

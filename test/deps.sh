@@ -79,7 +79,15 @@ of_lab() {
 	need vagrant-lxc /usr/share/rubygems-integration/all/gems/vagrant-lxc-1.4.3
 	need mmdebstrap /usr/bin/mmdebstrap
 }
-of_machines() { need qemu-system-x86 /usr/bin/qemu-system-x86_64; need fdisk /usr/sbin/sfdisk; need e2fsprogs /usr/sbin/mke2fs; }
+of_machines() {
+	need qemu-system-x86 /usr/bin/qemu-system-x86_64
+	need fdisk /usr/sbin/sfdisk
+	need e2fsprogs /usr/sbin/mke2fs
+	need qemu-system-arm /usr/bin/qemu-system-aarch64
+	# For runc on arm64.
+	need gcc-aarch64-linux-gnu /usr/bin/aarch64-linux-gnu-gcc
+	need libc6-dev-arm64-cross /usr/aarch64-linux-gnu/lib/libc.a
+}
 # Only the tests of the report's page need a browser, and not every
 # distribution has this one.
 of_browser() { need chromium /usr/bin/chromium; }

@@ -45,6 +45,9 @@ const (
 	TenantDatabase = "database.yaml"
 )
 
+// ARM64Dir, in the cache, holds in mirror a copy of the lab's mirror that also serves an arm64 worker.
+const ARM64Dir = "arm64"
+
 // MirrorDir holds what test/software has published.
 func (l *Lab) MirrorDir() string { return filepath.Join(l.Cache, "mirror") }
 

@@ -23,6 +23,7 @@ import (
 type Machine struct {
 	Host
 	SELinux bool `json:"selinux"` // enforcing, under Debian's policy
+	ARM64   bool `json:"arm64"`   // instead of amd64, and from a plainer disk
 }
 
 // MachineBootLimit is how long a machine may take from its start to a login.
@@ -57,7 +58,7 @@ func (l *Lab) StartMachine(ctx context.Context, log io.Writer, name string) (sto
 	if !found {
 		return nil, fmt.Errorf("lab: no machine %q in hosts.yaml", name)
 	}
-	disk, err := l.ensureDisk(ctx, log)
+	disk, err := l.ensureDisk(ctx, log, m)
 	if err != nil {
 		return nil, fmt.Errorf("lab: build the machines' disk: %w", err)
 	}
@@ -65,11 +66,11 @@ func (l *Lab) StartMachine(ctx context.Context, log io.Writer, name string) (sto
 	if err := errors.Join(os.MkdirAll(dir, 0o755), l.writeIdentity(ctx, m, filepath.Join(dir, "identity.tar"))); err != nil {
 		return nil, fmt.Errorf("lab: files of %s: %w", name, err)
 	}
-	arguments, err := m.emulatorArguments(disk, dir)
+	argv, err := m.emulatorCommand(disk, dir)
 	if err != nil {
 		return nil, err
 	}
-	emulator := exec.Command("qemu-system-x86_64", arguments...)
+	emulator := exec.Command(argv[0], argv[1:]...)
 	emulator.Env = append(os.Environ(), "TMPDIR="+dir) // for what the machine writes
 	emulator.Stderr = log
 	if stop, err = startBound(emulator); err != nil {
@@ -88,26 +89,30 @@ func (h Host) hardwareAddress(first byte) (net.HardwareAddr, error) {
 	return append(net.HardwareAddr{first, 0}, address.AsSlice()...), err
 }
 
-func (m Machine) emulatorArguments(disk, dir string) ([]string, error) {
+func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 	mac, err := m.hardwareAddress(0x02)
 	if err != nil {
 		return nil, fmt.Errorf("lab: hosts.yaml: %s: %w", m.Name, err)
 	}
-	kernel := "root=/dev/vda1 ro console=ttyS0 quiet"
+	board, kernel := []string{"qemu-system-x86_64", "-machine", "q35", "-cpu", "qemu64"}, "root=/dev/vda1 ro console=ttyS0 quiet"
+	if m.ARM64 { // later processors sign their pointers, which is slow to emulate
+		board = []string{"qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a53", "-smp", "2"}
+		kernel = "root=/dev/vda ro console=ttyAMA0 quiet mitigations=off"
+	}
 	if m.SELinux {
 		kernel += " security=selinux"
 	}
-	return []string{
-		"-nodefaults", "-display", "none", "-serial", "file:" + filepath.Join(dir, "console"),
-		"-machine", "q35", "-accel", "tcg", "-cpu", "qemu64", "-m", strconv.Itoa(m.Memory),
+	return append(board,
+		"-nodefaults", "-display", "none", "-serial", "file:"+filepath.Join(dir, "console"),
+		"-accel", "tcg", "-m", strconv.Itoa(m.Memory),
 		"-uuid", fmt.Sprintf("00000000-0000-4000-8000-%x", []byte(mac)),
 		"-kernel", filepath.Join(disk, "vmlinuz"), "-initrd", filepath.Join(disk, "initrd.img"), "-append", kernel,
-		"-drive", "if=virtio,format=raw,snapshot=on,file=" + filepath.Join(disk, "disk.raw"),
-		"-drive", "if=virtio,format=raw,readonly=on,file=" + filepath.Join(dir, "identity.tar"),
+		"-drive", "if=virtio,format=raw,snapshot=on,file="+filepath.Join(disk, "disk.raw"),
+		"-drive", "if=virtio,format=raw,readonly=on,file="+filepath.Join(dir, "identity.tar"),
 		"-device", "virtio-rng-pci",
-		"-netdev", "tap,id=lab,script=no,downscript=no,ifname=" + tapPrefix + m.Name,
-		"-device", "virtio-net-pci,netdev=lab,romfile=,mac=" + mac.String(),
-	}, nil
+		"-netdev", "tap,id=lab,script=no,downscript=no,ifname="+tapPrefix+m.Name,
+		"-device", "virtio-net-pci,netdev=lab,romfile=,mac="+mac.String(),
+	), nil
 }
 
 // startBound starts a process that cannot outlive this one.

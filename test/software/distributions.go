@@ -35,7 +35,11 @@ func (w *workshop) ownApt() (*apt, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newApt(filepath.Join(w.cache, "apt-"+codename), filepath.Join(w.cache, "debs"), w.say)
+	a, err := newApt(filepath.Join(w.cache, "apt-"+codename), filepath.Join(w.cache, "debs"), w.say)
+	if err == nil && w.native != nil {
+		a.options = []string{"-o", "APT::Architecture=" + w.arch, "-o", "APT::Architectures=" + w.arch}
+	}
+	return a, err
 }
 
 // aptOf uses a distribution's package sources, given as a codename or a file of apt sources. A

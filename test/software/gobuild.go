@@ -41,7 +41,11 @@ func (w *workshop) build(ctx context.Context, c component) (built, error) {
 		return built{}, err
 	}
 	defer os.RemoveAll(tmp)
-	if err := w.compile(ctx, c, tmp); err != nil {
+	compile := w.compile
+	if w.native != nil {
+		compile, c.says = w.compileForWorker, "" // the result cannot run here
+	}
+	if err := compile(ctx, c, tmp); err != nil {
 		return built{}, fmt.Errorf("%s: %w", c.name, err)
 	}
 	for from, to := range c.rename {
@@ -152,7 +156,7 @@ func (w *workshop) goCommand(ctx context.Context, c component, dir string, argum
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+w.arch, "GOWORK=off", "GOFLAGS=", "GOGC="+compilersMemory)
 	if c.cgoTags != "" {
-		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
+		cmd.Env = slices.Concat(cmd.Env, []string{"CGO_ENABLED=1"}, w.crossCompiler())
 	}
 	return cmd
 }

@@ -5,6 +5,7 @@
 //	go run ./test/software -k8s v1.37.1    any release that the module proxy has, or "newest"
 //	go run ./test/software -tested 2       the two newest tested releases
 //	go run ./test/software -distribution bookworm -distribution ./noble.sources
+//	go run ./test/software -arm64          also a second mirror, with the lab's release for an arm64 worker
 //	go run ./test/software -conformance    Kubernetes' test suite and its images; no bundle
 //	go run ./test/software -tenants        a PostgreSQL operator, its database and its storage; no bundle
 //	go run ./test/software COMMAND...      serve the mirror while a command runs; no bundle
@@ -35,6 +36,7 @@ func main() {
 	tested := flag.Int("tested", 1, "how many of the newest tested releases to add")
 	conformance := flag.Bool("conformance", false, "build only Kubernetes' conformance suite and its images, for the lab's release")
 	tenants := flag.Bool("tenants", false, "build only the manifests and images of the lab's tenants")
+	arm64 := flag.Bool("arm64", false, "also cross-compile what an arm64 worker runs of the lab's release, into a copy of the mirror")
 	flag.Parse()
 	for i := range min(*tested, len(inventory.TestedVersions)) {
 		versions = append(versions, inventory.TestedVersions[len(inventory.TestedVersions)-1-i])
@@ -50,6 +52,9 @@ func main() {
 		err = w.publishTenants(ctx, filepath.Join(w.cache, lab.TenantsDir))
 	default:
 		err = w.run(ctx, versions, distributions, flag.Args())
+		if err == nil && *arm64 {
+			err = w.publishForARM64(ctx, lab.DefaultVersion, distributions)
+		}
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "software:", err)

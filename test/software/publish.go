@@ -90,7 +90,7 @@ func (w *workshop) shared() []publication {
 // publishRelease builds Kubernetes, and then what its kubeadm asks for.
 func (w *workshop) publishRelease(ctx context.Context, version string) error {
 	kubernetes := publication{component: kubernetesComponent(version), files: w.mirror.Kubernetes}
-	b, err := w.build(ctx, kubernetes.component)
+	b, err := cmp.Or(w.native, w).build(ctx, kubernetes.component)
 	if err != nil {
 		return err
 	}

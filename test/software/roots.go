@@ -152,10 +152,10 @@ func layerOf(entries ...tar.Header) []byte {
 	return layer.Bytes()
 }
 
-// publishBusyBox makes the probe's base image from this machine's busybox-static.
+// publishBusyBox makes the probe's base image from busybox-static.
 func (w *workshop) publishBusyBox(ctx context.Context) error {
 	const file = "/bin/busybox"
-	program, err := os.ReadFile(file)
+	program, err := os.ReadFile(w.sysroot + file)
 	if err != nil {
 		return fmt.Errorf("%w; run make deps", err)
 	}

@@ -28,6 +28,10 @@ type workshop struct {
 	compiler sync.Mutex
 	mirror   *mirror.Mirror
 	iptables string // the tar of iptablesRoot
+
+	// Only a workshop that cross-compiles has these.
+	native  *workshop
+	sysroot string // holds the other architecture's BusyBox and C libraries
 }
 
 // openWorkshop finds the checkout and takes the cache's lock, so that two runs
