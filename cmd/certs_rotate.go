@@ -29,9 +29,10 @@ would be cut off. A worker that missed a rotation comes back with "ha-install ap
 The key of the service accounts stays, so their tokens remain valid. See also
 "certs rotate-service-account-key" and "certs rotate-encryption-key".
 
---from names a directory with your own new CAs: ca, etcd/ca and front-proxy-ca, each as
-.crt and .key. ca.crt must be one self-signed certificate. Each old CA signs its
-successor, so it must not have expired, nor have a path length of 0.
+--from names a directory with your own new CAs: ca, and both or neither of etcd/ca and
+front-proxy-ca, each as .crt and .key. A CA may be an intermediate, with its chain.
+Each old CA signs its successor, so it must not have expired, nor be a root with a
+path length of 0.
 
 A failure stops the run before the next master. Run the same command again to resume.`
 

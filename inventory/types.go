@@ -332,12 +332,12 @@ type SoftwareVersions struct {
 	CNIPlugins string `json:"cniPlugins,omitempty"`
 }
 
-// PKI lets the user bring CA files: all eight or none (cluster, front-proxy and
+// PKI lets the user bring CA files: the cluster's CA, or all eight (cluster, front-proxy and
 // etcd CA, each certificate and key; the service-account pair).
 type PKI struct {
-	// A directory that is laid out like /etc/kubernetes/pki. It needs all of ca.crt, ca.key, etcd/ca.crt,
-	// etcd/ca.key, front-proxy-ca.crt, front-proxy-ca.key, sa.key and sa.pub. The path is relative to the
-	// inventory. Default: apply generates these files.
+	// A directory that is laid out like /etc/kubernetes/pki. It needs ca.crt and ca.key, and all or none of
+	// etcd/ca.crt, etcd/ca.key, front-proxy-ca.crt, front-proxy-ca.key, sa.key and sa.pub. A CA may be an
+	// intermediate, with its chain. The path is relative to the inventory. Default: apply generates these files.
 	Directory string `json:"directory,omitempty"`
 }
 

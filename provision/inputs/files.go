@@ -87,9 +87,9 @@ func (f *fileCheck) ca() {
 		case !errors.As(err, &missing):
 			f.add(field, fmt.Errorf("%s: %w", dir, err), "")
 		case missing.None():
-			f.add(field, fmt.Errorf("%s: %w", dir, err), "want the eight files of "+kubehost.PKIDir+"; once the cluster is installed, the masters have them and you can remove this field")
+			f.add(field, fmt.Errorf("%s: %w", dir, err), "want ca.crt and ca.key, or the eight files of "+kubehost.PKIDir+"; once the cluster is installed, the masters have them and you can remove this field")
 		default: // a partial CA set is wrong, not absent
-			f.add(field, fmt.Errorf("%s: %s", dir, missing), "")
+			f.add(field, errors.New(dir+": "+missing.Error()), "ca.crt and ca.key alone will also do")
 		}
 	}
 }
@@ -137,8 +137,13 @@ func (f *fileCheck) keys(field string, files []string) {
 	}
 }
 
-// LoadProvidedCA loads the CA set of spec.pki.directory.
+// LoadProvidedCA loads the CA set of spec.pki.directory. If that has only the cluster's CA, it generates the rest.
 func LoadProvidedCA(s *session.Session) (*pki.CASet, error) {
+	return LoadProvidedCAWith(s, func() (*pki.CASet, error) { return pki.New(time.Now()) })
+}
+
+// LoadProvidedCAWith is LoadProvidedCA with another source of the rest.
+func LoadProvidedCAWith(s *session.Session, rest func() (*pki.CASet, error)) (*pki.CASet, error) {
 	dir := s.Path(s.Cluster.Spec.PKI.Directory)
-	return pki.Load(func(name string) ([]byte, error) { return usertext.ReadFile(path.Join(dir, name), usertext.PEM) }, time.Now())
+	return pki.LoadGiven(func(name string) ([]byte, error) { return usertext.ReadFile(path.Join(dir, name), usertext.PEM) }, rest, time.Now())
 }

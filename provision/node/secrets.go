@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -73,14 +74,16 @@ func EnsureSecrets(k *Kit) phase.Phase {
 		Local: true,
 		Done: func(ctx context.Context) (bool, error) {
 			found, err := findSecrets(ctx, k)
-			k.Secrets = found
+			if k.Secrets = found; found != nil {
+				tellTrustedIssuers(ctx, found.CA)
+			}
 			return found != nil, err
 		},
 		Do: func(ctx context.Context) error {
 			if k.InitStarted {
 				return fmt.Errorf("a master has etcd data, but no master has the cluster's CA set: restore %s on one of them first", kubehost.PKIDir)
 			}
-			ca, err := givenOrNewCA(k.Session)
+			ca, generated, err := givenOrNewCA(k.Session)
 			if err != nil {
 				return err
 			}
@@ -88,18 +91,30 @@ func EnsureSecrets(k *Kit) phase.Phase {
 			if err != nil {
 				return err
 			}
-			k.Secrets = &Secrets{CA: ca, Encryption: templates.EncryptionConfig(key), generated: k.Cluster.Spec.PKI.Directory == ""}
+			k.Secrets = &Secrets{CA: ca, Encryption: templates.EncryptionConfig(key), generated: generated}
 			return nil
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainSecrets(ctx, k) },
 	}
 }
 
-func givenOrNewCA(s *session.Session) (*pki.CASet, error) {
+// givenOrNewCA reports whether it has generated the set, or a part of it.
+func givenOrNewCA(s *session.Session) (ca *pki.CASet, generated bool, err error) {
+	generate := func() (*pki.CASet, error) { generated = true; return pki.New(time.Now()) }
 	if s.Cluster.Spec.PKI.Directory == "" {
-		return pki.New(time.Now())
+		ca, err = generate()
+	} else {
+		ca, err = inputs.LoadProvidedCAWith(s, generate)
 	}
-	return inputs.LoadProvidedCA(s)
+	return ca, generated, err
+}
+
+// tellTrustedIssuers warns of a set that an earlier release, or kubeadm, has installed with its chain.
+func tellTrustedIssuers(ctx context.Context, ca *pki.CASet) {
+	for _, name := range ca.TrustedIssuers() {
+		phase.Tell(ctx, path.Join(kubehost.PKIDir, name)+" also holds the issuer of its CA, so every other CA of that issuer can issue logins; "+
+			"to end that, run ha-install certs rotate-ca INVENTORY")
+	}
 }
 
 // findSecrets reads the CA set from the masters marked as this cluster's. It returns
@@ -180,7 +195,7 @@ func checkGivenCA(ctx context.Context, k *Kit, found *Secrets) error {
 	if found == nil || k.Cluster.Spec.PKI.Directory == "" {
 		return nil
 	}
-	given, err := inputs.LoadProvidedCA(k.Session)
+	given, err := inputs.LoadProvidedCAWith(k.Session, func() (*pki.CASet, error) { return found.CA, nil })
 	if err != nil {
 		return err
 	}
@@ -258,7 +273,9 @@ func PushSecrets(k *Kit, ih inventory.Host) phase.Phase {
 
 func explainSecrets(_ context.Context, k *Kit) ([]phase.Change, error) {
 	set := phase.Change{Kind: phase.ChangeSecret, Name: "CA set", New: true, Withheld: phase.WithheldGenerated}
-	if dir := k.Cluster.Spec.PKI.Directory; dir != "" {
+	if dir := k.Cluster.Spec.PKI.Directory; dir != "" && k.Secrets.generated {
+		set.Text = fmt.Sprintf("the cluster's CA is taken from %s, SHA-256 %.12x; the others are generated", dir, sha256.Sum256(k.Secrets.CA.CAPEM()))
+	} else if dir != "" {
 		set = phase.Change{
 			Kind: phase.ChangeSecret, Name: "CA set", New: true, Withheld: phase.WithheldSecret,
 			Text: fmt.Sprintf("taken from %s, fingerprint %.12s", dir, k.Secrets.CA.Fingerprint()),

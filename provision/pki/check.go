@@ -190,7 +190,7 @@ func checkSingleRoot(file []byte) error {
 	case len(certs) > 1:
 		return fmt.Errorf("it holds %d certificates, but the controller manager needs exactly one; use a self-signed CA", len(certs))
 	case !selfSigned(certs[0]):
-		return fmt.Errorf("it is an intermediate CA, issued by %q, but HAProxy needs a root to verify the API servers; use a self-signed CA", certs[0].Issuer.String())
+		return fmt.Errorf("it is an intermediate CA, issued by %q, but HAProxy needs a self-signed one to verify the API servers", certs[0].Issuer.String())
 	}
 	return nil
 }

@@ -38,21 +38,24 @@ type succession struct {
 	next        authority
 }
 
-// NewRotation makes new CAs for old. given, unless nil, reads the six files of the user's own.
+// NewRotation makes new CAs for old. given, unless nil, reads the user's own, as for LoadGiven:
+// the six files, or the two of the cluster's CA.
 func NewRotation(old *CASet, given func(name string) ([]byte, error), now time.Time) (*Rotation, error) {
 	files := map[string][]byte{SAKey: old.files[SAKey], SAPub: old.files[SAPub]}
-	if given == nil {
+	var own map[string][]byte
+	if given != nil {
+		var err error
+		if own, err = readGiven(given, slices.DeleteFunc(slices.Clone(Names), func(name string) bool { return has(files, name) })); err != nil {
+			return nil, err
+		}
+	}
+	if given == nil || onlyClusterCA(own) {
 		// OpenSSL confuses two CAs of one name if the old one has no key identifier.
 		if err := newAuthorities(files, now.UTC().Format("-20060102-150405"), now); err != nil {
 			return nil, err
 		}
 	}
-	next, err := Load(func(name string) ([]byte, error) {
-		if content, ok := files[name]; ok {
-			return content, nil
-		}
-		return given(name)
-	}, now)
+	next, err := Load(readerOf(over(files, own)), now)
 	var missing *MissingError
 	if errors.As(err, &missing) {
 		return nil, fmt.Errorf("the new CAs lack %s", strings.Join(missing.Missing, ", "))
@@ -129,6 +132,12 @@ func (r *Rotation) WithoutOld(bundle []byte) (rest []byte, had bool) {
 func (r *Rotation) TrustsNext(bundle []byte) bool {
 	all, _ := cert.ParseCertsPEM(bundle)
 	return slices.ContainsFunc(all, r.successions[0].next.cert.Equal)
+}
+
+// LeadsTo reports whether a user's ca.crt is that of the cluster's new CA.
+func (r *Rotation) LeadsTo(given []byte) bool {
+	all, _ := cert.ParseCertsPEM(given)
+	return slices.ContainsFunc(all, func(c *x509.Certificate) bool { return samePublic(c.PublicKey, r.successions[0].next.cert.PublicKey) })
 }
 
 // ClientCertificate is that of the new set, followed by the bridge.

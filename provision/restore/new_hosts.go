@@ -80,7 +80,7 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 	}
 	var given *pki.CASet
 	if s.Cluster.Spec.PKI.Directory != "" {
-		if given, err = inputs.LoadProvidedCA(s); err != nil {
+		if given, err = inputs.LoadProvidedCAWith(s, func() (*pki.CASet, error) { return keys.CA, nil }); err != nil {
 			return nil, err
 		}
 	}

@@ -148,7 +148,7 @@ func (r *rotation) requireResumable() error {
 		return nil
 	}
 	given, err := r.readGiven(pki.CACert)
-	if err == nil && !r.cas.TrustsNext(given) {
+	if err == nil && !r.cas.LeadsTo(given) {
 		err = &failure.ConflictError{
 			What: "a rotation to other CAs than those in " + r.From + " is under way",
 			Why:  "certificates of those CAs may be in use",

@@ -101,6 +101,7 @@ func suites() map[string][]part {
 			{"rotate the CAs", rotateCAs},
 			{"changed settings", settings},
 			{"JWT login", jwtLogin},
+			{"intermediate CAs", intermediateCAs},
 		},
 		"keys": {
 			fresh,
