@@ -37,9 +37,7 @@ type Workflow struct {
 
 // World resumes s with realistic delays.
 func (f Workflow) World(t *testing.T, s *sim.State) *sim.World {
-	w := s.World(t, f.Cluster)
-	w.Slow = true
-	return w
+	return s.SlowWorld(t, f.Cluster)
 }
 
 // Point is the state that a killed installer leaves behind.

@@ -109,8 +109,16 @@ func (h *Host) read(sums string, same func(path string) string) string {
 
 // World resumes the state. Running steps continue and unreachable hosts are back. Inventory
 // hosts that the state lacks are bare.
-func (s *State) World(t testing.TB, c *inventory.Cluster) *World {
+func (s *State) World(t testing.TB, c *inventory.Cluster) *World { return s.resume(New(t, c)) }
+
+// SlowWorld is World with Slow, which then holds for the steps that continue, too.
+func (s *State) SlowWorld(t testing.TB, c *inventory.Cluster) *World {
 	w := New(t, c)
+	w.Slow = true
+	return s.resume(w)
+}
+
+func (s *State) resume(w *World) *World {
 	w.etcd, w.API, w.audits = s.etcd.clone(), s.api.Clone(), s.audits
 	// Tests share states, and a script that one of them replaces must not reach the others.
 	w.script, w.talks, w.steps = maps.Clone(s.script), maps.Clone(s.talks), maps.Clone(s.steps)
