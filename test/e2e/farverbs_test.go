@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/test/lab"
 	"github.com/ha-install/ha-install/test/slowline"
 )
 
@@ -105,7 +106,7 @@ func farRemove(t *testing.T) {
 // farUpgrade installs its own cluster. The uploads fill the line, which all hosts share behind the bastion.
 func farUpgrade(t *testing.T) {
 	recreate(t, baseHosts...)
-	ha(t, "apply", writeInventoryOf(t, patchVersion, nil, nil)).want(t, 0)
+	ha(t, "apply", writeInventoryOf(t, lab.OlderVersion, nil, nil)).want(t, 0)
 	o, thin := fromFar(t), farLine
 	thin.Up = 20 * slowline.Mbit
 	theLine.Reshape(thin)
