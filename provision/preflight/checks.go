@@ -59,6 +59,7 @@ const (
 	CheckOverlay          = "Overlay"
 	CheckNetworkOverlap   = "NetworkOverlap"
 	CheckHostServices     = "HostServices"
+	checkRoundTrip        = "RoundTrip"
 )
 
 // unignorable lists the checks that a host must pass to be usable at all, and the
@@ -72,7 +73,7 @@ var order = []string{
 	CheckIPForward, CheckSysctlFiles, CheckConntrack, CheckCgroups, CheckInternalAddress, CheckVIPSubnet, CheckVirtualRouterID, CheckPorts,
 	CheckForeignFiles, CheckClusterCA, CheckContainerRuntime, CheckLeftovers, CheckUnattended, CheckFirewall, CheckSELinux, CheckHostServices, CheckTime,
 	CheckClock, CheckHostname, CheckMachineID, CheckProductUUID, CheckMACAddress, CheckTunnels,
-	CheckReachability, CheckMTU, CheckOverlay, CheckPodNetwork, CheckNetworkOverlap, CheckNameServers, CheckNetworkPolicy, CheckEndpointName, CheckEndpoint,
+	CheckReachability, checkRoundTrip, CheckMTU, CheckOverlay, CheckPodNetwork, CheckNetworkOverlap, CheckNameServers, CheckNetworkPolicy, CheckEndpointName, CheckEndpoint,
 }
 
 // hostCheck decides on one host from its facts alone. No roles means all.

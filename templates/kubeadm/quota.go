@@ -3,6 +3,7 @@ package kubeadm
 import (
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 )
@@ -12,6 +13,19 @@ const defaultQuota = 2 << 30
 
 // EtcdQuota is the quota-backend-bytes that etcd is started with.
 func EtcdQuota(c *inventory.Cluster) (int64, error) {
+	return etcdNumber(c, "quota-backend-bytes", defaultQuota)
+}
+
+// EtcdDefaultElection is etcd's own election timeout.
+const EtcdDefaultElection = time.Second
+
+// EtcdElectionTimeout is the election-timeout that etcd is started with.
+func EtcdElectionTimeout(c *inventory.Cluster) (time.Duration, error) {
+	ms, err := etcdNumber(c, "election-timeout", EtcdDefaultElection.Milliseconds())
+	return time.Duration(ms) * time.Millisecond, err
+}
+
+func etcdNumber(c *inventory.Cluster, flag string, otherwise int64) (int64, error) {
 	doc, err := clusterConfiguration(c)
 	if err != nil {
 		return 0, err
@@ -21,14 +35,14 @@ func EtcdQuota(c *inventory.Cluster) (int64, error) {
 	args, _ := local["extraArgs"].([]any)
 	for _, arg := range args {
 		a, _ := arg.(map[string]any)
-		if a["name"] != "quota-backend-bytes" {
+		if a["name"] != flag {
 			continue
 		}
 		n, err := strconv.ParseInt(fmt.Sprint(a["value"]), 10, 64)
 		if err != nil {
-			return 0, fmt.Errorf("spec.kubeadm.clusterConfiguration: quota-backend-bytes of etcd: %w", err)
+			return 0, fmt.Errorf("spec.kubeadm.clusterConfiguration: %s of etcd: %w", flag, err)
 		}
 		return n, nil
 	}
-	return defaultQuota, nil
+	return otherwise, nil
 }

@@ -27,7 +27,7 @@ import (
 // Master returns the claims about a master in a cluster of three. They undo their changes to
 // etcd and the API.
 func Master() []Claim {
-	return slices.Concat(nodes(), members(), care(), objects(), moving(), fences(), adoption(), []Claim{staticPods(), tokenHeaders()})
+	return slices.Concat(links(), nodes(), members(), care(), objects(), moving(), fences(), adoption(), []Claim{staticPods(), tokenHeaders()})
 }
 
 func nodes() []Claim {

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/linkprobe"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/node"
@@ -73,6 +74,9 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 			return []byte(drill.Held + "\n"), nil
 		}
 		return nil, nil
+	})
+	w.Script(linkprobe.RoundTripScript, func(_ *sim.Host, args []string) ([]byte, error) {
+		return bytes.Repeat([]byte("0.000200\n"), len(args)-1), nil
 	})
 	w.Script(haproxy.DrainScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Drain(args) })
 	w.Script(haproxy.EnableScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Enable(args) })

@@ -396,6 +396,8 @@ func (h *Host) query(argv []string) ([]byte, error) {
 		if ip := argv[len(argv)-1]; ip == h.address || ip == h.w.vip && h.HoldsVIP() {
 			fmt.Fprintf(&b, "2: eth0    inet %s/24 brd 198.51.100.255 scope global eth0\n", ip)
 		}
+	case argv[0] == "perl" && h.w.script[argv[2]] != nil:
+		return h.w.script[argv[2]](h, argv[3:])
 	case argv[0] == "perl" && len(argv) == 5:
 		return h.askHAProxy(argv)
 	case argv[0] == "perl" && len(argv) == 7:

@@ -1,6 +1,6 @@
 # Calico as the pod network of a new cluster. It takes the pods' range from kubeadm-config, which has spec.network.podCIDR.
 # Copy calico-settings.yaml beside the inventory.
-# ha-install opens no port for Calico. The hosts' firewalls must pass UDP 4789 (VXLAN), and forward the pods' range:
+# ha-install opens no port for Calico, and preflight says so. The hosts' firewalls must pass UDP 4789 (VXLAN), and forward the pods' range:
 # between hosts of one subnet, Calico sends the pods' packets without a tunnel.
 spec:
   network:
