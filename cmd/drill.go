@@ -2,9 +2,11 @@ package cmd
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,6 +35,10 @@ Scenarios, in order:
   partition            cut the master that leads etcd off from the others
   balancer             turn off the balancer that holds the virtual IP
 
+--zone cuts all hosts of a zone off from the others, workers included, and turns its
+balancers off. The scenarios above then run only if --scenario names them. A zone
+whose loss would end quorum, or take every balancer, is left out.
+
 drill refuses a scenario unless all voters are healthy and the cluster can lose one.
 Each failure is a transient, in-memory systemd unit. It ends with the drill, even
 if this program or its machine is killed; also on reboot, and after three minutes
@@ -55,6 +61,7 @@ Duration fields end in "Seconds" and count from the failure unless noted.
   verdict     PASS, FAIL, or LEFT OUT if no scenario could run
   thresholds  the limits that each scenario had to meet
   scenarios   each with verdict, reasons, host and why it was chosen;
+              hosts: all that failed, for a zone;
               downSeconds: how long the failure lasted; movedSeconds: the last
               failed request before the repair; recoveredSeconds: from the repair
               until the cluster was healthy; takeovers (what, from, to,
@@ -69,6 +76,7 @@ type drillFlags struct {
 	output    string
 	confirm   string
 	scenarios []string
+	zones     []string
 	report    string // path of the HTML report; "" for none
 	off, on   string
 	limits    drill.Thresholds
@@ -97,6 +105,7 @@ func (f *drillFlags) add(c *cobra.Command) {
 	flags.StringVar(&f.confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
 	flags.StringSliceVar(&f.scenarios, "scenario", nil, "run only these scenarios: "+strings.Join(drill.Names(), ", "))
 	_ = c.RegisterFlagCompletionFunc("scenario", cobra.FixedCompletions(drill.Names(), cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
+	cli.ZoneFlag(c, &f.zones, "cut off these zones, one at a time")
 	flags.StringVar(&f.off, "power-off-hook", "", "program that powers off the host named in its argument")
 	flags.StringVar(&f.on, "power-on-hook", "", "program that powers the host on and exits when it boots")
 	seconds := func(into *units.Seconds, name, usage string) {
@@ -141,6 +150,9 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if options.Scenarios, err = f.withZones(c, cluster, scenarios); err != nil {
+		return err
+	}
 	if err := cli.ConfirmName(c, cluster.Metadata.Name, f.confirm, "injects failures into the running cluster, one at a time"); err != nil {
 		return err
 	}
@@ -154,6 +166,27 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 		return &exitcode.ReportedError{Err: exitcode.ErrDrill}
 	}
 	return err
+}
+
+// withZones returns the scenarios to run, with those of --zone last.
+func (f *drillFlags) withZones(c *cobra.Command, cluster *inventory.Cluster, scenarios []drill.Scenario) ([]drill.Scenario, error) {
+	if !c.Flags().Changed("zone") {
+		return scenarios, nil
+	}
+	if len(f.scenarios) == 0 {
+		scenarios = nil
+	}
+	known := cluster.ZoneNames()
+	if len(f.zones) == 0 { // an empty shell variable
+		f.zones = []string{""}
+	}
+	for _, zone := range slices.Compact(slices.Sorted(slices.Values(f.zones))) {
+		if !slices.Contains(known, zone) {
+			return nil, &exitcode.UsageError{Err: fmt.Errorf("--zone: the inventory has no zone %q; it has %s", zone, cmp.Or(strings.Join(known, ", "), "none"))}
+		}
+		scenarios = append(scenarios, drill.Zone(zone))
+	}
+	return scenarios, nil
 }
 
 // runScenarios runs the drill. With JSON the progress goes to standard error.

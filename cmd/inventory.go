@@ -54,6 +54,9 @@ an error for apply.`,
 		}
 		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is valid: cluster %s, Kubernetes %s, %d masters, %d workers, %d balancers%s\n", args[0],
 			cluster.Metadata.Name, cluster.Spec.Kubernetes.Version, len(cluster.ControlPlanes()), len(cluster.Workers()), len(cluster.Balancers()), where)
+		if err == nil && len(v.Zones) > 0 {
+			_, err = fmt.Fprintf(c.OutOrStdout(), "zones: %s\n", v.Zones.Summary())
+		}
 		return err
 	}
 	return c

@@ -16,6 +16,8 @@ import (
 type Group struct {
 	// The name by which hosts join the group, such as gpu.
 	Name string `json:"name"`
+	// The zone of the group's hosts, unless they have their own. Default: none.
+	Zone string `json:"zone,omitempty"`
 	// Labels of the group's Nodes. A host's own label of the same key overrides one. Default: none.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Taints of the group's Nodes. A host's own list replaces this one. Default: none on a worker, and the
@@ -34,7 +36,7 @@ type Group struct {
 }
 
 func (g Group) settings() Host {
-	return Host{Labels: g.Labels, Taints: g.Taints, KubeletArgs: g.KubeletArgs, KubeletConfiguration: g.KubeletConfiguration, Containerd: g.Containerd, SSH: g.SSH}
+	return Host{Zone: g.Zone, Labels: g.Labels, Taints: g.Taints, KubeletArgs: g.KubeletArgs, KubeletConfiguration: g.KubeletConfiguration, Containerd: g.Containerd, SSH: g.SSH}
 }
 
 // GroupNames lists the names of the groups, in the file's order.
@@ -123,7 +125,9 @@ func (v *validator) joinGroups() {
 		case n < 0:
 			oneOf(v, at+".group", h.Group, names...)
 		case h.Role == RoleLoadBalancer: // it is not a Node
-			inheritance{v.Source, at, groupPath(n)}.ssh(&h.SSH, v.c.Spec.Groups[n].SSH)
+			from := inheritance{v.Source, at, groupPath(n)}
+			from.ssh(&h.SSH, v.c.Spec.Groups[n].SSH)
+			inherit(from, ".zone", &h.Zone, v.c.Spec.Groups[n].Zone)
 		default:
 			inheritance{v.Source, at, groupPath(n)}.host(h, v.c.Spec.Groups[n].settings())
 		}
@@ -166,6 +170,7 @@ func (n inheritance) host(h *Host, from Host) {
 		maps.Copy(labels, h.Labels)
 		h.Labels = labels
 	}
+	inherit(n, ".zone", &h.Zone, from.Zone)
 	inheritList(n, ".taints", &h.Taints, from.Taints)
 	own := h.KubeletArgs
 	for i, arg := range from.KubeletArgs {
@@ -219,6 +224,7 @@ func (v *validator) groups() {
 
 // settings validates what a host and a group have in common.
 func (v *validator) settings(path string, h Host) {
+	v.zone(path, h)
 	v.labels(path+".labels", h.Labels)
 	v.taints(path+".taints", h.Taints)
 	v.kubeletArgs(path+".kubeletArgs", h.KubeletArgs)

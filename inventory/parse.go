@@ -27,6 +27,7 @@ func ParseWith(file string, data []byte, list Lister) (*Cluster, []Issue, error)
 		v.expandRanges()
 		v.addListedHosts(list)
 		v.joinGroups()
+		v.labelZones()
 		setDefaults(s, c)
 		validate(s, c)
 	} else {

@@ -49,6 +49,8 @@ var changes = map[string]string{
 	"Host.role":                  "No. Run remove, change the role, and run apply.",
 	"Host.address":               "Yes, if the internal address stays the same.",
 	"Host.internalAddress":       "Only by joining the node again: with replace for a master, or with remove and apply for a worker.",
+	"Host.zone":                  changeApply,
+	"Group.zone":                 changeApply,
 	"Host.labels":                changeNode,
 	"Host.taints":                changeNode,
 	"Host.kubeletArgs":           changeUpgrade,

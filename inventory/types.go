@@ -202,7 +202,10 @@ type Host struct {
 	Role Role `json:"role"`
 	// The name of an entry of spec.groups, whose settings this host gets unless it has its own. Default: none.
 	Group string `json:"group,omitempty"`
-	// Labels of the Node, such as topology.kubernetes.io/zone: rack-1. Default: none.
+	// The rack, room or site that may fail together with the host, such as rack-a. It also labels the Node.
+	// If any host has a zone, all masters and balancers need one. Default: that of its group, or none.
+	Zone string `json:"zone,omitempty"`
+	// Labels of the Node, such as example.com/disk: fast. Default: none.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Taints of the Node. An empty list lets all pods run on a master. Default: none on a worker, and the
 	// usual NoSchedule taint on a master.

@@ -25,6 +25,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.kubernetes()
 	v.groups()
 	v.hosts()
+	v.zones()
 	v.counts()
 	v.endpoint()
 	v.loadBalancer()

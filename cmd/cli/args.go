@@ -98,10 +98,20 @@ func readToComplete(file string) (*inventory.Cluster, error) {
 // GroupFlag adds --group, which completes to the inventory's groups.
 func GroupFlag(c *cobra.Command, group *string, usage string) {
 	c.Flags().StringVar(group, "group", "", usage)
-	_ = c.RegisterFlagCompletionFunc("group", func(_ *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
+	completeFromInventory(c, "group", (*inventory.Cluster).GroupNames)
+}
+
+// ZoneFlag adds --zone, which completes to the inventory's zones.
+func ZoneFlag(c *cobra.Command, zones *[]string, usage string) {
+	c.Flags().StringSliceVar(zones, "zone", nil, usage)
+	completeFromInventory(c, "zone", (*inventory.Cluster).ZoneNames)
+}
+
+func completeFromInventory(c *cobra.Command, flag string, choices func(*inventory.Cluster) []string) {
+	_ = c.RegisterFlagCompletionFunc(flag, func(_ *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			if cluster, err := readToComplete(args[0]); err == nil {
-				names = cluster.GroupNames()
+				names = choices(cluster)
 			}
 		}
 		return names, cobra.ShellCompDirectiveNoFileComp

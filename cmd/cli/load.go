@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -171,6 +172,7 @@ type Validation struct {
 	Valid  bool              `json:"valid"`
 	Issues []inventory.Issue `json:"issues"`          // in file order, including warnings
 	Error  string            `json:"error,omitempty"` // errors without a position in the file
+	Zones  quorum.Zones      `json:"zones,omitempty"` // what the loss of each zone would leave of a healthy cluster
 }
 
 // CheckInventory validates an inventory. The error joins all issues except warnings.
@@ -194,8 +196,22 @@ func CheckInventory(file string, data []byte) (*inventory.Cluster, Validation, e
 	v.warn(inputs.CopyWarnings(s))
 	v.warn(inputs.ManifestWarnings(s))
 	v.warn(inputs.Warnings(s))
+	v.judgeZones(cluster)
 	err = v.add(inputs.ValidateRendered(s), inventory.Join(slices.Concat(wrong, wrongAddons, inputs.StrictIssues(s))...))
 	return cluster, v, err
+}
+
+// judgeZones warns of each zone that must not fail, at its first host.
+func (v *Validation) judgeZones(c *inventory.Cluster) {
+	v.Zones = quorum.ProjectZones(quorum.AllHealthy(inventory.HostNames(c.ControlPlanes())), c.ZoneByHost(), inventory.HostNames(c.Balancers()))
+	for _, z := range v.Zones.Critical() {
+		hint := "put the balancers into two zones"
+		if !z.After.Holds() {
+			hint = "spread the masters over three zones, as 1+1+1 or 2+2+1"
+		}
+		first := slices.IndexFunc(c.Spec.Hosts, func(h inventory.Host) bool { return h.Zone == z.Zone })
+		v.warn([]inventory.Issue{c.Issue(fmt.Sprintf("spec.hosts[%d].zone", first), z.String(), hint)})
+	}
 }
 
 // warn records issues as warnings. A missing file, for example, may exist on the

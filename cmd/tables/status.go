@@ -46,6 +46,9 @@ func renderStatus(out io.Writer, st status.Status) error {
 	if len(st.Endpoint.Backends) > 0 {
 		fmt.Fprintf(out, "\nendpoint %s: answered by %s (asked from %s)\n", st.Endpoint.Address, strings.Join(st.Endpoint.Backends, ", "), probeSources(st.Endpoint))
 	}
+	if len(st.Zones) > 0 {
+		_, _ = fmt.Fprintf(out, "\nzones: %s\n", st.Zones.Summary())
+	}
 	if b := st.Backups; b != nil {
 		fmt.Fprintf(out, "\nbackups %s by %s: %s\n", templates.BackupConfig{Every: b.Every.Duration(), Cron: b.Cron}.When(), strings.Join(b.Masters, ", "), newestBackup(b))
 	}

@@ -54,6 +54,9 @@ func briefFacts(st status.Status) [][2]string {
 		}
 	}
 	rows := [][2]string{{"etcd", st.Quorum.Numbers.String() + "   leader " + st.Quorum.LeaderName}, {"endpoint", endpoint}}
+	if len(st.Zones) > 0 {
+		rows = append(rows, [2]string{"zones", st.Zones.Summary()})
+	}
 	if st.DNS != nil {
 		rows = append(rows, [2]string{"DNS", fmt.Sprintf("works on the %d nodes that were checked", len(st.DNS.Nodes))})
 	}

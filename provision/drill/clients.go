@@ -24,7 +24,7 @@ import (
 // endpointConfig returns an admin client configuration for the endpoint. It dials from
 // this machine if possible, otherwise through a host other than the victim. via names that
 // machine.
-func (d *drillRun) endpointConfig(ctx context.Context, victim string) (config *rest.Config, via string, err error) {
+func (d *drillRun) endpointConfig(ctx context.Context, hit victims) (config *rest.Config, via string, err error) {
 	admin, err := kubeconfig.Admin(ctx, d.Session)
 	if err != nil {
 		return nil, "", err
@@ -37,7 +37,7 @@ func (d *drillRun) endpointConfig(ctx context.Context, victim string) (config *r
 		return nil, "", err
 	}
 	var seen []error
-	for _, way := range d.endpointRoutes(victim) {
+	for _, way := range d.endpointRoutes(hit) {
 		if _, err := endpoint.ServedFingerprint(ctx, way.dialer, d.Endpoint(), ca); err != nil {
 			seen = append(seen, fmt.Errorf("from %s: %w", way.name, err))
 			continue
@@ -55,18 +55,15 @@ type endpointRoute struct {
 }
 
 // endpointRoutes lists the routes to try, in order: this machine, workers, masters, balancers.
-func (d *drillRun) endpointRoutes(victim string) []endpointRoute {
+func (d *drillRun) endpointRoutes(hit victims) []endpointRoute {
 	var all []endpointRoute
 	if d.Operator != nil {
 		all = append(all, endpointRoute{"this machine", d.Operator})
 	}
-	hosts := slices.Clone(d.Cluster.Spec.Hosts)
+	hosts := hit.spared(d.Cluster.Spec.Hosts)
 	last := map[inventory.Role]int{inventory.RoleControlPlane: 1, inventory.RoleLoadBalancer: 2}
 	slices.SortStableFunc(hosts, func(a, b inventory.Host) int { return cmp.Compare(last[a.Role], last[b.Role]) })
 	for _, ih := range hosts {
-		if ih.Name == victim {
-			continue
-		}
 		if h, err := d.Host(ih.Name); err == nil {
 			all = append(all, endpointRoute{ih.Name, h})
 		}

@@ -18,19 +18,16 @@ const (
 
 // awaitNewLeader polls the remaining masters until one reports a leader other than the victim.
 // It returns "" if ctx ends first.
-func (d *drillRun) awaitNewLeader(ctx context.Context, what string, victim inventory.Host) string {
+func (d *drillRun) awaitNewLeader(ctx context.Context, what string, hit victims) string {
 	named := make(chan string, len(d.Cluster.ControlPlanes()))
 	asking, enough := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer enough()
-	for _, ih := range d.Cluster.ControlPlanes() {
-		if ih.Name == victim.Name {
-			continue
-		}
+	for _, ih := range hit.spared(d.Cluster.ControlPlanes()) {
 		all.Go(func() {
 			for asking.Err() == nil {
-				if to := d.leaderSeenBy(asking, what, ih); to != "" && to != victim.Name {
+				if to := d.leaderSeenBy(asking, what, ih); to != "" && !hit.has(to) {
 					named <- to
 					return
 				}

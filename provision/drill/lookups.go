@@ -28,7 +28,7 @@ var errNoCounts = errors.New("the pod counts no lookups")
 
 // startLookups runs lookups from a pod on each node, or from the host if there is no
 // suitable image. Host lookups also stop when ctx ends.
-func (d *drillRun) startLookups(ctx context.Context, victim inventory.Host) (lookups, error) {
+func (d *drillRun) startLookups(ctx context.Context, hit victims) (lookups, error) {
 	client, err := d.AnyAPI(ctx)
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (d *drillRun) startLookups(ctx context.Context, victim inventory.Host) (loo
 		return nil, err
 	}
 	name := clusterdns.Name(d.Cluster.Spec.Network.DNSDomain)
-	nodes := slices.DeleteFunc(d.Cluster.Nodes(), func(ih inventory.Host) bool { return ih.Name == victim.Name })
+	nodes := hit.spared(d.Cluster.Nodes())
 	all := make(lookups, len(nodes))
 	return all, d.Each(ctx, nodes, func(starting context.Context, ih inventory.Host, h host.Host) error {
 		i := slices.Index(inventory.HostNames(nodes), ih.Name)

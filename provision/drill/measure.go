@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,32 +37,33 @@ func (d *drillRun) runScenario(ctx context.Context, sc Scenario) error {
 	if err != nil {
 		return err
 	}
-	target := sc.Choose(facts)
+	target, hit := sc.aim(d.Cluster, facts)
 	if target.LeftOut != "" {
 		r.Verdict, r.Reasons = LeftOut, []string{target.LeftOut}
 		d.addResult(ctx, r)
 		return nil
 	}
-	victim, _ := d.Cluster.HostByName(target.Host)
-	r.Host, r.Why = target.Host, target.Why
-	if target.Votes {
+	if r.Host, r.Why = target.Host, target.Why; sc.zone != "" {
+		r.Hosts = inventory.HostNames(hit)
+	}
+	if victim, _ := d.Cluster.HostByName(target.Host); target.Votes {
 		op := gate.MemberRestart(victim)
 		if _, err := gate.Allow(ctx, d.Session, op, etcd.PreGateBudget); err != nil {
 			return err
 		}
 	}
-	config, via, err := d.endpointConfig(ctx, victim.Name)
+	config, via, err := d.endpointConfig(ctx, hit)
 	if err != nil {
 		return err
 	}
-	phase.Say(ctx, fmt.Sprintf("%s: %s; %s; clients reach the endpoint from %s", victim.Name, sc.Fails, target.Why, via))
+	phase.Say(ctx, fmt.Sprintf("%s: %s; %s; clients reach the endpoint from %s", target.Host, sc.Fails, target.Why, via))
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	names, err := d.startLookups(ctx, victim)
+	names, err := d.startLookups(ctx, hit)
 	if err != nil {
 		return fmt.Errorf("before injecting the failure: %w", err)
 	}
-	load, err := d.startWorkload(ctx, victim)
+	load, err := d.startWorkload(ctx, hit)
 	if err != nil {
 		return fmt.Errorf("before injecting the failure: %w", err)
 	}
@@ -73,14 +75,15 @@ func (d *drillRun) runScenario(ctx context.Context, sc Scenario) error {
 	if err := c.await(ctx); err != nil {
 		return fmt.Errorf("before injecting the failure: %w", err)
 	}
-	return d.measure(ctx, observedFault{sc, victim, target, c, load, names}, r)
+	return d.measure(ctx, observedFault{sc, hit, target, facts.Leaders, c, load, names}, r)
 }
 
 // observedFault is one injected failure and its observers.
 type observedFault struct {
 	scenario Scenario
-	victim   inventory.Host
+	victims  victims
 	target   Target
+	leaders  map[string]string // before the failure
 	clients  clients
 	load     *workload // nil when no pods are watched
 	lookups  lookups
@@ -90,11 +93,11 @@ type observedFault struct {
 func (d *drillRun) measure(ctx context.Context, s observedFault, r Result) error {
 	r.Failed = time.Now().UTC()
 	failed := time.Now()
-	repair, err := d.inject(ctx, s.scenario, s.victim)
+	repair, err := d.injectAll(ctx, s.scenario, s.victims)
 	if err != nil {
 		return err
 	}
-	phase.Say(ctx, s.victim.Name+" has failed; measuring the effect")
+	phase.Say(ctx, cmp.Or(s.scenario.zone, s.target.Host)+" has failed; measuring the effect")
 	r.Takeovers, err = d.watch(ctx, s, failed)
 	r.Down = units.Seconds(time.Since(failed))
 	repaired := time.Now()
@@ -143,8 +146,34 @@ func (e *lostInjectionError) Error() string {
 	return e.host + ": the failure had ended before it was repaired: the connection to the host was lost, or somebody else repaired it; nothing was measured"
 }
 
+// injectAll injects the failure on all victims at once. If that fails on one, it repairs the others.
+func (d *drillRun) injectAll(ctx context.Context, sc Scenario, all victims) (repair func(context.Context) error, _ error) {
+	onEach := func(do func(i int) error) error {
+		errs := make([]error, len(all))
+		var each sync.WaitGroup
+		for i := range all {
+			each.Go(func() { errs[i] = do(i) })
+		}
+		each.Wait()
+		return errors.Join(errs...)
+	}
+	repairs := make([]func(context.Context) error, len(all))
+	repair = func(ctx context.Context) error {
+		return onEach(func(i int) error {
+			if repairs[i] == nil {
+				return nil
+			}
+			return repairs[i](ctx)
+		})
+	}
+	if err := onEach(func(i int) (err error) { repairs[i], err = d.inject(ctx, sc, all[i], all); return err }); err != nil {
+		return nil, errors.Join(err, repair(ctx))
+	}
+	return repair, nil
+}
+
 // inject injects the failure on victim. The returned repair runs even after an interrupt.
-func (d *drillRun) inject(ctx context.Context, sc Scenario, victim inventory.Host) (repair func(context.Context) error, err error) {
+func (d *drillRun) inject(ctx context.Context, sc Scenario, victim inventory.Host, all victims) (repair func(context.Context) error, err error) {
 	if sc.HostIsOff() && d.options.PowerOff != nil {
 		return d.powerOff(ctx, victim)
 	}
@@ -152,7 +181,7 @@ func (d *drillRun) inject(ctx context.Context, sc Scenario, victim inventory.Hos
 	if err != nil {
 		return nil, err
 	}
-	if _, err := h.Run(ctx, host.Command{Argv: StartCommand(host.LockDir, sc.Arguments(d.injectionTarget(ctx, victim))...)}); err != nil {
+	if _, err := h.Run(ctx, host.Command{Argv: StartCommand(host.LockDir, sc.argumentsFor(d.Cluster, victim, d.injectionTarget(ctx, victim, all))...)}); err != nil {
 		// The injection may have started even though the reply was lost.
 		return nil, errors.Join(fmt.Errorf("could not inject %s: %w", sc.Name, err), ignoreLost(d.endInjection(ctx, h)))
 	}
@@ -205,9 +234,9 @@ func (d *drillRun) watch(ctx context.Context, s observedFault, failed time.Time)
 		all.Go(func() { s.load.measureScheduling(watching, failed) })
 	}
 	for i, what := range s.target.Leads {
-		seen[i] = Takeover{What: what, From: s.victim.Name}
+		seen[i] = Takeover{What: what, From: s.leaders[what]}
 		all.Go(func() {
-			if to := d.awaitNewLeader(watching, what, s.victim); to != "" {
+			if to := d.awaitNewLeader(watching, what, s.victims); to != "" {
 				seen[i].To, seen[i].After = to, units.Seconds(time.Since(failed))
 			}
 		})

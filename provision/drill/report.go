@@ -42,7 +42,8 @@ type Result struct {
 	// Reasons are why it failed or was left out, a sentence each.
 	Reasons []string  `json:"reasons,omitempty"`
 	Host    string    `json:"host,omitempty"`
-	Why     string    `json:"why,omitempty"` // why this host was chosen
+	Hosts   []string  `json:"hosts,omitempty"` // all that failed, if the scenario is a zone's
+	Why     string    `json:"why,omitempty"`   // why this host was chosen
 	Failed  time.Time `json:"failed,omitzero"`
 	// Down is how long the failure lasted.
 	Down units.Seconds `json:"downSeconds,omitempty"`

@@ -65,7 +65,7 @@ func (d *drillRun) facts(ctx context.Context) (Facts, error) {
 	if err != nil {
 		return f, err
 	}
-	f.Leaders[Etcd] = v.LeaderName
+	f.Leaders[Etcd], f.verdict = v.LeaderName, v
 	d.names = map[quorum.MemberID]string{}
 	for _, m := range v.Members {
 		d.names[m.ID] = m.Name
@@ -97,12 +97,9 @@ func (d *drillRun) facts(ctx context.Context) (Facts, error) {
 }
 
 // injectionTarget returns the addresses and SSH port that fault injection on victim needs.
-func (d *drillRun) injectionTarget(ctx context.Context, victim inventory.Host) HostNetwork {
+func (d *drillRun) injectionTarget(ctx context.Context, victim inventory.Host, all victims) HostNetwork {
 	p := HostNetwork{VIP: d.Cluster.Spec.LoadBalancer.VIP, SSHPort: liveness.SSHEndpointOf(ctx, d.Session, victim).Port}
-	for _, ih := range d.Cluster.Spec.Hosts {
-		if ih.Name == victim.Name {
-			continue
-		}
+	for _, ih := range all.spared(d.Cluster.Spec.Hosts) {
 		p.Others = append(p.Others, ih.IP().String())
 		if ih.Role == inventory.RoleControlPlane {
 			p.Masters = append(p.Masters, ih.IP().String())

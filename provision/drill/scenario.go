@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // Scenario is one failure.
@@ -15,6 +17,7 @@ type Scenario struct {
 	kind, process string
 	// leads is the component whose leader is the target; "" for the balancer.
 	leads string
+	zone  string // whose hosts are all targets; "" for one host
 }
 
 // The components that elect a leader, named after their leases if they have one.
@@ -84,6 +87,7 @@ type Facts struct {
 	Leaders   map[string]string // component (Etcd, ...) -> its leader's host
 	VIPHolder string            // the balancer that has the virtual IP; "" for none
 	Balancers []string          // hosts that run the managed HAProxy and keepalived
+	verdict   quorum.Verdict
 }
 
 // Target is the host that a scenario disrupts.

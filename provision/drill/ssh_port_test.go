@@ -55,7 +55,7 @@ func TestAnSSHPortOtherThan22(t *testing.T) {
 		if seen := liveness.SignsOfLife(t.Context(), sess, lost); !slices.Equal(seen, c.want) {
 			t.Errorf("%s: seen %q, want %q", name, seen, c.want)
 		}
-		if port := (&drillRun{Session: sess}).injectionTarget(t.Context(), lost).SSHPort; port != 2222 {
+		if port := (&drillRun{Session: sess}).injectionTarget(t.Context(), lost, victims{lost}).SSHPort; port != 2222 {
 			t.Errorf("%s: a drill keeps port %d open", name, port)
 		}
 	}

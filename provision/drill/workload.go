@@ -39,10 +39,10 @@ const (
 
 // workload measures the effect of one scenario on pods.
 type workload struct {
-	d      *drillRun
-	victim inventory.Host
-	image  string
-	old    kube.ReadyPod // the Deployment pod to delete
+	d     *drillRun
+	hit   victims
+	image string
+	old   kube.ReadyPod // the Deployment pod to delete
 
 	stopRequests context.CancelFunc
 	requests     sync.WaitGroup
@@ -51,16 +51,20 @@ type workload struct {
 }
 
 func (w *workload) of(name string) kube.Workload {
-	return kube.Workload{Namespace: w.d.namespace, Name: name, Image: w.image, Not: w.victim.Name}
+	pods := kube.Workload{Namespace: w.d.namespace, Name: name, Image: w.image, Not: w.hit[0].Name}
+	if len(w.hit) > 1 {
+		pods.On = inventory.HostNames(w.hit.spared(w.d.Cluster.Nodes()))
+	}
+	return pods
 }
 
 // startWorkload starts the test pods on nodes other than the victim and begins sending
 // requests. It returns nil if there is no probe image.
-func (d *drillRun) startWorkload(ctx context.Context, victim inventory.Host) (*workload, error) {
+func (d *drillRun) startWorkload(ctx context.Context, hit victims) (*workload, error) {
 	if d.image == "" {
 		return nil, nil
 	}
-	w := &workload{d: d, victim: victim, image: d.image}
+	w := &workload{d: d, hit: hit, image: d.image}
 	starting, cancel := context.WithTimeout(ctx, podBudget)
 	defer cancel()
 	client, err := d.AnyAPI(starting)
@@ -79,7 +83,7 @@ func (d *drillRun) startWorkload(ctx context.Context, victim inventory.Host) (*w
 	if err != nil {
 		return nil, err
 	}
-	from, err := d.requestSource(victim, serves)
+	from, err := d.requestSource(hit, serves)
 	if err != nil {
 		return nil, err
 	}
@@ -91,12 +95,12 @@ func (d *drillRun) startWorkload(ctx context.Context, victim inventory.Host) (*w
 
 // requestSource picks a node other than the victim to send requests from. It avoids the pod's own
 // node if it can, so that requests cross the pod network.
-func (d *drillRun) requestSource(victim inventory.Host, pod kube.ReadyPod) (kube.Dialer, error) {
+func (d *drillRun) requestSource(hit victims, pod kube.ReadyPod) (kube.Dialer, error) {
 	var own kube.Dialer
 	for _, ih := range d.Cluster.Nodes() {
 		h, err := d.Host(ih.Name)
 		switch {
-		case err != nil || ih.Name == victim.Name:
+		case err != nil || hit.has(ih.Name):
 		case ih.Name == pod.Node:
 			own = h
 		default:
@@ -223,7 +227,7 @@ func (w *workload) note(at **units.Seconds, failed time.Time) {
 func (w *workload) retryOnAnyAPI(ctx context.Context, try func(context.Context, *kube.Client) error) bool {
 	for {
 		for _, ih := range w.d.Cluster.ControlPlanes() {
-			if ih.Name == w.victim.Name || ctx.Err() != nil {
+			if w.hit.has(ih.Name) || ctx.Err() != nil {
 				continue
 			}
 			client, err := w.d.API(ctx, ih)

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -48,7 +49,8 @@ func (r *removal) ready() phase.Phase {
 		if err != nil {
 			return phase.Final(err)
 		}
-		return phase.Final(requireFaultTolerance(v, quorum.Project(v, op), r.Force))
+		d := quorum.Project(v, op)
+		return phase.Final(cmp.Or(requireFaultTolerance(v, d, r.Force), requireZonesMayFail(v, d, r.current.Cluster.ZoneByHost(), r.Force)))
 	}})
 	if r.current.Cluster.Balances(r.leaving) {
 		for _, ih := range r.remaining.Cluster.Balancers() { // one of them takes the VIP
@@ -82,6 +84,17 @@ func requireFaultTolerance(v quorum.Verdict, d quorum.Decision, force bool) erro
 	return &quorum.Error{What: d.Op.String(), Verdict: v, Decision: &d,
 		Reason: fmt.Sprintf("the cluster can lose %d now, and none afterwards", d.Before.CanLose),
 		Run:    "join another master first: add it to the inventory and run ha-install apply INVENTORY; or use --force if this host will rejoin right away"}
+}
+
+// requireZonesMayFail refuses, unless forced, a removal after which the loss of a zone would end quorum.
+func requireZonesMayFail(v quorum.Verdict, d quorum.Decision, zoneOf map[string]string, force bool) error {
+	atStake := quorum.ZonesAtStake(v, d.Op, zoneOf)
+	if len(atStake) == 0 || force {
+		return nil
+	}
+	d.Overrulable = true
+	return &quorum.Error{What: d.Op.String(), Verdict: v, Decision: &d, Reason: "afterwards, " + atStake[0].String(),
+		Run: "join a master in another zone first; or use --force if you will remove a master of " + atStake[0].Zone + " next"}
 }
 
 // snapshot takes a backup before the member is removed.

@@ -92,10 +92,16 @@ func ProjectRemovals(v Verdict, removals ...Operation) []Decision {
 	for _, op := range removals {
 		d := Project(v, op)
 		all = append(all, d)
-		v.Numbers = d.After
-		v.Members = slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return targets(op, m) })
+		v = without(v, d)
 	}
 	return all
+}
+
+// without is the verdict after a removal.
+func without(v Verdict, removal Decision) Verdict {
+	v.Numbers = removal.After
+	v.Members = slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return targets(removal.Op, m) })
+	return v
 }
 
 // bestCase is the best verdict that waiting could give: every voter recovers unless its host

@@ -35,7 +35,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	ready := make(chan *kube.Client, len(st.Hosts))
 	probes := newMasterProbes(s.Cluster)
 	for i, ih := range s.Cluster.Spec.Hosts {
-		st.Hosts[i] = HostStatus{Name: ih.Name, Role: ih.Role, Balances: s.Cluster.Balances(ih), SSH: OK}
+		st.Hosts[i] = HostStatus{Name: ih.Name, Role: ih.Role, Zone: ih.Zone, Balances: s.Cluster.Balances(ih), SSH: OK}
 		wg.Go(func() { (&hostChecks{session: s, ih: ih, st: &st.Hosts[i], logs: logs}).run(asked, probes) })
 		if ih.Role == inventory.RoleControlPlane {
 			apis.Go(func() {

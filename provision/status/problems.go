@@ -57,6 +57,7 @@ func (st *Status) Evaluate() {
 		c.warnings = append(c.warnings, fmt.Sprintf("the link from this machine is slow: a round trip takes %s; this is no fault of the cluster", st.LinkRoundTrip.Duration()))
 	}
 	c.endpoint(masters)
+	c.zones()
 	if st.DNS != nil {
 		c.problems, c.warnings = append(c.problems, st.DNS.Problems()...), append(c.warnings, st.DNS.Warnings()...)
 	}

@@ -31,7 +31,8 @@ type Status struct {
 	Took       units.Seconds     `json:"tookSeconds"` // connecting included
 	State      quorum.State      `json:"state"`       // overall: a PASS quorum with other problems is DEGRADED
 	Quorum     quorum.Verdict    `json:"quorum"`
-	Operations []quorum.Decision `json:"operations"` // whether each membership operation is allowed now
+	Operations []quorum.Decision `json:"operations"`      // whether each membership operation is allowed now
+	Zones      quorum.Zones      `json:"zones,omitempty"` // what the loss of each zone would leave now
 	Endpoint   Endpoint          `json:"endpoint"`
 	Hosts      []HostStatus      `json:"hosts"`
 	// DNS is nil when no API server answered, or the cluster has no Service kube-dns.
@@ -102,6 +103,7 @@ type EndpointView struct {
 type HostStatus struct {
 	Name              string            `json:"name"`
 	Role              inventory.Role    `json:"role"`
+	Zone              string            `json:"zone,omitempty"`
 	Balances          bool              `json:"balances,omitempty"` // it should run haproxy and keepalived
 	SSH               string            `json:"ssh"`
 	APIServer         string            `json:"apiserver,omitempty"`

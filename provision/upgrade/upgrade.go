@@ -100,7 +100,7 @@ func (u *clusterUpgrade) addonsAndConfig() []phase.Stage {
 }
 
 func (u *clusterUpgrade) workerStages() (stages []phase.Stage) {
-	for batch := range slices.Chunk(u.Remaining(u.Cluster.Workers()), u.WorkersAtOnce) {
+	for _, batch := range batchesByZone(u.Remaining(u.Cluster.Workers()), u.WorkersAtOnce) {
 		var turns []phase.Stage // each goes on by itself, so that a failure leaves only its own Node cordoned
 		for _, ih := range batch {
 			turns = append(turns, phase.Chain(u.upgradePackages(ih), u.upgradeWorker(ih), u.uncordon(ih)))
@@ -114,6 +114,19 @@ func (u *clusterUpgrade) workerStages() (stages []phase.Stage) {
 		)
 	}
 	return stages
+}
+
+// batchesByZone never puts two zones into a batch: a workload that is spread over zones then keeps
+// its pods in the others.
+func batchesByZone(workers []inventory.Host, size int) (batches [][]inventory.Host) {
+	for _, ih := range workers {
+		i := slices.IndexFunc(batches, func(b []inventory.Host) bool { return b[0].Zone == ih.Zone && len(b) < size })
+		if i < 0 {
+			i, batches = len(batches), append(batches, nil)
+		}
+		batches[i] = append(batches[i], ih)
+	}
+	return batches
 }
 
 func (u *clusterUpgrade) cleanUpAndVerify() []phase.Stage {

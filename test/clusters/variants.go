@@ -19,3 +19,13 @@ const (
 	WantedVersion = "v1.36.3"
 	OlderVersion  = "v1.35.4"
 )
+
+// InZones returns a copy whose hosts have these zones, in their order.
+func InZones(c *inventory.Cluster, zones ...string) *inventory.Cluster {
+	zoned := *c
+	zoned.Spec.Hosts = slices.Clone(c.Spec.Hosts)
+	for i, zone := range zones {
+		zoned.Spec.Hosts[i].Zone = zone
+	}
+	return &zoned
+}

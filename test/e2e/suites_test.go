@@ -113,6 +113,7 @@ func suites() map[string][]part {
 			fresh,
 			{"etcd NOSPACE", etcdNoSpace},
 			{"drill", drills},
+			{"zones", zones},
 			{"fast failover", fastFailover},
 			{"drill with the power taken", drillWithPower},
 			{"drill killed", drillsKilled},

@@ -316,12 +316,17 @@ func DrillAll(
 	ctx context.Context, w *sim.World, c *inventory.Cluster,
 	dir string, run *phase.Runner, names ...string,
 ) (drill.Report, error) {
-	ctx = w.Begin(ctx, nil)
-	s := session.Connect(ctx, c, dir, w.Dial)
-	defer s.Close()
 	scenarios, err := drill.Select(names)
 	if err != nil {
 		return drill.Report{}, err
 	}
+	return Drill(ctx, w, c, dir, run, scenarios...)
+}
+
+// Drill is DrillAll for any scenarios.
+func Drill(ctx context.Context, w *sim.World, c *inventory.Cluster, dir string, run *phase.Runner, scenarios ...drill.Scenario) (drill.Report, error) {
+	ctx = w.Begin(ctx, nil)
+	s := session.Connect(ctx, c, dir, w.Dial)
+	defer s.Close()
 	return drill.Run(ctx, s, drill.Options{Scenarios: scenarios, Thresholds: drill.Defaults(), Rate: 4}, run)
 }
