@@ -101,13 +101,14 @@ func suites() map[string][]part {
 			{"rotate the CAs", rotateCAs},
 			{"changed settings", settings},
 			{"JWT login", jwtLogin},
-			{"intermediate CAs", intermediateCAs},
 		},
 		"keys": {
 			fresh,
+			{"certificates renew themselves", renewingThemselves},
 			{"a new key for Secrets", rotateEncryptionKey},
 			{"a new key for service accounts", rotateServiceAccountKey},
 			{"new hosts in the middle of a rotation", keysOnNewHosts},
+			{"intermediate CAs", intermediateCAs}, // last: it installs its own cluster
 		},
 		"failures": {
 			fresh,
