@@ -56,7 +56,8 @@ type BackupRow struct {
 	Verified time.Time `json:"verified,omitzero"`
 	Err      string    `json:"error,omitempty"` // why the manifest is invalid
 	// EncryptedWith names the keys that the backup's Secrets need. Older releases did not record them.
-	EncryptedWith []string `json:"encryptedWith,omitempty"`
+	// It is a pointer, so that rows stay comparable.
+	EncryptedWith *[]string `json:"encryptedWith,omitempty"`
 }
 
 // PrunedRow is the result of pruning for one backup.

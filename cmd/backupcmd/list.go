@@ -1,7 +1,6 @@
 package backupcmd
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -71,7 +70,7 @@ func rowOf(e backup.Entry, now time.Time) BackupRow {
 	return BackupRow{
 		Path: e.Path, Cluster: m.Cluster, Time: m.Time, Age: units.Seconds(now.Sub(m.Time).Truncate(time.Second)), Bytes: m.Snapshot.Bytes,
 		Revision: m.Snapshot.Revision, Keys: m.Snapshot.Keys, Quorum: m.Quorum, Secrets: m.Keys != nil, Verified: e.Verified,
-		EncryptedWith: m.Snapshot.EncryptedWith,
+		EncryptedWith: unlessEmpty(m.Snapshot.EncryptedWith),
 	}
 }
 
@@ -88,7 +87,7 @@ func renderBackups(out io.Writer, where string, rows []BackupRow) error {
 			continue
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\n", filepath.Base(r.Path), r.Cluster, format.Age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
-			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), r.Verified.Local().Format(time.DateTime), cmp.Or(strings.Join(r.EncryptedWith, ","), "-"))
+			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), r.Verified.Local().Format(time.DateTime), neededKeys(r))
 	}
 	return w.Flush()
 }
@@ -168,4 +167,18 @@ func renderCopies(out io.Writer, rows []BackupRow) error {
 			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"))
 	}
 	return w.Flush()
+}
+
+func unlessEmpty(names []string) *[]string {
+	if len(names) == 0 {
+		return nil
+	}
+	return &names
+}
+
+func neededKeys(r BackupRow) string {
+	if r.EncryptedWith == nil {
+		return "-"
+	}
+	return strings.Join(*r.EncryptedWith, ",")
 }
