@@ -19,10 +19,10 @@ var (
 	// shownCommand finds a line of a code block, with its continuations, or a command inside a sentence.
 	shownCommand = regexp.MustCompile("(?m)^((?:kubectl|ssh -f) (?:.*\\\\\n)*.*)$|`(kubectl [^`]+)`")
 	// onlyNamed matches a command that a sentence names without the arguments that it needs.
-	onlyNamed = regexp.MustCompile(`^kubectl (get|scale|exec)( -o yaml)?$`)
+	onlyNamed = regexp.MustCompile(`^kubectl (get|scale|exec|logs|create token)( -o yaml)?$`)
 	// inTheLab swaps in the lab's objects for the manual's, and keeps the Nodes.
 	inTheLab = strings.NewReplacer("delete node w-3", "delete --dry-run=server node w-1", "delete node NAME", "delete --dry-run=server node w-1",
-		"delete node", "delete --dry-run=server node", "annotate cluster", "annotate configmap")
+		"delete node", "delete --dry-run=server node", "annotate cluster", "annotate configmap", "patch secret NAME", "-n shop patch secret jane")
 )
 
 // theManualsKubectl runs every kubectl command of the manual with the real program, from the
@@ -37,6 +37,8 @@ func theManualsKubectl(t *testing.T) {
 		kubectlShell(t, "$k delete --ignore-not-found --timeout=55s ns/shop ns/monitoring clusterrolebinding/viewers clusterrolebinding/admins")
 	})
 	kubectlShell(t, "$k create ns shop && $k create ns monitoring && $k -n shop create configmap orders && $k -n shop create serviceaccount jane")
+	kubectlShell(t, `echo '{"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
+		"metadata": {"name": "jane", "annotations": {"kubernetes.io/service-account.name": "jane"}}}' | $k -n shop create -f -`)
 	installKubectl(t, kubectl(t, "-n", "shop", "create", "token", "jane"))
 	ran := 0
 	for _, page := range append(pages, filepath.Join(theLab.Root, "README.md")) {
