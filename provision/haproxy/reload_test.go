@@ -17,6 +17,7 @@ import (
 	"time"
 )
 
+// reloadConfig has a frontend and a backend of one name, as the template does.
 const reloadConfig = `global
     stats socket %[1]s/admin.sock level admin expose-fd listeners
 defaults
@@ -24,8 +25,10 @@ defaults
     timeout connect 1s
     timeout client 1m
     timeout server 1m
-listen api
+frontend api
     bind %[1]s/api.sock
+    default_backend api
+backend api
     option httpchk
     balance roundrobin
     default-server check inter 100ms fall 1 on-marked-down shutdown-sessions

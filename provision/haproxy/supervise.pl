@@ -39,9 +39,10 @@ while (my $info = ask($old, "show info")) {
 		push @{$sessions{$2}}, $1 if /^(0x[0-9a-f]+):.* be=\Q$backend\E srv=(\S+)/;
 	}
 	last unless %sessions;
-	for (split /\n/, ask(dial(), "show stat $backend 4 -1")) {
-		my ($server, $status) = (split /,/)[1, 17];
-		next unless $status =~ /^DOWN/;
+	# All proxies: by its name, HAProxy would find the frontend, which has no servers.
+	for (split /\n/, ask(dial(), "show stat -1 4 -1")) {
+		my ($proxy, $server, $status) = (split /,/)[0, 1, 17];
+		next unless $proxy eq $backend && $status =~ /^DOWN/;
 		ask($old, "shutdown session $_") for @{$sessions{$server} || []};
 	}
 }
