@@ -73,7 +73,7 @@ func TestExplainAsJSON(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &e); err != nil {
 		t.Fatal(err)
 	}
-	if e.Schema != 1 || e.Path != "spec.endpoint" || !e.Required || len(e.Fields) != 2 {
+	if e.Schema != 1 || e.Path != "spec.endpoint" || e.Required || !strings.Contains(e.Description, "unless loadBalancer.mode is local") || len(e.Fields) != 2 {
 		t.Fatal(out)
 	}
 	if port := e.Fields[1]; port.Path != "spec.endpoint.port" || port.Type != "integer" || !strings.HasPrefix(port.Default, "6443") || port.Change != e.Change {

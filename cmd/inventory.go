@@ -48,12 +48,15 @@ an error for apply.`,
 		if err != nil {
 			return err
 		}
-		where := ""
-		if cluster.Spec.LoadBalancer.Mode == inventory.BalancerMasters {
-			where = " on the masters"
+		balancers := fmt.Sprintf("%d balancers", len(cluster.Balancers()))
+		switch cluster.Spec.LoadBalancer.Mode {
+		case inventory.BalancerMasters:
+			balancers += " on the masters"
+		case inventory.BalancerLocal:
+			balancers = "a balancer on each node"
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is valid: cluster %s, Kubernetes %s, %d masters, %d workers, %d balancers%s\n", args[0],
-			cluster.Metadata.Name, cluster.Spec.Kubernetes.Version, len(cluster.ControlPlanes()), len(cluster.Workers()), len(cluster.Balancers()), where)
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is valid: cluster %s, Kubernetes %s, %d masters, %d workers, %s\n", args[0],
+			cluster.Metadata.Name, cluster.Spec.Kubernetes.Version, len(cluster.ControlPlanes()), len(cluster.Workers()), balancers)
 		if err == nil && len(v.Zones) > 0 {
 			_, err = fmt.Fprintf(c.OutOrStdout(), "zones: %s\n", v.Zones.Summary())
 		}

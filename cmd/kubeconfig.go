@@ -17,7 +17,10 @@ func newKubeconfig() *cobra.Command {
 		Short: "Write the administrator's kubeconfig, or merge it into an existing one",
 		Long: `kubeconfig fetches the administrator's credentials from a master and merges them
 into a kubeconfig file under the cluster's name, mode 0600. Other entries of the
-file are kept. "--file -" prints it instead.`,
+file are kept. "--file -" prints it instead.
+
+With loadBalancer.mode local, the context leads to loadBalancer.dnsName, or else
+to one master. Each master gets a further context, named CLUSTER-MASTER.`,
 	})
 	c.AddCommand(newKubeconfigUser())
 	c.Flags().StringVarP(&file, "file", "f", "", `file to merge into; "-" for standard output (default: what kubectl would use)`)
@@ -43,6 +46,9 @@ file are kept. "--file -" prints it instead.`,
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "context %s is now the current one in %s\n", config.CurrentContext, file)
+		if cluster.BalancesLocally() && cluster.Spec.LoadBalancer.DNSName == "" {
+			_, _ = fmt.Fprintf(c.OutOrStdout(), "it leads to one master only; if that fails, use another: kubectl --context %s-MASTER\n", config.CurrentContext)
+		}
 		return nil
 	}
 	return c

@@ -15,7 +15,7 @@ func (c *Cluster) Workers() []Host { return c.withRole(RoleWorker) }
 
 // Balancers lists the hosts that run HAProxy and keepalived, in the file's
 // order: the control planes where spec.loadBalancer.mode is masters, else those
-// with role load-balancer; none where the balancer is the user's own.
+// with role load-balancer; none where the balancer is the user's own, or local.
 func (c *Cluster) Balancers() []Host {
 	var hosts []Host
 	for _, h := range c.Spec.Hosts {
@@ -29,7 +29,7 @@ func (c *Cluster) Balancers() []Host {
 // Balances says whether h is one of the Balancers.
 func (c *Cluster) Balances(h Host) bool {
 	switch c.Spec.LoadBalancer.Mode {
-	case BalancerExternal:
+	case BalancerExternal, BalancerLocal:
 		return false
 	case BalancerMasters:
 		return h.Role == RoleControlPlane

@@ -37,6 +37,10 @@ func setDefaults(s *strictyaml.Source, c *Cluster) {
 	if spec.LoadBalancer.Mode == BalancerMasters {
 		port = DefaultMastersPort
 	}
+	if c.BalancesLocally() {
+		port = DefaultLocalPort
+		fill(s, "spec.endpoint.host", &spec.Endpoint.Host, LocalEndpointHost)
+	}
 	fill(s, "spec.endpoint.port", &spec.Endpoint.Port, port)
 	if spec.LoadBalancer.Mode == BalancerDedicated || spec.LoadBalancer.Mode == BalancerMasters {
 		fill(s, "spec.loadBalancer.virtualRouterID", &spec.LoadBalancer.VirtualRouterID, DefaultVirtualRouterID)

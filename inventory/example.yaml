@@ -27,10 +27,13 @@ spec:
     mode: dedicated # HAProxy and keepalived on the hosts with role load-balancer;
     #                 masters: on the control plane hosts, at another port than the
     #                 API servers' own 6443, with no load-balancer hosts;
+    #                 local: HAProxy on every node, for hosts in different subnets;
+    #                 delete the endpoint and the load-balancer hosts;
     #                 external: your own balancer, which is only checked
     # vip: 192.0.2.10       # needed when endpoint.host is a DNS name
     # interface: eth0       # default: the one with the host's internal address
     # virtualRouterID: 51   # one that no other VRRP on this network uses
+    # dnsName: k8s.example.com # only with mode local: a name for all control plane hosts
     # frontends:            # further ports, forwarded to the workers
     #   - {name: https, port: 443, targetPort: 30443}
 

@@ -9,9 +9,10 @@ const (
 )
 
 // ProbesEtcd reports whether the balancers avoid an API server as soon as its etcd is silent. Other
-// people's balancers would mark all API servers down during an election.
+// people's balancers would mark all API servers down during an election. Asked by every node,
+// the question would cost the API servers too much.
 func (c *Cluster) ProbesEtcd() bool {
-	return c.Spec.Failover == FailoverFast && c.Spec.LoadBalancer.Mode != BalancerExternal
+	return c.Spec.Failover == FailoverFast && c.Spec.LoadBalancer.Mode != BalancerExternal && !c.BalancesLocally()
 }
 
 func (v *validator) failover() {

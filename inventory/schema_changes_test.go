@@ -38,10 +38,11 @@ var changes = map[string]string{
 	"Adoption.packages": "Yes. The next upgrade uses it.",
 	"Adoption.patches":  "Yes. They take effect when a master joins or is upgraded.",
 
-	"LoadBalancer.mode":            "Partly. apply switches between dedicated and masters if the endpoint and its port stay. It refuses a switch to external.",
+	"LoadBalancer.mode":            "Partly. apply switches between dedicated and masters if the endpoint and its port stay. It refuses a switch to external, and one to or from local.",
 	"LoadBalancer.vip":             "Treat it as fixed. ha-install has no procedure that moves a running cluster to another VIP.",
 	"LoadBalancer.interface":       changeApply,
 	"LoadBalancer.virtualRouterID": "Yes, with apply. The VIP is gone for about a second.",
+	"LoadBalancer.dnsName":         changeUpgrade,
 	"LoadBalancer.frontends":       changeApply,
 
 	"Spec.hosts":                 "Yes. apply joins new hosts. Run remove for a node before you delete its entry.",

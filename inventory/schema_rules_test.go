@@ -31,7 +31,6 @@ var rules = map[string]object{
 	"Cluster.apiVersion":           {"const": APIVersion},
 	"Cluster.kind":                 {"const": Kind},
 	"Metadata.name":                {"pattern": patternLabel},
-	"Spec":                         {"anyOf": []object{{"required": []string{"hosts"}, "properties": object{"hosts": object{"minItems": 1}}}, {"required": []string{"hostsFrom"}}}},
 	"Spec.hostsFrom":               nonEmpty,
 	"Group.name":                   {"pattern": patternName, "minLength": 1},
 	"Group.labels":                 {"additionalProperties": object{"type": "string", "pattern": patternName}},
@@ -65,6 +64,12 @@ var rules = map[string]object{
 	"Network.dnsDomain":            {"default": DefaultDNSDomain},
 	"CNI.plugin":                   {"default": CNIFlannel},
 	"CNI.backend":                  {"default": CNIBackendVXLAN},
+	"LoadBalancer.dnsName":         nonEmpty,
+	"Spec": {
+		"anyOf": []object{{"required": []string{"hosts"}, "properties": object{"hosts": object{"minItems": 1}}}, {"required": []string{"hostsFrom"}}},
+		"if":    object{"properties": object{"loadBalancer": having("mode", BalancerLocal)}, "required": []string{"loadBalancer"}},
+		"else":  object{"properties": object{"endpoint": object{"required": []string{"host"}}}, "required": []string{"endpoint"}},
+	},
 	"CNI": {
 		"if":   having("plugin", CNIManifests),
 		"then": object{"required": []string{"manifests"}},

@@ -45,7 +45,8 @@ type Metadata struct {
 type Spec struct {
 	// The release of Kubernetes that the cluster runs.
 	Kubernetes Kubernetes `json:"kubernetes"`
-	// The address at which clients and kubelets reach the API.
+	// The address at which clients and kubelets reach the API. You must set it, unless loadBalancer.mode
+	// is local. Default: the balancer on each node.
 	Endpoint Endpoint `json:"endpoint"`
 	// The balancer that serves the endpoint.
 	LoadBalancer LoadBalancer `json:"loadBalancer,omitempty"`
@@ -103,9 +104,11 @@ type Kubernetes struct {
 // Endpoint is the address that clients and kubelets use for the API.
 type Endpoint struct {
 	// The virtual IP address (VIP), which no host may use, or a DNS name for it. With an external
-	// balancer, it is that balancer's address or name.
+	// balancer, it is that balancer's address or name. You must set it, unless loadBalancer.mode is local.
+	// Default: 127.0.0.1, the only value that this mode accepts.
 	Host string `json:"host"`
-	// The port of the API at the endpoint. Default: 6443, or 8443 if loadBalancer.mode is masters.
+	// The port of the API at the endpoint. Default: 6443; 8443 if loadBalancer.mode is masters, and 7443
+	// if it is local.
 	Port int `json:"port,omitempty"`
 }
 
@@ -116,6 +119,7 @@ const (
 	BalancerDedicated BalancerMode = "dedicated" // HAProxy and keepalived on hosts with role load-balancer
 	BalancerMasters   BalancerMode = "masters"   // HAProxy and keepalived on every master
 	BalancerExternal  BalancerMode = "external"  // your own balancer, which ha-install only checks
+	BalancerLocal     BalancerMode = "local"     // HAProxy on every node, for that node alone; no VIP
 )
 
 // LoadBalancer configures the balancer that serves the endpoint.
@@ -123,7 +127,7 @@ type LoadBalancer struct {
 	// Where the balancer runs. Default: dedicated, or external for an adopted cluster.
 	Mode BalancerMode `json:"mode,omitempty"`
 	// The address that keepalived moves between the balancers. You must set it if endpoint.host is a DNS
-	// name, except with mode external, which has none. Default: endpoint.host.
+	// name, except with the modes external and local, which have none. Default: endpoint.host.
 	VIP string `json:"vip,omitempty"`
 	// The network interface that carries the VIP on the balancers. Default: the one that has the host's
 	// internal address.
@@ -133,6 +137,9 @@ type LoadBalancer struct {
 	// Further TCP ports that the balancers forward to nodes, such as 80 and 443 for an ingress. Default:
 	// none.
 	Frontends []Frontend `json:"frontends,omitempty"`
+	// With mode local, a DNS name of yours that has a record for each master. It goes into the API
+	// servers' certificates, and into the kubeconfigs of people. Default: none.
+	DNSName string `json:"dnsName,omitempty"`
 }
 
 // SSH says how hosts are reached. Host.SSH overrides it field by field.

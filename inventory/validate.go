@@ -172,13 +172,13 @@ func (v *validator) balancerCount(n int) {
 			v.warn(mode, "one load-balancer host: the balancer itself is then a single point of failure",
 				"want two with role load-balancer")
 		}
-	case BalancerMasters, BalancerExternal:
+	case BalancerMasters, BalancerExternal, BalancerLocal:
 		for i, h := range v.c.Spec.Hosts {
 			if h.Role != RoleLoadBalancer {
 				continue
 			}
 			at, what := fmt.Sprintf("spec.hosts[%d].role", i), "a load-balancer host, but "+v.line(mode)+" is "+string(v.c.Spec.LoadBalancer.Mode)
-			if v.c.Spec.LoadBalancer.Mode == BalancerExternal {
+			if v.c.Spec.LoadBalancer.Mode != BalancerMasters {
 				v.err(at, what, "remove the host, or set mode: dedicated")
 			} else {
 				v.warn(at, what+": it no longer balances, and apply removes the balancer from it", "remove the host after the next apply")

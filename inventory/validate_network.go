@@ -14,6 +14,10 @@ func (v *validator) endpoint() {
 	const path = "spec.endpoint.host"
 	host := v.c.Spec.Endpoint.Host
 	v.port("spec.endpoint.port", v.c.Spec.Endpoint.Port)
+	if v.c.BalancesLocally() {
+		v.localEndpoint()
+		return
+	}
 	if !v.required(path, host, "want the virtual IP address, or the DNS name of the balancer") {
 		return
 	}
@@ -62,7 +66,14 @@ func isHost(h Host, name string, ip netip.Addr) bool {
 func (v *validator) loadBalancer() {
 	const path = "spec.loadBalancer"
 	lb := v.c.Spec.LoadBalancer
-	oneOf(v, path+".mode", lb.Mode, BalancerDedicated, BalancerMasters, BalancerExternal)
+	oneOf(v, path+".mode", lb.Mode, BalancerDedicated, BalancerMasters, BalancerExternal, BalancerLocal)
+	if lb.Mode == BalancerLocal {
+		v.localBalancer()
+		return
+	}
+	if v.Given(path+".dnsName") && !v.HasError(path+".mode") {
+		v.err(path+".dnsName", "only mode local has it", "write the name as spec.endpoint.host, or set mode: local")
+	}
 	if lb.Mode == BalancerExternal {
 		for _, field := range []string{".vip", ".interface", ".virtualRouterID", ".frontends"} {
 			if v.Given(path + field) {
@@ -83,7 +94,7 @@ func (v *validator) loadBalancer() {
 		v.vip(path+".vip", lb.VIP)
 	}
 	if lb.Mode == BalancerMasters {
-		v.masterPortConflict()
+		v.masterPortConflict(DefaultMastersPort)
 	}
 }
 
@@ -95,11 +106,11 @@ var masterPorts = map[int]string{
 
 // masterPortConflict reports a port on which HAProxy and a component of the same
 // host would both listen.
-func (v *validator) masterPortConflict() {
+func (v *validator) masterPortConflict(usual int) {
 	port := v.c.Spec.Endpoint.Port
 	if who, taken := masterPorts[port]; taken {
-		v.err("spec.endpoint.port", fmt.Sprintf("%d is where %s listens on each master, and %s is masters: HAProxy on the same host needs another port",
-			port, who, v.line("spec.loadBalancer.mode")), fmt.Sprintf("remove it to use %d, or choose another port", DefaultMastersPort))
+		v.err("spec.endpoint.port", fmt.Sprintf("%d is where %s listens on each master, and %s is %s: HAProxy on the same host needs another port",
+			port, who, v.line("spec.loadBalancer.mode"), v.c.Spec.LoadBalancer.Mode), fmt.Sprintf("remove it to use %d, or choose another port", usual))
 	}
 }
 

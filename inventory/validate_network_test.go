@@ -33,7 +33,7 @@ func TestNetwork(t *testing.T) {
   loadBalancer: {mode: ""}
   network: {podCIDR: "", dnsDomain: ""}
 `,
-			want: `f:10:24: spec.loadBalancer.mode: "" is not known; want one of dedicated, masters, external
+			want: `f:10:24: spec.loadBalancer.mode: "" is not known; want one of dedicated, masters, external, local
 f:11:22: spec.network.podCIDR: "" is not a network; want one such as 10.244.0.0/16
 f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluster.local`,
 		},

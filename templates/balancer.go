@@ -74,6 +74,8 @@ type balancerView struct {
 	Ahead                            bool
 	EtcdProbe                        string
 	Detours                          []detour
+	Local                            *localView // nil unless the balancer is local
+	DownInterval                     time.Duration
 
 	ConnectTimeout, CheckInterval, CheckRetry, ProbeInterval time.Duration
 	ChecksToFail                                             int
@@ -104,10 +106,13 @@ func KeepalivedPeers(content []byte) []string {
 
 // BalancerFiles returns a balancer's files: HAProxy in front of all masters, and
 // keepalived between the balancers. HAProxy gets no tcp-ut, which also cuts clients that
-// merely pause reading.
+// merely pause reading. A local balancer has no keepalived, and needs only b.CAPEM.
 func BalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]File, error) {
 	if err := checkBalancer(c, h, b); err != nil {
 		return nil, fmt.Errorf("%s: balancer files: %w", h.Name, err)
+	}
+	if c.BalancesLocally() {
+		return localBalancerFiles(c, b)
 	}
 	view := newBalancerView(c, h, b)
 	haproxy, err := render("haproxy.cfg.tmpl", view)
@@ -125,17 +130,38 @@ func BalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]File, 
 		{Path: HAProxyConfigPath, Mode: 0o644, Content: haproxy},
 		check,
 		keepalived,
-		embedded("restart-always.conf", "/etc/systemd/system/haproxy.service.d/10-ha-install.conf"),
+		embedded("restart-always.conf", haproxyDropIn),
 		embedded("restart-always.conf", "/etc/systemd/system/keepalived.service.d/10-ha-install.conf"),
 	}, nil
+}
+
+const haproxyDropIn = "/etc/systemd/system/haproxy.service.d/10-ha-install.conf"
+
+var errNoCA = errors.New("no CA: the health checks would trust anybody")
+
+// haproxyView has what all modes share.
+func haproxyView(c *inventory.Cluster) balancerView {
+	return balancerView{
+		Cluster: c.Metadata.Name, Socket: HAProxySocket, Backend: HAProxyBackend, CA: HAProxyCAPath,
+		Servers:        servers(c.ControlPlanes(), APIServerPort),
+		MaxConnections: apiConnections, APIConnections: apiConnections,
+
+		ConnectTimeout: timing.ConnectTimeout, CheckInterval: timing.CheckInterval, DownInterval: time.Second,
+		CheckRetry: timing.CheckRetry, ChecksToFail: timing.ChecksToFail,
+		EtcdProbe: HAProxyEtcdProbe, ProbeInterval: timing.EtcdProbeInterval,
+	}
 }
 
 func checkBalancer(c *inventory.Cluster, h inventory.Host, b Balancer) error {
 	switch {
 	case c.Spec.LoadBalancer.Mode == inventory.BalancerExternal:
 		return fmt.Errorf("spec.loadBalancer.mode is %s: the balancer is the user's own", inventory.BalancerExternal)
-	case !c.Balances(h):
+	case !c.RunsHAProxy(h):
 		return fmt.Errorf("role is %s, and with spec.loadBalancer.mode %s that role does not balance", h.Role, c.Spec.LoadBalancer.Mode)
+	case len(b.CAPEM) > 0 && c.BalancesLocally():
+		return nil
+	case c.BalancesLocally():
+		return errNoCA
 	case c.Spec.LoadBalancer.VIP == "":
 		return errors.New("no VIP: spec.loadBalancer.vip is empty")
 	case net.ParseIP(c.Spec.LoadBalancer.VIP) == nil:
@@ -143,30 +169,19 @@ func checkBalancer(c *inventory.Cluster, h inventory.Host, b Balancer) error {
 	case b.Interface == "":
 		return fmt.Errorf("no interface for the VIP %s", c.Spec.LoadBalancer.VIP)
 	case len(b.CAPEM) == 0:
-		return fmt.Errorf("no CA: the health checks would trust anybody")
+		return errNoCA
 	}
 	return nil
 }
 
 func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balancerView {
 	vip := netip.MustParseAddr(c.Spec.LoadBalancer.VIP) // validated by checkBalancer
-	view := balancerView{
-		Cluster: c.Metadata.Name, Name: h.Name, Address: h.InternalAddress,
-		Socket: HAProxySocket, Backend: HAProxyBackend, CA: HAProxyCAPath, Check: KeepalivedCheckPath,
-		Bind:       bind(vip, c.Spec.Endpoint.Port),
-		Interface:  b.Interface,
-		Link:       cmp.Or(b.Link, b.Interface),
-		VIP:        netip.PrefixFrom(vip, vip.BitLen()).String(),
-		HealthPort: inventory.BalancerHealthPort,
-		RouterID:   c.Spec.LoadBalancer.VirtualRouterID,
-		Priority:   usualPriority, Ahead: b.Ahead,
-		Servers:        servers(c.ControlPlanes(), APIServerPort),
-		MaxConnections: apiConnections, APIConnections: apiConnections,
-
-		ConnectTimeout: timing.ConnectTimeout, CheckInterval: timing.CheckInterval,
-		CheckRetry: timing.CheckRetry, ChecksToFail: timing.ChecksToFail,
-		EtcdProbe: HAProxyEtcdProbe, ProbeInterval: timing.EtcdProbeInterval,
-	}
+	view := haproxyView(c)
+	view.Name, view.Address, view.Check = h.Name, h.InternalAddress, KeepalivedCheckPath
+	view.Bind, view.HealthPort = bind(vip, c.Spec.Endpoint.Port), inventory.BalancerHealthPort
+	view.Interface, view.Link = b.Interface, cmp.Or(b.Link, b.Interface)
+	view.VIP, view.RouterID = netip.PrefixFrom(vip, vip.BitLen()).String(), c.Spec.LoadBalancer.VirtualRouterID
+	view.Priority, view.Ahead = usualPriority, b.Ahead
 	if c.ProbesEtcd() {
 		view.Detours = detours(view.Servers)
 	}

@@ -93,9 +93,9 @@ func TestBalancerProgramsAcceptTheirFiles(t *testing.T) {
 	named.Spec.LoadBalancer.VIP = "198.51.100.99"
 	masters := clusters.Prod()
 	clusters.OnMasters(masters)
-	for name, c := range map[string]*inventory.Cluster{"two": clusters.Prod(), "one": alone, "IPv6": six, "a DNS name": named, "on the masters": masters} {
+	for name, c := range map[string]*inventory.Cluster{"two": clusters.Prod(), "one": alone, "IPv6": six, "a DNS name": named, "on the masters": masters, "local": clusters.BalancedLocally(masters)} {
 		t.Run(name, func(t *testing.T) {
-			list, err := BalancerFiles(c, c.Balancers()[0], Balancer{Interface: iface, CAPEM: caPEM(t)})
+			list, err := BalancerFiles(c, append(c.Balancers(), c.Nodes()...)[0], Balancer{Interface: iface, CAPEM: caPEM(t)})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestBalancerProgramsAcceptTheirFiles(t *testing.T) {
 					t.Errorf("haproxy -c: %v\n%s", err, out)
 				}
 			}
-			if keepalived != "" {
+			if keepalived != "" && !c.BalancesLocally() {
 				if out, err := exec.Command(keepalived, "-t", "-f", at[KeepalivedPath]).CombinedOutput(); err != nil || len(out) > 0 {
 					t.Errorf("keepalived -t: %v\n%s", err, out)
 				}

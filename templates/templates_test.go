@@ -45,6 +45,9 @@ func TestGoldenFiles(t *testing.T) {
 		{"files-lb-1.txt", func() ([]File, error) {
 			return BalancerFiles(c, clusters.Host(c, "lb-1"), Balancer{Interface: "eth0", CAPEM: []byte("CA\n")})
 		}},
+		{"files-local-w-1.txt", func() ([]File, error) {
+			return BalancerFiles(clusters.BalancedLocally(c), clusters.Host(c, "w-1"), Balancer{CAPEM: []byte("CA\n")})
+		}},
 		{"files-masters-cp-1.txt", func() ([]File, error) {
 			return BalancerFiles(masters, clusters.Host(masters, "cp-1"), Balancer{Interface: "eth0", CAPEM: []byte("CA\n")})
 		}},

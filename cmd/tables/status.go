@@ -121,6 +121,9 @@ func renderHosts(out io.Writer, st status.Status) error {
 }
 
 func renderBalancers(out io.Writer, st status.Status) error {
+	if balancesLocally(st) {
+		return renderLocalBalancers(out, st)
+	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	head := "\nBALANCER\tSSH\tHAPROXY\tKEEPALIVED\tVIP\tUP\tCLOCK\tDISK\n"
 	for _, h := range st.Hosts {

@@ -48,6 +48,9 @@ func renderBrief(out io.Writer, st status.Status) error {
 // briefFacts returns the rows about the whole cluster, each with its title.
 func briefFacts(st status.Status) [][2]string {
 	endpoint := st.Endpoint.Address + ", answered by " + format.Some(st.Endpoint.Backends)
+	if balancesLocally(st) {
+		endpoint = st.Endpoint.Address + " on each node, answered by " + format.Some(st.Endpoint.Backends)
+	}
 	for _, h := range st.Hosts {
 		if h.HoldsVIP {
 			endpoint += "; " + h.Name + " holds the VIP"

@@ -62,11 +62,21 @@ func warnDroppedPeers(ctx context.Context, s *session.Session, ih inventory.Host
 
 // configureWithPeers configures a balancer with guests as additional keepalived peers.
 func configureWithPeers(k *node.Kit, name string, ih inventory.Host, guests []inventory.Host) phase.Phase {
+	p := install(k, name, ih, func(ctx context.Context) (host.Host, []host.File, error) { return balancerFiles(ctx, k, ih, guests) })
+	p.ForAll = true // phases on any host may query this balancer
+	p.Gate = append(p.Gate, gate.UnitActive(k.Session, ih, "keepalived"))
+	return p
+}
+
+// wantedFiles returns a balancer's connection, and the files that it should have.
+type wantedFiles func(context.Context) (host.Host, []host.File, error)
+
+// install gives a balancer its files, and runs the daemons that they configure.
+func install(k *node.Kit, name string, ih inventory.Host, wanted wantedFiles) phase.Phase {
 	return phase.Phase{
 		Name: name, Host: ih.Name,
-		ForAll: true, // phases on any host may query this balancer
 		Done: func(ctx context.Context) (bool, error) {
-			h, files, err := balancerFiles(ctx, k, ih, guests)
+			h, files, err := wanted(ctx)
 			if err != nil {
 				return false, err
 			}
@@ -74,23 +84,35 @@ func configureWithPeers(k *node.Kit, name string, ih inventory.Host, guests []in
 			if err != nil || len(pending) > 0 {
 				return false, err
 			}
-			for _, unit := range []string{"haproxy", "keepalived"} {
-				if up, err := system.UnitActive(ctx, h, unit); err != nil || !up {
+			for _, unit := range unitsFor(files) {
+				if up, err := system.UnitActive(ctx, h, unit.Name); err != nil || !up {
 					return false, err
 				}
 			}
 			return true, nil
 		},
 		Do: func(ctx context.Context) error {
-			h, files, err := balancerFiles(ctx, k, ih, guests)
+			h, files, err := wanted(ctx)
 			if err != nil {
 				return err
 			}
 			return InstallFiles(ctx, h, files)
 		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainBalancer(ctx, k, ih, guests) },
-		Gate:    []phase.Check{gate.UnitActive(k.Session, ih, "haproxy"), gate.UnitActive(k.Session, ih, "keepalived")},
+		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainBalancer(ctx, k, wanted) },
+		Gate:    []phase.Check{gate.UnitActive(k.Session, ih, "haproxy")},
 	}
+}
+
+// unitsFor returns the daemons that files configure. A local balancer has only HAProxy.
+func unitsFor(files []host.File) []struct{ Name, Dir string } {
+	if hasKeepalived(files) {
+		return gate.BalancerUnits
+	}
+	return gate.BalancerUnits[:1]
+}
+
+func hasKeepalived(files []host.File) bool {
+	return slices.ContainsFunc(files, func(f host.File) bool { return f.Path == templates.KeepalivedPath })
 }
 
 // balancerFiles renders the files of a balancer with the interface that holds
@@ -138,11 +160,12 @@ func InstallFiles(ctx context.Context, h host.Host, files []host.File) error {
 	if _, err := host.UploadAll(ctx, h, files); err != nil {
 		return err
 	}
-	commands := [][]string{
-		{"systemctl", "daemon-reload"},
-		{"systemctl", "enable", "haproxy.service", "keepalived.service"},
+	enable := []string{"systemctl", "enable"}
+	for _, unit := range unitsFor(files) {
+		enable = append(enable, unit.Name+".service")
 	}
-	for _, unit := range gate.BalancerUnits {
+	commands := [][]string{{"systemctl", "daemon-reload"}, enable}
+	for _, unit := range unitsFor(files) {
 		verb := "start"
 		if anyUnder(changed, unit.Dir) {
 			verb = "reload-or-restart"
@@ -158,7 +181,7 @@ func InstallFiles(ctx context.Context, h host.Host, files []host.File) error {
 // backUpBalancerFiles rejects a balancer that also serves something else, and backs up the files
 // about to be replaced. Package defaults are not backed up.
 func backUpBalancerFiles(ctx context.Context, h host.Host, files []host.File) error {
-	b, err := readUnsharedBalancer(ctx, h)
+	b, err := readUnsharedBalancer(ctx, h, !hasKeepalived(files))
 	if err != nil {
 		return err
 	}
@@ -225,8 +248,8 @@ func validateHAProxy(ctx context.Context, h host.Host, files []host.File) error 
 	return nil
 }
 
-func explainBalancer(ctx context.Context, k *node.Kit, ih inventory.Host, guests []inventory.Host) ([]phase.Change, error) {
-	h, files, err := balancerFiles(ctx, k, ih, guests)
+func explainBalancer(ctx context.Context, k *node.Kit, wanted wantedFiles) ([]phase.Change, error) {
+	h, files, err := wanted(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -239,7 +262,7 @@ func explainBalancer(ctx context.Context, k *node.Kit, ih inventory.Host, guests
 		return nil, err
 	}
 	explained = append(explained, node.ExplainPendingReloads(explained, changed)...)
-	for _, unit := range gate.BalancerUnits {
+	for _, unit := range unitsFor(files) {
 		up, err := system.UnitActive(ctx, h, unit.Name)
 		if err != nil {
 			return nil, err
@@ -250,8 +273,12 @@ func explainBalancer(ctx context.Context, k *node.Kit, ih inventory.Host, guests
 }
 
 // readUnsharedBalancer reads a host's balancer configuration, and fails if it serves anything else.
-func readUnsharedBalancer(ctx context.Context, h host.Reader) (hostfiles.Balancer, error) {
-	b, err := hostfiles.ReadBalancer(ctx, h)
+func readUnsharedBalancer(ctx context.Context, h host.Reader, local bool) (b hostfiles.Balancer, err error) {
+	if local {
+		b.HAProxy, err = hostfiles.ReadHAProxy(ctx, h)
+	} else {
+		b, err = hostfiles.ReadBalancer(ctx, h)
+	}
 	if err != nil {
 		return b, err
 	}
@@ -270,7 +297,7 @@ func readUnsharedBalancer(ctx context.Context, h host.Reader) (hostfiles.Balance
 func Unshared(s *session.Session, hosts []inventory.Host) phase.Check {
 	return phase.Check{Name: "the balancers to serve only this cluster", Run: func(ctx context.Context) error {
 		return phase.Final(s.Each(ctx, hosts, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-			_, err := readUnsharedBalancer(ctx, h)
+			_, err := readUnsharedBalancer(ctx, h, s.Cluster.BalancesLocally())
 			return err
 		}))
 	}}

@@ -33,7 +33,8 @@ const (
 )
 
 // Drain drains a master on every balancer, once all other masters are up there.
-// Masters named in lost need not be up.
+// Masters named in lost need not be up. Local balancers are not drained: the API server's
+// shutdown delay gives them time to see that it stops.
 func Drain(ctx context.Context, s *session.Session, ih inventory.Host, lost ...string) error {
 	waiting, cancel := timing.WithTimeout(ctx, otherBackendsTimeout, timing.SurveyTrips)
 	defer cancel()
@@ -70,7 +71,7 @@ func Enable(ctx context.Context, s *session.Session, ih inventory.Host) error {
 func backendViews(ctx context.Context, s *session.Session) (map[string]haproxy.View, error) {
 	var mu sync.Mutex
 	views := map[string]haproxy.View{}
-	err := s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	err := s.Each(ctx, watched(s.Cluster), func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		v, err := APIServerBackend.ReadState(ctx, h)
 		if err == nil {
 			mu.Lock()
@@ -84,6 +85,9 @@ func backendViews(ctx context.Context, s *session.Session) (map[string]haproxy.V
 
 // drainedMasters returns the masters that are administratively out of rotation on any balancer.
 func drainedMasters(ctx context.Context, s *session.Session, masters []inventory.Host) ([]inventory.Host, error) {
+	if s.Cluster.BalancesLocally() { // those are never drained
+		return nil, nil
+	}
 	views, err := backendViews(ctx, s)
 	if err != nil {
 		return nil, err

@@ -17,6 +17,9 @@ import (
 // The old holder learns of the new hosts, they start as its VRRP peers, and only then
 // does it release the VIP, announcing that at once.
 func Stages(k *node.Kit) []phase.Stage {
+	if k.Cluster.BalancesLocally() {
+		return []phase.Stage{localStage(k)}
+	}
 	stages, balancers := changeRouterID(k, NewcomersLast(k.Cluster.Balancers(), k.Facts))
 	retiring := node.RetiringBalancers(k.Cluster, k.Facts)
 	if len(retiring) == 0 {

@@ -46,7 +46,7 @@ func Retire(s *session.Session, ih inventory.Host, after ...phase.Check) phase.P
 func Reset(k *node.Kit, ih inventory.Host) phase.Phase {
 	name := "reset"
 	if ih.Role != inventory.RoleLoadBalancer {
-		name = "reset-balancer" // this master already has a "reset" phase
+		name = "reset-balancer" // this node already has a "reset" phase
 	}
 	return phase.Phase{
 		Name: name, Host: ih.Name,
@@ -55,9 +55,16 @@ func Reset(k *node.Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
+			if k.Cluster.BalancesLocally() {
+				return stopLocal(ctx, h)
+			}
 			return stopUnits(ctx, h)
 		},
 	}
+}
+
+func tellLeftAlone(ctx context.Context, h host.Host, c hostfiles.Config) {
+	phase.Tell(ctx, h.Name()+": left "+c.Unit+" alone: "+c.Path+" was not written by ha-install")
 }
 
 // stopUnits stops keepalived first, so it releases the VIP while HAProxy still serves.
@@ -74,7 +81,7 @@ func stopUnits(ctx context.Context, h host.Host) error {
 	}
 	for _, c := range []hostfiles.Config{b.Keepalived, b.HAProxy} {
 		if c.Owner == hostfiles.Others {
-			phase.Tell(ctx, h.Name()+": left "+c.Unit+" alone: "+c.Path+" was not written by ha-install")
+			tellLeftAlone(ctx, h, c)
 			files = slices.DeleteFunc(files, func(p string) bool { return p == c.Path })
 		} else if err := system.StopUnits(ctx, h, []string{"systemctl", "disable", "--now"}, c.Unit); err != nil {
 			return err

@@ -63,6 +63,20 @@ func (f *Family) Packages(roles ...inventory.Role) []string {
 	return slices.Compact(names)
 }
 
+// PackagesOf returns the sorted names of the packages that a host needs. A local balancer
+// needs HAProxy, but not the role of a balancer, which brings keepalived.
+func (f *Family) PackagesOf(c *inventory.Cluster, h inventory.Host) []string {
+	names := f.Packages(c.SoftwareRoles(h)...)
+	if c.BalancesLocally() {
+		names = append(names, HAProxy)
+		slices.Sort(names)
+	}
+	return names
+}
+
+// HAProxy is the name of its package in every family.
+const HAProxy = "haproxy"
+
 // Distribution is a release whose repositories are public, so that a bundle can hold its packages.
 type Distribution struct {
 	Name     string // "debian 12"

@@ -42,7 +42,7 @@ func (d *drillRun) endpointConfig(ctx context.Context, hit victims) (config *res
 			seen = append(seen, fmt.Errorf("from %s: %w", way.name, err))
 			continue
 		}
-		config.Dial = way.dialer.DialContext
+		config.Host, config.Dial = "https://"+d.Endpoint(), way.dialer.DialContext
 		return config, way.name, nil
 	}
 	return nil, "", fmt.Errorf("the endpoint %s cannot be reached: %w", d.Endpoint(), phase.Join(seen...))
@@ -57,7 +57,7 @@ type endpointRoute struct {
 // endpointRoutes lists the routes to try, in order: this machine, workers, masters, balancers.
 func (d *drillRun) endpointRoutes(hit victims) []endpointRoute {
 	var all []endpointRoute
-	if d.Operator != nil {
+	if d.Operator != nil && !d.Cluster.BalancesLocally() { // only nodes have a local balancer
 		all = append(all, endpointRoute{"this machine", d.Operator})
 	}
 	hosts := hit.spared(d.Cluster.Spec.Hosts)

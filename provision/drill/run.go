@@ -57,7 +57,7 @@ func (d *drillRun) clusterHealthy() phase.Check {
 
 // facts gathers the current leaders and the VIP holder.
 func (d *drillRun) facts(ctx context.Context) (Facts, error) {
-	f := Facts{Leaders: map[string]string{}}
+	f := Facts{Leaders: map[string]string{}, local: d.Cluster.BalancesLocally()}
 	for _, ih := range d.Cluster.ControlPlanes() {
 		f.Masters = append(f.Masters, ih.Name)
 	}

@@ -88,6 +88,7 @@ type Facts struct {
 	VIPHolder string            // the balancer that has the virtual IP; "" for none
 	Balancers []string          // hosts that run the managed HAProxy and keepalived
 	verdict   quorum.Verdict
+	local     bool // every node has its own balancer
 }
 
 // Target is the host that a scenario disrupts.
@@ -128,6 +129,8 @@ func (s Scenario) Choose(f Facts) Target {
 
 func (s Scenario) chooseBalancer(f Facts) Target {
 	switch {
+	case f.local:
+		return Target{LeftOut: "each node has its own balancer, so there is no virtual IP to take over"}
 	case len(f.Balancers) == 0:
 		return Target{LeftOut: "the inventory has no managed balancer"}
 	case len(f.Balancers) == 1:

@@ -44,7 +44,11 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 		open(c.Spec.Hosts, "tcp", SoftwarePort)
 	}
 	if ih.Role == inventory.RoleControlPlane {
-		open(c.Spec.Hosts, "tcp", templates.APIServerPort)
+		if c.BalancesLocally() && c.Spec.Firewall == inventory.FirewallManage { // people connect to the masters themselves
+			r.open = append(r.open, opening{protocol: "tcp", port: templates.APIServerPort})
+		} else {
+			open(c.Spec.Hosts, "tcp", templates.APIServerPort)
+		}
 		open(c.ControlPlanes(), "tcp", etcdClientPort, etcdPeerPort)
 		if c.Spec.Backup.BetweenMasters() {
 			open(c.ControlPlanes(), "tcp", templates.ReceivePort)

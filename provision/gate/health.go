@@ -142,11 +142,18 @@ func EndpointReachableFrom(s *session.Session, ih inventory.Host) phase.Check {
 		if err != nil {
 			return err
 		}
-		_, err = endpoint.ServedFingerprint(ctx, h, s.Endpoint(), ca)
-		if err != nil {
-			return fmt.Errorf("%s does not reach the API through %s: %w%s", ih.Name, s.Endpoint(), err, inactiveBalancers(ctx, s))
+		for began := time.Now(); ; {
+			if _, err = endpoint.ServedFingerprint(ctx, h, s.Endpoint(), ca); err == nil {
+				return nil
+			}
+			if !s.Cluster.BalancesLocally() {
+				return fmt.Errorf("%s does not reach the API through %s: %w%s", ih.Name, s.Endpoint(), err, inactiveBalancers(ctx, s))
+			}
+			// A local balancer may take seconds to notice an API server that has just started.
+			if time.Since(began) > 2*timing.LocalReadyInterval || !phase.Pause(ctx, time.Second) {
+				return fmt.Errorf("%s does not reach the API through its own HAProxy at %s: %w\nrun: ha-install status INVENTORY shows what that HAProxy sees", ih.Name, s.Endpoint(), err)
+			}
 		}
-		return nil
 	}}
 }
 

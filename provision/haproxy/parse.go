@@ -16,7 +16,7 @@ import (
 // release of HAProxy adds some.
 func Parse(out []byte, backend string) (View, error) {
 	var v View
-	var orders map[string]int64 // by server
+	var orders map[string]serverState // by server
 	var err error
 	seen := 0
 	for part := range strings.SplitSeq(string(out), "\n\n") {
@@ -62,11 +62,16 @@ func (v *View) info(text string) error {
 	return nil
 }
 
-// adminStates returns each server's srv_admin_state bits.
-func adminStates(text string) (map[string]int64, error) {
+// serverState is a line of "show servers state".
+type serverState struct {
+	admin   int64 // the bits of srv_admin_state
+	address string
+}
+
+func adminStates(text string) (map[string]serverState, error) {
 	lines := strings.Split(text, "\n")[1:]
 	columns := indexes(strings.Fields(strings.TrimPrefix(lines[0], "# ")))
-	all := map[string]int64{}
+	all := map[string]serverState{}
 	for _, line := range lines[1:] {
 		f := strings.Fields(line)
 		name, err := field(f, columns, "srv_name")
@@ -77,9 +82,14 @@ func adminStates(text string) (map[string]int64, error) {
 		if err != nil {
 			return nil, err
 		}
-		if all[name], err = strconv.ParseInt(text, 10, 64); err != nil {
+		var s serverState
+		if s.admin, err = strconv.ParseInt(text, 10, 64); err != nil {
 			return nil, fmt.Errorf("HAProxy: the state of %s: %w", name, err)
 		}
+		if s.address, err = field(f, columns, "srv_addr"); err != nil {
+			return nil, err
+		}
+		all[name] = s
 	}
 	return all, nil
 }
@@ -90,7 +100,7 @@ const (
 	draining    = 0x08 | 0x10                      // forced, inherited
 )
 
-func (v *View) stat(text, backend string, orders map[string]int64) error {
+func (v *View) stat(text, backend string, orders map[string]serverState) error {
 	r := csv.NewReader(strings.NewReader(strings.TrimPrefix(text, "# ")))
 	r.FieldsPerRecord = -1 // its header ends in a comma, too
 	rows, err := r.ReadAll()
@@ -112,7 +122,7 @@ func (v *View) stat(text, backend string, orders map[string]int64) error {
 			continue
 		}
 		s := Server{Name: name, Check: check(get("check_status"), get("check_code"), get("last_chk"))}
-		if s.State, s.Well = state(get("status"), orders[name]); added {
+		if s.State, s.Well = state(get("status"), orders[name].admin); added {
 			s.State, s.Well = state(get("status"), 0) // orders are those of the API servers
 		}
 		seconds, _ := strconv.ParseInt(get("lastchg"), 10, 64) // empty where nothing has ever changed
@@ -122,6 +132,7 @@ func (v *View) stat(text, backend string, orders map[string]int64) error {
 			return err
 		}
 		if !added {
+			s.Address = orders[name].address
 			v.Servers = append(v.Servers, s)
 			continue
 		}

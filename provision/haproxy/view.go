@@ -39,6 +39,8 @@ type Server struct {
 	// Well means that health checks pass, even if the server is drained.
 	Well     bool `json:"well"`
 	Sessions int  `json:"sessions"`
+	// Address is the server's IP address. Only the backend's own servers have it.
+	Address string `json:"-"`
 }
 
 // AdminDisabled reports whether an admin command, rather than a health check, excludes the server.

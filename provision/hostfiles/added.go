@@ -39,7 +39,8 @@ func statements(content []byte) []statement {
 // those of an earlier release or inventory, or with a tuned timeout, are still ours.
 var (
 	haproxyServices = []string{"frontend", "backend", "listen", "peers", "program", "log-forward"}
-	ourProxies      = []string{"frontend " + templates.HAProxyBackend, "backend " + templates.HAProxyBackend, "backend " + templates.HAProxyEtcdProbe, "frontend health"}
+	ourProxies      = []string{"frontend " + templates.HAProxyBackend, "backend " + templates.HAProxyBackend, "backend " + templates.HAProxyEtcdProbe, "frontend health",
+		"backend " + templates.HAProxyReachProbe, "frontend " + templates.HAProxyAgent}
 
 	keepalivedServices = []string{"vrrp_instance", "vrrp_sync_group", "bfd_instance", "virtual_server", "virtual_server_group",
 		"virtual_ipaddress_excluded", "virtual_routes", "virtual_rules", "static_ipaddress", "static_routes", "static_rules"}

@@ -43,11 +43,16 @@ type Balancer struct{ HAProxy, Keepalived Config }
 
 // ReadBalancer finds out who owns the configuration of HAProxy and keepalived.
 func ReadBalancer(ctx context.Context, h Reader) (b Balancer, err error) {
-	if b.HAProxy, err = read(ctx, h, Config{Path: templates.HAProxyConfigPath, Unit: "haproxy.service"}, addedToHAProxy); err != nil {
+	if b.HAProxy, err = ReadHAProxy(ctx, h); err != nil {
 		return b, err
 	}
 	b.Keepalived, err = read(ctx, h, Config{Path: templates.KeepalivedPath, Unit: "keepalived.service"}, addedToKeepalived)
 	return b, err
+}
+
+// ReadHAProxy is ReadBalancer for a host on which ha-install runs no keepalived.
+func ReadHAProxy(ctx context.Context, h Reader) (Config, error) {
+	return read(ctx, h, Config{Path: templates.HAProxyConfigPath, Unit: "haproxy.service"}, addedToHAProxy)
 }
 
 // HasHeader reports whether ha-install wrote a balancer's configuration.

@@ -153,7 +153,7 @@ func packagesToFetch(ctx context.Context, s *session.Session, ih inventory.Host,
 		return nil, err
 	}
 	manager := hostpkg.For(p.Family)
-	missing, err := manager.Missing(ctx, h, p.Packages(s.Cluster.SoftwareRoles(ih)...))
+	missing, err := manager.Missing(ctx, h, p.PackagesOf(s.Cluster, ih))
 	if run, ran := errors.AsType[*host.RunError](err); ran && run.Code == 127 {
 		return nil, fmt.Errorf("cannot install packages on %s\nwhy: that works on %s, and their relatives\nrun: %s",
 			p.Pretty, strings.Join(distribution.Supported(), ", "), installYourself)

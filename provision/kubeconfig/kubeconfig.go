@@ -32,7 +32,11 @@ func Admin(ctx context.Context, s *session.Session) (*clientcmdapi.Config, error
 		if err == nil {
 			var data []byte
 			if data, err = h.ReadFile(ctx, kubehost.AdminConf); err == nil {
-				return renameKubeconfig(data, s.Cluster.Metadata.Name, "https://"+s.Endpoint())
+				config, err := renameKubeconfig(data, s.Cluster.Metadata.Name, "https://"+s.Endpoint())
+				if err == nil {
+					leadToMasters(config, s.Cluster, ih)
+				}
+				return config, err
 			}
 		}
 		seen = append(seen, failure.OnHost(ih.Name, err))
@@ -82,6 +86,7 @@ func issueKubeconfig(ctx context.Context, s *session.Session, ih inventory.Host,
 	if err := verifyIdentity(ctx, s, h, issued.Config, user, groups); err != nil {
 		return Issued{}, fmt.Errorf("discarded the signed certificate of %s: %w; check the endpoint with `ha-install status INVENTORY`", user, err)
 	}
+	leadToMasters(issued.Config, s.Cluster, ih)
 	return issued, nil
 }
 

@@ -104,7 +104,7 @@ func (r *removal) stages() []phase.Stage {
 		stages = append(stages, phase.One(balancer.Retire(r.current.Session, r.leaving, balancer.OneVIPHolder(r.remaining))))
 	}
 	return append(stages,
-		r.remaining.InSequence(balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.current.Facts), balancer.Configure),
+		balancer.Update(r.remaining, balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.current.Facts)),
 		phase.One(r.removeMember()),
 		phase.One(r.clean()),
 		phase.One(r.deleteNode()),

@@ -47,7 +47,7 @@ func (r *replacement) ready() phase.Phase {
 		}
 		return nil
 	}}
-	unshared := balancer.Unshared(r.remaining.Session, r.remaining.Cluster.Balancers())
+	unshared := balancer.Unshared(r.remaining.Session, balancer.Hosts(r.remaining.Cluster))
 	return phase.Phase{Name: "ready", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{hasQuorum, unshared}}
 }
 
@@ -67,7 +67,7 @@ func (r *replacement) reconfigureRemaining() []phase.Stage {
 	before.Spec.Hosts = slices.Concat(before.Spec.Hosts, r.Lost)
 	return []phase.Stage{
 		phase.One(node.EnsureSecrets(r.remaining)),
-		r.remaining.InSequence(balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.target.Facts), balancer.Configure),
+		balancer.Update(r.remaining, balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.target.Facts)),
 		phase.One(pruneCertSANs(r.remaining, &before)),
 		phase.One(r.recordEnd()),
 		phase.One(controlplane.Verify(r.remaining)),

@@ -33,8 +33,8 @@ const removeCordonOwner = "remove"
 func (r *removal) ready() phase.Phase {
 	p := phase.Phase{Name: "ready", GateTimeout: timing.RestartTimeout}
 	if r.leaving.Role == inventory.RoleControlPlane {
-		balancers := r.remaining.Cluster.Balancers()
-		if r.owned && r.current.Cluster.Balances(r.leaving) {
+		balancers := balancer.Hosts(r.remaining.Cluster)
+		if r.owned && r.current.Cluster.RunsHAProxy(r.leaving) {
 			balancers = append(balancers, r.leaving)
 		}
 		p.Gate = append(p.Gate, balancer.Unshared(r.current.Session, balancers))
@@ -58,7 +58,7 @@ func (r *removal) ready() phase.Phase {
 		}
 	}
 	for _, ih := range r.remaining.Cluster.ControlPlanes() {
-		if len(r.remaining.Cluster.Balancers()) > 0 {
+		if len(balancer.Hosts(r.remaining.Cluster)) > 0 {
 			p.Gate = append(p.Gate, balancer.BackendUp(r.remaining.Session, ih))
 		}
 	}
@@ -187,6 +187,14 @@ func (r *removal) removeMember() phase.Phase {
 func (r *removal) clean() phase.Phase {
 	p := node.Reset(r.current, r.leaving)
 	p.Name = "clean"
+	if resetNode := p.Do; r.current.Cluster.BalancesLocally() {
+		p.Do = func(ctx context.Context) error {
+			if err := resetNode(ctx); err != nil {
+				return err
+			}
+			return balancer.Reset(r.current, r.leaving).Do(ctx)
+		}
+	}
 	p.Done = func(context.Context) (bool, error) { return !r.owned, nil }
 	p.Explain = func(context.Context) ([]phase.Change, error) {
 		return []phase.Change{{

@@ -136,7 +136,7 @@ func (r *replacement) fence(l *lostHost) phase.Phase {
 		Done:  func(context.Context) (bool, error) { return l.fenced, nil },
 		Needs: []phase.Check{r.removalAllowed(l)},
 		Do: func(ctx context.Context) error {
-			if r.target.Cluster.Balances(l.Host) {
+			if r.target.Cluster.RunsHAProxy(l.Host) {
 				if err := resetBalancer.Do(ctx); err != nil {
 					return err
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -25,6 +26,7 @@ type hostPackages struct {
 	platform session.Platform
 	needed   []string // by the host's roles
 	offered  []bundle.Item
+	spare    []string // of those: installed only if a dependency asks for them
 }
 
 // packagesOf fails if a bundle has packages, but none for the host's distribution. Preflight
@@ -41,7 +43,12 @@ func packagesOf(ctx context.Context, k *Kit, ih inventory.Host) (p hostPackages,
 		return p, err
 	}
 	roles := k.Cluster.SoftwareRoles(ih)
-	p.Manager, p.needed, p.offered = hostpkg.For(p.platform.Family), p.platform.Packages(roles...), software.Packages(p.platform.Name, roles...)
+	p.Manager, p.needed, p.offered = hostpkg.For(p.platform.Family), p.platform.PackagesOf(k.Cluster, ih), software.Packages(p.platform.Name, roles...)
+	if k.Cluster.BalancesLocally() { // a bundle does not tell HAProxy's libraries from keepalived's
+		own := append(packageNames(p.offered), distribution.HAProxy)
+		p.offered = software.Packages(p.platform.Name, append(roles, inventory.RoleLoadBalancer)...)
+		p.spare = without(packageNames(p.offered), own)
+	}
 	has := software.Manifest().Distributions()
 	if k.Cluster.Spec.Software.Source != inventory.SourceUpstream && !k.Facts[ih.Name].Adopted && len(has) > 0 && !slices.Contains(has, p.platform.Name) {
 		return p, fmt.Errorf("the bundle has packages for %s, the host is %s: use a bundle that has them too", strings.Join(has, ", "), p.platform.Name)
@@ -54,7 +61,13 @@ func (p hostPackages) named(names []string) []bundle.Item {
 	return slices.DeleteFunc(slices.Clone(p.offered), func(item bundle.Item) bool { return !slices.Contains(names, item.Package.Name) })
 }
 
-func (p hostPackages) required() []string { return p.Required(packageNames(p.offered), p.needed) }
+func (p hostPackages) required() []string {
+	return p.Required(without(packageNames(p.offered), p.spare), p.needed)
+}
+
+func without(names, others []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(others, name) })
+}
 
 // notInstalled returns the bundle's packages that the host must have and lacks.
 func (p hostPackages) notInstalled(ctx context.Context) ([]bundle.Item, error) {

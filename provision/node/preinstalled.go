@@ -58,7 +58,7 @@ func checkInstalledSoftware(ctx context.Context, s *session.Session, ih inventor
 	if m, err := state.ReadMarker(ctx, r); err == nil && m.Established {
 		return nil
 	}
-	m, err := MissingTools(ctx, r, s.Cluster.SoftwareRoles(ih), s.Cluster.Spec.Kubernetes.Version)
+	m, err := missingToolsOf(ctx, r, s.Cluster, ih)
 	if err == nil && len(m.tools) > 0 {
 		return m.NotInstalled()
 	}
@@ -68,8 +68,21 @@ func checkInstalledSoftware(ctx context.Context, s *session.Session, ih inventor
 // MissingTools finds the programs that a host lacks for its roles. If a node has them all, it
 // checks their versions.
 func MissingTools(ctx context.Context, h host.Reader, roles []inventory.Role, version string) (softwareGaps, error) {
+	return missingTools(ctx, h, roles, version)
+}
+
+// missingToolsOf is MissingTools for all that a host of the cluster runs.
+func missingToolsOf(ctx context.Context, h host.Reader, c *inventory.Cluster, ih inventory.Host) (softwareGaps, error) {
+	var more []string
+	if c.BalancesLocally() {
+		more = []string{"haproxy"}
+	}
+	return missingTools(ctx, h, c.SoftwareRoles(ih), c.Spec.Kubernetes.Version, more...)
+}
+
+func missingTools(ctx context.Context, h host.Reader, roles []inventory.Role, version string, more ...string) (softwareGaps, error) {
 	var m softwareGaps
-	argv := []string{"sh", "-c", MissingToolsScript, "sh"}
+	argv := append([]string{"sh", "-c", MissingToolsScript, "sh"}, more...)
 	for _, role := range roles {
 		argv = append(argv, requiredTools[role]...)
 	}

@@ -73,7 +73,7 @@ func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGa
 		return softwareGaps{}, nil
 	}
 	if k.Bundle == nil {
-		return MissingTools(ctx, h, k.Cluster.SoftwareRoles(ih), k.Cluster.Spec.Kubernetes.Version)
+		return missingToolsOf(ctx, h, k.Cluster, ih)
 	}
 	m, err := missingPackages(ctx, k, ih)
 	if err != nil {

@@ -80,7 +80,7 @@ func checkBalancerChange(c *inventory.Cluster, facts map[string]HostFacts, b Sta
 	left := RetiringBalancers(c, facts)
 	refusal := &failure.ConflictError{What: fmt.Sprintf("the inventory wants spec.loadBalancer.mode %s, the cluster has another one", c.Spec.LoadBalancer.Mode)}
 	switch {
-	case c.Spec.LoadBalancer.Mode == inventory.BalancerExternal && len(left) > 0:
+	case (c.Spec.LoadBalancer.Mode == inventory.BalancerExternal || c.BalancesLocally()) && len(left) > 0:
 		refusal.Why = fmt.Sprintf("%s run HAProxy and keepalived and would keep the endpoint's address", strings.Join(inventory.HostNames(left), ", "))
 		refusal.Run = "set spec.loadBalancer back to the value that the cluster was created with"
 		return refusal

@@ -54,8 +54,11 @@ func internal(h inventory.Host) netip.Addr {
 }
 
 // vip is the address that keepalived moves, or an external balancer's when the
-// endpoint is an address.
+// endpoint is an address. Local balancers have none.
 func vip(c *inventory.Cluster) netip.Addr {
+	if c.BalancesLocally() {
+		return netip.Addr{}
+	}
 	for _, text := range []string{c.Spec.LoadBalancer.VIP, c.Spec.Endpoint.Host} {
 		if a, err := netip.ParseAddr(text); err == nil {
 			return a.Unmap()
@@ -146,7 +149,7 @@ func portsOf(c *inventory.Cluster, h inventory.Host) []int {
 	case inventory.RoleWorker:
 		ports = []int{portKubelet}
 	}
-	if c.Balances(h) {
+	if c.RunsHAProxy(h) {
 		ports = append(ports, endpointPort(c))
 		for _, f := range c.Spec.LoadBalancer.Frontends {
 			ports = append(ports, f.Port)

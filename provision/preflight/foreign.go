@@ -92,6 +92,25 @@ func (s checkedHost) runsAnotherCluster() bool {
 	})
 }
 
+// checkBalancerOf leaves the keepalived of a node with a local balancer alone.
+func checkBalancerOf(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h hostfiles.Reader) []verdict {
+	if !c.BalancesLocally() {
+		return checkBalancer(ctx, c.Balances(ih), h)
+	}
+	ctx, cancel := timing.WithTimeout(ctx, factsTimeout, timing.SurveyTrips)
+	defer cancel()
+	config, err := hostfiles.ReadHAProxy(ctx, h)
+	if err != nil {
+		return fail(brief(err), "a readable configuration of HAProxy", "check the file on the host, then run the same command again")
+	}
+	var out []verdict
+	for _, conflict := range (hostfiles.Balancer{HAProxy: config}).Conflicts() {
+		out = append(out, fail(conflict.What, "a file that serves only this cluster: with loadBalancer.mode local, ha-install replaces it on every node",
+			"move what it serves to another host or into a pod; then, as root on the host: mv --backup=numbered "+config.Path+" "+config.Path+".old")...)
+	}
+	return out
+}
+
 // checkBalancer refuses to take over an HAProxy or keepalived that serves anything else.
 // On a host that should not balance, it applies only while our keepalived is configured.
 func checkBalancer(ctx context.Context, balances bool, h hostfiles.Reader) []verdict {

@@ -98,7 +98,7 @@ func decideTools(s checkedHost) []verdict {
 	if s.node() {
 		want = append(want, toolsOfNodes...)
 	}
-	if s.cluster.Balances(s.host) {
+	if s.cluster.RunsHAProxy(s.host) {
 		want = append(want, toolsOfBalancers...)
 	}
 	if s.opt.Packages {

@@ -87,7 +87,7 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 			facts[i], found[i] = f, findingsFor(h.Name, CheckConnection, ok("a root shell over SSH"))
 			found[i] = append(found[i], findingsFor(h.Name, CheckFirewall, checkFirewall(ctx, checkedHost{c, opt, h, f}, reader))...)
 			if opt.Balancers {
-				found[i] = append(found[i], findingsFor(h.Name, CheckForeignFiles, checkBalancer(ctx, c.Balances(h), reader))...)
+				found[i] = append(found[i], findingsFor(h.Name, CheckForeignFiles, checkBalancerOf(ctx, c, h, reader))...)
 			}
 			if opt.Software != nil {
 				found[i] = append(found[i], findingsFor(h.Name, CheckSoftware, decideSoftware(opt.Software(ctx, h, reader)))...)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -32,7 +33,7 @@ func (rc *recovery) abandonIfQuorate() []phase.Stage {
 // one. It marks all notes abandoned before it starts anything: once clients can write, no
 // later run may resume that restore.
 func (rc *recovery) rollBack(all bool) []phase.Stage {
-	var noted, back, balancers []inventory.Host
+	var noted, back []inventory.Host
 	for _, ih := range rc.Cluster.ControlPlanes() {
 		m, n := rc.seen[ih.Name], rc.abandonedNote(ih.Name, all)
 		if n == nil {
@@ -49,8 +50,12 @@ func (rc *recovery) rollBack(all bool) []phase.Stage {
 	if len(noted)+len(back) == 0 {
 		return nil
 	}
+	readmit := phase.Stage{}
 	if all && rc.note.Verb == "recover" { // a restore excludes no master from the balancers
-		balancers = rc.Cluster.Balancers()
+		readmit = phase.InSequence(rc.Cluster.Balancers(), rc.readmitBackends)
+		if rc.Cluster.BalancesLocally() {
+			readmit = balancer.Update(rc.Kit, nil)
+		}
 	}
 	abandon := func(ih inventory.Host) phase.Phase {
 		return rc.dropNote(ih, true, "what was begun is given up: it has started nothing new")
@@ -60,7 +65,7 @@ func (rc *recovery) rollBack(all bool) []phase.Stage {
 		return rebuild.RollBackMaster(ih, *rc.abandonedNote(ih.Name, all), rc.seen[ih.Name])
 	}
 	return []phase.Stage{
-		phase.InSequence(balancers, rc.readmitBackends),
+		readmit,
 		phase.InParallel(noted, abandon),
 		phase.InParallel(back, restart),
 	}

@@ -39,6 +39,9 @@ func (rc *recovery) summary() string {
 		if rc.fullInventory.Spec.LoadBalancer.Mode == inventory.BalancerExternal {
 			b.WriteString("\n         Configure your external balancer to send clients only to the remaining masters")
 		}
+		if absent := inventory.HostNames(inventory.NotIn(rc.Cluster, rc.fullInventory.Workers())); len(absent) > 0 && rc.Cluster.BalancesLocally() {
+			b.WriteString("\n         The balancers of " + strings.Join(absent, ", ") + " cannot be reached, and keep those masters until the next ha-install apply INVENTORY")
+		}
 	}
 	if rc.excludesUnreachable() {
 		for _, w := range etcddata.LoweredQuotaWarnings(rc.fullInventory, rc.verdict) {

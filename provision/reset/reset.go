@@ -35,5 +35,5 @@ func (r *clusterReset) stages() []phase.Stage {
 // possibleBalancers returns the hosts that run a balancer, or may still run one from an earlier
 // inventory.
 func possibleBalancers(c *inventory.Cluster) []inventory.Host {
-	return slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool { return h.Role != inventory.RoleLoadBalancer && !c.Balances(h) })
+	return slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool { return h.Role != inventory.RoleLoadBalancer && !c.RunsHAProxy(h) })
 }

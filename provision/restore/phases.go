@@ -98,6 +98,9 @@ func (r *InPlace) report() phase.Phase {
 				continue
 			}
 			fmt.Fprintf(&b, "\naway      %s: restart its kubelet when it is back", name)
+			if r.Cluster.BalancesLocally() {
+				b.WriteString(", and run ha-install apply INVENTORY, which updates its balancer")
+			}
 		}
 		if nodes, _ := r.readUnlisted(ctx); len(nodes) > 0 { // a restore must not fail for a notice
 			fmt.Fprintf(&b, "\nunlisted  %s: not in the inventory; restart their kubelets, or delete the Nodes if the hosts are gone", nodes)

@@ -48,6 +48,9 @@ func (r *InPlace) Stages() []phase.Stage {
 	if r.BeforeStop != nil {
 		before = r.BeforeStop(r)
 	}
+	if r.PartialResume == nil { // else the interrupted run has done it, and the absent masters are members
+		before = append(before, balancer.UpdateLocal(r.Kit)...)
+	}
 	return slices.Concat([]phase.Stage{
 		phase.One(r.backupCurrentData()),
 	}, r.addFormerKeys(), []phase.Stage{

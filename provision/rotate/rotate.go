@@ -75,7 +75,7 @@ func (r *rotation) finish() []phase.Stage {
 		// All at once, and without a restart: other verbs refuse masters whose sets differ.
 		phase.InParallel(c.ControlPlanes(), r.installCAs),
 		phase.InParallel(c.Spec.Hosts, r.mark),
-		r.InSequence(c.Balancers(), balancer.Configure),
+		balancer.Update(r.Kit, c.Balancers()),
 		// The masters come last: once restarted, they serve certificates that the old CA does not verify.
 	}, r.restartWorkers(), r.restarts, r.dropKubeletBridges(), []phase.Stage{
 		phase.One(r.awaitPublished()),

@@ -16,7 +16,7 @@ func (c *evaluation) checkBackend(h HostStatus) {
 	if h.BackendErr != "" && h.Units["haproxy"] == OK {
 		c.problem("%s: cannot read haproxy's backend states: %s", h.Name, h.BackendErr)
 	}
-	if h.Backend == nil {
+	if h.Backend == nil || h.LocalBalancer { // see localBalancers
 		return
 	}
 	for _, server := range h.Backend.Servers {

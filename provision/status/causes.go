@@ -87,6 +87,7 @@ func (c *evaluation) causes() []Cause {
 		c.memberCauses(),
 		c.hostCauses(inventory.RoleControlPlane),
 		c.hostCauses(inventory.RoleLoadBalancer),
+		c.staleBalancerCauses(),
 		c.hostCauses(inventory.RoleWorker),
 		c.nodeCauses(),
 	)
@@ -219,6 +220,7 @@ func (c *evaluation) networkCauses() (all []Cause) {
 		}
 		all = append(all, c.backendCauses(h)...)
 	}
+	all = append(all, c.cutOffBalancerCauses()...)
 	e := c.st.Endpoint
 	switch {
 	case c.st.Quorum.State == quorum.NoQuorum && !slices.ContainsFunc(c.st.Quorum.Members, func(m quorum.Member) bool { return m.State != quorum.MemberIsolated }):
@@ -249,7 +251,7 @@ func (c *evaluation) podNetworkCauses() []Cause {
 }
 
 func (c *evaluation) backendCauses(h HostStatus) []Cause {
-	if h.Backend == nil {
+	if h.Backend == nil || h.LocalBalancer {
 		return nil
 	}
 	cause := Cause{Kind: "backend", Host: h.Name, Component: "haproxy"}

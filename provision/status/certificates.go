@@ -112,7 +112,7 @@ func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host
 	if err != nil {
 		return nil, nil, err
 	}
-	files := certs.FilesFor(ih.Role == inventory.RoleControlPlane, ih.Role == inventory.RoleWorker, s.Cluster.Balances(ih))
+	files := certs.FilesFor(ih.Role == inventory.RoleControlPlane, ih.Role == inventory.RoleWorker, s.Cluster.RunsHAProxy(ih))
 	seen, err := queryCertificates(ctx, h, ih, files)
 	if err != nil {
 		return nil, nil, err

@@ -70,7 +70,7 @@ func endpointStatus(ctx context.Context, s *session.Session, p *masterProbes) En
 		}
 		wg.Go(func() { seen[i] = prober.probeFrom(ctx, ih.Name, h) })
 	}
-	if s.Operator != nil {
+	if s.Operator != nil && !s.Cluster.BalancesLocally() { // only nodes have a local balancer
 		wg.Go(func() {
 			ctx, cancel := timing.WithTimeout(ctx, s.ScaleTimeout(operatorBudget), timing.ReadTrips)
 			defer cancel()

@@ -49,7 +49,7 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 	}
 	c.check("its clock and certificates", func() error { return c.probe(ctx, h, probes) })
 	c.check("whether an operation is running", func() (err error) { st.held, err = h.Holder(ctx); return err })
-	if st.Balances {
+	if st.Balances || st.LocalBalancer {
 		c.checks.Go(func() { balancerStatus(ctx, c.session, h, st) })
 	}
 	if c.ih.Role != inventory.RoleLoadBalancer {
@@ -132,7 +132,11 @@ func balancerStatus(ctx context.Context, s *session.Session, h host.Reader, st *
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	st.Units = map[string]string{}
-	for _, unit := range []string{"haproxy", "keepalived"} {
+	daemons := []string{"haproxy"}
+	if st.Balances {
+		daemons = append(daemons, "keepalived")
+	}
+	for _, unit := range daemons {
 		wg.Go(func() {
 			up, err := system.UnitActive(ctx, h, unit)
 			state := statusText(err)

@@ -72,8 +72,11 @@ func componentsOf(c *inventory.Cluster, ih inventory.Host) (all []diagnose.Compo
 	if ih.Role == inventory.RoleControlPlane {
 		all = append(all, diagnose.ControlPlane...)
 	}
+	if c.RunsHAProxy(ih) {
+		all = append(all, diagnose.HAProxy)
+	}
 	if c.Balances(ih) {
-		all = append(all, diagnose.HAProxy, diagnose.Keepalived)
+		all = append(all, diagnose.Keepalived)
 	}
 	return all
 }

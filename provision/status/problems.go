@@ -56,6 +56,7 @@ func (st *Status) Evaluate() {
 	if st.LinkRoundTrip > 0 {
 		c.warnings = append(c.warnings, fmt.Sprintf("the link from this machine is slow: a round trip takes %s; this is no fault of the cluster", st.LinkRoundTrip.Duration()))
 	}
+	c.localBalancers()
 	c.endpoint(masters)
 	c.zones()
 	if st.DNS != nil {

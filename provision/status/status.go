@@ -104,7 +104,8 @@ type HostStatus struct {
 	Name              string            `json:"name"`
 	Role              inventory.Role    `json:"role"`
 	Zone              string            `json:"zone,omitempty"`
-	Balances          bool              `json:"balances,omitempty"` // it should run haproxy and keepalived
+	Balances          bool              `json:"balances,omitempty"`      // it should run haproxy and keepalived
+	LocalBalancer     bool              `json:"localBalancer,omitempty"` // it should run a haproxy for itself
 	SSH               string            `json:"ssh"`
 	APIServer         string            `json:"apiserver,omitempty"`
 	ControllerManager string            `json:"controllerManager,omitempty"`
@@ -143,6 +144,7 @@ type HostStatus struct {
 	Renewal        *Renewal `json:"renewal,omitempty"`
 	KubeletServing *Expiry  `json:"kubeletServingCertificate,omitempty"`
 
+	address string // internal
 	held    *host.BusyError
 	note    *state.RestoreNote // the host's restore note, if any
 	pending pendingDecisions

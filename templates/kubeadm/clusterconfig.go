@@ -111,7 +111,10 @@ func apiServer(c *inventory.Cluster) v1beta4.APIServer {
 // master has the names of all masters, so its certificate stays valid when masters
 // are replaced or reached through a tunnel.
 func certSANs(c *inventory.Cluster) []string {
-	sans := []string{c.Spec.Endpoint.Host}
+	var sans []string
+	if !c.BalancesLocally() { // 127.0.0.1 must come last: what follows it counts as the inventory's
+		sans = append(sans, c.Spec.Endpoint.Host)
+	}
 	if vip := c.Spec.LoadBalancer.VIP; vip != "" {
 		sans = append(sans, vip)
 	}
@@ -119,6 +122,9 @@ func certSANs(c *inventory.Cluster) []string {
 		sans = append(sans, h.Name, h.InternalAddress, h.Address)
 	}
 	sans = append(sans, "localhost", "127.0.0.1")
+	if name := c.Spec.LoadBalancer.DNSName; name != "" {
+		sans = append(sans, name)
+	}
 	var unique []string
 	for _, san := range sans {
 		if !slices.Contains(unique, san) {

@@ -84,7 +84,7 @@ func validateHost(c *inventory.Cluster, h inventory.Host) []error {
 		_, files = templates.HostFiles(c, h)
 		_, join = JoinDocuments(c, h, Join{DiscoveryFile: "/discovery"})
 	}
-	if c.Balances(h) {
+	if c.RunsHAProxy(h) {
 		_, balancer = templates.BalancerFiles(c, h, templates.Balancer{Interface: "found later", CAPEM: []byte("made later")})
 	}
 	return nonNil(files, join, balancer)

@@ -25,3 +25,19 @@ const (
 // DrainExpiry is when a balancer cancels a drain by itself. It outlasts a restart and its
 // gate. Early expiry is harmless, because health checks still apply.
 const DrainExpiry = RestartTimeout + 5*time.Minute
+
+// A local balancer's checks. Every node makes them, so the frequent one is only a TCP connection,
+// which the master's kernel answers. It repeats after CheckInterval.
+const (
+	// LocalReadyInterval is the pause between two questions for /readyz. Each costs an API server
+	// more than a millisecond.
+	LocalReadyInterval = 4 * time.Second
+	// LocalChecksToFail is ChecksToFail for that question, which may also take LocalReadyInterval.
+	LocalChecksToFail = 2
+	// LocalDownInterval is the pause while the API server is down.
+	LocalDownInterval = 2 * time.Second
+	// LocalReachTimeout limits the TCP check, which takes one round trip.
+	LocalReachTimeout = 300 * time.Millisecond
+	// LocalAgentInterval is how often HAProxy passes that check's result on to the API's backend.
+	LocalAgentInterval = 200 * time.Millisecond
+)

@@ -17,6 +17,9 @@ func TestRules(t *testing.T) {
 		shorter, longer time.Duration
 	}{
 		{"HAProxy notices a stopping API server while it still serves", markedDown, ShutdownDelay},
+		{"a local balancer notices it too", LocalReadyInterval + ConnectTimeout, ShutdownDelay},
+		{"a dead master leaves a local balancer no later than another one", CheckInterval + ChecksToFail*LocalReachTimeout + (ChecksToFail-1)*CheckRetry + LocalAgentInterval, markedDown},
+		{"a dead master leaves any balancer within three seconds", markedDown, 3 * time.Second},
 		{"an external balancer has two checks to notice it", 2 * externalCheck, ShutdownDelay},
 		{"an API server is not killed during its graceful shutdown", ShutdownDelay + WatchDrain, APIServerExit},
 		{"a paused API server fails one health check at most", MaxAPIPause, 2*ConnectTimeout + CheckRetry},

@@ -14,6 +14,14 @@ func BalancedOnMasters(c *inventory.Cluster) *inventory.Cluster {
 	return &on
 }
 
+// BalancedLocally returns a copy with a balancer on each node, and without balancer hosts.
+func BalancedLocally(c *inventory.Cluster) *inventory.Cluster {
+	local := BalancedOnMasters(c)
+	local.Spec.LoadBalancer = inventory.LoadBalancer{Mode: inventory.BalancerLocal}
+	local.Spec.Endpoint = inventory.Endpoint{Host: inventory.LocalEndpointHost, Port: inventory.DefaultLocalPort}
+	return local
+}
+
 // The versions that tests upgrade between.
 const (
 	WantedVersion = "v1.36.3"

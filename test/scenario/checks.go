@@ -14,7 +14,7 @@ import (
 
 // Unfinished describes how the world differs from a completed apply, or returns "".
 func Unfinished(w *sim.World, c *inventory.Cluster) string {
-	wrong := UnequalSecrets(w, c)
+	wrong := append(UnequalSecrets(w, c), StaleLocalBalancers(w, c)...)
 	var want []string
 	for _, ih := range c.ControlPlanes() {
 		want = append(want, ih.Name+" voter")
@@ -38,6 +38,24 @@ func Unfinished(w *sim.World, c *inventory.Cluster) string {
 		}
 	}
 	return strings.Join(wrong, "; ")
+}
+
+// StaleLocalBalancers lists the nodes whose local balancer does not run with the masters of c and their CA.
+func StaleLocalBalancers(w *sim.World, c *inventory.Cluster) (wrong []string) {
+	if !c.BalancesLocally() {
+		return nil
+	}
+	masters := inventory.HostNames(c.ControlPlanes())
+	for _, ih := range c.Nodes() {
+		h := w.Host(ih.Name)
+		if has := h.LocalMasters(); !slices.Equal(has, masters) {
+			wrong = append(wrong, fmt.Sprintf("the balancer of %s has %q", ih.Name, has))
+		}
+		if string(h.Files[templates.HAProxyCAPath].Content) != string(w.Host(masters[0]).Files[kubehost.PKIDir+"/ca.crt"].Content) {
+			wrong = append(wrong, ih.Name+" does not trust the masters' CA")
+		}
+	}
+	return wrong
 }
 
 // NotJoined is like Unfinished, but also reports missing Nodes.

@@ -307,7 +307,7 @@ current-context: c
 clusters:
 - name: c
   cluster:
-    server: https://%s:6443
+    server: https://%s:%s
     certificate-authority-data: %s
 users:
 - name: u
@@ -317,7 +317,7 @@ users:
 contexts:
 - name: c
   context: {cluster: c, user: u}
-`, h.w.vip, encode(string(h.Files[pkiDir+"/ca.crt"].Content)), encode(cert), encode(key))
+`, h.w.vip, h.w.port, encode(string(h.Files[pkiDir+"/ca.crt"].Content)), encode(cert), encode(key))
 }
 
 // kubeletsKubeconfig refers to the certificate that the kubelet rotates.

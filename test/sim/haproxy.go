@@ -59,12 +59,39 @@ func (h *Host) backends() []*Host {
 	var all []*Host
 	api, _, _ := strings.Cut(string(h.Files[haproxyConfig].Content), "\nlisten ")
 	api, _, _ = strings.Cut(api, "\nbackend etcd-ready")
+	api, _, _ = strings.Cut(api, "\nbackend master-reachable")
 	for line := range strings.Lines(api) {
 		if f := strings.Fields(line); len(f) > 2 && f[0] == "server" {
 			all = append(all, h.w.hosts[f[1]])
 		}
 	}
 	return slices.DeleteFunc(all, func(s *Host) bool { return s == nil })
+}
+
+// balancesAt reports whether the host's HAProxy runs with its files, as a local balancer at this port.
+func (h *Host) balancesAt(port string) bool {
+	return h.active(haproxyUnit) && h.Units[haproxyUnit].Runs == h.sums("/etc/haproxy") &&
+		strings.Contains(string(h.Files[haproxyConfig].Content), "bind 127.0.0.1:"+port+"\n")
+}
+
+// nextLocalBackend picks the next API server that the host's own HAProxy lists, or nil.
+func (h *Host) nextLocalBackend() *Host {
+	up := slices.DeleteFunc(h.backends(), func(s *Host) bool { return !s.apiServes() })
+	if len(up) == 0 {
+		return nil
+	}
+	h.turn++
+	return up[h.turn%len(up)]
+}
+
+// LocalMasters returns the masters in the host's local balancer, or nil if none runs at the endpoint.
+func (h *Host) LocalMasters() (names []string) {
+	if h.balancesAt(h.w.port) {
+		for _, s := range h.backends() {
+			names = append(names, s.name)
+		}
+	}
+	return names
 }
 
 // Drain answers haproxy.DrainScript. The arguments are the timer's name, seconds, the client,

@@ -383,6 +383,12 @@ func (h *Host) route(ip, port string) (*Host, *bufconn.Listener, error) {
 	if ip == h.w.vip && h.w.Outside != nil {
 		return h.w.Outside.lead(h)
 	}
+	if ip == "127.0.0.1" && port == h.w.port && h.balancesAt(port) {
+		if at := h.nextLocalBackend(); at != nil {
+			return at, at.service("6443"), nil
+		}
+		return nil, nil, syscall.ECONNRESET
+	}
 	if port == "53" {
 		return h.nameServer(ip)
 	}

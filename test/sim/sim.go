@@ -71,6 +71,7 @@ type World struct {
 	// faulted is set once the cut of this run has struck.
 	faulted bool
 	vip     string
+	port    string // in the hosts' kubeconfigs
 	units   map[string]unitKind
 	script  map[string]Script
 	talks   map[string]Talk
@@ -102,6 +103,9 @@ func New(t testing.TB, c *inventory.Cluster) *World {
 	w := &World{
 		t: t, hosts: map[string]*Host{}, counts: map[[2]string]int{}, vip: c.Spec.Endpoint.Host, units: unitKinds(),
 		script: map[string]Script{}, talks: map[string]Talk{}, steps: map[string]StepScript{}, API: kubeapi.New(), ends: map[*byte]time.Time{}, pods: map[*byte]corev1.Pod{}, tls: map[[3]*byte]*tls.Config{}, sets: map[[len(caFiles)]*byte]string{},
+	}
+	if w.port = "6443"; c.BalancesLocally() {
+		w.port = fmt.Sprint(c.Spec.Endpoint.Port)
 	}
 	control(w.API)
 	t.Cleanup(w.end)

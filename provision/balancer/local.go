@@ -1,0 +1,172 @@
+package balancer
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// Update gives the running balancers of any mode the masters and the CA of k. balancers are
+// those that share a VIP, in their order.
+func Update(k *node.Kit, balancers []inventory.Host) phase.Stage {
+	if k.Cluster.BalancesLocally() {
+		return UpdateLocal(k)[0]
+	}
+	return k.InSequence(balancers, Configure)
+}
+
+// UpdateLocal gives the local balancers the masters and the CA of k, all at once. It skips nodes
+// that have none yet. In other modes it returns no stage.
+func UpdateLocal(k *node.Kit) []phase.Stage {
+	if !k.Cluster.BalancesLocally() {
+		return nil
+	}
+	ca := &clusterCA{k: k}
+	return []phase.Stage{phase.InParallel(k.Cluster.Nodes(), func(ih inventory.Host) phase.Phase {
+		return ifConfigured(k.Session, ih, configureLocal(k, ih, ca))
+	})}
+}
+
+// localStage sets up the balancer of every node. A reload cuts no connection, so they need no order.
+func localStage(k *node.Kit) phase.Stage {
+	ca := &clusterCA{k: k}
+	return phase.InParallel(k.Cluster.Nodes(), func(ih inventory.Host) phase.Phase { return configureLocal(k, ih, ca) })
+}
+
+func configureLocal(k *node.Kit, ih inventory.Host, ca *clusterCA) phase.Phase {
+	return install(k, "balancer", ih, func(ctx context.Context) (host.Host, []host.File, error) {
+		h, err := k.Host(ih.Name)
+		if err != nil {
+			return nil, nil, err
+		}
+		platform, err := k.Platform(ctx, ih.Name)
+		if err != nil {
+			return nil, nil, err
+		}
+		trusted, err := ca.read(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		rendered, err := templates.BalancerFiles(k.Cluster, ih, templates.Balancer{CAPEM: trusted})
+		dropIns := slices.DeleteFunc(slices.Clone(platform.BalancerFiles), func(f templates.File) bool { return strings.Contains(f.Path, "/keepalived.") })
+		return h, hostfiles.FromTemplates(append(rendered, dropIns...)), err
+	})
+}
+
+// ifConfigured limits p to a node that has a balancer of this cluster. Only apply compares the
+// inventory's endpoint with the cluster's, so this refuses to move a balancer.
+func ifConfigured(s *session.Session, ih inventory.Host, p phase.Phase) phase.Phase {
+	done, configure := p.Done, p.Do
+	p.Done = func(ctx context.Context) (bool, error) {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			return false, err
+		}
+		config, err := h.ReadFile(ctx, templates.HAProxyConfigPath)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return false, err
+		}
+		switch ours, local := templates.HAProxyOf(s.Cluster, config); {
+		case !ours:
+			return true, nil
+		case !local:
+			return false, &failure.ConflictError{
+				What: "the HAProxy of " + ih.Name + " does not listen at " + s.Endpoint(),
+				Why:  "the inventory has another endpoint or balancer mode than the cluster",
+				Run:  "set spec.endpoint and spec.loadBalancer back to the values that the cluster was created with",
+			}
+		}
+		return done(ctx)
+	}
+	running := gate.UnitActive(s, ih, "haproxy")
+	p.Gate, p.Do = nil, func(ctx context.Context) error { // a gate would also judge the skipped nodes
+		if err := configure(ctx); err != nil {
+			return err
+		}
+		return running.Run(ctx)
+	}
+	return p
+}
+
+// clusterCA is the CA that the health checks trust. A restore has not loaded the cluster's
+// secrets, so it is then read from a master, once for all nodes.
+type clusterCA struct {
+	k   *node.Kit
+	mu  sync.Mutex
+	pem []byte
+}
+
+func (c *clusterCA) read(ctx context.Context) ([]byte, error) {
+	if c.k.Secrets != nil {
+		return c.k.Secrets.CA.CAPEM(), nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var seen []error
+	for _, ih := range c.k.Cluster.ControlPlanes() {
+		if c.pem != nil {
+			break
+		}
+		h, err := c.k.Host(ih.Name)
+		if err == nil {
+			c.pem, err = h.ReadFile(ctx, node.ClusterCAFile)
+		}
+		if err != nil {
+			c.pem, seen = nil, append(seen, failure.OnHost(ih.Name, err))
+		}
+	}
+	if c.pem == nil {
+		return nil, phase.Join(seen...)
+	}
+	return c.pem, nil
+}
+
+// stopLocal stops a local balancer, and moves its files aside. Any keepalived is somebody else's.
+func stopLocal(ctx context.Context, h host.Host) error {
+	config, err := hostfiles.ReadHAProxy(ctx, h)
+	if err != nil {
+		return err
+	}
+	if config.Owner == hostfiles.Others {
+		tellLeftAlone(ctx, h, config)
+		return nil
+	}
+	if err := system.StopUnits(ctx, h, []string{"systemctl", "disable", "--now"}, config.Unit); err != nil {
+		return err
+	}
+	if err := hostfiles.MoveAside(ctx, h, templates.HAProxyCAPath); err != nil {
+		return err
+	}
+	return hostfiles.MoveAside(ctx, h, templates.HAProxyConfigPath)
+}
+
+// Hosts returns the hosts that run an HAProxy of ha-install, in any mode.
+func Hosts(c *inventory.Cluster) []inventory.Host {
+	if c.BalancesLocally() {
+		return c.Nodes()
+	}
+	return c.Balancers()
+}
+
+// watched returns the hosts whose HAProxy must have a master up before and after a restart. Of
+// local balancers, the masters' stand for all: no worker may hold a restart up.
+func watched(c *inventory.Cluster) []inventory.Host {
+	if c.BalancesLocally() {
+		return c.ControlPlanes()
+	}
+	return c.Balancers()
+}
