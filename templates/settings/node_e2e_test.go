@@ -147,6 +147,7 @@ type process struct {
 	corev1.Container
 	log    string
 	exited chan struct{}
+	pid    int
 }
 
 // start has kubeadm write a static pod, and runs it in a root that holds only its volumes.
@@ -158,7 +159,7 @@ func (n *node) start(t *testing.T, of program) *process {
 		n.kubeadm(t, "control-plane all")
 	}
 	pod, root := n.pod(t, of.name), t.TempDir()
-	p := &process{pod.Spec.Containers[0], root + "/log", make(chan struct{})}
+	p := &process{Container: pod.Spec.Containers[0], log: root + "/log", exited: make(chan struct{})}
 	bind(t, n.binary(t, of.name), root+"/"+of.name, true)
 	for _, v := range pod.Spec.Volumes {
 		for _, m := range p.VolumeMounts {
@@ -173,6 +174,7 @@ func (n *node) start(t *testing.T, of program) *process {
 	cmd := chrooted(t.Context(), root, p.Command...)
 	cmd.Stdout, cmd.Stderr = log, log
 	must(t, cmd.Start())
+	p.pid = cmd.Process.Pid
 	go func() { _ = cmd.Wait(); close(p.exited) }()
 	t.Cleanup(func() { <-p.exited })
 	return p

@@ -98,7 +98,9 @@ func (cs *clients) connect(ctx context.Context, endpoint *rest.Config, certifica
 func startLasting(ctx context.Context, endpoint *rest.Config) (*probe.Probe, *answering, error) {
 	seen := &answering{}
 	config := rest.CopyConfig(endpoint)
-	config.Dial = (&net.Dialer{}).DialContext // clients without one share a connection
+	if config.Dial == nil {
+		config.Dial = (&net.Dialer{}).DialContext // clients without one share a connection
+	}
 	config.Wrap(seen.wrap)
 	p, err := probe.Start(ctx, probe.Config{REST: config, Rate: writesASecond, Timeout: requestLimit, Kind: probe.LongLived})
 	if err != nil {

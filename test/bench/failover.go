@@ -100,7 +100,11 @@ func (b *bench) endpoint(ctx context.Context) (*rest.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return clientcmd.RESTConfigFromKubeConfig(kubeconfig)
+	config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
+	if err == nil && b.tunnel != nil {
+		config.Dial = b.tunnel.DialContext
+	}
+	return config, err
 }
 
 // foundDead reads from a balancer's journal how long HAProxy took to mark the master down.

@@ -18,6 +18,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/test/lab"
 	"github.com/ha-install/ha-install/test/mirror"
@@ -33,7 +35,7 @@ func main() {
 	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
 	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
 	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), upgrades, losses, releases, trips, line, copies or scale: leave the other parts out")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, losses, releases, trips, line, copies or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
 	flag.DurationVar(&calmPatience, "patience", calmPatience, "how long each run waits for an idle machine")
@@ -45,9 +47,10 @@ func main() {
 		p.sizes = []int{*hosts}
 	}
 	p, known := map[string]parts{
-		"":         {rounds: p.rounds, unplug: true, rides: p.rides, lose: true, releases: true, trips: true, line: true, copies: true, sizes: p.sizes},
+		"":         {rounds: p.rounds, unplug: true, gaps: p.rounds, rides: p.rides, lose: true, releases: true, trips: true, line: true, copies: true, sizes: p.sizes},
 		"making":   {rounds: p.rounds},
 		"clusters": {rounds: p.rounds, unplug: true},
+		"gaps":     {gaps: p.rounds},
 		"upgrades": {rides: p.rides},
 		"losses":   {lose: true},
 		"releases": {releases: true},
@@ -70,6 +73,7 @@ func main() {
 type parts struct {
 	rounds   int   // installs on each side
 	unplug   bool  // a failover of each installed cluster
+	gaps     int   // failovers in each of the modes dedicated and local
 	rides    int   // upgrades on each side
 	lose     bool  // backup, restore and replace
 	releases bool  // an apply with nothing to do, with ten Helm releases and without
@@ -86,6 +90,7 @@ type bench struct {
 	dir    string
 	speed  inventory.Failover
 	result result
+	tunnel *ssh.Client // to localClients, while the cluster has local balancers
 }
 
 func (b *bench) inventory() string { return filepath.Join(b.dir, "inventory.yaml") }
@@ -116,6 +121,11 @@ func measure(ctx context.Context, p parts, fast bool) error {
 	if _, err := software.Serve(lab.MirrorAddress); err != nil { // until the program ends
 		return err
 	}
+	return b.run(ctx, p)
+}
+
+// run measures the parts, and prints their tables.
+func (b *bench) run(ctx context.Context, p parts) error {
 	if p.rounds > 0 {
 		if err := b.clusters(ctx, p.rounds); err != nil {
 			return err
@@ -143,6 +153,9 @@ func measure(ctx context.Context, p parts, fast bool) error {
 	}
 	if p.copies && failed == nil {
 		failed = b.copies(ctx, os.Stdout)
+	}
+	if p.gaps > 0 && failed == nil {
+		failed = b.gaps(ctx, p.gaps, os.Stdout)
 	}
 	return errors.Join(failed, b.result.lost())
 }

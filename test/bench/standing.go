@@ -25,6 +25,7 @@ type standing struct {
 	Hosts []struct {
 		Name, APIServer string
 		HoldsVIP        bool
+		LocalBalancer   bool
 		Backend         *haproxy.View
 	}
 }
@@ -86,10 +87,10 @@ func (s standing) whole(masters, balancers []string) error {
 	return nil
 }
 
-// holder is the balancer that has the VIP; "" when none has.
+// holder is the balancer that the clients use: the one with the VIP, or their own. It is "" if there is none.
 func (s standing) holder() string {
 	for _, h := range s.Hosts {
-		if h.HoldsVIP {
+		if h.HoldsVIP || h.LocalBalancer && h.Name == localClients {
 			return h.Name
 		}
 	}
@@ -104,7 +105,9 @@ func (b *bench) awaitWhole(ctx context.Context) (standing, error) {
 		if err != nil {
 			return err
 		}
-		last = s
+		if last = s; b.tunnel != nil {
+			return s.whole(b.result.masters, []string{localClients})
+		}
 		return s.whole(b.result.masters, named(b.lab, "load-balancer"))
 	})
 	return last, err

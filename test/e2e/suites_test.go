@@ -153,6 +153,18 @@ func suites() map[string][]part {
 			{"restore onto other hosts", restoredElsewhere},
 			{"external balancer", externalBalancer},
 		},
+		"routed": {
+			{"install in three subnets", routedInstall},
+			{"planned restarts", routedRenew},
+			{"a dead master", routedDeadMaster},
+			{"a stale balancer", routedStaleList},
+			{"drill", routedDrills},
+			{"replace and remove", routedReplace},
+			{"recover", routedRecover},
+			{"upgrade", routedUpgrade},
+			{"reset", routedReset},
+			{"the router is removed", leaveRouted},
+		},
 		"upgrades": {
 			{"upgrade", upgradeUnnoticed},
 			{"upgrade and back", upgradeAndBack},

@@ -119,6 +119,9 @@ func (l *Lab) bridgedRule(action string) []string {
 
 // removeBridge undoes ensureBridge. It is idempotent.
 func (l *Lab) removeBridge(ctx context.Context) error {
+	if err := l.StopRouter(ctx); err != nil {
+		return err
+	}
 	for {
 		if _, err := Run(ctx, l.bridgedRule("-D")...); err != nil {
 			break // gone, or there is no iptables

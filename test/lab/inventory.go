@@ -21,6 +21,8 @@ type InventoryOptions struct {
 	Light    []LightHost
 	Failover inventory.Failover
 	Bundle   string // a file to install from, instead of the mirror
+	// Routed gives each node its own balancer, and its address behind the router. See Route.
+	Routed bool
 }
 
 var (
@@ -75,7 +77,7 @@ func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	if err := tmpl.Execute(&out, map[string]any{
 		"Version": opts.Version, "VIP": l.VIP, "Key": l.Key(), "KnownHosts": l.KnownHosts(),
 		"Mirror": MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream",
-		"Failover": opts.Failover, "Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "CgroupV1": cgroupV1(),
+		"Routed": opts.Routed, "Failover": opts.Failover, "Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "CgroupV1": cgroupV1(),
 		"Containers": l.Provider == providerLXC, "Mixed": machines, "IsContainer": containers,
 	}); err != nil {
 		return fmt.Errorf("lab: inventory template: %w", err)
