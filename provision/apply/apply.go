@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/addons"
@@ -16,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Workflow converges the hosts on the inventory. It installs and verifies a cluster,
@@ -47,12 +49,15 @@ func WorkflowWith(o Options) session.Workflow {
 	}}
 }
 
+// slowPreflight is far more than a preflight takes, unless a host is overwhelmed by the look-ahead.
+const slowPreflight = 10 * time.Second
+
 // lookingAhead checks all steps side by side if the survey found every host in the cluster.
 func lookingAhead(k *node.Kit, stages []phase.Stage) []phase.Stage {
 	if _, bare := k.SplitByInService(k.Remaining(k.Cluster.Nodes())); !k.Established || len(bare) > 0 {
 		return stages
 	}
-	stages, end := phase.LookAhead(stages, k.Session)
+	stages, end := phase.LookAhead(stages, k.Session, timing.ForHosts(slowPreflight, len(k.Cluster.Spec.Hosts)))
 	k.Defer(end)
 	return stages
 }

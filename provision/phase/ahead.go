@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -17,10 +18,13 @@ import (
 // look-ahead, and so does a host that d leaves out: from then on everything is asked afresh and in
 // turn. So no answer outlives a change, and none leads to one.
 //
+// It also ends when a check of the first stage has taken patience: a slow host that gets all questions
+// at once would not answer that check in time.
+//
 // A Done or a check may depend on memory that a Local phase fills, but on no other phase's. The
 // caller must call end after the run.
-func LookAhead(stages []Stage, d Dropouts) (_ []Stage, end func()) {
-	l := &lookAhead{dropouts: d, leftOut: len(leftOut(d))}
+func LookAhead(stages []Stage, d Dropouts, patience time.Duration) (_ []Stage, end func()) {
+	l := &lookAhead{patience: patience, dropouts: d, leftOut: len(leftOut(d))}
 	stages = slices.Clone(stages)
 	var local *answer
 	for n := range stages {
@@ -39,6 +43,7 @@ func LookAhead(stages []Stage, d Dropouts) (_ []Stage, end func()) {
 }
 
 type lookAhead struct {
+	patience time.Duration
 	dropouts Dropouts
 	leftOut  int // at the start
 	answers  []*answer
@@ -69,6 +74,9 @@ func (l *lookAhead) askInTurn(p *Phase) {
 	for i, c := range p.Gate {
 		p.Gate[i].Run = func(ctx context.Context) error {
 			l.begin(ctx)
+			slow, cancel := timing.WithTimeout(context.WithoutCancel(ctx), l.patience, timing.SurveyTrips)
+			defer cancel()
+			defer context.AfterFunc(slow, l.end)()
 			err := c.Run(ctx)
 			if err != nil {
 				l.end()

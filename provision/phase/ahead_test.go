@@ -39,7 +39,7 @@ func runAhead(t *testing.T, d phase.Dropouts, phases ...phase.Phase) (events []s
 	for _, p := range phases {
 		all = append(all, phase.One(p))
 	}
-	stages, end := phase.LookAhead(all, d)
+	stages, end := phase.LookAhead(all, d, time.Minute)
 	defer end()
 	run := phase.Runner{Events: func(e phase.Event) {
 		if e.Phase != "" && e.Phase != "first" && e.Kind != phase.Started {
@@ -65,6 +65,34 @@ func TestLookAheadAsksAtOnceAndReportsInOrder(t *testing.T) {
 		wantEvents(t, runAhead(t, nil, farPhase("a", alreadyDone()), farPhase("b", alreadyDone())), "a notice", "a skipped", "b notice", "b skipped")
 		if took := time.Since(began); took != time.Second {
 			t.Errorf("took %s", took)
+		}
+	})
+}
+
+// The host serves its first check only while nothing else is asked of it.
+func TestLookAheadLeavesASlowHostToTheFirstCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		free := make(chan struct{})
+		first := phase.Phase{Name: "first", Gate: []phase.Check{{Name: "facts", Run: func(ctx context.Context) error {
+			select {
+			case <-free:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}}}}
+		askedInTurn := false
+		hashing := phase.Phase{Name: "hashing", Do: func(context.Context) error { return errors.New("not due") }, Done: func(ctx context.Context) (bool, error) {
+			if askedInTurn = !phase.Ahead(ctx); !askedInTurn {
+				<-ctx.Done()
+				close(free)
+			}
+			return true, ctx.Err()
+		}}
+		stages, end := phase.LookAhead([]phase.Stage{phase.One(first), phase.One(hashing)}, nil, 10*time.Second)
+		defer end()
+		if err := new(phase.Runner).Run(t.Context(), stages); err != nil || !askedInTurn {
+			t.Errorf("error %v; asked again in its turn: %t", err, askedInTurn)
 		}
 	})
 }

@@ -49,5 +49,5 @@ type Options struct {
 }
 
 // factsTimeout is for a host that hangs with its connection open. A slow host needs much of it,
-// because apply has it hash its programs at the same time.
+// because apply may have begun to hash its programs.
 const factsTimeout = time.Minute

@@ -28,7 +28,7 @@ func TestAnApprovedPlanIsCheckedAndRunFromOneReading(t *testing.T) {
 			return phase.AskOnce(ctx, "question", func() (bool, error) { asked.Add(1); return true, nil })
 		}}
 		verb := session.Workflow{Verb: "verb", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
-			stages, end := phase.LookAhead([]phase.Stage{phase.One(phase.Announce("first", "first", nil)), phase.One(step)}, s)
+			stages, end := phase.LookAhead([]phase.Stage{phase.One(phase.Announce("first", "first", nil)), phase.One(step)}, s, time.Minute)
 			s.Defer(end)
 			return session.Job{Stages: func() []phase.Stage { return stages }}, nil
 		}}
