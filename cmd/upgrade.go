@@ -3,6 +3,7 @@ package cmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -25,9 +26,13 @@ import (
 )
 
 const upgradeHelp = `upgrade moves a running cluster to the inventory's version (spec.kubernetes.version),
-or to --to. Without a bundle it downloads that release. It makes one patch or minor upgrade,
-one master at a time, and then upgrades the workers. It also applies changes under
-spec.kubeadm, and to the kubelets of groups and hosts, even if the version stays the same.
+or to --to. Without a bundle it downloads that release. It upgrades one master at a time,
+and then the workers. It also applies changes under spec.kubeadm, and to the kubelets of
+groups and hosts, even if the version stays the same.
+
+If the version is several minors ahead, the masters pass the newest patch of each minor in
+turn, or the releases or bundles of --via. Workers wait for the last minor, unless they
+would fall more than three minors behind. All software is downloaded first.
 
 Before any change, upgrade checks that:
 
@@ -82,12 +87,15 @@ func newUpgrade() *cobra.Command {
 		Example: `  ha-install upgrade --plan inventory.yaml
   ha-install upgrade inventory.yaml
   ha-install upgrade --to 1.37 inventory.yaml
+  ha-install upgrade --to v1.37.3 --bundle v1.37.3.tar --via v1.36.8.tar inventory.yaml
   ha-install upgrade --group canary inventory.yaml
   ha-install upgrade --reversible --to 1.37 inventory.yaml
   ha-install upgrade --to v1.37.3 --bundle ha-install-bundle-v1.37.3-amd64.tar inventory.yaml`,
 	})
 	flags.add(c)
 	c.Flags().BoolVar(&flags.reversible, "reversible", false, "emulate the old minor version, until upgrade finalize or upgrade back")
+	c.Flags().StringArrayVar(&flags.options.Via, "via", nil, "the release, or with bundles the bundle, for a minor on the way to the target; may be repeated")
+	_ = c.MarkFlagFilename("via", "tar") // cannot fail: the flag exists
 	c.RunE = flags.upgrade
 	c.AddCommand(
 		newUpgradeStep(upgrade.Finalize, "Complete a reversible upgrade", finalizeHelp, "  ha-install upgrade finalize --to v1.37.3 inventory.yaml"),
@@ -141,6 +149,9 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 	if f.options.Without, err = workersToLeaveOut(cluster, f.options.Without); err != nil {
 		return err
 	}
+	if f.options.Via, err = checkVia(cluster, f.options.Via); err != nil {
+		return &exitcode.UsageError{Err: fmt.Errorf("--via: %w", err)}
+	}
 	if c.Flags().Changed("group") {
 		if err := checkGroup(cluster, f.options.Group); err != nil {
 			return err
@@ -183,6 +194,19 @@ func checkGroup(cluster *inventory.Cluster, group string) error {
 		group, cmp.Or(strings.Join(cluster.GroupNames(), ", "), "it has none"))}
 }
 
+// checkVia makes the files of --via absolute, and rejects what cannot be on the way.
+func checkVia(cluster *inventory.Cluster, given []string) (via []string, err error) {
+	for _, name := range given {
+		if cluster.Spec.Software.Source == inventory.SourceBundle {
+			if name, err = filepath.Abs(name); err != nil {
+				return nil, err
+			}
+		}
+		via = append(via, name)
+	}
+	return via, upgrade.CheckVia(cluster, via)
+}
+
 // advice says what is left for the operator to do.
 func (f *upgradeFlags) advice(cluster *inventory.Cluster, file string) string {
 	version := cluster.Spec.Kubernetes.Version
@@ -204,6 +228,9 @@ func (f *upgradeFlags) advice(cluster *inventory.Cluster, file string) string {
 
 // check validates the flags and resolves the hooks.
 func (f *upgradeFlags) check() (err error) {
+	if f.reversible && len(f.options.Via) > 0 {
+		return errors.New("--via: a reversible upgrade goes only to the next minor")
+	}
 	if f.reversible {
 		f.options.Step = upgrade.Reversible
 	}

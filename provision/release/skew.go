@@ -10,6 +10,9 @@ import (
 // maxKubeletSkew is how many minors a kubelet may be older than an API server.
 const maxKubeletSkew = 3
 
+// Supports reports whether API servers of v work with a kubelet or kube-proxy of an older version.
+func (v Version) Supports(older Version) bool { return older.behind(v) <= maxKubeletSkew }
+
 // Skew returns the problems with upgrading a cluster to a version. It applies
 // upstream's version skew policy and one rule of our own:
 //

@@ -30,7 +30,7 @@ func (s Step) Kind() (Kind, error) {
 		return "", &Problem{
 			What: fmt.Sprintf("%s cannot follow %s", s.To, s.From),
 			Why:  "an upgrade goes one minor at a time; upstream does not test skipping one",
-			Run:  fmt.Sprintf("upgrade to a %s first, with its bundle", Version{s.From.Major, s.From.Minor + 1, 0}.line()),
+			Run:  fmt.Sprintf("upgrade to a %s first, with its bundle; or name that bundle with --via", Version{s.From.Major, s.From.Minor + 1, 0}.line()),
 		}
 	case ahead == 1:
 		return Minor, nil

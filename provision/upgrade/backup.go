@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
@@ -19,7 +20,7 @@ func (u *clusterUpgrade) backup() phase.Phase {
 	return phase.Phase{
 		Name: "backup",
 		Done: func(ctx context.Context) (bool, error) {
-			for _, ih := range u.Remaining(u.Cluster.Nodes()) {
+			for _, ih := range slices.Concat(u.Cluster.ControlPlanes(), u.workers()) {
 				if due, err := u.needsUpgrade(ctx, ih); due || err != nil {
 					return false, err
 				}

@@ -43,7 +43,7 @@ func (u *clusterUpgrade) planEtcd(ctx context.Context, leader string) error {
 	if err != nil || target == "" {
 		return err
 	}
-	if u.Cluster.Spec.Software.Source == inventory.SourceUpstream && mayNeedEtcdStep(u.nodes, target) {
+	if u.Cluster.Spec.Software.Source == inventory.SourceUpstream && u.etcdStepImage() == "" && mayNeedEtcdStep(u.nodes, target) {
 		if u.Bundle, err = inputs.SoftwareWithEtcdStep(ctx, u.Session); err != nil {
 			return err
 		}

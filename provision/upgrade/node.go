@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -82,6 +83,9 @@ func (u *clusterUpgrade) reconfigureRuntime(ctx context.Context, ih inventory.Ho
 func (u *clusterUpgrade) imagesPresent(ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the images on " + ih.Name, Run: func(ctx context.Context) error {
 		missing, err := node.MissingImagesWith(ctx, u.Kit, ih, u.optionalImages()...)
+		if err == nil && len(missing) == 0 && u.takesEtcdStep && ih.Role == inventory.RoleControlPlane {
+			missing, err = node.MissingImagesWith(ctx, u.onward[0].Kit, ih, bundle.PurposeEtcdStep)
+		}
 		if err != nil || len(missing) == 0 {
 			return err
 		}

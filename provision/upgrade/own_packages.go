@@ -12,7 +12,7 @@ import (
 
 // downloadOwnPackages proves, before any node is drained, that each adopted host gets the new packages.
 func (u *clusterUpgrade) downloadOwnPackages() []phase.Stage {
-	hosts := slices.DeleteFunc(u.Cluster.Nodes(), func(ih inventory.Host) bool { return !u.UsesPackages(ih) })
+	hosts := slices.DeleteFunc(u.Cluster.Nodes(), func(ih inventory.Host) bool { return !u.UsesPackages(ih) || u.waits(ih) })
 	if len(hosts) == 0 {
 		return nil
 	}

@@ -60,10 +60,10 @@ func (u *clusterUpgrade) sameOverlay() phase.Check {
 }
 
 // noRemovedAPIsInUse rejects a version that removes APIs that clients still use. Each API
-// server counts only its own requests since it started.
+// server counts only its own requests since it started, so the first of several steps asks for all.
 func (u *clusterUpgrade) noRemovedAPIsInUse() phase.Check {
 	return phase.Check{Name: "clients to use no removed API", Run: func(ctx context.Context) error {
-		to, err := release.Parse(u.Cluster.Spec.Kubernetes.Version)
+		to, err := release.Parse(u.last().Cluster.Spec.Kubernetes.Version)
 		if err != nil {
 			return phase.Final(err)
 		}
@@ -160,7 +160,7 @@ func (u *clusterUpgrade) componentsAgree() phase.Check {
 		written func(context.Context) (bool, error)
 	}{
 		{node.KubeletConfigMap, u.uploadConfig().Done},
-		{node.KubeProxyConfigMap, u.addon(kube.KubeProxy).Done},
+		{node.KubeProxyConfigMap, u.last().addon(kube.KubeProxy).Done},
 	}
 	return phase.Check{Name: "settings of kubelets and kube-proxy to agree with the inventory", Run: func(ctx context.Context) error {
 		client, err := u.AnyAPI(ctx)
@@ -237,7 +237,7 @@ func diffRemovesLines(diff string) bool {
 // dnsUpgradable fails early if kubeadm could not upgrade CoreDNS or would discard a user's edit.
 func (u *clusterUpgrade) dnsUpgradable() phase.Check {
 	return phase.Check{Name: "CoreDNS to be upgradable", Run: func(ctx context.Context) error {
-		if done, err := u.addon(kube.CoreDNS).Done(ctx); done || err != nil {
+		if done, err := u.last().addon(kube.CoreDNS).Done(ctx); done || err != nil {
 			return err
 		}
 		client, err := u.AnyAPI(ctx)
@@ -251,7 +251,7 @@ func (u *clusterUpgrade) dnsUpgradable() phase.Check {
 		if err != nil {
 			return err
 		}
-		if o := installed.Obstacle(u.imageTag(kube.CoreDNS)); o != nil {
+		if o := installed.Obstacle(u.last().imageTag(kube.CoreDNS)); o != nil {
 			return phase.Final(&failure.ConflictError{What: o.What, Why: o.Why, Run: o.Run})
 		}
 		return nil

@@ -39,12 +39,12 @@ func (u *clusterUpgrade) workAhead(ctx context.Context) (w rehearse.Work, err er
 		if !u.repairs(ih) {
 			w.Ready = append(w.Ready, ih.Name)
 		}
-		if u.needsDrain(ih) {
+		if u.needsDrain(ih) || len(u.onward) > 0 {
 			w.Drains = append(w.Drains, ih.Name)
 		}
 	}
 	for _, addon := range []struct{ name, set string }{{kube.CoreDNS, clusterdns.DaemonSet}, {kube.KubeProxy, kube.KubeProxy}} {
-		current, err := u.addonUpToDate(ctx, addon.name)
+		current, err := u.last().addonUpToDate(ctx, addon.name)
 		if err != nil {
 			return w, err
 		}

@@ -37,6 +37,9 @@ type Options struct {
 	AcceptConfig bool
 	// AcceptRemoved allows the upgrade although clients use APIs that the new version removes.
 	AcceptRemoved bool
+	// Via names the software for minors between the cluster's and the target: absolute paths of bundles, or with
+	// software from upstream, releases. Upstream's newest patch is the default.
+	Via []string
 	// Backup is where the snapshot from before the upgrade goes.
 	Backup snapshot.Options
 	// Before and After are optional hooks. They are called with a host's name before it is
@@ -56,6 +59,11 @@ type clusterUpgrade struct {
 	balancers []inventory.Host
 	etcdStep  etcdStep
 	restarts  []phase.Stage // of Reversible and Back
+
+	// In an upgrade over several minors:
+	onward        []*clusterUpgrade // the steps after this one
+	proxyVersion  string            // of kube-proxy before this step
+	takesEtcdStep bool              // see takeEtcdStepAlong
 
 	drainer       *cordon.Drainer
 	work          rehearse.Work
@@ -79,15 +87,19 @@ func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpg
 	if err != nil {
 		return nil, err
 	}
+	return upgradeWith(k, o), nil
+}
+
+func upgradeWith(k *node.Kit, o Options) *clusterUpgrade {
 	if o.DrainTimeout == 0 {
 		o.DrainTimeout = cordon.DefaultDrainTimeout
 	}
 	o.WorkersAtOnce = max(o.WorkersAtOnce, 1)
 	drainer := &cordon.Drainer{
-		Session: s, Owner: upgradeCordonOwner, Workloads: o.Workloads,
+		Session: k.Session, Owner: upgradeCordonOwner, Workloads: o.Workloads,
 		Options: kube.DrainOptions{Timeout: o.DrainTimeout, Force: o.DeleteUnmanaged},
 	}
-	return &clusterUpgrade{Kit: k, Options: o, drainer: drainer}, nil
+	return &clusterUpgrade{Kit: k, Options: o, drainer: drainer}
 }
 
 // changesMinor reports whether a node's kubelet changes minor version, which requires a drain.

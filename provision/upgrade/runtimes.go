@@ -21,7 +21,7 @@ const needsContainerd2Minor = 38
 // runtimesFit refuses a release whose kubelet would not start on a host that keeps its own containerd.
 func (u *clusterUpgrade) runtimesFit() phase.Check {
 	return phase.Check{Name: "the container runtimes", Run: func(ctx context.Context) error {
-		to := u.Cluster.Spec.Kubernetes.Version
+		to := u.last().Cluster.Spec.Kubernetes.Version
 		keepOwn := slices.DeleteFunc(inventory.HostNames(u.Remaining(u.Cluster.Nodes())), func(name string) bool { return u.Bundle != nil && !u.Facts[name].Adopted })
 		if len(keepOwn) == 0 || !needsContainerd2(to) {
 			return nil

@@ -42,7 +42,7 @@ func findUntouched(all []corev1.Node, s *session.Session) untouchedNodes {
 // the other Nodes that stay behind.
 func (u *clusterUpgrade) noneStranded() phase.Check {
 	return phase.Check{Name: "the kubelets that are not upgraded", Run: func(ctx context.Context) error {
-		to := u.Cluster.Spec.Kubernetes.Version
+		to := u.last().Cluster.Spec.Kubernetes.Version
 		if !sameMinor(u.progress().actsAs, to) {
 			if err := u.untouched.refuseStranded(to); err != nil {
 				return err

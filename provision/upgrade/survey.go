@@ -30,7 +30,15 @@ import (
 )
 
 // begin reads what runs on each node and decides the order of the masters.
-func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
+func (u *clusterUpgrade) begin(ctx context.Context) error {
+	if err := u.read(ctx); err != nil {
+		return err
+	}
+	return u.decide(ctx)
+}
+
+// read finds what runs on each node, and refuses a cluster that cannot take this step to any version.
+func (u *clusterUpgrade) read(ctx context.Context) (err error) {
 	if err := u.SurveyForPreview(ctx); err != nil {
 		return err
 	}
@@ -43,14 +51,20 @@ func (u *clusterUpgrade) begin(ctx context.Context) (err error) {
 	if u.nodes, err = u.inspectNodes(ctx); err != nil {
 		return err
 	}
-	if err := u.progress().allows(u.Step, u.Cluster.Spec.Kubernetes.Version); err != nil {
-		return err
-	}
+	return u.progress().allows(u.Step, u.Cluster.Spec.Kubernetes.Version)
+}
+
+func (u *clusterUpgrade) decide(ctx context.Context) (err error) {
 	if err := u.checkVersionSkew(); err != nil {
 		return err
 	}
 	if u.Step != Reversible && u.Step != Back {
 		if err := u.drainForOwnPolicies(ctx); err != nil {
+			return err
+		}
+	}
+	if len(u.onward) > 0 {
+		if err := u.readProxyVersion(ctx); err != nil {
 			return err
 		}
 	}

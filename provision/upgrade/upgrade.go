@@ -17,15 +17,19 @@ import (
 )
 
 // Workflow takes a running cluster to the inventory's version: one master at a time, then
-// the workers. It resumes an interrupted run and changes nothing on an up-to-date
-// cluster.
+// the workers. If that version is several minors ahead, the masters pass each of them. It resumes
+// an interrupted run and changes nothing on an up-to-date cluster.
 func Workflow(o Options) session.Workflow {
 	return session.Workflow{Verb: o.Step.verb(), Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		u, err := newUpgrade(ctx, s, o)
 		if err != nil {
 			return session.Job{}, err
 		}
-		stages := map[Step]func() []phase.Stage{Whole: u.stages, Reversible: u.emulatingStages, Back: u.backStages, Finalize: u.stages}
+		if o.Step == Whole {
+			r := &route{target: u}
+			return session.Job{Begin: r.begin, Stages: r.firstStages, Then: r.runLaterSteps, Preview: r.previewLaterSteps, Inputs: r.planInputs}, nil
+		}
+		stages := map[Step]func() []phase.Stage{Reversible: u.emulatingStages, Back: u.backStages, Finalize: u.stages}
 		return session.Job{Begin: u.begin, Stages: stages[o.Step], Inputs: u.PlanInputs}, nil
 	}}
 }
@@ -45,6 +49,26 @@ func (u *clusterUpgrade) stages() []phase.Stage {
 	)
 }
 
+// passingStages lists the steps to a minor on the way. What can wait for the last minor does.
+func (u *clusterUpgrade) passingStages() []phase.Stage {
+	return slices.Concat(
+		u.checkAndPrepare(),
+		u.importNextEtcd(),
+		u.etcdStepStages(),
+		u.masterStages(),
+		u.abandonedEtcdSteps(),
+		u.proxyOnTheWay(),
+		[]phase.Stage{phase.One(u.uploadConfig()), phase.One(node.DeleteLeftoverTokens(u.Session))},
+		u.workerStages(),
+		[]phase.Stage{
+			phase.InSequence(u.Cluster.ControlPlanes(), u.removeStaged),
+			phase.InParallel(u.workers(), u.removeStaged),
+			phase.One(controlplane.Verify(u.Kit)),
+			phase.One(u.verifyPods()),
+		},
+	)
+}
+
 func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 	c := u.Cluster
 	return slices.Concat([]phase.Stage{
@@ -56,8 +80,8 @@ func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 		// One master at a time: unpacking loads its disk and CPU while it serves.
 		phase.InSequence(c.ControlPlanes(), u.stageBinaries),
 		phase.InSequence(c.ControlPlanes(), u.importImages),
-		phase.InParallel(u.Remaining(c.Workers()), u.stageBinaries),
-		phase.InParallel(u.Remaining(c.Workers()), u.importImages),
+		phase.InParallel(u.workers(), u.stageBinaries),
+		phase.InParallel(u.workers(), u.importImages),
 		phase.One(node.EnsureSecrets(u.Kit)),
 		phase.One(controlplane.StoreClusterStateExisting(u.Session)),
 		phase.InParallel(c.ControlPlanes(), u.saveKubernetesDir),
@@ -100,7 +124,7 @@ func (u *clusterUpgrade) addonsAndConfig() []phase.Stage {
 }
 
 func (u *clusterUpgrade) workerStages() (stages []phase.Stage) {
-	for _, batch := range batchesByZone(u.Remaining(u.Cluster.Workers()), u.WorkersAtOnce) {
+	for _, batch := range batchesByZone(u.workers(), u.WorkersAtOnce) {
 		var turns []phase.Stage // each goes on by itself, so that a failure leaves only its own Node cordoned
 		for _, ih := range batch {
 			turns = append(turns, phase.Chain(u.upgradePackages(ih), u.upgradeWorker(ih), u.uncordon(ih)))

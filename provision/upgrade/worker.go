@@ -110,6 +110,11 @@ func (u *clusterUpgrade) runWorkerScript(ctx context.Context, ih inventory.Host,
 	if err != nil {
 		return err
 	}
+	if u.skipsMinor(ih) {
+		if err := kubeletflags.DropObsolete(ctx, h); err != nil {
+			return err
+		}
+	}
 	run := func() error {
 		return kubehost.RunStep(ctx, h, stepWorker, phase.Sayer(ctx), "sh", "-c", UpgradeWorkerScript, "sh", u.stageDir(), runtime,
 			strings.Join(u.Cluster.Spec.Preflight.IgnoreErrors, ","), u.unpinMode(ih))

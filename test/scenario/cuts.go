@@ -33,6 +33,8 @@ type Workflow struct {
 	Then func(ctx context.Context, w *sim.World) error
 	// About selects the calls at which to kill or inject faults; nil selects all.
 	About func(sim.Call) bool
+	// Copies is an optional directory where the command keeps files that it has made itself. Their content varies.
+	Copies string
 }
 
 // World resumes s with realistic delays.
@@ -74,7 +76,14 @@ func (f Workflow) Undisturbed(t *testing.T) (trace []sim.Call, want string, poin
 }
 
 // snapshot returns the text by which two final worlds are compared.
-func (f Workflow) snapshot(w *sim.World) string { return normalize(w.Snapshot(Placeholder)) }
+func (f Workflow) snapshot(w *sim.World) string {
+	return normalize(w.Snapshot(func(p string) string {
+		if f.Copies != "" && strings.HasPrefix(p, f.Copies+"/") {
+			return "a copy"
+		}
+		return Placeholder(p)
+	}))
+}
 
 func (f Workflow) problems(w *sim.World) string {
 	bad := append(w.Violations(), w.Lost()...)
