@@ -119,13 +119,14 @@ e2e: build browser lab-up tenants ## The quick suite on real hosts, and the repo
 	@./test/suite.sh -timeout 70m ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
-SUITES := core network restarts keys failures members installs hosts layouts routed upgrades upgrade-faults lived-in causes tenants manual far far-verbs transfers machines conformance settings
+SUITES := core network restarts keys years failures members installs hosts layouts routed upgrades upgrade-faults lived-in causes tenants manual far far-verbs transfers machines conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
 SOFTWARE_hosts := -tested 3
 SOFTWARE_upgrades := -tested 3 -k8s first-patch -k8s newest
 SOFTWARE_upgrade-faults := -tested 2
 SOFTWARE_routed := -tested 2
 SOFTWARE_tenants := -tested 2
+SOFTWARE_years := -tested 3
 SOFTWARE_far-verbs := -tested 2
 SOFTWARE_transfers := -tested 2
 SOFTWARE_machines := -tested 2 -arm64
@@ -161,7 +162,7 @@ demo: deps build ## Bare hosts to a verified cluster, and a look around
 	fi
 
 bench: build lab-up ## Side by side with kubeadm by hand, in one run
-	go run ./test/software -tested 2
+	go run ./test/software -tested 3
 	go run ./test/bench
 
 clean: ## Remove what was built in the checkout

@@ -35,7 +35,7 @@ func main() {
 	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
 	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
 	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, losses, releases, trips, line, copies or scale: leave the other parts out")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, minors, losses, releases, trips, line, copies or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
 	flag.DurationVar(&calmPatience, "patience", calmPatience, "how long each run waits for an idle machine")
@@ -47,11 +47,12 @@ func main() {
 		p.sizes = []int{*hosts}
 	}
 	p, known := map[string]parts{
-		"":         {rounds: p.rounds, unplug: true, gaps: p.rounds, rides: p.rides, lose: true, releases: true, trips: true, line: true, copies: true, sizes: p.sizes},
+		"":         {rounds: p.rounds, unplug: true, gaps: p.rounds, rides: p.rides, minors: true, lose: true, releases: true, trips: true, line: true, copies: true, sizes: p.sizes},
 		"making":   {rounds: p.rounds},
 		"clusters": {rounds: p.rounds, unplug: true},
 		"gaps":     {gaps: p.rounds},
 		"upgrades": {rides: p.rides},
+		"minors":   {minors: true},
 		"losses":   {lose: true},
 		"releases": {releases: true},
 		"trips":    {trips: true},
@@ -75,6 +76,7 @@ type parts struct {
 	unplug   bool  // a failover of each installed cluster
 	gaps     int   // failovers in each of the modes dedicated and local
 	rides    int   // upgrades on each side
+	minors   bool  // two minors by one command, and by two
 	lose     bool  // backup, restore and replace
 	releases bool  // an apply with nothing to do, with ten Helm releases and without
 	trips    bool  // an apply with nothing to do, from far away
@@ -142,6 +144,9 @@ func (b *bench) run(ctx context.Context, p parts) error {
 		failed = b.scale(ctx, p.sizes)
 	}
 	b.result.markdown(os.Stdout)
+	if p.minors && failed == nil {
+		failed = b.minors(ctx, os.Stdout)
+	}
 	if p.releases && failed == nil {
 		failed = b.releases(ctx, os.Stdout)
 	}

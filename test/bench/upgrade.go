@@ -52,10 +52,10 @@ func (b *bench) upgrades(ctx context.Context, rounds int) error {
 	for i := range rounds {
 		var r rides
 		var err error
-		if r.hand, err = b.ride(ctx, fmt.Sprintf("upgrade-byhand-%d", i+1), b.bring, b.upgradeByHand); err != nil {
+		if r.hand, err = b.ride(ctx, fmt.Sprintf("upgrade-byhand-%d", i+1), lab.OlderVersion, b.bring, b.upgradeByHand); err != nil {
 			return err
 		}
-		if r.ours, err = b.ride(ctx, fmt.Sprintf("upgrade-%d", i+1), nil, b.upgrade); err != nil {
+		if r.ours, err = b.ride(ctx, fmt.Sprintf("upgrade-%d", i+1), lab.OlderVersion, nil, b.upgrade); err != nil {
 			return err
 		}
 		b.result.rides = append(b.result.rides, r)
@@ -65,9 +65,9 @@ func (b *bench) upgrades(ctx context.Context, rounds int) error {
 	return nil
 }
 
-// ride installs the older release, calls prepare if set, and upgrades under write load.
-func (b *bench) ride(ctx context.Context, name string, prepare func(context.Context) error, upgrade func(context.Context, *os.File) (ride, error)) (r ride, err error) {
-	if err := b.older(ctx, name); err != nil {
+// ride installs the release from, calls prepare if set, and upgrades under write load.
+func (b *bench) ride(ctx context.Context, name, from string, prepare func(context.Context) error, upgrade func(context.Context, *os.File) (ride, error)) (r ride, err error) {
+	if err := b.older(ctx, name, from); err != nil {
 		return r, err
 	}
 	if prepare != nil {
@@ -114,13 +114,13 @@ func (b *bench) ride(ctx context.Context, name string, prepare func(context.Cont
 	return r, nil
 }
 
-// older installs the older release on bare hosts.
-func (b *bench) older(ctx context.Context, name string) error {
+// older installs an older release on bare hosts.
+func (b *bench) older(ctx context.Context, name, version string) error {
 	hosts, err := b.bare(ctx)
 	if err != nil {
 		return err
 	}
-	if err := b.lab.WriteInventory(b.olderInventory(), lab.InventoryOptions{Hosts: hosts, Version: lab.OlderVersion, Failover: b.speed}); err != nil {
+	if err := b.lab.WriteInventory(b.olderInventory(), lab.InventoryOptions{Hosts: hosts, Version: version, Failover: b.speed}); err != nil {
 		return err
 	}
 	log, err := os.Create(filepath.Join(b.dir, name+"-older.json"))

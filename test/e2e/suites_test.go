@@ -111,6 +111,9 @@ func suites() map[string][]part {
 			{"new hosts in the middle of a rotation", keysOnNewHosts},
 			{"intermediate CAs", intermediateCAs}, // last: it installs its own cluster
 		},
+		"years": {
+			{"tenants over the years", tenantsOverTheYears},
+		},
 		"failures": {
 			fresh,
 			{"etcd NOSPACE", etcdNoSpace},

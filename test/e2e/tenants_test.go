@@ -22,6 +22,7 @@ var tenantWorkers = []string{"w-1", "w-2"}
 type tenants struct {
 	hosts      []string
 	registries []map[string]any
+	edit       func(document) // optional changes to the inventory
 }
 
 // prepareTenants starts the second worker, and serves the tenants' images until the test ends.
@@ -53,6 +54,9 @@ func (all tenants) inventory(t *testing.T, version string, without ...string) st
 			{"name": "operator", "manifest": tenantFile(lab.TenantOperator)},
 			{"name": "database", "manifest": tenantFile(lab.TenantDatabase), "namespace": ledgerNamespace},
 		}, func(addon map[string]any) bool { return slices.Contains(without, addon["name"].(string)) })
+		if all.edit != nil {
+			all.edit(d)
+		}
 	})
 }
 
@@ -122,7 +126,6 @@ func tenantsThroughEveryVerb(t *testing.T) {
 	l.use(t, kubeconfigOf(t, path))
 	restartTenants(t)
 	l.survives(t, "certs rotate-ca --finish", "certs", "rotate-ca", "--finish", path)
-	l.survivesNewKeys(t, path)
 
 	made := backedUp(t, ha(t, "backup", "create", "-o", "json", "--directory", store, path))
 	l.survives(t, "restore", "restore", "--confirm", clusterName, "--backup-directory", store, "--from", made.Path, path)
