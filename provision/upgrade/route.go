@@ -50,6 +50,9 @@ func (r *route) stagesOf(i int) []phase.Stage {
 		return step.stages()
 	}
 	text := fmt.Sprintf("step %d of %d: Kubernetes %s", i+1, len(r.steps), step.Cluster.Spec.Kubernetes.Version)
+	if step.takesEtcdStep {
+		text += ", with the patch of etcd that the next step needs"
+	}
 	heading := []phase.Stage{phase.One(phase.Announce("minor", text, nil))}
 	if len(step.onward) == 0 {
 		return append(heading, step.stages()...)
