@@ -101,6 +101,9 @@ func TestWhatIsMeantStillPasses(t *testing.T) {
 		w := start.World(t, c)
 		untaint(w)
 		w.API.Remove("pods", "kube-system", "kube-apiserver-cp-1") // only a mirror of what runs
+		fresh := w.API.Get("pods", "kube-system", "kube-scheduler-cp-2")
+		fresh["status"] = kubeapi.Object{"phase": "Pending"}
+		w.API.Set("pods", "kube-system", "kube-scheduler-cp-2", fresh)
 		w.API.Set("nodes", "", "w-9", kubeapi.Object{})
 		open := clusters.Prod()
 		open.Spec.Hosts[slices.IndexFunc(open.Spec.Hosts, func(h inventory.Host) bool { return h.Name == "cp-2" })].Taints = []inventory.Taint{}

@@ -111,7 +111,7 @@ func (c *hostChecks) staticPods(ctx context.Context, h host.Reader) error {
 	if err != nil {
 		return err
 	}
-	if len(m.Down()) > 0 {
+	if c.st.componentsRun = len(m.Down()) == 0; !c.st.componentsRun {
 		c.logs.request(c.ih)
 	}
 	c.st.StrayManifests, c.st.outdated = m.Strays, m.Differences()

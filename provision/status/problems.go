@@ -100,7 +100,8 @@ func (c *evaluation) host(h HostStatus) {
 		}
 	}
 	for _, component := range slices.Sorted(maps.Keys(h.Pods)) {
-		if state := h.Pods[component]; !kube.PodReadyOrStarting(state) {
+		// A restart makes new mirror pods, and the kubelet takes seconds to give them a status.
+		if state := h.Pods[component]; !kube.PodReadyOrStarting(state) && (state != "pending" || !h.componentsRun) {
 			c.problem("%s: %s: %s", h.Name, component, state)
 		}
 	}

@@ -149,8 +149,9 @@ type HostStatus struct {
 	note    *state.RestoreNote // the host's restore note, if any
 	pending pendingDecisions
 
-	apiServerAge time.Duration
-	rotating     rotatingKeys
+	apiServerAge  time.Duration
+	componentsRun bool // each static pod has a process
+	rotating      rotatingKeys
 
 	upgrading bool
 	outdated  []string          // sentences about processes that have not read their files
