@@ -29,7 +29,7 @@ import (
 	"github.com/ha-install/ha-install/test/sim"
 )
 
-const cartToken = "/var/lib/kubelet/pods/cart/volumes/kubernetes.io~projected/api/token"
+const cartToken = "/var/lib/kubelet/pods/cart/volumes/kubernetes.io~projected/api/..data/token"
 
 // keyVerb is a verb, and how a test sees its keys without the product's parser.
 type keyVerb struct {

@@ -55,7 +55,8 @@ func tokenFiles(pod corev1.Pod) (files []tokenFile) {
 		}
 		for _, source := range v.Projected.Sources {
 			if token := source.ServiceAccountToken; token != nil {
-				at := path.Join("/var/lib/kubelet/pods", string(pod.UID), "volumes/kubernetes.io~projected", v.Name, token.Path)
+				// The link beside ..data may belong to the pod's user, and then fs.protected_symlinks keeps even root out.
+				at := path.Join("/var/lib/kubelet/pods", string(pod.UID), "volumes/kubernetes.io~projected", v.Name, "..data", token.Path)
 				files = append(files, tokenFile{pod.Namespace + "/" + pod.Name, at, pod.Status.Phase == corev1.PodRunning})
 			}
 		}
