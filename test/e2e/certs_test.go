@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -89,6 +90,20 @@ func put(t *testing.T, host, file string, content []byte) {
 // resigned returns a copy of the certificate in text, with a new key, that expires at end.
 func resigned(t *testing.T, host, ca string, text []byte, end time.Time) (cert, key []byte) {
 	t.Helper()
+	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyDER, err := x509.MarshalECPrivateKey(own)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resignedFor(t, host, ca, text, end, own.Public()), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER})
+}
+
+// resignedFor is resigned for a given key. With nil, the certificate keeps its own.
+func resignedFor(t *testing.T, host, ca string, text []byte, end time.Time, public crypto.PublicKey) []byte {
+	t.Helper()
 	parse := func(text []byte) *x509.Certificate {
 		block, _ := pem.Decode(text)
 		if block == nil {
@@ -110,19 +125,14 @@ func resigned(t *testing.T, host, ca string, text []byte, end time.Time) (cert, 
 		t.Fatal(err)
 	}
 	c.NotAfter = end
-	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if public == nil {
+		public = c.PublicKey
+	}
+	der, err := x509.CreateCertificate(rand.Reader, c, authority, public, signer)
 	if err != nil {
 		t.Fatal(err)
 	}
-	der, err := x509.CreateCertificate(rand.Reader, c, authority, own.Public(), signer)
-	if err != nil {
-		t.Fatal(err)
-	}
-	keyDER, err := x509.MarshalECPrivateKey(own)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER})
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
 // expire sets the expiry of a master's certificate. The name is one that `kubeadm certs renew`

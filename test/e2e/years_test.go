@@ -90,7 +90,8 @@ func (l *ledger) survivesTheTimers(t *testing.T, all tenants) {
 	l.survives(t, "apply with autoRenew", "apply", "--yes", renewing(shortLifetime.String()))
 	onEach(t, masters, "systemctl stop hainstall-renew.timer hainstall-renew.service")
 	for _, host := range masters {
-		expire(t, host, "apiserver", time.Now().Add(100*time.Second))
+		const file = "/etc/kubernetes/pki/apiserver.crt"
+		put(t, host, file, resignedFor(t, host, "ca", []byte(shell(t, host, "cat "+file)), time.Now().Add(100*time.Second), nil))
 	}
 	onEach(t, masters, "systemctl start hainstall-renew.timer")
 	awaitRenewals(t, masters, 1, 2*time.Minute)
