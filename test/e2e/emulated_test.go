@@ -5,9 +5,11 @@ package e2e
 import (
 	"context"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -85,6 +87,7 @@ func lifeOfAMachine(t *testing.T) []part {
 			wantMachineRuns(t, lab.OlderVersion, plainMachine, masters...)
 		}},
 		{"upgrade", func(t *testing.T) { upgradeMachine(t, after) }},
+		{"a later apply", func(t *testing.T) { applyToMachine(t, after) }},
 	}
 }
 
@@ -158,6 +161,17 @@ func upgradeMachine(t *testing.T, path string) {
 	r := ha(t, "upgrade", "--yes", "--backup-directory", t.TempDir(), path)
 	r.want(t, 0)
 	t.Logf("upgraded in %s", r.took.Round(time.Second))
+	wantMachineRuns(t, lab.DefaultVersion, plainMachine, masters...)
+}
+
+// applyToMachine has apply mend a machine that joined before it got files for NetworkManager and udev.
+func applyToMachine(t *testing.T, path string) {
+	files := strings.Join(node.LinkSettingPaths(), " ")
+	shell(t, plainMachine, "rm "+files)
+	r := ha(t, "apply", "--yes", path)
+	r.want(t, 0)
+	t.Logf("applied in %s", r.took.Round(time.Second))
+	shell(t, plainMachine, "ls "+files)
 	wantMachineRuns(t, lab.DefaultVersion, plainMachine, masters...)
 }
 
