@@ -142,6 +142,22 @@ func TestRecoverWithLocalBalancersStoppedAnywhere(t *testing.T) {
 	}.Everywhere(t)
 }
 
+// Their HAProxy has the old masters, and the port that preflight wants free on a bare host.
+func TestMastersThatReturnAfterARecoveryGetNewLocalBalancers(t *testing.T) {
+	c := scenario.WithoutCA(local())
+	onLocal(t, local(), func(t *testing.T, w *sim.World, dir string) {
+		scenario.LoseMasters(w, "cp-2", "cp-3")
+		if _, err := scenario.RecoverAll(t.Context(), w, c, dir, scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range scenario.OnlyCP1Survives.Lost {
+			w.Host(name).Down, w.Host(name).EtcdDown = false, false
+		}
+		_, err := scenario.RecoverAll(t.Context(), w, c, dir, w.Dial, recovery.Options{}, nil, nil)
+		wantFinished(t, w, c, err)
+	})
+}
+
 func TestLocalBalancersNeedNoKeepalived(t *testing.T) {
 	onLocal(t, local(), func(t *testing.T, w *sim.World, dir string) {
 		for _, ih := range local().Nodes() {

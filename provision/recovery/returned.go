@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/node"
@@ -22,11 +23,11 @@ func (rc *recovery) resetReturned() []phase.Stage {
 			returned = append(returned, ih)
 		}
 	}
-	return []phase.Stage{
-		phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{rc.newClusterHasQuorum(returned)}}),
-		rc.InParallel(returned, node.Reset),
-		rc.InParallel(returned, node.Unmark),
+	stages := []phase.Stage{phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{rc.newClusterHasQuorum(returned)}})}
+	if len(returned) > 0 && rc.Cluster.RunsHAProxy(returned[0]) { // without the marker, preflight would take it for a stranger's
+		stages = append(stages, rc.InParallel(returned, balancer.Reset))
 	}
+	return append(stages, rc.InParallel(returned, node.Reset), rc.InParallel(returned, node.Unmark))
 }
 
 // newClusterHasQuorum verifies the rebuilt cluster's quorum, ignoring the returned masters.

@@ -101,6 +101,9 @@ func (h *Host) facts(args []string) []byte {
 		say("addr=2: eth0    inet %s/24 scope global secondary eth0", h.w.vip)
 	}
 	say("mac=eth0 02:00:00:00:00:%s", h.name)
+	if port := h.nodeBalancerPort(); port != "" {
+		say("listen=%s 00000000 1\nsocket=1 64 haproxy", port)
+	}
 	h.traces(say, etcd)
 	say("clock_end=%s", stamp())
 	return []byte(b.String())

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,6 +73,17 @@ func (h *Host) backends() []*Host {
 func (h *Host) balancesAt(port string) bool {
 	return h.active(haproxyUnit) && h.Units[haproxyUnit].Runs == h.sums("/etc/haproxy") &&
 		strings.Contains(string(h.Files[haproxyConfig].Content), "bind 127.0.0.1:"+port+"\n")
+}
+
+var apiBind = regexp.MustCompile(`\nfrontend kube-apiserver\n +bind \S*:(\d+)`)
+
+// nodeBalancerPort returns the port of a running HAProxy that can share its host with an API server, or "".
+func (h *Host) nodeBalancerPort() string {
+	m := apiBind.FindSubmatch(h.Files[haproxyConfig].Content)
+	if m == nil || string(m[1]) == "6443" || !h.active(haproxyUnit) {
+		return ""
+	}
+	return string(m[1])
 }
 
 // nextLocalBackend picks the next API server that the host's own HAProxy lists, or nil.
