@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -43,7 +44,7 @@ func (n *node) startLocalBalancers(t *testing.T, nodes int) string {
 	return log.Name()
 }
 
-// cores returns how much of a core a process uses during d.
+// cores returns how much of a core a process uses: the median of three periods of d.
 func cores(t *testing.T, p *process, d time.Duration) float64 {
 	const ticksASecond = 100
 	ticks := func() (sum float64) {
@@ -56,19 +57,24 @@ func cores(t *testing.T, p *process, d time.Duration) float64 {
 		}
 		return sum
 	}
-	before := ticks()
-	time.Sleep(d)
-	return (ticks() - before) / ticksASecond / d.Seconds()
+	var used []float64
+	for range 3 {
+		before := ticks()
+		time.Sleep(d)
+		used = append(used, (ticks()-before)/ticksASecond/d.Seconds())
+	}
+	slices.Sort(used)
+	return used[1]
 }
 
 func TestLocalBalancers(t *testing.T) {
-	if *long { // it measures for a minute
+	if *long { // it measures for two minutes
 		t.Run("the checks of 200 nodes cost less than a tenth of a core", checksOf200Nodes)
 	}
 }
 
 func checksOf200Nodes(t *testing.T) {
-	const nodes, settle, window = 200, 10 * time.Second, 20 * time.Second
+	const nodes, settle, window = 200, 10 * time.Second, 12 * time.Second
 	n := newNode(t, releases[0])
 	must(t, n.serves(t, etcd))
 	api := n.start(t, apiServer)
