@@ -80,6 +80,7 @@ func newFirewall(config *options.KubeRouterConfig, stop <-chan struct{}) (*netpo
 	if err != nil {
 		return nil, err
 	}
+	mendIPv6Sets(ipsets)
 	firewall, err := netpol.NewNetworkPolicyController(client, config, pods, policies, namespaces, new(sync.Mutex), iptables, ipsets)
 	if err != nil {
 		return nil, err
