@@ -59,16 +59,18 @@ func (v *validator) expand(at string, entry Host) []Host {
 		return nil
 	}
 	addresses, internal := column(".address", entry.Address), column(".internalAddress", entry.InternalAddress)
+	ipv6 := column(".ipv6Address", entry.IPv6Address)
 	if len(entry.SSH.HostKeys) > 0 && len(names) > 1 {
 		v.err(at+".ssh.hostKeys", "host keys cannot be shared by a range of hosts", "list files in knownHosts, or write an entry for each host")
 	}
-	if addresses == nil || internal == nil {
+	if addresses == nil || internal == nil || ipv6 == nil {
 		return nil
 	}
 	hosts := make([]Host, len(names))
 	for i := range hosts {
 		hosts[i] = entry
 		hosts[i].Name, hosts[i].Address, hosts[i].InternalAddress, hosts[i].Labels = names[i], addresses[i], internal[i], maps.Clone(entry.Labels)
+		hosts[i].IPv6Address = ipv6[i]
 	}
 	return hosts
 }

@@ -50,6 +50,7 @@ var changes = map[string]string{
 	"Host.role":                  "No. Run remove, change the role, and run apply.",
 	"Host.address":               "Yes, if the internal address stays the same.",
 	"Host.internalAddress":       "Only by joining the node again: with replace for a master, or with remove and apply for a worker.",
+	"Host.ipv6Address":           "Only by joining the node again: with replace for a master, or with remove and apply for a worker.",
 	"Host.zone":                  changeApply,
 	"Group.zone":                 changeApply,
 	"Host.labels":                changeNode,
@@ -70,6 +71,7 @@ var changes = map[string]string{
 
 	"Network.podCIDR":     changeNever,
 	"Network.serviceCIDR": changeNever,
+	"Network.ipv6":        "No. apply and upgrade refuse to add, change or remove it.",
 	"Network.dnsDomain":   changeNever,
 	"CNI.plugin":          "Not without your own migration. apply installs the new pod network, and leaves the old one in place.",
 	"CNI.backend":         "Not without your own migration. apply rewrites flannel's ConfigMap, but does not restart flannel.",

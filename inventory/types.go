@@ -205,6 +205,9 @@ type Host struct {
 	// The IP address that the other hosts use for this one. You must set it if address is a DNS name.
 	// Default: address.
 	InternalAddress string `json:"internalAddress,omitempty"`
+	// The IPv6 address that the other nodes use for this one. Each node of a cluster with
+	// spec.network.ipv6 needs one, on the interface of its internal address. Default: none.
+	IPv6Address string `json:"ipv6Address,omitempty"`
 	// What the host does in the cluster.
 	Role Role `json:"role"`
 	// The name of an entry of spec.groups, whose settings this host gets unless it has its own. Default: none.
@@ -246,14 +249,21 @@ type Network struct {
 	PodCIDR string `json:"podCIDR,omitempty"`
 	// The addresses of Services. No host may have one of them. Default: 10.96.0.0/12.
 	ServiceCIDR string `json:"serviceCIDR,omitempty"`
+	// IPv6 networks beside podCIDR and serviceCIDR, which make a new cluster dual stack. Default: only IPv4.
+	IPv6 IPv6Networks `json:"ipv6,omitzero"`
 	// The DNS domain of Services. Default: cluster.local.
 	DNSDomain string `json:"dnsDomain,omitempty"`
 	// The pod network.
 	CNI CNI `json:"cni,omitempty"`
 }
 
-// CIDRs returns the pod network, unless an adopted cluster names none, and the service network.
-func (n Network) CIDRs() []string { return strings.Fields(n.PodCIDR + " " + n.ServiceCIDR) }
+// CIDRs returns, for each family, the pod network, unless an adopted cluster names none, and the service network.
+func (n Network) CIDRs() (all []string) {
+	for _, stack := range n.Stacks() {
+		all = append(all, strings.Fields(stack.PodCIDR+" "+stack.ServiceCIDR)...)
+	}
+	return all
+}
 
 // CNIPlugin names the provider of the pod network.
 type CNIPlugin string

@@ -32,6 +32,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.ssh("spec.ssh", c.Spec.SSH, true)
 	v.network()
 	v.addressOverlaps()
+	v.dualStack()
 	v.frontends()
 	v.failover()
 	v.firewall()

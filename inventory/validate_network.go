@@ -160,7 +160,7 @@ func (v *validator) network() {
 		}
 		switch {
 		case pods.Addr().Is4() != services.Addr().Is4():
-			v.err(at, fmt.Sprintf("%s and %s are of different IP families", pods, services), "want both IPv4 or both IPv6")
+			v.err(at, fmt.Sprintf("%s and %s are of different IP families", pods, services), "want both IPv4; for dual stack, write the IPv6 networks in "+ipv6Path)
 		case pods.Overlaps(services):
 			v.err(at, fmt.Sprintf("the pod network %s and the service network %s overlap", pods, services),
 				"want two networks that share no address; the other is "+other)
@@ -179,7 +179,7 @@ func (v *validator) cidr(path, text, example string) (netip.Prefix, bool) {
 	case v.HasError(path), text == "" && !v.Given(path):
 		return prefix, false
 	case strings.Contains(text, ","):
-		v.err(path, "more than one network", "want one: dual stack is not supported")
+		v.err(path, "more than one network", "want one: for dual stack, write the IPv6 network in "+ipv6Path)
 	case err != nil:
 		v.err(path, strictyaml.Quote(text)+" is not a network", "want one such as "+example)
 	case prefix.Addr().Is4In6():

@@ -167,7 +167,7 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 			old:  "  software:\n", with: `  network: {podCIDR: "10.244.0.0/16,2001:db8::/56"}
   software:
 `,
-			want: `f:26:22: spec.network.podCIDR: more than one network; want one: dual stack is not supported`,
+			want: `f:26:22: spec.network.podCIDR: more than one network; want one: for dual stack, write the IPv6 network in spec.network.ipv6`,
 		},
 		{
 			name: "an IPv4 network in IPv6 form", old: "  software:\n", with: `  network: {podCIDR: "::ffff:10.244.0.0/112"}
@@ -230,7 +230,7 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 			name: "networks of different families", old: "  software:\n", with: `  network: {podCIDR: "2001:db8:1::/56"}
   software:
 `,
-			want: `f:26:22: spec.network.podCIDR: 2001:db8:1::/56 and 10.96.0.0/12 are of different IP families; want both IPv4 or both IPv6`,
+			want: `f:26:22: spec.network.podCIDR: 2001:db8:1::/56 and 10.96.0.0/12 are of different IP families; want both IPv4; for dual stack, write the IPv6 networks in spec.network.ipv6`,
 		},
 		{
 			name: "hosts of another family",

@@ -92,8 +92,8 @@ func sysctls(c *inventory.Cluster) []byte {
 		lines = append(lines, "-vm.overcommit_memory = 1", "-vm.panic_on_oom = 0", "-kernel.panic = 10", "-kernel.panic_on_oops = 1",
 			"-kernel.keys.root_maxkeys = 1000000", "-kernel.keys.root_maxbytes = 25000000")
 	}
-	if hasIPv6(c.Spec.Network.PodCIDR) {
-		lines = append(lines, "net.ipv6.conf.all.forwarding = 1")
+	if c.Spec.Network.DualStack() || hasIPv6(c.Spec.Network.PodCIDR) {
+		lines = append(lines, ipv6Forwarding)
 	}
 	return []byte(strings.Join(lines, "\n") + "\n")
 }

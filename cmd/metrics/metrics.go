@@ -71,7 +71,7 @@ func Write(out io.Writer, st status.Status) error {
 	g.hosts(st.Hosts)
 	if st.DNS != nil {
 		for _, n := range st.DNS.Nodes {
-			g.set("dns_ok", truth(n.Err == "" && n.PodErr == "" && len(n.Unreached()) == 0), "host", n.Name)
+			g.set("dns_ok", truth(n.Err == "" && n.PodErr == "" && len(n.Unreached())+len(n.UnreachedOverIPv6()) == 0), "host", n.Name)
 		}
 	}
 	if b := st.Backups; b != nil {

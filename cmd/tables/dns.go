@@ -54,5 +54,8 @@ func peersCell(n clusterdns.Node) string {
 	if len(cut) > 0 {
 		cell += ", NOT " + strings.Join(cut, ", ")
 	}
+	if cut := n.UnreachedOverIPv6(); len(cut) > 0 {
+		cell += ", over IPv6 NOT " + strings.Join(cut, ", ")
+	}
 	return cell
 }

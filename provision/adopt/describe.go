@@ -127,7 +127,7 @@ func (from Source) draftHosts(nodes []corev1.Node, apiServers []corev1.Pod, adve
 		for _, pod := range apiServers {
 			address, _, err := net.SplitHostPort(pod.Annotations[advertiseAnnotation])
 			if err == nil && pod.Spec.NodeName == n.Name && address != ih.InternalAddress {
-				ih.KubeletArgs = []inventory.Arg{{Name: "node-ip", Value: ih.InternalAddress}}
+				ih.KubeletArgs = []inventory.Arg{{Name: "node-ip", Value: ih.NodeIPs()}}
 				ih.InternalAddress = address
 			}
 		}
@@ -143,6 +143,11 @@ func (from Source) draftHosts(nodes []corev1.Node, apiServers []corev1.Pod, adve
 // draftHost keeps the labels and taints that people set, so that a replacement gets them.
 func draftHost(n corev1.Node) inventory.Host {
 	ih := inventory.Host{Name: n.Name, InternalAddress: addressOf(n, corev1.NodeInternalIP), Role: inventory.RoleWorker, Labels: maps.Clone(n.Labels)}
+	for _, a := range n.Status.Addresses {
+		if a.Type == corev1.NodeInternalIP && strings.Contains(a.Address, ":") && a.Address != ih.InternalAddress {
+			ih.IPv6Address = cmp.Or(ih.IPv6Address, a.Address)
+		}
+	}
 	if kube.IsControlPlane(&n) {
 		ih.Role, ih.Taints = inventory.RoleControlPlane, []inventory.Taint{}
 	}
@@ -184,10 +189,21 @@ func draftCluster(found stored, ssh inventory.SSH, hosts []inventory.Host, adver
 	}
 	number, _ := strconv.Atoi(port) // the inventory's validation rejects 0
 	name := cmp.Or(config.ClusterName, "kubernetes")
+	network := inventory.Network{DNSDomain: config.Networking.DNSDomain}
+	network.PodCIDR, network.IPv6.PodCIDR, _ = strings.Cut(config.Networking.PodSubnet, ",")
+	network.ServiceCIDR, network.IPv6.ServiceCIDR, _ = strings.Cut(config.Networking.ServiceSubnet, ",")
+	if !network.DualStack() { // a cloud provider reports all addresses of a host
+		for i, ih := range hosts {
+			for j, arg := range ih.KubeletArgs {
+				ih.KubeletArgs[j].Value = strings.TrimSuffix(arg.Value, ","+ih.IPv6Address)
+			}
+			hosts[i].IPv6Address = ""
+		}
+	}
 	text, err := write(&inventory.Cluster{Metadata: inventory.Metadata{Name: strings.ToLower(strings.NewReplacer(".", "-", "_", "-").Replace(name))}, Spec: inventory.Spec{
 		Kubernetes: inventory.Kubernetes{Version: config.KubernetesVersion}, Endpoint: inventory.Endpoint{Host: address, Port: number},
 		SSH: ssh, Hosts: hosts, Adopted: &inventory.Adoption{},
-		Network: inventory.Network{PodCIDR: config.Networking.PodSubnet, ServiceCIDR: config.Networking.ServiceSubnet, DNSDomain: config.Networking.DNSDomain},
+		Network: network,
 		Kubeadm: inventory.Kubeadm{ClusterConfiguration: map[string]any{"clusterName": name}},
 	}})
 	if err != nil {

@@ -46,10 +46,18 @@ func layoutRefusals(config kubeadm.Running) error {
 		all = append(all, refusal("etcd's data is in "+local.DataDir, "ha-install expects it in "+templates.EtcdDataDir,
 			"mount it there and change dataDir, one master at a time"))
 	}
-	if strings.Contains(config.Networking.ServiceSubnet+config.Networking.PodSubnet, ":") {
-		all = append(all, refusal("the cluster has IPv6 networks", "ha-install supports only IPv4", keepItsTool))
+	if !supportedFamilies(config.Networking.PodSubnet, config.Networking.ServiceSubnet) {
+		all = append(all, refusal("the cluster has IPv6 networks, but not as the second of both its pod and its service networks",
+			"ha-install supports IPv4, and dual stack with IPv4 first", keepItsTool))
 	}
 	return phase.Join(all...)
+}
+
+// supportedFamilies takes kubeadm's lists of networks. That of the pods may be empty.
+func supportedFamilies(pods, services string) bool {
+	firstPods, morePods, _ := strings.Cut(pods, ",")
+	firstServices, moreServices, _ := strings.Cut(services, ",")
+	return !strings.Contains(firstPods+firstServices, ":") && (pods == "" || (morePods == "") == (moreServices == ""))
 }
 
 // refusals returns everything that keeps the inventory from taking the cluster over.
@@ -219,7 +227,7 @@ func (f *foundHost) kubeletArgs() (args []inventory.Arg) {
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		for _, value := range flags[name] {
 			own := slices.Contains([]string{"container-runtime-endpoint", "hostname-override", "pod-infra-container-image", "register-with-taints"}, name)
-			if !own && !(name == "node-ip" && value == f.InternalAddress) {
+			if !own && !(name == "node-ip" && value == f.NodeIPs()) {
 				args = append(args, inventory.Arg{Name: name, Value: value})
 			}
 		}

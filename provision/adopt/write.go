@@ -40,6 +40,9 @@ func write(c *inventory.Cluster) ([]byte, error) {
 		if ih.InternalAddress != ih.Address {
 			field("      ", "internalAddress", ih.InternalAddress)
 		}
+		if ih.IPv6Address != "" {
+			field("      ", "ipv6Address", ih.IPv6Address)
+		}
 		field("      ", "role", ih.Role)
 		field("      ", "labels", ih.Labels)
 		field("      ", "taints", ih.Taints)

@@ -193,9 +193,11 @@ func workers(k *node.Kit) []phase.Stage {
 }
 
 func pods(k *node.Kit) []phase.Stage {
-	stages := []phase.Stage{
-		phase.One(podnetwork.RollOutDNS(k.Session)), // after verify: every node has its pod network
+	var stages []phase.Stage
+	for _, p := range podnetwork.PinIPv6(k.Session) {
+		stages = append(stages, phase.One(p))
 	}
+	stages = append(stages, phase.One(podnetwork.RollOutDNS(k.Session))) // after verify: every node has its pod network
 	if !newCluster(k) {
 		stages = append(stages, phase.One(podnetwork.ReconcilePolicy(k, false)))
 	}

@@ -130,7 +130,7 @@ func servingOfCurrentCA(ctx context.Context, ca *pki.CASet, ih inventory.Host, h
 		if !strings.HasPrefix(chain[0].Subject.CommonName, "system:node:") { // self-signed, or the user's own
 			continue
 		}
-		signed, err := ca.NodeCertificate(time.Now(), ih.Name, ih.IP(), chain[0].PublicKey, kubeletcert.Lifetime)
+		signed, err := ca.NodeCertificateFor(time.Now(), ih.Name, ih.IPs(), chain[0].PublicKey, kubeletcert.Lifetime)
 		if err != nil {
 			return nil, err
 		}

@@ -31,6 +31,10 @@ type Node struct {
 type Peer struct {
 	Name string `json:"name"`
 	Err  string `json:"error,omitempty"`
+	// IPv6Err is Err for the second family of a dual-stack cluster.
+	IPv6Err string `json:"ipv6Error,omitempty"`
+
+	ipv6Untried bool
 }
 
 // Unreached names the peers that did not answer.
@@ -38,6 +42,17 @@ func (n Node) Unreached() []string {
 	var names []string
 	for _, p := range n.Peers {
 		if p.Err != "" {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// UnreachedOverIPv6 names the peers that answered only over IPv4.
+func (n Node) UnreachedOverIPv6() []string {
+	var names []string
+	for _, p := range n.Peers {
+		if p.Err == "" && p.IPv6Err != "" {
 			names = append(names, p.Name)
 		}
 	}
@@ -67,6 +82,9 @@ func (r *Report) Problems() []string {
 		}
 		if cut := n.Unreached(); len(cut) > 0 {
 			problems = append(problems, fmt.Sprintf("%s: does not reach the pods on %s", n.Name, strings.Join(cut, ", ")))
+		}
+		if cut := n.UnreachedOverIPv6(); len(cut) > 0 {
+			problems = append(problems, fmt.Sprintf("%s: does not reach the pods on %s over IPv6", n.Name, strings.Join(cut, ", ")))
 		}
 	}
 	return problems

@@ -20,11 +20,13 @@ type Servers struct {
 	ServiceIP string
 	sameNode  bool           // the Service prefers the client's node
 	pods      map[string]pod // the best one of each node
+	dualStack bool           // peers are asked in both families
 	policy    string         // a NetworkPolicy that limits who may ask the pods
 }
 
 type pod struct {
 	name, ip string
+	ipv6     string // "" without one
 	trouble  string // "" when it is ready
 }
 
@@ -50,10 +52,17 @@ func Find(ctx context.Context, c *kube.Client) (*Servers, error) {
 		return nil, fmt.Errorf("reading the network policies: %w", err)
 	}
 	for node, p := range pods {
-		s.pods[node] = pod{name: p.Name, ip: p.Status.PodIP, trouble: kube.PodTrouble(p)}
+		s.pods[node] = pod{name: p.Name, ip: p.Status.PodIP, ipv6: kube.PodIPv6(p), trouble: kube.PodTrouble(p)}
 		s.policy = cmp.Or(s.policy, isolatedBy(policies.Items, p))
 	}
 	return s, nil
+}
+
+// InBothFamilies returns servers whose surveys test the pod network over IPv6 too.
+func (s *Servers) InBothFamilies() *Servers {
+	both := *s
+	both.dualStack = true
+	return &both
 }
 
 // isolatedBy names a policy that limits connections to the pod, or "".

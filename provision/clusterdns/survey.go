@@ -39,9 +39,15 @@ func (s *Servers) Survey(ctx context.Context, hosts []Host, name string) *Report
 		}
 		for j := range n.Peers {
 			all.Go(func() { s.reach(ctx, h, name, &n.Peers[j]) })
+			if s.dualStack {
+				all.Go(func() { s.reachOverIPv6(ctx, h, name, &n.Peers[j]) })
+			}
 		}
 	}
 	all.Wait()
+	if mute := r.withoutIPv6(); len(mute) > 0 {
+		r.Limit = strings.TrimPrefix(r.Limit+"; IPv6 was not tried from "+strings.Join(mute, ", ")+": sshd has AddressFamily inet", "; ")
+	}
 	if s.policy != "" {
 		r.Limit = "no node asked another: NetworkPolicy kube-system/" + s.policy + " guards the DNS pods"
 	}
@@ -89,4 +95,33 @@ func (s *Servers) reach(ctx context.Context, h Host, name string, p *Peer) {
 	if err := Lookup(ctx, h, s.pods[p.Name].ip, name); errors.Is(err, errNoConnection) {
 		p.Err = err.Error()
 	}
+}
+
+// sshdWithoutIPv6 is how an sshd with "AddressFamily inet" refuses a tunnel to an IPv6 address.
+const sshdWithoutIPv6 = "Address family for hostname not supported"
+
+// reachOverIPv6 is reach for the pod's second address.
+func (s *Servers) reachOverIPv6(ctx context.Context, h Host, name string, p *Peer) {
+	ip := s.pods[p.Name].ipv6
+	if ip == "" {
+		p.IPv6Err = "its DNS pod has no IPv6 address"
+		return
+	}
+	switch err := Lookup(ctx, h, ip, name); {
+	case !errors.Is(err, errNoConnection):
+	case strings.Contains(err.Error(), sshdWithoutIPv6):
+		p.ipv6Untried = true
+	default:
+		p.IPv6Err = err.Error()
+	}
+}
+
+// withoutIPv6 names the nodes from which IPv6 could not be tried.
+func (r *Report) withoutIPv6() (names []string) {
+	for _, n := range r.Nodes {
+		if slices.ContainsFunc(n.Peers, func(p Peer) bool { return p.ipv6Untried }) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }

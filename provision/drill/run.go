@@ -100,9 +100,11 @@ func (d *drillRun) facts(ctx context.Context) (Facts, error) {
 func (d *drillRun) injectionTarget(ctx context.Context, victim inventory.Host, all victims) HostNetwork {
 	p := HostNetwork{VIP: d.Cluster.Spec.LoadBalancer.VIP, SSHPort: liveness.SSHEndpointOf(ctx, d.Session, victim).Port}
 	for _, ih := range all.spared(d.Cluster.Spec.Hosts) {
-		p.Others = append(p.Others, ih.IP().String())
-		if ih.Role == inventory.RoleControlPlane {
-			p.Masters = append(p.Masters, ih.IP().String())
+		for _, ip := range ih.IPs() {
+			p.Others = append(p.Others, ip.String())
+			if ih.Role == inventory.RoleControlPlane {
+				p.Masters = append(p.Masters, ip.String())
+			}
 		}
 	}
 	return p

@@ -61,11 +61,18 @@ func Missing(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h hos
 	link, _, _ := strings.Cut(words[2], "@")
 	subnet, _ := netip.ParsePrefix(words[4]) // a point-to-point address has none
 	wanted := rulesFor(c, ih, subnet.Masked())
+	var ipv6 side
+	if c.Spec.Network.DualStack() && ih.Role != inventory.RoleLoadBalancer {
+		if ipv6, err = readIPv6Side(ctx, ih, h, link); err != nil {
+			return Change{}, err
+		}
+		wanted.ipv6 = new(ipv6RulesFor(c, ih, ipv6.subnet))
+	}
 	switch words[0] {
 	case "firewalld":
-		return firewalld(ctx, h, wanted, link, subnet.Masked())
+		return forBothFamilies(wanted, side{link, subnet.Masked()}, ipv6, func(r rules, s side) (Change, error) { return firewalld(ctx, h, r, s.link, s.subnet) })
 	case "ufw":
-		return ufw(ctx, h, wanted)
+		return forBothFamilies(wanted, side{}, side{}, func(r rules, _ side) (Change, error) { return ufw(ctx, h, r) })
 	}
 	return nftables(ctx, h, wanted, ih.IP())
 }

@@ -54,8 +54,8 @@ func nftables(ctx context.Context, h host.Reader, wanted rules, own netip.Addr) 
 	text, loaded := templates.Header+".\n", true
 	var advice []string
 	for _, item := range listed.Nftables {
-		base, accepts := item.Chain, nftAccepts(wanted, item.Chain.Hook)
-		if !base.filters(own) || len(accepts) == 0 {
+		base, accepts := item.Chain, item.Chain.accepts(wanted, own)
+		if len(accepts) == 0 {
 			continue
 		}
 		content, err := h.Query(ctx, "nft", "--numeric-protocol", "list", "chain", base.Family, base.Table, base.Name)

@@ -3,6 +3,7 @@ package firewall
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
@@ -13,6 +14,7 @@ type rules struct {
 	trusted []netip.Prefix // to the host, and through it in both directions
 	open    []opening
 	revoked []netip.Prefix // trusted by earlier releases
+	ipv6    *rules         // of a dual-stack node
 }
 
 // opening admits one port, or VRRP.
@@ -55,7 +57,7 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 		}
 	}
 	if ih.Role != inventory.RoleLoadBalancer {
-		r.trusted, r.revoked = networks(c)
+		r.trusted, r.revoked = networks(c, c.Spec.Network.Stacks()[0])
 		open(c.ControlPlanes(), "tcp", kubeletPort)
 		if port := c.Spec.Network.CNI.OverlayPort(); port != 0 {
 			open(c.Nodes(), "udp", port)
@@ -78,10 +80,10 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 
 // networks trusts the service network only for IPVS, which gives the host its addresses. Otherwise
 // a Service's address is rewritten before any filter sees it, and a packet from there is a stranger's.
-func networks(c *inventory.Cluster) (trusted, revoked []netip.Prefix) {
-	for _, cidr := range c.Spec.Network.CIDRs() {
+func networks(c *inventory.Cluster, stack inventory.Stack) (trusted, revoked []netip.Prefix) {
+	for cidr := range strings.FieldsSeq(stack.PodCIDR + " " + stack.ServiceCIDR) {
 		switch network := netip.MustParsePrefix(cidr); {
-		case cidr != c.Spec.Network.ServiceCIDR, c.Spec.Kubeadm.KubeProxyConfiguration["mode"] == "ipvs":
+		case cidr != stack.ServiceCIDR, c.Spec.Kubeadm.KubeProxyConfiguration["mode"] == "ipvs":
 			trusted = append(trusted, network)
 		case c.Spec.Firewall == inventory.FirewallManage:
 			revoked = append(revoked, network)

@@ -68,6 +68,9 @@ type Facts struct {
 	MACs                      map[string]string // by interface
 	MTUs                      map[string]int    // by interface
 	NodeIP                    netip.Addr        // what the kubelet was joined with
+	NodeIPv6                  netip.Addr        // the second address that it was joined with
+	Advertised                []string          // interfaces that the kernel configures from IPv6 router advertisements
+	IPv6SysctlFiles           []Sysctl          // lines that set IPv6's forwarding or disable_ipv6
 	Listeners                 []Listener
 	Files                     []string     // traces of a cluster
 	CA                        string       // Fingerprint of /etc/kubernetes/pki/ca.crt

@@ -66,7 +66,7 @@ for path in / /etc /var/lib /usr/local/bin; do
 	nearest "$path"
 	[ -w "$at" ] || emit readonly "$path"
 done
-for key in net/ipv4/ip_forward net/netfilter/nf_conntrack_max; do
+for key in net/ipv4/ip_forward net/netfilter/nf_conntrack_max net/ipv6/conf/all/forwarding net/ipv6/conf/default/disable_ipv6; do
 	file=/proc/sys/$key
 	[ -e "$file" ] || continue
 	first "sysctl_$key" "$file"
@@ -117,6 +117,17 @@ if have ip; then
 	ip -o addr show 2>/dev/null | lines addr
 	ip -4 route show 2>/dev/null | lines routed
 	ip neigh show 2>/dev/null | lines neighbour
+	# The interfaces that the kernel configures from router advertisements. systemd-networkd and
+	# NetworkManager read those themselves, and set accept_ra to 0.
+	learnt=$({ ip -6 route show proto ra && ip -6 -o addr show scope global dynamic; } 2>/dev/null)
+	for file in /proc/sys/net/ipv6/conf/*/accept_ra; do
+		link=${file%/accept_ra}
+		link=${link##*/}
+		case $link in all | default | lo | veth* | cali* | lxc* | cni0 | flannel*) continue ;; esac
+		accepts=
+		read -r accepts <"$file" # it has one digit, so the shell gets all of it
+		case $accepts:$learnt in 2:* | 1:*" $link "*) emit advertised "$link" ;; esac
+	done 2>/dev/null
 else
 	[ -r /proc/net/fib_trie ] && lines fib </proc/net/fib_trie
 	[ -r /proc/net/route ] && lines route </proc/net/route
@@ -198,7 +209,7 @@ if [ -S /run/docker.sock ] && active docker; then # asking would start it
 	timeout 3 docker ps -q 2>/dev/null | lines container_id
 fi
 if [ -r /var/lib/kubelet/config.yaml ]; then
-	sed -n 's/.*--node-ip=\([^" ,]*\).*/\1/p' /var/lib/kubelet/kubeadm-flags.env 2>/dev/null | lines node_ip
+	sed -n 's/.*--node-ip=\([^" ]*\).*/\1/p' /var/lib/kubelet/kubeadm-flags.env 2>/dev/null | lines node_ip
 elif have iptables-save; then
 	iptables-save 2>/dev/null | sed -nE 's/^:(cali|CILIUM|WEAVE|ANTREA|OVN)[-_].*/\1/p' | sort -u | lines pod_rules
 fi
@@ -243,6 +254,9 @@ if have sed; then
 		[ -r "$file" ] && sed -nE 's/^[[:space:]]*([A-Za-z][^=[:space:]]*)[[:space:]]*=?[[:space:]]*(.*)/\1 \2/p' "$file" | while read -r key value; do
 			path=$key
 			case $key in */*) ;; *) while case $path in *.*) ;; *) false ;; esac do path=${path%%.*}/${path#*.}; done ;; esac
+			case $path in
+			net/ipv6/conf/all/forwarding | net/ipv6/conf/all/disable_ipv6 | net/ipv6/conf/default/disable_ipv6) emit ipv6_setting "$file $key $value" ;;
+			esac
 			case $path in
 			net/ipv4/ip_forward | net/ipv4/conf/all/forwarding) emit setting "$file $key $value" ;;
 			*[*?]* | net/bridge/* | net/netfilter/*) ;; # these appear with a module

@@ -182,7 +182,7 @@ func (p *parser) networkLine(key, value string) {
 		name, size, _ := strings.Cut(value, " ")
 		f.MTUs[name], _ = strconv.Atoi(size)
 	case "node_ip":
-		f.NodeIP, _ = netip.ParseAddr(value)
+		f.NodeIP, f.NodeIPv6 = nodeIPs(value)
 	case "listen":
 		p.listen(value)
 	case "socket":

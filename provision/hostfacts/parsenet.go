@@ -131,3 +131,11 @@ func routed(a netip.Addr, route []string) Address {
 	}
 	return best
 }
+
+// nodeIPs takes the kubelet's flag node-ip, which has one address or two.
+func nodeIPs(value string) (first, second netip.Addr) {
+	one, two, _ := strings.Cut(value, ",")
+	first, _ = netip.ParseAddr(one)
+	second, _ = netip.ParseAddr(two)
+	return first, second
+}

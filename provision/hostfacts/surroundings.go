@@ -43,6 +43,12 @@ func (f *Facts) surroundingsLine(key, value string) {
 		if a, err := netip.ParseAddr(fields[0]); err == nil {
 			f.Neighbours = append(f.Neighbours, Neighbour{Address: a, MAC: after("lladdr"), State: fields[len(fields)-1]})
 		}
+	case "advertised":
+		f.Advertised = append(f.Advertised, value)
+	case "ipv6_setting":
+		if s := strings.SplitN(value, " ", 3); len(s) == 3 {
+			f.IPv6SysctlFiles = append(f.IPv6SysctlFiles, Sysctl{File: s[0], Key: s[1], Value: s[2]})
+		}
 	case "module_off":
 		if s := strings.SplitN(value, " ", 2); len(s) == 2 {
 			f.DisabledModules = append(f.DisabledModules, DisabledModule{Name: strings.ReplaceAll(s[0], "-", "_"), File: s[1]})

@@ -51,12 +51,12 @@ func rejectUnsupported(s *session.Session) error {
 	for i, h := range s.Cluster.Spec.Hosts {
 		if h.IP().Is6() {
 			field := fmt.Sprintf("spec.hosts[%d].address", i)
-			issues = append(issues, s.Cluster.Issue(field, "IPv6 hosts are not supported yet", "give an IPv4 address (internalAddress)"))
+			issues = append(issues, s.Cluster.Issue(field, "IPv6-only hosts are not supported yet", "give an IPv4 address (internalAddress); for dual stack, write this one as ipv6Address"))
 		}
 	}
 	for _, at := range []struct{ field, address string }{{"spec.endpoint.host", s.Cluster.Spec.Endpoint.Host}, {"spec.loadBalancer.vip", s.Cluster.Spec.LoadBalancer.VIP}} {
 		if ip, err := netip.ParseAddr(at.address); err == nil && ip.Is6() {
-			issues = append(issues, s.Cluster.Issue(at.field, "IPv6 is not supported yet", "give an IPv4 address"))
+			issues = append(issues, s.Cluster.Issue(at.field, "IPv6 is not supported yet for the endpoint", "give an IPv4 address, also in a dual-stack cluster"))
 			break // the VIP defaults to the endpoint host; report it once
 		}
 	}

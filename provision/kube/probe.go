@@ -19,6 +19,7 @@ import (
 const (
 	probeNamespace = "ha-install-verify"
 	probeName      = "probe"
+	ipv6Prefix     = "ipv6-" // of the second Service's name
 	probePort      = 8080
 	probeBudget    = 4 * time.Minute
 )
@@ -31,6 +32,8 @@ type DataPath struct {
 	// Wait repeats check until it passes or ctx ends, and shows its errors meanwhile.
 	Wait func(ctx context.Context, what string, check func(context.Context) error) error
 	Tell func(string)
+	// DualStack repeats each request over IPv6.
+	DualStack bool
 }
 
 // ProbeDataPath starts a pod on every node. From each node it requests every other pod by
@@ -52,6 +55,14 @@ func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 	if err != nil {
 		return err
 	}
+	name := fmt.Sprintf("%s.%s.svc.%s", probeName, namespace, d.Domain)
+	urls := []string{"http://" + service, "http://" + name}
+	if d.DualStack { // this Service has no A record, so its name proves an AAAA record
+		if service, err = c.createProbeService(ctx, namespace, ipv6Prefix+probeName, corev1.IPv6Protocol); err != nil {
+			return err
+		}
+		urls = append(urls, "http://["+service+"]", "http://"+ipv6Prefix+name)
+	}
 	var pods []corev1.Pod
 	err = d.Wait(ctx, "a pod on every node", func(ctx context.Context) (err error) {
 		pods, err = c.probePods(ctx, namespace, d.Except)
@@ -60,12 +71,15 @@ func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 	if err != nil {
 		return err
 	}
-	name := fmt.Sprintf("%s.%s.svc.%s", probeName, namespace, d.Domain)
+	targets, err := servedURLs(pods, d.DualStack)
+	if err != nil {
+		return err
+	}
 	var starts errgroup.Group
 	starts.SetLimit(50)
 	for _, p := range pods {
 		starts.Go(func() error {
-			return c.startClientPod(ctx, namespace, d.Image, p, pods, []string{"http://" + service, "http://" + name})
+			return c.startClientPod(ctx, namespace, d.Image, p, pods, targets, urls)
 		})
 	}
 	if err := starts.Wait(); err != nil {
@@ -80,13 +94,7 @@ func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 // cluster IP.
 func (c *Client) startProbe(ctx context.Context, namespace, image string) (string, error) {
 	meta := metav1.ObjectMeta{Name: probeName, Namespace: namespace, Labels: map[string]string{"app": probeName}}
-	service, err := c.CoreV1().Services(namespace).Create(ctx, &corev1.Service{
-		ObjectMeta: meta,
-		Spec: corev1.ServiceSpec{
-			Selector: meta.Labels,
-			Ports:    []corev1.ServicePort{{Port: 80, TargetPort: intstr.FromInt32(probePort)}},
-		},
-	}, metav1.CreateOptions{})
+	service, err := c.createProbeService(ctx, namespace, probeName)
 	if err != nil {
 		return "", err
 	}
@@ -100,7 +108,51 @@ func (c *Client) startProbe(ctx context.Context, namespace, image string) (strin
 			},
 		},
 	}, metav1.CreateOptions{})
-	return service.Spec.ClusterIP, err
+	return service, err
+}
+
+// createProbeService returns the Service's cluster IP. Without a family, it gets the cluster's first.
+func (c *Client) createProbeService(ctx context.Context, namespace, name string, family ...corev1.IPFamily) (string, error) {
+	labels := map[string]string{"app": probeName}
+	service, err := c.CoreV1().Services(namespace).Create(ctx, &corev1.Service{
+		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace, Labels: labels},
+		Spec: corev1.ServiceSpec{
+			Selector: labels, IPFamilies: family,
+			Ports: []corev1.ServicePort{{Port: 80, TargetPort: intstr.FromInt32(probePort)}},
+		},
+	}, metav1.CreateOptions{})
+	if err != nil {
+		return "", err
+	}
+	return service.Spec.ClusterIP, nil
+}
+
+// PodIPv6 returns a pod's IPv6 address, or "".
+func PodIPv6(p *corev1.Pod) string {
+	for _, ip := range p.Status.PodIPs {
+		if strings.Contains(ip.IP, ":") {
+			return ip.IP
+		}
+	}
+	return ""
+}
+
+func servedURL(ip string) string { return "http://" + net.JoinHostPort(ip, fmt.Sprint(probePort)) }
+
+// servedURLs returns the addresses of each pod, by its name.
+func servedURLs(pods []corev1.Pod, dualStack bool) (map[string][]string, error) {
+	urls := map[string][]string{}
+	for _, p := range pods {
+		urls[p.Name] = []string{servedURL(p.Status.PodIP)}
+		if !dualStack {
+			continue
+		}
+		if PodIPv6(&p) == "" {
+			return nil, fmt.Errorf("a pod on %s got no IPv6 address, although the cluster is dual stack: turn IPv6 on in its pod network", p.Spec.NodeName)
+		}
+		urls[p.Name] = append(urls[p.Name], servedURL(PodIPv6(&p)))
+	}
+	return urls, nil
 }
 
 // probePodSpec returns a server pod, or a client pod if urls are given.
@@ -163,11 +215,11 @@ func (c *Client) probePods(ctx context.Context, namespace string, except []strin
 	return list.Items, nil
 }
 
-func (c *Client) startClientPod(ctx context.Context, namespace, image string, from corev1.Pod, all []corev1.Pod, common []string) error {
+func (c *Client) startClientPod(ctx context.Context, namespace, image string, from corev1.Pod, all []corev1.Pod, targets map[string][]string, common []string) error {
 	urls := append([]string{}, common...)
 	for _, p := range all {
 		if p.Name != from.Name {
-			urls = append(urls, "http://"+net.JoinHostPort(p.Status.PodIP, fmt.Sprint(probePort)))
+			urls = append(urls, targets[p.Name]...)
 		}
 	}
 	spec := probePodSpec(image, urls)
@@ -221,7 +273,9 @@ func unanswered(node, out, name string, servers []corev1.Pod) []string {
 		if !strings.Contains(line, name) {
 			verdict = "pods are not reached by their addresses"
 		}
-		if i := slices.IndexFunc(servers, func(p corev1.Pod) bool { return strings.Contains(line, "//"+p.Status.PodIP+":") }); i >= 0 {
+		if i := slices.IndexFunc(servers, func(p corev1.Pod) bool {
+			return strings.Contains(line, "//"+p.Status.PodIP+":") || strings.Contains(line, "//["+PodIPv6(&p)+"]:")
+		}); i >= 0 {
 			line += " (the pod on " + servers[i].Spec.NodeName + ")"
 		}
 		lines = append(lines, node+": "+line)

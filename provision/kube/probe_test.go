@@ -177,3 +177,35 @@ func TestProbePodsMayRunUnderTheRestrictedStandard(t *testing.T) {
 		}
 	}
 }
+
+func TestProbeOfADualStackCluster(t *testing.T) {
+	for _, row := range []struct{ podIP, unreached, want string }{
+		{"fd00::2", "", "<nil>"},
+		{"fd00::2", "[fd00::2]", "get http://[fd00::2]:8080: i/o timeout (the pod on"},
+		{"fd00::2", "//ipv6-probe.", "addresses work, but names do not resolve"},
+		{"10.244.0.2", "", "got no IPv6 address"},
+	} {
+		api, client := newAPI(t)
+		nodes := []string{"w-1", "w-2"}
+		for _, node := range nodes {
+			setNode(api, node, "", nil)
+		}
+		controllers(api, nodes, row.unreached)
+		react := api.React
+		api.React = func(verb, resource, namespace, name string) {
+			if react(verb, resource, namespace, name); verb != "POST" || resource != "daemonsets" {
+				return
+			}
+			for _, node := range nodes {
+				p := api.Get("pods", namespace, "probe-"+node)
+				p["status"].(map[string]any)["podIPs"] = []corev1.PodIP{{IP: row.podIP}}
+				api.Set("pods", namespace, "probe-"+node, p)
+			}
+		}
+		d := dataPath(func(string) {})
+		d.DualStack = true
+		if err := client.ProbeDataPath(t.Context(), d); !strings.Contains(fmt.Sprint(err), row.want) {
+			t.Errorf("%+v: %v", row, err)
+		}
+	}
+}

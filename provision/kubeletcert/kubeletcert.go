@@ -67,7 +67,7 @@ func sign(k *node.Kit, ih inventory.Host, rule Rule) phase.Phase {
 			if err != nil {
 				return err
 			}
-			signed, err := k.Secrets.CA.NodeCertificate(time.Now(), ih.Name, ih.IP(), old.PublicKey, Lifetime)
+			signed, err := k.Secrets.CA.NodeCertificateFor(time.Now(), ih.Name, ih.IPs(), old.PublicKey, Lifetime)
 			if err == nil {
 				_, err = h.Upload(ctx, host.File{Path: certs.KubeletServer, Mode: 0o644, Content: signed})
 			}

@@ -26,10 +26,11 @@ import (
 //go:embed probe.pl
 var Script string
 
-// Link is one direction between two hosts, over IPv4. The other direction must be probed with it.
+// Link is one direction between two hosts. The other direction must be probed with it.
 type Link struct {
 	From, To    string
 	Address     netip.Addr // of To
+	Source      netip.Addr // of From; only for IPv6, where a host has many
 	MTU         int        // the smaller of the two hosts'
 	OverlayPort int        // 0 for none
 	VIP         netip.Addr // if set, From also sends with this source address
@@ -40,7 +41,7 @@ type Kind string
 
 // The kinds. The script knows their values.
 const (
-	small      Kind = "small"
+	Small      Kind = "small"
 	Full       Kind = "full"
 	Fragmented Kind = "fragmented"
 	Overlay    Kind = "udp"
@@ -60,8 +61,8 @@ const (
 	fragmentedSize = 2048
 )
 
-// Run probes the links, and those that lose something once more. A network that drops all ICMP
-// shows only its losses of Overlay.
+// Run probes the links, and those that lose something once more. All must be of one family. An IPv4
+// network that drops all ICMP shows only its losses of Overlay. IPv6 needs ICMP, so there Small is a loss too.
 func Run(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]Loss, error) {
 	losses, err := round(ctx, hosts, links)
 	if err != nil || len(losses) == 0 {
@@ -77,7 +78,9 @@ func Run(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]Los
 func round(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]Loss, error) {
 	var packets []Loss // the index is the packet's ID
 	orders := map[string][]string{}
+	sources := map[string]netip.Addr{}
 	for _, l := range links {
+		sources[l.From] = l.Source
 		for _, p := range l.packets() {
 			id := len(packets)
 			packets = append(packets, Loss{l, p.kind})
@@ -85,7 +88,7 @@ func round(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]L
 			orders[l.To] = append(orders[l.To], strconv.Itoa(id))
 		}
 	}
-	heard, err := exchange(ctx, hosts, orders)
+	heard, err := exchange(ctx, hosts, orders, sources)
 	if err != nil {
 		return nil, err
 	}
@@ -93,8 +96,10 @@ func round(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]L
 	carriesICMP := false
 	for id, p := range packets {
 		switch arrived := heard[strconv.Itoa(id)]; {
-		case p.Kind == small: // each link's first
-			carriesICMP = arrived
+		case p.Kind == Small: // each link's first
+			if carriesICMP = arrived; !arrived && p.Address.Is6() {
+				losses = append(losses, p)
+			}
 		case !arrived && (carriesICMP || p.Kind == Overlay):
 			losses = append(losses, p)
 		}
@@ -109,7 +114,7 @@ type packet struct {
 }
 
 func (l Link) packets() []packet {
-	all := []packet{{small, smallSize, ""}, {Full, min(l.MTU, 1<<16-1), ""}}
+	all := []packet{{Small, smallSize, ""}, {Full, min(l.MTU, 1<<16-1), ""}}
 	if l.MTU < fragmentedSize {
 		all = append(all, packet{Fragmented, fragmentedSize, ""})
 	}
@@ -123,7 +128,7 @@ func (l Link) packets() []packet {
 }
 
 // exchange runs the script on all hosts at once, and returns the IDs that were heard.
-func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[string][]string) (map[string]bool, error) {
+func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[string][]string, sources map[string]netip.Addr) (map[string]bool, error) {
 	wait := timing.LinkOf(ctx).Allow(timing.ForHosts(patience, len(orders)), timing.RequestTrips) // one host may have to start a shell
 	ctx, cancel := context.WithTimeout(ctx, 10*wait)
 	defer cancel()
@@ -134,7 +139,11 @@ func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[stri
 	var all errgroup.Group
 	for name, own := range orders {
 		all.Go(func() error {
-			out, err := hosts[name].Query(ctx, "perl", "-e", Script, hex.EncodeToString(token), fmt.Sprint(wait.Seconds()), strings.Join(own, " "))
+			argv := []string{"perl", "-e", Script, hex.EncodeToString(token), fmt.Sprint(wait.Seconds()), strings.Join(own, " ")}
+			if sources[name].Is6() {
+				argv = append(argv, sources[name].String())
+			}
+			out, err := hosts[name].Query(ctx, argv...)
 			mu.Lock()
 			defer mu.Unlock()
 			for id := range strings.FieldsSeq(string(out)) {

@@ -1,29 +1,39 @@
 # Sends packets and prints the IDs of those that it hears. Arguments: a token in hex,
 # the seconds to wait, and orders: "ID" to expect, "ID,KIND,TO,SIZE,DETAIL" to send.
+# For IPv6, the host's own address follows.
 # Raw sockets hear what has passed the firewall, whoever has the port. Needs perl-base alone.
 use strict;
-use Socket;
+use Socket qw(:DEFAULT inet_pton);
 my ($token, $seconds) = (pack("H*", shift), shift);
 my @orders = map [split /,/], split " ", shift;
 my %expected = map { $_->[0] => 1 } grep @$_ == 1, @orders;
+my $own6 = shift;
+my ($family, $header, $icmp, $echo) = $own6 ? (PF_INET6, 40, 58, 128) : (PF_INET, 20, 1, 8);
+sub address { $own6 ? pack_sockaddr_in6($_[0], inet_pton(AF_INET6, $_[1])) : pack_sockaddr_in($_[0], inet_aton($_[1])) }
+sub opened {
+	socket(my $s, $family, shift, shift) or die "socket: $!\n";
+	!$own6 or bind $s, address(0, $own6) or die "sending from $own6: $!\n";
+	return $s;
+}
 
-# Both protocols have the token at byte 36: after 20 of IP, 8 of their own and 8 of VXLAN.
-my $filter = pack "SCCL" x 4, 0x20, 0, 0, 36, 0x15, 0, 1, unpack("N", $token), 0x06, 0, 0, 64, 0x06, 0, 0, 0;
+# Both protocols have the token after 8 bytes of their own and 8 of VXLAN. Only IPv4 shows its header too.
+my $at = $own6 ? 16 : 36;
+my $filter = pack "SCCL" x 4, 0x20, 0, 0, $at, 0x15, 0, 1, unpack("N", $token), 0x06, 0, 0, 64, 0x06, 0, 0, 0;
 sub raw {
-	socket(my $s, PF_INET, SOCK_RAW, shift) or die "raw socket: $!\n";
+	my $s = opened(SOCK_RAW, shift);
 	setsockopt $s, SOL_SOCKET, 26, pack "S x![J] P", 4, $filter or die "SO_ATTACH_FILTER: $!\n";
 	return $s;
 }
-my @ears = (raw(1), raw(17));
-socket(my $udp, PF_INET, SOCK_DGRAM, 0) or die "socket: $!\n";
+my @ears = (raw($icmp), raw(17));
+my $udp = opened(SOCK_DGRAM, 0);
 
 my @packets;
 for (grep @$_ > 1, @orders) {
 	my ($id, $kind, $to, $size, $detail) = @$_;
 	# A network that no vxlan device has, so that one on this port drops the packet.
-	my $body = pack "NN a4 N x" . ($size - 44), 0x08000000, 0xfffffe00, $token, $id;
+	my $body = pack "NN a4 N x" . ($size - $header - 24), 0x08000000, 0xfffffe00, $token, $id;
 	if ($kind eq "udp") {
-		push @packets, [$udp, $body, pack_sockaddr_in($detail, inet_aton($to))];
+		push @packets, [$udp, $body, address($detail, $to)];
 		next;
 	}
 	my $from = $ears[0];
@@ -33,7 +43,7 @@ for (grep @$_ > 1, @orders) {
 	}
 	my $sum = unpack "%32n*", pack("CC x6", 8, 0) . "$body\0";
 	$sum = ($sum & 0xffff) + ($sum >> 16) while $sum >> 16;
-	push @packets, [$from, pack("CCn x4", 8, 0, ~$sum & 0xffff) . $body, pack_sockaddr_in(0, inet_aton($to))];
+	push @packets, [$from, pack("CCn x4", $echo, 0, ~$sum & 0xffff) . $body, address(0, $to)]; # the kernel corrects IPv6's sum
 }
 
 # A host that was heard is listening, so it needs only two more rounds.
@@ -48,7 +58,7 @@ for (my ($left, $last) = ($seconds, 2); $left > 0 && $last > 0; $left -= $interv
 		last if $n < 1;
 		for my $ear (@ears) {
 			while (defined recv $ear, my $packet, 64, MSG_DONTWAIT) {
-				my ($mark, $id) = unpack "x36 a4 N", pack "a44", $packet;
+				my ($mark, $id) = unpack "x$at a4 N", pack "a44", $packet;
 				print "$id\n" if $mark eq $token && delete $expected{$id};
 			}
 		}

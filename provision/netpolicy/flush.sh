@@ -1,8 +1,8 @@
 # shellcheck shell=sh
-# Removes kube-router's chains. It takes no input.
+# Removes kube-router's chains. Its arguments are further programs like iptables.
 set -eu
 chain='KUBE-(ROUTER|POD-FW|NWPLCY)-[A-Z0-9]+'
-for t in iptables iptables-nft; do
+for t in iptables iptables-nft "$@"; do
 	command -v "$t-save" >/dev/null || continue
 	status=0
 	saved=$("$t-save" -t filter 2>&1) || status=$?

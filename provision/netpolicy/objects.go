@@ -50,6 +50,17 @@ func Objects(c *inventory.Cluster, image string) ([]*unstructured.Unstructured, 
 	)
 }
 
+func arguments(n inventory.Network) []string {
+	args := []string{
+		"--run-firewall=true", "--run-router=false", "--run-service-proxy=false", "--enable-cni=false",
+		"--service-cluster-ip-range=" + n.ServiceCIDRs(),
+	}
+	if n.DualStack() { // without it, every pod is open over IPv6
+		args = append(args, "--enable-ipv6=true")
+	}
+	return args
+}
+
 func pod(c *inventory.Cluster, image string) corev1.PodSpec {
 	lock := &corev1.HostPathVolumeSource{Path: "/run/xtables.lock", Type: new(corev1.HostPathFileOrCreate)}
 	return corev1.PodSpec{
@@ -61,10 +72,7 @@ func pod(c *inventory.Cluster, image string) corev1.PodSpec {
 		Volumes:            []corev1.Volume{{Name: "xtables-lock", VolumeSource: corev1.VolumeSource{HostPath: lock}}},
 		Containers: []corev1.Container{{
 			Name: "kube-router", Image: image,
-			Args: []string{
-				"--run-firewall=true", "--run-router=false", "--run-service-proxy=false", "--enable-cni=false",
-				"--service-cluster-ip-range=" + c.Spec.Network.ServiceCIDR,
-			},
+			Args: arguments(c.Spec.Network),
 			Env: []corev1.EnvVar{
 				{Name: "NODE_NAME", ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "spec.nodeName"}}},
 				// On a new node the endpoint works before kube-proxy does.

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -77,4 +78,12 @@ func ignoreNotFound(err error) error {
 		return nil
 	}
 	return err
+}
+
+// FlushCommandFor is FlushCommand for all address families of a cluster.
+func FlushCommandFor(n inventory.Network) []string {
+	if n.DualStack() {
+		return append(FlushCommand(), "ip6tables", "ip6tables-nft")
+	}
+	return FlushCommand()
 }

@@ -141,7 +141,8 @@ func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (ho
 		return nil, nil, err
 	}
 	if k.Facts[ih.Name].Adopted {
-		return h, hostfiles.FromTemplates(adoptedFiles(k, ih)), nil
+		rendered, err := k.fitToLinks(ctx, ih, h, adoptedFiles(k, ih))
+		return h, hostfiles.FromTemplates(rendered), err
 	}
 	platform, err := k.Platform(ctx, ih.Name)
 	if err != nil {
@@ -156,6 +157,9 @@ func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (ho
 		bundled = k.Bundle.Images(ih.Role)
 	}
 	rendered, err := templates.HostFiles(k.Cluster, ih, bundled...)
+	if err == nil {
+		rendered, err = k.fitToLinks(ctx, ih, h, rendered)
+	}
 	links := linkFiles(k.Cluster.Spec.Network.CNI, k.Facts[ih.Name].traits)
 	rendered = slices.DeleteFunc(slices.Concat(rendered, platform.NodeFiles, links, egress), func(f templates.File) bool { return slices.Contains(except, f.Path) })
 	return h, hostfiles.FromTemplates(rendered), err

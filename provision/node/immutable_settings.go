@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -52,10 +53,21 @@ func DifferentSettings(running, wanted []byte, fields []immutableField) (differ 
 			is = kubeadm.WithDefaultPort(is)
 		}
 		if is != want {
-			differ = append(differ, fmt.Sprintf("%s: the cluster has %s, the inventory wants %s", f.inventory, is, want))
+			differ = append(differ, f.describe(is, want))
 		}
 	}
 	return differ, nil
+}
+
+// describe names the IPv6 field if only the second of two networks differs.
+func (f immutableField) describe(is, want string) string {
+	first, second, _ := strings.Cut(is, ",")
+	wantFirst, wantSecond, _ := strings.Cut(want, ",")
+	if field, network := strings.CutPrefix(f.inventory, "spec.network."); network && first == wantFirst {
+		return fmt.Sprintf("spec.network.ipv6.%s: the cluster has %s, the inventory wants %s; only a new cluster can have other IPv6 networks",
+			field, cmp.Or(second, "none"), cmp.Or(wantSecond, "none"))
+	}
+	return fmt.Sprintf("%s: the cluster has %s, the inventory wants %s", f.inventory, is, want)
 }
 
 // SettingAt returns the string at a dotted path, or "" if there is none.

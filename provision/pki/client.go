@@ -43,9 +43,18 @@ const nodeUser = "system:node:"
 // NodeCertificate signs a kubelet's key for serving under the Node's name and address, as Kubernetes'
 // kubelet-serving signer would. It is no login.
 func (s *CASet) NodeCertificate(now time.Time, node string, address netip.Addr, key crypto.PublicKey, ttl time.Duration) ([]byte, error) {
+	return s.NodeCertificateFor(now, node, []netip.Addr{address}, key, ttl)
+}
+
+// NodeCertificateFor is NodeCertificate for a node with an address in each family.
+func (s *CASet) NodeCertificateFor(now time.Time, node string, addresses []netip.Addr, key crypto.PublicKey, ttl time.Duration) ([]byte, error) {
+	var ips []net.IP
+	for _, address := range addresses {
+		ips = append(ips, address.AsSlice())
+	}
 	return s.sign(&x509.Certificate{
 		Subject:  pkix.Name{CommonName: nodeUser + node, Organization: []string{"system:nodes"}},
-		DNSNames: []string{node}, IPAddresses: []net.IP{address.AsSlice()}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		DNSNames: []string{node}, IPAddresses: ips, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}, key, now, ttl)
 }
 

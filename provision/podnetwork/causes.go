@@ -90,6 +90,9 @@ func dnsCauses(r *clusterdns.Report, cni inventory.CNI) []string {
 		if cut := n.Unreached(); len(cut) > 0 {
 			causes = append(causes, fmt.Sprintf("something drops %s between %s and %s", packets, n.Name, strings.Join(cut, ", ")))
 		}
+		if cut := n.UnreachedOverIPv6(); len(cut) > 0 {
+			causes = append(causes, fmt.Sprintf("something drops %s between %s and %s over IPv6", packets, n.Name, strings.Join(cut, ", ")))
+		}
 	}
 	return causes
 }

@@ -62,7 +62,7 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 			}
 			dataPath := kube.DataPath{
 				Image: k.ProbeImage(), Domain: k.Cluster.Spec.Network.DNSDomain, Except: except,
-				Wait: wait, Tell: phase.Teller(ctx),
+				Wait: wait, Tell: phase.Teller(ctx), DualStack: k.Cluster.Spec.Network.DualStack(),
 			}
 			if err := client.ProbeDataPath(ctx, dataPath); err != nil {
 				return err
@@ -97,7 +97,7 @@ func awaitsUserNetwork(ctx context.Context, s *session.Session, client *kube.Cli
 	phase.Tell(ctx, fmt.Sprintf(`not ready without a pod network: %s
 left to do, as spec.network.cni.plugin is none:
   1. install a pod network for %s: ha-install kubeconfig INVENTORY writes the kubeconfig for kubectl
-  2. run the same apply again: it checks that pods on all nodes reach each other`, strings.Join(nodes, ", "), s.Cluster.Spec.Network.PodCIDR))
+  2. run the same apply again: it checks that pods on all nodes reach each other`, strings.Join(nodes, ", "), s.Cluster.Spec.Network.PodCIDRs()))
 	return true, nil
 }
 
@@ -140,7 +140,7 @@ func currentDataPathScope(ctx context.Context, k *node.Kit, client *kube.Client)
 	}
 	network := k.Cluster.Spec.Network
 	// A map prints in the order of its keys.
-	text := fmt.Sprint(network.PodCIDR, network.ServiceCIDR, network.CNI.Plugin)
+	text := fmt.Sprint(network.PodCIDRs(), network.ServiceCIDRs(), network.CNI.Plugin)
 	for _, m := range manifests {
 		text += fmt.Sprint(m.Object)
 	}

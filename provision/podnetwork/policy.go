@@ -71,7 +71,7 @@ func (p policyStep) do(ctx context.Context) error {
 	nodes := p.session.Cluster.Nodes()
 	return netpolicy.Uninstall(ctx, client, inventory.HostNames(nodes), func(ctx context.Context) error {
 		return p.session.Each(ctx, nodes, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-			return system.RunAll(ctx, h, netpolicy.FlushCommand())
+			return system.RunAll(ctx, h, netpolicy.FlushCommandFor(p.session.Cluster.Spec.Network))
 		})
 	})
 }

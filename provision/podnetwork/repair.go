@@ -52,6 +52,11 @@ func ReadLinks(ctx context.Context, c *inventory.Cluster, h host.Reader) (Links,
 	}
 	network, _, _ := strings.Cut(c.Spec.Network.PodCIDR, ",")
 	out, err := h.Query(ctx, "ip", "-oneline", "address", "show", "to", strings.TrimSpace(network))
+	if err == nil && c.Spec.Network.DualStack() { // a Node gets its two subnets independently
+		var more []byte
+		more, err = h.Query(ctx, "ip", "-oneline", "address", "show", "to", c.Spec.Network.IPv6.PodCIDR)
+		out = slices.Concat(out, more)
+	}
 	return parseLinks(string(out)), err
 }
 
@@ -64,10 +69,18 @@ func parseLinks(out string) Links {
 			continue
 		}
 		if address, err := netip.ParsePrefix(f[3]); err == nil {
-			links[f[1]] = address.Addr()
+			links.add(f[1], address.Addr())
 		}
 	}
 	return links
+}
+
+// add appends an IPv6 address to the name: a bridge keeps its former ones beside a new one.
+func (l Links) add(name string, address netip.Addr) {
+	if address.Is6() {
+		name += " " + address.String()
+	}
+	l[name] = address
 }
 
 // staleness says which parts of a host's pod network belong to a former Node.
@@ -88,7 +101,7 @@ func (l Links) staleness(n *corev1.Node) (is staleness) {
 		}) {
 			continue
 		}
-		if name == bridgeName {
+		if link, _, _ := strings.Cut(name, " "); link == bridgeName {
 			is.bridge = true
 		} else {
 			is.flannel = true
@@ -134,8 +147,9 @@ func (r networkRepair) read(ctx context.Context) (staleness, error) {
 		return staleness{}, err
 	}
 	for line := range strings.Lines(string(settings)) {
-		if subnet, err := netip.ParsePrefix(strings.TrimPrefix(strings.TrimSpace(line), "FLANNEL_SUBNET=")); err == nil {
-			links[subnetFile] = subnet.Addr()
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		if subnet, err := netip.ParsePrefix(value); err == nil && (key == "FLANNEL_SUBNET" || key == "FLANNEL_IPV6_SUBNET") {
+			links.add(subnetFile, subnet.Addr())
 		}
 	}
 	client, err := r.AnyAPI(ctx)

@@ -37,3 +37,22 @@ func TestStalenessOfAPodNetwork(t *testing.T) {
 		}
 	}
 }
+
+func TestStalenessOfTheIPv6SubnetAlone(t *testing.T) {
+	t.Parallel()
+	const (
+		ipv4    = "4: flannel.1    inet 10.244.3.0/32\n5: cni0    inet 10.244.3.1/24\n"
+		current = "6: flannel-v6.1    inet6 fd00:1:0:3::/128\n5: cni0    inet6 fd00:1:0:3::1/64\n"
+	)
+	n := &corev1.Node{Spec: corev1.NodeSpec{PodCIDRs: []string{"10.244.3.0/24", "fd00:1:0:3::/64"}}}
+	n.Annotations = map[string]string{flannelAnnotation: "true"}
+	for links, want := range map[string]staleness{
+		ipv4 + current: {},
+		ipv4 + "5: cni0    inet6 fd00:1:0:7::1/64\n" + current: {bridge: true},
+		ipv4 + "6: flannel-v6.1    inet6 fd00:1:0:7::/128\n":   {flannel: true},
+	} {
+		if got := parseLinks(links).staleness(n); got != want {
+			t.Errorf("%s: %+v, want %+v", links, got, want)
+		}
+	}
+}

@@ -18,6 +18,9 @@ func SurveyDNS(ctx context.Context, s *session.Session, servers *clusterdns.Serv
 	}
 	ctx, cancel := timing.WithTimeout(ctx, s.ScaleTimeout(surveyTimeout), timing.RequestTrips)
 	defer cancel()
+	if s.Cluster.Spec.Network.DualStack() {
+		servers = servers.InBothFamilies()
+	}
 	return servers.Survey(ctx, hosts, clusterdns.Name(s.Cluster.Spec.Network.DNSDomain))
 }
 

@@ -60,6 +60,7 @@ const (
 	CheckNetworkOverlap   = "NetworkOverlap"
 	CheckHostServices     = "HostServices"
 	checkRoundTrip        = "RoundTrip"
+	checkIPv6             = "IPv6"
 )
 
 // unignorable lists the checks that a host must pass to be usable at all, and the
@@ -70,7 +71,7 @@ var unignorable = []string{CheckConnection, CheckHostKey, CheckLogin, CheckSudo,
 var order = []string{
 	CheckConnection, CheckHostKey, CheckLogin, CheckSudo, CheckFacts, CheckOS, CheckArchitecture, CheckSystemd, CheckCores, CheckMemory,
 	CheckReadOnlyRoot, CheckTools, CheckSoftware, CheckDisk, CheckInodes, CheckFsync, CheckSwap, CheckKernelModules,
-	CheckIPForward, CheckSysctlFiles, CheckConntrack, CheckCgroups, CheckInternalAddress, CheckVIPSubnet, CheckVirtualRouterID, CheckPorts,
+	CheckIPForward, CheckSysctlFiles, CheckConntrack, CheckCgroups, CheckInternalAddress, checkIPv6, CheckVIPSubnet, CheckVirtualRouterID, CheckPorts,
 	CheckForeignFiles, CheckClusterCA, CheckContainerRuntime, CheckLeftovers, CheckUnattended, CheckFirewall, CheckSELinux, CheckHostServices, CheckTime,
 	CheckClock, CheckHostname, CheckMachineID, CheckProductUUID, CheckMACAddress, CheckTunnels,
 	CheckReachability, checkRoundTrip, CheckMTU, CheckOverlay, CheckPodNetwork, CheckNetworkOverlap, CheckNameServers, CheckNetworkPolicy, CheckEndpointName, CheckEndpoint,
@@ -104,6 +105,7 @@ var hostChecks = []hostCheck{
 	{CheckConntrack, nodes, decideConntrack},
 	{CheckCgroups, nodes, decideCgroups},
 	{CheckInternalAddress, nil, decideInternalAddress},
+	{checkIPv6, nodes, decideIPv6},
 	{CheckVIPSubnet, nil, decideVIPSubnet},
 	{CheckPorts, nil, decidePorts},
 	{CheckForeignFiles, nil, decideForeignFiles},

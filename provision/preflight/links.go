@@ -83,7 +83,7 @@ func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.L
 	}
 	for _, s := range all {
 		before := len(out)
-		for _, kind := range []linkprobe.Kind{linkprobe.Full, linkprobe.Fragmented, linkprobe.Overlay, linkprobe.FromVIP} {
+		for _, kind := range []linkprobe.Kind{linkprobe.Small, linkprobe.Full, linkprobe.Fragmented, linkprobe.Overlay, linkprobe.FromVIP} {
 			var to []string
 			var example linkprobe.Link
 			for _, l := range losses {
@@ -95,13 +95,20 @@ func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.L
 				continue
 			}
 			report := warn // a running cluster must stay repairable
-			if kind != linkprobe.Fragmented && (isNew(s.host.Name) || slices.ContainsFunc(to, isNew)) {
+			if kind != linkprobe.Fragmented && kind != linkprobe.Small && (isNew(s.host.Name) || slices.ContainsFunc(to, isNew)) {
 				report = fail
 			}
 			check, seen, wanted, fix := describeLoss(kind, example, joinUpTo(to, 4))
+			if example.Address.Is6() {
+				seen = "over IPv6, " + seen
+			}
 			out = append(out, aboutLinksTo(s.cluster, to, findingsFor(s.host.Name, check, report(seen, wanted, fix)))...)
 		}
-		if len(out) == before && slices.ContainsFunc(links, func(l linkprobe.Link) bool { return l.From == s.host.Name }) {
+		switch i := slices.IndexFunc(links, func(l linkprobe.Link) bool { return l.From == s.host.Name }); {
+		case len(out) > before || i < 0:
+		case links[i].Address.Is6():
+			out = append(out, findingsFor(s.host.Name, checkIPv6, ok("no link loses packets over IPv6"))...)
+		default:
 			out = append(out, findingsFor(s.host.Name, CheckMTU, ok("%d; no link loses large packets or flannel's", s.mtu()))...)
 		}
 	}
@@ -110,6 +117,9 @@ func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.L
 
 func describeLoss(kind linkprobe.Kind, l linkprobe.Link, to string) (check, seen, wanted, fix string) {
 	switch kind {
+	case linkprobe.Small:
+		return checkIPv6, "echo requests do not reach " + to, "a route between all nodes, and ICMPv6: neighbours and MTUs are found with it",
+			"check the nodes' IPv6 routes, and allow ICMPv6 in the firewalls and security groups between them"
 	case linkprobe.Full:
 		return CheckMTU, fmt.Sprintf("packets of %d bytes do not reach %s, but small ones do", l.MTU, to), "the hosts' MTU all the way: else TLS handshakes hang",
 			"a switch or tunnel between them has a smaller MTU; raise it, or lower the hosts' to it"

@@ -16,20 +16,22 @@ func isPodLink(name string) bool {
 
 // decideOverlap finds real machines inside the pod or service network. The cluster would take
 // their addresses, and a firewall that trusts the pods would trust them.
-func decideOverlap(s checkedHost) []verdict {
-	n := s.cluster.Spec.Network
-	return slices.Concat(overlapWith(s, n.PodCIDR, "podCIDR"), overlapWith(s, n.ServiceCIDR, "serviceCIDR"))
+func decideOverlap(s checkedHost) (out []verdict) {
+	for _, n := range s.cluster.Spec.Network.Stacks() {
+		out = slices.Concat(out, overlapWith(s, n.PodCIDR, n.Path+".podCIDR"), overlapWith(s, n.ServiceCIDR, n.Path+".serviceCIDR"))
+	}
+	return out
 }
 
 func overlapWith(s checkedHost, cidr, field string) []verdict {
 	network, err := netip.ParsePrefix(cidr)
-	pods := field == "podCIDR"
+	pods := strings.HasSuffix(field, ".podCIDR")
 	if err != nil || pods && !flannel(s.cluster) && s.ours() { // other pod networks may use the host's own links
 		return nil
 	}
-	wanted, fix := "no other use of "+cidr, "choose another spec.network."+field
+	wanted, fix := "no other use of "+cidr, "choose another "+field
 	if s.ours() || s.opt.CAFingerprint != "" {
-		fix = "renumber that network: a cluster keeps its spec.network." + field
+		fix = "renumber that network: a cluster keeps its " + field
 	}
 	for _, a := range s.facts.Addresses {
 		if a.Prefix.Overlaps(network) && !isPodLink(a.Interface) {

@@ -68,7 +68,7 @@ func podObstacles(s checkedHost) []string {
 	add := func(format string, args ...any) { found = append(found, s.host.Name+": "+fmt.Sprintf(format, args...)) }
 	network := s.cluster.Spec.Network
 	for _, firewall := range s.facts.Firewalls {
-		add("%s is active; it must let %s and %s pass: set spec.firewall: manage, or add the rules that preflight prints", firewall, network.PodCIDR, network.ServiceCIDR)
+		add("%s is active; it must let %s and %s pass: set spec.firewall: manage, or add the rules that preflight prints", firewall, network.PodCIDRs(), network.ServiceCIDRs())
 	}
 	// containerd takes the first file by name.
 	for _, file := range s.facts.CNIConfigs {
@@ -78,6 +78,9 @@ func podObstacles(s checkedHost) []string {
 	}
 	if s.facts.Sysctls["net/ipv4/ip_forward"] == "0" {
 		add("the host forwards no packets; run there: sysctl -w net.ipv4.ip_forward=1, and delete any line in /etc/sysctl.conf or /etc/sysctl.d that sets it to 0")
+	}
+	if network.DualStack() && s.facts.Sysctls[ipv6Forwarding] == "0" {
+		add("the host forwards no IPv6 packets; run there: sysctl --load %s, and delete any line in /etc/sysctl.conf or /etc/sysctl.d that turns it off", templates.SysctlPath)
 	}
 	if link := s.facts.InterfaceOf(internal(s.host)); vxlan(s.cluster) && slices.Contains(s.facts.VMXNet3, link) {
 		add("some versions of vmxnet3, the driver of %s, corrupt VXLAN checksums; if ethtool -k flannel.1 shows that offload as on, "+

@@ -55,11 +55,15 @@ func (s checkedHost) refuseIfNew(seen, wanted, fix string) []verdict {
 	return fail(seen, wanted, fix)
 }
 
+func loadedAfterOurs(file string) bool {
+	return file > templates.SysctlPath || path.Dir(file) == "/etc"
+}
+
 // decideSysctlFiles finds files that switch forwarding off after ours, as hardening guides do, and mistakes.
 func decideSysctlFiles(s checkedHost) (out []verdict) {
 	var unknown []string
 	for _, line := range s.facts.SysctlFiles {
-		switch later := line.File > templates.SysctlPath || path.Dir(line.File) == "/etc"; {
+		switch later := loadedAfterOurs(line.File); {
 		case line.Unknown:
 			unknown = append(unknown, line.Key+" in "+line.File)
 		case later && strings.HasPrefix(line.Value, "0"):

@@ -181,7 +181,10 @@ func oldMemberAddresses(c *inventory.Cluster, m backup.Manifest) []string {
 func addressesNotIn(c *inventory.Cluster, addresses []string) []string {
 	now := map[string]bool{}
 	for _, ih := range c.Spec.Hosts {
-		now[ih.Address], now[ih.IP().String()] = true, true
+		now[ih.Address] = true
+		for _, ip := range ih.IPs() {
+			now[ip.String()] = true
+		}
 	}
 	return slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return now[a] })
 }

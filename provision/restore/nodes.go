@@ -64,3 +64,11 @@ func (r *InPlace) repairNetwork(ih inventory.Host) phase.Phase {
 	p.After = append(p.After, "restart-kubelet") // a worker does not wait for the phases of masters
 	return p
 }
+
+// pinIPv6 is for the Nodes that registered again, and so lost their annotations.
+func (r *InPlace) pinIPv6() (stages []phase.Stage) {
+	for _, p := range podnetwork.PinIPv6(r.Session) {
+		stages = append(stages, phase.One(afterAPIStart(p)))
+	}
+	return stages
+}

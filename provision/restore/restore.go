@@ -73,6 +73,7 @@ func (r *InPlace) Stages() []phase.Stage {
 		phase.InParallel(r.Cluster.Workers(), r.RestartKubelet),
 		phase.One(afterAPIStart(balancer.ReadmitAll(r.Session))),
 		phase.InParallel(r.Cluster.Nodes(), r.repairNetwork),
+	}, r.pinIPv6(), []phase.Stage{
 		phase.One(afterAPIStart(controlplane.StoreClusterStateExisting(r.Session))),
 		phase.One(afterAPIStart(node.DeleteLeftoverTokens(r.Session))),
 		phase.One(afterAPIStart(podnetwork.RollOutDNS(r.Session))), // the backup may be older than the DaemonSet

@@ -97,7 +97,7 @@ func networkOf(c *inventory.Cluster) (string, error) {
 		return "", fmt.Errorf("spec.network.cni.backend %q: want %s or %s", backend, inventory.CNIBackendVXLAN, inventory.CNIBackendHostGW)
 	}
 	config := map[string]any{"Backend": Backend{Type: backend, Port: c.Spec.Network.CNI.Port}}
-	for _, cidr := range strings.Split(c.Spec.Network.PodCIDR, ",") {
+	for _, cidr := range strings.Split(c.Spec.Network.PodCIDRs(), ",") {
 		prefix, err := netip.ParsePrefix(strings.TrimSpace(cidr))
 		switch {
 		case err != nil:

@@ -51,8 +51,8 @@ func ownClusterConfiguration(c *inventory.Cluster, etcdArgs []v1beta4.Arg) *v1be
 		ControlPlaneEndpoint: c.Spec.Endpoint.Address(),
 		CertificatesDir:      templates.PKIDir,
 		Networking: v1beta4.Networking{
-			PodSubnet:     c.Spec.Network.PodCIDR,
-			ServiceSubnet: c.Spec.Network.ServiceCIDR,
+			PodSubnet:     c.Spec.Network.PodCIDRs(),
+			ServiceSubnet: c.Spec.Network.ServiceCIDRs(),
 			DNSDomain:     c.Spec.Network.DNSDomain,
 		},
 		Etcd: v1beta4.Etcd{Local: &v1beta4.LocalEtcd{DataDir: templates.EtcdDataDir}},

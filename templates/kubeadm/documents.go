@@ -191,7 +191,7 @@ func nodeRegistration(c *inventory.Cluster, h inventory.Host) v1beta4.NodeRegist
 // KubeletArgs returns the flags that kubeadm is told to give a host's kubelet.
 func KubeletArgs(h inventory.Host) (args []inventory.Arg) {
 	if !slices.ContainsFunc(h.KubeletArgs, func(arg inventory.Arg) bool { return arg.Name == "node-ip" }) {
-		args = append(args, inventory.Arg{Name: "node-ip", Value: h.InternalAddress})
+		args = append(args, inventory.Arg{Name: "node-ip", Value: h.NodeIPs()})
 	}
 	for _, file := range templates.KubeletDropIn(h) {
 		args = append(args, inventory.Arg{Name: "config-dir", Value: path.Dir(file.Path)})

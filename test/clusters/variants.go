@@ -1,6 +1,7 @@
 package clusters
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -20,6 +21,19 @@ func BalancedLocally(c *inventory.Cluster) *inventory.Cluster {
 	local.Spec.LoadBalancer = inventory.LoadBalancer{Mode: inventory.BalancerLocal}
 	local.Spec.Endpoint = inventory.Endpoint{Host: inventory.LocalEndpointHost, Port: inventory.DefaultLocalPort}
 	return local
+}
+
+// DualStack returns a copy with IPv6 networks. Each node's IPv6 address ends with the digits of its IPv4 address.
+func DualStack(c *inventory.Cluster) *inventory.Cluster {
+	dual := *c
+	dual.Spec.Network.IPv6 = inventory.IPv6Networks{PodCIDR: "2001:db8:1::/56", ServiceCIDR: "2001:db8:2::/112"}
+	dual.Spec.Hosts = slices.Clone(c.Spec.Hosts)
+	for i, h := range dual.Spec.Hosts {
+		if h.Role != inventory.RoleLoadBalancer {
+			dual.Spec.Hosts[i].IPv6Address = fmt.Sprint("2001:db8::", h.IP().As4()[3])
+		}
+	}
+	return &dual
 }
 
 // The versions that tests upgrade between.

@@ -106,11 +106,14 @@ func control(api *kubeapi.Server) {
 		case "daemonsets":
 			for i, name := range api.Names("nodes") {
 				node := strings.TrimPrefix(name, "/")
+				var n corev1.Node
+				typed(api.Get("nodes", "", node), &n)
 				api.Set("pods", namespace, "probe-"+node, corev1.Pod{
 					ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": "probe"}},
 					Spec:       corev1.PodSpec{NodeName: node},
 					Status: corev1.PodStatus{
 						PodIP:             fmt.Sprintf("10.244.%d.2", i),
+						PodIPs:            podIPs(&n, fmt.Sprintf("10.244.%d.2", i)),
 						Conditions:        []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
 						ContainerStatuses: []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}},
 					},

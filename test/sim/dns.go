@@ -74,6 +74,7 @@ func daemonPod(set *appsv1.DaemonSet, n *corev1.Node) corev1.Pod {
 	}
 	if len(n.Status.Addresses) > 0 {
 		pod.Status.PodIP = daemonIP(n.Status.Addresses[0].Address)
+		pod.Status.PodIPs = podIPs(n, pod.Status.PodIP)
 	}
 	return pod
 }
@@ -86,9 +87,13 @@ func daemonIP(hostAddress string) string {
 func (h *Host) nameServer(ip string) (*Host, *bufconn.Listener, error) {
 	hosts := h.w.sorted()
 	at := h
+	overIPv6 := strings.HasPrefix(ip, ipv6Pods)
+	if overIPv6 {
+		ip = podIPv4(ip)
+	}
 	if ip != dnsServiceIP {
 		i := slices.IndexFunc(hosts, func(other *Host) bool { return daemonIP(other.address) == ip })
-		if i < 0 {
+		if i < 0 || overIPv6 && hosts[i].name == h.w.IPv6Cut {
 			return nil, nil, syscall.ETIMEDOUT
 		}
 		at = hosts[i]

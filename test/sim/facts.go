@@ -104,6 +104,7 @@ func (h *Host) facts(args []string) []byte {
 	if port := h.nodeBalancerPort(); port != "" {
 		say("listen=%s 00000000 1\nsocket=1 64 haproxy", port)
 	}
+	h.ipv6Facts(say)
 	h.traces(say, etcd)
 	say("clock_end=%s", stamp())
 	return []byte(b.String())

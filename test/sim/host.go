@@ -119,6 +119,7 @@ type Host struct {
 	w       *World
 	name    string
 	address string
+	ipv6    string // "" without one
 	peerURL string
 	servers map[string]*bufconn.Listener
 	tunnels map[*tunnel]bool
@@ -167,7 +168,7 @@ func newHost(w *World, ih inventory.Host) *Host {
 	return &Host{
 		Files: map[string]File{}, Packages: map[string]string{"dpkg": installed}, PackageVersions: map[string]string{}, Units: map[string]*Unit{}, Images: map[string]string{},
 		Epoch: "0", Journals: map[string][]string{}, w: w, name: ih.Name, address: ih.IP().String(), peerURL: "https://" + ih.IP().String() + ":2380", servers: map[string]*bufconn.Listener{}, tunnels: map[*tunnel]bool{}, steps: map[string]*step{},
-		drained: map[string]bool{}, enables: map[string]time.Time{},
+		drained: map[string]bool{}, enables: map[string]time.Time{}, ipv6: ih.IPv6Address,
 	}
 }
 

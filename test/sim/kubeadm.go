@@ -94,6 +94,7 @@ func (h *Host) register() {
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 		node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: h.address}, {Type: corev1.NodeHostName, Address: h.name}}
 		node.Spec.PodCIDRs = h.podCIDRs()
+		h.addIPv6(&node)
 		h.w.API.Set("nodes", "", h.name, node)
 		runDaemons(h.w.API)
 	}

@@ -32,6 +32,9 @@ func (h *Host) podLinks(network string) string {
 	if h.Bridge == h.w.nodeUID(h.name) {
 		address = h.gateway()
 	}
+	if strings.Contains(network, ":") {
+		return "5: cni0    inet6 " + podIPv6(address) + "/64 scope global\n"
+	}
 	return "5: cni0    inet " + address + "/24 scope global cni0\n"
 }
 

@@ -46,6 +46,8 @@ type World struct {
 	SharedDNS string
 	// PodsCut names nodes whose pods do not reach each other.
 	PodsCut []string
+	// IPv6Cut names a host whose pods nobody reaches over IPv6.
+	IPv6Cut string
 	// Strangers are foreign servers, by address and port.
 	Strangers map[string]Stranger
 	// SnapshotObjects makes snapshots include the objects that a restore to new hosts reads.

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Makes one failure: $1 its kind, then what that needs.
 set -eu
 dir=/run/ha-install-drill
@@ -11,13 +12,24 @@ shift
 cut() {
 	ssh=$1
 	shift
-	iptables -w 5 -t mangle -N $chain
-	for side in --dport --sport; do iptables -w 5 -t mangle -A $chain -p tcp $side "$ssh" -j RETURN; done
-	for other; do
-		iptables -w 5 -t mangle -A $chain -s "$other" -j DROP
-		iptables -w 5 -t mangle -A $chain -d "$other" -j DROP
+	programs=iptables
+	case $* in *:*) programs='iptables ip6tables' && : >"$dir/ipv6" ;; esac
+	for program in $programs; do
+		"$program" -w 5 -t mangle -N $chain
+		for side in --dport --sport; do "$program" -w 5 -t mangle -A $chain -p tcp $side "$ssh" -j RETURN; done
 	done
-	for hook in INPUT OUTPUT FORWARD; do iptables -w 5 -t mangle -I $hook 1 -j $chain; done
+	# Neighbour discovery passes, as ARP does: sshd may be reached over IPv6.
+	if [ -e "$dir/ipv6" ]; then
+		for type in 135 136; do ip6tables -w 5 -t mangle -A $chain -p 58 -m icmp6 --icmpv6-type $type -j RETURN; done
+	fi
+	for other; do
+		case $other in *:*) program=ip6tables ;; *) program=iptables ;; esac
+		"$program" -w 5 -t mangle -A $chain -s "$other" -j DROP
+		"$program" -w 5 -t mangle -A $chain -d "$other" -j DROP
+	done
+	for program in $programs; do
+		for hook in INPUT OUTPUT FORWARD; do "$program" -w 5 -t mangle -I $hook 1 -j $chain; done
+	done
 }
 
 # freeze keeps the kubelet from starting again what is killed.
@@ -44,6 +56,7 @@ component) # $1: what its process is called; of the host's own network, as no ot
 	freeze
 	hit=
 	for p in /proc/[0-9]*; do
+		# shellcheck disable=SC3013 # dash and bash have -ef
 		if [ "$(cat "$p/comm" 2>/dev/null)" = "$1" ] && [ "$p/ns/net" -ef /proc/1/ns/net ]; then
 			kill -KILL "${p#/proc/}"
 			hit=1

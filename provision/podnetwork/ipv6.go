@@ -1,0 +1,108 @@
+package podnetwork
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/flannel"
+)
+
+// flannel tunnels from the first IPv6 address of its interface, which may be a temporary one. Only an
+// annotation can name another, no kubelet can set that, and flannel reads it only when it starts.
+const (
+	pinnedIPv6    = "flannel.alpha.coreos.com/node-public-ipv6"
+	announcedIPv6 = "flannel.alpha.coreos.com/public-ipv6"
+)
+
+// PinIPv6 makes flannel use each node's ipv6Address. It returns no step unless flannel is dual stack.
+func PinIPv6(s *session.Session) []phase.Phase {
+	if network := s.Cluster.Spec.Network; !network.DualStack() || network.CNI.Plugin != inventory.CNIFlannel {
+		return nil
+	}
+	explain := func(node string) phase.Change {
+		return phase.Change{Kind: phase.ChangeObject, Name: "Node " + node, Text: "names its IPv6 address for flannel, which restarts if it uses another"}
+	}
+	return []phase.Phase{{
+		Name: "flannel-ipv6", After: []string{"init", "join"},
+		Done: func(ctx context.Context) (bool, error) {
+			_, due, err := unpinned(ctx, s)
+			return len(due) == 0, err
+		},
+		Do: func(ctx context.Context) error { return pin(ctx, s) },
+		Explain: func(ctx context.Context) (changes []phase.Change, _ error) {
+			_, due, err := unpinned(ctx, s)
+			for _, t := range due {
+				changes = append(changes, explain(t.node))
+			}
+			return changes, err
+		},
+		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
+			return phase.ToChange, []phase.Change{explain("of each new host")}, nil
+		},
+	}}
+}
+
+// tunnelEnd has the IPv6 address that a node should use, and its two annotations.
+type tunnelEnd struct{ node, wanted, pinned, announced string }
+
+// unpinned lists the nodes whose flannel does not use their address, or may choose another at its next start.
+func unpinned(ctx context.Context, s *session.Session) (client *kube.Client, due []tunnelEnd, err error) {
+	if client, err = s.AnyAPI(ctx); err != nil {
+		return nil, nil, err
+	}
+	list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, nil, err
+	}
+	wanted := map[string]string{}
+	for _, ih := range s.Remaining(s.Cluster.Nodes()) {
+		wanted[ih.Name] = ih.IPOf(inventory.IPv6).String()
+	}
+	for _, n := range list.Items {
+		t := tunnelEnd{n.Name, wanted[n.Name], n.Annotations[pinnedIPv6], n.Annotations[announcedIPv6]}
+		if t.wanted != "" && (t.pinned != t.wanted || t.announced != t.wanted) {
+			due = append(due, t)
+		}
+	}
+	return client, due, nil
+}
+
+func pin(ctx context.Context, s *session.Session) error {
+	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(flannelTimeout))
+	defer cancel()
+	var restarted []string
+	return awaitPods(ctx, s, "flannel to use the nodes' IPv6 addresses", func(ctx context.Context) error {
+		client, due, err := unpinned(ctx, s)
+		if err != nil || len(due) == 0 {
+			return err
+		}
+		var waiting []string
+		for _, t := range due {
+			if t.pinned != t.wanted {
+				patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:%q}}}`, pinnedIPv6, t.wanted)
+				if _, err := client.CoreV1().Nodes().Patch(ctx, t.node, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
+					return err
+				}
+			}
+			// A flannel that has announced nothing yet may or may not have seen the annotation.
+			if t.announced != "" && t.announced != t.wanted && !slices.Contains(restarted, t.node) {
+				if err := DeleteDaemonPods(ctx, client, t.node, flannel.Namespace, flannel.DaemonSet); err != nil {
+					return err
+				}
+				restarted = append(restarted, t.node)
+			}
+			waiting = append(waiting, t.node)
+		}
+		return errors.New("not yet on " + strings.Join(waiting, ", "))
+	})
+}
