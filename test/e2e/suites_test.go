@@ -168,6 +168,17 @@ func suites() map[string][]part {
 			{"reset", routedReset},
 			{"the router is removed", leaveRouted},
 		},
+		"dual-stack": {
+			{"install", dualStackInstall},
+			{"policies", dualStackPolicies},
+			{"status", dualStackStatus},
+			{"drill", dualStackDrill},
+			{"closed firewalls", dualStackBehindFirewalls},
+			{"upgrade", dualStackUpgrade},
+			{"restore", dualStackRestore},
+			{"replace", dualStackReplace},
+			{"reset", dualStackReset},
+		},
 		"upgrades": {
 			{"upgrade", upgradeUnnoticed},
 			{"upgrade and back", upgradeAndBack},

@@ -1,0 +1,51 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// The lab's IPv6 networks are part of the documentation network (RFC 3849). The bridge only passes
+// their frames on: this machine has no address in them.
+const (
+	ipv6Hosts    = "2001:db8:0:1::"
+	IPv6Pods     = "2001:db8:1::/56"
+	IPv6Services = "2001:db8:2::/112"
+)
+
+// ipv6Unit gives a host two addresses at each boot. The kernel lists the later one first, so a
+// program that does not ask the inventory takes the wrong one.
+const ipv6Unit = `[Unit]
+Before=network.target kubelet.service
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=ip address replace %[1]s/64 dev eth0 nodad
+ExecStart=ip address replace %[1]s:bad/64 dev eth0 nodad
+[Install]
+WantedBy=multi-user.target
+`
+
+// IPv6Address is the address that AddIPv6 gives the host. It ends with the digits of its IPv4 address.
+func (h Host) IPv6Address() string {
+	return ipv6Hosts + h.Address[strings.LastIndex(h.Address, ".")+1:]
+}
+
+// AddIPv6 gives hosts their IPv6 addresses. They survive a reboot, but not Recreate.
+func (l *Lab) AddIPv6(ctx context.Context, hosts ...string) error {
+	const unit = "ha-lab-ipv6.service"
+	for _, name := range hosts {
+		h, err := l.Host(name)
+		if err != nil {
+			return err
+		}
+		if err := l.Send(ctx, name, "/etc/systemd/system/"+unit, strings.NewReader(fmt.Sprintf(ipv6Unit, h.IPv6Address()))); err != nil {
+			return err
+		}
+		if _, err := l.Exec(ctx, name, "systemctl", "enable", "--now", unit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
