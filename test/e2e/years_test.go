@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/test/casets"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -18,6 +19,7 @@ func tenantsOverTheYears(t *testing.T) {
 	t.Run("two minors in one command", func(t *testing.T) { l.survivesTwoMinors(t, all, oldest) })
 	t.Run("a group's kubelets", func(t *testing.T) { l.survivesAGroup(t, &all) })
 	t.Run("new keys", func(t *testing.T) { l.survivesNewKeys(t, all.inventory(t, lab.DefaultVersion)) })
+	t.Run("a company's CA", func(t *testing.T) { l.survivesAnIntermediate(t, all.inventory(t, lab.DefaultVersion)) })
 	t.Run("certificates renew themselves", func(t *testing.T) { l.survivesTheTimers(t, all) })
 }
 
@@ -72,6 +74,18 @@ func (l *ledger) survivesAGroup(t *testing.T, all *tenants) {
 	l.survives(t, "upgrade --group", "upgrade", "--yes", "--group", "db", "--backup-directory", t.TempDir(), all.inventory(t, lab.DefaultVersion))
 	wantKubeletSettings(t, map[string]string{"cp-1": "110 none 50", "w-1": "60 static 50", "w-2": "60 static 50"})
 	wantBothInstances(t, "when upgrade ends")
+}
+
+// survivesAnIntermediate rotates the cluster's CA to an intermediate.
+func (l *ledger) survivesAnIntermediate(t *testing.T, path string) {
+	root := casets.Root(t)
+	ours := root.CA(t, "Cluster CA")
+	l.survives(t, "certs rotate-ca to an intermediate", "certs", "rotate-ca", "--from", casets.Directory(t, ours), path)
+	l.use(t, kubeconfigOf(t, path))
+	restartTenants(t)
+	l.survives(t, "certs rotate-ca --finish", "certs", "rotate-ca", "--finish", path)
+	wantLogins(t, "6443/api/v1/nodes", ours, root, root.CA(t, "Mail CA"))
+	wantBothInstances(t, "with the new CA")
 }
 
 // survivesTheTimers makes every master's certificates due, and waits for the timers.
