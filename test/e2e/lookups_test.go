@@ -44,6 +44,8 @@ spec:
     metadata: {labels: {app: lookups}}
     spec:
       tolerations: [{operator: Exists}]
+      affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [
+        {key: kubernetes.io/hostname, operator: NotIn, values: [cp-4, w-2]}]}]}}} # spares get no clients
       terminationGracePeriodSeconds: 0
       automountServiceAccountToken: false
       volumes: [{name: dir, hostPath: {path: ` + lookupsDir + `}}]

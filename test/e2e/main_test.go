@@ -156,8 +156,13 @@ func writeInventory(t *testing.T, hosts []string, edit func(document)) string {
 // writeInventoryOf does so for a release of Kubernetes.
 func writeInventoryOf(t *testing.T, version string, hosts []string, edit func(document)) string {
 	t.Helper()
+	return writeInventoryWith(t, lab.InventoryOptions{Hosts: hosts, Version: version}, edit)
+}
+
+func writeInventoryWith(t *testing.T, o lab.InventoryOptions, edit func(document)) string {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "inventory.yaml")
-	if err := theLab.WriteInventory(path, lab.InventoryOptions{Hosts: hosts, Version: version}); err != nil {
+	if err := theLab.WriteInventory(path, o); err != nil {
 		t.Fatal(err)
 	}
 	if edit == nil {

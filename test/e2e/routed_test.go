@@ -247,10 +247,14 @@ func routedStaleList(t *testing.T) {
 	}
 }
 
-func routedDrills(t *testing.T) {
-	report := played(t, ha(t, "drill", "--confirm", clusterName, "-o", "json", needRouted(t)))
-	if len(report.Scenarios) != len(drill.Names()) {
-		t.Errorf("%d scenarios ran", len(report.Scenarios))
+func routedDrills(t *testing.T) { allDrillsButTheBalancer(t, needRouted(t)) }
+
+func allDrillsButTheBalancer(t *testing.T, path string) {
+	t.Helper()
+	r := ha(t, "drill", "--confirm", clusterName, "-o", "json", path)
+	report := drillReport(t, r)
+	if r.code != 0 || len(report.Scenarios) != len(drill.Names()) {
+		t.Errorf("exit %d, and %d scenarios ran: %q", r.code, len(report.Scenarios), report.Error)
 	}
 	for _, s := range report.Scenarios {
 		t.Logf("%-18s on %s: %s, longest write gap %s", s.Scenario, s.Host, s.Verdict, s.WriteGap())

@@ -168,6 +168,11 @@ func suites() map[string][]part {
 			{"reset", routedReset},
 			{"the router is removed", leaveRouted},
 		},
+		"routed-tenants": {
+			{"IPv4", func(t *testing.T) { tenantsBehindTheRouter(t, false) }},
+			{"dual stack", func(t *testing.T) { tenantsBehindTheRouter(t, true) }},
+			{"the router is removed", leaveRouted},
+		},
 		"dual-stack": {
 			{"install", dualStackInstall},
 			{"policies", dualStackPolicies},

@@ -22,7 +22,8 @@ var tenantWorkers = []string{"w-1", "w-2"}
 type tenants struct {
 	hosts      []string
 	registries []map[string]any
-	edit       func(document) // optional changes to the inventory
+	edit       func(document)                      // optional changes to the inventory
+	route      func(t *testing.T, hosts ...string) // if set, it puts bare hosts behind the router
 }
 
 // prepareTenants starts the second worker, and serves the tenants' images until the test ends.
@@ -47,7 +48,7 @@ func tenantFile(name string) string { return filepath.Join(theLab.Cache, lab.Ten
 // inventory writes the lab's inventory with the tenants, except for the named addons.
 func (all tenants) inventory(t *testing.T, version string, without ...string) string {
 	t.Helper()
-	return writeInventoryOf(t, version, all.hosts, func(d document) {
+	return writeInventoryWith(t, lab.InventoryOptions{Hosts: all.hosts, Version: version, Routed: all.route != nil}, func(d document) {
 		d.spec()["registries"] = all.registries
 		d.spec()["addons"] = slices.DeleteFunc([]map[string]any{
 			{"name": "storage", "manifest": tenantFile(lab.TenantStorage), "namespace": "local-path-storage", "privileged": true},
@@ -64,6 +65,9 @@ func (all tenants) inventory(t *testing.T, version string, without ...string) st
 func (all tenants) install(t *testing.T, version string) *ledger {
 	t.Helper()
 	recreate(t, all.hosts...)
+	if all.route != nil {
+		all.route(t, all.hosts...)
+	}
 	path := all.inventory(t, version)
 	r := ha(t, "apply", "-o", "json", path)
 	r.want(t, 0)
