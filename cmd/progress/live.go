@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -116,7 +117,7 @@ type liveModel struct {
 	stopping      bool
 	drawn         atomic.Bool
 	lines         []string // to be scrolled up
-	printing      bool     // a batch of lines is being printed
+	printing      bool     // a line is being printed
 	over          bool
 }
 
@@ -133,7 +134,7 @@ func tick() tea.Cmd { return tea.Tick(liveFrame, func(t time.Time) tea.Msg { ret
 // Init starts the clock.
 func (m *liveModel) Init() tea.Cmd { return tick() }
 
-// Update handles one message. It prints one batch of lines at a time, because
+// Update handles one message. It prints one line at a time, because
 // concurrent Bubble Tea commands are not ordered.
 func (m *liveModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
@@ -157,17 +158,16 @@ func (m *liveModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	return m, m.scroll()
 }
 
-// scroll prints as many pending lines as fit above the view. More would scroll the
-// view itself away.
+// scroll prints one pending line. More might not fit above the view, and would then be lost:
+// the screen lags behind the model, so the view's height there is not known.
 func (m *liveModel) scroll() tea.Cmd {
 	switch {
 	case m.printing || !m.drawn.Load():
 		return nil
 	case len(m.lines) > 0:
-		n := min(len(m.lines), max(1, m.height-1-strings.Count(m.content(), "\n")-1))
-		batch := strings.Join(m.lines[:n], "\n")
-		m.lines, m.printing = m.lines[n:], true
-		return tea.Sequence(tea.Println(batch), func() tea.Msg { return livePrinted{} })
+		line := cmp.Or(m.lines[0], " ") // Bubble Tea drops an empty one
+		m.lines, m.printing = m.lines[1:], true
+		return tea.Sequence(tea.Println(line), func() tea.Msg { return livePrinted{} })
 	case m.over:
 		return tea.Quit
 	}

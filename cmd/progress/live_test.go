@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -101,7 +102,7 @@ func showRun(what string) int {
 	}
 	switch what {
 	case "whole":
-		time.Sleep(300 * time.Millisecond) // for the view to be drawn
+		awaitViewer()
 	case "interrupt":
 		<-ctx.Done()
 		err = fmt.Errorf("cp-1: init: %w", ctx.Err())
@@ -111,7 +112,7 @@ func showRun(what string) int {
 		fmt.Println("interrupted")
 		return exitcode.Interrupted
 	case "panic":
-		time.Sleep(300 * time.Millisecond)
+		awaitViewer()
 		panic("something broke")
 	case "forever":
 		time.Sleep(time.Minute)
@@ -124,12 +125,16 @@ func showRun(what string) int {
 	return 0
 }
 
+// awaitViewer holds the run until the test has seen enough: see screen.end.
+func awaitViewer() { _, _ = io.Copy(io.Discard, os.NewFile(3, "viewer")) }
+
 // screen is a terminal with a run on it.
 type screen struct {
 	t    *testing.T
 	cmd  *exec.Cmd
 	ptm  *os.File
 	tty  *os.File
+	hold *os.File // the run goes on when this is closed
 	vt   *viewers.Terminal
 	mu   sync.Mutex
 	raw  []byte
@@ -155,6 +160,12 @@ func show(t *testing.T, what string, cols, rows int, env ...string) *screen {
 	s.cmd = exec.Command(os.Args[0])
 	s.cmd.Env = append([]string{showVariable + "=" + what, "TERM=xterm-256color", "LC_ALL=C.UTF-8", "TZ=" + os.Getenv("TZ")}, env...)
 	s.cmd.Stdin, s.cmd.Stdout, s.cmd.Stderr = tty, tty, tty
+	held, hold, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = held.Close(), hold.Close() })
+	s.hold, s.cmd.ExtraFiles = hold, []*os.File{held}
 	s.cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true, Setctty: true}
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -212,9 +223,10 @@ func (s *screen) await(want string) {
 	s.t.Fatalf("the screen never shows %q:\n%s", want, s.text())
 }
 
-// end waits for the process and checks that the terminal is as it was.
+// end lets the run go on, waits for the process and checks that the terminal is as it was.
 func (s *screen) end(code int) {
 	s.t.Helper()
+	_ = s.hold.Close()
 	hung := time.AfterFunc(10*time.Second, func() { _ = s.cmd.Process.Kill() })
 	err := s.cmd.Wait()
 	hung.Stop()
@@ -246,11 +258,8 @@ func (s *screen) end(code int) {
 
 func TestLiveViewOnATerminal(t *testing.T) {
 	s := show(t, "whole", 100, 30)
-	s.await("━━━━━━━━━━━─────────  184 MB of 312 MB, 84 MB/s")
-	for _, want := range []string{"apply prod  2 of 6 steps", "then join", "imported registry.k8s.io/pause:3.10.2", "waiting for quorum: leader and term"} {
-		if !strings.Contains(s.text(), want) {
-			t.Errorf("%q is not on the screen:\n%s", want, s.text())
-		}
+	for _, want := range []string{"━━━━━━━━━━━─────────  184 MB of 312 MB, 84 MB/s", "apply prod  2 of 6 steps", "then join", "imported registry.k8s.io/pause:3.10.2", "waiting for quorum: leader and term"} {
+		s.await(want)
 	}
 	s.end(0)
 	golden.Check(t, "live-100x30.txt", []byte(s.text()))
@@ -269,11 +278,27 @@ func TestADumbTerminalGetsPlainLines(t *testing.T) {
 
 func TestLiveViewOnASmallTerminal(t *testing.T) {
 	s := show(t, "whole", 44, 8, "NO_COLOR=1")
-	s.await("cp-2")
+	s.await("waiting")
 	s.end(0)
 	golden.Check(t, "live-44x8.txt", []byte(s.text()))
 	if regexp.MustCompile(`\x1b\[[0-9;]*[1-9][0-9;]*m`).Match(s.raw) {
 		t.Error("NO_COLOR is set, and there are colours")
+	}
+}
+
+// The screen may still show the tall view when the model has shrunk it.
+func TestLinesFitAboveAViewThatHasNotShrunkYet(t *testing.T) {
+	const height = 8
+	m := newLiveModel(RunHead{Time: at(0)}, false, true)
+	m.Update(tea.WindowSizeMsg{Width: 44, Height: height})
+	for _, e := range beginning() {
+		m.Update(liveEvent{event: e, line: "a line"})
+	}
+	room, before := height-1-strings.Count(m.content(), "\n"), len(m.lines)
+	m.drawn.Store(true)
+	m.Update(liveEnd{})
+	if printed := before - len(m.lines); printed < 1 || printed > room {
+		t.Errorf("%d lines are printed at once, and there is room for %d", printed, room)
 	}
 }
 
@@ -313,6 +338,7 @@ func TestLiveViewLeavesCtrlCToTheProgram(t *testing.T) {
 
 func TestLiveViewLeavesTheTerminalAfterAPanic(t *testing.T) {
 	s := show(t, "panic", 100, 50)
+	s.await("184 MB of 312 MB")
 	s.end(2)
 	if !strings.Contains(string(s.raw), "something broke") {
 		t.Errorf("the panic is not shown:\n%s", s.text())
