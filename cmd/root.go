@@ -111,7 +111,7 @@ before and after every change.
 	}
 	root.AddCommand(
 		newInit(), newValidate(), newExplain(), newSchema(), bundlecmd.New(), bundlecmd.NewSoftware(), newVersion(),
-		newPreflight(), newPlan(), newApply(), newAdopt(), newUpgrade(), newReboot(), newRemove(), newReplace(), newReset(),
+		newPreflight(), newPlan(), newApply(), newAdopt(), newUpgrade(), newMigrate(), newReboot(), newRemove(), newReplace(), newReset(),
 		newStatus(), newDebug(), newVersions(), newHistory(), newKubeconfig(), newCerts(), newEtcd(), newDrill(), auditcmd.New(Version),
 		backupcmd.New(), newRestore(), newRecover(),
 	)

@@ -1,0 +1,14 @@
+package cmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/ha-install/ha-install/cmd/cli"
+)
+
+func newMigrate() *cobra.Command {
+	c := &cobra.Command{Use: "migrate", Short: "Change a decision of the first day while the cluster runs"}
+	c.AddCommand()
+	cli.Group(c)
+	return c
+}
