@@ -20,7 +20,8 @@ into a kubeconfig file under the cluster's name, mode 0600. Other entries of the
 file are kept. "--file -" prints it instead.
 
 With loadBalancer.mode local, the context leads to loadBalancer.dnsName, or else
-to one master. Each master gets a further context, named CLUSTER-MASTER.`,
+to one master. Each master gets a further context, named CLUSTER-MASTER. That of
+a master that has left the inventory is deleted.`,
 	})
 	c.AddCommand(newKubeconfigUser())
 	c.Flags().StringVarP(&file, "file", "f", "", `file to merge into; "-" for standard output (default: what kubectl would use)`)

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/tools/clientcmd"
@@ -11,6 +14,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/layout"
 )
 
 // mergeKubeconfig adds config's entries to the file and makes its context current.
@@ -24,6 +28,7 @@ func mergeKubeconfig(file string, config *clientcmdapi.Config) error {
 	if err != nil {
 		return fmt.Errorf("did not change %s: %w\nrun: fix the file, or name another with --file", file, err)
 	}
+	dropFormerMasters(merged, config)
 	for name, v := range config.Clusters {
 		merged.Clusters[name] = v
 	}
@@ -39,6 +44,27 @@ func mergeKubeconfig(file string, config *clientcmdapi.Config) error {
 		return err
 	}
 	return cli.WriteFile(file, data)
+}
+
+// dropFormerMasters deletes the contexts that an earlier run made for single masters, and that config
+// lacks. It knows them by their names, their user and their port, and keeps every other.
+func dropFormerMasters(file, config *clientcmdapi.Config) {
+	current := config.Contexts[config.CurrentContext]
+	if current == nil {
+		return
+	}
+	for name, c := range file.Contexts {
+		master, named := strings.CutPrefix(name, config.CurrentContext+"-")
+		cluster := file.Clusters[c.Cluster]
+		if !named || config.Contexts[name] != nil || c.Cluster != current.Cluster+"-"+master || c.AuthInfo != current.AuthInfo ||
+			cluster == nil || !strings.HasSuffix(cluster.Server, ":"+layout.APIPort) {
+			continue
+		}
+		delete(file.Contexts, name)
+		if !slices.ContainsFunc(slices.Collect(maps.Values(file.Contexts)), func(other *clientcmdapi.Context) bool { return other.Cluster == c.Cluster }) {
+			delete(file.Clusters, c.Cluster)
+		}
+	}
 }
 
 // decodeKubeconfig refuses what client-go would read only in part: writing

@@ -67,3 +67,28 @@ func TestKubeconfigThatIsBrokenIsLeftAlone(t *testing.T) {
 		t.Errorf("it holds %q, %v", data, err)
 	}
 }
+
+func TestKubeconfigLosesTheContextOfARemovedMaster(t *testing.T) {
+	withMasters := func(names ...string) *clientcmdapi.Config {
+		c := config("prod", "https://k8s.example.com:6443")
+		for _, name := range names {
+			c.Clusters["prod-"+name] = &clientcmdapi.Cluster{Server: "https://" + name + ":6443"}
+			c.Contexts["prod-"+name] = &clientcmdapi.Context{Cluster: "prod-" + name, AuthInfo: "prod-admin"}
+		}
+		return c
+	}
+	file, before := filepath.Join(t.TempDir(), "config"), withMasters("cp-1", "cp-2")
+	before.Contexts["prod-dev"] = &clientcmdapi.Context{Cluster: "prod", AuthInfo: "prod-admin", Namespace: "dev"}
+	for _, c := range []*clientcmdapi.Config{config("prod-eu", "https://192.0.2.1:6443"), before, withMasters("cp-1")} {
+		if err := mergeKubeconfig(file, c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := clientcmd.LoadFromFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(got.Contexts) != 4 || got.Contexts["prod-cp-2"] != nil || len(got.Clusters) != 3 || got.Clusters["prod-cp-2"] != nil {
+		t.Errorf("want only prod-cp-2 deleted, got the contexts %v and the clusters %v", got.Contexts, got.Clusters)
+	}
+}
