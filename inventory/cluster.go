@@ -44,7 +44,7 @@ func (c *Cluster) SoftwareRoles(h Host) []Role {
 	if h.Role != RoleLoadBalancer {
 		roles = append(roles, h.Role)
 	}
-	if c.Balances(h) {
+	if c.BalancingOn(h).Balances(h) {
 		roles = append(roles, RoleLoadBalancer)
 	}
 	return roles

@@ -22,9 +22,16 @@ const firstNodePort = 30000
 // then among the Balancers, which share a VIP and serve others.
 func (c *Cluster) BalancesLocally() bool { return c.Spec.LoadBalancer.Mode == BalancerLocal }
 
-// RunsHAProxy reports whether h is one of the Balancers, or has a local balancer.
+// HasLocalBalancer reports whether h is a node of a cluster that BalancesLocally.
+func (c *Cluster) HasLocalBalancer(h Host) bool {
+	return c.BalancesLocally() && h.Role != RoleLoadBalancer
+}
+
+// RunsHAProxy reports whether h is one of the Balancers, or has a local balancer. That may be for
+// the former endpoint.
 func (c *Cluster) RunsHAProxy(h Host) bool {
-	return c.Balances(h) || c.BalancesLocally() && h.Role != RoleLoadBalancer
+	c = c.BalancingOn(h)
+	return c.Balances(h) || c.HasLocalBalancer(h)
 }
 
 func (v *validator) localEndpoint() {

@@ -28,7 +28,8 @@ type Cluster struct {
 
 	source *strictyaml.Source // where each value was written; nil when not made by Parse
 	sum    string
-	node   string // the path of the host that For was called with
+	node   string            // the path of the host that For was called with
+	former *EndpointSettings // see WithFormer
 }
 
 // SHA256 is the sum of the file that the inventory was parsed from, as

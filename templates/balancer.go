@@ -75,6 +75,7 @@ type balancerView struct {
 	EtcdProbe                        string
 	Detours                          []detour
 	Local                            *localView // nil unless the balancer is local
+	Other                            otherView
 	DownInterval                     time.Duration
 
 	ConnectTimeout, CheckInterval, CheckRetry, ProbeInterval time.Duration
@@ -108,11 +109,12 @@ func KeepalivedPeers(content []byte) []string {
 // keepalived between the balancers. HAProxy gets no tcp-ut, which also cuts clients that
 // merely pause reading. A local balancer has no keepalived, and needs only b.CAPEM.
 func BalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]File, error) {
+	c = c.BalancingOn(h)
 	if err := checkBalancer(c, h, b); err != nil {
 		return nil, fmt.Errorf("%s: balancer files: %w", h.Name, err)
 	}
 	if c.BalancesLocally() {
-		return localBalancerFiles(c, b)
+		return localBalancerFiles(c, h, b)
 	}
 	view := newBalancerView(c, h, b)
 	haproxy, err := render("haproxy.cfg.tmpl", view)
@@ -181,7 +183,7 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 	view.Bind, view.HealthPort = bind(vip, c.Spec.Endpoint.Port), inventory.BalancerHealthPort
 	view.Interface, view.Link = b.Interface, cmp.Or(b.Link, b.Interface)
 	view.VIP, view.RouterID = netip.PrefixFrom(vip, vip.BitLen()).String(), c.Spec.LoadBalancer.VirtualRouterID
-	view.Priority, view.Ahead = usualPriority, b.Ahead
+	view.Priority, view.Ahead, view.Other = usualPriority, b.Ahead, otherEndpoint(c, h, view.Link)
 	if c.ProbesEtcd() {
 		view.Detours = detours(view.Servers)
 	}

@@ -24,9 +24,9 @@ type localView struct {
 	Interval, Timeout, AgentInterval time.Duration
 }
 
-func localBalancerFiles(c *inventory.Cluster, b Balancer) ([]File, error) {
+func localBalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]File, error) {
 	view := haproxyView(c)
-	view.Bind = c.Spec.Endpoint.Address()
+	view.Bind, view.Other = c.Spec.Endpoint.Address(), otherEndpoint(c, h, "")
 	view.CheckInterval, view.DownInterval = timing.LocalReadyInterval, timing.LocalDownInterval
 	view.Local = &localView{
 		Backend: HAProxyReachProbe, Agent: HAProxyAgent, AgentHost: agentHost, AgentPort: c.Spec.Endpoint.Port, ReadyChecksToFail: timing.LocalChecksToFail,

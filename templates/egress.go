@@ -92,6 +92,9 @@ func proxyFiles(c *inventory.Cluster, login string) ([]File, error) {
 func noProxy(c *inventory.Cluster) []string {
 	n := c.Spec.Network
 	all := slices.Concat([]string{"localhost", "127.0.0.1", "::1", c.Spec.Endpoint.Host}, n.CIDRs(), []string{".svc", "." + n.DNSDomain})
+	if former := c.Former(); former != nil {
+		all = append(all, former.Spec.Endpoint.Host)
+	}
 	for _, h := range c.ControlPlanes() {
 		all = append(all, h.InternalAddress)
 	}

@@ -77,7 +77,7 @@ func renderBalancerVersions(out io.Writer, v status.Versions) error {
 	}
 	head := "\nBALANCER\tSSH\tHAPROXY\tKEEPALIVED\n"
 	for _, h := range v.Hosts {
-		if h.Balances {
+		if h.Balances || h.LocalBalancer {
 			fmt.Fprint(w, head)
 			row(h.Name, healthCell(h.SSH), h.Set)
 			head = ""

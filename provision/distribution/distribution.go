@@ -67,7 +67,7 @@ func (f *Family) Packages(roles ...inventory.Role) []string {
 // needs HAProxy, but not the role of a balancer, which brings keepalived.
 func (f *Family) PackagesOf(c *inventory.Cluster, h inventory.Host) []string {
 	names := f.Packages(c.SoftwareRoles(h)...)
-	if c.BalancesLocally() {
+	if c.HasLocalBalancer(h) && !slices.Contains(names, HAProxy) {
 		names = append(names, HAProxy)
 		slices.Sort(names)
 	}

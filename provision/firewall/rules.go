@@ -46,7 +46,7 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 		open(c.Spec.Hosts, "tcp", SoftwarePort)
 	}
 	if ih.Role == inventory.RoleControlPlane {
-		if c.BalancesLocally() && c.Spec.Firewall == inventory.FirewallManage { // people connect to the masters themselves
+		if slices.ContainsFunc(endpoints(c), (*inventory.Cluster).BalancesLocally) && c.Spec.Firewall == inventory.FirewallManage { // people connect to the masters themselves
 			r.open = append(r.open, opening{protocol: "tcp", port: templates.APIServerPort})
 		} else {
 			open(c.Spec.Hosts, "tcp", templates.APIServerPort)
@@ -63,9 +63,14 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 			open(c.Nodes(), "udp", port)
 		}
 	}
-	if c.Balances(ih) {
-		open(c.Balancers(), vrrp, 0)
-		r.open = append(r.open, opening{protocol: "tcp", port: c.Spec.Endpoint.Port})
+	for _, e := range endpoints(c) {
+		if len(e.Balancers()) == 0 && e.Spec.LoadBalancer.VIP == "" || !slices.ContainsFunc(endpoints(c), func(of *inventory.Cluster) bool { return of.Balances(ih) }) {
+			continue
+		}
+		open(e.Balancers(), vrrp, 0)
+		if o := (opening{protocol: "tcp", port: e.Spec.Endpoint.Port}); !slices.Contains(r.open, o) {
+			r.open = append(r.open, o)
+		}
 	}
 	for _, f := range c.Spec.LoadBalancer.Frontends {
 		if slices.Contains(inventory.HostNames(c.Targets(f)), ih.Name) {
@@ -76,6 +81,14 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 		}
 	}
 	return r
+}
+
+// endpoints returns the inventory, and its Former while the endpoint is being changed.
+func endpoints(c *inventory.Cluster) []*inventory.Cluster {
+	if former := c.Former(); former != nil {
+		return []*inventory.Cluster{c, former}
+	}
+	return []*inventory.Cluster{c}
 }
 
 // networks trusts the service network only for IPVS, which gives the host its addresses. Otherwise

@@ -25,6 +25,9 @@ func statements(content []byte) []statement {
 	var all []statement
 	braces := strings.NewReplacer("{", " { ", "}", " } ")
 	for i, line := range strings.Split(string(content), "\n") {
+		if strings.HasSuffix(line, templates.OtherEndpointMark) {
+			continue
+		}
 		if comment := strings.IndexAny(line, "#!"); comment >= 0 {
 			line = line[:comment]
 		}

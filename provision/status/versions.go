@@ -74,7 +74,9 @@ type HostVersions struct {
 	Name     string         `json:"name"`
 	Role     inventory.Role `json:"role"`
 	Balances bool           `json:"balances,omitempty"` // it should run haproxy and keepalived
-	SSH      string         `json:"ssh"`                // "ok", or why nothing is known
+	// LocalBalancer means that it should run a haproxy for itself.
+	LocalBalancer bool   `json:"localBalancer,omitempty"`
+	SSH           string `json:"ssh"` // "ok", or why nothing is known
 	versions.Set
 	Node string `json:"node,omitempty"` // the kubelet version that the Node reports
 }
@@ -104,7 +106,7 @@ func CollectVersions(ctx context.Context, s *session.Session) Versions {
 	var wg, apis sync.WaitGroup
 	for i, ih := range s.Cluster.Spec.Hosts {
 		h := &v.Hosts[i]
-		*h = HostVersions{Name: ih.Name, Role: ih.Role, Balances: s.Cluster.Balances(ih), SSH: OK}
+		*h = HostVersions{Name: ih.Name, Role: ih.Role, Balances: s.Cluster.Balances(ih), LocalBalancer: s.Cluster.HasLocalBalancer(ih), SSH: OK}
 		wg.Go(func() {
 			if down[i] = collectHostVersions(asked, s, ih, h); down[i] != nil {
 				h.SSH = statusText(down[i])
@@ -169,6 +171,8 @@ func collectHostVersions(ctx context.Context, s *session.Session, ih inventory.H
 	}
 	if into.Balances {
 		programs = append(programs, versions.OfBalancers...)
+	} else if into.LocalBalancer { // any keepalived is somebody else's
+		programs = append(programs, "haproxy")
 	}
 	into.Set, err = versions.Ask(ctx, h, programs)
 	return failure.OnHost(ih.Name, err)

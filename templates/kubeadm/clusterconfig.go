@@ -113,10 +113,10 @@ func apiServer(c *inventory.Cluster) v1beta4.APIServer {
 func certSANs(c *inventory.Cluster) []string {
 	var sans []string
 	if !c.BalancesLocally() { // 127.0.0.1 must come last: what follows it counts as the inventory's
-		sans = append(sans, c.Spec.Endpoint.Host)
+		sans = EndpointNames(c)
 	}
-	if vip := c.Spec.LoadBalancer.VIP; vip != "" {
-		sans = append(sans, vip)
+	if former := c.Former(); former != nil {
+		sans = append(sans, EndpointNames(former)...)
 	}
 	for _, h := range c.ControlPlanes() {
 		sans = append(sans, h.Name, h.InternalAddress, h.Address)
@@ -132,6 +132,12 @@ func certSANs(c *inventory.Cluster) []string {
 		}
 	}
 	return unique
+}
+
+// EndpointNames returns the names that the API servers' certificates have for the endpoint's sake.
+func EndpointNames(c *inventory.Cluster) []string {
+	names := []string{c.Spec.Endpoint.Host, c.Spec.LoadBalancer.VIP, c.Spec.LoadBalancer.DNSName}
+	return slices.Compact(slices.DeleteFunc(names, func(name string) bool { return name == "" || name == inventory.LocalEndpointHost }))
 }
 
 func kubeletConfiguration(c *inventory.Cluster) (map[string]any, error) {
