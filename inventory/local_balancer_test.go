@@ -61,7 +61,7 @@ f:5:65: spec.loadBalancer.virtualRouterID: mode local has no VIP; remove it, or 
 		},
 		{
 			name: "a balancer host", with: localWith("", "") + "  - {name: lb-1, address: 192.0.2.21, role: load-balancer}\n",
-			want: `f:12:45: spec.hosts[3].role: a load-balancer host, but spec.loadBalancer.mode (line 5) is local; remove the host, or set mode: dedicated`,
+			want: `f:12:45: warning: spec.hosts[3].role: a load-balancer host, but spec.loadBalancer.mode (line 5) is local: it can serve only a former endpoint; remove the host; if it still holds a VIP, do that after migrate endpoint --finish`,
 		},
 		{
 			name: "host-gw across subnets", with: localWith("", "network: {cni: {backend: host-gw}}"),

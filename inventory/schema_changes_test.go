@@ -20,7 +20,7 @@ var changes = map[string]string{
 	"Metadata.name":      "No. Every host is marked with the name, and preflight refuses a host of another cluster.",
 
 	"Spec.kubernetes": "Yes, with upgrade: to a newer patch, or to the next minor.",
-	"Spec.endpoint":   changeNever,
+	"Spec.endpoint":   "Only with migrate endpoint. apply refuses another value.",
 	"Spec.ssh":        changeNextRun,
 	"Spec.preflight":  changeNextRun,
 	"Spec.pki":        "Only with certs rotate-ca. apply refuses CAs that are not the cluster's.",
@@ -38,8 +38,8 @@ var changes = map[string]string{
 	"Adoption.packages": "Yes. The next upgrade uses it.",
 	"Adoption.patches":  "Yes. They take effect when a master joins or is upgraded.",
 
-	"LoadBalancer.mode":            "Partly. apply switches between dedicated and masters if the endpoint and its port stay. It refuses a switch to external, and one to or from local.",
-	"LoadBalancer.vip":             "Treat it as fixed. ha-install has no procedure that moves a running cluster to another VIP.",
+	"LoadBalancer.mode":            "Yes, with migrate endpoint. apply switches only between dedicated and masters, if the endpoint and its port stay.",
+	"LoadBalancer.vip":             "Yes, with migrate endpoint.",
 	"LoadBalancer.interface":       changeApply,
 	"LoadBalancer.virtualRouterID": "Yes, with apply. The VIP is gone for about a second.",
 	"LoadBalancer.dnsName":         changeUpgrade,

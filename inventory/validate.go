@@ -179,9 +179,12 @@ func (v *validator) balancerCount(n int) {
 				continue
 			}
 			at, what := fmt.Sprintf("spec.hosts[%d].role", i), "a load-balancer host, but "+v.line(mode)+" is "+string(v.c.Spec.LoadBalancer.Mode)
-			if v.c.Spec.LoadBalancer.Mode != BalancerMasters {
+			switch v.c.Spec.LoadBalancer.Mode {
+			case BalancerExternal:
 				v.err(at, what, "remove the host, or set mode: dedicated")
-			} else {
+			case BalancerLocal:
+				v.warn(at, what+": it can serve only a former endpoint", "remove the host; if it still holds a VIP, do that after migrate endpoint --finish")
+			default:
 				v.warn(at, what+": it no longer balances, and apply removes the balancer from it", "remove the host after the next apply")
 			}
 		}

@@ -20,12 +20,13 @@ func balancesLocally(st status.Status) bool {
 func renderLocalBalancers(out io.Writer, st status.Status) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(w, "\nBACKEND\tUP IN LOCAL BALANCERS\tNOT ON") // Flush reports the error
-	for _, master := range st.Hosts {
+	nodes := slices.DeleteFunc(slices.Clone(st.Hosts), func(h status.HostStatus) bool { return h.Role == inventory.RoleLoadBalancer })
+	for _, master := range nodes {
 		if master.Role != inventory.RoleControlPlane {
 			continue
 		}
 		var not []string
-		for _, h := range st.Hosts {
+		for _, h := range nodes {
 			var s haproxy.Server
 			if h.Backend != nil {
 				s, _ = h.Backend.Server(master.Name)
@@ -34,7 +35,7 @@ func renderLocalBalancers(out io.Writer, st status.Status) error {
 				not = append(not, h.Name)
 			}
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%d of %d\t%s\n", master.Name, len(st.Hosts)-len(not), len(st.Hosts), format.OrDash(format.Some(not)))
+		_, _ = fmt.Fprintf(w, "%s\t%d of %d\t%s\n", master.Name, len(nodes)-len(not), len(nodes), format.OrDash(format.Some(not)))
 	}
 	return w.Flush()
 }

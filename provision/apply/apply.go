@@ -33,6 +33,9 @@ type Options struct {
 // WorkflowWith is Workflow with options.
 func WorkflowWith(o Options) session.Workflow {
 	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+		if err := s.RequireSettledEndpoint(); err != nil {
+			return session.Job{}, err
+		}
 		s.AllowDropouts()
 		k, err := node.Open(ctx, s)
 		if err == nil {
@@ -74,7 +77,7 @@ func withAddons(k *node.Kit, consent addons.Consent) Hooks {
 
 // Hooks are the steps that a workflow adds to an install.
 type Hooks struct {
-	AfterMarking, BeforeInit, BeforeJoin, BeforePods, Last []phase.Stage
+	AfterMarking, BeforeBalancers, BeforeInit, BeforeJoin, BeforePods, Last []phase.Stage
 	// Checks must pass before a running cluster is changed.
 	Checks []phase.Check
 	// WrapInit, if set, adapts the phase that runs kubeadm init.
@@ -87,6 +90,7 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		checkAndMark(k, hooks.Checks),
 		hooks.AfterMarking,
 		prepareHosts(k),
+		hooks.BeforeBalancers,
 		firstMaster(k, hooks),
 		hooks.BeforeJoin,
 		otherMasters(k),

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -112,7 +113,7 @@ func checkExistingCluster(k *node.Kit) phase.Phase {
 			if err != nil {
 				return err
 			}
-			wanted, err := kubeadm.ClusterConfiguration(k.Cluster, true)
+			wanted, err := kubeadm.ClusterConfiguration(withEndpointOf(k.Cluster, []byte(cm.Data[layout.KubeadmConfigKey])), true)
 			if err != nil {
 				return phase.Final(err)
 			}
@@ -132,6 +133,14 @@ func checkExistingCluster(k *node.Kit) phase.Phase {
 		}
 	}
 	return p
+}
+
+// withEndpointOf returns the inventory with its former endpoint, if a ClusterConfiguration still has that.
+func withEndpointOf(c *inventory.Cluster, running []byte) *inventory.Cluster {
+	if former := c.Former(); former != nil && repoint.EndpointIn(running) == former.Spec.Endpoint.Address() {
+		return former
+	}
+	return c
 }
 
 // mastersStillMembers rejects a master that was removed while powered off and came back

@@ -132,8 +132,11 @@ func balancerFiles(ctx context.Context, k *node.Kit, ih inventory.Host, guests [
 
 // Settings returns a balancer's connection and the values that its files are rendered from.
 func Settings(ctx context.Context, k *node.Kit, ih inventory.Host, guests []inventory.Host) (host.Host, templates.Balancer, error) {
-	b := templates.Balancer{Interface: k.Cluster.Spec.LoadBalancer.Interface, CAPEM: k.Secrets.CA.CAPEM(), Guests: guests}
+	b := templates.Balancer{Interface: k.Cluster.BalancingOn(ih).Spec.LoadBalancer.Interface, Guests: guests}
 	h, err := k.Host(ih.Name)
+	if err == nil {
+		b.CAPEM, err = (&clusterCA{k: k}).read(ctx)
+	}
 	if err == nil { // adverts go between the internal addresses, whichever link has the VIP
 		b.Link, err = system.InterfaceOf(ctx, h, ih.IP().String())
 	}

@@ -26,25 +26,35 @@ func Update(k *node.Kit, balancers []inventory.Host) phase.Stage {
 	if k.Cluster.BalancesLocally() {
 		return UpdateLocal(k)[0]
 	}
-	return k.InSequence(balancers, Configure)
+	stage := k.InSequence(balancers, Configure)
+	if former := updateFormer(k); former != nil {
+		return phase.Together(stage, former[0])
+	}
+	return stage
 }
 
 // UpdateLocal gives the local balancers the masters and the CA of k, all at once. It skips nodes
-// that have none yet. In other modes it returns no stage.
+// that have none yet. It also updates the balancers of a former endpoint. Without either, it returns
+// no stage.
 func UpdateLocal(k *node.Kit) []phase.Stage {
+	former := updateFormer(k)
 	if !k.Cluster.BalancesLocally() {
-		return nil
+		return former
 	}
 	ca := &clusterCA{k: k}
-	return []phase.Stage{phase.InParallel(k.Cluster.Nodes(), func(ih inventory.Host) phase.Phase {
-		return ifConfigured(k.Session, ih, configureLocal(k, ih, ca))
-	})}
+	return []phase.Stage{phase.Together(append(former, phase.InParallel(k.Cluster.Nodes(), func(ih inventory.Host) phase.Phase {
+		return ifConfigured(k.Session, ih, configureAny(k, ih, ca))
+	}))...)}
 }
 
 // localStage sets up the balancer of every node. A reload cuts no connection, so they need no order.
 func localStage(k *node.Kit) phase.Stage {
 	ca := &clusterCA{k: k}
-	return phase.InParallel(k.Cluster.Nodes(), func(ih inventory.Host) phase.Phase { return configureLocal(k, ih, ca) })
+	configure := func(ih inventory.Host) phase.Phase { return configureAny(k, ih, ca) }
+	if former := k.Cluster.Former(); former != nil && former.Spec.LoadBalancer.Mode == inventory.BalancerMasters { // they still share a VIP
+		return phase.Together(phase.InSequence(NewcomersLast(former.Balancers(), k.Facts), configure), phase.InParallel(k.Cluster.Workers(), configure))
+	}
+	return phase.InParallel(k.Cluster.Nodes(), configure)
 }
 
 func configureLocal(k *node.Kit, ih inventory.Host, ca *clusterCA) phase.Phase {
@@ -83,11 +93,11 @@ func ifConfigured(s *session.Session, ih inventory.Host, p phase.Phase) phase.Ph
 		switch ours, local := templates.HAProxyOf(s.Cluster, config); {
 		case !ours:
 			return true, nil
-		case !local:
+		case !local && s.Cluster.Former() == nil:
 			return false, &failure.ConflictError{
 				What: "the HAProxy of " + ih.Name + " does not listen at " + s.Endpoint(),
 				Why:  "the inventory has another endpoint or balancer mode than the cluster",
-				Run:  "set spec.endpoint and spec.loadBalancer back to the values that the cluster was created with",
+				Run:  "set spec.endpoint and spec.loadBalancer back; only ha-install migrate endpoint INVENTORY changes them",
 			}
 		}
 		return done(ctx)

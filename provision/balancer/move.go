@@ -16,7 +16,9 @@ import (
 // Stages sets up the balancers. If they replace other hosts, the VIP is handed over.
 // The old holder learns of the new hosts, they start as its VRRP peers, and only then
 // does it release the VIP, announcing that at once.
-func Stages(k *node.Kit) []phase.Stage {
+func Stages(k *node.Kit) []phase.Stage { return append(ownStages(k), updateFormer(k)...) }
+
+func ownStages(k *node.Kit) []phase.Stage {
 	if k.Cluster.BalancesLocally() {
 		return []phase.Stage{localStage(k)}
 	}

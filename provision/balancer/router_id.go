@@ -51,9 +51,13 @@ func suspendKeepalived(s *session.Session, ih, holder inventory.Host) phase.Phas
 			return system.RunAll(ctx, h, []string{"systemctl", "disable", "--now", "keepalived.service"})
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
+			what := "router ID"
+			if s.Cluster.Former() != nil {
+				what = "endpoint"
+			}
 			return []phase.Change{{
 				Kind: phase.ChangeRun, Name: "keepalived of " + ih.Name,
-				Text: "stops, until " + holder.Name + ", which holds the VIP, has the new router ID",
+				Text: "stops, until " + holder.Name + ", which holds the VIP, has the new " + what,
 			}}, nil
 		},
 	}
@@ -70,7 +74,7 @@ func vipNotMovedTo(s *session.Session, ih, holder inventory.Host) phase.Check {
 			if err != nil {
 				return err
 			}
-			if held[i], err = system.HoldsAddress(ctx, h, vip); err != nil {
+			if held[i], err = node.HoldsVIP(ctx, s.Cluster, h); err != nil {
 				return err
 			}
 		}

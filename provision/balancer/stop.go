@@ -55,7 +55,7 @@ func Reset(k *node.Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			if k.Cluster.BalancesLocally() {
+			if k.Cluster.BalancingOn(ih).HasLocalBalancer(ih) {
 				return stopLocal(ctx, h)
 			}
 			return stopUnits(ctx, h)

@@ -10,7 +10,6 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/system"
 )
 
 // SplitVIPMessage describes the problem when several hosts hold the VIP.
@@ -18,14 +17,14 @@ func SplitVIPMessage(holders []string) string {
 	return strings.Join(holders, " and ") + " hold the VIP at once, because their keepalived instances cannot reach each other: let IP protocol 112 (VRRP) pass between them"
 }
 
-// OneVIPHolder checks that exactly one host holds the VIP.
+// OneVIPHolder checks that exactly one host holds the VIP, or that of a former endpoint.
 func OneVIPHolder(k *node.Kit) phase.Check {
 	vip := k.Cluster.Spec.LoadBalancer.VIP
 	return phase.Check{Name: "one host to hold " + vip, Run: func(ctx context.Context) error {
 		hosts := k.Connected(append(k.Cluster.Balancers(), node.RetiringBalancers(k.Cluster, k.Facts)...))
 		held := make([]bool, len(hosts))
 		err := k.Each(ctx, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) (err error) {
-			held[slices.IndexFunc(hosts, func(o inventory.Host) bool { return o.Name == ih.Name })], err = system.HoldsAddress(ctx, h, vip)
+			held[slices.IndexFunc(hosts, func(o inventory.Host) bool { return o.Name == ih.Name })], err = node.HoldsVIP(ctx, k.Cluster, h)
 			return err
 		})
 		if err != nil {

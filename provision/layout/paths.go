@@ -30,10 +30,16 @@ const RestartOwedFile = StateDir + "/owed/restart"
 // RotationFile holds the new CAs on every master while they replace the old ones.
 const RotationFile = StateDir + "/owed/ca-rotation.json"
 
+// EndpointChangeFile holds the old and the new endpoint on every master while both work.
+const EndpointChangeFile = StateDir + "/owed/endpoint.json"
+
 // SettingsFile holds the kubeadm documents from which a master's static pods were last
 // written. A master created by kubeadm init has none until its first upgrade;
 // kubeadm-config describes its pods instead.
 const SettingsFile = kubehost.ConfigDir + "/settings.yaml"
+
+// StoredConfigFile holds the kubeadm documents from which a master last wrote kubeadm-config.
+const StoredConfigFile = kubehost.ConfigDir + "/stored/cluster.yaml"
 
 // ParkedManifestDir holds the static pod manifests while the pods must not run. It is next
 // to the kubelet's manifest directory, so moves are atomic.

@@ -187,7 +187,7 @@ func (r *removal) removeMember() phase.Phase {
 func (r *removal) clean() phase.Phase {
 	p := node.Reset(r.current, r.leaving)
 	p.Name = "clean"
-	if resetNode := p.Do; r.current.Cluster.BalancesLocally() {
+	if resetNode := p.Do; r.current.Cluster.RunsHAProxy(r.leaving) && !r.current.Cluster.Balances(r.leaving) { // else it has retired
 		p.Do = func(ctx context.Context) error {
 			if err := resetNode(ctx); err != nil {
 				return err

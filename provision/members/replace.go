@@ -51,6 +51,9 @@ func (r *replacement) surveyTarget(ctx context.Context) (err error) {
 	if len(r.With) == 0 { // nothing is installed, so mixed versions do not matter
 		return r.target.Survey(ctx)
 	}
+	if err := r.target.RequireSettledEndpoint(); err != nil {
+		return err
+	}
 	if r.target, err = node.Open(ctx, r.target.Session); err != nil {
 		return err
 	}

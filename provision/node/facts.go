@@ -22,6 +22,8 @@ type HostFacts struct {
 	// Balances is set if keepalived is configured, so the host holds the VIP or can take it.
 	Balances bool
 	RouterID int // the VRRP router ID in that configuration
+	// advertised is the VIP in that configuration's adverts.
+	advertised string
 	// foreignVRRP is set if ha-install did not write that configuration.
 	foreignVRRP bool
 	// HoldsVIP is read only when the set of balancers or the router ID changes.

@@ -31,6 +31,13 @@ func RequireImmutableSettings(running, wanted []byte) error {
 	if err != nil || len(differ) == 0 {
 		return err
 	}
+	if len(differ) == 1 && strings.HasPrefix(differ[0], "spec.endpoint: ") {
+		return &failure.ConflictError{
+			What: "the inventory has another endpoint than the cluster",
+			Why:  differ[0],
+			Run:  "ha-install migrate endpoint INVENTORY, which moves the cluster there; or set spec.endpoint back",
+		}
+	}
 	return &failure.ConflictError{
 		What: "the inventory changes what a running cluster cannot change",
 		Why:  strings.Join(differ, "\n     "),

@@ -44,7 +44,7 @@ func packagesOf(ctx context.Context, k *Kit, ih inventory.Host) (p hostPackages,
 	}
 	roles := k.Cluster.SoftwareRoles(ih)
 	p.Manager, p.needed, p.offered = hostpkg.For(p.platform.Family), p.platform.PackagesOf(k.Cluster, ih), software.Packages(p.platform.Name, roles...)
-	if k.Cluster.BalancesLocally() { // a bundle does not tell HAProxy's libraries from keepalived's
+	if k.Cluster.HasLocalBalancer(ih) { // a bundle does not tell HAProxy's libraries from keepalived's
 		own := append(packageNames(p.offered), distribution.HAProxy)
 		p.offered = software.Packages(p.platform.Name, append(roles, inventory.RoleLoadBalancer)...)
 		p.spare = without(packageNames(p.offered), own)

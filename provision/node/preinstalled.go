@@ -74,7 +74,7 @@ func MissingTools(ctx context.Context, h host.Reader, roles []inventory.Role, ve
 // missingToolsOf is MissingTools for all that a host of the cluster runs.
 func missingToolsOf(ctx context.Context, h host.Reader, c *inventory.Cluster, ih inventory.Host) (softwareGaps, error) {
 	var more []string
-	if c.BalancesLocally() {
+	if c.HasLocalBalancer(ih) {
 		more = []string{"haproxy"}
 	}
 	return missingTools(ctx, h, c.SoftwareRoles(ih), c.Spec.Kubernetes.Version, more...)

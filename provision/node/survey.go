@@ -18,7 +18,6 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
-	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -40,6 +39,9 @@ func (k *Kit) Survey(ctx context.Context) error { return k.survey(ctx, k.PlansAs
 func (k *Kit) SurveyForPreview(ctx context.Context) error { return k.survey(ctx, true) }
 
 func (k *Kit) survey(ctx context.Context, preview bool) (err error) {
+	if err := k.RequireCurrentEndpoint(); err != nil {
+		return err
+	}
 	ctx = phase.Reusing(ctx)
 	if k.Facts, err = gatherHostFacts(ctx, k.Session); err != nil {
 		return err
@@ -62,7 +64,7 @@ func gatherHostFacts(ctx context.Context, s *session.Session) (map[string]HostFa
 			f.Balances = false
 		}
 		if err == nil && f.Balances && !s.Cluster.Balances(ih) && s.Cluster.Spec.LoadBalancer.VIP != "" {
-			f.HoldsVIP, err = system.HoldsAddress(ctx, h, s.Cluster.Spec.LoadBalancer.VIP)
+			f.HoldsVIP, err = HoldsVIP(ctx, s.Cluster, h)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -71,7 +73,7 @@ func gatherHostFacts(ctx context.Context, s *session.Session) (map[string]HostFa
 	})
 	if all := KeepalivedHosts(s.Cluster, facts); err == nil && len(WithStaleRouterID(s.Cluster, facts, all)) > 0 {
 		err = s.Each(ctx, all, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-			held, err := system.HoldsAddress(ctx, h, s.Cluster.Spec.LoadBalancer.VIP)
+			held, err := HoldsVIP(ctx, s.Cluster, h)
 			mu.Lock()
 			defer mu.Unlock()
 			f := facts[ih.Name]
@@ -108,6 +110,7 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 			return f, err
 		}
 		f.RouterID, f.foreignVRRP = parseRouterID(config), !hostfiles.HasHeader(config)
+		f.advertised = templates.KeepalivedSettings(config).VIP
 	}
 	if _, ok := seen[layout.APIServerManifest]; ok {
 		pod, err := h.ReadFile(ctx, layout.APIServerManifest)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/system"
 )
 
 var routerIDLine = regexp.MustCompile(`(?m)^\s*virtual_router_id (\d+)$`)
@@ -47,11 +50,23 @@ func KeepalivedHosts(c *inventory.Cluster, facts map[string]HostFacts) []invento
 	return all
 }
 
-// WithStaleRouterID returns the hosts whose router ID differs from the inventory's.
+// WithStaleRouterID returns the hosts whose router ID differs from the inventory's, or that still
+// advertise the VIP of a former endpoint. keepalived rejects both kinds of adverts.
 func WithStaleRouterID(c *inventory.Cluster, facts map[string]HostFacts, hosts []inventory.Host) []inventory.Host {
+	lb := c.Spec.LoadBalancer
 	return slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool {
-		return facts[h.Name].RouterID == c.Spec.LoadBalancer.VirtualRouterID
+		f := facts[h.Name]
+		return lb.VIP == "" || f.RouterID == lb.VirtualRouterID && (c.Former() == nil || f.advertised == lb.VIP)
 	})
+}
+
+// HoldsVIP reports whether a host has the VIP, or that of a former endpoint.
+func HoldsVIP(ctx context.Context, c *inventory.Cluster, h host.Reader) (bool, error) {
+	held, err := system.HoldsAddress(ctx, h, c.Spec.LoadBalancer.VIP)
+	if former := c.Former(); err == nil && !held && former != nil && former.Spec.LoadBalancer.VIP != "" {
+		return system.HoldsAddress(ctx, h, former.Spec.LoadBalancer.VIP)
+	}
+	return held, err
 }
 
 // RetiringBalancers returns the hosts that run a balancer but no longer should, the VIP
@@ -60,7 +75,7 @@ func RetiringBalancers(c *inventory.Cluster, facts map[string]HostFacts) []inven
 	var left, holders []inventory.Host
 	for _, h := range c.Spec.Hosts {
 		switch f := facts[h.Name]; {
-		case !f.Balances || f.Marker.Cluster != c.Metadata.Name || c.Balances(h):
+		case !f.Balances || f.Marker.Cluster != c.Metadata.Name || c.BalancingOn(h).Balances(h):
 		case f.HoldsVIP:
 			holders = append(holders, h)
 		default:
@@ -82,11 +97,12 @@ func checkBalancerChange(c *inventory.Cluster, facts map[string]HostFacts, b Sta
 	switch {
 	case (c.Spec.LoadBalancer.Mode == inventory.BalancerExternal || c.BalancesLocally()) && len(left) > 0:
 		refusal.Why = fmt.Sprintf("%s run HAProxy and keepalived and would keep the endpoint's address", strings.Join(inventory.HostNames(left), ", "))
-		refusal.Run = "set spec.loadBalancer back to the value that the cluster was created with"
+		refusal.Run = "ha-install migrate endpoint INVENTORY, which moves the cluster to the new endpoint; or set spec.loadBalancer back"
 		return refusal
-	case b.Established && c.Spec.LoadBalancer.Mode == inventory.BalancerMasters && !held && len(left) == 0:
+	case b.Established && c.Spec.LoadBalancer.Mode == inventory.BalancerMasters && !held && len(left) == 0 && c.Former() == nil:
 		refusal.Why = "no host of the inventory has keepalived: the holder of " + c.Spec.LoadBalancer.VIP + " is elsewhere and would keep it"
-		refusal.Run = "leave the hosts with role load-balancer in the inventory until apply has removed their balancers"
+		refusal.Run = "leave the hosts with role load-balancer in the inventory until apply has removed their balancers. " +
+			"If the cluster has no VIP yet: ha-install migrate endpoint INVENTORY"
 		return refusal
 	}
 	return nil

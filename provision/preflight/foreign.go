@@ -94,7 +94,7 @@ func (s checkedHost) runsAnotherCluster() bool {
 
 // checkBalancerOf leaves the keepalived of a node with a local balancer alone.
 func checkBalancerOf(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h hostfiles.Reader) []verdict {
-	if !c.BalancesLocally() {
+	if c = c.BalancingOn(ih); !c.HasLocalBalancer(ih) {
 		return checkBalancer(ctx, c.Balances(ih), h)
 	}
 	ctx, cancel := timing.WithTimeout(ctx, factsTimeout, timing.SurveyTrips)

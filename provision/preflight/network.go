@@ -132,13 +132,14 @@ func decideEndpointName(s checkedHost) []verdict {
 	for _, a := range s.facts.Resolved {
 		got = append(got, a.String())
 	}
-	v := vip(s.cluster)
+	v, former := vip(s.cluster), s.cluster.Former()
 	fix := "add it to DNS, or to /etc/hosts of every host" + s.alsoInTemplate()
 	switch {
 	case len(got) == 0 && v.IsValid():
 		return fail(name+" does not resolve", v.String(), fix)
 	case len(got) == 0:
 		return fail(name+" does not resolve", "the balancer's address", fix)
+	case former != nil && former.Spec.Endpoint.Host == name: // its record can move only after the new balancer runs
 	case managed(s.cluster) && v.IsValid() && !slices.ContainsFunc(s.facts.Resolved, func(a netip.Addr) bool { return a.Unmap() == v }):
 		return fail(name+" resolves to "+strings.Join(got, ", "), v.String()+", the VIP", fix)
 	case s.facts.HostsRewritten && s.facts.NameInHosts:

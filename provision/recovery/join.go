@@ -34,6 +34,9 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 		if err := rc.requireBalancers(); err != nil {
 			return err
 		}
+		if err := rc.RequireSettledEndpoint(); err != nil {
+			return err
+		}
 		k, err := node.Open(ctx, rc.Session)
 		if err != nil {
 			return err

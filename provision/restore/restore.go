@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
@@ -68,6 +69,7 @@ func (r *InPlace) Stages() []phase.Stage {
 		phase.InParallel(masters, r.StartAPI),
 	}, r.kubeletAccessStages(), []phase.Stage{
 		phase.One(afterAPIStart(r.ClearLeaderLeases())),
+		phase.One(afterAPIStart(repoint.Restored(r.Session))),
 		phase.InParallel(masters, r.repairMaster),
 		phase.InParallel(masters, r.StartControllers),
 		phase.InParallel(r.Cluster.Workers(), r.RestartKubelet),

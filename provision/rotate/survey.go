@@ -67,6 +67,9 @@ func (r *rotation) survey(ctx context.Context) (err error) {
 }
 
 func (r *rotation) requireWholeCluster() error {
+	if err := r.RequireSettledEndpoint(); err != nil {
+		return err
+	}
 	if n := len(r.Cluster.ControlPlanes()); n < controlplane.MinMastersToHarden {
 		return &failure.ConflictError{
 			What: fmt.Sprintf("a rotation without an outage needs three masters or more, the cluster has %d", n),

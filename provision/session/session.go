@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -35,6 +36,8 @@ type Session struct {
 	// readOnly forbids all changes, even temporary ones.
 	readOnly  bool
 	platforms sync.Map // cache of Platform, by host name
+	// endpointChange is the masters' record, as a workflow found it.
+	endpointChange *state.EndpointChange
 
 	mu         sync.Mutex
 	proof      cachedVerdict           // the latest proof of quorum

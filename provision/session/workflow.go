@@ -46,7 +46,7 @@ type Job struct {
 // it changes anything.
 func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phase.Runner) error {
 	defer s.cleanUp()
-	job, err := w.Open(ctx, s)
+	job, err := w.open(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -91,6 +91,13 @@ func (w Workflow) Plan(ctx context.Context, s *Session, tell func(string)) (Plan
 	return w.planWith(ctx, s, phase.Planner{Tell: tell})
 }
 
+func (w Workflow) open(ctx context.Context, s *Session) (Job, error) {
+	if err := s.readEndpointChange(ctx); err != nil {
+		return Job{}, err
+	}
+	return w.Open(ctx, s)
+}
+
 func (w Workflow) checkApproved(ctx context.Context, s *Session, approved *Plan) error {
 	if approved == nil {
 		return nil
@@ -108,7 +115,7 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 	defer view.cleanUp()
 	view.lock = nil // a plan counts no changes and reuses no proof of quorum
 	view.SetReadOnly()
-	job, err := w.Open(ctx, view)
+	job, err := w.open(ctx, view)
 	if err != nil {
 		return Plan{}, err
 	}

@@ -36,7 +36,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	probes := newMasterProbes(s.Cluster)
 	for i, ih := range s.Cluster.Spec.Hosts {
 		st.Hosts[i] = HostStatus{Name: ih.Name, Role: ih.Role, Zone: ih.Zone, Balances: s.Cluster.Balances(ih), SSH: OK}
-		st.Hosts[i].LocalBalancer, st.Hosts[i].address = s.Cluster.BalancesLocally(), ih.IP().String()
+		st.Hosts[i].LocalBalancer, st.Hosts[i].address = s.Cluster.HasLocalBalancer(ih), ih.IP().String()
 		wg.Go(func() { (&hostChecks{session: s, ih: ih, st: &st.Hosts[i], logs: logs}).run(asked, probes) })
 		if ih.Role == inventory.RoleControlPlane {
 			apis.Go(func() {

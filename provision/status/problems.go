@@ -259,6 +259,21 @@ func (c *evaluation) pendingDecisions() {
 		c.warnings = append(c.warnings, "the CAs are being replaced; when all clients are ready, run ha-install certs rotate-ca --finish INVENTORY")
 	}
 	c.rotatingKeys()
+	c.endpointChange()
+}
+
+func (c *evaluation) endpointChange() {
+	var e *state.EndpointChange
+	for _, h := range c.st.Hosts {
+		e = e.Later(h.endpointChange)
+	}
+	switch {
+	case e == nil:
+	case e.Stage == state.EndpointMoved:
+		c.warnings = append(c.warnings, fmt.Sprintf("the endpoint has moved from %s to %s; when no client uses the old one, run %s", e.From, e.To, e.NextCommand()))
+	default:
+		c.warnings = append(c.warnings, fmt.Sprintf("the change of the endpoint from %s to %s has not finished; run %s", e.From, e.To, e.NextCommand()))
+	}
 }
 
 func (c *evaluation) endpoint(masters int) {

@@ -149,9 +149,10 @@ type HostStatus struct {
 	note    *state.RestoreNote // the host's restore note, if any
 	pending pendingDecisions
 
-	apiServerAge  time.Duration
-	componentsRun bool // each static pod has a process
-	rotating      rotatingKeys
+	apiServerAge   time.Duration
+	componentsRun  bool // each static pod has a process
+	rotating       rotatingKeys
+	endpointChange *state.EndpointChange
 
 	upgrading bool
 	outdated  []string          // sentences about processes that have not read their files

@@ -182,7 +182,7 @@ func (u *clusterUpgrade) staticPodDocuments(ctx context.Context, h host.Reader) 
 // master that wrote them: one file for kubeadm and the kubelets, and one per addon.
 const (
 	appliedConfigDir  = kubehost.ConfigDir + "/stored"
-	appliedConfigFile = appliedConfigDir + "/cluster.yaml"
+	appliedConfigFile = layout.StoredConfigFile
 )
 
 // writtenByUs reports whether a ConfigMap matches, according to made, documents that we gave

@@ -21,7 +21,7 @@ var layers = []string{
 
 	// Workflows.
 	"provision/ recovery adopt",
-	"restore members",
+	"restore members provision/endpoint/migrate",
 	"apply upgrade renew rotate maintain reset drill reboot",
 	"autobackup kubeconfig history debuginfo audit",
 
@@ -30,7 +30,7 @@ var layers = []string{
 	"controlplane podnetwork kubeletcert addons",
 	"balancer provision/internal/rehearse",
 	"node cordon",
-	"gate provision/internal/daemons provision/internal/safeguard",
+	"gate provision/internal/repoint provision/internal/daemons provision/internal/safeguard",
 	"endpoint inputs",
 	"session",
 	"state",

@@ -37,7 +37,9 @@ func ControlPlane(c *inventory.Cluster, running []byte) ([]string, error) {
 	is, will := both[0], both[1]
 	all := maps.Clone(is)
 	maps.Copy(all, will)
-	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(path string) bool { return reflect.DeepEqual(is[path], will[path]) })
+	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(path string) bool {
+		return reflect.DeepEqual(is[path], will[path]) || path == "controlPlaneEndpoint" // no upgrade changes that
+	})
 	paths = unset(paths, c.Spec.Kubeadm.ClusterConfiguration)
 	names, err := RemovedSANs(c, running)
 	for _, name := range names {

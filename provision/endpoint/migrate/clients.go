@@ -1,0 +1,187 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// oldClients has a line for each kind of client that may still use the old endpoint. It cannot see
+// a client that is not connected at the moment, unless that is a pod or a Node.
+func (m *move) oldClients(ctx context.Context) (lines []string, _ error) {
+	if m.change.From.Endpoint != m.change.To.Endpoint {
+		nodes, err := m.unlistedNodes(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if len(nodes) > 0 {
+			lines = append(lines, "Nodes that the inventory lacks, which "+beginCommand+" moves once it has them: "+nodes.String())
+		}
+		pods, err := m.oldPods(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if len(pods) > 0 {
+			lines = append(lines, "pods that were given the address: "+few(pods))
+		}
+	}
+	connected, err := m.connected(ctx)
+	if len(connected) > 0 {
+		lines = append(lines, "connected now: "+few(connected))
+	}
+	return lines, err
+}
+
+// few names the first ones.
+func few(names []string) string {
+	const most = 10
+	if len(names) > most {
+		names = append(names[:most:most], fmt.Sprint("and ", len(names)-most, " more"))
+	}
+	return strings.Join(names, ", ")
+}
+
+// podsPerPage keeps a list of a large cluster within the client's timeout.
+const podsPerPage = 500
+
+func (m *move) oldPods(ctx context.Context) (names []string, err error) {
+	for page := (metav1.ListOptions{Limit: podsPerPage}); ; {
+		var pods *corev1.PodList
+		if err := m.askAPI(ctx, "the list of pods", func(ctx context.Context, client *kube.Client) (err error) {
+			pods, err = client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, page)
+			return err
+		}); err != nil {
+			return nil, err
+		}
+		for i := range pods.Items {
+			if pod := &pods.Items[i]; mentions(pod, m.change.From.Endpoint.Address()) {
+				names = append(names, pod.Namespace+"/"+pod.Name)
+			}
+		}
+		if page.Continue = pods.Continue; page.Continue == "" {
+			return names, nil
+		}
+	}
+}
+
+// mentions reports whether a live pod has a "host:port" in its variables or its command.
+func mentions(pod *corev1.Pod, address string) bool {
+	if pod.DeletionTimestamp != nil || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
+		return false
+	}
+	var texts []string
+	for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+		texts = slices.Concat(texts, c.Command, c.Args)
+		for _, v := range c.Env {
+			texts = append(texts, v.Value)
+		}
+	}
+	return repoint.Given(&pod.Spec, address) || slices.ContainsFunc(texts, func(text string) bool {
+		return strings.Contains(text, address) && regexp.MustCompile(`(^|[^\w.-])`+regexp.QuoteMeta(address)+`(\D|$)`).MatchString(text)
+	})
+}
+
+// oldListeners returns the addresses at which a connection can only be that of an old client.
+func oldListeners(e *state.EndpointChange) (all []netip.AddrPort) {
+	from, to := e.From, e.To
+	ip, err := netip.ParseAddr(from.LoadBalancer.VIP)
+	if err != nil {
+		if ip, err = netip.ParseAddr(from.Endpoint.Host); err != nil {
+			return nil
+		}
+	}
+	_, named := netip.ParseAddr(to.Endpoint.Host)
+	stays := ip.String() == to.Endpoint.Host || ip.String() == to.LoadBalancer.VIP ||
+		named != nil && to.LoadBalancer.VIP == "" && from.LoadBalancer.VIP == "" // the name may be that of the same balancer
+	if from.Endpoint != to.Endpoint && (!stays || from.Endpoint.Port != to.Endpoint.Port) {
+		all = append(all, netip.AddrPortFrom(ip, uint16(from.Endpoint.Port)))
+	}
+	for _, f := range to.LoadBalancer.Frontends {
+		if losesVIP(e) {
+			all = append(all, netip.AddrPortFrom(ip, uint16(f.Port)))
+		}
+	}
+	return all
+}
+
+// ConnectionsCommand lists the TCP connections from and to an address. HAProxy's own list would lack
+// the clients that its process from before a reload still serves.
+func ConnectionsCommand(ip netip.Addr) []string {
+	at := netip.PrefixFrom(ip, ip.BitLen()).String()
+	return []string{"ss", "--no-header", "--tcp", "--numeric", "--processes", "state", "established", "src", at, "or", "dst", at}
+}
+
+// connected names the processes on the hosts, and the other machines, that have a connection to the old endpoint.
+func (m *move) connected(ctx context.Context) ([]string, error) {
+	listeners := oldListeners(m.change)
+	if len(listeners) == 0 {
+		return nil, nil
+	}
+	var mu sync.Mutex
+	seen := map[string]string{}
+	err := m.Each(ctx, m.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		out, err := h.Query(ctx, ConnectionsCommand(listeners[0].Addr())...)
+		mu.Lock()
+		defer mu.Unlock()
+		seen[ih.Name] = string(out)
+		return failure.OnHost(ih.Name, err)
+	})
+	return clientsIn(seen, listeners, m.Cluster.Spec.Hosts), err
+}
+
+var processName = regexp.MustCompile(`users:\(\("([^"]*)"`)
+
+// clientsIn reads the hosts' answers to ConnectionsCommand. A connection from a node that none of
+// its processes has is a pod's, because pods leave their node under its address.
+func clientsIn(answers map[string]string, listeners []netip.AddrPort, hosts []inventory.Host) []string {
+	found, owned := map[string]bool{}, map[netip.AddrPort]bool{}
+	var peers []netip.AddrPort
+	for name, answer := range answers {
+		for line := range strings.Lines(answer) {
+			fields := strings.Fields(line) // two queues, the own address, the peer's, and processes
+			if len(fields) < 4 {
+				continue
+			}
+			own, peer := parseAddress(fields[2]), parseAddress(fields[3])
+			if slices.Contains(listeners, own) {
+				peers = append(peers, peer)
+			} else if slices.Contains(listeners, peer) {
+				process := "a process"
+				if match := processName.FindStringSubmatch(line); match != nil {
+					process = match[1]
+				}
+				found[process+" on "+name], owned[own] = true, true
+			}
+		}
+	}
+	for _, peer := range peers {
+		switch i := slices.IndexFunc(hosts, func(ih inventory.Host) bool { return ih.IP() == peer.Addr() }); {
+		case owned[peer]:
+		case i >= 0:
+			found["a pod on "+hosts[i].Name] = true
+		default:
+			found[peer.Addr().String()] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(found))
+}
+
+func parseAddress(text string) netip.AddrPort {
+	a, _ := netip.ParseAddrPort(text) // an invalid one equals no listener
+	return netip.AddrPortFrom(a.Addr().Unmap(), a.Port())
+}

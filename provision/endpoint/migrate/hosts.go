@@ -1,0 +1,264 @@
+package migrate
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// dueFiles returns the files that a host must get. It returns none if the host has them.
+type dueFiles func(context.Context, host.Host) ([]host.File, error)
+
+// upload is a phase that replaces files which no process must be told of.
+func (m *move) upload(name string, ih inventory.Host, due dueFiles, explain func(host.File) phase.Change) phase.Phase {
+	read := func(ctx context.Context) (host.Host, []host.File, error) {
+		h, err := m.Host(ih.Name)
+		if err != nil {
+			return nil, nil, err
+		}
+		files, err := due(ctx, h)
+		return h, files, err
+	}
+	return phase.Phase{
+		Name: name, Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
+			_, files, err := read(ctx)
+			return len(files) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			h, files, err := read(ctx)
+			if err == nil {
+				_, err = host.UploadAll(ctx, h, files)
+			}
+			return err
+		},
+		Explain: func(ctx context.Context) (changes []phase.Change, _ error) {
+			_, files, err := read(ctx)
+			for _, f := range files {
+				changes = append(changes, explain(f))
+			}
+			return changes, err
+		},
+	}
+}
+
+// record stores the change on every master. All have it before anything depends on it.
+func (m *move) record(name string, stage state.EndpointStage) phase.Stage {
+	change := *m.change
+	change.Stage = stage
+	due := func(ctx context.Context, h host.Host) ([]host.File, error) {
+		wanted, err := json.Marshal(change)
+		if err != nil {
+			return nil, err
+		}
+		if has, err := readIfPresent(ctx, h, layout.EndpointChangeFile); err != nil || slices.Equal(has, wanted) {
+			return nil, err
+		}
+		return []host.File{{Path: layout.EndpointChangeFile, Mode: 0o600, Content: wanted}}, nil
+	}
+	return phase.InSequence(m.Cluster.ControlPlanes(), func(ih inventory.Host) phase.Phase {
+		return m.upload(name, ih, due, func(f host.File) phase.Change {
+			return phase.Change{Kind: phase.ChangeFile, Name: f.Path, Text: fmt.Sprintf("%s from %s to %s", stage, change.From, change.To)}
+		})
+	})
+}
+
+// tidy removes the record last: a run that finds none has nothing left to do.
+func (m *move) tidy(ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "tidy", Host: ih.Name,
+		Do: func(ctx context.Context) error {
+			h, err := m.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			return system.RunAll(ctx, h, []string{"rm", "-f", layout.EndpointChangeFile})
+		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: layout.EndpointChangeFile}),
+	}
+}
+
+const servingCertificate = kubehost.PKIDir + "/apiserver.crt"
+
+// certificates changes the names of each API server, which loads its certificate without a restart.
+func (m *move) certificates(add, drop []string) phase.Stage {
+	return phase.InSequence(m.Cluster.ControlPlanes(), func(ih inventory.Host) phase.Phase {
+		due := func(ctx context.Context, h host.Host) ([]host.File, error) {
+			return m.renamed(ctx, h, m.Secrets.CA, add, drop)
+		}
+		p := m.upload("names", ih, due, m.explainCertificate)
+		p.Gate, p.GateTimeout = []phase.Check{m.serves(ih)}, timing.RestartTimeout
+		return p
+	})
+}
+
+// renamed keeps a name that the inventory wants for another reason, such as its certSANs.
+func (m *move) renamed(ctx context.Context, h host.Reader, ca *pki.CASet, add, drop []string) ([]host.File, error) {
+	wanted, err := repoint.WantedNames(m.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	content, err := h.ReadFile(ctx, servingCertificate)
+	if err != nil {
+		return nil, err
+	}
+	content, err = ca.WithNames(content, add, slices.DeleteFunc(slices.Clone(drop), func(name string) bool { return slices.Contains(wanted, name) }))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", servingCertificate, err)
+	}
+	if content == nil {
+		return nil, nil
+	}
+	return []host.File{{Path: servingCertificate, Mode: 0o644, Content: content}}, nil
+}
+
+func (m *move) explainCertificate(f host.File) phase.Change {
+	text := "also for " + m.change.To.String()
+	if m.Finish {
+		text = "no longer for " + m.change.From.String()
+	}
+	return phase.Change{Kind: phase.ChangeCertificate, Name: f.Path, Text: text, Withheld: phase.WithheldSecret}
+}
+
+// serves checks that a master's API server presents the certificate on its disk.
+func (m *move) serves(ih inventory.Host) phase.Check {
+	return phase.Check{Name: "the API server of " + ih.Name + " to load its certificate", Run: func(ctx context.Context) error {
+		h, err := m.Host(ih.Name)
+		if err != nil {
+			return err
+		}
+		content, err := h.ReadFile(ctx, servingCertificate)
+		if err != nil {
+			return err
+		}
+		ca, err := endpoint.ClusterCA(ctx, m.Session)
+		if err != nil {
+			return err
+		}
+		served, err := endpoint.ServedFingerprint(ctx, h, apiServerOf(ih), ca)
+		if block, _ := pem.Decode(content); err == nil && (block == nil || served != fmt.Sprintf("%x", sha256.Sum256(block.Bytes))) {
+			return errors.New("it presents another one than " + servingCertificate)
+		}
+		return err
+	}}
+}
+
+func apiServerOf(ih inventory.Host) string { return net.JoinHostPort(ih.IP().String(), layout.APIPort) }
+
+// documents edits the kubeadm documents that a master keeps. An upgrade compares them with
+// kubeadm-config and the inventory, to find manual edits and due restarts.
+func (m *move) documents(ih inventory.Host) phase.Phase {
+	due := func(ctx context.Context, h host.Host) (files []host.File, _ error) {
+		for _, path := range []string{kubehost.InitConfig, layout.SettingsFile, layout.StoredConfigFile} {
+			content, err := readIfPresent(ctx, h, path)
+			if err == nil {
+				content, err = repoint.Documents(m.Cluster, content)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", path, err)
+			}
+			if content != nil {
+				files = append(files, host.File{Path: path, Mode: 0o600, Content: content})
+			}
+		}
+		return files, nil
+	}
+	return m.upload("documents", ih, due, m.explainFile)
+}
+
+func (m *move) explainFile(f host.File) phase.Change {
+	return phase.Change{Kind: phase.ChangeFile, Name: f.Path, Text: "for the endpoint " + m.Endpoint(), Withheld: phase.WithheldSecret}
+}
+
+// staleKubeconfigs returns a node's kubeconfigs with the endpoint, if they lead elsewhere. Those that
+// lead to a master's own API server stay.
+func (m *move) staleKubeconfigs(ctx context.Context, ih inventory.Host, h host.Reader) (files []host.File, _ error) {
+	paths := []string{kubehost.KubeletConf}
+	if ih.Role == inventory.RoleControlPlane {
+		paths = append(paths, kubehost.AdminConf, kubehost.SuperAdminConf)
+	}
+	for _, path := range paths {
+		content, err := readIfPresent(ctx, h, path)
+		if err == nil {
+			content, err = repoint.Kubeconfig(content, m.Endpoint(), func(server string) bool { return server != apiServerOf(ih) })
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		if content != nil {
+			files = append(files, host.File{Path: path, Mode: 0o600, Content: content})
+		}
+	}
+	return files, nil
+}
+
+// reach proves the new endpoint from a node. A name may still lead to the old VIP, so the new one
+// is also tried by its address.
+func (m *move) reach(ih inventory.Host) phase.Phase {
+	checks := []phase.Check{{Name: "all masters at " + m.Endpoint() + ", from " + ih.Name, Run: func(ctx context.Context) error {
+		return endpoint.CheckAllBackendsAnswer(ctx, m.Session, ih)
+	}}}
+	if ih.Role == inventory.RoleWorker && !m.Cluster.BalancesLocally() { // many clients disturb each other's round robin
+		checks[0] = gate.EndpointReachableFrom(m.Session, ih)
+	}
+	if vip := m.Cluster.Spec.LoadBalancer.VIP; vip != "" && !strings.EqualFold(vip, m.Cluster.Spec.Endpoint.Host) {
+		checks = append(checks, phase.Check{Name: "the VIP from " + ih.Name, Run: func(ctx context.Context) error {
+			h, err := m.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			ca, err := endpoint.ClusterCA(ctx, m.Session)
+			if err == nil {
+				_, err = endpoint.ServedFingerprint(ctx, h, net.JoinHostPort(vip, strconv.Itoa(m.Cluster.Spec.Endpoint.Port)), ca)
+			}
+			return err
+		}})
+	}
+	return phase.Phase{Name: "reach", Host: ih.Name, Gate: checks}
+}
+
+// moveNode gives a node its new kubeconfigs. A kubelet reads its own only when it starts.
+func (m *move) moveNode(ih inventory.Host) phase.Phase {
+	files, due := m.kubeconfigs[ih.Name]
+	how := controlplane.RestartNothing
+	var changes []phase.Change
+	for _, f := range files {
+		changes = append(changes, m.explainFile(f))
+	}
+	if len(files) == 0 || files[0].Path == kubehost.KubeletConf { // without files, an interrupted run owes the restart
+		how, changes = controlplane.RestartKubelet, append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: "pods keep running"})
+	}
+	return phase.Phase{
+		Name: "kubeconfigs", Host: ih.Name, Explain: phase.Explains(changes...),
+		Done: func(context.Context) (bool, error) { return !due, nil },
+		Do: func(ctx context.Context) error {
+			h, err := m.Host(ih.Name)
+			if err != nil {
+				return err
+			}
+			return controlplane.SwapFiles(ctx, h, ih, files, how)
+		},
+		Gate: []phase.Check{gate.KubeletHealthy(m.Session, ih), gate.NodeReady(m.Session, ih)}, GateTimeout: timing.RestartTimeout,
+	}
+}

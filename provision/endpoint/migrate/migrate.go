@@ -1,0 +1,116 @@
+// Package migrate moves a running cluster to the inventory's endpoint, in two runs. The first serves
+// the new endpoint beside the old one, and moves the cluster's own clients. The second ends the old one.
+//
+// Both runs are an apply with further steps. In between, the masters' record makes every workflow
+// render its files for both endpoints; see inventory.Cluster.WithFormer.
+package migrate
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/apply"
+	"github.com/ha-install/ha-install/provision/autobackup"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/rehearse"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates/kubeadm"
+)
+
+// Options configure a run.
+type Options struct {
+	Finish           bool // end the old endpoint
+	IgnoreOldClients bool // finish although clients may still use it
+}
+
+// move is one run of `ha-install migrate endpoint`.
+type move struct {
+	*node.Kit
+	Options
+	change *state.EndpointChange // nil if the cluster has the inventory's endpoint, and no other
+	begins bool                  // no earlier run has recorded a change
+	both   *inventory.Cluster    // the inventory with both endpoints
+	// kubeconfigs are the files to replace, by node. A node whose kubelet must restart has an entry.
+	kubeconfigs map[string][]host.File
+	restarts    []phase.Stage // of the masters; see followersOfTheName
+}
+
+// Workflow begins a change of the endpoint or, with Finish, ends it. Either resumes an interrupted run.
+func Workflow(o Options) session.Workflow {
+	return session.Workflow{Verb: "migrate endpoint", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+		k, err := node.Open(ctx, s)
+		if err != nil {
+			return session.Job{}, err
+		}
+		m := &move{Kit: k, Options: o}
+		return session.Job{Begin: m.survey, Stages: m.stages, Inputs: k.PlanInputs}, autobackup.CheckTimers(ctx, s)
+	}}
+}
+
+func (m *move) stages() []phase.Stage {
+	switch {
+	case m.change != nil && m.Finish:
+		return m.finish()
+	case m.change != nil:
+		return m.begin()
+	case !m.Finish && len(m.kubeconfigs) > 0: // nodes that were not listed during the change
+		return apply.Stages(m.Kit, apply.Hooks{BeforeJoin: m.moveNodes()})
+	}
+	return nil
+}
+
+func (m *move) begin() []phase.Stage {
+	names := slices.Concat(kubeadm.EndpointNames(m.both), kubeadm.EndpointNames(m.both.Former()))
+	return append([]phase.Stage{phase.One(rehearse.Phase(m.Session, m.work()))}, apply.Stages(m.Kit, apply.Hooks{
+		BeforeBalancers: []phase.Stage{
+			m.record("record", m.change.Stage),
+			m.certificates(names, nil),
+		},
+		BeforeJoin: slices.Concat(m.moveNodes(), []phase.Stage{
+			phase.One(repoint.ConfigMaps(m.Session, m.change.From.Endpoint.Address())),
+			phase.InParallel(m.Cluster.ControlPlanes(), m.documents),
+			phase.One(m.restartProxies()),
+		}),
+		Last: []phase.Stage{
+			phase.One(m.awaitDaemons()),
+			m.record("moved", state.EndpointMoved),
+			phase.One(m.advise(m.nextSteps)),
+		},
+	})...)
+}
+
+// finish runs on the inventory alone, so apply's steps take the old endpoint out of every file.
+func (m *move) finish() []phase.Stage {
+	return apply.Stages(m.Kit, apply.Hooks{
+		BeforeBalancers: slices.Concat([]phase.Stage{m.record("record", state.EndpointFinishing)}, m.restarts, []phase.Stage{
+			balancer.RetireFormer(m.Session, m.both),
+		}),
+		BeforeJoin: []phase.Stage{
+			m.certificates(nil, kubeadm.EndpointNames(m.both.Former())),
+			phase.One(repoint.ConfigMaps(m.Session, m.change.From.Endpoint.Address())),
+			phase.InParallel(m.Cluster.ControlPlanes(), m.documents),
+		},
+		Last: []phase.Stage{
+			phase.InSequence(m.Cluster.ControlPlanes(), m.tidy),
+			phase.One(m.advise(m.lastSteps)),
+		},
+	})
+}
+
+// workersAtOnce bounds how many kubelets restart together. Their pods keep running.
+const workersAtOnce = 10
+
+// moveNodes begins only when every node reaches every master through the new endpoint.
+func (m *move) moveNodes() []phase.Stage {
+	stages := []phase.Stage{phase.InParallel(m.Cluster.Nodes(), m.reach), phase.InSequence(m.Cluster.ControlPlanes(), m.moveNode)}
+	for batch := range slices.Chunk(m.Cluster.Workers(), workersAtOnce) {
+		stages = append(stages, phase.InParallel(batch, m.moveNode))
+	}
+	return stages
+}

@@ -1,0 +1,94 @@
+package migrate
+
+import (
+	"context"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/daemons"
+	"github.com/ha-install/ha-install/provision/internal/rehearse"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/netpolicy"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/flannel"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// askAPI repeats a question until an API server answers it.
+func (m *move) askAPI(ctx context.Context, what string, ask func(context.Context, *kube.Client) error) error {
+	ctx, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.StepTrips)
+	defer cancel()
+	return phase.Wait(ctx, phase.Check{Name: what, Run: func(ctx context.Context) error {
+		client, err := m.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		return ask(ctx, client)
+	}})
+}
+
+// work asks nothing of the nodes once a change has begun: going on, or back, may be what repairs them.
+func (m *move) work() rehearse.Work {
+	w := rehearse.Work{ConfigMaps: true, Daemons: []types.NamespacedName{
+		{Namespace: metav1.NamespaceSystem, Name: kube.KubeProxy},
+		{Namespace: flannel.Namespace, Name: flannel.DaemonSet},
+		{Namespace: metav1.NamespaceSystem, Name: netpolicy.Name},
+	}}
+	if m.begins {
+		w.Ready = inventory.HostNames(m.Cluster.Nodes())
+	}
+	return w
+}
+
+// restartProxies follows the change of their ConfigMap, which they read only when they start.
+func (m *move) restartProxies() phase.Phase {
+	restart := phase.Change{Kind: phase.ChangeRestart, Name: "DaemonSet kube-system/" + kube.KubeProxy, Text: "one node at a time; Services keep working"}
+	return phase.Phase{
+		Name: kube.KubeProxy, After: []string{"configmaps"}, Explain: phase.Explains(restart),
+		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
+			return phase.NotKnown, []phase.Change{restart}, nil
+		},
+		Done: func(ctx context.Context) (bool, error) {
+			client, err := m.AnyAPI(ctx)
+			if err != nil {
+				return false, err
+			}
+			stale, err := client.StaleProxies(ctx)
+			return !stale, err
+		},
+		Do: func(ctx context.Context) error {
+			client, err := m.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			return client.RestartDaemons(ctx, metav1.NamespaceSystem, kube.KubeProxy)
+		},
+		Gate: []phase.Check{daemons.RolledOut(m.Session, metav1.NamespaceSystem, kube.KubeProxy)}, GateTimeout: daemons.Timeout(m.Session),
+	}
+}
+
+// awaitDaemons waits for the DaemonSets to which apply's steps have given the endpoint.
+func (m *move) awaitDaemons() phase.Phase {
+	rolledOut := phase.Check{Name: "the DaemonSets to use " + m.Endpoint(), Run: func(ctx context.Context) error {
+		client, err := m.AnyAPI(ctx)
+		if err != nil {
+			return err
+		}
+		for _, namespace := range repoint.Namespaces {
+			sets, err := client.AppsV1().DaemonSets(namespace).List(ctx, metav1.ListOptions{})
+			for i := 0; err == nil && i < len(sets.Items); i++ {
+				if set := &sets.Items[i]; repoint.Given(&set.Spec.Template.Spec, m.Endpoint()) {
+					err = daemons.RolledOut(m.Session, namespace, set.Name).Run(ctx)
+				}
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}}
+	return phase.Phase{Name: "daemons", Gate: []phase.Check{rolledOut}, GateTimeout: daemons.Timeout(m.Session)}
+}

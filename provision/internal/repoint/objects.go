@@ -1,0 +1,242 @@
+package repoint
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/retry"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/flannel"
+)
+
+// configMap is one of kubeadm's. edit returns the new value of its key, or nil.
+type configMap struct {
+	namespace, name, key string
+	edit                 func([]byte) ([]byte, error)
+}
+
+// configMaps ends with kubeadm-config, which therefore says whether the others were changed.
+func configMaps(c *inventory.Cluster, from string) []configMap {
+	kubeconfig := func(content []byte) ([]byte, error) {
+		return Kubeconfig(content, c.Spec.Endpoint.Address(), func(server string) bool { return server == from })
+	}
+	return []configMap{
+		{metav1.NamespacePublic, "cluster-info", "kubeconfig", kubeconfig},
+		{metav1.NamespaceSystem, kube.KubeProxy, "kubeconfig.conf", kubeconfig},
+		{metav1.NamespaceSystem, layout.KubeadmConfigMap, layout.KubeadmConfigKey, func(content []byte) ([]byte, error) { return Documents(c, content) }},
+	}
+}
+
+func (m configMap) String() string { return "ConfigMap " + m.namespace + "/" + m.name }
+
+// edited returns nil if the ConfigMap needs no change. A cluster may do without kube-proxy.
+func (m configMap) edited(ctx context.Context, client *kube.Client) (*corev1.ConfigMap, error) {
+	cm, err := client.CoreV1().ConfigMaps(m.namespace).Get(ctx, m.name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	content, err := m.edit([]byte(cm.Data[m.key]))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", m, err)
+	}
+	if content == nil {
+		return nil, nil
+	}
+	cm.Data[m.key] = string(content)
+	return cm, nil
+}
+
+func update(ctx context.Context, client *kube.Client, all []configMap) error {
+	for _, m := range all {
+		err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
+			cm, err := m.edited(ctx, client)
+			if cm != nil {
+				_, err = client.CoreV1().ConfigMaps(m.namespace).Update(ctx, cm, metav1.UpdateOptions{})
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ConfigMaps gives kubeadm's ConfigMaps the session's endpoint in place of from, a "host:port".
+func ConfigMaps(s *session.Session, from string) phase.Phase {
+	explain := func(ctx context.Context) (changes []phase.Change, _ error) {
+		client, err := s.AnyAPI(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range configMaps(s.Cluster, from) {
+			cm, err := m.edited(ctx, client)
+			if err != nil {
+				return nil, err
+			}
+			if cm != nil {
+				changes = append(changes, phase.Change{Kind: phase.ChangeObject, Name: m.String(), Text: "for the endpoint " + s.Endpoint()})
+			}
+		}
+		return changes, nil
+	}
+	return phase.Phase{
+		Name: "configmaps", Explain: explain,
+		Done: func(ctx context.Context) (bool, error) {
+			changes, err := explain(ctx)
+			return len(changes) == 0, err
+		},
+		Do: func(ctx context.Context) error {
+			client, err := s.AnyAPI(ctx)
+			if err != nil {
+				return err
+			}
+			return update(ctx, client, configMaps(s.Cluster, from))
+		},
+	}
+}
+
+// Stored returns the endpoint in kubeadm-config.
+func Stored(ctx context.Context, client *kube.Client) (string, error) {
+	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
+	if err != nil {
+		return "", err
+	}
+	return EndpointIn([]byte(cm.Data[layout.KubeadmConfigKey])), nil
+}
+
+// Restored follows the restore of a backup that may be older than a change of the endpoint. It
+// edits the pod network in place, because a restore must work without the software that apply renders it from.
+func Restored(s *session.Session) phase.Phase {
+	return phase.Phase{
+		Name: "endpoint",
+		Done: func(ctx context.Context) (bool, error) {
+			_, from, err := endpointOfBackup(ctx, s)
+			return from == "", err
+		},
+		Do: func(ctx context.Context) error {
+			client, from, err := endpointOfBackup(ctx, s)
+			if err != nil || from == "" {
+				return err
+			}
+			phase.Tell(ctx, "the backup has the former endpoint "+from+". kubeadm's ConfigMaps, kube-proxy and the pod network get "+s.Endpoint()+"; check your own workloads for the old address")
+			all := configMaps(s.Cluster, from)
+			if err := update(ctx, client, all[:len(all)-1]); err != nil {
+				return err
+			}
+			if err := client.RestartDaemons(ctx, metav1.NamespaceSystem, kube.KubeProxy); err != nil && !apierrors.IsNotFound(err) {
+				return err
+			}
+			for _, namespace := range Namespaces {
+				if err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return workloads(ctx, client, namespace, from, s.Cluster.Spec.Endpoint) }); err != nil {
+					return err
+				}
+			}
+			return update(ctx, client, all)
+		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "kubeadm's ConfigMaps, kube-proxy and the pod network", Text: "for the endpoint " + s.Endpoint()}),
+	}
+}
+
+// endpointOfBackup returns "" unless the data has another endpoint than the inventory, and the
+// masters agree with the inventory. One that was only edited must not move anything.
+func endpointOfBackup(ctx context.Context, s *session.Session) (client *kube.Client, from string, err error) {
+	if client, err = s.AnyAPI(ctx); err == nil {
+		from, err = Stored(ctx, client)
+	}
+	if err != nil || from == s.Endpoint() || s.Cluster.IsAdopted() {
+		return client, "", err
+	}
+	h, err := s.Host(s.Cluster.ControlPlanes()[0].Name)
+	if err != nil {
+		return nil, "", err
+	}
+	admin, err := h.ReadFile(ctx, kubehost.AdminConf)
+	if err != nil {
+		return nil, "", err
+	}
+	if other, err := Kubeconfig(admin, s.Endpoint(), func(string) bool { return true }); other != nil || err != nil {
+		return client, "", err
+	}
+	return client, from, nil
+}
+
+// Namespaces are those of the workloads that ha-install gives the endpoint.
+var Namespaces = []string{metav1.NamespaceSystem, flannel.Namespace}
+
+func workloads(ctx context.Context, client *kube.Client, namespace, from string, to inventory.Endpoint) error {
+	sets, err := client.AppsV1().DaemonSets(namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return err
+	}
+	for i := range sets.Items {
+		if set := &sets.Items[i]; setEndpoint(&set.Spec.Template.Spec, from, to) {
+			if _, err := client.AppsV1().DaemonSets(namespace).Update(ctx, set, metav1.UpdateOptions{FieldManager: kube.FieldManager}); err != nil {
+				return err
+			}
+		}
+	}
+	deployments, err := client.AppsV1().Deployments(namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return err
+	}
+	for i := range deployments.Items {
+		if d := &deployments.Items[i]; setEndpoint(&d.Spec.Template.Spec, from, to) {
+			if _, err := client.AppsV1().Deployments(namespace).Update(ctx, d, metav1.UpdateOptions{FieldManager: kube.FieldManager}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// The variables that tell a client in a pod where the API is.
+const hostVariable, portVariable = "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"
+
+// variables returns the container's own values for them, or nil.
+func variables(c corev1.Container) (host, port *string) {
+	for i, v := range c.Env {
+		switch v.Name {
+		case hostVariable:
+			host = &c.Env[i].Value
+		case portVariable:
+			port = &c.Env[i].Value
+		}
+	}
+	return host, port
+}
+
+func given(c corev1.Container, endpoint string) bool {
+	host, port := variables(c)
+	return host != nil && port != nil && net.JoinHostPort(*host, *port) == endpoint
+}
+
+// Given reports whether a pod's variables lead it to an endpoint, past the Service kubernetes.
+func Given(pod *corev1.PodSpec, endpoint string) bool {
+	return slices.ContainsFunc(slices.Concat(pod.InitContainers, pod.Containers), func(c corev1.Container) bool { return given(c, endpoint) })
+}
+
+func setEndpoint(pod *corev1.PodSpec, from string, to inventory.Endpoint) (changed bool) {
+	for _, c := range slices.Concat(pod.InitContainers, pod.Containers) {
+		if given(c, from) {
+			host, port := variables(c)
+			*host, *port, changed = to.Host, strconv.Itoa(to.Port), true
+		}
+	}
+	return changed
+}

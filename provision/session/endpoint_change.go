@@ -1,0 +1,78 @@
+package session
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// readEndpointChange precedes every workflow. Whatever that renders from the inventory then keeps
+// the old endpoint working. A master that joined meanwhile has no record.
+func (s *Session) readEndpointChange(ctx context.Context) error {
+	var mu sync.Mutex
+	var latest *state.EndpointChange
+	err := s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		own, err := state.ReadEndpointChange(ctx, h)
+		mu.Lock()
+		defer mu.Unlock()
+		latest = latest.Later(own)
+		return failure.OnHost(ih.Name, err)
+	})
+	if err == nil && (latest != nil || s.endpointChange != nil) {
+		s.SetEndpointChange(latest)
+	}
+	return err
+}
+
+// EndpointChange returns the change of the endpoint that is under way, or nil. Only a workflow knows it.
+func (s *Session) EndpointChange() *state.EndpointChange { return s.endpointChange }
+
+// SetEndpointChange gives s.Cluster the other endpoint of a change, or only its own for nil.
+// Nothing else may use the session meanwhile.
+func (s *Session) SetEndpointChange(e *state.EndpointChange) {
+	var other *inventory.EndpointSettings
+	switch own := s.Cluster.EndpointSettings(); {
+	case e == nil:
+	case own.Same(e.To):
+		other = &e.From
+	case own.Same(e.From): // only repairs accept such an inventory
+		other = &e.To
+	}
+	s.endpointChange, s.Cluster = e, s.Cluster.WithFormer(other)
+}
+
+// RequireCurrentEndpoint refuses an inventory that lacks the endpoint to which the cluster is moving.
+func (s *Session) RequireCurrentEndpoint() error {
+	e, own := s.endpointChange, s.Cluster.EndpointSettings()
+	if e == nil || own.Same(e.To) {
+		return nil
+	}
+	refusal := &failure.ConflictError{
+		What: fmt.Sprintf("the endpoint is being changed from %s to %s, but the inventory has %s", e.From, e.To, own),
+		Why:  "this run would take the new endpoint away from its clients",
+		Run:  "write the new endpoint into the inventory, then " + e.NextCommand(),
+	}
+	if own.Same(e.From) && e.Stage != state.EndpointFinishing {
+		refusal.Run += ". To go back instead, run ha-install migrate endpoint INVENTORY with this inventory"
+	}
+	return refusal
+}
+
+// RequireSettledEndpoint refuses while a run that changes the endpoint is interrupted. Between its
+// two runs, it passes.
+func (s *Session) RequireSettledEndpoint() error {
+	e := s.endpointChange
+	if err := s.RequireCurrentEndpoint(); err != nil || e == nil || e.Stage == state.EndpointMoved {
+		return err
+	}
+	return &failure.ConflictError{
+		What: fmt.Sprintf("the change of the endpoint from %s to %s was interrupted", e.From, e.To),
+		Why:  "the hosts may differ in which endpoint they serve and use",
+		Run:  e.NextCommand() + ". If a host is lost, first remove it from the cluster and from the inventory",
+	}
+}
