@@ -168,6 +168,7 @@ func suites() map[string][]part {
 			{"reset", routedReset},
 			{"the router is removed", leaveRouted},
 		},
+		"endpoint": endpointSuite(),
 		"routed-tenants": {
 			{"IPv4", func(t *testing.T) { tenantsBehindTheRouter(t, false) }},
 			{"dual stack", func(t *testing.T) { tenantsBehindTheRouter(t, true) }},

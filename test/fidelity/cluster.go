@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/endpoint/migrate"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
@@ -361,6 +363,10 @@ func Reset() []Claim {
 // Balancer returns the claims about a balancer of an installed cluster.
 func Balancer() []Claim {
 	return []Claim{
+		{"an unused address has no connections", []string{"ss"}, func(ctx context.Context, s *Scene) string {
+			out, end := s.query(ctx, migrate.ConnectionsCommand(netip.MustParseAddr("192.0.2.1"))...)
+			return fmt.Sprintf("%q %s", out, end)
+		}, `"" done`},
 		{"HAProxy says whether it could work from a file", []string{"haproxy"}, func(ctx context.Context, s *Scene) string {
 			s.put(ctx, scratch+"/bad.cfg", 0o644, "nonsense\n")
 			check := func(file string) []string { return []string{"haproxy", "-c", "-f", file} }

@@ -53,6 +53,9 @@ func (w *World) inspect(act string) {
 	}
 	w.inspectCA(act)
 	w.inspectVIP(act)
+	if w.Endpoints != nil {
+		w.inspectEndpoints(act)
+	}
 }
 
 // unused reports whether etcd is one member that no API server has had yet.
@@ -85,7 +88,7 @@ func (w *World) inspectVIP(act string) {
 		}
 	}
 	had := w.audits.held
-	if w.audits.held = len(all) > 0; had && len(all) == 0 && !w.MayLoseQuorum {
+	if w.audits.held = len(all) > 0; had && len(all) == 0 && !w.MayLoseQuorum && w.Endpoints == nil {
 		w.accuse("%s: nobody holds the VIP any more", act)
 	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -257,8 +258,8 @@ func expiryOf(content []byte) time.Time {
 	return time.Time{}
 }
 
-// prolongs reports whether a certificate differs from its predecessor only by lasting longer.
-// Nothing is lost by that.
+// prolongs reports whether a certificate differs from its predecessor only by lasting longer, or
+// by its names. Nothing is lost by that.
 func prolongs(was, now []byte) bool {
 	before, _ := certutil.ParseCertsPEM(was)
 	after, _ := certutil.ParseCertsPEM(now)
@@ -269,7 +270,8 @@ func prolongs(was, now []byte) bool {
 	identity := func(c *x509.Certificate) string {
 		return fmt.Sprint(c.RawSubjectPublicKeyInfo, c.RawSubject, c.RawIssuer, c.DNSNames, c.IPAddresses, c.ExtKeyUsage)
 	}
-	return !a.IsCA && identity(a) == identity(b) && b.NotAfter.After(a.NotAfter)
+	renamed := bytes.Equal(a.RawSubjectPublicKeyInfo, b.RawSubjectPublicKeyInfo) && bytes.Equal(a.RawIssuer, b.RawIssuer) && b.NotAfter.Equal(a.NotAfter)
+	return !a.IsCA && (identity(a) == identity(b) && b.NotAfter.After(a.NotAfter) || renamed)
 }
 
 // Certificates answers status.CertificatesScript, whose arguments are "file=PATH" and

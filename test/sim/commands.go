@@ -299,6 +299,7 @@ func (h *Host) start(argv []string, unit string) error {
 		h.drained = map[string]bool{} // a new process
 	}
 	u.peers, u.router = peersIn(string(h.Files["/etc/keepalived/keepalived.conf"].Content))
+	u.addresses = h.addressesIn(unit)
 	if unit == "kubelet.service" {
 		h.startPods()
 		h.renewTokens()
@@ -393,9 +394,11 @@ func (h *Host) query(argv []string) ([]byte, error) {
 		}
 	case strings.HasPrefix(line, "ip -oneline address show to "):
 		b.WriteString(h.podLinks(argv[len(argv)-1]))
-		if ip := argv[len(argv)-1]; ip == h.address || ip == h.w.vip && h.HoldsVIP() {
+		if ip := argv[len(argv)-1]; ip == h.address || slices.Contains(h.vips(), ip) {
 			fmt.Fprintf(&b, "2: eth0    inet %s/24 brd 198.51.100.255 scope global eth0\n", ip)
 		}
+	case strings.HasPrefix(line, "ss --no-header --tcp --numeric --processes state established src "):
+		b.WriteString(h.Connections)
 	case argv[0] == "perl" && h.w.script[argv[2]] != nil:
 		return h.w.script[argv[2]](h, argv[3:])
 	case argv[0] == "perl" && len(argv) == 5:

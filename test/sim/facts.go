@@ -44,7 +44,9 @@ func (h *Host) hear(argv []string) ([]byte, error) {
 
 // announcesTo reports whether keepalived on h accepts this unit's adverts.
 func (u *Unit) announcesTo(h *Host) bool {
-	return slices.Contains(u.peers, h.address) && u.router == h.Units["keepalived.service"].router
+	other := h.Units["keepalived.service"]
+	sameVIP := h.w.Endpoints == nil || u.addresses[0] == other.addresses[0]
+	return slices.Contains(u.peers, h.address) && u.router == other.router && sameVIP
 }
 
 // peersIn returns the unicast peers and router ID of a keepalived configuration.
@@ -97,8 +99,8 @@ func (h *Host) facts(args []string) []byte {
 		say("disk=%s 40000000 30000000 1000000 900000 /", p)
 	}
 	say("addr=1: lo    inet 127.0.0.1/8 scope host lo\naddr=2: eth0    inet %s/24 scope global eth0", h.address)
-	if h.HoldsVIP() {
-		say("addr=2: eth0    inet %s/24 scope global secondary eth0", h.w.vip)
+	for _, vip := range h.vips() {
+		say("addr=2: eth0    inet %s/24 scope global secondary eth0", vip)
 	}
 	say("mac=eth0 02:00:00:00:00:%s", h.name)
 	if port := h.nodeBalancerPort(); port != "" {

@@ -100,6 +100,8 @@ type Host struct {
 	Behind bool
 	// DropsVRRP simulates a firewall that drops incoming VRRP.
 	DropsVRRP bool
+	// Connections is what ss lists.
+	Connections string
 	// Minimal is a host that gets perl only with keepalived.
 	Minimal bool
 	// Kernel is the release of a kernel that gets br_netfilter only with its kernel-modules-extra, or "".
@@ -156,12 +158,13 @@ type Host struct {
 
 // Unit is a systemd service.
 type Unit struct {
-	Active  bool
-	Enabled bool
-	Runs    string   // the configuration that it read when it was started or reloaded
-	Flags   string   // the kubelet's, as it read them when it was started
-	peers   []string // keepalived's, by that configuration
-	router  string   // its router ID
+	Active    bool
+	Enabled   bool
+	Runs      string   // the configuration that it read when it was started or reloaded
+	Flags     string   // the kubelet's, as it read them when it was started
+	peers     []string // keepalived's, by that configuration
+	router    string   // its router ID
+	addresses []string // keepalived's VIPs, or what HAProxy binds
 }
 
 func newHost(w *World, ih inventory.Host) *Host {
@@ -384,6 +387,12 @@ func (h *Host) route(ip, port string) (*Host, *bufconn.Listener, error) {
 	if ip == h.w.vip && h.w.Outside != nil {
 		return h.w.Outside.lead(h)
 	}
+	if h.w.Endpoints != nil && h.balancerAt(ip, port) != nil {
+		if up := h.w.up(); len(up) > 0 {
+			h.turn++
+			return up[h.turn%len(up)], up[h.turn%len(up)].service("6443"), nil
+		}
+	}
 	if ip == "127.0.0.1" && port == h.w.port && h.balancesAt(port) {
 		if at := h.nextLocalBackend(); at != nil {
 			return at, at.service("6443"), nil
@@ -399,7 +408,7 @@ func (h *Host) route(ip, port string) (*Host, *bufconn.Listener, error) {
 		}), nil
 	}
 	for _, other := range h.w.hosts {
-		if ip == h.w.vip && other.HoldsVIP() {
+		if ip == h.w.vip && other.HoldsVIP() && h.w.Endpoints == nil {
 			if at := h.w.nextBackend(h); at != nil {
 				return at, at.service("6443"), nil
 			}

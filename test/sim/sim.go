@@ -37,6 +37,9 @@ type World struct {
 	MayLoseQuorum bool
 	// MayRotateCA allows replacing the CA set.
 	MayRotateCA bool
+	// Endpoints is not nil while the endpoint may change. Connections then follow the running balancers'
+	// configurations. The listed endpoints, and those of the kubelets, must be served at all times.
+	Endpoints []string
 	// UnpausedTransfers counts the leadership transfers during which an unpaused API server could have
 	// lost a write.
 	UnpausedTransfers int

@@ -1,0 +1,98 @@
+package sim
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	vipLine    = regexp.MustCompile(`(?m)^ +([\d.]+)/32 dev `)
+	bindLine   = regexp.MustCompile(`(?m)^ +bind (\S+)`)
+	serverLine = regexp.MustCompile(`(?m)^ +server: https://(\S+)$`)
+)
+
+// addressesIn returns the VIPs of a running keepalived, the advertised one first, or what an HAProxy binds.
+func (h *Host) addressesIn(unit string) (all []string) {
+	pattern, file := vipLine, "/etc/keepalived/keepalived.conf"
+	if unit == haproxyUnit {
+		pattern, file = bindLine, haproxyConfig
+	} else if unit != "keepalived.service" {
+		return nil
+	}
+	for _, match := range pattern.FindAllSubmatch(h.Files[file].Content, -1) {
+		all = append(all, string(match[1]))
+	}
+	return all
+}
+
+// vips returns the virtual addresses that the host has now.
+func (h *Host) vips() []string {
+	switch {
+	case !h.HoldsVIP():
+		return nil
+	case h.w.Endpoints == nil:
+		return []string{h.w.vip}
+	}
+	return h.Units["keepalived.service"].addresses
+}
+
+func (h *Host) binds(address string) bool {
+	return h.active(haproxyUnit) && slices.Contains(h.Units[haproxyUnit].addresses, address)
+}
+
+// balancerAt returns the host whose HAProxy takes a connection from h, or nil. It knows only the
+// running daemons, and not the inventory.
+func (h *Host) balancerAt(ip, port string) *Host {
+	for _, other := range h.w.sorted() {
+		here := ip == "127.0.0.1" && other == h
+		if (here || slices.Contains(other.vips(), ip)) && other.binds(":"+port) || here && h.binds(ip+":"+port) {
+			return other
+		}
+	}
+	return nil
+}
+
+// inspectEndpoints requires that each kubelet's server and each of w.Endpoints is served, under a
+// name that all API servers have.
+func (w *World) inspectEndpoints(act string) {
+	for _, h := range w.sorted() {
+		server := serverLine.FindSubmatch(h.Files["/etc/kubernetes/kubelet.conf"].Content)
+		if server == nil {
+			continue
+		}
+		for _, address := range append([]string{string(server[1])}, w.Endpoints...) {
+			ip, port, _ := net.SplitHostPort(address) // an invalid one is not served
+			direct := port == "6443" && slices.ContainsFunc(w.up(), func(m *Host) bool { return slices.Contains(m.vips(), ip) })
+			if h.balancerAt(ip, port) == nil && !direct {
+				w.accuse("%s: nothing serves %s for %s", act, address, h.name)
+			}
+			if lacking := w.Unnamed(ip); len(lacking) > 0 {
+				w.accuse("%s: the certificates of %s lack %s", act, strings.Join(lacking, ", "), ip)
+			}
+		}
+	}
+}
+
+// Unnamed returns the masters whose API server's certificate is not for a name.
+func (w *World) Unnamed(name string) (masters []string) {
+	for _, h := range w.sorted() {
+		if block, _ := pem.Decode(h.Files[pkiDir+"/apiserver.crt"].Content); block != nil {
+			if c, err := x509.ParseCertificate(block.Bytes); err != nil || c.VerifyHostname(name) != nil {
+				masters = append(masters, h.name)
+			}
+		}
+	}
+	return masters
+}
+
+// Serves reports whether an HAProxy takes the host's connections to a "host:port".
+func (h *Host) Serves(address string) bool {
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	ip, port, _ := net.SplitHostPort(address) // an invalid one is not served
+	return h.balancerAt(ip, port) != nil
+}
