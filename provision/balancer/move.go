@@ -90,7 +90,9 @@ func addVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
 // retireReplacedBalancer stops the balancer on a host that others have replaced.
 func retireReplacedBalancer(k *node.Kit, ih inventory.Host) phase.Phase {
 	needs, checks := []phase.Check{OneVIPHolder(k)}, []phase.Check{OneVIPHolder(k)}
-	if k.Established {
+	// While the endpoint changes, the VIP may be with another retiring host, whose HAProxy has only the old port.
+	retiring := node.RetiringBalancers(k.Cluster, k.Facts)
+	if k.Established && (k.Cluster.Former() == nil || ih.Name == retiring[len(retiring)-1].Name) {
 		for _, master := range k.Cluster.ControlPlanes() {
 			if k.Facts[master.Name].Marker.Established {
 				checks = append(checks, gate.EndpointReachableFrom(k.Session, master))
