@@ -35,7 +35,7 @@ func (v *validator) adoption() {
 	if spec.LoadBalancer.Mode != BalancerExternal {
 		v.err("spec.loadBalancer.mode", "an adopted cluster keeps its own balancer", "remove it, or write external")
 	}
-	if spec.Network.CNI.Plugin == CNIFlannel {
+	if plugin := spec.Network.CNI.Plugin; plugin == CNIFlannel || plugin == CNICilium {
 		v.err("spec.network.cni.plugin", "an adopted cluster keeps its own pod network", "remove it, or write none or manifests")
 	}
 	if len(spec.Authentication.JWT) > 0 {

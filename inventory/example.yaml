@@ -98,7 +98,7 @@ spec:
     serviceCIDR: 10.96.0.0/12
     # dnsDomain: cluster.local
     cni:
-      plugin: flannel # manifests: your own, applied in order; none: you add one later
+      plugin: flannel # or cilium; manifests: your own, applied in order; none: you add one later
       # backend: vxlan   # flannel only; host-gw: plain routes, hosts on one layer 2 network
       # port: 8472       # vxlan's UDP port; choose another on VMware's NSX
       # networkPolicy: enforce # or ignore; new clusters enforce, running ones stay as they are

@@ -13,9 +13,9 @@ const (
 // DefaultOverlayPort is the kernel's port for vxlan, which flannel uses too.
 const DefaultOverlayPort = 8472
 
-// OverlayPort returns the UDP port on which flannel tunnels, or 0 if it does not.
+// OverlayPort returns the UDP port on which flannel or Cilium tunnels, or 0 if it does not.
 func (c CNI) OverlayPort() int {
-	if cmp.Or(c.Plugin, CNIFlannel) != CNIFlannel || c.Backend == CNIBackendHostGW {
+	if !c.Managed() || c.Backend == CNIBackendHostGW {
 		return 0
 	}
 	return cmp.Or(c.Port, DefaultOverlayPort)

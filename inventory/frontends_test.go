@@ -20,7 +20,7 @@ func TestFrontendsFirewallAndEgress(t *testing.T) {
 		"firewall: Manage":                    "",
 		"firewall: managed":                   "did you mean manage?",
 		"cni: {port: 8473}":                   "",
-		"cni: {port: 8473, backend: host-gw}": "only flannel's vxlan has a port",
+		"cni: {port: 8473, backend: host-gw}": "only Cilium and flannel's vxlan have a port",
 		`proxy: {http: "proxy.example.com:3128", noProxy: [".example.com, 10.0.0.0/8"]}`: "",
 		`proxy: {https: "http://ops:hunter2@proxy"}`:                                     "name it in credentialsFile",
 		"proxy: {noProxy: [a]}": "spec.proxy.http: missing",

@@ -28,7 +28,8 @@ func TestHintsStayWithTheSameObject(t *testing.T) {
 		"ssh: {username: a}":                                      "did you mean user?",
 		"registries: [{name: a.example, caFile: c, endpoint: b}]": "did you mean mirror?",
 		"proxy: {http: a.example, port: 3128}":                    "port: unknown field; known here: http",
-		"network: {cni: {version: v1}}":                           "version: unknown field; known here: plugin",
+		"network: {cni: {version: v1}}":                           "it belongs at spec.network.cni.cilium.version",
+		"network: {ipv6: {version: v1}}":                          "version: unknown field; known here: podCIDR",
 		"network: {cni: {podCIDR: 10.0.0.0/16}}":                  "it belongs at spec.network.podCIDR",
 		"ssh: {bastion: {address: a.example, sudo: true}}":        "it belongs at spec.ssh.sudo",
 	} {

@@ -66,6 +66,7 @@ var rules = map[string]object{
 	"IPv6Networks.serviceCIDR":     {"pattern": patternCIDR},
 	"Network.dnsDomain":            {"default": DefaultDNSDomain},
 	"CNI.plugin":                   {"default": CNIFlannel},
+	"Cilium.version":               {"pattern": "^v?" + ciliumPatch.String()[1:]},
 	"CNI.backend":                  {"default": CNIBackendVXLAN},
 	"LoadBalancer.dnsName":         nonEmpty,
 	"Spec": {

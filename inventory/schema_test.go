@@ -123,7 +123,7 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 	for _, of := range []reflect.Type{
 		reflect.TypeFor[Cluster](), reflect.TypeFor[Metadata](), reflect.TypeFor[Spec](), reflect.TypeFor[Kubernetes](),
 		reflect.TypeFor[Endpoint](), reflect.TypeFor[LoadBalancer](), reflect.TypeFor[SSH](), reflect.TypeFor[Bastion](),
-		reflect.TypeFor[Host](), reflect.TypeFor[Group](), reflect.TypeFor[Taint](), reflect.TypeFor[Network](), reflect.TypeFor[IPv6Networks](), reflect.TypeFor[CNI](),
+		reflect.TypeFor[Host](), reflect.TypeFor[Group](), reflect.TypeFor[Taint](), reflect.TypeFor[Network](), reflect.TypeFor[IPv6Networks](), reflect.TypeFor[CNI](), reflect.TypeFor[Cilium](),
 		reflect.TypeFor[Software](), reflect.TypeFor[Mirror](), reflect.TypeFor[SoftwareVersions](), reflect.TypeFor[PKI](), reflect.TypeFor[Certificates](), reflect.TypeFor[Preflight](), reflect.TypeFor[Backup](), reflect.TypeFor[BackupCopy](), reflect.TypeFor[Kubeadm](),
 		reflect.TypeFor[Authentication](), reflect.TypeFor[JWTAuthenticator](), reflect.TypeFor[Issuer](), reflect.TypeFor[ClaimValidationRule](),
 		reflect.TypeFor[Adoption](), reflect.TypeFor[Arg](), reflect.TypeFor[Frontend](), reflect.TypeFor[Proxy](), reflect.TypeFor[Registry](),

@@ -13,7 +13,7 @@ import (
 // Signed lists the values of spec.software.skipSignatures.
 var Signed = []string{"all", "kubeadm", "kubelet", "kubectl", "containerd", "runc", "packages",
 	"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "etcd", "coredns", "pause", "busybox",
-	"images", "flannel", "kube-router"}
+	"images", "flannel", "kube-router", "cilium"}
 
 const softwarePath = "spec.software"
 

@@ -15,7 +15,7 @@ var spellings = map[string]func(string) string{
 	"spec.loadBalancer.mode":            usertext.AnyCase(BalancerDedicated, BalancerMasters, BalancerExternal),
 	"spec.hosts[].role":                 usertext.AnyCase(RoleControlPlane, RoleLoadBalancer, RoleWorker, roleMaster),
 	"spec.hosts[].taints[].effect":      usertext.AnyCase("NoSchedule", "PreferNoSchedule", "NoExecute"),
-	"spec.network.cni.plugin":           usertext.AnyCase(CNIFlannel, CNIManifests, CNINone),
+	"spec.network.cni.plugin":           usertext.AnyCase(CNIFlannel, CNICilium, CNIManifests, CNINone),
 	"spec.network.cni.backend":          usertext.AnyCase(CNIBackendVXLAN, CNIBackendHostGW),
 	"spec.network.cni.networkPolicy":    canonicalNetworkPolicy,
 	"spec.failover":                     usertext.AnyCase(FailoverStandard, FailoverFast),

@@ -271,6 +271,7 @@ type CNIPlugin string
 
 const (
 	CNIFlannel   CNIPlugin = "flannel"   // ha-install installs flannel
+	CNICilium    CNIPlugin = "cilium"    // ha-install installs Cilium, as a Helm release
 	CNIManifests CNIPlugin = "manifests" // ha-install applies your manifests, in order
 	CNINone      CNIPlugin = "none"      // you or an addon; nodes stay NotReady until then
 )
@@ -289,15 +290,17 @@ type CNI struct {
 	Plugin CNIPlugin `json:"plugin,omitempty"`
 	// How flannel carries packets between hosts. Default: vxlan.
 	Backend CNIBackend `json:"backend,omitempty"`
-	// The UDP port of flannel's vxlan. Choose another on VMware NSX, which drops packets to 8472. Default:
-	// 8472.
+	// The UDP port of the tunnel of flannel or Cilium. Choose another on VMware NSX, which drops packets to
+	// 8472. Default: 8472.
 	Port int `json:"port,omitempty"`
 	// The files that the plugin manifests applies, in order. Each path is relative to the inventory.
 	// Default: none.
 	Manifests []string `json:"manifests,omitempty"`
-	// Whether NetworkPolicies have an effect. It applies only to flannel. Default: enforce on a new
-	// cluster whose software has the firewall's image; a running cluster stays as it is.
+	// Whether NetworkPolicies have an effect. It applies only to flannel and Cilium. Default: enforce with
+	// Cilium, and on a new cluster whose software has the firewall's image; a running flannel stays as it is.
 	NetworkPolicy NetworkPolicy `json:"networkPolicy,omitempty"`
+	// The settings of the plugin cilium.
+	Cilium Cilium `json:"cilium,omitzero"`
 }
 
 // SoftwareSource says where binaries and images come from.

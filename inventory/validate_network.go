@@ -282,7 +282,7 @@ func (v *validator) families() {
 }
 
 func (v *validator) cni(path string, cni CNI) {
-	oneOf(v, path+".plugin", cni.Plugin, CNIFlannel, CNIManifests, CNINone)
+	oneOf(v, path+".plugin", cni.Plugin, CNIFlannel, CNICilium, CNIManifests, CNINone)
 	if v.HasError(path + ".plugin") {
 		return
 	}
@@ -293,14 +293,15 @@ func (v *validator) cni(path string, cni CNI) {
 		v.err(path+".backend", "only flannel has a backend, and plugin is "+string(cni.Plugin), "set plugin: flannel, or remove it")
 	}
 	if v.port(path+".port", cni.Port); v.Given(path+".port") && cni.OverlayPort() == 0 {
-		v.err(path+".port", "only flannel's vxlan has a port", "remove it")
+		v.err(path+".port", "only Cilium and flannel's vxlan have a port", "remove it")
 	}
 	if v.Given(path + ".networkPolicy") {
 		oneOf(v, path+".networkPolicy", cni.NetworkPolicy, NetworkPolicyEnforce, NetworkPolicyIgnore)
 	}
-	if cni.NetworkPolicy == NetworkPolicyEnforce && cni.Plugin != CNIFlannel {
-		v.err(path+".networkPolicy", "ha-install enforces policies only with flannel, and plugin is "+string(cni.Plugin), "remove it, and let your pod network enforce them")
+	if cni.NetworkPolicy == NetworkPolicyEnforce && !cni.Managed() {
+		v.err(path+".networkPolicy", "ha-install enforces policies only with flannel and Cilium, and plugin is "+string(cni.Plugin), "remove it, and let your pod network enforce them")
 	}
+	v.cilium(cni)
 	v.noEmptyItems(path+".manifests", cni.Manifests)
 	if cni.Plugin == CNIManifests && len(cni.Manifests) == 0 {
 		v.err(path+".manifests", "missing, and plugin is manifests", "list the files to apply, in order")

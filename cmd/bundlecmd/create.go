@@ -29,7 +29,7 @@ writes one file for a site without internet access. Name that file in
 spec.software.bundle. An interrupted download resumes.
 
 With --inventory, the bundle also holds the manifests, charts and images of its addons.
-The inventory then gives the release and spec.software; flags go before it.
+The inventory then gives the release, the pod network and spec.software; flags go before it.
 
 ` + environmentHelp
 
@@ -153,16 +153,7 @@ func (f *bundleCreateFlags) create(c *cobra.Command, _ []string) error {
 	if err := errors.Join(inventory.CheckVersion(request.Kubernetes), checkBundleFile(file)); err != nil {
 		return &exitcode.UsageError{Err: err}
 	}
-	if site != nil {
-		var warnings []string
-		if request.Addons, warnings, err = inputs.AddonsToBundle(c.Context(), site, request.Kubernetes); err != nil {
-			return err
-		}
-		for _, warning := range warnings {
-			c.PrintErrln("warning:", warning)
-		}
-	}
-	b, err := fetcher.Fetch(c.Context(), request)
+	b, err := fetchFor(c, fetcher, request, site)
 	if err != nil {
 		return err
 	}
@@ -180,6 +171,36 @@ func (f *bundleCreateFlags) create(c *cobra.Command, _ []string) error {
 	}
 	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: Kubernetes %s for linux/%s%s, %s\n", file, m.KubernetesVersion, m.Arch, packagesFor(m), units.Bytes(info.Size()))
 	return err
+}
+
+// fetchFor adds what the inventory needs to the request. site is nil without an inventory.
+func fetchFor(c *cobra.Command, fetcher *upstream.Fetcher, request upstream.Request, site *session.Session) (b *bundle.Bundle, err error) {
+	if site == nil {
+		return fetcher.Fetch(c.Context(), request)
+	}
+	var warnings []string
+	if request.Addons, warnings, err = inputs.AddonsToBundle(c.Context(), site, request.Kubernetes); err != nil {
+		return nil, err
+	}
+	for _, warning := range warnings {
+		c.PrintErrln("warning:", warning)
+	}
+	if cni := site.Cluster.Spec.Network.CNI; cni.Managed() {
+		request = request.ForNetwork(cni)
+	}
+	if b, err = fetcher.Fetch(c.Context(), request); err != nil {
+		return nil, err
+	}
+	chart, err := inputs.NetworkChart(c.Context(), site, b, nil)
+	if chart == nil {
+		return b, err
+	}
+	images, _, err := chart.NeededImages(c.Context()) // the inventory's values may turn more on
+	if err != nil {
+		return nil, err
+	}
+	request.Addons.Images = append(request.Addons.Images, images...)
+	return fetcher.Fetch(c.Context(), request)
 }
 
 // request checks the flags and reports all that are wrong.

@@ -75,17 +75,17 @@ func (v *softwareVerb) command(name, short, long string, run func(*cobra.Command
 
 // open returns one request for the chosen release, or else one for each tested release.
 func (v *softwareVerb) open(c *cobra.Command, args []string) (*upstream.Fetcher, []upstream.Request, error) {
-	flannel := true
+	cni := inventory.CNI{Plugin: inventory.CNIFlannel}
 	for _, file := range args {
 		cluster, base, err := cli.Load(c, file)
 		if err != nil {
 			return nil, nil, err
 		}
 		v.useInventory(c, &session.Session{Cluster: cluster, BaseDir: base})
-		flannel = cluster.Spec.Network.CNI.Plugin == inventory.CNIFlannel
+		cni = cluster.Spec.Network.CNI
 	}
 	request, wrong := v.request()
-	request.Flannel, request.NetworkPolicy = flannel, flannel && request.NetworkPolicy
+	request = request.ForNetwork(cni)
 	releases := inventory.TestedVersions
 	choice, wrongChoice := upstream.ParseChoice(cmp.Or(v.kubernetes, releases[0]))
 	fetcher, wrongSettings := upstream.New(upstream.Options{Software: v.software, Log: c.ErrOrStderr()})

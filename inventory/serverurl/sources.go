@@ -9,9 +9,9 @@ import (
 
 // The hosts that software comes from.
 var (
-	registries  = []string{"registry.k8s.io", "ghcr.io", "docker.io"}
+	registries  = []string{"registry.k8s.io", "ghcr.io", "docker.io", "quay.io"}
 	fileServers = []string{"dl.k8s.io", "github.com", "raw.githubusercontent.com", "deb.debian.org",
-		"archive.ubuntu.com", "ports.ubuntu.com", "dl.rockylinux.org", "repo.almalinux.org"}
+		"archive.ubuntu.com", "ports.ubuntu.com", "dl.rockylinux.org", "repo.almalinux.org", "helm.cilium.io"}
 )
 
 // SourceMirror checks the mirror for a source, which is HOST[/PATH] of upstream. It returns the

@@ -126,6 +126,11 @@ func (l Loader) Read(a inventory.Addon, path string) (*Source, error) {
 	return l.read(a, place{path: path})
 }
 
+// ReadArchive is Read for a chart in memory.
+func (l Loader) ReadArchive(a inventory.Addon, archive []byte) (*Source, error) {
+	return l.read(a, place{content: archive})
+}
+
 func (l Loader) read(a inventory.Addon, at place) (s *Source, err error) {
 	if at.content == nil {
 		if at.path, err = filepath.Abs(at.path); err == nil {

@@ -37,16 +37,22 @@ func loadAddons(ctx context.Context, s *session.Session, loader addonsource.Load
 	if len(s.Cluster.Spec.Addons) == 0 {
 		return nil, nil
 	}
-	cache, err := upstream.CacheDir()
-	if err != nil {
+	if loader.Downloads, err = addonDownloads(); err != nil {
 		return nil, err
 	}
-	loader.Downloads = download.New(download.Options{Cache: filepath.Join(cache, "downloads")})
 	if all, err = loader.LoadAll(ctx, s.Cluster.Spec.Addons); err == nil {
 		return all, nil
 	}
 	absent, wrong := CheckAddons(s) // it knows the lines of the inventory
 	return nil, cmp.Or(inventory.Join(append(absent, wrong...)...), err)
+}
+
+func addonDownloads() (*download.Client, error) {
+	cache, err := upstream.CacheDir()
+	if err != nil {
+		return nil, err
+	}
+	return download.New(download.Options{Cache: filepath.Join(cache, "downloads")}), nil
 }
 
 // AddonsToBundle downloads the inventory's addons, and finds the images that they need with that release of Kubernetes.

@@ -18,7 +18,7 @@ import (
 func NetworkManifests(s *session.Session) ([]*unstructured.Unstructured, error) {
 	cni := s.Cluster.Spec.Network.CNI
 	switch cni.Plugin {
-	case inventory.CNINone:
+	case inventory.CNINone, inventory.CNICilium: // see NetworkChart
 		return nil, nil
 	case inventory.CNIFlannel:
 		stream, err := flannel.Manifests(s.Cluster)

@@ -48,11 +48,10 @@ func fetch(ctx context.Context, s *session.Session, etcdStep bool) (*bundle.Bund
 		return nil, err
 	}
 	cni := s.Cluster.Spec.Network.CNI
-	flannel := cni.Plugin == inventory.CNIFlannel
 	request := upstream.Request{
 		Kubernetes: s.Cluster.Spec.Kubernetes.Version, Architectures: architectures, Distributions: distributions,
-		Flannel: flannel, NetworkPolicy: flannel && cni.NetworkPolicy != inventory.NetworkPolicyIgnore, WithoutEtcdStep: !etcdStep,
-	}
+		NetworkPolicy: cni.NetworkPolicy != inventory.NetworkPolicyIgnore, WithoutEtcdStep: !etcdStep,
+	}.ForNetwork(cni)
 	b, err := fetcher.Fetch(ctx, request)
 	if errors.Is(err, upstream.ErrKubeRouter) && cni.NetworkPolicy == "" && runsWithoutFirewall(ctx, s) {
 		request.NetworkPolicy = false

@@ -78,6 +78,9 @@ func (f *Fetcher) catalog(ctx context.Context, r Request, arch string) ([]part, 
 	if r.Flannel {
 		parts = append(parts, f.image(FlannelImage, nodes), f.flannelPlugin())
 	}
+	if r.Cilium != "" {
+		parts = append(parts, f.cilium(r.Cilium)...)
+	}
 	if r.NetworkPolicy {
 		parts = append(parts, f.kubeRouter())
 	}

@@ -76,7 +76,7 @@ func (f *Fetcher) checkNew(ctx context.Context, r Request, arch string, results 
 			}
 			from := items[0].Origin
 			more[i] = Checked{Name: p.name, Arch: arch, Status: CheckOK, Detail: Proof(from)}
-			if text, found := warned.Load(f.mirrored(from.URL)); found {
+			if text, found := warned.Load(f.shown(from.URL)); found {
 				more[i].Status, more[i].Detail = "differs", fmt.Sprint(text)
 			} else if err := f.compareTag(ctx, from); err != nil {
 				more[i].Status, more[i].Detail = "differs", err.Error()
@@ -90,7 +90,7 @@ func (f *Fetcher) checkNew(ctx context.Context, r Request, arch string, results 
 // compareTag fails if upstream's tag no longer points to its pin. Runs do not notice that.
 func (f *Fetcher) compareTag(ctx context.Context, from bundle.Origin) error {
 	pinned := f.pins[from.URL]
-	if pinned == nil || from.Mirror != "" {
+	if pinned == nil || from.Mirror != "" || strings.Contains(from.URL, "://") {
 		return nil
 	}
 	digest, err := f.images.Digest(ctx, from.URL)

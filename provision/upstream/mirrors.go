@@ -56,6 +56,14 @@ func (f *Fetcher) mirrored(address string) string {
 	return address
 }
 
+// shown is mirrored without a login.
+func (f *Fetcher) shown(address string) string {
+	if strings.Contains(address, "://") {
+		return withoutLogin(f.mirrored(address))
+	}
+	return f.mirrored(address)
+}
+
 // mirrorOf returns the mirror of a file or an image without its login, or "".
 func (f *Fetcher) mirrorOf(address string) string {
 	mirror, _, _ := f.route(address)

@@ -20,7 +20,7 @@ const EtcdStepImage = "registry.k8s.io/etcd:3.6.12-0"
 // pin holds the digest of an image's index, and then those of its platforms where they are known.
 type pin []string
 
-// pins are for the images that kubeadm does not choose. A pinned digest needs no signature.
+// pins are for the images and charts that kubeadm does not choose. A pinned digest needs no signature.
 // `ha-install software check` compares them with the registries.
 var pins = map[string]pin{
 	// From its promotion, kubernetes/k8s.io#8197.
@@ -33,6 +33,10 @@ var pins = map[string]pin{
 		"sha256:fec5ac13d36a812636d545263fda75e5b729ac9dac624f1f19f1170d3372324b"},
 	EtcdStepImage:                  {"sha256:3c2ced08f23b1183e8bd4613064c3fb6b8db5057a4d1f13c3518c76e357a07a8"},
 	"registry.k8s.io/etcd:3.7.3-0": {"sha256:0d27b9478551f431f82d1e0ddb6c87ad07ebae8b904c637f3a99213349523910"},
+
+	"https://helm.cilium.io/cilium-1.20.5.tgz": {"sha256:0c7592eb75179ecf46dd3ec22145916f0164c4401214ea15afb5b230b1d11a21"},
+	"quay.io/cilium/cilium:v1.20.5":            {"sha256:aa72499f075ad729947ea91b026218aceba24f1a8e4534bf36b8368c7c561526"},
+	"quay.io/cilium/operator-generic:v1.20.5":  {"sha256:c6e7de6665aa9701db86c4fe46828a75a0d167afe084a9ffb5bce34b2c4fa8c4"},
 }
 
 // IsPinned reports whether a download is an image with the digest that this program expects.
@@ -46,7 +50,7 @@ func (f *Fetcher) pull(ctx context.Context, ref, arch string) (*registry.Image, 
 	}
 	from := bundle.Origin{URL: ref, Mirror: f.mirrorOf(ref), SHA256: strings.TrimPrefix(image.IndexDigest, "sha256:")}
 	name, _ := splitImage(ref)
-	name = strings.TrimSuffix(name, "-cni-plugin")
+	name = strings.NewReplacer("-cni-plugin", "", "operator-generic", "cilium").Replace(name) // as skipSignatures names it
 	pinned, signed := f.pins[ref], strings.HasPrefix(ref, kubernetesRegistry)
 	switch {
 	case slices.Contains(pinned, image.IndexDigest), slices.Contains(pinned, image.Digest), pinned == nil && !signed:

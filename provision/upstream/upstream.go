@@ -127,6 +127,7 @@ type Request struct {
 	Distributions []*distribution.Distribution // whose packages are wanted
 	Flannel       bool
 	NetworkPolicy bool
+	Cilium        string // its version, such as "1.20.5"; "" for none
 	// WithoutEtcdStep omits the image that only an upgrade to the next etcd minor passes through.
 	WithoutEtcdStep bool
 	// Addons are only for Fetch.

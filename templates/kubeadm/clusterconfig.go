@@ -55,7 +55,8 @@ func ownClusterConfiguration(c *inventory.Cluster, etcdArgs []v1beta4.Arg) *v1be
 			ServiceSubnet: c.Spec.Network.ServiceCIDRs(),
 			DNSDomain:     c.Spec.Network.DNSDomain,
 		},
-		Etcd: v1beta4.Etcd{Local: &v1beta4.LocalEtcd{DataDir: templates.EtcdDataDir}},
+		Etcd:  v1beta4.Etcd{Local: &v1beta4.LocalEtcd{DataDir: templates.EtcdDataDir}},
+		Proxy: v1beta4.Proxy{Disabled: c.Spec.Network.CNI.WithoutKubeProxy()},
 	}
 	if !c.IsAdopted() {
 		doc.Etcd.Local.ExtraArgs = []v1beta4.Arg{{Name: "quota-backend-bytes", Value: etcdQuota}}

@@ -152,7 +152,7 @@ func electedFlags(c *component) {
 
 func controllerManagerFlags(c *component) {
 	c.oneOf("cloud-provider", "external")
-	if c.off("allocate-node-cidrs") && c.cluster.Spec.Network.CNI.Plugin == inventory.CNIFlannel {
-		c.warn("allocate-node-cidrs", "flannel does not start on a new node unless another controller gives the node a pod CIDR", "remove it")
+	if cni := c.cluster.Spec.Network.CNI; c.off("allocate-node-cidrs") && cni.Managed() {
+		c.warn("allocate-node-cidrs", string(cni.Plugin)+" does not start on a new node unless another controller gives the node a pod CIDR", "remove it")
 	}
 }

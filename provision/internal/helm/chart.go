@@ -170,3 +170,11 @@ func (in Cluster) functions() template.FuncMap {
 	}
 	return all
 }
+
+// Merge lays values over each other, as Helm does with several files of them.
+func Merge(layers ...map[string]any) (values map[string]any) {
+	for _, layer := range layers {
+		values = loader.MergeMaps(values, layer)
+	}
+	return values
+}
