@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/provision/addonsource"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -39,11 +40,15 @@ func Steps(k *node.Kit, consent Consent) (phase.Check, []phase.Stage) {
 type run struct {
 	*node.Kit
 	consent Consent
+	only    string   // if set, the run removes this addon, and leaves the others as they are
 	outlook *outlook // nil until a step needs it
 }
 
 func (r *run) listed(addon string) bool {
-	return slices.ContainsFunc(r.Addons, func(a *addonsource.Source) bool { return a.Name == addon })
+	if r.only != "" {
+		return addon != r.only
+	}
+	return addon == netplugin.Of(r.Cluster).Traits().Release || slices.ContainsFunc(r.Addons, func(a *addonsource.Source) bool { return a.Name == addon })
 }
 
 func (r *run) check(ctx context.Context) error {

@@ -46,6 +46,7 @@ type record struct {
 	Hooks     []ref  `json:"hooks,omitempty"`   // of all versions; as with Helm, they outlast an upgrade
 
 	Release releaseRecord `json:"release,omitzero"`
+	Network bool          `json:"network,omitempty"` // it is spec.network.cni, not one of spec.addons
 }
 
 // all returns everything that the addon may have created.

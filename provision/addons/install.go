@@ -51,6 +51,7 @@ type installation struct {
 	addon   *addonsource.Source
 	consent Consent
 	record  record
+	network bool // see InstallNetwork
 
 	// These are of a chart.
 	release   *helm.Release
@@ -114,7 +115,12 @@ func (in *installation) applyAndAwait(ctx context.Context, rendered addonsource.
 		func() error { return in.apply(ctx, objects) },
 		// Before the wait: a hook may be what makes the others healthy.
 		func() error { return in.runHooks(ctx, rendered.After) },
-		func() error { return in.awaitHealthy(ctx) },
+		func() error {
+			if in.network {
+				return nil
+			}
+			return in.awaitHealthy(ctx)
+		},
 	)
 }
 
@@ -207,6 +213,7 @@ func (in *installation) recordObjects(ctx context.Context, rendered addonsource.
 		}
 	}
 	in.record.follow(rendered)
+	in.record.Network = in.network
 	if in.record.Found, err = in.notOurs(ctx, in.record.all()); err != nil {
 		return err
 	}

@@ -16,7 +16,9 @@ import (
 
 // withLeftovers returns the addons that the inventory lacks, or that no longer have some of their objects.
 func (r *run) withLeftovers(c *cluster) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.records)), func(name string) bool { return r.listed(name) && len(c.records[name].Dropped) == 0 })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.records)), func(name string) bool {
+		return r.listed(name) && (len(c.records[name].Dropped) == 0 || r.only != "")
+	})
 }
 
 // findLeftovers returns an impact for each addon withLeftovers, in the order of deletion.
@@ -70,8 +72,10 @@ func (r *run) stillWanted(ctx context.Context, c *cluster) (map[types.UID]bool, 
 		return nil, err
 	}
 	refs := refsTo(network)
-	for _, a := range r.Addons {
-		refs = slices.Concat(refs, c.records[a.Name].Objects, c.records[a.Name].Hooks)
+	for _, name := range slices.Sorted(maps.Keys(c.records)) {
+		if r.listed(name) {
+			refs = slices.Concat(refs, c.records[name].Objects, c.records[name].Hooks)
+		}
 	}
 	live, err := c.existing(ctx, refs)
 	wanted := map[types.UID]bool{}

@@ -80,6 +80,8 @@ type Hooks struct {
 	AfterMarking, BeforeBalancers, BeforeInit, BeforeJoin, BeforePods, Last []phase.Stage
 	// Checks must pass before a running cluster is changed.
 	Checks []phase.Check
+	// MovesNetwork means that BeforeJoin takes the nodes from another pod network to the inventory's.
+	MovesNetwork bool
 	// WrapInit, if set, adapts the phase that runs kubeadm init.
 	WrapInit func(phase.Phase) phase.Phase
 }
@@ -87,7 +89,7 @@ type Hooks struct {
 // Stages lists the steps from whatever the survey found to a verified cluster.
 func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 	return slices.Concat(
-		checkAndMark(k, hooks.Checks),
+		checkAndMark(k, hooks),
 		hooks.AfterMarking,
 		prepareHosts(k),
 		hooks.BeforeBalancers,
@@ -104,11 +106,11 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 	)
 }
 
-func checkAndMark(k *node.Kit, checks []phase.Check) []phase.Stage {
+func checkAndMark(k *node.Kit, hooks Hooks) []phase.Stage {
 	stages := []phase.Stage{phase.One(node.Preflight(k))}
 	if k.Established { // firewalls first: a closed one may be why the cluster is not healthy
-		agree := checkExistingCluster(k)
-		agree.Gate = append(agree.Gate, checks...)
+		agree := checkExistingCluster(k, hooks.MovesNetwork)
+		agree.Gate = append(agree.Gate, hooks.Checks...)
 		return slices.Concat(stages, node.OpenFirewalls(k), []phase.Stage{phase.One(agree), k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned)})
 	}
 	return slices.Concat(stages, []phase.Stage{k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned)}, node.OpenFirewalls(k))
@@ -189,7 +191,7 @@ func workers(k *node.Kit) []phase.Stage {
 	return slices.Concat(repairWorkers(k), []phase.Stage{
 		k.InParallel(k.Cluster.Workers(), node.JoinWorker),
 		k.InParallel(k.Cluster.Nodes(), node.Labels),
-	}, repairNetwork(k), []phase.Stage{
+	}, repairNetwork(k), podnetwork.AwaitPlugin(k.Session), []phase.Stage{
 		phase.One(node.DeleteLeftoverTokens(k.Session)),
 		phase.One(verifyAndReportUnlisted(k)),
 		kubeletcert.Stage(k, kubeletcert.NotAdopted(k), kubeletcert.Rule{SelfSigned: true}), // after verify: every kubelet has started

@@ -93,7 +93,7 @@ func connectClients(ctx context.Context, k *node.Kit) {
 
 // checkExistingCluster checks an established cluster before any change. It must be healthy,
 // its members must be on inventory hosts, and its immutable settings must match the inventory.
-func checkExistingCluster(k *node.Kit) phase.Phase {
+func checkExistingCluster(k *node.Kit, movesNetwork bool) phase.Phase {
 	p := phase.Phase{Name: "agree", Gate: []phase.Check{
 		gate.QuorumWhileJoining(k.Session, "before any change"),
 		mastersStillMembers(k),
@@ -106,8 +106,10 @@ func checkExistingCluster(k *node.Kit) phase.Phase {
 			if err := refuseRenamedNodes(ctx, k, client); err != nil {
 				return err
 			}
-			if err := podnetwork.RequireSameOverlay(ctx, k.Cluster, client); err != nil {
-				return err
+			if !movesNetwork {
+				if err := podnetwork.RequireSameNetwork(ctx, k, client); err != nil {
+					return err
+				}
 			}
 			cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
 			if err != nil {

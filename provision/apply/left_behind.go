@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/kubeletcert"
@@ -28,7 +29,6 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/podnetwork"
-	"github.com/ha-install/ha-install/templates/flannel"
 )
 
 // catchUpWithCA gives a worker that missed a rotation the current CA and certificates of it. Unlike
@@ -66,9 +66,10 @@ func deleteOwnPods(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	if err != nil {
 		return err
 	}
+	agent := netplugin.AgentOf(k.Cluster)
 	return errors.Join(
 		podnetwork.DeleteDaemonPods(ctx, client, ih.Name, metav1.NamespaceSystem, kube.KubeProxy, netpolicy.Name, clusterdns.DaemonSet),
-		podnetwork.DeleteDaemonPods(ctx, client, ih.Name, flannel.Namespace, flannel.DaemonSet),
+		podnetwork.DeleteDaemonPods(ctx, client, ih.Name, agent.Namespace, agent.Name),
 	)
 }
 

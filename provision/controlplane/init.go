@@ -129,6 +129,9 @@ func initFinished(ctx context.Context, k *node.Kit) (bool, error) {
 		return false, checkInitResumable(ctx, k, err)
 	}
 	for _, name := range []string{"kubeadm-config", "kubelet-config", "kube-proxy", "coredns"} {
+		if name == kube.KubeProxy && k.Cluster.Spec.Network.CNI.WithoutKubeProxy() {
+			continue
+		}
 		_, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, name, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			return false, nil

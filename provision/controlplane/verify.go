@@ -3,7 +3,6 @@ package controlplane
 import (
 	"time"
 
-	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/node"
@@ -27,7 +26,7 @@ func VerifyWith(k *node.Kit, votes phase.Check) phase.Phase {
 		checks = append(checks, balancer.OneVIPHolder(k))
 	}
 	checks = append(checks, gate.AllBackendsReachable(k.Session), gate.NodesReady(k.Session))
-	if k.Cluster.Spec.Network.CNI.Plugin == inventory.CNIFlannel {
+	if k.Cluster.Spec.Network.CNI.Managed() {
 		checks = append(checks, gate.PodNetworkReady(k.Session))
 	}
 	return phase.Phase{Name: "verify", Gate: checks, GateTimeout: verifyTimeout}

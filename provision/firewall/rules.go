@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -62,6 +63,7 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 		if port := c.Spec.Network.CNI.OverlayPort(); port != 0 {
 			open(c.Nodes(), "udp", port)
 		}
+		open(c.Nodes(), "tcp", netplugin.Of(c).Traits().TCPPorts...)
 	}
 	for _, e := range endpoints(c) {
 		if len(e.Balancers()) == 0 && e.Spec.LoadBalancer.VIP == "" || !slices.ContainsFunc(endpoints(c), func(of *inventory.Cluster) bool { return of.Balances(ih) }) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -217,14 +218,14 @@ func AllBackendsReachable(s *session.Session) phase.Check {
 	}}
 }
 
-// PodNetworkReady checks that flannel runs on every node, so that pods can start.
+// PodNetworkReady checks that the pod network runs on every node, so that pods can start.
 func PodNetworkReady(s *session.Session) phase.Check {
 	return phase.Check{Name: "the pod network on every node", Run: func(ctx context.Context) error {
 		client, err := s.AnyAPI(ctx)
 		if err != nil {
 			return err
 		}
-		return client.FlannelRuns(ctx, inventory.HostNames(s.Remaining(s.Cluster.Nodes()))...)
+		return netplugin.Of(s.Cluster).SetUp(ctx, client, inventory.HostNames(s.Remaining(s.Cluster.Nodes())))
 	}}
 }
 

@@ -53,7 +53,7 @@ type State struct {
 // Decide never turns enforcement on in a running cluster unasked: policies
 // that did nothing would suddenly cut connections.
 func Decide(cni inventory.CNI, s State) Action {
-	unwanted := cni.NetworkPolicy == inventory.NetworkPolicyIgnore
+	unwanted := cni.NetworkPolicy == inventory.NetworkPolicyIgnore || cni.Plugin == inventory.CNICilium
 	switch {
 	case unwanted && s.Installed:
 		return Remove

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/system"
@@ -50,7 +51,20 @@ func Clean(ctx context.Context, h host.Host) error {
 			return errors.Join(err, within)
 		}
 	}
+	if err := RemoveCilium(ctx, h); err != nil {
+		return err
+	}
 	return system.RunAll(ctx, h, []string{"sh", "-c", CleanPodNetworkScript})
+}
+
+// RemoveCilium takes Cilium's programs, links and rules out of a host's kernel, whoever has installed it.
+// Its agent must have stopped.
+func RemoveCilium(ctx context.Context, h host.Host) error {
+	seen, err := h.Stat(ctx, netplugin.CiliumRunDir)
+	if err != nil || len(seen) == 0 {
+		return err
+	}
+	return system.RunAll(ctx, h, netplugin.Cilium{}.RemoveCommand())
 }
 
 // resetScript runs kubeadm if it exists. An interrupted run may not have installed it.

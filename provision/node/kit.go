@@ -45,7 +45,11 @@ func Open(ctx context.Context, s *session.Session) (*Kit, error) {
 	if b != nil {
 		s.Defer(func() { _ = b.Close() }) // it was only read
 	}
-	return &Kit{Session: s, Bundle: b}, err
+	k := &Kit{Session: s, Bundle: b}
+	if err == nil {
+		_, err = k.NetworkChart(ctx) // bad values must stop a run before its first change
+	}
+	return k, err
 }
 
 // StartsFromBackup reports whether the first master's etcd gets its data from a backup, before
@@ -124,6 +128,19 @@ func (k *Kit) NetworkManifests() ([]*unstructured.Unstructured, error) {
 		return inputs.NetworkManifests(k.Session)
 	}))
 	return once.(func() ([]*unstructured.Unstructured, error))()
+}
+
+// NetworkChart returns the chart of the pod network, read once per run, or nil if it has none.
+func (k *Kit) NetworkChart(ctx context.Context) (*addonsource.Source, error) {
+	const key = "chart"
+	if chart, known := k.renderCache.Load(key); known {
+		return chart.(*addonsource.Source), nil
+	}
+	chart, err := inputs.NetworkChart(ctx, k.Session, k.Bundle, nil)
+	if err == nil {
+		k.renderCache.Store(key, chart)
+	}
+	return chart, err
 }
 
 // ProbeImage returns the bundle's image for test pods, or "" if there is none.

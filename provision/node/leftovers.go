@@ -8,13 +8,14 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
-	"github.com/ha-install/ha-install/templates"
 )
 
-// leftovers are the parts of an earlier pod network that would keep flannel's pods from starting.
+// leftovers are the parts of an earlier pod network that would keep pods from starting.
 type leftovers struct {
+	plugin  string
 	configs []string // containerd takes the first by name
 	bridge  bool     // cni0 has an address from before, and no container
 }
@@ -30,16 +31,17 @@ ip -oneline address show dev cni0 scope global 2>/dev/null | while read -r _ _ _
 `
 
 func findLeftovers(ctx context.Context, k *Kit, ih inventory.Host, h host.Reader) (l leftovers, err error) {
-	network := k.Cluster.Spec.Network
-	if network.CNI.Plugin != inventory.CNIFlannel || k.Facts[ih.Name].Node {
+	if !k.Cluster.Spec.Network.CNI.Managed() || k.Facts[ih.Name].Node {
 		return l, nil
 	}
+	t := netplugin.Of(k.Cluster).Traits()
+	l.plugin = t.Name
 	out, err := h.Query(ctx, "sh", "-c", LeftoversScript, "leftovers")
 	for line := range strings.Lines(string(out)) {
 		line = strings.TrimSuffix(line, "\n")
 		if _, notAddress := netip.ParsePrefix(line); notAddress == nil {
 			l.bridge = true // even one within the pod network: this node will get a new subnet
-		} else if line < templates.FlannelConflistPath {
+		} else if t.Shadows(line) {
 			l.configs = append(l.configs, line)
 		}
 	}
@@ -63,7 +65,7 @@ func (l leftovers) clear(ctx context.Context, h host.Host) error {
 
 func (l leftovers) explain() (changes []phase.Change) {
 	for _, file := range l.configs {
-		changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: file, Text: "moved aside: containerd would use it instead of flannel's"})
+		changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: file, Text: "moved aside: containerd would use it instead of " + l.plugin + "'s"})
 	}
 	if l.bridge {
 		changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: "cni0", Text: "deleted: the unused bridge of an earlier pod network"})

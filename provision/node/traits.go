@@ -30,9 +30,10 @@ func traitsIn(seen map[string]host.FileInfo) traits {
 // HasSELinux reports whether the host's kernel runs SELinux, enforcing or not.
 func (f HostFacts) HasSELinux() bool { return f.traits.selinux }
 
-// linkSetting is a file by which one of the host's daemons treats flannel's links differently.
+// linkSetting is a file by which one of the host's daemons treats a pod network's links differently.
 type linkSetting struct {
 	templates.File
+	plugin inventory.CNIPlugin
 	wanted func(inventory.CNI, traits) bool
 	unit   string
 	reload [][]string // reaches the links that exist, and restarts nothing
@@ -45,6 +46,7 @@ var linkSettings = []linkSetting{{
 [keyfile]
 unmanaged-devices+=interface-name:flannel.1;interface-name:flannel-v6.1;interface-name:cni0;interface-name:kube-ipvs0;interface-name:veth????????
 `)},
+	plugin: inventory.CNIFlannel,
 	wanted: func(_ inventory.CNI, t traits) bool { return t.networkManager },
 	unit:   "NetworkManager.service",
 	reload: [][]string{{"nmcli", "general", "reload", "conf"}},
@@ -52,22 +54,42 @@ unmanaged-devices+=interface-name:flannel.1;interface-name:flannel-v6.1;interfac
 	File: templates.File{Path: "/etc/udev/rules.d/90-ha-install.rules", Mode: 0o644, Content: []byte(templates.Header + `: some versions of vmxnet3 corrupt the checksums of VXLAN packets.
 ACTION=="add|change", SUBSYSTEM=="net", KERNEL=="flannel.1|flannel-v6.1", RUN+="/usr/sbin/ethtool -K %k tx-checksum-ip-generic off"
 `)},
+	plugin: inventory.CNIFlannel,
 	wanted: func(cni inventory.CNI, t traits) bool { return t.vmxnet3 && cni.OverlayPort() != 0 },
 	unit:   "systemd-udevd.service",
 	reload: [][]string{{"udevadm", "control", "--reload"}, {"udevadm", "trigger", "--settle", "--action=change", "--subsystem-match=net", "--sysname-match=flannel*"}},
+}, {
+	File: templates.File{Path: networkManagerDir + "/zz-ha-install-cilium.conf", Mode: 0o644, Content: []byte(templates.Header + `: the pods' links belong to Cilium.
+[keyfile]
+unmanaged-devices+=interface-name:cilium_*;interface-name:lxc_health;interface-name:lxc????????????
+`)},
+	plugin: inventory.CNICilium,
+	wanted: func(_ inventory.CNI, t traits) bool { return t.networkManager },
+	unit:   "NetworkManager.service",
+	reload: [][]string{{"nmcli", "general", "reload", "conf"}},
+}, {
+	// networkd deletes foreign rules above all when it restarts, which is also when it reads this.
+	// We do not restart it: it would drop the VIP.
+	File: templates.File{Path: "/etc/systemd/networkd.conf.d/ha-install.conf", Mode: 0o644, Content: []byte(templates.Header + `: without Cilium's routing rules, the host is cut off.
+[Network]
+ManageForeignRoutes=no
+ManageForeignRoutingPolicyRules=no
+`)},
+	plugin: inventory.CNICilium,
+	wanted: func(inventory.CNI, traits) bool { return true },
 }}
 
 // linkFiles returns the settings that a node needs. Another pod network has other links.
 func linkFiles(cni inventory.CNI, t traits) (files []templates.File) {
 	for _, s := range linkSettings {
-		if cni.Plugin == inventory.CNIFlannel && s.wanted(cni, t) {
+		if cni.Plugin == s.plugin && s.wanted(cni, t) {
 			files = append(files, s.File)
 		}
 	}
 	return files
 }
 
-// LinkSettingPaths returns the files for NetworkManager and udev that a node may get. No restart is needed for them.
+// LinkSettingPaths returns the files for NetworkManager, networkd and udev that a node may get. No restart is needed for them.
 func LinkSettingPaths() (paths []string) {
 	for _, s := range linkSettings {
 		paths = append(paths, s.Path)
@@ -76,7 +98,7 @@ func LinkSettingPaths() (paths []string) {
 }
 
 func changedLinkSettings(changed []string) []linkSetting {
-	return slices.DeleteFunc(slices.Clone(linkSettings), func(s linkSetting) bool { return !slices.Contains(changed, s.Path) })
+	return slices.DeleteFunc(slices.Clone(linkSettings), func(s linkSetting) bool { return s.unit == "" || !slices.Contains(changed, s.Path) })
 }
 
 // reloadLinkSettings has the running daemons read their changed files. The others do so when they start.

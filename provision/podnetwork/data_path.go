@@ -144,6 +144,13 @@ func currentDataPathScope(ctx context.Context, k *node.Kit, client *kube.Client)
 	for _, m := range manifests {
 		text += fmt.Sprint(m.Object)
 	}
+	chart, err := k.NetworkChart(ctx)
+	if err != nil {
+		return dataPathScope{}, nil, err
+	}
+	if chart != nil {
+		text += chart.Digest
+	}
 	digest := sha256.Sum256([]byte(text))
 	return dataPathScope{network: hex.EncodeToString(digest[:]), nodes: nodes}, except, nil
 }

@@ -78,7 +78,7 @@ func unpinned(ctx context.Context, s *session.Session) (client *kube.Client, due
 }
 
 func pin(ctx context.Context, s *session.Session) error {
-	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(flannelTimeout))
+	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(agentTimeout))
 	defer cancel()
 	var restarted []string
 	return awaitPods(ctx, s, "flannel to use the nodes' IPv6 addresses", func(ctx context.Context) error {

@@ -16,25 +16,35 @@ import (
 	"github.com/ha-install/ha-install/templates/flannel"
 )
 
-// RequireSameOverlay refuses another vxlan port for a running cluster. flannel reads it when it
-// starts, so each node would drop out of the pod network at its next reboot.
+// RequireSameOverlay refuses another vxlan port for a running flannel.
+//
+// Deprecated: use RequireSameNetwork, which also knows Cilium.
 func RequireSameOverlay(ctx context.Context, c *inventory.Cluster, client *kube.Client) error {
-	wanted := c.Spec.Network.CNI.OverlayPort()
-	if wanted == 0 {
-		return nil
-	}
+	running, err := readFlannel(ctx, client)
+	return cmp.Or(err, requireFlannelPort(running, c.Spec.Network.CNI.OverlayPort()))
+}
+
+// readFlannel returns nil if the cluster has no flannel of ours.
+func readFlannel(ctx context.Context, client *kube.Client) (*flannel.Backend, error) {
 	cm, err := client.CoreV1().ConfigMaps(flannel.Namespace).Get(ctx, flannel.ConfigMap, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		return nil
+		return nil, nil
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var running struct{ Backend flannel.Backend }
-	if json.Unmarshal([]byte(cm.Data[flannel.ConfigKey]), &running) != nil || running.Backend.Type != inventory.CNIBackendVXLAN {
-		return nil // no vxlan runs, and the phase "network" writes the configuration again
+	_ = json.Unmarshal([]byte(cm.Data[flannel.ConfigKey]), &running) // then no vxlan runs, and the phase "network" writes it again
+	return &running.Backend, nil
+}
+
+// requireFlannelPort refuses another port. flannel reads it when it starts, so each node would drop out of
+// the pod network at its next reboot.
+func requireFlannelPort(running *flannel.Backend, wanted int) error {
+	if wanted == 0 || running == nil || running.Type != inventory.CNIBackendVXLAN {
+		return nil
 	}
-	is := cmp.Or(running.Backend.Port, inventory.DefaultOverlayPort)
+	is := cmp.Or(running.Port, inventory.DefaultOverlayPort)
 	if is == wanted {
 		return nil
 	}

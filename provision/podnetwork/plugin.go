@@ -5,14 +5,19 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/ha-install/ha-install/provision/addons"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
-// InstallPlugin applies the pod network: the embedded flannel, or the user's manifests.
+// InstallPlugin applies the pod network: the embedded flannel, Cilium's chart, or the user's manifests.
 func InstallPlugin(k *node.Kit) phase.Phase {
+	if netplugin.Of(k.Cluster).Traits().Release != "" {
+		return addons.InstallNetwork(k, "network", k.NetworkChart)
+	}
 	p := applyObjects(k.Session, "network", func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error) { return k.NetworkManifests() })
 	p.After = []string{"init"}
 	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) { return predictNetwork(k) }
@@ -76,4 +81,12 @@ func explainObjects(names []string) []phase.Change {
 		explained = append(explained, phase.Change{Kind: phase.ChangeObject, Name: name, Text: "applied"})
 	}
 	return explained
+}
+
+// Commands are those that the pod networks need on hosts, for tests that imitate them.
+type Commands struct{ RemoveFlannel, RemoveCilium, CiliumAddresses []string }
+
+// HostCommands returns them for a pod network's CIDR.
+func HostCommands(cidr string) Commands {
+	return Commands{netplugin.Flannel{}.RemoveCommand(), netplugin.Cilium{}.RemoveCommand(), netplugin.Cilium{}.AddressesCommand(cidr)}
 }

@@ -78,7 +78,11 @@ func (p policyStep) do(ctx context.Context) error {
 
 func (p policyStep) explain(ctx context.Context) ([]phase.Change, error) {
 	_, action, err := p.decide(ctx)
-	return explainPolicy(action), err
+	changes := explainPolicy(action)
+	if p.session.Cluster.Spec.Network.CNI.Plugin == inventory.CNICilium {
+		changes[0].Text = "removed with its rules: NetworkPolicies are left to Cilium"
+	}
+	return changes, err
 }
 
 func (p policyStep) predict(context.Context, []string) (phase.State, []phase.Change, error) {

@@ -2,7 +2,6 @@ package podnetwork
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"io/fs"
 	"net/netip"
@@ -16,95 +15,87 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
-	"github.com/ha-install/ha-install/templates/flannel"
 )
 
 // A Node that registers again gets a new subnet, and loses the annotations that tell the other nodes
-// how to reach it. flannel reads and writes both only when it starts, and never changes the bridge.
-
-//go:embed detach_pods.sh
-var detachPodsScript string
+// how to reach it. An agent reads and writes both only when it starts, and never changes a pod's address.
 
 // DetachPodsCommand removes a bridge with a former subnet, and has the kubelet restart the pods on it.
-func DetachPodsCommand() []string {
-	return []string{"sh", "-c", detachPodsScript, "ha-install-detach-pods"}
+func DetachPodsCommand() []string { return netplugin.Flannel{}.DetachCommand(nil) }
+
+const agentTimeout = 2 * time.Minute
+
+// Links are a host's addresses in the pod network. They are empty for a pod network of the user's.
+type Links struct {
+	agent, pods []netip.Addr
+	annotation  string // that the agent has given its Node
 }
 
-const (
-	bridgeName        = "cni0"
-	subnetFile        = "/run/flannel/subnet.env"
-	flannelAnnotation = "flannel.alpha.coreos.com/kube-subnet-manager"
-	flannelTimeout    = 2 * time.Minute
-)
-
-// Links are a host's addresses in the pod network, by interface. They are empty unless the plugin
-// is flannel: other plugins look after their own.
-type Links map[string]netip.Addr
-
-// ReadLinks asks a host, in one command.
+// ReadLinks asks a host, in one command for each family. A Node gets its two subnets independently.
 func ReadLinks(ctx context.Context, c *inventory.Cluster, h host.Reader) (Links, error) {
-	if c.Spec.Network.CNI.Plugin != inventory.CNIFlannel {
-		return nil, nil
+	plugin := netplugin.Of(c)
+	var all []byte
+	for _, stack := range c.Spec.Network.Stacks() {
+		out, err := plugin.Addresses(ctx, h, stack.PodCIDR)
+		if err != nil {
+			return Links{}, err
+		}
+		all = append(all, out...)
 	}
-	network, _, _ := strings.Cut(c.Spec.Network.PodCIDR, ",")
-	out, err := h.Query(ctx, "ip", "-oneline", "address", "show", "to", strings.TrimSpace(network))
-	if err == nil && c.Spec.Network.DualStack() { // a Node gets its two subnets independently
-		var more []byte
-		more, err = h.Query(ctx, "ip", "-oneline", "address", "show", "to", c.Spec.Network.IPv6.PodCIDR)
-		out = slices.Concat(out, more)
-	}
-	return parseLinks(string(out)), err
+	return parseLinks(string(all), plugin.Traits()), nil
 }
 
 // parseLinks reads lines like "5: cni0    inet 10.244.1.1/24 brd ...".
-func parseLinks(out string) Links {
-	links := Links{}
+func parseLinks(out string, t netplugin.Traits) Links {
+	links := Links{annotation: t.Annotation}
 	for line := range strings.Lines(out) {
 		f := strings.Fields(line)
-		if len(f) < 4 || f[1] != bridgeName && !strings.HasPrefix(f[1], "flannel") {
+		if len(f) < 4 {
 			continue
 		}
-		if address, err := netip.ParsePrefix(f[3]); err == nil {
-			links.add(f[1], address.Addr())
+		switch address, err := netip.ParsePrefix(f[3]); {
+		case err != nil:
+		case f[1] == t.PodLink:
+			links.pods = append(links.pods, address.Addr())
+		case strings.HasPrefix(f[1], t.AgentLinks):
+			links.agent = append(links.agent, address.Addr())
 		}
 	}
 	return links
 }
 
-// add appends an IPv6 address to the name: a bridge keeps its former ones beside a new one.
-func (l Links) add(name string, address netip.Addr) {
-	if address.Is6() {
-		name += " " + address.String()
-	}
-	l[name] = address
-}
+func (l Links) empty() bool { return len(l.agent)+len(l.pods) == 0 }
 
 // staleness says which parts of a host's pod network belong to a former Node.
-type staleness struct{ flannel, bridge bool }
+type staleness struct {
+	agent bool
+	pods  []string // their addresses
+}
+
+func (is staleness) any() bool { return is.agent || len(is.pods) > 0 }
 
 // Stale reports whether the links belong to a former Node. n is nil if the host has no Node.
-func (l Links) Stale(n *corev1.Node) bool { return l.staleness(n) != staleness{} }
+func (l Links) Stale(n *corev1.Node) bool { return l.staleness(n).any() }
 
 func (l Links) staleness(n *corev1.Node) (is staleness) {
 	if n == nil {
 		n = &corev1.Node{}
 	}
-	is.flannel = len(l) > 0 && n.Annotations[flannelAnnotation] == ""
-	for name, address := range l {
-		if slices.ContainsFunc(n.Spec.PodCIDRs, func(cidr string) bool {
+	former := func(address netip.Addr) bool {
+		return !slices.ContainsFunc(n.Spec.PodCIDRs, func(cidr string) bool {
 			subnet, err := netip.ParsePrefix(cidr)
 			return err == nil && subnet.Contains(address)
-		}) {
-			continue
-		}
-		if link, _, _ := strings.Cut(name, " "); link == bridgeName {
-			is.bridge = true
-		} else {
-			is.flannel = true
+		})
+	}
+	is.agent = !l.empty() && l.annotation != "" && n.Annotations[l.annotation] == "" || slices.ContainsFunc(l.agent, former)
+	for _, address := range l.pods {
+		if former(address) {
+			is.pods = append(is.pods, address.String())
 		}
 	}
 	return is
@@ -112,24 +103,25 @@ func (l Links) staleness(n *corev1.Node) (is staleness) {
 
 // Repair connects a Node that registered again to the pod network. The Node must be about to exist.
 func Repair(s *session.Session, ih inventory.Host) phase.Phase {
-	r := networkRepair{s, ih.Name}
+	r := networkRepair{s, ih.Name, netplugin.Of(s.Cluster)}
 	return phase.Phase{
 		Name: "repair-network", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			is, err := r.read(ctx)
-			return is == staleness{}, err
+			return !is.any(), err
 		},
 		Do: r.do,
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			is, err := r.read(ctx)
-			return is.explain(), err
+			return is.explain(r.plugin.Traits()), err
 		},
 	}
 }
 
 type networkRepair struct {
 	*session.Session
-	node string
+	node   string
+	plugin netplugin.Plugin
 }
 
 func (r networkRepair) read(ctx context.Context) (staleness, error) {
@@ -138,18 +130,18 @@ func (r networkRepair) read(ctx context.Context) (staleness, error) {
 		return staleness{}, err
 	}
 	links, err := ReadLinks(ctx, r.Cluster, h)
-	if err != nil || len(links) == 0 {
+	if err != nil || links.empty() {
 		return staleness{}, err
 	}
 	// flannel writes this file after the annotations, and the bridge is made from it.
-	settings, err := h.ReadFile(ctx, subnetFile)
+	settings, err := h.ReadFile(ctx, netplugin.FlannelSubnetFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return staleness{}, err
 	}
 	for line := range strings.Lines(string(settings)) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		if subnet, err := netip.ParsePrefix(value); err == nil && (key == "FLANNEL_SUBNET" || key == "FLANNEL_IPV6_SUBNET") {
-			links.add(subnetFile, subnet.Addr())
+			links.agent = append(links.agent, subnet.Addr())
 		}
 	}
 	client, err := r.AnyAPI(ctx)
@@ -163,38 +155,39 @@ func (r networkRepair) read(ctx context.Context) (staleness, error) {
 	return links.staleness(n), err
 }
 
-// do renews flannel first. Until it has the new subnet, the next pod would get the old bridge back.
+// do renews the agent first. Until it has the new subnet, the next pod would get an old address again.
 func (r networkRepair) do(ctx context.Context) error {
 	is, err := r.read(ctx)
 	if err != nil {
 		return err
 	}
-	if is.flannel {
-		if is, err = r.restartFlannel(ctx); err != nil {
+	if is.agent {
+		if is, err = r.restartAgent(ctx); err != nil {
 			return err
 		}
 	}
 	h, err := r.Host(r.node)
-	if err != nil || !is.bridge {
+	if err != nil || len(is.pods) == 0 {
 		return err
 	}
 	phase.Tell(ctx, r.node+" has a new pod subnet, so its pods restart with new addresses")
-	return system.RunAll(ctx, h, DetachPodsCommand())
+	return system.RunAll(ctx, h, r.plugin.DetachCommand(is.pods))
 }
 
-func (r networkRepair) restartFlannel(ctx context.Context) (is staleness, _ error) {
+func (r networkRepair) restartAgent(ctx context.Context) (is staleness, _ error) {
+	t := r.plugin.Traits()
 	client, err := r.AnyAPI(ctx)
 	if err == nil {
-		err = DeleteDaemonPods(ctx, client, r.node, flannel.Namespace, flannel.DaemonSet)
+		err = DeleteDaemonPods(ctx, client, r.node, t.Agent.Namespace, t.Agent.Name)
 	}
 	if err != nil {
 		return is, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, flannelTimeout)
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
-	err = awaitPods(ctx, r.Session, "flannel on "+r.node, func(ctx context.Context) (err error) {
-		if is, err = r.read(ctx); err == nil && is.flannel {
-			err = errors.New("flannel has not set up the pod network of " + r.node)
+	err = awaitPods(ctx, r.Session, t.Name+" on "+r.node, func(ctx context.Context) (err error) {
+		if is, err = r.read(ctx); err == nil && is.agent {
+			err = errors.New(t.Name + " has not set up the pod network of " + r.node)
 		}
 		return err
 	})
@@ -220,12 +213,12 @@ func DeleteDaemonPods(ctx context.Context, client *kube.Client, node, namespace 
 	return nil
 }
 
-func (is staleness) explain() (changes []phase.Change) {
-	if is.flannel {
-		changes = append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "flannel", Text: "takes the Node's subnet, and announces it to the other nodes"})
+func (is staleness) explain(t netplugin.Traits) (changes []phase.Change) {
+	if is.agent {
+		changes = append(changes, phase.Change{Kind: phase.ChangeRestart, Name: t.Name, Text: "takes the Node's subnet, and announces it to the other nodes"})
 	}
-	if is.bridge {
-		changes = append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "the pods on " + bridgeName, Text: "they have addresses of a former subnet; no pod is deleted"})
+	if len(is.pods) > 0 {
+		changes = append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "the pods on " + t.PodLink, Text: "they have addresses of a former subnet; no pod is deleted"})
 	}
 	return changes
 }

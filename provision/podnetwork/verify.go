@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -33,6 +34,11 @@ func podsWork(ctx context.Context, s *session.Session) error {
 	}
 	if waiting, err := userNetworkMissing(ctx, s, client); waiting || err != nil {
 		return err // the data-path phase tells the user what to do
+	}
+	if plugin := netplugin.Of(s.Cluster); plugin.Traits().Release != "" { // its pods work on when its agent is down
+		if err := plugin.SetUp(ctx, client, inventory.HostNames(s.Remaining(s.Cluster.Nodes()))); err != nil {
+			return err
+		}
 	}
 	for _, name := range []string{clusterdns.DaemonSet, netpolicy.Name} {
 		if err := client.DaemonsReady(ctx, name, inventory.HostNames(s.Remaining(s.Cluster.Nodes()))); err != nil {

@@ -101,6 +101,7 @@ var hostChecks = []hostCheck{
 	{CheckInodes, nil, decideInodes},
 	{CheckSwap, nodes, decideSwap},
 	{CheckKernelModules, nodes, decideModules},
+	{CheckPodNetwork, nodes, decideKernel},
 	{CheckIPForward, nodes, decideIPForward},
 	{CheckConntrack, nodes, decideConntrack},
 	{CheckCgroups, nodes, decideCgroups},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 )
 
 // checkedHost is a host under check: its inventory entry and its facts.
@@ -91,6 +92,8 @@ func flannel(c *inventory.Cluster) bool {
 	p := c.Spec.Network.CNI.Plugin
 	return p == "" || p == inventory.CNIFlannel
 }
+
+func plugin(c *inventory.Cluster) netplugin.Traits { return netplugin.Of(c).Traits() }
 
 func vxlan(c *inventory.Cluster) bool {
 	return c.Spec.Network.CNI.OverlayPort() != 0

@@ -97,7 +97,7 @@ func ipv6Link(s checkedHost) []verdict {
 	case flannel(s.cluster) && first != "" && link != first:
 		return fail(fmt.Sprintf("%s is on %s, but %s is on %s", s.ipv6(), link, internal(s.host), first), "both on one interface: flannel does not start otherwise",
 			"set ipv6Address to an address of "+first)
-	case vxlan(s.cluster) && mtu > 0 && mtu < minIPv6MTU+templates.VXLANOverIPv6:
+	case flannel(s.cluster) && vxlan(s.cluster) && mtu > 0 && mtu < minIPv6MTU+templates.VXLANOverIPv6:
 		return s.refuseIfNew(fmt.Sprintf("%s has an MTU of %d", link, mtu), fmt.Sprintf("%d or more: IPv6 needs %d inside flannel's tunnel", minIPv6MTU+templates.VXLANOverIPv6, minIPv6MTU),
 			"raise it, or set spec.network.cni.backend: host-gw when all nodes are on one layer-2 network")
 	}
@@ -128,7 +128,8 @@ func (s checkedHost) ipv6MTU() int { return s.facts.MTUs[s.facts.InterfaceOf(s.i
 func ipv6LinkBetween(from, to checkedHost, all []checkedHost) linkprobe.Link {
 	l := linkprobe.Link{From: from.host.Name, To: to.host.Name, Source: from.ipv6(), Address: to.ipv6(), MTU: min(from.ipv6MTU(), to.ipv6MTU())}
 	// The sender's firewall counts too: unlike ARP, neighbour discovery must pass it.
-	if !opensLater(all, to.host.Name) && !opensLater(all, from.host.Name) {
+	// Cilium tunnels both families over IPv4.
+	if flannel(from.cluster) && !opensLater(all, to.host.Name) && !opensLater(all, from.host.Name) {
 		l.OverlayPort = from.cluster.Spec.Network.CNI.OverlayPort()
 	}
 	return l

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -109,7 +110,7 @@ func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.L
 		case links[i].Address.Is6():
 			out = append(out, findingsFor(s.host.Name, checkIPv6, ok("no link loses packets over IPv6"))...)
 		default:
-			out = append(out, findingsFor(s.host.Name, CheckMTU, ok("%d; no link loses large packets or flannel's", s.mtu()))...)
+			out = append(out, findingsFor(s.host.Name, CheckMTU, ok("%d; no link loses large packets or %s's", s.mtu(), cmp.Or(plugin(s.cluster).Name, "flannel")))...)
 		}
 	}
 	return out
@@ -126,7 +127,7 @@ func describeLoss(kind linkprobe.Kind, l linkprobe.Link, to string) (check, seen
 	case linkprobe.Fragmented:
 		return CheckMTU, "fragmented packets do not reach " + to, "packets of 2 KB", "nothing needed unless pods send large UDP packets; a firewall between them drops fragments"
 	case linkprobe.Overlay:
-		return CheckOverlay, fmt.Sprintf("UDP port %d does not reach %s", l.OverlayPort, to), "flannel's packets between all nodes",
+		return CheckOverlay, fmt.Sprintf("UDP port %d does not reach %s", l.OverlayPort, to), "the pod network's packets between all nodes",
 			"open it in the firewalls and security groups between them. VMware's NSX drops 8472: set spec.network.cni.port: 8473 there"
 	}
 	return CheckEndpoint, fmt.Sprintf("packets from the VIP %s do not reach %s, but those from the host's own address do", l.VIP, to), "a network that lets the balancers use the VIP",

@@ -141,7 +141,10 @@ func missingModules(s checkedHost) (out []verdict) {
 		out = append(out, warn("br_netfilter is missing", wanted+", for most pod networks", fix)...)
 	}
 	if vxlan(s.cluster) && !has["vxlan"] {
-		const other = "set spec.network.cni.backend: host-gw when all nodes are on one layer-2 network, or "
+		other := ""
+		if flannel(s.cluster) {
+			other = "set spec.network.cni.backend: host-gw when all nodes are on one layer-2 network, or "
+		}
 		v := fail("vxlan is missing", wanted, other+fix)
 		if !s.facts.ModulesKnown { // a container cannot read the module lists
 			v = warn("vxlan could not be detected", wanted, other+fix)
@@ -149,16 +152,16 @@ func missingModules(s checkedHost) (out []verdict) {
 		out = append(out, v...)
 	}
 	if mode := s.cluster.Spec.Kubeadm.KubeProxyConfiguration["mode"]; s.facts.ModulesKnown && mode != "nftables" && !(has["xt_conntrack"] && has["xt_comment"]) {
-		if !flannel(s.cluster) {
+		if !s.cluster.Spec.Network.CNI.Managed() {
 			fix = "set spec.kubeadm.kubeProxyConfiguration.mode: nftables, or " + fix
 		}
 		out = append(out, fail("the modules behind iptables are missing", wanted, fix)...)
-	} else if s.facts.ModulesKnown && flannel(s.cluster) && !has["xt_comment"] {
+	} else if s.facts.ModulesKnown && s.cluster.Spec.Network.CNI.Managed() && !has["xt_comment"] {
 		say := warn
 		if s.isNew() {
 			say = fail
 		}
-		out = append(out, say("the modules behind iptables are missing", wanted+": flannel uses them in any mode of kube-proxy", fix)...)
+		out = append(out, say("the modules behind iptables are missing", wanted+": "+plugin(s.cluster).Name+" uses them in any mode of kube-proxy", fix)...)
 	}
 	return out
 }
@@ -184,7 +187,7 @@ func decideConntrack(s checkedHost) []verdict {
 		return ok("can be set")
 	}
 	conf := s.cluster.Spec.Kubeadm.KubeProxyConfiguration
-	if zero(lookup(conf, "conntrack", "maxPerCore")) && zero(lookup(conf, "conntrack", "min")) {
+	if s.cluster.Spec.Network.CNI.WithoutKubeProxy() || zero(lookup(conf, "conntrack", "maxPerCore")) && zero(lookup(conf, "conntrack", "min")) {
 		return ok("read-only, left alone by kube-proxy")
 	}
 	return warn("net.netfilter.nf_conntrack_max is read-only", "a value that kube-proxy can raise",

@@ -96,10 +96,13 @@ func routedPeers(s checkedHost) []string {
 
 // ownProcesses hold the ports on a host that belongs to this cluster; the
 // kernel cuts names at 15 bytes.
-var ownProcesses = []string{"kube-apiserver", "etcd", "kubelet", "kube-controller", "kube-controller-manager", "kube-scheduler", "haproxy"}
+var ownProcesses = []string{"kube-apiserver", "etcd", "kubelet", "kube-controller", "kube-controller-manager", "kube-scheduler", "haproxy", "cilium-agent"}
 
 func decidePorts(s checkedHost) []verdict {
 	wanted := portsOf(s.cluster, s.host)
+	if s.node() {
+		wanted = append(wanted, plugin(s.cluster).TCPPorts...)
+	}
 	var taken []string
 	for _, port := range wanted {
 		if l, found := s.listener(port); found {

@@ -19,7 +19,7 @@ var podNetworkPorts = []struct{ word, ports string }{
 // It warns if a node has a firewall.
 func decideOwnPodNetwork(all []checkedHost) []Finding {
 	nodes := slices.DeleteFunc(slices.Clone(all), func(s checkedHost) bool { return !s.node() || !s.isNew() && !s.opt.ListenAlways })
-	if len(nodes) == 0 || flannel(nodes[0].cluster) {
+	if len(nodes) == 0 || nodes[0].cluster.Spec.Network.CNI.Managed() {
 		return nil
 	}
 	const seen = "ha-install neither opens nor probes the ports of your pod network"

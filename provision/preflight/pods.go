@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/version"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/templates"
@@ -35,6 +37,22 @@ func decideNameServers(s checkedHost) []verdict {
 		return report(fmt.Sprintf("%s lists %s: in a pod that is CoreDNS itself, which loops", file, servers[own]), wanted, fix)
 	}
 	return ok("%s in %s", servers[0], file)
+}
+
+// decideKernel compares the kernel with the pod network's minimum. RHEL 8.10 has the features in an older one.
+func decideKernel(s checkedHost) []verdict {
+	t, release := plugin(s.cluster), s.facts.KernelRelease
+	if t.MinKernel == "" {
+		return nil
+	}
+	wanted := "Linux " + t.MinKernel + " or later, for " + t.Name
+	switch has, err := version.ParseGeneric(release); {
+	case err != nil:
+		return warn("the kernel's version is not known", wanted, "check it with uname -r")
+	case has.LessThan(version.MustParseGeneric(t.MinKernel)) && !strings.Contains(release, ".el8_10"):
+		return fail("Linux "+release, wanted, "install a newer kernel, or set spec.network.cni.plugin: flannel")
+	}
+	return ok("Linux %s can run %s", release, t.Name)
 }
 
 // policyModules are what kube-router's rules need beyond those of kube-proxy.
@@ -72,8 +90,8 @@ func podObstacles(s checkedHost) []string {
 	}
 	// containerd takes the first file by name.
 	for _, file := range s.facts.CNIConfigs {
-		if flannel(s.cluster) && file < templates.FlannelConflistPath {
-			add("%s comes before flannel's file; move it out of %s", file, path.Dir(file))
+		if t := plugin(s.cluster); file < t.ConfigFile {
+			add("%s comes before %s's file; move it out of %s", file, t.Name, path.Dir(file))
 		}
 	}
 	if s.facts.Sysctls["net/ipv4/ip_forward"] == "0" {
@@ -83,8 +101,8 @@ func podObstacles(s checkedHost) []string {
 		add("the host forwards no IPv6 packets; run there: sysctl --load %s, and delete any line in /etc/sysctl.conf or /etc/sysctl.d that turns it off", templates.SysctlPath)
 	}
 	if link := s.facts.InterfaceOf(internal(s.host)); vxlan(s.cluster) && slices.Contains(s.facts.VMXNet3, link) {
-		add("some versions of vmxnet3, the driver of %s, corrupt VXLAN checksums; if ethtool -k flannel.1 shows that offload as on, "+
-			"run there: ethtool -K flannel.1 tx-checksum-ip-generic off", link)
+		add("some versions of vmxnet3, the driver of %s, corrupt VXLAN checksums; if ethtool -k %s shows that offload as on, "+
+			"run there: ethtool -K %[2]s tx-checksum-ip-generic off", link, plugin(s.cluster).Tunnel)
 	}
 	for _, v := range slices.Concat(decideNameServers(s), decideHostServices(s)) {
 		if v.Severity != OK {

@@ -81,15 +81,16 @@ func decideSysctlFiles(s checkedHost) (out []verdict) {
 // otherPodLinks are the beginnings of interface names that other pod networks leave.
 var otherPodLinks = []string{"cilium_", "vxlan.calico", "cali", "weave", "antrea-", "ovn"}
 
-// decideLeftovers finds the remains of an earlier pod network on a host that is about to get flannel.
+// decideLeftovers finds the remains of an earlier pod network on a host that is about to get one of ours.
 func decideLeftovers(s checkedHost) (out []verdict) {
-	if !flannel(s.cluster) || s.ours() {
+	t := plugin(s.cluster)
+	if t.Name == "" || s.ours() {
 		return nil
 	}
 	const wanted = "no earlier pod network"
-	configs := slices.DeleteFunc(slices.Clone(s.facts.CNIConfigs), func(file string) bool { return file >= templates.FlannelConflistPath })
+	configs := slices.DeleteFunc(slices.Clone(s.facts.CNIConfigs), func(file string) bool { return !t.Shadows(file) })
 	if len(configs) > 0 {
-		out = warn(joinUpTo(configs, 3)+" would come before flannel's file", wanted, "nothing needed: apply moves it aside")
+		out = warn(joinUpTo(configs, 3)+" would come before "+t.Name+"'s file", wanted, "nothing needed: apply moves it aside")
 	}
 	if _, there := s.facts.MACs["cni0"]; there {
 		out = append(out, warn("the bridge cni0 exists", wanted, "stop any containers that use it; apply then deletes it")...)
@@ -105,7 +106,7 @@ func decideLeftovers(s checkedHost) (out []verdict) {
 		remains = append(remains, "iptables chains named "+prefix+"*")
 	}
 	if len(remains) > 0 {
-		out = append(out, warn(joinUpTo(remains, 4), wanted+": its routes and rules may drop flannel's packets", "reboot the host")...)
+		out = append(out, warn(joinUpTo(remains, 4), wanted+": its routes and rules may drop "+t.Name+"'s packets", "reboot the host")...)
 	}
 	return out
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -65,9 +66,41 @@ func (r *InPlace) repairNetwork(ih inventory.Host) phase.Phase {
 	return p
 }
 
-// pinIPv6 is for the Nodes that registered again, and so lost their annotations.
-func (r *InPlace) pinIPv6() (stages []phase.Stage) {
-	for _, p := range podnetwork.PinIPv6(r.Session) {
+// networkOfBackup fails if the restored objects are those of another pod network than the inventory's.
+func (r *InPlace) networkOfBackup(ctx context.Context) error {
+	if r.Cluster.Spec.Network.CNI.Plugin != inventory.CNICilium {
+		return nil
+	}
+	client, err := r.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	running, err := podnetwork.ReadRunning(ctx, client)
+	if err != nil || running.Flannel == nil {
+		return err
+	}
+	return phase.Final(&failure.ConflictError{
+		What: "the data is restored, but new pods may not start yet", Why: "the backup was taken before the move from flannel to Cilium had finished",
+		Run: podnetwork.MigrateCommand + ", which drains no node that has moved already",
+	})
+}
+
+// verifyPods comes last: broken pods must not leave the restore unfinished.
+func (r *InPlace) verifyPods() phase.Phase {
+	p := podnetwork.VerifyPods(r.Session)
+	work := p.Gate[0].Run
+	p.Gate[0].Run = func(ctx context.Context) error {
+		if err := r.networkOfBackup(ctx); err != nil {
+			return err
+		}
+		return work(ctx)
+	}
+	return p
+}
+
+// renewNetwork has the pod network write again what the restore has taken from it.
+func (r *InPlace) renewNetwork() (stages []phase.Stage) {
+	for _, p := range append(podnetwork.PinIPv6(r.Session), podnetwork.AfterRestore(r.Session)...) {
 		stages = append(stages, phase.One(afterAPIStart(p)))
 	}
 	return stages

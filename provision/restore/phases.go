@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -74,6 +76,8 @@ func (r *InPlace) tryControllers() phase.Phase {
 			image, _ := inputs.ProbeImage(r.Session) // a restore must work without it
 			if image == "" {
 				phase.Tell(ctx, "the test pods were only scheduled, not started: no bundle with a probe image is available")
+			} else if errors.As(r.networkOfBackup(ctx), new(*failure.ConflictError)) { // the last step reports it
+				image = ""
 			}
 			return client.TryControllers(ctx, image, inventory.HostNames(r.Cluster.Nodes()), phase.Sayer(ctx), phase.Teller(ctx))
 		},

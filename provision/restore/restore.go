@@ -75,7 +75,7 @@ func (r *InPlace) Stages() []phase.Stage {
 		phase.InParallel(r.Cluster.Workers(), r.RestartKubelet),
 		phase.One(afterAPIStart(balancer.ReadmitAll(r.Session))),
 		phase.InParallel(r.Cluster.Nodes(), r.repairNetwork),
-	}, r.pinIPv6(), []phase.Stage{
+	}, r.renewNetwork(), []phase.Stage{
 		phase.One(afterAPIStart(controlplane.StoreClusterStateExisting(r.Session))),
 		phase.One(afterAPIStart(node.DeleteLeftoverTokens(r.Session))),
 		phase.One(afterAPIStart(podnetwork.RollOutDNS(r.Session))), // the backup may be older than the DaemonSet
@@ -83,7 +83,7 @@ func (r *InPlace) Stages() []phase.Stage {
 		phase.One(r.verifyRestored()),
 		phase.InParallel(masters, r.Finish),
 		phase.One(r.report()),
-		phase.One(podnetwork.VerifyPods(r.Session)), // last: broken pods must not leave the restore unfinished
+		phase.One(r.verifyPods()),
 	})
 }
 

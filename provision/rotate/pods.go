@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/internal/daemons"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -109,22 +110,45 @@ func describePods(pods []corev1.Pod) string {
 }
 
 // ownDaemons are the DaemonSets that ha-install and kubeadm have made, in the order of their restarts.
-var ownDaemons = []types.NamespacedName{
-	{Namespace: metav1.NamespaceSystem, Name: kube.KubeProxy},
-	{Namespace: flannel.Namespace, Name: flannel.DaemonSet},
-	{Namespace: metav1.NamespaceSystem, Name: netpolicy.Name},
-	{Namespace: metav1.NamespaceSystem, Name: clusterdns.DaemonSet},
+func (r *rotation) ownDaemons() []types.NamespacedName {
+	return []types.NamespacedName{
+		{Namespace: metav1.NamespaceSystem, Name: kube.KubeProxy},
+		netplugin.AgentOf(r.Cluster),
+		{Namespace: metav1.NamespaceSystem, Name: netpolicy.Name},
+		{Namespace: metav1.NamespaceSystem, Name: clusterdns.DaemonSet},
+	}
 }
 
 // restartOwnPods rolls them one after the other.
 func (r *rotation) restartOwnPods() phase.Stage {
-	return phase.InSequence(ownDaemons, func(set types.NamespacedName) phase.Phase {
+	stage := phase.InSequence(r.ownDaemons(), func(set types.NamespacedName) phase.Phase {
 		p := r.restartDaemons(set.Namespace, set.Name)
 		if set.Name == clusterdns.DaemonSet {
 			p.Gate = []phase.Check{podnetwork.MovingLookups(r.Session, p.Gate[0])}
 		}
 		return p
 	})
+	if t := netplugin.Of(r.Cluster).Traits(); t.Operator != "" {
+		stage.Phases = append(stage.Phases, r.restartOperator(t))
+	}
+	return stage
+}
+
+// restartOperator deletes all its pods at once: no packet depends on them.
+func (r *rotation) restartOperator(t netplugin.Traits) phase.Phase {
+	isOperator := func(pod corev1.Pod) bool { return podnetwork.IsOperator(r.Cluster, pod) }
+	return phase.Phase{
+		Name: t.Operator,
+		Done: func(ctx context.Context) (bool, error) {
+			pods, err := r.oldPods(ctx)
+			return !slices.ContainsFunc(pods, isOperator), err
+		},
+		Do: func(ctx context.Context) error {
+			return podnetwork.DeletePods(ctx, r.Session, t.Agent.Namespace, isOperator)
+		},
+		Gate: []phase.Check{podnetwork.OperatorRuns(r.Session)}, GateTimeout: timing.RestartTimeout,
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRestart, Name: "Deployment " + t.Agent.Namespace + "/" + t.Operator, Text: "its pods load both CAs"}),
+	}
 }
 
 func (r *rotation) restartDaemons(namespace, name string) phase.Phase {

@@ -56,7 +56,7 @@ func Workflow(o Options) session.Workflow {
 func (r *rotation) begin() []phase.Stage {
 	c := r.Cluster
 	return slices.Concat([]phase.Stage{
-		phase.One(rehearse.Phase(r.Session, rehearse.Work{Ready: r.mustBeReady, ConfigMaps: true, Daemons: ownDaemons})),
+		phase.One(rehearse.Phase(r.Session, rehearse.Work{Ready: r.mustBeReady, ConfigMaps: true, Daemons: r.ownDaemons()})),
 		phase.InSequence(c.ControlPlanes(), r.record),
 		phase.InParallel(c.ControlPlanes(), r.keepOldFiles),
 	}, r.restarts, r.restartWorkers(), []phase.Stage{

@@ -242,6 +242,9 @@ func (c *evaluation) servesAPI(name string) bool {
 }
 
 func (c *evaluation) podNetworkCauses() []Cause {
+	if c.st.plugin != nil {
+		return []Cause{*c.st.plugin}
+	}
 	dns := c.st.DNS
 	if dns == nil || dns.Err != "" || len(dns.Problems()) == 0 {
 		return nil

@@ -55,7 +55,8 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		known = queryAPIState(asked, ready)
 		if known.client != nil {
 			wg.Go(func() { st.extensions = findDeadExtensions(looking, known.client) })
-			wg.Go(func() { st.Addons = addons.States(looking, known.client, s.Cluster.Spec.Addons) })
+			wg.Go(func() { st.Addons = addons.States(looking, known.client, withNetwork(s.Cluster)) })
+			wg.Go(func() { st.plugin = checkPlugin(looking, s.Cluster, known.client) })
 		}
 		st.DNS = dnsStatus(looking, s, known)
 	})

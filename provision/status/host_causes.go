@@ -240,7 +240,7 @@ func (d hostDiagnosis) silent(f diagnose.Finding, symptom string) (Cause, bool) 
 	switch {
 	case f.Component == diagnose.Kubelet && symptom == nodeMissing:
 		return d.cause("node-missing", "its Node was deleted, or the host has not joined yet").fixedBy(applyCommand), true
-	case f.Component == diagnose.Kubelet && d.h.nodeFacts.lacksFlannel:
+	case f.Component == diagnose.Kubelet && d.h.nodeFacts.lacksNetwork:
 		return d.cause("pod-network", "its Node has no pod network").fixedBy(applyCommand).uncertain(), true
 	case f.Component == diagnose.Kubelet && symptom == d.h.Node:
 		return d.cause("node-not-ready", "its Node is "+symptom).shownBy("kubectl describe node "+d.h.Name, "Its conditions and events say more.").uncertain(), true

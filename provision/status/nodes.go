@@ -23,7 +23,7 @@ const controlPlaneRole = "node-role.kubernetes.io/control-plane" // the key of t
 
 // nodeFacts is what a Node says beyond being ready.
 type nodeFacts struct {
-	lacksRole, lacksTaint, lacksFlannel, cordoned bool
+	lacksRole, lacksTaint, lacksNetwork, cordoned bool
 }
 
 // troubleConditions are bad when they are true. Under the first three the kubelet evicts pods, or
@@ -54,7 +54,7 @@ func compareNodes(st *Status, c *inventory.Cluster, nodes []corev1.Node) {
 		h.nodeFacts = nodeFacts{
 			lacksRole:    ih.Role == inventory.RoleControlPlane && !kube.IsControlPlane(n),
 			lacksTaint:   wantsControlPlaneTaint(c, ih) && !slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == controlPlaneRole }),
-			lacksFlannel: kube.LacksNetwork(n) && c.Spec.Network.CNI.Plugin == inventory.CNIFlannel,
+			lacksNetwork: kube.LacksNetwork(n) && c.Spec.Network.CNI.Managed(),
 			cordoned:     n.Spec.Unschedulable,
 		}
 	}

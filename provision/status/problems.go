@@ -62,6 +62,9 @@ func (st *Status) Evaluate() {
 	if st.DNS != nil {
 		c.problems, c.warnings = append(c.problems, st.DNS.Problems()...), append(c.warnings, st.DNS.Warnings()...)
 	}
+	if st.plugin != nil {
+		c.problem("%s", st.plugin.Text)
+	}
 	c.backups()
 	c.renewals()
 	c.restore()

@@ -64,6 +64,7 @@ type Status struct {
 	adopted        bool
 	unlisted       unlisted.Nodes
 	extensions     extensions
+	plugin         *Cause // what is wrong with the agents of the pod network
 }
 
 // Running is an operation in progress, according to the host locks.

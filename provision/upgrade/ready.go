@@ -55,7 +55,7 @@ func (u *clusterUpgrade) sameOverlay() phase.Check {
 		if err != nil {
 			return err
 		}
-		return podnetwork.RequireSameOverlay(ctx, u.Cluster, client)
+		return podnetwork.RequireSameNetwork(ctx, u.Kit, client)
 	}}
 }
 

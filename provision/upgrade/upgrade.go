@@ -112,7 +112,7 @@ func (u *clusterUpgrade) masterStages() (stages []phase.Stage) {
 }
 
 func (u *clusterUpgrade) addonsAndConfig() []phase.Stage {
-	return []phase.Stage{
+	return append([]phase.Stage{
 		phase.One(u.addon(kube.CoreDNS)),
 		phase.One(podnetwork.RollOutDNS(u.Session)),
 		phase.One(u.addon(kube.KubeProxy)),
@@ -120,7 +120,7 @@ func (u *clusterUpgrade) addonsAndConfig() []phase.Stage {
 		phase.One(node.DeleteLeftoverTokens(u.Session)),
 		phase.One(podnetwork.InstallPlugin(u.Kit)),
 		phase.One(podnetwork.ReconcilePolicy(u.Kit, false)),
-	}
+	}, podnetwork.AwaitPlugin(u.Session, u.workersToRepair()...)...)
 }
 
 func (u *clusterUpgrade) workerStages() (stages []phase.Stage) {

@@ -21,14 +21,14 @@ var layers = []string{
 
 	// Workflows.
 	"provision/ recovery adopt",
-	"restore members provision/endpoint/migrate",
+	"restore members provision/endpoint/migrate provision/podnetwork/migrate",
 	"apply upgrade renew rotate maintain reset drill reboot",
 	"autobackup kubeconfig history debuginfo audit",
 
 	// Steps that workflows share.
 	"status etcddata snapshot liveness",
-	"controlplane podnetwork kubeletcert addons",
-	"balancer provision/internal/rehearse",
+	"controlplane podnetwork kubeletcert",
+	"addons balancer provision/internal/rehearse",
 	"node cordon",
 	"gate provision/internal/repoint provision/internal/daemons provision/internal/safeguard",
 	"endpoint inputs",
@@ -40,7 +40,7 @@ var layers = []string{
 	"firewall hostfacts linkprobe provision/internal/kubeletflags provision/internal/helm",
 	"backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
 	"layout system sshconn",
-	"kubehost provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
+	"kubehost provision/internal/netplugin provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
 	"host etcd kube provision/internal/dependents provision/internal/drift provision/restore/internal/atrest",
 	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
 	"download signature sbom distribution",
@@ -48,7 +48,7 @@ var layers = []string{
 
 	"templates/settings",
 	"templates/kubeadm",
-	"templates/ templates/flannel",
+	"templates/ templates/flannel templates/cilium",
 	"templates/fields templates/timing",
 	"inventory/hostlist",
 	"inventory/",

@@ -27,3 +27,12 @@ func podNetworkEnds() Claim {
 		return strings.Join(all, ", ")
 	}, "done, there, done, gone, done, done, done, gone, done, done"}
 }
+
+func pluginsEnd() Claim {
+	c, look := podnetwork.HostCommands("10.244.0.0/16"), []string{"sh", "-c", SeeBridge}
+	calls := []string{"sh ... " + c.RemoveFlannel[3], "sh ... " + c.RemoveCilium[3], "sh ... " + c.CiliumAddresses[3]}
+	return Claim{"one plugin is removed, and leaves the other", calls, func(ctx context.Context, s *Scene) string {
+		return strings.Join([]string{s.ends(ctx, []string{"sh", "-c", MakeBridge}, c.RemoveCilium), s.answers(ctx, c.CiliumAddresses, look),
+			s.ends(ctx, c.RemoveFlannel, c.RemoveFlannel), s.answers(ctx, look)}, "; ")
+	}, "done, done; , there; done, done; gone"}
+}

@@ -65,7 +65,9 @@ func WriteBundleFor(t testing.TB, file, version string, distributions map[string
 	t.Helper()
 	var sources []bundle.Source
 	add := func(item bundle.Item, content string) {
-		item.Version = "1"
+		if item.Kind != bundle.KindAddon {
+			item.Version = "1"
+		}
 		sources = append(sources, bundle.Source{Item: item, Open: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(content)), nil }})
 	}
 	for _, name := range []string{"kubeadm", "kubelet", "containerd"} {
@@ -80,6 +82,10 @@ func WriteBundleFor(t testing.TB, file, version string, distributions map[string
 		add(item, "image "+ref+" "+digest)
 	}
 	for _, item := range images {
+		if item.Kind == bundle.KindAddon {
+			add(item, ciliumChart(t, item.Version))
+			continue
+		}
 		add(item, fmt.Sprintf("image %s sha256:%064d", item.Images[0], 0))
 	}
 	for _, p := range []struct {

@@ -42,12 +42,15 @@ func secretPlaceholder(p string) string {
 }
 
 // normalize drops from a snapshot what varies between runs: step records, files that were moved
-// aside, restart times and lease holders.
+// aside, restart times, lease holders, and the revisions of Cilium's release, which count the attempts.
 func normalize(snapshot string) string {
 	var kept []string
 	for line := range strings.Lines(snapshot) {
 		if before, _, held := strings.Cut(line, `"holderIdentity"`); held {
 			line = before + "\n"
+		}
+		if strings.Contains(line, "/sh.helm.release.v1.cilium.") {
+			continue
 		}
 		line = varying.ReplaceAllString(line, "varies")
 		if !strings.Contains(line, "/var/lib/ha-install/steps/") && !strings.Contains(line, ".ha-install-") && !strings.Contains(line, layout.PreUpgradeRoot+"/certs-") {
@@ -57,5 +60,5 @@ func normalize(snapshot string) string {
 	return strings.Join(kept, "")
 }
 
-// varying matches the annotation of a rollout restart, a Node's boot ID, and an owner's UID.
-var varying = regexp.MustCompile(`"(kubectl.kubernetes.io/restartedAt|bootID)":"[^"]*"|"uid":"[^"]*"}]`)
+// varying matches the annotation of a rollout restart, a Node's boot ID, an owner's UID, and the record with that revision.
+var varying = regexp.MustCompile(`"(kubectl.kubernetes.io/restartedAt|bootID)":"[^"]*"|"uid":"[^"]*"}]|/ha-install-addon-cilium .*`)

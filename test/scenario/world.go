@@ -114,6 +114,10 @@ func teachHosts(w *sim.World) {
 	w.Script(session.PlatformScript, (*sim.Host).Platform)
 	w.Script(hostfiles.OursScript, (*sim.Host).Ours)
 	w.Script(podnetwork.DetachPodsCommand()[2], (*sim.Host).DetachPods)
+	plugins := podnetwork.HostCommands("")
+	w.Script(plugins.RemoveFlannel[2], (*sim.Host).RemoveFlannel)
+	w.Script(plugins.RemoveCilium[2], (*sim.Host).RemoveCilium)
+	w.Script(plugins.CiliumAddresses[2], func(*sim.Host, []string) ([]byte, error) { return nil, nil }) // none is ever stale
 	w.Script(netpolicy.FlushCommand()[2], func(h *sim.Host, _ []string) ([]byte, error) { h.PolicyRules = false; return nil, nil })
 	w.Script(node.LeftoversScript, (*sim.Host).Leftovers)
 	w.Script(members.HadPeerURLScript, (*sim.Host).HadPeerURL)

@@ -51,6 +51,7 @@ func (w *World) inspect(act string) {
 	if had && !w.audits.quorum && !w.MayLoseQuorum {
 		w.accuse("%s took the quorum away", act)
 	}
+	w.runAgents(act)
 	w.inspectCA(act)
 	w.inspectVIP(act)
 	if w.Endpoints != nil {

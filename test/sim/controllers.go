@@ -86,6 +86,15 @@ func mirror(api *kubeapi.Server, namespace, name string) bool {
 // pods succeed, and disruption budgets get a status.
 func control(api *kubeapi.Server) {
 	api.React = func(verb, resource, namespace, _ string) {
+		if namespace == flannelName {
+			if resource == "daemonsets" && verb == "DELETE" {
+				stopFlannel(api)
+			}
+			return
+		}
+		if resource == "nodes" || namespace == metav1.NamespaceSystem && (resource == "pods" || resource == "deployments") {
+			controlCilium(api)
+		}
 		tenant := api.Get("replicasets", namespace, namespace) != nil
 		if tenant || resource == "nodes" {
 			replicate(api)

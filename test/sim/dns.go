@@ -54,6 +54,12 @@ func runDaemons(api *kubeapi.Server) {
 		for _, node := range api.Names("nodes") {
 			var n corev1.Node
 			typed(api.Get("nodes", "", node[1:]), &n)
+			if !runsOn(&set, &n) {
+				continue
+			}
+			if name == "cilium" {
+				giveNetwork(api, &n)
+			}
 			wanted[name+on+n.Name] = true
 			api.Set("pods", "kube-system", name+on+n.Name, daemonPod(&set, &n))
 		}
@@ -69,7 +75,7 @@ func daemonPod(set *appsv1.DaemonSet, n *corev1.Node) corev1.Pod {
 	owner := metav1.NewControllerRef(set, appsv1.SchemeGroupVersion.WithKind("DaemonSet"))
 	pod := corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Labels: set.Spec.Template.Labels, OwnerReferences: []metav1.OwnerReference{*owner}},
-		Spec:       corev1.PodSpec{NodeName: n.Name, Containers: []corev1.Container{{Image: set.Spec.Template.Spec.Containers[0].Image}}},
+		Spec:       corev1.PodSpec{NodeName: n.Name, HostNetwork: set.Spec.Template.Spec.HostNetwork, Containers: []corev1.Container{{Image: set.Spec.Template.Spec.Containers[0].Image}}},
 		Status:     corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}},
 	}
 	if len(n.Status.Addresses) > 0 {

@@ -206,7 +206,7 @@ func (h *Host) Stat(ctx context.Context, paths ...string) (seen map[string]host.
 		for _, p := range paths {
 			if f, ok := h.Files[p]; ok {
 				seen[p] = host.FileInfo{Mode: f.Mode, Size: int64(len(f.Content)), Sum: f.sum()}
-			} else if len(h.under(p)) > 0 {
+			} else if len(h.under(p)) > 0 || p == bridgeLink && h.Bridge != "" {
 				seen[p] = host.FileInfo{Mode: fs.ModeDir | 0o755}
 			}
 		}

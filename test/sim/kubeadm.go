@@ -95,12 +95,13 @@ func (h *Host) register() {
 		node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: h.address}, {Type: corev1.NodeHostName, Address: h.name}}
 		node.Spec.PodCIDRs = h.podCIDRs()
 		h.addIPv6(&node)
+		h.awaitNetwork(&node)
 		h.w.API.Set("nodes", "", h.name, node)
 		runDaemons(h.w.API)
 	}
 	h.replaceDaemons()
 	h.reportKubelet()
-	if h.Bridge == "" { // otherwise flannel keeps the existing bridge
+	if h.Bridge == "" && h.joinsFlannel() { // otherwise flannel keeps the existing bridge
 		h.Bridge = h.w.nodeUID(h.name)
 	}
 	if h.NoMirrorPods {
@@ -245,6 +246,9 @@ func (h *Host) InitToken(config string) error {
 // Addons simulates `kubeadm init phase addon all`, the last thing that init makes.
 func (h *Host) Addons(config string) error {
 	for _, name := range []string{"coredns", "kube-proxy"} {
+		if name == "kube-proxy" && strings.Contains(h.document(config, "ClusterConfiguration"), "proxy:\n  disabled: true") {
+			continue
+		}
 		if err := h.Addon(config, name); err != nil {
 			return err
 		}

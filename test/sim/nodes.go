@@ -40,7 +40,7 @@ func (h *Host) podLinks(network string) string {
 
 // DetachPods answers podnetwork.DetachPodsCommand. The pods that a kubelet restarts get a new bridge at once.
 func (h *Host) DetachPods([]string) ([]byte, error) {
-	if h.Bridge = ""; h.active("kubelet.service") {
+	if h.Bridge = ""; h.active("kubelet.service") && h.joinsFlannel() {
 		h.Bridge = h.w.nodeUID(h.name)
 	}
 	return nil, nil

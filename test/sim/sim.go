@@ -77,6 +77,7 @@ type World struct {
 	faulted bool
 	vip     string
 	port    string // in the hosts' kubeconfigs
+	cilium  bool   // the inventory has it
 	units   map[string]unitKind
 	script  map[string]Script
 	talks   map[string]Talk
@@ -112,6 +113,7 @@ func New(t testing.TB, c *inventory.Cluster) *World {
 	if w.port = "6443"; c.BalancesLocally() {
 		w.port = fmt.Sprint(c.Spec.Endpoint.Port)
 	}
+	w.cilium = c.Spec.Network.CNI.Plugin == inventory.CNICilium
 	control(w.API)
 	t.Cleanup(w.end)
 	for _, ih := range c.Spec.Hosts {

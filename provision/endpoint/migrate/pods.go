@@ -8,12 +8,12 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/internal/daemons"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/templates/flannel"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -34,7 +34,7 @@ func (m *move) askAPI(ctx context.Context, what string, ask func(context.Context
 func (m *move) work() rehearse.Work {
 	w := rehearse.Work{ConfigMaps: true, Daemons: []types.NamespacedName{
 		{Namespace: metav1.NamespaceSystem, Name: kube.KubeProxy},
-		{Namespace: flannel.Namespace, Name: flannel.DaemonSet},
+		netplugin.AgentOf(m.Cluster),
 		{Namespace: metav1.NamespaceSystem, Name: netpolicy.Name},
 	}}
 	if m.begins {
