@@ -48,7 +48,7 @@ func TestWhatApplyRefusesToChangeIsDescribedSo(t *testing.T) {
 	}
 	for _, line := range differ {
 		path, _, _ := strings.Cut(line, ":")
-		if f, err := lookUpField(allFields(t), path); err != nil || !strings.HasPrefix(f.Change, "No.") {
+		if f, err := lookUpField(allFields(t), path); err != nil || !strings.Contains(f.Change, "apply refuses another value") {
 			t.Errorf("%s: %+v, %v", path, f, err)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 func newMigrate() *cobra.Command {
 	c := &cobra.Command{Use: "migrate", Short: "Change a decision of the first day while the cluster runs"}
-	c.AddCommand(newMigrateEndpoint())
+	c.AddCommand(newMigrateEndpoint(), newMigrateNetwork())
 	cli.Group(c)
 	return c
 }

@@ -129,10 +129,13 @@ func renderRestarts(w io.Writer, steps []phase.PlannedStep) {
 		for _, c := range s.Changes {
 			if c.Kind == "restart" || c.Kind == "reload" && s.Phase == "balancer" {
 				at := ""
-				if s.Parallel {
-					at = "  (in parallel with other hosts)"
+				if s.Host != "" {
+					at = " on " + s.Host
 				}
-				lines = append(lines, fmt.Sprintf("  %-8s %s on %s%s", c.Kind, c.Name, s.Host, at))
+				if s.Parallel {
+					at += "  (in parallel with other hosts)"
+				}
+				lines = append(lines, fmt.Sprintf("  %-8s %s%s", c.Kind, c.Name, at))
 			}
 		}
 	}
