@@ -134,9 +134,13 @@ metadata: {name: server, namespace: default}
 spec: {ipFamilyPolicy: RequireDualStack, selector: {name: server}, ports: [{port: 8080}]}
 `
 
-// dualStackPolicies asks a pod and its Service in each family, without a policy and under one.
 func dualStackPolicies(t *testing.T) {
 	needDualStack(t)
+	policiesInBothFamilies(t)
+}
+
+// policiesInBothFamilies asks a pod and its Service in each family, without a policy and under one.
+func policiesInBothFamilies(t *testing.T) {
 	startPolicyPods(t)
 	applyManifest(t, "dual-stack", dualStackService)
 	t.Cleanup(func() { kubectl(t, "delete", "service", "server") })

@@ -168,7 +168,9 @@ func suites() map[string][]part {
 			{"reset", routedReset},
 			{"the router is removed", leaveRouted},
 		},
-		"endpoint": endpointSuite(),
+		"endpoint":  endpointSuite(),
+		"cilium":    ciliumSuite(),
+		"to-cilium": networkMoveSuite(),
 		"routed-tenants": {
 			{"IPv4", func(t *testing.T) { tenantsBehindTheRouter(t, false) }},
 			{"dual stack", func(t *testing.T) { tenantsBehindTheRouter(t, true) }},

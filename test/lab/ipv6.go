@@ -34,16 +34,12 @@ func (h Host) IPv6Address() string {
 
 // AddIPv6 gives hosts their IPv6 addresses. They survive a reboot, but not Recreate.
 func (l *Lab) AddIPv6(ctx context.Context, hosts ...string) error {
-	const unit = "ha-lab-ipv6.service"
 	for _, name := range hosts {
 		h, err := l.Host(name)
 		if err != nil {
 			return err
 		}
-		if err := l.Send(ctx, name, "/etc/systemd/system/"+unit, strings.NewReader(fmt.Sprintf(ipv6Unit, h.IPv6Address()))); err != nil {
-			return err
-		}
-		if _, err := l.Exec(ctx, name, "systemctl", "enable", "--now", unit); err != nil {
+		if err := l.enableUnit(ctx, name, "ha-lab-ipv6.service", fmt.Sprintf(ipv6Unit, h.IPv6Address())); err != nil {
 			return err
 		}
 	}

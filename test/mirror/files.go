@@ -219,3 +219,8 @@ func unzip(zipped []byte) ([]byte, error) {
 	}
 	return io.ReadAll(r)
 }
+
+// CiliumChart publishes a chart.
+func (m *Mirror) CiliumChart(version string, chart Files) error {
+	return m.Put("helm.cilium.io", Files{"cilium-" + version + ".tgz": zip(Tar("cilium/", chart))})
+}

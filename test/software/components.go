@@ -19,7 +19,8 @@ type component struct {
 	rename   map[string]string
 	vars     []string // -X
 	without  string   // a package that is left out
-	cgoTags  string   // if set, it is linked statically with C libraries
+	tags     string
+	cgoTags  string // if set, it is linked statically with C libraries
 	// says is a command line of the result that must print version.
 	says string
 }

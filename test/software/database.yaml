@@ -8,6 +8,8 @@ spec:
   imageName: POSTGRES_IMAGE
   primaryUpdateMethod: switchover
   affinity: {podAntiAffinityType: required}
+  # Without a request, any busy neighbour on the lab's two cores starves it.
+  resources: {requests: {cpu: 300m}}
   storage: {storageClass: local-path, size: 1Gi}
   postgresql:
     parameters: {jit: "off", shared_buffers: 32MB}

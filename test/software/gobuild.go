@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -88,7 +89,7 @@ func (w *workshop) compile(ctx context.Context, c component, out string) error {
 		return err
 	}
 	defer os.RemoveAll(tmp)
-	dir, flags := w.source(c), []string{"-buildvcs=false", "-trimpath", "-tags=" + c.cgoTags}
+	dir, flags := w.source(c), []string{"-buildvcs=false", "-trimpath", "-tags=" + cmp.Or(c.cgoTags, c.tags)}
 	switch {
 	case len(c.modules) > 0:
 		dir, flags = tmp, append(flags, "-mod=mod")

@@ -8,6 +8,7 @@
 //	go run ./test/software -arm64          also a second mirror, with the lab's release for an arm64 worker
 //	go run ./test/software -conformance    Kubernetes' test suite and its images; no bundle
 //	go run ./test/software -tenants        a PostgreSQL operator, its database and its storage; no bundle
+//	go run ./test/software -cilium         also Cilium's images and chart
 //	go run ./test/software COMMAND...      serve the mirror while a command runs; no bundle
 //
 // Everything is kept in ${HA_INSTALL_CACHE:-~/.cache/ha-install}; a second run takes seconds.
@@ -37,6 +38,7 @@ func main() {
 	conformance := flag.Bool("conformance", false, "build only Kubernetes' conformance suite and its images, for the lab's release")
 	tenants := flag.Bool("tenants", false, "build only the manifests and images of the lab's tenants")
 	arm64 := flag.Bool("arm64", false, "also cross-compile what an arm64 worker runs of the lab's release, into a copy of the mirror")
+	withCilium := flag.Bool("cilium", false, "also put Cilium into the mirror")
 	flag.Parse()
 	for i := range min(*tested, len(inventory.TestedVersions)) {
 		versions = append(versions, inventory.TestedVersions[len(inventory.TestedVersions)-1-i])
@@ -52,6 +54,9 @@ func main() {
 		err = w.publishTenants(ctx, filepath.Join(w.cache, lab.TenantsDir))
 	default:
 		err = w.run(ctx, versions, distributions, flag.Args())
+		if err == nil && *withCilium {
+			err = w.publishCilium(ctx)
+		}
 		if err == nil && *arm64 {
 			err = w.publishForARM64(ctx, lab.DefaultVersion, distributions)
 		}

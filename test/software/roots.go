@@ -40,15 +40,19 @@ func (w *workshop) iptablesRoot(ctx context.Context, a *apt) (string, error) {
 	if _, err := os.Stat(file); err == nil {
 		return file, nil
 	}
+	return file, writeFile(file, func(out io.Writer) error {
+		return writeRoot(ctx, out, debs, func(map[string]bool) map[string]string { return iptablesLinks() })
+	})
+}
+
+func iptablesLinks() map[string]string {
 	links := map[string]string{}
 	for _, name := range []string{"iptables", "ip6tables"} {
 		for _, suffix := range []string{"", "-save", "-restore"} {
 			links["usr/sbin/"+name+suffix] = "xtables-nft-multi"
 		}
 	}
-	return file, writeFile(file, func(out io.Writer) error {
-		return writeRoot(ctx, out, debs, func(map[string]bool) map[string]string { return links })
-	})
+	return links
 }
 
 // writeRoot writes the tar of the packages' files, and of the links that linksFor wants beside them.
