@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/daemons"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
@@ -59,12 +61,12 @@ func UnlessAgentCrashes(s *session.Session, c phase.Check) phase.Check {
 			return waiting
 		}
 		for _, p := range pods.Items {
-			restarts, said := crashes(p)
+			restarts, down := crashes(p)
 			if first, seen := before[p.UID]; !seen {
 				before[p.UID] = restarts
-			} else if restarts-first >= hopelessRestarts && said != "" {
-				return phase.Final(fmt.Errorf("%s's agent keeps crashing on %s\nwhy: %s\nrun: kubectl -n %s logs %s --all-containers; correct its values or the host, then the same command again",
-					t.Name, p.Spec.NodeName, said, p.Namespace, p.Name))
+			} else if restarts-first >= hopelessRestarts && down != "" {
+				return phase.Final(fmt.Errorf("%w: %s's agent on %s\nwhy: %s\nrun: kubectl -n %s logs %s --all-containers; correct its values or the host, then the same command again",
+					failure.ErrCrash, t.Name, p.Spec.NodeName, lastWords(ctx, client, p, down), p.Namespace, p.Name))
 			}
 		}
 		return waiting
@@ -72,17 +74,29 @@ func UnlessAgentCrashes(s *session.Session, c phase.Check) phase.Check {
 	return c
 }
 
-// crashes returns a pod's restarts, and the last line of a container that is down.
-func crashes(p corev1.Pod) (restarts int32, said string) {
+// crashes returns a pod's restarts, and the name of a container that is down.
+func crashes(p corev1.Pod) (restarts int32, down string) {
 	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
 		restarts += c.RestartCount
 		if end := cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated); c.State.Running == nil && end != nil && end.ExitCode != 0 {
-			log := strings.TrimSpace(end.Message)
-			said = cmp.Or(diagnose.Printable(log[strings.LastIndex(log, "\n")+1:]), end.Reason)
+			down = c.Name
 		}
 	}
-	return restarts, said
+	return restarts, down
 }
+
+// lastWords reads the log, because the kubelet cuts the end off the termination message of a pod with many containers.
+func lastWords(ctx context.Context, client *kube.Client, p corev1.Pod, container string) string {
+	out, err := client.CoreV1().Pods(p.Namespace).GetLogs(p.Name, &corev1.PodLogOptions{Container: container, TailLines: new(int64(1000))}).DoRaw(ctx)
+	if err != nil {
+		return kube.PodTrouble(&p)
+	}
+	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
+	slices.Reverse(lines)
+	return diagnose.Printable(lines[max(0, slices.IndexFunc(lines, fatalLine.MatchString))])
+}
+
+var fatalLine = regexp.MustCompile(`^(Error|panic): |level=fatal`)
 
 // OperatorRuns waits for a ready pod of the plugin's operator, once no old one is left. The other
 // may be on a dead node.

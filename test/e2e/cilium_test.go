@@ -16,7 +16,7 @@ import (
 
 // labCilium is a way to run Cilium on the lab.
 type labCilium struct {
-	withoutProxy bool // and in both families
+	withoutProxy bool
 	port         int
 	version      string
 	values       map[string]any
@@ -36,7 +36,7 @@ func ciliumSuite() []part {
 		{"from a bundle, behind firewalls", ciliumFromABundle},
 		{"install without kube-proxy", ciliumInstall},
 		{"upgrade", ciliumUpgrade},
-		{"policies", running(func(t *testing.T, _ string) { policiesInBothFamilies(t) })},
+		{"policies", wantPoliciesEnforced},
 		{"a dead master", running(ciliumDeadMaster)},
 		{"bad values", running(ciliumBadValues)},
 		{"drill", running(ciliumDrill)},
@@ -44,6 +44,7 @@ func ciliumSuite() []part {
 		{"restore", running(ciliumRestore)},
 		{"rotate-ca", running(ciliumRotation)},
 		{"reset", running(ciliumReset)},
+		{"families", ciliumInBothFamilies},
 	}
 }
 
@@ -62,9 +63,6 @@ func (c labCilium) edit(d document) {
 		settings["version"] = c.version
 	}
 	d.network()["cni"] = map[string]any{"plugin": "cilium", "port": c.port, "cilium": settings}
-	if c.withoutProxy {
-		dualStack(d)
-	}
 }
 
 // isolate prepares nodes for Cilium, and checks at the test's end that this machine is as it was.
@@ -135,6 +133,16 @@ func ciliumFromABundle(t *testing.T) {
 	t.Run("policies", wantPoliciesEnforced)
 }
 
+// ciliumInBothFamilies keeps kube-proxy: without it, the agents compile for six minutes on the lab's cores.
+func ciliumInBothFamilies(t *testing.T) {
+	bareWithIPv6(t)
+	installCilium(t, writeInventory(t, nil, func(d document) {
+		labCilium{port: 8472}.edit(d)
+		dualStack(d)
+	}))
+	policiesInBothFamilies(t)
+}
+
 func olderCilium(t *testing.T) string {
 	older := withoutKubeProxy
 	older.version = lab.OlderCilium
@@ -142,7 +150,8 @@ func olderCilium(t *testing.T) string {
 }
 
 func ciliumInstall(t *testing.T) {
-	bareWithIPv6(t)
+	undisturbed.state = nil
+	recreate(t, baseHosts...)
 	installCilium(t, olderCilium(t))
 	wantDaemonSets(t, "cilium coredns-local")
 }
@@ -184,15 +193,12 @@ func ciliumBadValues(t *testing.T, path string) {
 	}
 	bad.values, bad.port = nil, 8473
 	ha(t, "plan", writeInventory(t, nil, bad.edit)).want(t, 3, "spec.network.cni.port: the cluster has 8472")
-	ha(t, "plan", writeInventory(t, nil, dualStack)).want(t, 3, "the cluster has Cilium, the inventory wants flannel")
+	ha(t, "plan", writeInventory(t, nil, nil)).want(t, 3, "the cluster has Cilium, the inventory wants flannel")
 
 	bad.values, bad.port = map[string]any{"extraArgs": []string{"--no-such-flag"}}, 8472
 	wantSaid(t, ha(t, "plan", writeInventory(t, nil, bad.edit)), "--no-such-flag")
 	r := ha(t, "apply", writeInventory(t, nil, bad.edit))
-	if wantSaid(t, r, "unknown flag: --no-such-flag"); r.code == 0 {
-		t.Error("apply has succeeded")
-	}
-	t.Logf("apply ended after %s:\n%s", r.took.Round(time.Second), r.tail())
+	r.want(t, 6, "unknown flag: --no-such-flag")
 	if ready := kubectl(t, "-n", "kube-system", "get", "daemonset", "cilium", "-o", "jsonpath={.status.numberReady}"); ready != "3" {
 		t.Errorf("%s agents are ready, want all but one", ready)
 	}
@@ -200,7 +206,6 @@ func ciliumBadValues(t *testing.T, path string) {
 	if wantSaid(t, r, "cilium is not ready on"); r.code == 0 {
 		t.Error("status has passed")
 	}
-	t.Log(r.stdout)
 	ha(t, "apply", path).want(t, 0)
 }
 
@@ -210,11 +215,18 @@ func ciliumDrill(t *testing.T, path string) {
 	}
 }
 
+// ciliumDeletedNode goes on until the Node has another subnet. A controller that has just started gives it the same.
 func ciliumDeletedNode(t *testing.T, path string) {
-	kubectl(t, "delete", "node", "w-1")
-	r := ha(t, "apply", "-o", "json", path)
-	r.want(t, 0)
-	wantDataPathProven(t, r)
+	subnet := func() string { return kubectl(t, "get", "node", "w-1", "-o", "jsonpath={.spec.podCIDR}") }
+	for was, tries := subnet(), 0; subnet() == was; tries++ {
+		if tries == 3 {
+			t.Fatal("w-1 keeps its subnet")
+		}
+		kubectl(t, "delete", "node", "w-1")
+		r := ha(t, "apply", "-o", "json", path)
+		r.want(t, 0)
+		wantDataPathProven(t, r)
+	}
 	wantNothingToApply(t, path, "after the repair")
 }
 

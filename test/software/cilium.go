@@ -33,13 +33,16 @@ func ciliumComponent() component {
 //go:embed cilium-agent.sh
 var guardedAgent []byte
 
+//go:embed cilium-clang.sh
+var cachingCompiler []byte
+
 // publishCilium also publishes the chart of the patch before. Its images have the same programs.
 func (w *workshop) publishCilium(ctx context.Context) error {
 	b, err := w.build(ctx, ciliumComponent())
 	if err != nil {
 		return err
 	}
-	return w.once("cilium", b.key+string(guardedAgent)+lab.OlderCilium, func() error {
+	return w.once("cilium", b.key+string(guardedAgent)+string(cachingCompiler)+lab.OlderCilium, func() error {
 		var l layers
 		agent, operator := w.ciliumAgent(ctx, &l, b), [][]byte{layerOf(tmp), l.of("usr/bin/", b.file("cilium-operator-generic"))}
 		for _, version := range []string{lab.OlderCilium, inventory.DefaultCiliumVersion} {
@@ -67,7 +70,7 @@ func (w *workshop) ciliumAgent(ctx context.Context, l *layers, b built) [][]byte
 		l.of("", "images/cilium/init-container.sh", "plugins/cilium-cni/install-plugin.sh", "plugins/cilium-cni/cni-uninstall.sh"),
 		l.of("opt/cni/bin/", b.file("cilium-cni")),
 		l.of("usr/bin/", below(b.dir, "cilium-agent", "cilium-dbg", "cilium-health-responder", "cilium-mount", "cilium-sysctlfix")...),
-		mirror.Tar("usr/local/bin/", mirror.Files{"cilium-agent": guardedAgent}),
+		mirror.Tar("usr/local/bin/", mirror.Files{"cilium-agent": guardedAgent, "clang": cachingCompiler}),
 	}
 }
 
@@ -86,7 +89,7 @@ func (w *workshop) ciliumRoot(ctx context.Context, l *layers) []byte {
 	l.note(writeRoot(ctx, &root, slices.DeleteFunc(debs, func(d deb) bool { return unused.MatchString(d.name) }), func(seen map[string]bool) map[string]string {
 		links := commandLinks(strings.Fields(applets), seen)
 		maps.Copy(links, iptablesLinks())
-		links["usr/bin/clang"], links["var/run"] = "clang-19", "/run"
+		links["var/run"] = "/run"
 		return links
 	}))
 	return root.Bytes()

@@ -1,4 +1,5 @@
-# Cilium as the pod network of a new cluster. The hosts' firewalls must pass UDP 8472 and TCP 4240.
+# For a Cilium that plugin: cilium cannot give you, such as another minor. This example has not run.
+# The hosts' firewalls must pass UDP 8472 and TCP 4240.
 spec:
   network:
     cni: {plugin: none}
