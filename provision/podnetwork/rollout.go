@@ -44,7 +44,7 @@ func AwaitPlugin(s *session.Session, except ...string) []phase.Stage {
 const hopelessRestarts = 3
 
 // UnlessAgentCrashes ends a wait during which one of the plugin's agents keeps crashing. Earlier crashes
-// do not count: their cause may be what this run has repaired.
+// alone do not count: their cause may be what this run has repaired.
 func UnlessAgentCrashes(s *session.Session, c phase.Check) phase.Check {
 	t, run, before := netplugin.Of(s.Cluster).Traits(), c.Run, map[types.UID]int32{}
 	c.Every, c.Run = time.Second, func(ctx context.Context) error {
@@ -64,7 +64,7 @@ func UnlessAgentCrashes(s *session.Session, c phase.Check) phase.Check {
 			restarts, down := crashes(p)
 			if first, seen := before[p.UID]; !seen {
 				before[p.UID] = restarts
-			} else if restarts-first >= hopelessRestarts && down != "" {
+			} else if restarts > first && restarts >= hopelessRestarts && down != "" {
 				return phase.Final(fmt.Errorf("%w: %s's agent on %s\nwhy: %s\nrun: kubectl -n %s logs %s --all-containers; correct its values or the host, then the same command again",
 					failure.ErrCrash, t.Name, p.Spec.NodeName, lastWords(ctx, client, p, down), p.Namespace, p.Name))
 			}
