@@ -29,7 +29,7 @@ func TestHintsStayWithTheSameObject(t *testing.T) {
 		"registries: [{name: a.example, caFile: c, endpoint: b}]": "did you mean mirror?",
 		"proxy: {http: a.example, port: 3128}":                    "port: unknown field; known here: http",
 		"network: {cni: {version: v1}}":                           "it belongs at spec.network.cni.cilium.version",
-		"network: {ipv6: {version: v1}}":                          "version: unknown field; known here: podCIDR",
+		"preflight: {version: v1}":                                "version: unknown field; known here: ignoreErrors",
 		"network: {cni: {podCIDR: 10.0.0.0/16}}":                  "it belongs at spec.network.podCIDR",
 		"ssh: {bastion: {address: a.example, sudo: true}}":        "it belongs at spec.ssh.sudo",
 	} {

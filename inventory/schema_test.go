@@ -155,8 +155,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got := len(defs) + 1; got != 38 {
-		t.Errorf("%d types in the schema, 38 in this test", got)
+	if got := len(defs) + 1; got != 39 {
+		t.Errorf("%d types in the schema, 39 in this test", got)
 	}
 }
 
