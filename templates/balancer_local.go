@@ -22,15 +22,18 @@ type localView struct {
 	Backend, Agent, AgentHost        string
 	AgentPort, ReadyChecksToFail     int
 	Interval, Timeout, AgentInterval time.Duration
+	Many                             bool // so many nodes ask for /readyz that each does so rarely
 }
 
 func localBalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]File, error) {
 	view := haproxyView(c)
 	view.Bind, view.Other = c.Spec.Endpoint.Address(), otherEndpoint(c, h, "")
-	view.CheckInterval, view.DownInterval = timing.LocalReadyInterval, timing.LocalDownInterval
 	view.Local = &localView{
 		Backend: HAProxyReachProbe, Agent: HAProxyAgent, AgentHost: agentHost, AgentPort: c.Spec.Endpoint.Port, ReadyChecksToFail: timing.LocalChecksToFail,
 		Interval: timing.CheckInterval, Timeout: timing.LocalReachTimeout, AgentInterval: timing.LocalAgentInterval,
+	}
+	if view.Local.Many = len(c.Nodes()) > timing.LocalFewNodes; view.Local.Many {
+		view.CheckInterval, view.DownInterval = timing.LocalReadyInterval, timing.LocalDownInterval
 	}
 	haproxy, err := render("haproxy.cfg.tmpl", view)
 	if err != nil {

@@ -29,8 +29,11 @@ const DrainExpiry = RestartTimeout + 5*time.Minute
 // A local balancer's checks. Every node makes them, so the frequent one is only a TCP connection,
 // which the master's kernel answers. It repeats after CheckInterval.
 const (
-	// LocalReadyInterval is the pause between two questions for /readyz. Each costs an API server
-	// more than a millisecond.
+	// LocalFewNodes is how many nodes may ask for /readyz as often as a balancer with a VIP does.
+	// Together they then ask less often than 200 nodes at LocalReadyInterval.
+	LocalFewNodes = 20
+	// LocalReadyInterval is the pause between two such questions in a larger cluster. Each costs an
+	// API server more than a millisecond.
 	LocalReadyInterval = 4 * time.Second
 	// LocalChecksToFail is ChecksToFail for that question, which may also take LocalReadyInterval.
 	LocalChecksToFail = 2
