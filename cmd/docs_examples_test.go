@@ -82,7 +82,7 @@ func TestTheProductionExampleIsValid(t *testing.T) {
 }
 
 func TestFieldsInTheManualExist(t *testing.T) {
-	root, named, tried := allFields(t), regexp.MustCompile("`(spec\\.[A-Za-z.]*[A-Za-z])"), 0
+	root, named, tried := allFields(t), regexp.MustCompile("`(spec\\.[A-Za-z0-9.]*[A-Za-z0-9])"), 0
 	for _, file := range manualPages(t) {
 		for _, match := range named.FindAllStringSubmatch(readPage(t, file), -1) {
 			tried++

@@ -138,7 +138,7 @@ func TestEveryKindOfFaultIsReportedAtOnce(t *testing.T) {
 	for _, verb := range []string{"validate", "preflight"} {
 		code, _, errOut := run(t, "", verb, file)
 		for _, want := range []string{
-			`spec.kubernetes.version: "v1.36.x" is not a release`, "spec.loadBalancer.vip: IPv6 is not supported yet", `unknown field "maxPodz"`, `unknown field "dnz"`,
+			`spec.kubernetes.version: "v1.36.x" is not a release`, "spec.loadBalancer.vip: 2001:db8::10 is not the address that clients use", `unknown field "maxPodz"`, `unknown field "dnz"`,
 			"spec.kubeadm.clusterConfiguration.apiServer.extraArgs: apiServer.extraArgs is an object, want a list of {name, value}",
 		} {
 			if code != exitcode.Invalid || !strings.Contains(errOut, want) {

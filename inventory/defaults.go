@@ -72,7 +72,9 @@ func setDefaults(s *strictyaml.Source, c *Cluster) {
 		if ip, err := netip.ParseAddr(h.Address); err == nil && whyUnusable(ip) == "" {
 			fill(s, fmt.Sprintf("spec.hosts[%d].internalAddress", i), &h.InternalAddress, h.Address)
 		}
+		respell(&h.InternalAddress)
 	}
+	respell(&spec.Endpoint.Host, &spec.LoadBalancer.VIP, &spec.LoadBalancer.IPv6VIP)
 }
 
 // fill sets an omitted field. An explicit 0 or "" stays, so validation rejects it.

@@ -22,6 +22,23 @@ func FamilyOf(ip netip.Addr) Family {
 	return IPv4
 }
 
+// Loopback returns the family's loopback address.
+func (f Family) Loopback() string {
+	if f == IPv6 {
+		return "::1"
+	}
+	return "127.0.0.1"
+}
+
+// respell gives IPv6 addresses the spelling that kubeadm, HAProxy and ip print, with which they are compared.
+func respell(addresses ...*string) {
+	for _, text := range addresses {
+		if ip, err := netip.ParseAddr(*text); err == nil {
+			*text = ip.String()
+		}
+	}
+}
+
 // IPv6Networks are the second networks of a dual-stack cluster.
 type IPv6Networks struct {
 	// The IPv6 addresses of pods, a /48 to /62 such as fd12:3456:789a::/56. Each node takes a /64 of them.
@@ -43,6 +60,12 @@ const ipv6Path = "spec.network.ipv6"
 
 // DualStack reports whether pods and Services have IPv6 addresses beside their IPv4 addresses.
 func (n Network) DualStack() bool { return n.IPv6 != IPv6Networks{} }
+
+// Family returns the primary family: that of the hosts' internal addresses.
+func (n Network) Family() Family { return n.Stacks()[0].Family }
+
+// HasIPv6 reports whether pods and Services have IPv6 addresses, alone or beside IPv4.
+func (n Network) HasIPv6() bool { return n.DualStack() || n.Family() == IPv6 }
 
 // Stacks returns the networks of each family. The first is the primary family: that of etcd, of the
 // API servers, and of every Service that asks for no other.
@@ -83,3 +106,6 @@ func (h Host) IPOf(family Family) netip.Addr {
 
 // NodeIPs returns the host's addresses as the kubelet's flag node-ip takes them.
 func (h Host) NodeIPs() string { return commaList(h.InternalAddress, h.IPv6Address) }
+
+// Family returns that of the host's internal address.
+func (h Host) Family() Family { return FamilyOf(h.IP()) }

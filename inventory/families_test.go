@@ -46,10 +46,11 @@ func TestDualStackMistakes(t *testing.T) {
 		networks = "  network:\n    ipv6:\n      podCIDR: fd00:1::/56\n      serviceCIDR: fd00:2::/112\n"
 		worker   = `ipv6Address: "2001:db8::31", `
 	)
-	for name, row := range map[string]struct {
-		edits []string // old, new, ...
-		want  []string // a part of each message, without its column
-	}{
+	wantMistakes(t, dualStackFile, map[string]mistake{
+		"an IPv6 endpoint":           {[]string{"192.0.2.10", "'2001:db8::10'"}, []string{"6: spec.endpoint.host: the VIP 2001:db8::10 is IPv6, but the hosts' internal addresses are IPv4"}},
+		"a second VIP":               {[]string{"masters", "masters, ipv6VIP: '2001:db8::10'"}, nil},
+		"a second VIP of IPv4":       {[]string{"masters", "masters, ipv6VIP: 192.0.2.9"}, []string{`7: spec.loadBalancer.ipv6VIP: "192.0.2.9" is not an IPv6 address`}},
+		"a host as the second VIP":   {[]string{"masters", "masters, ipv6VIP: '2001:db8::31'"}, []string{"7: spec.loadBalancer.ipv6VIP: already the address of spec.hosts[1]"}},
 		"a node without its address": {[]string{worker, ""}, []string{"14: spec.hosts[1].ipv6Address: missing, and spec.network.ipv6 (line 9)"}},
 		"addresses without networks": {[]string{networks, "", `ipv6Address: "2001:db8::[21:23]", `, ""}, []string{"10: spec.hosts[1].ipv6Address: the cluster has no IPv6 networks"}},
 		"all at once": {[]string{"fd00:1::/56", "10.1.0.0/16", "fd00:2::/112", "fd00:2::/64", "2001:db8::31", "192.0.2.31"}, []string{
@@ -83,9 +84,50 @@ func TestDualStackMistakes(t *testing.T) {
 		"an adopted cluster without pod networks, and a Node with one address": {
 			[]string{"loadBalancer: {mode: masters}", "adopted: {}", "      podCIDR: fd00:1::/56\n", "", worker, ""}, nil,
 		},
-	} {
+	})
+}
+
+const ipv6OnlyFile = `apiVersion: ha-install.io/v1alpha1
+kind: Cluster
+metadata: {name: lab}
+spec:
+  kubernetes: {version: v1.36.3}
+  endpoint: {host: "2001:DB8::10"}
+  loadBalancer: {mode: masters}
+  network: {podCIDR: "fd00:1::/56", serviceCIDR: "fd00:2::/112"}
+  hosts:
+  - {name: "cp-[1:3]", address: "2001:db8:0::[21:23]", role: master}
+  - {name: w-1, address: "2001:db8::31", role: worker}
+`
+
+func TestOnlyIPv6(t *testing.T) {
+	c, warnings, err := Parse("f", []byte(ipv6OnlyFile))
+	if got := report(warnings, err); got != "" {
+		t.Fatal(got)
+	}
+	if got, want := fmt.Sprintln(c.Spec.Network.Family(), c.Spec.Endpoint.Address(), c.Spec.LoadBalancer.VIP, c.Spec.Hosts[0].NodeIPs()), "IPv6 [2001:db8::10]:8443 2001:db8::10 2001:db8::21\n"; got != want {
+		t.Errorf("got  %swant %s", got, want)
+	}
+	wantMistakes(t, ipv6OnlyFile, map[string]mistake{
+		"SSH over IPv4":        {[]string{"w-1, address", "w-1, address: 192.0.2.31, internalAddress"}, nil},
+		"the default networks": {[]string{`podCIDR: "fd00:1::/56", serviceCIDR: "fd00:2::/112"`, ""}, []string{"8: spec.network.serviceCIDR: the nodes have IPv6 addresses, but the pod network 10.244.0.0/16 is IPv4"}},
+		"a worker with IPv4":   {[]string{"2001:db8::31", "192.0.2.31"}, []string{"11: spec.hosts[1].internalAddress: 192.0.2.31 and the pod network fd00:1::/56 are of different IP families"}},
+		"an IPv4 VIP":          {[]string{"2001:DB8::10", "k8s.example.com", "masters", "masters, vip: 192.0.2.10"}, []string{"7: spec.loadBalancer.vip: the VIP 192.0.2.10 is IPv4"}},
+		"a second VIP":         {[]string{"masters", "masters, ipv6VIP: '2001:db8::9'"}, []string{"7: spec.loadBalancer.ipv6VIP: the cluster has only IPv6"}},
+		"a second address":     {[]string{"w-1,", "w-1, ipv6Address: '2001:db8::32',"}, []string{"11: spec.hosts[1].ipv6Address: the cluster has only IPv6"}},
+		"Cilium":               {[]string{"{podCIDR", "{cni: {plugin: cilium}, podCIDR"}, []string{"8: spec.network.cni.plugin: ha-install sets Cilium up only between IPv4 addresses"}},
+	})
+}
+
+type mistake struct {
+	edits []string // old, new, ...
+	want  []string // a part of each message, without its column
+}
+
+func wantMistakes(t *testing.T, file string, rows map[string]mistake) {
+	for name, row := range rows {
 		t.Run(name, func(t *testing.T) {
-			_, warnings, err := Parse("f", []byte(strings.NewReplacer(row.edits...).Replace(dualStackFile)))
+			_, warnings, err := Parse("f", []byte(strings.NewReplacer(row.edits...).Replace(file)))
 			var got []string
 			for line := range strings.Lines(report(warnings, err)) {
 				parts := strings.SplitN(line, ":", 4) // file, line, column, text

@@ -49,7 +49,7 @@ func (v *validator) localEndpoint() {
 
 func (v *validator) localBalancer() {
 	const path = "spec.loadBalancer"
-	for _, field := range []string{".vip", ".interface", ".virtualRouterID"} {
+	for _, field := range []string{".vip", ".ipv6VIP", ".interface", ".virtualRouterID"} {
 		if v.Given(path + field) {
 			v.err(path+field, "mode local has no VIP", "remove it, or set mode: masters")
 		}

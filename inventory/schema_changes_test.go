@@ -42,6 +42,7 @@ var changes = map[string]string{
 	"LoadBalancer.vip":             "Yes, with migrate endpoint.",
 	"LoadBalancer.interface":       changeApply,
 	"LoadBalancer.virtualRouterID": "Yes, with apply. The VIP is gone for about a second.",
+	"LoadBalancer.ipv6VIP":         "Yes, with apply. Then run upgrade, which adds it to the API servers' certificates.",
 	"LoadBalancer.dnsName":         changeUpgrade,
 	"LoadBalancer.frontends":       changeApply,
 
@@ -71,7 +72,7 @@ var changes = map[string]string{
 
 	"Network.podCIDR":             changeNever,
 	"Network.serviceCIDR":         changeNever,
-	"Network.ipv6":                "No. apply and upgrade refuse to add, change or remove it.",
+	"Network.ipv6":                "Only by adding it, with migrate network.",
 	"Network.dnsDomain":           changeNever,
 	"CNI.plugin":                  "From flannel to cilium, with migrate network. Other changes need your own migration: apply leaves the old pod network in place.",
 	"Cilium.version":              changeApply,

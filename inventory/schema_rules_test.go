@@ -68,6 +68,7 @@ var rules = map[string]object{
 	"CNI.plugin":                   {"default": CNIFlannel},
 	"Cilium.version":               {"pattern": "^v?" + ciliumPatch.String()[1:]},
 	"CNI.backend":                  {"default": CNIBackendVXLAN},
+	"LoadBalancer.ipv6VIP":         {"format": "ipv6"},
 	"LoadBalancer.dnsName":         nonEmpty,
 	"Spec": {
 		"anyOf": []object{{"required": []string{"hosts"}, "properties": object{"hosts": object{"minItems": 1}}}, {"required": []string{"hostsFrom"}}},

@@ -130,6 +130,9 @@ type LoadBalancer struct {
 	// The address that keepalived moves between the balancers. You must set it if endpoint.host is a DNS
 	// name, except with the modes external and local, which have none. Default: endpoint.host.
 	VIP string `json:"vip,omitempty"`
+	// An IPv6 address that moves together with an IPv4 VIP. The API and the frontends answer there too.
+	// Default: none.
+	IPv6VIP string `json:"ipv6VIP,omitempty"`
 	// The network interface that carries the VIP on the balancers. Default: the one that has the host's
 	// internal address.
 	Interface string `json:"interface,omitempty"`
@@ -245,12 +248,12 @@ type Taint struct {
 
 // Network holds the cluster's own networks.
 type Network struct {
-	// The addresses of pods. Each node takes a /24 of them, and no host may have one. Default:
-	// 10.244.0.0/16, or none for an adopted cluster.
+	// The addresses of pods. Each node takes a /24 of them, or a /64 if the cluster has only IPv6. No host
+	// may have one. Default: 10.244.0.0/16, or none for an adopted cluster.
 	PodCIDR string `json:"podCIDR,omitempty"`
 	// The addresses of Services. No host may have one of them. Default: 10.96.0.0/12.
 	ServiceCIDR string `json:"serviceCIDR,omitempty"`
-	// IPv6 networks beside podCIDR and serviceCIDR, which make a new cluster dual stack. Default: only IPv4.
+	// IPv6 networks beside podCIDR and serviceCIDR, which make the cluster dual stack. Default: only IPv4.
 	IPv6 IPv6Networks `json:"ipv6,omitzero"`
 	// The DNS domain of Services. Default: cluster.local.
 	DNSDomain string `json:"dnsDomain,omitempty"`

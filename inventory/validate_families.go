@@ -3,6 +3,7 @@ package inventory
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory/strictyaml"
@@ -12,6 +13,79 @@ const (
 	exampleIPv6Pods     = "fd12:3456:789a::/56"
 	exampleIPv6Services = "fd12:3456:789a:100::/112"
 )
+
+// primaryFamily requires one family of the first networks, the hosts' internal addresses and the VIP.
+func (v *validator) primaryFamily() {
+	const pods, services = "spec.network.podCIDR", "spec.network.serviceCIDR"
+	if v.HasError(pods) || v.HasError(services) {
+		return
+	}
+	n := v.c.Spec.Network
+	family, nodes := n.Family(), v.c.Nodes()
+	what := "the pod network " + n.PodCIDR
+	if n.PodCIDR == "" {
+		what = "the service network " + n.ServiceCIDR
+	}
+	if family == IPv4 && len(nodes) > 0 && !slices.ContainsFunc(nodes, func(h Host) bool { return !h.IP().Is6() }) {
+		v.err(services, "the nodes have IPv6 addresses, but "+what+" is IPv4",
+			"for IPv6 only, set podCIDR and serviceCIDR to networks such as "+exampleIPv6Pods+" and "+exampleIPv6Services+"; else give each host an IPv4 internalAddress")
+		return
+	}
+	mixed := false
+	for i, h := range v.c.Spec.Hosts {
+		if at := hostPath(i); h.IP().IsValid() && h.Family() != family && !v.HasError(at+".address") {
+			mixed = true
+			v.err(at+".internalAddress", fmt.Sprintf("%s and %s are of different IP families", h.IP(), what), "want both IPv4 or both IPv6; the networks are set in spec.network")
+		}
+	}
+	if !mixed {
+		v.vipFamily(family)
+	}
+	if family == IPv6 && n.CNI.Plugin == CNICilium {
+		v.err("spec.network.cni.plugin", "ha-install sets Cilium up only between IPv4 addresses", "use flannel; or set plugin: none, and install Cilium as an addon")
+	}
+}
+
+// vipFamily holds because keepalived advertises a VIP between addresses of its own family.
+func (v *validator) vipFamily(hosts Family) {
+	vip, err := netip.ParseAddr(v.c.Spec.LoadBalancer.VIP)
+	if err != nil || FamilyOf(vip) == hosts {
+		return
+	}
+	at, hint := "spec.loadBalancer.vip", "want an "+string(hosts)+" address of the balancers' network"
+	if !v.Given(at) {
+		at = "spec.endpoint.host"
+	}
+	if hosts == IPv4 {
+		hint += "; to have both, write this one as " + ipv6VIPPath
+	}
+	v.err(at, fmt.Sprintf("the VIP %s is %s, but the hosts' internal addresses are %s", vip, FamilyOf(vip), hosts), hint)
+}
+
+const ipv6VIPPath = "spec.loadBalancer.ipv6VIP"
+
+func (v *validator) ipv6VIP() {
+	const want = "want a free IPv6 address of the balancers' network"
+	if !v.Given(ipv6VIPPath) {
+		return
+	}
+	text, n := v.c.Spec.LoadBalancer.IPv6VIP, v.c.Spec.Network
+	ip, err := netip.ParseAddr(text)
+	owner := slices.IndexFunc(v.c.Spec.Hosts, func(h Host) bool { return isHost(h, text, ip) || h.IPOf(IPv6) == ip })
+	switch {
+	case n.Family() == IPv6:
+		v.err(ipv6VIPPath, "the cluster has only IPv6, and so has its VIP", "remove it")
+	case err != nil || ip.Is4():
+		v.err(ipv6VIPPath, strictyaml.Quote(text)+" is not an IPv6 address", want)
+	case whyUnusable(ip) != "":
+		v.err(ipv6VIPPath, text+" "+whyUnusable(ip), want)
+	case owner >= 0:
+		v.err(ipv6VIPPath, "already the address of "+v.line(hostPath(owner)), want)
+	default:
+		v.within(ipv6VIPPath, ip, "pod", n.IPv6.PodCIDR, ipv6Path+".podCIDR")
+		v.within(ipv6VIPPath, ip, "service", n.IPv6.ServiceCIDR, ipv6Path+".serviceCIDR")
+	}
+}
 
 // dualStack validates the IPv6 networks and the hosts' IPv6 addresses.
 func (v *validator) dualStack() {
@@ -38,7 +112,7 @@ func (v *validator) dualStack() {
 func (v *validator) ipv6Networks() {
 	const podsAt, servicesAt = ipv6Path + ".podCIDR", ipv6Path + ".serviceCIDR"
 	n := v.c.Spec.Network
-	if n.Stacks()[0].Family != IPv4 {
+	if n.Family() != IPv4 {
 		v.err(ipv6Path, "the first networks are IPv6 too", "want IPv4 networks in spec.network.podCIDR and spec.network.serviceCIDR")
 	}
 	var pods netip.Prefix
@@ -97,11 +171,13 @@ func (v *validator) ipv6Address(host string, h Host, dualStack bool) {
 	switch {
 	case h.IPv6Address == "" && !v.Given(at):
 		// kubeadm's Nodes may do with one address, if their pod network does.
-		if dualStack && h.Role != RoleLoadBalancer && !v.c.IsAdopted() {
+		if dualStack && h.IP().Is4() && h.Role != RoleLoadBalancer && !v.c.IsAdopted() {
 			v.err(at, "missing, and "+v.line(ipv6Path)+" makes the cluster dual stack", "want the IPv6 address that the other nodes use for this one")
 		}
 	case h.Role == RoleLoadBalancer:
 		v.err(at, "a load-balancer host is not a Node", "remove it")
+	case v.c.Spec.Network.Family() == IPv6:
+		v.err(at, "the cluster has only IPv6, so a host has no second address", "write it as address or internalAddress")
 	case !dualStack:
 		v.err(at, "the cluster has no IPv6 networks", "set podCIDR and serviceCIDR in "+ipv6Path+", or remove it")
 	case err != nil:

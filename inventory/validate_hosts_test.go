@@ -46,7 +46,8 @@ func TestHosts(t *testing.T) {
       role: load-balancer
     - name: lb-2
       address: "2001:db8:0::1"`,
-			want: `f:24:16: spec.hosts[4].address: the same as spec.hosts[3].address (line 21); every host needs its own`,
+			want: `f:20:7: spec.hosts[3].internalAddress: 2001:db8::1 and the pod network 10.244.0.0/16 are of different IP families; want both IPv4 or both IPv6; the networks are set in spec.network
+f:24:16: spec.hosts[4].address: the same as spec.hosts[3].address (line 21); every host needs its own`,
 		},
 		{
 			name: "an invalid address", old: "address: 192.0.2.11", with: "address: 192.0.2.300",
@@ -139,7 +140,8 @@ func TestHosts(t *testing.T) {
       address: cp-2
       internalAddress: "2001:db8:0::1"
 `,
-			want: `f:17:24: spec.hosts[1].internalAddress: the same as spec.hosts[0].internalAddress (line 13); every host needs its own`,
+			want: `f:13:24: spec.hosts[0].internalAddress: 2001:db8::1 and the pod network 10.244.0.0/16 are of different IP families; want both IPv4 or both IPv6; the networks are set in spec.network
+f:17:24: spec.hosts[1].internalAddress: the same as spec.hosts[0].internalAddress (line 13); every host needs its own`,
 		},
 		{
 			name: "no role", old: "      role: control-plane\n",

@@ -75,7 +75,7 @@ func (v *validator) loadBalancer() {
 		v.err(path+".dnsName", "only mode local has it", "write the name as spec.endpoint.host, or set mode: local")
 	}
 	if lb.Mode == BalancerExternal {
-		for _, field := range []string{".vip", ".interface", ".virtualRouterID", ".frontends"} {
+		for _, field := range []string{".vip", ".ipv6VIP", ".interface", ".virtualRouterID", ".frontends"} {
 			if v.Given(path + field) {
 				v.err(path+field, "an external balancer is not set up, only checked", "remove it, or set mode: dedicated")
 			}
@@ -160,7 +160,7 @@ func (v *validator) network() {
 		}
 		switch {
 		case pods.Addr().Is4() != services.Addr().Is4():
-			v.err(at, fmt.Sprintf("%s and %s are of different IP families", pods, services), "want both IPv4; for dual stack, write the IPv6 networks in "+ipv6Path)
+			v.err(at, fmt.Sprintf("%s and %s are of different IP families", pods, services), "want both IPv4 or both IPv6; for dual stack, write the IPv6 networks in "+ipv6Path)
 		case pods.Overlaps(services):
 			v.err(at, fmt.Sprintf("the pod network %s and the service network %s overlap", pods, services),
 				"want two networks that share no address; the other is "+other)
@@ -250,7 +250,6 @@ func (v *validator) addressOverlaps() {
 		v.within(a.path, ip, "pod", n.PodCIDR, "spec.network.podCIDR")
 		v.within(a.path, ip, "service", n.ServiceCIDR, "spec.network.serviceCIDR")
 	}
-	v.families()
 }
 
 func (v *validator) within(path string, ip netip.Addr, what, cidr, field string) {
@@ -262,22 +261,6 @@ func (v *validator) within(path string, ip netip.Addr, what, cidr, field string)
 		}
 		v.err(path, fmt.Sprintf("%s is inside the %s network %s, %s", ip, what, cidr, origin),
 			"choose pod and service networks that contain no host")
-	}
-}
-
-// families reports IPv4 nodes with an IPv6 pod network. A separate check
-// rejects IPv6-only hosts.
-func (v *validator) families() {
-	pods, err := netip.ParsePrefix(v.c.Spec.Network.PodCIDR)
-	if err != nil || v.HasError("spec.network.podCIDR") {
-		return
-	}
-	for i, h := range v.c.Spec.Hosts {
-		if ip := h.IP(); ip.IsValid() && ip.Is4() && !pods.Addr().Is4() && h.Role != RoleLoadBalancer {
-			v.err(fmt.Sprintf("spec.hosts[%d].internalAddress", i),
-				fmt.Sprintf("%s and the pod network %s are of different IP families", ip, pods),
-				"want both IPv4 or both IPv6; the networks are set in spec.network")
-		}
 	}
 }
 

@@ -230,7 +230,7 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 			name: "networks of different families", old: "  software:\n", with: `  network: {podCIDR: "2001:db8:1::/56"}
   software:
 `,
-			want: `f:26:22: spec.network.podCIDR: 2001:db8:1::/56 and 10.96.0.0/12 are of different IP families; want both IPv4; for dual stack, write the IPv6 networks in spec.network.ipv6`,
+			want: `f:26:22: spec.network.podCIDR: 2001:db8:1::/56 and 10.96.0.0/12 are of different IP families; want both IPv4 or both IPv6; for dual stack, write the IPv6 networks in spec.network.ipv6`,
 		},
 		{
 			name: "hosts of another family",
@@ -239,7 +239,9 @@ f:11:37: spec.network.dnsDomain: "" is not a DNS domain; want one such as cluste
 `,
 			want: `f:11:7: spec.hosts[0].internalAddress: 192.0.2.11 and the pod network 2001:db8:1::/56 are of different IP families; want both IPv4 or both IPv6; the networks are set in spec.network
 f:14:7: spec.hosts[1].internalAddress: 192.0.2.12 and the pod network 2001:db8:1::/56 are of different IP families; want both IPv4 or both IPv6; the networks are set in spec.network
-f:17:7: spec.hosts[2].internalAddress: 192.0.2.13 and the pod network 2001:db8:1::/56 are of different IP families; want both IPv4 or both IPv6; the networks are set in spec.network`,
+f:17:7: spec.hosts[2].internalAddress: 192.0.2.13 and the pod network 2001:db8:1::/56 are of different IP families; want both IPv4 or both IPv6; the networks are set in spec.network
+f:20:7: spec.hosts[3].internalAddress: 192.0.2.21 and the pod network 2001:db8:1::/56 are of different IP families; want both IPv4 or both IPv6; the networks are set in spec.network
+f:23:7: spec.hosts[4].internalAddress: 192.0.2.22 and the pod network 2001:db8:1::/56 are of different IP families; want both IPv4 or both IPv6; the networks are set in spec.network`,
 		},
 		{
 			name: "a host inside the pod network", old: "  software:\n", with: `  network: {podCIDR: 192.0.0.0/16}

@@ -65,13 +65,13 @@ type frontend struct {
 type balancerView struct {
 	Cluster, Name, Address           string
 	Socket, Backend, Bind, CA, Check string
-	Interface, Link, VIP             string
+	Interface, Link, VIP, IPv6VIP    string
 	HealthPort, RouterID, Priority   int
 	Servers                          []server
 	Frontends                        []frontend
 	MaxConnections, APIConnections   int
 	Peers                            []string
-	Ahead                            bool
+	Ahead, OverIPv6                  bool
 	EtcdProbe                        string
 	Detours                          []detour
 	Local                            *localView // nil unless the balancer is local
@@ -180,10 +180,11 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 	vip := netip.MustParseAddr(c.Spec.LoadBalancer.VIP) // validated by checkBalancer
 	view := haproxyView(c)
 	view.Name, view.Address, view.Check = h.Name, h.InternalAddress, KeepalivedCheckPath
-	view.Bind, view.HealthPort = bind(vip, c.Spec.Endpoint.Port), inventory.BalancerHealthPort
+	view.Bind, view.HealthPort = bind(c.Spec.LoadBalancer, c.Spec.Endpoint.Port), inventory.BalancerHealthPort
 	view.Interface, view.Link = b.Interface, cmp.Or(b.Link, b.Interface)
 	view.VIP, view.RouterID = netip.PrefixFrom(vip, vip.BitLen()).String(), c.Spec.LoadBalancer.VirtualRouterID
 	view.Priority, view.Ahead, view.Other = usualPriority, b.Ahead, otherEndpoint(c, h, view.Link)
+	view.IPv6VIP, view.OverIPv6 = c.Spec.LoadBalancer.IPv6VIP, vip.Is6()
 	if c.ProbesEtcd() {
 		view.Detours = detours(view.Servers)
 	}
@@ -191,7 +192,7 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 		view.Priority = aheadPriority
 	}
 	for _, f := range c.Spec.LoadBalancer.Frontends {
-		view.Frontends = append(view.Frontends, frontend{f, FrontendPrefix + f.Name, bind(vip, f.Port), servers(c.Targets(f), f.NodePort())})
+		view.Frontends = append(view.Frontends, frontend{f, FrontendPrefix + f.Name, bind(c.Spec.LoadBalancer, f.Port), servers(c.Targets(f), f.NodePort())})
 		view.MaxConnections += f.Connections()
 	}
 	for _, peer := range append(c.Balancers(), b.Guests...) {
@@ -202,18 +203,15 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 	if len(view.Peers) == 0 {
 		// Without a peer, keepalived falls back to multicast and yields to any higher
 		// priority. No other host can send from loopback.
-		view.Peers = []string{"127.0.0.1"}
-		if vip.Is6() {
-			view.Peers = []string{"::1"}
-		}
+		view.Peers = []string{inventory.FamilyOf(vip).Loopback()}
 	}
 	return view
 }
 
 // bind listens on all addresses, not only the VIP. A standby can then be probed, and is
 // already listening when it takes over.
-func bind(vip netip.Addr, port int) string {
-	if vip.Is6() {
+func bind(lb inventory.LoadBalancer, port int) string {
+	if strings.Contains(lb.VIP+lb.IPv6VIP, ":") {
 		return fmt.Sprintf("[::]:%d v4v6", port)
 	}
 	return fmt.Sprintf(":%d", port)

@@ -35,7 +35,7 @@ func otherEndpoint(c *inventory.Cluster, h inventory.Host, link string) (v other
 		return v
 	}
 	if !served {
-		v.Bind = bind(vip, port)
+		v.Bind = bind(lb, port)
 	}
 	if lb.VIP != c.Spec.LoadBalancer.VIP {
 		v.VIP, v.Interface = netip.PrefixFrom(vip, vip.BitLen()).String(), cmp.Or(lb.Interface, link)
@@ -45,7 +45,12 @@ func otherEndpoint(c *inventory.Cluster, h inventory.Host, link string) (v other
 
 var keepalivedSettings = regexp.MustCompile(`(?s)\n +interface (\S+)\n +virtual_router_id (\d+)\n.*\n +virtual_ipaddress \{\n +([^/\s]+)\S* dev (\S+)\n`)
 
-// KeepalivedSettings returns the VIP, router ID and interface that a KeepalivedFile was made from.
+// IPv6VIPMark ends the lines for spec.loadBalancer.ipv6VIP. See OtherEndpointMark.
+const IPv6VIPMark = "# ipv6VIP"
+
+var keepalivedIPv6VIP = regexp.MustCompile(`(\S+)/128 dev \S+ ` + IPv6VIPMark)
+
+// KeepalivedSettings returns the VIPs, router ID and interface that a KeepalivedFile was made from.
 // They are empty if it does not have the usual form.
 func KeepalivedSettings(content []byte) (lb inventory.LoadBalancer) {
 	m := keepalivedSettings.FindStringSubmatch(string(content))
@@ -53,6 +58,9 @@ func KeepalivedSettings(content []byte) (lb inventory.LoadBalancer) {
 		return lb
 	}
 	lb.VIP = m[3]
+	if second := keepalivedIPv6VIP.FindSubmatch(content); second != nil {
+		lb.IPv6VIP = string(second[1])
+	}
 	lb.VirtualRouterID, _ = strconv.Atoi(m[2]) // the pattern has only digits there
 	if m[4] != m[1] {
 		lb.Interface = m[4]

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/templates/timing"
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
@@ -245,5 +246,37 @@ func TestBalancerFilesRefuses(t *testing.T) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
 		})
+	}
+}
+
+func TestOnlyManyLocalBalancersAskRarely(t *testing.T) {
+	for nodes, want := range map[int]string{timing.LocalFewNodes: " inter 450ms fastinter 100ms downinter 1s ", timing.LocalFewNodes + 1: " inter 4000ms fastinter 100ms downinter 2s "} {
+		c := clusters.BalancedLocally(clusters.Prod())
+		c.Spec.Hosts = append(c.ControlPlanes(), slices.Repeat(c.Workers()[:1], nodes-3)...)
+		files, err := BalancerFiles(c, c.Spec.Hosts[0], Balancer{CAPEM: []byte("CA")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if config := string(files[1].Content); !strings.Contains(config, want) || strings.Contains(config, "timeout check 0") != (nodes > timing.LocalFewNodes) {
+			t.Errorf("%d nodes:\n%s", nodes, config)
+		}
+	}
+}
+
+func TestBalancersWithIPv6(t *testing.T) {
+	both := clusters.Prod()
+	both.Spec.LoadBalancer.IPv6VIP = "2001:db8::10"
+	for c, want := range map[*inventory.Cluster]string{clusters.OnlyIPv6(clusters.Prod()): "unicast_ttl 255", both: "2001:db8::10/128 dev eth0 " + IPv6VIPMark} {
+		files, err := BalancerFiles(c, c.Balancers()[0], Balancer{Interface: "eth0", CAPEM: []byte("CA")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		haproxy, keepalived := string(files[1].Content), string(files[3].Content)
+		if !strings.Contains(haproxy, "bind [::]:6443 v4v6") || !strings.Contains(keepalived, want) {
+			t.Errorf("want %q:\n%s%s", want, haproxy, keepalived)
+		}
+		if read, lb := KeepalivedSettings(files[3].Content), c.Spec.LoadBalancer; read.VIP != lb.VIP || read.IPv6VIP != lb.IPv6VIP {
+			t.Errorf("read %+v, want %+v", read, lb)
+		}
 	}
 }

@@ -3,7 +3,6 @@ package templates
 import (
 	"embed"
 	"fmt"
-	"net/netip"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -92,18 +91,8 @@ func sysctls(c *inventory.Cluster) []byte {
 		lines = append(lines, "-vm.overcommit_memory = 1", "-vm.panic_on_oom = 0", "-kernel.panic = 10", "-kernel.panic_on_oops = 1",
 			"-kernel.keys.root_maxkeys = 1000000", "-kernel.keys.root_maxbytes = 25000000")
 	}
-	if c.Spec.Network.DualStack() || hasIPv6(c.Spec.Network.PodCIDR) {
+	if c.Spec.Network.HasIPv6() {
 		lines = append(lines, ipv6Forwarding)
 	}
 	return []byte(strings.Join(lines, "\n") + "\n")
-}
-
-// hasIPv6 reports whether one of the comma-separated networks is IPv6.
-func hasIPv6(cidrs string) bool {
-	for _, cidr := range strings.Split(cidrs, ",") {
-		if prefix, err := netip.ParsePrefix(strings.TrimSpace(cidr)); err == nil && prefix.Addr().Is6() {
-			return true
-		}
-	}
-	return false
 }

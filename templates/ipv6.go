@@ -14,7 +14,7 @@ const (
 	VXLANOverIPv6 = 70
 )
 
-// IPv6Links is what the files of a dual-stack node depend on, beside the inventory.
+// IPv6Links is what the files of a node with IPv6 depend on, beside the inventory.
 type IPv6Links struct {
 	MTU        int      // of the interface with the node's addresses; 0 if it is not known
 	Advertised []string // interfaces that the kernel configures from router advertisements

@@ -31,8 +31,9 @@ type BackupConfig struct {
 	Recipients []string      `json:"recipients"` // age recipients; if empty, backups omit the cluster's keys
 	Directory  string        `json:"directory"`
 	// Copies lists the locations that each backup is sent to.
-	Copies  []ScheduledCopy `json:"copies,omitempty"`
-	Carried *Carried        `json:"carried,omitempty"` // set for an adopted cluster
+	Copies  []ScheduledCopy  `json:"copies,omitempty"`
+	Carried *Carried         `json:"carried,omitempty"` // set for an adopted cluster
+	Family  inventory.Family `json:"family,omitempty"`  // of etcd; "" for IPv4
 }
 
 // Tick is how often a master checks whether a backup is due.
@@ -84,6 +85,9 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 		return nil, err
 	}
 	config := BackupConfig{Cluster: c.Metadata.Name, Every: b.Every(), Cron: b.Cron(), Keep: b.Keep, Recipients: slices.Concat([]string{}, b.Recipients), Directory: BackupDir, Copies: copies, Carried: CarriedBy(c)}
+	if ih.IP().Is6() {
+		config.Family = inventory.IPv6
+	}
 	document, err := json.MarshalIndent(config, "", "  ")
 	if err != nil {
 		return nil, err

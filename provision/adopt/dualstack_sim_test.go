@@ -45,3 +45,23 @@ func TestADualStackClusterIsAdopted(t *testing.T) {
 		})
 	}
 }
+
+func TestAClusterWithOnlyIPv6IsAdopted(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.OnlyIPv6(scenario.ForeignCluster(true)), scenario.BaseDirs(t)[0]
+	f := foreign{scenario.WithoutCA(c), scenario.ForeignState(t, c, dir), dir}
+	f.in(t, func(t *testing.T, w *sim.World) {
+		d, err := describe(t, w, f)
+		if err != nil || len(d.Obstacles) > 0 {
+			t.Fatal(err, d.Obstacles)
+		}
+		found, _, err := inventory.Parse("described.yaml", d.Inventory)
+		if err != nil || found.Spec.Network.Family() != inventory.IPv6 {
+			t.Fatalf("%v\n%s", err, d.Inventory)
+		}
+		found.Spec.Software = f.Spec.Software
+		if err := scenario.Adopt(t.Context(), w, found, f.dir, false, nil); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -47,8 +47,8 @@ func layoutRefusals(config kubeadm.Running) error {
 			"mount it there and change dataDir, one master at a time"))
 	}
 	if !supportedFamilies(config.Networking.PodSubnet, config.Networking.ServiceSubnet) {
-		all = append(all, refusal("the cluster has IPv6 networks, but not as the second of both its pod and its service networks",
-			"ha-install supports IPv4, and dual stack with IPv4 first", keepItsTool))
+		all = append(all, refusal("the cluster has both families, but not IPv6 as the second of both its pod and its service networks",
+			"ha-install supports IPv4, IPv6, and dual stack with IPv4 first", keepItsTool))
 	}
 	return phase.Join(all...)
 }
@@ -57,7 +57,10 @@ func layoutRefusals(config kubeadm.Running) error {
 func supportedFamilies(pods, services string) bool {
 	firstPods, morePods, _ := strings.Cut(pods, ",")
 	firstServices, moreServices, _ := strings.Cut(services, ",")
-	return !strings.Contains(firstPods+firstServices, ":") && (pods == "" || (morePods == "") == (moreServices == ""))
+	if strings.Contains(firstServices, ":") {
+		return morePods+moreServices == "" && !strings.Contains(pods, ".")
+	}
+	return !strings.Contains(firstPods, ":") && (pods == "" || (morePods == "") == (moreServices == ""))
 }
 
 // refusals returns everything that keeps the inventory from taking the cluster over.

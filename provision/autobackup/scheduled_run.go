@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
@@ -24,12 +25,8 @@ type ScheduledRun struct {
 	Receiver func(master string) string // the address at which a master receives copies
 }
 
-const (
-	localEtcdURL = "https://127.0.0.1:2379"
-	// backupHeadroom is the number of bytes that a backup must leave free. etcd usually shares
-	// the disk.
-	backupHeadroom = 1 << 30
-)
+// backupHeadroom is the number of bytes that a backup must leave free. etcd usually shares the disk.
+const backupHeadroom = 1 << 30
 
 func (t ScheduledRun) master() localMaster {
 	return localMaster{localFiles{t.Root}, t.Config.Cluster, t.Config.Carried}
@@ -39,7 +36,7 @@ func (t ScheduledRun) endpoint() string {
 	if t.Endpoint != "" {
 		return t.Endpoint
 	}
-	return localEtcdURL
+	return "https://" + layout.LocalEtcd(t.Config.Family)
 }
 
 func (t ScheduledRun) open(ctx context.Context) (*schedule.Records, *tls.Config, error) {

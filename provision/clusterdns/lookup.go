@@ -33,7 +33,10 @@ func Lookup(ctx context.Context, from kube.Dialer, ip, name string) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	answer, err := exchange(conn, name)
+	answer, err := exchange(conn, name, dnsmessage.TypeA)
+	if err == nil && answer.RCode == dnsmessage.RCodeSuccess && len(answer.Answers) == 0 && strings.Contains(ip, ":") { // the cluster may have only IPv6
+		answer, err = exchange(conn, name, dnsmessage.TypeAAAA)
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("no answer: %w", orTimeout(ctx, err))
@@ -53,12 +56,12 @@ func orTimeout(ctx context.Context, err error) error {
 }
 
 // exchange sends one question. Over TCP, each message follows its length.
-func exchange(conn io.ReadWriter, name string) (answer dnsmessage.Message, err error) {
+func exchange(conn io.ReadWriter, name string, kind dnsmessage.Type) (answer dnsmessage.Message, err error) {
 	asked, err := dnsmessage.NewName(name)
 	if err != nil {
 		return answer, err
 	}
-	question := dnsmessage.Message{Questions: []dnsmessage.Question{{Name: asked, Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}}}
+	question := dnsmessage.Message{Questions: []dnsmessage.Question{{Name: asked, Type: kind, Class: dnsmessage.ClassINET}}}
 	packed, err := question.Pack()
 	if err != nil {
 		return answer, err

@@ -34,7 +34,10 @@ stop_etcd() {
 // retries only a refused connection. So the kernel refuses new ones from a second before the signal.
 // A unit of its own holds the rule, and removes it even if this script is killed.
 const refuseNewFunction = `refuse_new() {
-	flags=$(tr '\0' '\n' <"/proc/$1/cmdline") && iptables=$(command -v iptables) || return 0
+	flags=$(tr '\0' '\n' <"/proc/$1/cmdline") || return 0
+	iptables=iptables
+	if echo "$flags" | grep -q '^--advertise-address=.*:'; then iptables=ip6tables; fi
+	iptables=$(command -v $iptables) || return 0
 	if echo "$flags" | grep -q '^--shutdown-delay-duration=.*[1-9]'; then return; fi
 	rule="INPUT -p tcp --syn --dport $(echo "$flags" | sed -n 's/^--secure-port=//p') -j REJECT --reject-with tcp-reset"
 	systemd-run --quiet --collect --property "ExecStartPre=$iptables -w -I $rule" --property "ExecStopPost=$iptables -w -D $rule" sleep 5 || return 0

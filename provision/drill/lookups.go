@@ -37,7 +37,7 @@ func (d *drillRun) startLookups(ctx context.Context, hit victims) (lookups, erro
 	if servers == nil {
 		return nil, err
 	}
-	name := clusterdns.Name(d.Cluster.Spec.Network.DNSDomain)
+	name := nameWithARecord(d.Cluster.Spec.Network)
 	nodes := hit.spared(d.Cluster.Nodes())
 	all := make(lookups, len(nodes))
 	return all, d.Each(ctx, nodes, func(starting context.Context, ih inventory.Host, h host.Host) error {
@@ -50,6 +50,15 @@ func (d *drillRun) startLookups(ctx context.Context, hit victims) (lookups, erro
 		all[i] = stop
 		return err
 	})
+}
+
+// nameWithARecord returns a name for the probe's image, which asks only for A records. Without IPv4 no
+// Service has one, but CoreDNS reads a pod's address from its name.
+func nameWithARecord(n inventory.Network) string {
+	if n.Family() == inventory.IPv6 {
+		return "127-0-0-1.default.pod." + n.DNSDomain + "."
+	}
+	return clusterdns.Name(n.DNSDomain)
 }
 
 func (l lookups) end(ctx context.Context) ([]Lookups, error) {

@@ -98,7 +98,7 @@ func (d *drillRun) facts(ctx context.Context) (Facts, error) {
 
 // injectionTarget returns the addresses and SSH port that fault injection on victim needs.
 func (d *drillRun) injectionTarget(ctx context.Context, victim inventory.Host, all victims) HostNetwork {
-	p := HostNetwork{VIP: d.Cluster.Spec.LoadBalancer.VIP, SSHPort: liveness.SSHEndpointOf(ctx, d.Session, victim).Port}
+	p := HostNetwork{VIP: d.Cluster.Spec.LoadBalancer.VIP, ipv6VIP: d.Cluster.Spec.LoadBalancer.IPv6VIP, SSHPort: liveness.SSHEndpointOf(ctx, d.Session, victim).Port}
 	for _, ih := range all.spared(d.Cluster.Spec.Hosts) {
 		for _, ip := range ih.IPs() {
 			p.Others = append(p.Others, ip.String())

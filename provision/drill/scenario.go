@@ -162,6 +162,7 @@ func (s Scenario) HostIsOff() bool { return s.kind == kindMaster }
 // HostNetwork holds the network details that the injection script needs.
 type HostNetwork struct {
 	VIP     string   // "" without one
+	ipv6VIP string   // that moves with it
 	SSHPort int      // that stays open
 	Masters []string // addresses of the other masters
 	Others  []string // addresses of all other hosts of the cluster
@@ -169,7 +170,7 @@ type HostNetwork struct {
 
 // Arguments returns the scenario's arguments for StartCommand.
 func (s Scenario) Arguments(p HostNetwork) []string {
-	vip := p.VIP
+	vip := strings.TrimSpace(p.VIP + " " + p.ipv6VIP)
 	if vip == "" {
 		vip = "-"
 	}

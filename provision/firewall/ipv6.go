@@ -70,14 +70,21 @@ func (c chain) accepts(wanted rules, own netip.Addr) (lines []string) {
 	if c.filters(own) {
 		lines = nftAccepts(wanted, c.Hook)
 	}
-	if wanted.ipv6 == nil || !c.filters(netip.IPv6Unspecified()) {
+	if !c.filters(netip.IPv6Unspecified()) {
 		return lines
 	}
-	lines = append(lines, nftAccepts(*wanted.ipv6, c.Hook)...)
-	if c.Hook == "input" {
-		for _, kind := range neededICMPv6 {
-			lines = append(lines, "icmpv6 type "+kind+" accept")
-		}
+	if wanted.ipv6 != nil {
+		lines = append(lines, nftAccepts(*wanted.ipv6, c.Hook)...)
+	}
+	if c.Hook != "input" || wanted.ipv6 == nil && !wanted.ipv6VIP && !own.Is6() {
+		return lines
+	}
+	if wanted.ipv6VIP && !c.filters(own) {
+		public := slices.DeleteFunc(slices.Clone(wanted.open), func(o opening) bool { return o.from.IsValid() })
+		lines = append(lines, nftAccepts(rules{open: public}, c.Hook)...)
+	}
+	for _, kind := range neededICMPv6 {
+		lines = append(lines, "icmpv6 type "+kind+" accept")
 	}
 	return lines
 }

@@ -16,6 +16,7 @@ type rules struct {
 	open    []opening
 	revoked []netip.Prefix // trusted by earlier releases
 	ipv6    *rules         // of a dual-stack node
+	ipv6VIP bool           // the ports that are open to anywhere are needed over IPv6 too
 }
 
 // opening admits one port, or VRRP.
@@ -70,6 +71,7 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 			continue
 		}
 		open(e.Balancers(), vrrp, 0)
+		r.ipv6VIP = r.ipv6VIP || e.Spec.LoadBalancer.IPv6VIP != ""
 		if o := (opening{protocol: "tcp", port: e.Spec.Endpoint.Port}); !slices.Contains(r.open, o) {
 			r.open = append(r.open, o)
 		}

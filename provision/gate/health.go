@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
@@ -189,7 +190,7 @@ func EtcdServes(s *session.Session, ih inventory.Host) phase.Check {
 		config.ServerName = "localhost"
 		ctx, cancel := timing.WithTimeout(ctx, etcdHandshakeTimeout, timing.HandshakeTrips)
 		defer cancel()
-		_, err = endpoint.Handshake(ctx, h, "127.0.0.1:2379", config)
+		_, err = endpoint.Handshake(ctx, h, layout.LocalEtcd(ih.Family()), config)
 		return err
 	}}
 }

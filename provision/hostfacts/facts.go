@@ -85,7 +85,7 @@ type Facts struct {
 	NameServers               []netip.Addr // in that file
 	Resolved                  []netip.Addr
 	ResolvedAsked             bool
-	Routes                    []Address // IPv4 destinations, without the default route
+	Routes                    []Address // destinations, without IPv4's default route
 	Neighbours                []Neighbour
 	DisabledModules           []DisabledModule
 	VMXNet3                   []string      // interfaces with VMware's driver

@@ -31,10 +31,12 @@ func (f *Facts) surroundingsLine(key, value string) {
 		return ""
 	}
 	switch key {
-	case "routed": // "10.1.0.0/16 via 192.0.2.1 dev eth0"
+	case "routed", "routed6": // "10.1.0.0/16 via 192.0.2.1 dev eth0"
 		text := fields[0]
-		if !strings.Contains(text, "/") {
-			text += "/32"
+		if single, err := netip.ParseAddr(text); err == nil {
+			text = netip.PrefixFrom(single, single.BitLen()).String()
+		} else if text == "default" && key == "routed6" {
+			text = "::/0"
 		}
 		if to, err := netip.ParsePrefix(text); err == nil {
 			f.Routes = append(f.Routes, Address{Interface: after("dev"), Prefix: to})

@@ -25,7 +25,7 @@ func statements(content []byte) []statement {
 	var all []statement
 	braces := strings.NewReplacer("{", " { ", "}", " } ")
 	for i, line := range strings.Split(string(content), "\n") {
-		if strings.HasSuffix(line, templates.OtherEndpointMark) {
+		if strings.HasSuffix(line, templates.OtherEndpointMark) || strings.HasSuffix(line, templates.IPv6VIPMark) {
 			continue
 		}
 		if comment := strings.IndexAny(line, "#!"); comment >= 0 {

@@ -3,7 +3,6 @@ package inputs
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"regexp"
 	"strings"
 
@@ -44,22 +43,9 @@ func ValidateFields(s *session.Session) error {
 	return phase.Join(append(all, validateSettings(s))...)
 }
 
-// rejectUnsupported rejects valid settings that the workflows do not support yet, or that
-// collide with a service we run.
+// rejectUnsupported rejects valid settings that collide with a service we run.
 func rejectUnsupported(s *session.Session) error {
 	var issues []inventory.Issue
-	for i, h := range s.Cluster.Spec.Hosts {
-		if h.IP().Is6() {
-			field := fmt.Sprintf("spec.hosts[%d].address", i)
-			issues = append(issues, s.Cluster.Issue(field, "IPv6-only hosts are not supported yet", "give an IPv4 address (internalAddress); for dual stack, write this one as ipv6Address"))
-		}
-	}
-	for _, at := range []struct{ field, address string }{{"spec.endpoint.host", s.Cluster.Spec.Endpoint.Host}, {"spec.loadBalancer.vip", s.Cluster.Spec.LoadBalancer.VIP}} {
-		if ip, err := netip.ParseAddr(at.address); err == nil && ip.Is6() {
-			issues = append(issues, s.Cluster.Issue(at.field, "IPv6 is not supported yet for the endpoint", "give an IPv4 address, also in a dual-stack cluster"))
-			break // the VIP defaults to the endpoint host; report it once
-		}
-	}
 	if s.Cluster.Spec.Endpoint.Port == inventory.BalancerHealthPort {
 		issues = append(issues, s.Cluster.Issue("spec.endpoint.port", fmt.Sprintf("%d is taken by HAProxy's health endpoint", inventory.BalancerHealthPort), "use another port, for example 6443"))
 	}

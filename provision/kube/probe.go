@@ -56,12 +56,12 @@ func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 		return err
 	}
 	name := fmt.Sprintf("%s.%s.svc.%s", probeName, namespace, d.Domain)
-	urls := []string{"http://" + service, "http://" + name}
+	urls := []string{serviceURL(service), "http://" + name}
 	if d.DualStack { // this Service has no A record, so its name proves an AAAA record
 		if service, err = c.createProbeService(ctx, namespace, ipv6Prefix+probeName, corev1.IPv6Protocol); err != nil {
 			return err
 		}
-		urls = append(urls, "http://["+service+"]", "http://"+ipv6Prefix+name)
+		urls = append(urls, serviceURL(service), "http://"+ipv6Prefix+name)
 	}
 	var pods []corev1.Pod
 	err = d.Wait(ctx, "a pod on every node", func(ctx context.Context) (err error) {
@@ -135,6 +135,10 @@ func PodIPv6(p *corev1.Pod) string {
 		}
 	}
 	return ""
+}
+
+func serviceURL(ip string) string {
+	return "http://" + strings.TrimSuffix(net.JoinHostPort(ip, ""), ":")
 }
 
 func servedURL(ip string) string { return "http://" + net.JoinHostPort(ip, fmt.Sprint(probePort)) }

@@ -24,3 +24,7 @@ func EtcdArgument(ih inventory.Host) string {
 
 // APIArgument is the argument that identifies a master's API server process.
 func APIArgument(ih inventory.Host) string { return "--advertise-address=" + ih.IP().String() }
+
+// LocalEtcd returns the "host:port" at which a master reaches its own member. kubeadm chooses the
+// loopback address by the family of the master's address.
+func LocalEtcd(family inventory.Family) string { return net.JoinHostPort(family.Loopback(), "2379") }

@@ -30,6 +30,9 @@ const RestartOwedFile = StateDir + "/owed/restart"
 // RotationFile holds the new CAs on every master while they replace the old ones.
 const RotationFile = StateDir + "/owed/ca-rotation.json"
 
+// SavedNodeFile holds a host's Node while that is deleted and made again with an IPv6 subnet.
+const SavedNodeFile = StateDir + "/owed/node.json"
+
 // EndpointChangeFile holds the old and the new endpoint on every master while both work.
 const EndpointChangeFile = StateDir + "/owed/endpoint.json"
 

@@ -38,8 +38,8 @@ for (grep @$_ > 1, @orders) {
 	}
 	my $from = $ears[0];
 	if ($kind eq "vip") { # IP_TRANSPARENT permits a source address that the host does not have
-		$from = raw(1);
-		setsockopt($from, 0, 19, 1) && bind($from, pack_sockaddr_in(0, inet_aton($detail))) or die "sending from $detail: $!\n";
+		$from = raw($icmp);
+		($own6 ? setsockopt($from, 41, 75, 1) : setsockopt($from, 0, 19, 1)) && bind($from, address(0, $detail)) or die "sending from $detail: $!\n";
 	}
 	my $sum = unpack "%32n*", pack("CC x6", 8, 0) . "$body\0";
 	$sum = ($sum & 0xffff) + ($sum >> 16) while $sum >> 16;

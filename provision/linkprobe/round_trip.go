@@ -21,7 +21,7 @@ var RoundTripScript string
 // roundTripsTimeout allows for six other masters that all answer at the last moment.
 const roundTripsTimeout = 20 * time.Second
 
-// RoundTrips measures the way from a host to IPv4 addresses. Nothing needs to listen on the port.
+// RoundTrips measures the way from a host to addresses. Nothing needs to listen on the port.
 // An address that does not answer has no entry.
 func RoundTrips(ctx context.Context, from host.Reader, port int, to []netip.Addr) (map[netip.Addr]time.Duration, error) {
 	ctx, cancel := timing.WithTimeout(ctx, roundTripsTimeout, timing.ReadTrips)

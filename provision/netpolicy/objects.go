@@ -55,8 +55,11 @@ func arguments(n inventory.Network) []string {
 		"--run-firewall=true", "--run-router=false", "--run-service-proxy=false", "--enable-cni=false",
 		"--service-cluster-ip-range=" + n.ServiceCIDRs(),
 	}
-	if n.DualStack() { // without it, every pod is open over IPv6
+	if n.HasIPv6() { // without it, every pod is open over IPv6
 		args = append(args, "--enable-ipv6=true")
+	}
+	if n.Family() == inventory.IPv6 {
+		args = append(args, "--enable-ipv4=false")
 	}
 	return args
 }

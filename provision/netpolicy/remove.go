@@ -82,7 +82,7 @@ func ignoreNotFound(err error) error {
 
 // FlushCommandFor is FlushCommand for all address families of a cluster.
 func FlushCommandFor(n inventory.Network) []string {
-	if n.DualStack() {
+	if n.HasIPv6() {
 		return append(FlushCommand(), "ip6tables", "ip6tables-nft")
 	}
 	return FlushCommand()

@@ -11,10 +11,10 @@ import (
 
 type ipv6LinksKey struct{ host string }
 
-// fitToLinks adapts the files of a dual-stack node to its interfaces. It asks each host once in a run.
+// fitToLinks adapts the files of a node with IPv6 to its interfaces. It asks each host once in a run.
 func (k *Kit) fitToLinks(ctx context.Context, ih inventory.Host, h host.Reader, files []templates.File) ([]templates.File, error) {
 	network := k.Cluster.Spec.Network
-	if !network.DualStack() || len(files) == 0 {
+	if !network.HasIPv6() || len(files) == 0 {
 		return files, nil
 	}
 	links, known := k.renderCache.Load(ipv6LinksKey{ih.Name})

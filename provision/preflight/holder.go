@@ -73,7 +73,11 @@ func silentHolder(c *inventory.Cluster, all []checkedHost, d dial) []verdict {
 	if slices.ContainsFunc(all, checkedHost.ours) {
 		report = warn
 	}
-	return report(fmt.Sprintf("a machine that is not ours holds the VIP %s: %s answered the ARP request of %s", vip(c), d.holder, d.from), "an unused address",
+	question := "ARP request"
+	if vip(c).Is6() {
+		question = "neighbour solicitation"
+	}
+	return report(fmt.Sprintf("a machine that is not ours holds the VIP %s: %s answered the %s of %s", vip(c), d.holder, question, d.from), "an unused address",
 		"choose another VIP, or take it from that machine and wait a minute, until the balancer has forgotten it. "+
 			"If that is a router that answers for all addresses, add Endpoint to spec.preflight.ignoreErrors")
 }

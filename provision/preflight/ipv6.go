@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/provision/linkprobe"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -18,22 +19,24 @@ const (
 	// ipv6OffForNewLinks decides for the pods' bridge and flannel's tunnel.
 	ipv6OffForNewLinks = "net/ipv6/conf/default/disable_ipv6"
 	minIPv6MTU         = 1280
+	// lossOverIPv6 begins what a link has lost in that family.
+	lossOverIPv6 = "over IPv6, "
 )
 
 func (s checkedHost) ipv6() netip.Addr { return s.host.IPOf(inventory.IPv6) }
 
-// decideIPv6 checks a node of a dual-stack cluster.
+// decideIPv6 checks a node whose pods have IPv6 addresses.
 func decideIPv6(s checkedHost) []verdict {
-	if !s.cluster.Spec.Network.DualStack() {
+	if !s.cluster.Spec.Network.HasIPv6() {
 		return nil
 	}
 	if changed := changedIPv6Address(s); changed != nil {
 		return changed
 	}
 	if s.facts.Sysctls[ipv6Forwarding] == "" {
-		return fail("the kernel has no IPv6", "IPv6, as the cluster is dual stack", "remove ipv6.disable=1 from the kernel's command line, and reboot")
+		return fail("the kernel has no IPv6", "IPv6, as the cluster has IPv6 networks", "remove ipv6.disable=1 from the kernel's command line, and reboot")
 	}
-	if out := slices.Concat(ipv6Settings(s), ipv6Link(s)); len(out) > 0 {
+	if out := slices.Concat(ipv6Settings(s), ipv6Link(s), routeToServices(s)); len(out) > 0 {
 		return out
 	}
 	seen := "enabled"
@@ -50,11 +53,13 @@ func decideIPv6(s checkedHost) []verdict {
 func changedIPv6Address(s checkedHost) []verdict {
 	was := s.facts.NodeIPv6
 	switch {
-	case !s.facts.NodeIP.IsValid() || was == s.ipv6() || !s.ours() || s.cluster.IsAdopted() || slices.Contains(s.opt.Replaced, s.host.Name):
+	case !s.facts.NodeIP.Is4() || was == s.ipv6() || !s.ours() || s.cluster.IsAdopted() || slices.Contains(s.opt.Replaced, s.host.Name):
+		return nil
+	case !was.IsValid() && s.opt.AddsIPv6:
 		return nil
 	case !was.IsValid():
-		return fail("it joined the cluster without IPv6, and a running cluster cannot become dual stack", "the address families that the cluster was made with",
-			"remove spec.network.ipv6 and each ipv6Address from the inventory, or make a new cluster")
+		return fail("it joined the cluster without IPv6", "the address families that the cluster has",
+			"run ha-install migrate network INVENTORY, which adds IPv6; or remove spec.network.ipv6 and each ipv6Address")
 	}
 	return newAddress(s, was, s.ipv6())
 }
@@ -83,6 +88,7 @@ func ipv6Link(s checkedHost) []verdict {
 	}
 	link, first := s.facts.InterfaceOf(s.ipv6()), s.facts.InterfaceOf(internal(s.host))
 	switch mtu := s.facts.MTUs[link]; {
+	case link == "" && s.ipv6() == internal(s.host): // the InternalAddress check reports it
 	case link == "":
 		own := []string{}
 		for _, have := range s.facts.Addresses {
@@ -104,6 +110,18 @@ func ipv6Link(s checkedHost) []verdict {
 	return nil
 }
 
+// routeToServices asks for any route that covers them. The kernel looks for one before kube-proxy's rules
+// see a packet of the host, such as an API server's call of a webhook.
+func routeToServices(s checkedHost) []verdict {
+	services, _ := netip.ParsePrefix(s.cluster.Spec.Network.ServiceCIDR) // validated
+	covers := func(r hostfacts.Address) bool { return r.Prefix.Contains(services.Addr()) }
+	if !services.Addr().Is6() || len(s.facts.Routes) == 0 || slices.ContainsFunc(s.facts.Routes, covers) { // without ip(8), no route is known
+		return nil
+	}
+	return s.refuseIfNew("no route leads to the service network "+services.String(), "an IPv6 default route: without one, the host reaches no Service",
+		fmt.Sprintf("add one, also after a reboot. Without a router, this will do: ip route add %s dev %s", services, s.facts.InterfaceOf(s.ipv6())))
+}
+
 // checkIPv6Links is checkLinks for the nodes' IPv6 addresses.
 func checkIPv6Links(ctx context.Context, all []checkedHost, hosts map[string]host.Reader) []Finding {
 	usable := slices.DeleteFunc(slices.Clone(all), func(s checkedHost) bool {
@@ -117,9 +135,6 @@ func checkIPv6Links(ctx context.Context, all []checkedHost, hosts map[string]hos
 	if err != nil {
 		return findingsFor("", checkIPv6, warn("some links were not probed over IPv6: "+brief(err), "raw sockets for root, and addresses that are no duplicates", "check the links by hand"))
 	}
-	losses = slices.DeleteFunc(losses, func(l linkprobe.Loss) bool {
-		return l.Kind == linkprobe.Small && (opensLater(all, l.To) || opensLater(all, l.From))
-	})
 	return decideLinks(usable, links, losses)
 }
 
@@ -127,10 +142,16 @@ func (s checkedHost) ipv6MTU() int { return s.facts.MTUs[s.facts.InterfaceOf(s.i
 
 func ipv6LinkBetween(from, to checkedHost, all []checkedHost) linkprobe.Link {
 	l := linkprobe.Link{From: from.host.Name, To: to.host.Name, Source: from.ipv6(), Address: to.ipv6(), MTU: min(from.ipv6MTU(), to.ipv6MTU())}
-	// The sender's firewall counts too: unlike ARP, neighbour discovery must pass it.
 	// Cilium tunnels both families over IPv4.
-	if flannel(from.cluster) && !opensLater(all, to.host.Name) && !opensLater(all, from.host.Name) {
+	if flannel(from.cluster) && !closedForNow(l, all) {
 		l.OverlayPort = from.cluster.Spec.Network.CNI.OverlayPort()
 	}
 	return l
+}
+
+// HindersIPv6 reports whether the finding speaks against adding these networks to a running cluster,
+// although it may be only a warning there.
+func (f Finding) HindersIPv6(n inventory.IPv6Networks) bool {
+	about := f.Check == checkIPv6 || strings.HasPrefix(f.Seen, lossOverIPv6) || strings.Contains(f.Seen, n.PodCIDR) || strings.Contains(f.Seen, n.ServiceCIDR)
+	return about && f.Severity != OK && !f.Ignored && !strings.HasPrefix(f.Fix, "nothing needed")
 }

@@ -21,7 +21,7 @@ func checkLinks(ctx context.Context, all []checkedHost, hosts map[string]host.Re
 	}
 	c := all[0].cluster
 	var out []Finding
-	usable := slices.DeleteFunc(slices.Clone(all), func(s checkedHost) bool { return !internal(s.host).Is4() || s.mtu() == 0 || s.foreign() })
+	usable := slices.DeleteFunc(slices.Clone(all), func(s checkedHost) bool { return s.mtu() == 0 || s.foreign() })
 	usable = slices.DeleteFunc(usable, func(s checkedHost) bool {
 		if !s.facts.Tools["perl"] && s.isNew() {
 			const fix = "install perl to have them probed; on RHEL's family, apply installs it and probes them then"
@@ -68,13 +68,22 @@ func pairsToProbe(all []checkedHost) (pairs [][2]checkedHost) {
 func link(from, to checkedHost, vipFree bool, all []checkedHost) linkprobe.Link {
 	c := from.cluster
 	l := linkprobe.Link{From: from.host.Name, To: to.host.Name, Address: internal(to.host), MTU: min(from.mtu(), to.mtu())}
-	if from.node() && to.node() && !opensLater(all, to.host.Name) {
+	if l.Address.Is6() {
+		l.Source = internal(from.host)
+	}
+	if from.node() && to.node() && !closedForNow(l, all) {
 		l.OverlayPort = c.Spec.Network.CNI.OverlayPort()
 	}
-	if v := vip(c); vipFree && v.Is4() && c.Balances(from.host) && to.node() && !c.Balances(to.host) && c.Spec.LoadBalancer.Interface == "" {
+	if v := vip(c); vipFree && v.IsValid() && c.Balances(from.host) && to.node() && !c.Balances(to.host) && c.Spec.LoadBalancer.Interface == "" {
 		l.VIP = v
 	}
 	return l
+}
+
+// closedForNow reports whether a firewall that apply will open stands in the way. Over IPv6 the sender's
+// counts too: unlike ARP, neighbour discovery must pass it.
+func closedForNow(l linkprobe.Link, all []checkedHost) bool {
+	return opensLater(all, l.To) || l.Address.Is6() && opensLater(all, l.From)
 }
 
 // decideLinks has one finding for each sender and kind of loss.
@@ -88,7 +97,7 @@ func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.L
 			var to []string
 			var example linkprobe.Link
 			for _, l := range losses {
-				if l.From == s.host.Name && l.Kind == kind {
+				if l.From == s.host.Name && l.Kind == kind && (kind != linkprobe.Small || !closedForNow(l.Link, all)) {
 					to, example = append(to, l.To), l.Link
 				}
 			}
@@ -101,7 +110,7 @@ func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.L
 			}
 			check, seen, wanted, fix := describeLoss(kind, example, joinUpTo(to, 4))
 			if example.Address.Is6() {
-				seen = "over IPv6, " + seen
+				seen = lossOverIPv6 + seen
 			}
 			out = append(out, aboutLinksTo(s.cluster, to, findingsFor(s.host.Name, check, report(seen, wanted, fix)))...)
 		}

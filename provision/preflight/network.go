@@ -45,7 +45,11 @@ func newAddress(s checkedHost, was, is netip.Addr) []verdict {
 // decideVIPSubnet checks that the VIP is in a subnet of keepalived's interface.
 // Otherwise clients cannot reach it.
 func decideVIPSubnet(s checkedHost) []verdict {
-	v := vip(s.cluster)
+	second, _ := netip.ParseAddr(s.cluster.Spec.LoadBalancer.IPv6VIP) // invalid if there is none
+	return append(vipSubnet(s, vip(s.cluster)), vipSubnet(s, second)...)
+}
+
+func vipSubnet(s checkedHost, v netip.Addr) []verdict {
 	if !s.cluster.Balances(s.host) || !v.IsValid() {
 		return nil
 	}
@@ -69,7 +73,7 @@ func decideVIPSubnet(s checkedHost) []verdict {
 			}
 			return ok("%s is in %s of %s", v, a.Prefix.Masked(), name)
 		}
-		if a.Prefix.Addr().Is4() == v.Is4() {
+		if a.Prefix.Addr().Is4() == v.Is4() && !a.Prefix.Addr().IsLinkLocalUnicast() {
 			subnets = append(subnets, a.Prefix.Masked().String())
 		}
 	}

@@ -37,6 +37,8 @@ type Options struct {
 	// Balancers refuses an HAProxy or keepalived that serves anybody else, on the
 	// hosts where apply would rewrite or stop it.
 	Balancers bool
+	// AddsIPv6 accepts nodes that joined without their IPv6 address.
+	AddsIPv6 bool
 	// Replaced names the hosts that are about to be cleaned and joined again.
 	Replaced []string
 	// LeftBehind names the workers that have a former CA of this cluster. apply replaces it.

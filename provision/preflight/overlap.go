@@ -30,7 +30,7 @@ func overlapWith(s checkedHost, cidr, field string) []verdict {
 		return nil
 	}
 	wanted, fix := "no other use of "+cidr, "choose another "+field
-	if s.ours() || s.opt.CAFingerprint != "" {
+	if isNew := s.opt.AddsIPv6 && network.Addr().Is6(); !isNew && (s.ours() || s.opt.CAFingerprint != "") {
 		fix = "renumber that network: a cluster keeps its " + field
 	}
 	for _, a := range s.facts.Addresses {

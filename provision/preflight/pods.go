@@ -97,7 +97,7 @@ func podObstacles(s checkedHost) []string {
 	if s.facts.Sysctls["net/ipv4/ip_forward"] == "0" {
 		add("the host forwards no packets; run there: sysctl -w net.ipv4.ip_forward=1, and delete any line in /etc/sysctl.conf or /etc/sysctl.d that sets it to 0")
 	}
-	if network.DualStack() && s.facts.Sysctls[ipv6Forwarding] == "0" {
+	if network.HasIPv6() && s.facts.Sysctls[ipv6Forwarding] == "0" {
 		add("the host forwards no IPv6 packets; run there: sysctl --load %s, and delete any line in /etc/sysctl.conf or /etc/sysctl.d that turns it off", templates.SysctlPath)
 	}
 	if link := s.facts.InterfaceOf(internal(s.host)); vxlan(s.cluster) && slices.Contains(s.facts.VMXNet3, link) {

@@ -53,12 +53,13 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 	between = slices.DeleteFunc(between, func(d dial) bool { return d.answer == silent && opensLater(all, d.to) })
 	findings = append(findings, decideReach(c, between)...)
 	findSilentHolder(ctx, all, hosts, endpoint)
-	var roundTrips, overIPv6 []Finding
+	var roundTrips, overIPv6, sources []Finding
 	g.Go(func() error { roundTrips = checkRoundTrips(ctx, all, hosts, &opt); return nil })
+	g.Go(func() error { sources = checkSourceAddresses(ctx, all, hosts); return nil })
 	g.Go(func() error { overIPv6 = checkIPv6Links(ctx, all, hosts); return nil })
 	findings = append(findings, checkLinks(ctx, all, hosts, endpoint)...)
 	_ = g.Wait() // as above
-	findings = slices.Concat(findings, roundTrips, overIPv6, decideOwnPodNetwork(all))
+	findings = slices.Concat(findings, roundTrips, overIPv6, sources, decideOwnPodNetwork(all))
 	findings = append(findings, decideRouterID(c, all, carried)...)
 	findings = append(findings, decideEndpoint(c, all, endpoint)...)
 	findings = append(findings, probeDisks(ctx, all, &opt)...)

@@ -22,7 +22,7 @@ const electionRoundTrips = 10
 // leaves it out, as it does the disks' probe.
 func checkRoundTrips(ctx context.Context, all []checkedHost, hosts map[string]host.Reader, opt *Options) []Finding {
 	masters := slices.DeleteFunc(slices.Clone(all), func(s checkedHost) bool {
-		return !s.is(inventory.RoleControlPlane) || !internal(s.host).Is4() || s.foreign()
+		return !s.is(inventory.RoleControlPlane) || !internal(s.host).IsValid() || s.foreign()
 	})
 	if due := opt.ListenAlways || opt.DiskProbe != nil && slices.ContainsFunc(masters, checkedHost.isNew); !due || len(masters) < 2 {
 		return nil

@@ -99,36 +99,47 @@ func parseVRRPCapture(out []byte) (vrrpCapture, error) {
 	return vrrpCapture{}, errors.New("parse the VRRP capture: the output is truncated")
 }
 
-// parseAdvert parses an IPv4 packet. It returns false unless it is a VRRP advert.
+// vrrpIn returns the addresses of an IP packet of either family, and its VRRP message or nil.
+func vrrpIn(p []byte) (source, destination netip.Addr, message []byte) {
+	const header4, header6, protocol = 20, 40, 112
+	var begin, end int
+	switch {
+	case len(p) >= header4 && p[0]>>4 == 4 && p[9] == protocol:
+		source, destination = netip.AddrFrom4([4]byte(p[12:])), netip.AddrFrom4([4]byte(p[16:]))
+		begin, end = int(p[0]&0xf)*4, int(p[2])<<8|int(p[3])
+	case len(p) >= header6 && p[0]>>4 == 6 && p[6] == protocol:
+		source, destination = netip.AddrFrom16([16]byte(p[8:])), netip.AddrFrom16([16]byte(p[24:]))
+		begin, end = header6, header6+(int(p[4])<<8|int(p[5]))
+	}
+	if begin < header4 || end > len(p) || end < begin {
+		return source, destination, nil
+	}
+	return source, destination, p[begin:end]
+}
+
+// parseAdvert parses an IP packet. It returns false unless it is a VRRP advert.
 func parseAdvert(p []byte) (advert, bool) {
 	const (
-		header   = 20
-		protocol = 112
 		kind     = 1 // advertisement, the only packet type
 		fixed    = 8
 		password = 8 // the trailer of version 2
 	)
-	if len(p) < header || p[0]>>4 != 4 || p[9] != protocol {
+	source, destination, v := vrrpIn(p)
+	if len(v) < fixed {
 		return advert{}, false
 	}
-	begin, end := int(p[0]&0xf)*4, int(p[2])<<8|int(p[3])
-	if begin < header || end > len(p) || end-begin < fixed {
-		return advert{}, false
-	}
-	v := p[begin:end]
-	a := advert{source: netip.AddrFrom4([4]byte(p[12:])), destination: netip.AddrFrom4([4]byte(p[16:])),
-		version: int(v[0] >> 4), routerID: int(v[1]), priority: int(v[2])}
+	a := advert{source: source, destination: destination, version: int(v[0] >> 4), routerID: int(v[1]), priority: int(v[2])}
 	if v[0]&0xf != kind || a.version != 2 && a.version != 3 {
 		return advert{}, false
 	}
-	need := fixed + 4*int(v[3])
-	if a.version == 2 { // CARP shares the protocol number, but is shorter than this count implies
-		need += password
+	size := source.BitLen() / 8
+	end := fixed + size*int(v[3])
+	if len(v) < end || a.version == 2 && len(v) < end+password { // CARP shares the protocol number, but is shorter than this count implies
+		return a, true
 	}
-	if len(v) >= need {
-		for at := fixed; at < fixed+4*int(v[3]); at += 4 {
-			a.addresses = append(a.addresses, netip.AddrFrom4([4]byte(v[at:])))
-		}
+	for raw := range slices.Chunk(v[fixed:end], size) {
+		address, _ := netip.AddrFromSlice(raw) // it has either size
+		a.addresses = append(a.addresses, address)
 	}
 	return a, true
 }
@@ -209,7 +220,7 @@ func addressesIn(a advert) string {
 		list = append(list, address.String())
 	}
 	if len(list) == 0 {
-		return "no IPv4 address"
+		return "no " + string(inventory.FamilyOf(a.source)) + " address"
 	}
 	return joinUpTo(list, 5)
 }

@@ -24,14 +24,19 @@ if ($name eq "") { # "2: eth0    inet 198.51.100.11/24 ..."
 open my $file, "<", "/sys/class/net/$name/ifindex" or die "no interface has $address\n";
 my $index = <$file>;
 
-# A packet socket of the kernel's headers: AF_PACKET 17, ETH_P_IP 0x0800. It
+# The frames' type, where the IP header has the protocol and the two addresses, and the
+# Ethernet address of ff02::12 or 224.0.0.18.
+my ($type, $protocol, $source, $length, $group) =
+	$address =~ /:/ ? (0x86dd, 6, 8, 32, "333300000012") : (0x0800, 9, 12, 8, "01005e000012");
+
+# A packet socket of the kernel's headers: AF_PACKET 17. It
 # hears nothing until it is bound, when the filter is there: protocol 112 alone.
 socket my $link, 17, SOCK_DGRAM, 0 or die "packet socket: $!\n";
-my $filter = pack "SCCL" x 4, 0x30, 0, 0, 9, 0x15, 0, 1, 112, 0x06, 0, 0, 0xffff, 0x06, 0, 0, 0;
+my $filter = pack "SCCL" x 4, 0x30, 0, 0, $protocol, 0x15, 0, 1, 112, 0x06, 0, 0, 0xffff, 0x06, 0, 0, 0;
 setsockopt $link, SOL_SOCKET, 26, pack "S x![J] P", 4, $filter or die "SO_ATTACH_FILTER: $!\n";
-# SOL_PACKET, PACKET_ADD_MEMBERSHIP, PACKET_MR_MULTICAST: the address of 224.0.0.18.
-setsockopt $link, 263, 1, pack "i S S a8", $index, 0, 6, "\x01\x00\x5e\x00\x00\x12" or die "PACKET_ADD_MEMBERSHIP: $!\n";
-bind $link, pack "S n i S C C a8", 17, 0x0800, $index, 0, 0, 0, "" or die "bind to $name: $!\n";
+# SOL_PACKET, PACKET_ADD_MEMBERSHIP, PACKET_MR_MULTICAST.
+setsockopt $link, 263, 1, pack "i S S a8", $index, 0, 6, pack("H*", $group) or die "PACKET_ADD_MEMBERSHIP: $!\n";
+bind $link, pack "S n i S C C a8", 17, $type, $index, 0, 0, 0, "" or die "bind to $name: $!\n";
 
 my %seen;
 for (;;) {
@@ -39,7 +44,7 @@ for (;;) {
 	(my $n, $seconds) = select $ready, undef, undef, $seconds; # Linux leaves the time that is left
 	last if $n < 1;
 	defined recv $link, my $packet, 512, 0 or next;
-	my $from = substr $packet, 12, 10; # source, destination, and what follows a header without options
+	my $from = substr $packet, $source, $length + 2; # source, destination, and what follows a header without options
 	next if $seen{$from}++ || keys %seen > 64;
 	print unpack("H*", $packet), "\n";
 }

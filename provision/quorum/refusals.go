@@ -188,8 +188,8 @@ func alarmRefusals(v Verdict) []refusal {
 	return rs
 }
 
-// etcdctl reaches the member on the master where it is run.
-const etcdctl = "etcdctl --endpoints https://127.0.0.1:2379 --cacert /etc/kubernetes/pki/etcd/ca.crt" +
+// etcdctl reaches the member on the master where it is run, at that loopback address.
+const etcdctl = "etcdctl --endpoints https://%s:2379 --cacert /etc/kubernetes/pki/etcd/ca.crt" +
 	" --cert /etc/kubernetes/pki/etcd/healthcheck-client.crt --key /etc/kubernetes/pki/etcd/healthcheck-client.key"
 
 // MovedRemedy says what to do about a member with MovedTo.
@@ -212,12 +212,14 @@ func removeCommand(v Verdict, m Member) string {
 		}
 		return "check the names and addresses in the inventory: this member is healthy"
 	}
-	from := "a healthy master"
+	from, loopback := "a healthy master", "127.0.0.1"
 	for _, o := range v.Members {
 		if o.Healthy && o.Role == Voter && o.Host != "" {
-			from = o.Host
+			if from = o.Host; strings.Contains(o.PeerURL, "[") {
+				loopback = "[::1]"
+			}
 			break
 		}
 	}
-	return fmt.Sprintf("once you know that it is not needed, as root on %s: %s member remove %s", from, etcdctl, m.ID)
+	return fmt.Sprintf("once you know that it is not needed, as root on %s: "+etcdctl+" member remove %s", from, loopback, m.ID)
 }

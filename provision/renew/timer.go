@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/window"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
@@ -63,7 +64,7 @@ func openRecords(ctx context.Context, s *session.Session) (*schedule.Records, sc
 	if err != nil {
 		return nil, schedule.View{}, err
 	}
-	records, err := schedule.Open(ctx, "https://127.0.0.1:2379", cfg)
+	records, err := schedule.Open(ctx, "https://"+layout.LocalEtcd(s.Cluster.Spec.Hosts[0].Family()), cfg)
 	if err != nil {
 		return nil, schedule.View{}, err
 	}

@@ -90,7 +90,8 @@ func (s *Session) etcdClientFor(c *inventory.Cluster) *etcd.Members {
 	var targets []etcd.Target
 	for _, ih := range c.ControlPlanes() {
 		targets = append(targets, etcd.Target{
-			Name: ih.Name, PeerURL: layout.PeerURL(ih), ClientURL: "https://127.0.0.1:2379",
+			Name: ih.Name, PeerURL: layout.PeerURL(ih), ClientURL: "https://" + layout.LocalEtcd(ih.Family()),
+			MetricsURL: "http://" + net.JoinHostPort(ih.Family().Loopback(), "2381") + "/metrics",
 			Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 				h, err := s.Host(ih.Name)
 				if err != nil {

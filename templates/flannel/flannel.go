@@ -31,6 +31,15 @@ const (
 	Namespace = "kube-flannel"
 )
 
+// Annotations of a Node. In dual stack, flannel tunnels from the first IPv6 address of its interface, which
+// may be a temporary one. Only PinnedIPv6 can name another, no kubelet can set that, and flannel reads it
+// only when it starts.
+const (
+	AnnotationPrefix = "flannel.alpha.coreos.com/"
+	PinnedIPv6       = AnnotationPrefix + "node-public-ipv6"
+	AnnouncedIPv6    = AnnotationPrefix + "public-ipv6"
+)
+
 // Manifests returns the manifests of the embedded pod network as YAML documents,
 // in the order in which they are applied.
 func Manifests(c *inventory.Cluster) ([]byte, error) {

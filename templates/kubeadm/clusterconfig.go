@@ -1,6 +1,7 @@
 package kubeadm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -123,7 +124,7 @@ func certSANs(c *inventory.Cluster) []string {
 		sans = append(sans, h.Name, h.InternalAddress, h.Address)
 	}
 	sans = append(sans, "localhost", "127.0.0.1")
-	if name := c.Spec.LoadBalancer.DNSName; name != "" {
+	if name := secondName(c); name != "" {
 		sans = append(sans, name)
 	}
 	var unique []string
@@ -133,6 +134,11 @@ func certSANs(c *inventory.Cluster) []string {
 		}
 	}
 	return unique
+}
+
+// secondName returns the name or address that only people use for the API, or "". No mode has both.
+func secondName(c *inventory.Cluster) string {
+	return cmp.Or(c.Spec.LoadBalancer.DNSName, c.Spec.LoadBalancer.IPv6VIP)
 }
 
 // EndpointNames returns the names that the API servers' certificates have for the endpoint's sake.

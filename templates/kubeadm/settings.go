@@ -17,7 +17,7 @@ func ExtraSANs(c *inventory.Cluster) []string {
 	apiServer, _ := c.Spec.Kubeadm.ClusterConfiguration["apiServer"].(map[string]any)
 	list, _ := apiServer["certSANs"].([]any)
 	var names []string
-	if name := c.Spec.LoadBalancer.DNSName; name != "" {
+	if name := secondName(c); name != "" {
 		names = append(names, name)
 	}
 	for _, name := range list {

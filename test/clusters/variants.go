@@ -36,6 +36,21 @@ func DualStack(c *inventory.Cluster) *inventory.Cluster {
 	return &dual
 }
 
+// OnlyIPv6 returns a copy of c without IPv4.
+func OnlyIPv6(c *inventory.Cluster) *inventory.Cluster {
+	six := *c
+	six.Spec.Network.PodCIDR, six.Spec.Network.ServiceCIDR = "2001:db8:1::/56", "2001:db8:2::/112"
+	if six.Spec.Endpoint.Host = "2001:db8::10"; c.Spec.LoadBalancer.VIP != "" {
+		six.Spec.LoadBalancer.VIP = six.Spec.Endpoint.Host
+	}
+	six.Spec.Hosts = slices.Clone(c.Spec.Hosts)
+	for i, h := range six.Spec.Hosts {
+		address := fmt.Sprint("2001:db8::", h.IP().As4()[3])
+		six.Spec.Hosts[i].Address, six.Spec.Hosts[i].InternalAddress = address, address
+	}
+	return &six
+}
+
 // The versions that tests upgrade between.
 const (
 	WantedVersion = "v1.36.3"

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // audit holds the state of the invariant checks that run after every change.
@@ -52,6 +53,7 @@ func (w *World) inspect(act string) {
 		w.accuse("%s took the quorum away", act)
 	}
 	w.runAgents(act)
+	w.followIPv6(act)
 	w.inspectCA(act)
 	w.inspectVIP(act)
 	if w.Endpoints != nil {
@@ -70,9 +72,13 @@ func (w *World) unused() bool {
 }
 
 // inspectDeletion requires that a deleted Node's kubelet has stopped. A running one would
-// recreate its mirror pods and keep the Node's pod network.
+// recreate its mirror pods and keep the Node's pod network. That is meant for a cordoned Node that its
+// host has saved, to be made again.
 func (w *World) inspectDeletion(node string) {
 	if h := w.hosts[node]; h != nil && !h.off && h.active("kubelet.service") && w.nodeUID(node) != "" {
+		if strings.Contains(string(h.Files["/var/lib/ha-install/owed/node.json"].Content), `"unschedulable":true`) {
+			return
+		}
 		w.accuse("the Node of %s is deleted while its kubelet runs", node)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -309,7 +310,7 @@ current-context: c
 clusters:
 - name: c
   cluster:
-    server: https://%s:%s
+    server: https://%s
     certificate-authority-data: %s
 users:
 - name: u
@@ -319,7 +320,7 @@ users:
 contexts:
 - name: c
   context: {cluster: c, user: u}
-`, h.w.vip, h.w.port, encode(string(h.Files[pkiDir+"/ca.crt"].Content)), encode(cert), encode(key))
+`, net.JoinHostPort(h.w.vip, h.w.port), encode(string(h.Files[pkiDir+"/ca.crt"].Content)), encode(cert), encode(key))
 }
 
 // kubeletsKubeconfig refers to the certificate that the kubelet rotates.

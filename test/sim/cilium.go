@@ -43,7 +43,7 @@ func controlCilium(api *kubeapi.Server) {
 	}
 }
 
-// RunFlannel gives each Node its pod of flannel, which only a move to Cilium looks at.
+// RunFlannel gives each Node its pod of flannel, which only migrate network looks at.
 func (w *World) RunFlannel() {
 	for _, h := range w.sorted() {
 		h.startFlannel()
@@ -58,8 +58,9 @@ func (h *Host) startFlannel() {
 	api.Set("pods", flannelName, h.name, corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "DaemonSet", Name: flannelName, Controller: new(true)}}},
 		Spec:       corev1.PodSpec{NodeName: h.name, HostNetwork: true},
+		Status:     corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}},
 	})
-	h.Put(subnetFile, 0o644, "")
+	h.Put(subnetFile, 0o644, h.announceIPv6())
 	if h.joinsFlannel() {
 		h.Bridge = h.w.nodeUID(h.name)
 	}

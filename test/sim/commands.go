@@ -397,6 +397,8 @@ func (h *Host) query(argv []string) ([]byte, error) {
 		if ip := argv[len(argv)-1]; ip == h.address || slices.Contains(h.vips(), ip) {
 			fmt.Fprintf(&b, "2: eth0    inet %s/24 brd 198.51.100.255 scope global eth0\n", ip)
 		}
+	case strings.HasPrefix(line, "ip -oneline route get "):
+		fmt.Fprintf(&b, "%s from :: dev eth0 proto kernel src %s metric 256\n", argv[len(argv)-1], h.address)
 	case strings.HasPrefix(line, "ss --no-header --tcp --numeric --processes state established src "):
 		b.WriteString(h.Connections)
 	case argv[0] == "perl" && h.w.script[argv[2]] != nil:

@@ -61,7 +61,11 @@ func runDaemons(api *kubeapi.Server) {
 				giveNetwork(api, &n)
 			}
 			wanted[name+on+n.Name] = true
-			api.Set("pods", "kube-system", name+on+n.Name, daemonPod(&set, &n))
+			pod := daemonPod(&set, &n)
+			if pod.Status.PodIPs != nil && beganWithoutIPv6(api, name+on+n.Name) {
+				pod.Status.PodIPs = nil
+			}
+			api.Set("pods", "kube-system", name+on+n.Name, pod)
 		}
 	}
 	for _, name := range api.Names("pods") {
@@ -86,7 +90,7 @@ func daemonPod(set *appsv1.DaemonSet, n *corev1.Node) corev1.Pod {
 }
 
 func daemonIP(hostAddress string) string {
-	return "10.244." + hostAddress[strings.LastIndex(hostAddress, ".")+1:] + ".53"
+	return "10.244." + hostAddress[strings.LastIndexAny(hostAddress, ".:")+1:] + ".53"
 }
 
 // nameServer finds the CoreDNS that a lookup from this host reaches.

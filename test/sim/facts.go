@@ -98,9 +98,9 @@ func (h *Host) facts(args []string) []byte {
 	for _, p := range []string{"/", etcd, "/var/lib/containerd", "/var/lib/kubelet", "/etc/kubernetes"} {
 		say("disk=%s 40000000 30000000 1000000 900000 /", p)
 	}
-	say("addr=1: lo    inet 127.0.0.1/8 scope host lo\naddr=2: eth0    inet %s/24 scope global eth0", h.address)
+	say("addr=1: lo    inet 127.0.0.1/8 scope host lo\naddr=2: eth0    %s scope global eth0", onLink(h.address))
 	for _, vip := range h.vips() {
-		say("addr=2: eth0    inet %s/24 scope global secondary eth0", vip)
+		say("addr=2: eth0    %s scope global secondary eth0", onLink(vip))
 	}
 	say("mac=eth0 02:00:00:00:00:%s", h.name)
 	if port := h.nodeBalancerPort(); port != "" {

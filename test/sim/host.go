@@ -170,7 +170,7 @@ type Unit struct {
 func newHost(w *World, ih inventory.Host) *Host {
 	return &Host{
 		Files: map[string]File{}, Packages: map[string]string{"dpkg": installed}, PackageVersions: map[string]string{}, Units: map[string]*Unit{}, Images: map[string]string{},
-		Epoch: "0", Journals: map[string][]string{}, w: w, name: ih.Name, address: ih.IP().String(), peerURL: "https://" + ih.IP().String() + ":2380", servers: map[string]*bufconn.Listener{}, tunnels: map[*tunnel]bool{}, steps: map[string]*step{},
+		Epoch: "0", Journals: map[string][]string{}, w: w, name: ih.Name, address: ih.IP().String(), peerURL: "https://" + net.JoinHostPort(ih.IP().String(), "2380"), servers: map[string]*bufconn.Listener{}, tunnels: map[*tunnel]bool{}, steps: map[string]*step{},
 		drained: map[string]bool{}, enables: map[string]time.Time{}, ipv6: ih.IPv6Address,
 	}
 }
@@ -414,7 +414,7 @@ func (h *Host) route(ip, port string) (*Host, *bufconn.Listener, error) {
 			}
 			return nil, nil, syscall.ECONNREFUSED
 		}
-		if (ip == other.address || ip == "127.0.0.1" && other == h) && !other.Down && !other.off {
+		if (ip == other.address || ip == h.loopbackAt(port) && other == h) && !other.Down && !other.off {
 			if to := other.service(port); to != nil {
 				return other, to, nil
 			}

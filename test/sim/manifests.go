@@ -66,6 +66,7 @@ func (h *Host) ControlPlane(config string) error {
 		case "kube-controller-manager":
 			command = append(command, "--service-account-private-key-file="+pkiDir+"/sa.key", rootCAFlag+pkiDir+"/ca.crt")
 		}
+		command = append(command, networkFlags(component, of.Networking)...)
 		for _, arg := range extra.ExtraArgs {
 			command = append(command, "--"+arg.Name+"="+arg.Value)
 		}

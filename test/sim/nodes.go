@@ -33,7 +33,7 @@ func (h *Host) podLinks(network string) string {
 		address = h.gateway()
 	}
 	if strings.Contains(network, ":") {
-		return "5: cni0    inet6 " + podIPv6(address) + "/64 scope global\n"
+		return h.ipv6Bridge(address)
 	}
 	return "5: cni0    inet " + address + "/24 scope global cni0\n"
 }

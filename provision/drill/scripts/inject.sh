@@ -36,7 +36,7 @@ cut() {
 freeze() { systemctl kill --signal=STOP kubelet.service; }
 
 # balancer ends HAProxy and keepalived as a host does that loses its power: they
-# say nothing to anybody any more. $1 is the virtual IP, or "-".
+# say nothing to anybody any more. $1 has the virtual IPs, or "-".
 balancer() {
 	for unit in keepalived haproxy; do
 		systemctl is-active --quiet "$unit.service" || continue
@@ -44,9 +44,9 @@ balancer() {
 		systemctl kill --signal=STOP "$unit.service"
 	done
 	[ -e "$dir/units" ] || return 0
-	if [ "$1" != - ]; then
-		ip -oneline address show to "$1" | while read -r _ link _ address _; do ip address delete "$address" dev "$link"; done
-	fi
+	for held in ${1#-}; do
+		ip -oneline address show to "$held" | while read -r _ link _ address _; do ip address delete "$address" dev "$link"; done
+	done
 	while read -r unit; do systemctl kill --signal=KILL "$unit"; done <"$dir/units"
 	while read -r unit; do systemctl stop --no-block "$unit"; done <"$dir/units"
 }

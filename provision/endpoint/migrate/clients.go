@@ -123,6 +123,9 @@ func oldListeners(e *state.EndpointChange) (all []netip.AddrPort) {
 // the clients that its process from before a reload still serves.
 func ConnectionsCommand(ip netip.Addr) []string {
 	at := netip.PrefixFrom(ip, ip.BitLen()).String()
+	if ip.Is6() { // or ss takes its last group for a port
+		at = "[" + ip.String() + "]"
+	}
 	return []string{"ss", "--no-header", "--tcp", "--numeric", "--processes", "state", "established", "src", at, "or", "dst", at}
 }
 
