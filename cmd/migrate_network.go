@@ -14,8 +14,11 @@ import (
 	"github.com/ha-install/ha-install/provision/podnetwork/migrate"
 )
 
-const migrateNetworkHelp = `network moves a running cluster from flannel to Cilium. First set spec.network.cni.plugin
-to cilium, and spec.network.cni.port to a port that flannel does not use, such as 8473.
+const migrateNetworkHelp = `network moves a running cluster from flannel to Cilium, or adds IPv6 to one with flannel.
+The inventory says which.
+
+For Cilium, first set spec.network.cni.plugin to cilium, and spec.network.cni.port to a
+port that flannel does not use, such as 8473.
 
 It drains one node at a time, workers first, and starts Cilium there. The next node
 waits until DNS and the pod network work on every node, and the evicted workloads are as
@@ -23,18 +26,23 @@ ready as before. Pods of both networks reach each other all the time. Each node 
 its pod subnet, and no host is rebooted. flannel is removed at the end.
 
 NetworkPolicies protect no pod on a moved node until all nodes have moved. If the cluster
-enforces any, the command asks for --suspend-policies.
+enforces any, the command asks for --suspend-policies. To go back before the last node
+has moved, run it with the former inventory.
+
+For IPv6, first set spec.network.ipv6 and each node's ipv6Address. The masters restart one
+at a time. Each node is then drained twice: for its Node to be made again with an IPv6
+subnet, and for its pods to get IPv6 addresses. NetworkPolicies hold all the time. There
+is no way back.
 
 It also does what "ha-install apply" would, except that it joins no node and leaves the
-addons alone. Run the same command again to resume. To go back before the last node has
-moved, run it with the former inventory.`
+addons alone. Run the same command again to resume.`
 
 func newMigrateNetwork() *cobra.Command {
 	var task approval.TaskFlags
 	var o migrate.Options
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "network INVENTORY",
-		Short: "Move the cluster from flannel to Cilium, one node at a time",
+		Short: "Move the cluster from flannel to Cilium, or add IPv6, one node at a time",
 		Long:  migrateNetworkHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install migrate network --plan inventory.yaml
   ha-install migrate network inventory.yaml`,

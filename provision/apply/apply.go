@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -82,6 +83,8 @@ type Hooks struct {
 	Checks []phase.Check
 	// MovesNetwork means that BeforeJoin takes the nodes from another pod network to the inventory's.
 	MovesNetwork bool
+	// AddsIPv6 means that the hooks give the cluster the inventory's IPv6 networks. The caller has compared the settings.
+	AddsIPv6 bool
 	// WrapInit, if set, adapts the phase that runs kubeadm init.
 	WrapInit func(phase.Phase) phase.Phase
 }
@@ -107,9 +110,9 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 }
 
 func checkAndMark(k *node.Kit, hooks Hooks) []phase.Stage {
-	stages := []phase.Stage{phase.One(node.Preflight(k))}
+	stages := []phase.Stage{phase.One(node.PreflightWith(k, preflight.Options{Balancers: true, AddsIPv6: hooks.AddsIPv6}))}
 	if k.Established { // firewalls first: a closed one may be why the cluster is not healthy
-		agree := checkExistingCluster(k, hooks.MovesNetwork)
+		agree := checkExistingCluster(k, hooks)
 		agree.Gate = append(agree.Gate, hooks.Checks...)
 		return slices.Concat(stages, node.OpenFirewalls(k), []phase.Stage{phase.One(agree), k.InParallel(k.Cluster.Spec.Hosts, node.MarkOwned)})
 	}

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -93,11 +94,15 @@ func connectClients(ctx context.Context, k *node.Kit) {
 
 // checkExistingCluster checks an established cluster before any change. It must be healthy,
 // its members must be on inventory hosts, and its immutable settings must match the inventory.
-func checkExistingCluster(k *node.Kit, movesNetwork bool) phase.Phase {
+func checkExistingCluster(k *node.Kit, hooks Hooks) phase.Phase {
+	drift := reportDrift(k)
+	if hooks.AddsIPv6 { // it would advise an upgrade for what this run changes
+		drift.Run = func(context.Context) error { return nil }
+	}
 	p := phase.Phase{Name: "agree", Gate: []phase.Check{
 		gate.QuorumWhileJoining(k.Session, "before any change"),
 		mastersStillMembers(k),
-		reportDrift(k),
+		drift,
 		{Name: "the cluster's settings", Run: func(ctx context.Context) error {
 			client, err := k.AnyAPI(ctx)
 			if err != nil {
@@ -106,10 +111,13 @@ func checkExistingCluster(k *node.Kit, movesNetwork bool) phase.Phase {
 			if err := refuseRenamedNodes(ctx, k, client); err != nil {
 				return err
 			}
-			if !movesNetwork {
+			if !hooks.MovesNetwork {
 				if err := podnetwork.RequireSameNetwork(ctx, k, client); err != nil {
 					return err
 				}
+			}
+			if hooks.AddsIPv6 {
+				return phase.Final(safeguard.BeforeApply(ctx, k.Session))
 			}
 			cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
 			if err != nil {
@@ -119,7 +127,7 @@ func checkExistingCluster(k *node.Kit, movesNetwork bool) phase.Phase {
 			if err != nil {
 				return phase.Final(err)
 			}
-			if err := node.RequireImmutableSettings([]byte(cm.Data[layout.KubeadmConfigKey]), wanted); err != nil {
+			if err := cmp.Or(podnetwork.RefuseWhileAddingIPv6(cm.Annotations), node.RequireImmutableSettings([]byte(cm.Data[layout.KubeadmConfigKey]), wanted)); err != nil {
 				return phase.Final(err)
 			}
 			if err := safeguard.BeforeApply(ctx, k.Session); err != nil {

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"sigs.k8s.io/yaml"
@@ -38,6 +39,13 @@ func RequireImmutableSettings(running, wanted []byte) error {
 			Run:  "ha-install migrate endpoint INVENTORY, which moves the cluster there; or set spec.endpoint back",
 		}
 	}
+	if !slices.ContainsFunc(differ, func(text string) bool { return !strings.Contains(text, ": the cluster has none, ") }) {
+		return &failure.ConflictError{
+			What: "the inventory adds IPv6 to a running cluster",
+			Why:  strings.Join(differ, "\n     "),
+			Run:  "ha-install migrate network INVENTORY, which adds it node by node; or remove spec.network.ipv6",
+		}
+	}
 	return &failure.ConflictError{
 		What: "the inventory changes what a running cluster cannot change",
 		Why:  strings.Join(differ, "\n     "),
@@ -71,8 +79,11 @@ func (f immutableField) describe(is, want string) string {
 	first, second, _ := strings.Cut(is, ",")
 	wantFirst, wantSecond, _ := strings.Cut(want, ",")
 	if field, network := strings.CutPrefix(f.inventory, "spec.network."); network && first == wantFirst {
-		return fmt.Sprintf("spec.network.ipv6.%s: the cluster has %s, the inventory wants %s; only a new cluster can have other IPv6 networks",
-			field, cmp.Or(second, "none"), cmp.Or(wantSecond, "none"))
+		text := fmt.Sprintf("spec.network.ipv6.%s: the cluster has %s, the inventory wants %s", field, cmp.Or(second, "none"), cmp.Or(wantSecond, "none"))
+		if second != "" {
+			text += "; Nodes and Services keep their addresses in it"
+		}
+		return text
 	}
 	return fmt.Sprintf("%s: the cluster has %s, the inventory wants %s", f.inventory, is, want)
 }

@@ -11,18 +11,40 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/flannel"
 )
 
-// flannel tunnels from the first IPv6 address of its interface, which may be a temporary one. Only an
-// annotation can name another, no kubelet can set that, and flannel reads it only when it starts.
-const (
-	pinnedIPv6    = "flannel.alpha.coreos.com/node-public-ipv6"
-	announcedIPv6 = "flannel.alpha.coreos.com/public-ipv6"
-)
+// AddingIPv6 is the annotation that kubeadm-config has from when it names both families until all pods have them.
+const AddingIPv6 = "ha-install.io/adding-ipv6"
+
+// RefuseWhileAddingIPv6 takes the annotations of kubeadm-config.
+func RefuseWhileAddingIPv6(annotations map[string]string) error {
+	if annotations[AddingIPv6] == "" {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: "adding IPv6 was interrupted", Why: "the nodes may differ in their address families",
+		Run: MigrateCommand + ", with spec.network.ipv6. If a host is lost, first remove it from the cluster and from the inventory",
+	}
+}
+
+// LacksIPv6 reports whether the inventory is dual stack, but MigrateCommand has yet to make the cluster so.
+func LacksIPv6(ctx context.Context, c *inventory.Cluster, client *kube.Client) (bool, error) {
+	if !c.Spec.Network.DualStack() || !c.Spec.Network.CNI.Managed() {
+		return false, nil
+	}
+	config, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
+	if err != nil {
+		return false, err
+	}
+	return config.Annotations[AddingIPv6] != "" || !repoint.HasBothFamilies([]byte(config.Data[layout.KubeadmConfigKey])), nil
+}
 
 // PinIPv6 makes flannel use each node's ipv6Address. It returns no step unless flannel is dual stack.
 func PinIPv6(s *session.Session) []phase.Phase {
@@ -69,7 +91,7 @@ func unpinned(ctx context.Context, s *session.Session) (client *kube.Client, due
 		wanted[ih.Name] = ih.IPOf(inventory.IPv6).String()
 	}
 	for _, n := range list.Items {
-		t := tunnelEnd{n.Name, wanted[n.Name], n.Annotations[pinnedIPv6], n.Annotations[announcedIPv6]}
+		t := tunnelEnd{n.Name, wanted[n.Name], n.Annotations[flannel.PinnedIPv6], n.Annotations[flannel.AnnouncedIPv6]}
 		if t.wanted != "" && (t.pinned != t.wanted || t.announced != t.wanted) {
 			due = append(due, t)
 		}
@@ -89,7 +111,7 @@ func pin(ctx context.Context, s *session.Session) error {
 		var waiting []string
 		for _, t := range due {
 			if t.pinned != t.wanted {
-				patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:%q}}}`, pinnedIPv6, t.wanted)
+				patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:%q}}}`, flannel.PinnedIPv6, t.wanted)
 				if _, err := client.CoreV1().Nodes().Patch(ctx, t.node, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
 					return err
 				}

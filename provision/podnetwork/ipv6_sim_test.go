@@ -143,3 +143,22 @@ func TestThePlanOfADualStackInstallIsWhatApplyDoes(t *testing.T) {
 		wantIn(t, scenario.InState(plan, phase.ToChange), "flannel-ipv6")
 	})
 }
+
+func TestOnlyIPv6(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.OnlyIPv6(clusters.Prod()), scenario.BaseDirs(t)[0]
+	start := scenario.StateAfterLoss(t, c, c, dir, func(w *sim.World) { scenario.LoseMasters(w, "cp-2", "cp-3") })
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.SlowWorld(t, c)
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		wantIn(t, w.API.Get("configmaps", "kube-flannel", "kube-flannel"), `"EnableIPv4": false`)
+		wantIn(t, string(w.Host("w-1").Files["/etc/sysctl.d/90-ha-install.conf"].Content), "net.ipv6.conf.all.forwarding = 1")
+	})
+	firewall, err := netpolicy.Objects(c, "image")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantIn(t, firewall[len(firewall)-1], "--enable-ipv6=true --enable-ipv4=false")
+}

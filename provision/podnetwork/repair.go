@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/flannel"
 )
 
 // A Node that registers again gets a new subnet, and loses the annotations that tell the other nodes
@@ -86,7 +87,12 @@ func (l Links) staleness(n *corev1.Node) (is staleness) {
 	if n == nil {
 		n = &corev1.Node{}
 	}
+	// The Node of a backup from before IPv6 was added. No restart of its flannel would remove those addresses.
+	onlyIPv4 := n.Annotations[l.annotation] != "" && n.Annotations[flannel.AnnouncedIPv6] == ""
 	former := func(address netip.Addr) bool {
+		if onlyIPv4 && address.Is6() {
+			return false
+		}
 		return !slices.ContainsFunc(n.Spec.PodCIDRs, func(cidr string) bool {
 			subnet, err := netip.ParsePrefix(cidr)
 			return err == nil && subnet.Contains(address)

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/templates/flannel"
 )
 
 func TestStalenessOfAPodNetwork(t *testing.T) {
@@ -49,6 +50,10 @@ func TestStalenessOfTheIPv6SubnetAlone(t *testing.T) {
 	)
 	n := &corev1.Node{Spec: corev1.NodeSpec{PodCIDRs: []string{"10.244.3.0/24", "fd00:1:0:3::/64"}}}
 	n.Annotations = map[string]string{netplugin.Flannel{}.Traits().Annotation: "true"}
+	if got := staleFlannel(ipv4+"6: flannel-v6.1    inet6 fd00:1:0:7::/128\n", n); got != (flannelParts{}) {
+		t.Errorf("before flannel has IPv6: %+v, want nothing stale", got)
+	}
+	n.Annotations[flannel.AnnouncedIPv6] = "2001:db8::31"
 	for links, want := range map[string]flannelParts{
 		ipv4 + current: {},
 		ipv4 + "5: cni0    inet6 fd00:1:0:7::1/64\n" + current: {bridge: true},

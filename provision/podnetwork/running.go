@@ -45,7 +45,7 @@ func ReadRunning(ctx context.Context, client *kube.Client) (r Running, _ error) 
 	return r, err
 }
 
-// MigrateCommand moves a cluster from flannel to Cilium.
+// MigrateCommand moves a cluster from flannel to Cilium, or adds IPv6.
 const MigrateCommand = "ha-install migrate network INVENTORY"
 
 // Refuse returns an error if installing the plugin would put a second pod network on the nodes.

@@ -12,13 +12,17 @@ import (
 
 // SurveyDNS tests DNS from every node.
 func SurveyDNS(ctx context.Context, s *session.Session, servers *clusterdns.Servers) *clusterdns.Report {
+	return surveyDNS(ctx, s, servers, s.Cluster.Spec.Network.DualStack())
+}
+
+func surveyDNS(ctx context.Context, s *session.Session, servers *clusterdns.Servers, bothFamilies bool) *clusterdns.Report {
 	var hosts []clusterdns.Host
 	for _, ih := range s.Remaining(s.Cluster.Nodes()) {
 		hosts = append(hosts, clusterdns.Host{Name: ih.Name, Dialer: hostDialer{s, ih.Name}})
 	}
 	ctx, cancel := timing.WithTimeout(ctx, s.ScaleTimeout(surveyTimeout), timing.RequestTrips)
 	defer cancel()
-	if s.Cluster.Spec.Network.DualStack() {
+	if bothFamilies {
 		servers = servers.InBothFamilies()
 	}
 	return servers.Survey(ctx, hosts, clusterdns.Name(s.Cluster.Spec.Network.DNSDomain))

@@ -20,14 +20,20 @@ const verifyPodsTimeout = 3 * time.Minute
 // VerifyPods proves on every run that names resolve on each node, that nodes
 // reach each other's pods, and that the firewall runs. It changes nothing.
 func VerifyPods(s *session.Session) phase.Phase {
-	check := withLikelyCauses(s, phase.Check{
-		Name: "DNS and the pod network on every node", Every: podsPoll,
-		Run: func(ctx context.Context) error { return podsWork(ctx, s) },
-	})
-	return phase.Phase{Name: "verify-pods", Gate: []phase.Check{check}, GateTimeout: verifyPodsTimeout}
+	return phase.Phase{Name: "verify-pods", Gate: []phase.Check{podsCheck(s, s.Cluster.Spec.Network.DualStack())}, GateTimeout: verifyPodsTimeout}
 }
 
-func podsWork(ctx context.Context, s *session.Session) error {
+// FirstFamilyWorks is the check of VerifyPods while only some pods have IPv6.
+func FirstFamilyWorks(s *session.Session) phase.Check { return podsCheck(s, false) }
+
+func podsCheck(s *session.Session, bothFamilies bool) phase.Check {
+	return withLikelyCauses(s, phase.Check{
+		Name: "DNS and the pod network on every node", Every: podsPoll,
+		Run: func(ctx context.Context) error { return podsWork(ctx, s, bothFamilies) },
+	})
+}
+
+func podsWork(ctx context.Context, s *session.Session, bothFamilies bool) error {
 	client, err := s.AnyAPI(ctx)
 	if err != nil {
 		return err
@@ -49,7 +55,7 @@ func podsWork(ctx context.Context, s *session.Session) error {
 	if servers == nil {
 		return err
 	}
-	if problems := SurveyDNS(ctx, s, servers).Problems(); len(problems) > 0 {
+	if problems := surveyDNS(ctx, s, servers, bothFamilies).Problems(); len(problems) > 0 {
 		return errors.Join(ctx.Err(), errors.New(strings.Join(problems, "; ")))
 	}
 	return nil

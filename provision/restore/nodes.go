@@ -1,7 +1,9 @@
 package restore
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -85,12 +87,30 @@ func (r *InPlace) networkOfBackup(ctx context.Context) error {
 	})
 }
 
+// familiesOfBackup fails if the restored objects lack the inventory's IPv6.
+func (r *InPlace) familiesOfBackup(ctx context.Context) error {
+	if !r.Cluster.Spec.Network.DualStack() {
+		return nil
+	}
+	client, err := r.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	if lacks, err := podnetwork.LacksIPv6(ctx, r.Cluster, client); !lacks {
+		return err
+	}
+	return phase.Final(&failure.ConflictError{
+		What: "the data is restored, but IPv6 does not work, and no policy covers it", Why: "the backup was taken before the cluster had IPv6 on every node",
+		Run: podnetwork.MigrateCommand + ", which adds it again",
+	})
+}
+
 // verifyPods comes last: broken pods must not leave the restore unfinished.
 func (r *InPlace) verifyPods() phase.Phase {
 	p := podnetwork.VerifyPods(r.Session)
 	work := p.Gate[0].Run
 	p.Gate[0].Run = func(ctx context.Context) error {
-		if err := r.networkOfBackup(ctx); err != nil {
+		if err := cmp.Or(r.networkOfBackup(ctx), r.familiesOfBackup(ctx)); err != nil {
 			return err
 		}
 		return work(ctx)
@@ -100,7 +120,16 @@ func (r *InPlace) verifyPods() phase.Phase {
 
 // renewNetwork has the pod network write again what the restore has taken from it.
 func (r *InPlace) renewNetwork() (stages []phase.Stage) {
-	for _, p := range append(podnetwork.PinIPv6(r.Session), podnetwork.AfterRestore(r.Session)...) {
+	pins := podnetwork.PinIPv6(r.Session)
+	for i, p := range pins {
+		pins[i].Done = func(ctx context.Context) (bool, error) {
+			if _, lacks := errors.AsType[*failure.ConflictError](r.familiesOfBackup(ctx)); lacks { // verifyPods says so
+				return true, nil
+			}
+			return p.Done(ctx)
+		}
+	}
+	for _, p := range append(pins, podnetwork.AfterRestore(r.Session)...) {
 		stages = append(stages, phase.One(afterAPIStart(p)))
 	}
 	return stages

@@ -29,7 +29,7 @@ func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client)
 	plugin := netplugin.Of(c)
 	t := plugin.Traits()
 	if t.Release == "" {
-		return nil
+		return checkFamilies(ctx, c, client)
 	}
 	var unready, unread error
 	var asked sync.WaitGroup
@@ -50,4 +50,13 @@ func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client)
 	}
 	logs := fmt.Sprintf("kubectl -n %s logs daemonset/%s --all-pods --all-containers --tail 10", t.Agent.Namespace, t.Agent.Name)
 	return new(cause(diagnose.Printable(unready.Error())).shownBy(logs, "No new pod starts there. If you have changed its values, set them back and run "+applyCommand+"."))
+}
+
+// checkFamilies returns why pods lack the inventory's IPv6, or nil. If it cannot be read, the lookups
+// still report that they lack it.
+func checkFamilies(ctx context.Context, c *inventory.Cluster, client *kube.Client) *Cause {
+	if lacks, _ := podnetwork.LacksIPv6(ctx, c, client); !lacks {
+		return nil
+	}
+	return new(Cause{Kind: "pod-network", Text: "the inventory has IPv6 networks, but not all nodes have them yet"}.fixedBy(podnetwork.MigrateCommand))
 }

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -114,7 +115,7 @@ func (u *clusterUpgrade) immutableSettingsMatch() phase.Check {
 		if err != nil {
 			return phase.Final(err)
 		}
-		return phase.Final(node.RequireImmutableSettings([]byte(running.document), wanted))
+		return phase.Final(cmp.Or(podnetwork.RefuseWhileAddingIPv6(running.annotations), node.RequireImmutableSettings([]byte(running.document), wanted)))
 	}}
 }
 

@@ -234,7 +234,10 @@ func inventoryDiff(is, wanted string) string {
 }
 
 // storedConfig is what kubeadm-config holds.
-type storedConfig struct{ document, version, comparable string }
+type storedConfig struct {
+	document, version, comparable string
+	annotations                   map[string]string
+}
 
 // clusterConfigs returns the cluster's ClusterConfiguration and, in comparable form, the
 // inventory's.
@@ -247,7 +250,7 @@ func (u *clusterUpgrade) clusterConfigs(ctx context.Context) (running storedConf
 	if err != nil {
 		return running, "", err
 	}
-	running.document = cm.Data[layout.KubeadmConfigKey]
+	running.document, running.annotations = cm.Data[layout.KubeadmConfigKey], cm.Annotations
 	is, err := kubeadm.ComparableConfiguration([]byte(running.document))
 	if err != nil {
 		return running, "", fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)

@@ -234,9 +234,19 @@ func (s State) HasOwnPolicy() bool {
 }
 
 // rewritten returns the file with the inventory's flags.
-func (s State) rewritten() string {
+func (s State) rewritten() string { return s.with(s.changing()...) }
+
+// WithNodeIP returns the file with the inventory's addresses, and all other flags as they are.
+func (s State) WithNodeIP() (host.File, error) {
+	if s.have == nil {
+		return host.File{}, errors.New(File + " does not have the kubelet's flags")
+	}
+	return host.File{Path: File, Mode: 0o644, Content: []byte(s.with(nodeIP))}, nil
+}
+
+func (s State) with(names ...string) string {
 	all := maps.Clone(s.have)
-	for _, name := range s.changing() {
+	for _, name := range names {
 		all[name] = s.want[name]
 	}
 	var words []string

@@ -1,5 +1,5 @@
-// Package repoint writes the inventory's endpoint into what kubeadm gave an earlier one: its
-// documents, its ConfigMaps and kubeconfigs. It keeps all else in them.
+// Package repoint writes the inventory's endpoint or networks into what kubeadm gave earlier ones:
+// its documents, its ConfigMaps and kubeconfigs. It keeps all else in them.
 package repoint
 
 import (
@@ -15,7 +15,10 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
+const separator = "\n---\n"
+
 type clusterConfiguration struct {
+	Networking                 struct{ ServiceSubnet string }
 	Kind, ControlPlaneEndpoint string
 	APIServer                  struct{ CertSANs []string }
 }
@@ -46,7 +49,6 @@ func Documents(c *inventory.Cluster, content []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	const separator = "\n---\n"
 	documents := bytes.Split(content, []byte(separator))
 	for i, document := range documents {
 		var is clusterConfiguration

@@ -1,4 +1,5 @@
-// Package migrate moves a running cluster from flannel to Cilium, one node at a time.
+// Package migrate moves a running cluster from flannel to Cilium, or adds IPv6 to it, one node at a time.
+// The files ipv6*.go have the latter.
 //
 // flannel runs on every node until the end, and carries all packets to and from the nodes that have not
 // moved. Cilium runs only on the others; see cilium.BesideFlannel. There is no record of the move: the
@@ -42,10 +43,11 @@ type move struct {
 	flannelRuns bool
 	nodes       map[string]nodeState
 	due         []inventory.Host // whose turn has not finished, in order
+	ipv6        *addition        // nil unless the run adds IPv6
 }
 
-// Workflow moves the cluster to Cilium, or resumes that. With flannel in the inventory, it takes an
-// unfinished move back.
+// Workflow moves the cluster to Cilium or adds IPv6, or resumes that. With flannel in the inventory, it
+// takes an unfinished move back.
 func Workflow(o Options) session.Workflow {
 	return session.Workflow{Verb: verb, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		if err := s.RequireSettledEndpoint(); err != nil {
@@ -66,6 +68,8 @@ func (m *move) finished() bool { return m.running.Flannel == nil || !m.forward()
 
 func (m *move) stages() []phase.Stage {
 	switch {
+	case m.ipv6 != nil:
+		return m.ipv6.stages()
 	case m.finished():
 		return nil
 	case m.forward():
@@ -103,12 +107,20 @@ func (m *move) ifNodesAreDue(p phase.Phase) []phase.Stage {
 	return []phase.Stage{phase.One(p)}
 }
 
-// turns empties each node, changes its pod network, and lets it take pods again.
-func (m *move) turns(join func(inventory.Host) phase.Phase) (stages []phase.Stage) {
-	for _, ih := range m.due {
-		drain, change := m.drainer.Drain(ih.Name), join(ih)
-		drain.Done = func(context.Context) (bool, error) { return m.arrived(ih), nil }
-		change.Host, change.Done, change.GateTimeout = ih.Name, drain.Done, timing.RestartTimeout
+// turns changes the pod network of each node that is due.
+func (m *move) turns(join func(inventory.Host) phase.Phase) []phase.Stage {
+	return m.whileDrained(m.due, func(ih inventory.Host) phase.Phase {
+		p := join(ih)
+		p.Done = func(context.Context) (bool, error) { return m.arrived(ih), nil }
+		return p
+	})
+}
+
+// whileDrained empties one node after the other, changes it, and lets it take pods again.
+func (m *move) whileDrained(nodes []inventory.Host, changeOf func(inventory.Host) phase.Phase) (stages []phase.Stage) {
+	for _, ih := range nodes {
+		drain, change := m.drainer.Drain(ih.Name), changeOf(ih)
+		drain.Done, change.Host, change.GateTimeout = change.Done, ih.Name, timing.RestartTimeout
 		stages = append(stages, phase.Chain(drain, change, m.drainer.Uncordon(ih), m.drainer.AwaitWorkloads(ih.Name)))
 	}
 	return stages

@@ -40,12 +40,16 @@ func (s site) move(ctx context.Context, w *sim.World, c *inventory.Cluster, cut 
 }
 
 // until returns the cluster as a move leaves it that is interrupted after a phase.
-func (s site) until(t *testing.T, name, node string) (left *sim.State) {
+func (s site) until(t *testing.T, name, node string) *sim.State {
+	return s.towards(t, s.cilium, name, node)
+}
+
+func (s site) towards(t *testing.T, c *inventory.Cluster, name, node string) (left *sim.State) {
 	fakeclock.Run(t, func(t *testing.T) {
-		w := s.start.World(t, s.cilium)
+		w := s.start.World(t, c)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		err := s.move(ctx, w, s.cilium, nil, func(e phase.Event) {
+		err := s.move(ctx, w, c, nil, func(e phase.Event) {
 			if e.Phase == name && e.Host == node && e.Kind == phase.Finished {
 				stop()
 			}
@@ -123,12 +127,7 @@ func TestNoVerbMixesThePodNetworks(t *testing.T) {
 	samePort := edited(func(s *inventory.Spec) { s.Network.CNI.Port = 0 })
 	noProxy := edited(func(s *inventory.Spec) { s.Network.CNI.Cilium.KubeProxyReplacement = true })
 	halfWay, late, moved := s.until(t, "to-cilium", "w-1"), s.until(t, "stop-flannel", ""), s.until(t, "forget-flannel", "")
-	for _, row := range []struct {
-		start *sim.State
-		verb  string
-		c     *inventory.Cluster
-		want  string // "" for success
-	}{
+	s.wantUnchanged(t, s.cilium, []attempt{
 		{s.start, "apply", s.cilium, "migrate network INVENTORY, which moves one node"},
 		{s.start, "upgrade", s.cilium, "migrate network INVENTORY, which moves one node"},
 		{s.start, "migrate", s.flannel, ""},
@@ -148,9 +147,21 @@ func TestNoVerbMixesThePodNetworks(t *testing.T) {
 		{moved, "apply", samePort, "port: the cluster has 8473, the inventory wants 8472"},
 		{moved, "apply", noProxy, "kubeProxyReplacement: the cluster has false"},
 		{moved, "apply", edited(func(s *inventory.Spec) { s.Network.CNI = inventory.CNI{Plugin: inventory.CNINone} }), "--drop-addon cilium"},
-	} {
+	})
+}
+
+// attempt is a verb that must change nothing.
+type attempt struct {
+	start *sim.State
+	verb  string
+	c     *inventory.Cluster
+	want  string // "" for success
+}
+
+func (s site) wantUnchanged(t *testing.T, hosts *inventory.Cluster, rows []attempt) {
+	for _, row := range rows {
 		fakeclock.Run(t, func(t *testing.T) {
-			w := row.start.World(t, s.cilium)
+			w := row.start.World(t, hosts)
 			before := w.API.Snapshot()
 			var err error
 			switch row.verb {

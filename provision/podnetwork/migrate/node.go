@@ -23,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/cilium"
 	"github.com/ha-install/ha-install/templates/flannel"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 var daemonsRestart = phase.Change{Kind: phase.ChangeRestart, Name: "the pods of DaemonSets", Text: "are deleted unless they use the host's network, and return with new addresses"}
@@ -108,6 +109,17 @@ func (m *move) onNode(ih inventory.Host, steps func(turn) []step) step {
 		}
 		return nil
 	}
+}
+
+func (t turn) listed() inventory.Host {
+	ih, _ := t.Cluster.HostByName(t.name)
+	return ih
+}
+
+func (t turn) await(ctx context.Context, what string, check step) error {
+	ctx, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
+	defer cancel()
+	return phase.Wait(ctx, phase.Check{Name: what, Run: check})
 }
 
 func (t turn) run(argv ...string) step {

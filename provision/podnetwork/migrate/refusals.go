@@ -29,8 +29,8 @@ import (
 func (m *move) requireWholeCluster() error {
 	if cni := m.Cluster.Spec.Network.CNI; !cni.Managed() {
 		return &failure.ConflictError{
-			What: "the inventory has the plugin " + string(cni.Plugin), Why: "ha-install moves a cluster only from its own flannel to Cilium",
-			Run: "write spec.network.cni.plugin: cilium, then the same command again",
+			What: "the inventory has the plugin " + string(cni.Plugin), Why: "ha-install can change only its own flannel: move it to Cilium, or add IPv6 to it",
+			Run: "for Cilium, write spec.network.cni.plugin: cilium, then the same command again. With a pod network of yours, only a new cluster can have IPv6",
 		}
 	}
 	if _, bare := m.SplitByInService(m.Cluster.Nodes()); len(bare) > 0 {

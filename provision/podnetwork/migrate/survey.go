@@ -61,6 +61,9 @@ func (m *move) survey(ctx context.Context) error {
 	if m.running, err = podnetwork.ReadRunning(ctx, client); err != nil {
 		return err
 	}
+	if m.ipv6, err = m.surveyFamilies(ctx, client); err != nil || m.ipv6 != nil {
+		return err
+	}
 	if m.finished() {
 		return podnetwork.RequireSameNetwork(ctx, m.Kit, client)
 	}
