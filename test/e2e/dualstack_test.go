@@ -251,8 +251,10 @@ func dualStackUpgrade(t *testing.T) {
 }
 
 // dualStackReset leaves bare hosts without IPv6 addresses.
-func dualStackReset(t *testing.T) {
-	ha(t, "reset", "--no-backup", "--confirm", clusterName, needDualStack(t)).want(t, 0)
+func dualStackReset(t *testing.T) { resetWithIPv6(t, needDualStack(t)) }
+
+func resetWithIPv6(t *testing.T, path string) {
+	ha(t, "reset", "--no-backup", "--confirm", clusterName, path).want(t, 0)
 	left := "ip6tables-save | grep -e KUBE- -e FLANNEL; ip -o address show to " + lab.IPv6Pods + "; ip -6 route show root " + lab.IPv6Pods
 	for host, left := range onEach(t, baseNodes, left) {
 		if left != "" {

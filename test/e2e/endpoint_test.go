@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -21,12 +20,19 @@ import (
 // clientOf is a client with a kubeconfig that the program wrote.
 func clientOf(t *testing.T, kubeconfig string) *kubernetes.Clientset {
 	t.Helper()
+	client := clientAnywhere(t, kubeconfig)
+	if at := client.RESTClient().Get().URL(); at.Hostname() != theLab.VIP {
+		t.Errorf("the kubeconfig leads to %s, want the endpoint at %s", at.Host, theLab.VIP)
+	}
+	return client
+}
+
+// clientAnywhere is clientOf for a cluster that may have another endpoint than the lab's VIP.
+func clientAnywhere(t *testing.T, kubeconfig string) *kubernetes.Clientset {
+	t.Helper()
 	config, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
 	if err != nil {
 		t.Fatal(err)
-	}
-	if !strings.HasPrefix(config.Host, "https://"+theLab.VIP+":") {
-		t.Errorf("the kubeconfig leads to %s, want the endpoint at %s", config.Host, theLab.VIP)
 	}
 	config.Timeout = 10 * time.Second
 	client, err := kubernetes.NewForConfig(config)

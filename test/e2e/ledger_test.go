@@ -47,7 +47,7 @@ type ledgerSpan struct {
 
 func startLedger(t *testing.T, kubeconfig string) *ledger {
 	t.Helper()
-	l := &ledger{api: clientOf(t, kubeconfig)}
+	l := &ledger{api: clientAnywhere(t, kubeconfig)}
 	login, err := l.api.CoreV1().Secrets(ledgerNamespace).Get(t.Context(), "ledger-app", metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func startLedger(t *testing.T, kubeconfig string) *ledger {
 // use switches to another kubeconfig, as a new CA demands.
 func (l *ledger) use(t *testing.T, kubeconfig string) {
 	t.Helper()
-	api := clientOf(t, kubeconfig)
+	api := clientAnywhere(t, kubeconfig)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.api = api

@@ -15,9 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/tools/clientcmd"
-
 	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
@@ -267,13 +264,7 @@ func endpointUnderTheDatabase(t *testing.T) {
 	all.edit = atEachNode.edit
 	path := all.inventory(t, lab.DefaultVersion)
 	l.survives(t, "migrate endpoint", "migrate", "endpoint", path)
-	direct, err := clientcmd.BuildConfigFromFlags("", kubeconfigOf(t, path))
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.mu.Lock()
-	l.api = kubernetes.NewForConfigOrDie(direct)
-	l.mu.Unlock()
+	l.use(t, kubeconfigOf(t, path))
 	// Its earlier client keeps an idle connection.
 	l.survives(t, "migrate endpoint --finish", "migrate", "endpoint", "--finish", "--ignore-old-clients", path)
 	if now := readySince(t); now != ready {

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -45,7 +46,7 @@ func startPolicyPods(t *testing.T) string {
 	t.Cleanup(func() { kubectl(t, "delete", "pods,networkpolicies", "--all-namespaces", "-l", "test=policies") })
 	applyManifest(t, "policy-pods", fmt.Sprintf(policyPod, "server", "w-1")+fmt.Sprintf(policyPod, "near", "w-1")+fmt.Sprintf(policyPod, "far", "cp-1"))
 	kubectl(t, "wait", "--for=condition=Ready", "--timeout=55s", "pods", "-l", "test=policies")
-	return "http://" + kubectl(t, "get", "pod", "server", "-o", "jsonpath={.status.podIP}") + ":8080"
+	return "http://" + net.JoinHostPort(kubectl(t, "get", "pod", "server", "-o", "jsonpath={.status.podIP}"), "8080")
 }
 
 func admit(t *testing.T, client string) {

@@ -176,6 +176,8 @@ func suites() map[string][]part {
 			{"dual stack", func(t *testing.T) { tenantsBehindTheRouter(t, true) }},
 			{"the router is removed", leaveRouted},
 		},
+		"ipv6-only": ipv6OnlySuite(),
+		"add-ipv6":  addIPv6Suite(),
 		"dual-stack": {
 			{"install", dualStackInstall},
 			{"policies", dualStackPolicies},

@@ -38,6 +38,9 @@ func (l *Lab) ensureBridge(ctx context.Context) error {
 		if _, err := Run(ctx, "ip", "link", "add", l.Bridge, "type", "bridge", "stp_state", "0", "forward_delay", "0"); err != nil {
 			return fmt.Errorf("lab: make the bridge: %w", err)
 		}
+		if _, err := Run(ctx, "sysctl", "--quiet", "--write", "net.ipv6.conf."+l.Bridge+".disable_ipv6=1"); err != nil { // see OnlyIPv6
+			return fmt.Errorf("lab: set up the bridge: %w", err)
+		}
 	}
 	_, bits, ok := strings.Cut(l.Network, "/")
 	if !ok {
@@ -47,7 +50,7 @@ func (l *Lab) ensureBridge(ctx context.Context) error {
 		{"ip", "addr", "replace", l.Gateway + "/" + bits, "dev", l.Bridge},
 		{"ip", "link", "set", l.Bridge, "up"},
 		{"sysctl", "--quiet", "--write", "net.ipv4.conf." + l.Bridge + ".forwarding=0"},
-		{"sysctl", "--quiet", "--write", "net.ipv6.conf." + l.Bridge + ".disable_ipv6=1"},
+		{"sysctl", "--quiet", "--write", "net.ipv6.conf." + l.Bridge + ".accept_ra=0"},
 	} {
 		if _, err := Run(ctx, argv...); err != nil {
 			return fmt.Errorf("lab: set up the bridge: %w", err)

@@ -44,7 +44,7 @@ func (l *Lab) writeFiles() error {
 		if err != nil {
 			return fmt.Errorf("lab: files of %s: %w", h.Name, err)
 		}
-		fmt.Fprintf(&known, "%s,%s %s", h.Address, h.Name, ssh.MarshalAuthorizedKey(public))
+		fmt.Fprintf(&known, "%s,%s,%s %s", h.Address, h.Name, h.IPv6Address(), ssh.MarshalAuthorizedKey(public))
 	}
 	if err := os.WriteFile(l.KnownHosts(), []byte(known.String()), 0o644); err != nil {
 		return fmt.Errorf("lab: write known_hosts: %w", err)

@@ -7,9 +7,10 @@ import (
 )
 
 // The lab's IPv6 networks are part of the documentation network (RFC 3849). The bridge only passes
-// their frames on: this machine has no address in them.
+// their frames on: this machine has no address in them, except after OnlyIPv6.
 const (
 	ipv6Hosts    = "2001:db8:0:1::"
+	IPv6VIP      = ipv6Hosts + "10"
 	IPv6Pods     = "2001:db8:1::/56"
 	IPv6Services = "2001:db8:2::/112"
 )
@@ -40,6 +41,27 @@ func (l *Lab) AddIPv6(ctx context.Context, hosts ...string) error {
 			return err
 		}
 		if err := l.enableUnit(ctx, name, "ha-lab-ipv6.service", fmt.Sprintf(ipv6Unit, h.IPv6Address())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withoutIPv4 exists on a host after OnlyIPv6.
+const withoutIPv4 = "/run/ha-lab-without-ipv4"
+
+// OnlyIPv6 takes the hosts' IPv4 addresses away until their next boot. This machine reaches them over
+// IPv6. Their default route has no gateway, so no packet leaves the lab.
+func (l *Lab) OnlyIPv6(ctx context.Context, hosts ...string) error {
+	const onBridge = `sysctl -qw "net.ipv6.conf.$0.disable_ipv6=0" && ip address replace "$1" dev "$0" nodad`
+	if _, err := Run(ctx, "sh", "-c", onBridge, l.Bridge, ipv6Hosts+"1/64"); err != nil {
+		return fmt.Errorf("lab: give the bridge an IPv6 address: %w", err)
+	}
+	if err := l.AddIPv6(ctx, hosts...); err != nil {
+		return err
+	}
+	for _, name := range hosts {
+		if _, err := l.Exec(ctx, name, "sh", "-c", "ip -4 address flush dev eth0 && ip -6 route replace default dev eth0 && touch "+withoutIPv4); err != nil {
 			return err
 		}
 	}

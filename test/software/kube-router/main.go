@@ -80,7 +80,9 @@ func newFirewall(config *options.KubeRouterConfig, stop <-chan struct{}) (*netpo
 	if err != nil {
 		return nil, err
 	}
-	mendIPv6Sets(ipsets)
+	if err := mendIPv6Sets(ipsets); err != nil {
+		return nil, err
+	}
 	firewall, err := netpol.NewNetworkPolicyController(client, config, pods, policies, namespaces, new(sync.Mutex), iptables, ipsets)
 	if err != nil {
 		return nil, err
