@@ -34,21 +34,29 @@ func findSilentHolder(ctx context.Context, all []checkedHost, hosts map[string]h
 		if d.answer != silent || !c.Balances(from) {
 			continue
 		}
-		for range neighbourReads {
-			facts, err := queryFacts(ctx, c, from, hosts[d.from])
-			if err != nil {
-				return // the next step on that host reports it
-			}
-			var settled bool
-			if dials[i].holder, settled = strangerAt(vip(c), facts.Neighbours, all); settled {
-				return
-			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(neighbourPoll):
-			}
+		var settled bool
+		if dials[i].holder, settled = holderOf(ctx, vip(c), from, all, hosts); settled {
+			return
 		}
 	}
+}
+
+// holderOf is strangerAt for a balancer that has just dialled the address. It waits for the answer to settle.
+func holderOf(ctx context.Context, a netip.Addr, from inventory.Host, all []checkedHost, hosts map[string]host.Reader) (mac string, settled bool) {
+	for range neighbourReads {
+		facts, err := queryFacts(ctx, all[0].cluster, from, hosts[from.Name])
+		if err != nil {
+			return "", true // the next step on that host reports it
+		}
+		if mac, settled = strangerAt(a, facts.Neighbours, all); settled {
+			return mac, true
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(neighbourPoll):
+		}
+	}
+	return "", false
 }
 
 // strangerAt returns the MAC address of a machine outside the cluster that has answered for the
@@ -80,4 +88,19 @@ func silentHolder(c *inventory.Cluster, all []checkedHost, d dial) []verdict {
 	return report(fmt.Sprintf("a machine that is not ours holds the VIP %s: %s answered the %s of %s", vip(c), d.holder, question, d.from), "an unused address",
 		"choose another VIP, or take it from that machine and wait a minute, until the balancer has forgotten it. "+
 			"If that is a router that answers for all addresses, add Endpoint to spec.preflight.ignoreErrors")
+}
+
+// checkIPv6VIP looks for a stranger at the second VIP. keepalived would take it without duplicate detection.
+func checkIPv6VIP(ctx context.Context, c *inventory.Cluster, all []checkedHost, hosts map[string]host.Reader) []Finding {
+	second, err := netip.ParseAddr(c.Spec.LoadBalancer.IPv6VIP)
+	if err != nil || len(c.Balancers()) == 0 || unseenBalancer(c, all) || slices.ContainsFunc(all, func(s checkedHost) bool { return s.facts.Has(second) }) {
+		return nil
+	}
+	from := c.Balancers()[0]
+	_, _ = try(ctx, hosts[from.Name], netip.AddrPortFrom(second, uint16(endpointPort(c))), endpointTimeout) // it only makes the kernel ask
+	mac, _ := holderOf(ctx, second, from, all, hosts)
+	if mac == "" {
+		return nil
+	}
+	return findingsFor(from.Name, CheckEndpoint, fail(fmt.Sprintf("a machine that is not ours holds %s: %s", second, mac), "an unused address", "choose another spec.loadBalancer.ipv6VIP"))
 }

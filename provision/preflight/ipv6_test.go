@@ -95,15 +95,24 @@ func TestWithOnlyIPv6AHostNeedsARouteToTheServices(t *testing.T) {
 
 func TestAMasterMustSendFromItsInternalAddress(t *testing.T) {
 	c := clusters.OnlyIPv6(clusters.Prod())
-	s := checkedHost{cluster: c, opt: &Options{}, host: hostNamed(c, "cp-1")}
 	for route, want := range map[string]string{
 		"dev eth0 proto kernel src 2001:db8::21 metric 256":           "[]",
 		"dev eth0 src 2001:db8::bad metric 256":                       "ip route replace 2001:db8::22 dev eth0 src 2001:db8::21",
 		"via fe80::1 dev eth0 proto ra src 2001:db8::bad pref medium": "ip route replace 2001:db8::22 via fe80::1 dev eth0 src 2001:db8::21",
 		"": "is not known",
 	} {
-		if got := fmt.Sprint(decideSourceAddress(s, hostNamed(c, "cp-2"), "2001:db8::22 from :: "+route, nil)); !strings.Contains(got, want) {
+		if got := fmt.Sprint(decideSourceAddress(hostNamed(c, "cp-1"), hostNamed(c, "cp-2"), "2001:db8::22 from :: "+route, true)); !strings.Contains(got, want) {
 			t.Errorf("%q: %s, want %s", route, got, want)
+		}
+	}
+}
+
+func TestOnlyAMasterWithRivalAddressesIsAsked(t *testing.T) {
+	for address, want := range map[string]bool{"198.51.100.99/24": true, "192.0.2.7/24": false, clusters.Prod().Spec.LoadBalancer.VIP + "/24": false} {
+		s := dualStackHost("cp-1")
+		s.facts.Addresses = append(s.facts.Addresses, hostfacts.Address{Interface: "eth0", Prefix: netip.MustParsePrefix(address)})
+		if s.hasRivalAddress() != want {
+			t.Errorf("with %s: want %t", address, want)
 		}
 	}
 }

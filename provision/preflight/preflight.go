@@ -59,7 +59,7 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 	g.Go(func() error { overIPv6 = checkIPv6Links(ctx, all, hosts); return nil })
 	findings = append(findings, checkLinks(ctx, all, hosts, endpoint)...)
 	_ = g.Wait() // as above
-	findings = slices.Concat(findings, roundTrips, overIPv6, sources, decideOwnPodNetwork(all))
+	findings = slices.Concat(findings, roundTrips, overIPv6, sources, checkIPv6VIP(ctx, c, all, hosts), decideOwnPodNetwork(all))
 	findings = append(findings, decideRouterID(c, all, carried)...)
 	findings = append(findings, decideEndpoint(c, all, endpoint)...)
 	findings = append(findings, probeDisks(ctx, all, &opt)...)

@@ -117,6 +117,12 @@ func addIPv6AfterARestore(t *testing.T) {
 		breakOn(t, "w-1", "ip6tables -I"+rule, "ip6tables -D"+rule)
 		ha(t, "migrate", "network", path).want(t, 3, "over IPv6, UDP port 8472 does not reach w-1")
 	})
+	t.Run("a stranger at the second VIP", func(t *testing.T) {
+		addIPv6(t, "lb-1", "lb-2")
+		wantSaid(t, ha(t, "preflight", writeInventory(t, []string{"lb-1", "lb-2", "cp-1", "cp-2", "cp-3"}, func(d document) {
+			d.spec()["loadBalancer"] = map[string]string{"ipv6VIP": ipv6Of("w-1")}
+		})), "a machine that is not ours holds "+ipv6Of("w-1"))
+	})
 	ha(t, "migrate", "network", path).want(t, 0)
 	ha(t, "restore", "--confirm", clusterName, "--from", made.Path, "--backup-directory", store, path).want(t, 3, "the data is restored", "ha-install migrate network")
 	ha(t, "migrate", "network", path).want(t, 0)
