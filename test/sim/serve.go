@@ -220,7 +220,10 @@ func (h *Host) issueFor(names []string, end time.Time, ca, cn string, orgs ...st
 		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: cn, Organization: orgs},
 		NotBefore: end.Add(-lifetime - time.Hour), NotAfter: end,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		DNSNames: append([]string{h.name, "localhost"}, names...), IPAddresses: []net.IP{net.ParseIP("127.0.0.1"), net.IPv6loopback, net.ParseIP(h.address), net.ParseIP(h.w.vip)},
+		DNSNames: append([]string{h.name, "localhost"}, names...), IPAddresses: []net.IP{net.ParseIP("127.0.0.1"), net.ParseIP(h.address), net.ParseIP(h.w.vip)},
+	}
+	if strings.Contains(ca, "/etcd/") && strings.Contains(h.address, ":") {
+		template.IPAddresses = append(template.IPAddresses, net.IPv6loopback)
 	}
 	authority, err := x509.ParseCertificate(pair.Certificate[0])
 	if err != nil {
