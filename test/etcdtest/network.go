@@ -5,13 +5,9 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"os"
-	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
-	"testing"
 	"time"
 )
 
@@ -159,25 +155,4 @@ func (f *freezable) Close() error {
 		delete(f.n.open, f)
 	})
 	return f.Conn.Close()
-}
-
-// nextPort counts up from a per-process start, below the kernel's ephemeral range.
-var nextPort atomic.Int32
-
-func init() { nextPort.Store(10_000 + int32(os.Getpid()%400)*50) }
-
-// freePort returns an unused address, and never the same one twice.
-func freePort(t testing.TB) string {
-	t.Helper()
-	for range 1000 {
-		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(int(nextPort.Add(1))))
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
-			continue
-		}
-		l.Close()
-		return addr
-	}
-	t.Fatal("no free port")
-	return ""
 }
