@@ -251,7 +251,12 @@ func restoreUnderAnotherEndpoint(t *testing.T) {
 	t.Logf("restore of a backup of the old endpoint: %s", r.took.Round(time.Second))
 	kubectl(t, "-n", "kube-system", "rollout", "status", "daemonset", "kube-proxy", "--timeout=55s")
 	kubectl(t, "-n", "kube-system", "rollout", "status", "daemonset", "kube-router-firewall", "--timeout=55s")
-	wantNothingToApply(t, path, "after the restore")
+	awaitFaultless(t, path, time.Minute)
+	// The backup's proof of the data path is for the pod network at the old endpoint.
+	r = ha(t, "apply", "-o", "json", path)
+	if wantDataPathProven(t, r); r.changed(t) != 1 {
+		t.Errorf("after the restore, apply did more than prove the data path\n%s", r.tail())
+	}
 	wantGone(t, atOtherPort, atLabVIP)
 }
 
