@@ -94,7 +94,7 @@ func addIPv6VIP(t *testing.T, all tenants) {
 	ps.unnoticed(t, "apply with ipv6VIP")
 	ha(t, "upgrade", "--yes", "--backup-directory", t.TempDir(), path).want(t, 0)
 	answers := func() {
-		kubectl(t, "--server", "https://"+net.JoinHostPort(lab.IPv6VIP, "6443"), "--request-timeout=5s", "get", "nodes")
+		kubectl(t, "--server", "https://"+net.JoinHostPort(lab.IPv6VIP, "6443"), "--tls-server-name", lab.IPv6VIP, "--request-timeout=5s", "get", "nodes")
 		held := onEach(t, []string{"lb-1", "lb-2"}, "ip -oneline address | grep -c -e "+lab.IPv6VIP+"/ -e "+theLab.VIP+"/; exit 0")
 		if both := held["lb-1"] + held["lb-2"]; both != "20" && both != "02" {
 			t.Errorf("the balancers hold %v of the VIPs, want both on one", held)

@@ -137,7 +137,7 @@ func takeOver(t *testing.T, m handmade, software func(document, string), kept fu
 		onEach(t, baseNodes[1:], `grep 'by hand' /etc/containerd/config.toml && test ! -e /etc/kubernetes/apiserver`)
 		kept()
 	}
-	at := lookFirst(t, software)
+	at := lookFirst(t, m, software)
 	old, path := at(m.from), at(m.to)
 	readOnly(t, old, path)
 	adoptKilledEverywhere(t, old)
@@ -196,9 +196,9 @@ func readYAML(t *testing.T, path string, into any) {
 }
 
 // lookFirst runs adopt --from. It returns a function that writes that inventory for a version, with what the lab needs.
-func lookFirst(t *testing.T, software func(document, string)) func(version string) string {
+func lookFirst(t *testing.T, m handmade, software func(document, string)) func(version string) string {
 	before := onEach(t, baseNodes, theirChecksums)
-	r := ha(t, "adopt", "--from", "vagrant@198.51.100.22", "--ssh-key", theLab.Key(), "--known-hosts", theLab.KnownHosts())
+	r := ha(t, "adopt", "--from", "vagrant@"+m.addresses("cp-2")[0], "--ssh-key", theLab.Key(), "--known-hosts", theLab.KnownHosts())
 	r.want(t, 0)
 	t.Logf("%s%sin %s", r.stdout, r.stderr, r.took.Round(100*time.Millisecond))
 	if strings.Contains(r.stderr, "before you can adopt") {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path"
@@ -26,10 +27,31 @@ type handmade struct {
 	from, to  string   // its version, and the one that its repository also has
 	balancers []string // the hosts of HAProxy and keepalived
 	port      int
-	cluster   string            // further lines of the ClusterConfiguration
-	kubelet   string            // kubeletExtraArgs, as a YAML list
-	files     map[string]string // on every master, by path
+	cluster   string             // further lines of the ClusterConfiguration
+	kubelet   string             // kubeletExtraArgs, as a YAML list; OWN stands for the host's addresses
+	files     map[string]string  // on every master, by path
+	families  []inventory.Family // the default is IPv4 alone
 }
+
+func (m handmade) lacksIPv4() bool {
+	return slices.Equal(m.families, []inventory.Family{inventory.IPv6})
+}
+
+// addresses returns those of a host, with the first family's first.
+func (m handmade) addresses(name string) []string {
+	h, _ := theLab.Host(name)
+	return m.inFamilies(h.Address, h.IPv6Address())
+}
+
+// inFamilies returns those of two values that the cluster uses.
+func (m handmade) inFamilies(ipv4, ipv6 string) []string {
+	if m.lacksIPv4() {
+		return []string{ipv6}
+	}
+	return []string{ipv4, ipv6}[:max(1, len(m.families))]
+}
+
+func (m handmade) vip() string { return m.inFamilies(theLab.VIP, lab.IPv6VIP)[0] }
 
 func byHandFile(t *testing.T, name string) string {
 	t.Helper()
@@ -57,12 +79,18 @@ func (m handmade) build(t *testing.T) {
 		_, err := theLab.Exec(ctx, node, "sh", "-c", prepare, "node.sh", repository, pauseOf(b))
 		return err
 	})
+	m.addressHosts(t)
+	var servers strings.Builder
+	for _, name := range masters {
+		fmt.Fprintf(&servers, "    server %s %s check verify none\n", name, net.JoinHostPort(m.addresses(name)[0], "6443"))
+	}
+	bind := net.JoinHostPort(m.inFamilies("*", "::")[0], fmt.Sprint(m.port))
 	balance := byHandFile(t, "balancer.sh")
 	together(t, m.balancers, func(ctx context.Context, host string) error {
 		if err := sendSoftware(ctx, b, host, inventory.RoleLoadBalancer); err != nil {
 			return err
 		}
-		_, err := theLab.Exec(ctx, host, "sh", "-c", balance, "balancer.sh", theLab.VIP, fmt.Sprint(m.port), fmt.Sprint(100-slices.Index(m.balancers, host)))
+		_, err := theLab.Exec(ctx, host, "sh", "-c", balance, "balancer.sh", m.vip(), bind, fmt.Sprint(100-slices.Index(m.balancers, host)), servers.String())
 		return err
 	})
 	for _, host := range masters {
@@ -75,22 +103,46 @@ func (m handmade) build(t *testing.T) {
 	m.runKubeadm(t)
 }
 
+// addressHosts gives each host one address in each of the cluster's families.
+func (m handmade) addressHosts(t *testing.T) {
+	t.Helper()
+	switch {
+	case m.lacksIPv4():
+		dropIPv4(t, baseHosts...)
+	case len(m.families) > 1:
+		addIPv6(t, baseHosts...)
+	default:
+		return
+	}
+	for _, host := range baseHosts {
+		shell(t, host, "ip address delete "+ipv6Of(host)+":bad/64 dev eth0")
+	}
+	onEach(t, baseNodes, "echo 'net.ipv6.conf.all.forwarding = 1' >>/etc/sysctl.d/k8s.conf && sysctl --load /etc/sysctl.d/k8s.conf")
+}
+
 func (m handmade) runKubeadm(t *testing.T) {
 	t.Helper()
-	endpoint := theLab.VIP
-	if m.port != 6443 {
-		endpoint += fmt.Sprint(":", m.port)
+	c := clusters.Containers()
+	c.Spec.Endpoint = inventory.Endpoint{Host: m.vip(), Port: m.port}
+	pods, services := m.inFamilies("10.244.0.0/16", lab.IPv6Pods), m.inFamilies("10.96.0.0/12", lab.IPv6Services)
+	if c.Spec.Network.PodCIDR, c.Spec.Network.ServiceCIDR = pods[0], services[0]; len(pods) > 1 {
+		c.Spec.Network.IPv6 = inventory.IPv6Networks{PodCIDR: pods[1], ServiceCIDR: services[1]}
 	}
-	fill := strings.NewReplacer("VERSION", m.from, "ENDPOINT", endpoint, "ADDRESS", fmt.Sprint(theLab.VIP, ":", m.port), "CLUSTER\n", m.cluster, "KUBELET", m.kubelet)
+	endpoint := c.Spec.Endpoint.Address()
+	if m.port == 6443 {
+		endpoint = m.vip()
+	}
 	const run = `printf %s "$1" >/root/kubeadm.yaml && shift && kubeadm "$@" --config /root/kubeadm.yaml`
 	kubeadm := func(host, config string, args ...string) {
-		if _, err := theLab.Exec(t.Context(), host, append([]string{"sh", "-c", run, "sh", fill.Replace(config)}, args...)...); err != nil {
+		own := m.addresses(host)
+		config = strings.NewReplacer("VERSION", m.from, "ENDPOINT", endpoint, "ADDRESS", c.Spec.Endpoint.Address(), "CLUSTER\n", m.cluster,
+			"KUBELET", strings.ReplaceAll(m.kubelet, "OWN", strings.Join(own, ",")), "OWN", own[0],
+			"PODS", strings.Join(pods, ","), "SERVICES", strings.Join(services, ",")).Replace(config)
+		if _, err := theLab.Exec(t.Context(), host, append([]string{"sh", "-c", run, "sh", config}, args...)...); err != nil {
 			t.Fatal(err)
 		}
 	}
 	kubeadm("cp-1", byHandFile(t, "init.yaml"), "init", "--upload-certs")
-	c := clusters.Containers()
-	c.Spec.Endpoint = inventory.Endpoint{Host: theLab.VIP, Port: m.port}
 	network, err := flannel.Manifests(c)
 	if err != nil {
 		t.Fatal(err)

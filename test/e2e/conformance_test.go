@@ -33,7 +33,7 @@ func conformance(t *testing.T) {
 		t.Fatal(err)
 	}
 	recreate(t, hosts...)
-	registry, ca := serveImages(t, filepath.Join(dir, "mirror"))
+	registry, ca := serveImages(t, theLab.Gateway, filepath.Join(dir, "mirror"))
 	path := writeInventory(t, hosts, func(d document) {
 		d.spec()["registries"] = []map[string]any{{"name": "registry.k8s.io", "mirror": registry, "caFile": ca}}
 	})
@@ -55,17 +55,17 @@ func conformance(t *testing.T) {
 }
 
 // serveImages returns the URL at which the lab's hosts reach a mirror, and the file of its CA.
-func serveImages(t *testing.T, dir string) (url, caFile string) {
+func serveImages(t *testing.T, address, dir string) (url, caFile string) {
 	t.Helper()
 	images, err := mirror.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	bridge, err := net.Listen("tcp", theLab.Gateway+":0")
+	bridge, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	chain, key, err := cert.GenerateSelfSignedCertKey(theLab.Gateway, nil, nil)
+	chain, key, err := cert.GenerateSelfSignedCertKey(address, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

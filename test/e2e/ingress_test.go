@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync"
 	"testing"
@@ -48,10 +49,14 @@ func withFrontends(d document, ports ...int) {
 }
 
 func askIngress(ctx context.Context) error {
+	return askIngressAt(ctx, theLab.VIP, (&net.Dialer{}).DialContext)
+}
+
+func askIngressAt(ctx context.Context, vip string, dial func(ctx context.Context, network, address string) (net.Conn, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+theLab.VIP, nil)
-	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(vip, "80"), nil)
+	answer, err := (&http.Transport{DisableKeepAlives: true, DialContext: dial}).RoundTrip(request)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// ipv6OnlySuite keeps one cluster, whose hosts have no IPv4 address.
+// ipv6OnlySuite has hosts without an IPv4 address. It keeps one cluster up to its reset.
 func ipv6OnlySuite() []part {
 	return []part{
 		{"install", ipv6OnlyInstall},
@@ -27,6 +27,9 @@ func ipv6OnlySuite() []part {
 		{"replace", ipv6OnlyReplace},
 		{"another VIP", ipv6OnlyMovesItsVIP},
 		{"reset", ipv6OnlyReset},
+		{"adopt", adoptWithOnlyIPv6},
+		{"behind the router", ipv6OnlyBehindTheRouter},
+		{"the router is removed", leaveRouted},
 	}
 }
 
@@ -87,7 +90,12 @@ func ipv6OnlyInstall(t *testing.T) {
 	wantDataPathProven(t, r)
 	t.Logf("bare hosts without IPv4 to a verified cluster: %s", r.took.Round(time.Second))
 	wantNothingToApply(t, path, "after the install")
-	for host, found := range onEach(t, baseHosts, "ip -4 -oneline address show scope global") {
+	wantNoIPv4(t, baseHosts)
+}
+
+func wantNoIPv4(t *testing.T, hosts []string) {
+	t.Helper()
+	for host, found := range onEach(t, hosts, "ip -4 -oneline address show scope global") {
 		if found != "" {
 			t.Errorf("%s has %s", host, found)
 		}

@@ -58,7 +58,7 @@ func startLedger(t *testing.T, kubeconfig string) *ledger {
 			t.Fatal(err)
 		}
 		db, err := sql.Open("postgres", fmt.Sprintf("host=%s port=%d user=app password=%s dbname=app sslmode=disable connect_timeout=2",
-			worker.Address, ledgerPort, login.Data["password"]))
+			theLab.Reach(t.Context(), worker), ledgerPort, login.Data["password"]))
 		if err != nil {
 			t.Fatal(err)
 		}

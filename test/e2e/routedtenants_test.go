@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,9 +27,7 @@ func routedTenants(t *testing.T, ipv6 bool) tenants {
 	}
 	all.route = func(t *testing.T, hosts ...string) {
 		route(t, hosts...)
-		if err := theLab.RouteIPv6(t.Context(), hosts...); err != nil {
-			t.Fatal(err)
-		}
+		routeIPv6(t, hosts...)
 	}
 	all.edit = func(d document) {
 		d.network()["ipv6"] = map[string]string{"podCIDR": lab.IPv6Pods, "serviceCIDR": lab.IPv6Services}
@@ -90,4 +89,47 @@ func tenantsBehindTheRouter(t *testing.T, ipv6 bool) {
 	judge()
 	wantBothInstances(t, "at the end")
 	wantLocalLists(t, []string{"cp-1", "cp-2", newcomer, "w-1", "w-2"}, "cp-1", "cp-2", newcomer)
+}
+
+// ipv6OnlyBehindTheRouter installs the tenants on nodes without IPv4, and runs every drill under
+// the write, lookup and database clients.
+func ipv6OnlyBehindTheRouter(t *testing.T) {
+	all := routedTenants(t, false)
+	t.Cleanup(func() { recreate(t, "w-2") })
+	dropIPv4(t)
+	all.registries = tenantRegistries(t, lab.IPv6Gateway)
+	all.route = func(t *testing.T, hosts ...string) {
+		dropIPv4(t, hosts...)
+		routeIPv6(t, hosts...)
+	}
+	all.edit = func(d document) {
+		d.network()["podCIDR"], d.network()["serviceCIDR"] = lab.IPv6Pods, lab.IPv6Services
+		for _, entry := range d.spec()["hosts"].([]any) {
+			listed := entry.(map[string]any)
+			h, _ := theLab.Host(listed["name"].(string))
+			listed["address"], listed["internalAddress"] = h.IPv6Address(), h.RoutedIPv6Address()
+		}
+	}
+	db, path := all.install(t, lab.DefaultVersion), all.inventory(t, lab.DefaultVersion)
+	wantNoIPv4(t, all.hosts)
+	wantNothingToApply(t, path, "after the install")
+
+	judge := startLookups(t).watch(t, "every drill", masters...) // the drill has its own write clients
+	allDrillsButTheBalancer(t, path)
+	judge()
+	db.check(t, "every drill")
+	awaitFaultless(t, path, 2*time.Minute)
+	for _, name := range masters[1:] {
+		other, _ := theLab.Host(name)
+		if way := shell(t, "cp-1", "ip route get "+other.RoutedIPv6Address()); !strings.Contains(way, "::1 dev ") {
+			t.Errorf("cp-1 reaches %s without the router: %s", name, way)
+		}
+	}
+}
+
+func routeIPv6(t *testing.T, hosts ...string) {
+	t.Helper()
+	if err := theLab.RouteIPv6(t.Context(), hosts...); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -183,11 +183,13 @@ func suites() map[string][]part {
 			{"policies", dualStackPolicies},
 			{"status", dualStackStatus},
 			{"drill", dualStackDrill},
+			{"another second VIP", anotherIPv6VIP},
 			{"closed firewalls", dualStackBehindFirewalls},
 			{"upgrade", dualStackUpgrade},
 			{"restore", dualStackRestore},
 			{"replace", dualStackReplace},
 			{"reset", dualStackReset},
+			{"adopt", adoptInDualStack},
 		},
 		"upgrades": {
 			{"upgrade", upgradeUnnoticed},

@@ -36,9 +36,16 @@ func prepareTenants(t *testing.T) tenants {
 	if err := theLab.Up(t.Context(), os.Stderr, all.hosts...); err != nil {
 		t.Fatal(err)
 	}
-	url, ca := serveImages(t, tenantFile("mirror"))
+	all.registries = tenantRegistries(t, theLab.Gateway)
+	return all
+}
+
+// tenantRegistries serves the tenants' images at an address of the lab's bridge.
+func tenantRegistries(t *testing.T, address string) (all []map[string]any) {
+	t.Helper()
+	url, ca := serveImages(t, address, tenantFile("mirror"))
 	for _, name := range []string{"ghcr.io", "docker.io"} {
-		all.registries = append(all.registries, map[string]any{"name": name, "mirror": url, "caFile": ca})
+		all = append(all, map[string]any{"name": name, "mirror": url, "caFile": ca})
 	}
 	return all
 }

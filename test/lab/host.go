@@ -154,11 +154,7 @@ func (l *Lab) awaitLoginAt(ctx context.Context, h Host, limit time.Duration) err
 	if err != nil {
 		return err
 	}
-	if _, emulated := l.machine(h.Name); !emulated && l.Provider == providerLXC {
-		if _, err := l.Exec(ctx, h.Name, "test", "-e", withoutIPv4); err == nil {
-			h.Address = h.IPv6Address()
-		}
-	}
+	h.Address = l.Reach(ctx, h)
 	patience := 3 * time.Second // grows with each try: key exchange is slow under emulation
 	return Await(ctx, "a login on "+h.Name, limit, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, patience)

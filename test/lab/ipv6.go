@@ -10,6 +10,7 @@ import (
 // their frames on: this machine has no address in them, except after OnlyIPv6.
 const (
 	ipv6Hosts    = "2001:db8:0:1::"
+	IPv6Gateway  = ipv6Hosts + "1"
 	IPv6VIP      = ipv6Hosts + "10"
 	IPv6Pods     = "2001:db8:1::/56"
 	IPv6Services = "2001:db8:2::/112"
@@ -51,10 +52,11 @@ func (l *Lab) AddIPv6(ctx context.Context, hosts ...string) error {
 const withoutIPv4 = "/run/ha-lab-without-ipv4"
 
 // OnlyIPv6 takes the hosts' IPv4 addresses away until their next boot. This machine reaches them over
-// IPv6. Their default route has no gateway, so no packet leaves the lab.
+// IPv6. Their default route has no gateway, so no packet leaves the lab. Without hosts, it only gives
+// the bridge its address.
 func (l *Lab) OnlyIPv6(ctx context.Context, hosts ...string) error {
 	const onBridge = `sysctl -qw "net.ipv6.conf.$0.disable_ipv6=0" && ip address replace "$1" dev "$0" nodad`
-	if _, err := Run(ctx, "sh", "-c", onBridge, l.Bridge, ipv6Hosts+"1/64"); err != nil {
+	if _, err := Run(ctx, "sh", "-c", onBridge, l.Bridge, IPv6Gateway+"/64"); err != nil {
 		return fmt.Errorf("lab: give the bridge an IPv6 address: %w", err)
 	}
 	if err := l.AddIPv6(ctx, hosts...); err != nil {
@@ -66,4 +68,14 @@ func (l *Lab) OnlyIPv6(ctx context.Context, hosts ...string) error {
 		}
 	}
 	return nil
+}
+
+// Reach returns the address at which this machine reaches the host now.
+func (l *Lab) Reach(ctx context.Context, h Host) string {
+	if _, emulated := l.machine(h.Name); !emulated && l.Provider == providerLXC {
+		if _, err := l.Exec(ctx, h.Name, "test", "-e", withoutIPv4); err == nil {
+			return h.IPv6Address()
+		}
+	}
+	return h.Address
 }

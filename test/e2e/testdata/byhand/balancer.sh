@@ -1,4 +1,4 @@
-# Sets up HAProxy and keepalived as kubeadm's guide has them. Arguments: the VIP, its port, this host's priority.
+# Sets up HAProxy and keepalived as kubeadm's guide has them. Arguments: the VIP, what to bind, this host's priority, the servers' lines.
 set -eu
 DEBIAN_FRONTEND=noninteractive dpkg --install /root/software/*.deb
 rm -r /root/software
@@ -12,7 +12,7 @@ defaults
     timeout client 35s
     timeout server 35s
 frontend apiserver
-    bind *:$2
+    bind $2
     default_backend apiserver
 backend apiserver
     option httpchk
@@ -20,9 +20,7 @@ backend apiserver
     http-check send meth GET uri /healthz
     http-check expect status 200
     balance roundrobin
-    server cp-1 198.51.100.21:6443 check verify none
-    server cp-2 198.51.100.22:6443 check verify none
-    server cp-3 198.51.100.23:6443 check verify none
+$4
 END
 cat >/etc/keepalived/keepalived.conf <<END
 vrrp_instance VI_1 {

@@ -2,13 +2,14 @@ apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 bootstrapTokens: [{token: abcdef.0123456789abcdef}]
 certificateKey: "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+localAPIEndpoint: {advertiseAddress: "OWN"}
 nodeRegistration: {ignorePreflightErrors: [SystemVerification], kubeletExtraArgs: KUBELET}
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: VERSION
 controlPlaneEndpoint: "ENDPOINT"
-networking: {podSubnet: 10.244.0.0/16}
+networking: {podSubnet: "PODS", serviceSubnet: "SERVICES"}
 # As in the lab's inventory.
 scheduler: {extraEnvs: &frugal [{name: GOMAXPROCS, value: "1"}, {name: GOGC, value: "200"}]}
 CLUSTER

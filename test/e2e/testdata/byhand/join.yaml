@@ -5,3 +5,4 @@ discovery:
 nodeRegistration: {ignorePreflightErrors: [SystemVerification], kubeletExtraArgs: KUBELET}
 controlPlane:
   certificateKey: "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+  localAPIEndpoint: {advertiseAddress: "OWN"}
