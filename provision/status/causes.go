@@ -233,6 +233,22 @@ func (c *evaluation) networkCauses() (all []Cause) {
 		all = append(all, Cause{Kind: "endpoint", Text: "no control plane node reaches the endpoint " + e.Address}.
 			shownBy(preflightCommand, "Check the balancer, and the network between it and the control plane nodes."))
 	}
+	return append(all, c.ipv6VIPCauses()...)
+}
+
+// ipv6VIPCauses names the balancers that hold only one of the two VIPs.
+func (c *evaluation) ipv6VIPCauses() (all []Cause) {
+	for _, h := range c.st.Hosts {
+		switch cause := (Cause{Kind: "ipv6-vip", Host: h.Name}); {
+		case h.HoldsIPv6VIP == nil || *h.HoldsIPv6VIP == h.HoldsVIP:
+		case h.HoldsVIP:
+			cause.Text = h.Name + " holds the VIP, but not the ipv6VIP"
+			all = append(all, cause.fixedBy("ha-install apply INVENTORY"))
+		default:
+			cause.Text = h.Name + " holds the ipv6VIP, but not the VIP"
+			all = append(all, cause.shownBy("ip -6 address", "Remove that address there. Only keepalived may set it.").onHost())
+		}
+	}
 	return all
 }
 

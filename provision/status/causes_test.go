@@ -87,6 +87,8 @@ func TestTheFirstCause(t *testing.T) {
 		{"members that missed a recovery", faults{func(st *Status) {
 			st.Quorum.State, st.Hosts[0].note = quorum.Split, &state.RestoreNote{Verb: "recover", Done: true}
 		}}, "split : run ha-install recover 'my prod.yaml'", 1},
+		{"the VIP without the ipv6VIP", faults{func(st *Status) { st.Hosts[1].HoldsVIP, st.Hosts[1].HoldsIPv6VIP = true, new(false) }}, "ipv6-vip cp-2: run ha-install apply", 1},
+		{"the ipv6VIP without the VIP", faults{func(st *Status) { st.Hosts[1].HoldsIPv6VIP = new(true) }}, "ipv6-vip cp-2: see on cp-2 ip -6 address", 1},
 		{"a clock", faults{func(st *Status) { st.Hosts[1].Clock.Offset = 2 * 3600e9 }}, "clock cp-2: run on cp-2 timedatectl set-ntp true", 1},
 		{"a read-only disk", faults{func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", ReadOnly: true}} }}, "disk-read-only cp-2: see on cp-2 journalctl", 1},
 		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked = []string{"its static pods: " + noAnswerInTime} }}, "unchecked : see ha-install status --timeout", 1},

@@ -50,7 +50,8 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 	c.check("its clock and certificates", func() error { return c.probe(ctx, h, probes) })
 	c.check("whether an operation is running", func() (err error) { st.held, err = h.Holder(ctx); return err })
 	if st.Balances || st.LocalBalancer {
-		c.checks.Go(func() { balancerStatus(ctx, c.session, h, st) })
+		c.checks.Go(func() { balancerStatus(ctx, h, st) })
+		c.vips(ctx, h)
 	}
 	if c.ih.Role != inventory.RoleLoadBalancer {
 		c.checks.Go(func() { st.Kubelet = c.logs.state(c.ih, kube.KubeletHealthz(ctx, h)) })
@@ -129,7 +130,23 @@ func isNoAnswer(err error) bool {
 	return errors.As(err, &unreachable) || errors.Is(err, host.ErrConnectionLost) || errors.Is(err, context.DeadlineExceeded)
 }
 
-func balancerStatus(ctx context.Context, s *session.Session, h host.Reader, st *HostStatus) {
+func (c *hostChecks) vips(ctx context.Context, h host.Reader) {
+	lb := c.session.Cluster.Spec.LoadBalancer
+	if lb.VIP != "" {
+		c.check("whether it holds the VIP", func() (err error) { c.st.HoldsVIP, err = system.HoldsAddress(ctx, h, lb.VIP); return err })
+	}
+	if lb.IPv6VIP != "" {
+		c.check("whether it holds the ipv6VIP", func() error {
+			held, err := system.HoldsAddress(ctx, h, lb.IPv6VIP)
+			if err == nil {
+				c.st.HoldsIPv6VIP = &held
+			}
+			return err
+		})
+	}
+}
+
+func balancerStatus(ctx context.Context, h host.Reader, st *HostStatus) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	st.Units = map[string]string{}
@@ -157,11 +174,5 @@ func balancerStatus(ctx context.Context, s *session.Session, h host.Reader, st *
 		}
 		st.Backend = &v
 	})
-	if vip := s.Cluster.Spec.LoadBalancer.VIP; vip != "" {
-		wg.Go(func() {
-			_, err := system.InterfaceOf(ctx, h, vip)
-			st.HoldsVIP = err == nil
-		})
-	}
 	wg.Wait()
 }

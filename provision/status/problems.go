@@ -307,6 +307,9 @@ func (c *evaluation) endpoint(masters int) {
 	if len(holders) > 1 {
 		c.problem("%s", balancer.SplitVIPMessage(holders))
 	}
+	for _, cause := range c.ipv6VIPCauses() {
+		c.problem("%s", cause.Text)
+	}
 }
 
 // operations returns which etcd operations are allowed. A certificate about to expire

@@ -120,6 +120,8 @@ type HostStatus struct {
 	EtcdDataGone      bool              `json:"etcdDataGone,omitempty"`
 	Units             map[string]string `json:"units,omitempty"` // haproxy, keepalived
 	HoldsVIP          bool              `json:"holdsVIP,omitempty"`
+	// HoldsIPv6VIP is nil if the cluster has none, or if the host did not answer.
+	HoldsIPv6VIP *bool `json:"holdsIPv6VIP,omitempty"`
 	// Backend is the state of the API servers in this host's HAProxy. It is nil if HAProxy
 	// did not answer; BackendErr says why.
 	Backend    *haproxy.View `json:"backend,omitempty"`
