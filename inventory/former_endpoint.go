@@ -1,5 +1,10 @@
 package inventory
 
+import (
+	"net/netip"
+	"slices"
+)
+
 // EndpointSettings are the fields that say how clients reach the API.
 type EndpointSettings struct {
 	Endpoint     Endpoint     `json:"endpoint"`
@@ -12,8 +17,10 @@ func (c *Cluster) EndpointSettings() EndpointSettings {
 }
 
 // Same reports whether clients see no difference. It does not matter which hosts hold the VIP.
+// Nor does an ipv6VIP that only one of them has: apply adds and removes that.
 func (e EndpointSettings) Same(other EndpointSettings) bool {
-	return e.Endpoint == other.Endpoint && e.LoadBalancer.VIP == other.LoadBalancer.VIP
+	a, b := e.LoadBalancer, other.LoadBalancer
+	return e.Endpoint == other.Endpoint && a.VIP == b.VIP && (a.IPv6VIP == b.IPv6VIP || a.IPv6VIP == "" || b.IPv6VIP == "")
 }
 
 // String reads "k8s.example.com:6443 (VIP 192.0.2.10)".
@@ -21,10 +28,27 @@ func (e EndpointSettings) String() string {
 	switch lb := e.LoadBalancer; {
 	case lb.Mode == BalancerLocal:
 		return e.Endpoint.Address() + " on each node"
+	case lb.IPv6VIP != "":
+		return e.Endpoint.Address() + " (VIPs " + lb.VIP + " and " + lb.IPv6VIP + ")"
 	case lb.VIP != "" && lb.VIP != e.Endpoint.Host:
 		return e.Endpoint.Address() + " (VIP " + lb.VIP + ")"
 	}
 	return e.Endpoint.Address()
+}
+
+// VIPs returns the addresses that keepalived holds: none, the VIP, or that and the ipv6VIP.
+func (lb LoadBalancer) VIPs() (all []netip.Addr) {
+	for _, text := range []string{lb.VIP, lb.IPv6VIP} {
+		if ip, err := netip.ParseAddr(text); err == nil {
+			all = append(all, ip)
+		}
+	}
+	return all
+}
+
+// VIPsBeyond returns those of its VIPs that other lacks.
+func (lb LoadBalancer) VIPsBeyond(other LoadBalancer) []netip.Addr {
+	return slices.DeleteFunc(lb.VIPs(), func(ip netip.Addr) bool { return slices.Contains(other.VIPs(), ip) })
 }
 
 // WithFormer returns a copy of the inventory for a cluster whose endpoint is being changed.

@@ -42,7 +42,7 @@ var changes = map[string]string{
 	"LoadBalancer.vip":             "Yes, with migrate endpoint.",
 	"LoadBalancer.interface":       changeApply,
 	"LoadBalancer.virtualRouterID": "Yes, with apply. The VIP is gone for about a second.",
-	"LoadBalancer.ipv6VIP":         "Yes, with apply. Then run upgrade, which adds it to the API servers' certificates.",
+	"LoadBalancer.ipv6VIP":         "Add it with apply, then run upgrade for the API servers' certificates. Replace it with migrate endpoint.",
 	"LoadBalancer.dnsName":         changeUpgrade,
 	"LoadBalancer.frontends":       changeApply,
 

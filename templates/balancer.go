@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"text/template"
@@ -180,7 +181,7 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 	vip := netip.MustParseAddr(c.Spec.LoadBalancer.VIP) // validated by checkBalancer
 	view := haproxyView(c)
 	view.Name, view.Address, view.Check = h.Name, h.InternalAddress, KeepalivedCheckPath
-	view.Bind, view.HealthPort = bind(c.Spec.LoadBalancer, c.Spec.Endpoint.Port), inventory.BalancerHealthPort
+	view.Bind, view.HealthPort = bind(c, c.Spec.Endpoint.Port), inventory.BalancerHealthPort
 	view.Interface, view.Link = b.Interface, cmp.Or(b.Link, b.Interface)
 	view.VIP, view.RouterID = netip.PrefixFrom(vip, vip.BitLen()).String(), c.Spec.LoadBalancer.VirtualRouterID
 	view.Priority, view.Ahead, view.Other = usualPriority, b.Ahead, otherEndpoint(c, h, view.Link)
@@ -192,7 +193,7 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 		view.Priority = aheadPriority
 	}
 	for _, f := range c.Spec.LoadBalancer.Frontends {
-		view.Frontends = append(view.Frontends, frontend{f, FrontendPrefix + f.Name, bind(c.Spec.LoadBalancer, f.Port), servers(c.Targets(f), f.NodePort())})
+		view.Frontends = append(view.Frontends, frontend{f, FrontendPrefix + f.Name, bind(c, f.Port), servers(c.Targets(f), f.NodePort())})
 		view.MaxConnections += f.Connections()
 	}
 	for _, peer := range append(c.Balancers(), b.Guests...) {
@@ -210,8 +211,12 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 
 // bind listens on all addresses, not only the VIP. A standby can then be probed, and is
 // already listening when it takes over.
-func bind(lb inventory.LoadBalancer, port int) string {
-	if strings.Contains(lb.VIP+lb.IPv6VIP, ":") {
+func bind(c *inventory.Cluster, port int) string {
+	vips := c.Spec.LoadBalancer.VIPs()
+	if former := c.Former(); former != nil {
+		vips = append(vips, former.Spec.LoadBalancer.VIPs()...)
+	}
+	if slices.ContainsFunc(vips, netip.Addr.Is6) {
 		return fmt.Sprintf("[::]:%d v4v6", port)
 	}
 	return fmt.Sprintf(":%d", port)

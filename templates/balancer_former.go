@@ -15,7 +15,10 @@ import (
 const OtherEndpointMark = "# until migrate endpoint --finish"
 
 // otherView is what a balancer does for the second endpoint.
-type otherView struct{ Bind, VIP, Interface, Mark string }
+type otherView struct {
+	Bind, Interface, Mark string
+	VIPs                  []netip.Addr
+}
 
 // otherEndpoint returns what h, whose balancer c describes, adds for the second endpoint.
 func otherEndpoint(c *inventory.Cluster, h inventory.Host, link string) (v otherView) {
@@ -30,16 +33,13 @@ func otherEndpoint(c *inventory.Cluster, h inventory.Host, link string) (v other
 	if other.HasLocalBalancer(h) && !served {
 		v.Bind = other.Spec.Endpoint.Address()
 	}
-	vip, err := netip.ParseAddr(lb.VIP)
-	if err != nil || c.BalancesLocally() {
+	if lb.VIP == "" || c.BalancesLocally() {
 		return v
 	}
 	if !served {
-		v.Bind = bind(lb, port)
+		v.Bind = bind(c, port)
 	}
-	if lb.VIP != c.Spec.LoadBalancer.VIP {
-		v.VIP, v.Interface = netip.PrefixFrom(vip, vip.BitLen()).String(), cmp.Or(lb.Interface, link)
-	}
+	v.VIPs, v.Interface = lb.VIPsBeyond(c.Spec.LoadBalancer), cmp.Or(lb.Interface, link)
 	return v
 }
 

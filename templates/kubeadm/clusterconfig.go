@@ -120,6 +120,8 @@ func certSANs(c *inventory.Cluster) []string {
 	if former := c.Former(); former != nil {
 		sans = append(sans, EndpointNames(former)...)
 	}
+	// It counts as the inventory's, so that upgrade adds it to a running cluster.
+	sans = slices.DeleteFunc(sans, func(name string) bool { return name == c.Spec.LoadBalancer.IPv6VIP })
 	for _, h := range c.ControlPlanes() {
 		sans = append(sans, h.Name, h.InternalAddress, h.Address)
 	}
@@ -143,7 +145,7 @@ func secondName(c *inventory.Cluster) string {
 
 // EndpointNames returns the names that the API servers' certificates have for the endpoint's sake.
 func EndpointNames(c *inventory.Cluster) []string {
-	names := []string{c.Spec.Endpoint.Host, c.Spec.LoadBalancer.VIP, c.Spec.LoadBalancer.DNSName}
+	names := []string{c.Spec.Endpoint.Host, c.Spec.LoadBalancer.VIP, secondName(c)}
 	return slices.Compact(slices.DeleteFunc(names, func(name string) bool { return name == "" || name == inventory.LocalEndpointHost }))
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	vipLine    = regexp.MustCompile(`(?m)^ +([\d.]+)/32 dev `)
+	vipLine    = regexp.MustCompile(`(?m)^ +([\da-f.:]+)/(?:32|128) dev `)
 	bindLine   = regexp.MustCompile(`(?m)^ +bind (\S+)`)
 	serverLine = regexp.MustCompile(`(?m)^ +server: https://(\S+)$`)
 )
@@ -49,7 +49,7 @@ func (h *Host) binds(address string) bool {
 func (h *Host) balancerAt(ip, port string) *Host {
 	for _, other := range h.w.sorted() {
 		here := ip == "127.0.0.1" && other == h
-		if (here || slices.Contains(other.vips(), ip)) && other.binds(":"+port) || here && h.binds(ip+":"+port) {
+		if (here || slices.Contains(other.vips(), ip)) && (other.binds("[::]:"+port) || other.binds(":"+port) && !strings.Contains(ip, ":")) || here && h.binds(ip+":"+port) {
 			return other
 		}
 	}

@@ -99,21 +99,23 @@ func mentions(pod *corev1.Pod, address string) bool {
 // oldListeners returns the addresses at which a connection can only be that of an old client.
 func oldListeners(e *state.EndpointChange) (all []netip.AddrPort) {
 	from, to := e.From, e.To
-	ip, err := netip.ParseAddr(from.LoadBalancer.VIP)
-	if err != nil {
-		if ip, err = netip.ParseAddr(from.Endpoint.Host); err != nil {
-			return nil
+	addresses := from.LoadBalancer.VIPs()
+	if ip, err := netip.ParseAddr(from.Endpoint.Host); err == nil && len(addresses) == 0 {
+		addresses = append(addresses, ip)
+	}
+	_, err := netip.ParseAddr(to.Endpoint.Host)
+	named := err != nil
+	follow := named && from.Endpoint == to.Endpoint // see followersOfTheName
+	for _, ip := range addresses {
+		stays := ip.String() == to.Endpoint.Host || slices.Contains(to.LoadBalancer.VIPs(), ip) ||
+			named && to.LoadBalancer.VIP == "" && from.LoadBalancer.VIP == "" // the name may be that of the same balancer
+		if !follow && (!stays || from.Endpoint.Port != to.Endpoint.Port) {
+			all = append(all, netip.AddrPortFrom(ip, uint16(from.Endpoint.Port)))
 		}
-	}
-	_, named := netip.ParseAddr(to.Endpoint.Host)
-	stays := ip.String() == to.Endpoint.Host || ip.String() == to.LoadBalancer.VIP ||
-		named != nil && to.LoadBalancer.VIP == "" && from.LoadBalancer.VIP == "" // the name may be that of the same balancer
-	if from.Endpoint != to.Endpoint && (!stays || from.Endpoint.Port != to.Endpoint.Port) {
-		all = append(all, netip.AddrPortFrom(ip, uint16(from.Endpoint.Port)))
-	}
-	for _, f := range to.LoadBalancer.Frontends {
-		if losesVIP(e) {
-			all = append(all, netip.AddrPortFrom(ip, uint16(f.Port)))
+		for _, f := range to.LoadBalancer.Frontends {
+			if slices.Contains(lostVIPs(e), ip) {
+				all = append(all, netip.AddrPortFrom(ip, uint16(f.Port)))
+			}
 		}
 	}
 	return all
@@ -138,11 +140,19 @@ func (m *move) connected(ctx context.Context) ([]string, error) {
 	var mu sync.Mutex
 	seen := map[string]string{}
 	err := m.Each(ctx, m.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		out, err := h.Query(ctx, ConnectionsCommand(listeners[0].Addr())...)
-		mu.Lock()
-		defer mu.Unlock()
-		seen[ih.Name] = string(out)
-		return failure.OnHost(ih.Name, err)
+		for i, at := range listeners {
+			if i > 0 && at.Addr() == listeners[i-1].Addr() {
+				continue
+			}
+			out, err := h.Query(ctx, ConnectionsCommand(at.Addr())...)
+			if err != nil {
+				return failure.OnHost(ih.Name, err)
+			}
+			mu.Lock()
+			seen[ih.Name] += string(out) + "\n"
+			mu.Unlock()
+		}
+		return nil
 	})
 	return clientsIn(seen, listeners, m.Cluster.Spec.Hosts), err
 }
@@ -173,7 +183,7 @@ func clientsIn(answers map[string]string, listeners []netip.AddrPort, hosts []in
 		}
 	}
 	for _, peer := range peers {
-		switch i := slices.IndexFunc(hosts, func(ih inventory.Host) bool { return ih.IP() == peer.Addr() }); {
+		switch i := slices.IndexFunc(hosts, func(ih inventory.Host) bool { return ih.IPOf(inventory.FamilyOf(peer.Addr())) == peer.Addr() }); {
 		case owned[peer]:
 		case i >= 0:
 			found["a pod on "+hosts[i].Name] = true

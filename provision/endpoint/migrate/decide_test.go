@@ -80,6 +80,11 @@ func TestResume(t *testing.T) {
 	}
 }
 
+func withSecond(e inventory.EndpointSettings, vip string) inventory.EndpointSettings {
+	e.LoadBalancer.IPv6VIP = vip
+	return e
+}
+
 func TestOldListeners(t *testing.T) {
 	for _, row := range []struct {
 		from, to inventory.EndpointSettings
@@ -93,6 +98,9 @@ func TestOldListeners(t *testing.T) {
 		{namedA, namedB, "[]"},
 		{externalA, external, "[]"},
 		{external, vipB, "[]"},
+		{withSecond(vipA, "2001:db8::a"), withSecond(vipA, "2001:db8::b"), "[[2001:db8::a]:6443]"},
+		{withSecond(vipA, "2001:db8::a"), withSecond(vipB, "2001:db8::a"), "[192.0.2.10:6443]"},
+		{withSecond(vipA, "2001:db8::a"), eachNode, "[192.0.2.10:6443 [2001:db8::a]:6443]"},
 	} {
 		if got := fmt.Sprint(oldListeners(&state.EndpointChange{From: row.from, To: row.to})); got != row.want {
 			t.Errorf("from %s to %s: got %s, want %s", row.from, row.to, got, row.want)

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/netip"
@@ -60,25 +61,26 @@ func (m *move) requireReadyToFinish(ctx context.Context) error {
 	}
 }
 
-// losesVIP reports whether the old endpoint has a VIP that will be gone.
-func losesVIP(e *state.EndpointChange) bool {
-	return e.From.LoadBalancer.VIP != "" && e.From.LoadBalancer.VIP != e.To.LoadBalancer.VIP
+// lostVIPs returns the VIPs of the old endpoint that will be gone.
+func lostVIPs(e *state.EndpointChange) []netip.Addr {
+	return e.From.LoadBalancer.VIPsBeyond(e.To.LoadBalancer)
 }
 
 // requireNameMoved refuses while a node would look for the new endpoint at the old VIP.
 func (m *move) requireNameMoved(ctx context.Context) error {
 	name := m.Cluster.Spec.Endpoint.Host
-	if _, err := netip.ParseAddr(name); err == nil || !losesVIP(m.change) {
+	if _, err := netip.ParseAddr(name); err == nil || len(lostVIPs(m.change)) == 0 {
 		return nil
 	}
 	var mu sync.Mutex
 	var behind []string
+	var stale netip.Addr
 	err := m.Each(ctx, m.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		facts, err := hostfacts.Read(ctx, h, hostfacts.Question{EtcdDir: "/", Name: name})
 		mu.Lock()
 		defer mu.Unlock()
-		if slices.ContainsFunc(facts.Resolved, func(a netip.Addr) bool { return a.Unmap().String() == m.change.From.LoadBalancer.VIP }) {
-			behind = append(behind, ih.Name)
+		if i := slices.IndexFunc(facts.Resolved, func(a netip.Addr) bool { return slices.Contains(lostVIPs(m.change), a.Unmap()) }); i >= 0 {
+			behind, stale = append(behind, ih.Name), facts.Resolved[i].Unmap()
 		}
 		return err
 	})
@@ -86,7 +88,7 @@ func (m *move) requireNameMoved(ctx context.Context) error {
 		return err
 	}
 	return &failure.ConflictError{
-		What: name + " still resolves to the old VIP " + m.change.From.LoadBalancer.VIP + " on " + few(behind),
+		What: name + " still resolves to the old VIP " + stale.String() + " on " + few(behind),
 		Why:  "those nodes would lose the API",
 		Run:  "change its record, and wait until the caches have expired; then " + finishCommand,
 	}
@@ -97,7 +99,7 @@ func (m *move) requireNameMoved(ctx context.Context) error {
 // for the name again.
 func (m *move) followersOfTheName(ctx context.Context) ([]phase.Stage, error) {
 	masters := m.Cluster.ControlPlanes()
-	if m.change.From.Endpoint.Host != m.change.To.Endpoint.Host || !losesVIP(m.change) || len(masters) < controlplane.MinMastersToHarden {
+	if m.change.From.Endpoint.Host != m.change.To.Endpoint.Host || len(lostVIPs(m.change)) == 0 || len(masters) < controlplane.MinMastersToHarden {
 		return nil, nil
 	}
 	var mu sync.Mutex
@@ -138,8 +140,12 @@ func (m *move) nextSteps(ctx context.Context) []string {
 	if from.Endpoint != to.Endpoint {
 		lines = append(lines, "replace every kubeconfig, with ha-install kubeconfig INVENTORY")
 	}
-	if losesVIP(m.change) && len(to.LoadBalancer.Frontends) > 0 {
-		lines = append(lines, "send the clients of the frontends to "+to.LoadBalancer.VIP)
+	for _, lost := range lostVIPs(m.change) {
+		if lost.String() == from.LoadBalancer.IPv6VIP {
+			lines = append(lines, "send the clients of "+lost.String()+" to "+cmp.Or(to.LoadBalancer.IPv6VIP, "the new endpoint"))
+		} else if len(to.LoadBalancer.Frontends) > 0 {
+			lines = append(lines, "send the clients of the frontends to "+to.LoadBalancer.VIP)
+		}
 	}
 	clients, err := m.oldClients(ctx)
 	if err != nil {

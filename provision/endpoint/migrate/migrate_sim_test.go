@@ -126,6 +126,40 @@ func TestEveryModeFollowsEveryOther(t *testing.T) {
 	})
 }
 
+func TestTheOldIPv6VIPWorksUntilFinish(t *testing.T) {
+	with := func(c *inventory.Cluster, vip string) *inventory.Cluster {
+		both := *c
+		both.Spec.LoadBalancer.IPv6VIP, both.Spec.Hosts = vip, slices.Clone(c.Spec.Hosts)
+		for i, h := range both.Spec.Hosts {
+			if strings.HasPrefix(h.Name, "lb-") {
+				both.Spec.Hosts[i].IPv6Address = fmt.Sprint("2001:db8::", i+1)
+			}
+		}
+		return &both
+	}
+	const old, next = "2001:db8::100", "2001:db8::101"
+	for name, to := range map[string]*inventory.Cluster{"only it changes": with(dedicated, next), "both change": with(otherVIP, next), "it goes with the VIP": otherVIP, "local": local} {
+		t.Run(name, func(t *testing.T) {
+			installed(t, with(otherVIP, ""), func(t *testing.T, w *sim.World) {
+				second := at(inventory.BalancerDedicated, old, 6443)
+				mustRun(t, w, with(dedicated, old), begin, otherVIP)
+				mustRun(t, w, with(dedicated, old), finish, dedicated, second)
+				mustRun(t, w, to, begin, dedicated, second)
+				wantNothingToApply(t, w, to)
+				served := []*inventory.Cluster{to}
+				if to.Spec.LoadBalancer.IPv6VIP != "" {
+					served = append(served, at(inventory.BalancerDedicated, next, 6443))
+				}
+				mustRun(t, w, to, finish, served...)
+				wantNothingToApply(t, w, to)
+				if wrong := notMoved(w, second, to, true); wrong != "" {
+					t.Error(wrong)
+				}
+			})
+		})
+	}
+}
+
 func TestMigrateEndpointStoppedAnywhere(t *testing.T) {
 	dir := scenario.BaseDirs(t)[0]
 	start := scenario.InstalledState(t, dedicated, dedicated)

@@ -74,7 +74,7 @@ func (m *move) findChange(ctx context.Context) error {
 // inventory reverses it. One that does not fit is left for Session.RequireCurrentEndpoint to refuse.
 func resume(e state.EndpointChange, wanted inventory.EndpointSettings, finish bool) (*state.EndpointChange, error) {
 	switch {
-	case wanted.Same(e.From) && !finish && e.Stage != state.EndpointFinishing:
+	case wanted.Same(e.From) && !wanted.Same(e.To) && !finish && e.Stage != state.EndpointFinishing:
 		return &state.EndpointChange{From: e.To, To: wanted, Stage: state.EndpointMoving, Reversals: e.Reversals + 1}, nil
 	case !wanted.Same(e.To):
 		return &e, nil
