@@ -182,6 +182,19 @@ func pod(c *inventory.Cluster) corev1.PodSpec {
 	}
 }
 
+func args(network inventory.Network) []string {
+	// The node's own address, not the one of the default route: a host
+	// with two interfaces would tunnel through the wrong one.
+	// Looking whether its rules are still there starts a dozen processes, and it
+	// would look every 5 s. kube-proxy puts its own back as often as this.
+	all := []string{"--ip-masq", "--kube-subnet-mgr", "--iface=$(HOST_IP)", "--iptables-resync=30"}
+	if network.Family() == inventory.IPv6 && network.CNI.Backend == inventory.CNIBackendHostGW {
+		// That backend exits unless the two flags agree, and only IPv4 gives this one a default.
+		all = append(all, "--public-ip=$(HOST_IP)")
+	}
+	return all
+}
+
 func container(c *inventory.Cluster) corev1.Container {
 	field := func(name, path string) corev1.EnvVar {
 		return corev1.EnvVar{Name: name, ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: path}}}
@@ -190,11 +203,7 @@ func container(c *inventory.Cluster) corev1.Container {
 		Name:    name,
 		Image:   Image,
 		Command: []string{"/opt/bin/flanneld"},
-		// The node's own address, not the one of the default route: a host
-		// with two interfaces would tunnel through the wrong one.
-		// Looking whether its rules are still there starts a dozen processes, and it
-		// would look every 5 s. kube-proxy puts its own back as often as this.
-		Args: []string{"--ip-masq", "--kube-subnet-mgr", "--iface=$(HOST_IP)", "--iptables-resync=30"},
+		Args:    args(c.Spec.Network),
 		Env: []corev1.EnvVar{
 			field("POD_NAME", "metadata.name"),
 			field("POD_NAMESPACE", "metadata.namespace"),

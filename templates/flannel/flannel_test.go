@@ -1,6 +1,7 @@
 package flannel
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -17,5 +18,14 @@ func TestManifests(t *testing.T) {
 			}
 			golden.Check(t, name, got)
 		})
+	}
+}
+
+func TestHostGWWithoutIPv4GetsItsPublicAddress(t *testing.T) {
+	c := clusters.Containers()
+	c.Spec.Network.CNI.Backend = inventory.CNIBackendHostGW
+	c.Spec.Network.PodCIDR, c.Spec.Network.ServiceCIDR = "2001:db8:1::/56", "2001:db8:2::/112"
+	if got := container(c).Args; !slices.Contains(got, "--public-ip=$(HOST_IP)") {
+		t.Errorf("flannel exits with %q", got)
 	}
 }
