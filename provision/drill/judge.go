@@ -18,9 +18,9 @@ type Thresholds struct {
 	WorkloadLoss int           `json:"workloadFailures"` // requests to a running pod that may fail
 }
 
-// Defaults returns limits that three masters behind managed balancers meet
-// comfortably. A balancer detects a silent host in 2 s. Scheduler and
-// controller-manager leases expire after 15 s.
+// Defaults returns limits that three masters behind managed balancers meet.
+// A balancer detects a silent host in 2 s, and usually an API server without etcd in 5 s.
+// Scheduler and controller-manager leases expire after 15 s.
 func Defaults() Thresholds {
 	return Thresholds{
 		WriteGap: units.Seconds(5 * time.Second), FailedWrites: -1, Takeover: units.Seconds(25 * time.Second),

@@ -210,7 +210,7 @@ func ciliumBadValues(t *testing.T, path string) {
 }
 
 func ciliumDrill(t *testing.T, path string) {
-	for _, s := range played(t, ha(t, "drill", "--confirm", clusterName, "-o", "json", "--scenario", "master,partition", path)).Scenarios {
+	for _, s := range played(t, drillWithLostEtcd(t, "--scenario", "master,partition", path)).Scenarios {
 		t.Logf("%s on %s: %s, longest write gap %s", s.Scenario, s.Host, s.Verdict, s.WriteGap())
 	}
 }

@@ -193,7 +193,7 @@ func dualStackDrill(t *testing.T) {
 			}
 		}
 	})
-	r := ha(t, "drill", "--confirm", clusterName, "-o", "json", "--scenario", "partition", path)
+	r := drillWithLostEtcd(t, "--scenario", "partition", path)
 	stop()
 	watching.Wait()
 	played(t, r)

@@ -120,7 +120,7 @@ func ipv6OnlyPolicies(t *testing.T) {
 }
 
 func ipv6OnlyDrills(t *testing.T) {
-	report := played(t, ha(t, "drill", "--confirm", clusterName, "-o", "json", writeInventory(t, nil, onlyIPv6)))
+	report := played(t, drillWithLostEtcd(t, writeInventory(t, nil, onlyIPv6)))
 	if len(report.Scenarios) != len(drill.Names()) {
 		t.Errorf("%d scenarios ran, want all", len(report.Scenarios))
 	}
@@ -139,15 +139,9 @@ func ipv6OnlyRestore(t *testing.T) {
 	if found := onEach(t, masters, "find "+templates.BackupDir+" -type f 2>/dev/null; exit 0"); found["cp-1"]+found["cp-2"]+found["cp-3"] == "" {
 		t.Error("no master has taken a backup")
 	}
-	path, store := writeInventory(t, nil, onlyIPv6), t.TempDir()
+	path := writeInventory(t, nil, onlyIPv6)
 	ha(t, "apply", path).want(t, 0)
-	made := backedUp(t, ha(t, "backup", "create", "-o", "json", "--directory", store, path))
-	kubectl(t, "create", "configmap", "later")
-	ha(t, "restore", "--confirm", clusterName, "--from", made.Path, "--backup-directory", store, path).want(t, 0)
-	awaitFaultless(t, path, 2*time.Minute)
-	if left := kubectl(t, "get", "configmap", "later", "--ignore-not-found"); left != "" {
-		t.Errorf("the restore has kept %s", left)
-	}
+	wantRestoreToForget(t, path)
 }
 
 func ipv6OnlyReplace(t *testing.T) {

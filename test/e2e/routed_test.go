@@ -251,7 +251,7 @@ func routedDrills(t *testing.T) { allDrillsButTheBalancer(t, needRouted(t)) }
 
 func allDrillsButTheBalancer(t *testing.T, path string) {
 	t.Helper()
-	r := ha(t, "drill", "--confirm", clusterName, "-o", "json", path)
+	r := drillWithLostEtcd(t, path)
 	report := drillReport(t, r)
 	if r.code != 0 || len(report.Scenarios) != len(drill.Names()) {
 		t.Errorf("exit %d, and %d scenarios ran: %q", r.code, len(report.Scenarios), report.Error)

@@ -159,6 +159,9 @@ func suites() map[string][]part {
 		"routed": {
 			{"install in three subnets", routedInstall},
 			{"planned restarts", routedRenew},
+			{"reboot", routedReboot},
+			{"rotate the CAs", routedRotateCA},
+			{"restore", routedRestore},
 			{"a dead master", routedDeadMaster},
 			{"a stale balancer", routedStaleList},
 			{"drill", routedDrills},
