@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Sets up HAProxy and keepalived as kubeadm's guide has them. Arguments: the VIP, what to bind, this host's priority, the servers' lines.
 set -eu
 DEBIAN_FRONTEND=noninteractive dpkg --install /root/software/*.deb
