@@ -32,7 +32,7 @@ const ownAuditPolicy = "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules:\n- {le
 
 // handEdits adds OIDC flags, a volume and a memory request to a running API server's manifest.
 const handEdits = `cd /etc/kubernetes
-old=$(grep -lsx kube-apiserver /proc/[0-9]*/comm)
+old=$(grep -lsx kube-apiserver /proc/[0-9]*/comm | grep .)
 sed -e "s|^    - kube-apiserver$|&\n    - --oidc-issuer-url=$0\n    - --oidc-client-id=kubernetes\n    - --oidc-ca-file=/login/ca.pem\n    - --oidc-username-prefix=oidc-|" \
 	-e 's|^    volumeMounts:$|&\n    - {name: login, mountPath: /login, readOnly: true}|' \
 	-e 's|^  volumes:$|&\n  - {name: login, hostPath: {path: /etc/login}}|' \

@@ -171,7 +171,7 @@ func suites() map[string][]part {
 			{"reset", routedReset},
 			{"the router is removed", leaveRouted},
 		},
-		"endpoint":  endpointSuite(),
+		"endpoint":  append([]part{fresh}, endpointSuite()...),
 		"cilium":    ciliumSuite(),
 		"to-cilium": networkMoveSuite(),
 		"routed-tenants": {
