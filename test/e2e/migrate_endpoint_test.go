@@ -100,8 +100,8 @@ func (p labEndpoint) need(t *testing.T) string {
 }
 
 // write starts both probes at p. Local balancers are reached from the worker. The function that it
-// returns wants no request to have failed, and closes their connections.
-func (p labEndpoint) write(t *testing.T, path string) (judge func(what string)) {
+// returns judges them by want, and closes their connections.
+func (p labEndpoint) write(t *testing.T, path string, want func(probes, *testing.T, string)) (judge func(what string)) {
 	t.Helper()
 	dial := (&net.Dialer{}).DialContext
 	if p.vip == "" {
@@ -128,7 +128,7 @@ func (p labEndpoint) write(t *testing.T, path string) (judge func(what string)) 
 	})
 	return func(what string) {
 		t.Helper()
-		ps.unnoticed(t, what)
+		want(ps, t, what)
 		for conn := range open.Range {
 			_ = conn.(net.Conn).Close()
 		}
@@ -149,6 +149,19 @@ func wantNothingToApply(t *testing.T, path, when string) {
 	}
 }
 
+// cutOnce is unnoticed for a VIP that moves to another host, which no open connection survives.
+func (ps probes) cutOnce(t *testing.T, what string) {
+	t.Helper()
+	for _, report := range ps.stop(t, what) {
+		for _, f := range report.Failures {
+			if apart := f.At.Sub(report.Failures[0].At).Abs(); apart > 2*time.Second {
+				t.Errorf("%s: requests failed %s apart, want one cut at most", what, apart)
+				break
+			}
+		}
+	}
+}
+
 // moveEndpoint makes a whole change under clients, and kills both runs.
 func moveEndpoint(t *testing.T, from, to labEndpoint) {
 	old, path := from.need(t), to.inventory(t)
@@ -162,7 +175,11 @@ func moveEndpoint(t *testing.T, from, to labEndpoint) {
 	}
 	ha(t, "migrate", "endpoint", "--plan", path).want(t, 2)
 
-	lookups, writes := names.watch(t, "migrate endpoint"), from.write(t, old)
+	atTheOld := probes.unnoticed
+	if from.vip != "" && to.vip != "" && from.mode != to.mode {
+		atTheOld = probes.cutOnce
+	}
+	lookups, writes := names.watch(t, "migrate endpoint"), from.write(t, old, atTheOld)
 	killedThenFinished(t, []killPoint{{phase: "names", host: "cp-2"}, {phase: "kubeconfigs", host: "w-1", inside: true, after: 300 * time.Millisecond}},
 		"migrate", "endpoint", "-o", "json", path)
 	wantNothingToApply(t, path, "between the runs")
@@ -174,7 +191,7 @@ func moveEndpoint(t *testing.T, from, to labEndpoint) {
 	} else {
 		ha(t, "migrate", "endpoint", "--finish", path).want(t, 3, "connected now: ")
 		writes("migrate endpoint, at the old " + from.address())
-		writes = to.write(t, path)
+		writes = to.write(t, path, probes.unnoticed)
 	}
 	killedThenFinished(t, []killPoint{{phase: "names", host: "cp-1"}}, "migrate", "endpoint", "--finish", "-o", "json", path)
 	writes("migrate endpoint --finish, at the new " + to.address())
@@ -225,7 +242,7 @@ func wantGone(t *testing.T, from, to labEndpoint) {
 // endpointGoesBack moves to local balancers, replaces a master meanwhile, and returns to the VIP.
 func endpointGoesBack(t *testing.T) {
 	old, path := atLabVIP.need(t), atEachNode.inventory(t)
-	writes := atLabVIP.write(t, old)
+	writes := atLabVIP.write(t, old, probes.unnoticed)
 	ha(t, "migrate", "endpoint", path).want(t, 0)
 	ha(t, "remove", "--force", "--confirm", "cp-3", "--backup-directory", t.TempDir(), path, "cp-3").want(t, 0)
 	ha(t, "apply", path).want(t, 0)
