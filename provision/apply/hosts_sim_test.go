@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -64,7 +65,7 @@ func TestAnEarlierPodNetworkIsMovedAside(t *testing.T) {
 func TestEachHostGetsTheSoftwareOfItsArchitecture(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
-	c.Spec.Software.Bundle = withArm64(t, filepath.Join(dir, c.Spec.Software.Bundle))
+	c.Spec.Software.Bundle = withArm64(t, filepath.Join(dir, c.Spec.Software.Bundle), "arm64")
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
 		w.Host("cp-2").Machine = "aarch64"
@@ -77,8 +78,31 @@ func TestEachHostGetsTheSoftwareOfItsArchitecture(t *testing.T) {
 	})
 }
 
-// withArm64 returns a bundle for two architectures, which differ in containerd.
-func withArm64(t *testing.T, file string) string {
+func TestAPlanCoversTheSoftwareOfEveryArchitecture(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
+	one := filepath.Join(dir, c.Spec.Software.Bundle)
+	c.Spec.Software.Bundle = withArm64(t, one, "first")
+	other := withArm64(t, one, "other") // of the same size
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, c)
+		w.Host("w-1").Machine = "aarch64"
+		approved, err := scenario.PlanOf(t.Context(), t, w, c, dir)
+		if err == nil {
+			err = os.Rename(other, c.Spec.Software.Bundle)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		now, err := scenario.PlanOf(t.Context(), t, w, c, dir)
+		if stale := approved.CheckUnchanged(now); err != nil || !strings.Contains(fmt.Sprint(stale), "the bundle for the architecture arm64 has changed") {
+			t.Errorf("with another containerd for arm64: %v, %v", stale, err)
+		}
+	})
+}
+
+// withArm64 returns a bundle for two architectures. They differ in containerd, which ends in mark for arm64.
+func withArm64(t *testing.T, file, mark string) string {
 	one, err := bundle.Open(file)
 	if err != nil {
 		t.Fatal(err)
@@ -90,8 +114,8 @@ func withArm64(t *testing.T, file string) string {
 	for _, arch := range m.Architectures() {
 		for _, item := range m.Items {
 			content, _ := io.ReadAll(one.Reader(item))
-			if item.Dest == "/usr/local/bin/containerd" {
-				content = append(content, arch...)
+			if item.Dest == "/usr/local/bin/containerd" && arch == "arm64" {
+				content = append(content, mark...)
 			}
 			item.Arch, item.Path, item.SHA256, item.Size = arch, arch+"/"+item.Path, "", 0
 			sources = append(sources, bundle.Source{Item: item, Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content)), nil }})

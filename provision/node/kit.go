@@ -155,10 +155,7 @@ func (k *Kit) ProbeImage() string {
 // PlanInputs returns what a saved plan depends on besides the inventory. The names are
 // part of the plan's format.
 func (k *Kit) PlanInputs() (values map[string]any, err error) {
-	values = map[string]any{}
-	if k.Bundle != nil {
-		values["the bundle"] = k.Bundle.Manifest()
-	}
+	values = k.SoftwareInputs("the bundle")
 	for _, a := range k.Addons {
 		values["the addon "+a.Name] = a.Digest
 	}
@@ -168,4 +165,19 @@ func (k *Kit) PlanInputs() (values map[string]any, err error) {
 		}
 	}
 	return values, nil
+}
+
+// SoftwareInputs returns the bundle's manifest for each architecture, as inputs of a plan.
+func (k *Kit) SoftwareInputs(name string) map[string]any {
+	if k.Bundle == nil {
+		return map[string]any{}
+	}
+	first := k.Bundle.Manifest()
+	values := map[string]any{name: first}
+	for _, arch := range k.Bundle.Architectures() {
+		if !slices.Contains(first.Architectures(), arch) {
+			values[name+session.ForArchitecture+arch] = k.Bundle.OfArch(arch).Manifest()
+		}
+	}
+	return values
 }

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -127,7 +128,7 @@ func (r *route) planInputs() (map[string]any, error) {
 		return nil, err
 	}
 	for _, step := range r.steps[:len(r.steps)-1] {
-		values["the software of "+step.Cluster.Spec.Kubernetes.Version] = step.Bundle.Manifest()
+		maps.Copy(values, step.SoftwareInputs("the software of "+step.Cluster.Spec.Kubernetes.Version))
 	}
 	return values, nil
 }
