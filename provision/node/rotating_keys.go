@@ -1,9 +1,13 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
@@ -48,4 +52,30 @@ func (s *Secrets) withoutOwnKeys(master string, files []host.File) []host.File {
 	return slices.DeleteFunc(files, func(f host.File) bool {
 		return slices.Contains(s.ownKeys, master) && slices.Contains([]string{templates.EncryptionConfigPath, keyring.SigningPath, keyring.PublicPath}, f.Path)
 	})
+}
+
+// readWithRetiredKeys is ReadSecrets, with the keys that the master keeps for older backups.
+func readWithRetiredKeys(ctx context.Context, h keyring.FileReader, c *inventory.Cluster) (*Secrets, error) {
+	var retired []keyring.Key
+	var retiredErr error
+	var read sync.WaitGroup // saves a round trip
+	read.Go(func() { retired, retiredErr = keyring.Retired(ctx, h) })
+	s, err := ReadSecrets(ctx, h, c.Metadata.Name, templates.CarriedBy(c))
+	read.Wait()
+	if err != nil {
+		return nil, err
+	}
+	if errors.Is(retiredErr, keyring.ErrDamaged) { // the cluster runs without it, and another master's copy replaces it
+		return s, nil
+	}
+	s.retired = retired
+	return s, retiredErr
+}
+
+// retiredFiles gives those keys to every master. Otherwise they would go with the last one that saw their rotation.
+func (s *Secrets) retiredFiles() []templates.File {
+	if len(s.retired) == 0 {
+		return nil
+	}
+	return []templates.File{keyring.RetiredFile(s.retired)}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -37,6 +38,8 @@ type Secrets struct {
 	generated bool
 	// ownKeys are the masters that an interrupted rotation of a key has left at another step.
 	ownKeys []string
+	// retired are the former keys for Secrets that any master has kept.
+	retired []keyring.Key
 }
 
 // Archive returns the secrets as the files of a backup.
@@ -50,7 +53,7 @@ func (s *Secrets) Archive() []templates.File {
 func SecretFiles(ctx context.Context, k *Kit, ih inventory.Host) (host.Host, []host.File, error) {
 	h, err := k.Host(ih.Name)
 	if err != nil || !k.Cluster.IsAdopted() {
-		return h, k.Secrets.withoutOwnKeys(ih.Name, hostfiles.FromTemplates(k.Secrets.Archive())), err
+		return h, k.Secrets.withoutOwnKeys(ih.Name, hostfiles.FromTemplates(append(k.Secrets.Archive(), k.Secrets.retiredFiles()...))), err
 	}
 	files := append(k.Secrets.CA.Files(), k.Secrets.Carried...)
 	var paths []string
@@ -137,6 +140,7 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 			return nil, err
 		}
 		found.noteOwnKeys(ih.Name, s)
+		found.retired = append(found.retired, s.retired...)
 	}
 	if k.BackupSecrets != nil { // generate nothing: only the backup's own keys can decrypt its data
 		if found != nil {
@@ -157,7 +161,7 @@ func secretsByMaster(ctx context.Context, k *Kit) (map[string]*Secrets, error) {
 		if k.Cluster.IsAdopted() && k.Established && !k.Facts[ih.Name].Etcd {
 			return nil // an interrupted push may have left a part of the files
 		}
-		s, err := ReadSecrets(ctx, h, k.Cluster.Metadata.Name, templates.CarriedBy(k.Cluster))
+		s, err := readWithRetiredKeys(ctx, h, k.Cluster)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, state.ErrNotOurs) {
 			return nil
 		}

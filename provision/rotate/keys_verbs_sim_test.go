@@ -157,3 +157,29 @@ func TestAnOlderBackupGetsItsKeyBack(t *testing.T) {
 		}
 	})
 }
+
+func TestTheFormerKeyOutlastsEveryMaster(t *testing.T) {
+	t.Parallel()
+	v, dir := secretsKey, scenario.BaseDirs(t)[0]
+	v.inWorld(t, func(t *testing.T, w *sim.World, _ string) {
+		older, err := scenario.BackUp(t.Context(), w, cluster, scenario.BackupsIn(w), nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		v.must(t, w, rotate.KeyOptions{})
+		v.must(t, w, finishKey)
+		for _, ih := range cluster.ControlPlanes() {
+			w.Wipe(cluster, ih.Name)
+			if _, err := scenario.ReplaceHost(t.Context(), w, cluster, dir, ih.Name, "", nil); err != nil {
+				t.Fatalf("replace %s: %v", ih.Name, err)
+			}
+		}
+		w.Host("cp-1").Put(keyring.RetiredPath, 0o600, "damaged")
+		if changed, err := scenario.ApplyChanges(t.Context(), w, cluster, dir); err != nil || !slices.Equal(changed, []string{"cp-1: certificates"}) {
+			t.Errorf("with a damaged copy on cp-1, apply changed %q, %v", changed, err)
+		}
+		if _, err := scenario.RestoreAll(t.Context(), w, cluster, "", restore.Options{From: older.Path}, nil, nil); err != nil || v.unreadable(w) != "" {
+			t.Errorf("restore: %v %s", err, v.unreadable(w))
+		}
+	})
+}

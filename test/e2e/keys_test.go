@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -64,6 +65,14 @@ func rotateEncryptionKey(t *testing.T) {
 		}
 	}
 	wantOnly("after the rotation")
+	// The restore below depends on the copy that apply makes.
+	const retired = layout.PreUpgradeRoot + "/encryption-keys.yaml"
+	shell(t, "cp-3", "rm -r "+layout.PreUpgradeRoot)
+	ha(t, "apply", path).want(t, 0)
+	onEach(t, masters[:2], "rm "+retired)
+	if mode := shell(t, "cp-3", "stat -c %a "+retired); mode != "600" {
+		t.Errorf("the copy of the former key has the mode %s", mode)
+	}
 
 	wantPrinted(t, ha(t, "backup", "verify", "--directory", store, path), 0, "Secrets need "+old)
 	wantPrinted(t, ha(t, "backup", "objects", "--from", older.Path, "--namespace", "vault", path, "secret/s-0"), 0, "s-0")

@@ -127,18 +127,21 @@ resources:
 // RetiredPath is where a master keeps the keys that only older backups need. No API server reads it.
 const RetiredPath = layout.PreUpgradeRoot + "/encryption-keys.yaml"
 
+// ErrDamaged means that the file at RetiredPath was read, but not understood.
+var ErrDamaged = errors.New("is damaged")
+
 // Retired returns the keys in a master's RetiredPath, if it has that file.
 func Retired(ctx context.Context, h FileReader) ([]Key, error) {
 	document, err := h.ReadFile(ctx, RetiredPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	var r Ring
-	if err == nil {
-		r, err = ParseSecrets(document)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w\nrun: copy that file from another master, or move it away", RetiredPath, err)
+		return nil, err
+	}
+	r, err := ParseSecrets(document)
+	if err != nil {
+		return nil, fmt.Errorf("%s %w: %w\nrun: copy that file from another master, or move it away", RetiredPath, ErrDamaged, err)
 	}
 	return r.Keys(), nil
 }
