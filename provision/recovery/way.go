@@ -173,7 +173,7 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 	case f.interrupted && chosen == WayBringBack:
 		return "", "", f.refuseRollback(len(restartable), majority)
 	case f.interrupted && len(f.stuck) == 0 && chosen != WayNone: // no refusal: the same command must finish its run
-		return WayFinish, fmt.Sprintf("resume the interrupted run with its own data, from %s; --way %s chooses no other. To go back to a backup afterwards, run ha-install restore", f.snapshot, chosen), nil
+		return WayFinish, fmt.Sprintf("resume the interrupted run with its own data, from %s; --way %s chooses no other. To go back to a backup afterwards: ha-install restore INVENTORY --from BACKUP", f.snapshot, chosen), nil
 	case f.interrupted && len(f.stuck) == 0:
 		return WayFinish, "resume the interrupted run", nil
 	case f.interrupted && chosen == WayBackup && f.backup != "":
