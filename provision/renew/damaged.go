@@ -2,20 +2,16 @@ package renew
 
 import (
 	"context"
-	"crypto/tls"
 	_ "embed"
 	"slices"
 	"strings"
-
-	"k8s.io/client-go/tools/clientcmd"
-	certutil "k8s.io/client-go/util/cert"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -25,70 +21,12 @@ import (
 //go:embed reissue.sh
 var ReissueScript string
 
-// findDamaged returns a master's certificates and kubeconfigs that are missing, empty or cut short,
-// as a full disk leaves them. readable are the certificates that its files have.
-func findDamaged(ctx context.Context, h host.Reader, readable []certs.Certificate) (damaged []certs.File, err error) {
-	files := slices.DeleteFunc(certs.FilesFor(true, false, false), func(f certs.File) bool { return f.Renewal == "" })
-	var paths []string
-	for _, f := range files {
-		paths = append(paths, f.Path, f.Key())
-	}
-	seen, err := h.Stat(ctx, slices.DeleteFunc(paths, func(path string) bool { return path == "" })...)
-	if err != nil {
-		return nil, err
-	}
-	// A certificate that was cut short hides the next file from readable, and seems to have its content.
-	inDoubt := slices.ContainsFunc(files, func(f certs.File) bool {
-		_, there := seen[f.Path]
-		return there && !slices.ContainsFunc(readable, func(c certs.Certificate) bool { return c.File == f.Path })
-	})
-	for _, f := range files {
-		_, there := seen[f.Path]
-		key, hasKey := seen[f.Key()]
-		whole := true
-		switch {
-		case !there:
-			whole = f.Path == kubehost.SuperAdminConf // only the first master has it, and its owner may remove it
-		case f.Key() != "" && (!hasKey || key.Size == 0 && key.Mode.IsRegular()):
-			whole = false
-		case f.Key() == "" || inDoubt:
-			content, err := h.ReadFile(ctx, f.Path)
-			if err != nil {
-				return nil, err
-			}
-			_, noCertificate := certutil.ParseCertsPEM(content)
-			whole = noCertificate == nil || wholeKubeconfig(content)
-		}
-		if !whole {
-			damaged = append(damaged, f)
-		}
-	}
-	return damaged, nil
-}
-
-// wholeKubeconfig accepts any way to authenticate, but an embedded certificate must have its key.
-func wholeKubeconfig(content []byte) bool {
-	config, err := clientcmd.Load(content)
-	if err != nil || len(config.AuthInfos) == 0 {
-		return false
-	}
-	for _, user := range config.AuthInfos {
-		if len(user.ClientCertificateData) == 0 || user.ClientKey != "" {
-			continue
-		}
-		if _, err := tls.X509KeyPair(user.ClientCertificateData, user.ClientKeyData); err != nil {
-			return false
-		}
-	}
-	return true
-}
-
 // noteDamage adds a host's damaged files to what it needs. They are as urgent as expired ones.
 // unreadable are the errors of status.ReadCertificates.
-func (n *hostRenewal) noteDamage(ctx context.Context, ih inventory.Host, h host.Reader, readable []certs.Certificate, unreadable []error) (err error) {
+func (n *hostRenewal) noteDamage(ctx context.Context, ih inventory.Host, h host.Reader, unreadable []error) (err error) {
 	n.kubeletDamaged = slices.ContainsFunc(unreadable, func(err error) bool { return strings.HasPrefix(err.Error(), certs.KubeletClient+":") })
 	if ih.Role == inventory.RoleControlPlane {
-		n.damaged, err = findDamaged(ctx, h, readable)
+		n.damaged, err = status.DamagedCertificates(ctx, h)
 	}
 	n.kubelet = n.kubelet || n.kubeletDamaged
 	n.expired = n.expired || len(n.damaged) > 0

@@ -40,7 +40,7 @@ func (r *renewal) begin(ctx context.Context) error {
 			return err
 		}
 		n := r.selectDue(all)
-		if err := n.noteDamage(ctx, ih, h, all, unreadable); err != nil {
+		if err := n.noteDamage(ctx, ih, h, unreadable); err != nil {
 			return err
 		}
 		n.serves = ih.Role == inventory.RoleControlPlane && gate.APIReady(r.Session, ih).Run(ctx) == nil

@@ -54,7 +54,7 @@ func (d hostDiagnosis) causes() []Cause {
 		return []Cause{d.bare()}
 	}
 	var sure, vague []Cause
-	for _, cause := range slices.Concat(d.certificateCauses(), d.strayCauses(), d.componentCauses(), d.diskCauses(), d.clockCauses()) {
+	for _, cause := range slices.Concat(d.damageCauses(), d.certificateCauses(), d.strayCauses(), d.componentCauses(), d.diskCauses(), d.clockCauses()) {
 		if cause.vague {
 			vague = append(vague, cause)
 		} else if !slices.ContainsFunc(sure, func(known Cause) bool { return known.Command == cause.Command }) {
@@ -126,7 +126,7 @@ func foreignCertificate(files map[string][]byte) (file, ca string) {
 		} else if strings.Contains(file, "front-proxy") {
 			ca = kubehost.PKIDir + "/front-proxy-ca.crt"
 		}
-		chain, _ := certutil.ParseCertsPEM(files[file]) // the component's log names a file that does not parse
+		chain, _ := certutil.ParseCertsPEM(files[file]) // damageCauses names a file that does not parse
 		issuers, _ := certutil.ParseCertsPEM(files[ca])
 		signed := func(issuer *x509.Certificate) bool {
 			return slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return c.CheckSignatureFrom(issuer) == nil })

@@ -57,13 +57,14 @@ for arg; do
 		;;
 	cert=*)
 		certs="$certs $path"
+		[ -s "$path" ] || echo "cert=$path" # awk skips an empty file
 		;;
 	esac
 done
 df -k --output=size,avail,file $disks | while read -r total free path; do
 	[ "$path" = File ] || echo "disk=$total $free $path"
 done
-[ -z "$certs" ] || awk 'FNR == 1 { print "cert=" FILENAME }
+[ -z "$certs" ] || awk 'FNR == 1 { on = 0; print "cert=" FILENAME }
 /^-----BEGIN CERTIFICATE-----/ { on = 1 }
 on { print }
 /^-----END CERTIFICATE-----/ { on = 0 }
@@ -161,10 +162,9 @@ func parseHostProbe(out []byte, sent, received time.Time) (hostProbe, error) {
 		case key == "uptime":
 			p.uptime, err = time.ParseDuration(value + "s")
 		case key == "cert":
-			file = value
+			file, p.pem[value] = value, nil
 		case key == "data":
-			var certificate []byte
-			certificate, err = base64.StdEncoding.DecodeString(value)
+			certificate, _ := base64.StdEncoding.DecodeString(value) // DamagedCertificates finds a kubeconfig that was cut short
 			p.pem[file] = append(p.pem[file], certificate...)
 		case key == "etcd":
 			p.etcdEmpty = true
@@ -190,7 +190,7 @@ func parseHostProbe(out []byte, sent, received time.Time) (hostProbe, error) {
 	p.bootID += "." + strconv.FormatInt(int64(began/procTick), 10)
 	p.uptime -= began
 	delete(p.pem, "")
-	rows, _ := pki.Expiry(p.pem) // other checks report a file without a certificate
+	rows, _ := pki.Expiry(p.pem) // damageOn reports a file without a certificate
 	for _, c := range rows {
 		p.certificates = append(p.certificates, Expiry{c.File, c.Subject, c.NotAfter})
 	}

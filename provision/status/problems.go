@@ -115,6 +115,7 @@ func (c *evaluation) host(h HostStatus) {
 	}
 	c.checkBackend(h)
 	c.certificates(h)
+	c.damagedCertificates(h)
 	c.disks(h)
 	c.node(h)
 	for _, file := range h.StrayManifests {
