@@ -25,7 +25,7 @@ func (rc *recovery) lastNote() *state.RestoreNote {
 // assessInterrupted decides whether an interrupted run can resume, without which masters,
 // and whether it can be rolled back.
 func (rc *recovery) assessInterrupted(f *recoverFacts) {
-	f.snapshot = rc.note.From
+	f.snapshot, f.way = rc.note.From, Way(rc.note.Way)
 	forgot, served := rc.note.LostNewData(rc.fullInventory, rc.seen)
 	var gone, stuck []string
 	serves, swapped := f.quorum || f.full, false

@@ -184,3 +184,37 @@ func TestRebuildIsRefusedIfQuorumReturns(t *testing.T) {
 		}
 	})
 }
+
+func TestAnInterruptedRecoveryContinuesOnlyByItsOwnWay(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start, from := scenario.BackedUpCluster(t, c, dirs[0])
+	store := snapshot.Options{Directory: from[:strings.LastIndex(from, "/prod/")]}
+	for _, row := range []struct{ own, other recovery.Way }{{recovery.WayBackup, recovery.WaySurvivor}, {recovery.WaySurvivor, recovery.WayBackup}} {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			w.Slow = true
+			scenario.LoseMasters(w, "cp-2", "cp-3")
+			run := func(way recovery.Way, killAt string) (phase.Tally, error) {
+				ctx, kill := context.WithCancel(t.Context())
+				defer kill()
+				o := recovery.Options{Way: way, Lost: []string{"cp-2", "cp-3"}, Backup: store}
+				return scenario.RecoverAll(ctx, w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), o, nil, func(e phase.Event) {
+					if e.Kind == phase.Started && e.Phase == killAt {
+						kill()
+					}
+				})
+			}
+			if _, err := run(row.own, "start-etcd"); !errors.Is(err, context.Canceled) {
+				t.Fatalf("--way %s was not killed: %v", row.own, err)
+			}
+			tally, err := run(row.other, "")
+			if err == nil || tally.Changed > 0 || !strings.Contains(err.Error(), "--way "+string(row.own)+" INVENTORY, which resumes it") {
+				t.Errorf("--way %s: changed %d, error %v", row.other, tally.Changed, err)
+			}
+			if _, err := run(row.own, ""); err != nil {
+				t.Errorf("--way %s again: %v", row.own, err)
+			}
+		})
+	}
+}

@@ -81,6 +81,7 @@ type recoverFacts struct {
 	quorum         bool     // quorum is verified
 	interrupted    bool     // a note records an interrupted run
 	snapshot       string   // that run's snapshot, on the machine that started it
+	way            Way      // where that snapshot came from; WayNone if the note does not say
 	stuck          []string // its unreachable participants
 	excluded       []string // its unreachable or bare participants, if the new cluster has quorum without them
 	canRollBack    bool     // it started no new member, so a rollback is possible
@@ -172,10 +173,8 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 		return WayFinish, fmt.Sprintf("resume the interrupted run without %s: the others form the new cluster and have quorum", strings.Join(f.excluded, ", ")), nil
 	case f.interrupted && chosen == WayBringBack:
 		return "", "", f.refuseRollback(len(restartable), majority)
-	case f.interrupted && len(f.stuck) == 0 && chosen != WayNone: // no refusal: the same command must finish its run
-		return WayFinish, fmt.Sprintf("resume the interrupted run with its own data, from %s; --way %s chooses no other. To go back to a backup afterwards: ha-install restore INVENTORY --from BACKUP", f.snapshot, chosen), nil
 	case f.interrupted && len(f.stuck) == 0:
-		return WayFinish, "resume the interrupted run", nil
+		return f.resume(chosen)
 	case f.interrupted && chosen == WayBackup && f.backup != "":
 		return WayBackup, "chosen with --way; abandon the interrupted run", nil
 	case f.interrupted:
@@ -211,6 +210,25 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 		return WayBackup, f.withDamage("no reachable master has its data"), nil
 	}
 	return "", "", f.impossible("", "no reachable master has its data, and there is no intact backup")
+}
+
+// resume finishes an interrupted run, unless the operator asks for other data than that run's.
+func (f recoverFacts) resume(chosen Way) (Way, string, error) {
+	const afterwards = "ha-install restore INVENTORY --from BACKUP"
+	switch {
+	case chosen == WayNone || chosen == f.way:
+		return WayFinish, "resume the interrupted run", nil
+	case f.way == WayNone: // no refusal: this may be the command that began the run
+		return WayFinish, fmt.Sprintf("resume the interrupted run with its own data, from %s; --way %s chooses no other. To go back to a backup afterwards: %s", f.snapshot, chosen, afterwards), nil
+	}
+	run := fmt.Sprintf("ha-install recover --way %s INVENTORY, which resumes it; for other data afterwards: %s", f.way, afterwards)
+	if f.canRollBack && len(f.restartable()) > len(f.masters)/2 {
+		run += "; to cancel it and keep the old data: ha-install recover --way bring-back INVENTORY"
+	}
+	return "", "", &failure.ConflictError{
+		What: fmt.Sprintf("an interrupted run cannot continue by --way %s", chosen),
+		Why:  fmt.Sprintf("it rebuilds the cluster from a %s, with the snapshot in %s", f.way, f.snapshot), Run: run,
+	}
 }
 
 // refuseRollback refuses to roll back an interrupted run when the old cluster cannot return.

@@ -88,7 +88,7 @@ func TestChooseWay(t *testing.T) {
 	}
 }
 
-func TestAResumedRunSaysThatTheChosenWayDoesNotCount(t *testing.T) {
+func TestARunOfAnOlderReleaseResumesWhateverTheWay(t *testing.T) {
 	f := recoverFacts{interrupted: true, snapshot: "backups/survivor", backup: "backups/nightly", masters: []recoveryMaster{{name: "a", data: true}}}
 	got, why, err := f.choose(WayBackup)
 	if err != nil || got != WayFinish || !strings.Contains(why, "from backups/survivor; --way backup chooses no other") {

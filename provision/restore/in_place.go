@@ -107,8 +107,12 @@ func (r *InPlace) newNote(notes map[string]state.RestoreNote, cluster string) st
 	}
 	m := r.Source.Manifest
 	bump := etcddata.RevisionBump(m.Snapshot.Revision, highest)
+	way := "backup"
+	if r.SourceIsCurrent {
+		way = "survivor"
+	}
 	return state.RestoreNote{
-		Token: state.NewClusterToken(r.Cluster.Metadata.Name), Verb: r.Verb, From: r.Source.Dir, By: r.Operation.Operator,
+		Token: state.NewClusterToken(r.Cluster.Metadata.Name), Verb: r.Verb, Way: way, From: r.Source.Dir, By: r.Operation.Operator,
 		SHA256: r.Source.Sum, Bytes: r.Source.Size, Manifest: m, Bump: bump, Cluster: cluster,
 		Lost: r.Lost, Before: before, Revision: m.Snapshot.Revision + bump, Loss: etcddata.LossOf(m, r.etcdBefore, at), Began: state.NextNoteTime(r.Seen),
 	}

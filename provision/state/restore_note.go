@@ -32,6 +32,8 @@ type RestoreNote struct {
 	Verb   string `json:"verb"` // "restore" or "recover"
 	From   string `json:"from"` // backup path on the machine that started the restore
 	By     string `json:"by"`   // the operator who started it
+	// Way is "survivor" or "backup": where the snapshot came from. Older releases leave it empty.
+	Way string `json:"way,omitempty"`
 	// SHA256 and Bytes describe the snapshot file.
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
