@@ -35,8 +35,8 @@ check lists each process that started before its certificate file was written.
 Restart that process to be sure that it uses the new file. etcd and the API server
 are not listed for a certificate that has kept its key, because they reload it.
 
-The exit code is 17 if a certificate has expired or is due (see --within).
-Otherwise it is 5 if a host is unreachable.
+The exit code is 17 if a certificate has expired or is due (see --within), or if
+a certificate or key is missing or damaged. Otherwise it is 5 if a host is unreachable.
 
 ` + certsHelp,
 		Example: `  ha-install certs check inventory.yaml
@@ -60,9 +60,10 @@ Otherwise it is 5 if a host is unreachable.
 // certsHelp is the contract of -o json.
 const certsHelp = `-o json prints one object with schema 1. The schema number rises only if a field
 changes its meaning, not for new fields.
-  state    of the worst certificate: ok, due (see --within), expired
+  state    of the worst certificate: ok, due (see --within), damaged, expired
   hosts    ssh is "ok" or the connection error; certificates are ordered by file:
            file, subject, names, issuer, serial (hexadecimal), ca, notBefore,
            notAfter, state, changed (modification time), renewal (kubeadm's name
            for it), process (its reader), served (address, serial, notAfter, error,
-           same: it matches the file), restart (why the process needs a restart)`
+           same: it matches the file), restart (why the process needs a restart);
+           problems names the files that are missing or damaged`

@@ -53,8 +53,8 @@ var ErrMismatch = errors.New("a download is not as expected")
 // ErrDrill means that a drill scenario failed.
 var ErrDrill = errors.New("a scenario of the drill did not pass")
 
-// ErrExpiry means that certs check found an expired or expiring certificate.
-var ErrExpiry = errors.New("a certificate has expired, or is about to")
+// ErrExpiry means that certs check found an expired, expiring or damaged certificate.
+var ErrExpiry = errors.New("a certificate has expired, is about to, or is damaged")
 
 // StatusError turns a printed verdict into an error that sets the exit code; nil for PASS.
 func StatusError(s quorum.State) error {

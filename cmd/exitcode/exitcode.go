@@ -69,7 +69,7 @@ const Help = `Exit codes:
   14   drill: a scenario failed
   15   backup verify, restore: a backup is damaged
   16   upgrade, remove, reboot: a node could not be drained, or its evicted workloads did not return
-  17   certs check: a certificate has expired or is due (see --within)
+  17   certs check: a certificate has expired, is due (see --within) or is damaged
   18   backup: a remote copy could not be written, read or pruned; the local backup is intact
   19   reboot: hosts are left for the next maintenance window
   20   audit: a check failed without an explanation, or could not be made

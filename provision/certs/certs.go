@@ -18,6 +18,7 @@ const (
 	Good    State = "ok"
 	Due     State = "due"     // expires within the warning period
 	Expired State = "expired" // or is not valid yet
+	Damaged State = "damaged" // of a report: a file is missing, or cannot be loaded
 )
 
 // Certificate is one certificate on a host.

@@ -2,6 +2,7 @@ package status
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -55,6 +56,8 @@ type HostCertificates struct {
 	SSH          string              `json:"ssh"` // "ok", or why the host could not be queried
 	Certificates []certs.Certificate `json:"certificates"`
 	Problems     []string            `json:"problems,omitempty"` // files that cannot be read
+
+	damaged bool
 }
 
 // Err returns a *session.UnreachableError if any host could not be queried.
@@ -65,7 +68,7 @@ func (c Certificates) Err() error {
 	return nil
 }
 
-// CollectCertificates queries all hosts in parallel, with one command per host and one
+// CollectCertificates queries all hosts in parallel, with one
 // handshake per port. It is read-only and needs neither the API nor etcd. Certificates
 // that expire within the given time are due. Unreachable hosts are recorded in the report.
 func CollectCertificates(ctx context.Context, s *session.Session, within time.Duration) Certificates {
@@ -79,14 +82,8 @@ func CollectCertificates(ctx context.Context, s *session.Session, within time.Du
 	for i, ih := range s.Cluster.Spec.Hosts {
 		wg.Go(func() {
 			c.Hosts[i] = HostCertificates{Name: ih.Name, Role: ih.Role, SSH: OK, Certificates: []certs.Certificate{}}
-			all, bad, err := ReadCertificates(ctx, s, ih, within)
-			if down[i] = failure.OnHost(ih.Name, err); err != nil {
+			if down[i] = failure.OnHost(ih.Name, c.Hosts[i].read(ctx, s, ih, within)); down[i] != nil {
 				c.Hosts[i].SSH = statusText(down[i])
-				return
-			}
-			c.Hosts[i].Certificates = append(c.Hosts[i].Certificates, all...)
-			for _, err := range bad {
-				c.Hosts[i].Problems = append(c.Hosts[i].Problems, err.Error())
 			}
 		})
 	}
@@ -103,6 +100,45 @@ func (c *Certificates) conclude() {
 		all = append(all, h.Certificates...)
 	}
 	c.State = certs.Worst(all, c.At)
+	if c.State != certs.Expired && slices.ContainsFunc(c.Hosts, func(h HostCertificates) bool { return h.damaged }) {
+		c.State = certs.Damaged
+	}
+}
+
+// read adds the host's certificates, and one problem for each file that cannot be loaded.
+func (hc *HostCertificates) read(ctx context.Context, s *session.Session, ih inventory.Host, within time.Duration) error {
+	h, err := s.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	var damaged damagedFiles
+	var damageErr error
+	var beside sync.WaitGroup
+	master := ih.Role == inventory.RoleControlPlane
+	if master {
+		beside.Go(func() { damaged, damageErr = readDamagedFiles(ctx, h) })
+	}
+	all, bad, err := ReadCertificates(ctx, s, ih, within)
+	beside.Wait()
+	if err = cmp.Or(err, damageErr); err != nil {
+		return err
+	}
+	hc.Certificates = append(hc.Certificates, all...)
+	if master {
+		for _, d := range damaged.list(hc.has) {
+			hc.Problems, hc.damaged = append(hc.Problems, d.withRemedy()), true
+			bad = slices.DeleteFunc(bad, func(err error) bool { return strings.HasPrefix(err.Error(), d.file+":") })
+		}
+	}
+	for _, err := range bad {
+		hc.Problems = append(hc.Problems, err.Error())
+		hc.damaged = hc.damaged || !strings.Contains(err.Error(), ".conf:") // a kubeconfig may authenticate in another way
+	}
+	return nil
+}
+
+func (hc *HostCertificates) has(file string) bool {
+	return slices.ContainsFunc(hc.Certificates, func(c certs.Certificate) bool { return c.File == file })
 }
 
 // ReadCertificates returns the certificates that a host stores and serves. bad has an
@@ -195,6 +231,7 @@ for arg; do
 		echo "file=$(stat -L -c %Y -- "$value") $value"
 		sed -n -e '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p' -- "$value"
 		sed -n -e 's/^ *client-certificate-data: *//p' -- "$value" | base64 -d
+		echo # a file that was cut short ends without a newline
 		;;
 	process=*)
 		label=${value%% *} rest=${value#* }

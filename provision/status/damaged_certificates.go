@@ -6,9 +6,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"io/fs"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/clientcmd"
 	certutil "k8s.io/client-go/util/cert"
 
@@ -16,33 +19,57 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
 // DamagedCertificates returns a master's certificates and kubeconfigs that are missing, empty or cut
 // short, as a full disk leaves them, or that lack their key. It leaves out the CAs and the kubelet's.
-func DamagedCertificates(ctx context.Context, h host.Reader) (damaged []certs.File, _ error) {
+func DamagedCertificates(ctx context.Context, h host.Reader) ([]certs.File, error) {
+	damaged, err := readDamagedFiles(ctx, h)
+	return damaged.leaves, err
+}
+
+// damagedFiles are the credentials of a master that cannot be loaded.
+type damagedFiles struct {
+	leaves     []certs.File
+	sharedKeys []string
+}
+
+// sharedKeys are the same on all masters. The value says whether a component loads the key.
+var sharedKeys = map[string]bool{
+	kubehost.PKIDir + "/" + pki.CAKey: true, kubehost.PKIDir + "/" + pki.SAKey: true, kubehost.PKIDir + "/" + pki.SAPub: true,
+	kubehost.PKIDir + "/" + pki.EtcdCAKey: false, kubehost.PKIDir + "/" + pki.FrontProxyCAKey: false,
+}
+
+// WholeKeysScript prints the names of those files that hold a key up to its last line, so that the
+// keys need not leave the host. grep exits with 2 if a file is missing.
+const WholeKeysScript = `grep -l -s -e '^-----END .*KEY-----' -- "$@" || [ $? -le 2 ]`
+
+func readDamagedFiles(ctx context.Context, h host.Reader) (damaged damagedFiles, _ error) {
 	files := slices.DeleteFunc(certs.FilesFor(true, false, false), func(f certs.File) bool { return f.Renewal == "" })
 	whole, errs := make([]bool, len(files)), make([]error, len(files))
-	var keys []string
+	shared := slices.Sorted(maps.Keys(sharedKeys))
+	argv := append([]string{"sh", "-c", WholeKeysScript, "ha-install-keys"}, shared...)
 	var reads sync.WaitGroup
 	for i, f := range files {
 		reads.Go(func() { whole[i], errs[i] = isWhole(ctx, h, f.Path) })
 		if f.Key() != "" {
-			keys = append(keys, f.Key())
+			argv = append(argv, f.Key())
 		}
 	}
-	seen, err := h.Stat(ctx, keys...)
+	out, err := h.Query(ctx, argv...)
 	reads.Wait()
 	if err = cmp.Or(err, cmp.Or(errs...)); err != nil {
-		return nil, err
+		return damaged, err
 	}
+	wholeKeys := sets.New(strings.Fields(string(out))...)
 	for i, f := range files {
-		key, hasKey := seen[f.Key()]
-		if !whole[i] || f.Key() != "" && (!hasKey || key.Size == 0 && key.Mode.IsRegular()) {
-			damaged = append(damaged, f)
+		if !whole[i] || f.Key() != "" && !wholeKeys.Has(f.Key()) {
+			damaged.leaves = append(damaged.leaves, f)
 		}
 	}
+	damaged.sharedKeys = slices.DeleteFunc(shared, wholeKeys.Has)
 	return damaged, nil
 }
 
@@ -84,17 +111,42 @@ type damage struct {
 	needed bool // by a component, rather than by people
 }
 
-// damageOn leaves out a master that has yet to join, or has lost all its files: other causes name that.
-func (c *evaluation) damageOn(h HostStatus) (all []damage) {
+// list adds the CAs that the master lacks. It is empty for a master without any CA, which has
+// yet to join or has lost all its files: other causes name that.
+func (d damagedFiles) list(hasCA func(file string) bool) (all []damage) {
 	const broken = " is missing or damaged"
-	lost := slices.DeleteFunc(slices.Clone(certs.CAs), func(f certs.File) bool { return hasCertificate(h.pem[f.Path]) })
-	if m, _ := c.st.member(h.Name); m.Role == quorum.Voter && len(lost) < len(certs.CAs) {
-		for _, ca := range lost {
+	for _, ca := range certs.CAs {
+		if !hasCA(ca.Path) {
 			all = append(all, damage{ca.Path, ca.Path + broken, true})
 		}
-		for _, f := range h.damaged {
-			all = append(all, damage{f.Path, f.Path + " or its key" + broken, f.Process != ""})
-		}
+	}
+	if len(all) == len(certs.CAs) {
+		return nil
+	}
+	for _, key := range d.sharedKeys {
+		all = append(all, damage{key, key + broken, sharedKeys[key]})
+	}
+	for _, f := range d.leaves {
+		all = append(all, damage{f.Path, f.Path + " or its key" + broken, f.Process != ""})
+	}
+	return all
+}
+
+func (d damage) renewable() bool {
+	_, shared := sharedKeys[d.file]
+	return !shared && renewable(d.file)
+}
+
+func (d damage) withRemedy() string {
+	if d.renewable() {
+		return d.text + renewRemedy
+	}
+	return d.text + ": copy it from another control plane node"
+}
+
+func (c *evaluation) damageOn(h HostStatus) (all []damage) {
+	if m, _ := c.st.member(h.Name); m.Role == quorum.Voter {
+		all = h.damaged.list(func(file string) bool { return hasCertificate(h.pem[file]) })
 	}
 	if content, there := h.pem[certs.KubeletClient]; there && !hasCertificate(content) {
 		all = append(all, damage{certs.KubeletClient, certs.KubeletClient + " is damaged", true})
@@ -107,7 +159,7 @@ func (c *evaluation) damagedCertificates(h HostStatus) {
 		if d.needed {
 			c.problem("%s: %s, so the host would not work after a restart", h.Name, d.text)
 		} else {
-			c.warn("%s: %s%s", h.Name, d.text, renewRemedy)
+			c.warn("%s: %s", h.Name, d.withRemedy())
 		}
 	}
 }
@@ -115,10 +167,12 @@ func (c *evaluation) damagedCertificates(h HostStatus) {
 func (d hostDiagnosis) damageCauses() (all []Cause) {
 	for _, found := range d.damageOn(d.h) {
 		cause := d.cause(string(diagnose.BadCertificateFile), found.text)
-		if !renewable(found.file) {
-			all = append(all, cause.shownBy("ls -lR "+kubehost.PKIDir, "Copy that file from another control plane node.").onHost())
-		} else if found.needed {
+		switch {
+		case !found.needed:
+		case found.renewable():
 			all = append(all, cause.fixedBy(renewCommand))
+		default:
+			all = append(all, cause.shownBy("ls -lR "+kubehost.PKIDir, "Copy that file from another control plane node.").onHost())
 		}
 	}
 	return all

@@ -31,6 +31,10 @@ func TestADamagedCertificateIsNamedBeforeItsComponentRestarts(t *testing.T) {
 		{"cp-3", pki + "front-proxy-ca.crt", -1, "front-proxy-ca.crt is missing or damaged: ls"},
 		{"w-1", certs.KubeletClient, 0, "kubelet-client-current.pem is damaged: ha-install certs renew"},
 		{"cp-2", pki + "etcd/healthcheck-client.crt", 100, ""},
+		{"cp-2", pki + "etcd/peer.key", 100, "peer.crt or its key is missing or damaged: ha-install certs renew"},
+		{"cp-2", pki + "sa.key", 100, "sa.key is missing or damaged: ls"},
+		{"cp-3", pki + "ca.key", -1, "pki/ca.key is missing or damaged: ls"},
+		{"cp-3", pki + "etcd/ca.key", 0, ""},
 	} {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
@@ -50,6 +54,14 @@ func TestADamagedCertificateIsNamedBeforeItsComponentRestarts(t *testing.T) {
 				}
 			case st.State == quorum.Pass, len(st.Causes) != 1, !strings.Contains(st.Causes[0].Text+": "+st.Causes[0].Command, row.cause):
 				t.Errorf("%s: %s, with the causes %+v", row.file, st.State, st.Causes)
+			}
+			checked := status.CollectCertificates(ctx, s, scenario.Month)
+			var problems []string
+			for _, h := range checked.Hosts {
+				problems = append(problems, h.Problems...)
+			}
+			if checked.State != certs.Damaged || len(problems) != 1 || !strings.HasPrefix(problems[0], strings.TrimSuffix(row.file, ".key")) {
+				t.Errorf("%s: certs check says %s, with the problems %q", row.file, checked.State, problems)
 			}
 		})
 	}

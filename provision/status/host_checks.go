@@ -63,7 +63,7 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
 		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
 		c.keys(ctx, h)
-		c.check("its certificates", func() (err error) { st.damaged, err = DamagedCertificates(ctx, h); return err })
+		c.check("its certificates", func() (err error) { st.damaged, err = readDamagedFiles(ctx, h); return err })
 		c.check("whether the endpoint is being changed", func() (err error) { st.endpointChange, err = state.ReadEndpointChange(ctx, h); return err })
 		c.check("whether a restore is unfinished", func() (err error) { st.note, err = state.ReadRestoreNote(ctx, h); return err })
 	}

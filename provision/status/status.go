@@ -8,7 +8,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/addons"
-	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
@@ -161,7 +160,7 @@ type HostStatus struct {
 	upgrading bool
 	outdated  []string          // sentences about processes that have not read their files
 	pem       map[string][]byte // certificates, by file
-	damaged   []certs.File
+	damaged   damagedFiles
 	nodeFacts nodeFacts
 	logs      hostLogs // read only if the host has symptoms
 }

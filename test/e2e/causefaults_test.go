@@ -13,6 +13,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -167,12 +168,13 @@ func certificateFaults() []causedFault {
 	}
 	// The component runs on with what it has loaded.
 	unnoticed := func(name, host, file, size string) causedFault {
-		return causedFault{name: name, kind: "certificate-unreadable", host: host, says: file,
+		return causedFault{name: name, kind: "certificate-unreadable", host: host, says: strings.Replace(file, ".key", ".crt or its key", 1),
 			make: runsOn(host, "mkdir -p "+keptDir+"; cp "+file+" "+keptDir+"; truncate -s "+size+" "+file),
 			undo: runsOn(host, "cat "+keptDir+"/* >"+file)}
 	}
 	return []causedFault{
 		unnoticed("a running scheduler's kubeconfig is cut short", "cp-3", "/etc/kubernetes/scheduler.conf", "2501"),
+		unnoticed("a running API server's key is cut short", "cp-2", "/etc/kubernetes/pki/front-proxy-client.key", "100"),
 		unnoticed("a running kubelet's certificate is empty", "w-1", "/var/lib/kubelet/pki/kubelet-client-current.pem", "0"),
 		changed(causedFault{name: "a certificate has expired", kind: "certificate-expired", host: "cp-2", says: "apiserver-etcd-client.crt expired"},
 			"apiserver-etcd-client", func(t *testing.T) { expire(t, "cp-2", "apiserver-etcd-client", time.Now().Add(-time.Minute)) }),

@@ -9,4 +9,5 @@ import (
 func teachDiagnosis(w *sim.World) {
 	w.Script(status.LastWordsScript, (*sim.Host).LastWords)
 	w.Script(status.NodeProbeScript, (*sim.Host).NodeProbe)
+	w.Script(status.WholeKeysScript, (*sim.Host).WholeKeys)
 }

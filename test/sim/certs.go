@@ -327,3 +327,13 @@ contexts:
 func (h *Host) kubeletsKubeconfig() string {
 	return strings.NewReplacer("client-certificate-data: ", "client-certificate: "+kubeletClient, "client-key-data: ", "client-key: "+kubeletClient).Replace(h.kubeconfig("", ""))
 }
+
+// WholeKeys answers status.WholeKeysScript.
+func (h *Host) WholeKeys(files []string) (out []byte, _ error) {
+	for _, name := range files {
+		if block, _ := pem.Decode(h.Files[name].Content); block != nil && strings.HasSuffix(block.Type, "KEY") {
+			out = fmt.Appendln(out, name)
+		}
+	}
+	return out, nil
+}
