@@ -85,6 +85,8 @@ type Hooks struct {
 	MovesNetwork bool
 	// AddsIPv6 means that the hooks give the cluster the inventory's IPv6 networks. The caller has compared the settings.
 	AddsIPv6 bool
+	// Lacks lets a repair finish without the timers that this machine cannot set up.
+	Lacks autobackup.Lacks
 	// WrapInit, if set, adapts the phase that runs kubeadm init.
 	WrapInit func(phase.Phase) phase.Phase
 }
@@ -102,8 +104,7 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		workers(k),
 		hooks.BeforePods,
 		pods(k),
-		autobackup.Stages(k), // before the last check: broken pods must not prevent backups
-		autobackup.RenewalStages(k),
+		hooks.Lacks.Stages(k), // before the last check: broken pods must not prevent backups
 		[]phase.Stage{phase.One(podnetwork.VerifyPods(k.Session))},
 		hooks.Last,
 	)

@@ -17,21 +17,6 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// CheckTimers fails early if this machine lacks something that the masters' timers will need.
-func CheckTimers(ctx context.Context, s *session.Session) error {
-	if err := CheckCredentials(ctx, s); err != nil || !s.Cluster.Spec.Certificates.AutoRenew {
-		return err
-	}
-	err := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, _ host.Host) error {
-		_, err := renewalProgram(ctx, s, ih)
-		return err
-	})
-	if unfit, is := errors.AsType[*failure.ConflictError](err); is { // once is enough
-		return unfit
-	}
-	return err
-}
-
 // renewalProgram is program, with an error that speaks of renewal.
 func renewalProgram(ctx context.Context, s *session.Session, ih inventory.Host) (host.File, error) {
 	f, err := program(ctx, s, ih)

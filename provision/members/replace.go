@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/apply"
+	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
@@ -95,7 +96,11 @@ func (r *replacement) afterRemoval(ctx context.Context, run *phase.Runner) error
 	if err := r.target.FindStartingPoint(ctx); err != nil {
 		return err
 	}
-	return run.Run(ctx, append(apply.Stages(r.target, apply.Hooks{}), phase.One(r.recordEnd())))
+	lacks, err := autobackup.FindLacks(ctx, r.target.Session)
+	if err != nil {
+		return err
+	}
+	return run.Run(ctx, append(apply.Stages(r.target, apply.Hooks{Lacks: lacks}), phase.One(r.recordEnd())))
 }
 
 // previewAfterRemoval shows each join as one step.

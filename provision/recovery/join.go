@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ha-install/ha-install/provision/apply"
+	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -44,7 +45,11 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 		if err := k.FindStartingPoint(ctx); err != nil {
 			return err
 		}
-		if err := run.Run(ctx, apply.Stages(k, apply.Hooks{})); err != nil {
+		lacks, err := autobackup.FindLacks(ctx, k.Session)
+		if err != nil {
+			return err
+		}
+		if err := run.Run(ctx, apply.Stages(k, apply.Hooks{Lacks: lacks})); err != nil {
 			return err
 		}
 	}

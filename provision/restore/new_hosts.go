@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -35,6 +36,7 @@ type newHostsRestore struct {
 	// atQuota means that the first member rejects writes until space is freed in its database.
 	// kubeadm init would time out on it.
 	atQuota bool
+	lacks   autobackup.Lacks
 }
 
 // probeNewHosts probes all masters and reports whether this is a restore to new hosts.
@@ -76,6 +78,9 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 		return nil, err
 	}
 	if r.atQuota, err = SnapshotFillsQuota(s.Cluster, r.Source); err != nil {
+		return nil, err
+	}
+	if r.lacks, err = autobackup.FindLacks(ctx, s); err != nil {
 		return nil, err
 	}
 	var given *pki.CASet

@@ -33,6 +33,7 @@ func (r *newHostsRestore) installStages() []phase.Stage {
 		WrapInit:     r.wrapInit,
 		BeforeJoin:   r.beforeJoinStages(),
 		Last:         r.finishStages(),
+		Lacks:        r.lacks,
 	})
 }
 
