@@ -47,6 +47,10 @@ const (
 	KubeletServer = KubeletDir + "/kubelet.crt"
 )
 
+// NewKubeletServer is the shell command that has a kubelet make a new serving certificate. It does
+// not start with a key alone.
+const NewKubeletServer = "rm -f " + KubeletServer + " " + KubeletDir + "/kubelet.key && systemctl restart kubelet"
+
 // CAs are the certificates of the CA set.
 var CAs = []File{pki("ca", "", "", ""), pki("etcd/ca", "", "", ""), pki("front-proxy-ca", "", "", "")}
 

@@ -101,7 +101,7 @@ func read(ctx context.Context, h host.Reader) (*x509.Certificate, error) {
 	}
 	chain, err := certutil.ParseCertsPEM(data)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w\nrun: delete it on %s, and restart the kubelet", certs.KubeletServer, err, h.Name())
+		return nil, fmt.Errorf("%s: %w\nrun: on %s, as root: %s", certs.KubeletServer, err, h.Name(), certs.NewKubeletServer)
 	}
 	return chain[0], nil
 }

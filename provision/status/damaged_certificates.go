@@ -151,6 +151,9 @@ func (c *evaluation) damageOn(h HostStatus) (all []damage) {
 	if content, there := h.pem[certs.KubeletClient]; there && !hasCertificate(content) {
 		all = append(all, damage{certs.KubeletClient, certs.KubeletClient + " is damaged", true})
 	}
+	for _, file := range h.damagedForKubelet {
+		all = append(all, damage{file, file + " is damaged", true})
+	}
 	return all
 }
 
@@ -169,10 +172,12 @@ func (d hostDiagnosis) damageCauses() (all []Cause) {
 		cause := d.cause(string(diagnose.BadCertificateFile), found.text)
 		switch {
 		case !found.needed:
+		case found.file == certs.KubeletServer:
+			all = append(all, cause.fixedBy(certs.NewKubeletServer).onHost().noting("The kubelet then makes a new one, and "+applyCommand+" signs it."))
 		case found.renewable():
 			all = append(all, cause.fixedBy(renewCommand))
 		default:
-			all = append(all, cause.shownBy("ls -lR "+kubehost.PKIDir, "Copy that file from another control plane node.").onHost())
+			all = append(all, cause.shownBy("ls -lR "+kubehost.PKIDir, "Copy that file from a healthy control plane node.").onHost())
 		}
 	}
 	return all

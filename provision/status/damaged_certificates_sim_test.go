@@ -32,6 +32,8 @@ func TestADamagedCertificateIsNamedBeforeItsComponentRestarts(t *testing.T) {
 		{"w-1", certs.KubeletClient, 0, "kubelet-client-current.pem is damaged: ha-install certs renew"},
 		{"cp-2", pki + "etcd/healthcheck-client.crt", 100, ""},
 		{"cp-2", pki + "etcd/peer.key", 100, "peer.crt or its key is missing or damaged: ha-install certs renew"},
+		{"w-1", pki + "ca.crt", 0, "pki/ca.crt is damaged: ls"},
+		{"cp-1", certs.KubeletServer, 100, "kubelet.crt is damaged: rm -f"},
 		{"cp-2", pki + "sa.key", 100, "sa.key is missing or damaged: ls"},
 		{"cp-3", pki + "ca.key", -1, "pki/ca.key is missing or damaged: ls"},
 		{"cp-3", pki + "etcd/ca.key", 0, ""},
@@ -53,7 +55,7 @@ func TestADamagedCertificateIsNamedBeforeItsComponentRestarts(t *testing.T) {
 					t.Errorf("%s: %s, with the warnings %q", row.file, st.State, st.Warnings)
 				}
 			case st.State == quorum.Pass, len(st.Causes) != 1, !strings.Contains(st.Causes[0].Text+": "+st.Causes[0].Command, row.cause):
-				t.Errorf("%s: %s, with the causes %+v", row.file, st.State, st.Causes)
+				t.Errorf("%s: %s, with the causes %+v and the problems %q", row.file, st.State, st.Causes, st.Problems)
 			}
 			checked := status.CollectCertificates(ctx, s, scenario.Month)
 			var problems []string

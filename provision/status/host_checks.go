@@ -91,6 +91,7 @@ func (c *hostChecks) probe(ctx context.Context, h host.Reader, probes *masterPro
 	st.BootID, st.Uptime = p.bootID, units.Seconds(p.uptime)
 	st.Clock = &Clock{Offset: units.Seconds(p.offset), Within: units.Seconds(p.offsetUncertainty)}
 	st.EtcdDataGone, st.Certificates, st.pending, st.pem = p.etcdEmpty, p.certificates, p.pending, p.pem
+	st.damagedForKubelet = p.damagedForKubelet
 	if len(p.certificates) > 0 {
 		st.Expires = &p.certificates[0]
 	}

@@ -10,11 +10,13 @@ import (
 	"encoding/pem"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -74,6 +76,7 @@ echo "clock_end=$(date +%s.%N)"
 
 // hostProbe is the result of probing a host's clock, disks and certificates.
 type hostProbe struct {
+	damagedForKubelet []string
 	bootID            string
 	uptime            time.Duration
 	offset            time.Duration // host clock minus local clock
@@ -130,12 +133,34 @@ func probeHost(ctx context.Context, h host.Reader, role inventory.Role) (hostPro
 	case inventory.RoleWorker:
 		argv = append(argv, "cert="+expiryFiles[len(expiryFiles)-1])
 	}
+	for _, file := range kubeletFiles[role] {
+		argv = append(argv, "cert="+file)
+	}
 	sent := time.Now()
 	out, err := h.Query(ctx, argv...)
 	if err != nil {
 		return hostProbe{}, err
 	}
-	return parseHostProbe(out, sent, time.Now())
+	p, err := parseHostProbe(out, sent, time.Now())
+	p.takeKubeletFiles(role)
+	return p, err
+}
+
+// kubeletFiles must parse for a kubelet to start. Their expiry and their issuer do not matter to it.
+var kubeletFiles = map[inventory.Role][]string{
+	inventory.RoleControlPlane: {certs.KubeletServer},
+	inventory.RoleWorker:       {certs.KubeletServer, certs.CAs[0].Path},
+}
+
+// takeKubeletFiles keeps of kubeletFiles only the names of the damaged ones.
+func (p *hostProbe) takeKubeletFiles(role inventory.Role) {
+	for _, file := range kubeletFiles[role] {
+		if content, there := p.pem[file]; there && !hasCertificate(content) {
+			p.damagedForKubelet = append(p.damagedForKubelet, file)
+		}
+		delete(p.pem, file)
+		p.certificates = slices.DeleteFunc(p.certificates, func(e Expiry) bool { return e.File == file })
+	}
 }
 
 // parseHostProbe parses the script's output. sent and received are local times.

@@ -161,8 +161,10 @@ type HostStatus struct {
 	outdated  []string          // sentences about processes that have not read their files
 	pem       map[string][]byte // certificates, by file
 	damaged   damagedFiles
-	nodeFacts nodeFacts
-	logs      hostLogs // read only if the host has symptoms
+	// damagedForKubelet lists those of kubeletFiles that do not parse.
+	damagedForKubelet []string
+	nodeFacts         nodeFacts
+	logs              hostLogs // read only if the host has symptoms
 }
 
 // Clock compares a host's clock with the local one.

@@ -175,6 +175,7 @@ func certificateFaults() []causedFault {
 	return []causedFault{
 		unnoticed("a running scheduler's kubeconfig is cut short", "cp-3", "/etc/kubernetes/scheduler.conf", "2501"),
 		unnoticed("a running API server's key is cut short", "cp-2", "/etc/kubernetes/pki/front-proxy-client.key", "100"),
+		unnoticed("a running kubelet's serving certificate is cut short", "w-1", "/var/lib/kubelet/pki/kubelet.crt", "100"),
 		unnoticed("a running kubelet's certificate is empty", "w-1", "/var/lib/kubelet/pki/kubelet-client-current.pem", "0"),
 		changed(causedFault{name: "a certificate has expired", kind: "certificate-expired", host: "cp-2", says: "apiserver-etcd-client.crt expired"},
 			"apiserver-etcd-client", func(t *testing.T) { expire(t, "cp-2", "apiserver-etcd-client", time.Now().Add(-time.Minute)) }),

@@ -147,7 +147,7 @@ func certificatesIn(content string) string {
 	const begin, end = "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----\n"
 	for _, part := range strings.SplitAfter(content, end) {
 		if i := strings.Index(part, begin); i >= 0 {
-			b.WriteString(part[i:])
+			b.WriteString(strings.TrimSuffix(part[i:], "\n") + "\n") // also after one that is cut short
 		}
 	}
 	for line := range strings.Lines(content) {
