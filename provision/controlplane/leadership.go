@@ -243,5 +243,5 @@ func TakeOut(ctx context.Context, s *session.Session, ih inventory.Host) error {
 	if err := MoveLeadershipFrom(ctx, s, ih); err != nil {
 		return err
 	}
-	return balancer.Drain(ctx, s, ih)
+	return balancer.DrainToStop(ctx, s, ih)
 }

@@ -272,7 +272,11 @@ func (t *activeTurn) moveClients(ctx context.Context) error {
 			return err
 		}
 	}
-	return balancer.Drain(ctx, t.s, t.Host, inventory.HostNames(t.Lost)...)
+	drain := balancer.DrainToStop
+	if !t.restarts() { // the clients of a member that is blocked for long are better off elsewhere
+		drain = balancer.Drain
+	}
+	return drain(ctx, t.s, t.Host, inventory.HostNames(t.Lost)...)
 }
 
 func (t *activeTurn) moveLeadership(ctx context.Context) error {

@@ -16,7 +16,10 @@ const (
 
 	// APIServerExit is how long a host script waits for all of that before it kills the server.
 	APIServerExit = 30 * time.Second
-	// EtcdExit is the same limit for etcd.
+	// SpareClients is how long the balancers leave a drained server's clients alone, whatever its
+	// health. It covers the steps between the drain and the signal, and APIServerExit.
+	SpareClients = 2 * time.Minute
+	// EtcdExit is APIServerExit for etcd.
 	EtcdExit = 10 * time.Second
 	// ProcessExit is the limit for the other components, and for any process after SIGKILL.
 	ProcessExit = 5 * time.Second

@@ -65,8 +65,10 @@ func plannedRestart(t *testing.T, path, kubeconfig, host string) {
 		what += ", etcd's leader"
 	}
 	ps := startProbes(t, kubeconfig, asTheyAre)
+	stopSlowRequests := startSlowRequests(t, kubeconfig)
 	r := ha(t, "apply", "-o", "json", path)
 	r.want(t, 0)
+	stopSlowRequests()
 	ps.unnoticed(t, what)
 	for _, span := range spansOf(t, r) {
 		if span.host == host && (span.phase == "harden-etcd" || span.phase == "readmit") {

@@ -52,7 +52,7 @@ func Balancer() []Claim {
 			var all []string
 			note := func(err error) { all = append(all, seen(err), states()) }
 			note(b.Drain(ctx, s.Host, "cp-3", time.Minute))
-			note(b.Drain(ctx, s.Host, "cp-3", time.Minute)) // by a second run
+			note(b.DrainToStop(ctx, s.Host, "cp-3", time.Minute, time.Second)) // by a second run
 			note(b.Enable(ctx, s.Host, "cp-3"))
 			note(b.Enable(ctx, s.Host, "cp-3"))
 			note(b.Drain(ctx, s.Host, "cp-3", time.Second))
