@@ -272,11 +272,11 @@ func (t *activeTurn) moveClients(ctx context.Context) error {
 			return err
 		}
 	}
-	drain := balancer.DrainToStop
+	lost := inventory.HostNames(t.Lost)
 	if !t.restarts() { // the clients of a member that is blocked for long are better off elsewhere
-		drain = balancer.Drain
+		return balancer.Drain(ctx, t.s, t.Host, lost...)
 	}
-	return drain(ctx, t.s, t.Host, inventory.HostNames(t.Lost)...)
+	return balancer.DrainToStop(ctx, t.s, t.Host, lost...)
 }
 
 func (t *activeTurn) moveLeadership(ctx context.Context) error {

@@ -32,8 +32,9 @@ func TestAfterListsNamePhases(t *testing.T) {
 // Whoever takes a master out of service by itself misses the checks of controlplane.Turn.
 func TestOnlyATurnTakesAMasterOut(t *testing.T) {
 	allowed := map[string][]string{
-		"balancer.Drain": {"provision/controlplane/turn.go", "provision/controlplane/leadership.go"}, // the deprecated TakeOut
-		"TakeOut":        nil,
+		"balancer.Drain":       {"provision/controlplane/turn.go"},
+		"balancer.DrainToStop": {"provision/controlplane/turn.go", "provision/controlplane/leadership.go"}, // the deprecated TakeOut
+		"TakeOut":              nil,
 	}
 	seen := 0
 	for _, s := range sources(t) {
