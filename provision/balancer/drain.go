@@ -36,20 +36,6 @@ const (
 // Masters named in lost need not be up. Local balancers are not drained: the API server's
 // shutdown delay gives them time to see that it stops.
 func Drain(ctx context.Context, s *session.Session, ih inventory.Host, lost ...string) error {
-	return drain(ctx, s, ih, lost, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		return APIServerBackend.Drain(ctx, h, ih.Name, timing.DrainExpiry)
-	})
-}
-
-// DrainToStop is Drain for a master whose API server is about to shut down. The balancers let it
-// finish its requests.
-func DrainToStop(ctx context.Context, s *session.Session, ih inventory.Host, lost ...string) error {
-	return drain(ctx, s, ih, lost, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		return APIServerBackend.DrainToStop(ctx, h, ih.Name, timing.DrainExpiry, timing.SpareClients)
-	})
-}
-
-func drain(ctx context.Context, s *session.Session, ih inventory.Host, lost []string, onBalancer func(context.Context, inventory.Host, host.Host) error) error {
 	waiting, cancel := timing.WithTimeout(ctx, otherBackendsTimeout, timing.SurveyTrips)
 	defer cancel()
 	var last error
@@ -69,7 +55,9 @@ func drain(ctx context.Context, s *session.Session, ih inventory.Host, lost []st
 	if err != nil {
 		return fmt.Errorf("did not drain %s: %w\nrun: ha-install status INVENTORY shows what each balancer sees; bring back what is down there, and run the same command again", ih.Name, err)
 	}
-	return s.Each(ctx, s.Cluster.Balancers(), onBalancer)
+	return s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		return APIServerBackend.Drain(ctx, h, ih.Name, timing.DrainExpiry)
+	})
 }
 
 // Enable ends a master's drain on all balancers. Traffic returns once health checks pass.

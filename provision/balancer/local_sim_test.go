@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/members"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -250,6 +251,31 @@ func TestRestartsNeedNoWorkersBalancer(t *testing.T) {
 			t.Errorf("%v; %q", err, bad)
 		}
 	})
+}
+
+func TestEveryLocalBalancerSparesAMasterButOnlyAMastersMust(t *testing.T) {
+	for broken, stops := range map[string]bool{"w-1": false, "cp-2": true} {
+		t.Run(broken, func(t *testing.T) {
+			onLocal(t, local(), func(t *testing.T, w *sim.World, _ string) {
+				failing, asked := w.Host(broken), map[*sim.Host]string{}
+				w.Script(haproxy.SpareScript, func(h *sim.Host, args []string) ([]byte, error) {
+					if asked[h] = args[3]; h == failing {
+						return nil, errors.New("no bus")
+					}
+					return nil, nil
+				})
+				_, said, err := scenario.RunWorkflow(t.Context(), w, scenario.WithoutCA(local()), reboot.Workflow(reboot.Options{Hosts: []string{"cp-1"}, Timeout: time.Minute}), nil)
+				if (err != nil) != stops || strings.Contains(said, "the balancer of "+broken+" may cut the last requests to cp-1") == stops {
+					t.Errorf("error: %v; said:\n%s", err, said)
+				}
+				for _, ih := range local().Nodes() {
+					if got := asked[w.Host(ih.Name)]; got != "kube-apiserver/cp-1" {
+						t.Errorf("%s spares %q", ih.Name, got)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestNoMasterRestartsWhileALocalBalancerLacksAnother(t *testing.T) {

@@ -2,7 +2,6 @@ package haproxy
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"strconv"
@@ -14,18 +13,12 @@ import (
 
 // DrainScript drains a server and sets a timer that enables it again. Arguments: $1 timer
 // name, $2 its delay in seconds, $3 askScript, $4 socket, $5 drain command, $6 enable
-// command. The timer is set first, because the caller may die at any moment. Any further
-// arguments are a command to leave running afterwards.
+// command. The timer is set first, because the caller may die at any moment.
 const DrainScript = `set -eu
 systemctl stop "$1.timer" 2>/dev/null || :
 systemd-run --quiet --collect --unit="$1" --on-active="$2" --timer-property=AccuracySec=1s perl -e "$3" "$4" "$6"
-perl -e "$3" "$4" "$5"
-shift 6
-[ $# = 0 ] || systemd-run --quiet --collect --description="ha-install waits for the clients of a drained server" "$@"
+exec perl -e "$3" "$4" "$5"
 `
-
-//go:embed spare.pl
-var spareScript string
 
 // EnableScript reverts DrainScript. It takes the same arguments and ignores $2. It
 // stops the timer only after HAProxy has accepted the command.
@@ -45,23 +38,15 @@ func (b Backend) Drain(ctx context.Context, h host.Host, server string, expiry t
 	return b.setServerState(ctx, h, DrainScript, server, expiry)
 }
 
-// DrainToStop is Drain for a server that closes its port before it finishes its requests. HAProxy would
-// then mark it down and cut them. So its checks rest while it has clients, for at most spare.
-func (b Backend) DrainToStop(ctx context.Context, h host.Host, server string, expiry, spare time.Duration) error {
-	return b.setServerState(ctx, h, DrainScript, server, expiry,
-		"perl", "-e", spareScript, b.Socket, b.Name+"/"+server, strconv.Itoa(int(spare.Seconds())))
-}
-
 // Enable ends drain or maintenance mode for the server.
 func (b Backend) Enable(ctx context.Context, h host.Host, server string) error {
 	return b.setServerState(ctx, h, EnableScript, server, 0)
 }
 
-func (b Backend) setServerState(ctx context.Context, h host.Host, script, server string, expiry time.Duration, then ...string) error {
+func (b Backend) setServerState(ctx context.Context, h host.Host, script, server string, expiry time.Duration) error {
 	state := func(s string) string { return fmt.Sprintf("set server %s/%s state %s", b.Name, server, s) }
-	ready := state("ready") + "; enable health " + b.Name + "/" + server // in case spareScript was killed
-	out, err := h.Run(ctx, host.Command{Argv: append([]string{"sh", "-c", script, "ha-install-haproxy",
-		timer(server), strconv.Itoa(int(expiry.Seconds())), askScript, b.Socket, state("drain"), ready}, then...)})
+	out, err := h.Run(ctx, host.Command{Argv: []string{"sh", "-c", script, "ha-install-haproxy",
+		timer(server), strconv.Itoa(int(expiry.Seconds())), askScript, b.Socket, state("drain"), state("ready")}})
 	if err != nil {
 		return err
 	}

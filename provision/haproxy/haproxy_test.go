@@ -122,9 +122,7 @@ func TestMayDrain(t *testing.T) {
 
 // systemd expands some characters in a unit's command, so the script must avoid them.
 func TestTheScriptSurvivesATimer(t *testing.T) {
-	for _, script := range []string{askScript, spareScript} {
-		if strings.ContainsAny(script, "$%") {
-			t.Errorf("systemd would expand what is in it: %s", script)
-		}
+	if strings.ContainsAny(askScript, "$%") {
+		t.Errorf("systemd would expand what is in it: %s", askScript)
 	}
 }

@@ -43,13 +43,20 @@ func await(t *testing.T, what string, done func() bool) {
 	}
 }
 
-// A real HAProxy is reloaded with a client on each of two servers. Then one server turns unhealthy.
-func TestClientsOfTheOldProcessLeaveAServerThatIsDown(t *testing.T) {
-	dir, err := os.MkdirTemp("", "haproxy") // t.TempDir is too long for a socket
+// shortDir stands in for t.TempDir, which is too long for a socket.
+func shortDir(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "haproxy")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer os.RemoveAll(dir)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
+
+// A real HAProxy is reloaded with a client on each of two servers. Then one server turns unhealthy.
+func TestClientsOfTheOldProcessLeaveAServerThatIsDown(t *testing.T) {
+	dir := shortDir(t)
 	config, backend := fmt.Sprintf(reloadConfig, dir), Backend{Socket: dir + "/admin.sock", Name: "api"}
 	var sick atomic.Bool
 	for i := range 2 {

@@ -16,8 +16,8 @@ const (
 
 	// APIServerExit is how long a host script waits for all of that before it kills the server.
 	APIServerExit = 30 * time.Second
-	// SpareClients is how long the balancers leave a drained server's clients alone, whatever its
-	// health. It covers the steps between the drain and the signal, and APIServerExit.
+	// SpareClients is how long the balancers leave a stopping server's clients alone, while its host
+	// answers. It covers the steps between the drain and the signal, and APIServerExit.
 	SpareClients = 2 * time.Minute
 	// EtcdExit is APIServerExit for etcd.
 	EtcdExit = 10 * time.Second

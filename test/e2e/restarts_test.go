@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
@@ -66,6 +67,13 @@ func plannedRestart(t *testing.T, path, kubeconfig, host string) {
 	}
 	ps := startProbes(t, kubeconfig, asTheyAre)
 	stopSlowRequests := startSlowRequests(t, kubeconfig)
+	if host == masters[1] { // its clients are then those of an old process
+		ps.await(t, 10, time.Minute)
+		for _, lb := range []string{"lb-1", "lb-2"} {
+			onHost(t, lb, balancer.APIServerBackend.SuperviseCommand()...)
+			shell(t, lb, "systemctl reload haproxy")
+		}
+	}
 	r := ha(t, "apply", "-o", "json", path)
 	r.want(t, 0)
 	stopSlowRequests()

@@ -16,6 +16,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/ha-install/ha-install/provision/drill"
@@ -82,14 +83,19 @@ func leaveRouted(t *testing.T) {
 // probesOnTheWorker write through the local balancer of w-1, as its kubelet does.
 func probesOnTheWorker(t *testing.T, path string, change ...func(*probe.Config)) probes {
 	t.Helper()
+	route := throughTheWorker(t)
+	return startProbes(t, kubeconfigOf(t, path), append(change, func(c *probe.Config) { route(c.REST) })...)
+}
+
+// throughTheWorker sends a client through the balancer of w-1.
+func throughTheWorker(t *testing.T) func(*rest.Config) {
+	t.Helper()
 	tunnel, err := theLab.Tunnel("w-1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = tunnel.Close() })
-	return startProbes(t, kubeconfigOf(t, path), append(change, func(c *probe.Config) {
-		c.REST.Host, c.REST.Dial = "https://"+localEndpoint, tunnel.DialContext
-	})...)
+	return func(c *rest.Config) { c.Host, c.Dial = "https://"+localEndpoint, tunnel.DialContext }
 }
 
 // wantLocalLists checks that each node's HAProxy has exactly these masters.
@@ -158,8 +164,10 @@ func routedRenew(t *testing.T) {
 	path := needRouted(t)
 	defer startLookups(t).watch(t, "certs renew --all")()
 	ps := probesOnTheWorker(t, path, asTheyAre)
+	stopSlowRequests := startSlowRequests(t, kubeconfigOf(t, path), throughTheWorker(t))
 	r := ha(t, "certs", "renew", "--all", "--yes", "-o", "json", path)
 	r.want(t, 0)
+	stopSlowRequests()
 	ps.await(t, 40, time.Minute)
 	for _, report := range ps.stop(t, "certs renew --all in "+r.took.Round(time.Second).String()) {
 		if len(report.Failures) > 0 {

@@ -23,13 +23,16 @@ const (
 
 // startSlowRequests keeps requests under way that take as long as one behind a slow webhook. The
 // function that it returns ends them, and fails the test for each that was cut.
-func startSlowRequests(t *testing.T, kubeconfig string) (stop func()) {
+func startSlowRequests(t *testing.T, kubeconfig string, routes ...func(*rest.Config)) (stop func()) {
 	t.Helper()
 	config, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
 	if err != nil {
 		t.Fatal(err)
 	}
 	config.Dial = (&net.Dialer{}).DialContext // else all clients share one connection
+	for _, route := range routes {
+		route(config)
+	}
 	var ended atomic.Bool
 	var served atomic.Int64
 	var clients sync.WaitGroup

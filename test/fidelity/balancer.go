@@ -52,7 +52,7 @@ func Balancer() []Claim {
 			var all []string
 			note := func(err error) { all = append(all, seen(err), states()) }
 			note(b.Drain(ctx, s.Host, "cp-3", time.Minute))
-			note(b.DrainToStop(ctx, s.Host, "cp-3", time.Minute, time.Second)) // by a second run
+			note(b.Drain(ctx, s.Host, "cp-3", time.Minute)) // by a second run
 			note(b.Enable(ctx, s.Host, "cp-3"))
 			note(b.Enable(ctx, s.Host, "cp-3"))
 			note(b.Drain(ctx, s.Host, "cp-3", time.Second))
@@ -60,6 +60,14 @@ func Balancer() []Claim {
 			unknown := b.Drain(ctx, s.Host, "none", time.Second)
 			return strings.Join(append(all, states(), seen(unknown), seen(b.Enable(ctx, s.Host, "none"))), ", ")
 		}, "done, UP UP DRAINED done, done, UP UP DRAINED done, done, UP UP UP done, done, UP UP UP done, done, UP UP DRAINED done, UP UP UP done, lb-1: HAProxy: No such server., exit 1"},
+		{"a server that is spared stays in use, and a host without HAProxy has nothing to do", []string{"sh ... ha-install-spare"}, func(ctx context.Context, s *Scene) string {
+			b := haproxy.Backend{Socket: templates.HAProxySocket, Name: templates.HAProxyBackend}
+			first, second := b.Spare(ctx, s.Host, "cp-3", time.Minute), b.Spare(ctx, s.Host, "cp-3", time.Second)
+			v, err := b.ReadState(ctx, s.Host)
+			server, _ := v.Server("cp-3")
+			b.Socket = "/run/none.sock"
+			return strings.Join([]string{seen(first), seen(second), seen(err), string(server.State), seen(b.Spare(ctx, s.Host, "cp-3", time.Second))}, ", ")
+		}, "done, done, done, UP, done"},
 		{"an admin socket that is not there", []string{"perl"}, func(ctx context.Context, s *Scene) string {
 			_, err := haproxy.Backend{Socket: "/run/none.sock", Name: templates.HAProxyBackend}.ReadState(ctx, s.Host)
 			return seen(err)

@@ -123,6 +123,7 @@ func teachHosts(w *sim.World) {
 	w.Script(members.HadPeerURLScript, (*sim.Host).HadPeerURL)
 	w.Script(firewall.ActiveScript, func(*sim.Host, []string) ([]byte, error) { return nil, nil })   // only the lab has firewalls
 	w.Script(haproxy.SuperviseScript, func(*sim.Host, []string) ([]byte, error) { return nil, nil }) // sessions are not simulated
+	w.Script(haproxy.SpareScript, func(*sim.Host, []string) ([]byte, error) { return nil, nil })
 }
 
 // teachAdoption registers the scripts for hosts that kubeadm set up.

@@ -107,17 +107,17 @@ func (h *Host) LocalMasters() (names []string) {
 }
 
 // Drain answers haproxy.DrainScript. The arguments are the timer's name, seconds, the client,
-// the socket, the command and its undo command. Checks never rest here, as no request outlasts a shutdown.
+// the socket, the command and its undo command.
 func (h *Host) Drain(args []string) ([]byte, error) { return h.order(args, true) }
 
 // Enable answers haproxy.EnableScript, with the same arguments as Drain.
 func (h *Host) Enable(args []string) ([]byte, error) { return h.order(args, false) }
 
 func (h *Host) order(args []string, drain bool) ([]byte, error) {
-	if len(args) < 6 {
+	if len(args) != 6 {
 		return nil, h.unknown(args)
 	}
-	order, _, _ := strings.Cut(args[5], "; enable health ")
+	order := args[5]
 	if drain {
 		order = args[4]
 	}
