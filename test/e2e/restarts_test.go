@@ -21,6 +21,7 @@ func plannedRestarts(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
 	kubeconfig, ids := kubeconfigOf(t, path), memberIDs(t, masters)
+	t.Run("killed pause", func(t *testing.T) { checksResumeAfterAKill(t, path) })
 	for _, host := range masters {
 		t.Run(host, func(t *testing.T) { plannedRestart(t, path, kubeconfig, host) })
 		if t.Failed() {
@@ -30,6 +31,27 @@ func plannedRestarts(t *testing.T) {
 	wantExisting(t, masters)
 	if now := memberIDs(t, masters); now != ids {
 		t.Errorf("members before:\n%s\nafter:\n%s", ids, now)
+	}
+}
+
+// checksResumeAfterAKill kills the program that has suspended a master's health check.
+func checksResumeAfterAKill(t *testing.T, path string) {
+	backend, lb := balancer.APIServerBackend, sceneOn(t, path, "lb-1").Host
+	awaitEnabled := func(want int) { // that is the third bit of srv_check_state
+		shell(t, "lb-1", fmt.Sprintf(`for _ in $(seq 50); do
+			perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new("%s"); print $s "show servers state %s\n"; print <$s>' |
+				awk '$4 == "cp-3" { print int($14 / 4) %% 2 }' | grep -qx %d && exit
+			sleep 0.2
+		done; exit 1`, backend.Socket, backend.Name, want))
+	}
+	if err := errors.Join(backend.Drain(t.Context(), lb, "cp-3", time.Minute), backend.Spare(t.Context(), lb, "cp-3", time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	awaitEnabled(0)
+	shell(t, "lb-1", "systemctl kill --signal=KILL spare-cp-3-by-ha-install.service")
+	awaitEnabled(1)
+	if err := backend.Enable(t.Context(), lb, "cp-3"); err != nil {
+		t.Fatal(err)
 	}
 }
 
