@@ -24,6 +24,9 @@ backend witness
     server cp-1 %[1]s check inter 200ms fall 5
 `
 
+// quietIP has no clients' sockets, which could take a port while it is closed.
+const quietIP = "127.0.0.47"
+
 // sparedServer is a server with one client, behind a real HAProxy, under the program of Spare.
 type sparedServer struct {
 	backend          Backend
@@ -68,11 +71,11 @@ func (s *sparedServer) serveAgent(l net.Listener) {
 	}
 }
 
-func startSpared(t *testing.T, limit string) *sparedServer {
+func startSpared(t *testing.T, ip, limit string) *sparedServer {
 	t.Helper()
 	dir := shortDir(t)
 	s := &sparedServer{backend: Backend{Socket: dir + "/admin.sock", Name: "api"}}
-	s.listener = listen(t, "127.0.0.47:0") // there, no client's socket takes the port while it is closed
+	s.listener = listen(t, net.JoinHostPort(ip, "0"))
 	agent := listen(t, "127.0.0.1:0")
 	go s.serveAgent(agent)
 	go func() { _ = (&http.Server{Handler: s, ReadHeaderTimeout: time.Minute}).Serve(s.listener) }()
@@ -162,12 +165,13 @@ func (s *sparedServer) fallSilent(t *testing.T) {
 
 func TestChecksRestWhileAServerFinishesWithItsClients(t *testing.T) {
 	for name, row := range map[string]struct {
-		drained bool
-		limit   string
-		then    func(*sparedServer, *testing.T)
+		drained   bool
+		ip, limit string
+		then      func(*sparedServer, *testing.T)
 	}{
 		"drained, and restarted":       {drained: true, then: (*sparedServer).restart},
 		"shutting down, and restarted": {then: (*sparedServer).restart},
+		"restarted at an IPv6 address": {ip: "::1", then: (*sparedServer).restart},
 		"the host falls silent":        {drained: true, then: (*sparedServer).fallSilent},
 		"the limit passes":             {limit: "8", then: func(*sparedServer, *testing.T) {}},
 		"the drain ends": {drained: true, then: func(s *sparedServer, _ *testing.T) {
@@ -176,7 +180,7 @@ func TestChecksRestWhileAServerFinishesWithItsClients(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := startSpared(t, cmp.Or(row.limit, "300"))
+			s := startSpared(t, cmp.Or(row.ip, quietIP), cmp.Or(row.limit, "300"))
 			if s.stopping.Store(!row.drained); row.drained {
 				s.ask("set server api/cp-1 state drain")
 			}
@@ -192,7 +196,7 @@ func TestChecksRestWhileAServerFinishesWithItsClients(t *testing.T) {
 
 func TestWithoutALimitTheProgramResumesTheChecks(t *testing.T) {
 	t.Parallel()
-	s := startSpared(t, "0")
+	s := startSpared(t, quietIP, "0")
 	await(t, "the program to end", s.ended.Load)
 	s.ask("set server api/cp-1 state drain; disable health api/cp-1; disable agent api/cp-1")
 	before := s.checks(t)
