@@ -29,7 +29,7 @@ var (
 const otherVIP = "198.51.100.99"
 
 // restoredElsewhere loses all hosts and restores the backup to bare hosts with other
-// addresses, names and endpoint.
+// addresses, names and endpoint. The backup has a webhook that rejects every write until its pod runs.
 func restoredElsewhere(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -51,6 +51,7 @@ func restoredElsewhere(t *testing.T) {
 	kubectl(t, "create", "secret", "generic", "sealed", "--from-literal=word=openly")
 	kubectl(t, "create", "deployment", "kept", "--image=registry.k8s.io/pause:3.10.2", "--replicas=2")
 	kubectl(t, "rollout", "status", "deployment/kept", "--timeout=120s")
+	guardEverything(t)
 	old := kubeconfigOf(t, before)
 	ca := shell(t, "cp-1", "sha256sum </etc/kubernetes/pki/ca.crt")
 	r := ha(t, "backup", "create", "-o", "json", "--directory", store, "--recipient", id.Recipient().String(), before)
@@ -68,6 +69,7 @@ func restoredElsewhere(t *testing.T) {
 	})
 	restore := []string{"restore", "--confirm", clusterName, "--backup-directory", store, "--from", filepath.Base(made.Path), "--identity", identity, "-o", "json", after}
 	recreate(t, append([]string{"lb-1", "lb-2", "cp-3"}, moreHosts...)...)
+	sendWebhook(t, "w-2")
 	ha(t, restore...).want(t, 3, "masters of the cluster in the backup still serve", "Nodes of the cluster in the backup still run") // cp-1, cp-2 and w-1 are still on
 	for _, host := range []string{"cp-1", "cp-2", "w-1"} {
 		if err := theLab.PowerOff(t.Context(), host); err != nil {
@@ -94,6 +96,7 @@ func restoredElsewhere(t *testing.T) {
 	ha(t, "apply", "--yes", after).want(t, 3, "a restore of the cluster was interrupted", "with the same --identity")
 	const least = 16 // hosts prepared, the first member, lost Nodes, three joins, what follows
 	killedAtEveryEnd(t, least, restore...)
+	wantGuarded(t, "cp-4")
 	wantElsewhere(t, after, old, ca)
 	if again := ha(t, "apply", "-o", "json", after); again.code != 0 || again.changed(t) != 0 {
 		t.Errorf("apply afterwards: exit %d, %d changed\n%s", again.code, again.changed(t), again.tail())
