@@ -223,9 +223,9 @@ func lookFirst(t *testing.T, m handmade, software func(document, string)) func(v
 }
 
 // theirChecksums lists the files in /etc, /var/lib and /usr/local, except what a running cluster keeps
-// writing, and the processes of the cluster.
+// writing, and the processes of the cluster. The last grep hides that the first fails if any process ends meanwhile.
 const theirChecksums = `find /etc /var/lib /usr/local -xdev \( -path /var/lib/etcd -o -path /var/lib/containerd -o -path /var/lib/kubelet/pods -o -path '/var/lib/kubelet/*_state' -o -path /var/lib/cni \) -prune -o -type f -exec cksum {} + | sort -k 3
-grep -sxE 'etcd|kube-apiserver|kubelet|containerd' /proc/[0-9]*/comm | grep . # the first grep fails if any process ends meanwhile`
+grep -sxE 'etcd|kube-apiserver|kubelet|containerd' /proc/[0-9]*/comm | grep .`
 
 // readOnly runs the verbs that work before an adoption.
 func readOnly(t *testing.T, path, newer string) {
