@@ -165,14 +165,17 @@ func finishJoin(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	if err := phase.Wait(waiting, gate.UnlessCrashing(k.Session, ih, time.Now(), knowsNode)); err != nil {
 		return err
 	}
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return err
+	}
 	if backsOff {
-		h, err := k.Host(ih.Name)
-		if err != nil {
-			return err
-		}
 		if err := system.RunAll(ctx, h, []string{"systemctl", "restart", "kubelet.service"}); err != nil {
 			return err
 		}
+	}
+	if err := node.FirstTaints(k.Cluster, ih).Remove(ctx, h); err != nil {
+		return err
 	}
 	return RunKubeadmStep(ctx, k, ih, StepFinish, FinishJoinScript, kubeadm.Init{EtcdExisting: true})
 }
@@ -260,6 +263,9 @@ func installFinalManifests(ctx context.Context, k *node.Kit, ih inventory.Host, 
 		return err
 	}
 	if _, changed, err := HardenedManifest(manifest); err != nil || !changed {
+		return err
+	}
+	if err := node.FirstTaints(k.Cluster, ih).Add(ctx, h); err != nil { // it registers once its own API server runs
 		return err
 	}
 	return StartKubeletAfterFailure(ctx, h, RunKubeadmStep(ctx, k, ih, StepSettle, FinalManifestsScript, kubeadm.Init{EtcdExisting: true}, layout.EtcdArgument(ih)))

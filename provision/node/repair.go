@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -70,6 +71,12 @@ func decideRepair(c *inventory.Cluster, ih inventory.Host, n *corev1.Node) nodeR
 		r.taints = append(r.taints, corev1.Taint{Key: roleKey, Effect: corev1.TaintEffectNoSchedule})
 	}
 	return r
+}
+
+// FirstTaints returns the taints that a master's kubelet must register its Node with. kubeadm adds
+// them only afterwards, and any pod that waits for a node could settle on the master meanwhile.
+func FirstTaints(c *inventory.Cluster, ih inventory.Host) kubeletflags.FirstTaints {
+	return kubeletflags.FirstTaints{Cluster: c, Node: ih, Taints: decideRepair(c, ih, nil).taints}
 }
 
 // Repair gives a host in service its Node back, and a master its role and taint. Pods keep running.
@@ -140,6 +147,11 @@ func (r repairer) do(ctx context.Context) error {
 			return err
 		}
 	}
+	if h, err := r.Host(r.ih.Name); err == nil && len(repair.labels) > 0 { // marking a Node does not need its host
+		if err := FirstTaints(r.whole, r.ih).Remove(ctx, h); err != nil {
+			return err
+		}
+	}
 	if len(repair.labels)+len(repair.taints) > 0 {
 		if err := client.AddLabelsAndTaints(ctx, r.ih.Name, repair.labels, repair.taints); err != nil {
 			return err
@@ -158,6 +170,9 @@ func (r repairer) do(ctx context.Context) error {
 func (r repairer) register(ctx context.Context) error {
 	h, err := r.Host(r.ih.Name)
 	if err != nil {
+		return err
+	}
+	if err := FirstTaints(r.whole, r.ih).Add(ctx, h); err != nil {
 		return err
 	}
 	if err := system.RunAll(ctx, h, []string{"systemctl", "restart", "kubelet.service"}); err != nil {

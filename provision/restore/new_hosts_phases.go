@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
@@ -27,14 +28,14 @@ import (
 
 // installStages lists the steps of an install, with those of the restore in between.
 func (r *newHostsRestore) installStages() []phase.Stage {
-	return apply.Stages(r.Kit, apply.Hooks{
+	return afterBypass(apply.Stages(r.Kit, apply.Hooks{
 		AfterMarking: r.startStages(),
 		BeforeInit:   r.seedStages(),
 		WrapInit:     r.wrapInit,
 		BeforeJoin:   r.beforeJoinStages(),
 		Last:         r.finishStages(),
 		Lacks:        r.lacks,
-	})
+	}))
 }
 
 // startStages writes the restore note on every master, after the ownership marker. The note
@@ -193,8 +194,16 @@ func (r *newHostsRestore) explainLostNodes() []phase.Change {
 // reregisterSeed makes the seed's kubelet register its Node if it is missing. An existing
 // Node is already the new one, and flannel's state matches it.
 func (r *newHostsRestore) reregisterSeed(ctx context.Context, client *kube.Client) error {
-	_, err := client.CoreV1().Nodes().Get(ctx, r.seed().Name, metav1.GetOptions{})
+	h, err := r.Host(r.seed().Name)
+	if err != nil {
+		return err
+	}
+	taints := node.FirstTaints(r.Cluster, r.seed())
+	_, err = client.CoreV1().Nodes().Get(ctx, r.seed().Name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
+		if err := taints.Add(ctx, h); err != nil {
+			return err
+		}
 		err = r.runOnSeed(ctx, []string{"systemctl", "stop", "kubelet.service"}, kubehost.RemovePodNetworkCommand(), []string{"systemctl", "start", "kubelet.service"})
 	}
 	if err != nil {
@@ -203,6 +212,9 @@ func (r *newHostsRestore) reregisterSeed(ctx context.Context, client *kube.Clien
 	waiting, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 	defer cancel()
 	if err := phase.Wait(waiting, gate.NodeRegistered(r.Session, r.seed())); err != nil {
+		return err
+	}
+	if err := taints.Remove(ctx, h); err != nil {
 		return err
 	}
 	return controlplane.RunKubeadmStep(ctx, r.Kit, r.seed(), controlplane.StepFinish, controlplane.FinishJoinScript, kubeadm.Init{})

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/restore"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/clusters"
@@ -178,6 +179,14 @@ func TestRestoreToNewHostsWithAnotherEtcdPrefix(t *testing.T) {
 	})
 }
 
+func addWebhook(w *sim.World) {
+	w.API.Set("validatingwebhookconfigurations", "", "policy", admissionv1.ValidatingWebhookConfiguration{Webhooks: []admissionv1.ValidatingWebhook{{
+		Name:            "policy.example.com",
+		ClientConfig:    admissionv1.WebhookClientConfig{Service: &admissionv1.ServiceReference{Namespace: "policy", Name: "policy"}},
+		MatchConditions: []admissionv1.MatchCondition{{Name: "the-users-own", Expression: "true"}},
+	}}})
+}
+
 func TestRestoreToNewHostsWithAWebhookStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dir := scenario.NewHostsCluster(t), scenario.BaseDirs(t)[0]
@@ -185,11 +194,7 @@ func TestRestoreToNewHostsWithAWebhookStoppedAnywhere(t *testing.T) {
 	webhooks := func(w *sim.World) string { return fmt.Sprint(w.API.Get(kind, "", "policy")["webhooks"]) }
 	var inBackup string
 	lost := scenario.LoseAll(t, clusters.Prod(), dir, func(w *sim.World) {
-		w.API.Set(kind, "", "policy", admissionv1.ValidatingWebhookConfiguration{Webhooks: []admissionv1.ValidatingWebhook{{
-			Name:            "policy.example.com",
-			ClientConfig:    admissionv1.WebhookClientConfig{Service: &admissionv1.ServiceReference{Namespace: "policy", Name: "policy"}},
-			MatchConditions: []admissionv1.MatchCondition{{Name: "the-users-own", Expression: "true"}},
-		}}})
+		addWebhook(w)
 		inBackup = webhooks(w)
 	})
 	scenario.Workflow{
@@ -207,7 +212,44 @@ func TestRestoreToNewHostsWithAWebhookStoppedAnywhere(t *testing.T) {
 			if now := webhooks(w); now != inBackup {
 				return "the webhook is " + now
 			}
+			for _, ih := range c.ControlPlanes() { // otherwise the webhook's pod lands on a master
+				if flags := w.Host(ih.Name).RegisteredWith; !strings.Contains(flags, "--register-with-taints=node-role.kubernetes.io/control-plane:NoSchedule") {
+					return ih.Name + " registered with " + flags
+				}
+			}
 			return lost.NotRestored(w, c)
 		},
 	}.Everywhere(t)
+}
+
+// A webhook whose pod has not started rejects dry runs too, so the plan would keep the restore from resuming.
+func TestAResumedRestoreTriesNoWriteBeforeTheBypass(t *testing.T) {
+	t.Parallel()
+	c, dir := scenario.NewHostsCluster(t), scenario.BaseDirs(t)[0]
+	lost := scenario.LoseAll(t, clusters.Prod(), dir, addWebhook)
+	start := lost.Onto(t, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		ctx, kill := context.WithCancel(t.Context())
+		defer kill()
+		_, err := scenario.RestoreAll(ctx, w, c, dir, lost.Options, nil, func(e phase.Event) {
+			if e.Kind == phase.Finished && e.Phase == "restore-webhooks" {
+				kill()
+			}
+		})
+		if !errors.Is(err, context.Canceled) {
+			t.Fatalf("the run was not killed: %v", err)
+		}
+		_, err = scenario.PlanBy(t.Context(), t, w, c, dir, func(ctx context.Context, s *session.Session) (session.Plan, error) {
+			return restore.Workflow(lost.Options).Plan(ctx, s, nil)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, call := range w.Trace() {
+			if strings.HasSuffix(call.Name, "(dry run)") {
+				t.Errorf("the plan tried %s", call.Name)
+			}
+		}
+	})
 }

@@ -29,6 +29,8 @@ import (
 // bypassName names our match condition.
 const bypassName = "ha-install.io/restore"
 
+const bypassPhase = "bypass-webhooks"
+
 // webhookPodsTimeout is how long the webhooks' pods get to start after the cluster works.
 const webhookPodsTimeout = 2 * time.Minute
 
@@ -167,7 +169,8 @@ func (r *newHostsRestore) bypassStages() []phase.Stage {
 		return nil
 	}
 	return []phase.Stage{phase.One(phase.Phase{
-		Name: "bypass-webhooks",
+		Name: bypassPhase,
+		Done: func(ctx context.Context) (bool, error) { return r.Note.InitDone && r.bypassed(ctx), nil },
 		Do: func(ctx context.Context) error {
 			ctx, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.StepTrips)
 			defer cancel()
@@ -178,6 +181,29 @@ func (r *newHostsRestore) bypassStages() []phase.Stage {
 			Text: "until their pods run, they do not see the requests of the install, nor those in their own namespaces",
 		}),
 	})}
+}
+
+// bypassed reports whether all webhooks are known to have our condition.
+func (r *newHostsRestore) bypassed(ctx context.Context) bool {
+	client, err := r.API(ctx, r.seed())
+	if err != nil {
+		return false
+	}
+	all, err := listWebhooks(ctx, client)
+	return err == nil && !slices.ContainsFunc(all, func(c webhookConfiguration) bool { return c.set(true, "") })
+}
+
+// afterBypass makes the phases that write to the API wait for the bypass too. A plan would otherwise
+// try their writes as dry runs, which a webhook without a pod rejects.
+func afterBypass(stages []phase.Stage) []phase.Stage {
+	for _, stage := range stages {
+		for i := range stage.Phases {
+			if p := &stage.Phases[i]; p.Host == "" && slices.Contains(p.After, "init") {
+				p.After = append(slices.Clone(p.After), bypassPhase)
+			}
+		}
+	}
+	return stages
 }
 
 // endBypassStages wait for the webhooks' pods first, because a webhook may intercept its own.

@@ -163,6 +163,9 @@ func wantElsewhere(t *testing.T, path, old, ca string) {
 		t.Errorf("nodes %q, want %q", nodes, want)
 	}
 	kube("rollout", "status", "deployment/kept", "--timeout=120s")
+	if on := kube("get", "pods", "-A", "-l", "app in (kept, guard)", "-o", "jsonpath={..spec.nodeName}"); on != "w-2 w-2 w-2" {
+		t.Errorf("the tenants' pods run on %q, want all three on the worker", on)
+	}
 	wantOwnNetworks(t, kube)
 	for _, pod := range strings.Fields(kube("get", "pods", "-A", "-o", "jsonpath={range .items[*]}{.metadata.namespace}/{.metadata.name}={.spec.nodeName}={.metadata.creationTimestamp}={.metadata.deletionTimestamp} {end}")) {
 		if on := strings.Split(pod, "=")[1]; !slices.Contains([]string{"cp-1", "cp-5", "cp-9", "w-2"}, on) {

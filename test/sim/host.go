@@ -90,6 +90,8 @@ type Host struct {
 	Stuck map[string]corev1.Container
 	// NoMirrorPods makes admission reject the mirror pods of the host's kubelet.
 	NoMirrorPods bool
+	// RegisteredWith holds the flags of the kubelet that made the Node.
+	RegisteredWith string
 	// NoEtcdutl simulates a missing etcdutl.
 	NoEtcdutl bool
 	// Unreadable makes etcd fail to open the host's data. Lags is how many revisions that data

@@ -168,7 +168,7 @@ func (h *Host) take(from *Host) {
 	h.DpkgLocked, h.NoEtcdutl, h.Unreadable, h.Lags, h.waits = from.DpkgLocked, from.NoEtcdutl, from.Unreadable, from.Lags, from.waits
 	h.StepFails, h.KubeletDies, h.ReadOnly, h.EtcdDown, h.Behind, h.DropsVRRP = from.StepFails, from.KubeletDies, from.ReadOnly, from.EtcdDown, from.Behind, from.DropsVRRP
 	h.Rejects, h.Stuck, h.NoMirrorPods = maps.Clone(from.Rejects), maps.Clone(from.Stuck), from.NoMirrorPods
-	h.gone, h.lostData, h.Machine = from.gone, from.lostData, from.Machine
+	h.gone, h.lostData, h.Machine, h.RegisteredWith = from.gone, from.lostData, from.Machine, from.RegisteredWith
 	h.off, h.boots, h.orphans, h.etcdRuns, h.unheard = from.off, from.boots, from.orphans, from.etcdRuns, from.unheard
 	h.apiRuns, h.kubeletRuns, h.podsRead, h.DoesNotStart = from.apiRuns, from.kubeletRuns, from.podsRead, from.DoesNotStart
 	h.apiEnded, h.etcdHas, h.drained, h.enables = from.apiEnded, from.etcdHas, maps.Clone(from.drained), maps.Clone(from.enables)

@@ -157,7 +157,7 @@ func givenIn(documents []byte) flags {
 }
 
 // ofKubeadm are the flags that kubeadm adds by itself.
-var ofKubeadm = []string{"container-runtime-endpoint", "hostname-override", "pod-infra-container-image", "register-with-taints"}
+var ofKubeadm = []string{"container-runtime-endpoint", "hostname-override", "pod-infra-container-image", registerWithTaints}
 
 // mayBeOurs reports whether only the records can tell what becomes of a flag.
 func (s State) mayBeOurs(name string) bool {
