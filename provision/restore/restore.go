@@ -70,7 +70,7 @@ func (r *InPlace) Stages() []phase.Stage {
 	}, r.kubeletAccessStages(), []phase.Stage{
 		phase.One(afterAPIStart(r.ClearLeaderLeases())),
 		phase.One(afterAPIStart(repoint.Restored(r.Session))),
-		phase.InParallel(masters, r.repairMaster),
+		phase.InParallel(masters, r.repairMaster), // it must have its taints before a scheduler runs
 		phase.InParallel(masters, r.StartControllers),
 		phase.InParallel(r.Cluster.Workers(), r.RestartKubelet),
 		phase.One(afterAPIStart(balancer.ReadmitAll(r.Session))),
