@@ -38,6 +38,9 @@ func ownKubelet(maxPods int, flag string) func(*inventory.Host) {
 	}
 }
 
+// firstTaint is the flag that the kubelet of a joined master has until its next restart.
+const firstTaint = "--register-with-taints=node-role.kubernetes.io/control-plane:NoSchedule"
+
 // kubeletOf returns the flags that a kubelet was started with, without its address, and with its own maxPods.
 func kubeletOf(w *sim.World, name string) string {
 	var found []string
@@ -100,7 +103,8 @@ func TestOwnKubeletSettingsReachOnlyTheirNodes(t *testing.T) {
 		}); err != nil || len(told) == 0 {
 			t.Errorf("apply does not name the settings; error %v", err)
 		}
-		expect(t, "after apply", kubeletOf(w, "w-1")+kubeletOf(w, "cp-2"), "")
+		expect(t, "w-1 after apply", kubeletOf(w, "w-1"), "")
+		expect(t, "cp-2 after apply", kubeletOf(w, "cp-2"), firstTaint)
 
 		expect(t, "new settings", turnsOf(t, w, changed, dirs[0], ""), "upgrade cp-2, upgrade w-1")
 		expect(t, "w-1", kubeletOf(w, "w-1"), "--by-hand=1 maxPods=60 --v=2")
@@ -122,9 +126,15 @@ func TestNodesJoinWithTheirOwnSettings(t *testing.T) {
 	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
+		want := map[string]string{
+			"cp-1": "maxPods=60 --v=2 true",
+			"cp-2": firstTaint + " false",
+			"cp-3": "maxPods=60 --v=2 " + firstTaint + " true",
+			"w-1":  "maxPods=60 --v=2 true",
+		}
 		for _, ih := range c.Nodes() {
 			got := fmt.Sprint(kubeletOf(w, ih.Name), " ", strings.Contains(string(w.Host(ih.Name).Files[templates.ContainerdConfigPath].Content), "oom_score = -900"))
-			expect(t, ih.Name, got, map[bool]string{true: "maxPods=60 --v=2 true", false: " false"}[ih.Name != "cp-2"])
+			expect(t, ih.Name, got, want[ih.Name])
 		}
 		expect(t, "an upgrade after the install", turnsOf(t, w, c, dirs[0], ""), "")
 		expect(t, "settings taken back", turnsOf(t, w, plain, dirs[0], ""), "upgrade cp-1, upgrade cp-3, upgrade w-1")
