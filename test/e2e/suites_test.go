@@ -145,6 +145,8 @@ func suites() map[string][]part {
 			{"packages from the hosts' repositories", ownRepositories},
 			{"used hosts", usedHosts},
 			{"two families of distributions", twoFamilies},
+		},
+		"adopt": {
 			{"adopt by the guide", adoptByTheGuide},
 			{"adopt in KubeOne's way", adoptInKubeOnesWay},
 		},
