@@ -38,6 +38,8 @@ func (n *node) startLocalBalancers(t *testing.T, nodes int) string {
 	log, err := os.Create(filepath.Join(dir, "log"))
 	must(t, err)
 	cmd := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", dir+"/config")
+	// The curve that HAProxy offers decides much of the cost, so it gets OpenSSL's defaults, as on a new host.
+	cmd.Env = append(os.Environ(), "OPENSSL_CONF="+os.DevNull)
 	cmd.Stdout, cmd.Stderr = log, log
 	must(t, cmd.Start())
 	t.Cleanup(func() { _, _ = cmd.Wait(), log.Close() })
