@@ -93,6 +93,7 @@ type Hooks struct {
 
 // Stages lists the steps from whatever the survey found to a verified cluster.
 func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
+	var dns podnetwork.DNSRollout
 	return slices.Concat(
 		checkAndMark(k, hooks),
 		hooks.AfterMarking,
@@ -103,9 +104,9 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		otherMasters(k),
 		workers(k),
 		hooks.BeforePods,
-		pods(k),
+		pods(k, &dns),
 		hooks.Lacks.Stages(k), // before the last check: broken pods must not prevent backups
-		[]phase.Stage{phase.One(podnetwork.VerifyPods(k.Session))},
+		[]phase.Stage{phase.One(dns.VerifyPods(k.Session))},
 		hooks.Last,
 	)
 }
@@ -202,12 +203,12 @@ func workers(k *node.Kit) []phase.Stage {
 	})
 }
 
-func pods(k *node.Kit) []phase.Stage {
+func pods(k *node.Kit, dns *podnetwork.DNSRollout) []phase.Stage {
 	var stages []phase.Stage
 	for _, p := range podnetwork.PinIPv6(k.Session) {
 		stages = append(stages, phase.One(p))
 	}
-	stages = append(stages, phase.One(podnetwork.RollOutDNS(k.Session))) // after verify: every node has its pod network
+	stages = append(stages, phase.One(dns.Begin(k.Session))) // after verify: every node has its pod network
 	if !newCluster(k) {
 		stages = append(stages, phase.One(podnetwork.ReconcilePolicy(k, false)))
 	}

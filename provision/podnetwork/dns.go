@@ -27,12 +27,32 @@ var scaleDownDNS = phase.Change{
 type dnsStep struct {
 	session *session.Session
 	objects phase.Phase
+	rollout *DNSRollout
 }
 
+// DNSRollout ties a run's phase dns, which does not wait long for a pod, to its phase verify-pods.
+type DNSRollout struct{ unfinished bool }
+
 // RollOutDNS gives every node its own CoreDNS pod.
-func RollOutDNS(s *session.Session) phase.Phase {
-	d := dnsStep{s, applyObjects(s, "dns", clusterdns.Objects)}
+func RollOutDNS(s *session.Session) phase.Phase { return new(DNSRollout).Begin(s) }
+
+// Begin is RollOutDNS for a run that ends with r.VerifyPods.
+func (r *DNSRollout) Begin(s *session.Session) phase.Phase {
+	d := dnsStep{s, applyObjects(s, "dns", clusterdns.Objects), r}
 	return phase.Phase{Name: "dns", Done: d.done, Do: d.do, After: []string{"init", kube.CoreDNS}, Explain: d.explain, Foresee: d.predict}
+}
+
+// VerifyPods also finishes the rollout, if a pod has come too late for Begin.
+func (r *DNSRollout) VerifyPods(s *session.Session) phase.Phase {
+	p := VerifyPods(s)
+	work := p.Gate[0].Run
+	p.Gate[0].Run = func(ctx context.Context) error {
+		if err := work(ctx); err != nil || !r.unfinished {
+			return err
+		}
+		return dnsStep{session: s}.advanceRollout(ctx)
+	}
+	return p
 }
 
 // DNSBeforeDrains keeps drains from evicting the only DNS pods that a cluster has.
@@ -90,6 +110,7 @@ func (d dnsStep) do(ctx context.Context) error {
 	if err != nil && ctx.Err() == nil {
 		// A later phase may fix the node, such as an upgrade that sets resolvConf. verify-pods has
 		// the final say.
+		d.rollout.unfinished = true
 		phase.Tell(ctx, "continuing with the running DNS pods: "+err.Error())
 		return nil
 	}

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -113,6 +115,48 @@ func TestTheDeploymentStaysUntilEveryNodeHasItsPod(t *testing.T) {
 			t.Errorf("%s replicas, %v", dnsReplicas(w), err)
 		}
 	})
+}
+
+// withLateDNS starts the DaemonSet's pods only after that long.
+func withLateDNS(w *sim.World, delay time.Duration) {
+	withKubeadmsDNS(w)
+	react, start := w.API.React, sync.OnceValue(func() time.Time { return time.Now().Add(delay) })
+	w.API.React = func(method, resource, namespace, name string) {
+		if name == clusterdns.DaemonSet && time.Now().Before(start()) {
+			time.AfterFunc(time.Until(start()), func() { react(method, resource, namespace, name) })
+			return
+		}
+		react(method, resource, namespace, name)
+	}
+}
+
+func TestLateDNSPodsLeaveNothingToTheNextRun(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
+	start, from := scenario.BackedUpCluster(t, c, dir)
+	for verb, run := range map[string]func(context.Context, *sim.World) error{
+		"apply": func(ctx context.Context, w *sim.World) error {
+			_, err := scenario.ApplyAll(ctx, w, c, dir, nil, nil)
+			return err
+		},
+		"restore": func(ctx context.Context, w *sim.World) error {
+			w.MayLoseQuorum = true
+			_, err := scenario.RestoreAll(ctx, w, c, dir, restore.Options{From: from, Backup: scenario.BackupsIn(w)}, nil, nil)
+			return err
+		},
+	} {
+		t.Run(verb, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				w.Slow = true
+				withLateDNS(w, 140*time.Second)
+				if err := run(t.Context(), w); err != nil {
+					t.Fatal(err)
+				}
+				wantLocalDNS(t, w, c, dir)
+			})
+		})
+	}
 }
 
 func TestApplyBringsADeletedDaemonSetBack(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -44,6 +45,8 @@ type InPlace struct {
 	nodesUnknown bool           // no API server could list them
 	// withFormerKeys are the encryption files of the masters that lack the backup's key.
 	withFormerKeys map[string][]byte
+
+	dns podnetwork.DNSRollout
 }
 
 // newInPlace verifies the backup and narrows the session to the reachable hosts.

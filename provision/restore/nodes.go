@@ -107,7 +107,7 @@ func (r *InPlace) familiesOfBackup(ctx context.Context) error {
 
 // verifyPods comes last: broken pods must not leave the restore unfinished.
 func (r *InPlace) verifyPods() phase.Phase {
-	p := podnetwork.VerifyPods(r.Session)
+	p := r.dns.VerifyPods(r.Session)
 	work := p.Gate[0].Run
 	p.Gate[0].Run = func(ctx context.Context) error {
 		if err := cmp.Or(r.networkOfBackup(ctx), r.familiesOfBackup(ctx)); err != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -78,7 +77,7 @@ func (r *InPlace) Stages() []phase.Stage {
 	}, r.renewNetwork(), []phase.Stage{
 		phase.One(afterAPIStart(controlplane.StoreClusterStateExisting(r.Session))),
 		phase.One(afterAPIStart(node.DeleteLeftoverTokens(r.Session))),
-		phase.One(afterAPIStart(podnetwork.RollOutDNS(r.Session))), // the backup may be older than the DaemonSet
+		phase.One(afterAPIStart(r.dns.Begin(r.Session))), // the backup may be older than the DaemonSet
 		phase.One(r.tryControllers()),
 		phase.One(r.verifyRestored()),
 		phase.InParallel(masters, r.Finish),

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -73,6 +74,8 @@ type clusterUpgrade struct {
 
 	due      hostCache[bool]          // whether the host needs the upgrade
 	binaries hostCache[[]bundle.Item] // the binaries to replace
+
+	dns podnetwork.DNSRollout
 }
 
 func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpgrade, error) {

@@ -90,7 +90,7 @@ func kubelets(nodes unlisted.Nodes) string {
 
 // verifyPods first finishes the rollouts that a dead node holds up.
 func (u *clusterUpgrade) verifyPods() phase.Phase {
-	p := podnetwork.VerifyPods(u.Session)
+	p := u.dns.VerifyPods(u.Session)
 	if len(u.LeftOut()) == 0 && !slices.ContainsFunc(u.untouched.unlisted, func(n unlisted.Node) bool { return !n.Ready }) {
 		return p
 	}

@@ -114,7 +114,7 @@ func (u *clusterUpgrade) masterStages() (stages []phase.Stage) {
 func (u *clusterUpgrade) addonsAndConfig() []phase.Stage {
 	return append([]phase.Stage{
 		phase.One(u.addon(kube.CoreDNS)),
-		phase.One(podnetwork.RollOutDNS(u.Session)),
+		phase.One(u.dns.Begin(u.Session)),
 		phase.One(u.addon(kube.KubeProxy)),
 		phase.One(u.uploadConfig()),
 		phase.One(node.DeleteLeftoverTokens(u.Session)),
