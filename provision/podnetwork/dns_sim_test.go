@@ -159,6 +159,34 @@ func TestLateDNSPodsLeaveNothingToTheNextRun(t *testing.T) {
 	}
 }
 
+func TestUpgradeFinishesTheRolloutOfLateDNSPods(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
+	start := scenario.InstalledState(t, scenario.AtOlderVersion(c), c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		// An upgrade waits for the pods twice: before its drains and after them.
+		withLateDNS(w, 6*time.Minute)
+		ctx := w.Begin(t.Context(), nil)
+		s := session.Connect(ctx, c, dir, w.Dial)
+		defer s.Close()
+		var gaveUp []string
+		run := phase.Runner{Events: func(e phase.Event) {
+			if strings.Contains(e.Message, "continuing with the running DNS pods") {
+				gaveUp = append(gaveUp, e.Phase)
+			}
+		}}
+		if err := upgrade.Workflow(upgrade.Options{Backup: scenario.BackupsIn(w)}).Run(ctx, s, nil, &run); err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Equal(gaveUp, []string{"local-dns", "dns"}) {
+			t.Errorf("the pods were late for %q", gaveUp)
+		}
+		wantLocalDNS(t, w, c, dir)
+	})
+}
+
 func TestApplyBringsADeletedDaemonSetBack(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
