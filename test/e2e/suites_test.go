@@ -79,6 +79,8 @@ func suites() map[string][]part {
 			{"software passes firewalls", softwarePassesFirewalls},
 			{"a worker under SELinux", workerUnderSELinux},
 			{"a worker with a kernel", workerWithAKernel},
+		},
+		"arm64": {
 			{"an arm64 worker", arm64Worker},
 		},
 		"network": {
