@@ -65,19 +65,25 @@ func (c *Client) troubles(ctx context.Context, pods []*corev1.Pod) []string {
 	if len(pods) == 0 {
 		return nil
 	}
-	warnings := map[string]string{}
-	// The pods' states are worth telling even when their events cannot be read.
-	if list, err := c.CoreV1().Events(pods[0].Namespace).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.kind=Pod,type=Warning"}); err == nil {
-		slices.SortStableFunc(list.Items, func(a, b corev1.Event) int { return eventTime(a).Compare(eventTime(b)) })
-		for _, e := range list.Items {
-			warnings[e.InvolvedObject.Name] = "; last event: " + strings.Join(strings.Fields(e.Message), " ")
-		}
-	}
+	warnings := c.lastWarnings(ctx, pods[0].Namespace, "Pod")
 	var lines []string
 	for _, p := range pods {
 		lines = append(lines, fmt.Sprintf("%s (%s%s)", cmp.Or(p.Spec.NodeName, p.Name), PodTrouble(p), warnings[p.Name]))
 	}
 	return lines
+}
+
+// lastWarnings returns a clause with the last warning of each object of a kind, by its name.
+func (c *Client) lastWarnings(ctx context.Context, namespace, kind string) map[string]string {
+	warnings := map[string]string{}
+	// The objects' states are worth telling even when their events cannot be read.
+	if list, err := c.CoreV1().Events(namespace).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.kind=" + kind + ",type=Warning"}); err == nil {
+		slices.SortStableFunc(list.Items, func(a, b corev1.Event) int { return eventTime(a).Compare(eventTime(b)) })
+		for _, e := range list.Items {
+			warnings[e.InvolvedObject.Name] = "; last event: " + strings.Join(strings.Fields(e.Message), " ")
+		}
+	}
+	return warnings
 }
 
 func eventTime(e corev1.Event) time.Time {

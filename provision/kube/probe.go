@@ -213,10 +213,23 @@ func (c *Client) probePods(ctx context.Context, namespace string, except []strin
 	if len(unready) > 0 {
 		return nil, errors.New("not ready: " + strings.Join(c.troubles(ctx, unready), ", "))
 	}
+	var without []string
+	for _, n := range nodes.Items {
+		if !hasPodOn(list.Items, n.Name) {
+			without = append(without, n.Name)
+		}
+	}
+	if len(without) > 0 {
+		return nil, errors.New("no pod on " + strings.Join(without, ", ") + c.lastWarnings(ctx, namespace, "DaemonSet")[probeName])
+	}
 	if len(list.Items) != len(nodes.Items) {
 		return nil, fmt.Errorf("%d pods on %d nodes", len(list.Items), len(nodes.Items))
 	}
 	return list.Items, nil
+}
+
+func hasPodOn(pods []corev1.Pod, node string) bool {
+	return slices.ContainsFunc(pods, func(p corev1.Pod) bool { return p.Spec.NodeName == node })
 }
 
 func (c *Client) startClientPod(ctx context.Context, namespace, image string, from corev1.Pod, all []corev1.Pod, targets map[string][]string, common []string) error {
@@ -241,7 +254,7 @@ func (c *Client) clientPodsSucceeded(ctx context.Context, namespace, name string
 	if err != nil {
 		return err
 	}
-	var lines []string
+	var lines, silent []string
 	var starting []*corev1.Pod
 	succeeded := 0
 	for _, p := range list.Items {
@@ -252,12 +265,19 @@ func (c *Client) clientPodsSucceeded(ctx context.Context, namespace, name string
 			lines = append(lines, unanswered(p.Spec.NodeName, out, name, servers)...)
 		case podState(&p) != podReady:
 			starting = append(starting, &p)
+		default:
+			silent = append(silent, p.Spec.NodeName+" (its pod runs, but has no result yet)")
 		}
 	}
 	if succeeded == len(servers) {
 		return nil
 	}
-	head := append([]string{fmt.Sprintf("%d of %d nodes passed", succeeded, len(servers))}, c.troubles(ctx, starting)...)
+	for _, p := range servers {
+		if !hasPodOn(list.Items, p.Spec.NodeName) {
+			silent = append(silent, p.Spec.NodeName+" (its pod was deleted)")
+		}
+	}
+	head := slices.Concat([]string{fmt.Sprintf("%d of %d nodes passed", succeeded, len(servers))}, c.troubles(ctx, starting), silent)
 	return errors.New(strings.Join(append([]string{strings.Join(head, ", ")}, lines...), "\n  "))
 }
 

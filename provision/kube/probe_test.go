@@ -161,7 +161,39 @@ func TestProbeSaysWhichNodeHasNoPod(t *testing.T) {
 	}
 	controllers(api, []string{"cp-1"}, "")
 	err := client.ProbeDataPath(within(t, 2*time.Second), dataPath(noNotices(t)))
-	wantError(t, err, "1 pods on 2 nodes")
+	wantError(t, err, "no pod on w-1")
+}
+
+func TestProbeQuotesWhyItsPodsAreNotMade(t *testing.T) {
+	api, client := newAPI(t)
+	setNode(api, "w-1", "", nil)
+	api.React = func(_, resource, namespace, _ string) {
+		if resource == "daemonsets" {
+			api.Set("events", namespace, "e", corev1.Event{
+				Type: corev1.EventTypeWarning, Message: "exceeded quota", InvolvedObject: corev1.ObjectReference{Kind: "DaemonSet", Name: probeName},
+			})
+		}
+	}
+	wantError(t, client.ProbeDataPath(t.Context(), dataPath(noNotices(t))), "no pod on w-1; last event: exceeded quota")
+}
+
+func TestProbeNamesTheNodesWithoutAResult(t *testing.T) {
+	api, client := newAPI(t)
+	var servers []corev1.Pod
+	for node, status := range map[string]*corev1.PodStatus{
+		"cp-1": {Phase: corev1.PodSucceeded},
+		"w-1":  {Phase: corev1.PodRunning, Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}},
+		"w-2":  nil,
+	} {
+		pod := corev1.Pod{Spec: corev1.PodSpec{NodeName: node}}
+		servers = append(servers, pod)
+		if status != nil {
+			pod.Labels, pod.Status = map[string]string{"app": "ask"}, *status
+			api.Set("pods", probeNamespace, "ask-"+node, pod)
+		}
+	}
+	wantError(t, client.clientPodsSucceeded(t.Context(), probeNamespace, probeName, servers),
+		"1 of 3 nodes passed, w-1 (its pod runs, but has no result yet), w-2 (its pod was deleted)")
 }
 
 func TestProbePodsMayRunUnderTheRestrictedStandard(t *testing.T) {
