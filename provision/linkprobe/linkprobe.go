@@ -64,18 +64,35 @@ const (
 // Run probes the links, and those that lose something once more. All must be of one family. An IPv4
 // network that drops all ICMP shows only its losses of Overlay. IPv6 needs ICMP, so there Small is a loss too.
 func Run(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]Loss, error) {
-	losses, err := round(ctx, hosts, links)
-	if err != nil || len(losses) == 0 {
+	wait, began := waitFor(ctx, links), time.Now()
+	losses, err := round(ctx, hosts, links, wait)
+	if err != nil {
 		return nil, err
 	}
-	return round(ctx, hosts, slices.DeleteFunc(slices.Clone(links), func(l Link) bool {
+	// A busy host may have started when the others were done. Its silence then says nothing about its links.
+	if late := time.Since(began) - wait; late > wait/2 {
+		return round(ctx, hosts, links, wait+2*late)
+	}
+	if len(losses) == 0 {
+		return nil, nil
+	}
+	lossy := slices.DeleteFunc(slices.Clone(links), func(l Link) bool {
 		return !slices.ContainsFunc(losses, func(lost Loss) bool {
 			return lost.From == l.From && lost.To == l.To || lost.From == l.To && lost.To == l.From
 		})
-	}))
+	})
+	return round(ctx, hosts, lossy, waitFor(ctx, lossy))
 }
 
-func round(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]Loss, error) {
+func waitFor(ctx context.Context, links []Link) time.Duration {
+	senders := map[string]bool{}
+	for _, l := range links {
+		senders[l.From] = true
+	}
+	return timing.LinkOf(ctx).Allow(timing.ForHosts(patience, len(senders)), timing.RequestTrips) // one host may have to start a shell
+}
+
+func round(ctx context.Context, hosts map[string]host.Reader, links []Link, wait time.Duration) ([]Loss, error) {
 	var packets []Loss // the index is the packet's ID
 	orders := map[string][]string{}
 	sources := map[string]netip.Addr{}
@@ -88,7 +105,7 @@ func round(ctx context.Context, hosts map[string]host.Reader, links []Link) ([]L
 			orders[l.To] = append(orders[l.To], strconv.Itoa(id))
 		}
 	}
-	heard, err := exchange(ctx, hosts, orders, sources)
+	heard, err := exchange(ctx, hosts, orders, sources, wait)
 	if err != nil {
 		return nil, err
 	}
@@ -128,8 +145,7 @@ func (l Link) packets() []packet {
 }
 
 // exchange runs the script on all hosts at once, and returns the IDs that were heard.
-func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[string][]string, sources map[string]netip.Addr) (map[string]bool, error) {
-	wait := timing.LinkOf(ctx).Allow(timing.ForHosts(patience, len(orders)), timing.RequestTrips) // one host may have to start a shell
+func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[string][]string, sources map[string]netip.Addr, wait time.Duration) (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*wait)
 	defer cancel()
 	token := make([]byte, 4) // tells this round's packets from all others
