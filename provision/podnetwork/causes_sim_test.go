@@ -57,7 +57,7 @@ func TestDataPathSaysEarlyWhatItWaitsForAndWhy(t *testing.T) {
 			}
 		}})
 
-		for want, limit := range map[string]time.Duration{"0 pods on": 5 * time.Second, "likely cause: w-1: firewalld is active": 30 * time.Second} {
+		for want, limit := range map[string]time.Duration{"no pod on cp-1, cp-2, cp-3, w-1": 5 * time.Second, "likely cause: w-1: firewalld is active": 30 * time.Second} {
 			if !slices.ContainsFunc(events, func(e phase.Event) bool {
 				return strings.Contains(e.Message, want) && e.Time.Sub(events[0].Time) <= limit
 			}) {
