@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ha-install/ha-install/test/lab"
 )
 
 // planned is what the tests read of `plan -o json`.
@@ -108,6 +110,20 @@ func ownWrites(t *testing.T, host, revision string) string {
 	return shell(t, host, strings.Join(argv, " ")+"; exit 0")
 }
 
+// awaitProbeKeysGone waits for the test writes of killed runs to expire, which etcd counts as a change.
+func awaitProbeKeysGone(t *testing.T, host string) {
+	t.Helper()
+	err := lab.Await(t.Context(), "earlier test writes to expire", time.Minute, func(context.Context) error {
+		if left := strings.TrimSpace(etcdctl(t, host, "get", "--prefix", "--keys-only", "/ha-install/probe/")); left != "" {
+			return fmt.Errorf("%s is there", left)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func etcdRevision(t *testing.T, host string) string {
 	t.Helper()
 	var answer []struct {
@@ -124,6 +140,7 @@ func etcdRevision(t *testing.T, host string) string {
 func planFinished(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitProbePodsGone(t)
+	awaitProbeKeysGone(t, "cp-1")
 	from := etcdRevision(t, "cp-1")
 	p, r := planOf(t, 0, baseHosts, clusterFootprint, path)
 	t.Logf("a plan with nothing to do: %s", r.took.Round(100*time.Millisecond))
