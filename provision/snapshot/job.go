@@ -93,6 +93,9 @@ func (b *job) begin(ctx context.Context) error {
 	for _, dir := range swept.Strange {
 		phase.Tell(ctx, "warning: "+dir+" looks like an interrupted backup, but contains other files; it was left alone")
 	}
+	if err := b.awaitOwnSecond(ctx); err != nil {
+		return err
+	}
 	b.draft, err = b.store.Begin(b.began)
 	return err
 }
