@@ -112,6 +112,23 @@ func TestBackupCopyFails(t *testing.T) {
 	}
 }
 
+// Sending the same backup again would meet the same refusal.
+func TestACopyWhoseNameIsTakenAdvisesANewBackup(t *testing.T) {
+	s, there, now := sshd.New(t, sshd.Options{}), t.TempDir(), time.Now()
+	theirs, _ := copyTo(t, s, there)
+	putBackup(t, theirs, now, "")
+	if code, out, errOut := run(t, "", "backup", "copy", theirs); code != 0 {
+		t.Fatalf("exit %d\n%s%s", code, out, errOut)
+	}
+	ours, _ := copyTo(t, s, there)
+	recipients, _ := recipientFiles(t)
+	putBackup(t, ours, now, recipients)
+	code, out, errOut := run(t, "", "backup", "copy", ours)
+	if code != exitcode.Copies || !strings.Contains(errOut, "holds another backup") || !strings.Contains(errOut, "run: ha-install backup create") {
+		t.Errorf("exit %d\n%s%s", code, out, errOut)
+	}
+}
+
 func TestBootRequiresABundle(t *testing.T) {
 	made := putBackup(t, writeInventory(t, nil), time.Now(), "")
 	for _, args := range [][]string{{"--boot", made}, {"--bundle", "x", made}, {"--namespaces", made}} {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,6 +19,15 @@ import (
 
 // partSuffix marks a file or directory that is being written or removed.
 const partSuffix = ".part"
+
+// draftName matches a hidden backup. An upload over SFTP adds the start of its digest to the name.
+var draftName = regexp.MustCompile(`^\.([^.]+)(\.[0-9a-f]{12})?\.part$`)
+
+// IsDraftName reports whether a directory of that name is a backup that is being written or removed.
+func IsDraftName(name string) bool {
+	match := draftName.FindStringSubmatch(name)
+	return match != nil && IsName(match[1])
+}
 
 // Store is the directory of one cluster's backups. Each backup is a subdirectory
 // that gets its final name only when it is complete.
@@ -202,8 +212,7 @@ func (s Store) sweep(may func(fs.DirEntry) bool) (Swept, error) {
 		return w, err
 	}
 	for _, d := range names {
-		name := strings.TrimSuffix(strings.TrimPrefix(d.Name(), "."), partSuffix)
-		if _, err := time.Parse(nameLayout, name); err != nil || d.Name() != "."+name+partSuffix || !d.IsDir() || !may(d) {
+		if !IsDraftName(d.Name()) || !d.IsDir() || !may(d) {
 			continue
 		}
 		dir := filepath.Join(s.dir, d.Name())

@@ -21,6 +21,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
@@ -195,9 +196,12 @@ func (b *bucket) open(ctx context.Context, file string) (io.ReadCloser, error) {
 	return o, nil
 }
 
-func (b *bucket) send(ctx context.Context, from, dir string, parts []string, check func(string, io.Reader) error) error {
-	for _, part := range parts {
-		if err := b.upload(ctx, from, dir, part); err != nil {
+func (b *bucket) send(ctx context.Context, e backup.Entry, dir string, check func(string, io.Reader) error) error {
+	if err := b.claim(ctx, dir, e.Manifest.Digest); err != nil {
+		return err
+	}
+	for _, part := range e.Manifest.Parts() {
+		if err := b.upload(ctx, e.Path, dir, part); err != nil {
 			return fmt.Errorf("%s: %w", part, err)
 		}
 		r, err := b.open(ctx, path.Join(dir, part))
@@ -211,6 +215,7 @@ func (b *bucket) send(ctx context.Context, from, dir string, parts []string, che
 			return errors.Join(err, b.explain(b.client.RemoveObject(ctx, b.name, b.key(path.Join(dir, part)), minio.RemoveObjectOptions{})))
 		}
 	}
+	b.release(ctx, dir)
 	return nil
 }
 
@@ -236,6 +241,7 @@ func (b *bucket) remove(ctx context.Context, dir string, parts []string) error {
 			return b.explain(err)
 		}
 	}
+	b.release(ctx, dir)
 	return nil
 }
 

@@ -29,7 +29,7 @@ type files interface {
 	open(ctx context.Context, file string) (io.ReadCloser, error)
 	// send uploads the parts of a local backup into dir, and check reads each back.
 	// The copy appears atomically, by a rename or with its last part.
-	send(ctx context.Context, from, dir string, parts []string, check func(part string, r io.Reader) error) error
+	send(ctx context.Context, e backup.Entry, dir string, check func(part string, r io.Reader) error) error
 	// remove deletes the parts in dir, and dir when nothing else is in it.
 	remove(ctx context.Context, dir string, parts []string) error
 }
@@ -212,29 +212,48 @@ func (w *errorTrackingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// ErrNameTaken means that a location has a different backup from the same second.
+var ErrNameTaken = errors.New("holds another backup; nothing was overwritten")
+
+// errOvertaken means that a backend found the copy's name in use, though Send had seen no copy.
+var errOvertaken = errors.New("its directory exists already")
+
 // Send uploads an intact local backup and reads it back. If the copy already
 // exists, Send only verifies it and returns true.
 func (p *Place) Send(ctx context.Context, e backup.Entry) (there bool, err error) {
 	m := e.Manifest
 	dir := path.Join(m.Cluster, filepath.Base(e.Path))
+	if there, err := p.checkExisting(ctx, dir, m); there || err != nil {
+		return there, err
+	}
+	err = p.files.send(ctx, e, dir, func(part string, r io.Reader) error {
+		if err := m.Check(ctx, part, r); err != nil {
+			return fmt.Errorf("%s differs from the original when read back: %w", part, err)
+		}
+		return nil
+	})
+	if errors.Is(err, errOvertaken) {
+		if there, err := p.checkExisting(ctx, dir, m); there || err != nil {
+			return there, err
+		}
+	}
+	if err != nil {
+		return false, p.failed("send", err)
+	}
+	return false, nil
+}
+
+// checkExisting reports whether dir holds that backup. A damaged copy or another backup is an error.
+func (p *Place) checkExisting(ctx context.Context, dir string, m backup.Manifest) (there bool, err error) {
 	switch c, _, err := p.read(ctx, dir); {
 	case err == nil && c.Err == nil && c.Manifest.Digest != m.Digest:
-		return false, p.failed("send", fmt.Errorf("%s holds another backup; nothing was overwritten", dir))
+		return false, p.failed("send", fmt.Errorf("%s %w", dir, ErrNameTaken))
 	case err == nil:
 		if err := c.Check(ctx); err != nil {
 			return true, fmt.Errorf("%w\nthe existing copy is damaged and was kept; remove %s there to have it sent again", p.failed("send", err), dir)
 		}
 		return true, nil
 	case !errors.Is(err, fs.ErrNotExist):
-		return false, p.failed("send", err)
-	}
-	err = p.files.send(ctx, e.Path, dir, m.Parts(), func(part string, r io.Reader) error {
-		if err := m.Check(ctx, part, r); err != nil {
-			return fmt.Errorf("%s differs from the original when read back: %w", part, err)
-		}
-		return nil
-	})
-	if err != nil {
 		return false, p.failed("send", err)
 	}
 	return false, nil

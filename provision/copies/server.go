@@ -9,7 +9,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pkg/sftp"
@@ -49,20 +48,21 @@ func (s *server) open(_ context.Context, file string) (io.ReadCloser, error) {
 	return s.ReadAhead(s.at(file))
 }
 
-func (s *server) send(ctx context.Context, from, dir string, parts []string, check func(string, io.Reader) error) error {
+func (s *server) send(ctx context.Context, e backup.Entry, dir string, check func(string, io.Reader) error) error {
 	if err := s.MkdirAll(s.at(path.Dir(dir))); err != nil {
 		return fmt.Errorf("make %s: %w", s.at(path.Dir(dir)), err)
 	}
-	draft := path.Join(path.Dir(dir), "."+path.Base(dir)+partSuffix)
+	// The digest keeps the drafts of two backups from the same second apart.
+	draft := path.Join(path.Dir(dir), fmt.Sprintf(".%s.%.12s%s", path.Base(dir), e.Manifest.Digest, partSuffix))
 	if err := s.clear(draft); err != nil {
 		return err
 	}
 	if err := s.Mkdir(s.at(draft)); err != nil {
 		return fmt.Errorf("make %s: %w", s.at(draft), err)
 	}
-	err := s.fill(ctx, from, draft, parts, check)
+	err := s.fill(ctx, e.Path, draft, e.Manifest.Parts(), check)
 	if err == nil {
-		err = s.Rename(s.at(draft), s.at(dir))
+		err = s.publish(draft, dir)
 	}
 	if err != nil {
 		_ = s.clear(draft) // on failure, a later run cleans up
@@ -70,6 +70,18 @@ func (s *server) send(ctx context.Context, from, dir string, parts []string, che
 	}
 	s.sweep(path.Dir(dir), dir)
 	return nil
+}
+
+// publish gives a complete draft its name. SFTP does not say why a rename has failed.
+func (s *server) publish(draft, dir string) error {
+	err := s.Rename(s.at(draft), s.at(dir))
+	if err == nil {
+		return nil
+	}
+	if _, missing := s.Stat(s.at(dir)); missing == nil {
+		return fmt.Errorf("%s: %w", dir, errOvertaken)
+	}
+	return err
 }
 
 func (s *server) fill(ctx context.Context, from, draft string, parts []string, check func(string, io.Reader) error) error {
@@ -220,8 +232,7 @@ func (s *server) sweep(dir, newest string) {
 		return
 	}
 	for _, info := range found {
-		name, hidden := strings.CutPrefix(strings.TrimSuffix(info.Name(), partSuffix), ".")
-		if hidden && info.IsDir() && backup.IsName(name) && now.ModTime().Sub(info.ModTime()) > abandonedAfter {
+		if info.IsDir() && backup.IsDraftName(info.Name()) && now.ModTime().Sub(info.ModTime()) > abandonedAfter {
 			_ = s.clear(path.Join(dir, info.Name()))
 		}
 	}

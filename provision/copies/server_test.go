@@ -164,7 +164,7 @@ func TestSFTPCut(t *testing.T) {
 		t.Logf("after %d bytes: %v", after, err)
 		if found, err := os.ReadDir(filepath.Join(dir, "prod")); err == nil {
 			for _, d := range found {
-				if d.Name() != "."+backup.Name(aday)+partSuffix {
+				if d.Name() != "."+backup.Name(aday)+"."+e.Manifest.Digest[:12]+partSuffix {
 					t.Errorf("after %d bytes there is %s", after, d.Name())
 				}
 			}
@@ -298,7 +298,7 @@ func TestSFTPOtherContents(t *testing.T) {
 func TestSFTPSweeps(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	dir := t.TempDir()
-	names := []string{".2026-11-20T00-00-00Z.part", ".2026-11-21T00-00-00Z.part", ".mine.part"}
+	names := []string{".2026-11-20T00-00-00Z.part", ".2026-11-21T00-00-00Z.part", ".mine.part", ".2026-11-19T00-00-00Z.0123456789ab.part"}
 	for i, name := range names {
 		d := filepath.Join(dir, "prod", name)
 		if err := os.MkdirAll(d, 0o700); err != nil {

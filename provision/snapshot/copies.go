@@ -139,6 +139,9 @@ func CopyBackup(ctx context.Context, s *session.Session, dir string, o CopyOptio
 	made, failed := SendTo(ctx, e, places, tell)
 	if failed != nil {
 		failed.Run = fmt.Sprintf("ha-install backup copy INVENTORY %s (with the same --copy-to, if any) after fixing the cause", filepath.Base(dir))
+		if errors.Is(failed, copies.ErrNameTaken) {
+			failed.Run = "ha-install backup create INVENTORY (with the same --copy-to, if any): a backup is named after its second, so a new one gets another name"
+		}
 		return made, failed
 	}
 	return made, nil

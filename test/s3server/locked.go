@@ -18,6 +18,7 @@ const noChecksum = `<Error><Code>InvalidRequest</Code><Message>Content-MD5 OR x-
 // Locked makes a bucket whose objects nobody can delete for a day, and returns an
 // endpoint for it that demands a checksum of each upload, as Amazon and Backblaze do. The
 // server locks the objects and verifies checksums, but would not demand them by itself.
+// The endpoint also rejects conditional writes, which not every storage has.
 func (s *Server) Locked(t testing.TB, bucket string) (endpoint string) {
 	t.Helper()
 	if err := s.Client.MakeBucket(t.Context(), bucket, minio.MakeBucketOptions{ObjectLocking: true}); err != nil {
@@ -36,6 +37,10 @@ func (s *Server) Locked(t testing.TB, bucket string) (endpoint string) {
 		if r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "" && r.Header.Get("X-Amz-Trailer") == "" {
 			_, _ = io.Copy(io.Discard, r.Body)
 			http.Error(w, noChecksum, http.StatusBadRequest)
+			return
+		}
+		if r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "" {
+			http.Error(w, "<Error><Code>NotImplemented</Code></Error>", http.StatusNotImplemented)
 			return
 		}
 		server.ServeHTTP(w, r)

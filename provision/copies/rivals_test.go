@@ -1,0 +1,103 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"sync"
+	"testing"
+
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/test/s3server"
+	"github.com/ha-install/ha-install/test/sshd"
+)
+
+// haltingFiles calls halt when the snapshot has been read back, before the manifest is sent.
+type haltingFiles struct {
+	files
+	halt func()
+}
+
+func (h haltingFiles) send(ctx context.Context, e backup.Entry, dir string, check func(string, io.Reader) error) error {
+	return h.files.send(ctx, e, dir, func(part string, r io.Reader) error {
+		err := check(part, r)
+		if part == backup.SnapshotFile {
+			h.halt()
+		}
+		return err
+	})
+}
+
+// sendSnapshot sends a backup as far as its snapshot. finish sends the rest.
+func sendSnapshot(p Place, e backup.Entry) (finish func() error) {
+	halted, resume, ended := make(chan struct{}), make(chan struct{}), make(chan error)
+	arrive := sync.OnceFunc(func() { close(halted) })
+	p.files = haltingFiles{p.files, func() { arrive(); <-resume }}
+	go func() {
+		_, err := p.Send(bg, e)
+		arrive()
+		ended <- err
+	}()
+	<-halted
+	return func() error { close(resume); return <-ended }
+}
+
+// Two machines that back up in the same second send different backups under one name.
+func TestOfTwoUploadsWithOneNameOneStaysWholeAndOneIsRefused(t *testing.T) {
+	storage, server := s3server.New(t, "backups"), sshd.New(t, sshd.Options{})
+	for pieces, size := range map[string]int{"one piece": 1 << 20, "several pieces": 20 << 20} {
+		rivals := [2]backup.Entry{newBackup(t, t.TempDir(), aday, 0), newBackup(t, t.TempDir(), aday, size)}
+		for first, order := range []string{"in order", "overtaken"} {
+			t.Run("S3, "+pieces+", "+order, func(t *testing.T) {
+				race(t, opens(t, s3At(storage, "s3://backups"+t.TempDir())), rivals, first)
+			})
+			t.Run("SFTP, "+pieces+", "+order, func(t *testing.T) {
+				race(t, opens(t, sftpAt(t, server, t.TempDir())), rivals, first)
+			})
+		}
+	}
+}
+
+// The later upload had seen no copy, and reaches the bucket after the earlier one has released its claim.
+func TestALateUploadLeavesAFinishedCopyAlone(t *testing.T) {
+	storage := s3server.New(t, "backups")
+	p, dir := opens(t, s3At(storage, "s3://backups")), "prod/"+backup.Name(aday)
+	early, late := newBackup(t, t.TempDir(), aday, 0), newBackup(t, t.TempDir(), aday, 1<<20)
+	if _, err := p.Send(bg, early); err != nil {
+		t.Fatal(err)
+	}
+	if err := p.files.send(bg, late, dir, func(string, io.Reader) error { return nil }); !errors.Is(err, errOvertaken) {
+		t.Errorf("the late upload: %v", err)
+	}
+	if there, err := p.Send(bg, early); !there || err != nil {
+		t.Errorf("the early copy: there %v, %v", there, err)
+	}
+	if _, err := p.files.open(bg, claimFile(dir)); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the claim is left: %v", err)
+	}
+}
+
+// race begins both uploads, and then finishes the one with the index first before the other.
+func race(t *testing.T, p *Place, rivals [2]backup.Entry, first int) {
+	t.Helper()
+	finish := [2]func() error{sendSnapshot(*p, rivals[0]), sendSnapshot(*p, rivals[1])}
+	var sent []string
+	for _, i := range []int{first, 1 - first} {
+		if err := finish[i](); err == nil {
+			sent = append(sent, rivals[i].Manifest.Digest)
+		} else if !errors.Is(err, ErrNameTaken) {
+			t.Errorf("upload %d does not name the cause: %v", i, err)
+		}
+	}
+	found, err := p.List(bg, "prod")
+	if err != nil || len(found) != 1 {
+		t.Fatalf("copies: %+v, %v", found, err)
+	}
+	if len(sent) != 1 || sent[0] != found[0].Manifest.Digest {
+		t.Errorf("reported as sent: %.12s, stored: %.12s", sent, found[0].Manifest.Digest)
+	}
+	if err := found[0].Check(bg); err != nil {
+		t.Errorf("the copy is damaged: %v", err)
+	}
+}
