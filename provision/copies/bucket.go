@@ -215,7 +215,7 @@ func (b *bucket) send(ctx context.Context, e backup.Entry, dir string, check fun
 			return errors.Join(err, b.explain(b.client.RemoveObject(ctx, b.name, b.key(path.Join(dir, part)), minio.RemoveObjectOptions{})))
 		}
 	}
-	b.release(ctx, dir)
+	b.release(ctx, dir, e.Manifest.Digest)
 	return nil
 }
 
@@ -241,7 +241,6 @@ func (b *bucket) remove(ctx context.Context, dir string, parts []string) error {
 			return b.explain(err)
 		}
 	}
-	b.release(ctx, dir)
 	return nil
 }
 

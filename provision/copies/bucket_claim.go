@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path"
 	"strings"
@@ -14,49 +13,48 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 )
 
-// claimFile names the object that holds the digest of the backup which is being sent to dir.
-func claimFile(dir string) string {
-	return path.Join(path.Dir(dir), "."+path.Base(dir)+".claim")
+// claimPrefix begins the key of each claim to dir. The backup's digest follows.
+func (b *bucket) claimPrefix(dir string) string {
+	return b.key(path.Join(path.Dir(dir), "."+path.Base(dir)+".claim-"))
 }
 
 // claim reserves dir for one backup. S3 cannot rename, so two uploads of one name would mix their
-// parts. The parts cannot be written conditionally: the client drops that from multipart uploads.
+// parts, and not every storage has conditional writes. Each upload writes its claim before it looks
+// for others, so at most one goes on.
 func (b *bucket) claim(ctx context.Context, dir, digest string) error {
-	onlyIfNew := minio.PutObjectOptions{SendContentMd5: true}
-	onlyIfNew.SetMatchETagExcept("*")
-	// Only the holder counts. It may be an interrupted upload of this backup, or nobody if the
-	// storage rejects conditional writes. Any other fault also fails the upload.
-	_, _ = b.client.PutObject(ctx, b.name, b.key(claimFile(dir)), strings.NewReader(digest), int64(len(digest)), onlyIfNew)
-	switch holder, err := b.beginning(ctx, claimFile(dir), len(digest)); {
-	case err != nil:
-		return err
-	case holder != "" && holder != digest:
-		return fmt.Errorf("%s %w", dir, ErrNameTaken)
+	ours := b.claimPrefix(dir) + digest
+	_, err := b.client.PutObject(ctx, b.name, ours, strings.NewReader(digest), int64(len(digest)), minio.PutObjectOptions{SendContentMd5: true})
+	if err != nil {
+		return b.explain(err)
 	}
-	// An earlier holder may have finished since the caller looked.
-	manifest, err := b.beginning(ctx, path.Join(dir, backup.ManifestFile), 1)
-	if manifest != "" {
-		b.release(ctx, dir)
-		return errOvertaken
+	if err = b.checkUncontested(ctx, dir, ours); err != nil {
+		b.release(ctx, dir, digest)
 	}
 	return err
 }
 
-// release ignores errors: the credentials need not allow deleting, and a claim that stays is harmless.
-func (b *bucket) release(ctx context.Context, dir string) {
-	_ = b.client.RemoveObject(ctx, b.name, b.key(claimFile(dir)), minio.RemoveObjectOptions{})
-}
-
-// beginning returns up to size bytes of a file, and none if it is missing.
-func (b *bucket) beginning(ctx context.Context, file string, size int) (string, error) {
-	r, err := b.open(ctx, file)
+// checkUncontested looks for the manifest last: a rival writes it before it releases its claim.
+func (b *bucket) checkUncontested(ctx context.Context, dir, ours string) error {
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.claimPrefix(dir)}) {
+		if o.Err != nil {
+			return b.explain(o.Err)
+		}
+		if o.Key != ours {
+			return fmt.Errorf("%s %w", dir, ErrNameTaken)
+		}
+	}
+	manifest, err := b.open(ctx, path.Join(dir, backup.ManifestFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
+		return nil
 	}
 	if err != nil {
-		return "", err
+		return err
 	}
-	defer r.Close()
-	data, err := io.ReadAll(io.LimitReader(r, int64(size)))
-	return string(data), b.explain(err)
+	manifest.Close()
+	return errOvertaken
+}
+
+// release ignores errors: the credentials need not allow deleting, and a claim that stays blocks only its own name.
+func (b *bucket) release(ctx context.Context, dir, digest string) {
+	_ = b.client.RemoveObject(ctx, b.name, b.claimPrefix(dir)+digest, minio.RemoveObjectOptions{})
 }

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
-	"io/fs"
 	"sync"
 	"testing"
+
+	"github.com/minio/minio-go/v7"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/test/s3server"
@@ -46,6 +47,11 @@ func sendSnapshot(p Place, e backup.Entry) (finish func() error) {
 // Two machines that back up in the same second send different backups under one name.
 func TestOfTwoUploadsWithOneNameOneStaysWholeAndOneIsRefused(t *testing.T) {
 	storage, server := s3server.New(t, "backups"), sshd.New(t, sshd.Options{})
+	locked := s3At(storage, "s3://locked")
+	locked.Endpoint = storage.Locked(t, "locked")
+	t.Run("S3 without conditional writes", func(t *testing.T) {
+		race(t, opens(t, locked), [2]backup.Entry{newBackup(t, t.TempDir(), aday, 0), newBackup(t, t.TempDir(), aday, 1<<20)}, 1)
+	})
 	for pieces, size := range map[string]int{"one piece": 1 << 20, "several pieces": 20 << 20} {
 		rivals := [2]backup.Entry{newBackup(t, t.TempDir(), aday, 0), newBackup(t, t.TempDir(), aday, size)}
 		for first, order := range []string{"in order", "overtaken"} {
@@ -73,8 +79,8 @@ func TestALateUploadLeavesAFinishedCopyAlone(t *testing.T) {
 	if there, err := p.Send(bg, early); !there || err != nil {
 		t.Errorf("the early copy: there %v, %v", there, err)
 	}
-	if _, err := p.files.open(bg, claimFile(dir)); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the claim is left: %v", err)
+	for o := range storage.Client.ListObjects(bg, "backups", minio.ListObjectsOptions{Prefix: "prod/."}) {
+		t.Errorf("a claim is left: %s, %v", o.Key, o.Err)
 	}
 }
 
