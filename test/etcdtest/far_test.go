@@ -31,7 +31,9 @@ func TestAFarOperatorSeesAHealthyCluster(t *testing.T) {
 			return (&net.Dialer{}).DialContext(ctx, network, across)
 		}
 		targets[i].TLS = func(ctx context.Context) (*tls.Config, error) {
-			phase.Pause(ctx, 8*roundTrip) // SFTP starts, and reads the files
+			if !phase.Pause(ctx, 12*roundTrip) { // SFTP starts, and reads the files
+				return nil, ctx.Err()
+			}
 			return near.TLS(ctx)
 		}
 	}
