@@ -7,11 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"k8s.io/klog/v2"
 
 	"github.com/ha-install/ha-install/cmd/auditcmd"
 	"github.com/ha-install/ha-install/cmd/backupcmd"
@@ -26,9 +24,7 @@ import (
 
 // Execute runs one command line and returns the exit code.
 func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	klog.SetOutput(io.Discard) // keep client-go's log out of the output
-	klog.LogToStderr(false)
-	log.SetOutput(io.Discard) // and Helm's, which quotes values
+	silenceLibraries()
 	root := newRoot()
 	root.SetArgs(args)
 	root.SetIn(in)
