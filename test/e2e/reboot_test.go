@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -73,14 +74,26 @@ func rebootAll(t *testing.T) {
 	ps = startProbes(t, kubeconfig, asTheyAre)
 	ha(t, "reboot", path, holder).want(t, 0)
 	for _, report := range ps.stop(t, "reboot of the VIP's holder") {
-		if len(report.Failures) > 5 {
-			t.Errorf("%d writes failed, want only those in flight", len(report.Failures))
-		}
+		wantOneReset(t, report.Failures)
 	}
 	wantRebooted(holder)
 	awaitFaultless(t, path, time.Minute)
 	if left := kubectl(t, "get", "nodes"); strings.Contains(left, "SchedulingDisabled") {
 		t.Error(left)
+	}
+}
+
+// wantOneReset allows only the writes to fail that were in flight when the connection was reset.
+// The reset may need one retransmission, which TCP sends after 200 ms; the second follows at 600 ms.
+func wantOneReset(t *testing.T, failures []probe.Failure) {
+	t.Helper()
+	for _, late := range failures {
+		for _, early := range failures {
+			if late.At.Sub(early.At) > min(early.Took, 400*time.Millisecond) {
+				t.Errorf("%d writes failed, want only those in flight at one prompt reset:\n%v\n%v", len(failures), early, late)
+				return
+			}
+		}
 	}
 }
 
