@@ -79,8 +79,8 @@ type balancerView struct {
 	Other                            otherView
 	DownInterval                     time.Duration
 
-	ConnectTimeout, CheckInterval, CheckRetry, ProbeInterval time.Duration
-	ChecksToFail                                             int
+	ConnectTimeout, CheckTimeout, CheckInterval, CheckRetry, ProbeInterval time.Duration
+	ChecksToFail                                                           int
 }
 
 var balancerTemplates = template.Must(template.ParseFS(files, "files/*.tmpl"))
@@ -150,7 +150,7 @@ func haproxyView(c *inventory.Cluster) balancerView {
 		MaxConnections: apiConnections, APIConnections: apiConnections,
 
 		ConnectTimeout: timing.ConnectTimeout, CheckInterval: timing.CheckInterval, DownInterval: time.Second,
-		CheckRetry: timing.CheckRetry, ChecksToFail: timing.ChecksToFail,
+		CheckTimeout: timing.CheckTimeout, CheckRetry: timing.CheckRetry, ChecksToFail: timing.ChecksToFail,
 		EtcdProbe: HAProxyEtcdProbe, ProbeInterval: timing.EtcdProbeInterval,
 	}
 }

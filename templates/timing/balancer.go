@@ -9,6 +9,11 @@ const (
 	CheckRetry    = 100 * time.Millisecond
 	// ConnectTimeout limits the connection and TLS handshake of a check.
 	ConnectTimeout = 450 * time.Millisecond
+	// CheckTimeout limits the wait for the answer. An API server asks its etcd for one check a second,
+	// and waits up to 2 s; other checks get the last result at once. A check that waited as long would
+	// be the next to ask again. With this limit, the repeats get that result, so a slow etcd fails
+	// one check, and only one that has been silent for 2 s fails them all.
+	CheckTimeout = 700 * time.Millisecond
 	// ChecksToFail is how many failures in a row mark a server down and cut its clients.
 	ChecksToFail = 3
 )

@@ -9,6 +9,9 @@ func TestRules(t *testing.T) {
 	const (
 		lease, leaseRenewal = 15 * time.Second, 2 * time.Second // Kubernetes' defaults
 		externalCheck       = 2 * time.Second                   // what the manual asks of an external balancer
+		etcdWait, etcdAsked = 2 * time.Second, time.Second      // how long and how often /readyz asks etcd
+		allowedGap          = 5 * time.Second                   // drill's default
+		repeats             = (ChecksToFail - 1) * CheckRetry
 		markedDown          = CheckInterval + ChecksToFail*ConnectTimeout + (ChecksToFail-1)*CheckRetry
 		stopped             = APIServerExit + EtcdExit + 4*ProcessExit
 	)
@@ -20,6 +23,10 @@ func TestRules(t *testing.T) {
 		{"a local balancer notices it too", LocalReadyInterval + ConnectTimeout, ShutdownDelay},
 		{"a dead master leaves a local balancer no later than another one", CheckInterval + ChecksToFail*LocalReachTimeout + (ChecksToFail-1)*CheckRetry + LocalAgentInterval, markedDown},
 		{"a dead master leaves any balancer within three seconds", markedDown, 3 * time.Second},
+		{"only one of the checks in a row waits for etcd", CheckTimeout + repeats, etcdAsked},
+		{"a master without etcd leaves within the drill's limit", etcdAsked + etcdWait + 2*CheckInterval + CheckTimeout + repeats, allowedGap},
+		{"no balancer gives up on etcd before the API server does", etcdWait, ChecksToFail*CheckTimeout + repeats},
+		{"a check outlasts a pause, and the fast question to etcd", max(MaxAPIPause, FastEtcdReady), CheckTimeout},
 		{"an external balancer has two checks to notice it", 2 * externalCheck, ShutdownDelay},
 		{"an API server is not killed during its graceful shutdown", ShutdownDelay + WatchDrain, APIServerExit},
 		{"a paused API server fails one health check at most", MaxAPIPause, 2*ConnectTimeout + CheckRetry},
