@@ -124,6 +124,9 @@ func suites() map[string][]part {
 			{"fast failover", fastFailover},
 			{"drill with the power taken", drillWithPower},
 			{"drill killed", drillsKilled},
+		},
+		"recovery": {
+			fresh,
 			{"restore", restores},
 			{"recover", recovers},
 		},
