@@ -24,7 +24,9 @@ import (
 // Master returns the claims about a master in a cluster of three. They undo their changes to
 // etcd and the API.
 func Master() []Claim {
-	return slices.Concat(links(), nodes(), members(), care(), objects(), moving(), fences(), adoption(), []Claim{staticPods(), tokenHeaders()})
+	// fences is last: it stops the API server, and a controller manager or scheduler that cannot
+	// renew its lease meanwhile exits.
+	return slices.Concat(links(), nodes(), members(), care(), objects(), moving(), adoption(), []Claim{staticPods(), tokenHeaders()}, fences())
 }
 
 func nodes() []Claim {
