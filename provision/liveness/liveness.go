@@ -54,12 +54,23 @@ const dialTimeout = 2 * time.Second // timeout of one port probe
 // stop it.
 func RequireDead(ctx context.Context, s *session.Session, away []inventory.Host) error {
 	var all []error
-	for _, ih := range away {
-		if seen := SignsOfLife(ctx, s, ih); len(seen) > 0 {
-			all = append(all, &AliveError{Host: ih.Name, Seen: seen})
+	for i, seen := range SignsOfLifeOfEach(ctx, s, away) {
+		if len(seen) > 0 {
+			all = append(all, &AliveError{Host: away[i].Name, Seen: seen})
 		}
 	}
 	return phase.Join(all...)
+}
+
+// SignsOfLifeOfEach probes the hosts at once, because each dead one takes the whole timeout.
+func SignsOfLifeOfEach(ctx context.Context, s *session.Session, lost []inventory.Host) [][]string {
+	seen := make([][]string, len(lost))
+	var all sync.WaitGroup
+	for i, ih := range lost {
+		all.Go(func() { seen[i] = SignsOfLife(ctx, s, ih) })
+	}
+	all.Wait()
+	return seen
 }
 
 // SignsOfLife probes a host's ports from this machine and from every cluster host. A refused

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -140,12 +139,7 @@ func (s *livenessProbe) alive(seen map[string][]string) error {
 
 // signsOfLife returns the signs of life by host name. An error means that probing failed.
 func (s *livenessProbe) signsOfLife(ctx context.Context) (map[string][]string, error) {
-	seen := make([][]string, len(s.lost))
-	var all sync.WaitGroup
-	for i, ih := range s.lost {
-		all.Go(func() { seen[i] = liveness.SignsOfLife(ctx, s.Session, ih) })
-	}
-	all.Wait()
+	seen := liveness.SignsOfLifeOfEach(ctx, s.Session, s.lost)
 	v := s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 	if err := s.requireQuorum(v); err != nil {
 		return nil, err
