@@ -1,5 +1,6 @@
 /* The C twin of ../lookup: the same arguments and lines, with the C library's resolver. */
 #include <netdb.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -15,6 +16,7 @@ int main(int argc, char **argv) {
 	FILE *log = argc == 4 ? fopen(argv[2], "a") : NULL;
 	if (!log)
 		return 2;
+	signal(SIGTERM, _exit); /* process 1 ignores it otherwise, and holds up its host's reboot for 90 s */
 	long every_ms = 1000 / atoi(argv[3]);
 	for (;;) {
 		struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
