@@ -62,6 +62,8 @@ func TestNoFalsePass(t *testing.T) {
 		}), "node-pressure w-1: kubectl describe node w-1"},
 		{"containerd's own disk is full", func(w *sim.World) { w.Host("w-1").Mount("/var/lib/containerd", 99, 1) }, "disk-full w-1: du -xah /var/lib/containerd | sort -h | tail"},
 		{"the kubelet's has no inodes", func(w *sim.World) { w.Host("cp-1").Mount("/var/lib/kubelet", 1, 100) }, "disk-full cp-1: du -x --inodes /var/lib/kubelet | sort -n | tail"},
+		{"a master's sshd forbids tunnels", func(w *sim.World) { w.Host("cp-2").ForbidsTunnels = true }, "tunnels-forbidden cp-2: sshd -T | grep -E 'forwarding|permitopen'"},
+		{"a worker's does", func(w *sim.World) { w.Host("w-1").ForbidsTunnels = true }, "tunnels-forbidden w-1: sshd -T | grep -E 'forwarding|permitopen'"},
 		{"containerd is stopped", func(w *sim.World) { w.Host("w-1").Units["containerd.service"].Active = false }, "stopped w-1: systemctl enable --now containerd"},
 		{"a manifest has a copy", func(w *sim.World) {
 			files := w.Host("cp-2").Files

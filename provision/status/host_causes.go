@@ -53,6 +53,9 @@ func (d hostDiagnosis) causes() []Cause {
 	if d.h.isBare() {
 		return []Cause{d.bare()}
 	}
+	if strings.Contains(d.h.Kubelet+d.h.APIServer, host.TunnelsForbidden) {
+		return []Cause{d.tunnelsForbidden()}
+	}
 	var sure, vague []Cause
 	for _, cause := range slices.Concat(d.damageCauses(), d.certificateCauses(), d.strayCauses(), d.componentCauses(), d.diskCauses(), d.clockCauses()) {
 		if cause.vague {
@@ -91,6 +94,11 @@ func (d hostDiagnosis) unreachable() Cause {
 		note += " Nothing is lost if it was only off. If it is lost for good: ha-install recover --plan INVENTORY"
 	}
 	return d.cause("host-unreachable", "it does not answer over SSH").shownBy(preflightCommand, note)
+}
+
+func (d hostDiagnosis) tunnelsForbidden() Cause {
+	return d.cause("tunnels-forbidden", host.TunnelsForbidden+", so its components could not be checked").
+		shownBy("sshd -T | grep -E 'forwarding|permitopen'", "They may all work. To check them, "+host.TunnelRemedy+".").onHost()
 }
 
 // refusals returns the host's crossed thresholds of one sort that are problems.

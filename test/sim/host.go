@@ -16,11 +16,13 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/crypto/ssh"
 	"google.golang.org/grpc/test/bufconn"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/sshconn"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -66,6 +68,8 @@ type Host struct {
 	Machine string
 	// Down makes every dial to a port of the host fail silently.
 	Down bool
+	// ForbidsTunnels makes the host's sshd refuse tunnels, as with AllowTcpForwarding no.
+	ForbidsTunnels bool
 	// Clock is how far the host's clock is ahead. Filled is extra disk usage in KiB, on a 40 GB
 	// disk that is a quarter full.
 	Clock  time.Duration
@@ -358,6 +362,9 @@ func (h *Host) DialContext(ctx context.Context, _, address string) (net.Conn, er
 	ip, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
+	}
+	if h.ForbidsTunnels {
+		return nil, sshconn.TunnelError(&ssh.OpenChannelError{Reason: ssh.Prohibited, Message: "open failed"})
 	}
 	at, to, err := h.route(ip, port)
 	if err == syscall.ETIMEDOUT && h.w.Slow { // no reply at all
