@@ -203,12 +203,15 @@ func (c *Client) Elected(ctx context.Context) ([]Leader, error) {
 	return leaders, nil
 }
 
+// KubeletHealthAddress is where a kubelet reports its health.
+const KubeletHealthAddress = "127.0.0.1:10248"
+
 // KubeletHealthz asks the kubelet of the host behind d. It listens without TLS
 // on the host's loopback only.
 func KubeletHealthz(ctx context.Context, d Dialer) error {
 	ctx, cancel := timing.WithTimeout(ctx, 5*time.Second, timing.RequestTrips)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:10248/healthz", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+KubeletHealthAddress+"/healthz", nil)
 	if err != nil {
 		return err
 	}

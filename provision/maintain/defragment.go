@@ -22,6 +22,9 @@ import (
 // skips members with little space to free.
 func Defragment(all bool) session.Workflow {
 	return node.OnRunningCluster("etcd defragment", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+		if err := k.RequireTunnels(ctx, k.Cluster.ControlPlanes()); err != nil {
+			return nil, err
+		}
 		v := etcddata.Verdict(ctx, k.Session)
 		if err := requireNoAlarms("defragment", v, quorum.KindNoSpace, quorum.KindCorrupt); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -125,7 +126,7 @@ func (r *replacement) probeLost(ctx context.Context) error {
 		}
 		return nil
 	}}) != nil {
-		return r.noQuorumError(v, nil)
+		return cmp.Or(r.remaining.RequireTunnels(ctx, r.remaining.Cluster.ControlPlanes()), r.noQuorumError(v, nil))
 	}
 	client, err := r.remaining.AnyAPI(ctx)
 	if err != nil {

@@ -71,9 +71,14 @@ func (r *rollingReboot) workAhead(ctx context.Context) rehearse.Work {
 	if len(waiting) == 0 {
 		return rehearse.Work{}
 	}
-	w := rehearse.Work{MayLeaveOut: true, Drainer: r.drainer}
+	checked := r.Cluster.ControlPlanes()
+	if slices.ContainsFunc(waiting, isNode) {
+		checked = r.Cluster.Nodes()
+	}
+	tunnels := phase.Check{Name: "tunnels", Run: func(ctx context.Context) error { return r.RequireTunnels(ctx, checked) }}
+	w := rehearse.Work{MayLeaveOut: true, Drainer: r.drainer, Checks: []phase.Check{tunnels}}
 	if slices.ContainsFunc(waiting, isMaster) {
-		w.Checks = []phase.Check{controlplane.NoStrayManifests(r.Session)}
+		w.Checks = append(w.Checks, controlplane.NoStrayManifests(r.Session))
 	}
 	// Each turn ends with a check of all nodes. So only the first host can be repaired by its reboot.
 	w.Ready = slices.DeleteFunc(inventory.HostNames(r.Remaining(r.Cluster.Nodes())), func(name string) bool { return name == waiting[0].Name })

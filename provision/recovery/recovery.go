@@ -68,7 +68,11 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 		return state.UnfinishedRestoreError(*rc.note, "its hosts")
 	}
 	rc.full = rc.isFull(ctx)
-	rc.facts = rc.gather()
+	if rc.facts = rc.gather(); !rc.facts.quorum { // it may only be hidden from us
+		if err := rc.RequireTunnels(ctx, rc.reusableMasters()); err != nil {
+			return err
+		}
+	}
 	if err := rc.findDamage(ctx); err != nil {
 		return err
 	}

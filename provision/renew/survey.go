@@ -52,6 +52,10 @@ func (r *renewal) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	workers := r.hostsWhere(r.Cluster.Workers(), func(n hostRenewal) bool { return n.kubelet })
+	if err := r.RequireTunnels(ctx, append(workers, r.Cluster.ControlPlanes()...)); err != nil {
+		return err
+	}
 	v := r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 	r.order = controlplane.Order(r.Cluster.ControlPlanes(), func(ih inventory.Host) controlplane.Standing {
 		return controlplane.Standing{Down: !r.hosts[ih.Name].serves, Leads: controlplane.Leads(v, ih)}

@@ -1,6 +1,7 @@
 package reset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +76,10 @@ func (r *clusterReset) takeBackup(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return err
 	}
-	// Members with expired certificates may be healthy and have all their data.
+	// Members that we may not reach, or with expired certificates, may be healthy and have all their data.
+	if isNoSnapshotSource(err) {
+		err = cmp.Or(here.RequireTunnels(ctx, here.Cluster.ControlPlanes()), err)
+	}
 	var expired *failure.ConflictError
 	if late := status.RequireValidCertificates(ctx, here, here.Cluster.ControlPlanes(), nil); errors.As(late, &expired) {
 		err = expired

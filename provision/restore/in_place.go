@@ -64,6 +64,9 @@ func newInPlace(ctx context.Context, s *session.Session, o Options) (*InPlace, e
 
 // Begin inspects the masters and rejects an impossible restore before anything stops.
 func (r *InPlace) Begin(ctx context.Context) (err error) {
+	if err := r.RequireTunnels(ctx, r.Cluster.ControlPlanes()); err != nil {
+		return err
+	}
 	if r.Seen, err = r.ReadMasters(ctx); err != nil {
 		return err
 	}

@@ -70,6 +70,9 @@ type keyHolder struct {
 
 func (k keyKind) workflow(o KeyOptions) session.Workflow {
 	return node.OnRunningCluster(k.verb, func(ctx context.Context, kit *node.Kit) ([]phase.Stage, error) {
+		if err := kit.RequireTunnels(ctx, kit.Cluster.ControlPlanes()); err != nil {
+			return nil, err
+		}
 		r := &keyRotation{Kit: kit, KeyOptions: o, keyKind: k, shared: &rotation{Kit: kit}}
 		if err := r.survey(ctx); err != nil {
 			return nil, err

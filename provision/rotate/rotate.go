@@ -42,6 +42,9 @@ type rotation struct {
 // Workflow begins a rotation or, with Finish, ends it. Either resumes an interrupted run.
 func Workflow(o Options) session.Workflow {
 	return node.OnRunningCluster("certs rotate-ca", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+		if err := k.RequireTunnels(ctx, k.Cluster.Nodes()); err != nil {
+			return nil, err
+		}
 		r := &rotation{Kit: k, Options: o}
 		if err := r.survey(ctx); err != nil || r.cas == nil {
 			return nil, err

@@ -48,6 +48,9 @@ func serviceAccountKey() keyKind {
 }
 
 func beginServiceAccountKey(ctx context.Context, r *keyRotation) ([]phase.Stage, error) {
+	if err := r.RequireTunnels(ctx, r.Cluster.Workers()); err != nil {
+		return nil, err
+	}
 	var work rehearse.Work
 	if r.settled() { // an interrupted run must first bring its master back
 		work.Ready = inventory.HostNames(r.Cluster.Workers())

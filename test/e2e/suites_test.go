@@ -85,6 +85,7 @@ func suites() map[string][]part {
 		},
 		"network": {
 			fresh,
+			{"sshd forbids tunnels", forbiddenTunnels},
 			{"network policies turned off and on", policiesOffAndOn},
 			{"what breaks pods is named", brokenPods},
 			{"DNS as kubeadm leaves it", kubeadmsDNS},

@@ -53,6 +53,9 @@ func Workflow(o Options) session.Workflow {
 		if err := s.RequireSettledEndpoint(); err != nil {
 			return session.Job{}, err
 		}
+		if err := s.RequireTunnels(ctx, s.Cluster.Nodes()); err != nil {
+			return session.Job{}, err
+		}
 		k, err := node.Open(ctx, s)
 		if err != nil {
 			return session.Job{}, err

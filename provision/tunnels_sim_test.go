@@ -1,0 +1,97 @@
+package provision_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/maintain"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/podnetwork/migrate"
+	"github.com/ha-install/ha-install/provision/reboot"
+	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/renew"
+	"github.com/ha-install/ha-install/provision/reset"
+	"github.com/ha-install/ha-install/provision/restore"
+	"github.com/ha-install/ha-install/provision/rotate"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// Someone has turned sshd's forwarding off on a healthy cluster, as hardening guides advise.
+func TestForbiddenTunnels(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
+	start, from := scenario.BackedUpCluster(t, c, dir)
+	store := snapshot.Options{Directory: t.TempDir()}
+	const masters = "cp-1, cp-2, cp-3"
+	for _, row := range []struct {
+		session.Workflow
+		on      string
+		refused bool
+	}{
+		{recovery.Workflow(recovery.Options{Backup: store}), masters, true},
+		{recovery.Workflow(recovery.Options{Backup: store, Way: recovery.WaySurvivor}), masters, true},
+		{recovery.Workflow(recovery.Options{Backup: store}), "cp-2", false},
+		{restore.Workflow(restore.Options{Backup: store, From: from}), "cp-2", true},
+		{reset.Workflow(reset.Options{Backup: store}), masters, true},
+		{reset.Workflow(reset.Options{Backup: store}), "cp-2, w-1", false},
+		{reset.Workflow(reset.Options{NoBackup: true}), masters, false},
+		{renew.Workflow(renew.Options{All: true}), "cp-2, w-1", true},
+		{renew.Workflow(renew.Options{}), "w-1", false},
+		{rotate.Workflow(rotate.Options{}), "cp-2, w-1", true},
+		{rotate.EncryptionKey(rotate.KeyOptions{}), "cp-2", true},
+		{rotate.EncryptionKey(rotate.KeyOptions{}), "w-1", false},
+		{rotate.ServiceAccountKey(rotate.KeyOptions{}), "w-1", true},
+		{reboot.Workflow(reboot.Options{}), masters + ", w-1", true},
+		{reboot.Workflow(reboot.Options{Hosts: []string{"lb-2"}, Timeout: time.Minute}), "w-1", false},
+		{maintain.Defragment(true), "cp-2", true},
+		{migrate.Workflow(migrate.Options{}), "w-1", true},
+	} {
+		t.Run(row.Verb+" with "+row.on, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := withoutTunnels(t, start, c, row.on)
+				ctx := w.Begin(t.Context(), nil)
+				s := session.Connect(ctx, c, dir, w.Dial)
+				defer s.Close()
+				if err := row.Run(ctx, s, nil, &phase.Runner{}); row.refused {
+					wantTunnelsNamed(t, w, err, row.on)
+				} else if err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+	fakeclock.Run(t, func(t *testing.T) {
+		w := withoutTunnels(t, start, c, masters)
+		_, err := scenario.ReplaceHost(t.Context(), w, c, dir, "cp-2", "", nil)
+		wantTunnelsNamed(t, w, err, "cp-1, cp-3")
+	})
+}
+
+func withoutTunnels(t *testing.T, start *sim.State, c *inventory.Cluster, hosts string) *sim.World {
+	w := start.World(t, c)
+	for name := range strings.SplitSeq(hosts, ", ") {
+		w.Host(name).ForbidsTunnels = true
+	}
+	return w
+}
+
+func wantTunnelsNamed(t *testing.T, w *sim.World, err error, hosts string) {
+	t.Helper()
+	var refusal *failure.ConflictError
+	if want := "sshd forbids tunnels on " + hosts; !errors.As(err, &refusal) || refusal.What != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+	if changes := slices.DeleteFunc(w.Trace(), func(c sim.Call) bool { return !c.Writes || !scenario.NotTheLock(c) }); len(changes) > 0 {
+		t.Errorf("%d changes came before the refusal, the first: %+v", len(changes), changes[0])
+	}
+}
