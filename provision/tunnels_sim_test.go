@@ -63,7 +63,7 @@ func TestForbiddenTunnels(t *testing.T) {
 				s := session.Connect(ctx, c, dir, w.Dial)
 				defer s.Close()
 				if err := row.Run(ctx, s, nil, &phase.Runner{}); row.refused {
-					wantTunnelsNamed(t, w, err, row.on)
+					wantRefusedUnchanged(t, w, err, "sshd forbids tunnels on "+row.on)
 				} else if err != nil {
 					t.Error(err)
 				}
@@ -73,7 +73,7 @@ func TestForbiddenTunnels(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := withoutTunnels(t, start, c, masters)
 		_, err := scenario.ReplaceHost(t.Context(), w, c, dir, "cp-2", "", nil)
-		wantTunnelsNamed(t, w, err, "cp-1, cp-3")
+		wantRefusedUnchanged(t, w, err, "sshd forbids tunnels on cp-1, cp-3")
 	})
 }
 
@@ -85,10 +85,10 @@ func withoutTunnels(t *testing.T, start *sim.State, c *inventory.Cluster, hosts 
 	return w
 }
 
-func wantTunnelsNamed(t *testing.T, w *sim.World, err error, hosts string) {
+func wantRefusedUnchanged(t *testing.T, w *sim.World, err error, want string) {
 	t.Helper()
 	var refusal *failure.ConflictError
-	if want := "sshd forbids tunnels on " + hosts; !errors.As(err, &refusal) || refusal.What != want {
+	if !errors.As(err, &refusal) || refusal.What != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 	if changes := slices.DeleteFunc(w.Trace(), func(c sim.Call) bool { return !c.Writes || !scenario.NotTheLock(c) }); len(changes) > 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
@@ -71,12 +72,7 @@ func (r *rollingReboot) workAhead(ctx context.Context) rehearse.Work {
 	if len(waiting) == 0 {
 		return rehearse.Work{}
 	}
-	checked := r.Cluster.ControlPlanes()
-	if slices.ContainsFunc(waiting, isNode) {
-		checked = r.Cluster.Nodes()
-	}
-	tunnels := phase.Check{Name: "tunnels", Run: func(ctx context.Context) error { return r.RequireTunnels(ctx, checked) }}
-	w := rehearse.Work{MayLeaveOut: true, Drainer: r.drainer, Checks: []phase.Check{tunnels}}
+	w := rehearse.Work{MayLeaveOut: true, Drainer: r.drainer, Checks: []phase.Check{r.canComeBack()}}
 	if slices.ContainsFunc(waiting, isMaster) {
 		w.Checks = append(w.Checks, controlplane.NoStrayManifests(r.Session))
 	}
@@ -94,6 +90,18 @@ func (r *rollingReboot) workAhead(ctx context.Context) rehearse.Work {
 	})
 	w.Drains = slices.DeleteFunc(inventory.HostNames(nodes), func(name string) bool { return !due[name] })
 	return w
+}
+
+// canComeBack fails if a host's components would not start after its reboot, or could not be checked.
+func (r *rollingReboot) canComeBack() phase.Check {
+	checked := r.Cluster.ControlPlanes()
+	if slices.ContainsFunc(r.waiting(), isNode) {
+		checked = r.Cluster.Nodes()
+	}
+	masters := slices.DeleteFunc(r.waiting(), func(ih inventory.Host) bool { return !isMaster(ih) || !r.Facts[ih.Name].Marker.Established })
+	return phase.Check{Name: "tunnels and certificates", Run: func(ctx context.Context) error {
+		return phase.Join(r.RequireTunnels(ctx, checked), status.RequireWholeCertificates(ctx, r.Session, masters, nil, status.ToStart|status.ToAskAPI))
+	}}
 }
 
 // adviseCatchUp says how the workers that were left out get their reboot.

@@ -68,15 +68,15 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 		return state.UnfinishedRestoreError(*rc.note, "its hosts")
 	}
 	rc.full = rc.isFull(ctx)
-	if rc.facts = rc.gather(); !rc.facts.quorum { // it may only be hidden from us
-		if err := rc.RequireTunnels(ctx, rc.reusableMasters()); err != nil {
-			return err
-		}
+	rc.facts = rc.gather()
+	away := inventory.NotIn(rc.Cluster, rc.fullInventory.Spec.Hosts)
+	if err := status.RequireEtcdAccess(ctx, rc.Session, rc.verdict, rc.reusableMasters(), away); err != nil {
+		return err
 	}
 	if err := rc.findDamage(ctx); err != nil {
 		return err
 	}
-	if err := status.RequireValidCertificates(ctx, rc.Session, rc.reusableMasters(), inventory.NotIn(rc.Cluster, rc.fullInventory.Spec.Hosts)); err != nil {
+	if err := status.RequireValidCertificates(ctx, rc.Session, rc.reusableMasters(), away); err != nil {
 		return err
 	}
 	if err := rc.bestBackup(ctx); err != nil {

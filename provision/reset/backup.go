@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -76,10 +78,9 @@ func (r *clusterReset) takeBackup(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return err
 	}
-	// Members that we may not reach, or with expired certificates, may be healthy and have all their data.
-	if isNoSnapshotSource(err) {
-		err = cmp.Or(here.RequireTunnels(ctx, here.Cluster.ControlPlanes()), err)
-	}
+	// Members that we cannot ask, or with expired certificates, may be healthy and have all their data.
+	members := slices.DeleteFunc(here.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !r.seen[ih.Name].manifest })
+	err = cmp.Or(status.RequireEtcdAccess(ctx, here, now, members, nil), err)
 	var expired *failure.ConflictError
 	if late := status.RequireValidCertificates(ctx, here, here.Cluster.ControlPlanes(), nil); errors.As(late, &expired) {
 		err = expired

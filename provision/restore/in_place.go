@@ -70,7 +70,8 @@ func (r *InPlace) Begin(ctx context.Context) (err error) {
 	if r.Seen, err = r.ReadMasters(ctx); err != nil {
 		return err
 	}
-	if err := status.RequireValidCertificates(ctx, r.Session, r.Cluster.ControlPlanes(), inventory.NotIn(r.Cluster, r.FullCluster.Spec.Hosts)); err != nil {
+	away := inventory.NotIn(r.Cluster, r.FullCluster.Spec.Hosts)
+	if err := status.RequireValidCertificates(ctx, r.Session, r.Cluster.ControlPlanes(), away); err != nil {
 		return err
 	}
 	r.etcdBefore = r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, Inputs: true})
@@ -95,6 +96,9 @@ func (r *InPlace) Begin(ctx context.Context) (err error) {
 		r.Note = r.newNote(notes, cluster)
 	}
 	if err := checkRestorable(r.Cluster, r.Source, r.Seen, r.Note.Token); err != nil {
+		return err
+	}
+	if err := status.RequireWholeCertificates(ctx, r.Session, r.Cluster.ControlPlanes(), away, status.ToStart|status.ToAskEtcd|status.ToAskAPI); err != nil {
 		return err
 	}
 	return r.checkAgainstCluster(ctx)

@@ -70,7 +70,7 @@ type keyHolder struct {
 
 func (k keyKind) workflow(o KeyOptions) session.Workflow {
 	return node.OnRunningCluster(k.verb, func(ctx context.Context, kit *node.Kit) ([]phase.Stage, error) {
-		if err := kit.RequireTunnels(ctx, kit.Cluster.ControlPlanes()); err != nil {
+		if err := requireRestartable(ctx, kit, kit.Cluster.ControlPlanes()); err != nil {
 			return nil, err
 		}
 		r := &keyRotation{Kit: kit, KeyOptions: o, keyKind: k, shared: &rotation{Kit: kit}}

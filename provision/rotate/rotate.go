@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
 )
 
 // Options configure a run.
@@ -42,7 +43,7 @@ type rotation struct {
 // Workflow begins a rotation or, with Finish, ends it. Either resumes an interrupted run.
 func Workflow(o Options) session.Workflow {
 	return node.OnRunningCluster("certs rotate-ca", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
-		if err := k.RequireTunnels(ctx, k.Cluster.Nodes()); err != nil {
+		if err := requireRestartable(ctx, k, k.Cluster.Nodes()); err != nil {
 			return nil, err
 		}
 		r := &rotation{Kit: k, Options: o}
@@ -54,6 +55,12 @@ func Workflow(o Options) session.Workflow {
 		}
 		return r.begin(), nil
 	})
+}
+
+// requireRestartable fails if the nodes would not start again, or could not be checked afterwards.
+func requireRestartable(ctx context.Context, k *node.Kit, nodes []inventory.Host) error {
+	joined := slices.DeleteFunc(k.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !k.Facts[ih.Name].Marker.Established })
+	return phase.Join(k.RequireTunnels(ctx, nodes), status.RequireWholeCertificates(ctx, k.Session, joined, nil, status.ToStart|status.ToAskAPI))
 }
 
 func (r *rotation) begin() []phase.Stage {

@@ -171,7 +171,7 @@ func (d hostDiagnosis) damageCauses() (all []Cause) {
 	for _, found := range d.damageOn(d.h) {
 		cause := d.cause(string(diagnose.BadCertificateFile), found.text)
 		switch {
-		case !found.needed:
+		case !found.needed && !d.hidesHealth(found.file):
 		case found.file == certs.KubeletServer:
 			all = append(all, cause.fixedBy(certs.NewKubeletServer).onHost().noting("The kubelet then makes a new one, and "+applyCommand+" signs it."))
 		case found.renewable():
@@ -181,4 +181,9 @@ func (d hostDiagnosis) damageCauses() (all []Cause) {
 		}
 	}
 	return all
+}
+
+// hidesHealth reports whether a check has failed that authenticates with the file.
+func (d hostDiagnosis) hidesHealth(file string) bool {
+	return file == kubehost.AdminConf && d.h.APIServer != OK || file == etcdClientCertificate && d.st.Quorum.State == quorum.Unknown
 }

@@ -19,7 +19,7 @@ import (
 // essentialCertificates lists the certificates that a master needs for etcd peering, for etcd
 // and the API server to serve and connect, and for the kubelet to start.
 var essentialCertificates = []string{
-	kubehost.PKIDir + "/etcd/server.crt", kubehost.PKIDir + "/etcd/peer.crt", kubehost.PKIDir + "/etcd/healthcheck-client.crt",
+	kubehost.PKIDir + "/etcd/server.crt", kubehost.PKIDir + "/etcd/peer.crt", etcdClientCertificate,
 	kubehost.PKIDir + "/apiserver.crt", kubehost.PKIDir + "/apiserver-etcd-client.crt", kubehost.AdminConf, certs.KubeletClient,
 }
 
@@ -68,13 +68,18 @@ func expiredCertificatesError(expired []expiredCertificates, away []inventory.Ho
 		}
 		names, why = append(names, e.host), append(why, text)
 	}
-	run := "ha-install certs renew INVENTORY"
-	if len(away) > 0 {
-		run += ", with --lost " + strings.Join(inventory.HostNames(away), ",") + " if they stay unreachable"
-	}
 	return &failure.ConflictError{
 		What: "certificates have expired on " + strings.Join(names, ", ") + "; nothing was changed",
 		Why:  strings.Join(append(why, "without them etcd and the API do not come up, whatever else is wrong"), "\n     "),
-		Run:  run + ". It needs neither the API nor quorum, and may be the only fix needed; if not, the same command again",
+		Run:  renewAdvice(away) + ", and may be the only fix needed; if not, the same command again",
 	}
+}
+
+// renewAdvice says how to get new certificates while the hosts in away are unreachable.
+func renewAdvice(away []inventory.Host) string {
+	run := renewCommand
+	if len(away) > 0 {
+		run += ", with --lost " + strings.Join(inventory.HostNames(away), ",") + " if they stay unreachable"
+	}
+	return run + ". It needs neither the API nor quorum"
 }

@@ -174,6 +174,7 @@ func certificateFaults() []causedFault {
 	}
 	return []causedFault{
 		unnoticed("a running scheduler's kubeconfig is cut short", "cp-3", "/etc/kubernetes/scheduler.conf", "2501"),
+		unnoticed("the administrator's kubeconfig is empty", "cp-2", "/etc/kubernetes/admin.conf", "0"),
 		unnoticed("a running API server's key is cut short", "cp-2", "/etc/kubernetes/pki/front-proxy-client.key", "100"),
 		unnoticed("a running kubelet's serving certificate is cut short", "w-1", "/var/lib/kubelet/pki/kubelet.crt", "100"),
 		unnoticed("a running kubelet's certificate is empty", "w-1", "/var/lib/kubelet/pki/kubelet-client-current.pem", "0"),
