@@ -79,7 +79,9 @@ func (r *clusterReset) takeBackup(ctx context.Context) error {
 		return err
 	}
 	// Members that we cannot ask, or with expired certificates, may be healthy and have all their data.
-	members := slices.DeleteFunc(here.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !r.seen[ih.Name].manifest })
+	members := slices.DeleteFunc(here.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
+		return !r.seen[ih.Name].Established || !r.seen[ih.Name].manifest // half installed, or half reset
+	})
 	err = cmp.Or(status.RequireEtcdAccess(ctx, here, now, members, nil), err)
 	var expired *failure.ConflictError
 	if late := status.RequireValidCertificates(ctx, here, here.Cluster.ControlPlanes(), nil); errors.As(late, &expired) {
