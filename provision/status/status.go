@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -185,8 +186,8 @@ func statusText(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return noAnswerInTime
 	}
-	if err != nil {
-		return err.Error()
+	if err != nil { // the cause gives this remedy, so each check need not repeat it
+		return strings.ReplaceAll(err.Error(), "; "+host.TunnelRemedy, "")
 	}
 	return OK
 }
