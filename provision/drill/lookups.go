@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/oneshot"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
@@ -102,7 +103,7 @@ func takeCounts(ctx context.Context, h host.Host, pod kube.ReadyPod, path string
 	if err != nil {
 		return counts, err
 	}
-	response, err := (&http.Transport{DialContext: h.DialContext, DisableKeepAlives: true}).RoundTrip(request)
+	response, err := oneshot.Transport{Dial: h.DialContext}.RoundTrip(request)
 	if err != nil {
 		return counts, fmt.Errorf("reading the lookups of pod %s: %w", pod.Name, err)
 	}

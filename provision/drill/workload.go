@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/internal/oneshot"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
@@ -116,7 +117,7 @@ func (d *drillRun) requestSource(hit victims, pod kube.ReadyPod) (kube.Dialer, e
 // sendRequests sends one request after the other, each with a new connection.
 func (w *workload) sendRequests(ctx context.Context, from kube.Dialer, url string) {
 	connect := func(ctx context.Context, _, address string) (net.Conn, error) { return connectPod(ctx, from, address) }
-	transport := &http.Transport{DialContext: connect, DisableKeepAlives: true}
+	transport := oneshot.Transport{Dial: connect}
 	tick := time.NewTicker(podRequestInterval)
 	defer tick.Stop()
 	for {

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/ha-install/ha-install/provision/internal/oneshot"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -34,7 +35,7 @@ func fsyncP99(ctx context.Context, t Target) (units.Seconds, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%s: etcd metrics: %w", t.Name, err)
 	}
-	tr := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+	tr := oneshot.Transport{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := timing.WithTimeout(ctx, DialTimeout, timing.CallTrips)
 		defer cancel()
 		return t.Dial(ctx, network, addr)

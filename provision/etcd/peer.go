@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/internal/oneshot"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -45,8 +46,8 @@ func (m *Members) peerCluster(ctx context.Context, t Target) (id quorum.MemberID
 	if err != nil {
 		return 0, fmt.Errorf("%s: etcd's peer port: %w", t.Name, err)
 	}
-	tr := &http.Transport{DisableKeepAlives: true, TLSClientConfig: cfg.Clone(),
-		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return t.dial(ctx, addr) }}
+	tr := oneshot.Transport{TLS: cfg.Clone(),
+		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return t.dial(ctx, addr) }}
 	resp, err := tr.RoundTrip(req)
 	if err != nil {
 		return 0, fmt.Errorf("%s: etcd's peer port: %w", t.Name, err)

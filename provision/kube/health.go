@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/oneshot"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -215,8 +216,7 @@ func KubeletHealthz(ctx context.Context, d Dialer) error {
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{DialContext: d.DialContext, DisableKeepAlives: true}
-	resp, err := transport.RoundTrip(req)
+	resp, err := oneshot.Transport{Dial: d.DialContext}.RoundTrip(req)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/ha-install/ha-install/provision/internal/oneshot"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -100,7 +101,7 @@ func askHealth(ctx context.Context, d Dialer, url string) error {
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{DialContext: d.DialContext, DisableKeepAlives: true, TLSClientConfig: &tls.Config{
+	transport := oneshot.Transport{Dial: d.DialContext, TLS: &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		// The controller-manager and the scheduler generate a CA and a certificate in memory at
 		// each start. There is no root to trust, and kubelets skip verification too. We still

@@ -7,6 +7,8 @@ import (
 
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+
+	"github.com/ha-install/ha-install/provision/internal/oneshot"
 )
 
 func newClient(config Config) (kubernetes.Interface, error) {
@@ -38,7 +40,7 @@ func newConnectionClient(rc *rest.Config) (kubernetes.Interface, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read its certificates: %w", err)
 	}
-	transport, err := rest.HTTPWrappersForConfig(rc, &http.Transport{DialContext: rc.Dial, TLSClientConfig: tls, DisableKeepAlives: true})
+	transport, err := rest.HTTPWrappersForConfig(rc, oneshot.Transport{Dial: rc.Dial, TLS: tls})
 	if err != nil {
 		return nil, fmt.Errorf("make a client: %w", err)
 	}
