@@ -28,8 +28,6 @@ func ipv6OnlySuite() []part {
 		{"another VIP", ipv6OnlyMovesItsVIP},
 		{"reset", ipv6OnlyReset},
 		{"adopt", adoptWithOnlyIPv6},
-		{"behind the router", ipv6OnlyBehindTheRouter},
-		{"the router is removed", leaveRouted},
 	}
 }
 

@@ -187,6 +187,10 @@ func suites() map[string][]part {
 			{"dual stack", func(t *testing.T) { tenantsBehindTheRouter(t, true) }},
 			{"the router is removed", leaveRouted},
 		},
+		"routed-ipv6": {
+			{"drills under the database", ipv6OnlyBehindTheRouter},
+			{"the router is removed", leaveRouted},
+		},
 		"ipv6-only": ipv6OnlySuite(),
 		"add-ipv6":  addIPv6Suite(),
 		"dual-stack": {
