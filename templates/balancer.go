@@ -62,25 +62,38 @@ type frontend struct {
 	Servers     []server
 }
 
+// healthCheck is one of HAProxy's checks of the masters.
+type healthCheck struct {
+	Interval, Retry, Timeout time.Duration
+	Failures                 int
+}
+
+// agent is the frontend on loopback through which the TCP check marks an API server down.
+type agent struct {
+	Frontend, Host string
+	Port           int
+	Interval       time.Duration
+}
+
 // balancerView is what both templates see.
 type balancerView struct {
 	Cluster, Name, Address           string
 	Socket, Backend, Bind, CA, Check string
 	Interface, Link, VIP, IPv6VIP    string
-	HealthPort, RouterID, Priority   int
+	RouterID, Priority               int
 	Servers                          []server
 	Frontends                        []frontend
 	MaxConnections, APIConnections   int
 	Peers                            []string
 	Ahead, OverIPv6                  bool
-	EtcdProbe                        string
+	EtcdProbe, ReachProbe            string
 	Detours                          []detour
-	Local                            *localView // nil unless the balancer is local
 	Other                            otherView
-	DownInterval                     time.Duration
+	Ready, Reach                     healthCheck // of /readyz, and of the TCP port
+	Agent                            agent
+	Many                             bool // so many nodes ask for /readyz that each does so rarely
 
-	ConnectTimeout, CheckTimeout, CheckInterval, CheckRetry, ProbeInterval time.Duration
-	ChecksToFail                                                           int
+	ConnectTimeout, DownInterval, ProbeInterval time.Duration
 }
 
 var balancerTemplates = template.Must(template.ParseFS(files, "files/*.tmpl"))
@@ -149,8 +162,10 @@ func haproxyView(c *inventory.Cluster) balancerView {
 		Servers:        servers(c.ControlPlanes(), APIServerPort),
 		MaxConnections: apiConnections, APIConnections: apiConnections,
 
-		ConnectTimeout: timing.ConnectTimeout, CheckInterval: timing.CheckInterval, DownInterval: time.Second,
-		CheckTimeout: timing.CheckTimeout, CheckRetry: timing.CheckRetry, ChecksToFail: timing.ChecksToFail,
+		Ready: healthCheck{timing.CheckInterval, timing.ReadyRetry, timing.CheckTimeout, timing.ReadyChecksToFail},
+		Reach: healthCheck{timing.CheckInterval, timing.CheckRetry, timing.ReachTimeout, timing.ChecksToFail},
+
+		ConnectTimeout: timing.ConnectTimeout, DownInterval: time.Second, ReachProbe: HAProxyReachProbe,
 		EtcdProbe: HAProxyEtcdProbe, ProbeInterval: timing.EtcdProbeInterval,
 	}
 }
@@ -181,7 +196,8 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 	vip := netip.MustParseAddr(c.Spec.LoadBalancer.VIP) // validated by checkBalancer
 	view := haproxyView(c)
 	view.Name, view.Address, view.Check = h.Name, h.InternalAddress, KeepalivedCheckPath
-	view.Bind, view.HealthPort = bind(c, c.Spec.Endpoint.Port), inventory.BalancerHealthPort
+	view.Bind = bind(c, c.Spec.Endpoint.Port)
+	view.Agent = agent{"health", "127.0.0.1", inventory.BalancerHealthPort, timing.AgentInterval}
 	view.Interface, view.Link = b.Interface, cmp.Or(b.Link, b.Interface)
 	view.VIP, view.RouterID = netip.PrefixFrom(vip, vip.BitLen()).String(), c.Spec.LoadBalancer.VirtualRouterID
 	view.Priority, view.Ahead, view.Other = usualPriority, b.Ahead, otherEndpoint(c, h, view.Link)

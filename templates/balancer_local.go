@@ -2,38 +2,24 @@ package templates
 
 import (
 	"bytes"
-	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// The further proxies of a local balancer.
-const (
-	HAProxyReachProbe = "master-reachable"
-	HAProxyAgent      = "local-agent"
-)
+// HAProxyAgent is the frontend of a local balancer's agent.
+const HAProxyAgent = "local-agent"
 
 // agentHost is a second loopback address, so that a local balancer needs only one port.
 const agentHost = "127.0.0.2"
 
-// localView describes the TCP checks of a local balancer, and the agent that reports them.
-type localView struct {
-	Backend, Agent, AgentHost        string
-	AgentPort, ReadyChecksToFail     int
-	Interval, Timeout, AgentInterval time.Duration
-	Many                             bool // so many nodes ask for /readyz that each does so rarely
-}
-
 func localBalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]File, error) {
 	view := haproxyView(c)
 	view.Bind, view.Other = c.Spec.Endpoint.Address(), otherEndpoint(c, h, "")
-	view.Local = &localView{
-		Backend: HAProxyReachProbe, Agent: HAProxyAgent, AgentHost: agentHost, AgentPort: c.Spec.Endpoint.Port, ReadyChecksToFail: timing.LocalChecksToFail,
-		Interval: timing.CheckInterval, Timeout: timing.LocalReachTimeout, AgentInterval: timing.LocalAgentInterval,
-	}
-	if view.Local.Many = len(c.Nodes()) > timing.LocalFewNodes; view.Local.Many {
-		view.CheckInterval, view.DownInterval = timing.LocalReadyInterval, timing.LocalDownInterval
+	view.Agent = agent{HAProxyAgent, agentHost, c.Spec.Endpoint.Port, timing.AgentInterval}
+	if view.Many = len(c.Nodes()) > timing.LocalFewNodes; view.Many {
+		view.Ready.Interval, view.Ready.Retry, view.Ready.Failures = timing.LocalReadyInterval, timing.CheckRetry, timing.LocalChecksToFail
+		view.DownInterval = timing.LocalDownInterval
 	}
 	haproxy, err := render("haproxy.cfg.tmpl", view)
 	if err != nil {

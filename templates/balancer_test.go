@@ -250,7 +250,7 @@ func TestBalancerFilesRefuses(t *testing.T) {
 }
 
 func TestOnlyManyLocalBalancersAskRarely(t *testing.T) {
-	for nodes, want := range map[int]string{timing.LocalFewNodes: " inter 450ms fastinter 100ms downinter 1s ", timing.LocalFewNodes + 1: " inter 4000ms fastinter 100ms downinter 2s "} {
+	for nodes, want := range map[int]string{timing.LocalFewNodes: " inter 450ms fastinter 20ms downinter 1s fall 8 ", timing.LocalFewNodes + 1: " inter 4000ms fastinter 100ms downinter 2s fall 2 "} {
 		c := clusters.BalancedLocally(clusters.Prod())
 		c.Spec.Hosts = append(c.ControlPlanes(), slices.Repeat(c.Workers()[:1], nodes-3)...)
 		files, err := BalancerFiles(c, c.Spec.Hosts[0], Balancer{CAPEM: []byte("CA")})

@@ -54,6 +54,7 @@ const (
 	HAProxySocket       = "/run/haproxy/admin.sock"
 	HAProxyBackend      = "kube-apiserver"
 	HAProxyEtcdProbe    = "etcd-ready"
+	HAProxyReachProbe   = "master-reachable"
 	KeepalivedPath      = "/etc/keepalived/keepalived.conf"
 	KeepalivedCheckPath = "/etc/keepalived/check-haproxy"
 

@@ -2,11 +2,22 @@ package timing
 
 import "time"
 
-// HAProxy's health check of an API server. Changing one reloads every balancer on the next apply.
+// HAProxy's TCP check, which finds a master that is gone. The master's kernel answers it, however busy
+// the API server is. Changing a check reloads every balancer on the next apply.
 const (
 	// CheckInterval is the pause after a check that passed, CheckRetry after one that failed.
 	CheckInterval = 450 * time.Millisecond
 	CheckRetry    = 100 * time.Millisecond
+	// ReachTimeout limits the check, which takes one round trip.
+	ReachTimeout = 300 * time.Millisecond
+	// ChecksToFail is how many failures in a row mark a server down and cut its clients.
+	ChecksToFail = 3
+	// AgentInterval is how often HAProxy passes the result on to the API's backend.
+	AgentInterval = 200 * time.Millisecond
+)
+
+// HAProxy's question for /readyz, which also repeats after CheckInterval.
+const (
 	// ConnectTimeout limits the connection and TLS handshake of a check.
 	ConnectTimeout = 450 * time.Millisecond
 	// CheckTimeout limits the wait for the answer. An API server asks its etcd for one check a second,
@@ -14,8 +25,12 @@ const (
 	// be the next to ask again. With this limit, the repeats get that result, so a slow etcd fails
 	// one check, and only one that has been silent for 2 s fails them all.
 	CheckTimeout = 700 * time.Millisecond
-	// ChecksToFail is how many failures in a row mark a server down and cut its clients.
-	ChecksToFail = 3
+	// ReadyChecksToFail is ChecksToFail for this question. A busy API server misses several
+	// in a row. If that cut its clients, they would overload the next one, until none is left.
+	// Sending clients to servers that are down is no way out: nothing would cut them again.
+	ReadyChecksToFail = 8
+	// ReadyRetry is the pause after a failure. It is short, so that only timeouts take long to add up.
+	ReadyRetry = 20 * time.Millisecond
 )
 
 // API servers are paused while etcd's leadership moves, so that no write is dropped.
@@ -31,8 +46,7 @@ const (
 // gate. Early expiry is harmless, because health checks still apply.
 const DrainExpiry = RestartTimeout + 5*time.Minute
 
-// A local balancer's checks. Every node makes them, so the frequent one is only a TCP connection,
-// which the master's kernel answers. It repeats after CheckInterval.
+// A local balancer's question for /readyz, which every node asks.
 const (
 	// LocalFewNodes is how many nodes may ask for /readyz as often as a balancer with a VIP does.
 	// Together they then ask less often than 200 nodes at LocalReadyInterval.
@@ -40,12 +54,8 @@ const (
 	// LocalReadyInterval is the pause between two such questions in a larger cluster. Each costs an
 	// API server more than a millisecond.
 	LocalReadyInterval = 4 * time.Second
-	// LocalChecksToFail is ChecksToFail for that question, which may also take LocalReadyInterval.
+	// LocalChecksToFail is ReadyChecksToFail for that question, which may also take LocalReadyInterval.
 	LocalChecksToFail = 2
 	// LocalDownInterval is the pause while the API server is down.
 	LocalDownInterval = 2 * time.Second
-	// LocalReachTimeout limits the TCP check, which takes one round trip.
-	LocalReachTimeout = 300 * time.Millisecond
-	// LocalAgentInterval is how often HAProxy passes that check's result on to the API's backend.
-	LocalAgentInterval = 200 * time.Millisecond
 )

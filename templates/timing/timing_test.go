@@ -11,8 +11,9 @@ func TestRules(t *testing.T) {
 		externalCheck       = 2 * time.Second                   // what the manual asks of an external balancer
 		etcdWait, etcdAsked = 2 * time.Second, time.Second      // how long and how often /readyz asks etcd
 		allowedGap          = 5 * time.Second                   // drill's default
-		repeats             = (ChecksToFail - 1) * CheckRetry
-		markedDown          = CheckInterval + ChecksToFail*ConnectTimeout + (ChecksToFail-1)*CheckRetry
+		repeats             = (ReadyChecksToFail - 1) * ReadyRetry
+		markedDown          = CheckInterval + ReadyChecksToFail*ConnectTimeout + repeats
+		unreachable         = CheckInterval + ChecksToFail*ReachTimeout + (ChecksToFail-1)*CheckRetry + AgentInterval
 		stopped             = APIServerExit + EtcdExit + 4*ProcessExit
 	)
 	for _, r := range []struct {
@@ -21,15 +22,15 @@ func TestRules(t *testing.T) {
 	}{
 		{"HAProxy notices a stopping API server while it still serves", markedDown, ShutdownDelay},
 		{"a local balancer notices it too", LocalReadyInterval + ConnectTimeout, ShutdownDelay},
-		{"a dead master leaves a local balancer no later than another one", CheckInterval + ChecksToFail*LocalReachTimeout + (ChecksToFail-1)*CheckRetry + LocalAgentInterval, markedDown},
-		{"a dead master leaves any balancer within three seconds", markedDown, 3 * time.Second},
+		{"a dead master leaves any balancer within two seconds", unreachable, 2 * time.Second},
+		{"a frozen API server leaves within the drill's limit", markedDown, allowedGap},
 		{"only one of the checks in a row waits for etcd", CheckTimeout + repeats, etcdAsked},
 		{"a master without etcd leaves within the drill's limit", etcdAsked + etcdWait + 2*CheckInterval + CheckTimeout + repeats, allowedGap},
-		{"no balancer gives up on etcd before the API server does", etcdWait, ChecksToFail*CheckTimeout + repeats},
+		{"no balancer gives up on etcd before the API server does", etcdWait, ReadyChecksToFail*CheckTimeout + repeats},
 		{"a check outlasts a pause, and the fast question to etcd", max(MaxAPIPause, FastEtcdReady), CheckTimeout},
 		{"an external balancer has two checks to notice it", 2 * externalCheck, ShutdownDelay},
 		{"an API server is not killed during its graceful shutdown", ShutdownDelay + WatchDrain, APIServerExit},
-		{"a paused API server fails one health check at most", MaxAPIPause, 2*ConnectTimeout + CheckRetry},
+		{"a paused API server fails one health check at most", MaxAPIPause, 2*ConnectTimeout + ReadyRetry},
 		{"a pause is acknowledged before it ends", PauseAckTimeout, MaxAPIPause},
 		{"a drain outlasts a restart and its gate", stopped + RestartTimeout, DrainExpiry},
 		{"a token outlasts its join", JoinTimeout, JoinTokenTTL},
