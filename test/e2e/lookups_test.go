@@ -61,9 +61,17 @@ const lookupsContainer = `      - name: %[1]s
 
 // lookups is a pod on each node in which glibc, musl and Go each resolve a
 // Service all the time. They log to their host, which needs no API to read.
-type lookups struct{ stopped bool }
+type lookups struct {
+	rate    int
+	stopped bool
+}
 
 func startLookups(t *testing.T) *lookups {
+	t.Helper()
+	return startLookupsAt(t, *lookupRate)
+}
+
+func startLookupsAt(t *testing.T, rate int) *lookups {
 	t.Helper()
 	manifest, built := lookupsSet, t.TempDir()
 	for _, node := range baseNodes {
@@ -75,10 +83,10 @@ func startLookups(t *testing.T) *lookups {
 			t.Fatalf("%s: %v\n%s", build, err, out)
 		}
 		together(t, baseNodes, func(ctx context.Context, node string) error { return sendClient(ctx, node, program) })
-		manifest += fmt.Sprintf(lookupsContainer, name, *lookupRate)
+		manifest += fmt.Sprintf(lookupsContainer, name, rate)
 	}
 	applyManifest(t, "lookups", manifest)
-	l := &lookups{}
+	l := &lookups{rate: rate}
 	t.Cleanup(func() { l.stop(t) })
 	return l
 }
@@ -109,7 +117,7 @@ func nodesBut(off []string) []string {
 }
 
 // await waits until each client on the other nodes has resolved the name for some more seconds.
-func (*lookups) await(t *testing.T, seconds int, off ...string) {
+func (l *lookups) await(t *testing.T, seconds int, off ...string) {
 	t.Helper()
 	const script = `cd ` + lookupsDir + `
 for log in *.log; do
@@ -118,7 +126,7 @@ for log in *.log; do
 done
 wait`
 	together(t, nodesBut(off), func(ctx context.Context, node string) error {
-		_, err := theLab.Exec(ctx, node, "timeout", "120", "sh", "-c", script, fmt.Sprint(*lookupRate*seconds))
+		_, err := theLab.Exec(ctx, node, "timeout", "120", "sh", "-c", script, fmt.Sprint(l.rate*seconds))
 		return err
 	})
 }

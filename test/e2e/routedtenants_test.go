@@ -60,11 +60,9 @@ func tenantsBehindTheRouter(t *testing.T, ipv6 bool) {
 	wantBothInstances(t, "when upgrade ends")
 	awaitFaultless(t, path, 2*time.Minute)
 
-	judge = dns.watch(t, "every drill", masters...) // the drill has its own write clients
-	allDrillsButTheBalancer(t, path)
-	judge()
-	db.check(t, "every drill")
-	awaitFaultless(t, path, 2*time.Minute)
+	dns.stop(t)
+	drillsUnder(t, db, path)
+	dns = startLookups(t)
 
 	judge = dns.watch(t, "recover", "cp-2", "cp-3")
 	turnOff(t, "cp-3")
@@ -114,17 +112,26 @@ func ipv6OnlyBehindTheRouter(t *testing.T) {
 	wantNoIPv4(t, all.hosts)
 	wantNothingToApply(t, path, "after the install")
 
-	judge := startLookups(t).watch(t, "every drill", masters...) // the drill has its own write clients
-	allDrillsButTheBalancer(t, path)
-	judge()
-	db.check(t, "every drill")
-	awaitFaultless(t, path, 2*time.Minute)
+	drillsUnder(t, db, path)
 	for _, name := range masters[1:] {
 		other, _ := theLab.Host(name)
 		if way := shell(t, "cp-1", "ip route get "+other.RoutedIPv6Address()); !strings.Contains(way, "::1 dev ") {
 			t.Errorf("cp-1 reaches %s without the router: %s", name, way)
 		}
 	}
+}
+
+// drillsUnder runs every drill beside the database. A drill has its own write and lookup clients. With
+// ours at their full rate too, two slow processors have no time left to start an API server.
+func drillsUnder(t *testing.T, db *ledger, path string) {
+	t.Helper()
+	dns := startLookupsAt(t, max(*lookupRate/10, 1))
+	judge := dns.watch(t, "every drill", masters...)
+	allDrillsButTheBalancer(t, path)
+	judge()
+	db.check(t, "every drill")
+	awaitFaultless(t, path, 2*time.Minute)
+	dns.stop(t)
 }
 
 func routeIPv6(t *testing.T, hosts ...string) {
