@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// spareConfig follows reloadConfig. As in a local balancer, an agent reports a closed port.
+// spareConfig follows reloadConfig. As in our balancers, an agent reports a closed port.
 // The backend witness shows when the checks would have marked the server down.
 const spareConfig = `    http-check disable-on-404
     timeout check 10s
