@@ -14,7 +14,7 @@ sub ask {
 	return @answer;
 }
 
-# Only a local balancer has an agent.
+# The balancer of an earlier release has no agent.
 sub checks { ask("$_[0] $_ $ENV{SERVER}") for qw(health agent) }
 
 # Returns the server's line of "show stat", by column.
