@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -46,7 +47,7 @@ at most. To turn a master off, drill kills its containers and drops its packets.
 With the two power hooks, your programs cut and restore real power instead; their
 only argument is the host name. If drill is killed in between, the host stays off.
 
-Two clients each write and read a counter 20 times a second. One opens a connection
+Two clients each write and read a counter at the --rate. One opens a connection
 per request; the other keeps one open. At the end, drill reads back all acknowledged
 writes, and fails if any is lost. It also sends 10 requests a second to a pod on
 another host. Right after the failure it creates a pod and deletes a Deployment's
@@ -73,6 +74,7 @@ Duration fields end in "Seconds" and count from the failure unless noted.
 
 // drillFlags are the flags of drill.
 type drillFlags struct {
+	rate      int
 	output    string
 	confirm   string
 	scenarios []string
@@ -83,6 +85,9 @@ type drillFlags struct {
 	verbose   bool
 	debug     bool
 }
+
+// The range of --rate. Below it, clients would not finish their first writes in time.
+const minDrillRate, maxDrillRate = 2, probe.DefaultRate
 
 func newDrill() *cobra.Command {
 	flags := drillFlags{limits: drill.Defaults()}
@@ -108,6 +113,7 @@ func (f *drillFlags) add(c *cobra.Command) {
 	cli.ZoneFlag(c, &f.zones, "cut off these zones, one at a time")
 	flags.StringVar(&f.off, "power-off-hook", "", "program that powers off the host named in its argument")
 	flags.StringVar(&f.on, "power-on-hook", "", "program that powers the host on and exits when it boots")
+	flags.IntVar(&f.rate, "rate", probe.DefaultRate, fmt.Sprintf("each client's writes a second, and as many reads: %d to %d", minDrillRate, maxDrillRate))
 	seconds := func(into *units.Seconds, name, usage string) {
 		flags.DurationVar((*time.Duration)(into), name, into.Duration(), usage)
 	}
@@ -131,7 +137,10 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return &exitcode.UsageError{Err: err}
 	}
-	options := drill.Options{Scenarios: scenarios, Thresholds: f.limits}
+	if f.rate < minDrillRate || f.rate > maxDrillRate {
+		return &exitcode.UsageError{Err: fmt.Errorf("--rate is %d; choose %d to %d writes a second", f.rate, minDrillRate, maxDrillRate)}
+	}
+	options := drill.Options{Scenarios: scenarios, Thresholds: f.limits, Rate: f.rate}
 	if (f.off == "") != (f.on == "") {
 		return &exitcode.UsageError{Err: errors.New("--power-off-hook and --power-on-hook must be used together")}
 	}

@@ -11,6 +11,8 @@ func TestDrillUsageErrors(t *testing.T) {
 	file := writeInventory(t, nil)
 	for _, row := range []struct{ name, says, flag, value string }{
 		{"no such scenario", "meteorite", "--scenario", "meteorite"},
+		{"no writes", "--rate is 0; choose 2 to 20", "--rate", "0"},
+		{"too many writes", "--rate is 21; choose 2 to 20", "--rate", "21"},
 		{"one hook without the other", "power-on-hook", "--power-off-hook", "/bin/true"},
 		{"another cluster's name", "is not the name of the cluster", "--confirm", "other"},
 		{"no name", "--confirm NAME", "-o", "json"},

@@ -32,11 +32,14 @@ const (
 	LongLived Kind = "a long-lived client"
 )
 
+// DefaultRate is the default of Config.Rate.
+const DefaultRate = 20
+
 // Config says what to write, how often and where.
 type Config struct {
 	// REST is the endpoint under test, with credentials. A nil Dial connects from this machine.
 	REST      *rest.Config
-	Rate      int           // writes a second, and as many reads; default 20
+	Rate      int           // writes a second, and as many reads
 	Kind      Kind          // default NewConnection
 	Timeout   time.Duration // of one request, connecting included; default 1 s
 	Namespace string        // default "default"
@@ -95,7 +98,7 @@ func Start(ctx context.Context, config Config) (*Probe, error) {
 
 func withDefaults(c Config) Config {
 	if c.Rate <= 0 {
-		c.Rate = 20
+		c.Rate = DefaultRate
 	}
 	if c.Kind == "" {
 		c.Kind = NewConnection

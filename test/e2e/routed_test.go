@@ -257,9 +257,9 @@ func routedStaleList(t *testing.T) {
 
 func routedDrills(t *testing.T) { allDrillsButTheBalancer(t, needRouted(t)) }
 
-func allDrillsButTheBalancer(t *testing.T, path string) {
+func allDrillsButTheBalancer(t *testing.T, args ...string) drill.Report {
 	t.Helper()
-	r := drillWithLostEtcd(t, path)
+	r := drillWithLostEtcd(t, args...)
 	report := drillReport(t, r)
 	if r.code != 0 || len(report.Scenarios) != len(drill.Names()) {
 		t.Errorf("exit %d, and %d scenarios ran: %q", r.code, len(report.Scenarios), report.Error)
@@ -274,6 +274,7 @@ func allDrillsButTheBalancer(t *testing.T, path string) {
 			t.Errorf("%s: %s, %d acknowledged writes lost: %q", s.Scenario, s.Verdict, s.Lost(), s.Reasons)
 		}
 	}
+	return report
 }
 
 // routedReplace replaces a dead master by one at another address, and then makes room for cp-3 again.

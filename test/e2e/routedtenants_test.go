@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -121,13 +122,21 @@ func ipv6OnlyBehindTheRouter(t *testing.T) {
 	}
 }
 
-// drillsUnder runs every drill beside the database. A drill has its own write and lookup clients. With
-// ours at their full rate too, two slow processors have no time left to start an API server.
+// drillsUnder runs every drill beside the database. With the write and lookup clients at their full
+// rates, two slow processors have no time left to start an API server.
 func drillsUnder(t *testing.T, db *ledger, path string) {
 	t.Helper()
 	dns := startLookupsAt(t, max(*lookupRate/10, 1))
 	judge := dns.watch(t, "every drill", masters...)
-	allDrillsButTheBalancer(t, path)
+	const rate = 5
+	for _, s := range allDrillsButTheBalancer(t, "--rate", strconv.Itoa(rate), path).Scenarios {
+		for _, c := range s.Clients {
+			span := (c.Timeline[len(c.Timeline)-1].At - c.Timeline[0].At).Duration()
+			if float64(c.Writes) > rate*(span.Seconds()+1) {
+				t.Errorf("%s: %d writes in %s, with --rate %d", s.Scenario, c.Writes, span, rate)
+			}
+		}
+	}
 	judge()
 	db.check(t, "every drill")
 	awaitFaultless(t, path, 2*time.Minute)
