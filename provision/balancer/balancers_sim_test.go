@@ -93,7 +93,7 @@ func unbalanced(w *sim.World, c *inventory.Cluster) string {
 	for _, ih := range c.Balancers() {
 		h := w.Host(ih.Name)
 		for _, master := range c.ControlPlanes() {
-			if server := "server " + master.Name + " " + master.InternalAddress + ":6443\n"; !strings.Contains(string(h.Files[templates.HAProxyConfigPath].Content), server) {
+			if server := "server " + master.Name + " " + master.InternalAddress + ":6443 agent-send"; !strings.Contains(string(h.Files[templates.HAProxyConfigPath].Content), server) {
 				wrong = append(wrong, ih.Name+" has no backend "+master.Name)
 			}
 		}

@@ -28,7 +28,7 @@ func TestFault29AStaleBackendIsNamed(t *testing.T) {
 	scenario.MustApply(t, w, c, dirs[0])
 	lb := w.Host("lb-2")
 	stale := lb.Files[templates.HAProxyConfigPath]
-	stale.Content = append(slices.Clone(stale.Content), "    server cp-4 198.51.100.40:6443\n"...)
+	stale.Content = []byte(strings.Replace(string(stale.Content), "server cp-1 ", "server cp-4 198.51.100.40:6443\n    server cp-1 ", 1))
 	lb.Files[templates.HAProxyConfigPath] = stale
 	problems := func() string {
 		sess := session.ConnectAsync(w.Begin(t.Context(), nil), c, "", w.Dial)

@@ -134,7 +134,7 @@ func wantBalanced(t *testing.T, path string, balancers, masters []string) {
 	}
 	for host, config := range onEach(t, balancers, "cat /etc/haproxy/haproxy.cfg /etc/keepalived/keepalived.conf") {
 		for _, master := range masters {
-			if !strings.Contains(config, "server "+master+" "+addressOf(t, master)+":6443\n") {
+			if !strings.Contains(config, "server "+master+" "+addressOf(t, master)+":6443 agent-send") {
 				t.Errorf("%s has no backend for %s", host, master)
 			}
 		}
