@@ -12,5 +12,6 @@ sed -n 's/^ *--- FAIL: \([^ ]*\).*/\1/p' "$log" | sort -u | while read -r name; 
 	grep -qE "^ *--- FAIL: ${name//\//\\/}/" "$log" || # an inner one says why
 		awk -v name="$name" '/^=== (RUN|NAME) / { on = $3 == name } on && n++ < 40' "$log" | cut -c 1-600
 done
+grep -E 'requests failed, want none|etcd of .* meanwhile|the hypervisor took' "$log" | cut -c 1-300
 grep -m 1 -A 40 '^panic:' "$log" | cut -c 1-600
 exit 1

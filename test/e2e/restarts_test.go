@@ -63,22 +63,37 @@ func asTheyAre(c *probe.Config) {
 	c.Timeout = 3 * time.Second
 }
 
-// unnoticed checks that no request failed. Otherwise it logs the balancers' backend changes.
+// unnoticed checks that no request failed. Otherwise it logs what the balancers and etcd said meanwhile.
 func (ps probes) unnoticed(t *testing.T, what string) {
 	t.Helper()
 	ps.await(t, 40, time.Minute)
-	failures := 0
+	ended := time.Now()
+	var probed time.Duration
+	failures, example := 0, ""
 	for _, report := range ps.stop(t, what) {
-		failures += len(report.Failures)
+		failures, probed = failures+len(report.Failures), max(probed, report.Duration)
+		if len(report.Failures) > 0 {
+			example = report.Failures[0].Error()
+		}
 	}
 	if failures == 0 {
 		return
 	}
-	t.Errorf("%s: %d requests failed, want none", what, failures)
+	t.Errorf("%s: %d requests failed, want none; such as %s", what, failures, example)
+	began := ended.Add(-probed).UTC()
+	for _, host := range masters {
+		out, _ := theLab.Exec(t.Context(), host, "sh", "-c", etcdsComplaints, "sh", began.Format(time.RFC3339)) // the host may be off
+		t.Logf("etcd of %s meanwhile: %s", host, out)
+	}
 	for _, host := range []string{"lb-1", "lb-2"} {
-		t.Logf("%s:\n%s", host, shell(t, host, `journalctl --unit haproxy.service --since -15min --quiet --no-pager | grep -E ' is (UP|DOWN)|NOLB' | tail -n 40`))
+		t.Logf("%s:\n%s", host, shell(t, host, fmt.Sprintf(
+			`journalctl --unit haproxy.service --since @%d --quiet --no-pager | grep -E ' is (UP|DOWN)|NOLB' | tail -n 40`, began.Unix())))
 	}
 }
+
+// etcdsComplaints prints on one line when, since $1, etcd began a transfer or waited long for its disk.
+const etcdsComplaints = `cat /var/log/pods/kube-system_etcd-*/etcd/*.log | awk -v since="$1" '$1 >= since' |
+sed -nE 's/^.{11}(.{12}).*(starts to transfer|slow fdatasync).*/\1 \2;/p' | tr '\n' ' '`
 
 func plannedRestart(t *testing.T, path, kubeconfig, host string) {
 	soften(t, host)
