@@ -215,6 +215,8 @@ func suites() map[string][]part {
 		"upgrade-faults": {
 			{"upgrade through faults", upgradeThroughFaults},
 			{"upgrade beside a slow disk", upgradeBesideASlowDisk},
+		},
+		"upgrade-kills": {
 			{"upgrade killed everywhere", upgradeKilled},
 		},
 		"conformance": {
