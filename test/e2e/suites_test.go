@@ -37,6 +37,7 @@ func suites() map[string][]part {
 			{"a stray manifest", strayManifest},
 			{"a changed flag", changedFlag},
 			{"a rejected setting", rejectedSetting},
+			{"a missing host path", missingHostPath},
 			{"deleted Nodes", deletedNodes},
 			{"restore looks at Nodes", restoreLooksAtNodes},
 			{"a worker that a rotation left behind", workerLeftBehind},

@@ -13,10 +13,16 @@ import (
 // withAPIServerFlag writes the base inventory with one more flag for the API servers.
 func withAPIServerFlag(t *testing.T, name, value string) string {
 	t.Helper()
+	return withAPIServerEntry(t, "extraArgs", map[string]any{"name": name, "value": value})
+}
+
+// withAPIServerEntry writes an inventory with an entry in one of the API server's lists.
+func withAPIServerEntry(t *testing.T, list string, entry map[string]any) string {
+	t.Helper()
 	return writeInventory(t, nil, func(d document) {
 		own, _ := d.spec()["kubeadm"].(map[string]any)
 		d.spec()["kubeadm"] = fields.Merge(map[string]any{"clusterConfiguration": map[string]any{"apiServer": map[string]any{
-			"extraArgs": []any{map[string]any{"name": name, "value": value}},
+			list: []any{entry},
 		}}}, own)
 	})
 }
@@ -113,20 +119,32 @@ func changedFlag(t *testing.T) {
 // rejectedSetting rolls out a flag that passes validation, and with which no API server starts.
 func rejectedSetting(t *testing.T) {
 	const flag = "audit-webhook-config-file"
+	wantReverted(t, withAPIServerFlag(t, flag, "/etc/kubernetes/apiserver/missing.yaml"), "kube-apiserver keeps crashing", "missing.yaml")
+	wantRunningFlag(t, flag, "")
+}
+
+// missingHostPath rolls out a volume whose directory no master has. The API server never gets to crash.
+func missingHostPath(t *testing.T) {
+	volume := map[string]any{"name": "own-audit", "hostPath": "/etc/kube-audit", "mountPath": "/etc/kube-audit", "pathType": "Directory"}
+	wantReverted(t, withAPIServerEntry(t, "extraVolumes", volume), "kube-apiserver does not start", "/etc/kube-audit is not a directory")
+}
+
+// wantReverted upgrades to an inventory that does not work. The run must soon say why, and go back unnoticed.
+func wantReverted(t *testing.T, path string, says ...string) {
+	t.Helper()
 	plain := writeInventory(t, nil, nil)
 	awaitFaultless(t, plain, time.Minute)
 	ps := startProbes(t, kubeconfigOf(t, plain), asTheyAre)
-	args, allEqual := inTurnLast(t, "upgrade", "--yes", withAPIServerFlag(t, flag, "/etc/kubernetes/apiserver/missing.yaml"))
+	args, allEqual := inTurnLast(t, "upgrade", "--yes", path)
 	r := ha(t, args...)
 	allEqual()
 	ps.unnoticed(t, "a rejected setting")
 	t.Logf("exit %d after %s: %s", r.code, r.took.Round(100*time.Millisecond), r.stderr)
-	for _, text := range []string{"kube-apiserver keeps crashing", "missing.yaml", "runs with its former settings again"} {
+	for _, text := range append(says, "runs with its former settings again") {
 		if r.code == 0 || !strings.Contains(r.stderr, text) || r.took > 4*time.Minute {
 			t.Errorf("want a quick failure that says %q\n%s", text, r.tail())
 		}
 	}
-	wantRunningFlag(t, flag, "")
 	awaitFaultless(t, plain, time.Minute)
 	nothingLeft(t, plain)
 }

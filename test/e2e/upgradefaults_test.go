@@ -372,8 +372,8 @@ func apiServerDoesNotStart(t *testing.T, after string) {
 		t.Fatalf("exit %d after %v; want it to stop at one master\n%s", r.code, names, r.tail())
 	}
 	t.Logf("stopped at %s after %s: exit %d", names[0], r.took.Round(100*time.Millisecond), r.code)
-	if text := r.stdout + r.stderr; !strings.Contains(text, names[0]) || !strings.Contains(text, "apiserver") {
-		t.Errorf("the output does not say whose API server does not start\n%s", r.tail())
+	if text := r.stdout + r.stderr; !strings.Contains(text, names[0]) || !strings.Contains(text, "kube-apiserver does not start") || !strings.Contains(text, logs) {
+		t.Errorf("the output does not say whose API server does not start, and why\n%s", r.tail())
 	}
 	left := 0
 	for _, m := range masters {

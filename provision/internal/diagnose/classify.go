@@ -122,6 +122,9 @@ func classifyEnd(c Component, lines []line) (Kind, string) {
 // classifyComplaint explains the trouble of a running process; the kind is empty if it has none.
 func classifyComplaint(c Component, lines []line) (Kind, string) { return match(complaints, c, lines) }
 
+// failedMount matches only static pods, whose UIDs have no dashes. A tenant's pod may be named etcd-0.
+var failedMount = regexp.MustCompile(`(MountVolume\.SetUp failed for volume \S+) .*kubernetes\.io/host-path/[0-9a-f]{32}-.*?\) (: .*)`)
+
 var missingImage = regexp.MustCompile(`ErrImage|ImagePull|InvalidImage`)
 
 // classifyRefusal explains the kubelet's reason for not starting a static pod.

@@ -95,6 +95,8 @@ type Finding struct {
 	Holder *Process
 
 	failures []failure
+	// mountFailed is when, by the host's clock, the kubelet last could not mount a host path of the pod.
+	mountFailed time.Time
 }
 
 // Process is a process on the host.

@@ -210,6 +210,9 @@ func (r report) judge(l *componentLog) Finding {
 	switch crash := r.lastCrash(l, f.Running); {
 	case !f.Running && r.now.Sub(l.kubelet.at) < recent && (crash == nil || l.kubelet.at.After(crash.ended)):
 		f.Kind, words = classifyRefusal(l.kubelet.text), l.kubelet.text
+		if mount := failedMount.FindStringSubmatch(words); mount != nil {
+			f.mountFailed, words = l.kubelet.at, mount[1]+mount[2]
+		}
 	case crash != nil:
 		f.Crashing = true
 		f.Kind, words = classifyEnd(l.component, crash.lines)

@@ -17,7 +17,11 @@ type CrashError struct{ Finding }
 func (e *CrashError) Is(target error) bool { return target == shared.ErrCrash }
 
 func (e *CrashError) Error() string {
-	return fmt.Sprintf("%s\n  see `%s` on %s", e.Finding, e.Component.Log(), e.Host)
+	witness := e.Component
+	if !e.mountFailed.IsZero() { // the pod has no log yet
+		witness = Kubelet
+	}
+	return fmt.Sprintf("%s\n  see `%s` on %s", e.Finding, witness.Log(), e.Host)
 }
 
 const (
@@ -40,15 +44,18 @@ type Watch struct {
 	read       time.Time
 	// firstFailure is when each component's first failed run began. The kubelet soon deletes its log.
 	firstFailure map[Component]time.Time
+	// firstMount is the first Finding.mountFailed of each component, for as long as it has one.
+	firstMount map[Component]time.Time
 }
 
 // NewWatch watches the runs that began after since, which is a time of this machine.
 func NewWatch(since time.Time, components ...Component) *Watch {
-	return &Watch{since: since, components: components, read: time.Now(), firstFailure: map[Component]time.Time{}}
+	return &Watch{since: since, components: components, read: time.Now(), firstFailure: map[Component]time.Time{}, firstMount: map[Component]time.Time{}}
 }
 
 // Check returns a *CrashError if a component has failed for a permanent reason, or again and
-// again, and does not run now. Otherwise it returns nil, also if the host did not answer.
+// again, and does not run now. A host path that cannot be mounted counts too.
+// Otherwise it returns nil, also if the host did not answer.
 // It asks the host at most every three seconds, so it can be called in every round of a wait.
 func (w *Watch) Check(ctx context.Context, h host.Reader) error {
 	if time.Since(w.read) < readEvery {
@@ -59,7 +66,7 @@ func (w *Watch) Check(ctx context.Context, h host.Reader) error {
 	findings, _ := Read(ctx, h, w.components...)
 	w.read = time.Now()
 	for _, f := range findings {
-		if w.hopeless(f, window) {
+		if w.hopeless(f, window) || w.unmountable(f) {
 			return &CrashError{f}
 		}
 	}
@@ -82,4 +89,13 @@ func (w *Watch) hopeless(f Finding, window time.Duration) bool {
 		}
 	}
 	return false
+}
+
+// unmountable reports whether the kubelet goes on failing to mount a host path. Such a pod has no
+// runs to judge. One complaint is not enough: the path may have been made since.
+func (w *Watch) unmountable(f Finding) bool {
+	if w.firstMount[f.Component].IsZero() || f.mountFailed.IsZero() {
+		w.firstMount[f.Component] = f.mountFailed
+	}
+	return f.mountFailed.Sub(w.firstMount[f.Component]) >= patience
 }

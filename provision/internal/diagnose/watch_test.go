@@ -75,6 +75,53 @@ func TestAWaitEndsOnlyWhenItIsHopeless(t *testing.T) {
 	}
 }
 
+func TestAWaitEndsWhenAHostPathStaysMissing(t *testing.T) {
+	const (
+		static, tenant = "0123456789abcdef0123456789abcdef", "01234567-89ab-cdef-0123-456789abcdef"
+		reason         = "hostPath type check failed, /etc/kube-audit is not a directory"
+	)
+	mount := func(uid string) string {
+		return fmt.Sprintf(`Error: MountVolume.SetUp failed for volume "own" (UniqueName: "kubernetes.io/host-path/%s-own") pod "kube-apiserver-cp-1" (UID: %[1]q) : %s`, uid, reason)
+	}
+	backOff := []int{1, 2, 4, 8, 16, 32, 64} // when the kubelet complains, in seconds
+	for _, test := range []struct {
+		says       string
+		complaints []int
+		words      string
+		ends       time.Duration // 0: never
+	}{
+		{"a path that stays missing ends it", backOff, mount(static), 18 * time.Second},
+		{"one that comes late does not", backOff[:4], mount(static), 0},
+		{"nor one that was made before the wait", []int{-30, -5}, mount(static), 0},
+		{"nor that of a tenant's pod", backOff, mount(tenant), 0},
+		{"nor a registry that may come back", backOff, "ErrImagePull", 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			since := time.Now()
+			h := logHost{output: func() (out string) {
+				for _, s := range test.complaints {
+					if at := since.Add(time.Duration(s) * time.Second); at.Before(time.Now()) {
+						out = fmt.Sprintf("kubelet=%d.0 cp-1 kubelet[1]: %s\n", at.Unix(), test.words)
+					}
+				}
+				return apiServerLog + out
+			}}
+			w := NewWatch(since, APIServer)
+			var ended time.Duration
+			var err error
+			for err == nil && time.Since(since) < 3*time.Minute {
+				time.Sleep(time.Second)
+				if err = w.Check(t.Context(), h); err != nil {
+					ended = time.Since(since)
+				}
+			}
+			if ended != test.ends || err != nil && !strings.Contains(err.Error(), "volume 'own': "+reason+"\"\n  see `"+Kubelet.Log()) {
+				t.Errorf("%s: it ended after %s, want %s: %v", test.says, ended, test.ends, err)
+			}
+		})
+	}
+}
+
 func TestFindings(t *testing.T) {
 	ago := func(s int) time.Time { return time.Now().Add(-time.Duration(s) * time.Second) }
 	journal := func(state string, lines ...string) string {
