@@ -96,7 +96,7 @@ func PendingChanges(c *inventory.Cluster, group string, running []byte) ([]strin
 		}
 	}
 	own := map[string]map[string]any{KubeletGroup: c.Spec.Kubeadm.KubeletConfiguration, KubeProxyGroup: c.Spec.Kubeadm.KubeProxyConfiguration}[group]
-	unmet, err := Unmet(c, "", own, group, running)
+	unmet, err := unmetOf("", own, group, wanted, running)
 	for _, path := range unmet {
 		path, _, _ = strings.Cut(strings.TrimPrefix(path, "."), "[")
 		if path != runtimeEndpoint && !slices.ContainsFunc(owed, func(line string) bool { return strings.HasPrefix(line, path+": ") }) {

@@ -25,6 +25,11 @@ func Unmet(c *inventory.Cluster, path string, raw map[string]any, group string, 
 			return nil, fmt.Errorf("%s in the cluster: %w", path, err)
 		}
 	}
+	return unmetOf(path, raw, group, wanted, running)
+}
+
+// unmetOf is Unmet for a caller that has the wanted document, which is slow to make.
+func unmetOf(path string, raw map[string]any, group string, wanted, running []byte) ([]string, error) {
 	var want, is map[string]any
 	if err := yaml.Unmarshal(wanted, &want); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
