@@ -21,6 +21,8 @@ export GOFLAGS := $(strip $(shell PATH=$(PATH) go env GOFLAGS 2>/dev/null) -trim
 VIEWERS := test/viewers/tools
 # The packages that have tests on the simulator.
 SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go provision/*/*_sim_test.go provision/*/migrate/*_sim_test.go))))
+# Go's compiler and analyzers need up to a third less CPU time if they collect garbage less often.
+LESS_GC := GOGC=400 GOMEMLIMIT=4GiB
 LAB := go run ./test/lab/cmd/lab
 # Bundles have packages for this machine's distribution, or for these.
 DISTRIBUTIONS ?= $(HA_INSTALL_LAB_DISTRIBUTION)
@@ -34,12 +36,14 @@ go: # Install Go if it is missing
 	@./test/go.sh "$(HA_INSTALL_CACHE)"
 
 build: go ## Build bin/ha-install
-	go build -ldflags '$(LDFLAGS)' -o bin/ha-install ./cmd/ha-install
+	$(LESS_GC) go build -ldflags '$(LDFLAGS)' -o bin/ha-install ./cmd/ha-install
 
 .PHONY: cross release test-release
-cross: go ## Prove that the program builds for every platform of a release
-	@for platform in linux/amd64 linux/arm64 darwin/amd64 darwin/arm64; do echo $$platform; \
-		GOGC=400 GOOS=$${platform%/*} GOARCH=$${platform#*/} go build -ldflags=-s -o /dev/null ./cmd/ha-install || exit; done
+# A build for another platform shares nothing with ours, and takes minutes even unoptimized.
+# So one build covers the other system and the other processor.
+cross: go ## Build the program for darwin/arm64, and type-check it for the other platforms of a release
+	$(LESS_GC) go run -ldflags=-s ./test/typecheck ./cmd/ha-install linux/amd64 linux/arm64 darwin/amd64
+	$(LESS_GC) GOOS=darwin GOARCH=arm64 go build -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o /dev/null ./cmd/ha-install
 
 release: go ## Archives, packages, SBOMs and sums in bin/release; PLATFORMS="linux/amd64 darwin/arm64"
 	go run -ldflags=-s ./test/release $(PLATFORMS)
@@ -55,12 +59,12 @@ lint: go ## gofmt, go vet, staticcheck; golangci-lint and ShellCheck on new code
 	@./test/deps.sh lint
 	@unformatted=$$(gofmt -l cmd inventory provision templates test); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
-	go vet -tags e2e ./...
-	go run $(STATICCHECK) -tags e2e ./...
-	go vet -C $(VIEWERS) ./...
-	go run -C $(VIEWERS) $(STATICCHECK) ./...
-	./test/lint.sh $(RELEASED)
-	./test/apidiff.sh $(RELEASED)
+	$(LESS_GC) go vet -tags e2e ./...
+	$(LESS_GC) go run $(STATICCHECK) -tags e2e ./...
+	$(LESS_GC) go vet -C $(VIEWERS) ./...
+	$(LESS_GC) go run -C $(VIEWERS) $(STATICCHECK) ./...
+	$(LESS_GC) ./test/lint.sh $(RELEASED)
+	$(LESS_GC) ./test/apidiff.sh $(RELEASED)
 
 # govulncheck exits with 3 if it finds something, and with 1 if it cannot look.
 vulncheck: go ## Known vulnerabilities in the code that the program calls; needs Go's database
@@ -74,15 +78,16 @@ test: go ## Unit, golden, architecture and in-process tests; no lab
 
 # These tests mostly wait for real etcd and sshd processes, so run more packages than
 # cores, slowest first. -s cuts link time by a third, and GOGC=400 by another tenth.
+# Vet is off because make lint runs it, and the two runs would share no results.
 test-packages:
-	GOGC=400 go test -ldflags=-s -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/sshhost ./provision/kube ./provision/quorum \
+	GOGC=400 go test -vet=off -ldflags=-s -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/sshhost ./provision/kube ./provision/quorum \
 		$$(go list ./... | sed 's|^$(MODULE)|.|' | grep -vxF $(addprefix -e ,$(SIMULATED)))
 
 # The simulator interrupts workflows at cut points and calls, on a fake clock. Print
 # a summary, or on failure all but the passes. GOGC=400 saves a tenth of the CPU time and
-# needs less than 1.3 GB of memory.
+# needs less than 1.3 GB of memory. The simulated hosts' many handshakes do without post-quantum keys.
 WORKFLOWS = log=$$(mktemp) && trap 'rm -f "$$log"' EXIT && \
-	if GOGC=400 $(1) go test -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) -v $(2) >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
+	if GOGC=400 GODEBUG=tlsmlkem=0 $(1) go test -vet=off -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) -v $(2) >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
 
 # A sample of the cut points, at low priority so that tests with real servers go first.
 test-workflows:

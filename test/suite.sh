@@ -6,7 +6,7 @@ log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 # The clients share their cores with the hosts, so they get the same timer slack: see lab/box/customize.sh.
 echo 2000000 >/proc/self/timerslack_ns
-GOGC=400 chrt --batch 0 go test -tags e2e -count=1 -p 1 -v "$@" 2>&1 | tee "$log" && exit
+GOGC=400 chrt --batch 0 go test -vet=off -ldflags=-s -tags e2e -count=1 -p 1 -v "$@" 2>&1 | tee "$log" && exit
 echo "== what went wrong, once more"
 sed -n 's/^ *--- FAIL: \([^ ]*\).*/\1/p' "$log" | sort -u | while read -r name; do
 	grep -qE "^ *--- FAIL: ${name//\//\\/}/" "$log" || # an inner one says why
