@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -16,7 +17,9 @@ import (
 func upgradeKilled(t *testing.T) {
 	needUndisturbed(t)
 	before, after := older(t)
-	ps := startProbes(t, kubeconfigOf(t, before), asTheyAre)
+	// The probes keep every write. At the usual rate, this long part leaves 50,000 objects, and
+	// the lab's API servers grow to 1 GB and miss deadlines even while no master restarts.
+	ps := startProbes(t, kubeconfigOf(t, before), asTheyAre, func(c *probe.Config) { c.Rate = 5 })
 	ids := memberIDs(t, masters)
 	const least = 3 * 2 // something before and after each master's restart
 	killedAtEveryEnd(t, least, "upgrade", "--yes", "-o", "json", after)
