@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -27,9 +28,11 @@ func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config))
 	if err != nil {
 		t.Fatal(err)
 	}
+	endpoint.Wrap(func(next http.RoundTripper) http.RoundTripper { return meteredTransport{next} })
 	var ps probes
 	for _, kind := range []probe.Kind{probe.NewConnection, probe.LongLived} {
-		config := probe.Config{REST: endpoint, Rate: 20, Kind: kind, Skip: steal.skips}
+		config := probe.Config{REST: endpoint, Rate: 20, Kind: kind}
+		config.Skip = func(n int) bool { return cpuLoad.skips(n, config.Rate) }
 		for _, f := range change {
 			f(&config)
 		}

@@ -1,0 +1,93 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"net/http"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// loadMeter slows the probes down while the lab's machine lacks the CPU time to serve them.
+//
+// On two cores, the hosts need three quarters of the machine to serve both probes. A hypervisor or a
+// booting master can take half for many seconds. Requests and health checks then queue until they time
+// out, whatever ha-install does. So the probes send fewer requests meanwhile, with the same deadline.
+type loadMeter struct {
+	worstSteal atomic.Int64 // percent
+	saturated  atomic.Bool
+	slowUntil  atomic.Int64 // Unix milliseconds
+	skipped    atomic.Int64 // requests
+}
+
+var cpuLoad loadMeter
+
+const (
+	loadSample     = 250 * time.Millisecond
+	stealTolerated = 10 // percent
+	idleNeeded     = 5  // percent
+	queuedAfter    = 200 * time.Millisecond
+	loadAftermath  = 3 * time.Second // for the queues to empty
+	slowRate       = 4               // requests a second
+)
+
+func (m *loadMeter) watch() {
+	before := readCPUTicks()
+	for range time.Tick(loadSample) {
+		now := readCPUTicks()
+		all := max(now.all-before.all, 1)
+		stolen := 100 * (now.stolen - before.stolen) / all
+		m.worstSteal.Store(max(m.worstSteal.Load(), stolen))
+		m.saturated.Store(100*(now.idle-before.idle)/all < idleNeeded)
+		if stolen > stealTolerated {
+			m.slowDown()
+		}
+		before = now
+	}
+}
+
+func (m *loadMeter) slowDown() { m.slowUntil.Store(time.Now().Add(loadAftermath).UnixMilli()) }
+
+// skips says whether a probe of this rate leaves out its nth request.
+func (m *loadMeter) skips(n, rate int) bool {
+	if n%max(rate/slowRate, 1) == 0 || time.Now().UnixMilli() >= m.slowUntil.Load() {
+		return false
+	}
+	m.skipped.Add(1)
+	return true
+}
+
+// meteredTransport slows the probes down when a request is late and no core is idle. Neither is
+// enough alone: an outage must meet the full rate, and so must a busy machine that keeps up.
+type meteredTransport struct{ next http.RoundTripper }
+
+func (t meteredTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	late := time.AfterFunc(queuedAfter, func() {
+		if cpuLoad.saturated.Load() {
+			cpuLoad.slowDown()
+		}
+	})
+	defer late.Stop()
+	return t.next.RoundTrip(request)
+}
+
+type cpuTicks struct{ idle, stolen, all int64 }
+
+func readCPUTicks() (ticks cpuTicks) {
+	const idle, iowait, steal = 4, 5, 8 // columns of the first line
+	stat, _ := os.ReadFile("/proc/stat")
+	for column, field := range strings.Fields(string(stat))[:steal+1] {
+		n, _ := strconv.ParseInt(field, 10, 64) // the label counts as 0
+		ticks.all += n
+		switch column {
+		case idle, iowait:
+			ticks.idle += n
+		case steal:
+			ticks.stolen = n
+		}
+	}
+	return ticks
+}
