@@ -185,6 +185,9 @@ func suites() map[string][]part {
 		"to-cilium": networkMoveSuite(),
 		"routed-tenants": {
 			{"IPv4", func(t *testing.T) { tenantsBehindTheRouter(t, false) }},
+			{"the router is removed", leaveRouted},
+		},
+		"routed-dual-stack": {
 			{"dual stack", func(t *testing.T) { tenantsBehindTheRouter(t, true) }},
 			{"the router is removed", leaveRouted},
 		},
