@@ -30,6 +30,10 @@ func readyKernel(ctx context.Context, log io.Writer) {
 	}
 }
 
+// gatewayMAC is fixed because a bridge otherwise takes the lowest address of its ports. That can change when
+// any host stops or boots, and the others would then send to the old one until their ARP entries expire.
+const gatewayMAC = "02:00:00:00:00:01"
+
 // ensureBridge makes the hosts' network. Forwarding is off on the bridge
 // itself, so no packet of a host leaves the lab, whatever the machine's own
 // routing says.
@@ -48,7 +52,7 @@ func (l *Lab) ensureBridge(ctx context.Context) error {
 	}
 	for _, argv := range [][]string{
 		{"ip", "addr", "replace", l.Gateway + "/" + bits, "dev", l.Bridge},
-		{"ip", "link", "set", l.Bridge, "up"},
+		{"ip", "link", "set", l.Bridge, "address", gatewayMAC, "up"},
 		{"sysctl", "--quiet", "--write", "net.ipv4.conf." + l.Bridge + ".forwarding=0"},
 		{"sysctl", "--quiet", "--write", "net.ipv6.conf." + l.Bridge + ".accept_ra=0"},
 	} {

@@ -5,6 +5,7 @@ package lab_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -106,5 +107,28 @@ func TestUpUnplugsAHostThatIsGone(t *testing.T) {
 	}
 	if _, err := os.Stat(link); err == nil {
 		t.Error("the port is still on the bridge")
+	}
+}
+
+func TestGatewayKeepsItsMACWhenAPortIsAdded(t *testing.T) {
+	const port, lowest = "ha-lab-low", "00:00:5e:00:53:01" // for documentation (RFC 7042)
+	gateway := func() string {
+		bridge, err := net.InterfaceByName(theLab.Bridge)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return bridge.HardwareAddr.String()
+	}
+	before := gateway()
+	if _, err := lab.Run(t.Context(), "ip", "link", "add", port, "address", lowest, "master", theLab.Bridge, "type", "veth"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if _, err := lab.Run(context.Background(), "ip", "link", "delete", port); err != nil {
+			t.Error(err)
+		}
+	})
+	if now := gateway(); now != before {
+		t.Errorf("the gateway's MAC changed from %s to %s", before, now)
 	}
 }
