@@ -28,7 +28,7 @@ func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config))
 	if err != nil {
 		t.Fatal(err)
 	}
-	endpoint.Wrap(func(next http.RoundTripper) http.RoundTripper { return meteredTransport{next} })
+	endpoint.Wrap(func(next http.RoundTripper) http.RoundTripper { return meteredTransport{next, &cpuLoad} })
 	var ps probes
 	for _, kind := range []probe.Kind{probe.NewConnection, probe.LongLived} {
 		config := probe.Config{REST: endpoint, Rate: 20, Kind: kind}

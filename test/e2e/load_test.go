@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -62,12 +64,15 @@ func (m *loadMeter) skips(n, rate int) bool {
 
 // meteredTransport slows the probes down when a request is late and no core is idle. Neither is
 // enough alone: an outage must meet the full rate, and so must a busy machine that keeps up.
-type meteredTransport struct{ next http.RoundTripper }
+type meteredTransport struct {
+	next  http.RoundTripper
+	meter *loadMeter
+}
 
 func (t meteredTransport) RoundTrip(request *http.Request) (*http.Response, error) {
 	late := time.AfterFunc(queuedAfter, func() {
-		if cpuLoad.saturated.Load() {
-			cpuLoad.slowDown()
+		if t.meter.saturated.Load() {
+			t.meter.slowDown()
 		}
 	})
 	defer late.Stop()
@@ -90,4 +95,43 @@ func readCPUTicks() (ticks cpuTicks) {
 		}
 	}
 	return ticks
+}
+
+type answerAfter time.Duration
+
+func (d answerAfter) RoundTrip(*http.Request) (*http.Response, error) {
+	<-time.After(time.Duration(d))
+	return &http.Response{Body: http.NoBody}, nil
+}
+
+func TestProbesSlowDownOnlyUnderOverload(t *testing.T) {
+	const rate = 20
+	for _, row := range []struct {
+		name        string
+		saturated   bool
+		took, later time.Duration
+		wantSkipped int64
+	}{
+		{"an outage on an idle machine", false, time.Second, 0, 0},
+		{"a busy machine that keeps up", true, queuedAfter / 2, time.Second, 0},
+		{"overload", true, time.Second, 0, rate - slowRate},
+		{"after the overload", true, time.Second, loadAftermath, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var meter loadMeter
+			meter.saturated.Store(row.saturated)
+			response, err := meteredTransport{answerAfter(row.took), &meter}.RoundTrip(&http.Request{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer response.Body.Close()
+			<-time.After(row.later)
+			for n := range rate {
+				meter.skips(n, rate)
+			}
+			if got := meter.skipped.Load(); got != row.wantSkipped {
+				t.Errorf("%s: %d of %d requests left out, want %d", row.name, got, rate, row.wantSkipped)
+			}
+		})
+	}
 }
