@@ -5,11 +5,9 @@ package e2e
 import (
 	"context"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -166,7 +164,7 @@ func upgradeMachine(t *testing.T, path string) {
 
 // applyToMachine has apply mend a machine that joined before it got files for NetworkManager and udev.
 func applyToMachine(t *testing.T, path string) {
-	files := strings.Join(node.LinkSettingPaths(), " ")
+	const files = "/etc/NetworkManager/conf.d/zz-ha-install.conf /etc/udev/rules.d/90-ha-install.rules"
 	shell(t, plainMachine, "rm "+files)
 	r := ha(t, "apply", "--yes", path)
 	r.want(t, 0)
