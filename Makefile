@@ -124,7 +124,7 @@ e2e: build browser lab-up tenants ## The quick suite on real hosts, and the repo
 	@./test/suite.sh -timeout 70m ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
-SUITES := core network restarts keys years failures recovery members installs hosts adopt layouts routed routed-tenants routed-dual-stack routed-ipv6 endpoint dual-stack ipv6-only add-ipv6 cilium to-cilium upgrades upgrade-faults upgrade-kills lived-in causes tenants manual far far-verbs transfers machines arm64 conformance settings
+SUITES := core network restarts keys years failures recovery members installs hosts adopt layouts routed routed-tenants routed-dual-stack routed-ipv6 endpoint dual-stack ipv6-only add-ipv6 cilium to-cilium upgrades upgrade-faults upgrade-kills lived-in causes tenants manual far far-verbs transfers machines kernel arm64 conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
 SOFTWARE_hosts := -tested 3
 SOFTWARE_adopt := -tested 3
@@ -142,7 +142,7 @@ SOFTWARE_tenants := -tested 2
 SOFTWARE_years := -tested 3
 SOFTWARE_far-verbs := -tested 2
 SOFTWARE_transfers := -tested 2
-SOFTWARE_machines := -tested 2
+SOFTWARE_kernel := -tested 2
 SOFTWARE_arm64 := -arm64
 SOFTWARE_conformance := -conformance
 SOFTWARE_settings := -tested 3
@@ -151,7 +151,7 @@ e2e-long: build browser lab-up tenants ## Every long suite in turn; SUITES="upgr
 	@$(MAKE) --no-print-directory -k -j1 $(addprefix suite-,$(SUITES))
 
 .PHONY: emulator
-suite-machines suite-arm64: emulator
+suite-machines suite-kernel suite-arm64: emulator
 emulator:
 	@./test/deps.sh machines
 

@@ -79,6 +79,8 @@ func suites() map[string][]part {
 			{"the VIP on a second card", vipOnASecondCard},
 			{"software passes firewalls", softwarePassesFirewalls},
 			{"a worker under SELinux", workerUnderSELinux},
+		},
+		"kernel": {
 			{"a worker with a kernel", workerWithAKernel},
 		},
 		"arm64": {
