@@ -15,6 +15,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
+
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // crewManifest is a well-configured workload: replicas spread over workers and masters, a
@@ -79,14 +81,28 @@ func startCrew(t *testing.T, kubeconfig string) *crew {
 	if err != nil {
 		t.Fatal(err)
 	}
+	address := net.JoinHostPort(worker.Address, crewPort)
+	awaitNodePort(t, address)
 	c := &crew{client: clientOf(t, kubeconfig), least: 1 << 30}
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
-	all.Go(func() { every(ctx, 100*time.Millisecond, func() { c.ask(net.JoinHostPort(worker.Address, crewPort)) }) })
+	all.Go(func() { every(ctx, 100*time.Millisecond, func() { c.ask(address) }) })
 	all.Go(func() { every(ctx, 250*time.Millisecond, c.count) })
 	c.stop = sync.OnceFunc(func() { cancel(); all.Wait() })
 	t.Cleanup(c.stop)
 	return c
+}
+
+// awaitNodePort waits for kube-proxy, which refuses connections until it has seen a ready pod.
+func awaitNodePort(t *testing.T, address string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	for err := askEcho(address); err != nil; err = askEcho(address) {
+		if !phase.Pause(ctx, 100*time.Millisecond) {
+			t.Fatalf("the Service does not answer: %v", err)
+		}
+	}
 }
 
 // applyManifest has kubectl apply documents.
@@ -122,8 +138,7 @@ func every(ctx context.Context, tick time.Duration, call func()) {
 	}
 }
 
-func (c *crew) ask(address string) {
-	began := time.Now()
+func askEcho(address string) error {
 	client := http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := client.Get("http://" + address)
 	if err == nil {
@@ -133,6 +148,12 @@ func (c *crew) ask(address string) {
 	if err == nil && response.StatusCode != http.StatusOK {
 		err = fmt.Errorf("it answered %s", response.Status)
 	}
+	return err
+}
+
+func (c *crew) ask(address string) {
+	began := time.Now()
+	err := askEcho(address)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.requests++
