@@ -215,6 +215,8 @@ func suites() map[string][]part {
 		"upgrades": {
 			{"upgrade", upgradeUnnoticed},
 			{"upgrade and back", upgradeAndBack},
+		},
+		"versions": {
 			{"every minor in turn", everyMinor},
 			{"upgrade by a patch", upgradeByAPatch},
 		},
