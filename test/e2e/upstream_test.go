@@ -137,6 +137,7 @@ func everyMinor(t *testing.T) {
 		awaitFaultless(t, path, time.Minute)
 	}
 	ha(t, "restore", "--confirm", clusterName, "--from", oldest.Path, path).want(t, 0)
+	awaitMirrorPod(t, "etcd-cp-2")
 	if kubectl(t, "--namespace", "kube-system", "logs", "--tail=1", "etcd-cp-2") == "" {
 		t.Error("kubectl logs prints nothing after the restore")
 	}
