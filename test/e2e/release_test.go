@@ -92,7 +92,7 @@ func wantColumn(t *testing.T, host string, images map[string]string) {
 		if got := shell(t, host, "sed -n 's/^ *image: //p' /etc/kubernetes/manifests/"+component+".yaml"); got != want {
 			t.Errorf("%s: the manifest of %s has the image %s, want %s", host, component, got, want)
 		}
-		awaitMirrorPod(t, component+"-"+host)
+		kubectl(t, "-n", "kube-system", "wait", "--for=create", "pod/"+component+"-"+host, "--timeout=50s") // no verb waits for mirror pods
 		kubectl(t, "-n", "kube-system", "wait", "--for=condition=Ready", "pod/"+component+"-"+host, "--timeout=50s")
 		const state = `jsonpath={.status.containerStatuses[0].image} {.status.containerStatuses[0].ready}`
 		if got := kubectl(t, "-n", "kube-system", "get", "pod", component+"-"+host, "-o", state); got != want+" true" {
