@@ -71,16 +71,17 @@ func TestEveryVerbAndExitCodeIsInTheManual(t *testing.T) {
 }
 
 var (
-	quoted = regexp.MustCompile("`[^`\n]+`")
-	called = regexp.MustCompile("(?m)(?:^(?:\\$ |\t+)?|`|bin/)ha-install ([a-z][^`\n#]*)")
-	option = regexp.MustCompile(`--[a-z][a-z-]+`)
+	quoted  = regexp.MustCompile("`[^`\n]+`")
+	called  = regexp.MustCompile("(?m)(?:^(?:\\$ |[\t ]+)?|`|bin/)ha-install ([a-z][^`\n#]*)")
+	subject = regexp.MustCompile(`(?m)^ *ha-install `)
+	option  = regexp.MustCompile(`--[a-z][a-z-]+`)
 )
 
 // withoutSubjects drops the program's name where it begins a line of prose, which is no command.
 func withoutSubjects(page string) string {
 	parts := strings.Split(page, "```")
 	for i := 0; i < len(parts); i += 2 {
-		parts[i] = strings.ReplaceAll(parts[i], "\nha-install ", "\n")
+		parts[i] = subject.ReplaceAllString(parts[i], "")
 	}
 	return strings.Join(parts, "```")
 }
@@ -94,7 +95,7 @@ func TestTheManualNamesCommandsAndFlagsThatExist(t *testing.T) {
 		known[c] = true
 		c.Flags().VisitAll(func(f *pflag.Flag) { flags["--"+f.Name] = true })
 	}
-	root.InitDefaultCompletionCmd()
+	strictHelp(root)
 	lines := 0
 	for _, file := range manualPages(t) {
 		text, err := os.ReadFile(file)
@@ -103,8 +104,8 @@ func TestTheManualNamesCommandsAndFlagsThatExist(t *testing.T) {
 		}
 		for _, line := range called.FindAllStringSubmatch(withoutSubjects(string(text)), -1) {
 			lines++
-			c, _, err := root.Find(strings.Fields(line[1]))
-			if err != nil || !known[c] && c.Name() != "completion" {
+			c, _, err := root.Find(strings.Fields(strings.TrimPrefix(line[1], "help ")))
+			if err != nil || !known[c] && c.Name() != "completion" && !c.IsAdditionalHelpTopicCommand() {
 				t.Errorf("%s: ha-install %s: no such command", file, line[1])
 				continue
 			}

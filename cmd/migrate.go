@@ -7,7 +7,7 @@ import (
 )
 
 func newMigrate() *cobra.Command {
-	c := &cobra.Command{Use: "migrate", Short: "Change a decision of the first day while the cluster runs"}
+	c := &cobra.Command{Use: "migrate", Short: "Change the endpoint or the pod network of a running cluster"}
 	c.AddCommand(newMigrateEndpoint(), newMigrateNetwork())
 	cli.Group(c)
 	return c

@@ -40,8 +40,9 @@ Lost masters are removed from the balancers. Reinstalled masters join at the end
 in apply, or in a later run.
 
 Old members that come back cannot merge with the new cluster. They may serve their old
-data among themselves, but no balancer sends clients to them. Run recover again: it
-moves their data aside, resets their hosts and joins them.
+data among themselves. The balancers that recover has updated send no clients to them,
+but with "mode: masters" an old master is a balancer too, and can take the VIP. Run
+recover again: it moves their data aside, resets their hosts and joins them.
 
 --plan changes nothing. If masters are only off, power them on instead.`
 

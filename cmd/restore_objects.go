@@ -19,8 +19,10 @@ volume is bound to its restored claim. Restored objects get their owners back, a
 annotation ha-install.io/restored-from. Run the same command again to resume.
 
 objects refuses if a claim was made again since the backup and has another volume,
-because workloads would start without their data. Finished Jobs and custom resources,
-and the claims of ephemeral volumes, come back only if you name them.
+because workloads would start without their data. An object whose task had finished
+would run again, so it comes back only if you name it. That applies to a Job, a pod,
+or a custom resource such as an operator's backup. Other custom resources come back.
+The claims of ephemeral volumes must be named too.
 
 ` + backupcmd.ObjectsHelp
 

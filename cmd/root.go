@@ -76,6 +76,7 @@ func resumeCommand(args []string) string {
 func Commands() *cobra.Command {
 	root := newRoot()
 	strictHelp(root)
+	root.Long += "\n\n" + exitcode.Help // a help topic gets no man page
 	return root
 }
 
@@ -85,9 +86,7 @@ func newRoot() *cobra.Command {
 		Short: "Install a highly available Kubernetes control plane on your own machines",
 		Long: `ha-install installs and operates highly available Kubernetes on bare Linux hosts,
 over SSH. It sets up stacked etcd and a redundant load balancer, and checks quorum
-before and after every change.
-
-` + exitcode.Help,
+before and after every change.`,
 		Version:       Version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
@@ -105,19 +104,32 @@ before and after every change.
 		}
 		return askSudoPassword(c)
 	}
-	root.AddCommand(
-		newInit(), newValidate(), newExplain(), newSchema(), bundlecmd.New(), bundlecmd.NewSoftware(), newVersion(),
-		newPreflight(), newPlan(), newApply(), newAdopt(), newUpgrade(), newMigrate(), newReboot(), newRemove(), newReplace(), newReset(),
-		newStatus(), newDebug(), newVersions(), newHistory(), newKubeconfig(), newCerts(), newEtcd(), newDrill(), auditcmd.New(Version),
-		backupcmd.New(), newRestore(), newRecover(),
-	)
+	addTask(root, "Prepare", newInit(), newValidate(), newExplain(), newSchema(), bundlecmd.New(), bundlecmd.NewSoftware())
+	addTask(root, "Install", newPreflight(), newPlan(), newApply(), newAdopt(), newKubeconfig())
+	addTask(root, "Observe", newStatus(), newHistory(), newVersions(), auditcmd.New(Version), newDebug())
+	addTask(root, "Maintain", newUpgrade(), newReboot(), newCerts(), newEtcd(), newMigrate(), newRemove(), newReset())
+	addTask(root, "Protect", backupcmd.New(), newDrill())
+	addTask(root, "Repair", newReplace(), newRecover(), newRestore())
+	root.AddCommand(newVersion())
 	cli.Group(root)
 	return root
 }
 
-// strictHelp makes cobra's help and completion verbs reject unknown arguments. Call
-// it after root.SetOut: they capture the writer.
+// addTask adds verbs under a heading of --help. The manual's index has the same headings.
+func addTask(root *cobra.Command, task string, verbs ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: task, Title: task + ":"})
+	for _, c := range verbs {
+		c.GroupID = task
+	}
+	root.AddCommand(verbs...)
+}
+
+// strictHelp adds the help topics, and makes cobra's help and completion verbs reject unknown
+// arguments. Call it after root.SetOut: they capture the writer.
 func strictHelp(root *cobra.Command) {
+	root.AddCommand(&cobra.Command{
+		Use: "exit-codes", Short: "What each exit code means", Long: exitcode.Help, Args: cli.UsageArgs(cobra.NoArgs),
+	})
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	for _, c := range root.Commands() {

@@ -25,6 +25,7 @@ func TestWrongCommandLines(t *testing.T) {
 		{"an unknown verb of bundle", []string{"bundle", "frobnicate"}, "frobnicate"},
 		{"help for an unknown verb", []string{"help", "frobnicate"}, `unknown command "frobnicate"`},
 		{"help for an unknown verb of etcd", []string{"help", "etcd", "frobnicate"}, `unknown command "frobnicate" for "ha-install etcd"`},
+		{"help for a topic and something", []string{"help", "exit-codes", "x"}, `unknown command "x"`},
 		{"completion for an unknown shell", []string{"completion", "tcsh"}, `unknown command "tcsh"`},
 		{"completion for a shell and something", []string{"completion", "bash", "x"}, `unknown command "x"`},
 		{"version of hosts", []string{"version", good}, "ha-install versions INVENTORY"},
@@ -64,6 +65,17 @@ func TestHelp(t *testing.T) {
 	}
 	if code, out, errOut := run(t, "", "help", "help", "apply"); code != 0 || !strings.Contains(out, "Usage:") { // help takes any arguments
 		t.Errorf("help help apply: exit code %d, err %q", code, errOut)
+	}
+}
+
+func TestExitCodesAreAHelpTopic(t *testing.T) {
+	for _, args := range [][]string{{"help", "exit-codes"}, {"exit-codes"}, {"exit-codes", "--help"}} {
+		if code, out, errOut := run(t, "", args...); code != 0 || errOut != "" || strings.TrimSpace(out) != exitcode.Help {
+			t.Errorf("%v: exit code %d, err %q, out %q", args, code, errOut, out)
+		}
+	}
+	if !strings.Contains(Commands().Long, exitcode.Help) {
+		t.Error("the man page lacks the exit codes")
 	}
 }
 

@@ -21,8 +21,9 @@ import (
 )
 
 const statusLong = `status queries every host over SSH, so it works without an API server, a balancer
-or the pod network. It answers within five seconds, even with dead hosts. Raise
---timeout for slow hosts. The exit code is the verdict. A check that could not be
+or the pod network. It usually answers within five seconds, even with dead hosts.
+It allows more time for a slow login, a slow link, or more than 20 hosts; --timeout
+sets the total time instead. The exit code is the verdict. A check that could not be
 made is a problem.
 
 The problems begin with their likely cause and the command that fixes it. To find
