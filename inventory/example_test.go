@@ -37,6 +37,18 @@ func TestExamplesAreValid(t *testing.T) {
 	}
 }
 
+func TestExamplesForProductionRenewTheirCertificates(t *testing.T) {
+	for name, data := range examples(t) {
+		c, _, err := Parse(name, data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(c.ControlPlanes()) > 1 && !c.Spec.Certificates.AutoRenew {
+			t.Errorf("%s lacks spec.certificates.autoRenew", name)
+		}
+	}
+}
+
 func TestExampleIsTheTopologyItClaims(t *testing.T) {
 	c, _, err := Parse("example.yaml", Example())
 	if err != nil {

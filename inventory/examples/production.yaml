@@ -19,6 +19,8 @@ spec:
       address: jump.example.com
       user: jump
       identityFiles: [~/.ssh/jump]
+  certificates:
+    autoRenew: true # without it, the certificates expire after a year
   hosts:
     - {name: cp-1, address: 10.0.0.11, role: control-plane}
     - {name: cp-2, address: 10.0.0.12, role: control-plane}
