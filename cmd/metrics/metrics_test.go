@@ -91,6 +91,8 @@ func TestAlerts(t *testing.T) {
 		"CertificateExpires": func(s *status.Status) { s.Hosts[0].Certificates[0].NotAfter = now.AddDate(0, 0, 29) },
 		"RenewalFails":       func(s *status.Status) { s.Hosts[0].Renewal.Trouble = "no leader" },
 		"BackupOverdue":      func(s *status.Status) { s.Backups.Newest.Time = now.Add(-3 * time.Hour) },
+		"BackupFails":        func(*status.Status) {},
+		"BackupsAreOff":      func(s *status.Status) { s.Backups = nil },
 		"DNSFails":           func(s *status.Status) { s.DNS.Nodes[0].Peers = []clusterdns.Peer{{Name: "w-1", Err: "timeout"}} },
 	}
 	var tests []map[string]any
@@ -101,6 +103,9 @@ func TestAlerts(t *testing.T) {
 			for _, m := range regexp.MustCompile(`(?m)^(ha_.*) (\S+)$`).FindAllStringSubmatch(text(t, st), -1) {
 				series = append(series, map[string]any{"series": m[1], "values": m[2] + "+0x20"})
 			}
+		}
+		if alert == "BackupFails" { // write-metrics.sh adds this gauge
+			series = append(series, map[string]any{"series": `ha_install_backup_failed{cluster="prod",host="cp-1"}`, "values": "1+0x8 0 1+0x10"})
 		}
 		if alert != "" {
 			firing = append(firing, map[string]any{"labels": fmt.Sprintf(`{alertname="HaInstall%s"}`, alert), "value": 1})

@@ -1,4 +1,4 @@
-# Alerts on the output of `ha-install status -o prometheus`.
+# Alerts on the metrics that write-metrics.sh writes.
 groups:
 - name: ha-install
   rules:
@@ -54,6 +54,17 @@ groups:
     for: 15m
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.cluster }} has missed a scheduled backup. Run ha-install status."}
+  - alert: HaInstallBackupFails
+    # A master tries again and again, so the gauge may be 0 for a moment.
+    expr: max_over_time(ha_install_backup_failed[10m]) == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations: {summary: "{{ $labels.host }} cannot take or copy a backup of {{ $labels.cluster }}. Run ha-install status."}
+  - alert: HaInstallBackupsAreOff
+    expr: ha_install_status_timestamp_seconds unless on (cluster) ha_install_backup_interval_seconds
+    for: 15m
+    labels: {severity: warning}
+    annotations: {summary: "No reachable master of {{ $labels.cluster }} has a backup schedule. Run ha-install status."}
   - alert: HaInstallDNSFails
     expr: ha_install_dns_ok == 0
     for: 5m
