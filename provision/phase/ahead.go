@@ -137,7 +137,7 @@ func (l *lookAhead) expect(after *answer, ask func(context.Context) bool) *answe
 func (l *lookAhead) begin(ctx context.Context) {
 	l.begun.Do(func() {
 		// It outlives the phase that begins it.
-		ctx, l.cancel = context.WithCancel(context.WithValue(Reusing(WithReadings(withIdle(context.WithoutCancel(ctx)))), aheadKey{}, l))
+		ctx, l.cancel = context.WithCancel(context.WithValue(Reusing(WithReadings(withIdle(checking(context.WithoutCancel(ctx), true)))), aheadKey{}, l))
 		for _, a := range l.answers {
 			l.asking.Go(func() { a.find(ctx) })
 		}

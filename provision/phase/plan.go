@@ -97,6 +97,7 @@ type Planner struct {
 // parallel. It checks gate-only phases while no earlier phase has changes pending,
 // because a run would see the same state. Any error would also stop the run.
 func (pl Planner) Make(ctx context.Context, stages []Stage) (Plan, error) {
+	ctx = checking(context.WithValue(ctx, planningKey{}, true), true)
 	var plan Plan
 	var pending []*Phase
 	for n, s := range stages {

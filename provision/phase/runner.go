@@ -203,7 +203,7 @@ func (r *Runner) runPhase(ctx context.Context, p *Phase) (err error) {
 }
 
 func (r *Runner) done(ctx context.Context, p *Phase) (bool, error) {
-	ctx, cancel := r.stoppableContext(withIdle(ctx), 0)
+	ctx, cancel := r.stoppableContext(checking(withIdle(ctx), true), 0)
 	defer cancel()
 	done, err := p.Done(ctx)
 	if err != nil {
@@ -228,7 +228,7 @@ func (r *Runner) act(ctx context.Context, p *Phase) error {
 
 // needs checks each prerequisite once, within DefaultGateTimeout in total.
 func (r *Runner) needs(ctx context.Context, p *Phase) error {
-	ctx, stop := r.stoppableContext(ctx, 0)
+	ctx, stop := r.stoppableContext(checking(ctx, true), 0)
 	defer stop()
 	ctx, cancel := timing.WithTimeout(ctx, DefaultGateTimeout, timing.StepTrips)
 	defer cancel()
@@ -260,7 +260,7 @@ func (r *Runner) gate(ctx context.Context, p *Phase, skipped bool) error {
 	if skipped {
 		ctx, grace = withIdle(ctx), 0
 	}
-	ctx, stop := r.stoppableContext(ctx, grace)
+	ctx, stop := r.stoppableContext(checking(ctx, true), grace)
 	defer stop()
 	ctx, cancel := timing.WithTimeout(ctx, p.gateTimeout(), timing.StepTrips)
 	defer cancel()
@@ -290,6 +290,9 @@ func (r *Runner) count(p *Phase, skipped bool) EventKind {
 	r.tally.Changed++
 	return Finished
 }
+
+// Notify reports a notice that belongs to no phase.
+func (r *Runner) Notify(text string) { r.emit(Event{Kind: Notice, Message: text}) }
 
 func (r *Runner) emit(e Event) {
 	if r.Events == nil {
