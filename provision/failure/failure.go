@@ -36,3 +36,11 @@ func Flatten(errs ...error) []error {
 	}
 	return out
 }
+
+// OrNil returns e as an error that is nil if e is.
+func (e *ConflictError) OrNil() error {
+	if e == nil {
+		return nil
+	}
+	return e
+}

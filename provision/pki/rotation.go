@@ -175,6 +175,24 @@ func (r *Rotation) Reissue(oldChain, oldKey []byte, now time.Time) (chain, key [
 	return append(chain, certPEM(s.bridge.Raw)...), key, err
 }
 
+// OfOldCA reports whether one of the old CAs has signed the first certificate of a chain. r may be nil.
+func (r *Rotation) OfOldCA(chain []byte) bool {
+	leaf, err := firstCertificate(chain)
+	return r != nil && err == nil && slices.ContainsFunc(r.successions, func(s succession) bool { return signedBy(leaf, s.old) })
+}
+
+// WithBridge appends the bridge to a certificate that a new CA has issued without it. It returns nil if
+// nothing is due.
+func (r *Rotation) WithBridge(chain []byte) []byte {
+	leaf, err := firstCertificate(chain)
+	for _, s := range r.successions {
+		if bridge := certPEM(s.bridge.Raw); err == nil && signedBy(leaf, s.next.cert) && !bytes.Contains(chain, bridge) {
+			return slices.Concat(chain, bridge)
+		}
+	}
+	return nil
+}
+
 // WithoutBridge removes the bridge to the cluster's old CA from a file that Reissue wrote, and
 // reports whether it had one. Clients that know only the old CA reject what is left.
 func (r *Rotation) WithoutBridge(content []byte) (rest []byte, had bool) {

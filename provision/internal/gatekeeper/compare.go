@@ -1,0 +1,235 @@
+package gatekeeper
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// compare asks whether the inventory describes the cluster. The files of an adopted one are not ours
+// to judge.
+func (f *finder) compare() {
+	if e := f.change(); e != nil {
+		f.differs(FormerEndpoint, FormerEndpointConflict(e, f.c.EndpointSettings()))
+	} else if !f.c.IsAdopted() {
+		f.differs(OtherEndpoint, f.otherEndpoint())
+		if !f.Has(OtherEndpoint) {
+			f.differs(OtherBalancers, f.otherBalancers())
+		}
+	}
+	if !f.c.IsAdopted() {
+		f.differs(OtherNetworks, f.otherNetworks())
+	}
+	f.differs(OtherPodNetwork, f.otherPodNetwork())
+	f.unlistedMasters()
+}
+
+// differs notes a difference, if there is one. It never advises taking the cluster back to a superseded
+// inventory without saying that this is what it would do.
+func (f *finder) differs(s State, refusal *failure.ConflictError) *Finding {
+	if refusal == nil {
+		return nil
+	}
+	if f.Superseded != nil {
+		refusal.Run = fmt.Sprintf("%s > current.yaml, and use that file: this one was superseded %s\n     only to go back on purpose: %s",
+			applied.PrintCommand, f.Superseded.Run, refusal.Run)
+	}
+	found := f.add(s, applied.PrintCommand, *refusal)
+	found.Text = refusal.What + " (" + strings.ReplaceAll(refusal.Why, "\n     ", "; ") + "); run " + strings.ReplaceAll(refusal.Run, "\n     ", "; ")
+	return found
+}
+
+// instead returns what the masters have in place of wanted, or "". A master that was off during a
+// change does not outvote the others.
+func (f *finder) instead(wanted string, of func(Host) string) string {
+	agree := f.where(func(h Host) bool { return of(h) == wanted })
+	for _, v := range f.values(of) {
+		if len(f.where(func(h Host) bool { return of(h) == v })) > len(agree) {
+			return v
+		}
+	}
+	return ""
+}
+
+// FormerEndpointConflict refuses an inventory that lacks the endpoint to which the cluster is moving. It
+// returns nil if own is that endpoint.
+func FormerEndpointConflict(e *state.EndpointChange, own inventory.EndpointSettings) *failure.ConflictError {
+	if own.Same(e.To) {
+		return nil
+	}
+	refusal := &failure.ConflictError{
+		What: fmt.Sprintf("the endpoint is being changed from %s to %s, but the inventory has %s", e.From, e.To, own),
+		Why:  "this run would take the new endpoint away from its clients",
+		Run:  "write the new endpoint into the inventory, then " + e.NextCommand(),
+	}
+	if own.Same(e.From) && e.Stage != state.EndpointFinishing {
+		refusal.Run += ". To go back instead, run ha-install migrate endpoint INVENTORY with this inventory"
+	}
+	return refusal
+}
+
+func (f *finder) otherEndpoint() *failure.ConflictError {
+	wanted := f.c.Spec.Endpoint.Address()
+	is := f.instead(wanted, func(h Host) string {
+		server, _ := h.admin()
+		name, port, _ := net.SplitHostPort(server)
+		direct := name == "localhost" || net.ParseIP(name).IsLoopback() || slices.ContainsFunc(f.masters, func(m master) bool { return m.IP().String() == name })
+		if server != wanted && direct && port == layout.APIPort { // somebody has edited it to bypass the balancer
+			return ""
+		}
+		return server
+	})
+	if is == "" {
+		return nil
+	}
+	return Immutable([]string{Difference("spec.endpoint", is, wanted)})
+}
+
+// otherBalancers finds a VIP that the inventory would drop, or give to hosts that do not hear its holder.
+func (f *finder) otherBalancers() *failure.ConflictError {
+	lb := f.c.Spec.LoadBalancer
+	var holders, vips []string
+	held, answers := false, false
+	for _, ih := range f.c.Spec.Hosts {
+		h, answered := f.Hosts[ih.Name]
+		answers = answers || answered && f.c.Balances(ih)
+		if vip := h.vip(f.c); vip != "" {
+			holders, vips, held = append(holders, ih.Name), append(vips, vip), held || f.c.Balances(ih)
+		}
+	}
+	const back = "; or set spec.loadBalancer back"
+	switch {
+	case len(vips) == 0:
+	case !slices.Contains(vips, lb.VIP):
+		return &failure.ConflictError{
+			What: "the inventory has another VIP than the cluster", Why: Difference("spec.loadBalancer.vip", vips[0], cmp.Or(lb.VIP, "none")),
+			Run: "ha-install migrate endpoint INVENTORY, which moves the cluster to the new endpoint" + back,
+		}
+	case answers && !held:
+		return &failure.ConflictError{
+			What: fmt.Sprintf("the inventory wants spec.loadBalancer.mode %s, the cluster has another one", lb.Mode),
+			Why:  strings.Join(holders, ", ") + " run keepalived, and would keep the VIP",
+			Run:  "ha-install apply INVENTORY, which moves the VIP" + back,
+		}
+	}
+	return nil
+}
+
+func (f *finder) otherNetworks() *failure.ConflictError {
+	n := f.c.Spec.Network
+	var differ []string
+	for _, field := range []struct {
+		name, wanted string
+		of           func(Host) string
+	}{{"spec.network.podCIDR", n.PodCIDRs(), Host.podCIDRs}, {"spec.network.serviceCIDR", n.ServiceCIDRs(), Host.serviceCIDRs}} {
+		switch is := f.instead(field.wanted, field.of); {
+		case is == "", f.Has(AddIPv6) && strings.HasPrefix(field.wanted, is+","):
+		case f.Has(AddIPv6) && strings.HasPrefix(is, field.wanted+","):
+			return InterruptedIPv6()
+		default:
+			differ = append(differ, Difference(field.name, is, field.wanted))
+		}
+	}
+	return Immutable(differ)
+}
+
+// otherPodNetwork passes both plugins while the cluster has both.
+func (f *finder) otherPodNetwork() *failure.ConflictError {
+	cni, running := f.c.Spec.Network.CNI, f.running()
+	if !cni.Managed() || f.Has(MoveToCilium) {
+		return nil
+	}
+	if conflict := running.Conflict(cni.Plugin); conflict != nil || f.API == nil {
+		return conflict
+	}
+	if cni.Plugin == inventory.CNIFlannel {
+		return netplugin.FlannelPortConflict(running.Flannel, cni.OverlayPort())
+	}
+	if is, wanted := f.API.ciliumPort, strconv.Itoa(cni.OverlayPort()); running.Cilium && is != "" && is != wanted {
+		return netplugin.CiliumConflict([]string{Difference("spec.network.cni.port", is, wanted)})
+	}
+	return nil
+}
+
+// Suspects returns the addresses of masters that the inventory lacks, by name: those that a balancer
+// has, and those of the last applied inventory. They may be gone. without are hosts that the verb knows of.
+func Suspects(c *inventory.Cluster, r Reading, without []inventory.Host) map[string]string {
+	f, all := newFinder(c, r), map[string]string{}
+	if f.Applied != nil {
+		all = f.Applied.Inventory.Masters()
+	}
+	for _, h := range r.Hosts {
+		maps.Copy(all, h.backends(c))
+	}
+	maps.DeleteFunc(all, func(name, address string) bool {
+		return len(f.masters) == 0 || slices.ContainsFunc(slices.Concat(c.ControlPlanes(), without), func(ih inventory.Host) bool {
+			return ih.Name == name || ih.IP().String() == address
+		})
+	})
+	return all
+}
+
+func (f *finder) unlistedMasters() {
+	if len(f.Unlisted) == 0 {
+		return
+	}
+	found := f.differs(UnlistedMaster, &failure.ConflictError{
+		What: "etcd has a member that the inventory lacks: " + strings.Join(f.Unlisted, ", "),
+		Why:  "it runs, and this run would cut it off or leave it with other data",
+		Run:  "add it to the inventory as a master. To drop it, then run ha-install remove INVENTORY " + f.Unlisted[0],
+	})
+	found.Refusal = asQuorumRefusal{found.Refusal.Error()}
+}
+
+// asQuorumRefusal has the exit code of the quorum gates, which refuse such a member too.
+type asQuorumRefusal struct{ text string }
+
+func (e asQuorumRefusal) Error() string { return e.text }
+
+func (e asQuorumRefusal) Unwrap() error {
+	return &quorum.Error{Verdict: quorum.Verdict{State: quorum.Degraded}, Err: errors.New(e.text)}
+}
+
+// Difference describes a field of the inventory. It names the IPv6 field if only the second of two networks differs.
+func Difference(field, is, want string) string {
+	first, second, _ := strings.Cut(is, ",")
+	wantFirst, wantSecond, _ := strings.Cut(want, ",")
+	if name, network := strings.CutPrefix(field, "spec.network."); network && first == wantFirst {
+		text := fmt.Sprintf("spec.network.ipv6.%s: the cluster has %s, the inventory wants %s", name, cmp.Or(second, "none"), cmp.Or(wantSecond, "none"))
+		if second != "" {
+			text += "; Nodes and Services keep their addresses in it"
+		}
+		return text
+	}
+	return fmt.Sprintf("%s: the cluster has %s, the inventory wants %s", field, is, want)
+}
+
+// Immutable refuses differences in the settings that every certificate, kubeconfig and Service depends
+// on. It returns nil if there are none.
+func Immutable(differ []string) *failure.ConflictError {
+	refusal := &failure.ConflictError{Why: strings.Join(differ, "\n     ")}
+	switch {
+	case len(differ) == 0:
+		return nil
+	case len(differ) == 1 && strings.HasPrefix(differ[0], "spec.endpoint: "):
+		refusal.What, refusal.Run = "the inventory has another endpoint than the cluster", "ha-install migrate endpoint INVENTORY, which moves the cluster there; or set spec.endpoint back"
+	case !slices.ContainsFunc(differ, func(text string) bool { return !strings.Contains(text, ": the cluster has none, ") }):
+		refusal.What, refusal.Run = "the inventory adds IPv6 to a running cluster", "ha-install migrate network INVENTORY, which adds it node by node; or remove spec.network.ipv6"
+	default:
+		refusal.What, refusal.Run = "the inventory changes what a running cluster cannot change", "set these fields back to what the cluster has"
+	}
+	return refusal
+}

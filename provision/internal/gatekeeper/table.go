@@ -1,0 +1,190 @@
+// Package gatekeeper decides whether a verb may run now. It reads what is unfinished and whether the
+// inventory describes the cluster, and looks the verb up in one table.
+package gatekeeper
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/applied"
+)
+
+// State is an unfinished operation, or a difference between the inventory and the cluster.
+type State int
+
+// The states, in the order in which they must be dealt with. Each is a column of the table.
+const (
+	NewerRelease State = iota
+
+	FormerEndpoint
+	OtherEndpoint
+	OtherBalancers
+	OtherNetworks
+	OtherPodNetwork
+	UnlistedMaster
+
+	Restore
+	Reset
+	Upgrade
+	CAFinish
+	EndpointChange
+	AddIPv6
+	MoveToCilium
+	Reboot
+
+	CARotation
+	EndpointMoved
+	SecretsKey
+	TokenKey
+	ReversibleUpgrade
+
+	States // how many there are
+)
+
+// kinds name the states in JSON.
+var kinds = [States]string{
+	"newer-release", "former-endpoint", "other-endpoint", "other-balancers", "other-networks", "other-pod-network", "unlisted-master",
+	"restore", "reset", "upgrade", "ca-finish", "endpoint-change", "add-ipv6", "move-to-cilium", "reboot",
+	"ca-rotation", "endpoint-moved", "secrets-key", "service-account-key", "reversible-upgrade",
+}
+
+func (s State) String() string { return kinds[s] }
+
+// Unfinished reports whether the state is an operation, and not a difference.
+func (s State) Unfinished() bool { return s >= Restore }
+
+// Interrupted reports whether a run has stopped half way. The other operations wait for their second command.
+func (s State) Interrupted() bool { return s >= Restore && s < CARotation }
+
+// Action is what a verb does in a state.
+type Action string
+
+// The actions.
+const (
+	Runs    Action = "."
+	Warns   Action = "w" // and runs
+	Resumes Action = "R" // it is the command that leads on
+	// Limited means that the verb refuses, unless it finds that its work is safe or cannot wait.
+	Limited Action = "L"
+	Refuses Action = "X"
+)
+
+// The verbs of a Workflow that ha-install does not have itself.
+const (
+	OtherVerb   = "(other)"
+	OtherRepair = "(other repair)" // with DuringRestore
+)
+
+// table has a cell for each verb and State. A verb refuses only where it would lose data, cause an
+// outage, or fail half way. The groups of columns are those of the states:
+//
+//	release | former endpoint, endpoint, balancers, networks, pod network, master
+//	        | restore, reset, upgrade, CA finish, endpoint, IPv6, Cilium, reboot
+//	        | CA, endpoint, key for Secrets, key for service accounts, reversible upgrade
+var table = map[string]string{
+	"apply":                            "X | X X . X X X | X w L w L L L w | . . . . .",
+	"replace":                          "X | X X . X X X | X w L w L L L w | . . . . .",
+	"remove":                           "X | X X X w w X | X w w w w w w w | . . . . .",
+	"recover":                          "X | L X X X X X | R w L w L L L w | . . . . .",
+	"restore":                          "X | w X w X X X | R w w w w w w w | . . . . .",
+	"restore objects":                  "X | w w w w w w | X w w w w w w w | . . . . .",
+	"reset":                            "X | w w w w w w | . R . . . . . . | . . . . .",
+	"upgrade":                          "X | X X w X X X | X w R X X X X w | . . . . R",
+	"upgrade --reversible":             "X | X X w X X X | X w R X X X X w | . . . . R",
+	"upgrade back":                     "X | X X w X X X | X w R X X X X w | . . . . R",
+	"upgrade finalize":                 "X | X X w X X X | X w R X X X X w | . . . . R",
+	"migrate endpoint":                 "X | R R R X X X | X w X L R X X w | L R . . .",
+	"migrate network":                  "X | X X . R R X | X w X X X R R w | . . . . .",
+	"certs renew":                      "X | X X w w w X | L w X L w w w w | . . . . .",
+	"certs rotate-ca":                  "X | X X X w X X | X w X R X X X w | R . . . .",
+	"certs rotate-encryption-key":      "X | X X w w w X | X w X w X w w w | . . R . .",
+	"certs rotate-service-account-key": "X | X X w w w X | X w X w X w w w | . . . R .",
+	"certs turn":                       ". | . . . . . . | X . . . . . . . | . . . . .",
+	"reboot":                           "X | X X w w X X | X w X w w w w R | . . . . .",
+	"drill":                            "X | w X w w w X | X w w w w w w w | . . . . .",
+	"etcd defragment":                  "X | X w w w w w | X w X w w w w w | . . . . .",
+	"etcd move-leader":                 "X | X w w w w w | X w X w w w w w | . . . . .",
+	"etcd alarms disarm":               "X | X w w w w w | w w w w w w w w | . . . . .",
+	"backup schedule":                  "X | X w w w w w | X w X w w w w w | . . . . .",
+	"backup schedule --off":            "X | X w w w w w | X w X w w w w w | . . . . .",
+	"adopt":                            "X | . . . . . . | X . . . . . . . | . . . . .",
+	"adopt --undo":                     "X | . . . . . . | X . . . . . . . | . . . . .",
+	OtherVerb:                          "X | w w w w w w | X w w w w w w w | . . . . .",
+	OtherRepair:                        "X | w w w w w w | . w w w w w w w | . . . . .",
+}
+
+// Verbs returns the verbs that have a row, sorted.
+func Verbs() []string { return slices.Sorted(maps.Keys(table)) }
+
+// Row returns a verb's actions by State, or nil.
+func Row(verb string) (row []Action) {
+	for cell := range strings.FieldsSeq(strings.ReplaceAll(table[verb], "|", "")) {
+		row = append(row, Action(cell))
+	}
+	return row
+}
+
+// Finding is a state that the cluster is in.
+type Finding struct {
+	State State
+	// Text is a sentence for status and for warnings. It ends with what to run.
+	Text string
+	// Command leads on, and is a line for a shell.
+	Command string
+	Refusal error
+}
+
+// Admission is the table's answer for one verb.
+type Admission struct {
+	Found
+	Warnings []string
+	// Refusal ends the verb at once.
+	Refusal error
+	// Limit is the first state in which the verb is Limited, or nil.
+	Limit *Finding
+}
+
+// Admit looks a verb up. One that resumes an interrupted run is not held up by the operations after
+// that: otherwise two of them could each refuse the other's command.
+func Admit(verb string, found Found) Admission {
+	a, row, resumes := Admission{Found: found}, Row(verb), false
+	for _, f := range found.Findings {
+		switch action := row[f.State]; {
+		case action == Runs:
+		case action == Resumes:
+			resumes = resumes || f.State.Interrupted()
+		case action == Warns, resumes && action == Refuses:
+			a.Warnings = append(a.Warnings, f.Text)
+		case action == Limited:
+			if a.Limit == nil && !resumes {
+				a.Limit = &f
+			}
+		default:
+			a.Refusal = found.refusal(verb, f)
+			return a
+		}
+	}
+	return a
+}
+
+// refusal does not send a repair to a migration, which needs the master that is to be repaired.
+func (found Found) refusal(verb string, f Finding) error {
+	var conflict *failure.ConflictError
+	ahead := f.State >= OtherEndpoint && f.State <= OtherPodNetwork && found.Applied != nil && found.Superseded == nil && !found.Has(AddIPv6)
+	if !ahead || verb != "replace" && verb != "recover" && verb != "remove" || !errors.As(f.Refusal, &conflict) {
+		return f.Refusal
+	}
+	return &failure.ConflictError{
+		What: conflict.What, Why: conflict.Why,
+		Run: applied.PrintCommand + " > current.yaml, and " + verb + " with that file\n     with all masters at work: " + conflict.Run,
+	}
+}
+
+// NeedsAPI reports whether the verb cares for the states that only the API shows.
+func NeedsAPI(verb string) bool {
+	row := Row(verb)
+	return row[AddIPv6] != Runs || row[MoveToCilium] != Runs || row[OtherPodNetwork] != Runs
+}

@@ -1,0 +1,167 @@
+package gatekeeper
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/keyring"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates"
+)
+
+func (f *finder) reset() {
+	const command = "ha-install reset INVENTORY"
+	if on := f.where(func(h Host) bool { return h.Marker.TakenDown != "" }); len(on) > 0 {
+		f.add(Reset, command, failure.ConflictError{
+			What: "a reset was interrupted on " + strings.Join(on, ", "), Why: "it was started " + f.Hosts[on[0]].Marker.TakenDown,
+			Run: command + ", which takes the rest of the cluster down",
+		})
+	}
+}
+
+var emulatesLine = regexp.MustCompile(regexp.QuoteMeta(state.EmulatesAnnotation) + `: (\S+)`)
+
+func (f *finder) upgrade() {
+	const command = "ha-install upgrade INVENTORY"
+	emulated := f.values(func(h Host) string {
+		if m := emulatesLine.FindSubmatch(h.files[layout.APIServerManifest]); m != nil {
+			return string(m[1])
+		}
+		return ""
+	})
+	if len(emulated) > 0 {
+		const finalize = "ha-install upgrade finalize INVENTORY"
+		f.add(ReversibleUpgrade, finalize, failure.ConflictError{What: "masters emulate " + emulated[0], Run: finalize + ", or ha-install upgrade back INVENTORY"})
+	}
+	for _, ih := range f.c.Nodes() {
+		if f.Hosts[ih.Name].upgrading {
+			f.add(Upgrade, command, failure.ConflictError{
+				What: "an upgrade of " + ih.Name + " was interrupted", Why: "its components may have mixed versions or be down",
+				Run: command + ", with the inventory of that upgrade: it resumes with " + ih.Name,
+			})
+			return
+		}
+	}
+	if versions := f.values(Host.version); len(versions) > 1 {
+		f.add(Upgrade, command, failure.ConflictError{
+			What: "an upgrade was interrupted", Why: "the masters run Kubernetes " + strings.Join(versions, " and "),
+			Run: command + ", with the inventory of that upgrade",
+		})
+	}
+}
+
+// change returns the masters' most recent record of a change of the endpoint, or nil.
+func (f *finder) change() (e *state.EndpointChange) {
+	for _, m := range f.masters {
+		if e = e.Later(m.is.endpoint); e != nil && e == m.is.endpoint {
+			f.Records[layout.EndpointChangeFile] = m.is.files[layout.EndpointChangeFile]
+		}
+	}
+	return e
+}
+
+func (f *finder) endpointChange() {
+	switch e := f.change(); {
+	case e == nil:
+	case e.Stage == state.EndpointMoved:
+		f.add(EndpointMoved, e.NextCommand(), failure.ConflictError{}).Text =
+			fmt.Sprintf("the endpoint has moved from %s to %s; when no client uses the old one, run %s", e.From, e.To, e.NextCommand())
+	default:
+		f.add(EndpointChange, e.NextCommand(), *InterruptedChange(e)).Text =
+			fmt.Sprintf("the change of the endpoint from %s to %s has not finished; run %s", e.From, e.To, e.NextCommand())
+	}
+}
+
+// InterruptedChange refuses a verb while a run that changes the endpoint is interrupted.
+func InterruptedChange(e *state.EndpointChange) *failure.ConflictError {
+	return &failure.ConflictError{
+		What: fmt.Sprintf("the change of the endpoint from %s to %s was interrupted", e.From, e.To),
+		Why:  "the hosts may differ in which endpoint they serve and use",
+		Run:  e.NextCommand() + netplugin.IfHostIsLost,
+	}
+}
+
+// running asks the hosts' files if no API server answers. They miss the first and the last step of a move.
+func (f *finder) running() (r netplugin.Running) {
+	if f.API != nil {
+		return f.API.Running
+	}
+	for _, h := range f.Hosts {
+		if r.Cilium = r.Cilium || h.cilium; h.flannel && !h.cilium {
+			r = r.WithFlannel()
+		}
+	}
+	return r
+}
+
+func (f *finder) network() {
+	if !f.c.Spec.Network.CNI.Managed() {
+		return
+	}
+	if r := f.running(); r.Flannel != nil && r.Cilium {
+		f.add(MoveToCilium, netplugin.MigrateCommand, *r.Conflict(inventory.CNICilium))
+	}
+	dual := f.where(func(h Host) bool { return strings.Contains(h.serviceCIDRs(), ",") })
+	single := f.where(func(h Host) bool { return h.serviceCIDRs() != "" && !strings.Contains(h.serviceCIDRs(), ",") })
+	// The masters get both families before kubeadm-config does.
+	begun := len(dual) > 0 && (len(single) > 0 || f.API != nil && singleServiceNetwork.Match(f.API.config))
+	if begun && !f.c.IsAdopted() || f.API != nil && f.API.addingIPv6 {
+		f.add(AddIPv6, netplugin.MigrateCommand, *InterruptedIPv6())
+	}
+}
+
+var singleServiceNetwork = regexp.MustCompile(`(?m)^ +serviceSubnet: [^,\s]+$`)
+
+// InterruptedIPv6 refuses a verb while a cluster has gained IPv6 only in part.
+func InterruptedIPv6() *failure.ConflictError {
+	return &failure.ConflictError{
+		What: "adding IPv6 was interrupted", Why: "the nodes may differ in their address families",
+		Run: netplugin.MigrateCommand + ", with spec.network.ipv6" + netplugin.IfHostIsLost,
+	}
+}
+
+func (f *finder) reboot() {
+	for _, m := range f.masters {
+		named, unfinished := m.is.rebooted()
+		if !unfinished {
+			continue
+		}
+		command := "ha-install reboot INVENTORY"
+		named = slices.DeleteFunc(named, func(name string) bool { _, listed := f.c.HostByName(name); return !listed })
+		if n := len(named); n > 0 && n < len(f.c.Nodes())+len(inventory.DedicatedBalancers(f.c.Balancers())) {
+			command += " " + host.Quote(named)
+		}
+		f.Records[RebootFile] = m.is.files[RebootFile]
+		f.add(Reboot, command, failure.ConflictError{What: "a reboot has not finished, and may have left a node cordoned", Run: command})
+		return
+	}
+}
+
+// keys need no record: the files hold several keys until a rotation has finished.
+func (f *finder) keys() {
+	const secrets, tokens = "ha-install certs rotate-encryption-key", "ha-install certs rotate-service-account-key"
+	const finish = " --finish INVENTORY"
+	var unsettled, waiting bool
+	for _, m := range f.masters {
+		if ring, err := keyring.ParseSecrets(m.is.files[templates.EncryptionConfigPath]); err == nil { // else the keys are not ours
+			unsettled, waiting = unsettled || !ring.Settled(), waiting || ring.HasNext()
+		}
+	}
+	switch {
+	case waiting:
+		f.add(SecretsKey, secrets+" INVENTORY", failure.ConflictError{What: "the masters have a new key for Secrets that not all of them use", Run: secrets + " INVENTORY, then " + secrets + finish})
+	case unsettled:
+		f.add(SecretsKey, secrets+finish, failure.ConflictError{What: "the masters have more than one key for Secrets", Run: secrets + finish})
+	}
+	if len(f.where(func(h Host) bool { return keyring.TokensUnsettled(h.files[keyring.PublicPath]) })) > 0 {
+		f.add(TokenKey, tokens+finish, failure.ConflictError{}).Text =
+			"the key for service accounts is being replaced; when all clients have new tokens, run " + tokens + finish
+	}
+}
