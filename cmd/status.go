@@ -143,6 +143,10 @@ Durations are in seconds, and their names end in "Seconds".
   addons       for each addon of the inventory: its objects, a chart's release
                with its revision and status, and trouble unless it is healthy
   scheduledBackups  the interval, masters with a timer, the newest backup and its age
+  unfinished   operations that were interrupted, or wait for their second command:
+               kind, text, and the command that leads on
+  superseded   only if another inventory was applied after this one: at, by, command,
+               and the differences
   causes       what explains the problems, the likeliest first: kind, host,
                component, text, lastWords, command, runOn (the host for the
                command), fixes (false if the command only shows more), note

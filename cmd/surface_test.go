@@ -133,6 +133,7 @@ var publicErrors = map[string]error{
 var publicDocuments = map[string]any{
 	"output adopt --from":                   described{},
 	"output audit":                          audit.Report{},
+	"output inventory":                      history.Applied{},
 	"output backup copy":                    backupcmd.CopyOutput{},
 	"output backup fetch":                   backupcmd.FetchOutput{},
 	"output backup list":                    backupcmd.ListOutput{},

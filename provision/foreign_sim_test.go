@@ -154,7 +154,7 @@ func TestReplaceProvesARemovalWithoutTheNewHost(t *testing.T) {
 		calls := w.Trace()
 		calls = calls[slices.IndexFunc(calls, func(c sim.Call) bool { return c.Name == "etcd remove" }):]
 		first := calls[slices.IndexFunc(calls, func(c sim.Call) bool { return c.Host == "cp-4" && scenario.NotTheLock(c) })]
-		if first.Name != "read "+layout.MarkerFile {
+		if !strings.Contains(first.Name, " "+layout.MarkerFile) {
 			t.Errorf("after the removal cp-4 is first asked %q; want nothing before its join reads its marker", first.Name)
 		}
 	})

@@ -25,6 +25,7 @@ import (
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/internal/dependents"
 	"github.com/ha-install/ha-install/provision/internal/helm"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -32,9 +33,9 @@ import (
 
 // Each addon has a record in a Secret of kube-system, because its digest covers secret values.
 const (
-	recordPrefix = "ha-install-addon-"
+	recordPrefix = netplugin.RecordPrefix
 	recordLabel  = "ha-install.io/record"
-	recordKey    = "record.json"
+	recordKey    = netplugin.RecordKey
 )
 
 type record struct {

@@ -2,12 +2,9 @@ package addons
 
 import (
 	"context"
-	"encoding/json"
-
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/provision/addonsource"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -74,12 +71,7 @@ func explainNetwork(a *addonsource.Source) []phase.Change {
 
 // HasNetwork reports whether InstallNetwork has begun to install that release, and nothing has removed it.
 func HasNetwork(ctx context.Context, client *kube.Client, release string) (bool, error) {
-	secret, err := client.CoreV1().Secrets(metav1.NamespaceSystem).Get(ctx, recordPrefix+release, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		return false, nil
-	}
-	var r record
-	return err == nil && json.Unmarshal(secret.Data[recordKey], &r) == nil && r.Network, err // read reports a damaged one
+	return netplugin.HasRelease(ctx, client, release)
 }
 
 // RemoveNetwork deletes a release of InstallNetwork, which no pod may use any more.

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/history"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -22,7 +23,7 @@ import (
 
 // written is what Workflow leaves on a host, in the order of its removal. Without its marker,
 // no verb changes a host.
-var written = []string{layout.MarkerFile, layout.AdoptedFile, layout.SettingsFile, host.ToolDir, copyDir}
+var written = []string{layout.MarkerFile, layout.AdoptedFile, layout.SettingsFile, applied.File, host.ToolDir, copyDir}
 
 // Undo takes an adoption back, unless another verb has changed the cluster since.
 func Undo() session.Workflow {

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kubeletcert"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -34,9 +35,6 @@ type Options struct {
 // WorkflowWith is Workflow with options.
 func WorkflowWith(o Options) session.Workflow {
 	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
-		if err := s.RequireSettledEndpoint(); err != nil {
-			return session.Job{}, err
-		}
 		s.AllowDropouts()
 		k, err := node.Open(ctx, s)
 		if err == nil {
@@ -47,10 +45,18 @@ func WorkflowWith(o Options) session.Workflow {
 		}
 		return session.Job{
 			Begin:  func(ctx context.Context) error { return begin(ctx, k) },
-			Stages: func() []phase.Stage { return lookingAhead(k, Stages(k, withAddons(k, o.Consent))) },
+			Safe:   func() bool { return len(bareMasters(k)) > 0 },
+			Stages: func() []phase.Stage { return ownStages(k, o.Consent) },
 			Inputs: k.PlanInputs,
 		}, autobackup.CheckTimers(ctx, s)
 	}}
+}
+
+func ownStages(k *node.Kit, consent addons.Consent) []phase.Stage {
+	if limit := k.Admission().Limit; limit != nil {
+		return append(joinOnly(k, autobackup.Lacks{}), phase.One(notApplied(limit)))
+	}
+	return lookingAhead(k, Stages(k, withAddons(k, consent)))
 }
 
 // slowPreflight is far more than a preflight takes, unless a host is overwhelmed by the look-ahead.
@@ -132,7 +138,7 @@ func prepareHosts(k *node.Kit) []phase.Stage {
 	if k.Established {
 		stages = append(stages, k.InParallel(c.Nodes(), node.Images))
 	}
-	return append(stages,
+	return append(append(stages, rejoin.CatchUp(k)...),
 		k.InParallel(c.ControlPlanes(), node.PushSecrets),
 		k.InParallel(c.ControlPlanes(), node.MarkCAFingerprint),
 		k.InParallel(append(c.Workers(), inventory.DedicatedBalancers(c.Spec.Hosts)...), node.MarkCAFingerprint),

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/state"
@@ -26,7 +27,11 @@ type localMaster struct {
 }
 
 func (m localMaster) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
-	return node.ReadSecrets(ctx, m, m.cluster, m.carried)
+	secrets, err := node.ReadSecrets(ctx, m, m.cluster, m.carried)
+	if err == nil {
+		secrets.Carried = append(secrets.Carried, gatekeeper.Archived(ctx, m)...)
+	}
+	return secrets, err
 }
 
 func (m localMaster) CAFingerprint(ctx context.Context) string {

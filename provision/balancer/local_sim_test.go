@@ -341,7 +341,7 @@ func TestRemoveDoesNotMoveLocalBalancersToAnotherPort(t *testing.T) {
 		moved := scenario.WithoutCA(local())
 		moved.Spec.Endpoint.Port++
 		_, err := scenario.RemoveHost(t.Context(), w, moved, members.RemoveOptions{Host: "cp-2", Force: true}, nil)
-		if !errors.As(err, new(*failure.ConflictError)) || !strings.Contains(err.Error(), "does not listen at 127.0.0.1:7444") {
+		if !errors.As(err, new(*failure.ConflictError)) || !strings.Contains(err.Error(), "the cluster has 127.0.0.1:7443, the inventory wants 127.0.0.1:7444") {
 			t.Errorf("error: %v", err)
 		}
 		wantMasters(t, w, "w-1", "cp-1", "cp-2", "cp-3")

@@ -13,6 +13,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -103,8 +105,11 @@ func Prepare(k *node.Kit, ih inventory.Host) phase.Phase {
 			if err != nil || len(seen) < len(layout.MasterCredentials) {
 				return false, err
 			}
-			old, err := StaleKubeadmFiles(ctx, k, ih, JoinerConfig)
-			return len(old) == 0, err
+			if old, err := StaleKubeadmFiles(ctx, k, ih, JoinerConfig); err != nil || len(old) > 0 {
+				return false, err
+			}
+			due, err := unbridged(ctx, k, h)
+			return len(due) == 0, err
 		},
 		Do:      func(ctx context.Context) error { return generateCredentials(ctx, k, ih) },
 		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainPrepare(ctx, k, ih) },
@@ -118,7 +123,37 @@ func generateCredentials(ctx context.Context, k *node.Kit, ih inventory.Host) er
 	if err := moveStaleKubeadmFiles(ctx, k, ih, JoinerConfig); err != nil {
 		return err
 	}
-	return runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, StepPrepare, PrepareMasterScript, JoinerConfig)
+	if err := runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, StepPrepare, PrepareMasterScript, JoinerConfig); err != nil {
+		return err
+	}
+	h, err := k.Host(ih.Name)
+	if err != nil {
+		return err
+	}
+	due, err := unbridged(ctx, k, h)
+	if err != nil || len(due) == 0 {
+		return err
+	}
+	return hostfiles.Put(ctx, h, due)
+}
+
+// unbridged returns a new master's certificates with the bridge of a rotation that is finishing. etcd
+// loads its CA once, so members that have not restarted yet trust only the old one.
+func unbridged(ctx context.Context, k *node.Kit, h host.Reader) (due []host.File, _ error) {
+	r := k.Admission().Rotation
+	for _, path := range layout.MasterCredentials {
+		if r == nil || !r.Finishing || !strings.HasSuffix(path, ".crt") {
+			continue
+		}
+		chain, err := h.ReadFile(ctx, path)
+		if err != nil {
+			return nil, err
+		}
+		if chain = r.WithBridge(chain); chain != nil {
+			due = append(due, host.File{Path: path, Mode: 0o644, Content: chain})
+		}
+	}
+	return due, nil
 }
 
 // awaitJoinSteps waits for detached join steps that a killed run left running on the host.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -48,7 +49,7 @@ func StaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o ku
 		return nil, err
 	}
 	of, err := h.ReadFile(ctx, kubehost.InitConfig)
-	if err == nil && bytes.Equal(of, documents) {
+	if err == nil && bytes.Equal(of, documents) && !ofOldCA(ctx, k, h) {
 		return nil, nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -75,4 +76,14 @@ func moveStaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, 
 		}
 	}
 	return nil
+}
+
+// ofOldCA reports whether a master was prepared before the CAs of a rotation took over.
+func ofOldCA(ctx context.Context, k *node.Kit, h host.Reader) bool {
+	r := k.Admission().Rotation
+	if r == nil || !r.Finishing {
+		return false
+	}
+	chain, _ := h.ReadFile(ctx, kubehost.PKIDir+"/apiserver.crt") // kubeadm makes that one first
+	return r.OfOldCA(chain)
 }

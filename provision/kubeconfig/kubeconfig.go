@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -35,6 +36,7 @@ func Admin(ctx context.Context, s *session.Session) (*clientcmdapi.Config, error
 				config, err := renameKubeconfig(data, s.Cluster.Metadata.Name, "https://"+s.Endpoint())
 				if err == nil {
 					leadToMasters(config, s.Cluster, ih)
+					err = outlastRotation(ctx, s, config)
 				}
 				return config, err
 			}
@@ -42,6 +44,40 @@ func Admin(ctx context.Context, s *session.Session) (*clientcmdapi.Config, error
 		seen = append(seen, failure.OnHost(ih.Name, err))
 	}
 	return nil, fmt.Errorf("could not read a kubeconfig from any master; check the cluster with `ha-install status INVENTORY`, or create it with apply:\n%w", phase.Join(seen...))
+}
+
+// outlastRotation gives a login of the old CA a certificate of the new one. A master that has joined, or
+// was upgraded, during a rotation has such a login, and --finish would end it.
+func outlastRotation(ctx context.Context, s *session.Session, config *clientcmdapi.Config) error {
+	rotation, err := readRotation(ctx, s)
+	if rotation == nil {
+		return err
+	}
+	current := config.Contexts[config.CurrentContext]
+	user, cluster := config.AuthInfos[current.AuthInfo], config.Clusters[current.Cluster]
+	if !rotation.OfOldCA(user.ClientCertificateData) {
+		return nil
+	}
+	user.ClientCertificateData, user.ClientKeyData, err = rotation.Reissue(user.ClientCertificateData, user.ClientKeyData, time.Now())
+	others, _ := rotation.WithoutOld(cluster.CertificateAuthorityData)
+	for _, c := range config.Clusters { // with local balancers, there is one for each master
+		c.CertificateAuthorityData = slices.Concat(rotation.Trust(), others)
+	}
+	return err
+}
+
+// readRotation asks all masters that answer: one that an earlier release has joined has no record.
+func readRotation(ctx context.Context, s *session.Session) (*pki.Rotation, error) {
+	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
+		h, err := s.Host(ih.Name)
+		if err != nil {
+			continue
+		}
+		if rotation, err := state.ReadRotation(ctx, h); rotation != nil || err != nil {
+			return rotation, failure.OnHost(ih.Name, err)
+		}
+	}
+	return nil, nil
 }
 
 // Issued is a user's kubeconfig. It is a secret.
@@ -75,7 +111,7 @@ func issueKubeconfig(ctx context.Context, s *session.Session, ih inventory.Host,
 	if err != nil {
 		return Issued{}, err
 	}
-	ca, cert, key, err := signUser(ctx, h, client, user, groups, ttl)
+	ca, cert, key, err := signUser(ctx, s, h, client, user, groups, ttl)
 	if err != nil {
 		return Issued{}, err
 	}
@@ -92,8 +128,8 @@ func issueKubeconfig(ctx context.Context, s *session.Session, ih inventory.Host,
 
 // signUser returns the CAs that a user trusts, and a certificate with its key. During a rotation
 // the cluster still signs with the old CA, so the new one signs here.
-func signUser(ctx context.Context, h state.FileReader, client *kube.Client, user string, groups []string, ttl time.Duration) (ca, cert, key []byte, err error) {
-	rotation, err := state.ReadRotation(ctx, h)
+func signUser(ctx context.Context, s *session.Session, h state.FileReader, client *kube.Client, user string, groups []string, ttl time.Duration) (ca, cert, key []byte, err error) {
+	rotation, err := readRotation(ctx, s)
 	if err != nil {
 		return nil, nil, nil, err
 	}

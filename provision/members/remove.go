@@ -3,6 +3,8 @@ package members
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,7 +31,8 @@ func Remove(o RemoveOptions) session.Workflow {
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, cordon.DefaultDrainTimeout)
 	return session.Workflow{Verb: "remove", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &removal{current: &node.Kit{Session: s}, RemoveOptions: o}
-		return session.Job{Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}, requireSurvivors(s, nil, nil)
+		leaving := inventory.NotIn(inventory.WithoutHost(s.Cluster, o.Host), s.Cluster.Spec.Hosts)
+		return session.Job{Without: leaving, Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}, requireSurvivors(s, nil, nil)
 	}}
 }
 
@@ -68,6 +71,9 @@ func (r *removal) probeMembership(ctx context.Context) error {
 		if m, ok := v.Find(0, layout.PeerURL(r.leaving)); ok {
 			r.member = m
 		}
+		if err := r.refuseEmptiedMembers(v); err != nil {
+			return err
+		}
 	}
 	client, err := r.remaining.AnyAPI(ctx)
 	if err != nil {
@@ -79,6 +85,23 @@ func (r *removal) probeMembership(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// refuseEmptiedMembers refuses while another member's host was reinstalled: the gates after the removal would not pass.
+func (r *removal) refuseEmptiedMembers(v quorum.Verdict) error {
+	var emptied []string
+	for _, ih := range r.current.Cluster.ControlPlanes() {
+		if _, member := v.Find(0, layout.PeerURL(ih)); member && r.current.Facts[ih.Name].Marker.Cluster == "" {
+			emptied = append(emptied, ih.Name)
+		}
+	}
+	if len(emptied) == 0 || slices.Equal(emptied, []string{r.Host}) {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: "etcd still counts hosts that have lost their files: " + strings.Join(emptied, ", "), Why: "they do not vote, so the cluster must be repaired first",
+		Run: "ha-install replace INVENTORY " + strings.Join(emptied, " "),
+	}
 }
 
 func (r *removal) stages() []phase.Stage {

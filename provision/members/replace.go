@@ -12,7 +12,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/apply"
-	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
@@ -38,7 +37,9 @@ func Replace(o ReplaceOptions) session.Workflow {
 			r.lost = append(r.lost, &lostHost{Host: ih, known: ih, sameName: o.reusesName(ih.Name)})
 		}
 		return session.Job{
+			Without: inventory.NotIn(s.Cluster, o.Lost),
 			Begin:   r.begin,
+			Safe:    func() bool { return true }, // apply.AfterRepair keeps to the limit
 			Stages:  r.removalStages,
 			Then:    r.afterRemoval,
 			Preview: r.previewAfterRemoval,
@@ -53,16 +54,17 @@ func (r *replacement) surveyTarget(ctx context.Context) (err error) {
 	if len(r.With) == 0 { // nothing is installed, so mixed versions do not matter
 		return r.target.Survey(ctx)
 	}
-	if err := r.target.RequireSettledEndpoint(); err != nil {
-		return err
-	}
 	if r.target, err = node.Open(ctx, r.target.Session); err != nil {
 		return err
 	}
 	if err := r.target.FindStartingPoint(ctx); err != nil {
 		return err
 	}
-	return safeguard.BeforeApply(ctx, r.target.Session) // else only the join would refuse, after the removal
+	// Otherwise only the join would refuse, after the removal.
+	if _, err := node.EnsureSecrets(r.target).Done(ctx); errors.As(err, new(*failure.ConflictError)) {
+		return err
+	}
+	return safeguard.BeforeApply(ctx, r.target.Session)
 }
 
 // begin probes the remaining hosts and refuses if a host is not lost.
@@ -94,14 +96,11 @@ func (r *replacement) afterRemoval(ctx context.Context, run *phase.Runner) error
 	for _, name := range r.With {
 		r.target.Session.ForgetClients(name)
 	}
-	if err := r.target.FindStartingPoint(ctx); err != nil {
-		return err
-	}
-	lacks, err := autobackup.FindLacks(ctx, r.target.Session)
+	join, err := apply.AfterRepair(ctx, r.target)
 	if err != nil {
 		return err
 	}
-	return run.Run(ctx, append(apply.Stages(r.target, apply.Hooks{Lacks: lacks}), phase.One(r.recordEnd())))
+	return run.Run(ctx, append(join, phase.One(r.recordEnd())))
 }
 
 // previewAfterRemoval shows each join as one step.

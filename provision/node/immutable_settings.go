@@ -3,12 +3,11 @@ package node
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -29,28 +28,7 @@ var ImmutableFields = []immutableField{
 // reports all differences in one error.
 func RequireImmutableSettings(running, wanted []byte) error {
 	differ, err := DifferentSettings(running, wanted, ImmutableFields)
-	if err != nil || len(differ) == 0 {
-		return err
-	}
-	if len(differ) == 1 && strings.HasPrefix(differ[0], "spec.endpoint: ") {
-		return &failure.ConflictError{
-			What: "the inventory has another endpoint than the cluster",
-			Why:  differ[0],
-			Run:  "ha-install migrate endpoint INVENTORY, which moves the cluster there; or set spec.endpoint back",
-		}
-	}
-	if !slices.ContainsFunc(differ, func(text string) bool { return !strings.Contains(text, ": the cluster has none, ") }) {
-		return &failure.ConflictError{
-			What: "the inventory adds IPv6 to a running cluster",
-			Why:  strings.Join(differ, "\n     "),
-			Run:  "ha-install migrate network INVENTORY, which adds it node by node; or remove spec.network.ipv6",
-		}
-	}
-	return &failure.ConflictError{
-		What: "the inventory changes what a running cluster cannot change",
-		Why:  strings.Join(differ, "\n     "),
-		Run:  "set these fields back to what the cluster has",
-	}
+	return cmp.Or(err, gatekeeper.Immutable(differ).OrNil())
 }
 
 // DifferentSettings says in which of the fields two ClusterConfigurations differ.
@@ -68,24 +46,10 @@ func DifferentSettings(running, wanted []byte, fields []immutableField) (differ 
 			is = kubeadm.WithDefaultPort(is)
 		}
 		if is != want {
-			differ = append(differ, f.describe(is, want))
+			differ = append(differ, gatekeeper.Difference(f.inventory, is, want))
 		}
 	}
 	return differ, nil
-}
-
-// describe names the IPv6 field if only the second of two networks differs.
-func (f immutableField) describe(is, want string) string {
-	first, second, _ := strings.Cut(is, ",")
-	wantFirst, wantSecond, _ := strings.Cut(want, ",")
-	if field, network := strings.CutPrefix(f.inventory, "spec.network."); network && first == wantFirst {
-		text := fmt.Sprintf("spec.network.ipv6.%s: the cluster has %s, the inventory wants %s", field, cmp.Or(second, "none"), cmp.Or(wantSecond, "none"))
-		if second != "" {
-			text += "; Nodes and Services keep their addresses in it"
-		}
-		return text
-	}
-	return fmt.Sprintf("%s: the cluster has %s, the inventory wants %s", f.inventory, is, want)
 }
 
 // SettingAt returns the string at a dotted path, or "" if there is none.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,13 +77,10 @@ func (l nodeLabels) reconcile(ctx context.Context) error {
 // release. That is not part of Do, because a plan of such a cluster must show no change.
 func (l nodeLabels) ensureRecord(ctx context.Context) error {
 	d, err := l.compare(ctx)
-	switch {
-	case err != nil || !d.Unrecorded || l.kit.Planning():
+	if err != nil || !d.Unrecorded {
 		return err
-	case phase.Ahead(ctx):
-		return errors.New("the Node has no record yet")
 	}
-	return l.reconcile(ctx)
+	return phase.Nudge(ctx, l.reconcile)
 }
 
 func coreTaints(ih inventory.Host) []corev1.Taint {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -56,6 +57,9 @@ func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Mar
 			m.CASHA256 = seen.CASHA256
 		}
 		m.FormerCAs, m.Established = seen.FormerCAs, m.Established || seen.Established
+		if k.Established && m.CASHA256 != "" { // after a rotation, older backups must stay this cluster's
+			m.FormerCAs = formerCAs(k, seen.WithCA(m.CASHA256), ih)
+		}
 		removed = seen.Removed
 		return h, m, m == seen, nil
 	}
@@ -88,6 +92,19 @@ func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Mar
 			return explainMarker(ctx, k, h, m)
 		},
 	}
+}
+
+// formerCAs gives a new master those that the others know.
+func formerCAs(k *Kit, own state.Marker, ih inventory.Host) string {
+	if ih.Role != inventory.RoleControlPlane || own.Established || own.FormerCAs != "" {
+		return own.FormerCAs
+	}
+	for _, other := range k.Cluster.ControlPlanes() {
+		if m := k.Facts[other.Name].Marker; m.Established {
+			own.FormerCAs = cmp.Or(own.FormerCAs, m.WithCA(own.CASHA256).FormerCAs)
+		}
+	}
+	return own.FormerCAs
 }
 
 func explainMarker(ctx context.Context, k *Kit, h host.Host, m state.Marker) ([]phase.Change, error) {

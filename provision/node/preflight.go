@@ -47,6 +47,9 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 	}
 	options.ConnectErrors, options.CAFingerprint = maps.Clone(s.Down()), runningCAFingerprint(ctx, s)
 	maps.Copy(options.ConnectErrors, s.LeftOut())
+	if r := s.Admission().Rotation; r != nil {
+		options.RotatingCAs = []string{hostfacts.Fingerprint(r.OldCAPEM()), hostfacts.Fingerprint(r.Next.CAPEM())}
+	}
 	if software != nil {
 		options.Architectures = software.Architectures()
 		options.Packages = slices.ContainsFunc(software.Manifest().Items, func(i bundle.Item) bool { return i.Kind == bundle.KindPackage })
@@ -64,12 +67,16 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 	}
 	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{New: options.CAFingerprint == "", Image: firewall}) == netpolicy.Install
 	if probeDisks {
-		options.DiskProbe = func(ctx context.Context, name string, cmd host.Command) ([]byte, error) {
+		options.DiskProbe = func(ctx context.Context, name string, cmd host.Command) (out []byte, _ error) {
 			h, err := s.Host(name)
 			if err != nil {
 				return nil, err
 			}
-			return h.Run(ctx, cmd)
+			err = phase.Nudge(ctx, func(ctx context.Context) (err error) {
+				out, err = h.Run(ctx, cmd)
+				return err
+			})
+			return out, err
 		}
 	}
 	return preflight.Run(ctx, s.Cluster, readers, options)

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
+	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -78,4 +79,28 @@ func (s *Secrets) retiredFiles() []templates.File {
 		return nil
 	}
 	return []templates.File{keyring.RetiredFile(s.retired)}
+}
+
+// withNewCAs reads a master as if an interrupted `rotate-ca --finish` had given it the new CAs. It may
+// have reached only some masters, or only a part of the files.
+func withNewCAs(h keyring.FileReader, r *pki.Rotation) keyring.FileReader {
+	if r == nil || !r.Finishing {
+		return h
+	}
+	return newCAs{h, r.Next}
+}
+
+type newCAs struct {
+	keyring.FileReader
+	set *pki.CASet
+}
+
+func (n newCAs) ReadFile(ctx context.Context, path string) ([]byte, error) {
+	content, err := n.FileReader.ReadFile(ctx, path)
+	for _, f := range n.set.Files() {
+		if err == nil && f.Path == path && path != keyring.SigningPath && path != keyring.PublicPath {
+			return f.Content, nil
+		}
+	}
+	return content, err
 }

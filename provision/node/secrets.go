@@ -161,7 +161,7 @@ func secretsByMaster(ctx context.Context, k *Kit) (map[string]*Secrets, error) {
 		if k.Cluster.IsAdopted() && k.Established && !k.Facts[ih.Name].Etcd {
 			return nil // an interrupted push may have left a part of the files
 		}
-		s, err := readWithRetiredKeys(ctx, h, k.Cluster)
+		s, err := readWithRetiredKeys(ctx, withNewCAs(h, k.Admission().Rotation), k.Cluster)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, state.ErrNotOurs) {
 			return nil
 		}

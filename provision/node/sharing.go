@@ -64,7 +64,7 @@ func (s *sharing) ended(ctx context.Context, p phase.Phase) {
 	last = last && len(s.waiting[p.Name])+len(s.waiting[imagesPhase]) == 0
 	s.mu.Unlock()
 	if last {
-		s.Close(ctx)
+		_ = phase.Nudge(ctx, func(ctx context.Context) error { s.Close(ctx); return nil }) // else they stop with the lock
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -26,7 +27,7 @@ func (k *Kit) FindStartingPoint(ctx context.Context) error {
 	if err := k.Survey(ctx); err != nil {
 		return err
 	}
-	if err := requireSameVersion(k.Cluster, k.Facts); err != nil {
+	if err := requireSameVersion(k.Cluster, k.Facts, k.Admission().Has(gatekeeper.Upgrade)); err != nil {
 		return err
 	}
 	return checkInitSettingsUnchanged(ctx, k)
@@ -39,9 +40,6 @@ func (k *Kit) Survey(ctx context.Context) error { return k.survey(ctx, k.PlansAs
 func (k *Kit) SurveyForPreview(ctx context.Context) error { return k.survey(ctx, true) }
 
 func (k *Kit) survey(ctx context.Context, preview bool) (err error) {
-	if err := k.RequireCurrentEndpoint(); err != nil {
-		return err
-	}
 	ctx = phase.Reusing(ctx)
 	if k.Facts, err = gatherHostFacts(ctx, k.Session); err != nil {
 		return err
@@ -142,26 +140,22 @@ func decideStartingPoint(c *inventory.Cluster, facts map[string]HostFacts) (Star
 	return b, requireNoOrphans(c, facts, b)
 }
 
-// requireSameVersion rejects a version change, and a cluster whose upgrade was interrupted.
-func requireSameVersion(c *inventory.Cluster, facts map[string]HostFacts) error {
-	for _, h := range c.Nodes() {
-		if facts[h.Name].UpgradeInterrupted {
-			return &failure.ConflictError{
-				What: "an upgrade of " + h.Name + " was interrupted",
-				Why:  "its components may have mixed versions or be down",
-				Run:  "ha-install upgrade INVENTORY, with the inventory of that upgrade: it resumes with " + h.Name,
-			}
-		}
+// requireSameVersion rejects a version change. During an upgrade, a master may join at either of the
+// versions that run.
+func requireSameVersion(c *inventory.Cluster, facts map[string]HostFacts, upgrading bool) error {
+	wanted := c.Spec.Kubernetes.Version
+	if upgrading && slices.ContainsFunc(c.ControlPlanes(), func(h inventory.Host) bool { return facts[h.Name].version == wanted }) {
+		return nil
 	}
 	for _, h := range c.ControlPlanes() {
 		if err := facts[h.Name].versionErr; err != nil {
 			return failure.OnHost(h.Name, err)
 		}
-		if v := facts[h.Name].version; v != "" && v != c.Spec.Kubernetes.Version {
+		if v := facts[h.Name].version; v != "" && v != wanted {
 			return &failure.ConflictError{
-				What: fmt.Sprintf("%s runs Kubernetes %s, the inventory wants %s", h.Name, v, c.Spec.Kubernetes.Version),
+				What: fmt.Sprintf("%s runs Kubernetes %s, the inventory wants %s", h.Name, v, wanted),
 				Why:  "apply does not change the version of a running cluster: an upgrade must follow a specific order",
-				Run:  "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to keep the running version",
+				Run:  "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to keep the running version. An upgrade needs all masters, so replace a lost one at " + v + " first",
 			}
 		}
 	}

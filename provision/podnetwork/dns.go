@@ -50,7 +50,7 @@ func (r *DNSRollout) VerifyPods(s *session.Session) phase.Phase {
 		if err := work(ctx); err != nil || !r.unfinished {
 			return err
 		}
-		return dnsStep{session: s}.advanceRollout(ctx)
+		return phase.Nudge(ctx, dnsStep{session: s}.advanceRollout)
 	}
 	return p
 }
@@ -67,8 +67,8 @@ func MovingLookups(s *session.Session, rolledOut phase.Check) phase.Check {
 	return phase.Check{Name: rolledOut.Name, Every: podsPoll, Run: func(ctx context.Context) error {
 		pending := rolledOut.Run(ctx)
 		client, err := s.AnyAPI(ctx)
-		if err == nil && !s.Planning() {
-			err = dnsStep{session: s}.moveLookups(ctx, client)
+		if err == nil {
+			err = phase.Nudge(ctx, func(ctx context.Context) error { return dnsStep{session: s}.moveLookups(ctx, client) })
 		}
 		return cmp.Or(pending, err)
 	}}

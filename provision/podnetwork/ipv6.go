@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -21,17 +21,14 @@ import (
 )
 
 // AddingIPv6 is the annotation that kubeadm-config has from when it names both families until all pods have them.
-const AddingIPv6 = "ha-install.io/adding-ipv6"
+const AddingIPv6 = gatekeeper.AddingIPv6
 
 // RefuseWhileAddingIPv6 takes the annotations of kubeadm-config.
 func RefuseWhileAddingIPv6(annotations map[string]string) error {
 	if annotations[AddingIPv6] == "" {
 		return nil
 	}
-	return &failure.ConflictError{
-		What: "adding IPv6 was interrupted", Why: "the nodes may differ in their address families",
-		Run: MigrateCommand + ", with spec.network.ipv6. If a host is lost, first remove it from the cluster and from the inventory",
-	}
+	return gatekeeper.InterruptedIPv6()
 }
 
 // LacksIPv6 reports whether the inventory is dual stack, but MigrateCommand has yet to make the cluster so.

@@ -8,15 +8,14 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/addons"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -31,43 +30,17 @@ type Running struct {
 }
 
 // ReadRunning asks for both at once.
-func ReadRunning(ctx context.Context, client *kube.Client) (r Running, _ error) {
-	var both errgroup.Group
-	both.Go(func() (err error) {
-		r.Flannel, err = readFlannel(ctx, client)
-		return err
-	})
-	both.Go(func() (err error) {
-		r.Cilium, err = addons.HasNetwork(ctx, client, cilium.Release)
-		return err
-	})
-	err := both.Wait()
-	return r, err
+func ReadRunning(ctx context.Context, client *kube.Client) (Running, error) {
+	r, err := netplugin.ReadRunning(ctx, client)
+	return Running(r), err
 }
 
 // MigrateCommand moves a cluster from flannel to Cilium, or adds IPv6.
-const MigrateCommand = "ha-install migrate network INVENTORY"
+const MigrateCommand = netplugin.MigrateCommand
 
 // Refuse returns an error if installing the plugin would put a second pod network on the nodes.
 func (r Running) Refuse(plugin inventory.CNIPlugin) error {
-	switch {
-	case r.Flannel != nil && r.Cilium:
-		return &failure.ConflictError{
-			What: "the move from flannel to Cilium was interrupted", Why: "the nodes may differ in their pod network",
-			Run: MigrateCommand + ". With plugin: cilium it goes on, and with plugin: flannel it goes back. If a host is lost, first remove it from the cluster and from the inventory",
-		}
-	case r.Flannel != nil && plugin == inventory.CNICilium:
-		return &failure.ConflictError{
-			What: "the cluster has flannel, the inventory wants Cilium", Why: "pods must leave a node before it changes its pod network",
-			Run: MigrateCommand + ", which moves one node at a time",
-		}
-	case r.Cilium && plugin == inventory.CNIFlannel:
-		return &failure.ConflictError{
-			What: "the cluster has Cilium, the inventory wants flannel", Why: "ha-install cannot move a cluster in that direction",
-			Run: "write spec.network.cni.plugin: cilium",
-		}
-	}
-	return nil
+	return netplugin.Running(r).Conflict(plugin).OrNil()
 }
 
 // RequireSameNetwork refuses the changes to spec.network.cni that would cut running pods off.
@@ -109,13 +82,7 @@ func RequireSameCilium(ctx context.Context, k *node.Kit, client *kube.Client, ru
 		return err
 	}
 	differ := append(ciliumChanges(config.Data, k.Cluster.Spec.Network.CNI), skippedMinor(agent.Image, chart.Version)...)
-	if len(differ) == 0 {
-		return nil
-	}
-	return phase.Final(&failure.ConflictError{
-		What: "the inventory changes what a running Cilium cannot change", Why: strings.Join(differ, "\n     "),
-		Run: "set these fields to what the cluster has; or keep Cilium as an addon, with plugin: none",
-	})
+	return phase.Final(netplugin.CiliumConflict(differ).OrNil())
 }
 
 // ciliumChanges lists the settings in which all agents must agree at every moment.

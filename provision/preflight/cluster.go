@@ -30,7 +30,7 @@ func (s checkedHost) node() bool {
 // interrupted. The CA outranks the name: an earlier cluster may have had the same name.
 func (s checkedHost) ours() bool {
 	switch {
-	case s.leftBehind():
+	case s.leftBehind(), s.rotates():
 		return true
 	case s.facts.CA != "" && s.opt.CAFingerprint != "":
 		return s.facts.CA == s.opt.CAFingerprint
@@ -42,6 +42,8 @@ func (s checkedHost) ours() bool {
 }
 
 func (s checkedHost) leftBehind() bool { return slices.Contains(s.opt.LeftBehind, s.host.Name) }
+
+func (s checkedHost) rotates() bool { return slices.Contains(s.opt.RotatingCAs, s.facts.CA) }
 
 // internal is the address that other hosts use; invalid when the inventory
 // only has a DNS name.

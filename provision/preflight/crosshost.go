@@ -138,7 +138,7 @@ func decideCAs(all []checkedHost) []Finding {
 	holders := map[string][]string{}
 	var mine []checkedHost
 	for _, s := range all {
-		if s.ours() && s.facts.CA != "" && !s.leftBehind() {
+		if s.ours() && s.facts.CA != "" && !s.leftBehind() && !s.rotates() {
 			mine = append(mine, s)
 			holders[s.facts.CA] = append(holders[s.facts.CA], s.host.Name)
 		}

@@ -24,6 +24,8 @@ type Options struct {
 	// CAFingerprint is the Fingerprint of the cluster's CA, "" when there is
 	// none yet. A host that holds this CA belongs to the cluster.
 	CAFingerprint string
+	// RotatingCAs are the Fingerprints of the old and the new CA during a rotation. Hosts change one by one.
+	RotatingCAs []string
 	// Ours, when set, adds hosts that are known to belong to this cluster.
 	Ours func(hostName string) bool
 	// DiskProbe measures the latency of etcd's disk; nil skips that check.

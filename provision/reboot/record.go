@@ -3,23 +3,21 @@ package reboot
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
-// RecordFile is on the first master while a run is unfinished. Without it, the next run could not
+// RecordFile is on every master while a run is unfinished. Without it, the next run could not
 // tell which hosts have had their turn.
-const RecordFile = layout.StateDir + "/owed/reboot.json"
+const RecordFile = gatekeeper.RebootFile
 
 type record struct {
 	Named  []string `json:"named"` // the hosts of the command, sorted
@@ -41,7 +39,7 @@ func (r *rollingReboot) begin(ctx context.Context) error {
 	hosts := slices.Concat(c.Workers(), c.ControlPlanes(), slices.DeleteFunc(c.Balancers(), isMaster))
 	hosts = slices.DeleteFunc(hosts, func(ih inventory.Host) bool { return len(r.Hosts) > 0 && !slices.Contains(r.Hosts, ih.Name) })
 	named := slices.Sorted(slices.Values(inventory.HostNames(hosts)))
-	stored, err := r.readRecord(ctx)
+	stored, err := r.readRecord()
 	if i := slices.IndexFunc(stored.Turns, func(t turn) bool { return !t.Finished && r.LeftOut()[t.Host] == nil }); i >= 0 && err == nil {
 		err = r.awaitEarlierReboot(ctx, stored.Turns[i].Host)
 	}
@@ -106,38 +104,24 @@ func (r *rollingReboot) turn(ih inventory.Host) *turn {
 	return &r.record.Turns[slices.IndexFunc(r.record.Turns, func(t turn) bool { return t.Host == ih.Name })]
 }
 
-func (r *rollingReboot) recordHost() (host.Host, error) {
-	return r.Host(r.Cluster.ControlPlanes()[0].Name)
-}
-
-func (r *rollingReboot) readRecord(ctx context.Context) (stored record, err error) {
-	h, err := r.recordHost()
-	if err != nil {
-		return stored, err
-	}
-	data, err := h.ReadFile(ctx, RecordFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return stored, nil
-	}
-	if err != nil {
-		return stored, err
-	}
-	if err := json.Unmarshal(data, &stored); err != nil {
-		return stored, fmt.Errorf("%s: %s is damaged: %w\nrun: delete that file, then name the hosts that still need their reboot", h.Name(), RecordFile, err)
+// readRecord takes that of the first master that has one. If that is a turn behind, the boot IDs show it.
+func (r *rollingReboot) readRecord() (stored record, err error) {
+	data, there := r.Admission().Records[RecordFile]
+	if err := json.Unmarshal(data, &stored); there && err != nil {
+		return stored, fmt.Errorf("%s is damaged: %w\nrun: delete that file on the masters, then name the hosts that still need their reboot", RecordFile, err)
 	}
 	return stored, nil
 }
 
 func (r *rollingReboot) writeRecord(ctx context.Context) error {
-	h, err := r.recordHost()
+	data, err := json.Marshal(r.record)
 	if err != nil {
 		return err
 	}
-	data, err := json.Marshal(r.record)
-	if err == nil {
-		_, err = h.Upload(ctx, host.File{Path: RecordFile, Mode: 0o600, Content: data})
-	}
-	return err
+	return r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		_, err := h.Upload(ctx, host.File{Path: RecordFile, Mode: 0o600, Content: data})
+		return err
+	})
 }
 
 func (r *rollingReboot) startRecord() phase.Phase {
@@ -168,11 +152,9 @@ func (r *rollingReboot) removeRecord() phase.Phase {
 	return phase.Phase{
 		Name: "tidy",
 		Do: func(ctx context.Context) error {
-			h, err := r.recordHost()
-			if err != nil {
-				return err
-			}
-			return system.RunAll(ctx, h, []string{"rm", "-f", RecordFile})
+			return r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+				return system.RunAll(ctx, h, []string{"rm", "-f", RecordFile})
+			})
 		},
 		Explain: explain(phase.ChangeClean, RecordFile, "is removed"),
 	}

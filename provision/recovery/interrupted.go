@@ -27,7 +27,7 @@ func (rc *recovery) lastNote() *state.RestoreNote {
 func (rc *recovery) assessInterrupted(f *recoverFacts) {
 	f.snapshot, f.way = rc.note.From, Way(rc.note.Way)
 	forgot, served := rc.note.LostNewData(rc.fullInventory, rc.seen)
-	var gone, stuck []string
+	var gone, stuck, emptied []string
 	serves, swapped := f.quorum || f.full, false
 	for _, ih := range rc.fullInventory.ControlPlanes() {
 		m, here := rc.seen[ih.Name]
@@ -35,6 +35,9 @@ func (rc *recovery) assessInterrupted(f *recoverFacts) {
 		case !rc.note.Includes(ih):
 		case !here:
 			stuck = append(stuck, ih.Name)
+			gone = append(gone, ih.Name)
+		case m.Bare() && !rc.note.NewHosts:
+			emptied = append(emptied, ih.Name)
 			gone = append(gone, ih.Name)
 		case m.Bare(), served && slices.Contains(forgot, ih.Name):
 			gone = append(gone, ih.Name)
@@ -46,7 +49,7 @@ func (rc *recovery) assessInterrupted(f *recoverFacts) {
 	if served && !serves && !f.quorum {
 		return // The new cluster served and then lost quorum, so it is the one to recover.
 	}
-	f.interrupted, f.stuck = true, stuck
+	f.interrupted, f.stuck, f.emptied = true, stuck, emptied
 	if serves {
 		f.excluded = gone
 	}

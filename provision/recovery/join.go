@@ -5,8 +5,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/apply"
-	"github.com/ha-install/ha-install/provision/autobackup"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -35,21 +36,15 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 		if err := rc.requireBalancers(); err != nil {
 			return err
 		}
-		if err := rc.RequireSettledEndpoint(); err != nil {
-			return err
-		}
 		k, err := node.Open(ctx, rc.Session)
 		if err != nil {
 			return err
 		}
-		if err := k.FindStartingPoint(ctx); err != nil {
-			return err
-		}
-		lacks, err := autobackup.FindLacks(ctx, k.Session)
+		join, err := apply.AfterRepair(ctx, k)
 		if err != nil {
 			return err
 		}
-		if err := run.Run(ctx, apply.Stages(k, apply.Hooks{Lacks: lacks})); err != nil {
+		if err := run.Run(ctx, join); err != nil {
 			return err
 		}
 	}
@@ -79,8 +74,18 @@ func offlineMemberAdvice(name string) string {
 func (rc *recovery) requireBalancers() error {
 	for _, ih := range rc.fullInventory.Balancers() {
 		if _, here := rc.Cluster.HostByName(ih.Name); !here {
-			return errors.New("the balancer " + ih.Name + " cannot be reached: masters cannot join without it\nrun: bring it back, then ha-install apply INVENTORY")
+			text := "the balancer " + ih.Name + " cannot be reached: masters cannot join without it\nrun: bring it back, then ha-install apply INVENTORY"
+			if ih.Role == inventory.RoleControlPlane {
+				text += ". If it is lost for good: ha-install replace --with NEWHOST INVENTORY " + ih.Name
+			}
+			return errors.New(text)
 		}
 	}
 	return nil
+}
+
+// mayGoOn passes an inventory with the endpoint that the cluster is leaving, unless masters must join:
+// they would get only that one. During an interrupted operation, apply.AfterRepair keeps to the limit.
+func (rc *recovery) mayGoOn() bool {
+	return !rc.Admission().Has(gatekeeper.FormerEndpoint) || len(rc.facts.names(func(m recoveryMaster) bool { return m.bare || m.returned })) == 0
 }

@@ -46,7 +46,7 @@ func (rc *recovery) participates(ih inventory.Host) bool {
 	m := rc.seen[ih.Name]
 	switch {
 	case ih.Role != inventory.RoleControlPlane:
-		return true
+		return !slices.Contains(rc.outside, ih.Name)
 	case rc.way == WayFinish:
 		return rc.note.Includes(ih) && !slices.Contains(rc.facts.excluded, ih.Name)
 	}
@@ -70,7 +70,7 @@ func (rc *recovery) restoreFromSource(source etcddata.Source, o restore.Options)
 	here := rc.Only(rc.participates)
 	r := &restore.InPlace{
 		Rebuild: &etcddata.Rebuild{Kit: &node.Kit{Session: here}, Source: source},
-		Options: o, Verb: "recover", FullCluster: rc.fullInventory, SourceIsCurrent: rc.way == WaySurvivor, Lost: rc.Lost, BeforeStop: rc.fenceOldCluster,
+		Options: o, Verb: "recover", FullCluster: rc.fullInventory, SourceIsCurrent: rc.way == WaySurvivor, Lost: rc.Lost, Outside: rc.outside, BeforeStop: rc.fenceOldCluster,
 	}
 	if len(rc.facts.excluded) > 0 {
 		r.PartialResume, r.BeforeStop = rc.note, rc.fenceExcluded

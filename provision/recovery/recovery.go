@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -28,7 +29,7 @@ func Workflow(o Options) session.Workflow {
 		}
 		// Each step of a recovery changes what the next one finds, so there is no fixed list.
 		return session.Job{
-			Hosts: rc.Session, Begin: rc.assess, Then: rc.execute, Preview: rc.preview,
+			Hosts: rc.Session, Begin: rc.assess, Safe: rc.mayGoOn, Then: rc.execute, Preview: rc.preview,
 			Inputs: rc.PlanInputs, Summary: rc.summary,
 		}, nil
 	}}
@@ -60,6 +61,7 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	if rc.seen, err = rc.ReadMasters(ctx); err != nil {
 		return err
 	}
+	rc.outside = rejoin.OutsideWorkers(ctx, rc.Session)
 	rc.verdict = rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true})
 	if err := state.RejectAbandonedRestore(rc.fullInventory, rc.seen); err != nil {
 		return err
@@ -79,6 +81,7 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	if err := status.RequireValidCertificates(ctx, rc.Session, rc.reusableMasters(), away); err != nil {
 		return err
 	}
+	rc.findDeposed(ctx)
 	if err := rc.bestBackup(ctx); err != nil {
 		return err
 	}

@@ -191,15 +191,17 @@ func (rc *recovery) takeOfflineSnapshot(ctx context.Context, ih inventory.Host) 
 	return d, err
 }
 
-// bestOfflineSnapshot returns the offline snapshot with the highest revision, or nil if a
-// responding member is at least as advanced.
+// bestOfflineSnapshot returns the most recent offline snapshot, or nil if a responding member is at
+// least as advanced. See findDeposed.
 func (rc *recovery) bestOfflineSnapshot() *offlineSnapshot {
-	if len(rc.offline) == 0 {
+	deposed := rc.facts.names(func(m recoveryMaster) bool { return m.deposed })
+	current := slices.DeleteFunc(slices.Clone(rc.offline), func(d offlineSnapshot) bool { return slices.Contains(deposed, d.host) })
+	if len(current) == 0 {
 		return nil
 	}
-	most := slices.MaxFunc(rc.offline, func(a, b offlineSnapshot) int { return cmp.Compare(a.revision, b.revision) })
+	most := slices.MaxFunc(current, func(a, b offlineSnapshot) int { return cmp.Compare(a.revision, b.revision) })
 	for _, m := range rc.facts.masters {
-		if m.answers && !m.returned && m.revision >= most.revision {
+		if m.answers && !m.returned && !m.deposed && m.revision >= most.revision {
 			return nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -137,6 +138,24 @@ func TestTheMostAdvancedOfTwoThatWereRebooted(t *testing.T) {
 		}
 		if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter", "cp-2 voter"}) {
 			t.Errorf("members %q", votes)
+		}
+	})
+}
+
+// cp-1 was cut off as the leader, and has a long tail that nobody acknowledged.
+func TestADeposedLeaderIsNotTheSurvivor(t *testing.T) {
+	t.Parallel()
+	c, dir := scenario.FiveMasters(clusters.Prod()), scenario.BaseDirs(t)[0]
+	start := afterPowerCut(t, c, dir, "cp-1", "cp-2")
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Host("cp-1").Deposed, w.Host("cp-1").Lags = true, -500
+		o := recovery.Options{Lost: []string{"cp-3", "cp-4", "cp-5"}}
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, scenario.DialOnlyMasters(w, "cp-1", "cp-2"), o, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if note := string(w.Host("cp-1").Files[layout.RestoreFile].Content); !strings.Contains(note, `"from":"cp-2"`) {
+			t.Errorf("want the data of cp-2: %s", note)
 		}
 	})
 }

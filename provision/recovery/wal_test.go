@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -99,6 +100,41 @@ func TestCommitWALLeavesATornLogAlone(t *testing.T) {
 		after, read := os.ReadFile(files[0])
 		if err == nil || read != nil || !bytes.Equal(after, torn) {
 			t.Errorf("%s: %q, %v; changed: %t", says, out, err, !bytes.Equal(after, torn))
+		}
+	}
+}
+
+func TestLastTermIsThatOfTheLastEntry(t *testing.T) {
+	t.Parallel()
+	entry := func(term, index uint64) *raftpb.Entry {
+		return &raftpb.Entry{Term: &term, Index: &index, Data: bytes.Repeat([]byte{1}, int(index)*13)}
+	}
+	candidate := &raftpb.HardState{Term: proto.Uint64(900), Vote: proto.Uint64(5), Commit: proto.Uint64(1)}
+	for _, test := range []struct {
+		says     string
+		entries  []*raftpb.Entry
+		snapshot uint64 // the index of one in term 400
+		want     string
+	}{
+		{"elections without a leader do not count", []*raftpb.Entry{entry(7, 1), entry(7, 2)}, 0, "7\n"},
+		{"a new leader has replaced a tail", []*raftpb.Entry{entry(7, 1), entry(7, 2), entry(7, 3), entry(300, 2)}, 0, "300\n"},
+		{"a follower got a snapshot", []*raftpb.Entry{entry(7, 1)}, 50, "400\n"},
+		{"its own snapshot is behind its entries", []*raftpb.Entry{entry(400, 1), entry(401, 2)}, 1, "401\n"},
+	} {
+		dir := filepath.Join(t.TempDir(), "wal")
+		w, err := wal.Create(zap.NewNop(), dir, []byte("metadata"))
+		if err == nil {
+			err = w.Save(candidate, test.entries)
+		}
+		if err == nil && test.snapshot > 0 {
+			err = w.SaveSnapshot(&walpb.Snapshot{Index: &test.snapshot, Term: proto.Uint64(400), ConfState: &raftpb.ConfState{Voters: []uint64{5}}})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		out, err := exec.Command("perl", "-e", LastTermScript, dir).CombinedOutput()
+		if err = errors.Join(err, w.Close()); err != nil || string(out) != test.want {
+			t.Errorf("%s: %q, %v; want %q", test.says, out, err, test.want)
 		}
 	}
 }

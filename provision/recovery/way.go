@@ -38,6 +38,7 @@ type recoveryMaster struct {
 	returned    bool
 	answers     bool            // its etcd answers
 	readOffline bool            // it has an offline snapshot instead
+	deposed     bool            // another master's log is more recent, whatever its revision
 	revision    int64           // from etcd or the offline snapshot
 	cluster     quorum.MemberID // etcd cluster ID
 	// damage is why etcd crashes with this data, or "". lastWords is how it says so.
@@ -83,6 +84,7 @@ type recoverFacts struct {
 	snapshot       string   // that run's snapshot, on the machine that started it
 	way            Way      // where that snapshot came from; WayNone if the note does not say
 	stuck          []string // its unreachable participants
+	emptied        []string // its participants that were reinstalled
 	excluded       []string // its unreachable or bare participants, if the new cluster has quorum without them
 	canRollBack    bool     // it started no new member, so a rollback is possible
 	preferRollBack bool     // a rollback is also preferred: no data was swapped, or participants are unreachable or bare
@@ -144,7 +146,7 @@ func (f recoverFacts) missingFiles() string {
 func (f recoverFacts) backupAhead() bool {
 	var newest recoveryMaster
 	for _, m := range f.masters {
-		if (m.answers || m.readOffline) && !m.returned && m.revision > newest.revision {
+		if (m.answers || m.readOffline) && !m.returned && !m.deposed && m.revision > newest.revision {
 			newest = m
 		}
 	}
@@ -173,10 +175,12 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 		return WayFinish, fmt.Sprintf("resume the interrupted run without %s: the others form the new cluster and have quorum", strings.Join(f.excluded, ", ")), nil
 	case f.interrupted && chosen == WayBringBack:
 		return "", "", f.refuseRollback(len(restartable), majority)
-	case f.interrupted && len(f.stuck) == 0:
+	case f.interrupted && len(f.stuck)+len(f.emptied) == 0:
 		return f.resume(chosen)
 	case f.interrupted && chosen == WayBackup && f.backup != "":
 		return WayBackup, "chosen with --way; abandon the interrupted run", nil
+	case f.interrupted && len(f.stuck) == 0:
+		return "", "", f.refuseEmptied()
 	case f.interrupted:
 		return "", "", &failure.ConflictError{What: strings.Join(f.stuck, ", ") + " takes part in the interrupted recovery and cannot be reached", Why: "its data may already belong to the new cluster",
 			Run: "bring it back, then the same command again; if it is permanently lost: ha-install recover --way backup --lost " + strings.Join(f.stuck, ",") + " INVENTORY, which starts over from the best backup; the interrupted run's snapshot is also a backup, in " + f.snapshot}
@@ -210,6 +214,13 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 		return WayBackup, f.withDamage("no reachable master has its data"), nil
 	}
 	return "", "", f.impossible("", "no reachable master has its data, and there is no intact backup")
+}
+
+func (f recoverFacts) refuseEmptied() error {
+	return &failure.ConflictError{
+		What: strings.Join(f.emptied, ", ") + " took part in the interrupted run, and has lost its files", Why: "the new cluster counts on it",
+		Run: "ha-install recover --way backup INVENTORY, which starts over from the best backup; the interrupted run's snapshot is also a backup, in " + f.snapshot,
+	}
 }
 
 // resume finishes an interrupted run, unless the operator asks for other data than that run's.

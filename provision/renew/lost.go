@@ -13,11 +13,11 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/state"
 )
 
 // Target returns the cluster without the lost hosts, and those hosts. Connect the session for
@@ -57,21 +57,16 @@ func (o Options) requireHosts(s *session.Session) error {
 
 // decideFilesOnly decides whether the run must stop after renewing the files. If so, and nothing
 // has expired, new files would not help and it refuses at once.
-func (r *renewal) decideFilesOnly(ctx context.Context, v quorum.Verdict) error {
-	seen, err := r.ReadRestoreNotes(ctx)
-	if err != nil {
-		return err
-	}
-	if err := state.RejectAbandonedRestore(r.Cluster, seen); err != nil {
-		return err
-	}
+func (r *renewal) decideFilesOnly(v quorum.Verdict) error {
 	left := len(r.Cluster.ControlPlanes())
 	all := left + len(r.missing)
-	n, on := state.UnfinishedRestore(seen)
+	n, limit := r.Admission().Note, r.Admission().Limit
 	switch {
+	case limit != nil && limit.State == gatekeeper.Restore && n == nil: // a marker or a note is damaged
+		return limit.Refusal
 	case n != nil:
 		r.filesOnly = &filesOnlyRenewal{
-			why:                state.UnfinishedRestoreError(*n, strings.Join(on, ", ")),
+			why:                limit.Refusal,
 			next:               n.ResumeCommand(),
 			restoreInterrupted: true,
 		}
@@ -94,6 +89,11 @@ func (r *renewal) decideFilesOnly(ctx context.Context, v quorum.Verdict) error {
 		return cmp.Or(r.filesOnly.refusal, r.filesOnly.why)
 	}
 	return nil
+}
+
+// cannotWait reports whether a certificate has expired or is damaged. No other command would run then.
+func (r *renewal) cannotWait() bool {
+	return len(r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return n.anyExpired || n.kubeletDamaged || len(n.damaged) > 0 })) > 0
 }
 
 // tooFewToRenew refuses a renewal that would cause an outage.

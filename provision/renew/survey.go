@@ -60,5 +60,5 @@ func (r *renewal) begin(ctx context.Context) error {
 	r.order = controlplane.Order(r.Cluster.ControlPlanes(), func(ih inventory.Host) controlplane.Standing {
 		return controlplane.Standing{Down: !r.hosts[ih.Name].serves, Leads: controlplane.Leads(v, ih)}
 	})
-	return r.decideFilesOnly(ctx, v)
+	return r.decideFilesOnly(v)
 }

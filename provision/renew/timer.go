@@ -12,12 +12,12 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/window"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/sshhost"
-	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -188,9 +188,9 @@ func (r *ownRenewal) requireIdle(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	note, err := state.ReadRestoreNote(ctx, h)
-	if note != nil && !note.Done {
-		return state.UnfinishedRestoreError(*note, r.self.Name)
+	own, err := gatekeeper.ReadHost(ctx, h, r.self.Role)
+	if err != nil {
+		return err
 	}
-	return err
+	return gatekeeper.Admit(timerVerb, gatekeeper.Find(r.Cluster, gatekeeper.Reading{Hosts: map[string]gatekeeper.Host{r.self.Name: own}})).Refusal
 }

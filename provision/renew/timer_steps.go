@@ -78,9 +78,11 @@ func lacksStandby(others []map[string]string, controllers []string) error {
 	return nil
 }
 
+const timerVerb = "certs turn"
+
 // workflow plans again under the lock, because an operator may have changed the files meanwhile.
 func (r *ownRenewal) workflow(p *ownPlan) session.Workflow {
-	return session.Workflow{Verb: "certs turn", Open: func(context.Context, *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: timerVerb, Open: func(context.Context, *session.Session) (session.Job, error) {
 		return session.Job{
 			Begin:  func(ctx context.Context) (err error) { *p, err = r.plan(ctx); return err },
 			Stages: func() []phase.Stage { return []phase.Stage{phase.One(r.renew(*p))} },

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -33,17 +34,32 @@ func checkRestorable(c *inventory.Cluster, source etcddata.Source, seen map[stri
 			refuse(fmt.Sprintf("%s is incomplete: it has no %s", ih.Name, m.MissingFile), "etcd and the API server could not be started there after they were stopped elsewhere",
 				"copy the file from another master or from the backup's keys, or remove the host with ha-install recover INVENTORY")
 		}
-		for component, tag := range m.Tags {
-			if component != "etcd" && tag != c.Spec.Kubernetes.Version {
-				refuse(fmt.Sprintf("%s runs %s %s, the inventory wants %s", ih.Name, component, tag, c.Spec.Kubernetes.Version), "a restore writes manifests of the inventory's version",
-					"set spec.kubernetes.version to the running version; upgrade before or after the restore")
-				break
-			}
-		}
+		all = append(all, checkRunningVersion(c, ih.Name, seen))
 		all = append(all, checkBackupVersions(ih.Name, source, m)...)
 		all = append(all, checkRestoreSpace(ih.Name, source, m, token)...)
 	}
 	return phase.Join(all...)
+}
+
+// checkRunningVersion passes a master whose upgrade has got as far as its API server.
+func checkRunningVersion(c *inventory.Cluster, name string, seen map[string]state.Master) error {
+	const api = "kube-apiserver"
+	wanted, tags := c.Spec.Kubernetes.Version, seen[name].Tags
+	for _, component := range slices.Sorted(maps.Keys(tags)) {
+		if component == "etcd" || tags[component] == wanted || tags[api] == wanted {
+			continue
+		}
+		run := "set spec.kubernetes.version to " + tags[component] + ", the running version; upgrade before or after the restore"
+		upgraded := slices.ContainsFunc(c.ControlPlanes(), func(ih inventory.Host) bool { return seen[ih.Name].Tags[api] == wanted })
+		if upgraded && readsDataOf(wanted, tags[component]) {
+			run = "ha-install upgrade INVENTORY, which gives all masters one version. Without quorum, power off " + name + " instead, and recover without it"
+		}
+		return &failure.ConflictError{
+			What: fmt.Sprintf("%s runs %s %s, the inventory wants %s", name, component, tags[component], wanted),
+			Why:  "a restore writes manifests of the inventory's version", Run: run,
+		}
+	}
+	return nil
 }
 
 // checkBackupVersions checks that a master's etcdutl, etcd and API server can read the backup.

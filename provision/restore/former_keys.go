@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/restore/internal/atrest"
@@ -69,10 +70,16 @@ func (r *InPlace) addFormerKeys() (stages []phase.Stage) {
 			Name: "former-keys", Host: ih.Name,
 			Do: func(ctx context.Context) error {
 				h, err := r.Host(ih.Name)
-				if err == nil {
-					_, err = h.Upload(ctx, host.File{Path: templates.EncryptionConfigPath, Mode: 0o600, Content: r.withFormerKeys[ih.Name], Secret: true})
+				if err != nil {
+					return err
 				}
-				return err
+				// A key from the backup's own archive is retired too, or it would pass for a rotation to resume.
+				before, _ := keyring.Secrets.Read(ctx, h)
+				after, _ := keyring.ParseSecrets(r.withFormerKeys[ih.Name]) // findFormerKeys has written it
+				added := slices.DeleteFunc(after.Former, func(k keyring.Key) bool { return before.Names(k.ID) })
+				retired := keyring.RetiredFile(append(snapshot.RetiredKeys(ctx, r.Session), added...))
+				return hostfiles.Put(ctx, h, append(hostfiles.FromTemplates([]templates.File{retired}),
+					host.File{Path: templates.EncryptionConfigPath, Mode: 0o600, Content: r.withFormerKeys[ih.Name], Secret: true}))
 			},
 			Explain: phase.Explains(phase.Change{
 				Kind: phase.ChangeSecret, Name: templates.EncryptionConfigPath, Text: "also the backup's key, to read its Secrets", Withheld: phase.WithheldSecret,

@@ -12,6 +12,8 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -36,6 +38,7 @@ type InPlace struct {
 	// restored is the note of an earlier run that finished, or nil.
 	restored        *state.RestoreNote
 	Skipped         []string                     // hosts that are left out
+	Outside         []string                     // those of them that answer, but are no Nodes
 	FullCluster     *inventory.Cluster           // including the skipped hosts
 	SourceIsCurrent bool                         // the source is a snapshot of the current data
 	Lost            []string                     // hosts that the operator declared lost
@@ -56,14 +59,23 @@ func newInPlace(ctx context.Context, s *session.Session, o Options) (*InPlace, e
 	if err != nil {
 		return nil, err
 	}
+	outside := rejoin.OutsideWorkers(ctx, s)
+	skipped := append(slices.Sorted(maps.Keys(s.Down())), outside...)
+	here := s.Only(func(ih inventory.Host) bool { return !slices.Contains(skipped, ih.Name) })
 	return &InPlace{
-		Rebuild: &etcddata.Rebuild{Kit: &node.Kit{Session: s.ConnectedSubset()}, Source: source},
-		Options: o, Verb: "restore", Skipped: slices.Sorted(maps.Keys(s.Down())), FullCluster: s.Cluster,
+		Rebuild: &etcddata.Rebuild{Kit: &node.Kit{Session: here}, Source: source},
+		Options: o, Verb: "restore", Skipped: skipped, Outside: outside, FullCluster: s.Cluster,
 	}, nil
 }
 
 // Begin inspects the masters and rejects an impossible restore before anything stops.
 func (r *InPlace) Begin(ctx context.Context) (err error) {
+	if len(r.Cluster.ControlPlanes()) == 0 {
+		return &failure.ConflictError{
+			What: "no master that answers has the files of a control plane", Why: "etcd cannot be rebuilt without them",
+			Run: "ha-install reset INVENTORY, which moves aside what is left; then ha-install restore INVENTORY --from BACKUP, which installs the hosts",
+		}
+	}
 	if err := r.RequireTunnels(ctx, r.Cluster.ControlPlanes()); err != nil {
 		return err
 	}
@@ -161,7 +173,11 @@ func (r *InPlace) summary() string {
 		b.WriteString("\nwarning  " + w)
 	}
 	for _, name := range r.Skipped {
-		b.WriteString("\nwarning  " + name + " cannot be reached and is left out")
+		why := " cannot be reached"
+		if slices.Contains(r.Outside, name) {
+			why = " is no Node"
+		}
+		b.WriteString("\nwarning  " + name + why + " and is left out")
 	}
 	if len(r.withFormerKeys) > 0 {
 		b.WriteString("\nkey      the backup's Secrets need a former key, which the API servers will accept again")

@@ -37,6 +37,8 @@ type newHostsRestore struct {
 	// kubeadm init would time out on it.
 	atQuota bool
 	lacks   autobackup.Lacks
+	// records are those of unfinished work that the new masters get, by path.
+	records map[string][]byte
 }
 
 // probeNewHosts probes all masters and reports whether this is a restore to new hosts.
@@ -74,6 +76,7 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 	if r.BackupSecrets, err = node.SecretsOfBackup(ctx, s.Cluster, keys.CA, keys.Encryption, keys.Carried); err != nil {
 		return nil, err
 	}
+	r.records = rotationIn(keys)
 	if err := r.readOldCluster(ctx, keys.Encryption); err != nil {
 		return nil, err
 	}
@@ -90,6 +93,20 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 		}
 	}
 	return r, validateNewHostsRestore(s.Cluster, m, r.oldCluster, keys.CA, given)
+}
+
+// rotationIn returns the backup's record of a rotation of the CAs. Clients have certificates of the new
+// ones, so the rotation must go on to the same. The record of an endpoint's change ends with the old hosts.
+func rotationIn(keys backup.KeySet) map[string][]byte {
+	for _, f := range keys.Carried {
+		if f.Path != layout.RotationFile {
+			continue
+		}
+		if r, err := pki.DecodeRotation(f.Content); err == nil && r.Finishing == (r.Next.Fingerprint() == keys.CA.Fingerprint()) {
+			return map[string][]byte{f.Path: f.Content}
+		}
+	}
+	return nil
 }
 
 // readOldCluster reads the snapshot as the new API servers will.

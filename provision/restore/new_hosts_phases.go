@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -230,7 +231,7 @@ func (r *newHostsRestore) runOnSeed(ctx context.Context, commands ...[]string) e
 
 // finishStages verifies that controllers work, and marks the restore done on every master.
 func (r *newHostsRestore) finishStages() []phase.Stage {
-	return slices.Concat([]phase.Stage{phase.One(afterClusterExists(r.tryControllers()))}, r.endBypassStages(), []phase.Stage{
+	return slices.Concat([]phase.Stage{phase.One(afterClusterExists(r.tryControllers()))}, r.endBypassStages(), rejoin.Records(r.Session, r.records), []phase.Stage{
 		phase.InParallel(r.Cluster.ControlPlanes(), r.Finish),
 		phase.One(r.report()),
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -99,6 +100,10 @@ func (r *InPlace) report() phase.Phase {
 		fmt.Fprintf(&b, "\nkept      on each master: %s.ha-install-*; delete it when you no longer need it", layout.EtcdMemberDir)
 		for _, name := range r.Skipped {
 			if ih, _ := r.FullCluster.HostByName(name); ih.Role != inventory.RoleWorker {
+				continue
+			}
+			if slices.Contains(r.Outside, name) {
+				fmt.Fprintf(&b, "\noutside   %s: it is no Node; ha-install apply INVENTORY joins it", name)
 				continue
 			}
 			fmt.Fprintf(&b, "\naway      %s: restart its kubelet when it is back", name)

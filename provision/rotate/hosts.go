@@ -6,19 +6,18 @@ import (
 	"errors"
 	"io/fs"
 	"path"
-	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/hostfiles"
-	"github.com/ha-install/ha-install/provision/internal/keyring"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -32,23 +31,9 @@ type hostStep struct {
 }
 
 func (r *rotation) on(ih inventory.Host, name string, step hostStep) phase.Phase {
-	return phase.Phase{
-		Name: name, Host: ih.Name, Explain: phase.Explains(step.changes...),
-		Done: func(ctx context.Context) (bool, error) {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
-			return step.done(ctx, h)
-		},
-		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			return step.do(ctx, h)
-		},
-	}
+	p := r.HostStep(name, ih, session.Step{Done: step.done, Do: step.do})
+	p.Explain = phase.Explains(step.changes...)
+	return p
 }
 
 // record stores the rotation on a master. All have it before anything depends on it.
@@ -84,28 +69,8 @@ func (r *rotation) keepOldFiles(ih inventory.Host) phase.Phase {
 	})
 }
 
-// installCAs gives a master the new set. Its API server reloads it, and rejects the old CA's
-// clients from then on.
 func (r *rotation) installCAs(ih inventory.Host) phase.Phase {
-	// The service accounts' key may have been replaced since the first run.
-	files := slices.DeleteFunc(hostfiles.FromTemplates(r.cas.Next.Files()), func(f host.File) bool {
-		return f.Path == keyring.SigningPath || f.Path == keyring.PublicPath
-	})
-	return r.on(ih, "certificates", hostStep{
-		done: func(ctx context.Context, h host.Host) (bool, error) {
-			differing, err := hostfiles.Differing(ctx, h, files)
-			return len(differing) == 0, err
-		},
-		do: func(ctx context.Context, h host.Host) error {
-			differing, err := hostfiles.Differing(ctx, h, files)
-			if err != nil {
-				return err
-			}
-			due := slices.DeleteFunc(slices.Clone(files), func(f host.File) bool { return !slices.Contains(differing, f.Path) })
-			return controlplane.SwapFiles(ctx, h, ih, due, controlplane.RestartNothing)
-		},
-		changes: []phase.Change{{Kind: phase.ChangeSecret, Name: "CA set", Text: "the new one; certificates of the old one stop working", Withheld: phase.WithheldSecret}},
-	})
+	return rejoin.InstallCAs(r.Session, ih, r.cas.Next)
 }
 
 // mark writes the new set's fingerprint to a host's ownership marker.

@@ -65,7 +65,8 @@ type keyHolder struct {
 	name     string
 	ring     keyring.Ring
 	pods     staticpod.Master
-	unloaded bool // its API server runs with other keys than its files have
+	retired  []keyring.Key // the keys for Secrets that finished rotations have dropped
+	unloaded bool          // its API server runs with other keys than its files have
 }
 
 func (k keyKind) workflow(o KeyOptions) session.Workflow {
@@ -149,6 +150,7 @@ func (r *keyRotation) readMasters(ctx context.Context) ([]keyHolder, error) {
 		} else if err != nil {
 			return err
 		}
+		m.retired, _ = keyring.Retired(ctx, h)                               // without them, a second key counts as a rotation to resume
 		m.unloaded = errors.Is(r.runsWithItsFiles(ih).Run(ctx), errUnloaded) // one that is down loads them when it starts
 		mu.Lock()
 		defer mu.Unlock()

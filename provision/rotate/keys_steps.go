@@ -32,7 +32,8 @@ func (k keyKind) steps(masters []keyHolder, finish bool) ([]keyring.Ring, error)
 			What: "some masters have an old " + k.name + " that others lack", Why: "a run with --finish, or a restore, was interrupted", Run: k.finishCommand,
 		}
 	}
-	if !ring.Settled() {
+	// A restore brings retired keys back. That is no rotation to resume: the current key may have leaked.
+	if slices.ContainsFunc(ring.Former, func(k keyring.Key) bool { return !slices.ContainsFunc(masters[0].retired, k.Is) }) {
 		return []keyring.Ring{ring}, nil
 	}
 	var err error

@@ -67,9 +67,6 @@ func (r *rotation) survey(ctx context.Context) (err error) {
 }
 
 func (r *rotation) requireWholeCluster() error {
-	if err := r.RequireSettledEndpoint(); err != nil {
-		return err
-	}
 	if n := len(r.Cluster.ControlPlanes()); n < controlplane.MinMastersToHarden {
 		return &failure.ConflictError{
 			What: fmt.Sprintf("a rotation without an outage needs three masters or more, the cluster has %d", n),
@@ -87,22 +84,12 @@ func (r *rotation) requireWholeCluster() error {
 	return nil
 }
 
-// readRecords returns the masters' rotation, or nil. A master that joined meanwhile has no record.
-func (r *rotation) readRecords(ctx context.Context) (found *pki.Rotation, _ error) {
-	for _, ih := range r.Cluster.ControlPlanes() {
-		h, err := r.Host(ih.Name)
-		if err != nil {
-			return nil, err
-		}
-		own, err := state.ReadRotation(ctx, h)
-		if err != nil {
-			return nil, failure.OnHost(ih.Name, err)
-		}
-		if found == nil || own != nil && own.Finishing {
-			found = own
-		}
-	}
-	return found, nil
+// readRecords returns the masters' rotation, or nil. Unlike the gatekeeper, it fails for a damaged record.
+func (r *rotation) readRecords(ctx context.Context) (*pki.Rotation, error) {
+	return r.Admission().Rotation, r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		_, err := state.ReadRotation(ctx, h)
+		return err
+	})
 }
 
 // newRotation makes successors for the CA set that all masters share, however soon it expires.

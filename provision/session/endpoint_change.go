@@ -2,17 +2,17 @@ package session
 
 import (
 	"context"
-	"fmt"
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
 // readEndpointChange precedes every workflow. Whatever that renders from the inventory then keeps
-// the old endpoint working. A master that joined meanwhile has no record.
+// the old endpoint working.
 func (s *Session) readEndpointChange(ctx context.Context) error {
 	var mu sync.Mutex
 	var latest *state.EndpointChange
@@ -48,31 +48,20 @@ func (s *Session) SetEndpointChange(e *state.EndpointChange) {
 
 // RequireCurrentEndpoint refuses an inventory that lacks the endpoint to which the cluster is moving.
 func (s *Session) RequireCurrentEndpoint() error {
-	e, own := s.endpointChange, s.Cluster.EndpointSettings()
-	if e == nil || own.Same(e.To) {
+	if s.endpointChange == nil {
 		return nil
 	}
-	refusal := &failure.ConflictError{
-		What: fmt.Sprintf("the endpoint is being changed from %s to %s, but the inventory has %s", e.From, e.To, own),
-		Why:  "this run would take the new endpoint away from its clients",
-		Run:  "write the new endpoint into the inventory, then " + e.NextCommand(),
-	}
-	if own.Same(e.From) && e.Stage != state.EndpointFinishing {
-		refusal.Run += ". To go back instead, run ha-install migrate endpoint INVENTORY with this inventory"
-	}
-	return refusal
+	return gatekeeper.FormerEndpointConflict(s.endpointChange, s.Cluster.EndpointSettings()).OrNil()
 }
 
 // RequireSettledEndpoint refuses while a run that changes the endpoint is interrupted. Between its
 // two runs, it passes.
+//
+// Deprecated: a Workflow asks that before Begin.
 func (s *Session) RequireSettledEndpoint() error {
 	e := s.endpointChange
 	if err := s.RequireCurrentEndpoint(); err != nil || e == nil || e.Stage == state.EndpointMoved {
 		return err
 	}
-	return &failure.ConflictError{
-		What: fmt.Sprintf("the change of the endpoint from %s to %s was interrupted", e.From, e.To),
-		Why:  "the hosts may differ in which endpoint they serve and use",
-		Run:  e.NextCommand() + ". If a host is lost, first remove it from the cluster and from the inventory",
-	}
+	return gatekeeper.InterruptedChange(e)
 }

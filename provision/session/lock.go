@@ -92,7 +92,7 @@ func (s *Session) checkMayChange(ctx context.Context) error {
 		return ErrReadOnly
 	}
 	if s.lock == nil {
-		return nil
+		return phase.MayChange(ctx)
 	}
 	return s.lock.confirm(ctx)
 }
@@ -202,6 +202,9 @@ const (
 // confirm passes if a majority of the masters confirmed the lock so recently that it
 // cannot have expired. After this process was suspended, it waits for new confirmations.
 func (l *clusterLock) confirm(ctx context.Context) error {
+	if err := phase.MayChange(ctx); err != nil {
+		return err
+	}
 	l.changes.Add(1)
 	ctx, cancel := timing.WithTimeout(ctx, confirmTimeout, timing.SurveyTrips)
 	defer cancel()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"strings"
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -46,20 +45,4 @@ func (s *Session) ReadRestoreNotes(ctx context.Context) (map[string]state.Master
 	})
 	state.DropSuperseded(seen)
 	return seen, err
-}
-
-// requireNoUnfinishedRestore fails while a restore is unfinished.
-func (s *Session) requireNoUnfinishedRestore(ctx context.Context) error {
-	seen, err := s.ReadRestoreNotes(ctx)
-	if err != nil {
-		return err
-	}
-	if err := state.RejectAbandonedRestore(s.Cluster, seen); err != nil {
-		return err
-	}
-	n, on := state.UnfinishedRestore(seen)
-	if n == nil {
-		return nil
-	}
-	return state.UnfinishedRestoreError(*n, strings.Join(on, ", "))
 }

@@ -38,6 +38,7 @@ type Session struct {
 	platforms sync.Map // cache of Platform, by host name
 	// endpointChange is the masters' record, as a workflow found it.
 	endpointChange *state.EndpointChange
+	admission      *admission
 
 	mu         sync.Mutex
 	proof      cachedVerdict           // the latest proof of quorum
@@ -62,6 +63,7 @@ func newSession(c *inventory.Cluster, baseDir string) *Session {
 	return &Session{
 		Cluster: c, BaseDir: baseDir,
 		timeoutScale: timing.Scale(len(c.Spec.Hosts)),
+		admission:    &admission{},
 		hosts:        map[string]host.Host{},
 		down:         map[string]error{},
 		apis:         map[string]*kube.Client{},

@@ -3,17 +3,19 @@ package session
 import (
 	"cmp"
 	"context"
+	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // Workflow is a verb that changes a cluster. Run and Plan open the same job and walk
 // the same stages.
 type Workflow struct {
-	// Verb names the operation in the lock and the journal.
+	// Verb names the operation in the lock, the journal and the gatekeeper's table.
 	Verb string
-	// DuringRestore lets the workflow run while a restore is unfinished.
+	// DuringRestore lets a verb that the table lacks run while a restore is unfinished.
 	DuringRestore bool
 	// Open checks what needs no lock, such as which hosts answer, and returns the job.
 	// It releases what it opens through the session's Defer.
@@ -24,8 +26,12 @@ type Workflow struct {
 type Job struct {
 	// Hosts are the hosts to lock; nil means all hosts of the session.
 	Hosts *Session
+	// Without are the hosts of the user's file that the job removes, or knows to be lost.
+	Without []inventory.Host
 	// Begin reads the cluster and decides what to do. A run holds the lock by then.
 	Begin func(context.Context) error
+	// Safe reports, after Begin, whether the job may go on where the gatekeeper's table limits its verb.
+	Safe func() bool
 	// Stages returns the steps that follow from Begin.
 	Stages func() []phase.Stage
 
@@ -46,7 +52,8 @@ type Job struct {
 // it changes anything.
 func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phase.Runner) error {
 	defer s.cleanUp()
-	job, err := w.open(ctx, s)
+	given := applied.DocumentOf(s.Cluster) // a job may change the session's
+	job, err := w.open(ctx, s, run.Notify)
 	if err != nil {
 		return err
 	}
@@ -56,16 +63,11 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 	run.Dropouts = s
 	locked := cmp.Or(job.Hosts, s)
 	return locked.WithLock(ctx, w.Verb, run, func(ctx context.Context) error {
-		if !w.DuringRestore {
-			if err := locked.requireNoUnfinishedRestore(ctx); err != nil {
-				return err
-			}
-		}
 		if err := locked.awaitEarlierSteps(ctx, run); err != nil {
 			return err
 		}
 		ctx = phase.WithReadings(ctx) // the decision, the approved plan's check and the run read the hosts once
-		stages, err := job.decide(ctx)
+		stages, err := w.decide(ctx, s, job, run.Notify)
 		if err != nil {
 			return err
 		}
@@ -81,6 +83,11 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 		if err != nil {
 			return err
 		}
+		if err := w.remember(ctx, s, given, job.Without); ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
+		} else if err != nil {
+			run.Notify("warning: not all masters have recorded this inventory; the next apply tries again: " + err.Error())
+		}
 		return leftOutError(dropouts(s.LeftOut()))
 	})
 }
@@ -91,11 +98,20 @@ func (w Workflow) Plan(ctx context.Context, s *Session, tell func(string)) (Plan
 	return w.planWith(ctx, s, phase.Planner{Tell: tell})
 }
 
-func (w Workflow) open(ctx context.Context, s *Session) (Job, error) {
-	if err := s.readEndpointChange(ctx); err != nil {
-		return Job{}, err
+// open says first if the inventory was superseded, since that may explain whatever follows.
+func (w Workflow) open(ctx context.Context, s *Session, tell func(string)) (job Job, err error) {
+	var last *applied.Record
+	var reading sync.WaitGroup
+	given := s.Only(func(inventory.Host) bool { return true })
+	reading.Go(func() { last = given.readApplied(ctx) })
+	err = s.readEndpointChange(ctx)
+	if reading.Wait(); err == nil {
+		job, err = w.Open(ctx, s)
 	}
-	return w.Open(ctx, s)
+	if old := last.Superseded(applied.DocumentOf(given.Cluster, job.Without...)); old != nil {
+		tell("warning: " + old.String())
+	}
+	return job, err
 }
 
 func (w Workflow) checkApproved(ctx context.Context, s *Session, approved *Plan) error {
@@ -114,19 +130,22 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 	view := s.Only(func(inventory.Host) bool { return true })
 	defer view.cleanUp()
 	view.lock = nil // a plan counts no changes and reuses no proof of quorum
+	view.admission = &admission{}
 	view.SetReadOnly()
-	job, err := w.open(ctx, view)
+	tell := planner.Tell
+	if tell == nil {
+		tell = func(string) {}
+	}
+	job, err := w.open(ctx, view, tell)
 	if err != nil {
 		return Plan{}, err
 	}
-	stages, err := job.decide(ctx)
+	stages, err := w.decide(ctx, view, job, tell)
 	if err != nil {
 		return Plan{}, err
 	}
 	if job.Summary != nil {
-		if planner.Tell != nil {
-			planner.Tell(job.Summary())
-		}
+		tell(job.Summary())
 		planner = phase.Planner{SkipGates: true, Patient: true}
 	}
 	if job.Preview != nil {
@@ -140,11 +159,22 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 	return newPlan(ctx, cmp.Or(job.Hosts, view).Cluster, job.Inputs, planner, stages)
 }
 
-func (j Job) decide(ctx context.Context) ([]phase.Stage, error) {
+// decide returns the job's steps if the gatekeeper admits it.
+func (w Workflow) decide(ctx context.Context, s *Session, j Job, tell func(string)) ([]phase.Stage, error) {
+	warnings, err := w.admit(ctx, s, j)
+	if err != nil {
+		return nil, err
+	}
+	for _, text := range warnings {
+		tell("warning: " + text)
+	}
 	if j.Begin != nil {
 		if err := j.Begin(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if limit := s.Admission().Limit; limit != nil && (j.Safe == nil || !j.Safe()) {
+		return nil, limit.Refusal
 	}
 	if j.Stages == nil {
 		return nil, nil

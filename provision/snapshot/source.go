@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/session"
@@ -78,6 +79,7 @@ func (s overSSH) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
 	failed := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		seen, err := node.ReadSecrets(ctx, h, s.Cluster.Metadata.Name, templates.CarriedBy(s.Cluster))
 		if err == nil {
+			seen.Carried = append(seen.Carried, gatekeeper.Archived(ctx, h)...)
 			mu.Lock()
 			found[ih.Name] = seen
 			mu.Unlock()

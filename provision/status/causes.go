@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
@@ -33,7 +34,10 @@ func (st Status) WithInventory(path string) Status {
 		return st
 	}
 	with := strings.NewReplacer(" INVENTORY", " "+shellWord(path))
-	st.Causes = slices.Clone(st.Causes)
+	st.Causes, st.Unfinished = slices.Clone(st.Causes), slices.Clone(st.Unfinished)
+	for i := range st.Unfinished {
+		st.Unfinished[i].Command = with.Replace(st.Unfinished[i].Command)
+	}
 	for i := range st.Causes {
 		c := &st.Causes[i]
 		if c.Note = with.Replace(c.Note); strings.HasPrefix(c.Command, "ha-install ") {
@@ -83,9 +87,7 @@ func (c *evaluation) causes() []Cause {
 		return []Cause{}
 	}
 	all := slices.Concat(
-		c.operationCauses(),
-		c.memberCauses(),
-		c.hostCauses(inventory.RoleControlPlane),
+		c.masterCauses(),
 		c.hostCauses(inventory.RoleLoadBalancer),
 		c.staleBalancerCauses(),
 		c.hostCauses(inventory.RoleWorker),
@@ -99,32 +101,35 @@ func (c *evaluation) causes() []Cause {
 	if len(sure)+len(vague) == 0 {
 		sure = c.podNetworkCauses()
 	}
-	return slices.Concat([]Cause{}, sure, c.extensionCauses(), vague, c.uncheckedCauses())
+	if len(sure)+len(vague) == 0 {
+		sure = c.redundancyCauses()
+	}
+	return slices.Concat([]Cause{}, c.inventoryCauses(), sure, c.extensionCauses(), vague, c.uncheckedCauses())
 }
 
-// operationCauses are runs of ha-install, which stop components on purpose.
-func (c *evaluation) operationCauses() (all []Cause) {
+// masterCauses begin with the runs of ha-install, which stop components on purpose.
+func (c *evaluation) masterCauses() (all []Cause) {
 	for _, r := range c.st.Running {
 		all = append(all, Cause{Kind: "operation-running", Text: "an operation is running: " + r.Holder.String()}.
 			shownBy("ha-install history INVENTORY", "Wait until it ends. It may have stopped components on purpose."))
 	}
-	if len(all) > 0 {
-		return all
+	masters := slices.Concat(c.memberCauses(), lostFirst(c.hostCauses(inventory.RoleControlPlane)))
+	switch {
+	case len(all) > 0:
+		return append(all, masters...)
+	case c.lacksMaster(masters):
+		return append(masters, c.interruptedCause()...)
+	case len(masters) == 0 && c.st.Quorum.Voters == 2 && c.st.found.Has(gatekeeper.Reboot): // it cannot go on with two
+		return append(c.redundancyCauses(), c.interruptedCause()...)
 	}
-	if n, _ := c.unfinishedRestore(); n != nil {
-		command, rest, _ := strings.Cut(n.ResumeCommand(), ", ")
-		cause := Cause{Kind: "operation-unfinished", Text: fmt.Sprintf("a %s was interrupted", n.Verb)}.fixedBy(command)
-		if strings.HasPrefix(rest, "with ") {
-			cause.Note = "Add the --identity or --passphrase-file of the interrupted run."
-		}
-		return []Cause{cause}
-	}
-	for _, h := range c.st.Hosts {
-		if h.upgrading && c.st.hasSymptoms(h) {
-			all = append(all, Cause{Kind: "operation-unfinished", Host: h.Name, Text: h.Name + ": its upgrade did not finish"}.fixedBy("ha-install upgrade INVENTORY"))
-		}
-	}
-	return all
+	return append(c.interruptedCause(), masters...)
+}
+
+// lostFirst puts the masters that do not answer, and then those without data, before the others, whose commands need them.
+func lostFirst(causes []Cause) []Cause {
+	rank := map[string]int{"host-unreachable": -2, "data-missing": -1}
+	slices.SortStableFunc(causes, func(a, b Cause) int { return rank[a.Kind] - rank[b.Kind] })
+	return causes
 }
 
 func (st *Status) member(host string) (quorum.Member, bool) {
@@ -164,13 +169,22 @@ func (c *evaluation) memberCauses() (all []Cause) {
 	return all
 }
 
+// redundancyCauses explain a cluster that is degraded although all its members work.
+func (c *evaluation) redundancyCauses() []Cause {
+	if v := c.st.Quorum; v.State != quorum.Degraded || v.Voters > 2 || v.Healthy < v.Voters {
+		return nil
+	}
+	return []Cause{Cause{Kind: "too-few-masters", Component: "etcd", Text: "etcd can lose no member with fewer than three"}.
+		fixedBy(applyCommand).noting("First add hosts with role control-plane to the inventory, so that it has three.")}
+}
+
 // splitCause tells members that missed a recovery by the note that only the others have.
 func (c *evaluation) splitCause() Cause {
 	cause := Cause{Kind: "split", Component: "etcd", Text: "etcd's members disagree: " + strings.Join(c.st.Quorum.Reasons, "; ")}
 	var rebuilt, missed bool
 	for _, h := range c.st.Hosts {
 		if h.Role == inventory.RoleControlPlane && h.SSH == OK {
-			done := h.note != nil && h.note.Done
+			done := h.files.Note != nil && h.files.Note.Done
 			rebuilt, missed = rebuilt || done, missed || !done
 		}
 	}

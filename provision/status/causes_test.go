@@ -10,8 +10,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/test/clusters"
 )
 
 // down takes a component of a host down. With a kind it crashes; without one it is silent.
@@ -72,7 +74,10 @@ func TestTheFirstCause(t *testing.T) {
 		{"a worker that another CA left behind", faults{down(worker, diagnose.Kubelet, diagnose.CertificateForeign)}, "certificate-foreign w-1: run ha-install apply", 1},
 		{"a run may have stopped the kubelet", faults{down(1, diagnose.Kubelet, ""), func(st *Status) { st.Running = []Running{{Holder: host.Holder{Command: "upgrade"}}} }},
 			"operation-running : see ha-install history", 2},
-		{"so may an interrupted restore", faults{down(1, diagnose.Kubelet, ""), func(st *Status) { st.Hosts[0].note = &state.RestoreNote{Verb: "restore", From: "b"} }},
+		{"so may an interrupted restore", faults{down(1, diagnose.Kubelet, ""), func(st *Status) {
+			note := gatekeeper.Host{Note: &state.RestoreNote{Verb: "restore", From: "b"}}
+			st.found = gatekeeper.Find(clusters.Prod(), gatekeeper.Reading{Hosts: map[string]gatekeeper.Host{"cp-1": note}})
+		}},
 			"operation-unfinished : run ha-install restore 'my prod.yaml' --from b", 2},
 		{"a host that is off is not replaced on a guess", faults{func(st *Status) { st.Hosts[1].SSH = "timeout" }}, "host-unreachable cp-2: see ha-install preflight", 1},
 		{"Nodes that are not ready do not hide the endpoint", faults{func(st *Status) {
@@ -85,7 +90,7 @@ func TestTheFirstCause(t *testing.T) {
 			}
 		}}, "network : see ha-install preflight", 1},
 		{"members that missed a recovery", faults{func(st *Status) {
-			st.Quorum.State, st.Hosts[0].note = quorum.Split, &state.RestoreNote{Verb: "recover", Done: true}
+			st.Quorum.State, st.Hosts[0].files.Note = quorum.Split, &state.RestoreNote{Verb: "recover", Done: true}
 		}}, "split : run ha-install recover 'my prod.yaml'", 1},
 		{"the VIP without the ipv6VIP", faults{func(st *Status) { st.Hosts[1].HoldsVIP, st.Hosts[1].HoldsIPv6VIP = true, new(false) }}, "ipv6-vip cp-2: run ha-install apply", 1},
 		{"the ipv6VIP without the VIP", faults{func(st *Status) { st.Hosts[1].HoldsIPv6VIP = new(true) }}, "ipv6-vip cp-2: see on cp-2 ip -6 address", 1},

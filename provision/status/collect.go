@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/addons"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
@@ -51,11 +52,13 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		close(ready)
 	})
 	var known apiState
+	var reading gatekeeper.Reading
 	wg.Go(func() {
 		known = queryAPIState(asked, ready)
 		if known.client != nil {
 			wg.Go(func() { st.extensions = findDeadExtensions(looking, known.client) })
 			wg.Go(func() { st.Addons = addons.States(looking, known.client, withNetwork(s.Cluster)) })
+			wg.Go(func() { reading.API, _ = gatekeeper.ReadAPI(looking, known.client) }) // the hosts' files stand in
 			wg.Go(func() { st.plugin = checkPlugin(looking, s.Cluster, known.client) })
 		}
 		st.DNS = dnsStatus(looking, s, known)
@@ -73,6 +76,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	if distance := timing.LinkOf(ctx).Distance(); distance >= timing.SlowLink {
 		st.LinkRoundTrip = units.Seconds(distance.Round(time.Millisecond))
 	}
+	st.found = st.find(s.Cluster, reading)
 	st.Running = runningOperations(st.Hosts)
 	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
 	st.Evaluate()

@@ -9,10 +9,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -49,6 +49,10 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 	}
 	c.check("its clock and certificates", func() error { return c.probe(ctx, h, probes) })
 	c.check("whether an operation is running", func() (err error) { st.held, err = h.Holder(ctx); return err })
+	c.check("whether an operation is unfinished", func() (err error) {
+		st.files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role)
+		return err
+	})
 	if st.Balances || st.LocalBalancer {
 		c.checks.Go(func() { balancerStatus(ctx, h, st) })
 		c.vips(ctx, h)
@@ -62,10 +66,7 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 		c.checks.Go(func() { st.Scheduler = c.logs.state(c.ih, kube.SchedulerReadyz(ctx, h)) })
 		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
 		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
-		c.keys(ctx, h)
 		c.check("its certificates", func() (err error) { st.damaged, err = readDamagedFiles(ctx, h); return err })
-		c.check("whether the endpoint is being changed", func() (err error) { st.endpointChange, err = state.ReadEndpointChange(ctx, h); return err })
-		c.check("whether a restore is unfinished", func() (err error) { st.note, err = state.ReadRestoreNote(ctx, h); return err })
 	}
 	c.renewal(ctx, h)
 	c.checks.Wait()
@@ -90,7 +91,7 @@ func (c *hostChecks) probe(ctx context.Context, h host.Reader, probes *masterPro
 	probes.put(c.ih.Name, &p)
 	st.BootID, st.Uptime = p.bootID, units.Seconds(p.uptime)
 	st.Clock = &Clock{Offset: units.Seconds(p.offset), Within: units.Seconds(p.offsetUncertainty)}
-	st.EtcdDataGone, st.Certificates, st.pending, st.pem = p.etcdEmpty, p.certificates, p.pending, p.pem
+	st.EtcdDataGone, st.Certificates, st.pem = p.etcdEmpty, p.certificates, p.pem
 	st.damagedForKubelet = p.damagedForKubelet
 	if len(p.certificates) > 0 {
 		st.Expires = &p.certificates[0]
@@ -106,7 +107,7 @@ func (c *hostChecks) node(ctx context.Context, h host.Reader) error {
 	if p.containerd == notActive {
 		c.logs.request(c.ih)
 	}
-	c.st.Containerd, c.st.Disks, c.st.upgrading = p.containerd, p.disks, p.upgrading
+	c.st.Containerd, c.st.Disks = p.containerd, p.disks
 	return err
 }
 

@@ -21,13 +21,11 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
-	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
 // HostProbeScript gathers a host's status data in one round trip. Its arguments are
-// "disk=DIRECTORY", "etcd=MANIFEST", "emulates=MANIFEST", "rotation=RECORD" and "cert=FILE"
-// (PEM or kubeconfig), without spaces.
+// "disk=DIRECTORY", "etcd=MANIFEST" and "cert=FILE" (PEM or kubeconfig), without spaces.
 // Private keys never leave the host. One process handles all arguments of a kind, because
 // process startup dominates on a busy host. The two timestamps bracket the script's run
 // time.
@@ -50,12 +48,6 @@ for arg; do
 			[ -e "$log" ] || echo "etcd=empty"
 			break
 		done
-		;;
-	emulates=*)
-		sed -n 's|^ *` + state.EmulatesAnnotation + `: |emulates=|p' "$path"
-		;;
-	rotation=*)
-		echo "rotation=begun"
 		;;
 	cert=*)
 		certs="$certs $path"
@@ -82,16 +74,9 @@ type hostProbe struct {
 	offset            time.Duration // host clock minus local clock
 	offsetUncertainty time.Duration // uncertainty of offset, from the round trip
 	etcdEmpty         bool          // the host has an etcd manifest but no data
-	pending           pendingDecisions
 	disks             []Disk
 	certificates      []Expiry          // soonest first
 	pem               map[string][]byte // by file
-}
-
-// pendingDecisions are the operations on a master that wait for the operator's second command.
-type pendingDecisions struct {
-	emulates string // the release that a reversibly upgraded master acts as
-	rotation bool   // of the CAs
 }
 
 // Disk is the usage of the file system that holds Path.
@@ -126,7 +111,7 @@ func probeHost(ctx context.Context, h host.Reader, role inventory.Role) (hostPro
 	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance", "disk=/"}
 	switch role {
 	case inventory.RoleControlPlane:
-		argv = append(argv, "etcd="+layout.EtcdManifest, "emulates="+layout.APIServerManifest, "rotation="+layout.RotationFile)
+		argv = append(argv, "etcd="+layout.EtcdManifest)
 		for _, file := range expiryFiles {
 			argv = append(argv, "cert="+file)
 		}
@@ -193,10 +178,6 @@ func parseHostProbe(out []byte, sent, received time.Time) (hostProbe, error) {
 			p.pem[file] = append(p.pem[file], certificate...)
 		case key == "etcd":
 			p.etcdEmpty = true
-		case key == "emulates":
-			p.pending.emulates = value
-		case key == "rotation":
-			p.pending.rotation = true
 		case key == "disk":
 			err = p.parseDisk(value)
 		}
@@ -224,7 +205,7 @@ func parseHostProbe(out []byte, sent, received time.Time) (hostProbe, error) {
 
 var hostProbeKeys = map[string]bool{
 	"init": true, "clock_begin": true, "clock_end": true, "boot": true, "uptime": true,
-	"cert": true, "data": true, "disk": true, "etcd": true, "emulates": true, "rotation": true,
+	"cert": true, "data": true, "disk": true, "etcd": true,
 }
 
 // procTick is the unit of times in /proc (USER_HZ).

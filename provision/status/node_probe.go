@@ -23,12 +23,11 @@ var NodeProbeScript string
 // nodeProbe is what NodeProbeScript found.
 type nodeProbe struct {
 	containerd string // as in HostStatus
-	upgrading  bool   // an upgrade has begun to replace the node's components
 	disks      []Disk
 }
 
 func probeNode(ctx context.Context, h host.Reader) (nodeProbe, error) {
-	out, err := h.Query(ctx, "sh", "-c", NodeProbeScript, "ha-install-node-probe", layout.EtcdManifest, kubehost.EtcdDir, layout.UpgradeMarkerFile)
+	out, err := h.Query(ctx, "sh", "-c", NodeProbeScript, "ha-install-node-probe", layout.EtcdManifest, kubehost.EtcdDir)
 	if err != nil {
 		return nodeProbe{}, err
 	}
@@ -47,8 +46,6 @@ func parseNodeProbe(out string) (nodeProbe, error) {
 			installed = value != "not-found"
 		case "ActiveState":
 			active = value == "active" || value == "reloading"
-		case "upgrade":
-			p.upgrading = true
 		case "readonly":
 			readOnly = append(readOnly, value)
 		case "disk":

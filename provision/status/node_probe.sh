@@ -1,12 +1,11 @@
 # shellcheck shell=sh
 # Prints the state of a node's container runtime, and of the file systems that hold its data.
-# Reads only. Arguments: etcd_manifest, etcd_dir, and a file that marks an unfinished upgrade.
-etcd_manifest=$1 etcd_dir=$2 upgrade_marker=$3
+# Reads only. Arguments: etcd_manifest and etcd_dir.
+etcd_manifest=$1 etcd_dir=$2
 LC_ALL=C
 export LC_ALL
 
 systemctl show --property LoadState,ActiveState containerd.service
-[ ! -e "$upgrade_marker" ] || echo "upgrade=unfinished"
 
 # Each of the default directories may be a mount of its own, and settings may name others.
 directories() {

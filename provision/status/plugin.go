@@ -39,9 +39,9 @@ func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client)
 	asked.Wait()
 	cause := func(text string) Cause { return Cause{Kind: "pod-network", Component: t.Agent.Name, Text: text} }
 	switch failed := cmp.Or(err, unread, unready); {
-	case running.Flannel != nil:
+	case running.Flannel != nil && !running.Cilium: // the gatekeeper reports a move that has begun
 		return new(cause("the cluster has not finished its move from flannel to " + t.Name).fixedBy(podnetwork.MigrateCommand))
-	case failed == nil:
+	case failed == nil, running.Flannel != nil:
 		return nil
 	case apierrors.IsNotFound(failed):
 		return new(cause("the DaemonSet of " + t.Name + " is missing").fixedBy(applyCommand))

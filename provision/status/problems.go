@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"path"
@@ -14,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/state"
 )
 
 // Host thresholds. Package quorum has the thresholds for etcd.
@@ -67,8 +65,7 @@ func (st *Status) Evaluate() {
 	}
 	c.backups()
 	c.renewals()
-	c.restore()
-	c.pendingDecisions()
+	c.unfinished()
 	if st.LeaderErr != "" {
 		c.problem("leaders: %s", st.LeaderErr)
 	}
@@ -228,56 +225,6 @@ func (c *evaluation) clocks() {
 func clockCrossing(who string, off time.Duration, refuses bool, text string) quorum.Crossing {
 	return quorum.Crossing{Subject: who, What: "clock offset", Value: off.Seconds(), Unit: "seconds",
 		Warn: clockWarn.Seconds(), Refuse: clockRefuse.Seconds(), Refuses: refuses, Text: text}
-}
-
-// restore reports an interrupted restore or recovery, which blocks other commands.
-func (c *evaluation) restore() {
-	if n, on := c.unfinishedRestore(); n != nil {
-		c.problem("a %s is unfinished, started by %s at %s (%s): it blocks all other changes to the cluster; run %s",
-			n.Verb, n.By, n.Began.UTC().Format(time.DateTime+"Z"), strings.Join(on, ", "), n.ResumeCommand())
-	}
-}
-
-// unfinishedRestore returns the note of an interrupted restore, or nil, and the hosts that have it.
-func (c *evaluation) unfinishedRestore() (*state.RestoreNote, []string) {
-	seen := map[string]state.Master{}
-	for _, h := range c.st.Hosts {
-		if h.note != nil {
-			seen[h.Name] = state.Master{Note: h.note}
-		}
-	}
-	state.DropSuperseded(seen)
-	return state.UnfinishedRestore(seen)
-}
-
-// pendingDecisions warns of operations that are easily forgotten half way.
-func (c *evaluation) pendingDecisions() {
-	var all pendingDecisions
-	for _, h := range c.st.Hosts {
-		all = pendingDecisions{cmp.Or(all.emulates, h.pending.emulates), all.rotation || h.pending.rotation}
-	}
-	if all.emulates != "" {
-		c.warnings = append(c.warnings, "masters emulate "+all.emulates+"; run ha-install upgrade finalize INVENTORY, or ha-install upgrade back INVENTORY")
-	}
-	if all.rotation {
-		c.warnings = append(c.warnings, "the CAs are being replaced; when all clients are ready, run ha-install certs rotate-ca --finish INVENTORY")
-	}
-	c.rotatingKeys()
-	c.endpointChange()
-}
-
-func (c *evaluation) endpointChange() {
-	var e *state.EndpointChange
-	for _, h := range c.st.Hosts {
-		e = e.Later(h.endpointChange)
-	}
-	switch {
-	case e == nil:
-	case e.Stage == state.EndpointMoved:
-		c.warnings = append(c.warnings, fmt.Sprintf("the endpoint has moved from %s to %s; when no client uses the old one, run %s", e.From, e.To, e.NextCommand()))
-	default:
-		c.warnings = append(c.warnings, fmt.Sprintf("the change of the endpoint from %s to %s has not finished; run %s", e.From, e.To, e.NextCommand()))
-	}
 }
 
 func (c *evaluation) endpoint(masters int) {

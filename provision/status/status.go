@@ -12,10 +12,11 @@ import (
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/schedule"
-	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -45,6 +46,10 @@ type Status struct {
 	Running   []Running    `json:"running,omitempty"`
 	Leaders   []LeaderName `json:"leaders,omitempty"`
 	LeaderErr string       `json:"leaderError,omitempty"`
+	// Unfinished lists the operations that were interrupted, or wait for their second command.
+	Unfinished []Unfinished `json:"unfinished,omitempty"`
+	// Superseded is set if this inventory was applied once, and another one after it.
+	Superseded *applied.Superseded `json:"superseded,omitempty"`
 	// Causes explain the Problems, the likeliest first. It may be empty although there are problems.
 	Causes []Cause `json:"causes"`
 	// Problems make the State DEGRADED at least; Warnings do not. A sentence each.
@@ -64,6 +69,7 @@ type Status struct {
 	lifetime       time.Duration // of the masters' certificates
 	adopted        bool
 	unlisted       unlisted.Nodes
+	found          gatekeeper.Found
 	extensions     extensions
 	plugin         *Cause // what is wrong with the agents of the pod network
 }
@@ -150,18 +156,14 @@ type HostStatus struct {
 
 	address string // internal
 	held    *host.BusyError
-	note    *state.RestoreNote // the host's restore note, if any
-	pending pendingDecisions
+	files   gatekeeper.Host
 
-	apiServerAge   time.Duration
-	componentsRun  bool // each static pod has a process
-	rotating       rotatingKeys
-	endpointChange *state.EndpointChange
+	apiServerAge  time.Duration
+	componentsRun bool // each static pod has a process
 
-	upgrading bool
-	outdated  []string          // sentences about processes that have not read their files
-	pem       map[string][]byte // certificates, by file
-	damaged   damagedFiles
+	outdated []string          // sentences about processes that have not read their files
+	pem      map[string][]byte // certificates, by file
+	damaged  damagedFiles
 	// damagedForKubelet lists those of kubeletFiles that do not parse.
 	damagedForKubelet []string
 	nodeFacts         nodeFacts

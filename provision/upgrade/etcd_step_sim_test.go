@@ -66,7 +66,7 @@ func TestEtcdStepComesFirst(t *testing.T) {
 			t.Errorf("want one move of leadership in each round: %v", moves)
 		}
 		for path, file := range w.Host("cp-1").Files {
-			if strings.Contains(string(file.Content), "3.6.18") {
+			if strings.Contains(string(file.Content), "3.6.18") && path != scenario.AppliedFile { // the inventory names it
 				t.Errorf("%s still names the step", path)
 			}
 		}

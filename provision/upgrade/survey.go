@@ -39,9 +39,6 @@ func (u *clusterUpgrade) begin(ctx context.Context) error {
 
 // read finds what runs on each node, and refuses a cluster that cannot take this step to any version.
 func (u *clusterUpgrade) read(ctx context.Context) (err error) {
-	if err := u.RequireSettledEndpoint(); err != nil {
-		return err
-	}
 	if err := u.SurveyForPreview(ctx); err != nil {
 		return err
 	}

@@ -115,7 +115,8 @@ func TestUpgradeRefuses(t *testing.T) {
 		{"another network", c, edit("podSubnet: 10.244.0.0/16", "podSubnet: 10.9.0.0/16"), []string{"podCIDR", "10.9.0.0/16"}},
 		{"a kubelet that is too old", c, kubelet("w-1", "v1.32.1"), []string{"w-1", "v1.32.1"}},
 		{"a kubelet downgrade", c, kubelet("w-1", "v1.37.0"), []string{"w-1", "v1.37.0"}},
-		{"one master", &trial, nil, []string{"three masters", "has 1"}},
+		{"one master", &trial, func(w *sim.World) { scenario.Destroy(w, []string{"cp-2", "cp-3"}) }, []string{"three masters", "has 1"}},
+		{"one of three masters", &trial, nil, []string{"the inventory lacks: cp-2, cp-3"}},
 		{"a pod without a controller", c, func(w *sim.World) {
 			w.API.Set("pods", "shop", "alone", corev1.Pod{Spec: corev1.PodSpec{NodeName: "w-1"}, Status: corev1.PodStatus{Phase: corev1.PodRunning}})
 		}, []string{"w-1", "shop/alone", "no controller"}},

@@ -27,13 +27,15 @@ var layers = []string{
 
 	// Steps that workflows share.
 	"status etcddata snapshot liveness",
+	"provision/internal/rejoin",
 	"controlplane podnetwork kubeletcert",
 	"addons balancer provision/internal/rehearse",
 	"node cordon",
 	"gate provision/internal/repoint provision/internal/daemons provision/internal/safeguard",
 	"endpoint inputs",
 	"session",
-	"state",
+	"provision/internal/gatekeeper",
+	"state provision/internal/applied",
 
 	// Leaves, which know nothing of sessions.
 	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",

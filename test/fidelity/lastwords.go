@@ -19,15 +19,15 @@ func logsAreFound() Claim {
 		"component=kubelet LoadState=loaded ActiveState=active component=keepalived LoadState=not-found ActiveState=inactive done"}
 }
 
-var nodeState = regexp.MustCompile(`(?m)^(?:(LoadState=.*|ActiveState=.*|upgrade=.*|readonly=.*)|disk=[0-9a-f]+(?: [0-9]+){5} (/|/var/lib/[a-z]+))$`)
+var nodeState = regexp.MustCompile(`(?m)^(?:(LoadState=.*|ActiveState=.*|readonly=.*)|disk=[0-9a-f]+(?: [0-9]+){5} (/|/var/lib/[a-z]+))$`)
 
 func dataDirectoriesAreFound() Claim {
 	return Claim{"a master lists the file systems of its data directories", nil, func(ctx context.Context, s *Scene) string {
-		out, end := s.query(ctx, "sh", "-c", status.NodeProbeScript, "sh", layout.EtcdManifest, "/var/lib/etcd", layout.MarkerFile)
+		out, end := s.query(ctx, "sh", "-c", status.NodeProbeScript, "sh", layout.EtcdManifest, "/var/lib/etcd")
 		var all []string
 		for _, m := range nodeState.FindAllStringSubmatch(out, -1) {
 			all = append(all, m[1]+m[2])
 		}
 		return strings.Join(append(all, end), " ")
-	}, "LoadState=loaded ActiveState=active upgrade=unfinished / /var/lib/etcd /var/lib/kubelet /var/lib/containerd done"}
+	}, "LoadState=loaded ActiveState=active / /var/lib/etcd /var/lib/kubelet /var/lib/containerd done"}
 }

@@ -10,6 +10,9 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
+// AppliedFile is the masters' record of the last applied inventory.
+const AppliedFile = kubehost.ConfigDir + "/inventory.json"
+
 // Placeholder returns a placeholder for a file that contains random keys or IDs, else "". Pass it
 // to World.Snapshot to compare two worlds.
 func Placeholder(p string) string {
@@ -22,6 +25,8 @@ func Placeholder(p string) string {
 		return "a pod's token"
 	case strings.HasPrefix(p, layout.EtcdMemberDir):
 		return "a member's data"
+	case p == AppliedFile:
+		return "the record of the inventory"
 	case p == layout.RestoreFile:
 		return "a restore's note"
 	}

@@ -193,6 +193,7 @@ func teachRestores(w *sim.World) {
 		return h.Unpack(args[0], args[1], args[2], args[3], args[5])
 	})
 	w.StepScript(recovery.OfflineSnapshotScript, func(h *sim.Host, _ []string) []func() error { return h.ReadData() })
+	w.Script(recovery.LastTermScript, (*sim.Host).LastTerm)
 	w.Talk(recovery.FetchScript, func(h *sim.Host, args []string, _ io.Reader, out io.Writer) error {
 		_, err := out.Write(h.Files[args[0]].Content)
 		return err

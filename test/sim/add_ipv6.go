@@ -14,7 +14,7 @@ import (
 // followIPv6 does what kubelets and controllers do while a cluster gains IPv6.
 func (w *World) followIPv6(act string) {
 	for _, h := range w.sorted() {
-		if h.ipv6 == "" || !h.keepsFlannel() {
+		if h.ipv6 == "" || hasCilium(w.API) || !h.keepsFlannel() {
 			continue
 		}
 		n := h.node()
@@ -39,7 +39,7 @@ func (w *World) followIPv6(act string) {
 
 // keepsFlannel reports whether RunFlannel has given the host a pod, and restarts that after a reboot.
 func (h *Host) keepsFlannel() bool {
-	if _, runs := h.Files[subnetFile]; runs || h.w.API.Get("pods", flannelName, h.name) == nil {
+	if _, runs := h.Files[subnetFile]; runs || !h.active("kubelet.service") || h.w.API.Get("nodes", "", h.name) == nil || h.w.API.Get("pods", flannelName, h.name) == nil {
 		return runs
 	}
 	h.Put(subnetFile, 0o644, h.announceIPv6())

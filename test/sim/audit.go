@@ -56,7 +56,9 @@ func (w *World) inspect(act string) {
 	w.followIPv6(act)
 	w.inspectCA(act)
 	w.inspectVIP(act)
-	if w.Endpoints != nil {
+	if w.served != nil {
+		w.inspectServed(act)
+	} else if w.Endpoints != nil {
 		w.inspectEndpoints(act)
 	}
 }
@@ -104,6 +106,9 @@ func (w *World) inspectVIP(act string) {
 func (w *World) acceptLosses() {
 	w.audits.quorum = w.quorate() && !w.unused()
 	w.audits.held = slices.ContainsFunc(w.sorted(), (*Host).keepalived)
+	if w.served != nil {
+		w.inspectServed("")
+	}
 }
 
 // inspectCA requires that a complete CA set is never replaced.

@@ -11,7 +11,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -64,7 +63,11 @@ func (h *Host) write(l leaf, end time.Time) {
 	if cn == "" {
 		cn = h.name
 	}
-	cert, key := h.issueUntil(end, pkiDir+l.ca, cn, l.orgs...)
+	var names []string
+	if l.name == "apiserver" {
+		names = h.apiNames()
+	}
+	cert, key := h.issueFor(names, end, pkiDir+l.ca, cn, l.orgs...)
 	if l.path == "" {
 		h.Put(l.file(), 0o600, h.kubeconfig(cert, key))
 		return
@@ -80,7 +83,7 @@ func (h *Host) nameAPI(config string) error {
 	if err := yaml.Unmarshal([]byte(h.document(config, "ClusterConfiguration")), &of); err != nil {
 		return err
 	}
-	cert, key := h.issueFor(of.APIServer.CertSANs, time.Now().Add(lifetime), pkiDir+"/ca", h.name)
+	cert, key := h.issueFor(namesIn(of), time.Now().Add(lifetime), pkiDir+"/ca", h.name)
 	h.Put(pkiDir+"/apiserver.crt", 0o644, cert)
 	h.Put(pkiDir+"/apiserver.key", 0o600, key)
 	return nil
@@ -265,7 +268,7 @@ func prolongs(was, now []byte) bool {
 	before, _ := certutil.ParseCertsPEM(was)
 	after, _ := certutil.ParseCertsPEM(now)
 	if len(before) == 0 || len(before) != len(after) {
-		return false
+		return len(before) > 0 && bytes.HasPrefix(now, was) // or only by a longer chain
 	}
 	a, b := before[0], after[0]
 	identity := func(c *x509.Certificate) string {
@@ -320,7 +323,7 @@ users:
 contexts:
 - name: c
   context: {cluster: c, user: u}
-`, net.JoinHostPort(h.w.vip, h.w.port), encode(string(h.Files[pkiDir+"/ca.crt"].Content)), encode(cert), encode(key))
+`, h.endpoint(), encode(string(h.Files[pkiDir+"/ca.crt"].Content)), encode(cert), encode(key))
 }
 
 // kubeletsKubeconfig refers to the certificate that the kubelet rotates.

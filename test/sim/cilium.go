@@ -1,6 +1,9 @@
 package sim
 
 import (
+	"slices"
+	"strings"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -50,6 +53,10 @@ func (w *World) RunFlannel() {
 	}
 }
 
+func (w *World) runsFlannel() bool {
+	return slices.ContainsFunc(w.sorted(), func(h *Host) bool { return w.API.Get("pods", flannelName, h.name) != nil })
+}
+
 func (h *Host) startFlannel() {
 	api := h.w.API
 	if api.Get("nodes", "", h.name) == nil || api.Get("daemonsets", flannelName, flannelName) == nil || api.Get("pods", flannelName, h.name) != nil {
@@ -67,8 +74,10 @@ func (h *Host) startFlannel() {
 }
 
 func stopFlannel(api *kubeapi.Server) {
-	for _, name := range api.Names("nodes") {
-		api.Remove("pods", flannelName, name[1:])
+	for _, key := range api.Names("pods") {
+		if name, is := strings.CutPrefix(key, flannelName+"/"); is {
+			api.Remove("pods", flannelName, name)
+		}
 	}
 }
 

@@ -7,6 +7,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	certutil "k8s.io/client-go/util/cert"
+	"k8s.io/kubernetes/cmd/kubeadm/app/apis/kubeadm/v1beta4"
+	"sigs.k8s.io/yaml"
 )
 
 var (
@@ -80,13 +84,31 @@ func (w *World) inspectEndpoints(act string) {
 // Unnamed returns the masters whose API server's certificate is not for a name.
 func (w *World) Unnamed(name string) (masters []string) {
 	for _, h := range w.sorted() {
-		if block, _ := pem.Decode(h.Files[pkiDir+"/apiserver.crt"].Content); block != nil {
-			if c, err := x509.ParseCertificate(block.Bytes); err != nil || c.VerifyHostname(name) != nil {
-				masters = append(masters, h.name)
-			}
+		if !h.named(name) {
+			masters = append(masters, h.name)
 		}
 	}
 	return masters
+}
+
+type named struct {
+	certificate *byte
+	name        string
+}
+
+// named reports whether the API server's certificate is for a name. A host without one passes.
+func (h *Host) named(name string) bool {
+	f := h.Files[pkiDir+"/apiserver.crt"]
+	is, known := h.w.names[named{f.contentKey(), name}]
+	if !known { // cached, because this runs after every change
+		is = true
+		if block, _ := pem.Decode(f.Content); block != nil {
+			c, err := x509.ParseCertificate(block.Bytes)
+			is = err == nil && c.VerifyHostname(name) == nil
+		}
+		h.w.names[named{f.contentKey(), name}] = is
+	}
+	return is
 }
 
 // Serves reports whether an HAProxy takes the host's connections to a "host:port".
@@ -95,4 +117,44 @@ func (h *Host) Serves(address string) bool {
 	defer h.w.mu.Unlock()
 	ip, port, _ := net.SplitHostPort(address) // an invalid one is not served
 	return h.balancerAt(ip, port) != nil
+}
+
+const initConfig = "/var/lib/ha-install/kubeadm/init.yaml"
+
+var configuredEndpoint = regexp.MustCompile(`(?m)^controlPlaneEndpoint: '?([^'\s]+)`)
+
+// endpoint returns the "host:port" that kubeadm writes into the host's kubeconfigs. It keeps that of an
+// existing one, as a renewal does.
+func (h *Host) endpoint() string {
+	for _, m := range [][][]byte{
+		serverLine.FindSubmatch(h.Files["/etc/kubernetes/admin.conf"].Content),
+		configuredEndpoint.FindSubmatch(h.Files[initConfig].Content),
+		serverLine.FindSubmatch(h.Files["/var/lib/ha-install/kubeadm/discovery.conf"].Content),
+	} {
+		if m != nil {
+			return string(m[1])
+		}
+	}
+	return net.JoinHostPort(h.w.vip, h.w.port)
+}
+
+// apiNames returns the further names of the API server's certificate: those that it has, or else those
+// of kubeadm's configuration.
+func (h *Host) apiNames() (names []string) {
+	if chain, err := certutil.ParseCertsPEM(h.Files[pkiDir+"/apiserver.crt"].Content); err == nil {
+		for _, ip := range chain[0].IPAddresses[min(2, len(chain[0].IPAddresses)):] {
+			names = append(names, ip.String())
+		}
+		return append(names, slices.DeleteFunc(chain[0].DNSNames, func(name string) bool { return name == h.name || name == "localhost" })...)
+	}
+	var of v1beta4.ClusterConfiguration
+	if yaml.Unmarshal([]byte(h.document(initConfig, "ClusterConfiguration")), &of) != nil || of.ControlPlaneEndpoint == "" {
+		return []string{h.w.vip}
+	}
+	return namesIn(of)
+}
+
+func namesIn(of v1beta4.ClusterConfiguration) []string {
+	endpoint, _, _ := net.SplitHostPort(of.ControlPlaneEndpoint) // the product always names a port
+	return append(of.APIServer.CertSANs, endpoint)
 }

@@ -138,13 +138,14 @@ func (w *World) connectedVoters() (up []*member, voters int) {
 			voters++
 		}
 	}
-	var hear []*Host // learners, too
+	var running, hear []*Host // learners, too
 	for _, m := range w.etcd.members {
-		h := w.at(m)
-		if h == nil || h.running() != m {
-			continue
+		if h := w.at(m); h != nil && h.running() == m {
+			running = append(running, h)
 		}
-		cut := h.cutOff()
+	}
+	for _, h := range largestGroup(running) {
+		m, cut := h.listed(), h.cutOff()
 		if !cut {
 			hear = append(hear, h)
 		}
@@ -200,6 +201,9 @@ func (w *World) leader() *member {
 // leader returns the leader according to the host's member. A partitioned leader steps down
 // after a delay.
 func (h *Host) leader() *member {
+	if l := h.w.leader(); l != nil && h.w.at(l) != h && !(h.accepts(h.w.at(l)) && h.w.at(l).accepts(h)) {
+		return nil
+	}
 	if !h.cutOff() {
 		return h.w.leader()
 	}

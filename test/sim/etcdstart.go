@@ -14,7 +14,7 @@ func (h *Host) startEtcd() {
 		return
 	}
 	if h.etcdHas == "" { // a running etcd keeps the data that it has open
-		h.etcdHas = h.data()
+		h.etcdHas, h.etcdTrusts = h.data(), h.Files[pkiDir+"/etcd/ca.crt"]
 	}
 	if h.EtcdDown {
 		return
@@ -46,6 +46,8 @@ func (h *Host) startEtcd() {
 	case listed != nil && listed.name != "" && existing:
 		h.w.accuse("%s votes under its old ID and has forgotten all", h.name)
 		return
+	case listed != nil && existing && !h.findsPeer():
+		return // etcd exits: the members reject its certificate
 	case listed != nil && existing:
 		listed.name = h.name
 	case listed != nil:

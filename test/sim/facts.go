@@ -126,12 +126,6 @@ func (h *Host) StatusProbe(args []string) []byte {
 			say("disk=40000000 %d %s", 30000000-h.Filled, path)
 		case kind == "etcd" && there && len(h.under(etcdDir+"/member")) == 0:
 			say("etcd=empty")
-		case kind == "rotation" && there:
-			say("rotation=begun")
-		case kind == "emulates":
-			if _, rest, found := strings.Cut(string(f.Content), "ha-install.io/emulates: "); found {
-				say("emulates=%s", strings.Fields(rest)[0])
-			}
 		case kind == "cert" && there:
 			say("cert=%s", path)
 			b.WriteString(certificatesIn(string(f.Content)))

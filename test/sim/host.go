@@ -102,6 +102,9 @@ type Host struct {
 	// is behind.
 	Unreadable bool
 	Lags       int64
+	// Deposed gives the host's log a last entry of an earlier term than the others'. With a negative Lags,
+	// it is a former leader with entries that nobody acknowledged.
+	Deposed bool
 	// Behind keeps a learner from ever catching up with the leader.
 	Behind bool
 	// DropsVRRP simulates a firewall that drops incoming VRRP.
@@ -150,6 +153,7 @@ type Host struct {
 	apiEnded      bool      // its API server stopped while the kubelet was down
 	held          time.Time // when the paused API server resumes
 	etcdHas       string    // the ID of the data that its etcd has open; "" while none runs
+	etcdTrusts    File      // the CA that etcd was started with
 	etcdRuns      string    // the manifest that etcd was started from
 	apiRuns       string    // the version that the API server was started in
 	podsRead      string    // the files of /etc/kubernetes as they were when the pods began

@@ -98,6 +98,9 @@ func (h *Host) register() {
 		h.awaitNetwork(&node)
 		h.w.API.Set("nodes", "", h.name, node)
 		runDaemons(h.w.API)
+		if h.w.runsFlannel() {
+			h.startFlannel()
+		}
 	}
 	h.replaceDaemons()
 	h.reportKubelet()

@@ -24,9 +24,6 @@ func (h *Host) NodeProbe(args []string) ([]byte, error) {
 		active = "active"
 	}
 	fmt.Fprintf(&b, "LoadState=%s\nActiveState=%s\n", load, active)
-	if _, there := h.Files[args[2]]; there {
-		b.WriteString("upgrade=unfinished\n")
-	}
 	directories := []string{"/"}
 	if _, there := h.Files[args[0]]; there {
 		directories = append(directories, args[1])

@@ -220,7 +220,12 @@ func (h *Host) issueFor(names []string, end time.Time, ca, cn string, orgs ...st
 		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: cn, Organization: orgs},
 		NotBefore: end.Add(-lifetime - time.Hour), NotAfter: end,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		DNSNames: append([]string{h.name, "localhost"}, names...), IPAddresses: []net.IP{net.ParseIP("127.0.0.1"), net.ParseIP(h.address), net.ParseIP(h.w.vip)},
+		DNSNames: append([]string{h.name, "localhost"}, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return net.ParseIP(name) != nil })...), IPAddresses: []net.IP{net.ParseIP("127.0.0.1"), net.ParseIP(h.address)},
+	}
+	for _, name := range names {
+		if ip := net.ParseIP(name); ip != nil {
+			template.IPAddresses = append(template.IPAddresses, ip)
+		}
 	}
 	if strings.Contains(ca, "/etcd/") && strings.Contains(h.address, ":") {
 		template.IPAddresses = append(template.IPAddresses, net.IPv6loopback)

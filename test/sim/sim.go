@@ -85,6 +85,9 @@ type World struct {
 	pods    map[*byte]corev1.Pod           // parsed manifests, likewise
 	sets    map[[len(caFiles)]*byte]string // of CA files, by their contents
 	tls     map[[3]*byte]*tls.Config       // of servers, by their certificate, key and CA
+	names   map[named]bool                 // whether a certificate has a name
+	trusted map[[2]*byte]bool              // whether a CA accepts a certificate
+	served  map[string]bool                // by node, whether it had its endpoint at the last check; see FollowEndpoints
 	steps   map[string]StepScript
 	temp    string
 	etcd    etcdState
@@ -108,7 +111,7 @@ type StepScript func(h *Host, args []string) []func() error
 func New(t testing.TB, c *inventory.Cluster) *World {
 	w := &World{
 		t: t, hosts: map[string]*Host{}, counts: map[[2]string]int{}, vip: c.Spec.Endpoint.Host, units: unitKinds(),
-		script: map[string]Script{}, talks: map[string]Talk{}, steps: map[string]StepScript{}, API: kubeapi.New(), ends: map[*byte]time.Time{}, pods: map[*byte]corev1.Pod{}, tls: map[[3]*byte]*tls.Config{}, sets: map[[len(caFiles)]*byte]string{},
+		script: map[string]Script{}, talks: map[string]Talk{}, steps: map[string]StepScript{}, API: kubeapi.New(), ends: map[*byte]time.Time{}, pods: map[*byte]corev1.Pod{}, tls: map[[3]*byte]*tls.Config{}, trusted: map[[2]*byte]bool{}, names: map[named]bool{}, sets: map[[len(caFiles)]*byte]string{},
 	}
 	if w.port = "6443"; c.BalancesLocally() {
 		w.port = fmt.Sprint(c.Spec.Endpoint.Port)

@@ -77,6 +77,7 @@ func (s *State) found(same func(path string) string) map[string]any {
 		h.take(from)
 		h.Epoch, _, _ = strings.Cut(h.Epoch, ".") // drop the operation ID
 		h.by, h.Journals, h.Aside = host.Holder{}, nil, nil
+		h.etcdTrusts = File{Content: fmt.Append(nil, "as now: ", h.etcdTrusts.sum() == h.Files[pkiDir+"/etcd/ca.crt"].sum())}
 		h.podsRead = from.read(from.podsRead, same)
 		for _, u := range h.Units {
 			u.Runs = from.read(u.Runs, same)
@@ -172,6 +173,7 @@ func (h *Host) take(from *Host) {
 	h.off, h.boots, h.orphans, h.etcdRuns, h.unheard = from.off, from.boots, from.orphans, from.etcdRuns, from.unheard
 	h.apiRuns, h.kubeletRuns, h.podsRead, h.DoesNotStart = from.apiRuns, from.kubeletRuns, from.podsRead, from.DoesNotStart
 	h.apiEnded, h.etcdHas, h.drained, h.enables = from.apiEnded, from.etcdHas, maps.Clone(from.drained), maps.Clone(from.enables)
+	h.etcdTrusts, h.Deposed = from.etcdTrusts, from.Deposed
 	h.isolated, h.isolatedUntil, h.rebooting = from.isolated, from.isolatedUntil, from.rebooting
 	if from.failing != nil {
 		now := *from.failing

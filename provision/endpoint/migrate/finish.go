@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
@@ -109,7 +110,7 @@ func (m *move) followersOfTheName(ctx context.Context) ([]phase.Stage, error) {
 		if err != nil {
 			return err
 		}
-		due, err := m.renamed(ctx, h, secrets.CA, nil, kubeadm.EndpointNames(m.both.Former()))
+		due, err := rejoin.Renamed(ctx, m.Cluster, h, secrets.CA, nil, kubeadm.EndpointNames(m.both.Former()))
 		mu.Lock()
 		defer mu.Unlock()
 		files[ih.Name] = due

@@ -2,10 +2,7 @@ package migrate
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
-	"encoding/pem"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -17,51 +14,16 @@ import (
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
 )
-
-// dueFiles returns the files that a host must get. It returns none if the host has them.
-type dueFiles func(context.Context, host.Host) ([]host.File, error)
-
-// upload is a phase that replaces files which no process must be told of.
-func (m *move) upload(name string, ih inventory.Host, due dueFiles, explain func(host.File) phase.Change) phase.Phase {
-	read := func(ctx context.Context) (host.Host, []host.File, error) {
-		h, err := m.Host(ih.Name)
-		if err != nil {
-			return nil, nil, err
-		}
-		files, err := due(ctx, h)
-		return h, files, err
-	}
-	return phase.Phase{
-		Name: name, Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			_, files, err := read(ctx)
-			return len(files) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			h, files, err := read(ctx)
-			if err == nil {
-				_, err = host.UploadAll(ctx, h, files)
-			}
-			return err
-		},
-		Explain: func(ctx context.Context) (changes []phase.Change, _ error) {
-			_, files, err := read(ctx)
-			for _, f := range files {
-				changes = append(changes, explain(f))
-			}
-			return changes, err
-		},
-	}
-}
 
 // record stores the change on every master. All have it before anything depends on it.
 func (m *move) record(name string, stage state.EndpointStage) phase.Stage {
@@ -78,9 +40,9 @@ func (m *move) record(name string, stage state.EndpointStage) phase.Stage {
 		return []host.File{{Path: layout.EndpointChangeFile, Mode: 0o600, Content: wanted}}, nil
 	}
 	return phase.InSequence(m.Cluster.ControlPlanes(), func(ih inventory.Host) phase.Phase {
-		return m.upload(name, ih, due, func(f host.File) phase.Change {
+		return m.FileStep(name, ih, session.Files{Due: due, Explain: func(f host.File) phase.Change {
 			return phase.Change{Kind: phase.ChangeFile, Name: f.Path, Text: fmt.Sprintf("%s from %s to %s", stage, change.From, change.To)}
-		})
+		}})
 	})
 }
 
@@ -99,38 +61,9 @@ func (m *move) tidy(ih inventory.Host) phase.Phase {
 	}
 }
 
-const servingCertificate = kubehost.PKIDir + "/apiserver.crt"
-
-// certificates changes the names of each API server, which loads its certificate without a restart.
+// certificates changes the names of the API servers.
 func (m *move) certificates(add, drop []string) phase.Stage {
-	return phase.InSequence(m.Cluster.ControlPlanes(), func(ih inventory.Host) phase.Phase {
-		due := func(ctx context.Context, h host.Host) ([]host.File, error) {
-			return m.renamed(ctx, h, m.Secrets.CA, add, drop)
-		}
-		p := m.upload("names", ih, due, m.explainCertificate)
-		p.Gate, p.GateTimeout = []phase.Check{m.serves(ih)}, timing.RestartTimeout
-		return p
-	})
-}
-
-// renamed keeps a name that the inventory wants for another reason, such as its certSANs.
-func (m *move) renamed(ctx context.Context, h host.Reader, ca *pki.CASet, add, drop []string) ([]host.File, error) {
-	wanted, err := repoint.WantedNames(m.Cluster)
-	if err != nil {
-		return nil, err
-	}
-	content, err := h.ReadFile(ctx, servingCertificate)
-	if err != nil {
-		return nil, err
-	}
-	content, err = ca.WithNames(content, add, slices.DeleteFunc(slices.Clone(drop), func(name string) bool { return slices.Contains(wanted, name) }))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", servingCertificate, err)
-	}
-	if content == nil {
-		return nil, nil
-	}
-	return []host.File{{Path: servingCertificate, Mode: 0o644, Content: content}}, nil
+	return rejoin.Names(m.Kit, m.Cluster.ControlPlanes(), add, drop, m.explainCertificate)
 }
 
 func (m *move) explainCertificate(f host.File) phase.Change {
@@ -139,29 +72,6 @@ func (m *move) explainCertificate(f host.File) phase.Change {
 		text = "no longer for " + m.change.From.String()
 	}
 	return phase.Change{Kind: phase.ChangeCertificate, Name: f.Path, Text: text, Withheld: phase.WithheldSecret}
-}
-
-// serves checks that a master's API server presents the certificate on its disk.
-func (m *move) serves(ih inventory.Host) phase.Check {
-	return phase.Check{Name: "the API server of " + ih.Name + " to load its certificate", Run: func(ctx context.Context) error {
-		h, err := m.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		content, err := h.ReadFile(ctx, servingCertificate)
-		if err != nil {
-			return err
-		}
-		ca, err := endpoint.ClusterCA(ctx, m.Session)
-		if err != nil {
-			return err
-		}
-		served, err := endpoint.ServedFingerprint(ctx, h, apiServerOf(ih), ca)
-		if block, _ := pem.Decode(content); err == nil && (block == nil || served != fmt.Sprintf("%x", sha256.Sum256(block.Bytes))) {
-			return errors.New("it presents another one than " + servingCertificate)
-		}
-		return err
-	}}
 }
 
 func apiServerOf(ih inventory.Host) string { return net.JoinHostPort(ih.IP().String(), layout.APIPort) }
@@ -184,7 +94,7 @@ func (m *move) documents(ih inventory.Host) phase.Phase {
 		}
 		return files, nil
 	}
-	return m.upload("documents", ih, due, m.explainFile)
+	return m.FileStep("documents", ih, session.Files{Due: due, Explain: m.explainFile})
 }
 
 func (m *move) explainFile(f host.File) phase.Change {

@@ -49,9 +49,12 @@ func Workflow(o Options) session.Workflow {
 			return session.Job{}, err
 		}
 		m := &move{Kit: k, Options: o}
-		return session.Job{Begin: m.survey, Stages: m.stages, Inputs: k.PlanInputs}, autobackup.CheckTimers(ctx, s)
+		return session.Job{Begin: m.survey, Safe: m.idle, Stages: m.stages, Inputs: k.PlanInputs}, autobackup.CheckTimers(ctx, s)
 	}}
 }
+
+// idle reports whether the run has nothing to do.
+func (m *move) idle() bool { return m.change == nil && (m.Finish || len(m.kubeconfigs) == 0) }
 
 func (m *move) stages() []phase.Stage {
 	switch {

@@ -35,16 +35,19 @@ func (m *move) survey(ctx context.Context) error {
 	}
 	m.SetEndpointChange(m.change)
 	m.both = m.Cluster
+	if err := m.RequireCurrentEndpoint(); err != nil {
+		return err
+	}
 	if err := m.FindStartingPoint(ctx); err != nil {
 		return err
 	}
 	if m.Cluster.IsAdopted() { // it has the inventory's endpoint, and its kubeconfigs are not ours to judge
 		return nil
 	}
-	if err := m.readKubeconfigs(ctx); err != nil || m.change == nil && (m.Finish || len(m.kubeconfigs) == 0) {
+	if err := m.readKubeconfigs(ctx); err != nil || m.idle() {
 		return err
 	}
-	if err := m.requireWholeCluster(ctx); err != nil {
+	if err := m.requireAllJoined(); err != nil || m.Admission().Limit != nil {
 		return err
 	}
 	if m.Finish {
@@ -184,7 +187,7 @@ func refuseChange(from running, c *inventory.Cluster) error {
 	return nil
 }
 
-func (m *move) requireWholeCluster(ctx context.Context) error {
+func (m *move) requireAllJoined() error {
 	if _, bare := m.SplitByInService(m.Cluster.Nodes()); len(bare) > 0 {
 		return &failure.ConflictError{
 			What: strings.Join(inventory.HostNames(bare), ", ") + " belong to no running cluster yet",
@@ -192,16 +195,7 @@ func (m *move) requireWholeCluster(ctx context.Context) error {
 			Run:  "remove them from the inventory for now; ha-install apply INVENTORY joins them afterwards",
 		}
 	}
-	return m.Each(ctx, m.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		rotation, err := state.ReadRotation(ctx, h)
-		if err != nil || rotation == nil {
-			return err
-		}
-		return &failure.ConflictError{
-			What: "the CAs are being replaced", Why: "the API servers' certificates can get other names only from a single CA",
-			Run: "ha-install certs rotate-ca --finish INVENTORY first, with the inventory of that rotation",
-		}
-	})
+	return nil
 }
 
 // requireNobodyCutOff refuses local balancers while a Node would get none.

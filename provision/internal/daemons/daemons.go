@@ -66,9 +66,11 @@ func RolledOut(s *session.Session, namespace, name string, except ...string) pha
 		if len(r.waiting) == 0 {
 			return nil
 		}
-		if r.replace != nil && !s.Planning() {
-			phase.Say(ctx, fmt.Sprintf("replacing the pod on %s, because the rollout would wait for a node that is left out or dead", r.replace.Spec.NodeName))
-			err = client.CoreV1().Pods(namespace).Delete(ctx, r.replace.Name, metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(r.replace.UID))})
+		if r.replace != nil {
+			err = phase.Nudge(ctx, func(ctx context.Context) error {
+				phase.Say(ctx, fmt.Sprintf("replacing the pod on %s, because the rollout would wait for a node that is left out or dead", r.replace.Spec.NodeName))
+				return client.CoreV1().Pods(namespace).Delete(ctx, r.replace.Name, metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(r.replace.UID))})
+			})
 		}
 		return errors.Join(errors.New("DaemonSet "+name+" waits for "+strings.Join(r.waiting, ", ")), err)
 	}}

@@ -50,9 +50,6 @@ type move struct {
 // takes an unfinished move back.
 func Workflow(o Options) session.Workflow {
 	return session.Workflow{Verb: verb, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
-		if err := s.RequireSettledEndpoint(); err != nil {
-			return session.Job{}, err
-		}
 		if err := s.RequireTunnels(ctx, s.Cluster.Nodes()); err != nil {
 			return session.Job{}, err
 		}

@@ -1,0 +1,83 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/autobackup"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/preflight"
+)
+
+// AfterRepair returns the steps that join the bare masters after a repair. It reads the cluster again,
+// because the repair may have brought the API back, or cleaned the host on which an operation was unfinished.
+func AfterRepair(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+	if err := k.Readmit(ctx); err != nil {
+		return nil, err
+	}
+	if err := k.FindStartingPoint(ctx); err != nil {
+		return nil, err
+	}
+	lacks, err := autobackup.FindLacks(ctx, k.Session)
+	if err != nil {
+		return nil, err
+	}
+	limit := k.Admission().Limit
+	if limit == nil {
+		return Stages(k, Hooks{Lacks: lacks}), nil
+	}
+	next := "the masters are complete, but " + limit.Text + "\nafterwards, run ha-install apply INVENTORY"
+	return append(joinOnly(k, lacks), phase.One(phase.Announce("unfinished", next, nil))), nil
+}
+
+// bareMasters includes one whose join was interrupted.
+func bareMasters(k *node.Kit) []inventory.Host {
+	_, bare := k.SplitByInService(k.Cluster.ControlPlanes())
+	return bare
+}
+
+// joinOnly joins masters while another operation is interrupted, which may need three of them to finish.
+// It leaves the software, the settings and the pod network of all other nodes to that operation.
+func joinOnly(k *node.Kit, lacks autobackup.Lacks) []phase.Stage {
+	joining := bareMasters(k)
+	_, bare := k.SplitByInService(k.Cluster.Spec.Hosts) // with the balancers
+	return slices.Concat([]phase.Stage{
+		phase.One(node.PreflightWith(k, preflight.Options{Balancers: true, AddsIPv6: k.Admission().Has(gatekeeper.AddIPv6)})),
+	}, node.OpenFirewalls(k), []phase.Stage{
+		phase.One(phase.Phase{Name: "agree", Gate: []phase.Check{gate.QuorumWhileJoining(k.Session, "before any change"), mastersStillMembers(k)}}),
+		k.InParallel(bare, node.MarkOwned),
+		phase.Together(k.InParallel(bare, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
+	}, node.PreflightAgain(k), []phase.Stage{
+		phase.InParallel(joining, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
+		k.InParallel(joining, node.Images),
+	}, rejoin.CatchUp(k), []phase.Stage{
+		k.InParallel(joining, node.PushSecrets),
+		k.InParallel(bare, node.MarkCAFingerprint),
+	}, rejoin.BothEndpoints(k), balancer.Stages(k), []phase.Stage{
+		k.InParallel(joining, controlplane.Prepare),
+		k.InSequence(joining, controlplane.Join),
+		phase.One(balancer.ReadmitAll(k.Session)),
+		k.InParallel(joining, node.Labels),
+		k.InParallel(joining, node.MarkEstablished), // last: until then, the same command resumes
+		phase.One(phase.Phase{Name: "verify", Gate: []phase.Check{gate.AllMastersVote(k.Session)}}),
+	}, lacks.Stages(k))
+}
+
+// notApplied fails an apply that has only joined masters, so that a pipeline does not take it for done.
+func notApplied(limit *gatekeeper.Finding) phase.Phase {
+	return phase.Phase{
+		Name: "unfinished",
+		Do: func(context.Context) error {
+			return fmt.Errorf("joined the masters, but applied nothing else\nwhy: %s\nrun: %s, then this command again", limit.Text, limit.Command)
+		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "another command", Text: "this one ends here, with all masters; then " + limit.Command}),
+	}
+}

@@ -1,0 +1,71 @@
+package session
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/state"
+)
+
+// readApplied returns the masters' record of the last applied inventory, or nil if none that answers has one.
+func (s *Session) readApplied(ctx context.Context) (latest *applied.Record) {
+	var mu sync.Mutex
+	_ = s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, _ inventory.Host, h host.Host) error { // the others stand in
+		content, err := h.ReadFile(ctx, applied.File)
+		mu.Lock()
+		defer mu.Unlock()
+		latest = latest.Later(applied.Decode(content))
+		return err
+	})
+	return latest
+}
+
+// inventoryAfter returns the inventory that a verb has left the cluster with, or nil if the verb keeps no
+// record. Only apply installs and removes addons. A repair passes the record on to the masters that it joins.
+func inventoryAfter(verb string, limited bool, given applied.Document, last *applied.Record, without []inventory.Host) applied.Document {
+	applies := !limited && slices.Contains([]string{"apply", "replace", "upgrade", "upgrade finalize", "migrate endpoint", "migrate network"}, verb)
+	switch {
+	case last == nil && (applies || verb == "adopt" || verb == "restore"), applies && verb == "apply":
+		return given
+	case last == nil:
+		return nil
+	case applies:
+		return given.WithAddonsOf(last.Inventory)
+	case verb == "adopt" || verb == "restore":
+		return last.Inventory
+	case verb == "remove" || verb == "replace" || verb == "recover":
+		return last.Inventory.Without(without)
+	}
+	return nil
+}
+
+// remember stores the applied inventory on the masters that lack it. Like the journal, it is no step of a plan.
+func (w Workflow) remember(ctx context.Context, s *Session, given applied.Document, without []inventory.Host) error {
+	a := s.Admission()
+	now := inventoryAfter(w.Verb, a.Limit != nil, given, a.Applied, without)
+	if now == nil {
+		return nil
+	}
+	run := applied.Run{At: time.Now().UTC().Truncate(time.Second), By: s.Operation.Operator, Command: s.lockIdentity("", w.Verb, 0).Command}
+	record := a.Applied.Then(now, run, s.Operation.Version)
+	content, err := json.Marshal(record)
+	if err != nil {
+		return err
+	}
+	due := slices.DeleteFunc(s.Connected(s.Cluster.ControlPlanes()), func(ih inventory.Host) bool {
+		return record == a.Applied && slices.Contains(a.HaveApplied, ih.Name) || slices.Contains(inventory.HostNames(without), ih.Name)
+	})
+	return s.Each(ctx, due, func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		if m, err := state.ReadMarker(ctx, h); err != nil || m.Cluster != s.Cluster.Metadata.Name || !m.Established { // it has not joined
+			return nil
+		}
+		_, err := h.Upload(ctx, host.File{Path: applied.File, Mode: 0o600, Content: content})
+		return err
+	})
+}

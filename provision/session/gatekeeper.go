@@ -1,0 +1,136 @@
+package session
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// admission is shared by a session and its subsets.
+type admission struct {
+	gatekeeper.Admission
+	verb    string
+	whole   *Session
+	without []inventory.Host
+}
+
+// Admission returns what the gatekeeper has found for the running workflow. It is empty outside one.
+func (s *Session) Admission() gatekeeper.Admission {
+	if s.admission == nil {
+		return gatekeeper.Admission{}
+	}
+	return s.admission.Admission
+}
+
+// Readmit asks the gatekeeper again, for a repair that has changed what it would find.
+func (s *Session) Readmit(ctx context.Context) error {
+	a := s.admission
+	reading, err := a.whole.readForGatekeeper(ctx, gatekeeper.NeedsAPI(a.verb), a.without)
+	if err != nil {
+		return err
+	}
+	a.Admission = gatekeeper.Admit(a.verb, gatekeeper.Find(a.whole.Cluster, reading, a.without...))
+	return a.Refusal
+}
+
+// admit returns the table's refusal, or the warnings with which the verb goes on.
+func (w Workflow) admit(ctx context.Context, s *Session, job Job) (warnings []string, err error) {
+	*s.admission = admission{verb: w.Verb, whole: s, without: job.Without}
+	if gatekeeper.Row(w.Verb) == nil {
+		if s.admission.verb = gatekeeper.OtherVerb; w.DuringRestore {
+			s.admission.verb = gatekeeper.OtherRepair
+		}
+	}
+	if err := s.Readmit(phase.Reusing(ctx)); err != nil {
+		return nil, err
+	}
+	return s.admission.Warnings, nil
+}
+
+// gatekeeperPatience bounds the questions that a broken cluster may leave unanswered.
+const gatekeeperPatience = 3 * time.Second
+
+// readForGatekeeper fails only for a master. The workflow decides what to do about other hosts that do not answer.
+func (s *Session) readForGatekeeper(ctx context.Context, withAPI bool, without []inventory.Host) (gatekeeper.Reading, error) {
+	r := gatekeeper.Reading{Hosts: map[string]gatekeeper.Host{}}
+	var api sync.WaitGroup
+	if withAPI && s.Cluster.Spec.Network.CNI.Managed() {
+		api.Go(func() { r.API = s.askAPI(ctx) })
+	}
+	var mu sync.Mutex
+	err := s.Each(ctx, s.Connected(s.Cluster.Spec.Hosts), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		is, err := gatekeeper.ReadHost(ctx, h, ih.Role)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			r.Hosts[ih.Name] = is
+		} else if ih.Role == inventory.RoleControlPlane {
+			return err
+		}
+		return nil
+	})
+	api.Wait()
+	for _, ih := range s.Cluster.ControlPlanes() {
+		if !r.Hosts[ih.Name].Marker.Established { // it may get other credentials
+			s.ForgetClients(ih.Name)
+		}
+	}
+	if err == nil {
+		r.Unlisted = s.runningEtcd(ctx, gatekeeper.Suspects(s.Cluster, r, without))
+	}
+	return r, err
+}
+
+// askAPI returns nil if no API server answers. It asks one after the other, and does not wait for one that hangs.
+func (s *Session) askAPI(ctx context.Context) *gatekeeper.API {
+	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
+		ctx, cancel := timing.WithTimeout(ctx, gatekeeperPatience, timing.SurveyTrips)
+		var known *gatekeeper.API
+		if client, err := s.API(ctx, ih); err == nil {
+			known, _ = gatekeeper.ReadAPI(ctx, client) // the hosts' files stand in
+		}
+		if cancel(); known != nil {
+			return known
+		}
+	}
+	return nil
+}
+
+// runningEtcd returns those of the named addresses at which etcd has a certificate of the cluster, sorted.
+func (s *Session) runningEtcd(ctx context.Context, addresses map[string]string) (names []string) {
+	ctx, cancel := timing.WithTimeout(ctx, gatekeeperPatience, timing.HandshakeTrips)
+	defer cancel()
+	var mu sync.Mutex
+	for name, address := range addresses {
+		_ = s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) error { // an error means no
+			config, err := s.EtcdTLS(ctx, ih)
+			if err != nil {
+				return err
+			}
+			conn, err := h.DialContext(ctx, "tcp", net.JoinHostPort(address, "2379"))
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			config.ServerName, config.NextProtos = address, []string{"h2"}
+			if err := tls.Client(conn, config).HandshakeContext(ctx); err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			names = append(names, name)
+			return nil
+		})
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
