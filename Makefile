@@ -6,8 +6,10 @@ SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo development)
 MODULE := github.com/ha-install/ha-install
 LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION) -X $(MODULE)/cmd.commit=$(shell git rev-parse HEAD 2>/dev/null)
-# Its exported Go names stay, and only code that is newer gets the newer linters.
-RELEASED := a6eb37d
+# Its exported Go names stay.
+RELEASED := 5ae2ec2c
+# Only code that is newer gets the newer linters.
+LINTED_SINCE := a6eb37d
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
 # sudo's PATH lacks /usr/local/go/bin. test/go.sh may install Go in the cache.
@@ -20,14 +22,14 @@ export GOFLAGS := $(strip $(shell PATH=$(PATH) go env GOFLAGS 2>/dev/null) -trim
 # The browser driver and the terminal emulator are a separate module.
 VIEWERS := test/viewers/tools
 # The packages that have tests on the simulator.
-SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go provision/*/*_sim_test.go provision/*/migrate/*_sim_test.go))))
+SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go provision/*/*_sim_test.go provision/*/migrate/*_sim_test.go)))) ./test/walk
 # Go's compiler and analyzers need up to a third less CPU time if they collect garbage less often.
 LESS_GC := GOGC=400 GOMEMLIMIT=4GiB
 LAB := go run ./test/lab/cmd/lab
 # Bundles have packages for this machine's distribution, or for these.
 DISTRIBUTIONS ?= $(HA_INSTALL_LAB_DISTRIBUTION)
 
-.PHONY: help go browser build lint vulncheck test test-packages test-workflows test-everywhere e2e e2e-long conformance bench demo lab-up lab-down lab-ssh lab-status bundle tenants deps clean
+.PHONY: help go browser build lint vulncheck test test-packages test-workflows test-everywhere walks e2e e2e-long conformance bench demo lab-up lab-down lab-ssh lab-status bundle tenants deps clean
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -63,7 +65,7 @@ lint: go ## gofmt, go vet, staticcheck; golangci-lint and ShellCheck on new code
 	$(LESS_GC) go run $(STATICCHECK) -tags e2e ./...
 	$(LESS_GC) go vet -C $(VIEWERS) ./...
 	$(LESS_GC) go run -C $(VIEWERS) $(STATICCHECK) ./...
-	$(LESS_GC) ./test/lint.sh $(RELEASED)
+	$(LESS_GC) ./test/lint.sh $(LINTED_SINCE)
 	$(LESS_GC) ./test/apidiff.sh $(RELEASED)
 
 # govulncheck exits with 3 if it finds something, and with 1 if it cannot look.
@@ -95,6 +97,11 @@ test-workflows:
 
 test-everywhere: ## The same with every workflow killed at every point: minutes
 	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2,-run 'Anywhere|Fault|Killed|Reset')
+
+WALKS ?= 300
+walks: go ## Random sequences of verbs and faults on the simulator; WALKS=300 FIRST=seed MOVES=8
+	GOGC=400 GODEBUG=tlsmlkem=0 go test -vet=off -ldflags=-s -count=1 -timeout 0 ./test/walk -run TestRandomWalks \
+		-walks $(WALKS) -first $(or $(FIRST),$$(date +%s)) -moves $(or $(MOVES),8)
 
 bundle: deps ## Compile the lab's mirror and a bundle, cached; K8S=v1.36.8 DISTRIBUTIONS="bookworm noble"
 	go run ./test/software $(if $(K8S),-tested 0 -k8s $(K8S)) $(addprefix -distribution ,$(DISTRIBUTIONS))

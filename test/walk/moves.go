@@ -1,0 +1,258 @@
+package walk
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/test/clusters"
+)
+
+// Move is one thing that an operator does, or that happens to a host. It has a meaning in every state,
+// so that a walk can be shrunk by leaving moves out.
+type Move struct {
+	What  string // a key of moves
+	Which int    // chooses the host, or the new endpoint
+	Old   int    // how many inventories before the current one the command is given
+	Kill  int    // the change after which the command is killed; 0 for none
+}
+
+// move describes a kind of Move.
+type move struct {
+	weight int
+	points int // about how many changes the command makes; 0 for what happens to a host
+	// do edits the inventory, and returns the command, or "".
+	do func(o *Operator, m Move) string
+}
+
+func verb(line string) func(*Operator, Move) string {
+	return func(*Operator, Move) string { return "ha-install " + line }
+}
+
+var moves = map[string]move{
+	"apply":           {2, 20, verb("apply INVENTORY")},
+	"join":            {2, 60, func(o *Operator, _ Move) string { o.AddMaster(); return "ha-install apply INVENTORY" }},
+	"remove":          {4, 35, func(o *Operator, m Move) string { return "ha-install remove INVENTORY " + o.masterOf(m) }},
+	"replace":         {3, 70, replace},
+	"recover":         {1, 60, recoverQuorum},
+	"upgrade":         {3, 150, upgradeVersion},
+	"endpoint":        {5, 70, moveEndpoint},
+	"endpoint finish": {4, 30, verb("migrate endpoint --finish INVENTORY")},
+	"network":         {3, 110, moveNetwork},
+	"ca":              {5, 200, verb("certs rotate-ca INVENTORY")},
+	"ca finish":       {5, 110, verb("certs rotate-ca --finish INVENTORY")},
+	"secrets":         {1, 80, verb("certs rotate-encryption-key INVENTORY")},
+	"secrets finish":  {1, 45, verb("certs rotate-encryption-key --finish INVENTORY")},
+	"tokens":          {1, 90, verb("certs rotate-service-account-key INVENTORY")},
+	"tokens finish":   {1, 45, verb("certs rotate-service-account-key --finish INVENTORY")},
+	"renew":           {2, 70, verb("certs renew --all INVENTORY")},
+	"reboot":          {2, 70, verb("reboot INVENTORY")},
+	"defragment":      {1, 15, verb("etcd defragment --all INVENTORY")},
+	"restore":         {2, 100, restoreBackup},
+	"reset":           {1, 120, verb("reset INVENTORY")},
+	"backup":          {2, 0, func(o *Operator, _ Move) string { o.Backup(); return "" }},
+	"die":             {5, 0, die},
+	"return":          {2, 0, comeBack},
+	"reinstall":       {2, 0, reinstall},
+}
+
+// Walk is a cluster, and what happens to it.
+type Walk struct {
+	Seed   uint64
+	Layout Layout
+	Moves  []Move
+}
+
+// Draw returns the walk of a seed. It follows a first run with its --finish, and a kill with a death,
+// more often than chance would.
+func Draw(seed uint64, length int) Walk {
+	random := rand.New(rand.NewPCG(seed, 76))
+	var urn []string
+	for _, what := range slices.Sorted(maps.Keys(moves)) {
+		urn = append(urn, slices.Repeat([]string{what}, moves[what].weight)...)
+	}
+	w := Walk{Seed: seed, Layout: Layouts[random.IntN(len(Layouts))]}
+	for last := (Move{}); len(w.Moves) < length; w.Moves = append(w.Moves, last) {
+		m := Move{What: urn[random.IntN(len(urn))], Which: random.IntN(60)}
+		if _, has := moves[last.What+" finish"]; has && last.Kill == 0 && random.IntN(2) == 0 {
+			m.What = last.What + " finish"
+		} else if last.Kill > 0 && random.IntN(3) == 0 {
+			m.What = []string{"die", "reinstall"}[random.IntN(2)]
+		}
+		if points := moves[m.What].points; points > 0 && random.IntN(3) == 0 {
+			m.Kill = 1 + random.IntN(points)
+		} else if points > 0 && random.IntN(4) == 0 {
+			m.Old = 1 + random.IntN(3)
+		}
+		last = m
+	}
+	return w
+}
+
+// Take makes the moves, and then looks for the way out.
+func (s *Sites) Take(t *testing.T, w Walk) (wrong, transcript []string) {
+	t.Helper()
+	s.Start(t, w.Layout, func(_ *testing.T, o *Operator) {
+		for _, m := range w.Moves {
+			if len(o.Wrong) == 0 {
+				o.Make(m)
+			}
+		}
+		if len(o.Wrong) == 0 {
+			o.WayOut()
+		}
+		wrong, transcript = o.Wrong, o.Transcript
+	})
+	return wrong, transcript
+}
+
+// Shrink leaves out moves, kills and old inventories for as long as the walk still fails.
+func (s *Sites) Shrink(t *testing.T, w Walk) Walk {
+	t.Helper()
+	fails := func(moves []Move) bool {
+		wrong, _ := s.Take(t, Walk{Layout: w.Layout, Moves: moves})
+		if len(wrong) > 0 {
+			w.Moves = moves
+		}
+		return len(wrong) > 0
+	}
+	for i := len(w.Moves) - 1; i >= 0; i-- {
+		if m := w.Moves[i]; !fails(slices.Delete(slices.Clone(w.Moves), i, i+1)) && m.Kill+m.Old > 0 {
+			fails(slices.Replace(slices.Clone(w.Moves), i, i+1, Move{What: m.What, Which: m.Which}))
+		}
+	}
+	return w
+}
+
+// Make makes one move. An edit whose command has changed nothing is taken back.
+func (o *Operator) Make(m Move) {
+	files := len(o.Files)
+	line := moves[m.What].do(o, m)
+	if line == "" {
+		return
+	}
+	file := o.Current()
+	if len(o.Files) == files {
+		file = o.Files[max(0, files-1-m.Old)]
+	}
+	err := o.Run(line, file, Kill{Point: m.Kill})
+	c, _ := parse(line) // it has run
+	changed := err == nil || errors.Is(err, ErrKilled) || o.changed
+	switch {
+	case !changed && len(o.Files) > files:
+		o.use(edited(o.Files[files-1], func(*inventory.Cluster) {}))
+	case changed && file != o.Current() && slices.Contains([]string{"apply", "replace"}, c.verb) && o.changed:
+		o.use(edited(file, func(*inventory.Cluster) {})) // the cluster has gone back
+	}
+	if err == nil && c.verb == "remove" && !c.dead {
+		o.Drop(c.hosts...)
+	} else if err == nil {
+		o.dropGone(line)
+	}
+}
+
+func (o *Operator) masterOf(m Move) string {
+	masters := o.Current().ControlPlanes()
+	return masters[m.Which%len(masters)].Name
+}
+
+// die spares the last master with data: a walk has no new hosts to restore to.
+func die(o *Operator, m Move) string {
+	if name := o.masterOf(m); !o.World.Host(name).Off() && o.mayLose(name) {
+		o.PowerOff(name)
+	}
+	return ""
+}
+
+func (o *Operator) mayLose(name string) bool {
+	return slices.ContainsFunc(o.World.MostRecent(), func(other string) bool {
+		_, listed := o.Current().HostByName(other)
+		return other != name && listed && strings.Contains(string(o.World.Host(other).Files[layout.MarkerFile].Content), "established")
+	})
+}
+
+func comeBack(o *Operator, m Move) string {
+	if off := o.off(); len(off) > 0 {
+		o.PowerOn(off[m.Which%len(off)])
+	}
+	return ""
+}
+
+func reinstall(o *Operator, m Move) string {
+	name := o.masterOf(m)
+	if off := o.off(); len(off) > 0 {
+		name = off[0]
+	}
+	if o.mayLose(name) {
+		o.Reinstall(name)
+	}
+	return ""
+}
+
+func replace(o *Operator, m Move) string {
+	off := o.off()
+	switch {
+	case len(off) == 0:
+		return "ha-install replace INVENTORY " + o.masterOf(m)
+	case m.Which%3 == 0:
+		return "ha-install remove --dead INVENTORY " + off[0]
+	}
+	return fmt.Sprintf("ha-install replace --with %s INVENTORY %s", o.newHost(), off[0])
+}
+
+func recoverQuorum(o *Operator, _ Move) string {
+	if off := o.off(); len(off) > 0 {
+		return "ha-install recover --lost " + strings.Join(off, ",") + " INVENTORY"
+	}
+	return "ha-install recover INVENTORY"
+}
+
+func restoreBackup(o *Operator, _ Move) string {
+	if o.newest == "" && o.Backup() == "" {
+		return ""
+	}
+	return "ha-install restore --again INVENTORY --from " + o.newest
+}
+
+func upgradeVersion(o *Operator, m Move) string {
+	if m.Old == 0 && o.Current().Spec.Kubernetes.Version != clusters.WantedVersion {
+		o.Edit(func(c *inventory.Cluster) { c.Spec.Kubernetes.Version = clusters.WantedVersion })
+	}
+	return "ha-install upgrade INVENTORY"
+}
+
+func moveEndpoint(o *Operator, m Move) string {
+	o.Edit(func(c *inventory.Cluster) {
+		vip, lb := fmt.Sprint("198.51.100.", 101+m.Which), &c.Spec.LoadBalancer
+		switch balancers := inventory.DedicatedBalancers(c.Spec.Hosts); {
+		case c.IsAdopted():
+			c.Spec.Endpoint.Host = vip
+		case m.Which%4 == 0:
+			c.Spec.Endpoint, *lb = inventory.Endpoint{Host: inventory.LocalEndpointHost, Port: 7444 + m.Which}, inventory.LoadBalancer{Mode: inventory.BalancerLocal}
+		case m.Which%4 == 1 || len(balancers) == 0:
+			c.Spec.Endpoint, *lb = inventory.Endpoint{Host: vip, Port: 8443}, inventory.LoadBalancer{Mode: inventory.BalancerMasters, VIP: vip, VirtualRouterID: 51}
+		default:
+			c.Spec.Endpoint, *lb = inventory.Endpoint{Host: vip, Port: 6443}, inventory.LoadBalancer{Mode: inventory.BalancerDedicated, VIP: vip, VirtualRouterID: 51}
+		}
+	})
+	return "ha-install migrate endpoint INVENTORY"
+}
+
+func moveNetwork(o *Operator, m Move) string {
+	if n := o.Current().Spec.Network; m.Old == 0 && n.CNI.Plugin == inventory.CNIFlannel && !n.DualStack() {
+		o.Edit(func(c *inventory.Cluster) {
+			if m.Which%2 == 0 {
+				useCilium(c)
+			} else {
+				*c = *clusters.DualStack(c)
+			}
+		})
+	}
+	return "ha-install migrate network INVENTORY"
+}

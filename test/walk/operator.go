@@ -1,0 +1,292 @@
+package walk
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/kubeapi"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// Operator runs commands on one simulated cluster, and checks what must hold after each.
+type Operator struct {
+	World *sim.World
+	// Files are the inventories so far, the current one last.
+	Files []*inventory.Cluster
+	// Said has the notices of the last command.
+	Said string
+	// Wrong lists the broken promises.
+	Wrong []string
+	// Transcript has every command and event, and how each ended.
+	Transcript []string
+
+	t       *testing.T
+	sites   *Sites
+	all     *inventory.Cluster
+	spare   int                        // the number of the next master that was never used
+	backups map[string]*kubeapi.Server // what each backup of Backup holds, by path
+	newest  string
+	rebuilt bool // the simulator forgets then which key has encrypted a Secret
+	changed bool // by the last command
+	points  int  // the cut points of the last command
+}
+
+// Start calls f with an operator of a new cluster, on a fake clock.
+func (s *Sites) Start(t *testing.T, l Layout, f func(*testing.T, *Operator)) {
+	t.Helper()
+	start, c := s.installed(t, l), scenario.WithoutCA(l.inventory())
+	fakeclock.Run(t, func(t *testing.T) {
+		o := &Operator{t: t, sites: s, all: everyHost(c), spare: l.Masters + 1, backups: map[string]*kubeapi.Server{}}
+		o.World = start.SlowWorld(t, o.all)
+		o.World.MayRotateCA = true
+		o.World.FollowEndpoints()
+		tenant(o.World)
+		o.use(c)
+		if c.IsAdopted() {
+			if err := scenario.Adopt(t.Context(), o.World, c, s.dirs[0], false, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		f(t, o)
+	})
+}
+
+// Current returns the newest inventory.
+func (o *Operator) Current() *inventory.Cluster { return o.Files[len(o.Files)-1] }
+
+// Edit makes a changed copy the current inventory.
+func (o *Operator) Edit(edit func(*inventory.Cluster)) { o.use(edited(o.Current(), edit)) }
+
+func (o *Operator) use(c *inventory.Cluster) {
+	o.Files = append(o.Files, c)
+	o.note("# %s: %s", o.nameOf(c), describe(c))
+}
+
+func (o *Operator) nameOf(c *inventory.Cluster) string {
+	return fmt.Sprintf("v%d.yaml", slices.Index(o.Files, c)+1)
+}
+
+func (o *Operator) note(format string, v ...any) {
+	o.Transcript = append(o.Transcript, fmt.Sprintf(format, v...))
+}
+
+func (o *Operator) wrong(format string, v ...any) {
+	o.Wrong = append(o.Wrong, fmt.Sprintf(format, v...))
+	o.note("# WRONG: "+format, v...)
+}
+
+// Kill says where a command is killed. The zero value lets it finish.
+type Kill struct {
+	Point int    // after this many changes
+	After string // or when this phase has ended: "cp-2: join", or "join" for any host
+}
+
+// ErrKilled is the error of a command that has reached its Kill.
+var ErrKilled = errors.New("killed")
+
+// settle is how long an operator takes to type. Steps that a killed run has left end meanwhile.
+const settle = 2 * time.Minute
+
+func (o *Operator) pause() {
+	o.World.Begin(o.t.Context(), nil) // a kill holds them up until then
+	for again := true; again; again = o.World.Stepping() {
+		phase.Pause(o.t.Context(), settle)
+	}
+	o.World.WaitForHosts()
+	o.World.MayLoseQuorum = false
+	o.World.Write()
+}
+
+// Run runs a command with an inventory.
+func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
+	o.pause()
+	c, err := parse(line)
+	if err != nil {
+		o.wrong("%v", err)
+		return err
+	}
+	w := o.World
+	before, recent, note := o.snapshot(), w.MostRecent(), o.restoreNote()
+	w.MayLeave, w.MayLoseQuorum = c.hosts, c.stopsEtcd()
+	if c.verb == "restore" || note.Done || note.Token == "" { // else recover may finish a restore
+		w.Stored = o.backups[c.from]
+	}
+	err = o.execute(c, line, file, kill)
+	outcome := "ok"
+	if err != nil {
+		outcome, _, _ = strings.Cut(err.Error(), "\n")
+	}
+	o.note("%s  # %.200s", strings.Replace(line, "INVENTORY", o.nameOf(file), 1), outcome)
+	if o.changed = o.snapshot() != before; o.changed && errors.As(err, new(*failure.ConflictError)) {
+		o.wrong("it refused after it had changed the cluster: %v\n%.100q", err, added(before, o.snapshot()))
+	}
+	if now := o.restoreNote(); now.Token != note.Token {
+		o.rebuilt = true
+		if c.verb == "recover" && (note.Done || note.Token == "") && len(recent) > 0 && (now.Way != "survivor" || !slices.Contains(recent, now.Manifest.From)) {
+			o.wrong("acknowledged writes are lost: it took the %s of %s, and %q had them", now.Way, now.Manifest.From, recent)
+		}
+	}
+	o.check()
+	return err
+}
+
+func (o *Operator) execute(c command, line string, file *inventory.Cluster, kill Kill) error {
+	defer func() {
+		if p := recover(); p != nil { // the other walks go on
+			o.wrong("%s panics: %v\n%s", line, p, debug.Stack())
+		}
+	}()
+	target, workflow, err := o.workflow(c, file)
+	if err != nil {
+		return err
+	}
+	w, killed := o.World, false
+	ctx, cancel := context.WithTimeout(o.t.Context(), scenario.RunBudget)
+	defer cancel()
+	o.points, o.Said = 0, ""
+	w.Watch(func(m sim.Moment) {
+		if !scenario.NotTheLock(m.Call) || killed {
+			return
+		}
+		if o.points++; o.points == kill.Point {
+			killed = true
+			w.Kill()
+		}
+	})
+	ctx = w.Begin(ctx, nil)
+	s := session.Connect(ctx, target, o.sites.dirs[0], w.Dial)
+	defer func() { _ = s.Close() }()
+	s.Operation = session.Operation{Operator: "ops@laptop", Command: strings.Replace(line, "INVENTORY", o.nameOf(file), 1), Version: "v1.0.0"}
+	err = workflow.Run(ctx, s, nil, &phase.Runner{Events: func(e phase.Event) {
+		if e.Kind == phase.Notice {
+			o.Said += e.Message + "\n"
+		}
+		if e.Kind == phase.Finished && kill.After != "" && (e.Phase == kill.After || e.Host+": "+e.Phase == kill.After) {
+			cancel()
+		}
+	}})
+	if w.Watch(nil); killed || kill.After != "" && ctx.Err() != nil {
+		return fmt.Errorf("%w after %d changes", ErrKilled, o.points)
+	}
+	return err
+}
+
+// snapshot leaves out the records of steps, which only say what has run, and what daemons keep in /run.
+func (o *Operator) snapshot() string {
+	lines := strings.Split(o.World.Snapshot(nil), "\n")
+	return strings.Join(slices.DeleteFunc(lines, func(line string) bool {
+		return strings.Contains(line, layout.StateDir+"/steps/") || strings.Contains(line, ": file /run/")
+	}), "\n")
+}
+
+func added(before, after string) []string {
+	return slices.DeleteFunc(strings.Split(after, "\n"), func(line string) bool { return strings.Contains(before, line) })
+}
+
+// restoreNote returns the newest on any host.
+func (o *Operator) restoreNote() (newest state.RestoreNote) {
+	for _, ih := range o.all.ControlPlanes() {
+		var n state.RestoreNote
+		if json.Unmarshal(o.World.Host(ih.Name).Files[layout.RestoreFile].Content, &n) == nil && (n.Began.After(newest.Began) || n.Token == newest.Token && n.Done) {
+			newest = n
+		}
+	}
+	return newest
+}
+
+// check reports each of the simulator's complaints once.
+func (o *Operator) check() {
+	complaints := append(o.World.Violations(), o.World.Lost()...)
+	for _, name := range o.World.MostRecent() {
+		keys, _ := o.World.Host(name).EncryptionKeys()
+		if key := o.World.EncryptedWith("shop/password"); len(keys) > 0 && !o.rebuilt && !slices.Contains(keys, key) {
+			complaints = append(complaints, name+" cannot read the tenant's Secret")
+		}
+	}
+	for _, text := range complaints {
+		if !slices.Contains(o.Wrong, text) {
+			o.wrong("%s", text)
+		}
+	}
+}
+
+// Status runs status with an inventory, and checks that a PASS is true.
+func (o *Operator) Status(file *inventory.Cluster) status.Status {
+	o.pause()
+	ctx := o.World.Begin(o.t.Context(), nil)
+	s := session.ConnectAsync(ctx, file, "", o.World.Dial)
+	defer func() { _ = s.Close() }()
+	st := status.Collect(ctx, s)
+	o.note("ha-install status %s  # %s %.300q", o.nameOf(file), st.State, st.Problems)
+	if faults := o.World.Faults(inventory.HostNames(file.ControlPlanes())); st.State == quorum.Pass && len(faults) > 0 {
+		o.wrong("status says PASS, but %s", strings.Join(faults, "; "))
+	}
+	return st
+}
+
+// Backup runs backup create, and returns the backup's path, or "".
+func (o *Operator) Backup() string {
+	o.pause()
+	b, err := scenario.BackUp(o.t.Context(), o.World, o.Current(), scenario.BackupsIn(o.World), nil, nil)
+	if o.note("ha-install backup create %s  # %v", o.nameOf(o.Current()), err == nil); err == nil {
+		o.backups[b.Path], o.newest = o.World.API.Clone(), b.Path
+	}
+	return b.Path
+}
+
+// PowerOff kills a host at once, whatever runs on it.
+func (o *Operator) PowerOff(name string) {
+	o.note("# %s loses power", name)
+	o.destroy(name)
+}
+
+// destroy excuses the step that a killed run has left on another master: its gate could not know.
+func (o *Operator) destroy(name string) {
+	o.World.MayLoseQuorum = true
+	o.World.Destroy(name)
+}
+
+// PowerOn boots a host that is off.
+func (o *Operator) PowerOn(name string) {
+	o.note("# %s is powered on", name)
+	o.World.PowerOn(name)
+}
+
+// Reinstall makes a host bare.
+func (o *Operator) Reinstall(name string) {
+	o.note("# %s is reinstalled", name)
+	o.destroy(name)
+	o.World.Wipe(o.all, name)
+}
+
+// AddMaster lists a host that was never used, and returns its name.
+func (o *Operator) AddMaster() string {
+	ih, _ := o.all.HostByName(master(o.spare).Name)
+	if o.spare++; !o.Current().Spec.Network.DualStack() {
+		ih.IPv6Address = ""
+	}
+	o.Edit(func(c *inventory.Cluster) { c.Spec.Hosts = append(c.Spec.Hosts, ih) })
+	return ih.Name
+}
+
+// Drop deletes the lines of hosts.
+func (o *Operator) Drop(names ...string) {
+	o.Edit(func(c *inventory.Cluster) { c.Spec.Hosts = scenario.WithoutHosts(c, names).Spec.Hosts })
+}

@@ -1,0 +1,156 @@
+// Package walk tries sequences of verbs on the simulator: in any order, killed anywhere, with old
+// inventories, and while hosts die. At the end it does what status says, and demands PASS.
+package walk
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/upstream"
+	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/kubeapi"
+	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+// Layout is a cluster to start from. All run clusters.OlderVersion.
+type Layout struct {
+	Mode    inventory.BalancerMode // external for an adopted cluster
+	Plugin  inventory.CNIPlugin
+	Masters int
+}
+
+func (l Layout) String() string {
+	return fmt.Sprintf("%d masters, mode %s, plugin %s", l.Masters, l.Mode, l.Plugin)
+}
+
+// Layouts have each balancer mode and each pod network.
+var Layouts = []Layout{
+	{inventory.BalancerDedicated, inventory.CNIFlannel, 3},
+	{inventory.BalancerDedicated, inventory.CNIFlannel, 4},
+	{inventory.BalancerDedicated, inventory.CNICilium, 3},
+	{inventory.BalancerMasters, inventory.CNIFlannel, 3},
+	{inventory.BalancerMasters, inventory.CNICilium, 4},
+	{inventory.BalancerLocal, inventory.CNIFlannel, 4},
+	{inventory.BalancerLocal, inventory.CNICilium, 3},
+	{inventory.BalancerExternal, inventory.CNINone, 3},
+}
+
+// spares is how many masters a walk can add or use as replacements.
+const spares = 9
+
+func master(n int) inventory.Host {
+	address := fmt.Sprintf("198.51.100.%d", 36+n)
+	return inventory.Host{Name: fmt.Sprint("cp-", n), Address: address, InternalAddress: address, Role: inventory.RoleControlPlane}
+}
+
+func (l Layout) inventory() *inventory.Cluster {
+	c := scenario.AtOlderVersion(clusters.Prod())
+	switch l.Mode {
+	case inventory.BalancerMasters:
+		c = clusters.BalancedOnMasters(c)
+	case inventory.BalancerLocal:
+		c = clusters.BalancedLocally(c)
+	case inventory.BalancerExternal:
+		c = scenario.ForeignCluster(false)
+	}
+	return edited(c, func(c *inventory.Cluster) {
+		if l.Plugin == inventory.CNICilium {
+			useCilium(c)
+		}
+		for n := 4; n <= l.Masters; n++ {
+			c.Spec.Hosts = append(c.Spec.Hosts, master(n))
+		}
+	})
+}
+
+func useCilium(c *inventory.Cluster) {
+	c.Spec.Network.CNI = inventory.CNI{Plugin: inventory.CNICilium, Port: 8473}
+}
+
+// edited returns a changed copy, with the bundle for its version and pod network.
+func edited(c *inventory.Cluster, edit func(*inventory.Cluster)) *inventory.Cluster {
+	other := *c
+	other.Spec.Hosts = slices.Clone(c.Spec.Hosts)
+	edit(&other)
+	other.Spec.Software.Bundle = bundleOf(other.Spec.Kubernetes.Version, other.Spec.Network.CNI.Plugin)
+	return &other
+}
+
+func bundleOf(version string, plugin inventory.CNIPlugin) string {
+	name := map[string]string{clusters.OlderVersion: "older.tar", clusters.WantedVersion: "bundle.tar"}[version]
+	if plugin == inventory.CNICilium {
+		return "cilium-" + name
+	}
+	return name
+}
+
+// everyHost returns c with all hosts that a walk may use.
+func everyHost(c *inventory.Cluster) *inventory.Cluster {
+	return clusters.DualStack(edited(c, func(c *inventory.Cluster) {
+		all := clusters.Prod().Spec.Hosts
+		for n := 4; n < 4+spares; n++ {
+			all = append(all, master(n))
+		}
+		c.Spec.Hosts = all
+	}))
+}
+
+// Sites has the files and the installed clusters that walks share.
+type Sites struct {
+	dirs   [2]string
+	mu     sync.Mutex
+	states map[Layout]*sim.State
+}
+
+// NewSites writes the bundles and the CA sets.
+func NewSites(t *testing.T) *Sites {
+	s := &Sites{dirs: scenario.BaseDirs(t), states: map[Layout]*sim.State{}}
+	chart := bundle.Item{Path: "addons/" + upstream.CiliumChartName, Kind: bundle.KindAddon, Version: inventory.DefaultCiliumVersion, Mode: 0o644}
+	for version, packages := range map[string]string{clusters.OlderVersion: "0", clusters.WantedVersion: "1"} {
+		scenario.WriteBundleFor(t, filepath.Join(s.dirs[0], bundleOf(version, inventory.CNICilium)), version, map[string]string{"": packages}, chart)
+	}
+	return s
+}
+
+// installed is called outside a fake clock, because it starts its own.
+func (s *Sites) installed(t *testing.T, l Layout) *sim.State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.states[l] != nil {
+		return s.states[l]
+	}
+	c := l.inventory()
+	if c.IsAdopted() {
+		s.states[l] = scenario.ForeignState(t, c, s.dirs[0])
+		return s.states[l]
+	}
+	s.states[l] = scenario.BuildState(t, everyHost(c), func(t *testing.T, w *sim.World) {
+		scenario.MustApply(t, w, c, s.dirs[0])
+		if l.Plugin == inventory.CNIFlannel {
+			w.RunFlannel()
+		}
+	})
+	return s.states[l]
+}
+
+// tenant gives the cluster a Secret, which every master must be able to read.
+func tenant(w *sim.World) {
+	w.API.Set("secrets", "shop", "password", kubeapi.Object{"data": kubeapi.Object{"password": "aHVzaA=="}})
+}
+
+// describe says what an edit has changed, as a comment for a transcript.
+func describe(c *inventory.Cluster) string {
+	text := fmt.Sprintf("%s, %s, mode %s, plugin %s, hosts %s", c.Spec.Kubernetes.Version, c.Spec.Endpoint.Address(),
+		c.Spec.LoadBalancer.Mode, c.Spec.Network.CNI.Plugin, strings.Join(inventory.HostNames(c.Spec.Hosts), " "))
+	if c.Spec.Network.DualStack() {
+		text += ", dual stack"
+	}
+	return text
+}

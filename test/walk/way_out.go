@@ -1,0 +1,158 @@
+package walk
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/history"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status"
+)
+
+// patience is how many commands an operator tries.
+const patience = 16
+
+var (
+	printed        = regexp.MustCompile(`ha-install [a-z][-a-z ]*?(?: --(?:with|lost|way) \S+| --[a-z]+)* INVENTORY(?: --from [^\s,]+)?(?: (?:cp|w)-\d+)*`)
+	placeholder    = regexp.MustCompile(`NEWHOST\w*`)
+	runningVersion = regexp.MustCompile(`set spec.kubernetes.version to (v[\d.]+\d)`)
+	toPowerOff     = regexp.MustCompile(`power off (\S+) instead`)
+)
+
+// WayOut does what status prints, and what a refusal names, until the cluster passes with nothing
+// unfinished. A host that is off stays off.
+func (o *Operator) WayOut() {
+	o.note("# the way out")
+	line, tried := "", map[string]int{}
+	for range patience {
+		if line == "" {
+			st := o.Status(o.Current())
+			if st.State == quorum.Pass && len(st.Unfinished) == 0 {
+				return
+			}
+			if line = o.adviceOf(st); line == "" {
+				o.wrong("status names no command: %+v", st.Causes)
+			}
+		}
+		if len(o.Wrong) > 0 {
+			return
+		}
+		line = o.follow(line)
+		last := o.Transcript[len(o.Transcript)-1]
+		if tried[last]++; tried[last] == 3 {
+			o.wrong("the advice goes round in a circle")
+		}
+	}
+	o.wrong("no PASS after %d commands", patience)
+}
+
+// adviceOf returns the command of the first cause, or else that of the first unfinished operation.
+func (o *Operator) adviceOf(st status.Status) string {
+	for _, cause := range st.Causes {
+		switch {
+		case strings.HasPrefix(cause.Kind, "inventory-"): // the operator knows the current file
+		case cause.Kind == "too-few-masters":
+			o.AddMaster()
+			return cause.Command
+		case strings.Contains(cause.Note, "delete it from the inventory"):
+			o.Drop(o.off()...)
+			return printed.FindString(cause.Note)
+		case cause.Fixes && cause.RunOn == "":
+			return cause.Command
+		case printed.MatchString(cause.Note):
+			return printed.FindString(cause.Note)
+		}
+	}
+	if len(st.Unfinished) > 0 {
+		return st.Unfinished[0].Command
+	}
+	return ""
+}
+
+// off returns the masters of the current inventory that have no power.
+func (o *Operator) off() []string {
+	return slices.DeleteFunc(inventory.HostNames(o.Current().ControlPlanes()), func(name string) bool { return !o.World.Host(name).Off() })
+}
+
+// follow runs a command, with its placeholders filled in. It returns the one that a refusal names, or "".
+func (o *Operator) follow(line string) string {
+	if line = strings.Replace(line, " --plan", "", 1); strings.HasPrefix(line, "ha-install recover") && !strings.Contains(line, "--lost") && len(o.off()) > 0 {
+		line += " --lost " + strings.Join(o.off(), ",")
+	}
+	taken := strings.FieldsFunc(line, func(r rune) bool { return r == ' ' || r == ',' })
+	line = placeholder.ReplaceAllStringFunc(line, func(string) string {
+		taken = append(taken, o.newHost(taken...))
+		return taken[len(taken)-1]
+	})
+	err := o.Run(line, o.Current(), Kill{})
+	if err == nil {
+		o.dropGone(line)
+		return ""
+	}
+	_, run, _ := strings.Cut(err.Error(), "\nrun: ")
+	if name := toPowerOff.FindStringSubmatch(run); name != nil && strings.HasPrefix(line, "ha-install recover") {
+		o.PowerOff(name[1])
+		return ""
+	}
+	if v := runningVersion.FindStringSubmatch(run); v != nil && o.lacksMaster() {
+		o.Edit(func(c *inventory.Cluster) { c.Spec.Kubernetes.Version = v[1] })
+		return line
+	}
+	if strings.HasPrefix(run, "ha-install inventory") {
+		o.usePrinted()
+		return ""
+	}
+	if next := printed.FindString(run); !strings.HasPrefix(next, "ha-install status") && !strings.HasSuffix(run, "HOST") && !errors.Is(err, ErrKilled) {
+		return next
+	}
+	return ""
+}
+
+// newHost returns a listed master that has not joined, or lists one.
+func (o *Operator) newHost(taken ...string) string {
+	votes := o.World.Votes()
+	for _, ih := range slices.Backward(o.Current().ControlPlanes()) {
+		if !slices.Contains(votes, ih.Name+" voter") && !slices.Contains(taken, ih.Name) && !o.World.Host(ih.Name).Off() {
+			return ih.Name
+		}
+	}
+	return o.AddMaster()
+}
+
+func (o *Operator) lacksMaster() bool {
+	return len(o.World.Faults(inventory.HostNames(o.Current().ControlPlanes()))) > 0
+}
+
+// dropGone deletes the hosts that a command has taken out of the cluster for good, as it asks.
+func (o *Operator) dropGone(line string) {
+	c, _ := parse(line) // it has run
+	gone := slices.DeleteFunc(slices.Clone(c.hosts), func(name string) bool { return len(c.with) == 0 || slices.Contains(c.with, name) })
+	if c.verb == "remove" && c.dead {
+		gone = c.hosts
+	}
+	if len(gone) > 0 {
+		o.Drop(gone...)
+	}
+}
+
+// usePrinted goes on with the inventory that the masters have.
+func (o *Operator) usePrinted() {
+	ctx := o.World.Begin(o.t.Context(), nil)
+	s := session.Connect(ctx, o.Current(), "", o.World.Dial)
+	defer func() { _ = s.Close() }()
+	last, err := history.LastApplied(ctx, s)
+	var c *inventory.Cluster
+	if err == nil {
+		c, _, err = inventory.Parse("printed", []byte(last.Inventory))
+	}
+	if err != nil {
+		o.wrong("ha-install inventory: %v", err)
+		return
+	}
+	o.note("ha-install inventory %s", o.nameOf(o.Current()))
+	o.use(c)
+}
