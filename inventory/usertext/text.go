@@ -82,6 +82,9 @@ func transcode(data []byte) (string, error) {
 	return strings.TrimLeft(string(utf16.Decode(units)), byteOrderMark), nil
 }
 
+// IsUTF16 reports whether Decode reads data as UTF-16.
+func IsUTF16(data []byte) bool { return utf16Order(data) != nil }
+
 // utf16Order detects UTF-16 by a byte order mark or two ASCII characters. It returns nil for other data.
 func utf16Order(data []byte) binary.ByteOrder {
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {

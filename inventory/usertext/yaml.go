@@ -14,12 +14,14 @@ import (
 // Documents are the root nodes of a YAML file's documents, without the empty ones.
 type Documents []*yaml.Node
 
-// YAML parses what Decode returned. The error is a *Fault.
+// YAML parses what Decode returned. The error is a *Fault. It also matches ErrTooLarge
+// beyond UnpackedLimit or MaxObjects.
 func YAML(text []byte) (Documents, error) {
 	if err := printable(text); err != nil {
 		return nil, err
 	}
 	var docs Documents
+	size := expansion{anchors: map[*yaml.Node]int64{}}
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	for {
 		var doc yaml.Node
@@ -31,6 +33,9 @@ func YAML(text []byte) (Documents, error) {
 			return nil, syntaxFault(err, text)
 		}
 		if len(doc.Content) > 0 && doc.Content[0].ShortTag() != "!!null" {
+			if err := size.check(doc.Content[0], len(docs)); err != nil {
+				return nil, err
+			}
 			docs = append(docs, doc.Content[0])
 		}
 	}
