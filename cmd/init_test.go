@@ -86,6 +86,8 @@ func TestHostsFromAListAtEachRun(t *testing.T) {
 	expect(3, "spec.hostsFrom", "validate", file)
 	saveList(t, list, "[gpu]\nw-1 ansible_host=127.0.0.9 ip=198.51.100.31 ha_install_role=worker\n")
 	expect(0, "1 worker", "validate", file)
+	saveList(t, list, "[gpu]\nw-1 ansible_host=127.0.0.9 ip=198.51.100.31 ha_install_role=worker\nw-2\n")
+	expect(0, "hosts.ini:3:1: warning: left out, because none of their groups names a role: w-2", "validate", file)
 	expect(0, "w-1\n", "__complete", "remove", file, "")
 	expect(0, "gpu\nempty\n", "__complete", "upgrade", file, "--group", "")
 	expect(64, `no node in a group "empty"`, "upgrade", "--group", "empty", file)

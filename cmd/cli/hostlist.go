@@ -16,7 +16,7 @@ import (
 
 // ReadHostList reads another tool's file, or standard input for "-", for an inventory in the directory base.
 func ReadHostList(c *cobra.Command, file, base string) (hostlist.Source, error) {
-	s, err := cancelable(c.Context(), func() (s hostlist.Source, err error) {
+	s, err := usertext.Cancelable(c.Context(), func() (s hostlist.Source, err error) {
 		if file != "-" {
 			return hostlist.Open(file, base)
 		}
@@ -34,7 +34,7 @@ func ReadHostList(c *cobra.Command, file, base string) (hostlist.Source, error) 
 
 // parseInventory is inventory.Parse with spec.hostsFrom. Another tool's file gets one error, which quotes nothing of it.
 func parseInventory(file string, data []byte) (*inventory.Cluster, []inventory.Issue, error) {
-	cluster, warnings, err := inventory.ParseWith(file, data, hostlist.Lister(file))
+	cluster, warnings, err := hostlist.ParseInventory(file, data)
 	if err == nil {
 		return cluster, warnings, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -25,6 +26,9 @@ type ansible struct {
 	byName map[string]*ansibleHost
 	// complete is true for the output of ansible-inventory, which includes group_vars and host_vars.
 	complete bool
+	jump     *ansibleHost // Kubespray's bastion, or nil
+	// entries are the files and directories that were read, such as group_vars/all.yml for group_vars/all.
+	entries map[string]string
 }
 
 type group struct {
@@ -46,7 +50,7 @@ type ansibleHost struct {
 const maxListed = 20_000
 
 func newAnsible(r *reader) *ansible {
-	return &ansible{reader: r, groups: map[string]*group{}, byName: map[string]*ansibleHost{}}
+	return &ansible{reader: r, groups: map[string]*group{}, byName: map[string]*ansibleHost{}, entries: map[string]string{}}
 }
 
 func (a *ansible) group(name string) *group {
@@ -119,7 +123,9 @@ func (a *ansible) readYAML(root *value) {
 		if seen[visit{name, body}] {
 			return g
 		}
-		seen[visit{name, body}] = true
+		if seen[visit{name, body}] = true; !body.isEmpty() && !body.is(mapping) {
+			a.note(body.place, "the content of the group "+shown(name)+" is not carried over, because it is not a mapping", "put its hosts below the key hosts")
+		}
 		for _, key := range body.names() {
 			section := a.section(body, key)
 			for _, inner := range section.names() {
@@ -237,6 +243,7 @@ func (a *ansible) readVariables(dir, name string) *value {
 	}
 	for _, suffix := range variableSuffixes {
 		if _, err := fs.Stat(a.source.Beside, path.Join(dir, name+suffix)); !errors.Is(err, fs.ErrNotExist) {
+			a.entries[path.Join(dir, name)] = name + suffix
 			a.readVariableFiles(path.Join(dir, name+suffix), vars)
 			break
 		}
@@ -275,7 +282,49 @@ func (a *ansible) readVariableFiles(name string, vars *value) {
 		a.note(place{file, 1}, "the file is encrypted with Ansible Vault", "nothing in it is carried over")
 		return
 	}
-	if documents, err := parseYAML(file, text); !a.failed(file, err) && len(documents) > 0 {
-		vars.merge(documents[0])
+	documents, err := parseYAML(file, text)
+	if a.failed(file, err) {
+		return
+	}
+	a.noteRepeats(documents)
+	for i, d := range documents {
+		if i == 0 && d.is(mapping) {
+			vars.merge(d)
+		} else {
+			a.note(d.place, "this document is not carried over", `want one document with lines such as "name: value"`)
+		}
+	}
+}
+
+// noteUnusedFiles names what group_vars and host_vars have for no host of the cluster.
+func (a *ansible) noteUnusedFiles(taken []member) {
+	switch {
+	case a.complete:
+		return
+	case a.source.Beside == nil:
+		a.note(a.start(), "group_vars and host_vars are not read for an inventory on standard input", "if there are any, name the file")
+		return
+	}
+	used := map[string]bool{}
+	for _, m := range taken {
+		used["host_vars/"+a.entries["host_vars/"+m.name]] = true
+		for _, g := range m.all {
+			used["group_vars/"+a.entries["group_vars/"+g.name]] = true
+		}
+	}
+	for _, dir := range []string{"group_vars", "host_vars"} {
+		entries, _ := fs.ReadDir(a.source.Beside, dir) // few inventories have both, and readVariables reports other errors
+		for _, e := range entries {
+			if !used[dir+"/"+e.Name()] && !strings.HasPrefix(e.Name(), ".") {
+				a.noteName(a.start(), "not carried over from "+dir+", because no host of the cluster uses them", e.Name(), "")
+			}
+		}
+		if s := a.source; s.work != "" && s.work != s.Dir {
+			playbooks := filepath.Join(s.base, s.work, dir)
+			there, err := os.Stat(playbooks)
+			if beside, _ := fs.Stat(s.Beside, dir); err == nil && !os.SameFile(there, beside) { // it may be a link
+				a.note(a.start(), playbooks+" is not read, because it is not beside this file", "if your playbooks use it, give the output of ansible-inventory --list --playbook-dir .")
+			}
+		}
 	}
 }

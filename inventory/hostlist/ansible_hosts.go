@@ -8,92 +8,80 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // convert lists the hosts that have a role. It knows the variables of Ansible itself and of Kubespray.
 func (a *ansible) convert() {
-	bastion := a.kubesprayBastion()
-	var read []*value
-	var without []*ansibleHost
+	a.addKubesprayGroups()
+	a.jump = a.kubesprayBastion()
+	var members, taken []member
+	var bastion *inventory.Bastion
 	for _, h := range a.hosts {
 		groups := a.groupsOf(h)
-		vars := a.variablesOf(h, groups)
-		role := a.role(vars, groups)
+		m := member{h, groups, a.variablesOf(h, groups)}
+		if members = append(members, m); h == a.jump {
+			bastion = a.bastion(&value{text: a.addressOf(h, m.merged), place: h.place}, a.loginOf(m.merged))
+		}
+	}
+	var read []*value
+	cast := castOf(members)
+	for _, m := range members {
+		role := a.role(m, cast)
+		if role != "" || m.ansibleHost == a.jump {
+			taken, read = append(taken, m), append(read, m.merged)
+		}
 		if role == "" {
-			if h.name != bastionHost {
-				without = append(without, h)
-			}
 			continue
 		}
 		if role == inventory.RoleControlPlane && !slices.ContainsFunc(a.Hosts, func(l inventory.ListedHost) bool { return l.Role == role }) {
-			a.kubespraySettings(vars)
+			a.kubespraySettings(m.merged)
 		}
-		listed := a.host(h, role, vars)
-		if listed.SSH.Bastion == nil {
+		listed := a.host(m, role)
+		if listed.SSH.Bastion == nil && m.ansibleHost != a.jump {
 			listed.SSH.Bastion = bastion
 		}
-		a.addMember(h, listed, groups)
-		read = append(read, vars)
-	}
-	if len(without) > 0 {
-		var names []string
-		for _, h := range without {
-			names = append(names, shown(h.name))
-		}
-		a.note(without[0].place, "left out, because none of their groups names a role: "+strings.Join(names, ", "),
-			"ha-install runs etcd on the masters; to take a host, set its variable ha_install_role")
+		a.addMember(m, listed)
 	}
 	a.unused(read...)
+	a.noteUnusedFiles(taken)
+	a.noteOtherClusters(taken)
 }
 
-// role returns the strongest role that a host's groups name, unless a variable decides.
-func (a *ansible) role(vars *value, groups []*group) inventory.Role {
-	if own := vars.get("ha_install_role"); own != nil {
-		role := roleOf(words(own.plain()))
-		if role == "" && own.plain() != "none" {
-			a.fail(own.place, "ha_install_role is not known", "want one of control-plane, load-balancer, worker, none")
-		}
-		return role
-	}
-	for _, role := range []inventory.Role{inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer} {
-		// A group called nodes often has every machine, so a balancer's own group goes before it.
-		names := func(g *group) bool {
-			return roleOf(words(g.name)) == role && (role != inventory.RoleWorker || !slices.ContainsFunc(groups, isBalancers) || isKubeNode(g))
-		}
-		if slices.ContainsFunc(groups, names) {
-			return role
-		}
-	}
-	return ""
+// kubesprayGroups are those that Kubespray's playbooks give to the hosts of other groups, in this order.
+var kubesprayGroups = [][]string{
+	{"kube_control_plane", "kube-master"}, {"kube_node", "kube-node"}, {"calico_rr", "calico-rr"},
+	{"k8s_cluster", "kube_control_plane", "kube_node", "calico_rr"},
 }
 
-func isBalancers(g *group) bool { return roleOf(words(g.name)) == inventory.RoleLoadBalancer }
-
-// isKubeNode reports whether g is Kubespray's group of the hosts that run pods.
-func isKubeNode(g *group) bool { return usertext.Fold(g.name) == "kubenode" }
-
-// structural are the groups of Ansible and Kubespray that are no pool of hosts.
-var structural = []string{"all", "ungrouped", "etcd", "k8scluster", "calicorr", "k8s", "kubernetes", "cluster"}
+// addKubesprayGroups does as those playbooks do. Most of Kubespray's settings are in group_vars/k8s_cluster.
+func (a *ansible) addKubesprayGroups() {
+	for _, h := range a.hosts {
+		for _, names := range kubesprayGroups {
+			made, all := names[0], withAncestors(h.groups...)
+			if slices.Contains(all, a.groups[made]) || !slices.ContainsFunc(all, func(g *group) bool { return slices.Contains(names[1:], g.name) }) {
+				continue
+			}
+			if h.groups = append(h.groups, a.group(made)); a.complete {
+				a.noteName(a.start(), "ansible-inventory left out the group_vars of the groups that Kubespray makes itself", made, "name the inventory's own file, or declare the groups in it")
+			}
+		}
+	}
+}
 
 // addMember lists a host with its groups, the one of the highest precedence first.
-func (a *ansible) addMember(h *ansibleHost, listed inventory.Host, groups []*group) {
+func (a *ansible) addMember(m member, listed inventory.Host) {
 	var names []string
-	for _, g := range slices.Backward(groups) {
+	for _, g := range slices.Backward(m.all) {
 		names = append(names, g.name)
 	}
-	if listed.Role == inventory.RoleControlPlane && listed.Taints == nil && slices.ContainsFunc(groups, isKubeNode) {
-		listed.Taints = []inventory.Taint{} // Kubespray runs pods on such a master
+	if listed.Role == inventory.RoleControlPlane {
+		listed.Taints = masterTaints(listed.Taints, m.in(isKubeNode))
 	}
-	a.add(h.place, listed, names...)
+	a.add(m.place, listed, names...)
 }
 
-// isPool reports whether a group of another tool says more about its hosts than their role.
-func isPool(name string) bool {
-	return roleOf(words(name)) == "" && !slices.Contains(structural, usertext.Fold(name))
-}
-
-func (a *ansible) host(h *ansibleHost, role inventory.Role, vars *value) inventory.Host {
+func (a *ansible) host(m member, role inventory.Role) inventory.Host {
+	h, vars := m.ansibleHost, m.merged
 	listed := inventory.Host{
 		Name: h.name, Role: role, Address: a.addressOf(h, vars), SSH: a.loginOf(vars),
 		InternalAddress: a.address(vars.get("ip"), "the variable ip", isIP),
@@ -105,8 +93,8 @@ func (a *ansible) host(h *ansibleHost, role inventory.Role, vars *value) invento
 	if become := vars.peek("ansible_become"); become.isTrue() { // the default
 		become.used = true
 	}
-	if connection := vars.peek("ansible_connection"); slices.Contains([]string{"ssh", "smart", "paramiko"}, connection.plain()) {
-		connection.used = true
+	if connection := vars.get("ansible_connection"); !connection.isEmpty() && !slices.Contains([]string{"ssh", "smart", "paramiko", "paramiko_ssh"}, m.connection()) {
+		a.noteName(connection.place, "ansible_connection is not carried over, so ha-install uses SSH for", h.name, hintRole)
 	}
 	listed.SSH.Bastion = a.jumpHost(vars.first("ansible_ssh_common_args", "ansible_ssh_extra_args"))
 	return listed
@@ -125,16 +113,19 @@ func (a *ansible) loginOf(vars *value) inventory.SSH {
 		vars.first("ansible_ssh_private_key_file", "ansible_private_key_file"))
 }
 
-// bastionHost is the name by which Kubespray knows its jump host.
-const bastionHost = "bastion"
+// bastionName is that of the group in which Kubespray looks for its jump host, and often of the host.
+const bastionName = "bastion"
 
-func (a *ansible) kubesprayBastion() *inventory.Bastion {
-	h := a.byName[bastionHost]
-	if h == nil || !slices.ContainsFunc(h.groups, func(g *group) bool { return g.name == bastionHost || g.name == "all" || g.name == "ungrouped" }) {
-		return nil
+func (a *ansible) kubesprayBastion() *ansibleHost {
+	if h := a.byName[bastionName]; h != nil && slices.ContainsFunc(h.groups, func(g *group) bool { return g.name == bastionName || g.name == "all" || g.name == "ungrouped" }) {
+		return h
 	}
-	vars := a.variablesOf(h, a.groupsOf(h))
-	return a.bastion(&value{text: a.addressOf(h, vars), place: h.place}, a.loginOf(vars))
+	if g := a.groups[bastionName]; g != nil {
+		if i := slices.IndexFunc(a.hosts, func(h *ansibleHost) bool { return slices.Contains(withAncestors(h.groups...), g) }); i >= 0 {
+			return a.hosts[i]
+		}
+	}
+	return nil
 }
 
 var proxyJump = regexp.MustCompile(`(?i)(?:-o\s*["']?ProxyJump[= ]["']?|-J\s*)(?:([\w.-]+)@)?([\w.-]+)(?::([0-9]{1,5}))?["']?(?:\s|$)`)
@@ -160,6 +151,14 @@ func (a *ansible) kubespraySettings(vars *value) {
 	a.setVersion(vars.get("kube_version"))
 	a.setNetwork(vars.get("kube_pods_subnet"), vars.get("kube_service_addresses"), a.clusterDomain(vars))
 	a.addSANs(vars.get("supplementary_addresses_in_ssl_keys"))
+	a.addSANs(vars.get("apiserver_loadbalancer_domain_name")) // not the endpoint: the name may be only in the hosts' /etc/hosts
+	a.setPlugin(vars.get("kube_network_plugin"), "cni", "custom_cni", "none")
+	if a.network.CNI.Plugin == inventory.CNICilium {
+		replaces := vars.peek("cilium_kube_proxy_replacement")
+		if a.network.CNI.Cilium.KubeProxyReplacement = replaces.isTrue() || replaces.plain() == "strict"; a.network.CNI.WithoutKubeProxy() {
+			replaces.used = true
+		}
+	}
 	if vars.get("kube_vip_enabled").isTrue() {
 		a.setEndpoint(vars.get("kube_vip_address"), nil, false)
 	}

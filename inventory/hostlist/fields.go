@@ -3,6 +3,7 @@ package hostlist
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 var (
@@ -70,14 +72,49 @@ func (r *reader) optional(v *value, what string, valid func(string) bool) string
 
 // address is optional for a value that decides which machine is reached. Without it, another might be.
 func (r *reader) address(v *value, what string, valid func(string) bool) string {
-	if v.isEmpty() {
+	if v = withoutPrefix(v); v.isEmpty() {
 		return ""
 	}
 	if why := whyUnusable(v, valid); why != "" {
-		r.fail(v.place, what+" "+why, "write the plain value")
+		r.fail(v.place, what+" "+why+addressFault(v), "write the plain value")
 		return ""
 	}
 	return v.text
+}
+
+// withoutPrefix reads 192.0.2.11/24, as hypervisors give an interface's address. A network stays as it is.
+func withoutPrefix(v *value) *value {
+	if !v.is(scalar) {
+		return v
+	}
+	text := strings.TrimSpace(v.text)
+	if p, err := netip.ParsePrefix(text); err == nil && (p != p.Masked() || p.Bits() >= p.Addr().BitLen()-1) {
+		text, _, _ = strings.Cut(text, "/")
+	}
+	return &value{text: text, place: v.place}
+}
+
+// addressFault names the usual causes of an invalid address, as the end of a sentence.
+func addressFault(v *value) string {
+	_, port, hasPort := strings.Cut(v.text, ":")
+	switch {
+	case placeholder.MatchString(v.text):
+	case v.kind == list || strings.ContainsAny(v.text, ", \t\n"):
+		return ": it has several values"
+	case v.kind == mapping:
+		return ": it is an object"
+	case isNetwork(v.text):
+		return ": it is a network"
+	case strings.Contains(v.text, "://"):
+		return ": it is a URL"
+	case strings.Contains(v.text, "@"):
+		return ": it includes a user"
+	case hasPort && isPort(port):
+		return ": it includes a port"
+	case usertext.Lookalike(v.text) != "":
+		return ": it has " + usertext.Lookalike(v.text)
+	}
+	return ""
 }
 
 func (r *reader) port(v *value, what string) int {
@@ -99,7 +136,19 @@ func (r *reader) identity(v *value) []string {
 	case filepath.IsAbs(path) || strings.HasPrefix(path, "~"):
 		return []string{path}
 	}
-	return []string{filepath.Join(r.source.Dir, path)}
+	beside, working := filepath.Join(r.source.Dir, path), filepath.Join(r.source.work, path)
+	exists := func(name string) bool {
+		_, err := os.Stat(filepath.Join(r.source.base, name))
+		return err == nil
+	}
+	// Ansible and k0sctl start at the working directory, and Terraform at its module.
+	switch {
+	case r.source.work == "":
+	case exists(beside) && (r.source.eachRun || r.Format == Terraform): // running clusters log in with this key
+	case exists(working), !exists(beside) && r.Format != Terraform:
+		return []string{working}
+	}
+	return []string{beside}
 }
 
 // login reads the usual fields of an SSH connection.
@@ -117,7 +166,7 @@ func (r *reader) bastion(address *value, login inventory.SSH) *inventory.Bastion
 }
 
 func (r *reader) setEndpoint(host, port *value, ownBalancer bool) {
-	if text := r.optional(host, "the address of the API", isAddress); text != "" && r.endpoint.Host == "" {
+	if text := r.optional(withoutPrefix(host), "the address of the API", isAddress); text != "" && r.endpoint.Host == "" {
 		r.endpoint, r.ownBalancer = inventory.Endpoint{Host: text}, ownBalancer
 		r.endpoint.Port, _ = strconv.Atoi(r.optional(port, "the port of the API", isPort)) // 0 if there is none
 	}
@@ -127,6 +176,24 @@ func (r *reader) setNetwork(pods, services, domain *value) {
 	r.network = inventory.Network{
 		PodCIDR: r.optional(pods, "the pod network", isNetwork), ServiceCIDR: r.optional(services, "the service network", isNetwork),
 		DNSDomain: r.optional(domain, "the cluster's domain", dnsName.MatchString),
+	}
+}
+
+// setPlugin reads the pod network. own are the tool's words for one that the user installs.
+func (r *reader) setPlugin(v *value, own ...string) {
+	switch name := inventory.CNIPlugin(strings.ToLower(r.optional(v, "the pod network's plugin", plainName.MatchString))); {
+	case name == "":
+	case name == inventory.CNICilium || name == inventory.CNIFlannel:
+		r.network.CNI.Plugin = name
+	case slices.Contains(own, string(name)):
+		r.network.CNI.Plugin = inventory.CNINone
+		r.note(v.place, "your own pod network is not carried over", "with spec.network.cni.plugin: none, list it in spec.addons")
+	default:
+		what := "this pod network"
+		if slices.Contains([]string{"calico", "canal", "weave", "kube-ovn", "kube-router", "kuberouter", "macvlan"}, string(name)) {
+			what = "the pod network " + string(name)
+		}
+		r.note(v.place, what+" is not carried over, and the default is flannel", "to keep it, set spec.network.cni.plugin to none, and list it in spec.addons")
 	}
 }
 
@@ -146,7 +213,7 @@ func (r *reader) setVersion(v *value) {
 
 func (r *reader) addSANs(v *value) {
 	for _, item := range v.elements() {
-		if name := r.optional(item, "a name for the API's certificate", isAddress); name != "" {
+		if name := r.optional(item, "a name for the API's certificate", isAddress); name != "" && !slices.Contains(r.certSANs, name) {
 			r.certSANs = append(r.certSANs, name)
 		}
 	}
@@ -169,7 +236,7 @@ func (r *reader) addLabel(labels map[string]string, key string, v *value) {
 	switch {
 	case len(validation.IsQualifiedName(key)) > 0 || !v.isEmpty() && whyUnusable(v, isLabelValue) != "":
 		r.note(v.place, "a label is not valid, or not plain text", "it is not carried over")
-	case key != "node-role.kubernetes.io/control-plane": // every master gets it
+	case key != controlPlaneKey: // every master gets it
 		labels[key] = v.text
 	}
 }
@@ -225,7 +292,10 @@ func (r *reader) add(at place, h inventory.Host, groups ...string) {
 	if h.InternalAddress == h.Address {
 		h.InternalAddress = ""
 	}
-	if h.Role == inventory.RoleLoadBalancer { // not a Node
+	if h.Role == inventory.RoleLoadBalancer {
+		if len(h.Labels)+len(h.Taints) > 0 {
+			r.noteName(at, "the labels and taints of balancers are not carried over, because they are not Nodes", h.Name, "")
+		}
 		h.Labels, h.Taints = nil, nil
 	}
 	if len(h.Labels) == 0 {
@@ -239,31 +309,11 @@ func (r *reader) add(at place, h inventory.Host, groups ...string) {
 		r.listed = map[string]place{}
 	}
 	r.listed[h.Name] = at
-	groups = slices.DeleteFunc(slices.Clone(groups), func(name string) bool { return !inventory.ValidGroupName(name) })
+	groups = slices.DeleteFunc(slices.Clone(groups), func(name string) bool {
+		if name != "" && !inventory.ValidGroupName(name) {
+			r.noteName(at, "groups whose names are not valid in an inventory are not carried over", name, "")
+		}
+		return !inventory.ValidGroupName(name)
+	})
 	r.Hosts = append(r.Hosts, inventory.ListedHost{Host: h, Groups: groups, File: at.file, Line: at.line})
-}
-
-// words splits a name such as k8s-controlPlane_ips into lower-case words.
-func words(name string) []string {
-	return strings.FieldsFunc(strings.ToLower(wordStart.ReplaceAllString(name, "${1}_$2")), func(r rune) bool { return strings.ContainsRune("_-. ", r) })
-}
-
-var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
-
-// fillers are words that say nothing about a role.
-var fillers = []string{"k8s", "kube", "kubernetes", "cluster", "node", "nodes", "host", "hosts", "vm", "vms", "instance", "instances", "server", "servers"}
-
-var roleNames = map[string]inventory.Role{
-	"controlplane": inventory.RoleControlPlane, "master": inventory.RoleControlPlane, "controller": inventory.RoleControlPlane, "cp": inventory.RoleControlPlane,
-	"worker": inventory.RoleWorker, "agent": inventory.RoleWorker,
-	"loadbalancer": inventory.RoleLoadBalancer, "lb": inventory.RoleLoadBalancer, "balancer": inventory.RoleLoadBalancer, "haproxy": inventory.RoleLoadBalancer,
-}
-
-// roleOf returns the role that the words of a name stand for, or "". Nodes without a further word are workers.
-func roleOf(words []string) inventory.Role {
-	telling := slices.DeleteFunc(slices.Clone(words), func(word string) bool { return slices.Contains(fillers, word) })
-	if len(telling) == 0 && (slices.Contains(words, "node") || slices.Contains(words, "nodes")) {
-		return inventory.RoleWorker
-	}
-	return roleNames[strings.TrimSuffix(strings.Join(telling, ""), "s")]
 }

@@ -55,8 +55,13 @@ type Source struct {
 	Data []byte
 	// Beside is its directory, in which Ansible's group_vars and host_vars are. It may be nil.
 	Beside fs.FS
-	// Dir is the path from the inventory's directory to the file's. Relative paths of keys get it in front.
+	// Dir is the path from the inventory's directory to the file's. Relative paths of keys may get it in front.
 	Dir string
+
+	base    string // the inventory's directory
+	work    string // the path from base to the other tool's working directory; "" if that is Dir
+	eachRun bool   // it is the file of spec.hostsFrom
+	noGuess bool   // an ambiguous name never means masters
 }
 
 // Open reads a file for an inventory in the directory base. A relative name starts at the working directory.
@@ -65,7 +70,10 @@ func Open(name, base string) (Source, error) {
 	if err != nil {
 		return Source{}, err
 	}
-	s := Source{Name: name, Data: data, Beside: os.DirFS(filepath.Dir(name))}
+	s := Source{Name: name, Data: data, Beside: os.DirFS(filepath.Dir(name)), base: base}
+	if s.work, err = PathFrom(base, "."); err != nil {
+		return Source{}, err
+	}
 	s.Dir, err = PathFrom(base, filepath.Dir(name))
 	return s, err
 }
@@ -83,37 +91,15 @@ func PathFrom(base, dir string) (string, error) {
 	return filepath.Rel(from, to)
 }
 
-// Lister reads spec.hostsFrom for the inventory in a file.
-func Lister(inventoryFile string) inventory.Lister {
-	return func(name string) ([]inventory.ListedHost, error) {
-		base := filepath.Dir(inventoryFile)
-		if below, inHome := strings.CutPrefix(name, "~/"); inHome {
-			home, err := os.UserHomeDir()
-			if err != nil {
-				return nil, err
-			}
-			name = filepath.Join(home, below)
-		} else if !filepath.IsAbs(name) {
-			name = filepath.Join(base, name)
-		}
-		s, err := Open(name, base)
-		if err != nil {
-			return nil, err
-		}
-		l, err := Parse(s)
-		if err != nil {
-			return nil, err
-		}
-		return l.Hosts, nil
-	}
-}
-
 // Parse reads a file of any Format. The error is an *inventory.Errors with every problem.
 func Parse(s Source) (*List, error) {
 	r := &reader{source: s}
 	format, read := r.recognize()
 	if r.Format = format; read != nil {
 		read()
+	}
+	for _, n := range r.named {
+		r.note(n.place, n.message+": "+strings.Join(n.names, ", "), n.hint)
 	}
 	if len(r.Hosts) == 0 && len(r.errors) == 0 {
 		r.fail(r.start(), "found no host of a Kubernetes cluster", noHostsHints[format])
@@ -148,6 +134,7 @@ type reader struct {
 	source Source
 	errors []inventory.Issue
 	listed map[string]place // by host name
+	named  []*namedNote
 }
 
 func (r *reader) start() place { return place{r.source.Name, 1} }
@@ -164,6 +151,33 @@ func (r *reader) note(at place, message, hint string) {
 	issue := issueAt(at, message, hint)
 	issue.Warning = true
 	r.Notes = append(r.Notes, issue)
+}
+
+// namedNote is a note about several hosts, groups or files, at the place of the first.
+type namedNote struct {
+	place
+	message, hint string
+	names         []string
+}
+
+// noteName adds a name to the note with this message and hint.
+func (r *reader) noteName(at place, message, name, hint string) {
+	i := slices.IndexFunc(r.named, func(n *namedNote) bool { return n.message == message && n.hint == hint })
+	if i < 0 {
+		i, r.named = len(r.named), append(r.named, &namedNote{place: at, message: message, hint: hint})
+	}
+	if n := r.named[i]; !slices.Contains(n.names, shown(name)) {
+		n.names = append(n.names, shown(name))
+	}
+}
+
+// noteRepeats notes the keys of a YAML file whose earlier values are lost.
+func (r *reader) noteRepeats(documents []*value) {
+	for _, root := range documents {
+		for _, key := range root.repeats {
+			r.note(key.place, shown(key.text)+" is written twice, and its first value is not carried over", "join the two")
+		}
+	}
 }
 
 // leaveOut notes that a whole value is not carried over, so that no further note names its fields.
@@ -214,7 +228,7 @@ func (r *reader) recognize() (Format, func()) {
 	case yamlStart.Match(text):
 		documents, err := parseYAML(name, text)
 		if i := slices.IndexFunc(documents, isK0sctl); !r.failed(name, err) && len(documents) > 0 {
-			if len(documents) > 1 && i < 0 {
+			if r.noteRepeats(documents); len(documents) > 1 && i < 0 {
 				r.fail(documents[1].place, "a second document", "keep one inventory in the file")
 			}
 			return r.recognizeDocument(documents[max(i, 0)], slices.Delete(slices.Clone(documents), max(i, 0), max(i, 0)+1)...)

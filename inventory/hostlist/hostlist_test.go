@@ -27,6 +27,7 @@ func openSample(t *testing.T, name string) Source {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.work = "." // as if init ran in testdata
 	return s
 }
 

@@ -2,6 +2,8 @@ package hostlist
 
 import (
 	"cmp"
+	"net/netip"
+	"regexp"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -37,10 +39,15 @@ func (r *reader) k0sConfig(config *value) {
 	config.get("kind")
 	api, network := config.get("spec", "api"), config.get("spec", "network")
 	r.setNetwork(network.get("podCIDR"), network.get("serviceCIDR"), network.get("clusterDomain"))
+	r.setPlugin(network.get("provider"), "custom")
 	r.addSANs(api.get("sans"))
 	if balancing := network.get("controlPlaneLoadBalancing"); balancing.get("enabled").isTrue() {
 		instance := itemAt(balancing.get("keepalived", "vrrpInstances").elements(), 0)
-		if vip := itemAt(instance.get("virtualIPs").elements(), 0); vip != nil {
+		for i, vip := range instance.get("virtualIPs").elements() {
+			if i > 0 {
+				r.note(vip.place, "only the first of virtualIPs is carried over", "")
+				break
+			}
 			address := *vip
 			address.text, _, _ = strings.Cut(vip.text, "/")
 			r.setEndpoint(&address, nil, false)
@@ -78,28 +85,57 @@ func (r *reader) k0sHost(v *value) {
 		h.SSH.User = cmp.Or(h.SSH.User, "root")
 	}
 	h.SSH.Bastion = r.bastion(connection.get("bastion", "address"), login(connection.get("bastion")))
-	if v.get("noTaints").isTrue() && role == "controller+worker" || role == "single" {
-		h.Taints = []inventory.Taint{}
+	noTaints := r.installFlags(&h, v.get("installFlags"))
+	if h.Role == inventory.RoleControlPlane {
+		h.Taints = masterTaints(h.Taints, noTaints || v.get("noTaints").isTrue() && role == "controller+worker" || role == "single")
 	}
-	r.installFlags(&h, v.get("installFlags"))
+	if ip, err := netip.ParseAddr(h.Address); err == nil && !ip.IsPrivate() && h.InternalAddress == "" { // k0sctl asks the host
+		r.noteName(v.place, "without privateAddress, the cluster uses the public address of", cmp.Or(h.Name, strings.ReplaceAll(h.Address, ":", "-")), "if the hosts have a private network, set privateAddress")
+	}
 	r.add(v.place, h)
 }
 
-// installFlags carries --labels and --taints over.
-func (r *reader) installFlags(h *inventory.Host, flags *value) {
-	h.Labels = map[string]string{}
+// flagName matches a flag, and no value that a message must not quote.
+var flagName = regexp.MustCompile(`^--?[a-z][a-z-]{0,40}$`)
+
+// installFlags carries --labels and --taints over, and reports whether a controller runs all pods.
+func (r *reader) installFlags(h *inventory.Host, flags *value) (noTaints bool) {
+	var args []*value
 	for _, flag := range flags.elements() {
-		name, text, _ := strings.Cut(strings.Replace(flag.plain(), " ", "=", 1), "=")
-		if name != "--labels" && name != "--taints" {
+		split, err := shellWords(flag.plain()) // k0sctl joins the items, and a shell splits them
+		if err != nil || !flag.isEmpty() && !flag.is(scalar) {
 			r.note(flag.place, "this flag of k0s is not carried over", "")
-			continue
 		}
-		for item := range strings.SplitSeq(strings.Trim(text, `"'`), ",") {
-			if key, label, _ := strings.Cut(item, "="); name == "--labels" {
-				r.addLabel(h.Labels, key, &value{text: label, place: flag.place})
-			} else {
-				h.Taints = append(h.Taints, r.taints([]*value{{text: item, place: flag.place}})...)
-			}
+		for _, word := range split {
+			args = append(args, &value{text: word, place: flag.place})
 		}
 	}
+	h.Labels = map[string]string{}
+	for i := 0; i < len(args); i++ {
+		at := args[i].place
+		name, text, joined := strings.Cut(args[i].text, "=")
+		if next := itemAt(args, i+1); !joined && next != nil && !strings.HasPrefix(next.text, "-") {
+			text, i = next.text, i+1
+		}
+		on := text == "" || (&value{text: text}).isTrue()
+		switch {
+		case name == "--labels":
+			for item := range strings.SplitSeq(text, ",") {
+				key, label, _ := strings.Cut(item, "=")
+				r.addLabel(h.Labels, key, &value{text: label, place: at})
+			}
+		case name == "--taints":
+			for item := range strings.SplitSeq(text, ",") {
+				h.Taints = append(h.Taints, r.taints([]*value{{text: item, place: at}})...)
+			}
+		case name == "--no-taints" || name == "--single":
+			noTaints = noTaints || on
+		case name == "--enable-worker" && on: // every master is a Node
+		case flagName.MatchString(name):
+			r.note(at, "the flag "+name+" of k0s is not carried over", "")
+		default:
+			r.note(at, "this flag of k0s is not carried over", "")
+		}
+	}
+	return noTaints
 }

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // terraform reads the output of terraform output -json. It never reads an output that is marked sensitive.
@@ -55,6 +54,9 @@ func (r *reader) kubeOneHosts(spec *value, role inventory.Role, groups ...string
 		r.fail(spec.place, "public_address, private_address and hostnames differ in length", "give each an item for every host")
 		return
 	}
+	if len(keys) > count {
+		r.note(keys[count].place, "ssh_hosts_keys has more keys than there are hosts", "the last ones are not carried over")
+	}
 	common := inventory.Host{Role: role, Labels: r.labels(spec.get("labels")), SSH: r.login(spec.get("ssh_user"), spec.get("ssh_port"), spec.get("ssh_private_key_file"))}
 	if !spec.peek("bastion").isEmpty() {
 		login := r.login(spec.first("bastion_user"), spec.get("bastion_port"), spec.get("bastion_private_key_file"))
@@ -94,7 +96,7 @@ func itemAt(items []*value, i int) *value {
 	return nil
 }
 
-// hostKey reads a public key, which KubeOne expects in base64.
+// hostKey reads a public key. KubeOne takes the word AAAA… of its line, or the whole line in base64.
 func (r *reader) hostKey(v *value) []string {
 	if v.isEmpty() {
 		return nil
@@ -103,60 +105,15 @@ func (r *reader) hostKey(v *value) []string {
 	if err != nil {
 		text = []byte(v.text)
 	}
-	key, _, _, _, err := ssh.ParseAuthorizedKey(text)
+	key, err := ssh.ParsePublicKey(text)
+	if err != nil {
+		key, _, _, _, err = ssh.ParseAuthorizedKey(text)
+	}
 	if err != nil {
 		r.note(v.place, "a host key is not an SSH public key", "it is not carried over")
 		return nil
 	}
 	return []string{strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))}
-}
-
-// column is what an output says about each of its hosts.
-type column int
-
-const (
-	addresses column = iota
-	privateAddresses
-	hostNames
-)
-
-// columnWords may end the name of an output.
-var columnWords = map[string]column{
-	"ip": addresses, "ips": addresses, "ipv4": addresses, "address": addresses, "addresses": addresses, "public": addresses, "external": addresses, "floating": addresses,
-	"private": privateAddresses, "internal": privateAddresses,
-	"name": hostNames, "names": hostNames, "hostname": hostNames, "hostnames": hostNames,
-}
-
-// pool is the outputs that describe the same hosts, such as worker_names and worker_private_ips.
-type pool struct {
-	role    inventory.Role // "" if each host has its own
-	group   string
-	columns [3]*value
-}
-
-// classify reads an output's name. Words before the role name a group of workers: gpu_worker_ips.
-func classify(name string) (p pool, c column, ok bool) {
-	var rest []string
-	for _, word := range words(name) {
-		if meant, is := columnWords[word]; is {
-			c = max(c, meant)
-		} else {
-			rest = append(rest, word)
-		}
-	}
-	if p.role = roleOf(rest); p.role != "" {
-		return p, c, true
-	}
-	if i := slices.IndexFunc(rest, func(word string) bool { return word == "worker" || word == "workers" }); i > 0 && roleOf(rest[i:]) != "" {
-		return pool{role: inventory.RoleWorker, group: strings.Join(rest[:i], "_")}, c, true
-	}
-	return p, c, len(rest) > 0 && !slices.ContainsFunc(rest, func(word string) bool { return !slices.Contains(fillers, word) })
-}
-
-// endpointOutputs name the API's address. The value says whether a balancer exists at it.
-var endpointOutputs = map[string]bool{
-	"vip": false, "apivip": false, "controlplanevip": false, "virtualip": false,
-	"endpoint": true, "apiendpoint": true, "controlplaneendpoint": true,
 }
 
 // plainOutputs finds hosts by the names of the outputs.
@@ -165,31 +122,15 @@ func (r *reader) plainOutputs(values *value) {
 	r.setVersion(values.get("kubernetes_version"))
 	login := r.login(values.get("ssh_user"), values.get("ssh_port"), values.get("ssh_private_key_file"))
 	login.Bastion = r.bastion(values.first("bastion", "bastion_ip", "bastion_public_ip", "bastion_host"), inventory.SSH{User: cmp.Or(r.user(values.get("bastion_user")), login.User), IdentityFiles: login.IdentityFiles})
-	var pools []*pool
-	for _, name := range values.keys {
-		v := values.fields[name]
-		found, c, ok := classify(name)
-		own, isEndpoint := endpointOutputs[usertext.Fold(name)]
-		switch {
-		case v.used:
-		case isEndpoint || found.role == inventory.RoleLoadBalancer && c != hostNames && v.is(scalar): // one address is a provider's balancer
-			if r.endpoint.Host == "" {
-				r.endpointOutput(values.get(name), own || !isEndpoint)
-			}
-		case ok && (found.role != "" || ownRoles(v)):
-			if ownRoles(v) {
-				found.role = ""
-			}
-			i := slices.IndexFunc(pools, func(p *pool) bool { return p.role != "" && p.role == found.role && p.group == found.group })
-			if i < 0 {
-				i, pools = len(pools), append(pools, &found)
-			}
-			if pools[i].columns[c] == nil {
-				pools[i].columns[c] = values.get(name)
-			}
-		}
-	}
+	pools := r.pools(values)
+	masters := slices.ContainsFunc(pools, func(p *pool) bool { return p.role == "" || p.role == inventory.RoleControlPlane && !p.guessed })
 	for _, p := range pools {
+		if p.guessed && (masters || r.source.noGuess) {
+			continue
+		}
+		if first := p.outputs[0]; p.guessed {
+			r.note(first.place, "the hosts of "+shown(first.name)+" are taken as masters, although that name is ambiguous", "if they are masters, call the output control_plane_ips")
+		}
 		r.pool(p, login)
 	}
 }
@@ -232,9 +173,10 @@ func (r *reader) pool(p *pool, login inventory.SSH) {
 	var keys [3][]string
 	var items [3][]*value
 	var some *value
-	for c, v := range p.columns {
-		keys[c], items[c] = rows(v)
-		some = cmp.Or(some, v)
+	for c, v := range p.columns() {
+		if keys[c], items[c] = rows(v); v != nil {
+			v.used, some = true, cmp.Or(some, v)
+		}
 	}
 	count, even := lengthOf(items[:]...)
 	var named []string
@@ -272,17 +214,21 @@ func (r *reader) cell(h *inventory.Host, c column, item *value) (group string) {
 	switch {
 	case item.is(mapping):
 		if role := item.get("role"); role != nil {
-			if h.Role = roleOf(words(role.plain())); h.Role == "" {
+			if h.Role = statedRole(role); h.Role == "" {
 				r.leaveOut(item, "a host is left out, because its role is not known", "want one of control-plane, load-balancer, worker")
 				return ""
 			}
 		}
 		h.Name = cmp.Or(r.address(item.first("name", "hostname"), "a host's name", isAddress), h.Name)
-		h.Address = cmp.Or(r.address(item.first(addressKeys...), "a host's address", isAddress), h.Address)
-		h.InternalAddress = cmp.Or(r.address(item.first(privateKeys...), "a host's private address", isIP), h.InternalAddress)
+		address, private := item.filled(addressKeys...), item.filled(privateKeys...)
+		if own := item.peek("ip"); private == nil && own != address && isIP(withoutPrefix(own).plain()) && hasAny(item.keys, "public_ip", "public_address", "external_ip") {
+			private = item.get("ip") // beside a public address, the plain one is the machine's own
+		}
+		h.Address = cmp.Or(r.address(address, "a host's address", isAddress), h.Address)
+		h.InternalAddress = cmp.Or(r.address(private, "a host's private address", isIP), h.InternalAddress)
 		h.SSH.User, h.SSH.Port = cmp.Or(r.user(item.first("ssh_user", "user")), h.SSH.User), cmp.Or(r.port(item.get("ssh_port"), "the SSH port"), h.SSH.Port)
 		h.Labels = r.labels(item.get("labels"))
-		return item.get("group").plain()
+		return r.optional(item.get("group"), "a host's group", func(string) bool { return true })
 	case c == hostNames:
 		h.Name = r.address(item, "a host's name", isAddress)
 	case c == privateAddresses:

@@ -34,6 +34,8 @@ type value struct {
 	items  []*value
 	place
 	used bool // whether anything looked at it; the others are reported
+	// repeats are the keys that hide an earlier one. Only a document's root has them.
+	repeats []*value
 }
 
 type place struct {
@@ -102,6 +104,16 @@ func (v *value) first(keys ...string) *value {
 	return nil
 }
 
+// filled is first for keys whose values may be empty.
+func (v *value) filled(keys ...string) *value {
+	for _, key := range keys {
+		if !v.peek(key).isEmpty() {
+			return v.get(key)
+		}
+	}
+	return nil
+}
+
 // elements returns a list's items. A single value counts as a list of one.
 func (v *value) elements() []*value {
 	switch {
@@ -152,17 +164,20 @@ func parseYAML(file string, text []byte) ([]*value, error) {
 	c := &converter{file: file, done: map[*yaml.Node]*value{}}
 	var documents []*value
 	for _, n := range nodes {
-		documents = append(documents, c.convert(n, 0))
+		root := c.convert(n, 0)
+		root.repeats, c.repeats = c.repeats, nil
+		documents = append(documents, root)
 	}
 	return documents, c.err
 }
 
 // converter converts each node once, so that aliases cannot multiply a document.
 type converter struct {
-	file   string
-	done   map[*yaml.Node]*value
-	merged int
-	err    error
+	file    string
+	done    map[*yaml.Node]*value
+	merged  int
+	repeats []*value
+	err     error
 }
 
 func (c *converter) convert(n *yaml.Node, depth int) *value {
@@ -197,14 +212,19 @@ func (c *converter) convert(n *yaml.Node, depth int) *value {
 }
 
 func (c *converter) mapping(n *yaml.Node, depth int) *value {
-	v := newMapping(place{c.file, n.Line})
+	v, written := newMapping(place{c.file, n.Line}), map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, field := n.Content[i], c.convert(n.Content[i+1], depth+1)
 		if key.ShortTag() != "!!merge" {
 			if n.Content[i+1].Kind != yaml.AliasNode {
 				field.line = key.Line // a section begins below its key
 			}
-			v.set(c.convert(key, depth+1).text, field)
+			name := c.convert(key, depth+1)
+			if written[name.text] {
+				c.repeats = append(c.repeats, name)
+			}
+			written[name.text] = true
+			v.set(name.text, field)
 			continue
 		}
 		for _, from := range field.elements() {

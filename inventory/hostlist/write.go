@@ -55,6 +55,12 @@ func (l *List) Inventory() (text []byte, remarks []string) {
 		w.text("    podCIDR", l.network.PodCIDR)
 		w.text("    serviceCIDR", l.network.ServiceCIDR)
 		w.text("    dnsDomain", l.network.DNSDomain)
+		w.section("    cni", func() {
+			w.text("      plugin", string(l.network.CNI.Plugin))
+			if l.network.CNI.WithoutKubeProxy() {
+				w.WriteString("      cilium:\n        kubeProxyReplacement: true\n")
+			}
+		})
 	})
 	w.WriteString("  certificates:\n    autoRenew: true\n")
 	if len(l.certSANs) > 0 {
@@ -83,13 +89,15 @@ func (l *List) grouped() (hosts []*inventory.Host, groups, remarks []string) {
 			members[name]++
 		}
 	}
-	further := map[string]bool{}
+	further, whole := map[string]bool{}, map[string]bool{}
 	for _, listed := range l.Hosts {
 		h := listed.Host
 		h.Labels = maps.Clone(h.Labels)
 		for _, name := range listed.Groups {
 			switch {
-			case l.Format == Ansible && !isPool(name) || members[name] == len(l.Hosts):
+			case l.Format == Ansible && !isPool(name):
+			case members[name] == len(l.Hosts):
+				whole[name] = true
 			case h.Group != "":
 				further[name] = true
 			default:
@@ -102,6 +110,9 @@ func (l *List) grouped() (hosts []*inventory.Host, groups, remarks []string) {
 	}
 	if len(further) > 0 {
 		remarks = append(remarks, "a host has one group, so hosts that have another are not in these: "+strings.Join(slices.Sorted(maps.Keys(further)), ", "))
+	}
+	if len(whole) > 0 {
+		remarks = append(remarks, "groups that have every host are left out: "+strings.Join(slices.Sorted(maps.Keys(whole)), ", "))
 	}
 	return hosts, groups, remarks
 }
