@@ -62,7 +62,7 @@ func environmentCAs() *x509.CertPool {
 		pool = x509.NewCertPool()
 	}
 	for _, file := range files {
-		if data, err := usertext.KeyLimit.ReadFile(file); err == nil {
+		if data, err := usertext.ReadFile(file, usertext.Lines); err == nil {
 			pool.AppendCertsFromPEM(data)
 		}
 	}

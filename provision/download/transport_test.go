@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ha-install/ha-install/test/resaved"
 )
 
 func TestBytes(t *testing.T) {
@@ -136,6 +138,18 @@ func serveTLS(t *testing.T) (*httptest.Server, string) {
 		t.Fatal(err)
 	}
 	return s, ca
+}
+
+func TestResavedCAFile(t *testing.T) {
+	s, ca := serveTLS(t)
+	plain, err := os.ReadFile(ca)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range resaved.Encoded(string(plain)) {
+		t.Setenv("SSL_CERT_FILE", resaved.File(t, text))
+		wantFile(t, newClient(t), s.URL, content)
+	}
 }
 
 func TestOwnCADirectory(t *testing.T) {

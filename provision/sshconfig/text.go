@@ -1,15 +1,12 @@
 package sshconfig
 
 import (
-	"bytes"
-	"encoding/binary"
 	"strings"
-	"unicode/utf16"
 
 	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
-var plainText = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "", "\u00a0", " ")
+var plainText = strings.NewReplacer("\ufeff", "", "\u00a0", " ")
 
 // ReadText reads one of ssh's files without what editors and Windows add: UTF-16, byte
 // order marks, carriage returns and no-break spaces. Lines keep their numbers.
@@ -23,20 +20,11 @@ func ReadText(name string) ([]byte, error) {
 
 // PlainText is ReadText for a file's content.
 func PlainText(raw []byte) []byte {
-	text := string(raw)
-	switch {
-	case bytes.HasPrefix(raw, []byte{0xff, 0xfe}):
-		text = fromUTF16(raw, binary.LittleEndian)
-	case bytes.HasPrefix(raw, []byte{0xfe, 0xff}):
-		text = fromUTF16(raw, binary.BigEndian)
+	if usertext.IsUTF16(raw) { // ssh appends to known_hosts in ASCII, which may leave half a character
+		raw = raw[:len(raw)&^1]
 	}
-	return []byte(plainText.Replace(text))
-}
-
-func fromUTF16(raw []byte, order binary.ByteOrder) string {
-	units := make([]uint16, len(raw)/2)
-	for i := range units {
-		units[i] = order.Uint16(raw[2*i:])
+	if text, err := usertext.Decode(raw); err == nil { // else it is no text, which its parser reports
+		raw = text
 	}
-	return string(utf16.Decode(units))
+	return []byte(plainText.Replace(string(raw)))
 }

@@ -113,7 +113,11 @@ func ReadTrust(file string) (*signature.Trust, []byte, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading the trusted signers: %w", err)
 	}
-	trust, err := signature.Parse(data)
+	text, err := usertext.Lines(data)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", file, err)
+	}
+	trust, err := signature.Parse(text)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", file, err)
 	}
