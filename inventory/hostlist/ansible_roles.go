@@ -50,7 +50,7 @@ type cast struct {
 	onlyControl bool            // and no group but controllers has one
 	agents      bool            // as k3s calls its workers
 	remote      map[*group]bool // the groups with a host that is not Ansible's own machine
-	mixed       map[*group]bool // the groups with a worker or a balancer
+	mixed       map[*group]bool // the groups with a worker or a balancer; such servers are all machines
 }
 
 func castOf(members []member) cast {
@@ -58,7 +58,7 @@ func castOf(members []member) cast {
 	for _, m := range members {
 		for _, g := range m.all {
 			c.remote[g] = c.remote[g] || m.connection() != "local"
-			c.mixed[g] = c.mixed[g] || m.in(isWorkers) || m.in(isKubeNode) || m.in(isBalancers)
+			c.mixed[g] = c.mixed[g] || !isControl(g) && (m.in(isWorkers) || m.in(isKubeNode) || m.in(isBalancers))
 			c.agents = c.agents || stem(words(g.name)) == "agent"
 			c.onlyControl = c.onlyControl && (!isMasters(g) || isControl(g))
 		}
@@ -140,7 +140,7 @@ func (a *ansible) roleByGroups(m member, c cast) inventory.Role {
 	case m.in(isKubeNode) || m.in(isNodes) && !m.in(isBalancers):
 		if m.in(isBalancers) {
 			a.noteName(m.place, "taken as workers and not as balancers, because a host has one role", m.name, hintRole)
-		} else if g := m.groupNamed(func(g *group) bool { return isAmbiguous(g) && !c.mixed[g] }); g != nil {
+		} else if g := m.groupNamed(func(g *group) bool { return isAmbiguous(g) && (!c.mixed[g] || !c.masters) }); g != nil {
 			a.noteName(m.place, "taken as workers, although the group "+shown(g.name)+" may mean masters", m.name, hintRole)
 		}
 		return inventory.RoleWorker
