@@ -36,6 +36,8 @@ type Source struct {
 	kubernetes string
 	values     [][]byte                     // of a chart: those of the file, and those of the inventory
 	objects    []*unstructured.Unstructured // of a manifest
+	valuesFile valuesFile
+	doubts     []inventory.Issue // about the files of a manifest
 }
 
 // Location returns the manifest or the chart as plans and errors show it. A URL loses its login, query
@@ -108,7 +110,7 @@ func (f *fetcher) load(ctx context.Context, a inventory.Addon) (*Source, error) 
 			return nil, err
 		}
 		if content != nil {
-			return f.read(a, place{content: content})
+			return usertext.Cancelable(ctx, func() (*Source, error) { return f.read(a, place{content: content}) })
 		}
 	}
 	at, err := f.locate(ctx, a)
@@ -118,7 +120,7 @@ func (f *fetcher) load(ctx context.Context, a inventory.Addon) (*Source, error) 
 	if err != nil {
 		return nil, err
 	}
-	return f.read(a, at)
+	return usertext.Cancelable(ctx, func() (*Source, error) { return f.read(a, at) })
 }
 
 // Read reads an addon from a file or directory, and checks what needs no cluster.
@@ -141,18 +143,15 @@ func (l Loader) read(a inventory.Addon, at place) (s *Source, err error) {
 		}
 	}
 	s = &Source{Addon: a, place: at, kubernetes: l.Kubernetes}
-	var values []byte
-	if a.ValuesFile != "" {
-		if values, err = usertext.ValuesLimit.ReadFile(l.Path(a.ValuesFile)); err != nil {
-			return nil, err
-		}
+	if s.valuesFile, err = l.readValues(a); err != nil {
+		return nil, err
 	}
 	inline, err := json.Marshal(a.Values)
 	if err != nil {
 		return nil, err
 	}
-	s.values = [][]byte{values, inline}
-	settings, err := json.Marshal([]any{a.Namespace, a.Privileged, a.Values, values})
+	s.values = [][]byte{s.valuesFile.text, inline}
+	settings, err := json.Marshal([]any{a.Namespace, a.Privileged, a.Values, s.valuesFile.summed})
 	if err != nil {
 		return nil, err
 	}
@@ -242,10 +241,13 @@ func (s *Source) decode(name string, data []byte) error {
 	if strings.HasPrefix(filepath.Base(name), "kustomization.") {
 		return fmt.Errorf("%s: kustomize is not run; give the output of kubectl kustomize", name)
 	}
-	objects, _, err := kube.DecodeFile(data)
+	objects, doubts, err := kube.DecodeFile(data)
+	if err == nil && len(s.objects)+len(objects) > usertext.MaxObjects {
+		name, err = s.Location(), usertext.ErrTooManyObjects
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	s.objects = append(s.objects, objects...)
+	s.objects, s.doubts = append(s.objects, objects...), append(s.doubts, warningsIn(name, doubts)...)
 	return nil
 }

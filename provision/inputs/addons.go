@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -43,6 +44,9 @@ func loadAddons(ctx context.Context, s *session.Session, loader addonsource.Load
 	if all, err = loader.LoadAll(ctx, s.Cluster.Spec.Addons); err == nil {
 		return all, nil
 	}
+	if ctx.Err() != nil {
+		return nil, err
+	}
 	absent, wrong := CheckAddons(s) // it knows the lines of the inventory
 	return nil, cmp.Or(inventory.Join(append(absent, wrong...)...), err)
 }
@@ -79,14 +83,28 @@ func AddonsToBundle(ctx context.Context, s *session.Session, kubernetes string) 
 // CheckAddons is CheckFiles for the addons that need no download. It stands apart, so that a missing
 // chart keeps nobody from replacing a master.
 func CheckAddons(s *session.Session) (absent, wrong []inventory.Issue) {
+	absent, wrong, _ = ValidateAddons(s)
+	return absent, wrong
+}
+
+// ValidateAddons is CheckAddons, and also returns the warnings about the addons' files.
+func ValidateAddons(s *session.Session) (absent, wrong, warnings []inventory.Issue) {
 	f := &fileCheck{session: s}
 	for i, a := range s.Cluster.Spec.Addons {
-		if a.IsURL() {
-			continue
+		field := fmt.Sprintf("spec.addons[%d]", i)
+		issues, err := addonLoader(s).Validate(s.Cluster, field, a)
+		if errors.Is(err, fs.ErrNotExist) {
+			f.add(field, err, "a relative path starts at the inventory's directory")
+		} else if err != nil {
+			f.add(field, err, "")
 		}
-		if _, err := addonLoader(s).Read(a, s.Path(a.Source())); err != nil {
-			f.add(fmt.Sprintf("spec.addons[%d]", i), err, "a relative path starts at the inventory's directory")
+		for _, issue := range issues {
+			if issue.Warning {
+				warnings = append(warnings, issue)
+			} else {
+				f.wrong = append(f.wrong, issue)
+			}
 		}
 	}
-	return f.absent, f.wrong
+	return f.absent, f.wrong, warnings
 }

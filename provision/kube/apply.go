@@ -24,6 +24,8 @@ import (
 	"k8s.io/client-go/discovery/cached/memory"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/restmapper"
+
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 // FieldManager owns the fields that we apply.
@@ -60,6 +62,9 @@ func appendItems(objects []*unstructured.Unstructured, o *unstructured.Unstructu
 	if !isList || itemKind != "" && (o.GetName() != "" || !o.IsList()) { // a custom kind may be called AllowList
 		if o.GetKind() == "" || o.GetAPIVersion() == "" || o.GetName() == "" {
 			return nil, errors.New("apiVersion, kind and metadata.name are needed")
+		}
+		if len(objects) >= usertext.MaxObjects {
+			return nil, usertext.ErrTooManyObjects
 		}
 		return append(objects, o), nil
 	}

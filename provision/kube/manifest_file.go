@@ -16,9 +16,16 @@ func DecodeFile(data []byte) (objects []*unstructured.Unstructured, warnings []*
 	if err != nil {
 		return nil, nil, err
 	}
+	// A List is one document, and parsing a huge one takes gigabytes. So the objects are first estimated, with a wide margin.
+	if bytes.Count(text, []byte("metadata")) > 10*usertext.MaxObjects {
+		return nil, nil, usertext.ErrTooManyObjects
+	}
+	docs, syntax := usertext.YAML(text)
+	if errors.Is(syntax, usertext.ErrTooLarge) {
+		return nil, nil, syntax
+	}
 	// The Kubernetes decoder decides what is valid. Ours adds the cause and the line number.
 	objects, err = Decode(text)
-	docs, syntax := usertext.YAML(text)
 	keys, warnings := docs.Pasted()
 	fault, broken := errors.AsType[*usertext.Fault](syntax)
 	if broken && !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) { // a stream of JSON objects is not YAML

@@ -58,13 +58,6 @@ func (c Chart) Check() (version string, err error) {
 	return loaded.Metadata.Version, nil
 }
 
-func (c Chart) read() (*chart.Chart, error) {
-	if c.Archive != nil {
-		return loader.LoadArchive(bytes.NewReader(c.Archive))
-	}
-	return loader.Load(c.Path)
-}
-
 // load reads the chart anew, because a rendering removes its disabled dependencies.
 func (c Chart) load() (*chart.Chart, map[string]any, error) {
 	if err := chartutil.ValidateReleaseName(c.Name); err != nil {

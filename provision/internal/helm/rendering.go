@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
@@ -38,6 +39,9 @@ func (r *Rendering) split(files map[string]string) error {
 	hooks, manifests, err := releaseutil.SortManifests(files, nil, releaseutil.InstallOrder)
 	if err != nil {
 		return err
+	}
+	if len(r.definitions)+len(hooks)+len(manifests) > usertext.MaxObjects {
+		return usertext.ErrTooManyObjects
 	}
 	for _, m := range manifests {
 		r.documents = append(r.documents, document{path: m.Name, text: m.Content})
