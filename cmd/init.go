@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/hostlist"
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 const initHelp = `init writes a commented inventory to FILE, or to standard output. It never overwrites a file.
@@ -64,9 +66,9 @@ func initFrom(c *cobra.Command, from, file string) error {
 	if err != nil {
 		return err
 	}
-	list, err := hostlist.Parse(source)
+	list, err := usertext.Cancelable(c.Context(), func() (*hostlist.List, error) { return hostlist.Parse(source) })
 	if err != nil {
-		return &exitcode.InvalidError{Err: err}
+		return cmp.Or(c.Context().Err(), error(&exitcode.InvalidError{Err: err}))
 	}
 	text, remarks := list.Inventory()
 	if err := createInventory(c, file, text); err != nil {

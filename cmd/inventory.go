@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
 func newValidate() *cobra.Command {
@@ -27,7 +28,13 @@ an error for apply.`,
 		var v cli.Validation
 		data, err := cli.ReadInventory(c, args[0])
 		if err == nil {
-			cluster, v, err = cli.CheckInventory(args[0], data)
+			cluster, err = usertext.Cancelable(c.Context(), func() (checked *inventory.Cluster, err error) {
+				checked, v, err = cli.CheckInventory(args[0], data)
+				return checked, err
+			})
+			if err := c.Context().Err(); err != nil { // the check may still write v
+				return err
+			}
 		} else {
 			v = cli.Validation{Issues: []inventory.Issue{}, Error: err.Error()}
 		}

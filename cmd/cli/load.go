@@ -63,8 +63,14 @@ func loadWithFiles(c *cobra.Command, file string, change func(*session.Session) 
 	for _, w := range inputs.Warnings(s) {
 		fmt.Fprintln(c.ErrOrStderr(), w)
 	}
-	absent, wrong := inputs.CheckFiles(s)
-	if err := inventory.Join(append(absent, wrong...)...); err != nil {
+	issues, err := usertext.Cancelable(c.Context(), func() ([]inventory.Issue, error) {
+		absent, wrong := inputs.CheckFiles(s)
+		return append(absent, wrong...), nil
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	if err := inventory.Join(issues...); err != nil {
 		return nil, "", &exitcode.InvalidError{Err: err}
 	}
 	return s.Cluster, s.BaseDir, nil
@@ -100,7 +106,11 @@ func loadInventory(c *cobra.Command, file string, change func(*session.Session) 
 		}
 	}
 	if files {
-		for _, w := range inputs.ManifestWarnings(s) {
+		warnings, err := usertext.Cancelable(c.Context(), func() ([]inventory.Issue, error) { return inputs.ManifestWarnings(s), nil })
+		if err != nil {
+			return nil, err
+		}
+		for _, w := range warnings {
 			fmt.Fprintln(c.ErrOrStderr(), w)
 		}
 	}
@@ -120,7 +130,7 @@ func loadInventory(c *cobra.Command, file string, change func(*session.Session) 
 
 // ReadInventory reads the file, or standard input for "-".
 func ReadInventory(c *cobra.Command, file string) ([]byte, error) {
-	data, err := cancelable(c.Context(), func() ([]byte, error) {
+	data, err := usertext.Cancelable(c.Context(), func() ([]byte, error) {
 		if file == "-" {
 			return usertext.InventoryLimit.Read("standard input", c.InOrStdin())
 		}
@@ -191,8 +201,8 @@ func CheckInventory(file string, data []byte) (*inventory.Cluster, Validation, e
 	}
 	s := &session.Session{Cluster: cluster, BaseDir: base}
 	absent, wrong := inputs.CheckFiles(s)
-	absentAddons, wrongAddons := inputs.CheckAddons(s)
-	v.warn(append(absent, absentAddons...))
+	absentAddons, wrongAddons, doubts := inputs.ValidateAddons(s)
+	v.warn(slices.Concat(absent, absentAddons, doubts))
 	v.warn(inputs.CopyWarnings(s))
 	v.warn(inputs.ManifestWarnings(s))
 	v.warn(inputs.Warnings(s))

@@ -13,12 +13,13 @@ import (
 	"golang.org/x/term"
 
 	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
 // ReadLine reads one line, unless ctx ends first.
 func ReadLine(ctx context.Context, in io.Reader) (string, error) {
-	return cancelable(ctx, func() (string, error) {
+	return usertext.Cancelable(ctx, func() (string, error) {
 		line, err := bufio.NewReader(in).ReadString('\n')
 		if err != nil {
 			return "", exitcode.ErrDeclined
@@ -35,27 +36,6 @@ func ReadName(c *cobra.Command, flag string) (string, error) {
 		return "", &exitcode.UsageError{Err: errors.New("no name was typed; without a terminal use " + flag)}
 	}
 	return line, err
-}
-
-// cancelable returns the result of read, or ctx's error if ctx ends first. A read
-// cannot be canceled, so its goroutine may outlive the call.
-func cancelable[T any](ctx context.Context, read func() (T, error)) (T, error) {
-	type result struct {
-		value T
-		err   error
-	}
-	done := make(chan result, 1)
-	go func() {
-		value, err := read()
-		done <- result{value, err}
-	}()
-	select {
-	case r := <-done:
-		return r.value, r.err
-	case <-ctx.Done():
-		var none T
-		return none, ctx.Err()
-	}
 }
 
 // ConfirmName checks that given is the cluster's name, and prompts if given is empty.
@@ -109,7 +89,7 @@ func readPassword(c *cobra.Command, prompt string) (string, error) {
 		return "", err
 	}
 	fmt.Fprint(c.ErrOrStderr(), prompt)
-	typed, err := cancelable(c.Context(), func() ([]byte, error) { return term.ReadPassword(fd) })
+	typed, err := usertext.Cancelable(c.Context(), func() ([]byte, error) { return term.ReadPassword(fd) })
 	fmt.Fprintln(c.ErrOrStderr())
 	return string(typed), errors.Join(err, term.Restore(fd, before))
 }
