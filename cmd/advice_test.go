@@ -96,7 +96,7 @@ func folded(n ast.Node) string {
 
 // mentions are texts that name a verb without advising to run it.
 var mentions = strings.NewReplacer("removed by ha-install remove (", "", "asked for by ha-install ", "", "ha-install version %s", "",
-	"all phases of ha-install ", "", "all that ha-install ", "")
+	"all phases of ha-install ", "", "all that ha-install ", "", "not an ha-install inventory", "")
 
 func TestCommandsInMessagesAreComplete(t *testing.T) {
 	set, tried := token.NewFileSet(), 0

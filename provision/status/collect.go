@@ -65,13 +65,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	})
 	wg.Go(func() { st.Endpoint = endpointStatus(asked, s, probes) })
 	wg.Wait()
-	for i, l := range known.leaders {
-		known.leaders[i].Node, _ = s.MasterByHostname(asked, l.Node)
-	}
-	known.fill(&st, s.Cluster.Spec.Network.CNI.Plugin)
-	if known.client != nil {
-		compareNodes(&st, s.Cluster, known.nodes)
-	}
+	known.addTo(asked, s, &st)
 	logs.finish(&st)
 	if distance := timing.LinkOf(ctx).Distance(); distance >= timing.SlowLink {
 		st.LinkRoundTrip = units.Seconds(distance.Round(time.Millisecond))
@@ -81,6 +75,16 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
 	st.Evaluate()
 	return st
+}
+
+func (a apiState) addTo(ctx context.Context, s *session.Session, st *Status) {
+	for i, l := range a.leaders {
+		a.leaders[i].Node, _ = s.MasterByHostname(ctx, l.Node)
+	}
+	a.fill(st, s.Cluster.Spec.Network.CNI.Plugin)
+	if a.client != nil {
+		compareNodes(st, s.Cluster, a.nodes)
+	}
 }
 
 func newStatus(c *inventory.Cluster, began time.Time) Status {

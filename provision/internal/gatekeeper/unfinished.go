@@ -146,8 +146,11 @@ func (f *finder) reboot() {
 
 // keys need no record: the files hold several keys until a rotation has finished.
 func (f *finder) keys() {
-	const secrets, tokens = "ha-install certs rotate-encryption-key", "ha-install certs rotate-service-account-key"
-	const finish = " --finish INVENTORY"
+	const (
+		beginSecrets  = "ha-install certs rotate-encryption-key INVENTORY"
+		finishSecrets = "ha-install certs rotate-encryption-key --finish INVENTORY"
+		finishTokens  = "ha-install certs rotate-service-account-key --finish INVENTORY"
+	)
 	var unsettled, waiting bool
 	for _, m := range f.masters {
 		if ring, err := keyring.ParseSecrets(m.is.files[templates.EncryptionConfigPath]); err == nil { // else the keys are not ours
@@ -156,12 +159,12 @@ func (f *finder) keys() {
 	}
 	switch {
 	case waiting:
-		f.add(SecretsKey, secrets+" INVENTORY", failure.ConflictError{What: "the masters have a new key for Secrets that not all of them use", Run: secrets + " INVENTORY, then " + secrets + finish})
+		f.add(SecretsKey, beginSecrets, failure.ConflictError{What: "the masters have a new key for Secrets that not all of them use", Run: beginSecrets + ", then " + finishSecrets})
 	case unsettled:
-		f.add(SecretsKey, secrets+finish, failure.ConflictError{What: "the masters have more than one key for Secrets", Run: secrets + finish})
+		f.add(SecretsKey, finishSecrets, failure.ConflictError{What: "the masters have more than one key for Secrets", Run: finishSecrets})
 	}
 	if len(f.where(func(h Host) bool { return keyring.TokensUnsettled(h.files[keyring.PublicPath]) })) > 0 {
-		f.add(TokenKey, tokens+finish, failure.ConflictError{}).Text =
-			"the key for service accounts is being replaced; when all clients have new tokens, run " + tokens + finish
+		f.add(TokenKey, finishTokens, failure.ConflictError{}).Text =
+			"the key for service accounts is being replaced; when all clients have new tokens, run " + finishTokens
 	}
 }
