@@ -109,6 +109,10 @@ func suites() map[string][]part {
 			{"changed settings", settings},
 			{"JWT login", jwtLogin},
 		},
+		"sequences": {
+			{"a master dies during a finish", masterDiesDuringFinish},
+			{"an inventory of the old endpoint", removeWithTheOldEndpoint}, // last: it leaves another VIP
+		},
 		"keys": {
 			fresh,
 			{"certificates renew themselves", renewingThemselves},
