@@ -91,7 +91,7 @@ func (r *removal) probeMembership(ctx context.Context) error {
 func (r *removal) refuseEmptiedMembers(v quorum.Verdict) error {
 	var emptied []string
 	for _, ih := range r.current.Cluster.ControlPlanes() {
-		if _, member := v.Find(0, layout.PeerURL(ih)); member && r.current.Facts[ih.Name].Marker.Cluster == "" {
+		if m, _ := v.Find(0, layout.PeerURL(ih)); m.ID != 0 && r.current.Facts[ih.Name].Marker.Cluster == "" {
 			emptied = append(emptied, ih.Name)
 		}
 	}
