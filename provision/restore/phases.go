@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/state"
 )
 
 // backupCurrentData backs up the current data. If no member can provide a snapshot, the
@@ -50,12 +51,16 @@ func (r *InPlace) backupCurrentData() phase.Phase {
 // it checks only the remaining hosts.
 func (r *InPlace) verifyRestored() phase.Phase {
 	p := controlplane.Verify(r.Kit)
-	if r.PartialResume == nil {
+	// The new endpoint of an interrupted change may not exist yet, and that change waits for the restore.
+	moving := r.EndpointChange() != nil && r.EndpointChange().Stage == state.EndpointMoving
+	if r.PartialResume == nil && !moving {
 		return p
 	}
 	p.Gate = []phase.Check{gate.QuorumWith(r.Session, r.WantedHealth())}
 	for _, ih := range r.Cluster.ControlPlanes() {
-		p.Gate = append(p.Gate, gate.ComponentsHealthy(r.Session, ih), balancer.BackendUp(r.Session, ih))
+		if p.Gate = append(p.Gate, gate.ComponentsHealthy(r.Session, ih)); !moving {
+			p.Gate = append(p.Gate, balancer.BackendUp(r.Session, ih))
+		}
 	}
 	p.Gate = append(p.Gate, gate.LeadersElected(r.Session))
 	for _, ih := range r.Cluster.Nodes() {

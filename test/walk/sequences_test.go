@@ -227,6 +227,12 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.Reinstall("cp-1")
 			o.Reinstall("cp-3")
 		}},
+		{"after a restore during a change of the endpoint", threeMasters, func(_ *testing.T, o *Operator) {
+			from := o.Backup()
+			o.toOtherVIP()
+			o.killAfter("migrate endpoint INVENTORY", "cp-1: names")
+			o.must("restore INVENTORY --from " + from)
+		}},
 		{"when the inventory is ahead of the cluster", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Edit(useCilium)
 			o.Reinstall("cp-2")
