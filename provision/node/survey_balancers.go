@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
@@ -100,10 +101,7 @@ func checkBalancerChange(c *inventory.Cluster, facts map[string]HostFacts, b Sta
 		refusal.Run = "ha-install migrate endpoint INVENTORY, which moves the cluster to the new endpoint; or set spec.loadBalancer back"
 		return refusal
 	case b.Established && c.Spec.LoadBalancer.Mode == inventory.BalancerMasters && !held && len(left) == 0 && c.Former() == nil:
-		refusal.Why = "no host of the inventory has keepalived: the holder of " + c.Spec.LoadBalancer.VIP + " is elsewhere and would keep it"
-		refusal.Run = "leave the hosts with role load-balancer in the inventory until apply has removed their balancers. " +
-			"If the cluster has no VIP yet: ha-install migrate endpoint INVENTORY"
-		return refusal
+		return gatekeeper.VIPElsewhere(c.Spec.LoadBalancer)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func conflicts(t *testing.T) {
 		}, 3, []string{"spec.endpoint: the cluster has " + theLab.VIP + ":6443, the inventory wants 198.51.100.9:6443",
 			"spec.network.podCIDR: the cluster has 10.244.0.0/16, the inventory wants 10.245.0.0/16"}},
 		{"a master taken out", []string{"lb-1", "lb-2", "cp-1", "cp-2", "w-1"}, nil, 10,
-			[]string{"ghost voter: member ", "is on no host of the inventory", "put its host back into the inventory"}},
+			[]string{"etcd has a member that the inventory lacks: cp-3", "add it to the inventory as a master"}},
 		{"the balancer on the masters", append(slices.Clone(masters), "w-1"), func(d document) {
 			d.spec()["endpoint"] = map[string]any{"host": theLab.VIP}
 			d.spec()["loadBalancer"] = map[string]any{"mode": "masters"}

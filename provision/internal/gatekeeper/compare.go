@@ -95,7 +95,22 @@ func (f *finder) otherEndpoint() *failure.ConflictError {
 	if is == "" {
 		return nil
 	}
-	return Immutable([]string{Difference("spec.endpoint", is, wanted)})
+	held := slices.ContainsFunc(f.c.Spec.Hosts, func(ih inventory.Host) bool { return f.Hosts[ih.Name].vip(f.c) != "" })
+	if lb := f.c.Spec.LoadBalancer; lb.Mode == inventory.BalancerMasters && !held && strings.HasPrefix(is, lb.VIP+":") {
+		return VIPElsewhere(lb)
+	}
+	differ, _ := f.networkDifferences() // no migration helps if these differ too
+	return Immutable(append([]string{Difference("spec.endpoint", is, wanted)}, differ...))
+}
+
+// VIPElsewhere refuses to give the masters a VIP that a host outside the inventory holds.
+func VIPElsewhere(lb inventory.LoadBalancer) *failure.ConflictError {
+	return &failure.ConflictError{
+		What: fmt.Sprintf("the inventory wants spec.loadBalancer.mode %s, the cluster has another one", lb.Mode),
+		Why:  "no host of the inventory has keepalived: the holder of " + lb.VIP + " is elsewhere and would keep it",
+		Run: "leave the hosts with role load-balancer in the inventory until apply has removed their balancers. " +
+			"If the cluster has no VIP yet: ha-install migrate endpoint INVENTORY",
+	}
 }
 
 // otherBalancers finds a VIP that the inventory would drop, or give to hosts that do not hear its holder.
@@ -129,8 +144,16 @@ func (f *finder) otherBalancers() *failure.ConflictError {
 }
 
 func (f *finder) otherNetworks() *failure.ConflictError {
+	differ, lacksIPv6 := f.networkDifferences()
+	if lacksIPv6 {
+		return InterruptedIPv6()
+	}
+	return Immutable(differ)
+}
+
+// networkDifferences also reports whether the inventory lacks the IPv6 that is being added.
+func (f *finder) networkDifferences() (differ []string, lacksIPv6 bool) {
 	n := f.c.Spec.Network
-	var differ []string
 	for _, field := range []struct {
 		name, wanted string
 		of           func(Host) string
@@ -138,12 +161,12 @@ func (f *finder) otherNetworks() *failure.ConflictError {
 		switch is := f.instead(field.wanted, field.of); {
 		case is == "", f.Has(AddIPv6) && strings.HasPrefix(field.wanted, is+","):
 		case f.Has(AddIPv6) && strings.HasPrefix(is, field.wanted+","):
-			return InterruptedIPv6()
+			lacksIPv6 = true
 		default:
 			differ = append(differ, Difference(field.name, is, field.wanted))
 		}
 	}
-	return Immutable(differ)
+	return differ, lacksIPv6
 }
 
 // otherPodNetwork passes both plugins while the cluster has both.
