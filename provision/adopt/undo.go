@@ -71,10 +71,7 @@ func requireUnchanged(ctx context.Context, s *session.Session) error {
 
 func release(s *session.Session, ih inventory.Host) phase.Phase {
 	left := func(ctx context.Context) (host.Host, []string, error) {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return nil, nil, err
-		}
+		h := s.On(ih.Name)
 		missing, err := hostfiles.Missing(ctx, h, written)
 		return h, slices.DeleteFunc(slices.Clone(written), func(p string) bool { return slices.Contains(missing, p) }), err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -67,12 +68,8 @@ func (r authenticationReload) before(p phase.Phase) phase.Phase {
 }
 
 func (r authenticationReload) file() (host.Host, host.File, error) {
-	h, err := r.kit.Host(r.node.Name)
-	if err != nil {
-		return nil, host.File{}, err
-	}
 	f, err := templates.AuthenticationFile(r.kit.Cluster)
-	return h, host.File{Path: f.Path, Mode: f.Mode, Content: f.Content}, err
+	return r.kit.On(r.node.Name), host.File{Path: f.Path, Mode: f.Mode, Content: f.Content}, err
 }
 
 func (r authenticationReload) done(ctx context.Context) (bool, error) {
@@ -133,10 +130,7 @@ func backUpAuthentication(ctx context.Context, h host.Host) error {
 // undo restores the old file. At its next start the API server would load the new one
 // even though its issuer does not answer.
 func (r authenticationReload) undo(ctx context.Context) error {
-	h, err := r.kit.Host(r.node.Name)
-	if err != nil {
-		return err
-	}
+	h := r.kit.On(r.node.Name)
 	if copied, err := copyIfExists(ctx, h, previousAuthentication, templates.AuthenticationPath); err != nil || !copied {
 		return err
 	}
@@ -187,11 +181,7 @@ func (r authenticationReload) awaitReload(ctx context.Context, h host.Reader, f 
 }
 
 func (r authenticationReload) loaded(f host.File) phase.Check {
-	return phase.Check{Name: "the API server of " + r.node.Name + " to load its authentication file", Every: 2 * time.Second, Run: func(ctx context.Context) error {
-		client, err := r.kit.API(ctx, r.node)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "the API server of " + r.node.Name + " to load its authentication file", Every: 2 * time.Second, Run: r.kit.WithAPIOf(r.node, func(ctx context.Context, client *kube.Client) error {
 		switch loaded, err := client.AuthenticationSum(ctx); {
 		case err != nil:
 			return err
@@ -201,5 +191,5 @@ func (r authenticationReload) loaded(f host.File) phase.Check {
 			return errors.New("it keeps the previous one until every issuer has answered")
 		}
 		return nil
-	}}
+	})}
 }

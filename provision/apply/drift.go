@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/drift"
@@ -20,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -95,17 +95,15 @@ func droppedFields(ctx context.Context, k *node.Kit) (all []string, err error) {
 // outdatedProcesses has a line for each component that runs with other flags than its manifest, or
 // with an audit or admission file that has changed, or that this run changes.
 func outdatedProcesses(ctx context.Context, k *node.Kit) (all []string, err error) {
-	var mu sync.Mutex
-	found := map[string][]string{}
 	running, _ := k.SplitByInService(k.Cluster.ControlPlanes())
-	err = k.Each(ctx, running, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	found, err := session.Gather(ctx, k.Session, running, func(ctx context.Context, ih inventory.Host, h host.Host) ([]string, error) {
 		m, err := staticpod.Read(ctx, h, ih)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		_, files, err := node.Files(ctx, k, ih)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		changing, err := hostfiles.Differing(ctx, h, slices.DeleteFunc(files, func(f host.File) bool {
 			return f.Path != templates.AuditPolicyPath && f.Path != templates.AdmissionConfigPath
@@ -114,10 +112,7 @@ func outdatedProcesses(ctx context.Context, k *node.Kit) (all []string, err erro
 		for _, path := range slices.Compact(slices.Sorted(slices.Values(append(changing, m.UnreadFiles()...)))) {
 			lines = append(lines, "kube-apiserver runs with an earlier "+path)
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		found[ih.Name] = lines
-		return err
+		return lines, err
 	})
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		for _, line := range found[name] {
@@ -129,24 +124,20 @@ func outdatedProcesses(ctx context.Context, k *node.Kit) (all []string, err erro
 
 // outdatedKubelets has a line for each set of nodes whose own kubelet settings differ in the same fields.
 func outdatedKubelets(ctx context.Context, k *node.Kit) (all []string, err error) {
-	var mu sync.Mutex
-	nodes := map[string][]string{}
 	running, _ := k.SplitByInService(k.Connected(k.Remaining(k.Cluster.Nodes())))
-	var failed []error
-	err = k.Each(ctx, running, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	changes, err := session.Gather(ctx, k.Session, running, func(ctx context.Context, ih inventory.Host, h host.Host) (string, error) {
 		flags, err := kubeletflags.Read(ctx, h, ih)
-		mu.Lock()
-		defer mu.Unlock()
-		if fields := strings.Join(flags.Changes(), ", "); err != nil { // a mere report leaves no worker out
-			failed = append(failed, failure.OnHost(ih.Name, err))
-		} else if fields != "" {
-			nodes[fields] = append(nodes[fields], ih.Name)
-		}
-		return nil
+		return strings.Join(flags.Changes(), ", "), err
 	})
+	nodes := map[string][]string{}
+	for name, fields := range changes {
+		if fields != "" {
+			nodes[fields] = append(nodes[fields], name)
+		}
+	}
 	for fields, names := range nodes {
 		all = append(all, strings.Join(slices.Sorted(slices.Values(names)), ", ")+": "+fields)
 	}
 	slices.Sort(all)
-	return all, phase.Join(append(failed, err)...)
+	return all, err
 }

@@ -103,11 +103,7 @@ func checkExistingCluster(k *node.Kit, hooks Hooks) phase.Phase {
 		gate.QuorumWhileJoining(k.Session, "before any change"),
 		mastersStillMembers(k),
 		drift,
-		{Name: "the cluster's settings", Run: func(ctx context.Context) error {
-			client, err := k.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		{Name: "the cluster's settings", Run: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			if err := refuseRenamedNodes(ctx, k, client); err != nil {
 				return err
 			}
@@ -134,7 +130,7 @@ func checkExistingCluster(k *node.Kit, hooks Hooks) phase.Phase {
 				return phase.Final(err)
 			}
 			return reportUnappliedSettings(ctx, k.Session, client)
-		}},
+		})},
 	}}
 	if _, bare := k.SplitByInService(k.Cluster.Nodes()); len(bare) > 0 {
 		p.Gate = append(p.Gate, gate.LeadersBeforeJoin(k.Session))

@@ -37,10 +37,7 @@ func catchUpWithCA(k *node.Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "current-ca", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
+			h := k.On(ih.Name)
 			files, err := filesOfCurrentCA(ctx, k.Secrets.CA, ih, h)
 			if err != nil {
 				return err

@@ -27,10 +27,7 @@ func reconfigureNode(k *node.Kit, ih inventory.Host) phase.Phase {
 	p := node.Configure(k, ih, templates.AuthenticationPath)
 	configured, configure, explain := p.Done, p.Do, p.Explain
 	kubelet := func(ctx context.Context) (host.Host, bool, error) {
-		h, err := k.Host(ih.Name)
-		if err != nil {
-			return nil, false, err
-		}
+		h := k.On(ih.Name)
 		up, err := system.UnitActive(ctx, h, "kubelet")
 		return h, up, err
 	}

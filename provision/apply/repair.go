@@ -1,9 +1,9 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -38,9 +39,9 @@ func surveyNodes(ctx context.Context, k *node.Kit) {
 func readNodes(ctx context.Context, k *node.Kit, hosts []inventory.Host) (map[string]*corev1.Node, map[string]podnetwork.Links, error) {
 	ctx, cancel := timing.WithTimeout(ctx, k.ScaleTimeout(surveyNodesLimit), timing.SurveyTrips)
 	defer cancel()
-	nodes, links := map[string]*corev1.Node{}, map[string]podnetwork.Links{}
-	var both errgroup.Group
-	both.Go(func() error {
+	nodes := map[string]*corev1.Node{}
+	var listing errgroup.Group
+	listing.Go(func() error {
 		client, err := k.AnyAPI(ctx)
 		if err != nil {
 			return err
@@ -54,17 +55,10 @@ func readNodes(ctx context.Context, k *node.Kit, hosts []inventory.Host) (map[st
 		}
 		return nil
 	})
-	both.Go(func() error {
-		var mu sync.Mutex
-		return k.Each(ctx, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-			found, err := podnetwork.ReadLinks(phase.Reusing(ctx), k.Cluster, h)
-			mu.Lock()
-			defer mu.Unlock()
-			links[ih.Name] = found
-			return err
-		})
+	links, err := session.Gather(ctx, k.Session, hosts, func(ctx context.Context, _ inventory.Host, h host.Host) (podnetwork.Links, error) {
+		return podnetwork.ReadLinks(phase.Reusing(ctx), k.Cluster, h)
 	})
-	return nodes, links, both.Wait()
+	return nodes, links, cmp.Or(listing.Wait(), err)
 }
 
 // repairEarly gives masters their Nodes, which later steps wait for, and workers the current CA,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -22,16 +23,12 @@ func verifyAndReportUnlisted(k *node.Kit) phase.Phase {
 // reportUnlistedNodes reports Nodes that are not in the inventory. They may be managed elsewhere,
 // but an operator who only deleted a host's entry expects it to be gone.
 func reportUnlistedNodes(s *session.Session) phase.Check {
-	return phase.Check{Name: "the list of Nodes", Run: func(ctx context.Context) error {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "the list of Nodes", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		others, err := unlisted.Read(ctx, client, s.Cluster)
 		if len(others) > 0 {
 			phase.Tell(ctx, fmt.Sprintf("left alone, as the inventory does not have them: %s\n  to remove one from the cluster, put it back in the inventory, then run ha-install remove INVENTORY %s",
 				strings.Join(others.Names(), ", "), others[0].Name))
 		}
 		return err
-	}}
+	})}
 }

@@ -202,10 +202,6 @@ func removeStaleScheduleFiles(ctx context.Context, h host.Host, changed []string
 // scheduleFiles returns the files that a master needs, the binary first.
 func scheduleFiles(ctx context.Context, k *node.Kit, ih inventory.Host) (host.Host, []host.File, error) {
 	s := k.Session
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return nil, nil, err
-	}
 	binary, err := program(ctx, s, ih)
 	if err != nil {
 		return nil, nil, err
@@ -222,26 +218,19 @@ func scheduleFiles(ctx context.Context, k *node.Kit, ih inventory.Host) (host.Ho
 	if labelled {
 		rendered = append(rendered, templates.BackupLabelFiles()...)
 	}
-	return h, append([]host.File{binary}, hostfiles.FromTemplates(rendered)...), err
+	return s.On(ih.Name), append([]host.File{binary}, hostfiles.FromTemplates(rendered)...), err
 }
 
 // removeBackupTimer removes the timer from a master.
 func removeBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
+	h := k.On(ih.Name)
 	return phase.Phase{
 		Name: "unschedule", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
 			there, err := node.HasBackupSchedule(ctx, h)
 			return !there, err
 		},
 		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			return node.RemoveBackupSchedule(ctx, h)
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {

@@ -104,10 +104,6 @@ func startRenewalTimer(ctx context.Context, k *node.Kit, ih inventory.Host) erro
 
 // renewalFiles returns the files that a master needs, the binary first.
 func renewalFiles(ctx context.Context, k *node.Kit, ih inventory.Host) (host.Host, []host.File, error) {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return nil, nil, err
-	}
 	binary, err := renewalProgram(ctx, k.Session, ih)
 	if err != nil {
 		return nil, nil, err
@@ -117,18 +113,14 @@ func renewalFiles(ctx context.Context, k *node.Kit, ih inventory.Host) (host.Hos
 		return nil, nil, err
 	}
 	rendered, err := templates.RenewalFiles(templates.RenewalConfigOf(k.Cluster, ih), labelled)
-	return h, append([]host.File{binary}, hostfiles.FromTemplates(rendered)...), err
+	return k.On(ih.Name), append([]host.File{binary}, hostfiles.FromTemplates(rendered)...), err
 }
 
 func removeRenewalTimer(k *node.Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "renewal-timer-off", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			return node.RemoveRenewalTimer(ctx, h)
+			return node.RemoveRenewalTimer(ctx, k.On(ih.Name))
 		},
 		Explain: phase.Explains(phase.Change{
 			Kind: phase.ChangeClean, Name: templates.RenewalTimer,

@@ -39,11 +39,7 @@ func Configure(k *node.Kit, ih inventory.Host) phase.Phase {
 // warnDroppedPeers warns about keepalived peers that are no longer in the inventory. They stop
 // receiving VRRP advertisements, so any that still run take the VIP too.
 func warnDroppedPeers(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return err
-	}
-	before, err := h.ReadFile(ctx, templates.KeepalivedPath)
+	before, err := s.On(ih.Name).ReadFile(ctx, templates.KeepalivedPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

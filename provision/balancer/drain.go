@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -69,18 +68,9 @@ func Enable(ctx context.Context, s *session.Session, ih inventory.Host) error {
 
 // backendViews returns HAProxy's view of the API server backend, by balancer name.
 func backendViews(ctx context.Context, s *session.Session) (map[string]haproxy.View, error) {
-	var mu sync.Mutex
-	views := map[string]haproxy.View{}
-	err := s.Each(ctx, watched(s.Cluster), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		v, err := APIServerBackend.ReadState(ctx, h)
-		if err == nil {
-			mu.Lock()
-			views[ih.Name] = v
-			mu.Unlock()
-		}
-		return err
+	return session.Gather(ctx, s, watched(s.Cluster), func(ctx context.Context, _ inventory.Host, h host.Host) (haproxy.View, error) {
+		return APIServerBackend.ReadState(ctx, h)
 	})
-	return views, err
 }
 
 // drainedMasters returns the masters that are administratively out of rotation on any balancer.

@@ -58,13 +58,10 @@ func RetireFormer(s *session.Session, both *inventory.Cluster) phase.Stage {
 
 // retireWhile calls stop if the host has a file of ours, which stop must remove last.
 func retireWhile(s *session.Session, ih inventory.Host, file string, stop func(context.Context, host.Host) error, text string) phase.Phase {
+	h := s.On(ih.Name)
 	return phase.Phase{
 		Name: "retire", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := s.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
 			content, err := h.ReadFile(ctx, file)
 			if errors.Is(err, fs.ErrNotExist) {
 				return true, nil
@@ -72,10 +69,6 @@ func retireWhile(s *session.Session, ih inventory.Host, file string, stop func(c
 			return !hostfiles.HasHeader(content), err
 		},
 		Do: func(ctx context.Context) error {
-			h, err := s.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			return stop(ctx, h)
 		},
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: ih.Name, Text: text}),

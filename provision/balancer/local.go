@@ -59,10 +59,6 @@ func localStage(k *node.Kit) phase.Stage {
 
 func configureLocal(k *node.Kit, ih inventory.Host, ca *clusterCA) phase.Phase {
 	return install(k, "balancer", ih, func(ctx context.Context) (host.Host, []host.File, error) {
-		h, err := k.Host(ih.Name)
-		if err != nil {
-			return nil, nil, err
-		}
 		platform, err := k.Platform(ctx, ih.Name)
 		if err != nil {
 			return nil, nil, err
@@ -73,7 +69,7 @@ func configureLocal(k *node.Kit, ih inventory.Host, ca *clusterCA) phase.Phase {
 		}
 		rendered, err := templates.BalancerFiles(k.Cluster, ih, templates.Balancer{CAPEM: trusted})
 		dropIns := slices.DeleteFunc(slices.Clone(platform.BalancerFiles), func(f templates.File) bool { return strings.Contains(f.Path, "/keepalived.") })
-		return h, hostfiles.FromTemplates(append(rendered, dropIns...)), err
+		return k.On(ih.Name), hostfiles.FromTemplates(append(rendered, dropIns...)), err
 	})
 }
 
@@ -82,11 +78,7 @@ func configureLocal(k *node.Kit, ih inventory.Host, ca *clusterCA) phase.Phase {
 func ifConfigured(s *session.Session, ih inventory.Host, p phase.Phase) phase.Phase {
 	done, configure := p.Done, p.Do
 	p.Done = func(ctx context.Context) (bool, error) {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return false, err
-		}
-		config, err := h.ReadFile(ctx, templates.HAProxyConfigPath)
+		config, err := s.On(ih.Name).ReadFile(ctx, templates.HAProxyConfigPath)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, err
 		}

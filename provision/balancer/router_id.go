@@ -34,21 +34,13 @@ func suspendKeepalived(s *session.Session, ih, holder inventory.Host) phase.Phas
 	return phase.Phase{
 		Name: "silence", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := s.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
-			up, err := system.UnitActive(ctx, h, "keepalived")
+			up, err := system.UnitActive(ctx, s.On(ih.Name), "keepalived")
 			return !up, err
 		},
 		Needs: []phase.Check{vipNotMovedTo(s, ih, holder)},
 		Do: func(ctx context.Context) error {
-			h, err := s.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			// Disabled, too: it must not announce the old ID again when the host reboots.
-			return system.RunAll(ctx, h, []string{"systemctl", "disable", "--now", "keepalived.service"})
+			return system.RunAll(ctx, s.On(ih.Name), []string{"systemctl", "disable", "--now", "keepalived.service"})
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
 			what := "router ID"
@@ -70,11 +62,8 @@ func vipNotMovedTo(s *session.Session, ih, holder inventory.Host) phase.Check {
 	return phase.Check{Name: vip + " to stay on " + holder.Name, Run: func(ctx context.Context) error {
 		var held [2]bool
 		for i, name := range []string{ih.Name, holder.Name} {
-			h, err := s.Host(name)
-			if err != nil {
-				return err
-			}
-			if held[i], err = node.HoldsVIP(ctx, s.Cluster, h); err != nil {
+			var err error
+			if held[i], err = node.HoldsVIP(ctx, s.Cluster, s.On(name)); err != nil {
 				return err
 			}
 		}

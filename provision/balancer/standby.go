@@ -24,21 +24,13 @@ func Start(ctx context.Context, s *session.Session, ih inventory.Host) error {
 }
 
 func systemctl(ctx context.Context, s *session.Session, ih inventory.Host, args ...string) error {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return err
-	}
-	return system.RunAll(ctx, h, append([]string{"systemctl"}, args...))
+	return system.RunAll(ctx, s.On(ih.Name), append([]string{"systemctl"}, args...))
 }
 
 // Runs reports whether a balancer's daemons run.
 func Runs(ctx context.Context, s *session.Session, ih inventory.Host) (bool, error) {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return false, err
-	}
 	for _, unit := range gate.BalancerUnits {
-		if up, err := system.UnitActive(ctx, h, unit.Name); !up || err != nil {
+		if up, err := system.UnitActive(ctx, s.On(ih.Name), unit.Name); !up || err != nil {
 			return false, err
 		}
 	}
@@ -76,11 +68,7 @@ func StandbyReady(s *session.Session, ih inventory.Host, masters []inventory.Hos
 
 func backendsUp(s *session.Session, ih inventory.Host, masters []inventory.Host) phase.Check {
 	return phase.Check{Name: ih.Name + " to balance", Run: func(ctx context.Context) error {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		view, err := APIServerBackend.ReadState(ctx, h)
+		view, err := APIServerBackend.ReadState(ctx, s.On(ih.Name))
 		if err != nil {
 			return err
 		}

@@ -16,21 +16,14 @@ import (
 
 // Retire stops the balancer on a host. The VIP moves to another balancer.
 func Retire(s *session.Session, ih inventory.Host, after ...phase.Check) phase.Phase {
+	h := s.On(ih.Name)
 	return phase.Phase{
 		Name: "retire", Host: ih.Name, Gate: after,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := s.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
 			seen, err := h.Stat(ctx, templates.KeepalivedPath)
 			return len(seen) == 0, err
 		},
 		Do: func(ctx context.Context) error {
-			h, err := s.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			return stopUnits(ctx, h)
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
@@ -51,10 +44,7 @@ func Reset(k *node.Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: name, Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
+			h := k.On(ih.Name)
 			if k.Cluster.BalancingOn(ih).HasLocalBalancer(ih) {
 				return stopLocal(ctx, h)
 			}

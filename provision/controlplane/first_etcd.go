@@ -48,10 +48,7 @@ func findFirstEtcd(ctx context.Context, k *node.Kit) (firstEtcd, error) {
 	if len(k.Cluster.ControlPlanes()) < MinMastersToHarden || k.StartsFromBackup() {
 		return etcdByKubeadm, nil
 	}
-	h, err := k.Host(k.First.Name)
-	if err != nil {
-		return 0, err
-	}
+	h := k.On(k.First.Name)
 	seen, err := h.Stat(ctx, layout.EtcdMemberDir, layout.APIServerManifest)
 	if err != nil {
 		return 0, err

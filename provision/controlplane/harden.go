@@ -126,13 +126,10 @@ func HardenAllEtcd(k *node.Kit, masters []inventory.Host) phase.Stage {
 // hardenEtcd makes a master's etcd refuse to start on an empty data directory. Most already
 // do. A cluster that grew from one master, or was restored, needs one restart behind the quorum gate.
 func hardenEtcd(k *node.Kit, ih inventory.Host) Turn {
+	h := k.On(ih.Name)
 	return Turn{
 		Name: "harden-etcd", Verb: "harden", Host: ih, Exceptions: Exceptions{NoClients: !k.Established},
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
 			manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
 			if err != nil {
 				return false, err
@@ -145,10 +142,6 @@ func hardenEtcd(k *node.Kit, ih inventory.Host) Turn {
 			shutdown := "now"
 			if graceful {
 				shutdown = "leave"
-			}
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
 			}
 			manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
 			if err != nil {
@@ -267,12 +260,8 @@ func replaceEtcdManifest(ctx context.Context, h host.Host, ih inventory.Host, co
 // keep it from starting on an empty data directory.
 func EtcdRunsHardened(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "etcd on " + ih.Name + " to run with its new manifest", Run: func(ctx context.Context) error {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return err
-		}
 		// pgrep is not on every minimal host; /proc is.
-		out, err := h.Query(ctx, "sh", "-c", EtcdCommandScript)
+		out, err := s.On(ih.Name).Query(ctx, "sh", "-c", EtcdCommandScript)
 		if err != nil {
 			return err
 		}
@@ -320,11 +309,7 @@ func hardenChange(k *node.Kit, ih inventory.Host, v quorum.Verdict, diff phase.C
 }
 
 func explainHarden(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
-	manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
+	manifest, err := k.On(ih.Name).ReadFile(ctx, layout.EtcdManifest)
 	if err != nil {
 		return nil, err
 	}

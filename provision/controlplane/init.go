@@ -44,10 +44,7 @@ func Init(k *node.Kit) phase.Phase {
 
 func runInit(ctx context.Context, k *node.Kit) error {
 	ih := k.First
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
+	h := k.On(ih.Name)
 	if k.InitStarted {
 		if err := requireNoOtherEtcd(ctx, k.Session, ih); err != nil {
 			return err
@@ -174,10 +171,7 @@ func requireNoOtherEtcd(ctx context.Context, s *session.Session, ih inventory.Ho
 
 func explainInit(ctx context.Context, k *node.Kit) ([]phase.Change, error) {
 	ih := k.First
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
+	h := k.On(ih.Name)
 	made, err := credentialsToGenerate(ctx, k, ih, h, kubeadm.Init{})
 	if err != nil {
 		return nil, err

@@ -124,11 +124,7 @@ func (f joinFacts) refusal(name string) error {
 
 func gatherJoinFacts(ctx context.Context, s *session.Session, ih inventory.Host) (joinFacts, error) {
 	var f joinFacts
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return f, err
-	}
-	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir)
+	seen, err := s.On(ih.Name).Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir)
 	if err != nil {
 		return f, err
 	}
@@ -149,18 +145,14 @@ func gatherJoinFacts(ctx context.Context, s *session.Session, ih inventory.Host)
 // ListedAsMaster reports whether the host's Node is marked as control plane. It retries on
 // any API server, because one whose etcd has lost its leader does not answer.
 func ListedAsMaster(ctx context.Context, s *session.Session, ih inventory.Host) (is bool, err error) {
-	ask := func(ctx context.Context) error {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	ask := s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		listed, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
 		is = err == nil && kube.IsControlPlane(listed)
 		if apierrors.IsNotFound(err) {
 			return nil
 		}
 		return err
-	}
+	})
 	ctx, cancel := timing.WithTimeout(ctx, etcd.PreGateBudget, timing.StepTrips)
 	defer cancel()
 	err = phase.Wait(ctx, phase.Check{Name: "the API to report on node " + ih.Name, Run: ask})
@@ -188,10 +180,7 @@ func rollBackJoin(ctx context.Context, k *node.Kit, ih inventory.Host, found joi
 			return fmt.Errorf("removing learner %s: %w", found.member.ID, err)
 		}
 	}
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
+	h := k.On(ih.Name)
 	if err := node.Clean(ctx, h); err != nil {
 		return err
 	}

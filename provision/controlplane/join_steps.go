@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -94,10 +95,7 @@ func Prepare(k *node.Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "prepare", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
+			h := k.On(ih.Name)
 			if k.Facts[ih.Name].Etcd { // already prepared, even if files were deleted since
 				return true, nil
 			}
@@ -126,10 +124,7 @@ func generateCredentials(ctx context.Context, k *node.Kit, ih inventory.Host) er
 	if err := runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, StepPrepare, PrepareMasterScript, JoinerConfig); err != nil {
 		return err
 	}
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
+	h := k.On(ih.Name)
 	due, err := unbridged(ctx, k, h)
 	if err != nil || len(due) == 0 {
 		return err
@@ -158,12 +153,8 @@ func unbridged(ctx context.Context, k *node.Kit, h host.Reader) (due []host.File
 
 // awaitJoinSteps waits for detached join steps that a killed run left running on the host.
 func awaitJoinSteps(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return err
-	}
 	for _, step := range []string{StepPrepare, StepStart, StepSettle, StepFinish} {
-		if err := kubehost.AwaitStep(ctx, h, step, phase.Sayer(ctx)); err != nil {
+		if err := kubehost.AwaitStep(ctx, s.On(ih.Name), step, phase.Sayer(ctx)); err != nil {
 			return err
 		}
 	}
@@ -185,25 +176,18 @@ func finishJoin(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	waiting, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 	defer cancel()
 	backsOff := false
-	knowsNode := phase.Check{Name: "the API server of " + ih.Name + " to know its node", Run: func(ctx context.Context) error {
-		client, err := k.API(ctx, ih)
-		if err != nil {
-			return err
-		}
-		_, err = client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+	knowsNode := phase.Check{Name: "the API server of " + ih.Name + " to know its node", Run: k.WithAPIOf(ih, func(ctx context.Context, client *kube.Client) error {
+		_, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
 		backsOff = apierrors.IsNotFound(err)
 		if backsOff {
 			return nil
 		}
 		return err
-	}}
+	})}
 	if err := phase.Wait(waiting, gate.UnlessCrashing(k.Session, ih, time.Now(), knowsNode)); err != nil {
 		return err
 	}
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
+	h := k.On(ih.Name)
 	if backsOff {
 		if err := system.RunAll(ctx, h, []string{"systemctl", "restart", "kubelet.service"}); err != nil {
 			return err
@@ -289,10 +273,7 @@ func installFinalManifests(ctx context.Context, k *node.Kit, ih inventory.Host, 
 	if err := k.Etcd.AwaitName(ctx, id); err != nil {
 		return err
 	}
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
+	h := k.On(ih.Name)
 	manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
 	if err != nil {
 		return err
@@ -329,10 +310,6 @@ func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id quor
 }
 
 func explainPrepare(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.Change, error) {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
-	made, err := credentialsToGenerate(ctx, k, ih, h, JoinerConfig)
+	made, err := credentialsToGenerate(ctx, k, ih, k.On(ih.Name), JoinerConfig)
 	return explainNewCertificates(made), err
 }

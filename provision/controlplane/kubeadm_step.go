@@ -21,22 +21,14 @@ func RunKubeadmStep(ctx context.Context, k *node.Kit, ih inventory.Host, step, s
 
 // runKubeadmStepAt is RunKubeadmStep with an explicit path for the configuration.
 func runKubeadmStepAt(ctx context.Context, k *node.Kit, ih inventory.Host, config, step, script string, o kubeadm.Init, args ...string) error {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
 	if err := uploadDocuments(ctx, k, ih, config, o); err != nil {
 		return err
 	}
-	return kubehost.RunStep(ctx, h, step, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
+	return kubehost.RunStep(ctx, k.On(ih.Name), step, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh", config}, args...)...)
 }
 
 // uploadDocuments writes a master's kubeadm configuration, and the files that it names.
 func uploadDocuments(ctx context.Context, k *node.Kit, ih inventory.Host, config string, o kubeadm.Init) error {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
 	documents, err := k.Documents(ih, o)
 	if err != nil {
 		return err
@@ -44,7 +36,7 @@ func uploadDocuments(ctx context.Context, k *node.Kit, ih inventory.Host, config
 	patches, err := kubeadm.PatchFiles(k.Cluster)
 	if err == nil {
 		named := hostfiles.FromTemplates(append(patches, templates.KubeletDropIn(ih)...))
-		_, err = host.UploadAll(ctx, h, append(named, host.File{Path: config, Mode: 0o600, Content: documents}))
+		_, err = host.UploadAll(ctx, k.On(ih.Name), append(named, host.File{Path: config, Mode: 0o600, Content: documents}))
 	}
 	return err
 }

@@ -3,7 +3,6 @@ package controlplane
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
@@ -29,15 +28,10 @@ type Rollout struct {
 
 // Stages reads the masters and returns their turns, in the order that Order gives.
 func (r Rollout) Stages(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
-	var mu sync.Mutex
-	masters, found := k.Cluster.ControlPlanes(), map[string]Standing{}
-	err := k.Each(ctx, masters, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	masters := k.Cluster.ControlPlanes()
+	found, err := session.Gather(ctx, k.Session, masters, func(ctx context.Context, ih inventory.Host, h host.Host) (Standing, error) {
 		owed, err := RestartOwed(ctx, h)
-		s := Standing{Down: gate.APIReady(k.Session, ih).Run(ctx) != nil, Interrupted: owed}
-		mu.Lock()
-		defer mu.Unlock()
-		found[ih.Name] = s
-		return err
+		return Standing{Down: gate.APIReady(k.Session, ih).Run(ctx) != nil, Interrupted: owed}, err
 	})
 	if err != nil {
 		return nil, err
@@ -82,20 +76,13 @@ func (r Rollout) turn(k *node.Kit, ih inventory.Host, due bool, v quorum.Verdict
 
 // swapTurn restarts a master with new files.
 func swapTurn(s *session.Session, ih inventory.Host, files []host.File) Turn {
+	h := s.On(ih.Name)
 	return Turn{
 		Name: "restart", Host: ih, Exceptions: Exceptions{Rescue: true},
 		Prepare: func(ctx context.Context) error {
-			h, err := s.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			return stageFiles(ctx, h, files, restartGracefully)
 		},
 		Change: func(ctx context.Context, graceful bool) error {
-			h, err := s.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			how := restartNow
 			if graceful {
 				how = restartGracefully

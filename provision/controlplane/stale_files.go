@@ -31,10 +31,7 @@ var kubeadmGeneratedFiles = func() []string {
 // StaleKubeadmFiles lists the files that kubeadm generated from a different configuration. It
 // returns none once etcd or the kubelet has started on the host, as they are then in use.
 func StaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o kubeadm.Init) ([]string, error) {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
+	h := k.On(ih.Name)
 	inUse := []string{layout.EtcdManifest, kubehost.KubeletConfig}
 	if !k.StartsFromBackup() { // a restore writes the data first, so it does not mean that etcd started
 		inUse = append(inUse, layout.EtcdMemberDir)
@@ -65,13 +62,9 @@ func moveStaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, 
 	if err != nil || len(old) == 0 {
 		return err
 	}
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
 	phase.Tell(ctx, ih.Name+": regenerating certificates and kubeconfigs that an earlier run created with other settings")
 	for _, path := range old {
-		if _, err := h.MoveAside(ctx, path); err != nil {
+		if _, err := k.On(ih.Name).MoveAside(ctx, path); err != nil {
 			return err
 		}
 	}

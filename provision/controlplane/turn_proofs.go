@@ -84,10 +84,7 @@ func (t *activeTurn) runsAsWritten() phase.Check {
 	}
 	var since time.Time
 	return phase.Check{Name: t.Host.Name + " to run what its manifests say", Run: func(ctx context.Context) error {
-		h, err := t.s.Host(t.Host.Name)
-		if err != nil {
-			return err
-		}
+		h := t.s.On(t.Host.Name)
 		m, err := staticpod.Read(ctx, h, t.Host)
 		if err != nil {
 			return err

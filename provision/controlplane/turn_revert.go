@@ -37,10 +37,7 @@ func (t *activeTurn) rememberFiles(ctx context.Context) (*formerFiles, error) {
 	if t.Reverts == nil || gate.ComponentsRunning(t.s, t.Host).Run(ctx) != nil {
 		return nil, nil
 	}
-	h, err := t.s.Host(t.Host.Name)
-	if err != nil {
-		return nil, err
-	}
+	h := t.s.On(t.Host.Name)
 	m, err := staticpod.Read(ctx, h, t.Host)
 	if err != nil || len(m.Manifests) < len(inventory.StaticPods) || len(m.Differences()) > 0 {
 		return nil, err
@@ -95,10 +92,7 @@ func (t *activeTurn) revertUnlessUp(ctx context.Context, former *formerFiles) er
 
 // revert restarts the master with its former files, and returns the paths of those that had changed.
 func (t *activeTurn) revert(ctx context.Context, former *formerFiles) (paths []string, err error) {
-	h, err := t.s.Host(t.Host.Name)
-	if err != nil {
-		return nil, err
-	}
+	h := t.s.On(t.Host.Name)
 	m, err := staticpod.Read(ctx, h, t.Host)
 	if err != nil {
 		return nil, err

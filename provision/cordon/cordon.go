@@ -145,23 +145,15 @@ func Drain(s *session.Session, name, owner string, o kube.DrainOptions) phase.Ph
 func Uncordon(s *session.Session, ih inventory.Host, owner string) phase.Phase {
 	return phase.Phase{
 		Name: "uncordon", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			client, err := s.AnyAPI(ctx)
-			if err != nil {
-				return false, err
-			}
+		Done: session.FromAPI(s, func(ctx context.Context, client *kube.Client) (bool, error) {
 			by, _, err := client.Cordoned(ctx, ih.Name)
 			return by != owner, err
-		},
+		}),
 		Needs: []phase.Check{gate.NodeReady(s, ih)},
-		Do: func(ctx context.Context) error {
-			client, err := s.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
-			_, err = client.Uncordon(ctx, ih.Name, owner)
+		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
+			_, err := client.Uncordon(ctx, ih.Name, owner)
 			return err
-		},
+		}),
 		Gate:        []phase.Check{gate.NodeReady(s, ih)},
 		GateTimeout: timing.RestartTimeout,
 		After:       []string{"drain"},

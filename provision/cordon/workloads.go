@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/workload"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // DefaultWorkloadTimeout is the default time for evicted workloads to become ready again.
@@ -84,17 +85,13 @@ func (d *Drainer) AwaitWorkloads(name string) phase.Phase {
 	change := phase.Change{Kind: phase.ChangeObject, Name: "Node " + name, Text: "the run goes on when the workloads of its evicted pods are as ready as before"}
 	p := phase.Phase{
 		Name: "workloads", Host: name,
-		Done: func(ctx context.Context) (bool, error) {
-			client, err := d.Session.AnyAPI(ctx)
-			if err != nil {
-				return false, err
-			}
+		Done: session.FromAPI(d.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
 			n, err := client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
 			if apierrors.IsNotFound(err) {
 				return true, nil
 			}
 			return err == nil && n.Annotations[Evicted] == "", err
-		},
+		}),
 		Do: func(ctx context.Context) error {
 			// The workloads of the batch's other Nodes may be what this one's need.
 			if _, err := d.awaitOwed(ctx, name); err != nil {
@@ -163,11 +160,7 @@ func (d *Drainer) await(ctx context.Context, from string, levels []workload.Leve
 	var watch workload.Watch
 	var lags []workload.Lag
 	hopeless := false
-	err := phase.Wait(waiting, phase.Check{Name: "the workloads evicted from " + from, Every: workloadPoll, Run: func(ctx context.Context) error {
-		client, err := d.Session.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	err := phase.Wait(waiting, phase.Check{Name: "the workloads evicted from " + from, Every: workloadPoll, Run: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		now, err := workload.Lagging(ctx, client, levels)
 		if err != nil || len(now) == 0 {
 			return err
@@ -179,7 +172,7 @@ func (d *Drainer) await(ctx context.Context, from string, levels []workload.Leve
 			return phase.Final(errors.New(describe(now, "; ")))
 		}
 		return errors.New(describe(now, "; "))
-	}})
+	})})
 	if err == nil || len(lags) == 0 || ctx.Err() != nil {
 		return err
 	}

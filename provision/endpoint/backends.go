@@ -70,11 +70,7 @@ func fingerprint(der []byte) string {
 func ClusterCA(ctx context.Context, s *session.Session) (*x509.CertPool, error) {
 	var seen []error
 	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return nil, err
-		}
-		data, err := h.ReadFile(ctx, path.Join(kubehost.PKIDir, "ca.crt"))
+		data, err := s.On(ih.Name).ReadFile(ctx, path.Join(kubehost.PKIDir, "ca.crt"))
 		if err != nil {
 			seen = append(seen, err)
 			continue
@@ -93,11 +89,7 @@ func ClusterCA(ctx context.Context, s *session.Session) (*x509.CertPool, error) 
 func servingCertificates(ctx context.Context, s *session.Session) (map[string]string, error) {
 	names := map[string]string{}
 	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return nil, err
-		}
-		data, err := h.ReadFile(ctx, path.Join(kubehost.PKIDir, "apiserver.crt"))
+		data, err := s.On(ih.Name).ReadFile(ctx, path.Join(kubehost.PKIDir, "apiserver.crt"))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -166,12 +158,8 @@ func servedFingerprints(ctx context.Context, d kube.Dialer, address string, ca *
 // CheckAllBackendsAnswer checks that ih reaches every master through the endpoint. This detects a
 // balancer that cannot route a backend's connection back to that backend (hairpin).
 func CheckAllBackendsAnswer(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return err
-	}
 	masters := s.Cluster.ControlPlanes()
-	seen, err := answeringBackends(ctx, s, h, 8*len(masters))
+	seen, err := answeringBackends(ctx, s, s.On(ih.Name), 8*len(masters))
 	if err != nil {
 		return fmt.Errorf("%s: endpoint %s: %w", ih.Name, s.Endpoint(), err)
 	}

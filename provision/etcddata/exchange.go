@@ -78,6 +78,7 @@ sync -f .
 
 // Push sends the snapshot to a master.
 func (r *Rebuild) Push(ih inventory.Host) phase.Phase {
+	h := r.On(ih.Name)
 	file := host.File{Path: r.Source.hostPath(), Mode: 0o600, Sum: r.Source.Sum, Size: r.Source.Size, Secret: true}
 	return phase.Phase{
 		Name: "push", Host: ih.Name,
@@ -85,21 +86,13 @@ func (r *Rebuild) Push(ih inventory.Host) phase.Phase {
 			if r.HasNewData(ih) || r.Seen[ih.Name].Unpacked == r.Note.Token {
 				return true, nil
 			}
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
 			there, err := h.Stat(ctx, file.Path)
 			return file.Sum != "" && there[file.Path].Sum == file.Sum, err // a snapshot not yet taken has no checksum
 		},
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			file := file
 			file.Open = func() (io.ReadCloser, error) { return r.openSnapshot(ctx) }
-			_, err = h.Upload(ctx, file)
+			_, err := h.Upload(ctx, file)
 			return err
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
@@ -122,11 +115,7 @@ func (r *Rebuild) openSnapshot(ctx context.Context) (io.ReadCloser, error) {
 		if !r.Seen[ih.Name].Pushed {
 			continue
 		}
-		h, err := r.Host(ih.Name)
-		if err != nil {
-			return nil, err
-		}
-		return host.Open(ctx, h, r.Source.hostPath())
+		return host.Open(ctx, r.On(ih.Name), r.Source.hostPath())
 	}
 	return nil, err
 }
@@ -200,10 +189,7 @@ func (r *Rebuild) SwapData(ih inventory.Host) phase.Phase {
 		Done:  func(context.Context) (bool, error) { return r.HasNewData(ih), nil },
 		Needs: []phase.Check{r.oldIsStopped(ih)},
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
+			h := r.On(ih.Name)
 			if !r.Note.CreatedDataOn(r.Seen[ih.Name]) { // otherwise the original data is already aside
 				if err := system.RunAll(ctx, h, []string{"sh", "-c", MarkKeptScript, "sh", r.Note.Token}); err != nil {
 					return err

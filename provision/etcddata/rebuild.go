@@ -40,11 +40,7 @@ func (r *Rebuild) RecordStart(ih inventory.Host) phase.Phase {
 			return n != nil && n.Token == r.Note.Token, nil
 		},
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			return state.WriteRestoreNote(ctx, h, r.Note)
+			return state.WriteRestoreNote(ctx, r.On(ih.Name), r.Note)
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{
@@ -95,10 +91,7 @@ func (r *Rebuild) Finish(ih inventory.Host) phase.Phase {
 			return n != nil && n.Token == r.Note.Token && n.Done, nil
 		},
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
+			h := r.On(ih.Name)
 			if _, err := h.Run(ctx, host.Command{Argv: []string{"rm", "-rf", layout.RestoreDir, layout.ParkedManifestDir}}); err != nil {
 				return err
 			}
@@ -125,21 +118,13 @@ func (r *Rebuild) onNewData(ih inventory.Host) bool {
 
 // runDetached runs a script on a master. The script survives a lost connection.
 func (r *Rebuild) runDetached(ctx context.Context, ih inventory.Host, name, script string, args ...string) error {
-	h, err := r.Host(ih.Name)
-	if err != nil {
-		return err
-	}
-	return kubehost.RunStep(ctx, h, name, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh"}, args...)...)
+	return kubehost.RunStep(ctx, r.On(ih.Name), name, phase.Sayer(ctx), append([]string{"sh", "-c", script, "sh"}, args...)...)
 }
 
 // FactsCheck returns a check that passes a master's current facts to judge.
 func (r *Rebuild) FactsCheck(ih inventory.Host, name string, judge func(state.RestoreFacts) error) phase.Check {
 	return phase.Check{Name: name, Run: func(ctx context.Context) error {
-		h, err := r.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		f, err := state.ProbeRestoreFacts(ctx, ih, h)
+		f, err := state.ProbeRestoreFacts(ctx, ih, r.On(ih.Name))
 		if err != nil {
 			return err
 		}

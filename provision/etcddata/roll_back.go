@@ -37,10 +37,7 @@ func (r *Rebuild) RollBackMaster(ih inventory.Host, n state.RestoreNote, m state
 	return phase.Phase{
 		Name: "take-back", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
+			h := r.On(ih.Name)
 			mark := ""
 			if !m.Data || n.CreatedDataOn(m) {
 				if err := r.clearMember(ctx, ih, h, m); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -120,13 +121,9 @@ func (r *Rebuild) ClearLeaderLeases() phase.Phase {
 				return r.onNewData(ih) && (m["kube-controller-manager"] || m["kube-scheduler"])
 			}), nil
 		},
-		Do: func(ctx context.Context) error {
-			client, err := r.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.DeleteLeaderLeases(ctx)
-		},
+		}),
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{
 				Kind: phase.ChangeClean, Name: "leases",
@@ -174,11 +171,7 @@ func (r *Rebuild) RestartKubelet(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "restart-kubelet", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			return system.RunAll(ctx, h, []string{"systemctl", "restart", "kubelet.service"})
+			return system.RunAll(ctx, r.On(ih.Name), []string{"systemctl", "restart", "kubelet.service"})
 		},
 		Gate: []phase.Check{gate.KubeletHealthy(r.Session, ih)},
 		Explain: func(context.Context) ([]phase.Change, error) {

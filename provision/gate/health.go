@@ -71,60 +71,40 @@ func runningComponents(ctx context.Context, s *session.Session, ih inventory.Hos
 
 // APIReady waits for a master's own API server.
 func APIReady(s *session.Session, ih inventory.Host) phase.Check {
-	return phase.Check{Name: "the API server of " + ih.Name, Run: func(ctx context.Context) error {
-		client, err := s.API(ctx, ih)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "the API server of " + ih.Name, Run: s.WithAPIOf(ih, func(ctx context.Context, client *kube.Client) error {
 		return client.Readyz(ctx)
-	}}
+	})}
 }
 
 // NodeReady waits for a Node to be Ready. If the user installs the pod network, a Node
 // that lacks only the network passes.
 func NodeReady(s *session.Session, ih inventory.Host) phase.Check {
-	return phase.Check{Name: "node " + ih.Name + " to be ready", Run: func(ctx context.Context) error {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "node " + ih.Name + " to be ready", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		if s.Cluster.Spec.Network.CNI.Plugin == inventory.CNINone {
 			return client.NodeReadyForNetwork(ctx, ih.Name)
 		}
 		return client.NodeReady(ctx, ih.Name)
-	}}
+	})}
 }
 
 // NodesReady is NodeReady for all nodes, in one request.
 func NodesReady(s *session.Session) phase.Check {
-	return phase.Check{Name: "every node to be ready", Run: func(ctx context.Context) error {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "every node to be ready", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		return client.NodesReady(ctx, inventory.HostNames(s.Remaining(s.Cluster.Nodes())), s.Cluster.Spec.Network.CNI.Plugin != inventory.CNINone)
-	}}
+	})}
 }
 
 // KubeletHealthy waits for the kubelet's own health endpoint.
 func KubeletHealthy(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the kubelet of " + ih.Name, Run: func(ctx context.Context) error {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		return kube.KubeletHealthz(ctx, h)
+		return kube.KubeletHealthz(ctx, s.On(ih.Name))
 	}}
 }
 
 // UnitActive waits for a systemd unit.
 func UnitActive(s *session.Session, ih inventory.Host, unit string) phase.Check {
 	return phase.Check{Name: unit + " on " + ih.Name, Run: func(ctx context.Context) error {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		up, err := system.UnitActive(ctx, h, unit)
+		up, err := system.UnitActive(ctx, s.On(ih.Name), unit)
 		if err == nil && !up {
 			err = fmt.Errorf("%s: %s is not active", ih.Name, unit)
 		}
@@ -136,16 +116,12 @@ func UnitActive(s *session.Session, ih inventory.Host, unit string) phase.Check 
 // otherwise.
 func EndpointReachableFrom(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the endpoint from " + ih.Name, Run: func(ctx context.Context) error {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return err
-		}
 		ca, err := endpoint.ClusterCA(ctx, s)
 		if err != nil {
 			return err
 		}
 		for began := time.Now(); ; {
-			if _, err = endpoint.ServedFingerprint(ctx, h, s.Endpoint(), ca); err == nil {
+			if _, err = endpoint.ServedFingerprint(ctx, s.On(ih.Name), s.Endpoint(), ca); err == nil {
 				return nil
 			}
 			if !s.Cluster.BalancesLocally() {
@@ -179,10 +155,6 @@ func inactiveBalancers(ctx context.Context, s *session.Session) string {
 // a short timeout and retries.
 func EtcdServes(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "etcd on " + ih.Name + " to start", Run: func(ctx context.Context) error {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return err
-		}
 		config, err := s.EtcdTLS(ctx, ih)
 		if err != nil {
 			return err
@@ -190,7 +162,7 @@ func EtcdServes(s *session.Session, ih inventory.Host) phase.Check {
 		config.ServerName = "localhost"
 		ctx, cancel := timing.WithTimeout(ctx, etcdHandshakeTimeout, timing.HandshakeTrips)
 		defer cancel()
-		_, err = endpoint.Handshake(ctx, h, layout.LocalEtcd(ih.Family()), config)
+		_, err = endpoint.Handshake(ctx, s.On(ih.Name), layout.LocalEtcd(ih.Family()), config)
 		return err
 	}}
 }
@@ -200,14 +172,10 @@ const etcdHandshakeTimeout = 300 * time.Millisecond
 // NodeRegistered waits for a host's Node to be there: kubeadm join ends when
 // the kubelet has its certificate, some time before it registers.
 func NodeRegistered(s *session.Session, ih inventory.Host) phase.Check {
-	return phase.Check{Name: "node " + ih.Name + " to register", Run: func(ctx context.Context) error {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
-		_, err = client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+	return phase.Check{Name: "node " + ih.Name + " to register", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		_, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
 		return err
-	}}
+	})}
 }
 
 // AllBackendsReachable checks that every master reaches every master through the endpoint.
@@ -221,13 +189,9 @@ func AllBackendsReachable(s *session.Session) phase.Check {
 
 // PodNetworkReady checks that the pod network runs on every node, so that pods can start.
 func PodNetworkReady(s *session.Session) phase.Check {
-	return phase.Check{Name: "the pod network on every node", Run: func(ctx context.Context) error {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "the pod network on every node", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		return netplugin.Of(s.Cluster).SetUp(ctx, client, inventory.HostNames(s.Remaining(s.Cluster.Nodes())))
-	}}
+	})}
 }
 
 // BalancerUnits are the daemons of a balancer, each with its directory.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -19,11 +20,7 @@ func LeadersElected(s *session.Session) phase.Check {
 // must have renewed within the given time or, in case of clock skew, between two polls.
 func LeadersRenewedWithin(s *session.Session, within time.Duration) phase.Check {
 	renewed := map[string]time.Time{} // renewal times at the first poll
-	return phase.Check{Name: "controller-manager and scheduler to have leaders", Run: func(ctx context.Context) error {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "controller-manager and scheduler to have leaders", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		leaders, err := client.Elected(ctx)
 		if err != nil {
 			return err
@@ -42,7 +39,7 @@ func LeadersRenewedWithin(s *session.Session, within time.Duration) phase.Check 
 		}
 		clear(renewed) // the next use starts afresh
 		return nil
-	}}
+	})}
 }
 
 // LeadersBeforeJoin blocks joins while all controller-managers or all schedulers are down,

@@ -129,16 +129,10 @@ func Show(ctx context.Context, s *session.Session, id string) (Operation, error)
 
 // queryMasters asks all reachable masters; it fails when none answers.
 func queryMasters(ctx context.Context, s *session.Session, ask func(context.Context, inventory.Host, host.Host) error) error {
-	var mu sync.Mutex
-	answered := false
-	err := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		err := ask(ctx, ih, h)
-		mu.Lock()
-		defer mu.Unlock()
-		answered = answered || err == nil
-		return err
+	answered, err := s.Where(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
+		return true, ask(ctx, ih, h)
 	})
-	if answered {
+	if len(answered) > 0 {
 		return nil
 	}
 	return &session.UnreachableError{Err: err}

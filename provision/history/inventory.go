@@ -3,15 +3,9 @@ package history
 import (
 	"cmp"
 	"context"
-	"errors"
-	"io/fs"
-	"sync"
 	"time"
 
-	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -27,18 +21,7 @@ type Applied struct {
 
 // LastApplied returns the most recent record of the masters that answer.
 func LastApplied(ctx context.Context, s *session.Session) (Applied, error) {
-	var mu sync.Mutex
-	var last *applied.Record
-	err := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		content, err := h.ReadFile(ctx, applied.File)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		last = last.Later(applied.Decode(content))
-		return err
-	})
+	last, err := s.LastApplied(ctx)
 	if last == nil || last.Inventory == nil {
 		return Applied{}, cmp.Or(err, error(&failure.ConflictError{
 			What: "no master has recorded an inventory", Why: "the cluster was last changed by an earlier ha-install, or was never installed",

@@ -107,10 +107,7 @@ func ForUser(ctx context.Context, s *session.Session, user string, groups []stri
 }
 
 func issueKubeconfig(ctx context.Context, s *session.Session, ih inventory.Host, client *kube.Client, user string, groups []string, ttl time.Duration) (Issued, error) {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return Issued{}, err
-	}
+	h := s.On(ih.Name)
 	ca, cert, key, err := signUser(ctx, s, h, client, user, groups, ttl)
 	if err != nil {
 		return Issued{}, err

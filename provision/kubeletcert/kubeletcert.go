@@ -63,13 +63,9 @@ func sign(k *node.Kit, ih inventory.Host, rule Rule) phase.Phase {
 	return phase.Phase{
 		Name: "serving-certificate", Host: ih.Name, Done: done,
 		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			signed, err := k.Secrets.CA.NodeCertificateFor(time.Now(), ih.Name, ih.IPs(), old.PublicKey, Lifetime)
 			if err == nil {
-				_, err = h.Upload(ctx, host.File{Path: certs.KubeletServer, Mode: 0o644, Content: signed})
+				_, err = k.On(ih.Name).Upload(ctx, host.File{Path: certs.KubeletServer, Mode: 0o644, Content: signed})
 			}
 			return err
 		},

@@ -25,11 +25,7 @@ func (r *replacement) findMoved(ctx context.Context) error {
 		if i < 0 || !l.sameName {
 			continue
 		}
-		h, err := r.target.Host(l.Name)
-		if err != nil {
-			return err
-		}
-		manifests, err := h.Query(ctx, "sh", "-c", HadPeerURLScript, "had-peer-url", members[i].PeerURL)
+		manifests, err := r.target.On(l.Name).Query(ctx, "sh", "-c", HadPeerURLScript, "had-peer-url", members[i].PeerURL)
 		if err != nil {
 			return err
 		}

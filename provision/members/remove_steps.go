@@ -156,18 +156,14 @@ func (r *removal) removeMember() phase.Phase {
 			if err := controlplane.MoveLeadershipFrom(ctx, r.current.Session, r.leaving); err != nil {
 				return err
 			}
-			h, err := r.current.Host(r.Host)
-			if err != nil {
-				return err
-			}
 			argv := []string{"sh", "-c", controlplane.GracefulShutdownScript, "sh", "--advertise-address=" + r.leaving.IP().String()}
-			if err := kubehost.RunStep(ctx, h, controlplane.StepGracefulShutdown, phase.Sayer(ctx), argv...); err != nil {
+			if err := kubehost.RunStep(ctx, r.current.On(r.Host), controlplane.StepGracefulShutdown, phase.Sayer(ctx), argv...); err != nil {
 				return err
 			}
 			if _, err := gate.Allow(ctx, r.current.Session, r.operation(), etcd.PreGateBudget); err != nil {
 				return err
 			}
-			_, err = r.current.Etcd.Do(ctx, r.operation(), quorum.Want{Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
+			_, err := r.current.Etcd.Do(ctx, r.operation(), quorum.Want{Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)
 			return err
 		},
 		Gate:        []phase.Check{gate.QuorumWhileJoining(r.remaining.Session, "without "+r.Host)},
@@ -217,10 +213,7 @@ func (r *removal) markRemoved() phase.Phase {
 		Name: "release", Host: r.Host,
 		Done: func(context.Context) (bool, error) { return !r.owned, nil },
 		Do: func(ctx context.Context) error {
-			h, err := r.current.Host(r.Host)
-			if err != nil {
-				return err
-			}
+			h := r.current.On(r.Host)
 			if err := system.RunAll(ctx, h, []string{"rm", "-rf", layout.StateDir + "/kubeadm", layout.StateDir + "/manifests", layout.StateDir + "/owed", layout.RestoreFile, layout.RestoreDir}); err != nil {
 				return err
 			}

@@ -155,11 +155,7 @@ func (r *replacement) requireLost(ctx context.Context, l *lostHost) error {
 	if !l.sameName {
 		return nil
 	}
-	h, err := r.target.Host(l.Name)
-	if err != nil {
-		return err
-	}
-	seen, err := h.Stat(ctx, layout.EtcdMemberDir)
+	seen, err := r.target.On(l.Name).Stat(ctx, layout.EtcdMemberDir)
 	if err != nil {
 		return err
 	}

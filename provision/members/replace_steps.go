@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -114,13 +115,9 @@ func (r *replacement) recordEnd() phase.Phase {
 func (r *replacement) notePhase(name string, done func(context.Context) (bool, error), text func() string) phase.Phase {
 	return phase.Phase{
 		Name: name, Done: done,
-		Do: func(ctx context.Context) error {
-			client, err := r.remaining.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: r.remaining.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.Note(ctx, noteReplacing, text())
-		},
+		}),
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeObject, Name: "ConfigMap kube-system/ha-install", Text: "notes what is under way"}}, nil
 		},

@@ -136,10 +136,7 @@ func loadSysctls(ctx context.Context, h host.Host) error {
 
 // Files returns a node's connection and its rendered files, without the paths in except.
 func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (host.Host, []host.File, error) {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return nil, nil, err
-	}
+	h := k.On(ih.Name)
 	if k.Facts[ih.Name].Adopted {
 		rendered, err := k.fitToLinks(ctx, ih, h, adoptedFiles(k, ih))
 		return h, hostfiles.FromTemplates(rendered), err

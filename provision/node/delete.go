@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -11,13 +12,9 @@ func Delete(k *Kit, name string, there func() bool) phase.Phase {
 	return phase.Phase{
 		Name: "delete-node", Host: name,
 		Done: func(context.Context) (bool, error) { return !there(), nil },
-		Do: func(ctx context.Context) error {
-			client, err := k.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.DeleteNode(ctx, name)
-		},
+		}),
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeObject, Name: "Node " + name, Text: "is deleted"}}, nil
 		},

@@ -20,10 +20,7 @@ func OpenFirewalls(k *Kit) []phase.Stage {
 
 func openFirewall(k *Kit, ih inventory.Host) phase.Phase {
 	read := func(ctx context.Context) (host.Host, firewall.Change, error) {
-		h, err := k.Host(ih.Name)
-		if err != nil {
-			return nil, firewall.Change{}, err
-		}
+		h := k.On(ih.Name)
 		missing, err := firewall.Missing(ctx, k.Cluster, ih, h)
 		return h, missing, err
 	}

@@ -41,10 +41,7 @@ func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
 			if err != nil {
 				return err
 			}
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
+			h := k.On(ih.Name)
 			if err := importImages(ctx, k, ih, h, due.missing); err != nil {
 				return err
 			}
@@ -175,11 +172,7 @@ func findImagesDue(ctx context.Context, k *Kit, ih inventory.Host, purposes []st
 	if k.Bundle == nil {
 		return due, nil
 	}
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return due, err
-	}
-	out, err := h.Query(ctx, "ctr", "-n", "k8s.io", "images", "ls")
+	out, err := k.On(ih.Name).Query(ctx, "ctr", "-n", "k8s.io", "images", "ls")
 	if err != nil {
 		return due, err
 	}

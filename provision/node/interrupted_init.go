@@ -22,11 +22,7 @@ func checkInitSettingsUnchanged(ctx context.Context, k *Kit) error {
 	if k.Established || !k.InitStarted || k.StartsFromBackup() {
 		return nil
 	}
-	h, err := k.Host(k.First.Name)
-	if err != nil {
-		return err
-	}
-	previous, err := h.ReadFile(ctx, kubehost.InitConfig)
+	previous, err := k.On(k.First.Name).ReadFile(ctx, kubehost.InitConfig)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

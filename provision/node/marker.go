@@ -38,10 +38,7 @@ func MarkEstablished(k *Kit, ih inventory.Host) phase.Phase {
 func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Marker) phase.Phase {
 	removed := ""
 	wanted := func(ctx context.Context) (host.Host, state.Marker, bool, error) {
-		h, err := k.Host(ih.Name)
-		if err != nil {
-			return nil, state.Marker{}, false, err
-		}
+		h := k.On(ih.Name)
 		seen, err := state.ReadMarker(ctx, h)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, state.Marker{}, false, err

@@ -68,12 +68,8 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{New: options.CAFingerprint == "", Image: firewall}) == netpolicy.Install
 	if probeDisks {
 		options.DiskProbe = func(ctx context.Context, name string, cmd host.Command) (out []byte, _ error) {
-			h, err := s.Host(name)
-			if err != nil {
-				return nil, err
-			}
-			err = phase.Nudge(ctx, func(ctx context.Context) (err error) {
-				out, err = h.Run(ctx, cmd)
+			err := phase.Nudge(ctx, func(ctx context.Context) (err error) {
+				out, err = s.On(name).Run(ctx, cmd)
 				return err
 			})
 			return out, err

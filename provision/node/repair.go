@@ -126,11 +126,7 @@ func (r repairer) read(ctx context.Context) (*kube.Client, nodeRepair, error) {
 		return client, decideRepair(r.whole, r.ih, n), err
 	}
 	if r.ih.Role == inventory.RoleWorker {
-		h, err := r.Host(r.ih.Name)
-		if err != nil {
-			return nil, nodeRepair{}, err
-		}
-		if seen, err := h.Stat(ctx, kubehost.KubeletConf); len(seen) == 0 { // it must join again
+		if seen, err := r.On(r.ih.Name).Stat(ctx, kubehost.KubeletConf); len(seen) == 0 { // it must join again
 			return client, nodeRepair{}, err
 		}
 	}
@@ -168,10 +164,7 @@ func (r repairer) do(ctx context.Context) error {
 
 // register restarts the kubelet, which registers its Node only when it starts.
 func (r repairer) register(ctx context.Context) error {
-	h, err := r.Host(r.ih.Name)
-	if err != nil {
-		return err
-	}
+	h := r.On(r.ih.Name)
 	if err := FirstTaints(r.whole, r.ih).Add(ctx, h); err != nil {
 		return err
 	}
@@ -180,7 +173,7 @@ func (r repairer) register(ctx context.Context) error {
 	}
 	waiting, cancel := timing.WithTimeout(ctx, r.ScaleTimeout(registerTimeout), timing.SurveyTrips)
 	defer cancel()
-	err = phase.Wait(waiting, gate.NodeRegistered(r.Session, r.ih))
+	err := phase.Wait(waiting, gate.NodeRegistered(r.Session, r.ih))
 	switch {
 	case err == nil || ctx.Err() != nil:
 		return err

@@ -19,10 +19,7 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "reset", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
+			h := k.On(ih.Name)
 			if err := RemoveBackupSchedule(ctx, h); err != nil {
 				return err
 			}
@@ -60,11 +57,7 @@ func Unmark(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "disown", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			_, err = h.Run(ctx, host.Command{Argv: []string{
+			_, err := k.On(ih.Name).Run(ctx, host.Command{Argv: []string{
 				"rm", "-rf", layout.MarkerFile, layout.StateDir + "/kubeadm",
 				layout.StateDir + "/manifests", layout.StateDir + "/owed", layout.RestoreFile,
 				layout.RestoreDir,

@@ -65,10 +65,7 @@ func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
 }
 
 func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGaps, error) {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return softwareGaps{}, err
-	}
+	h := k.On(ih.Name)
 	if f := k.Facts[ih.Name]; f.Adopted && f.Node {
 		return softwareGaps{}, nil
 	}
@@ -135,10 +132,6 @@ func explainSoftware(ctx context.Context, k *Kit, ih inventory.Host) ([]phase.Ch
 	if k.Bundle == nil {
 		return nil, missing.NotInstalled()
 	}
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
 	if err := missing.chooseSource(ctx, k, ih); err != nil {
 		return nil, err
 	}
@@ -156,7 +149,7 @@ func explainSoftware(ctx context.Context, k *Kit, ih inventory.Host) ([]phase.Ch
 	for _, item := range missing.binaries {
 		dests = append(dests, item.Dest)
 	}
-	seen, err := h.Stat(ctx, dests...)
+	seen, err := k.On(ih.Name).Stat(ctx, dests...)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -24,13 +25,10 @@ import (
 
 // JoinWorker joins a worker; workers may join all at once.
 func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
+	h := k.On(ih.Name)
 	return phase.Phase{
 		Name: "join", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
 			seen, err := h.Stat(ctx, kubehost.KubeletConf)
 			if err != nil || len(seen) == 0 {
 				return false, err
@@ -47,10 +45,6 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 		},
 		Needs: []phase.Check{gate.EndpointReachableFrom(k.Session, ih)},
 		Do: func(ctx context.Context) error {
-			h, err := k.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			// The leftovers of an interrupted join hold no cluster data on a worker.
 			if seen, err := h.Stat(ctx, kubehost.KubeletConf, kubehost.BootstrapKubeletConf); err != nil {
 				return err
@@ -95,10 +89,7 @@ func kubeadmJoin(ctx context.Context, k *Kit, ih inventory.Host) error {
 // withJoinToken uploads the join documents with a token for this join only. It deletes the
 // token and its file afterwards, even if do fails.
 func withJoinToken(ctx context.Context, k *Kit, ih inventory.Host, do func(host.Host) error) (err error) {
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return err
-	}
+	h := k.On(ih.Name)
 	client, err := k.AnyAPI(ctx)
 	if err != nil {
 		return err
@@ -136,16 +127,12 @@ func withJoinToken(ctx context.Context, k *Kit, ih inventory.Host, do func(host.
 func DeleteLeftoverTokens(s *session.Session) phase.Phase {
 	return phase.Phase{
 		Name: "tokens",
-		Done: func(ctx context.Context) (bool, error) {
-			client, err := s.AnyAPI(ctx)
-			if err != nil {
-				return false, err
-			}
+		Done: session.FromAPI(s, func(ctx context.Context, client *kube.Client) (bool, error) {
 			if n, err := client.CountTokens(ctx, kubeadm.InitTokenDescription); err != nil || n > 0 {
 				return false, err
 			}
 			var left atomic.Bool
-			err = s.Each(ctx, s.Cluster.Workers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+			err := s.Each(ctx, s.Cluster.Workers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
 				seen, err := h.Stat(ctx, kubehost.DiscoveryFile)
 				if len(seen) > 0 {
 					left.Store(true)
@@ -153,19 +140,15 @@ func DeleteLeftoverTokens(s *session.Session) phase.Phase {
 				return err
 			})
 			return !left.Load(), err
-		},
-		Do: func(ctx context.Context) error {
-			client, err := s.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		}),
+		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			if err := client.DeleteTokens(ctx, kubeadm.InitTokenDescription); err != nil {
 				return err
 			}
 			return s.Each(ctx, s.Cluster.Workers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
 				return system.RunAll(ctx, h, []string{"rm", "-f", kubehost.DiscoveryFile})
 			})
-		},
+		}),
 		After:   []string{"init", "kubeadm-config"},
 		Explain: func(context.Context) ([]phase.Change, error) { return explainTokens(), nil },
 		// kubeadm always creates a token, whatever its configuration says.
@@ -176,11 +159,7 @@ func DeleteLeftoverTokens(s *session.Session) phase.Phase {
 }
 
 func explainJoinWorker(ctx context.Context, s *session.Session, ih inventory.Host) ([]phase.Change, error) {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
-	seen, err := h.Stat(ctx, kubehost.KubeletConf, kubehost.BootstrapKubeletConf)
+	seen, err := s.On(ih.Name).Stat(ctx, kubehost.KubeletConf, kubehost.BootstrapKubeletConf)
 	if err != nil {
 		return nil, err
 	}

@@ -3,9 +3,9 @@ package podnetwork
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -57,15 +57,10 @@ func withLikelyCauses(s *session.Session, c phase.Check) phase.Check {
 
 // likelyCauses inspects the nodes and CoreDNS, skipping whatever is unreachable.
 func likelyCauses(ctx context.Context, s *session.Session) []string {
-	var mu sync.Mutex
-	var causes []string
-	_ = s.Each(ctx, s.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		found := preflight.PodObstacles(ctx, s.Cluster, ih, h)
-		mu.Lock()
-		defer mu.Unlock()
-		causes = append(causes, found...)
-		return nil
+	found, _ := session.Gather(ctx, s, s.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) ([]string, error) {
+		return preflight.PodObstacles(ctx, s.Cluster, ih, h), nil
 	})
+	causes := slices.Concat(slices.Collect(maps.Values(found))...)
 	slices.Sort(causes)
 	client, err := s.AnyAPI(ctx)
 	if err != nil {

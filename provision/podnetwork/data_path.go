@@ -45,11 +45,7 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 			noted, err := client.Noted(ctx, kube.NoteDataPath)
 			return now.coveredBy(noted), err
 		},
-		Do: func(ctx context.Context) error {
-			client, err := k.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			now, except, err := currentDataPathScope(ctx, k, client)
 			if err != nil {
 				return err
@@ -68,7 +64,7 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 				return err
 			}
 			return client.Note(ctx, kube.NoteDataPath, now.String())
-		},
+		}),
 		// Every new Node must be checked.
 		After:   []string{"init", "join"},
 		Explain: func(context.Context) ([]phase.Change, error) { return explainDataPath(), nil },

@@ -131,10 +131,7 @@ type networkRepair struct {
 }
 
 func (r networkRepair) read(ctx context.Context) (staleness, error) {
-	h, err := r.Host(r.node)
-	if err != nil {
-		return staleness{}, err
-	}
+	h := r.On(r.node)
 	links, err := ReadLinks(ctx, r.Cluster, h)
 	if err != nil || links.empty() {
 		return staleness{}, err

@@ -102,11 +102,7 @@ var fatalLine = regexp.MustCompile(`^(Error|panic): |level=fatal`)
 // may be on a dead node.
 func OperatorRuns(s *session.Session) phase.Check {
 	t := netplugin.Of(s.Cluster).Traits()
-	return phase.Check{Name: t.Operator + " to be ready", Run: func(ctx context.Context) error {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: t.Operator + " to be ready", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		d, err := client.AppsV1().Deployments(t.Agent.Namespace).Get(ctx, t.Operator, metav1.GetOptions{})
 		if err != nil {
 			return err
@@ -124,7 +120,7 @@ func OperatorRuns(s *session.Session) phase.Check {
 			}
 		}
 		return errors.New(seen)
-	}}
+	})}
 }
 
 // IsOperator reports whether a pod belongs to the operator of the inventory's plugin.

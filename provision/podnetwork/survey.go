@@ -35,11 +35,7 @@ type hostDialer struct {
 }
 
 func (t hostDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	h, err := t.session.Host(t.name)
-	if err != nil {
-		return nil, err
-	}
-	return h.DialContext(ctx, network, address)
+	return t.session.On(t.name).DialContext(ctx, network, address)
 }
 
 // surveyTimeout outlasts one lost SYN, which is sent again after a second.

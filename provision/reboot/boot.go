@@ -75,11 +75,7 @@ type bootState struct {
 }
 
 func (r *rollingReboot) bootState(ctx context.Context, ih inventory.Host) (bootState, error) {
-	h, err := r.Host(ih.Name)
-	if err != nil {
-		return bootState{}, err
-	}
-	out, err := h.Query(ctx, "sh", "-c", StateScript, "boot-state", "")
+	out, err := r.On(ih.Name).Query(ctx, "sh", "-c", StateScript, "boot-state", "")
 	id, reason, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
 	return bootState{id, reason}, err
 }
@@ -120,15 +116,11 @@ func (r *rollingReboot) reboot(ih inventory.Host) controlplane.Turn {
 }
 
 func (r *rollingReboot) requestReboot(ctx context.Context, ih inventory.Host) error {
-	h, err := r.Host(ih.Name)
-	if err != nil {
-		return err
-	}
 	member, api := "", ""
 	if isMaster(ih) {
 		member, api = layout.EtcdArgument(ih), layout.APIArgument(ih)
 	}
-	return kubehost.RunStep(ctx, h, "reboot", phase.Sayer(ctx), "sh", "-c", Script, "sh", ih.Name, member, api)
+	return kubehost.RunStep(ctx, r.On(ih.Name), "reboot", phase.Sayer(ctx), "sh", "-c", Script, "sh", ih.Name, member, api)
 }
 
 // inService returns the checks that a node works, and has told the cluster so since it booted.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/system"
 )
@@ -49,11 +49,7 @@ func (r *rollingReboot) drainDue(ctx context.Context, ih inventory.Host) (bool, 
 // isSilent reports whether a host's kubelet is stopped, and the cluster has noticed. No evicted pod
 // would end there, and its pods get no traffic any more. The reboot is the repair.
 func (r *rollingReboot) isSilent(ctx context.Context, ih inventory.Host) (bool, error) {
-	h, err := r.Host(ih.Name)
-	if err != nil {
-		return false, err
-	}
-	if active, err := system.UnitActive(ctx, h, "kubelet"); active || err != nil {
+	if active, err := system.UnitActive(ctx, r.On(ih.Name), "kubelet"); active || err != nil {
 		return false, err
 	}
 	client, err := r.AnyAPI(ctx)
@@ -78,15 +74,9 @@ func (r *rollingReboot) workAhead(ctx context.Context) rehearse.Work {
 	}
 	// Each turn ends with a check of all nodes. So only the first host can be repaired by its reboot.
 	w.Ready = slices.DeleteFunc(inventory.HostNames(r.Remaining(r.Cluster.Nodes())), func(name string) bool { return name == waiting[0].Name })
-	var mu sync.Mutex
-	due := map[string]bool{}
 	nodes := slices.DeleteFunc(waiting, func(ih inventory.Host) bool { return !isNode(ih) })
-	_ = r.Each(ctx, nodes, func(ctx context.Context, ih inventory.Host, _ host.Host) error { // a host's own phases report its errors
-		is, err := r.drainDue(ctx, ih)
-		mu.Lock()
-		defer mu.Unlock()
-		due[ih.Name] = is && err == nil
-		return nil
+	due, _ := session.Gather(ctx, r.Session, nodes, func(ctx context.Context, ih inventory.Host, _ host.Host) (bool, error) { // a host's own phases report its errors
+		return r.drainDue(ctx, ih)
 	})
 	w.Drains = slices.DeleteFunc(inventory.HostNames(nodes), func(name string) bool { return !due[name] })
 	return w

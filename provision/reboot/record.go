@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
@@ -49,14 +49,8 @@ func (r *rollingReboot) begin(ctx context.Context) error {
 	if hosts, err = balancer.VIPHolderLast(ctx, r.Session, r.Remaining(hosts)); err != nil {
 		return err
 	}
-	var mu sync.Mutex
-	states := map[string]bootState{}
-	err = r.Each(ctx, hosts, func(ctx context.Context, ih inventory.Host, _ host.Host) error {
-		state, err := r.bootState(ctx, ih)
-		mu.Lock()
-		defer mu.Unlock()
-		states[ih.Name] = state
-		return err
+	states, err := session.Gather(ctx, r.Session, hosts, func(ctx context.Context, ih inventory.Host, _ host.Host) (bootState, error) {
+		return r.bootState(ctx, ih)
 	})
 	r.record = r.decideTurns(stored, named, inventory.HostNames(hosts), states)
 	return err

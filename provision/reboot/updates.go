@@ -31,11 +31,7 @@ func (r *rollingReboot) updatesDue(ctx context.Context, ih inventory.Host) ([]st
 	if err != nil {
 		return nil, err
 	}
-	h, err := r.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
-	out, err := h.Query(ctx, "sh", "-c", updates.List, "updates")
+	out, err := r.On(ih.Name).Query(ctx, "sh", "-c", updates.List, "updates")
 	names := strings.Fields(string(out))
 	if i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(node.KubernetesPrograms, name) }); i >= 0 {
 		return nil, phase.Final(&failure.ConflictError{
@@ -53,11 +49,7 @@ func (r *rollingReboot) runUpdateStep(ctx context.Context, ih inventory.Host, na
 	if err != nil {
 		return err
 	}
-	h, err := r.Host(ih.Name)
-	if err != nil {
-		return err
-	}
-	return kubehost.RunStep(ctx, h, name, phase.Sayer(ctx), "sh", "-c", which(updates), "sh")
+	return kubehost.RunStep(ctx, r.On(ih.Name), name, phase.Sayer(ctx), "sh", "-c", which(updates), "sh")
 }
 
 // refresh finds a dead repository, or an update that must not happen, before any host stops.

@@ -86,10 +86,7 @@ func (r backends) readOwnSecrets(ctx context.Context) error {
 	if r.Secrets != nil {
 		return nil
 	}
-	h, err := r.Host(r.Cluster.ControlPlanes()[0].Name)
-	if err != nil {
-		return err
-	}
-	r.Secrets, err = node.ReadSecrets(ctx, h, r.Cluster.Metadata.Name, templates.CarriedBy(r.Cluster))
+	var err error
+	r.Secrets, err = node.ReadSecrets(ctx, r.On(r.Cluster.ControlPlanes()[0].Name), r.Cluster.Metadata.Name, templates.CarriedBy(r.Cluster))
 	return err
 }

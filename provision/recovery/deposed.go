@@ -1,16 +1,17 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // LastTermScript prints the term of the last entry in a member's log.
@@ -29,17 +30,10 @@ func (rc *recovery) findDeposed(ctx context.Context) {
 	if len(rc.offline) == 0 || len(survivors) < 2 {
 		return
 	}
-	var mu sync.Mutex
-	terms := map[string]uint64{}
-	_ = rc.Each(ctx, survivors, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	terms, _ := session.Gather(ctx, rc.Session, survivors, func(ctx context.Context, _ inventory.Host, h host.Host) (uint64, error) {
 		out, err := h.Query(ctx, "perl", "-e", LastTermScript, layout.EtcdMemberDir+"/wal")
 		term, unread := strconv.ParseUint(strings.TrimSpace(string(out)), 10, 64)
-		mu.Lock()
-		defer mu.Unlock()
-		if err == nil && unread == nil {
-			terms[ih.Name] = term
-		}
-		return nil
+		return term, cmp.Or(err, unread)
 	})
 	rc.facts.markDeposed(terms)
 }

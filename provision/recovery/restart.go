@@ -36,16 +36,12 @@ func (rc *recovery) restartUnresponsive() []phase.Stage {
 		return phase.Phase{
 			Name: "wake", Host: ih.Name,
 			Do: func(ctx context.Context) error {
-				h, err := rc.Host(ih.Name)
-				if err != nil {
-					return err
-				}
 				commands := [][]string{{"systemctl", "restart", "kubelet.service"}}
 				if rc.way == WayBringBack { // delete the offline snapshot of an interrupted run
 					commands = append(commands, []string{"rm", "-rf", offlineDir})
 				}
 				watch := diagnose.NewWatch(time.Now(), diagnose.Etcd)
-				if err := system.RunAll(ctx, h, commands...); err != nil {
+				if err := system.RunAll(ctx, rc.On(ih.Name), commands...); err != nil {
 					return err
 				}
 				waiting, cancel := context.WithTimeout(ctx, etcdWakeTimeout)

@@ -88,10 +88,7 @@ func (rc *recovery) dropNote(ih inventory.Host, forAll bool, why string) phase.P
 	return phase.Phase{
 		Name: "give-up", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := rc.Host(ih.Name)
-			if err != nil {
-				return err
-			}
+			h := rc.On(ih.Name)
 			n := *cmp.Or(rc.seen[ih.Name].Abandoned, rc.seen[ih.Name].Note)
 			unpacked := kubehost.EtcdDir + "/restore-" + n.Token // a copy of the snapshot
 			if err := system.RunAll(ctx, h, []string{"rm", "-rf", layout.RestoreDir, unpacked, unpacked + ".part"}); err != nil {

@@ -170,10 +170,7 @@ func (rc *recovery) takeOfflineSnapshots() []phase.Stage {
 }
 
 func (rc *recovery) takeOfflineSnapshot(ctx context.Context, ih inventory.Host) (offlineSnapshot, error) {
-	h, err := rc.Host(ih.Name)
-	if err != nil {
-		return offlineSnapshot{}, err
-	}
+	h := rc.On(ih.Name)
 	argv := []string{"sh", "-c", OfflineSnapshotScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih), commitWALScript}
 	if err := kubehost.RunStep(ctx, h, "recover-read", phase.Sayer(ctx), argv...); err != nil {
 		return offlineSnapshot{}, err
@@ -210,15 +207,11 @@ func (rc *recovery) bestOfflineSnapshot() *offlineSnapshot {
 
 // backupFromOffline turns an offline snapshot on a host into a backup.
 func (rc *recovery) backupFromOffline(ctx context.Context, d offlineSnapshot) (snapshot.Result, error) {
-	h, err := rc.Host(d.host)
-	if err != nil {
-		return snapshot.Result{}, err
-	}
 	return snapshot.ImportInPhase(ctx, rc.Session, rc.Backup.BeforeRepair(), snapshot.Offline{
 		Host: d.host, Size: d.size, Cluster: d.cluster, Member: d.member, EtcdVersion: d.version,
 		Verdict: rc.verdict,
 		Download: func(ctx context.Context, w io.Writer) error {
-			_, err := h.Run(ctx, host.Command{Argv: []string{"sh", "-c", FetchScript, "sh", offlineSnapshotFile}, Stdout: w})
+			_, err := rc.On(d.host).Run(ctx, host.Command{Argv: []string{"sh", "-c", FetchScript, "sh", offlineSnapshotFile}, Stdout: w})
 			return err
 		},
 	})
@@ -237,11 +230,7 @@ func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
 		return phase.Phase{
 			Name: "forget-read", Host: ih.Name,
 			Do: func(ctx context.Context) error {
-				h, err := rc.Host(ih.Name)
-				if err != nil {
-					return err
-				}
-				return system.RunAll(ctx, h, []string{"rm", "-rf", offlineDir})
+				return system.RunAll(ctx, rc.On(ih.Name), []string{"rm", "-rf", offlineDir})
 			},
 			Explain: func(context.Context) ([]phase.Change, error) {
 				return []phase.Change{{Kind: phase.ChangeClean, Name: offlineDir, Text: "the copy's snapshot, which is here by then"}}, nil

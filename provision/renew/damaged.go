@@ -59,12 +59,8 @@ func (r *renewal) reissue(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "reissue", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			for _, path := range paths {
-				if _, err := h.MoveAside(ctx, path); err != nil {
+				if _, err := r.On(ih.Name).MoveAside(ctx, path); err != nil {
 					return err
 				}
 			}

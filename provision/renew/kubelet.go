@@ -53,15 +53,11 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 			return !r.selectDue(all).kubelet && !r.hosts[ih.Name].kubeletDamaged, err
 		},
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			cert, key, err := r.Secrets.CA.ClientCertificate(time.Now(), "system:node:"+ih.Name, []string{"system:nodes"}, kubeletLifetime)
 			if err != nil {
 				return err
 			}
-			if err := installKubeletCertificate(ctx, h, append(cert, key...), restart); err != nil {
+			if err := installKubeletCertificate(ctx, r.On(ih.Name), append(cert, key...), restart); err != nil {
 				return err
 			}
 			r.markRenewed("kubelet", ih)

@@ -58,22 +58,15 @@ const (
 
 // backUpFiles copies a master's keys and kubeconfigs before they are renewed.
 func (r *renewal) backUpFiles(ih inventory.Host) phase.Phase {
+	h := r.On(ih.Name)
 	kept := path.Join(layout.PreUpgradeRoot, "certs-"+r.hosts[ih.Name].serial)
 	return phase.Phase{
 		Name: "keep", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
 			seen, err := h.Stat(ctx, kept)
 			return len(seen) > 0, err
 		},
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", "/etc/kubernetes", kept})
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
@@ -110,13 +103,9 @@ func (r *renewal) renewControlPlane(ctx context.Context, ih inventory.Host, how,
 		return err
 	}
 	args := append([]string{ih.Name, member, layout.APIArgument(ih), how}, due...)
-	h, err := r.Host(ih.Name)
-	if err != nil {
-		return err
-	}
 	err = controlplane.RunKubeadmStep(ctx, r.Kit, ih, stepRenew, RenewScript, kubeadm.Init{EtcdExisting: true}, args...)
 	if how != RenewFiles {
-		err = controlplane.StartKubeletAfterFailure(ctx, h, err)
+		err = controlplane.StartKubeletAfterFailure(ctx, r.On(ih.Name), err)
 	}
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package renew
 
 import (
 	"context"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
@@ -11,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/liveness"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 )
 
@@ -32,22 +32,16 @@ func (r *renewal) begin(ctx context.Context) error {
 			}
 		}
 	}
-	var mu sync.Mutex
-	r.hosts = map[string]hostRenewal{}
-	err := r.Each(ctx, r.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	var err error
+	r.hosts, err = session.Gather(ctx, r.Session, r.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) (hostRenewal, error) {
 		all, unreadable, err := status.ReadCertificates(ctx, r.Session, ih, r.Within)
 		if err != nil {
-			return err
+			return hostRenewal{}, err
 		}
 		n := r.selectDue(all)
-		if err := n.noteDamage(ctx, ih, h, unreadable); err != nil {
-			return err
-		}
-		n.serves = ih.Role == inventory.RoleControlPlane && gate.APIReady(r.Session, ih).Run(ctx) == nil
-		mu.Lock()
-		defer mu.Unlock()
-		r.hosts[ih.Name] = n
-		return nil
+		err = n.noteDamage(ctx, ih, h, unreadable)
+		n.serves = err == nil && ih.Role == inventory.RoleControlPlane && gate.APIReady(r.Session, ih).Run(ctx) == nil
+		return n, err
 	})
 	if err != nil {
 		return err

@@ -177,10 +177,7 @@ func (t Timer) renewIfDue(ctx context.Context, r *ownRenewal, run *phase.Runner)
 
 // requireIdle leaves the master alone while an operator works on it, or has a restore to finish.
 func (r *ownRenewal) requireIdle(ctx context.Context) error {
-	h, err := r.Host(r.self.Name)
-	if err != nil {
-		return err
-	}
+	h := r.On(r.self.Name)
 	busy, err := h.Holder(ctx)
 	if busy != nil {
 		return waiting("waits for " + busy.Holder.String())

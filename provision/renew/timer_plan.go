@@ -100,10 +100,7 @@ func (p ownPlan) String() string {
 
 // plan changes nothing. It loads the CAs even if nothing is due, so that a missing key shows at once.
 func (r *ownRenewal) plan(ctx context.Context) (p ownPlan, err error) {
-	h, err := r.Host(r.self.Name)
-	if err != nil {
-		return p, err
-	}
+	h := r.On(r.self.Name)
 	signers, err := readSigners(ctx, h, r.Cluster.Metadata.Name)
 	if err != nil {
 		return p, err

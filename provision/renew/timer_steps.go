@@ -54,18 +54,14 @@ func (r *ownRenewal) mayBegin(ctx context.Context, p ownPlan) error {
 // othersControl requires that another master can take over from each controller. So a renewal after
 // which the controllers do not start cannot spread to all masters.
 func (r *ownRenewal) othersControl(controllers []string) phase.Check {
-	return phase.Check{Name: "another master", Run: func(ctx context.Context) error {
-		client, err := r.API(ctx, r.self)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "another master", Run: r.WithAPIOf(r.self, func(ctx context.Context, client *kube.Client) error {
 		pods, err := client.StaticPods(ctx)
 		if err != nil {
 			return err
 		}
 		delete(pods, r.self.Name)
 		return lacksStandby(slices.Collect(maps.Values(pods)), controllers)
-	}}
+	})}
 }
 
 // lacksStandby takes the states of the other masters' pods. A single master has no standby to wait for.

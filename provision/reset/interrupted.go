@@ -50,17 +50,13 @@ func (r *clusterReset) resetMaster(ih inventory.Host) phase.Phase {
 }
 
 func (r *clusterReset) markResetStarted(ctx context.Context, ih inventory.Host) error {
-	h, err := r.Host(ih.Name)
-	if err != nil {
-		return err
-	}
 	m := r.seen[ih.Name].Marker
 	m.TakenDown = r.note()
 	content, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
-	_, err = h.Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content})
+	_, err = r.On(ih.Name).Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content})
 	var full *host.NoSpaceError
 	if errors.As(err, &full) {
 		return nil // a full disk must not block the reset

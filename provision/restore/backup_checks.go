@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
@@ -24,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/restore/internal/atrest"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -75,16 +75,9 @@ func otherPrefixError(ofBackup, who, has string) error {
 }
 
 func (r *InPlace) readStorage(ctx context.Context) (map[string]storage, error) {
-	var mu sync.Mutex
-	all := map[string]storage{}
-	err := r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		s, err := storageOf(ctx, r.Cluster, h)
-		mu.Lock()
-		defer mu.Unlock()
-		all[ih.Name] = s
-		return err
+	return session.Gather(ctx, r.Session, r.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (storage, error) {
+		return storageOf(ctx, r.Cluster, h)
 	})
-	return all, err
 }
 
 // storageOf reads a master's manifest, which the restore keeps. A missing one is written from the inventory.

@@ -69,10 +69,7 @@ func (r *InPlace) addFormerKeys() (stages []phase.Stage) {
 		return phase.Phase{
 			Name: "former-keys", Host: ih.Name,
 			Do: func(ctx context.Context) error {
-				h, err := r.Host(ih.Name)
-				if err != nil {
-					return err
-				}
+				h := r.On(ih.Name)
 				// A key from the backup's own archive is retired too, or it would pass for a rotation to resume.
 				before, _ := keyring.Secrets.Read(ctx, h)
 				after, _ := keyring.ParseSecrets(r.withFormerKeys[ih.Name]) // findFormerKeys has written it

@@ -82,13 +82,9 @@ func (r *newHostsRestore) wrapInit(p phase.Phase) phase.Phase {
 		if err := r.bypassingWebhooks(ctx, do); err != nil {
 			return err
 		}
-		h, err := r.Host(r.seed().Name)
-		if err != nil {
-			return err
-		}
 		made := r.Note
 		made.InitDone = true
-		if err := state.WriteRestoreNote(ctx, h, made); err != nil {
+		if err := state.WriteRestoreNote(ctx, r.On(r.seed().Name), made); err != nil {
 			return err
 		}
 		r.Note = made
@@ -195,12 +191,9 @@ func (r *newHostsRestore) explainLostNodes() []phase.Change {
 // reregisterSeed makes the seed's kubelet register its Node if it is missing. An existing
 // Node is already the new one, and flannel's state matches it.
 func (r *newHostsRestore) reregisterSeed(ctx context.Context, client *kube.Client) error {
-	h, err := r.Host(r.seed().Name)
-	if err != nil {
-		return err
-	}
+	h := r.On(r.seed().Name)
 	taints := node.FirstTaints(r.Cluster, r.seed())
-	_, err = client.CoreV1().Nodes().Get(ctx, r.seed().Name, metav1.GetOptions{})
+	_, err := client.CoreV1().Nodes().Get(ctx, r.seed().Name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		if err := taints.Add(ctx, h); err != nil {
 			return err
@@ -222,11 +215,7 @@ func (r *newHostsRestore) reregisterSeed(ctx context.Context, client *kube.Clien
 }
 
 func (r *newHostsRestore) runOnSeed(ctx context.Context, commands ...[]string) error {
-	h, err := r.Host(r.seed().Name)
-	if err != nil {
-		return err
-	}
-	return system.RunAll(ctx, h, commands...)
+	return system.RunAll(ctx, r.On(r.seed().Name), commands...)
 }
 
 // finishStages verifies that controllers work, and marks the restore done on every master.

@@ -22,11 +22,7 @@ func (r *newHostsRestore) freeSpaceStages() []phase.Stage {
 	alone := &etcddata.Rebuild{Kit: &node.Kit{Session: here}, Seen: r.Seen, Note: r.Note}
 	prepare := controlplane.Prepare(r.Kit, seed)
 	prepare.Done = func(ctx context.Context) (bool, error) { // restored data does not mean that the host is prepared
-		h, err := r.Host(seed.Name)
-		if err != nil {
-			return false, err
-		}
-		there, err := h.Stat(ctx, layout.MasterCredentials...)
+		there, err := r.On(seed.Name).Stat(ctx, layout.MasterCredentials...)
 		return len(there) == len(layout.MasterCredentials), err
 	}
 	return []phase.Stage{

@@ -20,13 +20,9 @@ func (r *InPlace) kubeletAccessStages() []phase.Stage {
 	}
 	return []phase.Stage{phase.One(phase.Phase{
 		Name: "kubelet-access",
-		Do: func(ctx context.Context) error {
-			client, err := r.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.AllowKubeletAccess(ctx)
-		},
+		}),
 		Explain: phase.Explains(phase.Change{
 			Kind: phase.ChangeObject, Name: "ClusterRoleBinding " + kube.KubeletAccessBinding,
 			Text: "created if the backup lacks it; kubectl logs and exec need it",

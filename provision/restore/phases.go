@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -74,11 +75,7 @@ func (r *InPlace) verifyRestored() phase.Phase {
 func (r *InPlace) tryControllers() phase.Phase {
 	return phase.Phase{
 		Name: "try-controllers",
-		Do: func(ctx context.Context) error {
-			client, err := r.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			image, _ := inputs.ProbeImage(r.Session) // a restore must work without it
 			if image == "" {
 				phase.Tell(ctx, "the test pods were only scheduled, not started: no bundle with a probe image is available")
@@ -86,7 +83,7 @@ func (r *InPlace) tryControllers() phase.Phase {
 				image = ""
 			}
 			return client.TryControllers(ctx, image, inventory.HostNames(r.Cluster.Nodes()), phase.Sayer(ctx), phase.Teller(ctx))
-		},
+		}),
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{
 				Kind: phase.ChangeObject, Name: "a Deployment in a namespace of its own",

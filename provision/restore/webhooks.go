@@ -140,13 +140,9 @@ func (r *newHostsRestore) bypass(ctx context.Context) error {
 			own = append(own, o.GetNamespace())
 		}
 	}
-	return phase.Wait(ctx, phase.Check{Name: "the webhooks to spare the restore", Every: 250 * time.Millisecond, Run: func(ctx context.Context) error {
-		client, err := r.API(ctx, r.seed())
-		if err != nil {
-			return err
-		}
+	return phase.Wait(ctx, phase.Check{Name: "the webhooks to spare the restore", Every: 250 * time.Millisecond, Run: r.WithAPIOf(r.seed(), func(ctx context.Context, client *kube.Client) error {
 		return errors.Join(setBypass(ctx, client, true, own), ctx.Err())
-	}})
+	})})
 }
 
 // bypassingWebhooks runs kubeadm init, which starts the API server and then writes to it at once. It
@@ -213,18 +209,14 @@ func (r *newHostsRestore) endBypassStages() []phase.Stage {
 	}
 	return []phase.Stage{phase.One(phase.Phase{
 		Name: "restore-webhooks",
-		Do: func(ctx context.Context) error {
-			client, err := r.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			waiting, cancel := context.WithTimeout(ctx, webhookPodsTimeout)
 			defer cancel()
 			if err := phase.Wait(waiting, webhooksAnswer(client)); err != nil && ctx.Err() == nil {
 				phase.Tell(ctx, "the webhooks are as in the backup, although not all answer: "+err.Error())
 			}
 			return errors.Join(setBypass(ctx, client, false, nil), ctx.Err())
-		},
+		}),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "admission webhooks", Text: "as in the backup again"}),
 	})}
 }

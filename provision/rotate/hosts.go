@@ -17,56 +17,46 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// hostStep is a phase on one host.
-type hostStep struct {
-	done    func(context.Context, host.Host) (bool, error)
-	do      func(context.Context, host.Host) error
-	changes []phase.Change
-}
-
-func (r *rotation) on(ih inventory.Host, name string, step hostStep) phase.Phase {
-	p := r.HostStep(name, ih, session.Step{Done: step.done, Do: step.do})
-	p.Explain = phase.Explains(step.changes...)
-	return p
-}
-
 // record stores the rotation on a master. All have it before anything depends on it.
 func (r *rotation) record(ih inventory.Host) phase.Phase {
-	return r.on(ih, "record", hostStep{
-		done: func(ctx context.Context, h host.Host) (bool, error) {
+	h := r.On(ih.Name)
+	return phase.Phase{
+		Name: "record", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
 			own, err := state.ReadRotation(ctx, h)
 			return own != nil && own.Finishing == r.cas.Finishing && own.Next.Fingerprint() == r.cas.Next.Fingerprint(), err
 		},
-		do: func(ctx context.Context, h host.Host) error {
+		Do: func(ctx context.Context) error {
 			content, err := r.cas.Encode()
 			if err == nil {
 				_, err = h.Upload(ctx, host.File{Path: layout.RotationFile, Mode: 0o600, Content: content})
 			}
 			return err
 		},
-		changes: []phase.Change{{Kind: phase.ChangeSecret, Name: layout.RotationFile, Text: "the new CAs, and how far their rotation is", Withheld: phase.WithheldSecret}},
-	})
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeSecret, Name: layout.RotationFile, Text: "the new CAs, and how far their rotation is", Withheld: phase.WithheldSecret}),
+	}
 }
 
 // keepOldFiles copies a master's keys and kubeconfigs before the first is replaced.
 func (r *rotation) keepOldFiles(ih inventory.Host) phase.Phase {
 	kept := node.KeptBeforeRotation(r.Facts[ih.Name].Marker.CASHA256)
-	return r.on(ih, "keep", hostStep{
-		done: func(ctx context.Context, h host.Host) (bool, error) {
+	h := r.On(ih.Name)
+	return phase.Phase{
+		Name: "keep", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
 			seen, err := h.Stat(ctx, kept)
 			return len(seen) > 0, err
 		},
-		do: func(ctx context.Context, h host.Host) error {
+		Do: func(ctx context.Context) error {
 			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", path.Dir(kubehost.PKIDir), kept})
 		},
-		changes: []phase.Change{{Kind: phase.ChangeFile, Name: kept, New: true, Withheld: phase.WithheldSecret, Text: "a copy of /etc/kubernetes of " + ih.Name}},
-	})
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: kept, New: true, Withheld: phase.WithheldSecret, Text: "a copy of /etc/kubernetes of " + ih.Name}),
+	}
 }
 
 func (r *rotation) installCAs(ih inventory.Host) phase.Phase {
@@ -77,17 +67,19 @@ func (r *rotation) installCAs(ih inventory.Host) phase.Phase {
 func (r *rotation) mark(ih inventory.Host) phase.Phase {
 	was := r.Facts[ih.Name].Marker
 	marker := was.WithCA(r.cas.Next.Fingerprint())
-	return r.on(ih, "enrol", hostStep{
-		done: func(context.Context, host.Host) (bool, error) { return marker == was || was.Cluster == "", nil },
-		do: func(ctx context.Context, h host.Host) error {
+	h := r.On(ih.Name)
+	return phase.Phase{
+		Name: "enrol", Host: ih.Name,
+		Done: func(context.Context) (bool, error) { return marker == was || was.Cluster == "", nil },
+		Do: func(ctx context.Context) error {
 			content, err := json.Marshal(marker)
 			if err == nil {
 				_, err = h.Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content})
 			}
 			return err
 		},
-		changes: []phase.Change{{Kind: phase.ChangeFile, Name: layout.MarkerFile, Text: "names the new CA set, and the former one"}},
-	})
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: layout.MarkerFile, Text: "names the new CA set, and the former one"}),
+	}
 }
 
 func (r *rotation) restartKubelet(ih inventory.Host) phase.Phase {
@@ -96,18 +88,19 @@ func (r *rotation) restartKubelet(ih inventory.Host) phase.Phase {
 	for _, f := range files {
 		changes = append(changes, explainFile(f))
 	}
-	p := r.on(ih, "kubelet", hostStep{
-		done: func(ctx context.Context, h host.Host) (bool, error) {
+	h := r.On(ih.Name)
+	return phase.Phase{
+		Name: "kubelet", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
 			owed, err := controlplane.RestartOwed(ctx, h)
 			return len(files) == 0 && !owed, err
 		},
-		do: func(ctx context.Context, h host.Host) error {
+		Do: func(ctx context.Context) error {
 			return controlplane.SwapFiles(ctx, h, ih, files, controlplane.RestartKubelet)
 		},
-		changes: append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: "pods keep running"}),
-	})
-	p.Gate, p.GateTimeout = []phase.Check{gate.KubeletHealthy(r.Session, ih), gate.NodeReady(r.Session, ih)}, timing.RestartTimeout
-	return p
+		Explain: phase.Explains(append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: "pods keep running"})...),
+		Gate:    []phase.Check{gate.KubeletHealthy(r.Session, ih), gate.NodeReady(r.Session, ih)}, GateTimeout: timing.RestartTimeout,
+	}
 }
 
 // dropKubeletBridge ends the old CA's part in what a kubelet serves. It follows the masters' restarts,
@@ -132,31 +125,34 @@ func (r *rotation) dropKubeletBridge(ih inventory.Host) phase.Phase {
 		}
 		return files, how, nil
 	}
-	p := r.on(ih, "serving-certificate", hostStep{
-		done: func(ctx context.Context, h host.Host) (bool, error) {
+	h := r.On(ih.Name)
+	return phase.Phase{
+		Name: "serving-certificate", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
 			files, _, err := due(ctx, h)
 			return len(files) == 0, err
 		},
-		do: func(ctx context.Context, h host.Host) error {
+		Do: func(ctx context.Context) error {
 			files, how, err := due(ctx, h)
 			if err != nil {
 				return err
 			}
 			return controlplane.SwapFiles(ctx, h, ih, files, how)
 		},
-		changes: []phase.Change{{Kind: phase.ChangeCertificate, Name: "the kubelet's serving certificate", Text: "the old CA no longer verifies it", Withheld: phase.WithheldSecret}},
-	})
-	p.Gate = []phase.Check{gate.KubeletHealthy(r.Session, ih)}
-	return p
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeCertificate, Name: "the kubelet's serving certificate", Text: "the old CA no longer verifies it", Withheld: phase.WithheldSecret}),
+		Gate:    []phase.Check{gate.KubeletHealthy(r.Session, ih)},
+	}
 }
 
 // tidy removes the record last: a run that finds none has nothing left to do.
 func (r *rotation) tidy(ih inventory.Host) phase.Phase {
-	return r.on(ih, "tidy", hostStep{
-		done: func(context.Context, host.Host) (bool, error) { return false, nil },
-		do: func(ctx context.Context, h host.Host) error {
+	h := r.On(ih.Name)
+	return phase.Phase{
+		Name: "tidy", Host: ih.Name,
+		Done: func(context.Context) (bool, error) { return false, nil },
+		Do: func(ctx context.Context) error {
 			return system.RunAll(ctx, h, []string{"rm", "-f", BothCAsFile, layout.RotationFile})
 		},
-		changes: []phase.Change{{Kind: phase.ChangeClean, Name: BothCAsFile}, {Kind: phase.ChangeClean, Name: layout.RotationFile}},
-	})
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: BothCAsFile}, phase.Change{Kind: phase.ChangeClean, Name: layout.RotationFile}),
+	}
 }

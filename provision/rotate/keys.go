@@ -192,21 +192,13 @@ func (m keyHolder) flag(component, name string) (values []string) {
 var errUnloaded = errors.New("it runs with other keys than its files have")
 
 func (r *keyRotation) runsWithItsFiles(ih inventory.Host) phase.Check {
-	return phase.Check{Name: "the API server of " + ih.Name + " to load its keys", Run: func(ctx context.Context) error {
-		h, err := r.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		client, err := r.API(ctx, ih)
-		if err != nil {
-			return err
-		}
-		loaded, err := r.loaded(ctx, client, h)
+	return phase.Check{Name: "the API server of " + ih.Name + " to load its keys", Run: r.WithAPIOf(ih, func(ctx context.Context, client *kube.Client) error {
+		loaded, err := r.loaded(ctx, client, r.On(ih.Name))
 		if err == nil && !loaded {
 			return errUnloaded
 		}
 		return err
-	}}
+	})}
 }
 
 // rollOut returns the turns that give every master the ring of a step.

@@ -161,13 +161,9 @@ func (r *rotation) restartDaemons(namespace, name string) phase.Phase {
 	}
 	return phase.Phase{
 		Name: name, Done: renewed,
-		Do: func(ctx context.Context) error {
-			client, err := r.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.RestartDaemons(ctx, namespace, name)
-		},
+		}),
 		Gate:        []phase.Check{daemons.RolledOut(r.Session, namespace, name)},
 		GateTimeout: daemons.Timeout(r.Session),
 		Explain:     phase.Explains(phase.Change{Kind: phase.ChangeRestart, Name: "DaemonSet " + namespace + "/" + name, Text: "its pods load both CAs"}),

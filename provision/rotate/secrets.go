@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
@@ -85,30 +84,30 @@ func (r *keyRotation) retiredKeys(ctx context.Context) (all []keyring.Key, _ err
 	for _, m := range r.masters {
 		all = append(all, m.ring.Former...)
 	}
-	var mu sync.Mutex
-	err := r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		kept, err := keyring.Retired(ctx, h)
-		mu.Lock()
-		defer mu.Unlock()
-		all = append(all, kept...)
-		return err
+	kept, err := session.Gather(ctx, r.Session, r.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) ([]keyring.Key, error) {
+		return keyring.Retired(ctx, h)
 	})
+	for _, own := range kept {
+		all = append(all, own...)
+	}
 	return all, err
 }
 
 func (r *keyRotation) keepRetired(ih inventory.Host, keys []keyring.Key) phase.Phase {
 	files := hostfiles.FromTemplates([]templates.File{keyring.RetiredFile(keys)})
-	return r.shared.on(ih, "keep", hostStep{
-		done: func(ctx context.Context, h host.Host) (bool, error) {
+	h := r.On(ih.Name)
+	return phase.Phase{
+		Name: "keep", Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
 			differing, err := hostfiles.Differing(ctx, h, files)
 			return len(differing) == 0, err
 		},
-		do: func(ctx context.Context, h host.Host) error {
+		Do: func(ctx context.Context) error {
 			_, err := h.Upload(ctx, files[0])
 			return err
 		},
-		changes: []phase.Change{{Kind: phase.ChangeSecret, Name: keyring.RetiredPath, Text: "the old key, for restores of older backups", Withheld: phase.WithheldSecret}},
-	})
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeSecret, Name: keyring.RetiredPath, Text: "the old key, for restores of older backups", Withheld: phase.WithheldSecret}),
+	}
 }
 
 // encryptionMetric has the SHA-256 of the file in force, since Kubernetes 1.34.

@@ -7,7 +7,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -18,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
@@ -97,11 +97,9 @@ func (r *rotation) newRotation(ctx context.Context) (*pki.Rotation, error) {
 	var old *pki.CASet
 	masters := r.Cluster.ControlPlanes()
 	for _, ih := range masters {
-		h, err := r.Host(ih.Name)
-		if err != nil {
-			return nil, err
-		}
-		own, err := pki.LoadAtAnyAge(func(name string) ([]byte, error) { return h.ReadFile(ctx, path.Join(kubehost.PKIDir, name)) })
+		own, err := pki.LoadAtAnyAge(func(name string) ([]byte, error) {
+			return r.On(ih.Name).ReadFile(ctx, path.Join(kubehost.PKIDir, name))
+		})
 		if err != nil {
 			return nil, failure.OnHost(ih.Name, err)
 		}
@@ -177,33 +175,18 @@ func (r *rotation) requireReadyToFinish(ctx context.Context) error {
 
 // filesToReplace reads all nodes. It omits those that need nothing.
 func (r *rotation) filesToReplace(ctx context.Context) (map[string][]host.File, error) {
-	var mu sync.Mutex
-	all := map[string][]host.File{}
-	err := r.Each(ctx, r.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		files, err := nodeFiles{r.cas, h, isMaster(ih)}.toReplace(ctx)
-		mu.Lock()
-		defer mu.Unlock()
-		if len(files) > 0 {
-			all[ih.Name] = files
-		}
-		return err
+	all, err := session.Gather(ctx, r.Session, r.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) ([]host.File, error) {
+		return nodeFiles{r.cas, h, isMaster(ih)}.toReplace(ctx)
 	})
+	maps.DeleteFunc(all, func(_ string, files []host.File) bool { return len(files) == 0 })
 	return all, err
 }
 
 // untouchedWorkers returns the workers whose restart is due and has not begun.
 func (r *rotation) untouchedWorkers(ctx context.Context) (names []string, _ error) {
-	var mu sync.Mutex
 	due := slices.DeleteFunc(r.Cluster.Workers(), func(ih inventory.Host) bool { return len(r.files[ih.Name]) == 0 })
-	err := r.Each(ctx, due, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	return r.Where(ctx, due, func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
 		owed, err := controlplane.RestartOwed(ctx, h)
-		mu.Lock()
-		defer mu.Unlock()
-		if !owed {
-			names = append(names, ih.Name)
-		}
-		return err
+		return !owed, err
 	})
-	slices.Sort(names)
-	return names, err
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -18,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -106,19 +106,14 @@ func (r *keyRotation) readPodTokens(ctx context.Context) (podTokens, error) {
 	if err != nil {
 		return found, err
 	}
-	var mu sync.Mutex
-	headers := map[string]string{}
 	nodes := slices.DeleteFunc(r.Cluster.Nodes(), func(ih inventory.Host) bool { return len(files[ih.Name]) == 0 })
-	err = r.Each(ctx, nodes, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	headers, err := session.Gather(ctx, r.Session, nodes, func(ctx context.Context, ih inventory.Host, h host.Host) (string, error) {
 		argv := []string{"awk", TokenHeaders}
 		for _, f := range files[ih.Name] {
 			argv = append(argv, f.path)
 		}
 		out, err := h.Query(ctx, argv...)
-		mu.Lock()
-		defer mu.Unlock()
-		headers[ih.Name] = string(out)
-		return err
+		return string(out), err
 	})
 	for node, own := range files {
 		found.judge(node, own, headers[node], r.target().ID)

@@ -3,8 +3,9 @@ package session
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -13,17 +14,20 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 )
 
-// readApplied returns the masters' record of the last applied inventory, or nil if none that answers has one.
-func (s *Session) readApplied(ctx context.Context) (latest *applied.Record) {
-	var mu sync.Mutex
-	_ = s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, _ inventory.Host, h host.Host) error { // the others stand in
+// LastApplied returns the newest of the masters' records of the applied inventory, or nil if none that
+// answers has one. The error names those that do not answer.
+func (s *Session) LastApplied(ctx context.Context) (latest *applied.Record, _ error) {
+	all, err := Gather(ctx, s, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (*applied.Record, error) {
 		content, err := h.ReadFile(ctx, applied.File)
-		mu.Lock()
-		defer mu.Unlock()
-		latest = latest.Later(applied.Decode(content))
-		return err
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, nil
+		}
+		return applied.Decode(content), err
 	})
-	return latest
+	for _, own := range all {
+		latest = latest.Later(own)
+	}
+	return latest, err
 }
 
 // inventoryAfter returns the inventory that a verb has left the cluster with, or nil if the verb keeps no

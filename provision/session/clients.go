@@ -30,10 +30,7 @@ func (s *Session) API(ctx context.Context, ih inventory.Host) (*kube.Client, err
 	if cached != nil {
 		return cached, nil
 	}
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
+	h := s.On(ih.Name)
 	kubeconfig, err := h.ReadFile(ctx, kubehost.AdminConf)
 	if err != nil {
 		return nil, failure.OnHost(ih.Name, err)
@@ -93,11 +90,7 @@ func (s *Session) etcdClientFor(c *inventory.Cluster) *etcd.Members {
 			Name: ih.Name, PeerURL: layout.PeerURL(ih), ClientURL: "https://" + layout.LocalEtcd(ih.Family()),
 			MetricsURL: "http://" + net.JoinHostPort(ih.Family().Loopback(), "2381") + "/metrics",
 			Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-				h, err := s.Host(ih.Name)
-				if err != nil {
-					return nil, err
-				}
-				return h.DialContext(ctx, network, address)
+				return s.On(ih.Name).DialContext(ctx, network, address)
 			},
 			TLS: func(ctx context.Context) (*tls.Config, error) { return s.EtcdTLS(ctx, ih) },
 		})
@@ -108,11 +101,7 @@ func (s *Session) etcdClientFor(c *inventory.Cluster) *etcd.Members {
 // EtcdTLS reads the host's own health check certificate, which kubeadm makes
 // for this use.
 func (s *Session) EtcdTLS(ctx context.Context, ih inventory.Host) (*tls.Config, error) {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
-	cfg, err := EtcdClientTLS(ctx, h)
+	cfg, err := EtcdClientTLS(ctx, s.On(ih.Name))
 	return cfg, failure.OnHost(ih.Name, err)
 }
 

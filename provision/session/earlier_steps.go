@@ -31,12 +31,8 @@ func (s *Session) awaitEarlierSteps(ctx context.Context, run *phase.Runner) erro
 		return phase.Phase{
 			Name: "earlier-steps", Host: ih.Name,
 			Do: func(ctx context.Context) error {
-				h, err := s.Host(ih.Name)
-				if err != nil {
-					return err
-				}
 				phase.Tell(ctx, ih.Name+": waiting for steps of an earlier run")
-				return kubehost.AwaitSteps(ctx, h, running[ih.Name], phase.Sayer(ctx))
+				return kubehost.AwaitSteps(ctx, s.On(ih.Name), running[ih.Name], phase.Sayer(ctx))
 			},
 		}
 	})})

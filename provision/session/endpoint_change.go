@@ -2,10 +2,8 @@ package session
 
 import (
 	"context"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/state"
@@ -14,15 +12,13 @@ import (
 // readEndpointChange precedes every workflow. Whatever that renders from the inventory then keeps
 // the old endpoint working.
 func (s *Session) readEndpointChange(ctx context.Context) error {
-	var mu sync.Mutex
-	var latest *state.EndpointChange
-	err := s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		own, err := state.ReadEndpointChange(ctx, h)
-		mu.Lock()
-		defer mu.Unlock()
-		latest = latest.Later(own)
-		return failure.OnHost(ih.Name, err)
+	all, err := Gather(ctx, s, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, _ inventory.Host, h host.Host) (*state.EndpointChange, error) {
+		return state.ReadEndpointChange(ctx, h)
 	})
+	var latest *state.EndpointChange
+	for _, own := range all {
+		latest = latest.Later(own)
+	}
 	if err == nil && (latest != nil || s.endpointChange != nil) {
 		s.SetEndpointChange(latest)
 	}

@@ -109,28 +109,24 @@ func (s *Session) askAPI(ctx context.Context) *gatekeeper.API {
 func (s *Session) runningEtcd(ctx context.Context, addresses map[string]string) (names []string) {
 	ctx, cancel := timing.WithTimeout(ctx, gatekeeperPatience, timing.HandshakeTrips)
 	defer cancel()
-	var mu sync.Mutex
 	for name, address := range addresses {
-		_ = s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) error { // an error means no
+		witnesses, _ := s.Where(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) { // an error means no
 			config, err := s.EtcdTLS(ctx, ih)
 			if err != nil {
-				return err
+				return false, err
 			}
 			conn, err := h.DialContext(ctx, "tcp", net.JoinHostPort(address, "2379"))
 			if err != nil {
-				return err
+				return false, err
 			}
 			defer conn.Close()
 			config.ServerName, config.NextProtos = address, []string{"h2"}
-			if err := tls.Client(conn, config).HandshakeContext(ctx); err != nil {
-				return err
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			names = append(names, name)
-			return nil
+			return true, tls.Client(conn, config).HandshakeContext(ctx)
 		})
+		if len(witnesses) > 0 {
+			names = append(names, name)
+		}
 	}
 	slices.Sort(names)
-	return slices.Compact(names)
+	return names
 }

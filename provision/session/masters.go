@@ -28,20 +28,14 @@ func (s *Session) ReadMasters(ctx context.Context) (map[string]state.Master, err
 
 // ReadRestoreNotes reads only the notes and ownership markers of the connected masters.
 func (s *Session) ReadRestoreNotes(ctx context.Context) (map[string]state.Master, error) {
-	var mu sync.Mutex
-	seen := map[string]state.Master{}
-	err := s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) (err error) {
-		var m state.Master
+	seen, err := Gather(ctx, s, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, _ inventory.Host, h host.Host) (m state.Master, err error) {
 		if m.Note, err = state.ReadRestoreNote(ctx, h); err != nil {
-			return err
+			return m, err
 		}
-		if m.Marker, err = state.ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
+		if m.Marker, err = state.ReadMarker(ctx, h); errors.Is(err, fs.ErrNotExist) {
+			return m, nil
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		seen[ih.Name] = m
-		return nil
+		return m, err
 	})
 	state.DropSuperseded(seen)
 	return seen, err

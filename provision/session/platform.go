@@ -21,11 +21,7 @@ func (s *Session) Platform(ctx context.Context, name string) (Platform, error) {
 	if p, known := s.platforms.Load(name); known {
 		return p.(Platform), nil
 	}
-	h, err := s.Host(name)
-	if err != nil {
-		return Platform{}, err
-	}
-	out, err := h.Query(ctx, "sh", "-c", PlatformScript, "platform")
+	out, err := s.On(name).Query(ctx, "sh", "-c", PlatformScript, "platform")
 	if err != nil {
 		return Platform{}, err
 	}

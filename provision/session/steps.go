@@ -2,41 +2,68 @@ package session
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// Step is a phase whose functions are handed their host. Done and Explain may be nil.
-type Step struct {
-	Done    func(context.Context, host.Host) (bool, error)
-	Do      func(context.Context, host.Host) error
-	Explain func(context.Context, host.Host) ([]phase.Change, error)
+// WithAPI hands a step the client of an API server that is ready when the step runs.
+func (s *Session) WithAPI(f func(context.Context, *kube.Client) error) func(context.Context) error {
+	return withClient(s.AnyAPI, f)
 }
 
-// HostStep returns the phase of a step on one host.
-func (s *Session) HostStep(name string, ih inventory.Host, step Step) phase.Phase {
-	return phase.Phase{Name: name, Host: ih.Name, Done: onHost(s, ih, step.Done), Explain: onHost(s, ih, step.Explain), Do: func(ctx context.Context) error {
-		h, err := s.Host(ih.Name)
+// WithAPIOf hands a step the client of one master's API server.
+func (s *Session) WithAPIOf(ih inventory.Host, f func(context.Context, *kube.Client) error) func(context.Context) error {
+	return withClient(func(ctx context.Context) (*kube.Client, error) { return s.API(ctx, ih) }, f)
+}
+
+func withClient(get func(context.Context) (*kube.Client, error), f func(context.Context, *kube.Client) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		client, err := get(ctx)
 		if err != nil {
 			return err
 		}
-		return step.Do(ctx, h)
-	}}
+		return f(ctx, client)
+	}
 }
 
-func onHost[T any](s *Session, ih inventory.Host, f func(context.Context, host.Host) (T, error)) func(context.Context) (T, error) {
-	if f == nil {
-		return nil
-	}
+// FromAPI is WithAPI for a Done or an Explain.
+func FromAPI[T any](s *Session, f func(context.Context, *kube.Client) (T, error)) func(context.Context) (T, error) {
 	return func(ctx context.Context) (none T, _ error) {
-		h, err := s.Host(ih.Name)
+		client, err := s.AnyAPI(ctx)
 		if err != nil {
 			return none, err
 		}
-		return f(ctx, h)
+		return f(ctx, client)
 	}
+}
+
+// Gather is Each for a question. It returns the answers by host name, without those that failed.
+func Gather[T any](ctx context.Context, s *Session, hosts []inventory.Host, ask func(context.Context, inventory.Host, host.Host) (T, error)) (map[string]T, error) {
+	var mu sync.Mutex
+	answers := map[string]T{}
+	err := s.Each(ctx, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		answer, err := ask(ctx, ih, h)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			answers[ih.Name] = answer
+		}
+		return err
+	})
+	return answers, err
+}
+
+// Where returns the sorted names of the hosts for which is holds.
+func (s *Session) Where(ctx context.Context, hosts []inventory.Host, is func(context.Context, inventory.Host, host.Host) (bool, error)) ([]string, error) {
+	answers, err := Gather(ctx, s, hosts, is)
+	maps.DeleteFunc(answers, func(_ string, yes bool) bool { return !yes })
+	return slices.Sorted(maps.Keys(answers)), err
 }
 
 // Files describes a step that gives a host the files that it lacks.
@@ -50,12 +77,14 @@ type Files struct {
 
 // FileStep returns the phase that gives a host its due files.
 func (s *Session) FileStep(name string, ih inventory.Host, f Files) phase.Phase {
-	return s.HostStep(name, ih, Step{
-		Done: func(ctx context.Context, h host.Host) (bool, error) {
+	h := s.On(ih.Name)
+	return phase.Phase{
+		Name: name, Host: ih.Name,
+		Done: func(ctx context.Context) (bool, error) {
 			due, err := f.Due(ctx, h)
 			return len(due) == 0, err
 		},
-		Do: func(ctx context.Context, h host.Host) error {
+		Do: func(ctx context.Context) error {
 			due, err := f.Due(ctx, h)
 			if err == nil && f.Put != nil {
 				return f.Put(ctx, h, due)
@@ -64,12 +93,12 @@ func (s *Session) FileStep(name string, ih inventory.Host, f Files) phase.Phase 
 			}
 			return err
 		},
-		Explain: func(ctx context.Context, h host.Host) (changes []phase.Change, _ error) {
+		Explain: func(ctx context.Context) (changes []phase.Change, _ error) {
 			due, err := f.Due(ctx, h)
 			for _, file := range due {
 				changes = append(changes, f.Explain(file))
 			}
 			return changes, err
 		},
-	})
+	}
 }

@@ -103,7 +103,7 @@ func (w Workflow) open(ctx context.Context, s *Session, tell func(string)) (job 
 	var last *applied.Record
 	var reading sync.WaitGroup
 	given := s.Only(func(inventory.Host) bool { return true })
-	reading.Go(func() { last = given.readApplied(ctx) })
+	reading.Go(func() { last, _ = given.LastApplied(ctx) }) // the masters that answer stand in
 	err = s.readEndpointChange(ctx)
 	if reading.Wait(); err == nil {
 		job, err = w.Open(ctx, s)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
@@ -74,17 +73,12 @@ func Encryption(ctx context.Context, s *session.Session) []byte {
 }
 
 func (s overSSH) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
-	var mu sync.Mutex
-	found := map[string]*node.Secrets{}
-	failed := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	found, failed := session.Gather(ctx, s.Session, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (*node.Secrets, error) {
 		seen, err := node.ReadSecrets(ctx, h, s.Cluster.Metadata.Name, templates.CarriedBy(s.Cluster))
 		if err == nil {
 			seen.Carried = append(seen.Carried, gatekeeper.Archived(ctx, h)...)
-			mu.Lock()
-			found[ih.Name] = seen
-			mu.Unlock()
 		}
-		return err
+		return seen, err
 	})
 	names := slices.Sorted(maps.Keys(found))
 	if len(names) == 0 {

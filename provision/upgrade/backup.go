@@ -43,24 +43,17 @@ func (u *clusterUpgrade) preUpgradeDir() string { return path.Join(layout.PreUpg
 // saveKubernetesDir copies a master's manifests, keys and kubeconfigs before they change. An
 // existing copy for the same target is kept, because it has the older state.
 func (u *clusterUpgrade) saveKubernetesDir(ih inventory.Host) phase.Phase {
+	h := u.On(ih.Name)
 	return phase.Phase{
 		Name: "keep", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			if due, err := u.needsUpgrade(ctx, ih); !due || err != nil {
 				return err == nil, err
 			}
-			h, err := u.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
 			seen, err := h.Stat(ctx, u.preUpgradeDir()+"/admin.conf")
 			return len(seen) > 0, err
 		},
 		Do: func(ctx context.Context) error {
-			h, err := u.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", "/etc/kubernetes", u.preUpgradeDir()})
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {

@@ -141,11 +141,7 @@ func (u *clusterUpgrade) addonRolledOut(name string) phase.Check {
 	if name == kube.KubeProxy {
 		return daemons.RolledOut(u.Session, metav1.NamespaceSystem, name, u.workersToRepair()...)
 	}
-	return phase.Check{Name: name + " to roll out", Run: func(ctx context.Context) error {
-		client, err := u.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: name + " to roll out", Run: u.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		is, err := client.Addon(ctx, name)
 		switch {
 		case apierrors.IsNotFound(err):
@@ -154,7 +150,7 @@ func (u *clusterUpgrade) addonRolledOut(name string) phase.Check {
 			return errors.New(is.Waiting)
 		}
 		return err
-	}}
+	})}
 }
 
 // addonTag returns an addon's image tag for the target version. CoreDNS has its own

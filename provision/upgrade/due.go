@@ -57,10 +57,7 @@ func (u *clusterUpgrade) binariesToReplace(ctx context.Context, ih inventory.Hos
 }
 
 func (u *clusterUpgrade) differingBinaries(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
+	h := u.On(ih.Name)
 	if u.Bundle == nil {
 		missing, err := node.MissingTools(ctx, h, u.Cluster.SoftwareRoles(ih), u.Cluster.Spec.Kubernetes.Version)
 		if err == nil && !missing.Empty() {

@@ -72,11 +72,7 @@ func (u *clusterUpgrade) stepEtcd(ih inventory.Host) controlplane.Turn {
 			return err
 		},
 		Change: func(ctx context.Context, _ bool) error {
-			h, err := u.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			return controlplane.RestartEtcdWith(ctx, h, ih, manifest)
+			return controlplane.RestartEtcdWith(ctx, u.On(ih.Name), ih, manifest)
 		},
 		TookEffect: []phase.Check{u.runsEtcdStep(ih)},
 		Proofs:     []phase.Check{gate.NodeReady(u.Session, ih)},
@@ -93,10 +89,7 @@ func (u *clusterUpgrade) stepEtcd(ih inventory.Host) controlplane.Turn {
 
 // beginEtcdStep returns etcd's new manifest, and stores it as the step's marker.
 func (u *clusterUpgrade) beginEtcdStep(ctx context.Context, ih inventory.Host) ([]byte, error) {
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
+	h := u.On(ih.Name)
 	from := layout.EtcdManifest
 	if _, readable := u.nodes[ih.Name].manifests["etcd"]; !readable { // lost in an interrupted step
 		from = layout.EtcdStepFile
@@ -133,11 +126,7 @@ func (u *clusterUpgrade) finishEtcdStep(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: etcdStepPhase + "-finish", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := u.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			return system.RunAll(ctx, h, []string{"rm", "-f", layout.EtcdStepFile})
+			return system.RunAll(ctx, u.On(ih.Name), []string{"rm", "-f", layout.EtcdStepFile})
 		},
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: layout.EtcdStepFile}),
 	}

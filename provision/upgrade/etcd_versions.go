@@ -94,11 +94,7 @@ func (u *clusterUpgrade) targetEtcd(ctx context.Context) (string, error) {
 	if _, err := u.binariesToReplace(ctx, ih); err != nil { // only the new kubeadm knows
 		return "", failure.OnHost(ih.Name, err)
 	}
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return "", err
-	}
-	out, err := h.Query(ctx, "kubeadm", "config", "images", "list", "--kubernetes-version", u.Cluster.Spec.Kubernetes.Version)
+	out, err := u.On(ih.Name).Query(ctx, "kubeadm", "config", "images", "list", "--kubernetes-version", u.Cluster.Spec.Kubernetes.Version)
 	_, rest, _ := strings.Cut(string(out), "/etcd:")
 	tag, _, _ := strings.Cut(rest, "\n")
 	return tag, failure.OnHost(ih.Name, err)

@@ -152,11 +152,7 @@ func (u *clusterUpgrade) replaceComponents(ctx context.Context, ih inventory.Hos
 // runsVersion checks the version that a master's API server reports and the images of its containers.
 // A manifest alone does not prove what runs.
 func (u *clusterUpgrade) runsVersion(ih inventory.Host, to string) phase.Check {
-	return phase.Check{Name: ih.Name + " to run " + to, Run: func(ctx context.Context) error {
-		client, err := u.API(ctx, ih)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: ih.Name + " to run " + to, Run: u.WithAPIOf(ih, func(ctx context.Context, client *kube.Client) error {
 		said, err := client.Discovery().ServerVersion()
 		if err != nil {
 			return err
@@ -165,16 +161,13 @@ func (u *clusterUpgrade) runsVersion(ih inventory.Host, to string) phase.Check {
 			return fmt.Errorf("its API server reports version %s", said.GitVersion)
 		}
 		return u.runsImages(ctx, ih, to)
-	}}
+	})}
 }
 
 // runsImages checks that a master's containers run their manifests' images, and that those of
 // Kubernetes have the tag to.
 func (u *clusterUpgrade) runsImages(ctx context.Context, ih inventory.Host, to string) error {
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return err
-	}
+	h := u.On(ih.Name)
 	m, err := staticpod.Read(ctx, h, ih)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -51,10 +52,7 @@ var runtimeBinaries = []string{"containerd", "containerd-shim-runc-v2", "runc"}
 // reconfigureRuntime updates the node's configuration files. It returns "restart" if the
 // script must restart containerd for new binaries, otherwise "keep".
 func (u *clusterUpgrade) reconfigureRuntime(ctx context.Context, ih inventory.Host) (string, error) {
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return "", err
-	}
+	h := u.On(ih.Name)
 	if err := hostfiles.KeepCopy(ctx, h, kubehost.KubeletConfig); err != nil {
 		return "", err
 	}
@@ -103,13 +101,9 @@ func (u *clusterUpgrade) imagesPresent(ih inventory.Host) phase.Check {
 
 // kubeletAtVersion checks that a Node reports kubelet version to.
 func (u *clusterUpgrade) kubeletAtVersion(ih inventory.Host, to string) phase.Check {
-	return phase.Check{Name: "the kubelet of " + ih.Name + " to report " + to, Run: func(ctx context.Context) error {
-		client, err := u.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "the kubelet of " + ih.Name + " to report " + to, Run: u.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		return client.KubeletHasVersion(ctx, ih.Name, to)
-	}}
+	})}
 }
 
 // versionChange formats a version change, or the single version if it is unchanged.

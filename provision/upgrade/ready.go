@@ -51,13 +51,9 @@ func (u *clusterUpgrade) ready() phase.Phase {
 }
 
 func (u *clusterUpgrade) sameOverlay() phase.Check {
-	return phase.Check{Name: "the pod network's settings", Run: func(ctx context.Context) error {
-		client, err := u.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "the pod network's settings", Run: u.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		return podnetwork.RequireSameNetwork(ctx, u.Kit, client)
-	}}
+	})}
 }
 
 // noRemovedAPIsInUse rejects a version that removes APIs that clients still use. Each API
@@ -163,11 +159,7 @@ func (u *clusterUpgrade) componentsAgree() phase.Check {
 		{node.KubeletConfigMap, u.uploadConfig().Done},
 		{node.KubeProxyConfigMap, u.last().addon(kube.KubeProxy).Done},
 	}
-	return phase.Check{Name: "settings of kubelets and kube-proxy to agree with the inventory", Run: func(ctx context.Context) error {
-		client, err := u.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: "settings of kubelets and kube-proxy to agree with the inventory", Run: u.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		var edits []string
 		for _, m := range configs {
 			written, err := m.written(ctx)
@@ -197,7 +189,7 @@ func (u *clusterUpgrade) componentsAgree() phase.Check {
 			Why:  "the upgrade would revert them:\n     " + strings.Join(edits, "\n     "),
 			Run:  "copy the settings to keep into spec.kubeadm.kubeletConfiguration or kubeProxyConfiguration; or ha-install upgrade --accept-config INVENTORY to overwrite them",
 		})
-	}}
+	})}
 }
 
 // manualEdits returns the settings in a ConfigMap that neither the inventory nor an earlier

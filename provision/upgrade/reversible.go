@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -63,9 +63,8 @@ func (u *clusterUpgrade) emulating() []inventory.Host {
 // planRestarts decides how the masters come to run the inventory's release, acting as the one
 // that they act as now.
 func (u *clusterUpgrade) planRestarts(ctx context.Context) (err error) {
-	var mu sync.Mutex
-	to, files := u.Cluster.Spec.Kubernetes.Version, map[string][]host.File{}
-	err = u.Each(ctx, u.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	to := u.Cluster.Spec.Kubernetes.Version
+	files, err := session.Gather(ctx, u.Session, u.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (all []host.File, _ error) {
 		for _, component := range kube.Components {
 			if component == "etcd" {
 				continue
@@ -74,13 +73,11 @@ func (u *clusterUpgrade) planRestarts(ctx context.Context) (err error) {
 				return emulate(pod, to, u.nodes[ih.Name].manifests[component])
 			})
 			if err != nil {
-				return err
+				return nil, err
 			}
-			mu.Lock()
-			files[ih.Name] = append(files[ih.Name], manifest...)
-			mu.Unlock()
+			all = append(all, manifest...)
 		}
-		return nil
+		return all, nil
 	})
 	if err != nil {
 		return err
@@ -132,11 +129,7 @@ func minorOf(v release.Version) string { return fmt.Sprintf("%d.%d", v.Major, v.
 // images of its containers.
 func (u *clusterUpgrade) actsAsBefore(ih inventory.Host) phase.Check {
 	to := u.Cluster.Spec.Kubernetes.Version
-	return phase.Check{Name: ih.Name + " to run " + to, Run: func(ctx context.Context) error {
-		client, err := u.API(ctx, ih)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: ih.Name + " to run " + to, Run: u.WithAPIOf(ih, func(ctx context.Context, client *kube.Client) error {
 		as, err := release.Parse(u.nodes[ih.Name].manifests["kube-apiserver"])
 		if err != nil {
 			return phase.Final(err)
@@ -149,5 +142,5 @@ func (u *clusterUpgrade) actsAsBefore(ih inventory.Host) phase.Check {
 			return fmt.Errorf("its API server reports version %s, emulating %s", said.GitVersion, emulated)
 		}
 		return u.runsImages(ctx, ih, to)
-	}}
+	})}
 }

@@ -75,10 +75,7 @@ const unpinFunction = `unpin() {
 // pendingSettings returns the inventory settings that a node at the target version still
 // lacks: for its kubelet and, on a master, its static pods.
 func (u *clusterUpgrade) pendingSettings(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
+	h := u.On(ih.Name)
 	kubelet, err := h.ReadFile(ctx, kubehost.KubeletConfig)
 	if err != nil {
 		return nil, err
@@ -190,12 +187,8 @@ const (
 // of the original ConfigMaps are on every master that joined.
 func (u *clusterUpgrade) writtenByUs(ctx context.Context, made func(documents []byte) (bool, error)) (bool, error) {
 	for _, ih := range u.Cluster.ControlPlanes() {
-		h, err := u.Host(ih.Name)
-		if err != nil {
-			return false, err
-		}
 		for _, path := range []string{appliedConfigFile, appliedConfigDir + "/" + kube.KubeProxy + ".yaml", layout.SettingsFile, kubehost.InitConfig} {
-			documents, err := h.ReadFile(ctx, path)
+			documents, err := u.On(ih.Name).ReadFile(ctx, path)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}

@@ -69,15 +69,11 @@ func (u *clusterUpgrade) unstaged(ctx context.Context, ih inventory.Host) ([]bun
 	if err != nil || len(outdated) == 0 {
 		return nil, err
 	}
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return nil, err
-	}
 	var paths []string
 	for _, item := range outdated {
 		paths = append(paths, path.Join(u.stageDir(), item.Dest))
 	}
-	seen, err := h.Stat(ctx, paths...)
+	seen, err := u.On(ih.Name).Stat(ctx, paths...)
 	if err != nil {
 		return nil, err
 	}
@@ -92,22 +88,15 @@ func (u *clusterUpgrade) unstaged(ctx context.Context, ih inventory.Host) ([]bun
 
 // removeStaged removes the staging directory once everything is installed.
 func (u *clusterUpgrade) removeStaged(ih inventory.Host) phase.Phase {
+	h := u.On(ih.Name)
 	explain := func() []phase.Change { return []phase.Change{{Kind: phase.ChangeClean, Name: stagingRoot}} }
 	return phase.Phase{
 		Name: "tidy", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			h, err := u.Host(ih.Name)
-			if err != nil {
-				return false, err
-			}
 			seen, err := h.Stat(ctx, stagingRoot)
 			return len(seen) == 0, err
 		},
 		Do: func(ctx context.Context) error {
-			h, err := u.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			return system.RunAll(ctx, h, []string{"rm", "-rf", stagingRoot})
 		},
 		After:   []string{"stage"},

@@ -106,10 +106,7 @@ func (u *clusterUpgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 
 // runWorkerScript restarts a worker's kubelet with the inventory's flags.
 func (u *clusterUpgrade) runWorkerScript(ctx context.Context, ih inventory.Host, runtime string) error {
-	h, err := u.Host(ih.Name)
-	if err != nil {
-		return err
-	}
+	h := u.On(ih.Name)
 	if u.skipsMinor(ih) {
 		if err := kubeletflags.DropObsolete(ctx, h); err != nil {
 			return err

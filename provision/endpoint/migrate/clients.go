@@ -8,16 +8,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
@@ -137,22 +136,18 @@ func (m *move) connected(ctx context.Context) ([]string, error) {
 	if len(listeners) == 0 {
 		return nil, nil
 	}
-	var mu sync.Mutex
-	seen := map[string]string{}
-	err := m.Each(ctx, m.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	seen, err := session.Gather(ctx, m.Session, m.Cluster.Spec.Hosts, func(ctx context.Context, _ inventory.Host, h host.Host) (all string, _ error) {
 		for i, at := range listeners {
 			if i > 0 && at.Addr() == listeners[i-1].Addr() {
 				continue
 			}
 			out, err := h.Query(ctx, ConnectionsCommand(at.Addr())...)
 			if err != nil {
-				return failure.OnHost(ih.Name, err)
+				return "", err
 			}
-			mu.Lock()
-			seen[ih.Name] += string(out) + "\n"
-			mu.Unlock()
+			all += string(out) + "\n"
 		}
-		return nil
+		return all, nil
 	})
 	return clientsIn(seen, listeners, m.Cluster.Spec.Hosts), err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -103,18 +104,12 @@ func (m *move) followersOfTheName(ctx context.Context) ([]phase.Stage, error) {
 	if m.change.From.Endpoint.Host != m.change.To.Endpoint.Host || len(lostVIPs(m.change)) == 0 || len(masters) < controlplane.MinMastersToHarden {
 		return nil, nil
 	}
-	var mu sync.Mutex
-	files := map[string][]host.File{}
-	err := m.Each(ctx, masters, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	files, err := session.Gather(ctx, m.Session, masters, func(ctx context.Context, _ inventory.Host, h host.Host) ([]host.File, error) {
 		secrets, err := node.ReadSecrets(ctx, h, m.Cluster.Metadata.Name, nil)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		due, err := rejoin.Renamed(ctx, m.Cluster, h, secrets.CA, nil, kubeadm.EndpointNames(m.both.Former()))
-		mu.Lock()
-		defer mu.Unlock()
-		files[ih.Name] = due
-		return err
+		return rejoin.Renamed(ctx, m.Cluster, h, secrets.CA, nil, kubeadm.EndpointNames(m.both.Former()))
 	})
 	if err != nil {
 		return nil, err

@@ -51,11 +51,7 @@ func (m *move) tidy(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "tidy", Host: ih.Name,
 		Do: func(ctx context.Context) error {
-			h, err := m.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			return system.RunAll(ctx, h, []string{"rm", "-f", layout.EndpointChangeFile})
+			return system.RunAll(ctx, m.On(ih.Name), []string{"rm", "-f", layout.EndpointChangeFile})
 		},
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: layout.EndpointChangeFile}),
 	}
@@ -134,13 +130,9 @@ func (m *move) reach(ih inventory.Host) phase.Phase {
 	}
 	if vip := m.Cluster.Spec.LoadBalancer.VIP; vip != "" && !strings.EqualFold(vip, m.Cluster.Spec.Endpoint.Host) {
 		checks = append(checks, phase.Check{Name: "the VIP from " + ih.Name, Run: func(ctx context.Context) error {
-			h, err := m.Host(ih.Name)
-			if err != nil {
-				return err
-			}
 			ca, err := endpoint.ClusterCA(ctx, m.Session)
 			if err == nil {
-				_, err = endpoint.ServedFingerprint(ctx, h, net.JoinHostPort(vip, strconv.Itoa(m.Cluster.Spec.Endpoint.Port)), ca)
+				_, err = endpoint.ServedFingerprint(ctx, m.On(ih.Name), net.JoinHostPort(vip, strconv.Itoa(m.Cluster.Spec.Endpoint.Port)), ca)
 			}
 			return err
 		}})
@@ -163,11 +155,7 @@ func (m *move) moveNode(ih inventory.Host) phase.Phase {
 		Name: "kubeconfigs", Host: ih.Name, Explain: phase.Explains(changes...),
 		Done: func(context.Context) (bool, error) { return !due, nil },
 		Do: func(ctx context.Context) error {
-			h, err := m.Host(ih.Name)
-			if err != nil {
-				return err
-			}
-			return controlplane.SwapFiles(ctx, h, ih, files, how)
+			return controlplane.SwapFiles(ctx, m.On(ih.Name), ih, files, how)
 		},
 		Gate: []phase.Check{gate.KubeletHealthy(m.Session, ih), gate.NodeReady(m.Session, ih)}, GateTimeout: timing.RestartTimeout,
 	}

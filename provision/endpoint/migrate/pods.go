@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -21,13 +22,9 @@ import (
 func (m *move) askAPI(ctx context.Context, what string, ask func(context.Context, *kube.Client) error) error {
 	ctx, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.StepTrips)
 	defer cancel()
-	return phase.Wait(ctx, phase.Check{Name: what, Run: func(ctx context.Context) error {
-		client, err := m.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Wait(ctx, phase.Check{Name: what, Run: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		return ask(ctx, client)
-	}})
+	})})
 }
 
 // work asks nothing of the nodes once a change has begun: going on, or back, may be what repairs them.
@@ -51,32 +48,20 @@ func (m *move) restartProxies() phase.Phase {
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
 			return phase.NotKnown, []phase.Change{restart}, nil
 		},
-		Done: func(ctx context.Context) (bool, error) {
-			client, err := m.AnyAPI(ctx)
-			if err != nil {
-				return false, err
-			}
+		Done: session.FromAPI(m.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
 			stale, err := client.StaleProxies(ctx)
 			return !stale, err
-		},
-		Do: func(ctx context.Context) error {
-			client, err := m.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		}),
+		Do: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.RestartDaemons(ctx, metav1.NamespaceSystem, kube.KubeProxy)
-		},
+		}),
 		Gate: []phase.Check{daemons.RolledOut(m.Session, metav1.NamespaceSystem, kube.KubeProxy)}, GateTimeout: daemons.Timeout(m.Session),
 	}
 }
 
 // awaitDaemons waits for the DaemonSets to which apply's steps have given the endpoint.
 func (m *move) awaitDaemons() phase.Phase {
-	rolledOut := phase.Check{Name: "the DaemonSets to use " + m.Endpoint(), Run: func(ctx context.Context) error {
-		client, err := m.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	rolledOut := phase.Check{Name: "the DaemonSets to use " + m.Endpoint(), Run: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		for _, namespace := range repoint.Namespaces {
 			sets, err := client.AppsV1().DaemonSets(namespace).List(ctx, metav1.ListOptions{})
 			for i := 0; err == nil && i < len(sets.Items); i++ {
@@ -89,6 +74,6 @@ func (m *move) awaitDaemons() phase.Phase {
 			}
 		}
 		return nil
-	}}
+	})}
 	return phase.Phase{Name: "daemons", Gate: []phase.Check{rolledOut}, GateTimeout: daemons.Timeout(m.Session)}
 }

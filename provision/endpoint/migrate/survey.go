@@ -136,10 +136,7 @@ func (m *move) readRunning(ctx context.Context) (r running, _ error) {
 
 // readBalancer fills in the VIP's settings if the host runs a keepalived of this cluster.
 func (r *running) readBalancer(ctx context.Context, m *move, ih inventory.Host) error {
-	h, err := m.Host(ih.Name)
-	if err != nil {
-		return err
-	}
+	h := m.On(ih.Name)
 	keepalived, err := readIfPresent(ctx, h, templates.KeepalivedPath)
 	if ours, _ := templates.HAProxyOf(m.Cluster, keepalived); err != nil || !ours { // both files have the same header
 		return err

@@ -41,11 +41,7 @@ func Timeout(s *session.Session) time.Duration {
 // Ignored nodes can use up the rollout's maxUnavailable, and the controller then waits for them for
 // good. The check takes its place in that case, and deletes old pods one at a time.
 func RolledOut(s *session.Session, namespace, name string, except ...string) phase.Check {
-	return phase.Check{Name: name + " to roll out", Run: func(ctx context.Context) error {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: name + " to roll out", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		set, err := client.AppsV1().DaemonSets(namespace).Get(ctx, name, metav1.GetOptions{})
 		switch {
 		case apierrors.IsNotFound(err), err == nil && complete(set):
@@ -73,7 +69,7 @@ func RolledOut(s *session.Session, namespace, name string, except ...string) pha
 			})
 		}
 		return errors.Join(errors.New("DaemonSet "+name+" waits for "+strings.Join(r.waiting, ", ")), err)
-	}}
+	})}
 }
 
 func complete(set *appsv1.DaemonSet) bool {

@@ -41,11 +41,7 @@ func (r *rehearsal) resumes() bool {
 func (r *rehearsal) stoppedKubelets(ctx context.Context) map[string]bool {
 	hosts := r.session.Connected(r.session.Cluster.Nodes())
 	down, _ := each(hosts, func(ih inventory.Host) (bool, error) {
-		h, err := r.session.Host(ih.Name)
-		if err != nil {
-			return false, err
-		}
-		active, err := system.UnitActive(ctx, h, "kubelet")
+		active, err := system.UnitActive(ctx, r.session.On(ih.Name), "kubelet")
 		return err == nil && !active, err
 	})
 	stopped := map[string]bool{}

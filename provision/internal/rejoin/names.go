@@ -73,10 +73,7 @@ func Renamed(ctx context.Context, c *inventory.Cluster, h host.Reader, ca *pki.C
 // serves checks that a master's API server presents the certificate on its disk.
 func serves(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the API server of " + ih.Name + " to load its certificate", Run: func(ctx context.Context) error {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return err
-		}
+		h := s.On(ih.Name)
 		content, err := h.ReadFile(ctx, servingCertificate)
 		if err != nil {
 			return err

@@ -6,7 +6,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
@@ -83,16 +82,9 @@ func InstallCAs(s *session.Session, ih inventory.Host, next *pki.CASet) phase.Ph
 // OutsideWorkers returns the workers that answer but have no kubelet.conf: they have not joined yet, or a
 // reset has reached them. A restore that waited for their kubelets could never finish.
 func OutsideWorkers(ctx context.Context, s *session.Session) (names []string) {
-	var mu sync.Mutex
-	_ = s.Each(ctx, s.Connected(s.Cluster.Workers()), func(ctx context.Context, ih inventory.Host, h host.Host) error { // a later step reports it
+	names, _ = s.Where(ctx, s.Connected(s.Cluster.Workers()), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) { // a later step reports it
 		seen, err := h.Stat(ctx, kubehost.KubeletConf)
-		mu.Lock()
-		defer mu.Unlock()
-		if err == nil && len(seen) == 0 {
-			names = append(names, ih.Name)
-		}
-		return err
+		return len(seen) == 0, err
 	})
-	slices.Sort(names)
 	return names
 }

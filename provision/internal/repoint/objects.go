@@ -101,13 +101,9 @@ func ConfigMaps(s *session.Session, from string) phase.Phase {
 			changes, err := explain(ctx)
 			return len(changes) == 0, err
 		},
-		Do: func(ctx context.Context) error {
-			client, err := s.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return update(ctx, client, configMaps(s.Cluster, from))
-		},
+		}),
 	}
 }
 
@@ -162,11 +158,7 @@ func endpointOfBackup(ctx context.Context, s *session.Session) (client *kube.Cli
 	if err != nil || from == s.Endpoint() || s.Cluster.IsAdopted() {
 		return client, "", err
 	}
-	h, err := s.Host(s.Cluster.ControlPlanes()[0].Name)
-	if err != nil {
-		return nil, "", err
-	}
-	admin, err := h.ReadFile(ctx, kubehost.AdminConf)
+	admin, err := s.On(s.Cluster.ControlPlanes()[0].Name).ReadFile(ctx, kubehost.AdminConf)
 	if err != nil {
 		return nil, "", err
 	}

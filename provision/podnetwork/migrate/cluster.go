@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/templates/cilium"
@@ -73,16 +74,12 @@ func (m *move) whatPodsNotice(ctx context.Context) ([]phase.Change, error) {
 func (m *move) stopFlannel() phase.Phase {
 	return phase.Phase{
 		Name: "stop-flannel",
-		Do: func(ctx context.Context) error {
-			client, err := m.AnyAPI(ctx)
-			if err != nil {
-				return err
-			}
+		Do: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			if err := client.AppsV1().DaemonSets(flannel.Namespace).Delete(ctx, flannel.DaemonSet, metav1.DeleteOptions{}); ignoreNotFound(err) != nil {
 				return err
 			}
 			return m.awaitGone(ctx, "flannel to stop", flannel.Namespace, metav1.ListOptions{}, ofDaemonSet(flannel.DaemonSet))
-		},
+		}),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: "DaemonSet " + flannelTraits.Agent.String(), Text: "from here on, the cluster cannot go back"}),
 	}
 }

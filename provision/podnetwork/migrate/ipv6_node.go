@@ -24,6 +24,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/flannel"
 )
 
@@ -184,14 +185,10 @@ func (t turn) restartDaemon(ctx context.Context, namespace, name string) error {
 func (a *addition) renewPods(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "pods-ipv6",
-		Done: func(ctx context.Context) (bool, error) {
-			client, err := a.AnyAPI(ctx)
-			if err != nil {
-				return false, err
-			}
+		Done: session.FromAPI(a.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
 			list, err := client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + ih.Name})
 			return err == nil && !slices.ContainsFunc(list.Items, lacksIPv6), err
-		},
+		}),
 		Do:      a.onNode(ih, func(t turn) []step { return []step{t.deletePods, podnetwork.Repair(a.Session, ih).Do} }),
 		Gate:    []phase.Check{podnetwork.FirstFamilyWorks(a.Session)},
 		Explain: phase.Explains(daemonsRestart),

@@ -58,22 +58,14 @@ func (m *move) joinFlannel(ih inventory.Host) phase.Phase {
 }
 
 func (m *move) daemonRuns(ih inventory.Host, name string) phase.Check {
-	return phase.Check{Name: name + " on " + ih.Name, Every: time.Second, Run: func(ctx context.Context) error {
-		client, err := m.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Check{Name: name + " on " + ih.Name, Every: time.Second, Run: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		return client.DaemonsReady(ctx, name, []string{ih.Name})
-	}}
+	})}
 }
 
 func (m *move) leftFlannel(ih inventory.Host) phase.Check {
 	return phase.Check{Name: ih.Name + " to use Cilium", Run: func(ctx context.Context) error {
-		h, err := m.Host(ih.Name)
-		if err != nil {
-			return err
-		}
-		switch is, err := readHost(ctx, h); {
+		switch is, err := readHost(ctx, m.On(ih.Name)); {
 		case err != nil, is.onCilium():
 			return err
 		case is.bridge:
@@ -173,11 +165,7 @@ func (t turn) deleteAndAwait(ctx context.Context, what string, match func(corev1
 func (m *move) awaitGone(ctx context.Context, what, namespace string, o metav1.ListOptions, match func(corev1.Pod) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, max(m.Drain.Timeout, time.Minute))
 	defer cancel()
-	return phase.Wait(ctx, phase.Check{Name: what, Run: func(ctx context.Context) error {
-		client, err := m.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
+	return phase.Wait(ctx, phase.Check{Name: what, Run: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		list, err := client.CoreV1().Pods(namespace).List(ctx, o)
 		if err != nil {
 			return err
@@ -186,7 +174,7 @@ func (m *move) awaitGone(ctx context.Context, what, namespace string, o metav1.L
 			return fmt.Errorf("pod %s/%s is still on %s", list.Items[i].Namespace, list.Items[i].Name, list.Items[i].Spec.NodeName)
 		}
 		return nil
-	}})
+	})})
 }
 
 func ofDaemonSet(name string) func(corev1.Pod) bool {

@@ -5,7 +5,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -18,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/cilium"
 	"github.com/ha-install/ha-install/templates/flannel"
@@ -100,20 +100,16 @@ func (m *move) order() []inventory.Host {
 	return append(interrupted, waiting...)
 }
 
-func (m *move) readNodes(ctx context.Context, nodes []corev1.Node) error {
-	var mu sync.Mutex
-	m.nodes = map[string]nodeState{}
-	return m.Each(ctx, m.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+func (m *move) readNodes(ctx context.Context, nodes []corev1.Node) (err error) {
+	m.nodes, err = session.Gather(ctx, m.Session, m.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) (nodeState, error) {
 		is, err := readHost(ctx, h)
 		if i := slices.IndexFunc(nodes, func(n corev1.Node) bool { return n.Name == ih.Name }); i >= 0 {
 			is.labelled = nodes[i].Labels[cilium.MovedLabel] != ""
 			is.inTurn = nodes[i].Annotations[kube.CordonedBy] == verb || m.running.Cilium && nodes[i].Annotations[cordon.Evicted] != ""
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		m.nodes[ih.Name] = is
-		return err
+		return is, err
 	})
+	return err
 }
 
 func readHost(ctx context.Context, h host.Reader) (is nodeState, _ error) {
