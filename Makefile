@@ -26,10 +26,11 @@ SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go p
 # Go's compiler and analyzers need up to a third less CPU time if they collect garbage less often.
 LESS_GC := GOGC=400 GOMEMLIMIT=4GiB
 LAB := go run ./test/lab/cmd/lab
+RECORD := go run ./test/record/cmd/record
 # Bundles have packages for this machine's distribution, or for these.
 DISTRIBUTIONS ?= $(HA_INSTALL_LAB_DISTRIBUTION)
 
-.PHONY: help go browser build lint vulncheck test test-packages test-workflows test-everywhere walks e2e e2e-long conformance bench demo lab-up lab-down lab-ssh lab-status bundle tenants deps clean
+.PHONY: help go browser build lint vulncheck test test-packages test-workflows test-everywhere walks e2e e2e-long e2e-overdue conformance bench demo lab-up lab-down lab-ssh lab-status bundle tenants deps clean
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -158,6 +159,11 @@ SOFTWARE_settings := -tested 3
 e2e-long: build browser lab-up tenants ## Every long suite in turn; SUITES="upgrades tenants" selects some
 	@$(MAKE) --no-print-directory -k -j1 $(addprefix suite-,$(SUITES))
 
+MINUTES ?= 120
+e2e-overdue: go ## The long suites that are most overdue, for MINUTES=120
+	@due=$$($(RECORD) overdue $(MINUTES) $(SUITES)) || exit; \
+	if [ -z "$$due" ]; then echo "No suite is overdue that fits into $(MINUTES) minutes."; else $(MAKE) --no-print-directory e2e-long SUITES="$$due"; fi
+
 .PHONY: emulator
 suite-machines suite-kernel suite-arm64: emulator
 emulator:
@@ -165,11 +171,11 @@ emulator:
 
 suite-settings:
 	go run ./test/software $(SOFTWARE_settings)
-	@./test/suite.sh -timeout 60m ./templates/settings -long
+	@$(RECORD) run settings ./test/suite.sh -timeout 60m ./templates/settings -long
 
 suite-%:
 	go run ./test/software $(SOFTWARE_$*)
-	@./test/suite.sh -timeout 60m ./test/e2e -suite $* -focus '$(or $(FOCUS),.)' $(if $(filter core,$*),,-run TestCluster)
+	@$(if $(FOCUS),,$(RECORD) run $*) ./test/suite.sh -timeout 60m ./test/e2e -suite $* -focus '$(or $(FOCUS),.)' $(if $(filter core,$*),,-run TestCluster)
 
 conformance: build lab-up ## Kubernetes' conformance suite on a new cluster; FOCUS=REGEXP selects tests
 	@$(MAKE) --no-print-directory suite-conformance
