@@ -27,12 +27,24 @@ func ownStages(k *node.Kit) []phase.Stage {
 	if len(retiring) == 0 {
 		return append(stages, k.InSequence(balancers, Configure))
 	}
+	heirs, late := heirsOfTheVIP(k, balancers)
 	return append(stages,
 		k.InSequence(retiring, addVRRPPeers),
-		k.InSequence(balancers, Configure),
+		k.InSequence(heirs, Configure),
 		k.InSequence(retiring, retireReplacedBalancer),
+		k.InSequence(late, Configure),
 		k.InSequence(balancers, dropVRRPPeers),
 	)
+}
+
+// heirsOfTheVIP keeps masters that have not joined out of the handover while the endpoint changes: the
+// holder's own API server may be all that answers on the former port.
+func heirsOfTheVIP(k *node.Kit, balancers []inventory.Host) (heirs, late []inventory.Host) {
+	heirs, late = k.SplitByInService(balancers)
+	if k.Cluster.Former() == nil || k.Cluster.Spec.LoadBalancer.Mode != inventory.BalancerMasters || len(heirs) == 0 {
+		return balancers, nil
+	}
+	return heirs, late
 }
 
 // addVRRPPeers makes a retiring balancer advertise the VIP to its successors. Otherwise

@@ -200,7 +200,7 @@ func (r *replacement) removeLost(l *lostHost) phase.Phase {
 		Needs: r.stillDead(l),
 		Do: func(ctx context.Context) error {
 			op := l.operation()
-			v, err := r.remaining.Etcd.Do(ctx, op, quorum.Want{Watch: gate.ReportWaiting(ctx)}, quorum.MinDead+etcd.PreGateBudget)
+			v, err := r.remaining.Etcd.Do(ctx, op, quorum.Want{Learners: quorum.AnyLearners, Watch: gate.ReportWaiting(ctx)}, quorum.MinDead+etcd.PreGateBudget)
 			if err != nil {
 				if now := r.remaining.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}); ctx.Err() == nil && !now.State.HasQuorum() {
 					return r.noQuorumError(now, err) // another master was lost meanwhile

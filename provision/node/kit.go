@@ -98,13 +98,20 @@ func (k *Kit) SplitByInService(nodes []inventory.Host) (running, bare []inventor
 }
 
 // JoiningMasters returns the masters that get a join phase: all except the one that runs kubeadm
-// init, or all once the cluster is established.
+// init, or all once the cluster is established. One whose join was interrupted precedes the bare ones,
+// because etcd takes no second learner.
 func (k *Kit) JoiningMasters() []inventory.Host {
 	var joiners []inventory.Host
 	for _, h := range k.Cluster.ControlPlanes() {
 		if k.Established || h.Name != k.First.Name {
 			joiners = append(joiners, h)
 		}
+	}
+	bare := func(h inventory.Host) bool { return !k.Facts[h.Name].Etcd }
+	begun := slices.IndexFunc(joiners, func(h inventory.Host) bool { return !bare(h) && !k.Facts[h.Name].Marker.Established })
+	if first := slices.IndexFunc(joiners, bare); first >= 0 && begun > first {
+		learner := joiners[begun]
+		joiners = slices.Insert(slices.Delete(joiners, begun, begun+1), first, learner)
 	}
 	return joiners
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -53,6 +54,9 @@ func (r *rollingReboot) startBalancer(ih inventory.Host) phase.Phase {
 // verifyPods stops the run at the first host whose new kernel breaks the pod network.
 func (r *rollingReboot) verifyPods(ih inventory.Host) phase.Phase {
 	p := podnetwork.VerifyPods(r.Session)
+	if found := r.Admission(); found.Has(gatekeeper.AddIPv6) || found.Has(gatekeeper.OtherNetworks) { // no reboot gives the pods IPv6
+		p.Gate = []phase.Check{podnetwork.FirstFamilyWorks(r.Session)}
+	}
 	p.Host, p.GateTimeout = ih.Name, timing.RestartTimeout
 	return p
 }

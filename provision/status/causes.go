@@ -49,6 +49,7 @@ func (st Status) WithInventory(path string) Status {
 
 const (
 	applyCommand     = "ha-install apply INVENTORY"
+	statusCommand    = "ha-install status INVENTORY"
 	preflightCommand = "ha-install preflight INVENTORY"
 )
 
@@ -93,6 +94,9 @@ func (c *evaluation) causes() []Cause {
 		c.hostCauses(inventory.RoleWorker),
 		c.nodeCauses(),
 	)
+	if len(c.st.Running) == 0 {
+		all = awayFirst(all)
+	}
 	sure := slices.DeleteFunc(slices.Clone(all), func(c Cause) bool { return c.vague })
 	vague := slices.DeleteFunc(all, func(c Cause) bool { return !c.vague })
 	if len(sure) == 0 { // the network's symptoms follow from nearly any other fault
@@ -123,6 +127,17 @@ func (c *evaluation) masterCauses() (all []Cause) {
 		return append(c.redundancyCauses(), c.interruptedCause()...)
 	}
 	return append(c.interruptedCause(), masters...)
+}
+
+// awayFirst puts the hosts that do not answer before the first cause whose command would need them.
+func awayFirst(causes []Cause) []Cause {
+	at := slices.IndexFunc(causes, func(c Cause) bool { return c.Fixes && c.RunOn == "" })
+	if at < 0 {
+		return causes
+	}
+	rank := map[string]int{"host-unreachable": -1}
+	slices.SortStableFunc(causes[at:], func(a, b Cause) int { return rank[a.Kind] - rank[b.Kind] })
+	return causes
 }
 
 // lostFirst puts the masters that do not answer, and then those without data, before the others, whose commands need them.

@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
-	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -81,37 +80,6 @@ func (d hostDiagnosis) bare() Cause {
 		return d.rebuildMember(d.cause("data-missing", "it has lost its files, as after a reinstall, but etcd still counts it as a member"))
 	}
 	return d.cause("not-installed", "it has not joined the cluster").fixedBy(applyCommand)
-}
-
-func (d hostDiagnosis) unreachable() Cause {
-	note := "Power it on, or restore its SSH access."
-	switch {
-	case d.h.Role == inventory.RoleLoadBalancer:
-	case d.h.Role == inventory.RoleWorker:
-		note += " If it is lost for good: ha-install remove --dead INVENTORY " + d.h.Name
-	case d.st.found.Has(gatekeeper.Reset):
-		note += " If it is lost for good, delete it from the inventory, and then: ha-install reset INVENTORY"
-	case d.st.Quorum.State.HasQuorum() && !d.st.found.Has(gatekeeper.Restore):
-		note += " If it is lost for good: " + d.replaceAllLost()
-	default:
-		note += " Nothing is lost if it was only off. If it is lost for good: ha-install recover --plan INVENTORY"
-	}
-	return d.cause("host-unreachable", "it does not answer over SSH").shownBy(preflightCommand, note)
-}
-
-// replaceAllLost names every master that does not answer or has lost its data: replace takes them only at once.
-func (d hostDiagnosis) replaceAllLost() string {
-	var away, with []string
-	for _, h := range d.st.Hosts {
-		if h.Role == inventory.RoleControlPlane && h.SSH != OK {
-			away, with = append(away, h.Name), append(with, fmt.Sprint("NEWHOST", len(away)+1))
-		}
-	}
-	if len(away) == 1 {
-		with[0] = "NEWHOST"
-	}
-	emptied := slices.DeleteFunc(d.withoutData(), func(name string) bool { m, _ := d.st.member(name); return m.ID == 0 })
-	return fmt.Sprintf("ha-install replace --with %s INVENTORY %s", strings.Join(append(with, emptied...), ","), strings.Join(append(away, emptied...), " "))
 }
 
 func (d hostDiagnosis) tunnelsForbidden() Cause {

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
@@ -139,4 +140,13 @@ func (h *Host) RemoveFlannel([]string) ([]byte, error) {
 	delete(h.Files, subnetFile)
 	delete(h.Files, flannelConfig)
 	return nil, nil
+}
+
+// ExpectPlugin says which pod network a cluster gets that is installed from now on.
+func (w *World) ExpectPlugin(plugin inventory.CNIPlugin) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.etcd.members) == 0 || !slices.ContainsFunc(w.sorted(), func(h *Host) bool { _, master := h.Files[etcdManifest]; return master }) {
+		w.cilium = plugin == inventory.CNICilium
+	}
 }

@@ -9,17 +9,25 @@ import (
 )
 
 // HoldsVIP reports whether the host has the VIP. Among keepalived peers, the first by name
-// holds it. A host that hears no peer holds it too.
+// holds it, but a master that has yet to join does not take it from one that has. A host that hears no peer holds it too.
 func (h *Host) HoldsVIP() bool {
 	if !h.keepalived() {
 		return false
 	}
-	for name, other := range h.w.hosts {
-		if name < h.name && !h.DropsVRRP && other.keepalived() && other.Units["keepalived.service"].announcesTo(h) {
+	for _, other := range h.w.hosts {
+		if other.precedes(h) && !h.DropsVRRP && other.keepalived() && other.Units["keepalived.service"].announcesTo(h) {
 			return false
 		}
 	}
 	return true
+}
+
+func (h *Host) precedes(other *Host) bool {
+	_, joined := h.Files[etcdManifest]
+	if _, too := other.Files[etcdManifest]; joined != too && h.w.served != nil {
+		return joined
+	}
+	return h.name < other.name
 }
 
 // hear answers preflight's VRRP listener with the test's packets, unless keepalived already

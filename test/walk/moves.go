@@ -58,6 +58,7 @@ var moves = map[string]move{
 	"reset":           {1, 120, verb("reset INVENTORY")},
 	"backup":          {2, 0, func(o *Operator, _ Move) string { o.Backup(); return "" }},
 	"die":             {5, 0, die},
+	"other dies":      {2, 0, otherDies},
 	"return":          {2, 0, comeBack},
 	"reinstall":       {2, 0, reinstall},
 }
@@ -69,13 +70,15 @@ type Walk struct {
 	Moves  []Move
 }
 
-// Draw returns the walk of a seed. It follows a first run with its --finish, and a kill with a death,
+// Draw returns the walk of a seed, without the named moves. It follows a first run with its --finish, and a kill with a death,
 // more often than chance would.
-func Draw(seed uint64, length int) Walk {
+func Draw(seed uint64, length int, without ...string) Walk {
 	random := rand.New(rand.NewPCG(seed, 76))
 	var urn []string
 	for _, what := range slices.Sorted(maps.Keys(moves)) {
-		urn = append(urn, slices.Repeat([]string{what}, moves[what].weight)...)
+		if !slices.Contains(without, what) {
+			urn = append(urn, slices.Repeat([]string{what}, moves[what].weight)...)
+		}
 	}
 	w := Walk{Seed: seed, Layout: Layouts[random.IntN(len(Layouts))]}
 	for last := (Move{}); len(w.Moves) < length; w.Moves = append(w.Moves, last) {
@@ -83,7 +86,7 @@ func Draw(seed uint64, length int) Walk {
 		if _, has := moves[last.What+" finish"]; has && last.Kill == 0 && random.IntN(2) == 0 {
 			m.What = last.What + " finish"
 		} else if last.Kill > 0 && random.IntN(3) == 0 {
-			m.What = []string{"die", "reinstall"}[random.IntN(2)]
+			m.What = []string{"die", "die", "reinstall", "reinstall", "other dies"}[random.IntN(5)]
 		}
 		if points := moves[m.What].points; points > 0 && random.IntN(3) == 0 {
 			m.Kill = 1 + random.IntN(points)
@@ -110,6 +113,25 @@ func (s *Sites) Take(t *testing.T, w Walk) (wrong, transcript []string) {
 		wrong, transcript = o.Wrong, o.Transcript
 	})
 	return wrong, transcript
+}
+
+// Steps makes the moves and finds the way out, as Take does. It returns what the moves did, for a replay on
+// real hosts, and the names of all hosts that the walk has used.
+func (s *Sites) Steps(t *testing.T, w Walk) (steps []Step, hosts []string) {
+	t.Helper()
+	s.Start(t, w.Layout, func(t *testing.T, o *Operator) {
+		for _, m := range w.Moves {
+			o.Make(m)
+		}
+		steps = append(slices.Clone(o.steps), Step{File: o.Current()})
+		if o.WayOut(); len(o.Wrong) > 0 {
+			t.Errorf("walk %d fails on the simulator:\n%s", w.Seed, strings.Join(o.Transcript, "\n"))
+		}
+		for _, file := range o.Files {
+			hosts = append(hosts, inventory.HostNames(file.Spec.Hosts)...)
+		}
+	})
+	return steps, slices.Compact(slices.Sorted(slices.Values(hosts)))
 }
 
 // Shrink leaves out moves, kills and old inventories for as long as the walk still fails.
@@ -170,6 +192,19 @@ func die(o *Operator, m Move) string {
 	return ""
 }
 
+// otherDies takes a worker or a balancer. It spares the last balancer, since a walk has no other to list.
+func otherDies(o *Operator, m Move) string {
+	c := o.Current()
+	others := append(c.Workers(), inventory.DedicatedBalancers(c.Spec.Hosts)...)
+	if balancers := slices.DeleteFunc(inventory.DedicatedBalancers(c.Spec.Hosts), func(ih inventory.Host) bool { return o.World.Host(ih.Name).Off() }); len(balancers) < 2 {
+		others = c.Workers()
+	}
+	if len(others) > 0 && !o.World.Host(others[m.Which%len(others)].Name).Off() {
+		o.PowerOff(others[m.Which%len(others)].Name)
+	}
+	return ""
+}
+
 func (o *Operator) mayLose(name string) bool {
 	return slices.ContainsFunc(o.World.MostRecent(), func(other string) bool {
 		_, listed := o.Current().HostByName(other)
@@ -178,7 +213,7 @@ func (o *Operator) mayLose(name string) bool {
 }
 
 func comeBack(o *Operator, m Move) string {
-	if off := o.off(); len(off) > 0 {
+	if off := o.offAmong(o.Current().Spec.Hosts); len(off) > 0 {
 		o.PowerOn(off[m.Which%len(off)])
 	}
 	return ""

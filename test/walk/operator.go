@@ -46,6 +46,19 @@ type Operator struct {
 	rebuilt bool // the simulator forgets then which key has encrypted a Secret
 	changed bool // by the last command
 	points  int  // the cut points of the last command
+	steps   []Step
+}
+
+// Step is one command or event of a walk. A Step with only a File names the current inventory.
+type Step struct {
+	Line string // a command, with the word INVENTORY; a restore's is of the newest backup
+	File *inventory.Cluster
+	// Killed commands had last finished KilledAfter, a phase's ID, or none if it is "".
+	Killed      bool
+	KilledAfter string
+	Failed      bool
+
+	Off, On, Reinstalled string // the host of an event
 }
 
 // Start calls f with an operator of a new cluster, on a fake clock.
@@ -110,6 +123,9 @@ func (o *Operator) pause() {
 		phase.Pause(o.t.Context(), settle)
 	}
 	o.World.WaitForHosts()
+	for _, name := range o.offAmong(o.all.ControlPlanes()) { // restored data may name it as a leader
+		o.World.FailOverLeases(name)
+	}
 	o.World.MayLoseQuorum = false
 	o.World.Write()
 }
@@ -124,11 +140,15 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 	}
 	w := o.World
 	before, recent, note := o.snapshot(), w.MostRecent(), o.restoreNote()
+	w.ExpectPlugin(file.Spec.Network.CNI.Plugin)
 	w.MayLeave, w.MayLoseQuorum = c.hosts, c.stopsEtcd()
 	if c.verb == "restore" || note.Done || note.Token == "" { // else recover may finish a restore
 		w.Stored = o.backups[c.from]
 	}
+	o.steps = append(o.steps, Step{Line: line, File: file})
 	err = o.execute(c, line, file, kill)
+	step := &o.steps[len(o.steps)-1]
+	step.Killed, step.Failed = errors.Is(err, ErrKilled), err != nil
 	outcome := "ok"
 	if err != nil {
 		outcome, _, _ = strings.Cut(err.Error(), "\n")
@@ -178,6 +198,9 @@ func (o *Operator) execute(c command, line string, file *inventory.Cluster, kill
 		if e.Kind == phase.Notice {
 			o.Said += e.Message + "\n"
 		}
+		if e.Kind == phase.Finished && ctx.Err() == nil {
+			o.steps[len(o.steps)-1].KilledAfter = phase.Phase{Name: e.Phase, Host: e.Host}.ID()
+		}
 		if e.Kind == phase.Finished && kill.After != "" && (e.Phase == kill.After || e.Host+": "+e.Phase == kill.After) {
 			cancel()
 		}
@@ -221,7 +244,7 @@ func (o *Operator) check() {
 		}
 	}
 	for _, text := range complaints {
-		if !slices.Contains(o.Wrong, text) {
+		if !slices.Contains(o.Wrong, text) && len(o.Wrong) < 5 { // the first explain the rest
 			o.wrong("%s", text)
 		}
 	}
@@ -235,7 +258,11 @@ func (o *Operator) Status(file *inventory.Cluster) status.Status {
 	defer func() { _ = s.Close() }()
 	st := status.Collect(ctx, s)
 	o.note("ha-install status %s  # %s %.300q", o.nameOf(file), st.State, st.Problems)
-	if faults := o.World.Faults(inventory.HostNames(file.ControlPlanes())); st.State == quorum.Pass && len(faults) > 0 {
+	faults := o.World.Faults(inventory.HostNames(file.ControlPlanes()))
+	for _, name := range o.offAmong(file.Spec.Hosts) {
+		faults = append(faults, name+" is off")
+	}
+	if st.State == quorum.Pass && len(faults) > 0 {
 		o.wrong("status says PASS, but %s", strings.Join(faults, "; "))
 	}
 	return st
@@ -247,6 +274,7 @@ func (o *Operator) Backup() string {
 	b, err := scenario.BackUp(o.t.Context(), o.World, o.Current(), scenario.BackupsIn(o.World), nil, nil)
 	if o.note("ha-install backup create %s  # %v", o.nameOf(o.Current()), err == nil); err == nil {
 		o.backups[b.Path], o.newest = o.World.API.Clone(), b.Path
+		o.steps = append(o.steps, Step{Line: "ha-install backup create INVENTORY", File: o.Current()})
 	}
 	return b.Path
 }
@@ -254,6 +282,7 @@ func (o *Operator) Backup() string {
 // PowerOff kills a host at once, whatever runs on it.
 func (o *Operator) PowerOff(name string) {
 	o.note("# %s loses power", name)
+	o.steps = append(o.steps, Step{Off: name})
 	o.destroy(name)
 }
 
@@ -266,12 +295,14 @@ func (o *Operator) destroy(name string) {
 // PowerOn boots a host that is off.
 func (o *Operator) PowerOn(name string) {
 	o.note("# %s is powered on", name)
+	o.steps = append(o.steps, Step{On: name})
 	o.World.PowerOn(name)
 }
 
 // Reinstall makes a host bare.
 func (o *Operator) Reinstall(name string) {
 	o.note("# %s is reinstalled", name)
+	o.steps = append(o.steps, Step{Reinstalled: name})
 	o.destroy(name)
 	o.World.Wipe(o.all, name)
 }

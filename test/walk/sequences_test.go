@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -236,6 +237,26 @@ func TestStatusNamesAWayOut(t *testing.T) {
 		{"when the inventory is ahead of the cluster", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Edit(useCilium)
 			o.Reinstall("cp-2")
+		}},
+		{"when a master dies while another is a learner", threeMasters, func(_ *testing.T, o *Operator) {
+			o.AddMaster()
+			for point := 0; !slices.Contains(o.World.Votes(), "cp-4 learner"); point++ {
+				if err := o.Run("ha-install apply INVENTORY", o.Current(), Kill{Point: 3 + point}); !errors.Is(err, ErrKilled) {
+					o.t.Fatalf("no kill has left a learner: %v", err)
+				}
+			}
+			o.Reinstall("cp-1")
+		}},
+		{"when a rack is lost during a rotation", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter(beginRotation, "cp-1: certificates")
+			for _, name := range []string{"lb-1", "cp-2", "w-1"} {
+				o.PowerOff(name)
+			}
+		}},
+		{"when a reboot follows an interrupted move to dual stack", threeMasters, func(_ *testing.T, o *Operator) {
+			o.use(clusters.DualStack(o.Current()))
+			o.must("reboot INVENTORY w-1")
+			o.must("migrate network INVENTORY")
 		}},
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")

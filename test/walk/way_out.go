@@ -1,7 +1,6 @@
 package walk
 
 import (
-	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/test/scenario"
 )
 
 // patience is how many commands an operator tries.
@@ -20,6 +20,7 @@ var (
 	printed        = regexp.MustCompile(`ha-install [a-z][-a-z ]*?(?: --(?:with|lost|way) \S+| --[a-z]+)* INVENTORY(?: --from [^\s,]+)?(?: (?:cp|w)-\d+)*`)
 	placeholder    = regexp.MustCompile(`NEWHOST\w*`)
 	runningVersion = regexp.MustCompile(`set spec.kubernetes.version to (v[\d.]+\d)`)
+	toUnlist       = regexp.MustCompile(`delete (.*?) from the inventory`)
 	toPowerOff     = regexp.MustCompile(`power off (\S+) instead`)
 )
 
@@ -36,6 +37,9 @@ func (o *Operator) WayOut() {
 			}
 			if line = o.adviceOf(st); line == "" {
 				o.wrong("status names no command: %+v", st.Causes)
+			} else if line == askAgain {
+				line = ""
+				continue
 			}
 		}
 		if len(o.Wrong) > 0 {
@@ -50,32 +54,64 @@ func (o *Operator) WayOut() {
 	o.wrong("no PASS after %d commands", patience)
 }
 
-// adviceOf returns the command of the first cause, or else that of the first unfinished operation.
-func (o *Operator) adviceOf(st status.Status) string {
-	for _, cause := range st.Causes {
+const askAgain = "ha-install status INVENTORY"
+
+// Advice is what status tells an operator to do first.
+type Advice struct {
+	AddMaster bool     // to the inventory
+	Unlist    []string // hosts to delete from it
+	Command   string   // to run then; "" if status names none
+}
+
+// AdviceOf follows the first cause that has a command, or else the first unfinished operation.
+func AdviceOf(causes []status.Cause, unfinished []status.Unfinished) Advice {
+	for _, cause := range causes {
 		switch {
 		case strings.HasPrefix(cause.Kind, "inventory-"): // the operator knows the current file
 		case cause.Kind == "too-few-masters":
-			o.AddMaster()
-			return cause.Command
-		case strings.Contains(cause.Note, "delete it from the inventory"):
-			o.Drop(o.off()...)
-			return printed.FindString(cause.Note)
+			return Advice{AddMaster: true, Command: cause.Command}
 		case cause.Fixes && cause.RunOn == "":
-			return cause.Command
+			return Advice{Command: cause.Command}
 		case printed.MatchString(cause.Note):
-			return printed.FindString(cause.Note)
+			advice := Advice{Command: printed.FindString(cause.Note)}
+			if names := toUnlist.FindStringSubmatch(cause.Note); names != nil {
+				advice.Unlist = strings.Split(names[1], ", ")
+			}
+			return advice
 		}
 	}
-	if len(st.Unfinished) > 0 {
-		return st.Unfinished[0].Command
+	if len(unfinished) > 0 {
+		return Advice{Command: unfinished[0].Command}
+	}
+	return Advice{}
+}
+
+// NextAfter returns the command that a refusal names, or "".
+func NextAfter(refusal string) string {
+	_, run, _ := strings.Cut(refusal, "\nrun: ")
+	if next := printed.FindString(run); next != askAgain && !strings.HasSuffix(strings.TrimSpace(run), "HOST") {
+		return next
 	}
 	return ""
 }
 
+// adviceOf edits the inventory as status says, and returns the command.
+func (o *Operator) adviceOf(st status.Status) string {
+	advice := AdviceOf(st.Causes, st.Unfinished)
+	if advice.AddMaster {
+		o.AddMaster()
+	}
+	if len(advice.Unlist) > 0 {
+		o.Drop(advice.Unlist...)
+	}
+	return advice.Command
+}
+
 // off returns the masters of the current inventory that have no power.
-func (o *Operator) off() []string {
-	return slices.DeleteFunc(inventory.HostNames(o.Current().ControlPlanes()), func(name string) bool { return !o.World.Host(name).Off() })
+func (o *Operator) off() []string { return o.offAmong(o.Current().ControlPlanes()) }
+
+func (o *Operator) offAmong(hosts []inventory.Host) []string {
+	return slices.DeleteFunc(inventory.HostNames(hosts), func(name string) bool { return !o.World.Host(name).Off() })
 }
 
 // follow runs a command, with its placeholders filled in. It returns the one that a refusal names, or "".
@@ -106,10 +142,7 @@ func (o *Operator) follow(line string) string {
 		o.usePrinted()
 		return ""
 	}
-	if next := printed.FindString(run); !strings.HasPrefix(next, "ha-install status") && !strings.HasSuffix(run, "HOST") && !errors.Is(err, ErrKilled) {
-		return next
-	}
-	return ""
+	return NextAfter(err.Error())
 }
 
 // newHost returns a listed master that has not joined, or lists one.
@@ -154,5 +187,5 @@ func (o *Operator) usePrinted() {
 		return
 	}
 	o.note("ha-install inventory %s", o.nameOf(o.Current()))
-	o.use(c)
+	o.use(scenario.WithoutCA(c)) // only the install was given a CA set, which a rotation has outdated
 }

@@ -1,0 +1,77 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+)
+
+// unreachable gives every host that does not answer the same way out, since a command needs all hosts
+// that it is not told about.
+func (d hostDiagnosis) unreachable() Cause {
+	note := "Power it on, or restore its SSH access."
+	if !d.st.Quorum.State.HasQuorum() && d.h.Role == inventory.RoleControlPlane {
+		note += " Nothing is lost if it was only off."
+	}
+	if lost := d.away(inventory.RoleControlPlane, inventory.RoleLoadBalancer, inventory.RoleWorker); len(lost) == 1 {
+		note += " If it is lost for good"
+	} else {
+		note += " If all that do not answer are lost for good"
+	}
+	unlist, command := d.withoutLostHosts()
+	if len(unlist) > 0 {
+		note += ", delete " + strings.Join(unlist, ", ") + " from the inventory"
+		if !slices.ContainsFunc(d.st.Hosts, func(h HostStatus) bool { return h.Role == inventory.RoleLoadBalancer && h.SSH == OK }) && len(d.away(inventory.RoleLoadBalancer)) > 0 {
+			note += ", list another balancer"
+		}
+		note += ", and then"
+	}
+	return d.cause("host-unreachable", "it does not answer over SSH").shownBy(preflightCommand, note+": "+command)
+}
+
+// away returns the hosts with these roles that do not answer.
+func (c *evaluation) away(roles ...inventory.Role) (names []string) {
+	for _, h := range c.st.Hosts {
+		if h.SSH != OK && slices.Contains(roles, h.Role) {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
+
+// withoutLostHosts returns the hosts to delete from the inventory, and the command to run then.
+func (d hostDiagnosis) withoutLostHosts() (unlist []string, command string) {
+	masters, workers, balancers := d.away(inventory.RoleControlPlane), d.away(inventory.RoleWorker), d.away(inventory.RoleLoadBalancer)
+	restores := d.st.found.Has(gatekeeper.Restore)
+	switch {
+	case d.st.found.Has(gatekeeper.Reset):
+		return slices.Concat(masters, workers, balancers), "ha-install reset INVENTORY"
+	case !d.st.Quorum.State.HasQuorum() && !restores, restores && len(masters) > 0:
+		return balancers, "ha-install recover --plan INVENTORY"
+	case restores: // nothing can remove a Node until it has finished
+		return slices.Concat(workers, balancers), statusCommand
+	case len(workers) > 0:
+		return balancers, "ha-install remove --dead INVENTORY " + strings.Join(append(masters, workers...), " ")
+	case len(masters) > 0:
+		return balancers, d.replaceAllLost(masters)
+	case len(d.interruptedCause()) > 0 || len(d.withoutData()) > 0: // apply would refuse
+		return balancers, statusCommand
+	}
+	return balancers, applyCommand
+}
+
+// replaceAllLost also names the masters that have lost their data: replace takes them only at once.
+func (d hostDiagnosis) replaceAllLost(away []string) string {
+	with := []string{"NEWHOST"}
+	if len(away) > 1 {
+		with = nil
+		for i := range away {
+			with = append(with, fmt.Sprint("NEWHOST", i+1))
+		}
+	}
+	emptied := slices.DeleteFunc(d.withoutData(), func(name string) bool { m, _ := d.st.member(name); return m.ID == 0 })
+	return fmt.Sprintf("ha-install replace --with %s INVENTORY %s", strings.Join(append(with, emptied...), ","), strings.Join(append(away, emptied...), " "))
+}
