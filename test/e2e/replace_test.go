@@ -46,12 +46,17 @@ func place(t *testing.T, without string, edit func(document)) string {
 // bareSpare makes the newcomer a bare host that runs.
 func bareSpare(t *testing.T) {
 	t.Helper()
+	bareSpareNamed(t, newcomer)
+}
+
+func bareSpareNamed(t *testing.T, name string) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	if err := theLab.Up(ctx, os.Stderr, newcomer); err != nil {
+	if err := theLab.Up(ctx, os.Stderr, name); err != nil {
 		t.Fatal(err)
 	}
-	bareAgain(t, newcomer)
+	bareAgain(t, name)
 }
 
 // bareAgain recreates one host. Unlike recreate, it leaves powered-off hosts off.

@@ -113,6 +113,7 @@ func suites() map[string][]part {
 			{"a master dies during a finish", masterDiesDuringFinish},
 			{"an inventory of the old endpoint", removeWithTheOldEndpoint}, // last: it leaves another VIP
 		},
+		"walks": {{"random walks", randomWalks}},
 		"keys": {
 			fresh,
 			{"certificates renew themselves", renewingThemselves},
