@@ -87,6 +87,8 @@ type Moment struct {
 	Call
 	Part int
 	Keep func() *State
+	// Votes is World.Votes, for which the lock is held already.
+	Votes func() []string
 }
 
 func (m Moment) String() string {
@@ -223,7 +225,7 @@ func (w *World) dueCut(c Call) *Cut {
 func (w *World) changed(c Call, part int) {
 	w.inspect(fmt.Sprintf("%q on %s", c.Name, c.Host))
 	if w.watch != nil {
-		w.watch(Moment{c, part, w.freeze})
+		w.watch(Moment{c, part, w.freeze, w.etcd.votes})
 	}
 }
 

@@ -109,6 +109,8 @@ func (o *Operator) wrong(format string, v ...any) {
 type Kill struct {
 	Point int    // after this many changes
 	After string // or when this phase has ended: "cp-2: join", or "join" for any host
+	// When asks after each change, with the members' roles, such as "cp-4 learner".
+	When func(votes []string) bool
 }
 
 // ErrKilled is the error of a command that has reached its Kill.
@@ -185,7 +187,7 @@ func (o *Operator) execute(c command, line string, file *inventory.Cluster, kill
 		if !scenario.NotTheLock(m.Call) || killed {
 			return
 		}
-		if o.points++; o.points == kill.Point {
+		if o.points++; o.points == kill.Point || kill.When != nil && kill.When(m.Votes()) {
 			killed = true
 			w.Kill()
 		}

@@ -240,15 +240,14 @@ func TestStatusNamesAWayOut(t *testing.T) {
 		}},
 		{"when a master dies while another is a learner", threeMasters, func(_ *testing.T, o *Operator) {
 			o.AddMaster()
-			for point := 0; !slices.Contains(o.World.Votes(), "cp-4 learner"); point++ {
-				if err := o.Run("ha-install apply INVENTORY", o.Current(), Kill{Point: 3 + point}); !errors.Is(err, ErrKilled) {
-					o.t.Fatalf("no kill has left a learner: %v", err)
-				}
+			learns := func(votes []string) bool { return slices.Contains(votes, "cp-4 learner") }
+			if err := o.Run("ha-install apply INVENTORY", o.Current(), Kill{When: learns}); !errors.Is(err, ErrKilled) {
+				o.t.Fatalf("cp-4 was never a learner: %v", err)
 			}
 			o.Reinstall("cp-1")
 		}},
 		{"when a rack is lost during a rotation", threeMasters, func(_ *testing.T, o *Operator) {
-			o.killAfter(beginRotation, "cp-1: certificates")
+			o.killAfter(beginRotation, "cp-3: record")
 			for _, name := range []string{"lb-1", "cp-2", "w-1"} {
 				o.PowerOff(name)
 			}
