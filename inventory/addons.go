@@ -3,13 +3,16 @@ package inventory
 import (
 	_ "crypto/sha256" // for the digests of images
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/distribution/reference"
 
 	"github.com/ha-install/ha-install/inventory/serverurl"
+	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
 // Addon is software that apply keeps in the cluster. It has a manifest or a chart.
@@ -36,6 +39,15 @@ type Addon struct {
 	Values map[string]any `json:"values,omitempty"`
 	// A YAML file with the chart's values. The path is relative to the inventory. Default: none.
 	ValuesFile string `json:"valuesFile,omitempty"`
+	// Values that are texts from this machine's environment, merged over all others. Each key is a value's
+	// path, such as auth.password, and names a variable. Default: none.
+	ValuesFromEnv map[string]string `json:"valuesFromEnv,omitempty"`
+	// Whether to leave out the chart's directory crds, because another addon has those definitions. Default: false.
+	SkipDefinitions bool `json:"skipDefinitions,omitempty"`
+	// Whether to leave the values unchecked by the chart's schema, which may need a download. Default: false.
+	SkipSchema bool `json:"skipSchema,omitempty"`
+	// The login for the repository, or for the server of an https URL. Default: none.
+	Login *AddonLogin `json:"login,omitempty"`
 	// The namespace of the objects that name none. apply creates it if it is missing. Default: the
 	// namespace default.
 	Namespace string `json:"namespace,omitempty"`
@@ -44,6 +56,14 @@ type Addon struct {
 	Privileged bool `json:"privileged,omitempty"`
 	// How long apply waits for the addon to become healthy. Default: 5m.
 	Timeout string `json:"timeout,omitempty"`
+}
+
+// AddonLogin is sent by HTTP's basic authentication.
+type AddonLogin struct {
+	// The user's name.
+	Username string `json:"username"`
+	// The environment variable that has the password or token.
+	PasswordFromEnv string `json:"passwordFromEnv"`
 }
 
 // Source returns the manifest or the chart.
@@ -62,6 +82,7 @@ func (a Addon) Patience() time.Duration {
 
 var (
 	sha256Sum    = regexp.MustCompile(`^(sha256:)?[0-9a-fA-F]{64}$`)
+	variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 	ociChart     = regexp.MustCompile(`^oci://[A-Za-z0-9.-]+(:[0-9]+)?(/[a-z0-9._-]+)+$`)
 	chartVersion = regexp.MustCompile(`^v?[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?$`)
 )
@@ -78,6 +99,7 @@ func (v *validator) addons() {
 			first[a.Name] = at + ".name"
 		}
 		v.addonSource(at, a)
+		v.addonSecrets(at, a)
 		if a.Namespace != "" {
 			v.label(at+".namespace", a.Namespace)
 		} else if a.Privileged {
@@ -117,18 +139,40 @@ func (v *validator) addonSource(at string, a Addon) {
 			v.err(fmt.Sprintf("%s.images[%d]", at, i), "not the name of an image", "want one such as ghcr.io/example/shop:1.2.3")
 		}
 	}
-	if a.Chart == "" && (a.Values != nil || a.ValuesFile != "") {
+	if a.Chart == "" && (a.Values != nil || a.ValuesFile != "" || a.ValuesFromEnv != nil) {
 		v.err(at, "has values, but no chart", "remove them")
+	}
+	if a.Chart == "" && (a.SkipDefinitions || a.SkipSchema) {
+		v.err(at, "skips parts of a chart, but has none", "remove skipDefinitions and skipSchema")
 	}
 	if a.SHA256 != "" && (!a.IsURL() || !sha256Sum.MatchString(a.SHA256)) {
 		v.err(at+".sha256", "not the sum of a URL's content", "want 64 hexadecimal digits, and only for a URL")
 	}
 }
 
+// addonSecrets never quotes what should be a variable's name, since it may be the secret itself.
+func (v *validator) addonSecrets(at string, a Addon) {
+	const hint = "want one such as SHOP_PASSWORD, without a dollar sign"
+	for _, path := range slices.Sorted(maps.Keys(a.ValuesFromEnv)) {
+		if field := strictyaml.Child(at+".valuesFromEnv", path); slices.Contains(strings.Split(path, "."), "") {
+			v.err(field, "not the path of a value", "want keys with dots between them, such as auth.password")
+		} else if !variableName.MatchString(a.ValuesFromEnv[path]) {
+			v.err(field, "not the name of an environment variable", hint)
+		}
+	}
+	switch {
+	case a.Login == nil:
+	case !a.IsURL() || strings.HasPrefix(a.Chart, "oci://"):
+		v.err(at+".login", "only for a repository or an https URL", "remove it; a registry gets the login of docker login or podman login")
+	case v.required(at+".login.username", a.Login.Username, "want the user's name") && !variableName.MatchString(a.Login.PasswordFromEnv):
+		v.err(at+".login.passwordFromEnv", "not the name of an environment variable", hint)
+	}
+}
+
 func (v *validator) addonURL(field, text string) {
 	address, _, _ := strings.Cut(text, "?")
 	if u, err := serverurl.Mirror(address); err != nil || u.User != nil {
-		v.err(field, "not an https URL without a login", "correct it, or download the file and name that")
+		v.err(field, "not an https URL without a login", "correct it, and give a login in the field login")
 	}
 }
 

@@ -5,6 +5,7 @@ package hostlist
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -67,7 +68,7 @@ type Source struct {
 // Open reads a file for an inventory in the directory base. A relative name starts at the working directory.
 func Open(name, base string) (Source, error) {
 	data, err := usertext.HostListLimit.ReadFile(name)
-	if err != nil {
+	if err = cmp.Or(err, usertext.RefuseSOPS(name, data)); err != nil {
 		return Source{}, err
 	}
 	s := Source{Name: name, Data: data, Beside: os.DirFS(filepath.Dir(name)), base: base}

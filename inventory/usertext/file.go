@@ -2,6 +2,7 @@ package usertext
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +12,7 @@ import (
 // ReadFile reads a file within KeyLimit, through Decode, Lines or PEM. Every error names the file.
 func ReadFile(name string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	data, err := KeyLimit.ReadFile(name)
-	if err != nil {
+	if err = cmp.Or(err, RefuseSOPS(name, data)); err != nil {
 		return nil, err
 	}
 	if data, err = decode(data); err != nil {

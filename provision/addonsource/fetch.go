@@ -43,8 +43,12 @@ func (f *fetcher) locate(ctx context.Context, a inventory.Addon) (at place, err 
 	if file, found := f.Downloads.Cached(sum); found {
 		return place{path: file}, nil
 	}
+	transport, err := f.transportFor(a)
+	if err != nil {
+		return at, err
+	}
 	if a.Repository != "" {
-		listed, err := f.find(ctx, a)
+		listed, err := f.find(ctx, a, transport)
 		if err != nil {
 			return at, err
 		}
@@ -57,7 +61,7 @@ func (f *fetcher) locate(ctx context.Context, a inventory.Addon) (at place, err 
 		at.path, err = registry.New(f.Downloads, "").Chart(ctx, ref, sum)
 		return at, err
 	}
-	limited := withinLimit{f.Downloads.Transport()}
+	limited := withinLimit{transport}
 	if sum != "" {
 		at.path, err = f.Downloads.File(ctx, download.File{URL: address, SHA256: sum, Transport: limited})
 		return at, err
@@ -75,6 +79,9 @@ type index struct {
 	Entries map[string][]indexEntry `json:"entries"` // by chart, the newest first
 }
 
+// indexLimit is several times the largest public index.
+const indexLimit = 128 << 20
+
 type indexEntry struct {
 	Version string   `json:"version"`
 	Digest  string   `json:"digest"`
@@ -82,15 +89,15 @@ type indexEntry struct {
 }
 
 // find returns the chart's entry in its repository's index, with an absolute first URL.
-func (f *fetcher) find(ctx context.Context, a inventory.Addon) (entry indexEntry, err error) {
+func (f *fetcher) find(ctx context.Context, a inventory.Addon, transport http.RoundTripper) (entry indexEntry, err error) {
 	base, err := url.Parse(a.Repository)
 	if err != nil {
 		return entry, errors.New("the repository is not a URL")
 	}
 	at := base.JoinPath("index.yaml")
 	once, _ := f.indexes.LoadOrStore(at.String(), sync.OnceValues(func() (all index, err error) {
-		data, err := f.Downloads.Bytes(ctx, at.String())
-		if err == nil && (yaml.Unmarshal(data, &all) != nil || all.Entries == nil) {
+		reply, err := f.Downloads.Get(ctx, download.Request{URL: at.String(), Transport: transport, Limit: indexLimit})
+		if err == nil && (yaml.Unmarshal(reply.Body, &all) != nil || all.Entries == nil) {
 			err = fmt.Errorf("%s is not the index of a chart repository", withoutSecrets(at.String()))
 		}
 		return all, err

@@ -53,6 +53,11 @@ func (s *Source) Render(ctx context.Context, to Target) (r Rendered, err error) 
 	if to.Upgrade {
 		event = "upgrade"
 	}
+	if r.Release != nil { // Helm creates them, whatever their annotations say
+		for _, o := range r.Release.Definitions() {
+			unstructured.RemoveNestedField(o.Object, "metadata", "annotations", hookAnnotation)
+		}
+	}
 	for _, o := range WithoutUnusedHooks(all) {
 		o.SetNamespace(cmp.Or(o.GetNamespace(), s.Home()))
 		events := annotated(o, hookAnnotation)
@@ -69,6 +74,11 @@ func (s *Source) Render(ctx context.Context, to Target) (r Rendered, err error) 
 			r.Objects = append(r.Objects, o)
 		default:
 			r.Idle = append(r.Idle, o)
+		}
+	}
+	if r.Release != nil {
+		for _, hooks := range [][]*unstructured.Unstructured{r.Before, r.After} { // Helm runs those of one weight by name
+			slices.SortStableFunc(hooks, func(a, b *unstructured.Unstructured) int { return strings.Compare(a.GetName(), b.GetName()) })
 		}
 	}
 	for _, list := range [][]*unstructured.Unstructured{r.Before, r.Objects, r.After} {

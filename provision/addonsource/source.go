@@ -31,6 +31,8 @@ type Source struct {
 	inventory.Addon
 	// Digest changes with anything that can change the addon's objects.
 	Digest string
+	// Encrypted means that SOPS has encrypted its values or one of its manifests.
+	Encrypted bool
 
 	place
 	kubernetes string
@@ -56,7 +58,7 @@ func (s *Source) Location() string {
 func (s *Source) Home() string { return cmp.Or(s.Namespace, metav1.NamespaceDefault) }
 
 func (s *Source) chart() helm.Chart {
-	return helm.Chart{Path: s.path, Archive: s.content, Name: s.Name, Namespace: s.Home(), Values: s.values}
+	return helm.Chart{Path: s.path, Archive: s.content, Name: s.Name, Namespace: s.Home(), Values: s.values, SkipDefinitions: s.SkipDefinitions, SkipSchema: s.SkipSchema}
 }
 
 func withoutSecrets(address string) string {
@@ -146,12 +148,7 @@ func (l Loader) read(a inventory.Addon, at place) (s *Source, err error) {
 	if s.valuesFile, err = l.readValues(a); err != nil {
 		return nil, err
 	}
-	inline, err := json.Marshal(a.Values)
-	if err != nil {
-		return nil, err
-	}
-	s.values = [][]byte{s.valuesFile.text, inline}
-	settings, err := json.Marshal([]any{a.Namespace, a.Privileged, a.Values, s.valuesFile.summed})
+	settings, err := s.readSettings()
 	if err != nil {
 		return nil, err
 	}
@@ -174,6 +171,28 @@ func (l Loader) read(a inventory.Addon, at place) (s *Source, err error) {
 	return s, err
 }
 
+// readSettings gathers the values, and returns what the digest has of the inventory. An addon without the
+// later fields keeps the digest of earlier releases.
+func (s *Source) readSettings() ([]byte, error) {
+	secret, err := valuesFromEnvironment(s.Addon)
+	if err != nil {
+		return nil, err
+	}
+	s.values, s.Encrypted = [][]byte{s.valuesFile.text}, s.valuesFile.encrypted
+	for _, layer := range []map[string]any{s.Values, secret} {
+		text, err := json.Marshal(layer)
+		if err != nil {
+			return nil, err
+		}
+		s.values = append(s.values, text)
+	}
+	settings := []any{s.Namespace, s.Privileged, s.Values, s.valuesFile.summed}
+	if secret != nil || s.SkipDefinitions {
+		settings = append(settings, secret, s.SkipDefinitions)
+	}
+	return json.Marshal(settings)
+}
+
 // checkChart notices a new version with the old sum, for which the cache would give the old chart.
 func (s *Source) checkChart() error {
 	version, err := s.chart().Check()
@@ -193,6 +212,9 @@ func (s *Source) eachFile(use func(name string, data []byte) error) error {
 		if err := usertext.ManifestLimit.Check(s.Location(), int64(len(s.content))); err != nil {
 			return err
 		}
+		if err := usertext.RefuseSOPS(s.Location(), s.content); err != nil && s.Chart == "" {
+			return fmt.Errorf("%s is %w, and only a file on this machine is decrypted; download it, and name that", s.Location(), usertext.ErrSOPS)
+		}
 		return use(s.Location(), s.content)
 	}
 	files, size, err := s.files()
@@ -204,6 +226,10 @@ func (s *Source) eachFile(use func(name string, data []byte) error) error {
 	}
 	for _, name := range files {
 		data, err := usertext.ManifestLimit.ReadFile(name)
+		if encrypted := false; err == nil && s.Chart == "" {
+			data, encrypted, err = decrypted(name, data)
+			s.Encrypted = s.Encrypted || encrypted
+		}
 		if err == nil {
 			err = use(s.Location()+strings.TrimPrefix(name, s.path), data)
 		}

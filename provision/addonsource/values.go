@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v4"
 
@@ -21,7 +22,8 @@ type valuesFile struct {
 	text      []byte
 	documents usertext.Documents
 	// summed goes into the addon's digest.
-	summed []byte
+	summed    []byte
+	encrypted bool
 }
 
 func (l Loader) readValues(a inventory.Addon) (valuesFile, error) {
@@ -32,8 +34,12 @@ func (l Loader) readValues(a inventory.Addon) (valuesFile, error) {
 	if err != nil {
 		return valuesFile{}, err
 	}
-	f, err := decodeValues(data)
+	data, encrypted, err := decrypted(l.Path(a.ValuesFile), data)
 	if err != nil {
+		return valuesFile{}, err
+	}
+	f, err := decodeValues(data)
+	if f.encrypted = encrypted; err != nil {
 		return f, fmt.Errorf("%s: %w", a.ValuesFile, err)
 	}
 	return f, nil
@@ -128,11 +134,15 @@ func (l Loader) Validate(c *inventory.Cluster, field string, a inventory.Addon) 
 	} else {
 		s, err = l.Read(a, l.Path(a.Source()))
 	}
-	if err != nil {
+	if errors.Is(err, errNoSecret) {
+		issue := c.Issue(field, "not checked: "+strings.ReplaceAll(err.Error(), "\n", "; "), "plan and apply need it")
+		issue.Warning = true
+		return []inventory.Issue{issue}, nil
+	} else if err != nil {
 		return nil, err
 	}
 	issues = append(s.doubts, warningsIn(a.ValuesFile, s.valuesFile.doubts())...)
-	if a.IsURL() || a.Chart == "" {
+	if a.IsURL() || a.Chart == "" || a.SkipSchema {
 		return issues, nil
 	}
 	violations, err := s.chart().Violations()

@@ -59,6 +59,7 @@ type Request struct {
 	URL       string
 	Header    http.Header       // optional
 	Transport http.RoundTripper // optional, as in File
+	Limit     int64             // of the body, in bytes; 0 for the usual one
 }
 
 // Reply is a complete answer with status 200.
@@ -77,6 +78,7 @@ func (c *Client) Bytes(ctx context.Context, url string) ([]byte, error) {
 // Get is Bytes with headers and a login.
 func (c *Client) Get(ctx context.Context, r Request) (Reply, error) {
 	ctx, budget := withBudget(ctx, c.transport.patience)
+	limit := cmp.Or(r.Limit, maxReply)
 	for {
 		resp, err := c.open(ctx, r)
 		if err != nil {
@@ -87,11 +89,11 @@ func (c *Client) Get(ctx context.Context, r Request) (Reply, error) {
 			return Reply{}, statusError(r.URL, resp)
 		}
 		var body bytes.Buffer
-		n, err := body.ReadFrom(io.LimitReader(resp.Body, maxReply+1))
+		n, err := body.ReadFrom(io.LimitReader(resp.Body, limit+1))
 		resp.Body.Close()
 		switch {
-		case n > maxReply:
-			return Reply{}, newError(r.URL, tooLarge(maxReply))
+		case n > limit:
+			return Reply{}, newError(r.URL, tooLarge(limit))
 		case err == nil && n == 0:
 			return Reply{}, newError(r.URL, errEmpty)
 		case err == nil:

@@ -1,6 +1,7 @@
 package inputs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -41,7 +42,7 @@ func NetworkManifests(s *session.Session) ([]*unstructured.Unstructured, error) 
 // readCNIManifest reads a file of spec.network.cni.manifests.
 func readCNIManifest(s *session.Session, name string) ([]*unstructured.Unstructured, error) {
 	stream, err := usertext.ManifestLimit.ReadFile(s.Path(name))
-	if err != nil {
+	if err = cmp.Or(err, usertext.RefuseSOPS(name, stream)); err != nil {
 		return nil, err
 	}
 	objects, _, err := kube.DecodeFile(stream)

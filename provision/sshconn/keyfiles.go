@@ -2,6 +2,7 @@ package sshconn
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,7 +23,7 @@ var indentation = regexp.MustCompile(`(?m)^[ \t]+`)
 // readKey reads a key file, also one that was pasted or saved on Windows.
 func readKey(path string) ([]byte, error) {
 	raw, err := usertext.KeyLimit.ReadFile(path)
-	return indentation.ReplaceAll(sshconfig.PlainText(raw), nil), err
+	return indentation.ReplaceAll(sshconfig.PlainText(raw), nil), cmp.Or(err, usertext.RefuseSOPS(path, raw))
 }
 
 // parsePrivate is ssh.ParsePrivateKey with the causes behind its "no key found".

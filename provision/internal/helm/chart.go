@@ -33,6 +33,8 @@ type Chart struct {
 	Archive         []byte // stands in for Path
 	Name, Namespace string
 	Values          [][]byte // YAML or JSON; later ones are merged over earlier ones
+
+	SkipDefinitions, SkipSchema bool
 }
 
 // Cluster is what a chart's templates can ask.
@@ -107,11 +109,14 @@ func (c Chart) Render(in Cluster) (*Rendering, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.SkipDefinitions { // the templates may still count on them
+		r.definitions = nil
+	}
 	if want := loaded.Metadata.KubeVersion; want != "" && !chartutil.IsCompatibleRange(want, capabilities.KubeVersion.String()) {
 		return nil, fmt.Errorf("it needs Kubernetes %s, but the cluster has %s", want, in.Kubernetes)
 	}
 	options := common.ReleaseOptions{Name: c.Name, Namespace: c.Namespace, Revision: cmp.Or(in.Revision, 1), IsInstall: !in.Upgrade, IsUpgrade: in.Upgrade}
-	top, err := valuesutil.ToRenderValues(loaded, values, options, capabilities)
+	top, err := valuesutil.ToRenderValuesWithSchemaValidation(loaded, values, options, capabilities, c.SkipSchema)
 	if err != nil {
 		return nil, err
 	}

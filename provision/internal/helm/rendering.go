@@ -81,6 +81,9 @@ func (r *Rendering) All() []*unstructured.Unstructured {
 	return all
 }
 
+// Definitions returns the objects of the directory crds.
+func (r *Rendering) Definitions() []*unstructured.Unstructured { return r.definitions }
+
 // Content is what a revision of a release consists of.
 type Content struct {
 	Chart, Version string
