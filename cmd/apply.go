@@ -13,13 +13,16 @@ import (
 
 const consentHelp = `apply refuses to remove an addon that the inventory lacks, unless --drop-addon
 names it. It refuses to delete claims, volumes or the Secrets that guard them,
-unless --delete-data names their addon. --yes and a saved plan are no consent:
-give these flags to both plan and apply.`
+or the fields of custom resources, unless --delete-data names their addon. It
+refuses to overwrite the objects of another addon, Helm release, Flux or Argo CD,
+unless --take-over names the addon. --yes and a saved plan are no consent: give
+these flags to both plan and apply.`
 
 // addApplyOptions adds the flags that plan and apply share.
 func addApplyOptions(c *cobra.Command, o *apply.Options) {
 	c.Flags().StringSliceVar(&o.Consent.Drop, "drop-addon", nil, "allow removing the addon `NAME`, which the inventory lacks; may be repeated")
 	c.Flags().StringSliceVar(&o.Consent.DeleteData, "delete-data", nil, "allow deleting the claims, volumes and Secrets that objects of the addon `NAME` own; may be repeated")
+	c.Flags().StringSliceVar(&o.Consent.TakeOver, "take-over", nil, "allow the addon `NAME` to overwrite objects that belong to another addon, release or controller; may be repeated")
 }
 
 func newApply() *cobra.Command {

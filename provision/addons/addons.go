@@ -1,7 +1,8 @@
 // Package addons keeps the software of spec.addons in the cluster.
 //
 // As with Helm, an addon is applied when its source or settings have changed. It is also applied when
-// one of its objects is missing. Comparing objects would not do: charts draw random certificates.
+// one of its objects is missing or was changed by hand, which the field managers show. Comparing objects
+// would not do: charts draw random certificates.
 //
 // A chart is applied as a revision of a Helm release, by the same steps as a manifest.
 //
@@ -84,7 +85,9 @@ func (r *run) install(a *addonsource.Source) phase.Phase {
 			if err != nil {
 				return err
 			}
-			return c.installationOf(a, r.consent).run(ctx)
+			in := c.installationOf(a, r.consent)
+			in.others = r.Addons
+			return in.run(ctx)
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			o, err := r.lookAhead(ctx)

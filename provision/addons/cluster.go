@@ -45,6 +45,8 @@ type record struct {
 	Dropped   []ref  `json:"dropped,omitempty"` // of earlier versions, until they are pruned
 	Found     []ref  `json:"found,omitempty"`   // were there before any addon had them, and are never deleted
 	Hooks     []ref  `json:"hooks,omitempty"`   // of all versions; as with Helm, they outlast an upgrade
+	// Fields has the sum of ourFields for each of Objects, as the last apply left it.
+	Fields map[string]string `json:"fields,omitempty"`
 
 	Release releaseRecord `json:"release,omitzero"`
 	Network bool          `json:"network,omitempty"` // it is spec.network.cni, not one of spec.addons

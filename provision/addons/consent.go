@@ -15,6 +15,8 @@ type Consent struct {
 	Drop []string
 	// DeleteData are the addons whose objects may take claims, volumes and their Secrets along.
 	DeleteData []string
+	// TakeOver are the addons that may overwrite the objects of another addon, release or GitOps controller.
+	TakeOver []string
 }
 
 // objection is a reason to refuse, and the flag that overrules it.
@@ -34,8 +36,16 @@ func (c Consent) objections(i *impact) (all []objection) {
 		if slices.ContainsFunc(i.losses, func(l dependents.Loss) bool { return l.Data }) {
 			all = append(all, objection{"addon " + i.addon + " would lose data, and no backup of ha-install holds the content of a volume", flag})
 		}
-		for _, why := range i.unlisted {
+		if len(i.pruned) > 0 {
+			all = append(all, objection{"addon " + i.addon + " changes a definition so that stored objects lose data", flag})
+		}
+		for _, why := range slices.Concat(i.unlisted, i.unread) {
 			all = append(all, objection{"addon " + i.addon + " may own data that cannot be listed: " + why, flag})
+		}
+	}
+	for _, whose := range i.taken {
+		if !slices.Contains(c.TakeOver, i.addon) {
+			all = append(all, objection{"addon " + i.addon + " would overwrite what is not its own: " + whose, "--take-over " + i.addon})
 		}
 	}
 	return all
@@ -69,8 +79,12 @@ func (c Consent) require(impacts ...*impact) error {
 	if len(flags) == 0 {
 		return nil
 	}
+	what := "apply needs your consent to remove addons or data" + strings.Join(goes, "")
+	if !slices.ContainsFunc(flags, func(flag string) bool { return !strings.HasPrefix(flag, "--take-over") }) {
+		what = "apply needs your consent to take objects over"
+	}
 	return &failure.ConflictError{
-		What: "apply needs your consent to remove addons or data" + strings.Join(goes, ""),
+		What: what,
 		Why:  strings.Join(reasons, "\n     "),
 		Run:  "undo your change to the addons; or, to go ahead, the same command with " + strings.Join(flags, " "),
 	}

@@ -3,16 +3,14 @@ package addons
 import (
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/aymanbagabas/go-udiff"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/internal/helm"
@@ -20,18 +18,11 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-const (
-	hidden        = "(hidden)"
-	hiddenChanged = "(hidden, and changed)"
-	drawnAnew     = "(new at each rendering)"
-)
+const drawnAnew = "(new at each rendering)"
 
-// explainInstall returns an addon's own change, followed by the difference to its release's last revision.
+// explainInstall returns an addon's own change, followed by the difference to the live objects.
 func (r *run) explainInstall(ctx context.Context, a *addonsource.Source, applied phase.Change) ([]phase.Change, error) {
 	changes := []phase.Change{applied}
-	if a.Chart == "" {
-		return changes, nil
-	}
 	c, err := open(ctx, r.Session)
 	if err != nil {
 		return nil, err
@@ -50,7 +41,7 @@ func (r *run) explainInstall(ctx context.Context, a *addonsource.Source, applied
 // difference renders twice, at two times, and shows only what both have: every plan of one state must be the same.
 func (in *installation) difference(ctx context.Context) ([]phase.Change, error) {
 	first, _, err := in.prepare(ctx)
-	if err != nil || !in.release.Exist() {
+	if err != nil {
 		return nil, err
 	}
 	in.now = time.Now().AddDate(1, 1, 1).Add(time.Hour + time.Minute + time.Second)
@@ -58,13 +49,19 @@ func (in *installation) difference(ctx context.Context) ([]phase.Change, error) 
 	if err != nil {
 		return nil, err
 	}
+	changes, err := in.compareWithLive(ctx, first, second)
+	if err != nil || in.release == nil || !in.release.Exist() {
+		return changes, err
+	}
 	last, next := in.release.Last(), first.Release.Content()
 	text := fmt.Sprintf("goes from revision %d (%s %s, %s) to revision %d (%s %s)", last.Number, in.last.Chart, in.last.Version, last.Status, in.release.Next(), next.Chart, next.Version)
 	if last.Deployed() && !in.record.Release.finished(last) {
 		text += fmt.Sprintf("; apply did not finish revision %d, so helm may have made it", last.Number)
 	}
-	changes := []phase.Change{{Kind: phase.ChangeObject, Name: "Helm release " + in.addon.Home() + "/" + in.addon.Name, Text: text}}
-	changes = append(changes, compare(in.last, next, second.Release.Content().Objects)...)
+	if lower := in.downgrade(first); lower != "" {
+		text += "; warning: " + lower
+	}
+	changes = slices.Insert(changes, 0, phase.Change{Kind: phase.ChangeObject, Name: "Helm release " + in.addon.Home() + "/" + in.addon.Name, Text: text})
 	stable := refsTo(slices.Concat(second.Before, second.After))
 	for _, hook := range refsTo(slices.Concat(first.Before, first.After)) {
 		if slices.Contains(stable, hook) {
@@ -72,6 +69,90 @@ func (in *installation) difference(ctx context.Context) ([]phase.Change, error) 
 		}
 	}
 	return changes, nil
+}
+
+// compareWithLive shows what two renderings would make of the live objects. Of a first install it shows
+// only the objects that exist.
+func (in *installation) compareWithLive(ctx context.Context, first, second addonsource.Rendered) ([]phase.Change, error) {
+	live, next, err := in.outcome(ctx, first)
+	again := next
+	if err == nil && !reflect.DeepEqual(first.Objects, second.Objects) {
+		_, again, err = in.outcome(ctx, second)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var values map[string]any
+	if first.Release != nil {
+		values = first.Release.Content().Values
+	}
+	changes := compare(helm.Content{Values: in.markSecret(in.last.Values), Objects: live}, helm.Content{Values: in.markSecret(values), Objects: next}, again)
+	for i := range changes {
+		if in.addon.Encrypted { // any text may have come from there
+			changes[i].Diff, changes[i].Withheld = "", phase.WithheldSecret
+		}
+	}
+	return slices.DeleteFunc(changes, func(c phase.Change) bool { return c.New && !in.record.Installed }), nil
+}
+
+// outcome returns the live objects, and all objects as a dry run leaves them. The rendered one stands in
+// for an object that is new, or that the server cannot try yet.
+func (in *installation) outcome(ctx context.Context, rendered addonsource.Rendered) (live, next []*unstructured.Unstructured, _ error) {
+	objects, err := in.wanted(ctx, rendered)
+	if err != nil {
+		return nil, nil, err
+	}
+	for n, trial := range in.Try(ctx, objects) {
+		switch {
+		case trial.Live == nil:
+			next = append(next, withoutBookkeeping(rendered.Objects[n]))
+		case trial.Result == nil:
+			live, next = append(live, withoutBookkeeping(fieldsOf(trial.Live, objects[n]))), append(next, withoutBookkeeping(objects[n]))
+			next[len(next)-1].SetNamespace(trial.Live.GetNamespace())
+		default:
+			live, next = append(live, withoutBookkeeping(trial.Live)), append(next, withoutBookkeeping(trial.Result))
+		}
+	}
+	return live, next, ctx.Err()
+}
+
+// withoutBookkeeping returns a copy without what changes by itself, or repeats a Secret's data.
+func withoutBookkeeping(o *unstructured.Unstructured) *unstructured.Unstructured {
+	bare := o.DeepCopy()
+	delete(bare.Object, "status")
+	for _, field := range []string{"managedFields", "resourceVersion", "generation", "uid", "creationTimestamp"} {
+		unstructured.RemoveNestedField(bare.Object, "metadata", field)
+	}
+	unstructured.RemoveNestedField(bare.Object, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
+	return bare
+}
+
+// fieldsOf returns the live object without the fields that wanted lacks. Most of them are the server's defaults.
+func fieldsOf(live, wanted *unstructured.Unstructured) *unstructured.Unstructured {
+	var keep func(live, wanted map[string]any) map[string]any
+	keep = func(live, wanted map[string]any) map[string]any {
+		kept := map[string]any{}
+		for field, value := range live {
+			inner, isMap := value.(map[string]any)
+			if other, too := wanted[field].(map[string]any); isMap && too {
+				kept[field] = keep(inner, other)
+			} else if _, stated := wanted[field]; stated || field == "data" {
+				kept[field] = value
+			}
+		}
+		return kept
+	}
+	return &unstructured.Unstructured{Object: keep(live.Object, wanted.Object)}
+}
+
+// markSecret adds the values that come from the environment under a name that sounds secret.
+func (in *installation) markSecret(values map[string]any) map[string]any {
+	var secrets []any
+	for path := range in.addon.ValuesFromEnv {
+		value, _, _ := unstructured.NestedFieldNoCopy(values, strings.Split(path, ".")...)
+		secrets = append(secrets, value)
+	}
+	return map[string]any{"given": values, "secret": secrets}
 }
 
 // compare returns a change for each object that is new or differs. again is another rendering of next.
@@ -98,7 +179,7 @@ func compare(last, next helm.Content, again []*unstructured.Unstructured) (chang
 		} else if reflect.DeepEqual(old.Object, o.Object) { // the same values, written another way
 			continue
 		}
-		if change.Diff = udiff.Unified("the release", "the inventory", shown(old, hide), shown(o, hide)); change.Diff == "" {
+		if change.Diff = udiff.Unified("the cluster", "the inventory", shown(old, hide), shown(o, hide)); change.Diff == "" {
 			change.Withheld = "secret"
 		}
 		changes = append(changes, change)
@@ -133,86 +214,4 @@ func withoutDrawn(value, other any) any {
 		}
 	}
 	return drawnAnew
-}
-
-// withoutData returns a copy of a Secret that says only which of its keys differ from an earlier one.
-func withoutData(secret, earlier *unstructured.Unstructured) *unstructured.Unstructured {
-	if secret.Object == nil {
-		return secret
-	}
-	bare := secret.DeepCopy()
-	values, before, keys := secretValues(secret), secretValues(earlier), map[string]any{}
-	for _, field := range []string{"data", "stringData"} {
-		data, _ := bare.Object[field].(map[string]any)
-		for key := range data {
-			keys[key] = hidden
-			if was, had := before[key]; had && was != values[key] {
-				keys[key] = hiddenChanged
-			}
-		}
-	}
-	delete(bare.Object, "stringData")
-	bare.Object["data"] = keys
-	return bare
-}
-
-var (
-	secretName = regexp.MustCompile(`(?i)pass|pwd|secret|token|credential|auth$|key$|dsn`)
-	urlLogin   = regexp.MustCompile(`://[^/@\s]+@`)
-)
-
-// shortestHidden keeps "true" and the like readable.
-const shortestHidden = 5
-
-// hider replaces secrets wherever a chart has put them. These are the values of its Secrets, and
-// the user's values whose names sound secret.
-func hider(last, next helm.Content, again []*unstructured.Unstructured) *strings.Replacer {
-	secrets := slices.Concat(secretTexts(last.Values, false), secretTexts(next.Values, false))
-	for _, o := range slices.Concat(last.Objects, next.Objects, again) {
-		if isSecret(o) {
-			secrets = slices.AppendSeq(secrets, maps.Values(secretValues(o)))
-		}
-	}
-	for _, whole := range secrets { // a template may indent the lines
-		secrets = append(secrets, strings.Split(whole, "\n")...)
-	}
-	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // the first match wins
-	var pairs []string
-	for _, secret := range secrets {
-		if len(strings.TrimSpace(secret)) >= shortestHidden {
-			pairs = append(pairs, strings.TrimSpace(secret), hidden, encode(secret), hidden)
-		}
-	}
-	return strings.NewReplacer(pairs...)
-}
-
-func secretTexts(value any, secret bool) (all []string) {
-	switch v := value.(type) {
-	case map[string]any:
-		name, _ := v["name"].(string) // as in a list of variables
-		for field, inner := range v {
-			all = append(all, secretTexts(inner, secret || secretName.MatchString(field) || field == "value" && secretName.MatchString(name))...)
-		}
-	case []any:
-		for _, item := range v {
-			all = append(all, secretTexts(item, secret)...)
-		}
-	case string:
-		if secret {
-			return []string{v}
-		}
-	case float64:
-		if secret {
-			return []string{fmt.Sprint(v), fmt.Sprintf("%.0f", v)}
-		}
-	}
-	return all
-}
-
-func shown(o *unstructured.Unstructured, hide *strings.Replacer) string {
-	if o.Object == nil {
-		return ""
-	}
-	text, _ := yaml.Marshal(replaceTexts(o.DeepCopy().Object, hide)) // it was decoded from YAML
-	return urlLogin.ReplaceAllString(string(text), "://"+hidden+"@")
 }

@@ -79,6 +79,11 @@ func (w *healthWait) poll(ctx context.Context) error {
 	}
 	if worst != nil {
 		w.silentSince = time.Time{}
+		for _, o := range waiting {
+			if err := w.replaceBlockingPod(ctx, o); err != nil {
+				return err
+			}
+		}
 		return w.watch.explain(ctx, waiting, worst)
 	}
 	return w.awaitFirstStatus(ctx, silent)

@@ -19,6 +19,16 @@ type impact struct {
 	deleted, kept []*unstructured.Unstructured
 	changes       []dependents.Change // only the risky ones
 
+	// try fills in these.
+	met       []meeting
+	remade    []ref // finished Jobs, which cannot be changed
+	rejected  []rejection
+	redefines bool           // a definition is new, or changes
+	pruned    []phase.Change // the objects that lose fields by that
+	unread    []string       // why pruned may be incomplete
+
+	taken []string // by findOwners: "OBJECT belongs to OWNER"
+
 	// assess fills in these.
 	losses   []dependents.Loss
 	unlisted []string // why losses may be incomplete
@@ -26,16 +36,16 @@ type impact struct {
 
 // holdsData reports whether deleting an object of that kind would delete more than the addon.
 func holdsData(kind string) bool {
-	return kind == "Namespace" || kind == "CustomResourceDefinition" || dependents.IsStorage(kind)
+	return kind == "Namespace" || kind == definitionKind || dependents.IsStorage(kind)
 }
 
 // recreated reports whether a hook is deleted before it is applied again. A Secret is not: a run that
 // is killed in between would lose its password.
 func recreated(hook ref) bool { return !holdsData(hook.Kind) && hook.Kind != "Secret" }
 
-// impactOfInstalling finds the hooks that an install deletes, and the changes that make controllers delete.
-func (c *cluster) impactOfInstalling(ctx context.Context, addon string, rendered addonsource.Rendered) (i *impact, err error) {
-	i = &impact{addon: addon}
+// impact finds the hooks that an install deletes, the changes that make controllers delete, and what a dry run shows.
+func (in *installation) impact(ctx context.Context, rendered addonsource.Rendered) (i *impact, err error) {
+	c, i := in.cluster, &impact{addon: in.addon.Name}
 	hooks := slices.Concat(rendered.Before, rendered.After)
 	if i.deleted, err = c.existing(ctx, slices.DeleteFunc(refsTo(hooks), func(r ref) bool { return !recreated(r) })); err != nil {
 		return nil, err
@@ -61,7 +71,7 @@ func (c *cluster) impactOfInstalling(ctx context.Context, addon string, rendered
 			i.changes = append(i.changes, change)
 		}
 	}
-	return i, nil
+	return i, in.try(ctx, rendered, i)
 }
 
 // assess finds what else would go. It reads the cluster once for all impacts, and not at all if they are harmless.
@@ -114,7 +124,9 @@ func (i *impact) keep(stays func(*unstructured.Unstructured) bool) {
 
 func (i *impact) explain() (changes []phase.Change) {
 	for _, o := range i.deleted {
-		changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: kube.ObjectName(o), Text: "is deleted"})
+		if !slices.Contains(i.remade, refTo(o)) {
+			changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: kube.ObjectName(o), Text: "is deleted"})
+		}
 	}
 	return append(changes, i.explainLosses()...)
 }
@@ -125,6 +137,10 @@ func (i *impact) explainLosses() (changes []phase.Change) {
 			changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: l.String(), Text: l.Text()})
 		}
 	}
+	for _, job := range i.remade {
+		changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: job.String(), Text: "is deleted and created anew, because a Job cannot be changed"})
+	}
+	changes = append(changes, i.pruned...)
 	if len(i.unlisted) > 0 {
 		changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: "dependents of addon " + i.addon + " that cannot be listed", Text: "are deleted"})
 	}

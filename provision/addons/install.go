@@ -1,6 +1,7 @@
 package addons
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -27,7 +28,7 @@ func (c *cluster) has(ctx context.Context, a *addonsource.Source) (bool, error) 
 	return c.complete(ctx, a)
 }
 
-// complete reports whether the addon was installed from this source, and has all its objects.
+// complete reports whether the addon was installed from this source, and has all its objects as it left them.
 func (c *cluster) complete(ctx context.Context, a *addonsource.Source) (bool, error) {
 	r := c.records[a.Name]
 	if r.Digest != a.Digest {
@@ -37,7 +38,7 @@ func (c *cluster) complete(ctx context.Context, a *addonsource.Source) (bool, er
 	return phase.AskOnce(ctx, key{a.Name}, func() (bool, error) {
 		live, err := c.liveObjects(ctx, r.Objects)
 		for i, o := range live {
-			if o == nil && r.Objects[i].Kind != "Job" { // a Job may expire
+			if o == nil && r.Objects[i].Kind != "Job" || o != nil && c.changedByHand(r, r.Objects[i], o) { // a Job may expire
 				return false, err
 			}
 		}
@@ -51,7 +52,9 @@ type installation struct {
 	addon   *addonsource.Source
 	consent Consent
 	record  record
-	network bool // see InstallNetwork
+	network bool                  // see InstallNetwork
+	others  []*addonsource.Source // all of the inventory
+	remade  []ref                 // the Jobs to delete first
 
 	// These are of a chart.
 	release   *helm.Release
@@ -87,6 +90,9 @@ func (in *installation) install(ctx context.Context) error {
 	for _, value := range kept {
 		phase.Tell(ctx, "kept "+value+", for which the chart would draw a new value")
 	}
+	if lower := in.downgrade(rendered); lower != "" {
+		phase.Tell(ctx, "warning: "+lower)
+	}
 	description := "Install complete"
 	if in.record.Installed {
 		description = "Upgrade complete"
@@ -99,6 +105,11 @@ func (in *installation) install(ctx context.Context) error {
 			return in.asRevision(ctx, rendered, description, func() error { return in.applyAndAwait(ctx, rendered) })
 		},
 		func() error {
+			live, err := in.liveObjects(ctx, in.record.Objects)
+			if err != nil {
+				return err
+			}
+			in.record.rememberFields(live)
 			in.record.Digest, in.record.Installed = in.addon.Digest, true
 			return in.save(ctx, in.addon.Name, in.record)
 		},
@@ -106,12 +117,16 @@ func (in *installation) install(ctx context.Context) error {
 }
 
 func (in *installation) applyAndAwait(ctx context.Context, rendered addonsource.Rendered) error {
-	objects := marked(rendered)
-	definitions := slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o.GetKind() != "CustomResourceDefinition" })
+	objects, err := in.wanted(ctx, rendered)
+	if err != nil {
+		return err
+	}
+	definitions := slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o.GetKind() != definitionKind })
 	return inOrder(
 		func() error { return in.takeFields(ctx, rendered) },
 		func() error { return in.apply(ctx, definitions) }, // hooks may need them
 		func() error { return in.runHooks(ctx, rendered.Before) },
+		func() error { return in.deleteAndAwait(ctx, in.remade) },
 		func() error { return in.apply(ctx, objects) },
 		// Before the wait: a hook may be what makes the others healthy.
 		func() error { return in.runHooks(ctx, rendered.After) },
@@ -196,14 +211,27 @@ func due(r addonsource.Rendered) []*unstructured.Unstructured {
 }
 
 func (in *installation) requireConsent(ctx context.Context, rendered addonsource.Rendered) error {
-	i, err := in.impactOfInstalling(ctx, in.addon.Name, rendered)
+	i, err := in.impact(ctx, rendered)
 	if err == nil {
 		err = in.assess(ctx, i)
 	}
 	if err != nil {
 		return err
 	}
-	return in.consent.require(i)
+	in.remade = i.remade
+	if !in.network { // its own checks say whose Cilium it may continue
+		in.findOwners(in.addon, slices.Concat(in.records[in.addon.Name].all(), in.inherited), i, in.keptBy)
+	}
+	return cmp.Or(in.consent.require(i), refuseRejected(i))
+}
+
+// keptBy returns the objects of another addon, unless its turn may still change them.
+func (in *installation) keptBy(addon string) []ref {
+	r := in.records[addon]
+	if r.Network || slices.ContainsFunc(in.others, func(a *addonsource.Source) bool { return a.Name == addon && a.Digest == r.Digest }) {
+		return r.Objects
+	}
+	return nil
 }
 
 func (in *installation) recordObjects(ctx context.Context, rendered addonsource.Rendered) (err error) {

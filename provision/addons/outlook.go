@@ -46,6 +46,16 @@ func (r *run) lookAhead(ctx context.Context) (*outlook, error) {
 			all, unknown = append(all, p.impact), append(unknown, p.unknown)
 		}
 	}
+	for i, p := range previews {
+		if p != nil {
+			c.findOwners(r.Addons[i], p.had, p.impact, func(other string) []ref {
+				if !r.listed(other) || slices.ContainsFunc(previews, func(p *preview) bool { return p != nil && p.impact.addon == other && p.unknown != nil }) {
+					return nil
+				}
+				return c.records[other].Objects
+			})
+		}
+	}
 	if o.leftovers, err = r.findLeftovers(ctx, c); err != nil {
 		return nil, err
 	}
@@ -59,6 +69,9 @@ func (r *run) lookAhead(ctx context.Context) (*outlook, error) {
 	if err := r.consent.require(all...); err != nil {
 		return nil, phase.Final(phase.Join(append(unknown, err)...)) // an object may have moved to a chart that failed
 	}
+	if err := refuseRejected(all...); err != nil {
+		return nil, phase.Final(err)
+	}
 	if !phase.Ahead(ctx) { // it may have been cut short
 		r.outlook = o
 	}
@@ -68,6 +81,7 @@ func (r *run) lookAhead(ctx context.Context) (*outlook, error) {
 // preview is what installing an addon would do.
 type preview struct {
 	record record
+	had    []ref // before this run
 	impact *impact
 	// unknown is why that cannot be said yet. A chart may need an API that an earlier addon brings, and reading an
 	// object may need a webhook on a node that this run repairs. So the run goes on, and the addon's step looks again.
@@ -104,9 +118,9 @@ func (c *cluster) preview(ctx context.Context, a *addonsource.Source, p *preview
 	if err != nil {
 		return err
 	}
-	p.record = in.record
+	p.record, p.had = in.record, in.record.all()
 	p.record.follow(rendered)
-	i, err := c.impactOfInstalling(ctx, a.Name, rendered)
+	i, err := in.impact(ctx, rendered)
 	if err == nil {
 		p.impact = i
 	}

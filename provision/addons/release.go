@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/version"
 	"k8s.io/client-go/util/csaupgrade"
 
 	"github.com/ha-install/ha-install/provision/addonsource"
@@ -181,7 +182,7 @@ func addMetadata(o *unstructured.Unstructured, field string, more map[string]str
 // takeFields makes ha-install the manager of the fields that the helm program has set. Otherwise they
 // would stay when the chart no longer has them.
 func (in *installation) takeFields(ctx context.Context, rendered addonsource.Rendered) error {
-	if in.release == nil || !in.release.Exist() || in.record.Release.finished(in.release.Last()) {
+	if !in.helmHasFields() {
 		return nil
 	}
 	live, err := in.existing(ctx, refsTo(rendered.Objects))
@@ -194,6 +195,25 @@ func (in *installation) takeFields(ctx context.Context, rendered addonsource.Ren
 		}
 		return json.Marshal(map[string]any{"metadata": map[string]any{"managedFields": o.GetManagedFields()}})
 	})
+}
+
+// helmHasFields reports whether the helm program may have made the release's last revision.
+func (in *installation) helmHasFields() bool {
+	return in.release != nil && in.release.Exist() && !in.record.Release.finished(in.release.Last())
+}
+
+// downgrade says that the chart's version is lower than its release's, or returns "".
+func (in *installation) downgrade(rendered addonsource.Rendered) string {
+	if rendered.Release == nil {
+		return ""
+	}
+	next := rendered.Release.Content()
+	was, unknown := version.ParseSemantic(in.last.Version)
+	is, err := version.ParseSemantic(next.Version)
+	if unknown != nil || err != nil || in.last.Chart != next.Chart || !is.LessThan(was) {
+		return ""
+	}
+	return fmt.Sprintf("addon %s goes back from version %s of its chart to %s; few programs can read the data of their later versions", in.addon.Name, was, is)
 }
 
 // takeHelmsFields edits the field managers of a live object in memory, if it belongs to the release.

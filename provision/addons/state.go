@@ -97,10 +97,14 @@ func (c *cluster) stateOf(ctx context.Context, addon string) State {
 	return s
 }
 
-// firstUnhealthy reads only the kinds that can be unhealthy. Definitions alone may have megabytes.
+// firstUnhealthy reads only the objects that can be unhealthy, or show a change by hand. It leaves out
+// definitions, which may have megabytes.
 func (c *cluster) firstUnhealthy(ctx context.Context, r record) string {
 	refs := slices.DeleteFunc(slices.Clone(r.Objects), func(o ref) bool {
-		return o.Group != appsv1.GroupName && !dependents.IsCustom(o.Group) && !slices.Contains([]string{"Job", "Pod", "Service", "APIService"}, o.Kind)
+		if o.Kind == definitionKind {
+			return true
+		}
+		return r.Fields[o.String()] == "" && o.Group != appsv1.GroupName && !dependents.IsCustom(o.Group) && !slices.Contains([]string{"Job", "Pod", "Service", "APIService"}, o.Kind)
 	})
 	live, err := c.liveObjects(ctx, refs)
 	if err != nil {
@@ -112,6 +116,9 @@ func (c *cluster) firstUnhealthy(ctx context.Context, r record) string {
 			continue
 		} else if o == nil {
 			return fmt.Sprintf("%s: it is missing", refs[i])
+		}
+		if r.Digest != "" && c.changedByHand(r, refs[i], o) {
+			return kube.ObjectName(o) + ": it was changed by hand, which the next apply undoes"
 		}
 		definition, err := w.definition(ctx, o)
 		if err != nil {

@@ -106,11 +106,11 @@ func (c *Client) Apply(ctx context.Context, objects []*unstructured.Unstructured
 		if err != nil {
 			return changed, err
 		}
-		differed, err := c.patch(ctx, mapping, o, false)
-		if err != nil {
-			return changed, err
+		done := c.patch(ctx, mapping, o, false)
+		if done.Err != nil {
+			return changed, done.Err
 		}
-		if differed {
+		if done.Differs() {
 			changed++
 		}
 	}
@@ -120,14 +120,14 @@ func (c *Client) Apply(ctx context.Context, objects []*unstructured.Unstructured
 // Differ says whether Apply would change anything, by a server-side dry run.
 func (c *Client) Differ(ctx context.Context, objects []*unstructured.Unstructured) (bool, error) {
 	changed := false
-	for _, tried := range c.dryRuns(ctx, objects) {
-		if unready(tried.err) {
+	for _, tried := range c.Try(ctx, objects) {
+		if unready(tried.Err) {
 			return true, nil
 		}
-		if tried.err != nil {
-			return changed, tried.err
+		if tried.Err != nil {
+			return changed, tried.Err
 		}
-		changed = changed || tried.differs
+		changed = changed || tried.Differs()
 	}
 	return changed, nil
 }
@@ -135,38 +135,44 @@ func (c *Client) Differ(ctx context.Context, objects []*unstructured.Unstructure
 // Differing names the objects that Apply would change.
 func (c *Client) Differing(ctx context.Context, objects []*unstructured.Unstructured) ([]string, error) {
 	var names []string
-	for i, tried := range c.dryRuns(ctx, objects) {
-		if tried.differs || unready(tried.err) {
+	for i, tried := range c.Try(ctx, objects) {
+		if tried.Err == nil && tried.Differs() || unready(tried.Err) {
 			names = append(names, ObjectName(objects[i]))
-		} else if tried.err != nil {
-			return names, tried.err
+		} else if tried.Err != nil {
+			return names, tried.Err
 		}
 	}
 	return names, nil
 }
 
-type dryRunResult struct {
-	differs bool
-	err     error
+// Trial is what applying an object does. Live is nil for a new one, and Result is nil with an error.
+type Trial struct {
+	Live, Result *unstructured.Unstructured
+	Err          error
+}
+
+// Differs reports whether the object changes, or whether that is not known.
+func (t Trial) Differs() bool {
+	return t.Live == nil || t.Result == nil || !sameContent(t.Live, t.Result)
 }
 
 const dryRunsAtOnce = 16
 
-// dryRuns tries the objects side by side: none of them can affect another.
-func (c *Client) dryRuns(ctx context.Context, objects []*unstructured.Unstructured) []dryRunResult {
-	results, mapper := make([]dryRunResult, len(objects)), c.newMapper()
+// Try applies the objects as a dry run, side by side: none of them can affect another.
+func (c *Client) Try(ctx context.Context, objects []*unstructured.Unstructured) []Trial {
+	results, mapper := make([]Trial, len(objects)), c.newMapper()
 	var all errgroup.Group
 	all.SetLimit(dryRunsAtOnce)
 	for i, o := range objects {
 		mapping, err := mappingOf(ctx, mapper, o, true)
-		if results[i].err = err; unready(err) {
+		if results[i].Err = err; unready(err) {
 			continue
 		}
 		if err != nil {
 			break // callers stop at this error
 		}
 		all.Go(func() error {
-			results[i].differs, results[i].err = c.patch(ctx, mapping, o, true)
+			results[i] = c.patch(ctx, mapping, o, true)
 			return nil
 		})
 	}
@@ -198,10 +204,10 @@ func mappingOf(ctx context.Context, mapper *restmapper.DeferredDiscoveryRESTMapp
 	return mapping, nil
 }
 
-func (c *Client) patch(ctx context.Context, mapping *meta.RESTMapping, o *unstructured.Unstructured, dryRun bool) (changed bool, err error) {
+func (c *Client) patch(ctx context.Context, mapping *meta.RESTMapping, o *unstructured.Unstructured, dryRun bool) Trial {
 	dyn, err := c.Dynamic()
 	if err != nil {
-		return false, err
+		return Trial{Err: err}
 	}
 	options := metav1.PatchOptions{FieldManager: FieldManager, Force: new(true)}
 	if dryRun {
@@ -210,18 +216,18 @@ func (c *Client) patch(ctx context.Context, mapping *meta.RESTMapping, o *unstru
 	gvk := o.GroupVersionKind()
 	body, err := o.MarshalJSON()
 	if err != nil {
-		return false, fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)
+		return Trial{Err: fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)}
 	}
 	resource := dyn.Resource(mapping.Resource).Namespace(namespaceFor(o, mapping))
 	before, err := resource.Get(ctx, o.GetName(), metav1.GetOptions{})
 	if err != nil && !apierrors.IsNotFound(err) {
-		return false, fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)
+		return Trial{Err: fmt.Errorf("%s %s: %w", gvk.Kind, o.GetName(), err)}
 	}
 	after, err := resource.Patch(ctx, o.GetName(), types.ApplyPatchType, body, options)
 	if err != nil {
-		return false, fmt.Errorf("applying %s %s: %w", gvk.Kind, o.GetName(), err)
+		return Trial{Live: before, Err: fmt.Errorf("applying %s %s: %w", gvk.Kind, o.GetName(), err)}
 	}
-	return before == nil || !sameContent(before, after), nil
+	return Trial{Live: before, Result: after}
 }
 
 // definitionBudget is how long a CustomResourceDefinition may take to be served.

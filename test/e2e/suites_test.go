@@ -29,6 +29,7 @@ func suites() map[string][]part {
 			fresh,
 			{"data of addons", addonData},
 			{"hopeless addons", hopelessAddons},
+			{"addons meet live objects", addonsMeetLiveObjects},
 			{"a password that a chart draws", drawnPassword},
 			{"turns with the helm program", helmReleases},
 			{"a claim that was made again", claimMadeAgain},

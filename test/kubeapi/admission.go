@@ -4,10 +4,15 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"slices"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	fieldpath "k8s.io/apimachinery/pkg/util/validation/field"
 )
 
 func dryRun(r *http.Request) bool { return r.URL.Query().Get("dryRun") != "" }
@@ -105,4 +110,18 @@ func (s *Server) write(w http.ResponseWriter, r *http.Request, at key, o Object)
 	}
 	reply(w, code, o)
 	return !dryRun(r)
+}
+
+// refusesChange answers a change of a Job's pods, which is the one immutable field that it knows.
+func refusesChange(w http.ResponseWriter, at key, old, changed Object) bool {
+	was, _, _ := unstructured.NestedFieldNoCopy(old, "spec", "template")
+	is, _, _ := unstructured.NestedFieldNoCopy(changed, "spec", "template")
+	if at.resource != "jobs" || old == nil || reflect.DeepEqual(was, is) {
+		return false
+	}
+	refusal := apierrors.NewInvalid(schema.GroupKind{Group: "batch", Kind: "Job"}, at.name,
+		fieldpath.ErrorList{fieldpath.Invalid(fieldpath.NewPath("spec", "template"), is, "field is immutable")}).Status()
+	refusal.Kind, refusal.APIVersion = "Status", "v1"
+	reply(w, int(refusal.Code), refusal)
+	return true
 }

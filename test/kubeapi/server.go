@@ -109,7 +109,7 @@ func (s *Server) NotReady(parts ...string) {
 }
 
 // Fail makes the next request of that kind ("PUT nodes", "POST pods/eviction")
-// end with a code.
+// end with a code. The dry run of an apply is not such a request.
 func (s *Server) Fail(verbAndResource string, code int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -240,7 +240,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) (string, key, boo
 		status(w, http.StatusNotFound, "NotFound", r.URL.Path)
 		return "", at, false
 	}
-	if s.failing(w, r.Method+" "+at.resource) {
+	if tried := r.Header.Get("Content-Type") == "application/apply-patch+yaml" && dryRun(r); !tried && s.failing(w, r.Method+" "+at.resource) {
 		return "", at, false
 	}
 	if at.resource == "selfsubjectreviews" {
@@ -410,6 +410,9 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request, at key, old, body
 	}
 	merged := merge(copied(old), body)
 	delete(merged["metadata"].(Object), "creationTimestamp")
+	if refusesChange(w, at, old, merged) {
+		return false
+	}
 	if old != nil && reflect.DeepEqual(old, merged) {
 		reply(w, http.StatusOK, s.text(at))
 		return true
