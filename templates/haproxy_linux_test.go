@@ -117,7 +117,7 @@ func startHAProxy(t *testing.T, c *inventory.Cluster, host string) realHAProxy {
 	h := realHAProxy{dir: dir, health: health.Addr().String()}
 	moved := map[string]string{
 		`(?m)^ +(user|group|chroot) .*`: "", HAProxySocket: dir + "/admin", `verifyhost kubernetes check-sni kubernetes`: "verifyhost example.com",
-		`(frontend kube-apiserver\s+bind) \S+`: "$1 " + dir + "/api", `(mode http\s+bind) \S+`: "$1 fd@3",
+		`(frontend kube-apiserver-clients\s+bind) \S+`: "$1 " + dir + "/api", `(mode http\s+bind) \S+`: "$1 fd@3",
 		`agent-addr \S+ agent-port \d+`: "agent-addr 127.0.0.1 agent-port " + portOf(h.health),
 	}
 	for _, ih := range c.ControlPlanes() {

@@ -75,7 +75,7 @@ func (h *Host) balancesAt(port string) bool {
 		strings.Contains(string(h.Files[haproxyConfig].Content), "bind 127.0.0.1:"+port+"\n")
 }
 
-var apiBind = regexp.MustCompile(`\nfrontend kube-apiserver\n +bind \S*:(\d+)`)
+var apiBind = regexp.MustCompile(`\nfrontend kube-apiserver(?:-clients)?\n +bind \S*:(\d+)`)
 
 // nodeBalancerPort returns the port of a running HAProxy that can share its host with an API server, or "".
 func (h *Host) nodeBalancerPort() string {
