@@ -40,14 +40,22 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func machines(t *testing.T, n int) (all []*machine) {
+func machines(t *testing.T, n int) []*machine {
+	var addresses []string
+	for i := range n {
+		addresses = append(addresses, fmt.Sprint("127.0.0.", i+1))
+	}
+	return machinesAt(t, addresses...)
+}
+
+func machinesAt(t *testing.T, addresses ...string) (all []*machine) {
 	if _, err := exec.LookPath("systemd-socket-activate"); err != nil {
 		t.Fatalf("%v; install systemd", err)
 	}
 	ports := map[string]string{}
-	for i := range n {
-		m := &machine{name: fmt.Sprint("127.0.0.", i+1), root: t.TempDir(), ports: ports}
-		free := must(net.Listen("tcp", m.name+":0"))
+	for _, address := range addresses {
+		m := &machine{name: address, root: t.TempDir(), ports: ports}
+		free := must(net.Listen("tcp", net.JoinHostPort(m.name, "0")))
 		ports[m.name] = strconv.Itoa(free.Addr().(*net.TCPAddr).Port)
 		err := errors.Join(free.Close(), os.MkdirAll(m.root+host.LockDir, 0o755), os.MkdirAll(m.root+filepath.Dir(bootRule), 0o755))
 		m.lock = must(os.Create(m.root + lockFile))
@@ -160,6 +168,16 @@ func TestEachFileIsUploadedOnce(t *testing.T) {
 		m.wantOnly(t, files[1])
 		m.wantClean(t)
 	}
+}
+
+func TestAHostWithoutIPv4Sends(t *testing.T) {
+	all, f := machinesAt(t, "::1", "127.0.0.2"), program("/bin/a", worthwhile)
+	var r Run
+	defer r.Close(t.Context())
+	if told := append(upload(t, &r, all[:1], f), upload(t, &r, all[1:], f)...); told != nil || uploaded(all) != f.Size {
+		t.Errorf("uploaded %d bytes of %d, and said %q", uploaded(all), f.Size, told)
+	}
+	all[1].wantOnly(t, f)
 }
 
 func TestSecretsAreUploadedToEachHost(t *testing.T) {

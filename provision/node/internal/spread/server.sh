@@ -7,7 +7,6 @@ mode=$1 dir=$2
 if [ "$mode" = listen ]; then
 	lock=$3 address=$4 port=$5
 	case $address in *:*) address="[$address]" ;; esac
-	if [[ $address = *:* ]]; then address="[$address]"; fi
 	SYSTEMD_LOG_LEVEL=warning systemd-socket-activate --accept --inetd --listen="$address:$port" /bin/bash "$0" answer "$dir" &
 	# The kernel frees the cluster's lock however the run ends. systemd then kills the rest.
 	flock --shared "$lock" true &
