@@ -52,3 +52,30 @@ func TestTheRecordHasOnlySuitesOfTheMakefile(t *testing.T) {
 		}
 	}
 }
+
+func TestEvidence(t *testing.T) {
+	t.Parallel()
+	runs := map[string]Run{"kernel": {Suite: "kernel", Passed: true}, "keys": {Suite: "keys", Passed: true}, "far": {Suite: "far"}}
+	for suites, want := range map[string]string{"kernel": "own kernel", "keys": "containers", "keys far": "**fails**", "keys new": "**never**"} {
+		row := func(evidence string) string {
+			return "| a | " + evidence + " <!-- " + suites + " --> | b |\n| c | simulated | |"
+		}
+		if got := Evidence(row("old"), runs); got != row(want) {
+			t.Errorf("got %q, want %q", got, row(want))
+		}
+	}
+}
+
+func TestTheManualHasTheEvidenceOfTheRecord(t *testing.T) {
+	t.Parallel()
+	runs, err := Read("../../" + File)
+	page, unread := os.ReadFile("../../" + Page)
+	if err != nil || unread != nil || !evidenceCell.Match(page) {
+		t.Fatal(err, unread)
+	}
+	for line := range strings.Lines(string(page)) {
+		if want := Evidence(line, runs); line != want {
+			t.Errorf("%s has\n%swant\n%s", Page, line, want)
+		}
+	}
+}

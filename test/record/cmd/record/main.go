@@ -38,7 +38,7 @@ func git(args ...string) (string, error) {
 // run records nothing for changed files, since no commit names what ran then.
 func run(suite string, argv []string) error {
 	commit, unknown := git("rev-parse", "--short=8", "HEAD")
-	changes, _ := git("status", "--porcelain", "--", ".", ":!"+record.File)
+	changes, _ := git("status", "--porcelain", "--", ".", ":!"+record.File, ":!"+record.Page)
 	cmd, began := exec.Command(argv[0], argv[1:]...), time.Now()
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	err := cmd.Run()
@@ -47,7 +47,16 @@ func run(suite string, argv []string) error {
 		return err
 	}
 	minutes := int(math.Ceil(time.Since(began).Minutes()))
-	return errors.Join(err, record.Store(record.File, record.Run{Suite: suite, Commit: commit, Minutes: minutes, Passed: err == nil}))
+	return errors.Join(err, record.Store(record.File, record.Run{Suite: suite, Commit: commit, Minutes: minutes, Passed: err == nil}), updatePage())
+}
+
+func updatePage() error {
+	runs, err := record.Read(record.File)
+	page, unread := os.ReadFile(record.Page)
+	if err := errors.Join(err, unread); err != nil {
+		return err
+	}
+	return os.WriteFile(record.Page, []byte(record.Evidence(string(page), runs)), 0o644)
 }
 
 func overdue(budget string, suites []string) error {
@@ -65,7 +74,7 @@ func overdue(budget string, suites []string) error {
 
 // behind counts the commits since one, without those that only record results.
 func behind(commit string) int {
-	out, _ := git("rev-list", "--count", commit+"..HEAD", "--", ".", ":!"+record.File)
+	out, _ := git("rev-list", "--count", commit+"..HEAD", "--", ".", ":!"+record.File, ":!"+record.Page)
 	n, err := strconv.Atoi(out)
 	if err != nil { // this history lacks the commit
 		return math.MaxInt16
