@@ -32,7 +32,7 @@ func run(t *testing.T, in string, args ...string) (code int, out, errOut string)
 func writeInventory(t *testing.T, change func(string) string) string {
 	t.Helper()
 	var hosts strings.Builder
-	for i, h := range []string{"lb-1 load-balancer", "lb-2 load-balancer", "cp-1 control-plane", "cp-2 control-plane", "cp-3 control-plane"} {
+	for i, h := range []string{"lb-1 load-balancer", "lb-2 load-balancer", "cp-1 control-plane", "cp-2 control-plane", "cp-3 control-plane, taints: []"} {
 		name, role, _ := strings.Cut(h, " ")
 		fmt.Fprintf(&hosts, "    - {name: %s, role: %s, address: 127.0.0.%d, internalAddress: 198.51.100.%d}\n", name, role, i+2, i+11)
 	}

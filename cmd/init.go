@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +19,8 @@ import (
 )
 
 const initHelp = `init writes a commented inventory to FILE, or to standard output. It never overwrites a file.
+--shape chooses the cluster: "one" is a single machine, "three" are three machines that also run
+pods, and "workers" has masters, balancers and workers.
 
 With --from, it writes the hosts that another tool lists: the output of "terraform output
 -json" (also in KubeOne's shape), an Ansible or Kubespray inventory (INI, YAML, or the output
@@ -24,20 +28,30 @@ of "ansible-inventory --list"), or k0sctl.yaml. It copies no password and no pri
 Standard error says what it could not carry over, and what the inventory still needs.`
 
 func newInit() *cobra.Command {
-	var from string
+	var from, shape string
 	c := &cobra.Command{
 		Use:   "init [FILE]",
 		Short: "Write a commented inventory to start from",
 		Long:  initHelp,
 		Example: `  ha-install init inventory.yaml
+  ha-install init --shape three inventory.yaml
   ha-install init --from hosts.ini inventory.yaml`,
 		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 	}
 	c.Flags().StringVar(&from, "from", "", "take the hosts from this file of Terraform, Ansible or k0sctl; - is standard input")
+	c.Flags().StringVar(&shape, "shape", "workers", "the cluster to describe: one, three or workers")
+	shapes := slices.Sorted(maps.Keys(inventory.ExampleShapes()))
+	_ = c.RegisterFlagCompletionFunc("shape", cobra.FixedCompletions(shapes, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
 	c.RunE = func(c *cobra.Command, args []string) error {
 		file := append(args, "-")[0]
+		if !slices.Contains(shapes, shape) {
+			return &exitcode.UsageError{Err: fmt.Errorf("--shape %q: want one, three or workers", shape)}
+		}
 		if !c.Flags().Changed("from") {
-			return createInventory(c, file, inventory.Example())
+			return createInventory(c, file, inventory.ExampleShapes()[shape])
+		}
+		if c.Flags().Changed("shape") {
+			return &exitcode.UsageError{Err: errors.New("--shape and --from exclude each other: the list has its own hosts")}
 		}
 		if from == "" {
 			return &exitcode.UsageError{Err: errors.New("--from: want a file, or - for standard input")}

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
 )
 
 const listedHosts = `[masters]
@@ -94,4 +96,24 @@ func TestHostsFromAListAtEachRun(t *testing.T) {
 	expect(64, `no node in a group ""`, "upgrade", "--group", "", file)
 	saveList(t, list, "[workers]\nw-1 ansible_host=127.0.0.9 ip=198.51.100.11\n")
 	expect(3, "hosts.ini:2:1: hosts.w-1.internalAddress: the same as", "validate", file)
+}
+
+func TestEveryShapeRunsPods(t *testing.T) {
+	const pending = "no host accepts ordinary pods"
+	for shape, hosts := range map[string]string{"one": "1 master", "three": "3 masters, 0 workers", "workers": "3 masters, 1 worker"} {
+		_, text, _ := run(t, "", "init", "--shape", shape)
+		code, out, errOut := run(t, text, "validate", "-")
+		if code != 0 || !strings.Contains(out, hosts) || strings.Contains(out+errOut, pending) {
+			t.Errorf("%s: exit code %d: %s%s", shape, code, out, errOut)
+		}
+		if !strings.Contains(text, "autoRenew: true") || !strings.Contains(text, "version: "+inventory.TestedVersions[len(inventory.TestedVersions)-1]) {
+			t.Errorf("%s does not renew its certificates, or lacks the newest tested release", shape)
+		}
+		if _, out, errOut = run(t, strings.ReplaceAll(text, "taints: []", ""), "validate", "-"); strings.Contains(out+errOut, pending) != (shape != "workers") {
+			t.Errorf("%s without its empty taints: %s%s", shape, out, errOut)
+		}
+	}
+	if code, _, _ := run(t, "", "init", "--shape", "two"); code != 64 {
+		t.Errorf("an unknown shape: exit code %d", code)
+	}
 }

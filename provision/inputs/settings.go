@@ -1,6 +1,8 @@
 package inputs
 
 import (
+	"slices"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/provision/session"
@@ -32,5 +34,18 @@ func Warnings(s *session.Session) []inventory.Issue {
 	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream {
 		warnings = append(warnings, settings.Images(s.Cluster, upstreamRepositories)...)
 	}
-	return strictyaml.Sorted(append(warnings, sampleRecipients(s.Cluster)...))
+	return strictyaml.Sorted(slices.Concat(warnings, sampleRecipients(s.Cluster), noRoomForPods(s.Cluster)))
+}
+
+// noRoomForPods leaves an adopted cluster to status, since it often has Nodes that are not listed.
+func noRoomForPods(c *inventory.Cluster) []inventory.Issue {
+	takesPods := func(h inventory.Host) bool {
+		return (h.Role == inventory.RoleWorker || h.Taints != nil) && !slices.ContainsFunc(h.Taints, func(t inventory.Taint) bool { return t.Effect != "PreferNoSchedule" })
+	}
+	if c.IsAdopted() || slices.ContainsFunc(c.Nodes(), takesPods) {
+		return nil
+	}
+	issue := c.Issue("spec.hosts", "no host accepts ordinary pods, so they would stay Pending", `add a worker, or give the masters the line "taints: []"`)
+	issue.Warning = true
+	return []inventory.Issue{issue}
 }
