@@ -35,7 +35,7 @@ If several masters are lost, name them all in one command. --with then lists eve
 that joins, whether new or returning under its own name. replace removes all lost
 members, one at a time, before the first join: no member is added while a voter is
 down. With fewer new hosts than lost ones, the cluster shrinks. With none, use
-"ha-install remove --dead".
+"ha-install remove --dead". Name dead workers too; replace removes their Nodes.
 
 replace always checks quorum and saves a verified etcd snapshot on this machine (see
 "ha-install backup"). It removes the lost member by its ID and deletes its Node. The

@@ -33,7 +33,7 @@ func requireSurvivors(s *session.Session, lost []inventory.Host, newcomers []str
 }
 
 // deadHostsAdvice returns the commands for several dead hosts. They must be named together,
-// because a command needs all other hosts reachable. Only masters can be replaced.
+// because a command needs all other hosts reachable. Only masters are replaced.
 func deadHostsAdvice(dead []string, workers bool) string {
 	names := strings.Join(dead, " ")
 	if workers {

@@ -24,8 +24,13 @@ type ReplaceOptions struct {
 
 // ReplaceTarget finds the lost masters and returns the desired cluster. Connect the session
 // for Replace to that cluster. with names the replacements and defaults to lost. A lost
-// host that does not return is left out, and only probed to confirm that it is dead.
+// host that does not return is left out, and only probed to confirm that it is dead. Dead workers may be
+// named beside the masters, since the run needs every host that it is not told about.
 func ReplaceTarget(c *inventory.Cluster, lost, with []string) (*inventory.Cluster, ReplaceOptions, error) {
+	workers := slices.DeleteFunc(c.Workers(), func(ih inventory.Host) bool { return !slices.Contains(lost, ih.Name) })
+	if others := slices.DeleteFunc(slices.Clone(lost), func(name string) bool { return slices.Contains(inventory.HostNames(workers), name) }); len(others) > 0 {
+		lost = others
+	}
 	if len(with) == 0 {
 		with = lost
 	}
@@ -54,8 +59,8 @@ func ReplaceTarget(c *inventory.Cluster, lost, with []string) (*inventory.Cluste
 		return nil, ReplaceOptions{}, &failure.ConflictError{What: "the inventory has no master " + missing, Why: "the replacement for " + all + " must be listed there as an additional master",
 			Run: "add its lines with role control-plane, keep those of " + all + ", then the same command again"}
 	}
-	o := ReplaceOptions{Lost: gone, With: inventory.HostNames(come)}
-	for _, name := range lost {
+	o := ReplaceOptions{Lost: append(gone, workers...), With: inventory.HostNames(come)}
+	for _, name := range inventory.HostNames(o.Lost) {
 		if !o.reusesName(name) {
 			c = inventory.WithoutHost(c, name)
 		}

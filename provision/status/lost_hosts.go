@@ -45,33 +45,39 @@ func (c *evaluation) away(roles ...inventory.Role) (names []string) {
 // withoutLostHosts returns the hosts to delete from the inventory, and the command to run then.
 func (d hostDiagnosis) withoutLostHosts() (unlist []string, command string) {
 	masters, workers, balancers := d.away(inventory.RoleControlPlane), d.away(inventory.RoleWorker), d.away(inventory.RoleLoadBalancer)
+	emptied := slices.DeleteFunc(d.withoutData(), func(name string) bool { m, _ := d.st.member(name); return m.ID == 0 })
 	restores := d.st.found.Has(gatekeeper.Restore)
 	switch {
 	case d.st.found.Has(gatekeeper.Reset):
 		return slices.Concat(masters, workers, balancers), "ha-install reset INVENTORY"
+	case !slices.ContainsFunc(d.st.Hosts, func(h HostStatus) bool { return h.Role == inventory.RoleControlPlane && !h.isBare() }):
+		return slices.Concat(workers, balancers), statusCommand // there is no cluster to take them out of
 	case !d.st.Quorum.State.HasQuorum() && !restores, restores && len(masters) > 0:
 		return balancers, "ha-install recover --plan INVENTORY"
 	case restores: // nothing can remove a Node until it has finished
 		return slices.Concat(workers, balancers), statusCommand
+	case len(masters)+len(emptied) > 0:
+		return balancers, replaceAllLost(masters, emptied, workers)
 	case len(workers) > 0:
-		return balancers, "ha-install remove --dead INVENTORY " + strings.Join(append(masters, workers...), " ")
-	case len(masters) > 0:
-		return balancers, d.replaceAllLost(masters)
-	case len(d.interruptedCause()) > 0 || len(d.withoutData()) > 0: // apply would refuse
+		return balancers, "ha-install remove --dead INVENTORY " + strings.Join(workers, " ")
+	case len(d.interruptedCause()) > 0: // apply would refuse
 		return balancers, statusCommand
 	}
 	return balancers, applyCommand
 }
 
 // replaceAllLost also names the masters that have lost their data: replace takes them only at once.
-func (d hostDiagnosis) replaceAllLost(away []string) string {
-	with := []string{"NEWHOST"}
-	if len(away) > 1 {
-		with = nil
-		for i := range away {
-			with = append(with, fmt.Sprint("NEWHOST", i+1))
-		}
+func replaceAllLost(away, emptied, workers []string) string {
+	var with []string
+	for i := range away {
+		with = append(with, fmt.Sprint("NEWHOST", i+1))
 	}
-	emptied := slices.DeleteFunc(d.withoutData(), func(name string) bool { m, _ := d.st.member(name); return m.ID == 0 })
-	return fmt.Sprintf("ha-install replace --with %s INVENTORY %s", strings.Join(append(with, emptied...), ","), strings.Join(append(away, emptied...), " "))
+	hosts := strings.Join(slices.Concat(away, emptied, workers), " ")
+	switch len(away) {
+	case 0:
+		return "ha-install replace INVENTORY " + hosts
+	case 1:
+		with[0] = "NEWHOST"
+	}
+	return fmt.Sprintf("ha-install replace --with %s INVENTORY %s", strings.Join(append(with, emptied...), ","), hosts)
 }

@@ -152,7 +152,8 @@ func (s *etcdServer) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (r
 		if _, voters := w.connectedVoters(); voters > 1 && w.leader() == m {
 			w.accuse("%s was defragmented while it led", m.name)
 		}
-		if s.h.apiUp() && !w.out(m.name) && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active("haproxy.service") }) {
+		local := s.h.active(haproxyUnit) && !s.h.keepalived() // such balancers are never drained
+		if s.h.apiUp() && !w.out(m.name) && !local && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active(haproxyUnit) }) {
 			w.accuse("%s was defragmented while balancers sent it clients", m.name)
 		}
 		d := w.etcd.space.of(m.id)

@@ -252,6 +252,15 @@ func TestStatusNamesAWayOut(t *testing.T) {
 				o.PowerOff(name)
 			}
 		}},
+		{"with a dead worker and a reinstalled master", threeMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("w-1")
+			o.Reinstall("cp-1")
+		}},
+		{"with a dead worker and no cluster", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("reset INVENTORY")
+			o.PowerOff("w-1")
+			o.refuses("recover INVENTORY", o.Current(), "no master that answers has the files of a control plane")
+		}},
 		{"when a reboot follows an interrupted move to dual stack", threeMasters, func(_ *testing.T, o *Operator) {
 			o.use(clusters.DualStack(o.Current()))
 			o.must("reboot INVENTORY w-1")

@@ -163,11 +163,13 @@ func (o *Operator) lacksMaster() bool {
 // dropGone deletes the hosts that a command has taken out of the cluster for good, as it asks.
 func (o *Operator) dropGone(line string) {
 	c, _ := parse(line) // it has run
-	gone := slices.DeleteFunc(slices.Clone(c.hosts), func(name string) bool { return len(c.with) == 0 || slices.Contains(c.with, name) })
+	gone := slices.DeleteFunc(slices.Clone(c.hosts), func(name string) bool {
+		return len(c.with) == 0 && strings.HasPrefix(name, "cp-") || slices.Contains(c.with, name)
+	})
 	if c.verb == "remove" && c.dead {
 		gone = c.hosts
 	}
-	if len(gone) > 0 {
+	if len(gone) > 0 && (c.dead || c.verb == "replace") {
 		o.Drop(gone...)
 	}
 }
