@@ -1,10 +1,15 @@
 package podnetwork
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
+	"sync"
 	"time"
+
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/clusterdns"
@@ -46,10 +51,14 @@ func podsWork(ctx context.Context, s *session.Session, bothFamilies bool) error 
 			return err
 		}
 	}
-	for _, name := range []string{clusterdns.DaemonSet, netpolicy.Name} {
-		if err := client.DaemonsReady(ctx, name, inventory.HostNames(s.Remaining(s.Cluster.Nodes()))); err != nil {
-			return err
-		}
+	nodes := inventory.HostNames(s.Remaining(s.Cluster.Nodes()))
+	var proxies, firewalls error
+	var asked sync.WaitGroup
+	asked.Go(func() { proxies = proxiesRun(ctx, client, nodes) })
+	asked.Go(func() { firewalls = client.DaemonsReady(ctx, netpolicy.Name, nodes) })
+	err = client.DaemonsReady(ctx, clusterdns.DaemonSet, nodes)
+	if asked.Wait(); cmp.Or(proxies, err, firewalls) != nil {
+		return cmp.Or(proxies, err, firewalls)
 	}
 	servers, err := clusterdns.Find(ctx, client)
 	if servers == nil {
@@ -59,6 +68,21 @@ func podsWork(ctx context.Context, s *session.Session, bothFamilies bool) error 
 		return errors.Join(ctx.Err(), errors.New(strings.Join(problems, "; ")))
 	}
 	return nil
+}
+
+// ProxyLabels select the pods of kube-proxy.
+func ProxyLabels() labels.Set { return labels.Set{"k8s-app": kube.KubeProxy} }
+
+// proxiesRun asks kube-proxy itself, because lookups pass through the rules that a dead one has left. A
+// cluster may have it on some nodes only, or on none.
+func proxiesRun(ctx context.Context, client *kube.Client, nodes []string) error {
+	pods, err := client.PodsByNode(ctx, ProxyLabels())
+	for _, name := range nodes {
+		if p := pods[name]; p != nil && kube.PodTrouble(p) != "" {
+			return fmt.Errorf("kube-proxy is not ready on %s (%s)", name, kube.PodTrouble(p))
+		}
+	}
+	return err
 }
 
 // userNetworkMissing reports whether pods cannot start until the user installs a pod network.

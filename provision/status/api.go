@@ -26,6 +26,7 @@ type apiState struct {
 	leaders   []kube.Leader
 	leaderErr error
 	firewalls map[string]*corev1.Pod // by node
+	proxies   map[string]*corev1.Pod // likewise
 	dns       *clusterdns.Servers
 	dnsErr    error
 }
@@ -45,11 +46,12 @@ func queryAPIState(ctx context.Context, ready <-chan *kube.Client) apiState {
 
 func queryAPIServer(ctx context.Context, client *kube.Client) (apiState, error) {
 	a := apiState{client: client}
-	var nodesErr, podsErr, firewallsErr error
+	var nodesErr, podsErr, firewallsErr, proxiesErr error
 	var wg sync.WaitGroup
 	wg.Go(func() { a.leaders, a.leaderErr = client.Leaders(ctx) })
 	wg.Go(func() { a.dns, a.dnsErr = clusterdns.Find(ctx, client) })
 	wg.Go(func() { a.firewalls, firewallsErr = client.PodsByNode(ctx, netpolicy.Labels()) })
+	wg.Go(func() { a.proxies, proxiesErr = client.PodsByNode(ctx, podnetwork.ProxyLabels()) })
 	wg.Go(func() { a.pods, podsErr = client.StaticPods(ctx) })
 	wg.Go(func() {
 		var list *corev1.NodeList
@@ -58,7 +60,7 @@ func queryAPIServer(ctx context.Context, client *kube.Client) (apiState, error) 
 		}
 	})
 	wg.Wait()
-	return a, errors.Join(nodesErr, podsErr, firewallsErr)
+	return a, errors.Join(nodesErr, podsErr, firewallsErr, proxiesErr)
 }
 
 // dnsStatus surveys the DNS servers that the API has named.
@@ -94,8 +96,13 @@ func (a apiState) fill(st *Status, plugin inventory.CNIPlugin) {
 			if st.DNS != nil {
 				st.DNS.Omit(h.Name)
 			}
-		} else if p := a.firewalls[h.Name]; p != nil {
+			continue
+		}
+		if p := a.firewalls[h.Name]; p != nil {
 			h.NetworkPolicy = cmp.Or(kube.PodTrouble(p), OK)
+		}
+		if p := a.proxies[h.Name]; p != nil { // lookups pass through the rules that a dead one has left
+			h.KubeProxy = cmp.Or(kube.PodTrouble(p), OK)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/quorum"
 )
 
@@ -225,6 +226,11 @@ func (c *evaluation) nodeCauses() (all []Cause) {
 		} else if marks != "" {
 			all = append(all, cause("node-unmarked", "its Node lacks "+marks+", so any pod may run beside etcd").fixedBy(applyCommand).
 				noting("If you want that, write taints: [] for this host in the inventory instead."))
+		}
+		if h.KubeProxy != "" && h.KubeProxy != OK {
+			proxy := cause("pod-network", "its kube-proxy does not run, so Services no longer follow their pods there: "+h.KubeProxy)
+			proxy.Component = kube.KubeProxy
+			all = append(all, proxy.shownBy("kubectl -n kube-system logs daemonset/kube-proxy --all-pods --tail 10", "If its DaemonSet or its ConfigMap was edited, undo that.").uncertain())
 		}
 		for _, cond := range h.Conditions {
 			all = append(all, cause("node-pressure", "its Node has "+cond.String()).shownBy("kubectl describe node "+h.Name, conditionAdvice[cond.Type]))

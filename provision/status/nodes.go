@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -33,6 +34,7 @@ var troubleConditions = []corev1.NodeConditionType{corev1.NodeDiskPressure, core
 // compareNodes compares all of the cluster's Nodes with the inventory.
 func compareNodes(st *Status, c *inventory.Cluster, nodes []corev1.Node) {
 	st.unlisted = unlisted.Among(nodes, c)
+	st.noRoomForPods = len(nodes) > 0 && !slices.ContainsFunc(nodes, takesPods)
 	byName := map[string]*corev1.Node{}
 	for i := range nodes {
 		byName[nodes[i].Name] = &nodes[i]
@@ -58,6 +60,13 @@ func compareNodes(st *Status, c *inventory.Cluster, nodes []corev1.Node) {
 			cordoned:     n.Spec.Unschedulable,
 		}
 	}
+}
+
+// takesPods ignores the taints by which Kubernetes marks a fault or a cordon, which have their own lines.
+func takesPods(n corev1.Node) bool {
+	return !slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool {
+		return t.Effect != corev1.TaintEffectPreferNoSchedule && !strings.HasPrefix(t.Key, "node.kubernetes.io/")
+	})
 }
 
 // wantsControlPlaneTaint ignores the inventory's other taints: a controller may remove those on purpose.

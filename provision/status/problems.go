@@ -71,6 +71,9 @@ func (st *Status) Evaluate() {
 	}
 	c.extensions()
 	c.addons()
+	if st.noRoomForPods {
+		c.warn("no Node accepts ordinary pods, so they stay Pending; add a worker, or give the masters the line \"taints: []\" in the inventory, and run %s", applyCommand)
+	}
 	if len(st.unlisted) > 0 {
 		c.warn("the cluster has Nodes that the inventory lacks, and they were not checked: %s", st.unlisted)
 	}
@@ -94,6 +97,7 @@ func (c *evaluation) host(h HostStatus) {
 	for _, part := range []struct{ name, state, good string }{
 		{"apiserver", h.APIServer, OK}, {"controller-manager", h.ControllerManager, OK}, {"scheduler", h.Scheduler, OK},
 		{"containerd", h.Containerd, OK}, {"kubelet", h.Kubelet, OK}, {"node", h.Node, nodeReady}, {"network policy pod", h.NetworkPolicy, OK},
+		{"kube-proxy", h.KubeProxy, OK},
 	} {
 		if part.state != "" && part.state != part.good {
 			c.problem("%s: %s: %s", h.Name, part.name, part.state)

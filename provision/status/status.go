@@ -69,6 +69,7 @@ type Status struct {
 	lifetime       time.Duration // of the masters' certificates
 	adopted        bool
 	unlisted       unlisted.Nodes
+	noRoomForPods  bool
 	found          gatekeeper.Found
 	extensions     extensions
 	plugin         *Cause // what is wrong with the agents of the pod network
@@ -124,6 +125,7 @@ type HostStatus struct {
 	Version           string            `json:"version,omitempty"`       // of the kubelet
 	Pods              map[string]string `json:"pods,omitempty"`          // static pods by component
 	NetworkPolicy     string            `json:"networkPolicy,omitempty"` // the pod that enforces policies
+	KubeProxy         string            `json:"kubeProxy,omitempty"`
 	EtcdDataGone      bool              `json:"etcdDataGone,omitempty"`
 	Units             map[string]string `json:"units,omitempty"` // haproxy, keepalived
 	HoldsVIP          bool              `json:"holdsVIP,omitempty"`
