@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/approval"
 	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/provision/apply"
 )
@@ -23,6 +24,7 @@ func addApplyOptions(c *cobra.Command, o *apply.Options) {
 	c.Flags().StringSliceVar(&o.Consent.Drop, "drop-addon", nil, "allow removing the addon `NAME`, which the inventory lacks; may be repeated")
 	c.Flags().StringSliceVar(&o.Consent.DeleteData, "delete-data", nil, "allow deleting the claims, volumes and Secrets that objects of the addon `NAME` own; may be repeated")
 	c.Flags().StringSliceVar(&o.Consent.TakeOver, "take-over", nil, "allow the addon `NAME` to overwrite objects that belong to another addon, release or controller; may be repeated")
+	addWorkloadFlags(c, &o.Workloads)
 }
 
 func newApply() *cobra.Command {
@@ -61,6 +63,9 @@ Without a terminal it does not ask. --plan FILE runs a plan saved by
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	addApplyOptions(c, &options)
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := checkWorkloadFlags(options.Workloads); err != nil {
+			return &exitcode.UsageError{Err: err}
+		}
 		cluster, base, err := cli.LoadToApply(c, args[0])
 		if err != nil {
 			return err

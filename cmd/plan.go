@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/approval"
 	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/session"
@@ -40,6 +41,9 @@ exits with the same code as apply.
 	c.Flags().BoolVarP(&flags.Verbose, "verbose", "v", false, "also show the content of new files, and completed steps")
 	addApplyOptions(c, &options)
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := checkWorkloadFlags(options.Workloads); err != nil {
+			return &exitcode.UsageError{Err: err}
+		}
 		cluster, base, err := cli.LoadToApply(c, args[0])
 		if err != nil {
 			return err

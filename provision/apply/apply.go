@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
@@ -29,7 +30,8 @@ func Workflow() session.Workflow { return WorkflowWith(Options{}) }
 
 // Options are what apply takes beside the inventory.
 type Options struct {
-	Consent addons.Consent // to what may be deleted
+	Consent   addons.Consent  // to what may be deleted
+	Workloads cordon.Patience // for the pods that leave a Node before it gets a taint
 }
 
 // WorkflowWith is Workflow with options.
@@ -46,17 +48,19 @@ func WorkflowWith(o Options) session.Workflow {
 		return session.Job{
 			Begin:  func(ctx context.Context) error { return begin(ctx, k) },
 			Safe:   func() bool { return len(bareMasters(k)) > 0 },
-			Stages: func() []phase.Stage { return ownStages(k, o.Consent) },
+			Stages: func() []phase.Stage { return ownStages(k, o) },
 			Inputs: k.PlanInputs,
 		}, autobackup.CheckTimers(ctx, s)
 	}}
 }
 
-func ownStages(k *node.Kit, consent addons.Consent) []phase.Stage {
+func ownStages(k *node.Kit, o Options) []phase.Stage {
 	if limit := k.Admission().Limit; limit != nil {
 		return append(joinOnly(k, autobackup.Lacks{}), phase.One(notApplied(limit)))
 	}
-	return lookingAhead(k, Stages(k, withAddons(k, consent)))
+	hooks := withAddons(k, o.Consent)
+	hooks.workloads = o.Workloads
+	return lookingAhead(k, Stages(k, hooks))
 }
 
 // slowPreflight is far more than a preflight takes, unless a host is overwhelmed by the look-ahead.
@@ -95,6 +99,8 @@ type Hooks struct {
 	Lacks autobackup.Lacks
 	// WrapInit, if set, adapts the phase that runs kubeadm init.
 	WrapInit func(phase.Phase) phase.Phase
+
+	workloads cordon.Patience
 }
 
 // Stages lists the steps from whatever the survey found to a verified cluster.
@@ -108,7 +114,7 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		firstMaster(k, hooks),
 		hooks.BeforeJoin,
 		otherMasters(k),
-		workers(k),
+		workers(k, hooks),
 		hooks.BeforePods,
 		pods(k, &dns),
 		hooks.Lacks.Stages(k), // before the last check: broken pods must not prevent backups
@@ -198,11 +204,10 @@ func otherMasters(k *node.Kit) []phase.Stage {
 	return stages
 }
 
-func workers(k *node.Kit) []phase.Stage {
+func workers(k *node.Kit, hooks Hooks) []phase.Stage {
 	return slices.Concat(repairWorkers(k), []phase.Stage{
 		k.InParallel(k.Cluster.Workers(), node.JoinWorker),
-		k.InParallel(k.Cluster.Nodes(), node.Labels),
-	}, repairNetwork(k), podnetwork.AwaitPlugin(k.Session), []phase.Stage{
+	}, labels(k, hooks.workloads), repairNetwork(k), podnetwork.AwaitPlugin(k.Session), []phase.Stage{
 		phase.One(node.DeleteLeftoverTokens(k.Session)),
 		phase.One(verifyAndReportUnlisted(k)),
 		kubeletcert.Stage(k, kubeletcert.NotAdopted(k), kubeletcert.Rule{SelfSigned: true}), // after verify: every kubelet has started

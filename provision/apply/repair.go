@@ -31,6 +31,8 @@ func surveyNodes(ctx context.Context, k *node.Kit) {
 		f := k.Facts[ih.Name]
 		f.RepairNode = err != nil || node.NeedsRepair(k.Cluster, ih, nodes[ih.Name])
 		f.RepairNetwork = err != nil || links[ih.Name].Stale(nodes[ih.Name])
+		f.Expels = needsEviction(k.Cluster, ih, nodes[ih.Name]) ||
+			err != nil && slices.ContainsFunc(ih.Taints, func(t inventory.Taint) bool { return t.Effect == string(corev1.TaintEffectNoExecute) })
 		k.Facts[ih.Name] = f
 	}
 }

@@ -37,6 +37,8 @@ type DrainOptions struct {
 	// Say receives one line for each pod that is gone or blocked, from a single goroutine. It
 	// may be nil.
 	Say func(string)
+	// Only selects the pods to evict; nil means all.
+	Only func(corev1.Pod) bool
 }
 
 // Drain evicts a Node's pods and waits until they are gone. It skips DaemonSet, static and
@@ -159,7 +161,7 @@ func (d *drainer) listPods(ctx context.Context) (map[types.UID]corev1.Pod, error
 func (d *drainer) filter(p corev1.Pod) drain.PodDeleteStatus {
 	_, known := d.pods[p.UID]
 	switch ref := metav1.GetControllerOf(&p); {
-	case ended(&p):
+	case ended(&p), d.o.Only != nil && !d.o.Only(p):
 		return drain.MakePodDeleteStatusSkip()
 	case d.listed && !known && toleratesCordon(&p):
 		return drain.MakePodDeleteStatusSkip()

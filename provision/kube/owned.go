@@ -23,6 +23,8 @@ type NodeSettings struct {
 	Taints []corev1.Taint
 	// KeepTaint is the key of a taint that stays even if the inventory has dropped it.
 	KeepTaint string
+	// RunsPods takes from a master what kubeadm gave it to keep pods and Services' addresses away.
+	RunsPods bool
 }
 
 // NodeDifference is what NodeSettings.Reconcile did to a Node.
@@ -48,6 +50,14 @@ func (s NodeSettings) Reconcile(n *corev1.Node) NodeDifference {
 		}
 	}
 	ours := strings.Split(n.Annotations[OwnTaints], ",")
+	if s.RunsPods {
+		ours = append(ours, "node-role.kubernetes.io/control-plane:NoSchedule")
+		_, has := n.Labels[corev1.LabelNodeExcludeBalancers]
+		if _, wanted := s.Labels[corev1.LabelNodeExcludeBalancers]; has && !wanted {
+			delete(n.Labels, corev1.LabelNodeExcludeBalancers)
+			removed = append(removed, "label "+corev1.LabelNodeExcludeBalancers)
+		}
+	}
 	n.Spec.Taints = slices.DeleteFunc(n.Spec.Taints, func(t corev1.Taint) bool {
 		wanted := t.Key == s.KeepTaint || slices.ContainsFunc(s.Taints, func(o corev1.Taint) bool { return o.MatchTaint(&t) })
 		if wanted || !slices.Contains(ours, t.ToString()) {

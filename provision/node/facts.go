@@ -33,7 +33,9 @@ type HostFacts struct {
 	// RepairNode and RepairNetwork are set by apply if the host's Node, or its pod network, may be
 	// damaged.
 	RepairNode, RepairNetwork bool
-	traits                    traits
+	// Expels means that its Node is to get a taint that deletes pods.
+	Expels bool
+	traits traits
 }
 
 // StartingPoint is where a run of apply starts from.

@@ -13,15 +13,13 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // Labels puts the inventory's labels and taints on a Node, and removes those that the inventory has
 // dropped. It keeps those set by others.
 func Labels(k *Kit, ih inventory.Host) phase.Phase {
-	l := nodeLabels{k, ih.Name, kube.NodeSettings{Labels: ih.Labels, Taints: coreTaints(ih)}}
-	if ih.Role == inventory.RoleControlPlane && ih.Taints == nil {
-		l.settings.KeepTaint = roleKey // no list means the usual taint
-	}
+	l := nodeLabels{k, ih.Name, settingsOf(k.Cluster, ih)}
 	p := phase.Phase{
 		Name: "labels", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
@@ -30,11 +28,18 @@ func Labels(k *Kit, ih inventory.Host) phase.Phase {
 		},
 		Do:    l.reconcile,
 		After: []string{"init", "join"},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			d, err := l.compare(ctx)
-			return explainLabels(ih, d.Removed...), err
-		},
+		Explain: session.FromAPI(k.Session, func(ctx context.Context, client *kube.Client) ([]phase.Change, error) {
+			n, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+			if err != nil {
+				return nil, err
+			}
+			effects, err := RelabelingOf(k.Cluster, ih, n).explain(ctx, client)
+			return append(explainLabels(ih, l.settings.Reconcile(n.DeepCopy()).Removed...), effects...), err
+		}),
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
+			if l.settings.RunsPods {
+				return phase.ToChange, explainLabels(ih, "label "+corev1.LabelNodeExcludeBalancers), nil
+			}
 			if len(ih.Labels) == 0 { // kubeadm registers a Node with its taints
 				return phase.AlreadyDone, nil, nil
 			}
@@ -45,6 +50,16 @@ func Labels(k *Kit, ih inventory.Host) phase.Phase {
 		p.Gate = []phase.Check{{Name: "the record of the labels and taints of " + ih.Name, Run: l.ensureRecord}}
 	}
 	return p
+}
+
+func settingsOf(c *inventory.Cluster, ih inventory.Host) kube.NodeSettings {
+	s := kube.NodeSettings{Labels: ih.Labels, Taints: coreTaints(ih)}
+	if ih.Role == inventory.RoleControlPlane && ih.Taints == nil {
+		s.KeepTaint = roleKey // no list means the usual taint
+	}
+	// adopt writes the empty list for what it finds, and that is no wish for a change.
+	s.RunsPods = ih.Role == inventory.RoleControlPlane && ih.Taints != nil && len(ih.Taints) == 0 && !c.IsAdopted()
+	return s
 }
 
 type nodeLabels struct {

@@ -34,6 +34,8 @@ func suites() map[string][]part {
 			{"turns with the helm program", helmReleases},
 			{"a claim that was made again", claimMadeAgain},
 			{"quotas and budgets", drains},
+			{"pods move for a taint", podsMoveForATaint},
+			{"kube-proxy crashes", kubeProxyCrashes},
 			{"no mirror pods", withoutMirrorPods},
 			{"a stray manifest", strayManifest},
 			{"a changed flag", changedFlag},
