@@ -31,7 +31,7 @@ func settings(t *testing.T) {
 	ids, nodes := memberIDs(t, masters), append([]string{"w-1"}, masters...)
 	kubeconfig := kubeconfigOf(t, plain)
 	t.Run("apply names them", func(t *testing.T) {
-		unchanged(t, "an apply", func() {
+		onlyRecorded(t, "an apply", func() {
 			r := ha(t, "apply", "--yes", changed)
 			r.want(t, 0)
 			for _, text := range []string{"apiServer.certSANs[api.example.com]", "maxPods", "minSyncPeriod", "ha-install upgrade INVENTORY applies them"} {
