@@ -41,7 +41,11 @@ go: # Install Go if it is missing
 build: go ## Build bin/ha-install
 	$(LESS_GC) go build -ldflags '$(LDFLAGS)' -o bin/ha-install ./cmd/ha-install
 
-.PHONY: cross release test-release
+.PHONY: smoke cross release test-release
+smoke: build ## Run the program on this machine, without any host
+	bin/ha-install version
+	bin/ha-install init --shape three | bin/ha-install validate -
+
 # A build for another platform shares nothing with ours, and takes minutes even unoptimized.
 # So one build covers the other system and the other processor.
 cross: go ## Build the program for darwin/arm64, and type-check it for the other platforms of a release
