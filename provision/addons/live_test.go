@@ -58,7 +58,7 @@ func TestARejectionNamesTheFieldAndNoValue(t *testing.T) {
 func TestChangesByHand(t *testing.T) {
 	managed := func(ours, others string) *unstructured.Unstructured {
 		return object(t, `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: a, managedFields: [
- {manager: ha-install, operation: Apply, fieldsV1: {%s}}, {manager: kube-controller-manager, operation: Update, subresource: status}, %s]}}`, ours, others)
+ {manager: ha-install, operation: Apply, time: '2020-02-02T00:00:00Z', fieldsV1: {%s}}, {manager: kube-controller-manager, operation: Update, subresource: status}, %s]}}`, ours, others)
 	}
 	const all, fewer, hpa = "f:a: {}, f:b: {}", "f:a: {}", "{manager: kube-controller-manager, subresource: scale}"
 	r := record{Objects: refsTo([]*unstructured.Unstructured{managed(all, "")})}
@@ -67,14 +67,15 @@ func TestChangesByHand(t *testing.T) {
 		ours, others     string
 		changed, resized bool
 	}{
-		"nothing":                {all, "", false, false},
-		"a field of one's own":   {all, "{manager: kubectl-annotate}", false, false},
-		"kubectl edit":           {fewer, "{manager: kubectl-edit}", true, false},
-		"kubectl scale":          {fewer, "{manager: kubectl, subresource: scale}", true, false},
-		"a deleted field":        {fewer, "", true, false},
-		"an autoscaler":          {fewer, hpa, false, true},
-		"an autoscaler and edit": {fewer, hpa + ", {manager: kubectl-edit}", true, true},
-		"an injected CA":         {fewer, "{manager: cert-manager-cainjector}", false, false},
+		"nothing":                 {all, "", false, false},
+		"a field of one's own":    {all, "{manager: kubectl-annotate}", false, false},
+		"kubectl edit":            {fewer, "{manager: kubectl-edit}", true, false},
+		"kubectl scale":           {fewer, "{manager: kubectl, subresource: scale}", true, false},
+		"a deleted field":         {fewer, "", true, false},
+		"one that was taken over": {fewer, "{manager: before-first-apply}, {manager: flux, time: '2020-01-01T00:00:00Z'}", true, false},
+		"an autoscaler":           {fewer, hpa, false, true},
+		"an autoscaler and edit":  {fewer, hpa + ", {manager: kubectl-edit}", true, true},
+		"an injected CA":          {fewer, "{manager: cert-manager-cainjector}", false, false},
 	} {
 		live, c := managed(row.ours, row.others), &cluster{records: map[string]record{"web": r}}
 		if got := c.changedByHand(r, r.Objects[0], live); got != row.changed || autoscaled(live) != row.resized {

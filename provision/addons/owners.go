@@ -78,12 +78,19 @@ func autoscaled(live *unstructured.Unstructured) bool {
 // ourFields sums up which fields of an object ha-install manages. Whoever changes or deletes one takes it
 // out of them, so the sum shows that without a rendering.
 func ourFields(live *unstructured.Unstructured) string {
-	for _, e := range live.GetManagedFields() {
-		if e.Manager == kube.FieldManager && e.Operation == metav1.ManagedFieldsOperationApply && e.FieldsV1 != nil {
-			return fmt.Sprintf("%.6x", sha256.Sum256(e.FieldsV1.GetRawBytes()))
-		}
+	if e := ourEntry(live); e.FieldsV1 != nil {
+		return fmt.Sprintf("%.6x", sha256.Sum256(e.FieldsV1.GetRawBytes()))
 	}
 	return ""
+}
+
+func ourEntry(live *unstructured.Unstructured) metav1.ManagedFieldsEntry {
+	for _, e := range live.GetManagedFields() {
+		if e.Manager == kube.FieldManager && e.Operation == metav1.ManagedFieldsOperationApply {
+			return e
+		}
+	}
+	return metav1.ManagedFieldsEntry{}
 }
 
 // changedByHand reports whether an object has lost fields since the addon was applied, and not to a
@@ -101,10 +108,11 @@ func (c *cluster) changedByHand(r record, of ref, live *unstructured.Unstructure
 	if addons > 1 {
 		return false
 	}
-	others := slices.DeleteFunc(live.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool {
-		return e.Manager == kube.FieldManager || e.Subresource == "status"
+	applied := ourEntry(live).Time
+	since := slices.DeleteFunc(live.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool {
+		return e.Manager == kube.FieldManager || e.Subresource == "status" || e.Time.Before(applied) || e.Manager == "before-first-apply"
 	})
-	return len(others) == 0 || slices.ContainsFunc(others, byHand)
+	return len(since) == 0 || slices.ContainsFunc(since, byHand)
 }
 
 // rememberFields must follow the last apply of the objects. live are in their order. The pod network is

@@ -66,7 +66,7 @@ func addonsMeetLiveObjects(t *testing.T) {
 	wantNothingToApply(t, path, "after the StatefulSet was corrected")
 
 	for _, change := range []string{"scale deployment web --replicas 0", `patch configmap settings --type json -p '[{"op":"remove","path":"/data/other"}]'`} {
-		kubectlShell(t, "$k -n live "+change)
+		t.Log(kubectlShell(t, "$k -n live "+change))
 		wantPrinted(t, ha(t, "status", path), 0, "it was changed by hand")
 		wantPrinted(t, ha(t, "plan", path), 2, map[bool]string{true: "+  replicas: 1", false: "+  other: b"}[strings.HasPrefix(change, "scale")])
 		ha(t, "apply", path).want(t, 0)
