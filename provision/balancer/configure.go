@@ -80,12 +80,8 @@ func install(k *node.Kit, name string, ih inventory.Host, wanted wantedFiles) ph
 			if err != nil || len(pending) > 0 {
 				return false, err
 			}
-			for _, unit := range unitsFor(files) {
-				if up, err := system.UnitActive(ctx, h, unit.Name); err != nil || !up {
-					return false, err
-				}
-			}
-			return true, nil
+			units, err := readUnits(ctx, h, files)
+			return !slices.ContainsFunc(units, func(u system.Unit) bool { return !u.Lasts() }), err
 		},
 		Do: func(ctx context.Context) error {
 			h, files, err := wanted(ctx)
@@ -105,6 +101,15 @@ func unitsFor(files []host.File) []struct{ Name, Dir string } {
 		return gate.BalancerUnits
 	}
 	return gate.BalancerUnits[:1]
+}
+
+// readUnits returns the states in the order of unitsFor.
+func readUnits(ctx context.Context, h host.Reader, files []host.File) ([]system.Unit, error) {
+	var names []string
+	for _, unit := range unitsFor(files) {
+		names = append(names, unit.Name)
+	}
+	return system.ReadUnits(ctx, h, names...)
 }
 
 func hasKeepalived(files []host.File) bool {
@@ -261,12 +266,12 @@ func explainBalancer(ctx context.Context, k *node.Kit, wanted wantedFiles) ([]ph
 		return nil, err
 	}
 	explained = append(explained, node.ExplainPendingReloads(explained, changed)...)
-	for _, unit := range unitsFor(files) {
-		up, err := system.UnitActive(ctx, h, unit.Name)
-		if err != nil {
-			return nil, err
-		}
-		explained = append(explained, node.ExplainDaemon(unit.Name, phase.ChangeReload, anyUnder(changed, unit.Dir), up)...)
+	units, err := readUnits(ctx, h, files)
+	if err != nil {
+		return nil, err
+	}
+	for i, unit := range unitsFor(files) {
+		explained = slices.Concat(explained, node.ExplainDaemon(unit.Name, phase.ChangeReload, anyUnder(changed, unit.Dir), units[i].Active), node.ExplainEnabling(unit.Name, units[i]))
 	}
 	return explained, nil
 }

@@ -30,7 +30,8 @@ func Configure(k *Kit, ih inventory.Host, except ...string) phase.Phase {
 			if err != nil || len(pending)+len(c.dropped) > 0 || !c.leftovers.empty() {
 				return false, err
 			}
-			return system.UnitActive(ctx, c.host, "containerd")
+			units, err := system.ReadUnits(ctx, c.host, "containerd", "kubelet")
+			return units[0].Lasts() && !units[1].Disabled, err
 		},
 		Do: func(ctx context.Context) error {
 			c, err := readConfiguration(ctx, k, ih, except)
@@ -205,9 +206,18 @@ func ExplainConfigure(ctx context.Context, k *Kit, ih inventory.Host, except ...
 	if slices.Contains(changed, templates.ProxyPath) && k.Facts[ih.Name].Node {
 		explained = append(explained, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet"})
 	}
-	up, err := system.UnitActive(ctx, c.host, "containerd")
+	units, err := system.ReadUnits(ctx, c.host, "containerd", "kubelet")
 	if err != nil {
 		return nil, err
 	}
-	return append(explained, ExplainDaemon("containerd", phase.ChangeRestart, restartsContainerd(changed), up)...), nil
+	explained = append(explained, ExplainDaemon("containerd", phase.ChangeRestart, restartsContainerd(changed), units[0].Active)...)
+	return slices.Concat(explained, ExplainEnabling("containerd", units[0]), ExplainEnabling("kubelet", units[1])), nil
+}
+
+// ExplainEnabling describes a unit that runs, and that somebody has disabled.
+func ExplainEnabling(name string, u system.Unit) []phase.Change {
+	if !u.Active || !u.Disabled {
+		return nil
+	}
+	return []phase.Change{{Kind: phase.ChangeRun, Name: name, Text: "is enabled, so that it starts at the next boot"}}
 }

@@ -53,6 +53,10 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 		st.files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role)
 		return err
 	})
+	c.check("what starts at its next boot", func() (err error) {
+		st.disabled, err = disabledUnits(ctx, c.session.Cluster, c.ih, h)
+		return err
+	})
 	if st.Balances || st.LocalBalancer {
 		c.checks.Go(func() { balancerStatus(ctx, h, st) })
 		c.vips(ctx, h)

@@ -114,6 +114,9 @@ func (c *evaluation) host(h HostStatus) {
 			c.problem("%s: %s: %s", h.Name, unit, h.Units[unit])
 		}
 	}
+	for _, unit := range h.disabled {
+		c.warn("%s: %s is disabled, and would not start at the next boot; run %s", h.Name, unit, applyCommand)
+	}
 	c.checkBackend(h)
 	c.certificates(h)
 	c.damagedCertificates(h)

@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -23,6 +24,38 @@ func UnitActive(ctx context.Context, h host.Reader, unit string) (bool, error) {
 	out, err := h.Query(ctx, "systemctl", "show", "--property", "ActiveState", "--value", unit)
 	state := strings.TrimSpace(string(out))
 	return state == "active" || state == "reloading", err
+}
+
+// Unit is the state of a systemd unit.
+type Unit struct {
+	Active   bool // or reloading
+	Disabled bool // no boot starts it
+}
+
+// Lasts reports whether the unit runs, and will run after a boot too.
+func (u Unit) Lasts() bool { return u.Active && !u.Disabled }
+
+// ReadUnits returns the state of each unit, in one round trip.
+func ReadUnits(ctx context.Context, h host.Reader, names ...string) ([]Unit, error) {
+	units := make([]Unit, len(names))
+	if len(names) == 0 {
+		return units, nil
+	}
+	out, err := h.Query(ctx, append([]string{"systemctl", "show", "--property", "ActiveState,UnitFileState"}, names...)...)
+	if err != nil {
+		return units, err
+	}
+	blocks := strings.Split(strings.TrimSpace(string(out)), "\n\n")
+	if len(blocks) != len(names) {
+		return units, fmt.Errorf("systemctl show describes %d of %d units", len(blocks), len(names))
+	}
+	for i, block := range blocks {
+		has := func(lines ...string) bool {
+			return slices.ContainsFunc(strings.Fields(block), func(line string) bool { return slices.Contains(lines, line) })
+		}
+		units[i] = Unit{has("ActiveState=active", "ActiveState=reloading"), has("UnitFileState=disabled", "UnitFileState=enabled-runtime")}
+	}
+	return units, nil
 }
 
 // StopUnits stops or disables units. It skips those that an interrupted run never

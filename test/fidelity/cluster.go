@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/system"
 )
 
 // Master returns the claims about a master in a cluster of three. They undo their changes to
@@ -35,6 +36,11 @@ func nodes() []Claim {
 			before := s.answers(ctx, activeState("containerd"), activeState("kubelet.service"), loadState("kubelet.service"), []string{"systemctl", "show", "--property", "NRestarts", "--value", "kubelet.service"})
 			return before + "; " + s.ends(ctx, []string{"systemctl", "start", "kubelet.service"}, []string{"systemctl", "enable", "containerd.service", "kubelet.service"})
 		}, "active, active, loaded, 0; done, done"},
+		{"a disabled unit runs on", []string{"systemctl show"}, func(ctx context.Context, s *Scene) string {
+			s.ends(ctx, []string{"systemctl", "disable", "kubelet.service"})
+			units, err := system.ReadUnits(ctx, s.Host, "containerd", "kubelet")
+			return fmt.Sprint(units, " ", seen(err), " ", s.ends(ctx, []string{"systemctl", "enable", "kubelet.service"}))
+		}, "[{true false} {true true}] done done"},
 		{"images are listed with their digests", []string{"ctr -n k8s.io images ls"}, func(ctx context.Context, s *Scene) string {
 			out, end := s.query(ctx, "ctr", "-n", "k8s.io", "images", "ls")
 			lines := strings.Split(out, "\n")

@@ -380,6 +380,8 @@ func (h *Host) query(argv []string) ([]byte, error) {
 			state = "active"
 		}
 		fmt.Fprintln(&b, state)
+	case strings.HasPrefix(line, "systemctl show --property ActiveState,UnitFileState "):
+		b.WriteString(h.unitStates(argv[4:]))
 	case line == "systemctl show --property NRestarts --value kubelet.service":
 		fmt.Fprintln(&b, h.KubeletDies)
 	case strings.HasPrefix(line, "systemctl show --property LoadState --value "):
