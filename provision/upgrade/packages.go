@@ -20,7 +20,12 @@ func (u *clusterUpgrade) olderPackages(ctx context.Context, ih inventory.Host) (
 	if u.Bundle == nil || u.Cluster.Spec.Software.Source == inventory.SourceUpstream {
 		return nil, nil
 	}
-	return node.OlderPackages(ctx, u.Kit, ih)
+	older, err := node.OlderPackages(ctx, u.Kit, ih)
+	if len(older) > 0 && u.Cluster.Balances(ih) && len(u.Cluster.Balancers()) == 1 {
+		phase.Tell(ctx, ih.Name+" keeps its older packages, because no other balancer could hold the endpoint meanwhile; add one, and upgrade again")
+		return nil, err
+	}
+	return older, err
 }
 
 // upgradePackages upgrades a host's packages to the bundle's versions. A balancer releases the

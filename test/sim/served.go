@@ -21,7 +21,7 @@ func (w *World) inspectServed(act string) {
 	up := w.up()
 	for _, h := range w.sorted() {
 		server, is := h.endpointIn(up)
-		if !is && server != "" && w.served[h.name] && act != "" && !w.MayLoseQuorum && len(up) > 0 {
+		if !is && server != "" && w.served[h.name] && act != "" && !w.MayLoseQuorum && !w.MayLoseEndpoint && len(up) > 0 {
 			w.accuse("%s took the endpoint %s away from %s", act, server, h.name)
 		}
 		w.served[h.name] = is

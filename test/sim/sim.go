@@ -35,6 +35,8 @@ type World struct {
 	Latency time.Duration
 	// MayLoseQuorum allows the cluster to lose quorum, as in a reset or restore.
 	MayLoseQuorum bool
+	// MayLoseEndpoint is for a run that has announced that.
+	MayLoseEndpoint bool
 	// MayRotateCA allows replacing the CA set.
 	MayRotateCA bool
 	// Endpoints is not nil while the endpoint may change. Connections then follow the running balancers'

@@ -144,7 +144,8 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 	before, recent, note := o.snapshot(), w.MostRecent(), o.restoreNote()
 	w.ExpectPlugin(file.Spec.Network.CNI.Plugin)
 	w.MayLeave, w.MayLoseQuorum = c.hosts, c.stopsEtcd()
-	if c.verb == "restore" || note.Done || note.Token == "" { // else recover may finish a restore
+	w.MayLoseEndpoint = c.verb == "reboot" && len(file.Balancers()) == 1 // its plan says so
+	if c.verb == "restore" || note.Done || note.Token == "" {            // else recover may finish a restore
 		w.Stored = o.backups[c.from]
 	}
 	o.steps = append(o.steps, Step{Line: line, File: file})

@@ -256,6 +256,13 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.PowerOff("w-1")
 			o.Reinstall("cp-1")
 		}},
+		{"and an upgrade spares the last balancer", threeMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("lb-1")
+			o.WayOut()
+			o.toWantedVersion()
+			o.must("upgrade INVENTORY")
+			o.says("upgrade", o.Said, "lb-2 keeps its older packages")
+		}},
 		{"with a dead worker and no cluster", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("reset INVENTORY")
 			o.PowerOff("w-1")

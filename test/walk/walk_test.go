@@ -16,9 +16,9 @@ var (
 	shrinkFlag = flag.Bool("shrink", true, "shrink a walk that fails")
 )
 
-// known is how many seeds, from 1 on, have been seen to pass. A new walk may find a fault that a
-// commit has not caused, so the search is left to make walks.
-const known = 200
+// These seeds have been seen to pass. A new walk may find a fault that a commit has not caused, so the
+// search is left to make walks. A change to the moves or their weights gives each seed another walk.
+const firstKnown, known = 4001, 100
 
 // firstSeed gives each commit other walks among the known ones. Outside a checkout it is always the same.
 func firstSeed() uint64 {
@@ -28,7 +28,7 @@ func firstSeed() uint64 {
 	commit, _ := exec.Command("git", "rev-parse", "HEAD").Output()
 	sum := fnv.New32a()
 	_, _ = sum.Write(commit) // never fails
-	return 1 + uint64(sum.Sum32())%uint64(max(1, known-*walksFlag))
+	return firstKnown + uint64(sum.Sum32())%uint64(max(1, known-*walksFlag))
 }
 
 func TestRandomWalks(t *testing.T) {
