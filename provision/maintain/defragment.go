@@ -3,12 +3,14 @@ package maintain
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -24,6 +26,12 @@ func Defragment(all bool) session.Workflow {
 	return node.OnRunningCluster("etcd defragment", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 		if err := k.RequireTunnels(ctx, k.Cluster.ControlPlanes()); err != nil {
 			return nil, err
+		}
+		if i := slices.IndexFunc(k.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !k.Facts[ih.Name].Etcd }); i >= 0 {
+			return nil, &failure.ConflictError{
+				What: k.Cluster.ControlPlanes()[i].Name + " has no etcd", Why: "it has not joined, or has lost its files; a member is blocked only while all others vote",
+				Run: "ha-install status INVENTORY, and the command that it prints; then the same command again",
+			}
 		}
 		v := etcddata.Verdict(ctx, k.Session)
 		if err := requireNoAlarms("defragment", v, quorum.KindNoSpace, quorum.KindCorrupt); err != nil {

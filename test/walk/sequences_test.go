@@ -276,6 +276,7 @@ func TestStatusNamesAWayOut(t *testing.T) {
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")
 			o.refuses("remove INVENTORY cp-4", o.Current(), "run: ha-install replace INVENTORY cp-2")
+			o.refuses("etcd defragment --all INVENTORY", o.Current(), "cp-2 has no etcd")
 		}},
 	})
 }
