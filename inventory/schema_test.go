@@ -126,7 +126,7 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 		reflect.TypeFor[Host](), reflect.TypeFor[Group](), reflect.TypeFor[Taint](), reflect.TypeFor[Network](), reflect.TypeFor[IPv6Networks](), reflect.TypeFor[CNI](), reflect.TypeFor[Cilium](),
 		reflect.TypeFor[Software](), reflect.TypeFor[Mirror](), reflect.TypeFor[SoftwareVersions](), reflect.TypeFor[PKI](), reflect.TypeFor[Certificates](), reflect.TypeFor[Preflight](), reflect.TypeFor[Backup](), reflect.TypeFor[BackupCopy](), reflect.TypeFor[Kubeadm](),
 		reflect.TypeFor[Authentication](), reflect.TypeFor[JWTAuthenticator](), reflect.TypeFor[Issuer](), reflect.TypeFor[ClaimValidationRule](),
-		reflect.TypeFor[Adoption](), reflect.TypeFor[Arg](), reflect.TypeFor[Frontend](), reflect.TypeFor[Proxy](), reflect.TypeFor[Registry](),
+		reflect.TypeFor[AddonLogin](), reflect.TypeFor[Adoption](), reflect.TypeFor[Arg](), reflect.TypeFor[Frontend](), reflect.TypeFor[Proxy](), reflect.TypeFor[Registry](),
 		reflect.TypeFor[ClaimMappings](), reflect.TypeFor[PrefixedClaim](), reflect.TypeFor[Claim](), reflect.TypeFor[ExtraMapping](), reflect.TypeFor[UserValidationRule](),
 	} {
 		schema, ok := defs[of.Name()].(map[string]any)
@@ -155,8 +155,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got := len(defs) + 1; got != 39 {
-		t.Errorf("%d types in the schema, 39 in this test", got)
+	if got := len(defs) + 1; got != 40 {
+		t.Errorf("%d types in the schema, 40 in this test", got)
 	}
 }
 
