@@ -145,12 +145,20 @@ func fieldsOf(live, wanted *unstructured.Unstructured) *unstructured.Unstructure
 	return &unstructured.Unstructured{Object: keep(live.Object, wanted.Object)}
 }
 
-// markSecret adds the values that come from the environment under a name that sounds secret.
+// markSecret adds, under a name that sounds secret, the values that come from the environment, and those of
+// the last revision's Secrets. A live object may still have one whose Secret the chart has dropped.
 func (in *installation) markSecret(values map[string]any) map[string]any {
 	var secrets []any
 	for path := range in.addon.ValuesFromEnv {
 		value, _, _ := unstructured.NestedFieldNoCopy(values, strings.Split(path, ".")...)
 		secrets = append(secrets, value)
+	}
+	for _, o := range in.last.Objects {
+		if isSecret(o) {
+			for _, value := range secretValues(o) {
+				secrets = append(secrets, value)
+			}
+		}
 	}
 	return map[string]any{"given": values, "secret": secrets}
 }

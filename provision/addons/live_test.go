@@ -13,6 +13,10 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/addonsource"
+	"github.com/ha-install/ha-install/provision/internal/helm"
 )
 
 func TestDroppedFields(t *testing.T) {
@@ -106,5 +110,19 @@ func TestWhichPodBlocksAStatefulSet(t *testing.T) {
 		if got := blocks(&pod, &set); got != row.want {
 			t.Errorf("%+v: got %t", row, got)
 		}
+	}
+}
+
+func TestAPlanHidesSecretsOfTheEnvironmentAndOfTheLastRevision(t *testing.T) {
+	in := &installation{
+		addon: &addonsource.Source{Addon: inventory.Addon{ValuesFromEnv: map[string]string{"db.word": "WORD"}}},
+		last:  helm.Content{Objects: []*unstructured.Unstructured{object(t, "{apiVersion: v1, kind: Secret, metadata: {name: gone}, stringData: {a: hunter2}}")}},
+	}
+	with := func(text string) []*unstructured.Unstructured {
+		return []*unstructured.Unstructured{object(t, "{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {a: %s}}", text)}
+	}
+	next := helm.Content{Values: in.markSecret(parse[map[string]any](t, "db: {word: hunter3}")), Objects: with("new-hunter3")}
+	if got := fmt.Sprint(compare(helm.Content{Objects: with("old-hunter2")}, next, next.Objects)); strings.Contains(got, "hunter") || !strings.Contains(got, "new-(hidden)") {
+		t.Errorf("got %s", got)
 	}
 }
