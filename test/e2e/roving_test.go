@@ -55,7 +55,7 @@ func clientOfMaster(ctx context.Context, n int) kubernetes.Interface {
 	if err != nil {
 		return nil
 	}
-	config, err := clientcmd.RESTConfigFromKubeConfig([]byte(admin))
+	config, err := clientcmd.RESTConfigFromKubeConfig(admin)
 	if err != nil {
 		return nil
 	}
