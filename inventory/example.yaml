@@ -92,6 +92,9 @@ spec:
   #     labels: {example.com/gpu: "true"}
   #     kubeletConfiguration: {podPidsLimit: 4096}
 
+  # Further system packages of every node. A group or a host can name more.
+  # packages: [open-iscsi, nfs-common]
+
   # The pod and service networks: no host may have an address in them.
   network:
     podCIDR: 10.244.0.0/16

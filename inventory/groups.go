@@ -31,12 +31,14 @@ type Group struct {
 	KubeletConfiguration map[string]any `json:"kubeletConfiguration,omitempty"`
 	// Settings that are merged, key by key, over spec.containerd for the group's nodes. Default: none.
 	Containerd map[string]any `json:"containerd,omitempty"`
+	// System packages of the group's hosts, beside those of spec.packages. Default: none.
+	Packages []string `json:"packages,omitempty"`
 	// How ha-install logs in to the group's hosts. A field that you leave out here comes from spec.ssh.
 	SSH SSH `json:"ssh,omitempty"`
 }
 
 func (g Group) settings() Host {
-	return Host{Zone: g.Zone, Labels: g.Labels, Taints: g.Taints, KubeletArgs: g.KubeletArgs, KubeletConfiguration: g.KubeletConfiguration, Containerd: g.Containerd, SSH: g.SSH}
+	return Host{Zone: g.Zone, Labels: g.Labels, Taints: g.Taints, KubeletArgs: g.KubeletArgs, KubeletConfiguration: g.KubeletConfiguration, Containerd: g.Containerd, Packages: g.Packages, SSH: g.SSH}
 }
 
 // GroupNames lists the names of the groups, in the file's order.
@@ -228,6 +230,7 @@ func (v *validator) settings(path string, h Host) {
 	v.labels(path+".labels", h.Labels)
 	v.taints(path+".taints", h.Taints)
 	v.kubeletArgs(path+".kubeletArgs", h.KubeletArgs)
+	v.packages(path+".packages", h.Packages)
 	v.ssh(path+".ssh", h.SSH, false)
 	v.ownedFields(path+".kubeletConfiguration", h.KubeletConfiguration, slices.Concat(ownedKubelet, commonKubelet))
 	v.ownedFields(path+".containerd", h.Containerd, ownedContainerd)

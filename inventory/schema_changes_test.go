@@ -9,6 +9,7 @@ const (
 	changeUpgrade = "Yes, with upgrade, even without a new Kubernetes version."
 	changeNode    = "Yes, with apply. It also removes those that it has set, and leaves all others alone."
 	changeGroup   = "Yes. Run apply, and then upgrade if the settings of a kubelet change."
+	changePackage = "Yes. apply installs a new one, and never removes one."
 	changeBackup  = "Yes. backup schedule or apply updates the masters."
 )
 
@@ -31,6 +32,10 @@ var changes = map[string]string{
 	"Spec.proxy":      changeRuntime,
 	"Spec.registries": changeRuntime,
 	"Spec.containerd": changeRuntime,
+
+	"Spec.packages":  changePackage,
+	"Group.packages": changePackage,
+	"Host.packages":  changePackage,
 
 	"Spec.authentication": "Yes, with apply, one master at a time and without restarts.",
 

@@ -87,6 +87,8 @@ type Spec struct {
 	// Where and how containerd pulls the images of workloads. Default: each image comes from its own
 	// registry, without a login.
 	Registries []Registry `json:"registries,omitempty"`
+	// Further system packages of every node, such as open-iscsi. Default: none.
+	Packages []string `json:"packages,omitempty"`
 	// Manifests and Helm charts that apply installs, in this order. Default: none.
 	Addons []Addon `json:"addons,omitempty"`
 	// Logins through OpenID Connect, beside client certificates and service accounts.
@@ -231,6 +233,8 @@ type Host struct {
 	KubeletConfiguration map[string]any `json:"kubeletConfiguration,omitempty"`
 	// Settings that are merged, key by key, over spec.containerd and the group's, for this host. Default: none.
 	Containerd map[string]any `json:"containerd,omitempty"`
+	// System packages of this host, beside those of spec.packages and of its group. Default: none.
+	Packages []string `json:"packages,omitempty"`
 	// How ha-install logs in to this host. A field that you leave out here comes from its group, or else
 	// from spec.ssh.
 	SSH SSH `json:"ssh,omitempty"`

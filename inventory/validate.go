@@ -40,6 +40,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.firewall()
 	v.proxy()
 	v.registries()
+	v.packages("spec.packages", c.Spec.Packages)
 	v.addons()
 	v.software()
 	v.pki()

@@ -28,7 +28,8 @@ const bundleCreateHelp = `create downloads Kubernetes and all that it needs, che
 writes one file for a site without internet access. Name that file in
 spec.software.bundle. An interrupted download resumes.
 
-With --inventory, the bundle also holds the manifests, charts and images of its addons.
+With --inventory, the bundle also holds its system packages, and the manifests, charts
+and images of its addons.
 The inventory then gives the release, the pod network and spec.software; flags go before it.
 
 ` + environmentHelp
@@ -68,7 +69,7 @@ func newBundleCreate() *cobra.Command {
 	f.releaseFlag(c, newestTestedMinor(), "a release (v1.37.3), the newest patch of a minor (1.37), or stable")
 	f.catalogFlags(c, []string{"amd64"}, usual)
 	f.serverFlags(c)
-	c.Flags().StringVar(&f.inventory, "inventory", "", "an inventory whose addons and their images are included; no host is contacted")
+	c.Flags().StringVar(&f.inventory, "inventory", "", "an inventory whose packages, addons and their images are included; no host is contacted")
 	c.Flags().StringArrayVarP(&f.outputs, "output", "o", nil, "the file or directory to write to; -o json prints the result as JSON, and may be given too")
 	return c
 }
@@ -178,6 +179,7 @@ func fetchFor(c *cobra.Command, fetcher *upstream.Fetcher, request upstream.Requ
 	if site == nil {
 		return fetcher.Fetch(c.Context(), request)
 	}
+	request.Packages = site.Cluster.PackagesOf(site.Cluster.Spec.Hosts...)
 	var warnings []string
 	if request.Addons, warnings, err = inputs.AddonsToBundle(c.Context(), site, request.Kubernetes); err != nil {
 		return nil, err

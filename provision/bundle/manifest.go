@@ -97,6 +97,9 @@ type Item struct {
 	Purpose string            `json:"purpose,omitempty"` // PurposeProbe, PurposeEtcdStep or nothing
 	Arch    string            `json:"arch,omitempty"`    // set only in a bundle for several
 	Origin  Origin            `json:"origin,omitzero"`
+	// NeededBy names the packages of an inventory that are this package, or depend on it. Unless it also
+	// has Roles, no other host gets it.
+	NeededBy []string `json:"neededBy,omitempty"`
 }
 
 // Origin is the download that an item came out of.

@@ -164,6 +164,14 @@ func (b *Bundle) Packages(distribution string, roles ...inventory.Role) []Item {
 	})
 }
 
+// NamedPackages returns the packages of those names that an inventory has asked for, with what they depend on.
+func (b *Bundle) NamedPackages(distribution string, names []string) []Item {
+	return slices.DeleteFunc(slices.Clone(b.manifest.Items), func(item Item) bool {
+		return !slices.ContainsFunc(item.NeededBy, func(name string) bool { return slices.Contains(names, name) }) ||
+			item.Package.Distribution != distribution && item.Package.Distribution != ""
+	})
+}
+
 func (b *Bundle) pick(roles []inventory.Role, wanted func(Item) bool) []Item {
 	var items []Item
 	for _, item := range b.manifest.Items {

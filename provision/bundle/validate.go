@@ -122,7 +122,7 @@ func (i Item) problems() []string {
 	if !slices.Contains(kinds, i.Kind) {
 		bad("kind %q: want one of %q", i.Kind, kinds)
 	}
-	if len(i.Roles) == 0 && i.Kind != KindSBOM && i.Kind != KindAddon {
+	if len(i.Roles)+len(i.NeededBy) == 0 && i.Kind != KindSBOM && i.Kind != KindAddon {
 		bad("no roles")
 	}
 	for n, role := range i.Roles {
@@ -179,7 +179,7 @@ func (i Item) kindProblems() []string {
 	switch {
 	case i.Kind == KindPackage && (i.Package == nil || !packagePattern.MatchString(i.Package.Name) || i.Package.Version == ""):
 		bad("package: want a name and a version")
-	case i.Kind != KindPackage && i.Package != nil:
+	case i.Kind != KindPackage && (i.Package != nil || len(i.NeededBy) > 0):
 		bad("package: only a package has one")
 	case i.Package != nil && !distributionPattern.MatchString(i.Package.Distribution):
 		bad("distribution %q: want one like \"debian 12\"", i.Package.Distribution)

@@ -66,12 +66,12 @@ func (f *Family) Packages(roles ...inventory.Role) []string {
 // PackagesOf returns the sorted names of the packages that a host needs. A local balancer
 // needs HAProxy, but not the role of a balancer, which brings keepalived.
 func (f *Family) PackagesOf(c *inventory.Cluster, h inventory.Host) []string {
-	names := f.Packages(c.SoftwareRoles(h)...)
-	if c.HasLocalBalancer(h) && !slices.Contains(names, HAProxy) {
+	names := append(f.Packages(c.SoftwareRoles(h)...), c.PackagesOf(h)...)
+	if c.HasLocalBalancer(h) {
 		names = append(names, HAProxy)
-		slices.Sort(names)
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // HAProxy is the name of its package in every family.

@@ -51,6 +51,7 @@ func fetch(ctx context.Context, s *session.Session, etcdStep bool) (*bundle.Bund
 	request := upstream.Request{
 		Kubernetes: s.Cluster.Spec.Kubernetes.Version, Architectures: architectures, Distributions: distributions,
 		NetworkPolicy: cni.NetworkPolicy != inventory.NetworkPolicyIgnore, WithoutEtcdStep: !etcdStep,
+		Packages: s.Cluster.PackagesOf(s.Cluster.Spec.Hosts...),
 	}.ForNetwork(cni)
 	b, err := fetcher.Fetch(ctx, request)
 	if errors.Is(err, upstream.ErrKubeRouter) && cni.NetworkPolicy == "" && runsWithoutFirewall(ctx, s) {

@@ -24,7 +24,7 @@ type hostPackages struct {
 	hostpkg.Manager
 	host     host.Host
 	platform session.Platform
-	needed   []string // by the host's roles
+	needed   []string // by the host's roles, or by the inventory
 	offered  []bundle.Item
 	spare    []string // of those: installed only if a dependency asks for them
 }
@@ -49,6 +49,10 @@ func packagesOf(ctx context.Context, k *Kit, ih inventory.Host) (p hostPackages,
 		p.offered = software.Packages(p.platform.Name, append(roles, inventory.RoleLoadBalancer)...)
 		p.spare = without(packageNames(p.offered), own)
 	}
+	if k.Facts[ih.Name].Adopted { // it has all the rest from its owner
+		p.needed, p.spare = k.Cluster.PackagesOf(ih), packageNames(p.offered)
+	}
+	p.offerNamed(software, k.Cluster.PackagesOf(ih))
 	has := software.Manifest().Distributions()
 	if k.Cluster.Spec.Software.Source != inventory.SourceUpstream && !k.Facts[ih.Name].Adopted && len(has) > 0 && !slices.Contains(has, p.platform.Name) {
 		return p, fmt.Errorf("the bundle has packages for %s, the host is %s: use a bundle that has them too", strings.Join(has, ", "), p.platform.Name)
@@ -82,7 +86,9 @@ func missingPackages(ctx context.Context, k *Kit, ih inventory.Host) (m software
 	switch {
 	case err != nil:
 	case k.Facts[ih.Name].Adopted:
-		m.kubernetes, err = OlderKubernetes(ctx, k, ih)
+		if m.fromRepositories, err = missingNamed(ctx, k.Session, ih); err == nil && !k.Facts[ih.Name].Node {
+			m.kubernetes, err = OlderKubernetes(ctx, k, ih)
+		}
 	case k.Cluster.Spec.Software.Source == inventory.SourceUpstream:
 		m.fromRepositories, err = p.Missing(ctx, p.host, p.needed)
 		m.fromRepositories = append(m.fromRepositories, lastPreflight(k).PackagesFor(ih.Name)...)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -57,7 +58,11 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 	}
 	if s.Cluster.Spec.Software.Source == inventory.SourceInstalled {
 		options.Software = func(ctx context.Context, ih inventory.Host, r host.Reader) error {
-			return checkInstalledSoftware(ctx, s, ih, r)
+			return cmp.Or(checkInstalledSoftware(ctx, s, ih, r), checkNamedHaveSource(ctx, s, ih, nil))
+		}
+	} else if software != nil && len(s.Cluster.PackagesOf(s.Cluster.Spec.Hosts...)) > 0 {
+		options.Software = func(ctx context.Context, ih inventory.Host, _ host.Reader) error {
+			return checkNamedHaveSource(ctx, s, ih, software)
 		}
 	}
 	cni := s.Cluster.Spec.Network.CNI

@@ -47,11 +47,16 @@ func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
 			if err := installFromRepositories(ctx, k, ih, missing.fromRepositories); err != nil {
 				return err
 			}
-			if err := UpgradeKubernetes(ctx, k, ih, hostpkg.Install); err != nil {
-				return err
+			if len(missing.kubernetes) > 0 {
+				if err := UpgradeKubernetes(ctx, k, ih, hostpkg.Install); err != nil {
+					return err
+				}
 			}
 			phase.Expect(ctx, TotalItemSize(missing.packages)+TotalItemSize(missing.binaries))
 			if err := InstallPackages(ctx, k, ih, missing.packages); err != nil {
+				return err
+			}
+			if err := requireNamed(ctx, k, ih); err != nil {
 				return err
 			}
 			files := make([]host.File, 0, len(missing.binaries))
@@ -67,7 +72,10 @@ func InstallSoftware(k *Kit, ih inventory.Host) phase.Phase {
 func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGaps, error) {
 	h := k.On(ih.Name)
 	if f := k.Facts[ih.Name]; f.Adopted && f.Node {
-		return softwareGaps{}, nil
+		if k.Bundle == nil || len(k.Cluster.PackagesOf(ih)) == 0 {
+			return softwareGaps{}, nil
+		}
+		return missingPackages(ctx, k, ih)
 	}
 	if k.Bundle == nil {
 		return missingToolsOf(ctx, h, k.Cluster, ih)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/distribution"
 )
 
@@ -36,8 +37,17 @@ func decideOS(s checkedHost) []verdict {
 var goarch = map[string]string{"x86_64": "amd64", "aarch64": "arm64", "arm64": "arm64",
 	"ppc64le": "ppc64le", "s390x": "s390x", "riscv64": "riscv64"}
 
-// decideSoftware reports on the preinstalled software when no bundle is used.
-func decideSoftware(lacks error) []verdict {
+// decideSoftware reports on the preinstalled software, or else on the packages that the inventory names.
+func decideSoftware(source inventory.SoftwareSource, lacks error) []verdict {
+	switch {
+	case source == inventory.SourceInstalled:
+	case lacks == nil:
+		return ok("the inventory's packages have a source")
+	case source == inventory.SourceUpstream:
+		return fail(brief(lacks), "the packages that the inventory names", "correct the name, or install the package on the host")
+	default:
+		return fail(brief(lacks), "the packages that the inventory names", "ha-install bundle create --inventory INVENTORY")
+	}
 	if lacks != nil {
 		return fail(brief(lacks), "software that matches the host's role and the inventory's version",
 			"install it, or use a bundle (spec.software.bundle)")

@@ -92,7 +92,7 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 				found[i] = append(found[i], findingsFor(h.Name, CheckForeignFiles, checkBalancerOf(ctx, c, h, reader))...)
 			}
 			if opt.Software != nil {
-				found[i] = append(found[i], findingsFor(h.Name, CheckSoftware, decideSoftware(opt.Software(ctx, h, reader)))...)
+				found[i] = append(found[i], findingsFor(h.Name, CheckSoftware, decideSoftware(c.Spec.Software.Source, opt.Software(ctx, h, reader)))...)
 			}
 			return nil
 		})

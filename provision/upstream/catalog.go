@@ -85,7 +85,7 @@ func (f *Fetcher) catalog(ctx context.Context, r Request, arch string) ([]part, 
 		parts = append(parts, f.kubeRouter())
 	}
 	for _, d := range r.Distributions {
-		parts = append(parts, f.packages(d))
+		parts = append(parts, f.packages(d, r.Packages))
 	}
 	return parts, unlisted
 }

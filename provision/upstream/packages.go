@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"path"
@@ -17,9 +18,13 @@ import (
 	"github.com/ha-install/ha-install/provision/rpms"
 )
 
-// packages are those that a bare host of the distribution lacks, for every role.
-func (f *Fetcher) packages(d *distribution.Distribution) part {
-	return part{name: "packages for " + d.Name, changes: true, sources: f.packageSources(d), fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
+// packages are those that a bare host of the distribution lacks, for every role and for the named packages.
+func (f *Fetcher) packages(d *distribution.Distribution, named []string) part {
+	name := "packages for " + d.Name
+	if len(named) > 0 {
+		name += fmt.Sprintf(" and the inventory (%.4x)", sha256.Sum256(fmt.Append(nil, named)))
+	}
+	return part{name: name, changes: true, sources: f.packageSources(d), fetch: func(ctx context.Context, arch string) ([]bundle.Item, error) {
 		index, err := f.openIndex(ctx, d, arch, archiveFetcher{f})
 		if errors.Is(err, distribution.ErrSignature) {
 			return nil, unverified("packages", "their index", err)
@@ -31,11 +36,12 @@ func (f *Fetcher) packages(d *distribution.Distribution) part {
 		if err != nil {
 			return nil, err
 		}
+		wanted, neededBy := f.withNamedPackages(wanted, d, index, named)
 		items := make([][]bundle.Item, len(wanted))
 		all, ctx := errgroup.WithContext(ctx)
 		for i, p := range wanted {
 			all.Go(func() (err error) {
-				items[i], err = f.fetchPackage(ctx, d, p, roles[p.Name])
+				items[i], err = f.fetchPackage(ctx, d, p, roles[p.Name], neededBy[p.Name])
 				return err
 			})
 		}
@@ -81,7 +87,27 @@ func packagesByRole(family *distribution.Family, index distribution.Index) (all 
 	return all, roles, nil
 }
 
-func (f *Fetcher) fetchPackage(ctx context.Context, d *distribution.Distribution, p distribution.Package, roles []inventory.Role) ([]bundle.Item, error) {
+// withNamedPackages adds what the named packages need, and says for each package which of them do. A name
+// that the distribution lacks may be meant for hosts of another, so only a host that asks for it fails.
+func (f *Fetcher) withNamedPackages(all []distribution.Package, d *distribution.Distribution, index distribution.Index, named []string) ([]distribution.Package, map[string][]string) {
+	neededBy := map[string][]string{}
+	for _, name := range named {
+		needed, err := index.Needs([]string{name})
+		if err != nil {
+			cause, _, _ := strings.Cut(err.Error(), "\n")
+			f.warn(fmt.Sprintf("left out the package %s for %s: %s", name, d.Name, cause))
+		}
+		for _, p := range needed {
+			if !slices.ContainsFunc(all, func(other distribution.Package) bool { return other.Name == p.Name }) {
+				all = append(all, p)
+			}
+			neededBy[p.Name] = append(neededBy[p.Name], name)
+		}
+	}
+	return all, neededBy
+}
+
+func (f *Fetcher) fetchPackage(ctx context.Context, d *distribution.Distribution, p distribution.Package, roles []inventory.Role, neededBy []string) ([]bundle.Item, error) {
 	file, err := f.download(ctx, p.URL, p.SHA256, p.Size)
 	if err != nil {
 		return nil, err
@@ -92,7 +118,7 @@ func (f *Fetcher) fetchPackage(ctx context.Context, d *distribution.Distribution
 	}
 	return f.cache.storeFile(bundle.Item{
 		Path: path.Join("packages", strings.ReplaceAll(d.Name, " ", "-"), path.Base(p.URL)),
-		Kind: bundle.KindPackage, Roles: roles, Version: p.Version, Mode: 0o644, Origin: from,
+		Kind: bundle.KindPackage, Roles: roles, NeededBy: neededBy, Version: p.Version, Mode: 0o644, Origin: from,
 		Package: &bundle.Package{Name: p.Name, Version: p.Version, Distribution: d.Name},
 	}, file)
 }

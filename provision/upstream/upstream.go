@@ -129,6 +129,7 @@ type Request struct {
 	Kubernetes    string // "v1.37.3"
 	Architectures []string
 	Distributions []*distribution.Distribution // whose packages are wanted
+	Packages      []string                     // beside those that every cluster needs
 	Flannel       bool
 	NetworkPolicy bool
 	Cilium        string // its version, such as "1.20.5"; "" for none

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -253,5 +254,35 @@ func TestChoices(t *testing.T) {
 		if got != want {
 			wantError(t, err, want)
 		}
+	}
+}
+
+func TestNamedPackagesAreOnlyForThoseWhoAsk(t *testing.T) {
+	m := miniature.New(t)
+	miniature.Serve(t, m, m)
+	plain, err := fetch(t) // its packages are cached, and must not pass for the others
+	must(t, err)
+	var log strings.Builder
+	f, err := upstream.New(upstream.Options{Log: &log})
+	must(t, err)
+	request := everything(runtime.GOARCH)
+	request.Packages = []string{"nfs-utils", "open-iscsi"}
+	b, err := f.Fetch(t.Context(), request)
+	must(t, err)
+	file := filepath.Join(t.TempDir(), "bundle.tar")
+	_, err = b.Save(t.Context(), file)
+	must(t, err)
+	b, err = bundle.Open(file)
+	must(t, err)
+	defer b.Close()
+	var names []string
+	for _, item := range b.NamedPackages("debian 12", request.Packages) {
+		names = append(names, item.Package.Name)
+	}
+	if slices.Sort(names); strings.Join(names, " ") != "kmod libisns0 open-iscsi" || !strings.Contains(log.String(), "left out the package nfs-utils for debian 12") {
+		t.Errorf("the bundle has %q, and the log says %s", names, &log)
+	}
+	if got, want := len(b.Packages("debian 12", inventory.RoleWorker)), len(plain.Packages("debian 12", inventory.RoleWorker)); got != want {
+		t.Errorf("another worker gets %d packages, want %d", got, want)
 	}
 }

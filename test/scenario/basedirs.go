@@ -60,7 +60,7 @@ func writeBundle(t testing.TB, file, version string) {
 }
 
 // WriteBundleFor writes a minimal bundle. distributions maps each distribution to its package
-// version. images are added to the usual ones.
+// version. images, which may also be charts or packages, are added to the usual ones.
 func WriteBundleFor(t testing.TB, file, version string, distributions map[string]string, images ...bundle.Item) {
 	t.Helper()
 	var sources []bundle.Source
@@ -84,6 +84,10 @@ func WriteBundleFor(t testing.TB, file, version string, distributions map[string
 	for _, item := range images {
 		if item.Kind == bundle.KindAddon {
 			add(item, ciliumChart(t, item.Version))
+			continue
+		}
+		if item.Kind == bundle.KindPackage {
+			add(item, "deb "+item.Package.Name+" "+item.Package.Version)
 			continue
 		}
 		add(item, fmt.Sprintf("image %s sha256:%064d", item.Images[0], 0))

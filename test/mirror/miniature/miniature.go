@@ -71,12 +71,15 @@ func New(t *testing.T) *mirror.Mirror {
 // Packages publishes a distribution of Debian's family. An archive other than "" replaces its own.
 func Packages(m *mirror.Mirror, d *distribution.Distribution, archive string) (err error) {
 	index, pool := "", mirror.Files{}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(d.Family.BareHost, d.Family.NodePackages, d.Family.BalancerPackages)))) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(d.Family.BareHost, d.Family.NodePackages, d.Family.BalancerPackages, []string{"open-iscsi", "libisns0"})))) {
 		file, content := "pool/main/"+name+"_1_all.deb", []byte("the package "+name)
 		pool[file] = content
 		index += fmt.Sprintf("Package: %s\nVersion: 1\nArchitecture: all\nFilename: %s\nSize: %d\nSHA256: %x\n", name, file, len(content), sha256.Sum256(content))
 		if name == "apt" {
 			index += "Essential: yes\n"
+		}
+		if name == "open-iscsi" {
+			index += "Depends: libisns0, kmod\n"
 		}
 		index += "\n"
 	}
