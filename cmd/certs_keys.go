@@ -64,9 +64,11 @@ func newServiceAccountKeyRotate() *cobra.Command {
 // keyRotation completes a verb that replaces a key.
 func keyRotation(o *rotate.KeyOptions, workflow func(rotate.KeyOptions) session.Workflow, c *cobra.Command) *cobra.Command {
 	var task approval.TaskFlags
+	var outage outageFlags
 	c = cli.InventoryArg(c)
 	c.Long += "\n\nA failure stops the run before the next master. Run the same command again to resume.\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp
 	task.Add(c)
+	outage.add(c)
 	c.Flags().BoolVar(&o.Finish, "finish", false, "make the API servers drop the old key")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		unchanged := "nothing to do before --finish"
@@ -79,7 +81,7 @@ func keyRotation(o *rotate.KeyOptions, workflow func(rotate.KeyOptions) session.
 		if err != nil {
 			return err
 		}
-		return task.Run(c, args, approval.Task{Workflow: workflow(*o), Cluster: cluster, Base: base, Unchanged: unchanged})
+		return outage.run(c, args, &task, approval.Task{Workflow: workflow(*o), Cluster: cluster, Base: base, Unchanged: unchanged})
 	}
 	return c
 }

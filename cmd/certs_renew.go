@@ -39,6 +39,7 @@ about the lost hosts.
 If too few masters remain for quorum, or a restore was interrupted, renew only
 reissues the expired files. Its error names the command that recovers the cluster.
 The same applies with one or two masters, where a restart would be an outage.
+For an only master, --accept-outage backs up and then restarts it.
 
 A failure stops the run before the next master. Run the same command again to
 resume; after a finished run it changes nothing.`
@@ -46,6 +47,7 @@ resume; after a finished run it changes nothing.`
 // renewFlags are the flags of certs renew.
 type renewFlags struct {
 	task   approval.TaskFlags
+	outage outageFlags
 	within dayDuration
 	all    bool
 	lost   []string
@@ -63,6 +65,7 @@ func newCertsRenew() *cobra.Command {
   ha-install certs renew --within 90d --yes inventory.yaml`,
 	})
 	flags.task.Add(c)
+	flags.outage.add(c)
 	c.Flags().Var(&flags.within, "within", "renew certificates that expire within this time: 30d, 12h")
 	c.Flags().BoolVar(&flags.all, "all", false, "renew every certificate, whenever it expires")
 	c.MarkFlagsMutuallyExclusive("within", "all")
@@ -80,7 +83,7 @@ func (f *renewFlags) renew(c *cobra.Command, args []string) error {
 	if cluster, o.Lost, err = renew.Target(cluster, f.lost); err != nil {
 		return err
 	}
-	return f.task.Run(c, args, approval.Task{
+	return f.outage.run(c, args, &f.task, approval.Task{
 		Workflow: cli.WithLocalProbes(renew.Workflow(o)), Cluster: cluster, Base: base,
 		Unchanged: "nothing to renew: no certificate expires within " + f.within.String() +
 			", and every process uses its current files",

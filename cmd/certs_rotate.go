@@ -38,6 +38,7 @@ A failure stops the run before the next master. Run the same command again to re
 
 func newCertsRotate() *cobra.Command {
 	var task approval.TaskFlags
+	var outage outageFlags
 	var o rotate.Options
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "rotate-ca INVENTORY",
@@ -48,6 +49,7 @@ func newCertsRotate() *cobra.Command {
   ha-install certs rotate-ca --finish inventory.yaml`,
 	})
 	task.Add(c)
+	outage.add(c)
 	c.Flags().StringVar(&o.From, "from", "", "a directory with the new CAs; default: generate them")
 	c.Flags().BoolVar(&o.Finish, "finish", false, "end the trust in the old CAs")
 	c.Flags().BoolVar(&o.IgnoreOldPods, "ignore-old-pods", false, "with --finish: go on although pods may know only the old CA")
@@ -64,7 +66,7 @@ func newCertsRotate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return task.Run(c, args, approval.Task{Workflow: rotate.Workflow(o), Cluster: cluster, Base: base, Unchanged: unchanged})
+		return outage.run(c, args, &task, approval.Task{Workflow: rotate.Workflow(o), Cluster: cluster, Base: base, Unchanged: unchanged})
 	}
 	return c
 }

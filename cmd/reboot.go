@@ -43,6 +43,7 @@ that had its turn without that flag.`
 
 type rebootFlags struct {
 	task    approval.TaskFlags
+	outage  outageFlags
 	window  string
 	options reboot.Options
 }
@@ -59,6 +60,7 @@ func newReboot() *cobra.Command {
 	}, inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer)
 	c.Args, c.RunE = cli.UsageArgs(cobra.MinimumNArgs(1)), f.reboot
 	f.task.Add(c)
+	f.outage.add(c)
 	flags := c.Flags()
 	flags.BoolVar(&f.options.IfNeeded, "if-needed", false, "reboot only the hosts that need it")
 	flags.BoolVar(&f.options.OSUpgrade, "os-upgrade", false, "install the distribution's updates first")
@@ -99,5 +101,5 @@ func (f *rebootFlags) reboot(c *cobra.Command, args []string) (err error) {
 			f.options.Hosts = append(f.options.Hosts, name)
 		}
 	}
-	return f.task.Run(c, args, approval.Task{Workflow: reboot.Workflow(f.options), Cluster: cluster, Base: base, Unchanged: "no host needs a reboot"})
+	return f.outage.run(c, args, &f.task, approval.Task{Workflow: reboot.Workflow(f.options), Cluster: cluster, Base: base, Unchanged: "no host needs a reboot"})
 }

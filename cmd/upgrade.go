@@ -73,6 +73,7 @@ type upgradeFlags struct {
 	task          approval.TaskFlags
 	to, bundle    string
 	reversible    bool
+	acceptOutage  bool
 	before, after string // hook programs
 	snapshot      backupcmd.SnapshotFlags
 	options       upgrade.Options
@@ -124,6 +125,7 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 	_ = c.MarkFlagFilename("bundle", "tar") // cannot fail: the flag exists
 	flags.StringVar(&f.before, "before-host", "", "program to run with each host's name before the host is upgraded")
 	flags.StringVar(&f.after, "after-host", "", "program to run with each host's name once the host is back in service")
+	addOutageFlag(c, &f.acceptOutage)
 	addLeaveOutFlag(c, &f.options.Without)
 	if f.options.Step == upgrade.Back { // it drains nothing, and must work without a backup
 		return
@@ -136,6 +138,14 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 	flags.BoolVar(&f.options.AcceptRemoved, "accept-removed-apis", false, "upgrade even if clients use APIs that the new version removes")
 	cli.GroupFlag(c, &f.options.Group, "after the masters, upgrade only the workers of this group of the inventory, and stop")
 	flags.IntVar(&f.options.WorkersAtOnce, "workers-at-once", 1, "how many workers are upgraded at a time")
+}
+
+func (f *upgradeFlags) workflow() session.Workflow {
+	w := upgrade.Workflow(f.options)
+	if f.acceptOutage {
+		w.Outage = &session.Outage{} // every upgrade begins with a backup
+	}
+	return w
 }
 
 func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
@@ -176,7 +186,7 @@ func (f *upgradeFlags) upgrade(c *cobra.Command, args []string) error {
 		unchanged[upgrade.Finalize] = unchanged[upgrade.Whole]
 	}
 	err = f.task.Run(c, args, approval.Task{
-		Workflow: upgrade.Workflow(f.options), Cluster: cluster, Base: base,
+		Workflow: f.workflow(), Cluster: cluster, Base: base,
 		Unchanged: cmp.Or(unchanged[f.options.Step], "nothing to upgrade: everything runs "+version),
 	})
 	if err == nil && !f.task.PlanOnly() && f.task.Output == "text" {

@@ -252,7 +252,7 @@ func (f *foundHost) addedSANs(c *inventory.Cluster) []string {
 // notes returns what an operator should know, although it prevents nothing.
 func (e *examination) notes() (notes []string) {
 	if n := len(e.cluster.ControlPlanes()); n < controlplane.MinMastersToHarden {
-		notes = append(notes, fmt.Sprintf("upgrade and certs renew need three masters; the cluster has %d", n))
+		notes = append(notes, fmt.Sprintf("upgrade and certs renew need three masters, or --accept-outage for an only master; the cluster has %d", n))
 	}
 	for _, n := range e.stored.nodes {
 		if _, listed := e.cluster.HostByName(n.Name); !listed {

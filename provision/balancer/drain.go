@@ -108,7 +108,7 @@ func ReadmitAfter(k *node.Kit, ih inventory.Host, draining ...string) phase.Phas
 		leaves := slices.ContainsFunc(draining, func(name string) bool {
 			return slices.Contains(pending, phase.Phase{Name: name, Host: ih.Name}.ID())
 		})
-		if k.Established && leaves && len(k.Cluster.Balancers()) > 0 {
+		if k.Established && leaves && k.Outage() == nil && len(k.Cluster.Balancers()) > 0 {
 			return phase.ToChange, []phase.Change{explainReadmit(k.Session, ih)}, nil
 		}
 		return phase.AlreadyDone, nil, nil
@@ -206,8 +206,15 @@ func BackendUp(s *session.Session, ih inventory.Host) phase.Check {
 	}}
 }
 
-// ExplainDrain is the plan's line for a drained master, or none without balancers of ours.
+// ExplainDrain is the plan's line for a drained master, or none without balancers of ours. An only master
+// is not drained, so its lines say what stops.
 func ExplainDrain(s *session.Session, ih inventory.Host) []phase.Change {
+	if outage := s.Outage(); outage != nil {
+		return append(slices.Clone(outage.Backup), phase.Change{
+			Kind: phase.ChangeRestart, Name: "the API",
+			Text: "IS DOWN until " + ih.Name + " is back; meanwhile kubectl fails, and no pod is scheduled or replaced",
+		})
+	}
 	if len(s.Cluster.Balancers()) == 0 {
 		return nil
 	}

@@ -29,7 +29,8 @@ import (
 //  4. Prove quorum, healthy components, and that they run as their manifests say.
 //  5. Return it to the balancers, and wait until they use it.
 //
-// If the change fails, a master that is ready returns to the balancers.
+// If the change fails, a master that is ready returns to the balancers. An only master has nowhere to
+// send its clients: with the session's Outage, a backup takes the place of step 2.
 type Turn struct {
 	Name string // of the phase
 	Verb string // precedes the host's name in the titles of quorum tables; default: Name
@@ -227,23 +228,36 @@ func (t *activeTurn) do(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if t.isMaster() && !t.keepsEtcd() {
-		op, want := t.operation()
-		if _, err := gate.AllowWith(ctx, t.s, op, want, etcd.PreGateBudget); err != nil {
-			return err
-		}
+	if err := t.passGate(ctx); err != nil {
+		return err
 	}
 	t.changed = true
-	if err := t.Change(ctx, graceful); err != nil || former == nil {
+	err = t.Change(ctx, graceful)
+	if t.isMaster() && t.s.Outage() != nil { // the next run needs this API server
+		err = StartKubeletAfterFailure(ctx, t.s.On(t.Host.Name), err)
+	}
+	if err != nil || former == nil {
 		return err
 	}
 	return t.revertUnlessUp(ctx, former)
 }
 
+func (t *activeTurn) passGate(ctx context.Context) error {
+	if !t.isMaster() || t.keepsEtcd() {
+		return nil
+	}
+	if t.s.Outage() != nil {
+		return t.beginOutage(ctx)
+	}
+	op, want := t.operation()
+	_, err := gate.AllowWith(ctx, t.s, op, want, etcd.PreGateBudget)
+	return err
+}
+
 // takeOut prepares the change and moves clients, leadership and the VIP away. It reports whether
 // the API server may still have connections.
 func (t *activeTurn) takeOut(ctx context.Context) (graceful bool, err error) {
-	graceful = t.isMaster() && !t.NoClients && (!t.Rescue || gate.APIReady(t.s, t.Host).Run(ctx) == nil)
+	graceful = t.isMaster() && !t.NoClients && t.s.Outage() == nil && (!t.Rescue || gate.APIReady(t.s, t.Host).Run(ctx) == nil)
 	if graceful && t.Rescue {
 		needs, cancel := context.WithTimeout(ctx, phase.DefaultGateTimeout)
 		defer cancel()

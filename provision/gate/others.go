@@ -21,6 +21,9 @@ func OtherMastersHealthy(s *session.Session, ih inventory.Host) phase.Check {
 // passes healthy.
 func OtherMastersHealthyDuring(s *session.Session, op quorum.Operation, want quorum.Want, healthy func(inventory.Host) phase.Check) phase.Check {
 	return phase.Check{Name: "the masters other than " + op.Host + " to be healthy", Run: func(ctx context.Context) error {
+		if s.Outage() != nil { // there are none
+			return nil
+		}
 		want := want
 		want.Op, want.Watch = &op, ReportWaiting(ctx)
 		if _, err := s.Etcd.Gate(ctx, want, etcd.PreGateBudget); err != nil {

@@ -75,6 +75,14 @@ func MemberRestart(ih inventory.Host) quorum.Operation {
 	return quorum.Operation{Kind: quorum.OpRestart, Host: ih.Name, PeerURL: layout.PeerURL(ih)}
 }
 
+// ExplainRestart says for a plan what the restart of a member means.
+func ExplainRestart(s *session.Session) string {
+	if s.Outage() != nil {
+		return "the only member"
+	}
+	return "one member; the others hold quorum meanwhile"
+}
+
 // ReportWaiting reports what a gate still waits for.
 func ReportWaiting(ctx context.Context) func(quorum.Verdict, string) {
 	return func(_ quorum.Verdict, missing string) {

@@ -149,6 +149,9 @@ func (r *rollingReboot) explainReboot(ctx context.Context, ih inventory.Host) (c
 		d := quorum.Project(r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}), gate.MemberRestart(ih))
 		changes, restart.Figures = balancer.ExplainDrain(r.Session, ih), gate.QuorumFigures(d.Before, d.After)
 	}
+	if isMaster(ih) && r.StopsOnlyNode() {
+		changes = append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "all pods", Text: "STOP with the only node, whatever their budgets say, and start again with it"})
+	}
 	if r.Cluster.Balances(ih) {
 		text := "stops; if it holds the VIP, clients reconnect to another balancer"
 		if len(r.Cluster.Balancers()) == 1 {

@@ -32,14 +32,17 @@ func (r *rollingReboot) drain(ih inventory.Host) phase.Phase {
 	return p
 }
 
-func (r *rollingReboot) drainDue(ctx context.Context, ih inventory.Host) (bool, error) {
-	due, err := r.rebootDue(ctx, ih)
-	if !due && err == nil {
-		var updates []string
-		updates, err = r.updatesDue(ctx, ih)
-		due = len(updates) > 0
+// stopDue reports whether a host has yet to reboot or to be updated.
+func (r *rollingReboot) stopDue(ctx context.Context, ih inventory.Host) (bool, error) {
+	if due, err := r.rebootDue(ctx, ih); due || err != nil {
+		return due, err
 	}
-	if !due || err != nil {
+	updates, err := r.updatesDue(ctx, ih)
+	return len(updates) > 0, err
+}
+
+func (r *rollingReboot) drainDue(ctx context.Context, ih inventory.Host) (bool, error) {
+	if due, err := r.stopDue(ctx, ih); !due || err != nil || r.StopsOnlyNode() {
 		return false, err
 	}
 	silent, err := r.isSilent(ctx, ih)

@@ -50,6 +50,9 @@ func Workflow(o Options) session.Workflow {
 		if err := r.begin(ctx); err != nil {
 			return nil, err
 		}
+		if err := r.requireOutageAccepted(ctx); err != nil {
+			return nil, err
+		}
 		return append(r.stages(r.workAhead(ctx)), r.adviseCatchUp()...), nil
 	})
 	open := w.Open

@@ -2,6 +2,7 @@ package reboot
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -16,6 +17,21 @@ import (
 // mayStop returns the checks that the cluster can spare a host now.
 func (r *rollingReboot) mayStop(ih inventory.Host) []phase.Check {
 	return r.hostTurn(verb, ih).MayBegin(r.Session)
+}
+
+// requireOutageAccepted refuses before any worker has its turn.
+func (r *rollingReboot) requireOutageAccepted(ctx context.Context) error {
+	masters := r.Cluster.ControlPlanes()
+	if len(masters) > 1 || !slices.ContainsFunc(r.waiting(), isMaster) {
+		return nil
+	}
+	if r.Outage() != nil {
+		return controlplane.AwaitOnlyMaster(ctx, r.Session)
+	}
+	if due, err := r.stopDue(ctx, masters[0]); !due || err != nil {
+		return err
+	}
+	return controlplane.TooFewMasters("a reboot", 1)
 }
 
 // hostTurn is what updates and reboots have in common: any daemon may stop, within the window.

@@ -74,9 +74,12 @@ func (r *renewal) decideFilesOnly(v quorum.Verdict) error {
 		next := "ha-install recover --lost " + strings.Join(inventory.HostNames(notWorkers(r.Lost)), ",") + " INVENTORY, which makes the cluster anew of what is left"
 		r.filesOnly = &filesOnlyRenewal{next: next, why: &quorum.Error{What: renewVerb, Verdict: v, Run: next,
 			Reason: fmt.Sprintf("%d of %d masters are left, %d are a quorum", left, all, all/2+1)}}
-	case all < controlplane.MinMastersToHarden:
+	case all < controlplane.MinMastersToHarden && r.Outage() == nil:
 		next := "run the command again that has asked for new certificates; else restart the static pods of each master: move /etc/kubernetes/manifests away, and back when they have ended"
-		r.filesOnly = &filesOnlyRenewal{next: next, refusal: tooFewToRenew(all), why: &failure.ConflictError{
+		if all == 1 {
+			next = "run the command again that has asked for new certificates; else ha-install certs renew --accept-outage INVENTORY"
+		}
+		r.filesOnly = &filesOnlyRenewal{next: next, refusal: controlplane.TooFewMasters("a renewal", all), why: &failure.ConflictError{
 			What: "the certificates are new, but some processes have not loaded them",
 			Why:  fmt.Sprintf("with only %d of three masters a restart causes an outage, so you must start it yourself", all),
 			Run:  next,
@@ -94,15 +97,6 @@ func (r *renewal) decideFilesOnly(v quorum.Verdict) error {
 // cannotWait reports whether a certificate has expired or is damaged. No other command would run then.
 func (r *renewal) cannotWait() bool {
 	return len(r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return n.anyExpired || n.kubeletDamaged || len(n.damaged) > 0 })) > 0
-}
-
-// tooFewToRenew refuses a renewal that would cause an outage.
-func tooFewToRenew(masters int) error {
-	return &failure.ConflictError{
-		What: fmt.Sprintf("a renewal without an outage needs three masters or more, the cluster has %d", masters),
-		Why:  "while one master is restarted the others have to hold quorum and answer",
-		Run:  "add masters to the inventory and run ha-install apply INVENTORY first; or `kubeadm certs renew all` on the master, and restart its static pods",
-	}
 }
 
 func notWorkers(hosts []inventory.Host) []inventory.Host {

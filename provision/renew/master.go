@@ -233,7 +233,7 @@ func (r *renewal) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 			if len(r.missing) > 0 {
 				continue
 			}
-			c.Text, c.Figures = "one member; the others hold quorum meanwhile", gate.QuorumFigures(d.Before, d.After)
+			c.Text, c.Figures = gate.ExplainRestart(r.Session), gate.QuorumFigures(d.Before, d.After)
 		}
 		changes = append(changes, c)
 	}

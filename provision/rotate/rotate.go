@@ -60,7 +60,10 @@ func Workflow(o Options) session.Workflow {
 // requireRestartable fails if the nodes would not start again, or could not be checked afterwards.
 func requireRestartable(ctx context.Context, k *node.Kit, nodes []inventory.Host) error {
 	joined := slices.DeleteFunc(k.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !k.Facts[ih.Name].Marker.Established })
-	return phase.Join(k.RequireTunnels(ctx, nodes), status.RequireWholeCertificates(ctx, k.Session, joined, nil, status.ToStart|status.ToAskAPI))
+	if err := phase.Join(k.RequireTunnels(ctx, nodes), status.RequireWholeCertificates(ctx, k.Session, joined, nil, status.ToStart|status.ToAskAPI)); err != nil {
+		return err
+	}
+	return controlplane.AwaitOnlyMaster(ctx, k.Session)
 }
 
 func (r *rotation) begin() []phase.Stage {

@@ -2,7 +2,6 @@ package rotate
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -67,12 +66,8 @@ func (r *rotation) survey(ctx context.Context) (err error) {
 }
 
 func (r *rotation) requireWholeCluster() error {
-	if n := len(r.Cluster.ControlPlanes()); n < controlplane.MinMastersToHarden {
-		return &failure.ConflictError{
-			What: fmt.Sprintf("a rotation without an outage needs three masters or more, the cluster has %d", n),
-			Why:  "while one master restarts, the others must keep quorum and serve clients",
-			Run:  "add masters to the inventory and run ha-install apply INVENTORY first",
-		}
+	if err := controlplane.RequireSpareMaster(r.Session, "a rotation"); err != nil {
+		return err
 	}
 	if _, bare := r.SplitByInService(r.Cluster.Nodes()); len(bare) > 0 {
 		return &failure.ConflictError{

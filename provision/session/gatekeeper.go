@@ -21,6 +21,7 @@ type admission struct {
 	verb    string
 	whole   *Session
 	without []inventory.Host
+	outage  *Outage
 }
 
 // Admission returns what the gatekeeper has found for the running workflow. It is empty outside one.
@@ -44,7 +45,7 @@ func (s *Session) Readmit(ctx context.Context) error {
 
 // admit returns the table's refusal, or the warnings with which the verb goes on.
 func (w Workflow) admit(ctx context.Context, s *Session, job Job) (warnings []string, err error) {
-	*s.admission = admission{verb: w.Verb, whole: s, without: job.Without}
+	*s.admission = admission{verb: w.Verb, whole: s, without: job.Without, outage: w.outageOf(s, job)}
 	if gatekeeper.Row(w.Verb) == nil {
 		if s.admission.verb = gatekeeper.OtherVerb; w.DuringRestore {
 			s.admission.verb = gatekeeper.OtherRepair

@@ -17,6 +17,8 @@ type Workflow struct {
 	Verb string
 	// DuringRestore lets a verb that the table lacks run while a restore is unfinished.
 	DuringRestore bool
+	// Outage lets the verb restart a cluster's only master. Without it, the verb refuses.
+	Outage *Outage
 	// Open checks what needs no lock, such as which hosts answer, and returns the job.
 	// It releases what it opens through the session's Defer.
 	Open func(context.Context, *Session) (Job, error)

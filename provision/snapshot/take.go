@@ -42,6 +42,14 @@ func TakeInPhase(ctx context.Context, s *session.Session, o Options) (Result, er
 	return b.runInPhase(ctx, b.steps(b.snapshot))
 }
 
+// BeforeOutage returns the consent to an outage that begins with a backup.
+func BeforeOutage(o Options) *session.Outage {
+	return &session.Outage{Backup: Explain(o), BackUp: func(ctx context.Context, s *session.Session) error {
+		_, err := TakeInPhase(ctx, s, o)
+		return err
+	}}
+}
+
 // Explain returns the plan entry for the backup that precedes a workflow.
 func Explain(o Options) []phase.Change {
 	return []phase.Change{{

@@ -34,7 +34,7 @@ func (u *clusterUpgrade) upToDate(ctx context.Context, ih inventory.Host) (bool,
 	if err != nil {
 		return false, err
 	}
-	if ih.Role == inventory.RoleControlPlane {
+	if ih.Role == inventory.RoleControlPlane && u.Outage() == nil { // hardening alone is not worth an outage
 		manifest, err := h.ReadFile(ctx, layout.EtcdManifest)
 		if err != nil {
 			return false, err

@@ -108,11 +108,14 @@ func (u *clusterUpgrade) upgradeMaster(ih inventory.Host) []phase.Phase {
 	}.Phases(u.Kit)
 }
 
-// revertible returns what goes back if a master does not come up with new settings. It returns nil
+// revertible returns what goes back if a node does not come up with new settings. It returns nil
 // for a new version, which has no way back, and if the kubelet gives up its checkpoints.
 func (u *clusterUpgrade) revertible(ih inventory.Host) *controlplane.Revert {
 	if n := u.nodes[ih.Name]; !n.atVersion(u.Cluster.Spec.Kubernetes.Version) || n.staleCheckpoints {
 		return nil
+	}
+	if ih.Role == inventory.RoleWorker {
+		return &controlplane.Revert{Also: []string{kubehost.KubeletConfig, kubeletflags.File, kubehost.JoinConfig}}
 	}
 	also := []string{layout.SettingsFile, kubehost.KubeletConfig, kubeletflags.File}
 	if !u.Cluster.IsAdopted() {
@@ -220,7 +223,7 @@ func (u *clusterUpgrade) explainMaster(ctx context.Context, ih inventory.Host) (
 	for _, component := range kube.Components {
 		c := phase.Change{Kind: phase.ChangeRestart, Name: component, Text: versionChange(seen.manifests[component], to)}
 		if component == "etcd" {
-			c.Text, c.Figures = "one member; the others hold quorum meanwhile", gate.QuorumFigures(d.Before, d.After)
+			c.Text, c.Figures = gate.ExplainRestart(u.Session), gate.QuorumFigures(d.Before, d.After)
 		}
 		changes = append(changes, c)
 	}

@@ -39,7 +39,7 @@ func (u *clusterUpgrade) workAhead(ctx context.Context) (w rehearse.Work, err er
 		if !u.repairs(ih) {
 			w.Ready = append(w.Ready, ih.Name)
 		}
-		if u.needsDrain(ih) || len(u.onward) > 0 {
+		if u.needsDrain(ih) || len(u.onward) > 0 && !u.StopsOnlyNode() {
 			w.Drains = append(w.Drains, ih.Name)
 		}
 	}

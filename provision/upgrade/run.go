@@ -114,7 +114,7 @@ func (u *clusterUpgrade) changesMinor(ih inventory.Host) bool {
 
 // needsDrain reports whether the Node is drained before its upgrade.
 func (u *clusterUpgrade) needsDrain(ih inventory.Host) bool {
-	return u.changesMinor(ih) || u.nodes[ih.Name].staleCheckpoints
+	return u.changesMinor(ih) && !u.StopsOnlyNode() || u.nodes[ih.Name].staleCheckpoints
 }
 
 // imageTag is the tag of the bundle's image of that name; "" when there is none.

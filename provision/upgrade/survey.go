@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -42,7 +43,10 @@ func (u *clusterUpgrade) read(ctx context.Context) (err error) {
 	if err := u.SurveyForPreview(ctx); err != nil {
 		return err
 	}
-	if err := checkUpgradable(u.Cluster, u.Remaining(u.Cluster.Nodes()), u.Facts); err != nil {
+	if err := cmp.Or(controlplane.RequireSpareMaster(u.Session, "an upgrade"), checkUpgradable(u.Remaining(u.Cluster.Nodes()), u.Facts)); err != nil {
+		return err
+	}
+	if err := controlplane.AwaitOnlyMaster(ctx, u.Session); err != nil {
 		return err
 	}
 	if err := safeguard.BeforeUpgrade(ctx, u.Session); err != nil {
@@ -94,11 +98,8 @@ func (u *clusterUpgrade) decide(ctx context.Context) (err error) {
 	return err
 }
 
-// checkUpgradable rejects an inventory with too few masters or with nodes that have not joined.
-func checkUpgradable(c *inventory.Cluster, nodes []inventory.Host, facts map[string]node.HostFacts) error {
-	if err := requireThreeMasters(c); err != nil {
-		return err
-	}
+// checkUpgradable rejects an inventory with nodes that have not joined.
+func checkUpgradable(nodes []inventory.Host, facts map[string]node.HostFacts) error {
 	var bare []string
 	for _, h := range nodes {
 		if f := facts[h.Name]; h.Role == inventory.RoleControlPlane && !f.Marker.Established || !f.Node {
@@ -233,17 +234,6 @@ func upgradeOrder(c *inventory.Cluster, nodes map[string]nodeUpgradeState, leade
 	return controlplane.Order(c.ControlPlanes(), func(ih inventory.Host) controlplane.Standing {
 		return controlplane.Standing{Interrupted: nodes[ih.Name].inProgress(c.Spec.Kubernetes.Version), Leads: ih.Name == leader}
 	})
-}
-
-func requireThreeMasters(c *inventory.Cluster) error {
-	if n := len(c.ControlPlanes()); n < controlplane.MinMastersToHarden {
-		return &failure.ConflictError{
-			What: fmt.Sprintf("an upgrade without an outage needs three masters or more, the cluster has %d", n),
-			Why:  "while one master restarts, the others must keep quorum and serve clients",
-			Run:  "add masters to the inventory and run ha-install apply INVENTORY first; or reset the trial cluster and create it again",
-		}
-	}
-	return nil
 }
 
 // computeTargetID names the upgrade's target: the version, plus a hash of the settings if the
