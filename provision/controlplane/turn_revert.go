@@ -9,12 +9,15 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Revert allows a Turn to go back to a master's former manifests. It never goes back to another
@@ -42,12 +45,25 @@ func (t *activeTurn) rememberFiles(ctx context.Context) (*formerFiles, error) {
 	if err != nil || len(m.Manifests) < len(inventory.StaticPods) || len(m.Differences()) > 0 {
 		return nil, err
 	}
-	seen, err := h.Stat(ctx, t.Reverts.Also...)
+	former, err := readFormerFiles(ctx, h, t.Reverts.Also)
+	if err != nil {
+		return nil, err
+	}
+	for _, component := range inventory.StaticPods {
+		manifest := m.Manifests[component]
+		former.files = append(former.files, host.File{Path: staticpod.Path(component), Mode: 0o600, Content: manifest.Content})
+		former.images[component] = manifest.Image()
+	}
+	return former, nil
+}
+
+func readFormerFiles(ctx context.Context, h host.Reader, paths []string) (*formerFiles, error) {
+	seen, err := h.Stat(ctx, paths...)
 	if err != nil {
 		return nil, err
 	}
 	former := &formerFiles{images: map[string]string{}}
-	for _, path := range t.Reverts.Also {
+	for _, path := range paths {
 		info, there := seen[path]
 		if !there {
 			former.absent = append(former.absent, path)
@@ -58,11 +74,6 @@ func (t *activeTurn) rememberFiles(ctx context.Context) (*formerFiles, error) {
 			return nil, err
 		}
 		former.files = append(former.files, host.File{Path: path, Mode: info.Mode.Perm(), Content: content})
-	}
-	for _, component := range inventory.StaticPods {
-		manifest := m.Manifests[component]
-		former.files = append(former.files, host.File{Path: staticpod.Path(component), Mode: 0o600, Content: manifest.Content})
-		former.images[component] = manifest.Image()
 	}
 	return former, nil
 }
@@ -80,9 +91,13 @@ func (t *activeTurn) revertUnlessUp(ctx context.Context, former *formerFiles) er
 	if cause == nil || ctx.Err() != nil {
 		return cause
 	}
-	name := t.Host.Name
+	return goBack(ctx, t.Host.Name, cause, func() ([]string, error) { return t.revert(ctx, former) })
+}
+
+// goBack reverts a node that has not come up, and returns the cause with the outcome.
+func goBack(ctx context.Context, name string, cause error, revert func() (paths []string, _ error)) error {
 	phase.Tell(ctx, name+": it does not come up with the new settings")
-	reverted, err := t.revert(ctx, former)
+	reverted, err := revert()
 	if err != nil {
 		return fmt.Errorf("%w\ndid not bring %s back with its former settings: %s\nrun: correct the inventory, then run the same command again", cause, name, err.Error()) // the cause decides the exit code
 	}
@@ -118,4 +133,38 @@ func (t *activeTurn) revert(ctx context.Context, former *formerFiles) (paths []s
 		return nil, err
 	}
 	return paths, t.awaitComponents(ctx)
+}
+
+// OnWorker makes a change that restarts a worker's kubelet. If that was healthy and now keeps crashing,
+// the files of r go back. A nil r only makes the change.
+func (r *Revert) OnWorker(ctx context.Context, s *session.Session, ih inventory.Host, change func() error) error {
+	h, healthy := s.On(ih.Name), gate.KubeletHealthy(s, ih)
+	if r == nil || healthy.Run(ctx) != nil {
+		return change()
+	}
+	await := func() error {
+		ctx, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
+		defer cancel()
+		return phase.Wait(ctx, gate.UnlessCrashing(s, ih, time.Now(), healthy))
+	}
+	former, err := readFormerFiles(ctx, h, r.Also)
+	if err == nil {
+		err = change()
+	}
+	if err == nil {
+		err = await()
+	}
+	if !errors.Is(err, failure.ErrCrash) {
+		return err
+	}
+	return goBack(ctx, ih.Name, err, func() ([]string, error) {
+		paths, err := host.UploadAll(ctx, h, former.files)
+		if err == nil {
+			err = system.RunAll(ctx, h, []string{"systemctl", "restart", "kubelet.service"})
+		}
+		if err == nil {
+			err = await()
+		}
+		return paths, err
+	})
 }

@@ -22,7 +22,7 @@ const (
 	startPatience = 20 * time.Second
 )
 
-// Watched returns the phase with a gate that fails as soon as one of the master's components keeps
+// Watched returns the phase with a gate that fails as soon as one of the node's components keeps
 // crashing. The error then says why. If the phase changed something, only later crashes count.
 func Watched(s *session.Session, ih inventory.Host, p phase.Phase) phase.Phase {
 	w := &crashWatch{s: s, ih: ih}

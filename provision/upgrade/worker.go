@@ -76,7 +76,7 @@ func (u *clusterUpgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 			Text: versionChange(u.nodes[ih.Name].kubelet, to),
 		}), err
 	}
-	return phase.Phase{
+	return gate.Watched(u.Session, ih, phase.Phase{
 		Name: "upgrade", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			due, err := u.needsUpgrade(ctx, ih)
@@ -88,7 +88,7 @@ func (u *clusterUpgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			return u.runWorkerScript(ctx, ih, runtime)
+			return u.revertible(ih).OnWorker(ctx, u.Session, ih, func() error { return u.runWorkerScript(ctx, ih, runtime) })
 		},
 		Gate:        []phase.Check{gate.KubeletHealthy(u.Session, ih), u.kubeletAtVersion(ih, to), gate.NodeReady(u.Session, ih)},
 		GateTimeout: timing.RestartTimeout,
@@ -101,7 +101,7 @@ func (u *clusterUpgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 			changes, err := explain(ctx)
 			return phase.ToChange, changes, err
 		},
-	}
+	})
 }
 
 // runWorkerScript restarts a worker's kubelet with the inventory's flags.

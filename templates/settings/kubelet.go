@@ -10,9 +10,11 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	cliflag "k8s.io/component-base/cli/flag"
 	kubeletv1beta1 "k8s.io/kubelet/config/v1beta1"
+	kubeletapis "k8s.io/kubelet/pkg/apis"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -105,4 +107,16 @@ func resourceRules(d *kubeletv1beta1.KubeletConfiguration) []kubeletRule {
 		rules = append(rules, kubeletRule{"evictionSoft", !off && d.EvictionSoftGracePeriod[signal] == "", "set evictionSoftGracePeriod for " + signal})
 	}
 	return rules
+}
+
+// forbiddenLabel returns the first label of --node-labels that only an administrator may set, or "".
+func forbiddenLabel(arg inventory.Arg) string {
+	for pair := range strings.SplitSeq(arg.Value, ",") {
+		key, _, _ := strings.Cut(pair, "=")
+		reserved := strings.Contains("."+key, ".kubernetes.io/") || strings.Contains("."+key, ".k8s.io/")
+		if arg.Name == "node-labels" && reserved && !kubeletapis.IsKubeletLabel(key) {
+			return key
+		}
+	}
+	return ""
 }

@@ -99,6 +99,11 @@ func TestKubeletArgsCannotBeSplit(t *testing.T) {
 	c := setup{}.parse(t, "")
 	c.Spec.Hosts[1].KubeletArgs = []inventory.Arg{{Name: "v", Value: "2"}, {Name: "node-labels", Value: "a=b, c=d"}}
 	wantOne(t, "a space", CheckStrictly(c), "spec.hosts[1].kubeletArgs[1]")
+	c.Spec.Hosts[1].KubeletArgs = []inventory.Arg{
+		{Name: "node-labels", Value: "node.kubernetes.io/pool=a,topology.kubernetes.io/zone=b,mykubernetes.io/c=d"},
+		{Name: "node-labels", Value: "a=b,node-role.kubernetes.io/worker="},
+	}
+	wantOne(t, "a reserved label", CheckStrictly(c), "spec.hosts[1].kubeletArgs[1]")
 }
 
 func TestWhatWorksIsNoErrorOfTheStrictCheck(t *testing.T) {

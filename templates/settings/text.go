@@ -25,6 +25,10 @@ func (k *checker) rawText() {
 				k.strictAt(fmt.Sprintf("spec.hosts[%d].kubeletArgs[%d]", i, j), "a space or a double quote would split this flag, and stop the kubelet",
 					"remove it, and separate items by commas alone")
 			}
+			if label := forbiddenLabel(arg); label != "" {
+				k.strictAt(fmt.Sprintf("spec.hosts[%d].kubeletArgs[%d]", i, j), "a kubelet may not give itself the label "+label+", and does not start with it",
+					"write it under the labels of the host or its group")
+			}
 		}
 	}
 }

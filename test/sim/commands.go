@@ -286,7 +286,7 @@ func (h *Host) start(argv []string, unit string) error {
 		return h.failure(argv, 5, "Unit "+unit+" not found")
 	}
 	u := h.unit(unit)
-	if unit == "kubelet.service" && h.KubeletDies > 0 {
+	if unit == "kubelet.service" && (h.KubeletDies > 0 || h.refusesKubeletFlags()) {
 		u.Active, u.Runs = false, "" // systemctl start still succeeds
 		return nil
 	}

@@ -36,3 +36,7 @@ func (h *Host) readKubeletFlags() {
 		}
 	}
 }
+
+func (h *Host) refusesKubeletFlags() bool {
+	return strings.Contains(string(h.Files[kubeletFlagsFile].Content), "--no-such-flag")
+}

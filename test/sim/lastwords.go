@@ -60,6 +60,8 @@ func (h *Host) wordsOf(component string) string {
 		return string(f.Content)
 	case component == "kube-apiserver" && h.refusesVersion():
 		return "Error: unknown flag: --no-such-flag"
+	case component == "kubelet" && h.refusesKubeletFlags():
+		return `E0101 00:00:00.000000 9 run.go:72] "command failed" err="failed to parse kubelet flag: unknown flag: --no-such-flag"`
 	case component == "kubelet" && h.KubeletDies > 0:
 		return `E0101 00:00:00.000000 9 run.go:72] "command failed" err="failed to run Kubelet: it broke"`
 	}

@@ -7,8 +7,22 @@ export LC_ALL
 # A Go program's stack traces are longer than any tail, and would hide the line before them.
 frames='^[^ ]+ ([^ ]+ [^ ]+ )?([[:space:]]|$|goroutine [0-9]|created by |[^ ]+\((0x|\{|\.\.\.|\)).*$|[a-z0-9]+ +0x[0-9a-f]+$)'
 
+# klog writes an error of several lines between "err=<" and ">", indented like a stack trace.
+unfold() {
+	awk '
+	held != "" && /^[^ ]+ [^ ]+ [^ ]+ [ \t]/ {
+		sub(/^[^ ]+ [^ ]+ [^ ]+[ \t]+/, "")
+		if ($0 != ">") held = held $0 " "
+		next
+	}
+	held != "" { print held "\""; held = "" }
+	sub(/ err=<$/, " err=\"") { held = $0; next }
+	{ print }
+	END { if (held != "") print held "\"" }'
+}
+
 quote() {
-	grep -aEv "$frames" | tail -n "$1" | cut -c 1-2000 | sed 's/^/| /'
+	unfold | grep -aEv "$frames" | tail -n "$1" | cut -c 1-2000 | sed 's/^/| /'
 }
 
 # The kubelet links the log of each container that it still keeps. The newest comes first.
