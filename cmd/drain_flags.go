@@ -18,10 +18,14 @@ import (
 func addWorkloadFlags(c *cobra.Command, p *cordon.Patience) {
 	c.Flags().DurationVar(&p.Timeout, "workload-timeout", cordon.DefaultWorkloadTimeout, "how long to wait for evicted workloads to be as ready as before")
 	c.Flags().BoolVar(&p.Ignore, "ignore-workloads", false, "go on even if evicted workloads do not become ready again")
+	c.Flags().DurationVar(&p.Jobs, "wait-for-jobs", 0, "how long each drain first waits for Jobs that an eviction would fail for good, such as 1h")
 	c.MarkFlagsMutuallyExclusive("workload-timeout", "ignore-workloads")
 }
 
 func checkWorkloadFlags(p cordon.Patience) error {
+	if p.Jobs < 0 {
+		return fmt.Errorf("--wait-for-jobs %s: want a time such as 1h", p.Jobs)
+	}
 	if p.Timeout < time.Second {
 		return fmt.Errorf("--workload-timeout %s: want a second or more; --ignore-workloads does not wait at all", p.Timeout)
 	}

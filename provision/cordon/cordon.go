@@ -53,6 +53,9 @@ func (d *Drainer) Drain(name string) phase.Phase {
 			if err := client.CordonNoting(ctx, name, d.Owner, note); err != nil {
 				return err
 			}
+			if err := d.awaitJobs(ctx, name); err != nil {
+				return err
+			}
 			o := d.Options
 			o.Say = phase.Sayer(ctx)
 			return client.Drain(ctx, name, o)

@@ -32,6 +32,8 @@ const Evicted = "ha-install.io/evicted"
 type Patience struct {
 	Timeout time.Duration // for each Node; 0 means DefaultWorkloadTimeout
 	Ignore  bool          // go on without them
+	// Jobs is how long a cordoned Node waits for the Jobs that an eviction would fail; 0 evicts them at once.
+	Jobs time.Duration
 }
 
 // WorkloadsError means that evicted workloads did not return, or would not.

@@ -54,6 +54,7 @@ func (r *rehearsal) drains(ctx context.Context) (found findings, err error) {
 		trialsOf(onePer(pods, budgetsKey), r.tryEviction),
 		trialsOf(onePer(serving, controllerKey), r.tryReplacement),
 	)
+	trials = append(trials, func(ctx context.Context) (findings, error) { return r.jobs(ctx, pods) })
 	if r.ForGood {
 		trials = append(trials, trialsOf(serving, r.findLocalVolumes)...)
 	}
@@ -117,6 +118,22 @@ func (r *rehearsal) tryReplacement(ctx context.Context, p *corev1.Pod) (findings
 		fmt.Sprintf("%s may be unable to replace its pods on %s: %s", c, p.Spec.NodeName, refusal.Message))
 	f.mayPass = mayPass(refusal)
 	return findings{f}, nil
+}
+
+// jobs only warns: a Job may finish long before its Node has its turn.
+func (r *rehearsal) jobs(ctx context.Context, evicted []corev1.Pod) (found findings, _ error) {
+	names, err := workload.JobsThatWouldFail(ctx, r.client, evicted)
+	if len(names) == 0 {
+		return nil, err
+	}
+	remedy := "Add --wait-for-jobs 1h to let it finish first"
+	if patience := r.Drainer.Workloads.Jobs; patience > 0 {
+		remedy = fmt.Sprintf("Each drain waits up to %s for it", patience)
+	}
+	for _, name := range names {
+		found = append(found, finding{warning: "Job " + name + " has no retry left, and fails for good if its pods are evicted. " + remedy})
+	}
+	return found, err
 }
 
 // findLocalVolumes finds the pod's volumes that no other Node can mount.
