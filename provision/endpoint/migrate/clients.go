@@ -21,7 +21,7 @@ import (
 )
 
 // oldClients has a line for each kind of client that may still use the old endpoint. It cannot see
-// a client that is not connected at the moment, unless that is a pod or a Node.
+// a client that is not connected at the moment, unless that is a workload or a Node.
 func (m *move) oldClients(ctx context.Context) (lines []string, _ error) {
 	if m.change.From.Endpoint != m.change.To.Endpoint {
 		nodes, err := m.unlistedNodes(ctx)
@@ -37,6 +37,16 @@ func (m *move) oldClients(ctx context.Context) (lines []string, _ error) {
 		}
 		if len(pods) > 0 {
 			lines = append(lines, "pods that were given the address: "+few(pods))
+		}
+		var templates []string
+		if err := m.askAPI(ctx, "the list of workloads", func(ctx context.Context, client *kube.Client) (err error) {
+			templates, err = oldTemplates(ctx, client, m.change.From.Endpoint.Address())
+			return err
+		}); err != nil {
+			return nil, err
+		}
+		if len(templates) > 0 {
+			lines = append(lines, "workloads whose next pods get the address: "+few(templates))
 		}
 	}
 	connected, err := m.connected(ctx)
