@@ -5,8 +5,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/session"
@@ -32,6 +34,22 @@ func disabledUnits(ctx context.Context, c *inventory.Cluster, ih inventory.Host,
 		}
 	}
 	return disabled, err
+}
+
+// unloadedCertificates returns a master's controllers that are older than their kubeconfig, as after
+// kubeadm certs renew. etcd and the API server read their certificates again by themselves.
+func unloadedCertificates(ctx context.Context, ih inventory.Host, h host.Reader) (processes []string, _ error) {
+	files := slices.DeleteFunc(certs.FilesFor(true, false, false), func(f certs.File) bool {
+		return f.Process != certs.ControllerManager && f.Process != certs.Scheduler
+	})
+	seen, err := queryCertificates(ctx, h, ih, files)
+	all, _ := certs.List(files, seen, time.Now(), 0) // another check reports a damaged file
+	for _, c := range all {
+		if c.Restart != "" {
+			processes = append(processes, c.Process)
+		}
+	}
+	return processes, err
 }
 
 // RequireEnabledUnits refuses to reboot hosts on which a daemon would not start again.

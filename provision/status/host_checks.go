@@ -70,6 +70,7 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 		c.checks.Go(func() { st.Scheduler = c.logs.state(c.ih, kube.SchedulerReadyz(ctx, h)) })
 		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
 		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
+		c.check("what its controllers have loaded", func() (err error) { st.unloaded, err = unloadedCertificates(ctx, c.ih, h); return err })
 		c.check("its certificates", func() (err error) { st.damaged, err = readDamagedFiles(ctx, h); return err })
 	}
 	c.renewal(ctx, h)

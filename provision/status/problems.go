@@ -117,6 +117,9 @@ func (c *evaluation) host(h HostStatus) {
 	for _, unit := range h.disabled {
 		c.warn("%s: %s is disabled, and would not start at the next boot; run %s", h.Name, unit, applyCommand)
 	}
+	for _, process := range h.unloaded {
+		c.warn("%s: %s has not loaded its new certificate, and stops working when the old one expires; run ha-install certs renew INVENTORY", h.Name, process)
+	}
 	c.checkBackend(h)
 	c.certificates(h)
 	c.damagedCertificates(h)

@@ -164,6 +164,7 @@ type HostStatus struct {
 	componentsRun bool // each static pod has a process
 
 	outdated []string          // sentences about processes that have not read their files
+	unloaded []string          // see unloadedCertificates
 	disabled []string          // daemons that run, and would not start at the next boot
 	pem      map[string][]byte // certificates, by file
 	damaged  damagedFiles

@@ -7,17 +7,20 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/kubeconfig"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/kubeapi"
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
@@ -359,5 +362,38 @@ func TestNoDaemonIsLeftDisabled(t *testing.T) {
 		if o.must("apply INVENTORY"); len(warnings) != 12 || strings.Contains(strings.Join(o.Status(o.Current()).Warnings, "\n"), "is disabled") {
 			t.Errorf("apply has not enabled all of %q", warnings)
 		}
+	}}})
+}
+
+func TestARenewalByHandIsNoticed(t *testing.T) {
+	t.Parallel()
+	takeAll(t, []sequence{{"until the controllers have restarted", threeMasters, func(t *testing.T, o *Operator) {
+		const unloaded = "has not loaded its new certificate"
+		phase.Pause(t.Context(), time.Hour)
+		if err := o.World.Host("cp-2").Renew("scheduler.conf"); err != nil {
+			t.Fatal(err)
+		}
+		o.says("status", strings.Join(o.Status(o.Current()).Warnings, "\n"), "cp-2: kube-scheduler "+unloaded)
+		if o.must("certs renew INVENTORY"); strings.Contains(strings.Join(o.Status(o.Current()).Warnings, "\n"), unloaded) {
+			t.Error("the warning outlasts the command that it names")
+		}
+	}}})
+}
+
+func TestTheOldEndpointStaysForWorkloadsWithoutPods(t *testing.T) {
+	t.Parallel()
+	takeAll(t, []sequence{{"a CronJob", threeMasters, func(_ *testing.T, o *Operator) {
+		runs := func(argument string) {
+			job := kubeapi.Object{"containers": []any{kubeapi.Object{"name": "c", "args": []any{argument}}}}
+			for _, field := range []string{"spec", "template", "spec", "jobTemplate", "spec"} {
+				job = kubeapi.Object{field: job}
+			}
+			o.World.API.Set("cronjobs", "shop", "nightly", job)
+		}
+		runs("--server=https://" + o.Current().Spec.Endpoint.Address())
+		o.toOtherVIP()
+		o.must("migrate endpoint INVENTORY")
+		o.refuses("migrate endpoint --finish INVENTORY", o.Current(), "CronJob shop/nightly")
+		runs("--server=https://" + o.Current().Spec.Endpoint.Address())
 	}}})
 }
